@@ -52,7 +52,10 @@ def concerned(tree, changed):
 
 
 def compiled(line, source, tree, build):
-    words = [word for word in shlex.split(line) if word != "-O3" and Path(word).name != "ccache"]
+    words = [word for word in shlex.split(line) if word != "-O3"]
+    names = [Path(word).name for word in words]
+    if "ccache" in names:
+        del words[:names.index("ccache") + 1]  # with the variables that are set for it
     words[words.index("-o") + 1] = str(tree / (source + ".o"))
     words[words.index("-MF") + 1] = str(tree / (source + ".d"))
     words[words.index("-c") + 1] = str(tree / FOLDER / source)

@@ -215,13 +215,12 @@ def plant(mutant, files):
 
 def build():
     """Builds the copy. Returns the path of mneme and "", or None and the errors of the compiler."""
-    environment = dict(os.environ, CCACHE_BASEDIR=str(TREE), CCACHE_NOHASHDIR="1")
     directory = TREE / "build" / "release"
     commands = [["ninja", "-C", str(directory), "--quiet", "mneme"]]
     if not (directory / "build.ninja").exists():
         commands.insert(0, ["cmake", "--preset", "release"])
     for command in commands:
-        run = subprocess.run(command, cwd=TREE, env=environment, capture_output=True, text=True)
+        run = subprocess.run(command, cwd=TREE, capture_output=True, text=True)
         if run.returncode != 0:
             return None, "\n".join((run.stdout + run.stderr).strip().splitlines()[-30:])
     return directory / "mneme", ""
