@@ -28,10 +28,10 @@ std::unexpected<Error> wrong(const toml::node& node, std::string_view sentence, 
 
 Result<void> read_branches(const toml::node& node, sim::Branches& branches) {
   const auto* array = node.as_array();
-  if (!array) return wrong(node, "branches must be a list of \"event.nth\"");
+  if (!array) return wrong(node, "branches must be a list of names in quotes");
   for (const toml::node& item : *array) {
     auto text = item.value_exact<std::string>();
-    if (!text) return wrong(item, "branches must be a list of \"event.nth\"");
+    if (!text) return wrong(item, "branches must be a list of names in quotes");
     if (auto added = sim::add_branch(branches, *text); !added) return wrong(item, added.error().message);
   }
   return {};
@@ -240,8 +240,6 @@ Result<Case> load_case(const Harness& harness, const std::string& path) {
                    ErrorCode::kUnsupported);
   if (!c.recipe.edits.written) return c;
   const uint32_t line = table["plan"].node()->source().begin.line;
-  if (!c.recipe.branches.empty())
-    return at_line(line, "a case with a plan cannot have branches, which draw another one");
   if (const auto plan = system->plan(c.recipe, *options); !plan) return at_line(line, plan.error().message);
   return c;
 }

@@ -9,7 +9,7 @@
 //   seed = 1187
 //   property = "linearizable"     what failed, so that a replay can tell whether it fails again; "": nothing
 //   trace_hash = "16 hex digits"
-//   branches = ["81234.2"]        event.nth, see sim/run/branching.h; default: none
+//   branches = ["n3:election_won:28.4s:2"]      see sim/run/branching.h; default: none
 //   end = "14500ms"               when faults end and everything is healed, if before the option `duration`
 //   judge = "black box"           check only what clients see; default: also the state of the servers
 //   cpu_ms = 120                  what the run costs, with the next two; written by `corpus add`, default: unknown

@@ -81,6 +81,7 @@ std::string run_name(const sim::Recipe& recipe) {
   if (scenario != name) name += "-" + scenario;
   name += fmt::format("-{}", recipe.seed);
   for (const sim::Branch& branch : recipe.branches) name += "-" + sim::to_text({branch});
+  std::ranges::replace(name, ':', '-');  // CI systems refuse file names with colons
   return name;
 }
 

@@ -247,7 +247,7 @@ void add_replay(CLI::App& app, Run& run, const Harness& harness) {
   replay->add_option("CASE", flags->what, "a seed, or a case file that sim wrote")->required();
   replay->add_option("--scenario", flags->scenario, "scenario of the seed")->default_str(harness.default_scenario());
   add_settings(*replay, flags->settings);
-  replay->add_option("--branch", flags->branches, "EVENT.NTH: replay this branch, as `sim --branch` printed it")
+  replay->add_option("--branch", flags->branches, "replay this branch, as `sim --branch` printed it")
       ->take_all()
       ->allow_extra_args(false);
   replay->add_flag("--trace", flags->trace,

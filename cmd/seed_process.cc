@@ -55,7 +55,9 @@ std::string encode(const SeedOutcome& o) {
   w.u64(o.seed);
   w.u64(o.branches.size());
   for (const sim::Branch& branch : o.branches) {
-    w.u64(branch.event);
+    w.u64(branch.window);
+    w.blob(branch.machine);
+    w.blob(branch.probe);
     w.u64(branch.nth);
   }
   w.u8(o.second);
@@ -99,8 +101,11 @@ bool decode(std::string_view frame, SeedOutcome& o) {
   o.number = r.u64();
   o.seed = r.u64();
   for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) {
-    const uint64_t event = r.u64();
-    o.branches.push_back({event, r.u64()});
+    sim::Branch& branch = o.branches.emplace_back();
+    branch.window = r.u64();
+    branch.machine = r.blob();
+    branch.probe = r.blob();
+    branch.nth = r.u64();
   }
   o.second = r.u8();
   o.crashed = r.u8();
@@ -224,11 +229,11 @@ std::vector<SeedOutcome> finish(const Child& child, uint64_t seed, const sim::Br
   SeedOutcome outcome{.seed = recipe.seed, .branches = recipe.branches};
   sim::Energy left(energy);
   std::vector<sim::Recipe> postponed;
-  auto fork_here = [&](uint64_t event, std::span<const Probe> first) -> uint64_t {
+  auto fork_here = [&](const sim::Branch& place, std::span<const Probe> first) -> uint64_t {
     const uint64_t branches = left.spend(first);
     for (uint64_t nth = 1; nth <= branches; ++nth) {
       sim::Branches branched = outcome.branches;
-      branched.push_back({event, nth});
+      branched.emplace_back(place).nth = nth;
       if (branching == Branching::kReplay) {
         postponed.push_back(recipe);
         postponed.back().branches = std::move(branched);

@@ -394,8 +394,7 @@ uint64_t SeedReport::hash_of_all() {
       continue;
     }
     tally_.branches_hash = fold(tally_.branches_hash, run.seed);
-    for (const sim::Branch& branch : run.branches)
-      tally_.branches_hash = fold(fold(tally_.branches_hash, branch.event), branch.nth);
+    tally_.branches_hash = fold(tally_.branches_hash, xxh3(as_bytes(sim::to_text(run.branches))));
     tally_.branches_hash = fold(tally_.branches_hash, one);
   }
   return hash;

@@ -99,9 +99,9 @@ class World final : private fiber::EventSource, private fiber::SchedulingPolicy 
     return ppm != 0 && Fate::scale(choose(choice, a, b, c), 1'000'000) < ppm;
   }
 
-  // Continues the run as branch `nth` of event `event`: later decisions are drawn from a new seed, which is itself
-  // a decision with these numbers as its cause. Earlier decisions and the trace hash up to here stay as they are.
-  void branch(uint64_t event, uint64_t nth) { fate_ = Fate(choose(Choice::kBranch, event, nth)); }
+  // Continues the run as a branch: later decisions are drawn from a new seed, which is itself a decision with `name` as
+  // its cause. Earlier decisions and the trace hash up to here stay as they are.
+  void branch(uint64_t name) { fate_ = Fate(choose(Choice::kBranch, name)); }
   // Continues the run with other latencies, timers, schedule and disk damage; see Fate::redraw().
   void redraw(uint64_t nth) { fate_.redraw(nth); }
 

@@ -1,6 +1,6 @@
 #include "sim/run/brancher.h"
 
-#include <fmt/format.h>
+#include <utility>
 
 namespace mneme::sim {
 
@@ -17,12 +17,24 @@ Brancher::Brancher(Faults& faults, std::span<const FaultKind> kinds, const Optio
   world.trace().after_event = hooks.after_event;
   if (!recipe.branches.empty() || hooks.branch || !redrawn_)
     world.trace().after_event = [this](uint64_t number, uint64_t hash) { event_begins(number, hash); };
-  if (hooks.branch)
-    world.trace().after_probe = [this, &world, others = std::move(world.trace().after_probe)](Probe probe,
-                                                                                              uint32_t actor) {
+  if (!recipe.branches.empty() || hooks.branch)
+    world.trace().after_probe = [this, others = std::move(world.trace().after_probe)](Probe probe, uint32_t actor) {
       others(probe, actor);
-      if (world.trace().times_reached(probe) == 1) first_.push_back(probe);
+      reached(probe, actor);
     };
+}
+
+void Brancher::reached(Probe probe, uint32_t actor) {
+  World& world = faults_.world();
+  const auto window = static_cast<uint64_t>(world.now() / Branch::kWindowNs);
+  auto machine = [&] { return branch_word(world.machine(actor).name()); };
+  if (taken_ < recipe_.branches.size()) {
+    const Branch& next = recipe_.branches[taken_];
+    due_ |= window >= next.window && next.machine == machine() && next.probe == branch_word(name_of(probe));
+  } else if (hooks_.branch && world.trace().times_reached(probe) == 1) {
+    if (first_.empty()) place_ = {window, machine(), branch_word(name_of(probe))};
+    first_.push_back(probe);
+  }
 }
 
 void Brancher::event_begins(uint64_t number, uint64_t hash) {
@@ -31,20 +43,22 @@ void Brancher::event_begins(uint64_t number, uint64_t hash) {
     redrawn_ = true;
     faults_.world().redraw(recipe_.redraw.nth);
   }
-  if (taken_ < recipe_.branches.size()) {
-    first_.clear();
-    if (recipe_.branches[taken_].event == number) take(recipe_.branches[taken_++]);
+  if (std::exchange(due_, false)) {
+    take(recipe_.branches[taken_++]);
   } else if (!first_.empty()) {
     const std::vector<Probe> first = std::exchange(first_, {});
     if (!asks_ || !faults_.striking()) return;
-    if (const uint64_t nth = hooks_.branch(number, first); nth != 0) take({number, nth});
+    place_.nth = hooks_.branch(place_, first);
+    if (place_.nth != 0) take(place_);
   }
 }
 
 void Brancher::take(const Branch& branch) {
   World& world = faults_.world();
-  world.trace().record(0, "world", fmt::format("branch {}.{}", branch.event, branch.nth));
-  world.branch(branch.event, branch.nth);
+  const std::string name = to_text({branch});
+  world.trace().record(0, "world", "branch " + name);
+  world.branch(xxh3(as_bytes(name)));
+  if (recipe_.edits.written) return;
   faults_.replace(draw_branch_faults(kinds_, world.fate(), options_, faults_.targets(), recipe_.edits, world.now()));
 }
 

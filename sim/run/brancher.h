@@ -2,7 +2,7 @@
 // Also carries out Recipe::redraw.
 //
 // Where a branch begins, the world draws later decisions from a new seed, and the faults that are still to come are
-// drawn anew.
+// drawn anew, unless the recipe has a written plan.
 #pragma once
 
 #include "sim/faults/faults.h"
@@ -24,6 +24,7 @@ class Brancher {
   void stop_asking() { asks_ = false; }
 
  private:
+  void reached(Probe probe, uint32_t actor);
   void event_begins(uint64_t number, uint64_t hash);
   void take(const Branch& branch);
 
@@ -34,6 +35,8 @@ class Brancher {
   const RunHooks& hooks_;
   size_t taken_ = 0;          // number of the recipe's branches that the run has taken
   std::vector<Probe> first_;  // probes reached for the first time since the last event began; for hooks.branch
+  bool due_ = false;          // the run has reached the place of the recipe's next branch
+  Branch place_;              // where the run has reached the first probe of first_
   bool asks_ = true;
   bool redrawn_;  // there is nothing more to do for Recipe::redraw
 };

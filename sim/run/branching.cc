@@ -6,6 +6,8 @@
 #include <charconv>
 #include <utility>
 
+#include "core/base/text.h"
+
 namespace mneme::sim {
 
 namespace {
@@ -33,22 +35,46 @@ constexpr std::pair<Probe, uint64_t> kReachedBy[] = {
 
 }  // namespace
 
+std::string branch_word(std::string_view name) {
+  std::string word(name);
+  for (char& c : word)
+    if (!is_digit(c) && (to_lower(c) < 'a' || to_lower(c) > 'z')) c = '_';
+  return word;
+}
+
 std::string to_text(const Branches& branches) {
   std::string out;
-  for (const Branch& branch : branches) out += fmt::format("{}{}.{}", out.empty() ? "" : " ", branch.event, branch.nth);
+  for (const Branch& branch : branches)
+    out += fmt::format("{}{}:{}:{}.{}s:{}", out.empty() ? "" : " ", branch.machine, branch.probe, branch.window / 10,
+                       branch.window % 10, branch.nth);
   return out;
 }
 
 Result<void> add_branch(Branches& branches, std::string_view text) {
+  std::string_view rest = text;
+  auto word_until = [&](char end) {
+    const std::string_view word = rest.substr(0, rest.find(end));
+    rest.remove_prefix(std::min(word.size() + 1, rest.size()));
+    return word;
+  };
+  auto number_until = [&](char end) {
+    const std::string_view word = word_until(end);
+    uint64_t number = 0;
+    std::from_chars(word.data(), word.data() + word.size(), number);
+    return number;
+  };
   Branch branch;
-  const char* end = text.data() + text.size();
-  const auto event = std::from_chars(text.data(), end, branch.event);
-  const bool dotted = event.ec == std::errc() && event.ptr != end && *event.ptr == '.';
-  const auto nth = std::from_chars(dotted ? event.ptr + 1 : end, end, branch.nth);
-  if (!dotted || nth.ec != std::errc() || nth.ptr != end || branch.event == 0 || branch.nth == 0)
-    return fail(ErrorCode::kInvalid, fmt::format("'{}' is not a branch: write EVENT.NTH, two numbers from 1 on", text));
-  if (!branches.empty() && branch.event <= branches.back().event)
-    return fail(ErrorCode::kInvalid, fmt::format("branch {} is not later than {}", text, to_text({branches.back()})));
+  branch.machine = branch_word(word_until(':'));
+  branch.probe = branch_word(word_until(':'));
+  branch.window = 10 * number_until('.');
+  branch.window += number_until(':');
+  branch.nth = number_until(':');
+  if (to_text({branch}) != text || branch.machine.empty() || branch.probe.empty() || branch.nth == 0)
+    return fail(
+        ErrorCode::kInvalid,
+        fmt::format("'{}' is not a branch: write MACHINE:PROBE:TIME:NTH, such as n3:election_won:28.4s:2", text));
+  if (!branches.empty() && branch.window < branches.back().window)
+    return fail(ErrorCode::kInvalid, fmt::format("branch {} is earlier than {}", text, to_text({branches.back()})));
   branches.push_back(branch);
   return {};
 }

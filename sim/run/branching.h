@@ -18,21 +18,27 @@
 
 namespace mneme::sim {
 
-// Names a branch by the event at which it leaves its run. From the beginning of that event on, everything is drawn
-// anew, the remaining faults included. Several branches may leave at one event; `nth` selects one. As text:
-// "event.nth".
+// Names a branch by the place at which it leaves its run: the first time, from the beginning of a time window on, that
+// a machine reaches a probe. From the next event on, everything is drawn anew, the remaining faults included. The name
+// has no running count, so it keeps its meaning if shrinking removes something that happens earlier.
 //
-// Events are only counted, so the branch moves if shrinking removes something that happens before it.
+// As text: "n3:election_won:28.4s:2".
 struct Branch {
-  uint64_t event = 0;  // number of the event, from 1
-  uint64_t nth = 0;    // from 1
+  static constexpr int64_t kWindowNs = 100'000'000;
+
+  uint64_t window = 0;  // the world's time, divided by kWindowNs
+  std::string machine;  // both names as branch_word() writes them
+  std::string probe;
+  uint64_t nth = 0;  // selects one of the branches that leave at this place, from 1
   auto operator<=>(const Branch&) const = default;
 };
-using Branches = std::vector<Branch>;  // by ascending event
+using Branches = std::vector<Branch>;  // in the order in which the run takes them
 
-// "81234.2 99120.1": separated by blanks.
+// The name with '_' for everything but letters and digits, so that it fits into file names and commands.
+std::string branch_word(std::string_view name);
+// Separated by blanks.
 std::string to_text(const Branches& branches);
-// Appends the branch that `text` names. kInvalid: not of the form "event.nth", or not later than the last branch.
+// Appends the branch that `text` names. kInvalid: the text is no branch, or one before the last branch.
 Result<void> add_branch(Branches& branches, std::string_view text);
 
 // Limits how many branches one run gets.

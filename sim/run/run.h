@@ -80,9 +80,9 @@ struct RunHooks {
   // Called as each event begins, with the trace hash so far.
   std::function<void(uint64_t number, uint64_t hash)> after_event;
   // Called as an event begins, if the run has just reached the probes `first` for the first time, faults still strike,
-  // and there is no finding yet. Returns n to take the nth branch at this event, or 0 to go on without one. May fork
+  // and there is no finding yet. Returns n to take the nth branch at this place, or 0 to go on without one. May fork
   // the process and return different values in both.
-  std::function<uint64_t(uint64_t event, std::span<const Probe> first)> branch;
+  std::function<uint64_t(const Branch& place, std::span<const Probe> first)> branch;
   WorldTime until = INT64_MAX;  // end the run at this time if faults still strike then; see RunResult::cut
   bool black_box = true;        // use the linearizability checker
   bool white_box = true;        // use the oracles that observe the servers

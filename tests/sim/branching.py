@@ -67,7 +67,7 @@ def failing_branches_replay(mneme, cases):
                 "a failing branch replays from its case file", by_case)
         by_seed = run(mneme, "replay", str(failure["seed"]), *SETTINGS,
                       *(word for branch in failure["branches"].split() for word in ("--branch", branch)))
-        require(by_seed.stdout == by_case.stdout, "a failing branch replays from its seed and branch numbers", by_seed)
+        require(by_seed.stdout == by_case.stdout, "a failing branch replays from its seed and the name of the branch", by_seed)
 
     text = run(mneme, "sim", "--seed", str(branched[0]["seed"]), "--keep-going", "--branch", str(ENERGY), "--out",
                cases, *SETTINGS)
@@ -78,7 +78,7 @@ def failing_branches_replay(mneme, cases):
 
 
 def wrong_branches_are_told(mneme, cases):
-    for wrong in (["7"], ["7.0"], ["9.1", "--branch", "8.1"]):
+    for wrong in (["7"], ["n1:vote_given:7.0s:0"], ["n1:vote_given:9.0s:1", "--branch", "n1:vote_given:8.0s:1"]):
         done = run(mneme, "replay", "1", "--branch", *wrong)
         require(done.returncode == 2 and "branch" in done.stderr, "an invalid branch is a usage error", done)
 

@@ -128,9 +128,9 @@ TEST_CASE("a run counts named probes and branches at the first time, and the rec
     CHECK(whole.result.probes[static_cast<size_t>(named_probe<"clock runs backwards">)] == 0);
 
     Branches taken;
-    const Seen branch = run(recipe, [&](uint64_t event, std::span<const Probe> first) -> uint64_t {
+    const Seen branch = run(recipe, [&](const Branch& place, std::span<const Probe> first) -> uint64_t {
       CHECK(std::ranges::equal(first, std::vector{named_probe<"many ticks">}));
-      taken.push_back({event, 2});
+      taken.emplace_back(place).nth = 2;
       return 2;
     });
     REQUIRE(taken.size() == 1);

@@ -21,11 +21,11 @@ namespace {
 struct Seen final : Recorder {
   void line(WorldTime at, uint32_t, env::Level, std::string_view area, std::string_view text) override {
     if (area == "fault") faults.emplace_back(hashes.size(), fmt::format("{} {}", at, text));
-    branched += area == "world" && text.starts_with("branch ");
+    if (area == "world" && text.starts_with("branch ")) branched.emplace_back(hashes.size(), at);
   }
   std::vector<uint64_t> hashes;
   std::vector<std::pair<uint64_t, std::string>> faults;  // (events before it, text)
-  size_t branched = 0;                                   // branches taken
+  std::vector<std::pair<uint64_t, WorldTime>> branched;  // (event, time) of the branches taken
   RunResult result;
 };
 
@@ -56,32 +56,57 @@ uint64_t shared(const Seen& a, const Seen& b) {
   return static_cast<uint64_t>(parted.first - a.hashes.begin());
 }
 
+// The places at which a run offers branches.
+Branches places_of(const Recipe& recipe) {
+  Branches places;
+  run(recipe, [&](const Branch& place, std::span<const Probe>) { return places.push_back(place), uint64_t{0}; });
+  REQUIRE(places.size() > 1);
+  return places;
+}
+
+Branch nth(Branch place, uint64_t number) { return place.nth = number, place; }
+
 }  // namespace
 
 TEST_CASE("a branch is its run up to its event and another one from then on, in each of its ways", "[scenarios]") {
   for (uint64_t seed = 1; seed <= 3; ++seed) {
     const Seen whole = run(recipe_of(seed));
-    const uint64_t event = whole.hashes.size() / 4;
-    INFO("seed " << seed << ", event " << event);
-    const Seen first = run(recipe_of(seed, {{event, 1}}));
-    const Seen second = run(recipe_of(seed, {{event, 2}}));
+    const Branch place = places_of(recipe_of(seed))[1];
+    INFO("seed " << seed << ", " << to_text({place}));
+    const Seen first = run(recipe_of(seed, {nth(place, 1)}));
+    const Seen second = run(recipe_of(seed, {nth(place, 2)}));
+    const uint64_t event = first.branched.at(0).first;
     CHECK(shared(whole, first) == event);
     CHECK(shared(whole, second) == event);
     CHECK(shared(first, second) == event);
-    CHECK(run(recipe_of(seed, {{event, 1}})).hashes == first.hashes);
+    CHECK(run(recipe_of(seed, {nth(place, 1)})).hashes == first.hashes);
 
-    const uint64_t later = event + (first.hashes.size() - event) / 4;
-    const Seen twice = run(recipe_of(seed, {{event, 1}, {later, 1}}));
-    CHECK(shared(first, twice) == later);
-    CHECK(twice.branched == 2);
+    const Branch later = places_of(recipe_of(seed, {nth(place, 1)})).back();
+    const Seen twice = run(recipe_of(seed, {nth(place, 1), nth(later, 1)}));
+    CHECK(shared(first, twice) == twice.branched.at(1).first);
   }
+}
+
+TEST_CASE("a branch keeps its place if earlier operations are left out", "[scenarios]") {
+  size_t kept = 0;
+  for (uint64_t seed = 1; seed <= 6; ++seed) {
+    Recipe recipe = recipe_of(seed, {nth(places_of(recipe_of(seed)).back(), 1)});
+    const auto [event, at] = run(recipe).branched.at(0);
+    recipe.edits.operations = {{0, 0}, {1, 0}};
+    for (const auto& [new_event, new_at] : run(recipe).branched)
+      kept += new_event != event && std::abs(new_at - at) < Branch::kWindowNs;
+  }
+  CHECK(kept >= 2);  // in the other runs, the number of events stays, or the run takes another course
 }
 
 TEST_CASE("a branch draws the faults that are to come anew and leaves those that were", "[scenarios]") {
   const Seen whole = run(recipe_of(4));
-  REQUIRE(whole.faults.size() > 8);
-  const uint64_t event = whole.faults[3].first + 1;
-  const Seen branch = run(recipe_of(4, {{event, 1}}));
+  const Branches places = places_of(recipe_of(4));
+  const auto place = std::ranges::find_if(places, [](const Branch& one) { return one.window >= 15; });
+  REQUIRE(place != places.end());
+  const Seen branch = run(recipe_of(4, {nth(*place, 1)}));
+  const uint64_t event = branch.branched.at(0).first;
+  REQUIRE(whole.faults.front().first < event);
   auto before = [&](auto faults) {
     std::erase_if(faults, [&](auto& fault) { return fault.first >= event; });
     return faults;
@@ -133,49 +158,49 @@ TEST_CASE("faults drawn anew damage no disk that the plan keeps whole, and half 
 TEST_CASE("a run that branches where it is asked does what the recipe of the branch does", "[scenarios]") {
   size_t branched = 0;
   for (uint64_t seed = 1; seed <= 6; ++seed) {
-    std::map<uint64_t, std::vector<Probe>> asked;
-    const Seen whole = run(recipe_of(seed), [&](uint64_t event, std::span<const Probe> first) -> uint64_t {
-      asked[event].assign(first.begin(), first.end());
+    std::map<Branch, std::vector<Probe>> asked;
+    const Seen whole = run(recipe_of(seed), [&](const Branch& place, std::span<const Probe> first) -> uint64_t {
+      asked[place].assign(first.begin(), first.end());
       return 0;
     });
     CHECK(whole.hashes == run(recipe_of(seed)).hashes);  // the hook does not change the run
     std::set<Probe> reached;
-    for (auto& [event, first] : asked)
+    for (auto& [place, first] : asked)
       for (Probe probe : first) CHECK(reached.insert(probe).second);
     REQUIRE(asked.size() > 1);
 
-    const uint64_t at = std::next(asked.begin(), static_cast<ptrdiff_t>(asked.size() / 2))->first;
-    INFO("seed " << seed << ", event " << at);
+    const Branch at = std::next(asked.begin(), static_cast<ptrdiff_t>(asked.size() / 2))->first;
+    INFO("seed " << seed << ", " << to_text({at}));
     Branches taken;
-    const Seen branch = run(recipe_of(seed), [&](uint64_t event, std::span<const Probe>) -> uint64_t {
-      if (event != at) return 0;
-      taken.push_back({event, 3});
+    const Seen branch = run(recipe_of(seed), [&](const Branch& place, std::span<const Probe>) -> uint64_t {
+      if (place != at) return 0;
+      taken.push_back(nth(place, 3));
       return 3;
     });
-    CHECK(taken == Branches{{at, 3}});
+    CHECK(taken == Branches{nth(at, 3)});
     CHECK(branch.hashes == run(recipe_of(seed, taken)).hashes);
-    branched += branch.branched;
+    branched += branch.branched.size();
   }
   CHECK(branched == 6);
 }
 
 TEST_CASE("branches are written and read", "[scenarios]") {
-  const Branches branches = {{7, 1}, {81234, 2}, {UINT64_MAX, UINT64_MAX}};
-  CHECK(to_text(branches) == "7.1 81234.2 18446744073709551615.18446744073709551615");
+  const Branches branches = {{7, "n1", "vote_given", 1}, {284, "r2", branch_word("lease ended"), 2}};
+  CHECK(to_text(branches) == "n1:vote_given:0.7s:1 r2:lease_ended:28.4s:2");
   Branches read;
   for (const Branch& branch : branches) REQUIRE(add_branch(read, to_text({branch})).has_value());
   CHECK(read == branches);
   for (const char* wrong :
-       {"", "7", "7.", ".1", "7.1 ", "7.1.1", "7,1", "-7.1", "0.1", "7.0", "x.1", "18446744073709551616.1"}) {
+       {"", "7.1", "n1:p:7.0s", "n1:p:7.0s:0", ":p:7.0s:1", "n1::7.0s:1", "n1:p:7s:1", "n1:p:7.25s:1", "n1:p:-7.0s:1",
+        "n1:p:7.0s:1 ", "n1:p/q:7.0s:1", "n1:p:18446744073709551616.0s:1"}) {
     INFO(wrong);
     Branches none;
     CHECK_FALSE(add_branch(none, wrong).has_value());
     CHECK(none.empty());
   }
-  Branches some = {{7, 1}};
-  CHECK_FALSE(add_branch(some, "7.2").has_value());
-  CHECK_FALSE(add_branch(some, "6.1").has_value());
-  CHECK(add_branch(some, "8.1").has_value());
+  Branches some = {{70, "n1", "p", 1}};
+  CHECK_FALSE(add_branch(some, "n1:p:6.9s:1").has_value());
+  CHECK(add_branch(some, "n1:p:7.0s:1").has_value());
 }
 
 TEST_CASE("energy is spent on rare moments, more on rarer ones, and never more than there is", "[scenarios]") {
