@@ -28,7 +28,7 @@ unsigned usable_cores();
 // The memory that this process uses, in bytes: resident pages, except those that are shared or belong to mapped files.
 //
 // Near or above `bound`, the function first returns freed heap memory to the system. That can take milliseconds, so it
-// happens at most every 500 ms. 0: there is no bound. Implements node::Config::process_memory.
+// happens at most every 500 ms. A `bound` of 0 means no bound. Implements node::Config::process_memory.
 size_t process_memory(size_t bound);
 
 }  // namespace mneme::cmd

@@ -1,5 +1,5 @@
-// Runs one recipe in its own process, forked from the caller. So runs share no state, and a crash or a sanitizer's
-// report fails only one run.
+// Runs one recipe (system, seed and options) in its own process, forked from the caller. So runs share no state, and a
+// crash or a sanitizer's report fails only one run.
 //
 // At a branch (sim/run/branching.h) the process of the run forks and waits until the new process has ended, so a run
 // and its branches use one processor. If a process dies, its children are killed.
@@ -19,7 +19,7 @@ struct SeedOutcome {
   sim::Branches branches;    // empty: the run of the seed itself
   bool second = false;       // the second run of the seed, with --verify
   bool crashed = false;      // the process died, or the run could not begin; `result` says why
-  bool output_lost = false;  // see output_is_lost(): what the run printed, such as its trace
+  bool output_lost = false;  // the run's output, such as its trace, could not be written (common.h: output_is_lost)
   sim::RunResult result;
   int64_t cpu_us = 0;        // of a forked branch: only what follows the fork
   int64_t peak_rss_kib = 0;  // resident memory, including pages shared with the parent

@@ -10,7 +10,7 @@
 //   io_uring           113 us
 //   helper thread      150 to 200 us, because of wake-ups across threads
 //
-// A file that grows takes half as much time again.
+// If the write makes the file longer, these times are 50 % higher.
 #pragma once
 
 #include <cstdint>

@@ -23,7 +23,8 @@ class MachineStream;
 // so leave() and reset_both() may destroy the object.
 class Connection {
  public:
-  // `cause` names the connection in decisions. `there` leads from the client to the server, `back` the other way.
+  // `cause` identifies the connection in random draws (sim/fate.h). `client` and `server` are machine numbers. `there`
+  // leads from the client to the server, `back` the other way.
   Connection(Network& network, World& world, uint64_t id, uint64_t cause, uint32_t client, uint32_t server, Link& there,
              Link& back);
 

@@ -4,7 +4,7 @@
 //   if (size < kHeaderBytes) return fail(ErrorCode::kCorrupt, fmt::format("{} has only {} bytes", path, size));
 //
 // Programs decide by the code. The message is for people: it names the file, option or peer, and what to do about the
-// error if they can do something. The only exception is fiber::Cancelled (core/fiber/fiber.h).
+// error if they can do something. The only C++ exception is fiber::Cancelled (core/fiber/fiber.h).
 #pragma once
 
 #include <cstdint>

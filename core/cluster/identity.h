@@ -16,7 +16,7 @@
 //       24    8  incarnation
 //       32    8  cluster id; 0 while founding
 //       40    4  number n of members; 0 while founding, and of a node that joined later
-//     44    4  format of the data directory (data_format.h); 0: written before this field existed
+//       44    4  format of the data directory (data_format.h); 0: written before this field existed
 //       48  16n  members: node id, incarnation; ascending
 //     48+16n  8  XXH3 of everything before
 #pragma once
@@ -44,7 +44,7 @@ struct Identity {
   Incarnation incarnation_of(NodeId id) const;
 };
 
-// The id of the cluster that `members` found with so many shards. `copies`: the replication factor.
+// The id of the cluster whose founders are `members`. `shards`: the number of shards; `copies`: the replication factor.
 [[nodiscard]] ClusterId cluster_id_of(const std::vector<std::pair<NodeId, Incarnation>>& members, uint32_t shards,
                                       uint32_t copies);
 

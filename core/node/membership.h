@@ -36,7 +36,7 @@ class Membership {
   // The fiber that keeps this node's address in the shard map up to date. The replicas must be open.
   Result<void> keep_address();
 
-  // Adds a node to the shard map: see Admit. The replicas must be open. Suspends.
+  // Adds a node to the shard map: see Admit in core/transport/joining.h. The replicas must be open. Suspends.
   Result<NodeId> admit(Incarnation incarnation, const std::string& address, const std::string& rack);
 
  private:

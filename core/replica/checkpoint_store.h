@@ -5,7 +5,7 @@
 // Part::finish() syncs it, renames it and syncs the directory. Only then may the log, or anything else, refer to the
 // checkpoint.
 //
-//   auto keep = store.keep_next();             // draws an id, and protects its file from removal
+//   auto keep = store.keep_next();             // allocates an id, and protects its file from removal
 //   auto part = store.create(keep->id());
 //   part->write(bytes);
 //   part->finish();
@@ -56,7 +56,7 @@ class CheckpointStore {
     uint64_t id_;
   };
   std::shared_ptr<Keep> keep(uint64_t id) { return std::make_shared<Keep>(kept_, id); }
-  // Draws the next id.
+  // Allocates the next id.
   std::shared_ptr<Keep> keep_next() { return keep(++last_id_); }
   // Removes all checkpoint files and parts that have no Keep. Suspends.
   Result<void> remove_others();

@@ -5,7 +5,7 @@
 // log time, and Checkpointer saves the state.
 //
 //   auto replica = Replica::open(shared, config, recovered);   // `recovered`: from wal::Log::take_recovered()
-//   replica->step(message, time);                       // a message from another replica
+//   replica->step(message, time);                              // a message from another replica
 //   Call call(scheduler, group, origin, requests);
 //   replica->propose(call);                                    // or read(call), if it only reads
 //   call.wait();
@@ -152,8 +152,8 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   void snapshot_received(raft::Message message, std::shared_ptr<CheckpointStore::Keep> checkpoint,
                          std::shared_ptr<kv::StateMachine> machine);
 
-  // Suspends until the log has a durable record of this replica. Before, no file of it may exist, because after a
-  // restart nobody would know it and delete it.
+  // Suspends until the log has a durable record of this replica. Create no file of the replica earlier: after a restart
+  // the node would not know the replica, so the file would never be deleted.
   void wait_until_recorded() { log_.wait_until_durable(); }
 
   GroupId group() const { return config_.group; }

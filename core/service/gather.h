@@ -1,7 +1,8 @@
 // Combines the replies to the parts of a command into one reply; scatter.h says which commands have parts.
 //
-// Each function takes canonical replies without errors among them, and appends one reply to `out`. The caller bounds
-// the length of `out`. kCorrupt: a reply is cut off or has an unexpected type; `out` then ends with part of a reply.
+// Each function takes canonical replies (core/protocol/reply.h), none of which is an error, and appends one reply to
+// `out`. The caller bounds the length of `out`. kCorrupt: a reply is cut off or has an unexpected type; `out`
+// then ends with part of a reply.
 #pragma once
 
 #include <cstdint>

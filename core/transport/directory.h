@@ -4,7 +4,7 @@
 // nodes; then the voters that the log names must reach each other before one of them can lead and commit it. So nodes
 // are also looked up in that log. The log adds a node before a configuration names it. An entry that is never committed
 // does no harm: a node that was not admitted has no id to connect with. While the cluster is being founded there is no
-// map, and the configuration names the nodes.
+// map, and Config::cluster names the nodes.
 //
 // Up to Config::link_all_up_to nodes, all nodes are neighbours of each other. In a larger cluster the neighbours of a
 // node are the nodes that share a group with it and the members of the meta group. Members of the meta group have all

@@ -1,4 +1,4 @@
-// Knows which nodes are alive, and refuses shard map commands that contradict it.
+// Tracks which nodes are alive. Refuses shard map commands that need a dead node or take the address of a live one.
 //
 // A neighbour is a node that this one keeps a connection to, or tries to (connections.h). Only neighbours are watched
 // for silence.
@@ -26,7 +26,7 @@ class Liveness {
  public:
   Liveness(const Env& env, const Config& config) : env_(env), config_(config) {}
 
-  // The node became a neighbour, so it should be heard from now on; or it is none any more.
+  // Call watch() when the node becomes a neighbour, and ignore() when it stops being one. Silence counts from watch().
   void watch(NodeId node);
   void ignore(NodeId node) { neighbours_[node].watched = false; }
   // Bytes of the node have arrived.

@@ -11,7 +11,7 @@
 //
 // TORN OR DAMAGED
 //
-// So every sector is written only once, except that recovery may write the same bytes again, or zeros. The format makes
+// Every sector is written only once, except that recovery may write the same bytes again, or zeros. The format makes
 // sure that no sector of a frame is all zero. Hence a sector that is all zero was never written, or was discarded. A
 // disk writes a sector completely or not at all, so recovery can tell two kinds of bad frames apart:
 //
@@ -56,7 +56,7 @@
 //   state      a second copy of the state records (all records except entries), from a sector's beginning on; absent if
 //              there are none
 //   fill
-//   tail       a second copy of the header, in the last 112 bytes of the last sector; absent if there is only one
+//   tail       a second copy of the header, in the last 112 bytes of the last sector; absent in a one-sector frame
 //
 // The tail identifies a frame whose first sector is damaged. The copy of the state records has sectors of its own, so
 // damage to a single sector can lose entries, which peers have too, but not a vote, which is recorded nowhere else.

@@ -9,7 +9,8 @@
 
 namespace mneme::check {
 
-// Scratch memory that the caller reuses for all keys of a history: the cluster of each value.
+// Scratch memory that the caller reuses for all keys of a history: the cluster of each value. A cluster is the
+// operation that writes a value and the operations that read it.
 struct UniqueScratch {
   std::vector<uint32_t> cluster_of;
 };

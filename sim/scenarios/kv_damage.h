@@ -1,7 +1,7 @@
 // Records what faults have done to the disks of a kv run, and says what they may still do.
 //
-// Faults ask first, then do the damage, then report it here. The record tells later which nodes may give up, which
-// replicas count as undamaged, and which disk may be damaged next.
+// Faults ask first, then do the damage, then report it here. The record tells later which nodes may end with
+// kCorrupt, which replicas count as undamaged, and which disk may be damaged next.
 //
 // A hidden loss is data that a disk reported as durable and does not have, while the page cache still hides that. The
 // next power loss reveals it: the disk silently returns to an earlier state. kv_rollback.cc states the limit within
@@ -30,8 +30,8 @@ class KvDamage {
   // machine's disk was replaced or wiped and a group still has the former node as a member: the group would lose two
   // members.
   bool may_damage(uint32_t machine) const;
-  // Whether all founders have become members of the cluster. Before, the cluster may take an empty disk for a new
-  // founder's, as it should.
+  // Whether all founders have become members of the cluster. Until then, a founder with a wiped disk looks like one
+  // that starts for the first time, so the cluster may accept it.
   bool founded() const;
 
   // Notes that data on the machine's disk is, or may be, damaged for good.
@@ -43,7 +43,7 @@ class KvDamage {
   // Gives a machine that is down an empty disk for a new node, so that nothing on it is damaged.
   void replace_disk(uint32_t machine);
 
-  // Whether more than checkpoints was damaged.
+  // Whether anything other than a checkpoint was damaged.
   bool is_damaged(uint32_t machine) const { return disks_[machine - 1].damaged; }
   bool is_wiped(uint32_t machine) const { return disks_[machine - 1].wiped; }
   // Whether the machine's replica of the group has lost nothing: neither its log was damaged nor its checkpoint, nor
@@ -53,7 +53,8 @@ class KvDamage {
   // checkpoint was damaged there.
   bool may_give_up(uint32_t machine) const;
 
-  // Whether the limit allows the machine's disk to return to an earlier state now. Always true with limit = lifted.
+  // Whether the limit allows the machine's disk to return to an earlier state now. Always true with the option
+  // limit=lifted.
   bool may_roll_back(uint32_t machine) const;
   // From now on the disk may have a hidden loss.
   void begin_hidden_loss(uint32_t machine);

@@ -24,8 +24,8 @@ namespace mneme::sim {
 // The command that gave a key its time to live, as far as it is known. Times are the world's.
 struct Lifetime {
   int64_t ttl_ms = 0;    // 0: no time to live, or nothing is known
-  WorldTime begins = 0;  // the client called the command then, so it was executed later
-  WorldTime begun = 0;   // a replica had applied the command then
+  WorldTime begins = 0;  // earliest start of the time to live: when the client called the command
+  WorldTime begun = 0;   // latest start: when a replica had applied the command
   bool by_wall = false;  // the expiry was given as a time of day
 };
 
