@@ -1,10 +1,10 @@
 // The durable identity of a node: the incarnation of its data directory, and its cluster.
 //
 // A data directory gets a random incarnation when it is created. To found a cluster, every node in the list first
-// learns the incarnations of all others, directly from them. The cluster id is the hash of all (node id, incarnation)
-// pairs, the number of shards and the replication factor. From then on a node accepts only nodes with the known
-// incarnations. If a node's disk is wiped and the node starts again with the same flags, it has another incarnation.
-// The members refuse it, so it never votes, and the cluster cannot lose acknowledged writes through it.
+// learns the incarnations of all others, from them or from a member. The cluster id is the hash of all (node id,
+// incarnation) pairs, the number of shards and the replication factor. From then on a node accepts only nodes with the
+// known incarnations. If a node's disk is wiped and the node starts again with the same flags, it has another
+// incarnation. The members refuse it, so it never votes, and the cluster cannot lose acknowledged writes through it.
 //
 // File `identity`, always replaced as a whole. Version 1, integers little-endian:
 //

@@ -29,21 +29,38 @@ void Membership::watch(fiber::Scope& scope) {
   scope.spawn("membership", [this] { return end_when_removed(); });
 }
 
-// Founds the cluster: waits until the incarnations of all members are known, then makes this node a member for good.
-// Suspends.
-Result<void> Membership::found() {
-  std::vector<std::pair<NodeId, Incarnation>> members;
-  for (;;) {
-    members.clear();
+// Waits until the incarnations of all founders are known. Each founder tells its own. But a founder may be lost for
+// good after only some of the others have heard of it; the rest learn its incarnation from their shard map. Suspends.
+Result<std::vector<std::pair<NodeId, Incarnation>>> Membership::learn_founders() {
+  if (config_.cluster.empty()) return std::vector{std::pair(identity_.node, identity_.incarnation)};
+  shard::Map told;
+  for (Instant ask_at = env_.clock.now() + kMemberPause;;) {
+    std::vector<std::pair<NodeId, Incarnation>> founders;
     for (const Member& member : config_.cluster) {
-      Incarnation incarnation =
-          member.id == identity_.node ? identity_.incarnation : connections_.known_incarnation(member.id);
-      if (incarnation) members.emplace_back(member.id, incarnation);
+      const Incarnation incarnation = member.id == identity_.node ? identity_.incarnation
+                                      : told.node(member.id)      ? told.node(member.id)->incarnation
+                                                                  : connections_.known_incarnation(member.id);
+      if (incarnation) founders.emplace_back(member.id, incarnation);
     }
-    if (config_.cluster.empty()) members = {{identity_.node, identity_.incarnation}};
-    if (members.size() == std::max<size_t>(config_.cluster.size(), 1)) break;
-    TRY(connections_.wait_for_news());
+    if (told.cluster() && told.cluster() != cluster_id_of(founders, config_.shards, config_.replication_factor))
+      return fail(ErrorCode::kRefused, fmt::format("cluster {:016x} was founded with another --cluster, --shards or "
+                                                   "--copies: give all nodes the same",
+                                                   told.cluster().value));
+    if (founders.size() == config_.cluster.size()) return founders;
+    auto news = fiber::with_deadline(env_.scheduler, env_.clock.timers(), ask_at,
+                                     [this] { return connections_.wait_for_news(); });
+    if (news) continue;
+    if (news.error().code != ErrorCode::kTimeout) return std::unexpected(std::move(news).error());
+    for (const Member& member : config_.cluster)
+      if (!told.cluster() && connections_.known_incarnation(member.id))
+        told = joining_.fetch_map(member.address).value_or(shard::Map());
+    ask_at = env_.clock.now() + kMemberPause;
   }
+}
+
+// Founds the cluster, which makes this node a member for good. Suspends.
+Result<void> Membership::found() {
+  auto members = TRY(learn_founders());
   // If this node's disk was wiped, the others have founded the cluster with its former incarnation. Then their cluster
   // id differs from the one that this node computes.
   const ClusterId cluster = cluster_id_of(members, config_.shards, config_.replication_factor);

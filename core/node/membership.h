@@ -40,6 +40,7 @@ class Membership {
   Result<NodeId> admit(Incarnation incarnation, const std::string& address, const std::string& rack);
 
  private:
+  Result<std::vector<std::pair<NodeId, Incarnation>>> learn_founders();
   Result<void> found();
   Result<void> join();
   Result<void> check_join();

@@ -16,11 +16,22 @@ constexpr Duration kJoinTimeout = 10s;
 }  // namespace
 
 Result<NodeId> Joining::join(const env::Address& address, const std::string& own) {
+  Admitted admitted = TRY(ask_in_time(address, own));
+  const ClusterId cluster = admitted.map.cluster();
+  map_.adopt_whole_if_newer(std::move(admitted.map));
+  if (map_.map().cluster() != cluster)
+    return fail(ErrorCode::kCorrupt, "the shard map in the reply is of another cluster");
+  return admitted.id;
+}
+
+Result<shard::Map> Joining::fetch_map(const env::Address& address) { return TRY(ask_in_time(address, {})).map; }
+
+Result<Joining::Admitted> Joining::ask_in_time(const env::Address& address, const std::string& own) {
   return fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + kJoinTimeout,
                               [&] { return ask(address, own); });
 }
 
-Result<NodeId> Joining::ask(const env::Address& address, const std::string& own) {
+Result<Joining::Admitted> Joining::ask(const env::Address& address, const std::string& own) {
   const auto made =
       handshakes_.connect(address, {.purpose = protocol::Purpose::kJoin, .incarnation = identity_.incarnation});
   // A refused connection is no refusal to admit this node, so the error is not kRefused.
@@ -43,10 +54,10 @@ Result<NodeId> Joining::ask(const env::Address& address, const std::string& own)
     return fail(for_now ? ErrorCode::kUnavailable : ErrorCode::kRefused,
                 std::string(as_text(reader.raw(reader.remaining())).substr(0, limits::kMaxReasonBytes)));
   }
-  map_.adopt_whole_if_newer(TRY(shard::Map::decode(as_text(reader.raw(reader.remaining())))));
-  if (map_.map().cluster() != made->said.cluster || !map_.map().node(id))
+  shard::Map map = TRY(shard::Map::decode(as_text(reader.raw(reader.remaining()))));
+  if (map.cluster() != made->said.cluster || !map.node(id))
     return fail(ErrorCode::kCorrupt, "the shard map in the reply does not have this node");
-  return id;
+  return Admitted{id, std::move(map)};
 }
 
 Result<void> Joining::check_cluster(const env::Address& address) {

@@ -17,6 +17,7 @@ KvDamage::KvDamage(World& world, const Options& options, KvOracle& oracle, const
 bool KvDamage::may_damage(uint32_t n) const {
   if (nodes_.is_off(n)) return false;
   if (options_[KvOption::regime] == static_cast<int64_t>(Regime::kUnrestricted)) return true;
+  if (!founded() && !has_other_member(n)) return false;  // the founding needs all founders
   // A machine whose disk was replaced or wiped may have joined as a new node, and a group may have both nodes as
   // members.
   if (has_first_disk(n)) return true;
@@ -33,6 +34,16 @@ bool KvDamage::founded() const {
   for (uint32_t n = 1; n <= nodes_.founders(); ++n)
     if (has_first_disk(n) && world_.machine(n).disk().size("identity") <= kFoundingIdentityBytes) return false;
   return true;
+}
+
+// Whether an undamaged founder other than n has durably become a member, so that the others can learn from it.
+bool KvDamage::has_other_member(uint32_t n) const {
+  for (uint32_t other = 1; other <= nodes_.founders(); ++other) {
+    if (other == n || is_damaged(other)) continue;
+    for (const DiskState::File& file : world_.machine(other).disk().files())
+      if (file.path == "identity" && file.size > kFoundingIdentityBytes && !file.unsynced_name) return true;
+  }
+  return false;
 }
 
 void KvDamage::damage(uint32_t n) {

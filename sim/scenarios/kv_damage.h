@@ -73,6 +73,7 @@ class KvDamage {
     std::map<GroupId, Term> doubted_in;  // the terms of the node's replicas when the hidden loss began
   };
   bool has_first_disk(uint32_t machine) const { return !nodes_.is_replaced(machine) && !is_wiped(machine); }
+  bool has_other_member(uint32_t n) const;
   bool is_dispensable(uint32_t machine) const;
   // Whether a configuration that may be in force has the machine's node as a member.
   bool is_member(uint32_t machine, GroupId group) const;
