@@ -24,6 +24,10 @@ class PendingForwards final : private Call::Register {
   }
   // The call that waits for that batch; null: none.
   Call* find(const kv::Origin& origin) const;
+  Call* find(uint64_t request) const {
+    const auto found = waiting_.find(request);
+    return found == waiting_.end() ? nullptr : found->second;
+  }
 
   // The reply of the node that was asked; ignored if the call is settled already. `leader`: the group's leader, as that
   // node knows it; 0: not known. False: the number of replies is not that of the requests, and nothing has changed.

@@ -128,6 +128,9 @@ Result<void> Forwarding::take_reply(std::string_view body, std::string& pieces) 
     return fail(ErrorCode::kCorrupt, "a forwarded reply has no known outcome");
   }
   if (!reader.ok() || !reader.at_end()) return fail(ErrorCode::kCorrupt, "a forwarded reply is malformed");
+  if (const replica::Call* call = replicas_.forwards().find(request))
+    env::log(env_.trace, env::Level::kDebug, "peers", "group {}: n{}->here forward-reply", call->group.value,
+             call->forwarded_to.value);
   if (!replicas_.forwards().answered(request, outcome, replies, reason, leader))
     return fail(ErrorCode::kCorrupt, "a forwarded reply has another number of replies than the request");
   return {};
@@ -137,6 +140,7 @@ void Forwarding::take_request(fiber::Scope& scope, NodeId from, std::string_view
   Reader reader(body);
   const uint64_t request = reader.u64();
   const GroupId group = reader.id<GroupId>();
+  env::log(env_.trace, env::Level::kDebug, "peers", "group {}: n{}->here forward", group.value, from.value);
   auto answer = [this, from, request](const replica::Call& call) {
     if (Outbox* outbox = connections_.outbox(from)) put_reply(*outbox, request, call);
   };
