@@ -114,13 +114,15 @@ font:15px/1.5 system-ui,sans-serif}
 h1{font-size:1.15rem;font-weight:600;margin:0 0 .2rem}h1.bad{color:var(--badedge)}h1.ok{color:var(--ok)}
 p{margin:.2rem 0 1rem;color:var(--dim)}
 pre{padding:1rem;border:1px solid var(--line);border-radius:8px;overflow-x:auto;font:13px/1.55 ui-monospace,monospace}
-.scroll{overflow-x:auto;border:1px solid var(--line);border-radius:8px}
-svg{display:block}svg text{font:12px ui-monospace,monospace;fill:var(--fg)}
-.lane{stroke:var(--line)}.who{fill:var(--dim)!important}
-.op rect{fill:var(--bar);stroke:var(--edge)}.op.maybe rect{fill:var(--maybe);stroke-dasharray:4 3}
-.op.core rect{fill:var(--core);stroke:var(--coreedge);stroke-width:1.5}
-.op.bad rect{fill:var(--bad);stroke:var(--badedge);stroke-width:2}
-.op:hover rect{stroke-width:2.5}
+.timeline{display:flex;border:1px solid var(--line);border-radius:8px;font:12px/40px ui-monospace,monospace}
+.clients{padding:8px 12px;border-right:1px solid var(--line);color:var(--dim)}
+.scroll{position:relative;overflow-x:auto}svg{display:block;stroke:var(--line)}
+.op{position:absolute;box-sizing:border-box;padding:0 5px;border:1px solid var(--edge);border-radius:5px;
+background:var(--bar);line-height:28px;white-space:pre}.op:hover{z-index:2}
+.op span{position:sticky;left:6px}
+.op.maybe{background:var(--maybe);border-style:dashed}
+.op.core{background:var(--core);border-color:var(--coreedge)}
+.op.bad{z-index:1;background:var(--bad);border-color:var(--badedge);outline:1px solid var(--badedge)}
 .key span{display:inline-block;width:.9em;height:.9em;border-radius:3px;margin:0 .35em 0 1em;vertical-align:-.1em}
 )css";
 
@@ -156,32 +158,49 @@ class Timeline {
       if (op.ret != kForever) events_.push_back(op.ret);
       clients_.push_back(op.client);
     }
+    events_.push_back(kForever);
     std::ranges::sort(events_);
     std::ranges::sort(clients_);
     clients_.erase(std::ranges::unique(clients_).begin(), clients_.end());
+    place_events();
   }
 
-  std::string svg() const {
-    int width = kLeft + static_cast<int>(events_.size() + 2) * kStep;
-    int height = static_cast<int>(clients_.size()) * kLane + 16;
-    std::string out =
-        fmt::format("<div class=scroll><svg width={} height={} role=img aria-label=timeline>\n", width, height);
-    for (size_t i = 0; i < clients_.size(); ++i) {
-      int middle = 8 + static_cast<int>(i) * kLane + kLane / 2;
-      out += fmt::format("<line class=lane x1={} y1={} x2={} y2={} /><text class=who x=10 y={}>{}</text>\n", kLeft,
-                         middle, width, middle, middle + 4, client_name({.client = clients_[i]}));
-    }
-    for (OpId id : ids_) out += bar(id, width);
-    return out + "</svg></div>\n";
+  std::string html() const {
+    const int width = x_.back() + kStep;
+    const int height = static_cast<int>(clients_.size()) * kLane + 16;
+    std::string out = "<div class=timeline><div class=clients>";
+    for (uint32_t client : clients_) out += client_name({.client = client}) + "<br>";
+    out += fmt::format("</div><div class=scroll><svg width={} height={} aria-hidden=true>\n", width, height);
+    for (int y = 8 + kLane / 2; y < height; y += kLane) out += fmt::format("<path d=\"M0 {}H{}\" />\n", y, width);
+    out += "</svg>\n";
+    for (OpId id : ids_) out += bar(id);
+    return out + "</div></div>\n";
   }
 
  private:
-  static constexpr int kLeft = 60;
-  static constexpr int kStep = 26;
-  static constexpr int kLane = 40;
+  static constexpr int kStep = 12;      // the least distance between two events; all sizes are in pixels
+  static constexpr int kLane = 40;      // the line height of .timeline in kStyle
+  static constexpr int kCharacter = 8;  // no character of a label is wider
 
-  int x_of(Position at) const {
-    return kLeft + static_cast<int>(std::ranges::lower_bound(events_, at) - events_.begin() + 1) * kStep;
+  // Puts each event far enough to the right that the bars that end there have room for their labels.
+  void place_events() {
+    std::vector<std::vector<OpId>> ending(events_.size());
+    for (OpId id : ids_) ending[index_of(end_of(id))].push_back(id);
+    x_.assign(events_.size(), kStep);
+    for (size_t i = 1; i < events_.size(); ++i) {
+      x_[i] = x_[i - 1] + kStep;
+      for (OpId id : ending[i]) {
+        const Operation& op = history_.operations[id];
+        x_[i] = std::max(x_[i], x_of(op.call) + static_cast<int>(label_of(op).size()) * kCharacter);
+      }
+    }
+  }
+  size_t index_of(Position at) const {
+    return static_cast<size_t>(std::ranges::lower_bound(events_, at) - events_.begin());
+  }
+  int x_of(Position at) const { return x_[index_of(at)]; }
+  std::string label_of(const Operation& op) const {
+    return fmt::format("{} \u2192 {}", describe_call(op, history_.values), describe_reply(op, history_.values));
   }
   // Where the bar of an operation ends. Without a return, it ends at the client's next call.
   Position end_of(OpId id) const {
@@ -194,33 +213,30 @@ class Timeline {
     }
     return end;
   }
-  std::string bar(OpId id, int width) const {
+  std::string bar(OpId id) const {
     const Operation& op = history_.operations[id];
     bool violated = verdict_.answer == Answer::kViolation;
     const auto& core = verdict_.violation.core.ids;
     std::string look = op.outcome == Outcome::kOk ? "op" : "op maybe";
     if (violated && std::ranges::find(core, id) != core.end()) look += " core";
-    if (violated && id == verdict_.violation.failing) look += " bad";
+    const bool failing = violated && id == verdict_.violation.failing;
+    if (failing) look += " bad";
     auto lane = std::ranges::find(clients_, op.client) - clients_.begin();
     int x = x_of(op.call);
-    Position end = end_of(id);
-    int right = end == kForever ? width - 4 : x_of(end) - (op.ret == kForever ? 6 : 0);
-    int wide = std::max(8, right - x);
+    int width = x_of(end_of(id)) - x - (op.ret == kForever ? 4 : 0);
     int top = 8 + static_cast<int>(lane) * kLane + 5;
-    std::string label =
-        fmt::format("{} \u2192 {}", describe_call(op, history_.values), describe_reply(op, history_.values));
-    // The inner svg cuts off a label that does not fit; the tooltip shows the whole label.
+    // The browser scrolls to the element with autofocus, so the page opens at the violation without a script.
     return fmt::format(
-        "<g class=\"{}\"><title>{} {}\n{}</title><rect x={} y={} width={} height=30 rx=5 />"
-        "<svg x={} y={} width={} height=30><text x=5 y=19>{}</text></svg></g>\n",
-        look, client_name(op), escape(label), escape(span_of(op)), x, top, wide, x, top, std::max(1, wide - 3),
-        escape(label));
+        "<div class=\"{}\" title=\"{} {}\" style=\"left:{}px;top:{}px;width:{}px\"{}><span>{}</span></div>\n", look,
+        client_name(op), escape(span_of(op)), x, top, width, failing ? " tabindex=0 autofocus" : "",
+        escape(label_of(op)));
   }
 
   const History& history_;
   const Verdict& verdict_;
   std::vector<OpId> ids_;
-  std::vector<Position> events_;
+  std::vector<Position> events_;  // calls and returns in ascending order, then kForever
+  std::vector<int> x_;            // of each event
   std::vector<uint32_t> clients_;
 };
 
@@ -251,7 +267,7 @@ std::string html_page(const History& history, const Verdict& verdict, std::strin
           "<span style=\"background:var(--core)\"></span>impossible together"
           "<span style=\"background:var(--bad)\"></span>the first return that nothing explains";
     }
-    out += "</p>\n" + Timeline(history, verdict, std::move(ids)).svg();
+    out += "</p>\n" + Timeline(history, verdict, std::move(ids)).html();
   }
   return out + "</html>\n";
 }
