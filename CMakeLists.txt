@@ -89,10 +89,10 @@ endif()
 set(harness_sources cmd/build_id.cc cmd/case_file.cc cmd/check.cc cmd/common.cc cmd/corpus.cc cmd/decision.cc cmd/explain.cc
                     cmd/explain_page.cc cmd/failure.cc cmd/harness.cc cmd/harness_main.cc cmd/merge.cc cmd/process.cc cmd/replay.cc cmd/scenarios.cc
                     cmd/seed_lanes.cc cmd/seed_part.cc cmd/seed_process.cc cmd/shrink.cc cmd/sim.cc
-                    cmd/stopped_run.cc cmd/story.cc cmd/time_travel.cc)
+                    cmd/recorded_run.cc cmd/stopped_run.cc cmd/story.cc cmd/time_travel.cc cmd/trial_pool.cc)
 set(page ${PROJECT_SOURCE_DIR}/cmd/page)
-add_custom_command(OUTPUT page_template.cc DEPENDS ${page}/explain.html ${page}/explain.css ${page}/explain.js
-                                                   ${PROJECT_SOURCE_DIR}/cmd/embed_page.cmake
+file(GLOB page_sources CONFIGURE_DEPENDS ${page}/*)
+add_custom_command(OUTPUT page_template.cc DEPENDS ${page_sources} ${PROJECT_SOURCE_DIR}/cmd/embed_page.cmake
                    COMMAND ${CMAKE_COMMAND} -DPAGE=${page}/explain -DOUTPUT=page_template.cc
                            -P ${PROJECT_SOURCE_DIR}/cmd/embed_page.cmake)
 add_library(mneme_harness STATIC ${harness_sources} ${PROJECT_BINARY_DIR}/page_template.cc)

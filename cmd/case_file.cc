@@ -16,6 +16,8 @@ namespace mneme::cmd {
 
 namespace {
 
+constexpr std::string_view kLastLine = "# end of the case";
+
 std::string option_line(const sim::OptionSpec& spec, int64_t value) {
   const std::string text = spec.text(value);
   return spec.named() ? fmt::format("{} = \"{}\"\n", spec.name, text) : fmt::format("{} = {}\n", spec.name, text);
@@ -99,22 +101,30 @@ Result<void> read_end(const toml::node& node, sim::PlanEdits& edits) {
   return {};
 }
 
-// Reads one key of the file, except `system`, into the case.
+Result<void> read_shrunk_from(const toml::node& node, Case& c) {
+  const toml::node_view<const toml::node> list(node);
+  const int64_t faults = list[0].value_or(int64_t{-1});
+  const int64_t operations = list[1].value_or(int64_t{-1});
+  if (faults < 0 || operations < 0) return wrong(node, "shrunk_from must be two whole numbers, such as [38, 412]");
+  c.shrunk_from = {static_cast<size_t>(faults), static_cast<size_t>(operations)};
+  return {};
+}
+
+// Reads one key of the file, except `format` and `system`, into the case.
 Result<void> read_key(std::string_view key, const toml::node& node, Case& c) {
   if (key == "branches") return read_branches(node, c.recipe.branches);
   if (key == "options") return read_options(node, c.recipe.options);
   if (key == "plan" || key == "remove") return read_edits(key, node, c.recipe.edits);
   if (key == "end") return read_end(node, c.recipe.edits);
-  if (key == "format") {
-    if (node.value<int64_t>() != 1) return wrong(node, "this build reads cases of format 1", ErrorCode::kUnsupported);
-  } else if (key == "build" || key == "scenario" || key == "property") {
+  if (key == "shrunk_from") return read_shrunk_from(node, c);
+  if (key == "build" || key == "scenario" || key == "property") {
     auto text = node.value_exact<std::string>();
     if (!text) return wrong(node, fmt::format("{} must be text in quotes", key));
     (key == "build" ? c.build : key == "scenario" ? c.recipe.scenario : c.property) = *text;
-  } else if (key == "seed") {
+  } else if (key == "seed" || key == "timing") {
     auto seed = node.value_exact<int64_t>();
-    if (!seed || *seed < 0) return wrong(node, "seed must be a whole number");
-    c.recipe.seed = static_cast<uint64_t>(*seed);
+    if (!seed || *seed < 0) return wrong(node, fmt::format("{} must be a whole number", key));
+    (key == "seed" ? c.recipe.seed : c.recipe.timing) = static_cast<uint64_t>(*seed);
   } else if (key == "trace_hash") {
     auto text = node.value_exact<std::string>();
     if (!text || text->size() != 16 ||
@@ -128,9 +138,9 @@ Result<void> read_key(std::string_view key, const toml::node& node, Case& c) {
     if (!number || *number < 0) return wrong(node, fmt::format("{} must be a whole number", key));
     (key == "cpu_ms" ? c.cpu_ms : key == "faults" ? c.faults : c.operations) = static_cast<uint64_t>(*number);
   } else {
-    static constexpr std::string_view kKeys[] = {"format", "build",    "system",  "scenario",  "seed",   "property",
-                                                 "judge",  "branches", "end",     "cpu_ms",    "faults", "operations",
-                                                 "keep",   "remove",   "options", "trace_hash"};
+    static constexpr std::string_view kKeys[] = {
+        "format", "build",  "system",     "scenario", "seed",   "property",    "judge",  "branches", "end",
+        "cpu_ms", "faults", "operations", "plan",     "timing", "shrunk_from", "remove", "options",  "trace_hash"};
     return wrong(node, fmt::format("unknown key '{}'{}", key, suggestion(key, kKeys)), ErrorCode::kUnsupported);
   }
   return {};
@@ -150,6 +160,7 @@ std::string text_of(const sim::Recipe& recipe) {
         {"faults", &edits.written->faults},
         {"operations", &edits.written->operations}};
     for (const auto& [name, lines] : lists) {
+      if (lines->empty()) continue;
       table += fmt::format("{} = [\n", name);
       for (const std::string& line : *lines) table += fmt::format("  \"{}\",{}\n", line, meanings[line]);
       table += "]\n";
@@ -169,10 +180,12 @@ std::string text_of(const sim::Recipe& recipe) {
 }  // namespace
 
 std::string to_text(const Case& c) {
-  std::string out = "# mneme case\nformat = 1\n";
+  std::string out = "# mneme case\nformat = 2\n";
   out += fmt::format(
       "build = \"{}\"\nsystem = \"{}\"\nscenario = \"{}\"\nseed = {}\nproperty = \"{}\"\ntrace_hash = \"{:016x}\"\n",
       c.build, c.recipe.system->name, c.recipe.scenario, c.recipe.seed, c.property, c.trace_hash);
+  if (c.recipe.timing != 0) out += fmt::format("timing = {}\n", c.recipe.timing);
+  if (c.shrunk_from) out += fmt::format("shrunk_from = [{}, {}]\n", c.shrunk_from->faults, c.shrunk_from->operations);
   if (!c.recipe.branches.empty()) {
     out += "branches = [";
     for (const sim::Branch& branch : c.recipe.branches) out += fmt::format("\"{}\", ", sim::to_text({branch}));
@@ -182,10 +195,13 @@ std::string to_text(const Case& c) {
   if (c.cpu_ms > 0) out += fmt::format("cpu_ms = {}\nfaults = {}\noperations = {}\n", c.cpu_ms, c.faults, c.operations);
   if (c.recipe.edits.end != INT64_MAX) out += fmt::format("end = \"{}ms\"\n", c.recipe.edits.end / sim::kMillisecond);
   out += "\n[options]\n";
-  const sim::Options& options = c.recipe.options;
+  const bool sparse = c.recipe.edits.written.has_value();
+  const sim::Options& given = c.recipe.options;
+  const sim::Options options = sparse ? given.expand(sim::Fate(c.recipe.seed)).value_or(given) : given;
   for (size_t i = 0; i < options.table().size(); ++i)
-    if (options.given(i)) out += option_line(options.table()[i], options.at(i));
-  return out + text_of(c.recipe);
+    if (options.given(i) && !(sparse && options.at(i) == options.table()[i].benign()))
+      out += option_line(options.table()[i], options.at(i));
+  return fmt::format("{}{}\n{}\n", out, text_of(c.recipe), kLastLine);
 }
 
 Result<void> save_case(const std::string& path, const Case& c) {
@@ -220,6 +236,13 @@ Result<Case> load_case(const Harness& harness, const std::string& path) {
   for (const char* needed : {"format", "seed"})
     if (!table.contains(needed))
       return fail(ErrorCode::kInvalid, fmt::format("{} is not a case: it has no {}", path, needed));
+  const int64_t format = table["format"].value_or(int64_t{0});
+  if (format != 1 && format != 2)
+    return at_line(table.get("format")->source().begin.line, "this build reads cases of formats 1 and 2",
+                   ErrorCode::kUnsupported);
+  if (format == 2 && !text.contains(kLastLine))
+    return at_line(std::ranges::count(text, '\n'),
+                   fmt::format("the file may be cut off; if it is complete, add the line '{}'", kLastLine));
   const sim::SystemKind* system = &harness.systems.front();
   if (const toml::node* named = table.get("system")) {
     const std::string name = named->value_or(std::string());
@@ -229,8 +252,11 @@ Result<Case> load_case(const Harness& harness, const std::string& path) {
                      fmt::format("this program has no system '{}'{}", name, suggestion(name, harness.system_names())));
   }
   Case c{.recipe = system->recipe()};
+  if (format == 2 && table.contains("plan"))
+    for (size_t i = 0; i < system->options->size(); ++i)
+      c.recipe.options.fix((*system->options)[i].name, (*system->options)[i].benign());
   for (auto& [key, node] : table) {
-    if (key == "system") continue;
+    if (key == "system" || key == "format") continue;
     if (auto read = read_key(key.str(), node, c); !read)
       return fail(read.error().code, fmt::format("{}:{}", path, read.error().message));
   }

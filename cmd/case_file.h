@@ -2,11 +2,13 @@
 // on any machine.
 //
 //   # mneme case
-//   format = 1
+//   format = 2
 //   build = "..."
 //   system = "kv"                 default: the first system of the program
 //   scenario = "kv"
 //   seed = 1187
+//   timing = 17                   other latencies, timers and schedule than those of the seed; default: 0, the seed's
+//   shrunk_from = [38, 412]       faults and operations before `mneme shrink`
 //   property = "linearizable"     what failed, so that a replay can tell whether it fails again; "": nothing
 //   trace_hash = "16 hex digits"
 //   branches = ["n3:election_won:28.4s:2"]      see sim/run/branching.h; default: none
@@ -15,7 +17,8 @@
 //   cpu_ms = 120                  what the run costs, with the next two; written by `corpus add`, default: unknown
 //   faults = 38                   faults that struck
 //   operations = 412              operations of clients
-//   [options]                     all options, with the values that the seed has drawn
+//   [options]                     all options, with the values that the seed has drawn. With [plan]: only those that
+//                                 differ from a benign run (OptionSpec::benign)
 //   nodes = 3
 //   [remove]                      faults and operations that the run leaves out of what the seed draws
 //   faults = [1003]
@@ -24,11 +27,15 @@
 //   faults = ["26.1s power_losses on=n1 for=3.287s"]                       are explained in sim/faults/words.h
 //   operations = ["16.214s c8.102 SET k1"]                                                 and sim/scenarios/plan.h
 //   clients = ["c8 session"]
+//   # end of the case             shows that the file is complete
+//
+// Format 1 is read, too. It has no last line, and the seed draws all options that are missing.
 #pragma once
 
 #include <string>
 
 #include "cmd/harness.h"
+#include "sim/run/draft.h"
 
 namespace mneme::cmd {
 
@@ -41,6 +48,7 @@ struct Case {
   uint64_t cpu_ms = 0;  // what the run costs; 0: unknown, and so are the next two
   uint64_t faults = 0;
   uint64_t operations = 0;
+  std::optional<sim::PlanSize> shrunk_from = {};
 };
 
 std::string to_text(const Case& c);

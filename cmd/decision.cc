@@ -7,10 +7,9 @@
 #include <nlohmann/json.hpp>
 #include <tuple>
 
-#include "cmd/process.h"
 #include "cmd/seed_lanes.h"
+#include "cmd/trial_pool.h"
 #include "core/base/text.h"
-#include "sim/run/shrink.h"
 
 namespace mneme::cmd {
 
@@ -32,29 +31,20 @@ struct Tried {
   bool decided() const { return passing <= kMostPassing; }
 };
 
-Tried continue_from(sim::WorldTime moment, const Case& failing, const std::string& signature, unsigned jobs) {
+Tried continue_from(sim::WorldTime moment, const sim::Recipe& failing, const sim::RunResult& failed, TrialPool& pool) {
   Tried tried;
-  std::map<uint64_t, bool> failed;  // by number
-  const LanePlan plan{.run =
-                          [&](uint64_t number) {
-                            Case c = failing;
-                            c.recipe.redraw = {moment, number};
-                            return c;
-                          },
-                      .last = kContinuations,
-                      .lanes = std::min<unsigned>(jobs, kContinuations)};
-  run_lanes(
-      plan,
-      [&](const SeedOutcome& outcome) {
-        failed[outcome.number] =
-            outcome.result.verdict == sim::RunVerdict::kFailed && sim::signature_of(outcome.result) == signature;
-        while (failed.contains(tried.runs + 1)) {
-          if (!failed[++tried.runs] && ++tried.passing == 1) tried.first_passing = tried.runs;
-          if (!tried.decided() && tried.runs >= kFewest) return false;
-        }
-        return true;
-      },
-      [] { return !interrupted; });
+  auto continuation = [&](size_t nth) {
+    sim::Recipe recipe = failing;
+    recipe.redraw = {moment, nth + 1};
+    return recipe;
+  };
+  auto take = [&](size_t, const sim::RunResult& result) {
+    ++tried.runs;
+    tried.passing += sim::signature_of(result) != sim::signature_of(failed);
+    if (result.verdict == sim::RunVerdict::kPassed && tried.first_passing == 0) tried.first_passing = tried.runs;
+    return tried.decided() || tried.runs < kFewest;
+  };
+  pool({kContinuations, continuation, take});
   return tried;
 }
 
@@ -77,7 +67,7 @@ std::string in_words(const RecordedRun& run, const LogLine& line) {
 // Returns the most important of the servers' lines at this time.
 TimedText line_at(const RecordedRun& run, const Story& story, sim::WorldTime at) {
   auto weight = [&](const LogLine& line) {
-    return std::tuple(line.level, story.concerns(line.text), line.area != "net");
+    return std::tuple(line.level, story.concerns(line.text), line.area == "draw", line.area != "net");
   };
   const LogLine* best = nullptr;
   for (const LogLine& line : run.lines)
@@ -88,7 +78,7 @@ TimedText line_at(const RecordedRun& run, const Story& story, sim::WorldTime at)
 // How much a line tells about what a machine does: 2 for notable lines of servers and for operations of clients, 0 for
 // messages and files.
 int importance(const RecordedRun& run, const LogLine& line) {
-  if (line.area == "net" || line.area == "disk") return 0;
+  if (line.area == "net" || line.area == "disk" || line.area == "draw") return 0;
   return is_of_server(run, line) ? 1 + is_notable(line) : line.area == "client" ? 2 : 0;
 }
 
@@ -111,7 +101,7 @@ std::optional<TimedText> first_difference(const RecordedRun& failing, const Reco
       const auto differs = std::ranges::mismatch(lines, others, {}, without_latency, without_latency).in1;
       if (differs != lines.end() && (!first || (*differs)->at < first->at)) first = *differs;
     }
-    if (first) return TimedText{first->at, in_words(passing, *first)};
+    if (first && (first->at <= story.violated || least == 0)) return TimedText{first->at, in_words(passing, *first)};
   }
   return {};
 }
@@ -121,19 +111,21 @@ std::optional<TimedText> first_difference(const RecordedRun& failing, const Reco
 std::optional<Decision> find_decision(const RecordedRun& run, const Story& story, const Case& c, unsigned jobs) {
   const sim::RunResult& result = run.outcome.result;
   if (result.events > kMostEvents || result.property == "hang") return {};
-  const std::string signature = sim::signature_of(result);
+  TrialPool pool(c.black_box_only, jobs);
   std::map<sim::WorldTime, Tried> tried;
-  auto decided = [&](sim::WorldTime at) {
-    return (tried[at] = continue_from(at, c, signature, jobs > 0 ? jobs : usable_cores())).decided();
-  };
+  auto decided = [&](sim::WorldTime at) { return (tried[at] = continue_from(at, c.recipe, result, pool)).decided(); };
 
   // At `low` the failure can be avoided, at `high` it is decided.
   sim::WorldTime low = 0, high = story.violated + 1;
   if (decided(0)) high = 0;
+  // If servers tell what their messages carry, the other messages only keep connections alive.
+  auto matters = [&](const LogLine& line) {
+    return is_of_server(run, line) && story.concerns(line.text) && (story.parts.empty() || line.area != "net");
+  };
   for (const bool notable : {true, false}) {
     std::vector<sim::WorldTime> times;
     for (const LogLine& line : run.lines)
-      if (is_of_server(run, line) && is_notable(line) >= notable && line.at > low && line.at < high &&
+      if (matters(line) && is_notable(line) >= notable && line.at > low && line.at < high &&
           (times.empty() || line.at > times.back()))
         times.push_back(line.at);
     // Most failures are decided at a notable line, so the second search begins right after it.
@@ -157,11 +149,12 @@ std::optional<Decision> find_decision(const RecordedRun& run, const Story& story
   for (const auto& [at, continuations] : tried) {
     decision.probability.emplace_back(
         at, static_cast<double>(continuations.runs - continuations.passing) / static_cast<double>(continuations.runs));
-    if (continuations.passing > 0) passing.recipe.redraw = {at, continuations.first_passing};
+    if (continuations.first_passing > 0) passing.recipe.redraw = {at, continuations.first_passing};
   }
   decision.probability.emplace_back(story.violated, 1);
-  if (passing.recipe.redraw.nth > 0)
-    decision.neighbour = first_difference(run, record_run(passing.recipe, !c.black_box_only), story);
+  if (passing.recipe.redraw.nth == 0) return decision;
+  decision.passing = passing.recipe;
+  decision.neighbour = first_difference(run, record_run(passing.recipe, !c.black_box_only), story);
   return decision;
 }
 

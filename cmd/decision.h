@@ -29,9 +29,9 @@ struct TimedText {
 };
 
 struct Decision {
-  std::optional<TimedText> at;  // none: with these faults and operations, nearly all runs fail
-  std::optional<TimedText>
-      neighbour;  // of the continuations that pass, the one that leaves the run last: its first difference
+  std::optional<TimedText> at;         // none: with these faults and operations, nearly all runs fail
+  std::optional<sim::Recipe> passing;  // of the continuations that pass, the one that leaves the run last
+  std::optional<TimedText> neighbour;  // its first difference
   std::vector<std::pair<sim::WorldTime, double>> probability;  // by time
 };
 

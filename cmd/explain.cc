@@ -12,13 +12,14 @@
 #include "cmd/failure.h"
 #include "cmd/seed_lanes.h"
 #include "cmd/shrink.h"
+#include "cmd/trial_pool.h"
 #include "core/base/text.h"
 
 namespace mneme::cmd {
 
 namespace {
 
-constexpr size_t kMostSteps = 11;  // on the terminal, where everything together has at most 25 lines
+constexpr size_t kScreenLines = 25;
 constexpr size_t kLineWidth = 100;
 
 struct ExplainFlags : ShrinkFlags {
@@ -29,15 +30,8 @@ struct ExplainFlags : ShrinkFlags {
 struct Explained {
   Case c;
   std::string path;  // of the case, or the seed: the argument of `replay`
-  bool small;        // so all of its faults are needed
   sim::PlanSize needed, planned;
 };
-
-sim::PlanSize size_of(sim::Recipe recipe, bool complete) {
-  if (complete) recipe.edits = {};
-  const sim::RunPlan plan = recipe.system->plan(recipe, recipe.options.expand(sim::Fate(recipe.seed)).value()).value();
-  return {plan.faults.size(), plan.operations.size()};
-}
 
 std::string needs(const Explained& what) {
   std::string out = fmt::format("{} of {} faults", grouped(what.needed.faults), grouped(what.planned.faults));
@@ -46,51 +40,72 @@ std::string needs(const Explained& what) {
   return out;
 }
 
-// Leaves out the least important steps, of these the earliest.
-std::vector<Step> most_important(std::vector<Step> steps) {
-  while (steps.size() > kMostSteps) steps.erase(std::ranges::min_element(steps, {}, &Step::kind));
-  return steps;
+std::string cut(std::string line, size_t width = kLineWidth) {
+  return line.size() > width ? line.substr(0, width - 3) + "..." : line;
 }
 
-std::string cut(std::string line) { return line.size() > kLineWidth ? line.substr(0, kLineWidth - 3) + "..." : line; }
+size_t count_lines(std::string_view text) { return static_cast<size_t>(std::ranges::count(text, '\n')); }
 
-void print_story(const Explained& what, const sim::RunResult& result, const Story& story,
-                 const std::optional<Decision>& decision, const std::string& html) {
-  const Colors c = colors_for(STDOUT_FILENO);
-  std::string keys;
-  for (const std::string& key : story.keys)
-    keys += (keys.empty() ? story.keys.size() > 1 ? ", keys " : ", key " : ", ") + key;
-  fmt::print("{}FAIL{} {}   {}{}{}{}\n", c.red, c.reset, name_of(what.c.recipe.seed, what.c.recipe.branches), c.bold,
-             result.property, c.reset, keys);
-  fmt::print("{}\n", wrapped("  " + result.summary.substr(0, 280), 2));
-
-  const std::vector<Step> steps = most_important(story.steps);
+// A line for each step. A note stands at the right, or on a line of its own if there is no room.
+std::string text_of(const std::vector<Step>& steps, const Colors& c) {
   size_t width = 0, digits = 0;
   for (const Step& step : steps) {
     width = std::max(width, step.machine.size());
     digits = std::max(digits, format_seconds(step.at).size());
   }
+  std::string text;
   for (const Step& step : steps) {
     std::string line =
         cut(fmt::format("    {:>{}}  {:<{}}  {}", format_seconds(step.at), digits, step.machine, width, step.text));
-    if (step.kind == Step::Kind::kFault && what.small && line.size() + 8 <= kLineWidth)
-      line = fmt::format("{:<92}  needed", line);
-    fmt::print("{}{}{}\n", step.kind == Step::Kind::kOperation ? c.bold : "", line, c.reset);
+    if (!step.note.empty()) {
+      const bool fits = line.size() + 2 + step.note.size() <= kLineWidth;
+      line += fmt::format("{}{:>{}}", fits ? "" : "\n", cut(step.note), fits ? kLineWidth - line.size() : kLineWidth);
+    }
+    text += fmt::format("{}{}{}\n", step.kind == Step::Kind::kOperation ? c.bold : "", line, c.reset);
   }
-  if (steps.size() < story.steps.size()) fmt::print("    and {} more\n", story.steps.size() - steps.size());
+  return text;
+}
+
+// Leaves out the least important steps, of these the earliest, until the text has at most `lines` lines.
+std::string most_important(const std::vector<Step>& all, size_t lines, const Colors& c) {
+  std::vector<Step> steps = all;
+  auto text = [&] {
+    return text_of(steps, c) +
+           (steps.size() < all.size() ? fmt::format("    and {} more\n", all.size() - steps.size()) : "");
+  };
+  while (steps.size() > lines || (!steps.empty() && count_lines(text()) > lines))
+    steps.erase(std::ranges::min_element(steps, {}, &Step::kind));
+  return text();
+}
+
+void print_story(const Explained& what, const sim::RunResult& result, const Story& story,
+                 const std::optional<Decision>& decision, const std::string& html) {
+  constexpr size_t kThreeLines = 260;
+  const Colors c = colors_for(STDOUT_FILENO);
+  std::string where = result.part.empty() ? "" : ", " + result.part;
+  if (!story.keys.empty())
+    where = fmt::format(", key{} {}", story.keys.size() > 1 ? "s" : "", fmt::join(story.keys, ", "));
+  const std::string head =
+      fmt::format("{}FAIL{} {}   {}{}{}{}\n{}\n", c.red, c.reset, name_of(what.c.recipe.seed, what.c.recipe.branches),
+                  c.bold, result.property, c.reset, where, wrapped("  " + cut(result.summary, kThreeLines), 2));
+  std::string foot;
   if (result.evidence.empty()) {
-    std::string details = result.details;
-    size_t end = 0;
-    for (int n = 0; n < 4 && end != details.npos; ++n) end = details.find('\n', end + 1);
-    fmt::print("{}", indented(details.substr(0, end)));
+    foot = indented(result.details);
+    while (count_lines(foot) > 4) foot.resize(foot.rfind('\n', foot.size() - 2) + 1);
   }
-  if (what.small) fmt::print("  needs {}\n", needs(what));
-  if (decision) fmt::print("{}{}{}\n", c.bold, cut("  " + in_words(*decision)), c.reset);
+  if (!result.cause.empty())
+    foot += fmt::format("{}{}{}\n", c.bold, wrapped("  why: " + cut(result.cause, kThreeLines), 4), c.reset);
+  foot += fmt::format("  needs {}\n", needs(what));
+  if (decision) foot += cut("  " + in_words(*decision)) + "\n";
   if (decision && decision->neighbour)
-    fmt::print("{}\n", cut(fmt::format("  the nearest run that passes differs first at {}: {}",
-                                       format_seconds(decision->neighbour->at), decision->neighbour->text)));
-  fmt::print("  see   {} replay {} --trace\n", program, what.path);
-  if (!html.empty()) fmt::print("  page  {}\n", html);
+    foot += wrapped(fmt::format("  the nearest run that passes differs first at {}: {}",
+                                format_seconds(decision->neighbour->at), cut(decision->neighbour->text)),
+                    4) +
+            "\n";
+  foot += fmt::format("  see   {} replay {} --trace\n", program, what.path);
+  if (!html.empty()) foot += fmt::format("  page  {}\n", html);
+  const size_t used = std::min(count_lines(head + foot), kScreenLines);
+  fmt::print("{}{}{}", head, most_important(story.steps, kScreenLines - used, c), foot);
 }
 
 nlohmann::ordered_json to_json(const Explained& what, const sim::RunResult& result, const Story& story,
@@ -100,7 +115,8 @@ nlohmann::ordered_json to_json(const Explained& what, const sim::RunResult& resu
     steps.push_back({{"s", static_cast<double>(step.at) / 1e9},
                      {"kind", name_of(step.kind)},
                      {"machine", step.machine},
-                     {"text", step.text}});
+                     {"text", step.text},
+                     {"note", step.note}});
   auto probability = nlohmann::ordered_json::array();
   if (decision)
     for (const auto& [at, share] : decision->probability) probability.push_back({static_cast<double>(at) / 1e9, share});
@@ -109,6 +125,7 @@ nlohmann::ordered_json to_json(const Explained& what, const sim::RunResult& resu
           {"property", result.property},
           {"keys", story.keys},
           {"summary", result.summary},
+          {"why", result.cause},
           {"faults", what.needed.faults},
           {"operations", what.needed.operations},
           {"from", {{"faults", what.planned.faults}, {"operations", what.planned.operations}}},
@@ -121,31 +138,39 @@ nlohmann::ordered_json to_json(const Explained& what, const sim::RunResult& resu
 int run_explain(const ExplainFlags& flags, const Harness& harness) {
   auto found = find_case_to_shrink(flags, harness);
   if (!found) return found.error();
-  Explained what{.c = *found, .path = flags.what, .small = found->recipe.edits.written.has_value()};
-  if (!what.small) {
+  Explained what{.c = *found, .path = flags.what};
+  if (!found->recipe.edits.written) {
     const auto shrunk = shrink_case(*found, flags);
     if (!shrunk) return shrunk.error();
     if (interrupted) return kInterrupted;
-    what = {.c = shrunk->small, .path = shrunk->path, .small = true};
+    what = {.c = shrunk->small, .path = shrunk->path};
   }
   const RecordedRun run = record_run(what.c.recipe, !what.c.black_box_only);
   const sim::RunResult& result = run.outcome.result;
   if (result.verdict != sim::RunVerdict::kFailed)
     return complain(kNotReproduced, fmt::format("{} does not fail, so there is nothing to explain", flags.what));
-  what.needed = size_of(what.c.recipe, false);
-  what.planned = size_of(what.c.recipe, true);
+  const sim::Draft plan(what.c.recipe);
+  what.needed = plan.size();
+  what.planned = what.c.shrunk_from.value_or(plan.size());
 
-  const Story story = tell(run);
+  Story story = tell(run);
+  TrialPool pool(what.c.black_box_only, flags.jobs);
+  add_necessity(story, run, plan, sim::find_necessity(plan, result, std::ref(pool)));
   const std::optional<Decision> decision = find_decision(run, story, what.c, flags.jobs);
   nlohmann::ordered_json json = to_json(what, result, story, decision);
   if (!flags.html.empty()) {
     nlohmann::ordered_json head = json;
     head["decision"] = decision ? in_words(*decision) : "";
-    head["needs"] = what.small ? needs(what) : "";
+    head["needs"] = needs(what);
     head["replay"] = fmt::format("{} replay {} --trace", program, what.path);
     head["build"] = build_id();
+    auto with_states = [&](const sim::Recipe& recipe) {
+      return record_run(recipe, !what.c.black_box_only, &story.keys);
+    };
+    std::optional<RecordedRun> passing;
+    if (decision && decision->neighbour) passing = with_states(*decision->passing);
     std::ofstream file(flags.html, std::ios::trunc);
-    file << explain_page(run, story, std::move(head));
+    file << explain_page(with_states(what.c.recipe), passing ? &*passing : nullptr, story, std::move(head));
     file.close();
     if (!file) return complain(kIo, fmt::format("cannot write {}", flags.html));
     json["html"] = flags.html;

@@ -31,7 +31,7 @@ Result<sim::RunPlan> plan(const sim::Recipe& recipe, const sim::Options& options
   for (uint32_t client = 0; client < planned.clients.size(); ++client) {
     plan.clients.push_back(sim::words_of(planned.clients[client], client + 1));
     for (const sim::PlannedOp& op : planned.clients[client].operations)
-      plan.operations.push_back({client, op.nth, op.at, sim::text_of(op, client + 1), sim::words_of(op, client + 1)});
+      plan.operations.push_back(sim::to_client_operation(op, client + 1));
   }
   return plan;
 }
@@ -46,7 +46,8 @@ sim::SystemKind kv_system() {
           .plan = plan,
           .servers = [](const sim::Options& options) { return sim::fault_targets(options, 0).servers; },
           .probes = kCoreProbes,
-          .workload = workload};
+          .workload = workload,
+          .combine = sim::combine_writes};
 }
 
 }  // namespace mneme::cmd

@@ -21,6 +21,7 @@ void lane_main(const LanePlan& plan, unsigned lane, bool second, int fd) {
     const Case c = plan.run(number);
     sim::RunHooks hooks;
     hooks.white_box = !c.black_box_only;
+    if (plan.cut) hooks.until = c.recipe.edits.end - 1;
     const Branching branching = second ? Branching::kReplay : Branching::kFork;
     for (SeedOutcome& outcome : run_in_children(c.recipe, hooks, plan.energy, branching)) {
       outcome.number = number;

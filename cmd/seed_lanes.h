@@ -27,6 +27,7 @@ struct LanePlan {
   uint64_t energy = 0;                        // limit of branches per seed
   bool verify = false;                        // also start the second lanes
   std::vector<std::string> worker_arguments;  // of `sim-lane`: those that describe the recipe
+  bool cut = false;                           // as in sim::Trials
 };
 
 // Becomes 1 at SIGINT or SIGTERM, from the first call of run_lanes() on.

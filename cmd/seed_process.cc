@@ -68,6 +68,8 @@ std::string encode(const SeedOutcome& o) {
   w.blob(o.result.property);
   w.blob(o.result.summary);
   w.blob(o.result.details);
+  w.blob(o.result.cause);
+  w.blob(o.result.part);
   w.u64(o.result.events);
   w.u64(o.result.operations);
   w.u64(o.result.unknown);
@@ -86,6 +88,12 @@ std::string encode(const SeedOutcome& o) {
     w.blob(one.reply);
     w.blob(one.possible);
     w.blob(one.part);
+    w.u64(one.effects.size());
+    for (const sim::Effect& effect : one.effects) {
+      w.i64(effect.at);
+      w.u32(effect.server);
+      w.blob(effect.text);
+    }
   }
   w.blob(o.result.history);
   w.u64(o.result.struck.size());
@@ -115,6 +123,8 @@ bool decode(std::string_view frame, SeedOutcome& o) {
   o.result.property = r.blob();
   o.result.summary = r.blob();
   o.result.details = r.blob();
+  o.result.cause = r.blob();
+  o.result.part = r.blob();
   o.result.events = r.u64();
   o.result.operations = r.u64();
   o.result.unknown = r.u64();
@@ -133,6 +143,12 @@ bool decode(std::string_view frame, SeedOutcome& o) {
     one.reply = r.blob();
     one.possible = r.blob();
     one.part = r.blob();
+    for (uint64_t effects = r.u64(); effects > 0 && r.ok(); --effects) {
+      sim::Effect& effect = one.effects.emplace_back();
+      effect.at = r.i64();
+      effect.server = r.u32();
+      effect.text = r.blob();
+    }
   }
   o.result.history = r.blob();
   for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) o.result.struck.emplace_back(r.blob());

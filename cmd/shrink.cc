@@ -14,76 +14,14 @@
 #include "cmd/decision.h"
 #include "cmd/failure.h"
 #include "cmd/harness.h"
-#include "cmd/process.h"
 #include "cmd/seed_lanes.h"
+#include "cmd/trial_pool.h"
 #include "core/base/text.h"
+#include "sim/run/necessity.h"
 
 namespace mneme::cmd {
 
 namespace {
-
-using Clock = std::chrono::steady_clock;
-
-// Runs recipes in parallel and looks for the first that fails in the wanted way.
-class Search {
- public:
-  Search(const Case& original, unsigned jobs, Clock::time_point end) : original_(original), jobs_(jobs), end_(end) {}
-
-  void want(std::string signature) { signature_ = std::move(signature); }
-
-  std::optional<size_t> first_failing(const std::vector<sim::Recipe>& candidates) {
-    enum class Known : uint8_t { kNo, kFails, kOther };
-    std::vector<Known> known(candidates.size(), Known::kNo);
-    std::optional<size_t> found;
-    if (stopped()) return {};
-    const LanePlan plan{.run =
-                            [&](uint64_t number) {
-                              Case c = original_;
-                              c.recipe = candidates[number];
-                              return c;
-                            },
-                        .first = 0,
-                        .last = candidates.size() - 1,
-                        .lanes = std::min<unsigned>(jobs_, static_cast<unsigned>(candidates.size()))};
-    run_lanes(
-        plan,
-        [&](const SeedOutcome& outcome) {
-          ++runs_;
-          cpu_us_ += outcome.cpu_us;
-          known[outcome.number] = fails(outcome) ? Known::kFails : Known::kOther;
-          for (size_t i = 0; i < known.size() && known[i] != Known::kNo; ++i) {
-            if (known[i] != Known::kFails) continue;
-            found = i;
-            return false;
-          }
-          return true;
-        },
-        [&] { return !stopped(); });
-    return found;
-  }
-
-  bool stopped() const { return interrupted || Clock::now() >= end_; }
-  uint64_t runs() const { return runs_; }
-  double cpu_s() const { return static_cast<double>(cpu_us_) / 1e6; }
-
- private:
-  bool fails(const SeedOutcome& outcome) const {
-    return (outcome.crashed || outcome.result.verdict == sim::RunVerdict::kFailed) &&
-           sim::signature_of(outcome.result) == signature_;
-  }
-
-  const Case& original_;
-  unsigned jobs_;
-  Clock::time_point end_;
-  std::string signature_;
-  uint64_t runs_ = 0;
-  int64_t cpu_us_ = 0;
-};
-
-void show(sim::PlanSize size, const Search& search) {
-  show_progress(fmt::format("{} faults and {} operations left after {} runs, {:.1f} s of CPU", size.faults,
-                            size.operations, search.runs(), search.cpu_s()));
-}
 
 constexpr size_t kColumns = 100;
 
@@ -93,7 +31,7 @@ void print_timed(const std::multimap<sim::WorldTime, std::string>& lines) {
   size_t shown = 0;
   for (const auto& [at, text] : lines) {
     if (++shown > kMost) break;
-    fmt::print("    {:>9}  {}\n", format_seconds(at), text.substr(0, kColumns - 15));
+    fmt::print("{}\n", wrapped(fmt::format("    {:>9}  {}", format_seconds(at), text), 17));
   }
   if (lines.size() > kMost) fmt::print("    and {} more\n", lines.size() - kMost);
 }
@@ -116,30 +54,25 @@ void print_evidence(const sim::RunResult& result) {
   if (lines.empty()) fmt::print("{}", indented(result.details));
 }
 
-// Prints the faults and operations that the failure needs, except for operations that print_evidence() has shown.
-void print_needed(const sim::Shrunk& shrunk, const sim::RunResult& result) {
+// Prints the faults and operations that the failure needs.
+void print_needed(const sim::Shrunk& shrunk, const sim::Necessity& notes) {
   fmt::print("  needs {} of {} faults", grouped(shrunk.to.faults), grouped(shrunk.from.faults));
   if (shrunk.from.operations > 0)
     fmt::print(" and {} of {} operations", grouped(shrunk.to.operations), grouped(shrunk.from.operations));
   fmt::print("\n");
-  const sim::Recipe& recipe = shrunk.recipe;
-  const sim::RunPlan plan = recipe.system->plan(recipe, recipe.options.expand(sim::Fate(recipe.seed)).value()).value();
+  const sim::Draft plan(shrunk.recipe);
   std::multimap<sim::WorldTime, std::string> lines;
-  for (const sim::FaultPtr& fault : plan.faults) {
-    const auto limit = shrunk.limits.find(fault->item);
-    std::string line = fmt::format("{:<44}  needed", fault->text());
-    if (limit != shrunk.limits.end() && line.size() + limit->second.size() + 17 <= kColumns)
-      line += ", " + limit->second;
-    lines.emplace(fault->at, std::move(line));
-  }
-  for (const sim::ClientOperation& op : plan.operations)
-    if (std::ranges::find(result.evidence, op.text, &sim::Evidence::text) == result.evidence.end())
-      lines.emplace(op.at, op.text);
+  auto add = [&](sim::WorldTime at, const std::string& text, const std::string& note) {
+    lines.emplace(at, note.empty() ? text : fmt::format("{:<40}  {}", text, note));
+  };
+  for (size_t i = 0; i < plan.faults.size(); ++i) add(plan.faults[i]->at, plan.faults[i]->text(), notes.faults[i]);
+  for (size_t i = 0; i < plan.operations.size(); ++i)
+    add(plan.operations[i].at, plan.operations[i].text, notes.operations[i]);
   print_timed(lines);
 }
 
-void print_text(const SmallCase& done, const std::optional<Decision>& decision) {
-  const sim::RunResult& result = done.result;
+void print_text(const SmallCase& done, const sim::RunResult& result, const sim::Necessity& notes,
+                const std::optional<Decision>& decision) {
   const sim::Recipe& recipe = done.shrunk.recipe;
   std::set<std::string> keys;
   for (const sim::Evidence& one : result.evidence) keys.insert(one.key);
@@ -153,10 +86,11 @@ void print_text(const SmallCase& done, const std::optional<Decision>& decision) 
              fits ? done.path : "", fits ? kColumns - used : 0);
   fmt::print("{}\n", wrapped("  " + result.summary, 2));
   print_evidence(result);
-  print_needed(done.shrunk, result);
+  if (!result.cause.empty()) fmt::print("{}\n", wrapped("  why: " + result.cause, 4));
+  print_needed(done.shrunk, notes);
   if (decision) fmt::print("{}\n", wrapped("  " + in_words(*decision), 4));
   fmt::print("  found in {} runs, {:.1f} s of CPU time{}\n", done.runs, done.cpu_s,
-             done.stopped ? "; the search was stopped, so a smaller case may exist" : "");
+             done.shrunk.complete ? "" : "; the search reached its limit, so a smaller case may exist");
   fmt::print("  replay   {0} replay {1} --trace\n  see      {0} explain {1} --html report.html\n", program, done.path);
 }
 
@@ -167,10 +101,8 @@ int run_shrink(const ShrinkFlags& flags, const Harness& harness) {
   if (!done) return done.error();
   const sim::Shrunk& shrunk = done->shrunk;
   std::optional<Decision> decision;
-  if (!done->stopped) {
-    const RecordedRun run = record_run(shrunk.recipe, !original->black_box_only);
-    decision = find_decision(run, tell(run), done->small, flags.jobs);
-  }
+  const RecordedRun run = record_run(shrunk.recipe, !original->black_box_only);
+  if (!done->stopped) decision = find_decision(run, tell(run), done->small, flags.jobs);
   if (flags.json) {
     print_object({{"case", done->path},
                   {"property", done->small.property},
@@ -179,11 +111,14 @@ int run_shrink(const ShrinkFlags& flags, const Harness& harness) {
                   {"decisions", shrunk.disturbances},
                   {"from", {{"faults", shrunk.from.faults}, {"operations", shrunk.from.operations}}},
                   {"decided", to_json(decision ? decision->at : std::nullopt)},
+                  {"complete", shrunk.complete},
                   {"runs", done->runs},
                   {"cpu_s", done->cpu_s}});
     return interrupted ? kInterrupted : kViolated;
   }
-  print_text(*done, decision);
+  TrialPool pool(original->black_box_only, flags.jobs);
+  const sim::RunResult& result = run.outcome.result;
+  print_text(*done, result, sim::find_necessity(sim::Draft(shrunk.recipe), result, std::ref(pool)), decision);
   return interrupted ? kInterrupted : kViolated;
 }
 
@@ -198,6 +133,7 @@ std::expected<Case, int> find_case_to_shrink(const ShrinkFlags& flags, const Har
 }
 
 std::expected<SmallCase, int> shrink_case(const Case& c, const ShrinkFlags& flags) {
+  using Clock = TrialPool::Clock;
   Clock::time_point end = Clock::time_point::max();
   if (!flags.limit.empty()) {
     const auto limit = parse_duration(flags.limit);
@@ -215,31 +151,33 @@ std::expected<SmallCase, int> shrink_case(const Case& c, const ShrinkFlags& flag
         complain(kNotReproduced,
                  fmt::format("{}{} does not fail", std::filesystem::exists(flags.what) ? "" : "seed ", flags.what)));
 
-  Search search(c, flags.jobs > 0 ? flags.jobs : usable_cores(), end);
-  search.want(sim::signature_of(failed));
-  sim::Shrinker shrinker(
-      c.recipe, failed, [&](const std::vector<sim::Recipe>& candidates) { return search.first_failing(candidates); },
-      [&](sim::PlanSize size) { show(size, search); });
-  SmallCase done{.small = c, .shrunk = shrinker.run()};
+  TrialPool pool(c.black_box_only, flags.jobs, end);
+  const auto shrunk = sim::shrink(c.recipe, failed, std::ref(pool), [&](sim::PlanSize size) {
+    show_progress(fmt::format("{} faults and {} operations left after {} runs, {:.1f} s of CPU", size.faults,
+                              size.operations, pool.runs(), static_cast<double>(pool.cpu_us()) / 1e6));
+  });
   show_progress("");
-  if (!done.shrunk.recipe.edits.written)
+  if (interrupted && !shrunk) return std::unexpected(kInterrupted);
+  if (pool.stopped() && !shrunk)
+    return std::unexpected(complain(kUsage, fmt::format("--for {} is too short for a single attempt", flags.limit)));
+  if (!shrunk)
     return std::unexpected(complain(
-        interrupted ? kInterrupted : kNotReproduced,
+        kNotReproduced,
         fmt::format("{} fails only with exactly its latencies and timeouts, so nothing can be left out", flags.what)));
 
+  SmallCase done{.small = c, .shrunk = *shrunk};
+  done.small.shrunk_from = c.shrunk_from.value_or(shrunk->from);
   done.small.recipe = done.shrunk.recipe;
   const SeedOutcome last = run_in_child(done.small.recipe, hooks);
-  done.result = last.result;
   done.small.build = build_id();
   done.small.property = last.result.property;
   done.small.trace_hash = last.result.trace_hash;
   done.path = std::filesystem::path(flags.folder) / (run_name(done.small.recipe) + "-small.case");
   if (auto saved = save_case(done.path, done.small); !saved)
     return std::unexpected(complain(kIo, saved.error().message));
-  done.runs = search.runs() + 2;
-  done.cpu_s = search.cpu_s() + static_cast<double>(original.cpu_us + last.cpu_us) / 1e6;
-  done.stopped = search.stopped();
-  if (done.stopped) done.shrunk.limits.clear();  // the last ones were not tried
+  done.runs = pool.runs() + 2;
+  done.cpu_s = static_cast<double>(pool.cpu_us() + original.cpu_us + last.cpu_us) / 1e6;
+  done.stopped = pool.stopped();
   return done;
 }
 

@@ -27,10 +27,9 @@ struct SmallCase {
   Case small;
   std::string path = {};  // of its file
   sim::Shrunk shrunk;
-  sim::RunResult result = {};  // of the small case
   uint64_t runs = 0;
   double cpu_s = 0;
-  bool stopped = false;  // by --for or a signal, so a smaller case may exist
+  bool stopped = false;  // by --for or a signal
 };
 
 // On an error, both print it and return the exit code.

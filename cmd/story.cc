@@ -1,6 +1,4 @@
 #include <fmt/format.h>
-#include <sys/mman.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <map>
@@ -8,60 +6,11 @@
 
 #include "cmd/common.h"
 #include "cmd/explain.h"
-#include "core/base/check.h"
 #include "core/base/text.h"
 
 namespace mneme::cmd {
 
 namespace {
-
-// Writes the trace to a file in memory, because the run has a process of its own, which may crash.
-class TraceFile final : public sim::Recorder {
- public:
-  TraceFile() : file_(::memfd_create("trace", MFD_CLOEXEC)) { CHECK(file_ >= 0); }
-  ~TraceFile() override { ::close(file_); }
-  void machine(uint32_t actor, std::string_view name) override { line(-1, actor, env::Level::kError, "", name); }
-  void line(sim::WorldTime at, uint32_t actor, env::Level level, std::string_view area,
-            std::string_view text) override {
-    if (++lines_ > kMostLines) return;
-    std::string bytes;
-    Writer w(bytes);
-    w.i64(at);
-    w.u32(actor);
-    w.u8(static_cast<uint8_t>(level));
-    w.blob(area);
-    w.blob(text);
-    write_all(file_, bytes);
-  }
-
-  void read(RecordedRun& run) const {
-    std::string bytes(static_cast<size_t>(::lseek(file_, 0, SEEK_END)), '\0');
-    for (size_t at = 0; at < bytes.size();) {
-      const ssize_t got = ::pread(file_, bytes.data() + at, bytes.size() - at, static_cast<off_t>(at));
-      CHECK(got > 0);
-      at += static_cast<size_t>(got);
-    }
-    for (Reader r(bytes); !r.at_end();) {
-      const sim::WorldTime at = r.i64();
-      const uint32_t actor = r.u32();
-      const auto level = static_cast<env::Level>(r.u8());
-      std::string area(r.blob());
-      std::string text(r.blob());
-      if (!r.ok()) break;  // the run crashed while it wrote this line
-      if (at >= 0) {
-        run.lines.push_back({at, actor, level, std::move(area), std::move(text)});
-      } else {
-        run.machines.resize(std::max<size_t>(run.machines.size(), actor + 1));
-        run.machines[actor] = std::move(text);
-      }
-    }
-  }
-
- private:
-  static constexpr size_t kMostLines = 3'000'000;  // for runs that hang
-  int file_;
-  size_t lines_ = 0;
-};
 
 // Lists machines: "n1 to n5", or "n1, n2, n4".
 std::string list(const std::vector<std::string>& machines) {
@@ -97,8 +46,8 @@ bool is_fault(const LogLine& line) {
 }
 bool is_election(const LogLine& line) { return line.text.starts_with("became leader of "); }
 
-// Adds the operation: its call, the attempts after the first one, and its return. A short operation is one step, unless
-// one of `others` happened meanwhile.
+// Adds the operation: its call, its last attempt if there were several, and its return. A short operation is one step,
+// unless one of `others` happened meanwhile.
 void add_operation(const RecordedRun& run, const sim::Evidence& evidence, const std::vector<Step>& others,
                    std::vector<Step>& steps) {
   const size_t space = evidence.text.find(' ');
@@ -113,7 +62,7 @@ void add_operation(const RecordedRun& run, const sim::Evidence& evidence, const 
     if (line.at < evidence.called || line.area != "client" || run.machines[line.actor] != client) continue;
     if (line.at == evidence.returned && line.text.starts_with(call + " -> ")) returned = line.text;  // has the server
     if (line.text.starts_with("sends " + call) && (open || line.at <= evidence.returned))
-      attempts.push_back({line.at, Step::Kind::kOperation, client, "again " + line.text});
+      attempts.push_back({line.at, Step::Kind::kOperation, client, line.text});
   }
   constexpr sim::WorldTime kShort = 100 * sim::kMillisecond;
   const bool one_step = open || (evidence.returned - evidence.called < kShort && attempts.size() < 2 &&
@@ -121,8 +70,12 @@ void add_operation(const RecordedRun& run, const sim::Evidence& evidence, const 
                                    return step.at > evidence.called && step.at < evidence.returned;
                                  }));
   if (!one_step) steps.push_back({evidence.called, Step::Kind::kOperation, client, "calls " + call});
-  if (attempts.size() > 1) steps.insert(steps.end(), attempts.begin() + 1, attempts.end());
-  steps.push_back({one_step ? evidence.called : evidence.returned, Step::Kind::kOperation, client, returned});
+  if (attempts.size() > 1) steps.emplace_back(attempts.back()).text += fmt::format(" (attempt {})", attempts.size());
+  for (const sim::Effect& effect : evidence.effects)
+    steps.push_back(
+        {effect.at, Step::Kind::kEffect, effect.server == 0 ? "" : run.machines[effect.server], effect.text});
+  steps.push_back({open ? evidence.called : evidence.returned, Step::Kind::kOperation, client, returned,
+                   evidence.possible.empty() ? "" : "possible: " + evidence.possible});
 }
 
 // Makes one step of machines that start again one after the other.
@@ -144,15 +97,6 @@ void join_restarts(std::vector<Step>& steps) {
 
 }  // namespace
 
-RecordedRun record_run(const sim::Recipe& recipe, bool white_box) {
-  TraceFile trace;
-  RecordedRun run{run_in_child(recipe, {.recorder = &trace, .white_box = white_box})};
-  trace.read(run);
-  if (const auto options = recipe.options.expand(sim::Fate(recipe.seed)))
-    run.servers = recipe.system->servers(*options);
-  return run;
-}
-
 bool Story::concerns(std::string_view text) const {
   if (parts.empty() || std::ranges::any_of(parts, [&](const std::string& part) { return names(text, part); }))
     return true;
@@ -164,10 +108,10 @@ bool Story::concerns(std::string_view text) const {
 Story tell(const RecordedRun& run) {
   const sim::RunResult& result = run.outcome.result;
   Story story;
-  story.violated = result.found_at;
+  story.violated = sim::violated_at(result);
+  if (!result.part.empty()) story.parts.push_back(result.part);
   story.from = INT64_MAX;
   for (const sim::Evidence& one : result.evidence) {
-    story.violated = std::max({story.violated, one.called, one.returned});
     story.from = std::min(story.from, one.called);
     auto add = [](std::vector<std::string>& to, const std::string& what) {
       if (!what.empty() && std::ranges::find(to, what) == to.end()) to.push_back(what);
@@ -206,12 +150,57 @@ Story tell(const RecordedRun& run) {
   const std::vector<Step> others = steps;
   for (const sim::Evidence& one : result.evidence) add_operation(run, one, others, steps);
   std::ranges::stable_sort(steps, {}, &Step::at);
+  auto same = [](const Step& a, const Step& b) { return a.at == b.at && a.machine == b.machine && a.text == b.text; };
+  steps.erase(std::ranges::unique(steps, same).begin(), steps.end());
   join_restarts(steps);
   return story;
 }
 
+namespace {
+
+// A client calls an operation later than planned if it has to connect, or to open a session, first.
+sim::WorldTime called_at(const RecordedRun& run, const sim::ClientOperation& op) {
+  const size_t space = op.text.find(' ');
+  for (const LogLine& line : run.lines)
+    if (line.at >= op.at && line.area == "client" && run.machines[line.actor] == op.text.substr(0, space) &&
+        line.text == "calls" + op.text.substr(space))
+      return line.at;
+  return op.at;
+}
+
+}  // namespace
+
+void add_necessity(Story& story, const RecordedRun& run, const sim::Draft& plan, const sim::Necessity& notes) {
+  for (Step& step : story.steps)
+    for (size_t i = 0; i < plan.faults.size(); ++i)
+      if (step.kind == Step::Kind::kFault && step.at == plan.faults[i]->at &&
+          step.text == fault_in_words(plan.faults[i]->text()))
+        step.note = notes.faults[i];
+  const auto end = std::ssize(story.steps);
+  std::vector<sim::Evidence> told = run.outcome.result.evidence;
+  for (size_t i = plan.operations.size(); i-- > 0;) {
+    const sim::ClientOperation& op = plan.operations[i];
+    // The plan's text and the run's may differ after client and command. An operation is never called much too early.
+    const size_t space = op.text.find(' ');
+    const std::string_view begin = std::string_view(op.text).substr(0, op.text.find(' ', space + 1) + 1);
+    const auto same = std::ranges::find_if(told, [&](const sim::Evidence& one) {
+      return one.key == op.key && one.text.starts_with(begin) && one.called + sim::kMillisecond >= op.at &&
+             (one.text == op.text || std::ranges::count(plan.operations, one.text, &sim::ClientOperation::text) == 0);
+    });
+    if (same != told.end())
+      told.erase(same);
+    else if (op.at <= story.violated && !notes.operations[i].empty())
+      story.steps.insert(story.steps.begin() + end, {called_at(run, op), Step::Kind::kContext, op.text.substr(0, space),
+                                                     "calls" + op.text.substr(space), notes.operations[i]});
+  }
+  std::ranges::stable_sort(story.steps, {}, &Step::at);
+  if (const auto first = std::ranges::find(story.steps, Step::Kind::kContext, &Step::kind); first != story.steps.end())
+    story.from = std::min(story.from, first->at);
+}
+
 std::string_view name_of(Step::Kind kind) {
-  static constexpr std::string_view kNames[] = {"other", "restart", "election", "fault", "operation"};
+  static constexpr std::string_view kNames[] = {"other",  "restart", "context",  "election",
+                                                "effect", "fault",   "operation"};
   return kNames[static_cast<size_t>(kind)];
 }
 

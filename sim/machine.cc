@@ -16,6 +16,7 @@ class MachineRandom final : public env::Random {
   uint64_t draw(Site site, uint64_t about, uint64_t) override {
     machine_.process()->check_alive();
     World& world = machine_.world();
+    if (site == Site::kElectionTimeout) world.trace().detail(machine_.actor(), "draw", "draws an election timeout");
     return world.choose(Choice::kCore, key(site), machine_.draws_at(site, about).draws.next(world.now()), about);
   }
   bool rarely(Site site, uint64_t cause) override {
@@ -26,8 +27,12 @@ class MachineRandom final : public env::Random {
     Machine::SiteDraws& draws = machine_.draws_at(site);
     if (draws.cause == cause) return draws.fires;  // one decision, however often core asks for it
     draws.cause = cause;
-    return draws.fires = world.chance(options.rarely_fires_ppm * weight_of(site), Choice::kCoreRarelyFires, key(site),
-                                      draws.rare.next(world.now()));
+    draws.fires = world.chance(options.rarely_fires_ppm * weight_of(site), Choice::kCoreRarelyFires, key(site),
+                               draws.rare.next(world.now()));
+    if (draws.fires)
+      world.trace().detail(machine_.actor(), "draw", "takes the rare path of BUGGIFY site {}",
+                           static_cast<uint32_t>(site));
+    return draws.fires;
   }
 
  private:

@@ -45,6 +45,8 @@ struct OptionSpec {
   std::string_view what;
 
   bool named() const { return unit.find('|') != std::string_view::npos; }
+  // The value in a run without faults and disturbances. A case with a written plan lists only other values.
+  int64_t benign() const { return section == "faults" && lowest == 0 ? 0 : from; }
   // A value as it is written, without a unit.
   std::string text(int64_t value) const;
   // The values that may be written, for people: "a whole number from 1 to 9, in ms".

@@ -78,6 +78,7 @@ add_test(NAME sim_replay COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/replay.py
 add_test(NAME sim_time_travel COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/time_travel.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_shrink COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/shrink.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_explain COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/explain.py $<TARGET_FILE:mneme>)
+add_test(NAME sim_page COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/page.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_corpus COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/corpus.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_reports COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/reports.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_ci_files COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/ci_files.py $<TARGET_FILE:mneme>)

@@ -41,7 +41,7 @@ class Observer {
   // The replica was removed or replaced while the node goes on.
   virtual void replica_removed(NodeId /*node*/, GroupId /*group*/) {}
   // The state at index `applied` answered a batch of reads.
-  virtual void read_served(GroupId /*group*/, const kv::Origin& /*origin*/, LogIndex /*applied*/) {}
+  virtual void read_served(NodeId /*node*/, GroupId /*group*/, const kv::Origin& /*origin*/, LogIndex /*applied*/) {}
 };
 
 }  // namespace mneme::replica

@@ -390,7 +390,7 @@ bool Replica::serve(Call& call) {
     call.settle(Outcome::kNotDone, "only the leader can expire keys");
     return true;
   }
-  if (observer_) observer_->read_served(config_.group, call.origin, machine().applied());
+  if (observer_) observer_->read_served(id().node(), config_.group, call.origin, machine().applied());
   call.settle(Outcome::kDone);
   return true;
 }

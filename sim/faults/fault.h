@@ -121,7 +121,11 @@ struct FaultParameter {
   int64_t highest = 0;
   std::span<const std::string_view> names = {};
 
-  int64_t weakest() const { return std::clamp<int64_t>(0, lowest, highest); }  // kTime, kNumber, kFlag
+  // True if a value nearer to weakest() makes the fault weaker.
+  bool is_amount() const { return type == Type::kTime || type == Type::kNumber || type == Type::kFlag; }
+  int64_t weakest() const { return std::clamp<int64_t>(0, lowest, highest); }
+  // How exactly thresholds are searched: to 5 % or 1 ms.
+  int64_t precision() const { return std::max<int64_t>(type == Type::kTime ? kMillisecond : 1, std::abs(value) / 20); }
 };
 
 // Shows the parameters of a fault, one after the other, to a function that may change their values.

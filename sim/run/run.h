@@ -37,10 +37,21 @@ struct Recipe {
   Options options;  // as given; a run draws the others for the seed
   PlanEdits edits = {};
   Branches branches = {};
+  // Not 0: the run has the seed's options and plan, but other latencies, timers, schedule and disk damage.
+  uint64_t timing = 0;
   Redraw redraw = {};  // case files do not have this
+
+  uint64_t world_seed() const { return timing == 0 ? seed : fold(mix(seed), timing); }
 };
 
 enum class RunVerdict : uint8_t { kPassed = 0, kFailed = 1, kInconclusive = 2 };
+
+// A moment in which a server executed a client operation: its linearization point, if there is only one.
+struct Effect {
+  WorldTime at = 0;
+  uint32_t server = 0;  // the machine
+  std::string text;     // "answers GET k3 from its state at index 5"
+};
 
 // A client operation that takes part in a violation.
 struct Evidence {
@@ -51,14 +62,17 @@ struct Evidence {
   std::string reply = {};     // "5"; may be empty if a log line has it: "GET k3 -> 5"
   std::string possible = {};  // of the operation whose reply is impossible: what the key can have held, "7 or 9"
   std::string part = {};      // how log lines name the part of the system that has the key: "group 2"; empty: unknown
+  std::vector<Effect> effects = {};  // by time; empty: unknown
 };
 
 struct RunResult {
   RunVerdict verdict = RunVerdict::kPassed;
-  bool cut = false;      // RunHooks::until ended the run before anything was found, so `verdict` means nothing
-  std::string property;  // the property that is violated or undecided
-  std::string summary;   // one line about the violation
-  std::string details;   // several lines: the operations involved, or the state of the servers
+  bool cut = false;        // RunHooks::until ended the run before anything was found, so `verdict` means nothing
+  std::string property;    // the property that is violated or undecided
+  std::string summary;     // one line about the violation
+  std::string details;     // several lines: the operations involved, or the state of the servers
+  std::string cause = {};  // a sentence about what the servers did wrong, if more is known than the summary says
+  std::string part = {};   // in which the violation was found, as in Evidence
   uint64_t events = 0;
   uint64_t operations = 0;               // client operations that were recorded
   uint64_t unknown = 0;                  // of these, the ones with an unknown outcome
@@ -97,7 +111,9 @@ struct ClientOperation {
   uint32_t nth = 0;     // from 0
   WorldTime at = 0;
   std::string text;   // "c3 SET k1 c3.17"
-  std::string words;  // for WrittenPlan::operations
+  std::string words;  // for WrittenPlan::operations, without the time
+  std::string key;
+  std::string simplest;  // `words` of the same operation without details, such as the size of its value
 };
 
 // What is planned before a run begins.
@@ -124,6 +140,9 @@ struct SystemKind {
   std::span<const Probe> probes;  // that its runs can reach, in the order of reports
   // Describes the workload that the options give, for the summary of many runs; may be empty.
   std::function<std::string(const Options&)> workload;
+  // Returns one operation that writes as many bytes as these, which have the same key and are sorted by time. May be
+  // empty.
+  std::function<ClientOperation(std::span<const ClientOperation>)> combine = {};
 
   Recipe recipe(uint64_t seed = 1) const { return {this, name, seed, Options(*options)}; }
 };

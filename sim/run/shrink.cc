@@ -1,296 +1,401 @@
 #include "sim/run/shrink.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
-#include <cctype>
 #include <map>
-#include <sstream>
+#include <set>
 #include <utility>
 
-#include "core/base/check.h"
+#include "sim/faults/faults.h"
 #include "sim/faults/words.h"
+#include "sim/run/variation.h"
 
 namespace mneme::sim {
 
 namespace {
 
-constexpr std::string_view kDisturbing[] = {"network", "disk", "schedule"};  // sections of options
+// Costs are counted in events. A million take about a CPU second.
+constexpr uint64_t kCostOfRun = 5000;               // starting a process and its machines
+constexpr uint64_t kCostOfOperation = 3;            // planning it
+constexpr uint64_t kBudgetToLeaveOut = 32'000'000;  // passes 1 to 5
+constexpr uint64_t kBudget = 35'000'000;
 
+constexpr size_t kFewItems = 16;  // up to so many, trying each by itself pays
+constexpr size_t kManyItems = 800;
+constexpr size_t kTriesPerItem = 100;              // in pass 5, since the last success
+constexpr WorldTime kSlack = 1000 * kMillisecond;  // after the violation, which other timing may delay
+
+constexpr std::string_view kDisturbing[] = {"network", "disk", "schedule"};  // sections of options
 // From the one that destroys least to the one that destroys most.
 constexpr std::string_view kByDestruction[] = {"partitions", "pauses", "kills", "power_losses", "blackouts"};
 
-RunPlan plan_of(const Recipe& recipe, const Options& options) {
-  return recipe.system->plan(recipe, options).value();  // the recipe has run, so it has no mistake
+bool is_ambush(const FaultPtr& fault) { return dynamic_cast<const Ambush*>(fault.get()) != nullptr; }
+
+class Shrinker {
+ public:
+  Shrinker(const Recipe& recipe, const RunResult& failed, const RunTrials& run_trials,
+           const std::function<void(PlanSize)>& progress)
+      : best_(recipe), failed_(failed), signature_(signature_of(failed)), run_trials_(run_trials), progress_(progress) {
+    for (size_t i = 0; i < best_.faults.size(); ++i) {
+      if (!is_ambush(best_.faults[i])) continue;
+      const std::shared_ptr<Fault> ambush = fault_from(words_of(*best_.faults[i]), best_.kinds, best_.targets).value();
+      ambush->server = 1;  // an ambush chooses its own server, and other servers may be taken away
+      ambushes_.push_back(ambush);
+    }
+  }
+  std::optional<Shrunk> run();
+
+ private:
+  using Change = std::function<void(Draft&)>;
+  // A parameter of the fault at a place in Draft::faults.
+  using Parameter = std::pair<size_t, FaultParameter>;
+
+  std::optional<size_t> attempt(size_t count, const std::function<void(Draft&, size_t nth)>& change);
+  bool attempt(const Change& change) {
+    return attempt(1, [&](Draft& draft, size_t) { change(draft); }).has_value();
+  }
+  bool attempt_retimed(size_t count, const std::function<void(Draft&, Variation&)>& change);
+  void apply_most(const std::vector<Change>& changes);
+  bool is_spent() const { return stopped_ || cost_ >= budget_; }
+
+  bool write_down();
+  void fix_ambushes();
+  void end_early();
+  void begin_late();
+  void lower_options(bool by_section);
+  void lower_options_retimed(bool disturbances);
+  void drop_faults(uint64_t (*group_of)(const Fault&));
+  void drop_operations(std::string (*group_of)(const ClientOperation&));
+  void drop_windows();
+  void drop_items();
+  void weaken_kind(size_t fault);
+  void spare_machines(const Parameter& machines);
+  void lower(const std::vector<Parameter>& equal);
+  void weaken();
+  void simplify_clients();
+
+  Draft best_;        // the smallest failing run so far
+  RunResult failed_;  // its result
+  const std::string signature_;
+  const RunTrials& run_trials_;
+  const std::function<void(PlanSize)>& progress_;
+  std::vector<FaultPtr> ambushes_;  // that a Variation may lay again
+  uint64_t variations_ = 0;         // numbers that are used up
+  uint64_t cost_ = 0;
+  uint64_t budget_ = kBudgetToLeaveOut;
+  bool stopped_ = false;  // by the user
+};
+
+// Tries `count` changes to best_, each by itself. Keeps the first with which the run still fails, and returns its
+// number.
+std::optional<size_t> Shrinker::attempt(size_t count, const std::function<void(Draft&, size_t)>& change) {
+  if (is_spent() || count == 0) return {};
+  auto changed = [&](size_t nth) {
+    Draft draft = best_;
+    change(draft, nth);
+    return draft;
+  };
+  const bool cut = best_.base.edits.end != INT64_MAX && fails_before_end(best_.base, failed_);
+  std::optional<size_t> found;
+  auto take = [&](size_t nth, const RunResult& result) {
+    cost_ += kCostOfRun + result.events + kCostOfOperation * best_.operations.size();
+    if (signature_of(result) != signature_) return !is_spent();
+    const Draft draft = changed(nth);
+    if ((cut && !fails_before_end(draft.base, result)) || (!draft.is_fair() && best_.is_fair())) return !is_spent();
+    found = nth;
+    best_ = Draft(draft.recipe());
+    best_.clients = draft.clients;  // a plan also lists those that have no line
+    failed_ = result;
+    progress_(best_.size());
+    return false;
+  };
+  stopped_ = !run_trials_({count, [&](size_t nth) { return changed(nth).recipe(); }, take, cut});
+  return found;
 }
 
-// Keeps what is planned from `begin` on, and moves it so that `begin` becomes `new_begin`.
-Recipe cut(Recipe recipe, WorldTime begin, WorldTime new_begin) {
-  WrittenPlan& plan = *recipe.edits.written;
-  for (std::set<std::string>* lines : {&plan.faults, &plan.operations}) {
-    std::set<std::string> moved;
-    for (const std::string& line : *lines) {
-      const WorldTime at = parse_line(line)->at;
-      if (at >= begin) moved.insert(time_text(at - begin + new_begin) + line.substr(time_text(at).size()));
-    }
-    *lines = std::move(moved);
+// Tries the change with up to `count` other timings.
+bool Shrinker::attempt_retimed(size_t count, const std::function<void(Draft&, Variation&)>& change) {
+  const uint64_t first = std::exchange(variations_, variations_ + count);
+  const auto found = attempt(count, [&](Draft& draft, size_t nth) {
+    Variation variation(draft.base.seed, first + nth);
+    change(draft, variation);
+    variation.retime(draft, ambushes_);
+  });
+  if (found) end_early();
+  return found.has_value();
+}
+
+// Applies as many of the changes as possible. Tries all together first. From then on, it doubles the number of changes
+// that it tries together after each success, and halves it after each failure, so that neither long runs of changes
+// that work nor long runs of changes that do not cost much.
+void Shrinker::apply_most(const std::vector<Change>& changes) {
+  size_t count = changes.size();
+  for (size_t at = 0; at < changes.size() && !is_spent();) {
+    // All that will be tried as long as nothing works, so that processors can work ahead.
+    std::vector<std::span<const Change>> tries;
+    for (count = std::min(count, changes.size() - at); count > 1; count /= 2) tries.emplace_back(&changes[at], count);
+    for (size_t next = at; next < changes.size(); ++next) tries.emplace_back(&changes[next], 1);
+    const auto found = attempt(tries.size(), [&](Draft& draft, size_t nth) {
+      for (const Change& change : tries[nth]) change(draft);
+    });
+    if (!found) return;
+    at = static_cast<size_t>(&tries[*found].back() - changes.data()) + 1;
+    count = *found == 0 ? 2 * tries[0].size() : std::max<size_t>(tries[*found].size() / 2, 1);
   }
-  if (recipe.edits.end != INT64_MAX) recipe.edits.end += new_begin - begin;
-  return recipe;
+}
+
+// --- Passes 1 and 2
+
+std::vector<FaultPtr> faults_that_struck(const Draft& draft, const RunResult& result) {
+  std::vector<FaultPtr> faults;
+  for (const std::string& line : result.struck) faults.push_back(fault_from(line, draft.kinds, draft.targets).value());
+  return faults;
+}
+
+// Ambushes become the faults in which they ended, so that these still strike when their triggers are left out.
+bool Shrinker::write_down() {
+  auto as_struck = [&](Draft& draft) { draft.faults = faults_that_struck(draft, failed_); };
+  return attempt(as_struck) || attempt([](Draft&) {}) ||
+         attempt_retimed(kTriesPerItem, [&](Draft& draft, Variation&) { as_struck(draft); });
+}
+
+void Shrinker::fix_ambushes() {
+  ambushes_.clear();
+  if (std::ranges::none_of(best_.faults, is_ambush)) return;
+  if (attempt([&](Draft& draft) { draft.faults = faults_that_struck(draft, failed_); })) drop_items();
+}
+
+void Shrinker::end_early() {
+  const WorldTime violated = violated_at(failed_);
+  const std::vector<WorldTime> times = best_.times();
+  const WorldTime planned_end = std::min(best_.base.edits.end, best_.targets.until);
+  // A violation after the healing moves with the end, so the last item is the better guide then.
+  const WorldTime last = violated >= 0 && violated < planned_end ? violated : times.empty() ? 0 : times.back();
+  const WorldTime end = (last + kSlack) / kMillisecond * kMillisecond;
+  if (end + kSlack / 2 >= planned_end && (times.empty() || times.back() <= last)) return;
+  attempt(3, [&](Draft& draft, size_t nth) {
+    if (nth == 0) draft.drop(last + 1, INT64_MAX);
+    draft.base.edits.end = std::min(draft.base.edits.end, nth == 2 ? end + 4 * kSlack : end);
+  });
+}
+
+void Shrinker::begin_late() {
+  constexpr WorldTime kStarted = 1500 * kMillisecond;
+  constexpr size_t kTries = 16;
+  for (const WorldTime length : {2000, 6000}) {
+    const WorldTime begin = std::min(violated_at(failed_), best_.targets.until) - length * kMillisecond;
+    if (begin < 2 * kStarted) return;
+    auto keep_last_seconds = [&](Draft& draft, Variation&) {
+      draft.drop(0, begin);
+      draft.move([&](WorldTime at) { return at - begin + kStarted; });
+    };
+    if (attempt_retimed(kTries, keep_last_seconds)) return;
+  }
+}
+
+// --- Passes 3, 4 and 7
+
+void Shrinker::lower_options(bool by_section) {
+  std::map<std::pair<bool, std::string_view>, std::vector<size_t>> groups;
+  for (const size_t option : lowerable_options(best_.base.options)) {
+    const OptionSpec& spec = best_.base.options.table()[option];
+    if (by_section && (spec.section == "schedule" || spec.name == "clients")) continue;
+    groups[{spec.section == "schedule", by_section ? spec.section : spec.name}].push_back(option);
+  }
+  std::vector<Change> changes;
+  for (const auto& [name, options] : groups)
+    changes.push_back([options](Draft& draft) {
+      for (const size_t option : options) make_benign(draft, option);
+    });
+  apply_most(changes);
+}
+
+// Lowers all disturbances, or all other options, at once. A smaller cluster has other timing, but its runs are cheaper
+// and easier to read.
+void Shrinker::lower_options_retimed(bool disturbances) {
+  constexpr size_t kTries = 40;
+  std::vector<size_t> options = lowerable_options(best_.base.options);
+  std::erase_if(options, [&](size_t option) {
+    const OptionSpec& spec = best_.base.options.table()[option];
+    return spec.name == "clients" || (std::ranges::count(kDisturbing, spec.section) > 0) != disturbances;
+  });
+  if (options.empty() || best_.size().items() > kFewItems) return;
+  attempt_retimed(kTries, [&](Draft& draft, Variation&) {
+    for (const size_t option : options) make_benign(draft, option);
+  });
+}
+
+void Shrinker::drop_faults(uint64_t (*group_of)(const Fault&)) {
+  std::set<uint64_t> groups;
+  std::vector<Change> changes;
+  for (const FaultPtr& planned : best_.faults)
+    if (const uint64_t group = group_of(*planned); groups.insert(group).second)
+      changes.push_back([=](Draft& draft) {
+        std::erase_if(draft.faults, [&](const FaultPtr& fault) { return group_of(*fault) == group; });
+      });
+  apply_most(changes);
+}
+
+void Shrinker::drop_operations(std::string (*group_of)(const ClientOperation&)) {
+  std::set<std::string> groups;
+  std::vector<Change> changes;
+  for (const ClientOperation& planned : best_.operations)
+    if (const std::string group = group_of(planned); groups.insert(group).second)
+      changes.push_back([=](Draft& draft) {
+        std::erase_if(draft.operations, [&](const ClientOperation& op) { return group_of(op) == group; });
+      });
+  apply_most(changes);
+}
+
+// Divides the operations into a few time windows. Leaves out those of a window, or else combines them.
+void Shrinker::drop_windows() {
+  constexpr size_t kWindows = 6;
+  for (const bool combine : {false, true}) {
+    const std::vector<ClientOperation>& all = best_.operations;
+    if (all.size() <= kFewItems) return;
+    std::vector<Change> changes;
+    for (size_t window = 0; window < kWindows; ++window) {
+      const WorldTime from = all[window * all.size() / kWindows].at;
+      const WorldTime to = window + 1 < kWindows ? all[(window + 1) * all.size() / kWindows].at : INT64_MAX;
+      changes.push_back([=](Draft& draft) {
+        if (combine) return combine_operations(draft, from, to);
+        std::erase_if(draft.operations, [&](const ClientOperation& op) { return op.at >= from && op.at < to; });
+      });
+    }
+    apply_most(changes);
+  }
+}
+
+// Repeats as long as that pays: without one item, the failure may no longer need another.
+void Shrinker::drop_items() {
+  for (size_t before = SIZE_MAX; best_.size().items() < before - before / 5;) {
+    before = best_.size().items();
+    drop_windows();
+    if (best_.operations.size() <= kFewItems) drop_operations([](const ClientOperation& op) { return op.words; });
+    if (best_.size().items() <= 10 * kFewItems)
+      drop_faults([](const Fault& fault) { return fold(fault.item, static_cast<uint64_t>(fault.at)); });
+  }
+}
+
+void Shrinker::simplify_clients() {
+  std::vector<Change> changes;
+  for (const std::string& client : best_.clients)
+    changes.push_back([client](Draft& draft) { std::erase(draft.clients, client); });
+  for (const ClientOperation& planned : best_.operations)
+    if (planned.words != planned.simplest && best_.operations.size() <= kFewItems)
+      changes.push_back([planned](Draft& draft) {
+        std::ranges::find(draft.operations, planned.words, &ClientOperation::words)->words = planned.simplest;
+      });
+  apply_most(changes);
+}
+
+// --- Pass 6
+
+void Shrinker::weaken_kind(size_t place) {
+  const FaultPtr fault = best_.faults[place];
+  const auto own = std::ranges::find(kByDestruction, fault->kind->count.name);
+  if (own == std::end(kByDestruction) || fault->server == 0) return;
+  std::vector<const FaultKind*> kinds;
+  for (const std::string_view name : std::span(std::begin(kByDestruction), own))
+    for (const FaultKind& kind : best_.kinds)
+      if (kind.count.name == name && best_.base.options.spec(name).highest > 0) kinds.push_back(&kind);
+  attempt(kinds.size(), [&](Draft& draft, size_t nth) {
+    const std::shared_ptr<Fault> weaker = kinds[nth]->make();
+    weaker->kind = kinds[nth];
+    weaker->item = fault->item;
+    weaker->at = fault->at;
+    weaker->duration = fault->duration;
+    weaker->names = fault->names;
+    weaker->aim(fault->server, draft.targets);
+    draft.faults[place] = weaker;
+  });
+}
+
+void Shrinker::spare_machines(const Parameter& machines) {
+  auto struck = static_cast<uint64_t>(machines.second.value);
+  for (uint64_t machine = 2; machine != 0; machine <<= 1) {
+    const auto others = static_cast<int64_t>(struck & ~machine);
+    if ((struck & machine) == 0 || others == 0) continue;
+    if (attempt([&](Draft& draft) { draft.set(machines.first, machines.second.name, others); })) struck &= ~machine;
+  }
+}
+
+// Looks for the least value with which the run fails, for parameters that all have the same value.
+void Shrinker::lower(const std::vector<Parameter>& equal) {
+  auto works = [&](int64_t value) {
+    return attempt([&](Draft& draft) {
+      for (const auto& [fault, parameter] : equal) draft.set(fault, parameter.name, value);
+    });
+  };
+  FaultParameter fails = equal[0].second;
+  int64_t passes = fails.weakest();
+  if (fails.value == passes || works(passes)) return;
+  while (std::abs(fails.value - passes) > fails.precision()) {
+    int64_t middle = passes + (fails.value - passes) / 2;
+    if (fails.type == FaultParameter::Type::kTime && middle > kMillisecond) middle -= middle % kMillisecond;
+    if (middle == passes) return;
+    (works(middle) ? fails.value : passes) = middle;
+  }
+}
+
+void Shrinker::weaken() {
+  std::map<std::tuple<std::string_view, int64_t, int64_t>, std::vector<Parameter>> equal;
+  for (size_t fault = 0; fault < best_.faults.size(); ++fault) {
+    weaken_kind(fault);
+    for (const FaultParameter& parameter : parameters_of(*best_.faults[fault])) {
+      if (parameter.type == FaultParameter::Type::kMachines) spare_machines({fault, parameter});
+      if (parameter.is_amount())
+        equal[{parameter.name, parameter.value, parameter.weakest()}].emplace_back(fault, parameter);
+    }
+  }
+  for (const auto& [value, parameters] : equal)
+    if (parameters.size() > 1) lower(parameters);
+  for (size_t fault = 0; fault < best_.faults.size(); ++fault)
+    for (const FaultParameter& parameter : parameters_of(*best_.faults[fault]))
+      if (parameter.is_amount()) lower({{fault, parameter}});
+}
+
+std::optional<Shrunk> Shrinker::run() {
+  const PlanSize from = best_.size();
+  if (!write_down()) return {};
+  end_early();
+  begin_late();
+  drop_operations([](const ClientOperation& op) { return op.key; });
+  // If long runs have resisted so far, they depend on their exact timing, and the next passes would waste them.
+  auto leave_out = [](Draft& draft, Variation& variation) { variation.leave_out(draft); };
+  budget_ = kBudgetToLeaveOut / 2;
+  if (best_.operations.size() > kManyItems) attempt_retimed(10 * kTriesPerItem, leave_out);
+  budget_ = kBudgetToLeaveOut;
+  lower_options(true);
+  drop_faults([](const Fault& fault) { return fault.kind->number; });
+  drop_faults([](const Fault& fault) { return uint64_t{fault.server}; });
+  drop_operations([](const ClientOperation& op) { return std::to_string(op.client); });
+  drop_items();
+  end_early();
+  lower_options_retimed(false);
+  while (attempt_retimed(kTriesPerItem * best_.size().items(), leave_out)) drop_items();
+  const bool complete = !is_spent();
+
+  budget_ = kBudget;
+  lower_options_retimed(false);
+  lower_options_retimed(true);
+  fix_ambushes();
+  simplify_clients();
+  weaken();
+  lower_options(false);
+  drop_items();
+  Shrunk shrunk{.recipe = best_.recipe(), .from = from, .to = best_.size(), .complete = complete && !is_spent()};
+  for (const size_t option : lowerable_options(best_.base.options)) {
+    const OptionSpec& spec = best_.base.options.table()[option];
+    shrunk.disturbances += spec.benign() == 0 && std::ranges::count(kDisturbing, spec.section) > 0;
+  }
+  return shrunk;
 }
 
 }  // namespace
 
-Recipe in_words(Recipe recipe, const Options& options) {
-  const RunPlan plan = plan_of(recipe, options);
-  WrittenPlan& words = recipe.edits.written.emplace();
-  for (const FaultPtr& fault : plan.faults) words.faults.insert(words_of(*fault));
-  for (const ClientOperation& op : plan.operations) words.operations.insert(op.words);
-  words.clients.insert(plan.clients.begin(), plan.clients.end());
-  recipe.edits = {.written = std::move(words), .end = recipe.edits.end};
-  return recipe;
-}
-
-std::string signature_of(const RunResult& result) {
-  std::string signature = result.property + ":";
-  std::istringstream words(result.summary);
-  for (std::string word; words >> word;)
-    if (std::ranges::all_of(word, [](unsigned char c) { return std::islower(c) || std::ispunct(c); }))
-      signature += " " + word;
-  return signature;
-}
-
-Shrinker::Shrinker(Recipe recipe, const RunResult& failed, Try first_failing, std::function<void(PlanSize)> progress)
-    : recipe_(std::move(recipe)),
-      options_(recipe_.options.expand(Fate(recipe_.seed)).value()),
-      first_failing_(std::move(first_failing)),
-      progress_(std::move(progress)),
-      from_(size()) {
-  recipe_.options = options_;
-  end_early(failed);
-}
-
-PlanSize Shrinker::size() const {
-  if (const auto& plan = recipe_.edits.written) return {plan->faults.size(), plan->operations.size()};
-  const RunPlan plan = plan_of(recipe_, options_);
-  return {plan.faults.size(), plan.operations.size()};
-}
-
-// Writes the plan down and looks for the earliest end of the run. Ambushes become the faults in which they ended, so
-// that these still strike when what triggered them is left out.
-void Shrinker::end_early(const RunResult& failed) {
-  Recipe struck = in_words(recipe_, options_);
-  struck.edits.written->faults = {failed.struck.begin(), failed.struck.end()};
-  struck.branches.clear();
-  WorldTime violated = failed.found_at;
-  for (const Evidence& evidence : failed.evidence) violated = std::max({violated, evidence.called, evidence.returned});
-  std::vector<Recipe> bases{struck};
-  if (recipe_.branches.empty()) bases.push_back(in_words(recipe_, options_));
-  std::vector<Recipe> candidates;
-  for (const Recipe& base : bases) {
-    for (const WorldTime after : {1, 100, 1000, 5000}) {
-      if (violated < 0) break;
-      candidates.push_back(base);
-      candidates.back().edits.end = std::min(base.edits.end, (violated / kMillisecond + after) * kMillisecond);
-    }
-    candidates.push_back(base);
-  }
-  if (const std::optional<size_t> found = first_failing_(candidates))
-    recipe_ = in_words(candidates[*found], options_);  // without what comes after the end
-  begin_late(recipe_.edits.written ? recipe_ : struck, violated);
-}
-
-// Most failures need only what happens in the seconds before them. But then latencies and timeouts are others, and the
-// moment that the failure needs may be missed. So the same seconds are tried at several times: each time has latencies
-// of its own. A short run also makes all further steps cheaper.
-void Shrinker::begin_late(const Recipe& whole, WorldTime violated) {
-  constexpr WorldTime kQuiet = 1500 * kMillisecond;  // until the system has started
-  constexpr WorldTime kOtherLatencies = 137 * kMillisecond;
-  for (const WorldTime length : {2000, 6000, 18'000}) {
-    const WorldTime begin = violated - length * kMillisecond;
-    if (begin < 2 * kQuiet) return;
-    std::vector<Recipe> candidates;
-    for (WorldTime nth = 0; nth < 24; ++nth) candidates.push_back(cut(whole, begin, kQuiet + nth * kOtherLatencies));
-    if (const std::optional<size_t> found = first_failing_(candidates)) {
-      recipe_ = candidates[*found];
-      return;
-    }
-  }
-}
-
-// Tries all changes together first. From then on, it doubles the number of changes that it tries together after each
-// success, and halves it after each failure, so that neither long runs of changes that work nor long runs of changes
-// that do not cost much.
-void Shrinker::apply_most(const std::vector<Change>& changes) {
-  size_t count = changes.size();
-  for (size_t at = 0; at < changes.size();) {
-    count = std::min(count, changes.size() - at);
-    // Two candidates, so that two processors have something to do.
-    std::vector<Recipe> candidates;
-    for (const size_t together : {count, count / 2}) {
-      if (together == 0) continue;
-      Recipe& candidate = candidates.emplace_back(recipe_);
-      for (size_t i = at; i < at + together; ++i) changes[i](candidate);
-    }
-    if (const std::optional<size_t> found = first_failing_(candidates)) {
-      recipe_ = candidates[*found];
-      progress_(size());
-      at += *found == 0 ? count : count / 2;
-      count = *found == 0 ? 2 * count : std::max<size_t>(count / 4, 1);
-    } else if (count > 2) {
-      count /= 4;
-      count = std::max<size_t>(count, 1);
-    } else {
-      ++at;  // this one is needed
-      count = 1;
-    }
-  }
-}
-
-void Shrinker::quieten() {
-  std::vector<Change> changes;
-  for (size_t i = 0; i < options_.table().size(); ++i) {
-    const OptionSpec& spec = options_.table()[i];
-    if (std::ranges::find(kDisturbing, spec.section) == std::end(kDisturbing) || spec.lowest != 0 ||
-        options_.at(i) == 0)
-      continue;
-    changes.push_back([name = spec.name](Recipe& recipe) {
-      CHECK(recipe.options.set(name, OptionRange{0, 0}).has_value());
-    });
-  }
-  apply_most(changes);
-}
-
-void Shrinker::drop_faults(bool by_kind) {
-  std::map<uint64_t, std::vector<std::string>> groups;
-  for (const FaultPtr& fault : plan_of(recipe_, options_).faults)
-    groups[by_kind ? fault->item / 1000 : fault->item].push_back(words_of(*fault));
-  std::vector<Change> changes;
-  for (auto& [group, lines] : groups)
-    changes.push_back([lines](Recipe& recipe) {
-      for (const std::string& line : lines) recipe.edits.written->faults.erase(line);
-    });
-  apply_most(changes);
-}
-
-void Shrinker::drop_operations(bool by_client) {
-  std::map<std::string, std::vector<std::string>> groups;  // single operations: by time, which their words begin with
-  for (const ClientOperation& op : plan_of(recipe_, options_).operations)
-    groups[by_client ? std::to_string(op.client) : op.words].push_back(op.words);
-  std::vector<Change> changes;
-  for (auto& [group, lines] : groups)
-    changes.push_back([lines](Recipe& recipe) {
-      for (const std::string& line : lines) recipe.edits.written->operations.erase(line);
-    });
-  apply_most(changes);
-}
-
-// Tries the run with `weaker` in the place of the fault.
-bool Shrinker::replace(const Fault& fault, const Fault& weaker) {
-  Recipe candidate = recipe_;
-  candidate.edits.written->faults.erase(words_of(fault));
-  candidate.edits.written->faults.insert(words_of(weaker));
-  if (!first_failing_({candidate})) return false;
-  recipe_ = std::move(candidate);
-  return true;
-}
-
-// Looks for the least value of the parameter with which the run fails, to 5 % or 1 ms.
-void Shrinker::weaken(std::shared_ptr<Fault>& fault, const FaultParameter& parameter) {
-  const RunPlan plan = plan_of(recipe_, options_);
-  auto with = [&](int64_t value) {
-    std::shared_ptr<Fault> other = fault_from(words_of(*fault), plan.kinds, plan.targets).value();
-    set_parameter(*other, parameter.name, value);
-    return other;
-  };
-  auto works = [&](int64_t value) {
-    std::shared_ptr<Fault> weaker = with(value);
-    if (!replace(*fault, *weaker)) return false;
-    fault = std::move(weaker);
-    return true;
-  };
-  if (parameter.type == FaultParameter::Type::kMachines) {
-    auto machines = static_cast<uint64_t>(parameter.value);
-    for (uint64_t machine = 2; machine != 0; machine <<= 1)
-      if ((machines & machine) != 0 && machines != machine && works(static_cast<int64_t>(machines & ~machine)))
-        machines &= ~machine;
-    return;
-  }
-  const bool is_time = parameter.type == FaultParameter::Type::kTime;
-  if (!is_time && parameter.type != FaultParameter::Type::kNumber && parameter.type != FaultParameter::Type::kFlag)
-    return;
-  int64_t passes = parameter.weakest();
-  int64_t fails = parameter.value;
-  if (fails == passes || works(passes)) return;
-  auto precision = [&] { return std::max(is_time ? kMillisecond : int64_t{1}, std::abs(fails) / 20); };
-  while (std::abs(fails - passes) > precision()) {
-    int64_t middle = passes + (fails - passes) / 2;
-    if (is_time && middle > kMillisecond) middle -= middle % kMillisecond;
-    if (middle == passes || middle == fails) break;
-    (works(middle) ? fails : passes) = middle;
-  }
-  if (parameter.type == FaultParameter::Type::kFlag) return;
-  FaultParameter least = parameter;
-  least.value = fails;
-  std::string& limit = limits_[fault->item];
-  limit += fmt::format("{}{} {} {}", limit.empty() ? "" : ", ", parameter.name, fails < 0 ? "at most" : "at least",
-                       text_of(least, fault->names));
-}
-
-void Shrinker::weaken() {
-  const RunPlan plan = plan_of(recipe_, options_);
-  for (const FaultPtr& planned : plan.faults) {
-    std::shared_ptr<Fault> fault = fault_from(words_of(*planned), plan.kinds, plan.targets).value();
-    for (const std::string_view other : kByDestruction) {
-      if (std::ranges::find(kByDestruction, fault->kind->count.name) == std::end(kByDestruction) ||
-          other == fault->kind->count.name)
-        break;
-      const auto kind = std::ranges::find(plan.kinds, other, [](const FaultKind& one) { return one.count.name; });
-      if (kind == plan.kinds.end() || fault->server == 0) continue;
-      const std::shared_ptr<Fault> weaker = kind->make();
-      weaker->kind = &*kind;
-      weaker->item = fault->item;
-      weaker->at = fault->at;
-      weaker->duration = fault->duration;
-      weaker->names = fault->names;
-      weaker->aim(fault->server, plan.targets);
-      if (!replace(*fault, *weaker)) continue;
-      fault = weaker;
-      break;
-    }
-    for (const FaultParameter& parameter : parameters_of(*fault)) weaken(fault, parameter);
-    progress_(size());
-  }
-}
-
-Shrunk Shrinker::run() {
-  if (!recipe_.edits.written) return {recipe_, from_, from_};
-  quieten();
-  drop_faults(true);
-  drop_operations(true);
-  // Without an operation that was removed in this round, the failure may no longer need a fault that it needed before.
-  auto drop_single_items = [&] {
-    PlanSize before;
-    do {
-      before = size();
-      drop_operations(false);
-      drop_faults(false);
-    } while (size() != before);
-  };
-  drop_single_items();
-  weaken();
-  drop_single_items();
-  std::vector<Change> changes;
-  for (const std::string& client : recipe_.edits.written->clients)
-    changes.push_back([client](Recipe& recipe) { recipe.edits.written->clients.erase(client); });
-  apply_most(changes);
-  size_t disturbances = 0;
-  for (size_t i = 0; i < options_.table().size(); ++i) {
-    const OptionSpec& spec = options_.table()[i];
-    disturbances += std::ranges::find(kDisturbing, spec.section) != std::end(kDisturbing) && spec.lowest == 0 &&
-                    recipe_.options.at(i) != 0;
-  }
-  return {recipe_, from_, size(), disturbances, limits_};
+std::optional<Shrunk> shrink(const Recipe& recipe, const RunResult& failed, const RunTrials& run_trials,
+                             const std::function<void(PlanSize)>& progress) {
+  return Shrinker(recipe, failed, run_trials, progress).run();
 }
 
 }  // namespace mneme::sim

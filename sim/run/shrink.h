@@ -1,83 +1,40 @@
-// Makes a failing run small: finds the few faults and client operations without which it does not fail in the same way.
+// Makes a failing run small: finds the few faults and client operations without which it does not fail in the same way
+// (trials.h).
 //
-// "The same way" means the same property and the same kind of summary (signature_of), so that shrinking does not slip
-// to another bug. In this order, the shrinker
-//   1. writes the plan down in words, with ambushes where they struck, and ends the run soon after the violation,
-//   2. keeps only the last seconds before the violation, if the run fails without the others, too,
-//   3. switches off what disturbs every message, disk operation or schedule,
-//   4. leaves out whole kinds of fault and whole clients, then single faults and operations,
-//   5. makes each fault weaker: shorter, smaller, on fewer machines, or of a kind that destroys less.
-// At each step it tries to leave out everything at once, then fewer items, and more again after each success.
+// Each attempt costs a run, and short runs are cheap. So the passes that can leave out most come first:
+//   1. Write the plan down in words, with ambushes where they struck, and end the run soon after the violation.
+//   2. Keep only the last seconds before the violation.
+//   3. Leave out whole groups: options by section, faults by kind and by machine, operations by key and by client.
+//   4. Leave out time windows, then single items. A failure that needs a checkpoint needs many bytes, but not many
+//      writes, so this pass also tries one large write in the place of many small ones.
+//   5. Leave out items and change the timing as well (variation.h). After a success, go back to pass 4.
+//   6. Make faults weaker: of a kind that destroys less, on fewer machines, shorter and smaller. Equal values are
+//      lowered together first, because the failure may need them to be equal.
+//   7. Give the remaining options their benign values; those of the schedule last, because they move every event.
 //
-// The result depends only on the recipe and the build, not on the number of processors, unless the search is stopped.
+// The search counts simulated events, not seconds, and ends when it has used up a fixed number of them. So the result
+// depends only on the recipe and the build, not on the machine or its processors, unless the user stops the search.
 #pragma once
 
-#include <cstddef>
 #include <functional>
-#include <map>
 #include <optional>
-#include <string>
-#include <vector>
 
-#include "sim/run/run.h"
+#include "sim/run/draft.h"
+#include "sim/run/trials.h"
 
 namespace mneme::sim {
 
-// What a failure has in common with others of the same kind: the property and the words of the summary without names,
-// numbers and commands.
-std::string signature_of(const RunResult& result);
-
-// The recipe with its plan in words. The run stays the same. `options`: the recipe's, all fixed.
-Recipe in_words(Recipe recipe, const Options& options);
-
-struct PlanSize {
-  size_t faults = 0;
-  size_t operations = 0;
-  bool operator==(const PlanSize&) const = default;
-};
-
 struct Shrunk {
-  Recipe recipe;  // with a written plan; without one, no attempt failed, so the recipe is the original one
+  Recipe recipe;  // has a written plan
   PlanSize from;
-  PlanSize to = {};
-  size_t disturbances = 0;  // options of network, disk and schedule that the failure needs
-  // What the failure needs of each fault, by Fault::item: "for at least 0.31s"; faults without such a limit are
-  // missing.
-  std::map<uint64_t, std::string> limits = {};
+  PlanSize to;
+  size_t disturbances = 0;  // options of network, disk and schedule that are not switched off
+  bool complete = true;     // false: the search was stopped or has used up its events, so a smaller case may exist
 };
 
-class Shrinker {
- public:
-  // Returns the place of the first recipe that fails in the wanted way, nothing if none does. May run several at once.
-  // Throws nothing; if the user wants to stop, it returns nothing from then on.
-  using Try = std::function<std::optional<size_t>(const std::vector<Recipe>& candidates)>;
-
-  // `failed`: the result of the recipe. Reports the size so far through `progress`.
-  Shrinker(Recipe recipe, const RunResult& failed, Try first_failing, std::function<void(PlanSize)> progress);
-
-  Shrunk run();
-
- private:
-  // Something that can be left out: one item, or a group of them.
-  using Change = std::function<void(Recipe&)>;
-  void end_early(const RunResult& failed);
-  void begin_late(const Recipe& whole, WorldTime violated);
-  void quieten();
-  // Applies as many of the changes as possible.
-  void apply_most(const std::vector<Change>& changes);
-  void drop_faults(bool by_kind);
-  void drop_operations(bool by_client);
-  void weaken();
-  bool replace(const Fault& fault, const Fault& weaker);
-  void weaken(std::shared_ptr<Fault>& fault, const FaultParameter& parameter);
-  PlanSize size() const;
-
-  Recipe recipe_;
-  const Options options_;  // of the recipe, all fixed
-  Try first_failing_;
-  std::function<void(PlanSize)> progress_;
-  const PlanSize from_;
-  std::map<uint64_t, std::string> limits_;  // see Shrunk
-};
+// `failed`: the result of the recipe. Reports the size so far through `progress`. Nothing: no run with a written plan
+// has failed in the same way.
+std::optional<Shrunk> shrink(const Recipe& recipe, const RunResult& failed, const RunTrials& run_trials,
+                             const std::function<void(PlanSize)>& progress);
 
 }  // namespace mneme::sim

@@ -46,7 +46,7 @@ class SystemRun final : public Builder, private FaultHost {
         recipe_(recipe),
         options_(options),
         hooks_(hooks),
-        world_(recipe.seed, world_options(options), hooks.recorder) {
+        world_(recipe.world_seed(), world_options(options), hooks.recorder) {
     system.build(*this);
     CHECK(!servers_.empty() && servers_.size() <= kMaxServers);
     faults_.emplace(world_, static_cast<FaultHost&>(*this), targets());
@@ -76,11 +76,11 @@ class SystemRun final : public Builder, private FaultHost {
                          .triggers = named_probes()};
     for (int64_t i = 0; i < damaged_disks_; ++i)
       targets.damageable |=
-          uint64_t{1} << world_.fate().between(1, targets.servers, Choice::kPlan, 1, static_cast<uint64_t>(i));
+          uint64_t{1} << Fate(recipe_.seed).between(1, targets.servers, Choice::kPlan, 1, static_cast<uint64_t>(i));
     return targets;
   }
   Result<std::vector<FaultPtr>> plan() const {
-    return plan_faults(kinds(), world_.fate(), options_, targets(), recipe_.edits);
+    return plan_faults(kinds(), Fate(recipe_.seed), options_, targets(), recipe_.edits);
   }
   RunResult run(const std::vector<FaultPtr>& faults);
 

@@ -24,9 +24,11 @@ constexpr uint64_t kLargestTogether = 4;
 constexpr uint64_t kEarlySegments = 16;
 }  // namespace
 
-KvGrowth::KvGrowth(const Options& o) : keep_entries_(static_cast<uint64_t>(o[KvOption::keep_entries])) {
+KvGrowth::KvGrowth(const Options& o, uint64_t largest_planned)
+    : keep_entries_(static_cast<uint64_t>(o[KvOption::keep_entries])) {
   const uint64_t segment = static_cast<uint64_t>(o[KvOption::segment]) * limits::kKiB;
-  const uint64_t largest = static_cast<uint64_t>(o[KvOption::value_bytes]) * (o[KvOption::large_values] > 0 ? 100 : 1);
+  const uint64_t largest = std::max(
+      largest_planned, static_cast<uint64_t>(o[KvOption::value_bytes]) * (o[KvOption::large_values] > 0 ? 100 : 1));
   span_bytes_ = kSpans * (std::max(static_cast<uint64_t>(o[KvOption::checkpoint]) * limits::kKiB, kWhileWritten) +
                           kLargestTogether * largest);
   log_bytes_ = span_bytes_ * kLogOverhead + 4 * segment;

@@ -27,7 +27,8 @@ namespace mneme::sim {
 
 class KvGrowth {
  public:
-  explicit KvGrowth(const Options& options);
+  // `largest_planned`: bytes of the largest value, which in a written plan may exceed what the options draw.
+  explicit KvGrowth(const Options& options, uint64_t largest_planned = 0);
 
   // A replica has applied the entry. Only the first replica at each index counts.
   void applied(GroupId group, const raft::Entry& entry);

@@ -24,10 +24,10 @@ std::string wire(const std::string& canonical) {
 
 }  // namespace
 
-void KvOracle::violate(std::string property, std::string summary) {
+void KvOracle::violate(GroupId group, std::string property, std::string summary) {
   if (found_) return;
   found_ = true;
-  violated_({std::move(property), std::move(summary)});
+  violated_({.property = std::move(property), .summary = std::move(summary), .group = group});
 }
 
 void KvOracle::sending(uint64_t stream, uint64_t nth, const kv::Origin& origin, size_t position) {
@@ -42,9 +42,9 @@ void KvOracle::started(NodeId node, GroupId id, const raft::Raft& raft, LogIndex
   running_.insert(node.value);
   shape_.in_force(id, raft.memberships().index(), raft.memberships().now());
   if (!violated_) return raft_changed(node, id, raft);
-  if (auto wrong = group.cluster.restarted(raft)) return violate("raft invariant", *wrong);
+  if (auto wrong = group.cluster.restarted(raft)) return violate(id, "raft invariant", *wrong);
   if (raft.status().suspect && !damaged_.contains(node.value))
-    return violate("raft invariant", fmt::format("n{} is suspect, and nothing damaged its disk", node.value));
+    return violate(id, "raft invariant", fmt::format("n{} is suspect, and nothing damaged its disk", node.value));
   if (applied) compare_digest(node, id, applied, digest);
   raft_changed(node, id, raft);
 }
@@ -78,17 +78,17 @@ void KvOracle::raft_changed(NodeId node, GroupId id, const raft::Raft& raft) {
     for (LogIndex index = at->second.last.next(); index <= now.last; index = index.next())
       if (auto wrong =
               raft.log().at(index).term == now.term ? judge_proposal(node, raft.log().at(index)) : std::nullopt)
-        return violate("target", *wrong);
+        return violate(id, "target", *wrong);
   if (first || at->second != now) {
-    if (auto wrong = raft::check_state(raft, now)) return violate("raft invariant", *wrong);
+    if (auto wrong = raft::check_state(raft, now)) return violate(id, "raft invariant", *wrong);
     if (auto wrong = first ? std::nullopt : raft::check_transition(at->second, raft, now))
-      return violate("raft invariant", *wrong);
+      return violate(id, "raft invariant", *wrong);
     at->second = now;
   } else if (now.role != raft::Role::kLeader) {
     return;
   }
-  if (auto wrong = group.cluster.observe(raft)) return violate("raft invariant", *wrong);
-  if (auto wrong = leases_ ? leases_->raft_changed(node, id, raft) : std::nullopt) return violate("lease", *wrong);
+  if (auto wrong = group.cluster.observe(raft)) return violate(id, "raft invariant", *wrong);
+  if (auto wrong = leases_ ? leases_->raft_changed(node, id, raft) : std::nullopt) return violate(id, "lease", *wrong);
   if (after_step) after_step();
 }
 
@@ -137,20 +137,22 @@ void KvOracle::compare_digest(NodeId node, GroupId group, LogIndex index, uint64
   // The state with which a split child begins belongs to no entry, so its digest is not known yet.
   if (entry.digest == 0) entry.digest = digest;
   if (entry.digest != digest)
-    violate("replica equality", fmt::format("n{} has another state of group {} than the first replica that applied "
-                                            "index {}",
-                                            node.value, group.value, index.value));
+    violate(group, "replica equality",
+            fmt::format("n{} has another state of group {} than the first replica that applied "
+                        "index {}",
+                        node.value, group.value, index.value));
 }
 
 void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& entry, uint64_t digest) {
-  if (auto wrong = shape_.applied(group, entry); wrong && violated_) violate("shape", *wrong);
+  if (auto wrong = shape_.applied(group, entry); wrong && violated_) violate(group, "shape", *wrong);
   if (!violated_) return;
-  if (auto wrong = leases_ ? leases_->applied(group, entry.index) : std::nullopt) return violate("lease", *wrong);
+  if (auto wrong = leases_ ? leases_->applied(group, entry.index) : std::nullopt)
+    return violate(group, "lease", *wrong);
   if (after_apply) after_apply(group, entry);
   Applied& slot = at(group, entry.index);
   if (!slot.known) {
     const uint64_t known = slot.digest;
-    slot = {true, entry.kind, entry.payload, known == 0 ? digest : known, world_time()};
+    slot = {true, entry.kind, entry.payload, known == 0 ? digest : known, world_time(), node, entry.term};
   }
   compare_digest(node, group, entry.index, digest);
 }
@@ -161,11 +163,54 @@ void KvOracle::installed(NodeId node, GroupId group, LogIndex index, uint64_t di
 
 void KvOracle::shard_changed(NodeId node, GroupId group, LogIndex applied, const kv::ShardState& shard) {
   if (!violated_ || found_) return;
-  if (auto wrong = shape_.shown(node, group, applied, shard)) violate("shape", *wrong);
+  if (auto wrong = shape_.shown(node, group, applied, shard)) violate(group, "shape", *wrong);
 }
 
-void KvOracle::read_served(GroupId group, const kv::Origin& origin, LogIndex applied) {
-  if (violated_) reads_[origin].emplace_back(group, applied);
+void KvOracle::read_served(NodeId node, GroupId group, const kv::Origin& origin, LogIndex applied) {
+  if (!violated_) return;
+  Execution& read = reads_[origin].emplace_back(
+      Execution{.at = world_time(), .node = node, .group = group, .index = applied, .read = true});
+  const auto replica = replicas_[{node, group}].lock();
+  if (!replica) return;
+  const raft::View view = raft::view_of(replica->raft());
+  read.term = view.term;
+  read.leads = view.role == raft::Role::kLeader;
+  read.committed_in_term = view.commit_term == view.term;
+  read.lease = view.lease;
+  if (const std::vector<Applied>& log = groups_[group].log; !log.empty()) read.newest_term = log.back().term;
+}
+
+std::vector<Execution> KvOracle::executions_of(const OpRecord& record) const {
+  std::vector<std::pair<kv::Origin, size_t>> batches;
+  for (const auto& attempt : record.attempts)
+    if (auto found = admitted_.find(attempt); found != admitted_.end())
+      batches.insert(batches.end(), found->second.begin(), found->second.end());
+  std::vector<Execution> all;
+  for (const auto& [origin, position] : batches)
+    if (auto served = reads_.find(origin); served != reads_.end())
+      all.insert(all.end(), served->second.begin(), served->second.end());
+  for (const auto& [id, group] : groups_) {
+    std::map<SessionId, uint64_t> highest;  // sequence number so far
+    for (size_t i = 0; i < group.log.size(); ++i) {
+      const Applied& entry = group.log[i];
+      if (!entry.known || entry.kind != raft::EntryKind::kData) continue;
+      auto reader = kv::BatchReader::open(*entry.payload);
+      Execution one{.at = entry.at,
+                    .node = entry.node,
+                    .group = id,
+                    .index = LogIndex(i + 1),
+                    .term = entry.term,
+                    .origin = reader->header().origin};
+      std::vector<std::string_view> args;
+      for (size_t position = 0; reader->next(one.command, args); ++position) {
+        one.highest_sequence = highest[one.command.session];
+        highest[one.command.session] = std::max(one.highest_sequence, one.command.sequence);
+        if (std::ranges::count(batches, std::pair(one.origin, position)) > 0) all.push_back(one);
+      }
+    }
+  }
+  std::ranges::stable_sort(all, {}, &Execution::at);
+  return all;
 }
 
 std::optional<Finding> KvOracle::judge(const std::vector<OpRecord>& records) {
@@ -223,7 +268,9 @@ std::vector<KvOracle::Executed> KvOracle::executions(Judging& judging, size_t re
     for (auto& [origin, position] : found->second) {
       auto served = reads_.find(origin);
       if (served == reads_.end()) continue;
-      for (auto [group, index] : served->second) {
+      for (const Execution& read : served->second) {
+        const GroupId group = read.group;
+        const LogIndex index = read.index;
         all.push_back({group, {index, true, position, record}, judging.models[group].read(index, op.args)});
         const Lifetime life = judging.models[group].lifetime(index, op.args[1]);
         if (auto wrong = lifetimes_.found(group, op.args[1], life, op.called); wrong && !judging.expiry)

@@ -23,6 +23,7 @@
 
 #include "core/raft/invariants.h"
 #include "core/replica/observer.h"
+#include "sim/scenarios/kv_cause.h"
 #include "sim/scenarios/kv_history.h"
 #include "sim/scenarios/kv_leases.h"
 #include "sim/scenarios/kv_lifetimes.h"
@@ -36,6 +37,7 @@ struct Finding {
   std::string summary;                    // one sentence
   std::vector<OpRecord> operations = {};  // the ones involved
   std::string account = {};               // what the nodes were doing, a line each
+  GroupId group = {};                     // in which the violation was found; 0: in none, or unknown
 };
 
 class KvOracle final : public replica::Observer {
@@ -53,7 +55,7 @@ class KvOracle final : public replica::Observer {
   void installed(NodeId node, GroupId group, LogIndex index, uint64_t digest) override;
   void replica_removed(NodeId node, GroupId group) override;
   void shard_changed(NodeId node, GroupId group, LogIndex applied, const kv::ShardState& shard) override;
-  void read_served(GroupId group, const kv::Origin& origin, LogIndex applied) override;
+  void read_served(NodeId node, GroupId group, const kv::Origin& origin, LogIndex applied) override;
   // Called after each step of a replica without a violation, and for each entry that a replica applies.
   std::function<void()> after_step;
   std::function<void(GroupId, const raft::Entry&)> after_apply;
@@ -89,6 +91,8 @@ class KvOracle final : public replica::Observer {
   std::optional<Finding> judge(const std::vector<OpRecord>& records);
   // Valid if judge() found nothing: indices of the executed records, in the order that explains their replies.
   const std::vector<size_t>& order() const { return order_; }
+  // Where replicas have executed the operation, by time. Reads all logs.
+  std::vector<Execution> executions_of(const OpRecord& record) const;
 
  private:
   struct OriginHash {
@@ -106,6 +110,8 @@ class KvOracle final : public replica::Observer {
     std::shared_ptr<const std::string> payload;
     uint64_t digest = 0;  // of the state after the entry; 0: not known
     WorldTime at = 0;     // when the first replica applied it
+    NodeId node = {};     // of that replica
+    Term term = {};
   };
   struct Group {
     raft::ClusterInvariants cluster;
@@ -139,7 +145,7 @@ class KvOracle final : public replica::Observer {
     std::optional<Finding> expiry;  // the first read that found a key after its expiry
   };
   // Reports the first violation; ignores later ones.
-  void violate(std::string property, std::string summary);
+  void violate(GroupId group, std::string property, std::string summary);
   // All replicas must have the same digest at an index.
   void compare_digest(NodeId node, GroupId group, LogIndex index, uint64_t digest);
   Applied& at(GroupId group, LogIndex index);
@@ -161,8 +167,8 @@ class KvOracle final : public replica::Observer {
   std::set<uint64_t> running_;  // nodes with a running process
   std::set<uint64_t> damaged_;  // nodes, see damaged()
   std::vector<size_t> order_;   // see order()
-  // By batch of reads: the groups and applied indices at which it was answered.
-  std::unordered_map<kv::Origin, std::vector<std::pair<GroupId, LogIndex>>, OriginHash> reads_;
+  // By batch of reads: where it was answered.
+  std::unordered_map<kv::Origin, std::vector<Execution>, OriginHash> reads_;
   // By stream and number of the command on it: each batch in which the command was proposed, and its position there.
   // There are several if a node proposed the command again after an earlier batch was reported as not executed; if that
   // report was wrong, the command is executed twice. Never iterated, since the order of an unordered map is arbitrary.

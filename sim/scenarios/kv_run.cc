@@ -34,7 +34,7 @@ class KvRun {
   KvRun(const Recipe& recipe, const Options& options, Plan plan, const RunHooks& hooks)
       : options_(options),
         hooks_(hooks),
-        world_(recipe.seed, world_options(options), hooks.recorder),
+        world_(recipe.world_seed(), world_options(options), hooks.recorder),
         plan_(std::move(plan)),
         end_(recipe.edits.end),
         oracle_(
@@ -48,7 +48,7 @@ class KvRun {
         hostile_(world_, nodes_, oracle_.shape()),
         faults_(world_, fault_targets(options, plan_.damageable), nodes_, damage_, cluster_, operator_, hostile_),
         brancher_(faults_, kv_fault_kinds(), options, recipe, hooks),
-        growth_(options),
+        growth_(options, plan_.largest_value()),
         targets_(world_, nodes_, std::chrono::milliseconds(options[KvOption::election_timeout])) {
     oracle_.judge_proposal = [this](NodeId leader, const raft::Entry& entry) {
       return targets_.proposed(leader, entry);
@@ -341,7 +341,7 @@ RunResult KvRun::run() {
   oracle_.lifetimes().set_clock_errors(errors);
   if (hooks_.history) result.history = check::write_jsonl(to_history(log_.records));
   result.cut = cut_;
-  if (!cut_) judge(log_, oracle_, std::move(finding_), hooks_, result);
+  if (!cut_) judge(log_, oracle_, nodes_, std::move(finding_), hooks_, result);
   result.events = world_.trace().event_count();
   result.faults = faults_.struck().size();
   result.struck = faults_.struck();

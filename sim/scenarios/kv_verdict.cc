@@ -54,20 +54,50 @@ Evidence evidence(const KvOracle& oracle, const OpRecord& record) {
 
 std::string without_padding(std::string values) {
   for (size_t at; (at = values.find("..")) != values.npos;) values.erase(at, values.find_first_not_of('.', at) - at);
+  for (size_t at; (at = values.find(" ~ \"")) != values.npos;) values.erase(at, 3);  // the end was only padding
   return values;
+}
+
+void report(const Finding& finding, const KvOracle& oracle, const KvNodes& nodes, RunResult& result) {
+  result.verdict = RunVerdict::kFailed;
+  result.property = finding.property;
+  result.summary = finding.summary;
+  result.details = finding.operations.empty() ? finding.account : describe(finding.operations);
+  if (finding.group) result.part = fmt::format("group {}", finding.group.value);
+  std::vector<std::vector<Execution>> executions;
+  for (const OpRecord& record : finding.operations) {
+    Evidence& one = result.evidence.emplace_back(evidence(oracle, record));
+    for (const Execution& execution : executions.emplace_back(oracle.executions_of(record)))
+      one.effects.push_back({execution.at, nodes.machine_of(execution.node), text_of(execution, record)});
+  }
+  result.cause = cause_of(finding.operations, executions);
+}
+
+// If the clients' history alone shows that the reply to one of the finding's operations is impossible, adds what the
+// key can have held.
+void add_possible_values(const ClientHistory& log, const Finding& finding, RunResult& result) {
+  std::vector<check::OpId> ids;
+  const check::History history = to_history(log.records, &ids);
+  check::CheckOptions how;
+  how.budget = {.steps = 1'000'000, .memory_bytes = 64 * limits::kMiB};
+  const check::Verdict verdict = check::check(history, how);
+  if (verdict.answer == check::Answer::kLinearizable || verdict.answer == check::Answer::kInconclusive) return;
+  for (size_t record = 0; record < ids.size(); ++record)
+    for (size_t i = 0; i < finding.operations.size(); ++i)
+      if (ids[record] == verdict.violation.failing &&
+          log.records[record].call_order == finding.operations[i].call_order)
+        result.evidence[i].possible = without_padding(check::list_values(verdict.violation.possible, history.values));
 }
 
 }  // namespace
 
-void judge(const ClientHistory& log, KvOracle& oracle, std::optional<Finding> finding, const RunHooks& hooks,
-           RunResult& result) {
+void judge(const ClientHistory& log, KvOracle& oracle, const KvNodes& nodes, std::optional<Finding> finding,
+           const RunHooks& hooks, RunResult& result) {
   if (!finding && hooks.white_box) finding = oracle.judge(log.records);
   if (finding && hooks.white_box) {
-    result.verdict = RunVerdict::kFailed;
-    result.property = finding->property;
-    result.summary = finding->summary;
-    result.details = finding->operations.empty() ? finding->account : describe(finding->operations);
-    for (const OpRecord& record : finding->operations) result.evidence.push_back(evidence(oracle, record));
+    report(*finding, oracle, nodes, result);
+    // This takes a search, so it is done only for runs that somebody looks at.
+    if (hooks.recorder && !finding->operations.empty()) add_possible_values(log, *finding, result);
     return;
   }
   if (finding && finding->property != "liveness" && finding->property != "node ended" && finding->property != "leak" &&
@@ -87,11 +117,7 @@ void judge(const ClientHistory& log, KvOracle& oracle, std::optional<Finding> fi
   }
   check::Verdict verdict = check::check(history, how);
   if (verdict.answer == check::Answer::kLinearizable) {
-    if (!finding) return;
-    result.verdict = RunVerdict::kFailed;
-    result.property = finding->property;
-    result.summary = finding->summary;
-    result.details = finding->account;
+    if (finding) report(*finding, oracle, nodes, result);
     return;
   }
   result.property = "linearizable";

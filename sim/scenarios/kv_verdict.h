@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "sim/scenarios/kv_client.h"
+#include "sim/scenarios/kv_nodes.h"
 #include "sim/scenarios/kv_oracle.h"
 #include "sim/scenarios/kv_run.h"
 
@@ -13,7 +14,7 @@ namespace mneme::sim {
 //
 // With RunHooks::white_box a finding decides. Without it, only a finding that needs no knowledge of replicas counts
 // (liveness, for instance), and only if the history is linearizable; otherwise the history's violation is reported.
-void judge(const ClientHistory& log, KvOracle& oracle, std::optional<Finding> finding, const RunHooks& hooks,
-           RunResult& result);
+void judge(const ClientHistory& log, KvOracle& oracle, const KvNodes& nodes, std::optional<Finding> finding,
+           const RunHooks& hooks, RunResult& result);
 
 }  // namespace mneme::sim

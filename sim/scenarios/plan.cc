@@ -119,6 +119,9 @@ std::string text_of(const PlannedOp& op, uint32_t client) {
   constexpr std::string_view kNames[] = {"GET",    "SET",    "DEL",     "CAS",    "INCRBY",
                                          "APPEND", "SET PX", "PEXPIRE", "GETSET", "SETNX"};
   const bool writes = op.kind != OpKind::kGet && op.kind != OpKind::kDel && op.kind != OpKind::kPexpire;
+  constexpr uint32_t kLargeValue = 4096;
+  if (op.kind == OpKind::kSet && op.padding >= kLargeValue)
+    return fmt::format("c{} SET k{} with {} KiB", client, op.key, op.padding / 1024);
   return fmt::format("c{} {} k{}{}", client, kNames[static_cast<size_t>(op.kind)], op.key,
                      !writes                    ? ""
                      : op.kind == OpKind::kIncr ? fmt::format(" {}", op.amount)
@@ -135,6 +138,13 @@ size_t PlannedClient::skip_overdue(size_t next, WorldTime now) const {
   constexpr WorldTime kPatience = 100 * kMillisecond;
   while (next < operations.size() && operations[next].at + kPatience < now) next = end_of_group(next);
   return next;
+}
+
+uint64_t Plan::largest_value() const {
+  uint32_t largest = 0;
+  for (const PlannedClient& client : clients)
+    for (const PlannedOp& op : client.operations) largest = std::max(largest, op.padding);
+  return largest;
 }
 
 FaultTargets fault_targets(const Options& options, uint64_t damageable) {

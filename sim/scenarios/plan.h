@@ -56,6 +56,8 @@ struct Plan {
   // Bit n: faults may damage the disk of machine n. In the recoverable regime these machines never have a majority of a
   // group's replicas.
   uint64_t damageable = 0;
+
+  uint64_t largest_value() const;  // in bytes
 };
 
 // For people: "c3 SET k1 c3.17". `client` is numbered from 1.
@@ -65,8 +67,10 @@ std::string text_of(const PlannedOp& op, uint32_t client);
 //
 //    16.214000000s c3.17 SET k1 bytes=100         the operation 17 of c3
 //    c3 session pipelines=1                       what the client is like
-std::string words_of(const PlannedOp& op, uint32_t client);
 std::string words_of(const PlannedClient& planned, uint32_t client);
+ClientOperation to_client_operation(const PlannedOp& op, uint32_t client);
+// SystemKind::combine: the last of the operations becomes a SET that adds as much to the log as all of them.
+ClientOperation combine_writes(std::span<const ClientOperation> operations);
 // kInvalid: the plan has an unknown word, or a client beyond these.
 Result<std::vector<PlannedClient>> clients_from(const WrittenPlan& plan, uint32_t clients);
 

@@ -90,15 +90,31 @@ Result<void> read_client(std::string_view text, std::vector<PlannedClient>& clie
 
 }  // namespace
 
-std::string words_of(const PlannedOp& op, uint32_t client) {
-  std::string words = fmt::format("{} c{}.{} {} k{}", time_text(op.at), client, op.nth,
-                                  kCommands[static_cast<size_t>(op.kind)], op.key);
+ClientOperation to_client_operation(const PlannedOp& op, uint32_t client) {
+  std::string words = fmt::format("c{}.{} {} k{}", client, op.nth, kCommands[static_cast<size_t>(op.kind)], op.key);
   if (op.amount != 0) words += fmt::format(" {}={}", op.kind == OpKind::kIncr ? "by" : "ms", op.amount);
   if (op.by_wall) words += " by_wall=1";
-  if (op.padding != 0 && has_value(op.kind)) words += fmt::format(" bytes={}", op.padding);
   if (op.guess && op.kind == OpKind::kCas) words += " guess=1";
   if (op.group != op.nth) words += fmt::format(" group={}", op.group);
-  return words;
+  std::string simplest = words;
+  if (op.padding != 0 && has_value(op.kind)) words += fmt::format(" bytes={}", op.padding);
+  return {client - 1,         op.nth, op.at, text_of(op, client), std::move(words), fmt::format("k{}", op.key),
+          std::move(simplest)};
+}
+
+ClientOperation combine_writes(std::span<const ClientOperation> operations) {
+  constexpr uint32_t kEntryBytes = 200;  // what a small write adds to the log besides its value
+  constexpr uint32_t kMostBytes = 160 * 1024;
+  const uint32_t client = operations.back().client + 1;
+  PlannedOp set{.nth = operations.back().nth, .kind = OpKind::kSet, .at = operations.back().at};
+  set.group = set.nth;
+  set.key = number_after("k", operations.back().key, UINT32_MAX).value();
+  for (const ClientOperation& op : operations) {
+    PlanLine line = parse_words(op.words).value();
+    const auto bytes = static_cast<uint32_t>(line.take("bytes", 0, 0, INT32_MAX).value());
+    if (line.words[1] != "GET") set.padding = std::min(set.padding + bytes + kEntryBytes, kMostBytes);
+  }
+  return set.padding == 0 ? operations.back() : to_client_operation(set, client);
 }
 
 std::string words_of(const PlannedClient& planned, uint32_t client) {

@@ -3,6 +3,7 @@
 code of docs, never with a crash or a hang.
 
 usage: bad_cases.py MNEME [ROUNDS]
+# end of the case
 """
 import os
 import random
@@ -15,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 PASSED, VIOLATED, USAGE, INCONCLUSIVE, NOT_REPRODUCED = 0, 1, 2, 4, 5
 # A case with everything that case files can have. Its run is short, and fails in no build.
 CASE = """# mneme case
-format = 1
+format = 2
 build = "abc1234 gcc-13 release"
 system = "kv"
 scenario = "kv"
@@ -57,7 +58,9 @@ operations = [
 # Whole files that are wrong, and what the sentence must say.
 MISTAKES = {
     "": "is not a case: it has no format",
-    CASE.replace("format = 1", "format = 2"): ":2: this build reads cases of format 1",
+    CASE.replace("format = 2", "format = 3"): ":2: this build reads cases of formats 1 and 2",
+    CASE[:CASE.index("[plan]")]: ":28: the file may be cut off",
+    CASE.replace("cpu_ms = 20", "shrunk_from = 20"): ":10: shrunk_from must be two whole numbers",
     CASE.replace("seed = 7", "seed = 7\nseed = 8"): ":7: ",
     CASE.replace("seed = 7", "seed = -7"): ":6: seed must be a whole number",
     CASE.replace('"kv"', '"vk"', 1): ":4: this program has no system 'vk'; the nearest is 'kv'",
@@ -122,6 +125,11 @@ def main():
             for text, answer in zip(texts, pool.map(replay, range(len(texts)))):
                 if answer:
                     wrong.append(f"{answer}\n{text}\n")
+        for number, sentence in enumerate(MISTAKES.values()):
+            for command in ("shrink", "explain"):
+                done = subprocess.run([mneme, command, f"{folder}/{number}.case"], capture_output=True, text=True)
+                if done.returncode != USAGE or sentence not in done.stderr:
+                    wrong.append(f"{command} does not say '{sentence}': {done.stderr}")
     print("\n".join(wrong[:20]) or f"{len(texts)} bad cases get an answer")
     return 1 if wrong else 0
 

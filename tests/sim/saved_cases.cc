@@ -13,7 +13,7 @@
 #include "cmd/case_file.h"
 #include "cmd/kv_system.h"
 #include "core/base/check.h"
-#include "sim/run/shrink.h"
+#include "sim/run/draft.h"
 
 using namespace mneme;
 
@@ -49,9 +49,9 @@ int main(int argc, char** argv) {
     CHECK(drawn.options.set("operations", "150").has_value());
     const sim::Options options = drawn.options.expand(sim::Fate(seed)).value();
     const sim::RunResult first = run(drawn);
-    sim::Recipe struck = sim::in_words(drawn, options);
+    sim::Recipe struck = sim::Draft(drawn).recipe();
     struck.edits.written->faults = {first.struck.begin(), first.struck.end()};
-    const sim::Recipe forms[] = {drawn, without_some(drawn, options), sim::in_words(drawn, options), struck};
+    const sim::Recipe forms[] = {drawn, without_some(drawn, options), sim::Draft(drawn).recipe(), struck};
     for (const sim::Recipe& form : forms) {
       const sim::RunResult result = run(form);
       CHECK(cmd::save_case(path, {.recipe = form, .trace_hash = result.trace_hash}).has_value());

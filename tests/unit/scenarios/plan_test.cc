@@ -49,7 +49,8 @@ PlanEdits written(const Plan& plan) {
   for (const FaultPtr& fault : plan.faults) words.faults.insert(words_of(*fault));
   for (uint32_t client = 0; client < plan.clients.size(); ++client) {
     words.clients.insert(words_of(plan.clients[client], client + 1));
-    for (const PlannedOp& op : plan.clients[client].operations) words.operations.insert(words_of(op, client + 1));
+    for (const PlannedOp& op : plan.clients[client].operations)
+      words.operations.insert(time_text(op.at) + " " + to_client_operation(op, client + 1).words);
   }
   return {.written = std::move(words)};
 }

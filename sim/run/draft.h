@@ -1,0 +1,49 @@
+// A recipe whose plan can be edited, for searches that try many changed copies of a failing run (shrink.h).
+//
+//   Draft draft(recipe);
+//   draft.faults.pop_back();
+//   draft.set(0, "for", 100 * kMillisecond);
+//   run(draft.recipe());
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string_view>
+
+#include "sim/run/run.h"
+
+namespace mneme::sim {
+
+struct PlanSize {
+  size_t faults = 0;
+  size_t operations = 0;
+  size_t items() const { return faults + operations; }
+  bool operator==(const PlanSize&) const = default;
+};
+
+// Copies share their faults, so a fault is replaced and never changed.
+struct Draft : RunPlan {
+  // The recipe's options and plan must have no mistake.
+  explicit Draft(const Recipe& recipe);
+
+  // The recipe with its plan in words. Without edits, its run is that of the original recipe, unless that has branches.
+  Recipe recipe() const;
+  PlanSize size() const { return {faults.size(), operations.size()}; }
+  // False if the options contradict each other or the plan, or if more disks are damaged than the system survives. A
+  // failure of such a run would show no bug.
+  bool is_fair() const;
+
+  // Replaces the fault at this place in `faults` by a copy, and returns the copy.
+  Fault& edit(size_t fault);
+  void set(size_t fault, std::string_view parameter, int64_t value);
+  // Gives each item, and the end of the run, the time that `moved` returns for its present time.
+  void move(const std::function<WorldTime(WorldTime)>& moved);
+  // Leaves out the items from `from` up to, but not including, `to`.
+  void drop(WorldTime from, WorldTime to);
+  // The times of all items, ascending.
+  std::vector<WorldTime> times() const;
+
+  Recipe base;  // everything but the plan; all options are fixed
+};
+
+}  // namespace mneme::sim
