@@ -55,11 +55,12 @@ std::string text_of(const std::vector<Step>& steps, const Colors& c) {
   }
   std::string text;
   for (const Step& step : steps) {
-    std::string line =
-        cut(fmt::format("    {:>{}}  {:<{}}  {}", format_seconds(step.at), digits, step.machine, width, step.text));
+    const std::string begin = fmt::format("    {:>{}}  {:<{}}  ", format_seconds(step.at), digits, step.machine, width);
+    std::string line = wrapped(begin + cut(step.text, 2 * kLineWidth), begin.size());
     if (!step.note.empty()) {
-      const bool fits = line.size() + 2 + step.note.size() <= kLineWidth;
-      line += fmt::format("{}{:>{}}", fits ? "" : "\n", cut(step.note), fits ? kLineWidth - line.size() : kLineWidth);
+      const size_t used = line.size() - (line.rfind('\n') + 1);
+      const bool fits = used + 2 + step.note.size() <= kLineWidth;
+      line += fmt::format("{}{:>{}}", fits ? "" : "\n", cut(step.note), fits ? kLineWidth - used : kLineWidth);
     }
     text += fmt::format("{}{}{}\n", step.kind == Step::Kind::kOperation ? c.bold : "", line, c.reset);
   }

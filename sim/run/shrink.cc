@@ -71,6 +71,8 @@ class Shrinker {
   void spare_machines(const Parameter& machines);
   void lower(const std::vector<Parameter>& equal);
   void weaken();
+  void simplify_operations();
+  void use_one_key();
   void simplify_clients();
 
   Draft best_;        // the smallest failing run so far
@@ -276,15 +278,35 @@ void Shrinker::drop_items() {
   }
 }
 
+// A large value may be left only because it shifts the timing.
+void Shrinker::simplify_operations() {
+  constexpr size_t kTries = 30;
+  auto is_simple = [](const ClientOperation& op) { return op.words == op.simplest; };
+  auto simplify = [](Draft& draft) {
+    for (ClientOperation& op : draft.operations) op.words = op.simplest;
+  };
+  if (best_.size().items() > kFewItems || std::ranges::all_of(best_.operations, is_simple) || attempt(simplify)) return;
+  attempt_retimed(kTries, [&](Draft& draft, Variation&) { simplify(draft); });
+}
+
+// With one key, the replies themselves often show the violation, and not only the state of the servers.
+void Shrinker::use_one_key() {
+  std::set<std::string> keys;
+  for (const ClientOperation& op : best_.operations) keys.insert(op.key);
+  for (const Evidence& evidence : failed_.evidence) keys.insert(evidence.key);
+  if (keys.size() < 2 || best_.operations.empty()) return;
+  attempt(std::min(keys.size(), kFewItems), [&](Draft& draft, size_t nth) {
+    const std::string& key = *std::next(keys.begin(), static_cast<ptrdiff_t>(nth));
+    for (ClientOperation& op : draft.operations)
+      if (const size_t at = op.words.find(" " + op.key); at != std::string::npos)
+        op.words.replace(at + 1, op.key.size(), key);
+  });
+}
+
 void Shrinker::simplify_clients() {
   std::vector<Change> changes;
   for (const std::string& client : best_.clients)
     changes.push_back([client](Draft& draft) { std::erase(draft.clients, client); });
-  for (const ClientOperation& planned : best_.operations)
-    if (planned.words != planned.simplest && best_.operations.size() <= kFewItems)
-      changes.push_back([planned](Draft& draft) {
-        std::ranges::find(draft.operations, planned.words, &ClientOperation::words)->words = planned.simplest;
-      });
   apply_most(changes);
 }
 
@@ -378,7 +400,9 @@ std::optional<Shrunk> Shrinker::run() {
   budget_ = kBudget;
   lower_options_retimed(false);
   lower_options_retimed(true);
+  simplify_operations();
   fix_ambushes();
+  use_one_key();
   simplify_clients();
   weaken();
   lower_options(false);

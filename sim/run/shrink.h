@@ -8,8 +8,9 @@
 //   4. Leave out time windows, then single items. A failure that needs a checkpoint needs many bytes, but not many
 //      writes, so this pass also tries one large write in the place of many small ones.
 //   5. Leave out items and change the timing as well (variation.h). After a success, go back to pass 4.
-//   6. Make faults weaker: of a kind that destroys less, on fewer machines, shorter and smaller. Equal values are
-//      lowered together first, because the failure may need them to be equal.
+//   6. Simplify what is left: fewer servers, small values, one key. Make faults weaker: of a kind that destroys less,
+//      on fewer machines, shorter and smaller. Equal values are lowered together first, because the failure may need
+//      them to be equal.
 //   7. Give the remaining options their benign values; those of the schedule last, because they move every event.
 //
 // The search counts simulated events, not seconds, and ends when it has used up a fixed number of them. So the result

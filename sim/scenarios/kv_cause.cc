@@ -29,12 +29,16 @@ std::string cause_of_repetition(const OpRecord& operation, const Execution& firs
     return text + (again.command.ack == 0 ? "; the client had acknowledged no reply"
                                           : fmt::format("; the client had acknowledged up to {}", again.command.ack));
   }
-  return fmt::format(
-      "c{} sent the command {}, without a session; {}, as entry {} in term {} and entry {} in term {}",
-      operation.client, operation.attempts.size() == 1 ? "once" : fmt::format("{} times", operation.attempts.size()),
-      first.origin == again.origin ? fmt::format("one request of n{} was proposed twice", again.origin.node.value)
-                                   : fmt::format("n{} submitted it twice", again.origin.node.value),
-      first.index.value, first.term.value, again.index.value, again.term.value);
+  const std::string entries = fmt::format("entry {} in term {} and entry {} in term {}", first.index.value,
+                                          first.term.value, again.index.value, again.term.value);
+  if (first.origin == again.origin)
+    return fmt::format("one request of n{} was proposed twice, without a session, as {}", first.origin.node.value,
+                       entries);
+  if (operation.attempts.size() == 1)
+    return fmt::format("c{} sent the command once, without a session, and n{} submitted it twice, as {}",
+                       operation.client, first.origin.node.value, entries);
+  return fmt::format("c{} has no session, and sent the command again as if n{} had not executed it; it became {}",
+                     operation.client, first.origin.node.value, entries);
 }
 
 }  // namespace

@@ -73,7 +73,7 @@ void report(const Finding& finding, const KvOracle& oracle, const KvNodes& nodes
   result.cause = cause_of(finding.operations, executions);
 }
 
-// If the clients' history alone shows that the reply to one of the finding's operations is impossible, adds what the
+// If the clients' history alone shows that the reply to one of the finding's reads is impossible, adds what the
 // key can have held.
 void add_possible_values(const ClientHistory& log, const Finding& finding, RunResult& result) {
   std::vector<check::OpId> ids;
@@ -84,7 +84,7 @@ void add_possible_values(const ClientHistory& log, const Finding& finding, RunRe
   if (verdict.answer == check::Answer::kLinearizable || verdict.answer == check::Answer::kInconclusive) return;
   for (size_t record = 0; record < ids.size(); ++record)
     for (size_t i = 0; i < finding.operations.size(); ++i)
-      if (ids[record] == verdict.violation.failing &&
+      if (log.records[record].kind == OpKind::kGet && ids[record] == verdict.violation.failing &&
           log.records[record].call_order == finding.operations[i].call_order)
         result.evidence[i].possible = without_padding(check::list_values(verdict.violation.possible, history.values));
 }

@@ -42,11 +42,13 @@ def main():
             with open(small["case"], encoding="utf-8") as file:
                 cases.append(file.read())
         require(cases[0] == cases[1], "the result does not depend on -j", done)
+        require(len(cases[0].splitlines()) < 60, "the case lists only what differs from a benign run", done)
+        require(small["runs"] > 0 and small["decisions"] >= 0 and small["complete"], "the search is counted", done)
         again = run(mneme, "replay", small["case"])
         require(again.returncode == VIOLATED and "recorded" not in again.stderr, "the small case replays exactly", again)
         text = run(mneme, "shrink", small["case"], "--out", folder)
-        require(text.returncode == VIOLATED and f"needs {small['faults']} of {small['faults']} faults" in text.stdout,
-                "a small case stays as it is", text)
+        require(text.returncode == VIOLATED and f" of {small['faults']} faults" in text.stdout,
+                "a small case can be shrunk again", text)
         first, *lines = text.stdout.splitlines()
         require(first.startswith(f"FAIL kv seed {failure['seed']}    {small['property']}"), "the failure is named", text)
         require(lines[-1].startswith("  see      ") and all(len(line) <= 100 for line in lines[:-2]),
