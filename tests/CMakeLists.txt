@@ -114,4 +114,4 @@ add_test(NAME sim_alike COMMAND alike 1 40)
 
 add_executable(saved_cases sim/saved_cases.cc ${CMAKE_SOURCE_DIR}/cmd/kv_system.cc)
 target_link_libraries(saved_cases PRIVATE mneme_harness mneme_scenarios)
-add_test(NAME sim_saved_cases COMMAND saved_cases 1 250)
+add_test(NAME sim_saved_cases COMMAND saved_cases 250 200 ${CMAKE_SOURCE_DIR}/build/clang/mneme 7)
