@@ -42,12 +42,6 @@ std::string how_to_repeat(const Failure& f) {
   return fmt::format("replay: {}\ncase: {}", f.replay, f.case_path.empty() ? "not written" : f.case_path);
 }
 
-std::string github_annotation(const Failure& f) {
-  const sim::RunResult& result = f.outcome.result;
-  return fmt::format("::error title={}::{}\n", without("%\r\n:,", fmt::format("{} {}", f.name, result.property)),
-                     without("%\r\n", fmt::format("{}\n{}", result.summary, how_to_repeat(f))));
-}
-
 void print_text(const Failure& failure, const sim::Recipe& recipe) {
   const Colors c = colors_for(STDOUT_FILENO);
   const SeedOutcome& o = failure.outcome;
@@ -85,6 +79,12 @@ std::string run_name(const sim::Recipe& recipe) {
   return name;
 }
 
+std::string github_annotation(const Failure& f) {
+  const sim::RunResult& result = f.outcome.result;
+  return fmt::format("::error title={}::{}\n", without("%\r\n:,", fmt::format("{} {}", f.name, result.property)),
+                     without("%\r\n", fmt::format("{}\n{}", result.summary, how_to_repeat(f))));
+}
+
 void report_failure(const Failure& failure, const sim::Recipe& recipe, bool json, bool github) {
   if (!json) print_text(failure, recipe);
   if (github) fmt::print(json ? stderr : stdout, "{}", github_annotation(failure));
@@ -105,7 +105,9 @@ nlohmann::ordered_json to_json(const std::vector<Failure>& failures) {
                    {"branches", sim::to_text(f.outcome.branches)},
                    {"property", f.outcome.result.property},
                    {"summary", f.outcome.result.summary},
+                   {"name", f.name},
                    {"case", f.case_path},
+                   {"replay", f.replay},
                    {"cpu_s", static_cast<double>(f.outcome.cpu_us) / 1e6}});
   return out;
 }

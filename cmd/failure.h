@@ -23,6 +23,9 @@ struct Failure {
 // system is left out: "kv-7". Also the name of the run's case file.
 std::string run_name(const sim::Recipe& recipe);
 
+// Returns the line that makes GitHub Actions show a failure.
+std::string github_annotation(const Failure& failure);
+
 // Prints a failure as soon as it is known: as text, unless `json` is set, and as an annotation if `github` is set,
 // which GitHub Actions shows at the top of a workflow run. With `json`, stdout is for the JSON object alone, so the
 // annotation goes to stderr. The options of `recipe` are fixed, or drawn for the seed of the failure.

@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cmd/common.h"
+#include "cmd/failure.h"
 
 namespace mneme::cmd {
 
@@ -52,10 +53,13 @@ Result<Part> read_part(const fs::path& file) {
     for (const char* key : {"build", "scenario"}) static_cast<void>(part.result.at(key).get<std::string>());
     for (Json& failure : part.result.at("failures")) {
       static_cast<void>(failure.at("seed").get<uint64_t>());
-      for (const char* key : {"branches", "property", "summary"}) static_cast<void>(failure.at(key).get<std::string>());
+      for (const char* key : {"branches", "property", "summary", "name", "replay"})
+        static_cast<void>(failure.at(key).get<std::string>());
       // Cases lie next to the result, wherever the folder is now.
       const fs::path here = file.parent_path() / fs::path(failure.at("case").get<std::string>()).filename();
       if (fs::is_regular_file(here)) failure["case"] = here.string();
+      if (const std::string path = failure["case"]; !path.empty())
+        failure["replay"] = fmt::format("{} replay {}", program, path);
     }
   } catch (const Json::exception&) {
     return fail(ErrorCode::kInvalid,
@@ -71,14 +75,27 @@ int worst(const std::vector<int>& codes) {
   return kOk;
 }
 
+// Returns the failures with the fields that annotations and JUnit reports need.
+std::vector<Failure> failures_of(const Json& sum) {
+  std::vector<Failure> failures;
+  for (const Json& one : sum["failures"]) {
+    Failure& failure = failures.emplace_back();
+    one["property"].get_to(failure.outcome.result.property);
+    one["summary"].get_to(failure.outcome.result.summary);
+    one["name"].get_to(failure.name);
+    one["case"].get_to(failure.case_path);
+    one["replay"].get_to(failure.replay);
+  }
+  return failures;
+}
+
 void print_text(const Json& sum, size_t machines) {
   const Colors c = colors_for(STDOUT_FILENO);
   for (const Json& failure : sum["failures"]) {
     const std::string branches = failure["branches"];
-    fmt::print("{}FAIL{} seed {}{}  {}\n  {}\n  replay   {} replay {}\n", c.red, c.reset,
-               failure["seed"].get<uint64_t>(), branches.empty() ? "" : ", branch " + branches,
-               failure["property"].get<std::string>(), failure["summary"].get<std::string>(), program,
-               failure["case"].get<std::string>());
+    fmt::print("{}FAIL{} seed {}{}  {}\n  {}\n  replay   {}\n", c.red, c.reset, failure["seed"].get<uint64_t>(),
+               branches.empty() ? "" : ", branch " + branches, failure["property"].get<std::string>(),
+               failure["summary"].get<std::string>(), failure["replay"].get<std::string>());
   }
   fmt::print("scenario {}: {} passed, {} failed, {} inconclusive, on {} machines\n", sum["scenario"].get<std::string>(),
              sum["passed"].get<uint64_t>(), sum["failed"].get<uint64_t>(), sum["inconclusive"].get<uint64_t>(),
@@ -87,7 +104,7 @@ void print_text(const Json& sum, size_t machines) {
 
 }  // namespace
 
-int merge_results(const std::vector<std::string>& folders, bool json) {
+int merge_results(const std::vector<std::string>& folders, bool json, bool github, const std::string& junit) {
   bool complete = true;
   auto wrong = [&](const std::string& sentence) {
     complain(kUsage, sentence);
@@ -136,8 +153,17 @@ int merge_results(const std::vector<std::string>& folders, bool json) {
     std::fputs((sum.dump() + "\n").c_str(), stdout);
   else
     print_text(sum, parts.size());
-  const int exit = worst(exit_codes);
-  return exit == kOk && !complete ? +kUsage : exit;
+  int exit = worst(exit_codes);
+  if (exit == kOk && !complete) exit = kUsage;
+  const std::vector<Failure> failures = failures_of(sum);
+  if (github)
+    for (const Failure& failure : failures) std::fputs(github_annotation(failure).c_str(), json ? stderr : stdout);
+  if (junit.empty()) return exit;
+  const auto written = write_junit(junit, sum["scenario"].get<std::string>(),
+                                   fmt::format("{} seeds passed", sum["passed"].get<uint64_t>()), failures);
+  if (written) return exit;
+  complain(kIo, written.error().message);
+  return exit == kOk ? +kIo : exit;
 }
 
 }  // namespace mneme::cmd

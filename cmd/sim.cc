@@ -460,7 +460,7 @@ int SeedReport::exit_code(bool healthy) const {
 }
 
 int run_sim(const SimFlags& flags, const Harness& harness) {
-  if (!flags.merge.empty()) return merge_results(flags.merge, flags.json);
+  if (!flags.merge.empty()) return merge_results(flags.merge, flags.json, flags.github, flags.junit);
   const auto recipe = make_recipe(harness, flags.scenario, flags.settings);
   if (!recipe) return complain(kUsage, recipe.error().message);
   if (flags.branch > 0 && recipe->system->probes.empty())

@@ -31,6 +31,11 @@ def run(*command):
 def failures_are_reported(mneme, folder):
     junit = os.path.join(folder, "junit.xml")
     done = run(mneme, "sim", *FAILING, "--json", "--github", "--junit", junit, "--out", folder)
+    reports_have_all_failures(mneme, done, junit, folder)
+    return done
+
+
+def reports_have_all_failures(mneme, done, junit, folder):
     require(done.returncode == VIOLATED, "some seeds fail", done)
     result = json.loads(done.stdout)
     suite = xml.etree.ElementTree.parse(junit).getroot()
@@ -66,15 +71,17 @@ def unwritable_files_are_errors(mneme, folder):
     require(again.returncode == VIOLATED, "the command repeats the failure without a case", again)
 
 
-def results_are_joined(mneme, folder):
-    whole = run(mneme, "sim", *FAILING, "--json", "--out", folder)
+def results_are_joined(mneme, folder, whole):
+    """`whole`: the run of all seeds on one machine."""
     folders = [os.path.join(folder, f"machine-{part}") for part in range(3)]
     for part, own in enumerate(folders):
         os.mkdir(own)
         done = run(mneme, "sim", *FAILING, "--json", "--shard", f"{part}/3", "--out", os.path.join(folder, "then"))
         with open(os.path.join(own, "result.json"), "w", encoding="utf-8") as file:
             file.write(done.stdout)
-    joined = run(mneme, "sim", "--json", "--merge", *folders)
+    junit = os.path.join(folder, "joined.xml")
+    joined = run(mneme, "sim", "--json", "--merge", *folders, "--junit", junit, "--github")
+    reports_have_all_failures(mneme, joined, junit, os.path.join(folder, "then"))
     require(joined.returncode == VIOLATED, "the failure of one machine is that of all", joined)
     expected, result = json.loads(whole.stdout), json.loads(joined.stdout)
     for key in ("build", "scenario", "seeds", "passed", "failed", "events", "operations", "faults", "sometimes"):
@@ -107,6 +114,8 @@ def missing_parts_are_errors(mneme, folder):
         joined = run(mneme, "sim", "--merge", own)
         require(joined.returncode == code, f"after part {part} of 0 and 1, the exit code is {code}", joined)
     require("2 passed, 0 failed" in joined.stdout, "the text counts the seeds", joined)
+    lost = run(mneme, "sim", "--merge", own, "--junit", "/dev/full")
+    require(lost.returncode == IO and "cannot write" in lost.stderr, "a report that is not written is an error", lost)
     with open(os.path.join(own, "1.json"), "w", encoding="utf-8") as file:
         json.dump({**json.loads(done.stdout), "failures": [{}]}, file)
     edited = run(mneme, "sim", "--merge", own)
@@ -115,9 +124,9 @@ def missing_parts_are_errors(mneme, folder):
 
 def main():
     with tempfile.TemporaryDirectory() as folder:
-        failures_are_reported(sys.argv[1], folder)
+        whole = failures_are_reported(sys.argv[1], folder)
         unwritable_files_are_errors(sys.argv[1], folder)
-        results_are_joined(sys.argv[1], folder)
+        results_are_joined(sys.argv[1], folder, whole)
         missing_parts_are_errors(sys.argv[1], folder)
 
 
