@@ -64,13 +64,14 @@ Result<int64_t> parse_duration(std::string_view text) {
   constexpr std::pair<std::string_view, int64_t> kUnits[] = {{"us", 1'000},           {"ms", 1'000'000},
                                                              {"s", 1'000'000'000},    {"m", 60'000'000'000},
                                                              {"min", 60'000'000'000}, {"h", 3'600'000'000'000}};
+  constexpr int64_t kLongestNs = INT64_MAX / 2;  // leaves room to add the time of a clock
   for (auto& [unit, ns] : kUnits) {
     if (!text.ends_with(unit)) continue;
     std::string_view digits = text.substr(0, text.size() - unit.size());
     if (digits.ends_with(' ')) digits.remove_suffix(1);
     const size_t point = digits.find('.');
     const auto number = whole_number(digits.substr(0, point), "a duration");
-    if (!number || *number > 1'000'000) continue;
+    if (!number || *number > static_cast<uint64_t>(kLongestNs / ns)) continue;
     if (point == digits.npos) return static_cast<int64_t>(*number) * ns;
     const std::string_view decimals = digits.substr(point + 1);
     const auto part = whole_number(decimals, "a duration");

@@ -89,7 +89,7 @@ struct SeedRange {
 };
 Result<SeedRange> parse_seeds(std::string_view text);
 // Parses a number with a unit, such as "500ms", "28.5s", "5m" or "2h". Scenario files write durations in the same way
-// (sim/options.h), but without decimals. Returns nanoseconds.
+// (sim/options.h). Returns nanoseconds.
 Result<int64_t> parse_duration(std::string_view text);
 
 // Escape sequences for colours. All are empty if output to the descriptor has no colour: by default, if it is not a

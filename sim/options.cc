@@ -22,6 +22,7 @@ constexpr Unit kTimes[] = {{"us", 1},         {"ms", 1000},        {"s", 1'000'0
                            {"m", 60'000'000}, {"min", 60'000'000}, {"h", 3'600'000'000}};
 constexpr Unit kSizes[] = {{"bytes", 1}, {"KiB", 1024}, {"MiB", 1024 * 1024}};
 constexpr Unit kShares[] = {{"ppm", 1}, {"percent", 10'000}, {"%", 10'000}};
+constexpr size_t kMostDecimals = 6;
 
 std::span<const Unit> units_like(std::string_view unit) {
   for (std::span<const Unit> units :
@@ -51,19 +52,30 @@ Result<int64_t> parse_value(const OptionSpec& spec, std::string_view written) {
   if (spec.named())
     for (int64_t value = spec.lowest; value <= spec.highest; ++value)
       if (name_at(spec.unit, value) == text) return value;
+  // "1.25 s" is read as the number 125 with the divisor 100, so nothing is rounded.
+  const size_t length = std::min(text.find_first_not_of("-.0123456789"), text.size());
+  std::string digits(text.substr(0, length));
+  int64_t divisor = 1;
+  if (const size_t point = digits.find('.'); point != digits.npos) {
+    digits.erase(point, 1);
+    if (point == 0 || point == digits.size() || digits.size() - point > kMostDecimals) return wrong();
+    for (size_t i = point; i < digits.size(); ++i) divisor *= 10;
+  }
   int64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc()) return wrong();
-  const std::string_view unit = trimmed(text.substr(static_cast<size_t>(end - text.data())));
-  if (unit.empty() || unit == spec.unit) return number;
+  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
+  if (error != std::errc() || end != digits.data() + digits.size()) return wrong();
+  const std::string_view unit = trimmed(text.substr(length));
+  if (unit.empty() || unit == spec.unit) {
+    if (number % divisor != 0) return wrong();
+    return number / divisor;
+  }
   const std::span<const Unit> units = units_like(spec.unit);
   auto given = std::find_if(units.begin(), units.end(), [&](const Unit& u) { return u.name == unit; });
   if (given == units.end()) return wrong();
-  const int64_t own =
-      std::find_if(units.begin(), units.end(), [&](const Unit& u) { return u.name == spec.unit; })->size;
+  divisor *= std::find_if(units.begin(), units.end(), [&](const Unit& u) { return u.name == spec.unit; })->size;
   int64_t smallest = 0;
-  if (__builtin_mul_overflow(number, given->size, &smallest) || smallest % own != 0) return wrong();
-  return smallest / own;
+  if (__builtin_mul_overflow(number, given->size, &smallest) || smallest % divisor != 0) return wrong();
+  return smallest / divisor;
 }
 
 }  // namespace

@@ -7,7 +7,8 @@
 // option leaves the values of the others as they were.
 //
 // As text, a value is a number in the option's own unit ("300"), a number with a unit ("300 ms", "2 s", "5 %"), or one
-// of the option's names ("unrestricted"). ".." between two values is a range to draw from.
+// of the option's names ("unrestricted"). ".." between two values is a range to draw from. A number may have decimals
+// ("1.5 s") if the value is a whole number of the option's own unit.
 //
 //   constexpr OptionSpec kSpecs[] = {{"cluster", "replicas", "", 1, 9, 3, 5, "servers that hold a copy"}};
 //   const OptionTable table{kSpecs, kWorldOptions};

@@ -36,6 +36,10 @@ MISTAKES = [
     (["node", "--heartbeat", "2 weeks"], "--heartbeat: '2 weeks' is not a duration"),
     (["sim", "--for", "0s"], "write a time above zero"),
     (["sim", "--for", "3 weeks"], "'3 weeks' is not a duration"),
+    (["sim", "--for", "9999999h"], "'9999999h' is not a duration"),
+    (["sim", "--set", "duration=1.0005s"], "duration = '1.0005s' is not valid"),
+    (["sim", "--set", "duration=1.5.5s"], "duration = '1.5.5s' is not valid"),
+    (["sim", "--set", "nodes=3.5"], "nodes = '3.5' is not valid"),
 ]
 
 
@@ -80,6 +84,20 @@ def settings_have_an_order(mneme):
             if done.returncode != USAGE or sentence not in done.stderr or done.stderr.count("\n") != 1:
                 wrong.append(f"{text!r}: exit code {done.returncode}: {done.stderr}")
     return wrong
+
+
+def durations_are_alike(mneme):
+    """Returns the mistakes."""
+    with tempfile.NamedTemporaryFile("w", suffix=".toml") as file:
+        file.write('extends = "calm"\n[cluster]\nheartbeat = "0.05 s"\n')
+        file.flush()
+        runs = [run(mneme, "sim", "--seed", "1", "--json", "--for", "60000000us", scenario, "--set", *settings)
+                for scenario, *settings in (("calm", "duration=1500", "heartbeat=50"),
+                                            ("calm", "duration=1.5s..0.025m", "heartbeat=50.0ms"),
+                                            (file.name, "duration=1.5s"))]
+    if any(done.returncode for done in runs) or len({json.loads(done.stdout)["trace_hash"] for done in runs}) != 1:
+        return [f"equal durations give different runs: {runs}"]
+    return []
 
 
 def progress_needs_a_terminal(mneme):
@@ -155,6 +173,7 @@ def main():
     if done.returncode != 0:
         wrong.append(f"durations with and without a space: exit code {done.returncode}: {done.stderr}")
     wrong += examples_work(mneme) + settings_have_an_order(mneme) + progress_needs_a_terminal(mneme)
+    wrong += durations_are_alike(mneme)
     if (processes := processes_on_one_core(mneme)) != 1:
         wrong.append(f"with one core, sim starts {processes} processes")
     print("\n".join(wrong) or f"{len(MISTAKES)} mistakes get the right answers")
