@@ -144,10 +144,7 @@ void read_config(CLI::App& app, const std::string& path) {
 
 void add_config(CLI::App& app, const std::string& prefix) {
   app.add_option_function<std::string>(
-         "--config",
-         [&app](const std::string& path) {
-           if (app.parsed()) read_config(app, path);  // CLI11 calls this for all sub-commands if a variable is set
-         },
+         "--config", [&app](const std::string& path) { read_config(app, path); },
          "TOML file with options: the keys are the names here without --")
       ->check(CLI::ExistingFile);
   for (CLI::Option* option : app.get_options()) {

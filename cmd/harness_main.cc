@@ -73,6 +73,22 @@ std::vector<std::string> reversed_arguments(int argc, char** argv) {
   return arguments;
 }
 
+// Hides the environment variables of each sub-command until the command line names that sub-command. Otherwise CLI11
+// reads the variables of all sub-commands, and overwrites a flag that several of them share, such as --node.
+void defer_variables(CLI::App& app) {
+  for (CLI::App* command : app.get_subcommands({})) {
+    std::vector<std::pair<CLI::Option*, std::string>> variables;
+    for (CLI::Option* option : command->get_options()) {
+      variables.emplace_back(option, option->get_envname());
+      option->envname("");
+    }
+    command->preparse_callback([variables](size_t) {
+      for (const auto& [option, name] : variables) option->envname(name);
+    });
+    defer_variables(*command);
+  }
+}
+
 // Returns `exit`, or kIo if the results on stdout could not be written, for example to a full disk.
 int finish_output(int exit) { return output_is_lost() ? complain(kIo, "cannot write the results to stdout") : exit; }
 
@@ -89,6 +105,7 @@ void set_up(CLI::App& app) {
 int parse_and_run(CLI::App& app, Run& run, int argc, char** argv) {
   try {
     app.name(program);
+    defer_variables(app);
     app.parse(reversed_arguments(argc, argv));
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return finish_output(app.exit(error));

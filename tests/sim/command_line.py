@@ -86,6 +86,23 @@ def settings_have_an_order(mneme):
     return wrong
 
 
+def clients_have_settings(mneme):
+    """No node listens on these ports, so the error shows which setting was used. Returns the mistakes."""
+    wrong = []
+    for command, config, variables, said in (
+            ("cluster status --node 127.0.0.1:1", "", {"MNEME_NODE": "127.0.0.1:2"}, "127.0.0.1:1"),
+            ("cluster status", "", {"MNEME_NODE": "127.0.0.1:2", "MNEME_SIM_JOBS": "x"}, "127.0.0.1:2"),
+    ):
+        with tempfile.NamedTemporaryFile("w") as file:
+            file.write(config)
+            file.flush()
+            done = run(mneme, *command.split(), *(["--config", file.name] if config else []),
+                       env={**os.environ, **variables})
+        if said not in done.stderr:
+            wrong.append(f"{command} with {config!r} and {variables} does not say '{said}': {done.stderr}")
+    return wrong
+
+
 def durations_are_alike(mneme):
     """Returns the mistakes."""
     with tempfile.NamedTemporaryFile("w", suffix=".toml") as file:
@@ -174,6 +191,7 @@ def main():
         wrong.append(f"durations with and without a space: exit code {done.returncode}: {done.stderr}")
     wrong += examples_work(mneme) + settings_have_an_order(mneme) + progress_needs_a_terminal(mneme)
     wrong += durations_are_alike(mneme)
+    wrong += clients_have_settings(mneme)
     if (processes := processes_on_one_core(mneme)) != 1:
         wrong.append(f"with one core, sim starts {processes} processes")
     print("\n".join(wrong) or f"{len(MISTAKES)} mistakes get the right answers")
