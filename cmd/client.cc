@@ -185,6 +185,7 @@ void add_client(CLI::App& app, Run& run) {
   client->add_flag("--session", flags->session, "number the command, so that a retry never executes a write twice");
   client->add_option("COMMANDS", flags->words, "a list of S-expressions, or the name and arguments of one command")
       ->required();
+  add_config(*client, "MNEME_CLIENT_", Configurable::kFlagsOnly);
   client->footer(
       "Examples:\n  mneme client '((Set (String city) (String Oslo)) (Get (String city)))'\n"
       "  mneme client -p 7001 SET city Oslo");

@@ -709,6 +709,7 @@ void add_cluster(CLI::App& app, Run& run) {
     one->footer(command.footer);
     one->callback([flags, what = command.run, &run] { run = [flags, what] { return run_with(*flags, what); }; });
     command.add_options(*one, *flags);
+    add_config(*one, "MNEME_CLUSTER_", Configurable::kFlagsOnly);
   }
 }
 

@@ -142,13 +142,14 @@ void read_config(CLI::App& app, const std::string& path) {
 
 }  // namespace
 
-void add_config(CLI::App& app, const std::string& prefix) {
+void add_config(CLI::App& app, const std::string& prefix, Configurable which) {
   app.add_option_function<std::string>(
          "--config", [&app](const std::string& path) { read_config(app, path); },
          "TOML file with options: the keys are the names here without --")
       ->check(CLI::ExistingFile);
   for (CLI::Option* option : app.get_options()) {
     if (option == app.get_help_ptr() || !option->get_envname().empty()) continue;
+    if (which == Configurable::kFlagsOnly && option->get_positional()) continue;
     std::string name = key_of(*option);
     for (char& c : name) c = c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c == '-' ? '_' : c;
     option->envname(prefix + name);

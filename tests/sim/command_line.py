@@ -92,6 +92,11 @@ def clients_have_settings(mneme):
     for command, config, variables, said in (
             ("cluster status --node 127.0.0.1:1", "", {"MNEME_NODE": "127.0.0.1:2"}, "127.0.0.1:1"),
             ("cluster status", "", {"MNEME_NODE": "127.0.0.1:2", "MNEME_SIM_JOBS": "x"}, "127.0.0.1:2"),
+            ("cluster status", 'node = "127.0.0.1:3"\npassword = "x"', {}, "127.0.0.1:3"),
+            ("cluster drain n2", "", {"MNEME_CLUSTER_WAIT": "long"}, "--wait: 'long' is not a duration"),
+            ("cluster remove", "", {"MNEME_CLUSTER_NODE": "2"}, "NODE is required"),
+            ("client ()", "port = 1", {}, "127.0.0.1:1"),
+            ("client ()", "port = 1", {"MNEME_CLIENT_PORT": "2"}, "127.0.0.1:2"),
     ):
         with tempfile.NamedTemporaryFile("w") as file:
             file.write(config)
