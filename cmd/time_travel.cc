@@ -135,10 +135,11 @@ const TimeTravel::Command TimeTravel::kCommands[] = {
     {"back", "b", "[N]", "goes back by an event, or by N events", &TimeTravel::back},
     {"go", "g", "MOMENT", "goes to 28.5s, event 81234, the third election_won:3, or the end", &TimeTravel::go},
     {"log", "l", "[N]", "the last 10 lines of the trace before this moment, or the last N", &TimeTravel::log},
+    {"log", "l", "NAME [N]", "the last 10 entries of each of the machine's logs, or the last N", &TimeTravel::log},
     {"probes", "p", "", "the probes that the run has reached, and how often", &TimeTravel::probes},
     {"nodes", "n", "", "all machines: whether they run, their clocks and roles", &TimeTravel::nodes},
     {"node", "n", "NAME", "one machine, such as n3: open files and connections, and its own state", &TimeTravel::nodes},
-    {"table", "t", "NAME KEY", "what the machine's copy of the data has under this key", &TimeTravel::table},
+    {"table", "t", "NAME [KEY]", "the machine's copy of the data: its first keys, or this key", &TimeTravel::table},
     {"flight", "f", "[NAME]", "data in flight between machines, or to and from one machine", &TimeTravel::flight},
     {"disk", "d", "NAME", "the machine's files, and how many of their bytes are not synced", &TimeTravel::disk},
     {"quit", "q", "", "ends the session, as the end of input does", &TimeTravel::leave},
@@ -323,7 +324,7 @@ bool TimeTravel::execute(std::string_view line) {
 
 bool TimeTravel::help(std::string_view) {
   for (const Command& command : kCommands)
-    say(fmt::format("{}  {:<6} {:<9} {}\n", command.letter, command.name, command.arguments, command.what));
+    say(fmt::format("{}  {:<6} {:<10} {}\n", command.letter, command.name, command.arguments, command.what));
   return false;
 }
 
@@ -354,7 +355,22 @@ bool TimeTravel::go_to(const Moment& moment) {
   return true;
 }
 
+bool TimeTravel::log_of_machine(std::string_view text) {
+  const auto [name, number] = split_word(text);
+  const sim::Machine* machine = find_machine(name);
+  if (!machine) return false;
+  const uint64_t count = parse_count(number, kShownLines);
+  if (count == 0) {
+    say(fmt::format("'{}' is not a number of entries\n", number));
+    return false;
+  }
+  const std::string lines = machine->actor() <= run_.servers ? run_.inspector->log_of(machine->actor(), count) : "";
+  say(lines.empty() ? fmt::format("{} has no log that can be shown\n", name) : lines);
+  return false;
+}
+
 bool TimeTravel::log(std::string_view text) {
+  if (!text.empty() && !is_digit(text.front())) return log_of_machine(text);
   const uint64_t count = std::min<uint64_t>(parse_count(text, kShownLines), lines_.size());
   for (auto line = lines_.end() - static_cast<ptrdiff_t>(count); line != lines_.end(); ++line) say(*line);
   return false;
@@ -389,8 +405,11 @@ bool TimeTravel::table(std::string_view text) {
   const auto [name, key] = split_word(text);
   const sim::Machine* machine = find_machine(name);
   if (!machine) return false;
-  const std::string value = machine->actor() <= run_.servers ? run_.inspector->value_of(machine->actor(), key) : "";
-  say(value.empty() ? fmt::format("{} has no table that can be shown\n", name) : value + "\n");
+  std::string lines;
+  if (machine->actor() <= run_.servers)
+    lines = key.empty() ? run_.inspector->table_of(machine->actor()) : run_.inspector->value_of(machine->actor(), key);
+  if (lines.empty()) lines = fmt::format("{} has no table that can be shown", name);
+  say(lines.ends_with('\n') ? lines : lines + "\n");
   return false;
 }
 

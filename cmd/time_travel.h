@@ -82,6 +82,7 @@ class TimeTravel {
   bool flight(std::string_view name);
   bool disk(std::string_view name);
   bool log(std::string_view count);
+  bool log_of_machine(std::string_view name_and_count);
   bool probes(std::string_view);
   bool leave(std::string_view);
   sim::Machine* find_machine(std::string_view name);

@@ -19,6 +19,10 @@ class Inspector {
   virtual std::string state_of(uint32_t /*server*/) const { return ""; }
   // What the server's copy of the data has under this key, in one line without a newline.
   virtual std::string value_of(uint32_t /*server*/, std::string_view /*key*/) const { return ""; }
+  // The first keys of the server's copy of the data with their values, in lines that end with a newline.
+  virtual std::string table_of(uint32_t /*server*/) const { return ""; }
+  // The last `count` entries of each of the server's logs, in lines that end with a newline.
+  virtual std::string log_of(uint32_t /*server*/, uint64_t /*count*/) const { return ""; }
 };
 
 }  // namespace mneme::sim

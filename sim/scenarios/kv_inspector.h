@@ -15,6 +15,8 @@ class KvInspector final : public Inspector {
   std::string role_of(uint32_t machine) const override;
   std::string state_of(uint32_t machine) const override;
   std::string value_of(uint32_t machine, std::string_view key) const override;
+  std::string table_of(uint32_t machine) const override;
+  std::string log_of(uint32_t machine, uint64_t count) const override;
 
  private:
   const KvOracle& oracle_;

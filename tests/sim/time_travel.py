@@ -67,6 +67,18 @@ def state_is_the_same_again():
     require(all(len(line) <= 100 for line in state.splitlines()), "lines have at most 100 columns", state)
 
 
+def logs_and_tables_are_listed():
+    logs = travel("6s", "log n2 3").split("before event")[1]
+    entries = re.findall(r"^ +\d+  term \d+ +(?:durable|unsynced) ", logs, re.M)
+    require(0 < len(entries) <= 3 * logs.count("\ngroup "), "each replica shows its last entries", logs)
+    shown = travel("6s", "log n1 50", "log n2 50", "table n1", "table n2").split("before event")[1]
+    for wanted in (r"durable +committed +\w+ k\d", r"^group \d: \d+ keys", r'^  k\d+ +"'):
+        require(re.search(wanted, shown, re.M), f"the lists have: {wanted}", shown)
+    require(all(len(line) <= 100 for line in shown.splitlines()), "lines have at most 100 columns", shown)
+    told = travel("100", "log c1", "log n1 x")
+    require("c1 has no log" in told and "'x' is not a number" in told, "mistakes are told", told)
+
+
 def unsynced_bytes_are_shown():
     trace = replay("-vv", "--node", "n1", "--from", "5s", "--until", "6s").stdout
     write = re.search(r"^ *(\d+) .* disk +(\S+): (\d+) bytes written at \d+, sync begins", trace, re.M)
@@ -173,6 +185,7 @@ def debugger_shows_the_code():
 def main():
     moments_are_found()
     state_is_the_same_again()
+    logs_and_tables_are_listed()
     unsynced_bytes_are_shown()
     run_stays_the_same()
     mistakes_are_told()
