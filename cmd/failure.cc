@@ -64,7 +64,7 @@ void print_text(const Failure& failure, const sim::Recipe& recipe) {
     fmt::print("{}\n", line);
   }
   fmt::print("  replay   {}\n", failure.replay);
-  fmt::print("           {} --trace     what happened, in a few hundred lines\n", failure.replay);
+  fmt::print("           {} --trace     what happened, in about a hundred lines\n", failure.replay);
 }
 
 }  // namespace

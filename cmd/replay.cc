@@ -7,6 +7,7 @@
 #include <cstdio>
 #include <filesystem>
 #include <map>
+#include <set>
 
 #include "cmd/case_file.h"
 #include "cmd/failure.h"
@@ -87,6 +88,25 @@ struct Selection {
   }
 };
 
+// Finds the notices that only -v shows, because they are routine or follow from another line. Takes lines in order.
+struct RoutineLines {
+  uint32_t servers = 0;            // machines with higher numbers are clients
+  sim::WorldTime last_fault = -1;  // when the last fault struck
+  std::set<uint32_t> warned;       // machines that have reported a problem with a peer connection
+
+  bool has(sim::WorldTime at, uint32_t actor, std::string_view area, std::string_view text) {
+    if (area == "fault" && actor == 0) {
+      last_fault = at;
+      return text.starts_with("ambush: ");  // an ambush that strikes has another line
+    }
+    if (area == "fault") return at == last_fault;            // details of that fault
+    if (area == "world") return text.starts_with("over: ");  // the line of the fault has its duration
+    if (area == "process") return !text.starts_with("ends: ") && (actor > servers || at == 0 || at == last_fault);
+    if (area == "node") return text.ends_with(" founded") || text.starts_with("created a replica");
+    return area == "peers" && !warned.insert(actor).second;
+  }
+};
+
 // Prints the trace in columns: event, virtual time in seconds, machine, area, text.
 class Printer final : public sim::Recorder {
  public:
@@ -94,12 +114,14 @@ class Printer final : public sim::Recorder {
   void line(sim::WorldTime at, uint32_t actor, env::Level level, std::string_view area,
             std::string_view text) override {
     if (std::ferror(stdout) || !selection.has(at, actor, level, area, text)) return;
+    if (selection.level == env::Level::kNotice && routine.has(at, actor, area, text)) return;
     if (break_at != 0 && (event + kContext < break_at || event > break_at + kContext)) return;
     print(fmt::format("{:>7} {:>3}.{:06}  {:<8} {:<8} {}\n", event, at / 1'000'000'000, at / 1000 % 1'000'000,
                       machines_.names.at(actor), area, text));
   }
 
   Selection selection;
+  RoutineLines routine;
   std::function<void(std::string line)> print = [](const std::string& line) {
     // Unlike fmt::print(), fputs() does not throw if the output cannot be written; SeedOutcome::output_lost tells.
     std::fputs(line.c_str(), stdout);
@@ -195,6 +217,7 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
   hooks.history = !flags.history.empty();
   Printer printer;
   printer.selection = *selection;
+  printer.routine.servers = c.recipe.system->servers(*options);
   printer.break_at = flags.break_at;
   if (flags.prints_trace() || !flags.at.empty()) {
     hooks.recorder = &printer;
@@ -251,7 +274,7 @@ void add_replay(CLI::App& app, Run& run, const Harness& harness) {
       ->take_all()
       ->allow_extra_args(false);
   replay->add_flag("--trace", flags->trace,
-                   "print what happened: faults, machines that start and stop, leaders, and the\n"
+                   "print what happened: faults, servers that restart, leaders, and the\n"
                    "operations that show the violation");
   replay->add_flag("-v", flags->verbosity, "the trace with all operations and connections; -vv: with every message");
   replay

@@ -78,7 +78,7 @@ def trace(mneme, case, *flags):
 def traces_have_levels_and_filters(mneme, case):
     story, done = trace(mneme, case, "--trace")
     areas = {area for _, _, _, area, _ in story}
-    require(len(story) < 300 and {"process", "raft"} <= areas and not areas & {"disk", "net"}, "a short story", done)
+    require(len(story) < 100 and {"fault", "raft"} <= areas and not areas & {"disk", "net"}, "a short story", done)
     require(any("became leader of group 2" in text for *_, text in story), "leaders are shown", done)
     info, _ = trace(mneme, case, "-v")
     everything, _ = trace(mneme, case, "-vv")
@@ -97,6 +97,17 @@ def traces_have_levels_and_filters(mneme, case):
             "operations have a start, and an end with the node that answered", done)
     unknown = run(mneme, "replay", case, "--node", "n99")
     require(unknown.returncode == USAGE and "this run has world, n1" in unknown.stderr, "machines are listed", unknown)
+
+
+def stories_have_about_100_lines(mneme):
+    lengths = []
+    for seed in "12345678":
+        done = run(mneme, "replay", seed, "--trace")
+        lengths.append(done.stdout.count("\n"))
+        require(not re.search(r" c\d+ +process | ambush: | over: ", done.stdout), "routine lines are left out", done)
+    require(60 < sum(lengths) / len(lengths) < 130, f"stories have about 100 lines, not {lengths}", done)
+    done = run(mneme, "replay", "7", "-v")
+    require(re.search(r" c1 +process +starts", done.stdout), "-v has the routine lines", done)
 
 
 def traces_end_with_their_output(mneme, case):
@@ -143,6 +154,7 @@ def main():
         settings_override_the_case(sys.argv[1], case)
         until_ends_only_longer_runs(sys.argv[1], case)
         traces_have_levels_and_filters(sys.argv[1], case)
+        stories_have_about_100_lines(sys.argv[1])
         traces_end_with_their_output(sys.argv[1], case)
         histories_can_be_checked(sys.argv[1], case)
         fixed_cases_are_told(sys.argv[1], case)
