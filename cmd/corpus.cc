@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <filesystem>
 #include <map>
 #include <nlohmann/json.hpp>
@@ -12,6 +13,7 @@
 #include "cmd/case_file.h"
 #include "cmd/process.h"
 #include "cmd/seed_lanes.h"
+#include "cmd/shrink.h"
 
 namespace mneme::cmd {
 
@@ -29,6 +31,7 @@ struct CorpusFlags {
   bool github = false;
   bool json = false;
   bool dry_run = false;
+  bool no_shrink = false;
 };
 
 struct Entry {
@@ -125,15 +128,31 @@ int run_all(const CorpusFlags& flags, const Harness& harness) {
   return exit == kOk ? +kIo : exit;
 }
 
-// Runs a case once to see whether it fails and what it costs, and saves it in the corpus.
-int add_case(const std::string& from, const CorpusFlags& flags, const Harness& harness) {
-  auto c = load_fixed(harness, from);
-  if (!c) return complain(kUsage, c.error().message);
+// Shrinks the case of the file `from`. On an error, prints it and returns the exit code.
+std::expected<Case, int> shrink_for_corpus(const Case& c, const std::string& from, const Harness& harness) {
+  char folder[] = "/tmp/mneme-corpus-XXXXXX";  // for the file that shrink_case() writes
+  if (!::mkdtemp(folder)) return std::unexpected(complain(kIo, "cannot create a folder in /tmp"));
+  ShrinkFlags flags;
+  flags.what = from;
+  flags.folder = folder;
+  const auto done = shrink_case(c, flags);
+  const Result<Case> small = done ? load_fixed(harness, done->path) : Result<Case>(c);
+  std::error_code ignored;
+  fs::remove_all(folder, ignored);
+  if (interrupted) return std::unexpected(kInterrupted);
+  if (!done) return std::unexpected(done.error());
+  if (!small) return std::unexpected(complain(kHarness, small.error().message));
+  return *small;
+}
+
+// Runs the case of the file `from` to see whether it fails and what it costs, and saves it in the corpus. With
+// `shrink`, a case that fails is saved in its smallest form.
+int add_case(Case c, const std::string& from, bool shrink, const CorpusFlags& flags, const Harness& harness) {
   // Runs of one seed with different options have the same name, so all but the first get a number.
-  const std::string name = fs::path(flags.folder) / run_name(c->recipe);
+  const std::string name = fs::path(flags.folder) / run_name(c.recipe);
   std::string to = name + ".case";
   for (int number = 2; fs::exists(to); ++number) {
-    if (const auto other = load_fixed(harness, to); other && identity(*other) == identity(*c)) {
+    if (const auto other = load_fixed(harness, to); other && identity(*other) == identity(c)) {
       fmt::print("{} is in the corpus already: {}\n", from, to);
       return kOk;
     }
@@ -141,32 +160,42 @@ int add_case(const std::string& from, const CorpusFlags& flags, const Harness& h
   }
 
   sim::RunHooks hooks;
-  hooks.white_box = !c->black_box_only;
+  hooks.white_box = !c.black_box_only;
   show_progress(fmt::format("running {}", from));
-  const SeedOutcome outcome = run_in_child(c->recipe, hooks);
+  const SeedOutcome outcome = run_in_child(c.recipe, hooks);
   show_progress("");
   const bool fails = outcome.result.verdict == sim::RunVerdict::kFailed;
-  if (!fails && c->property.empty())
+  if (!fails && c.property.empty())
     return complain(kUsage, fmt::format("{} does not fail, and names no property that it violated earlier; a corpus "
                                         "has only cases that failed once",
                                         from));
-  if (fails) {
-    c->build = build_id();
-    c->property = outcome.result.property;
+  if (fails && shrink) {
+    const auto small = shrink_for_corpus(c, from, harness);
+    if (small) return add_case(*small, from, false, flags, harness);
+    if (small.error() != kNotReproduced) return small.error();  // a case that cannot be shrunk is added as it is
   }
-  c->trace_hash = 0;  // later builds have other hashes, for which `replay` would say that the case does not reproduce
-  c->cpu_ms = static_cast<uint64_t>(outcome.cpu_us) / 1000 + 1;
-  c->faults = outcome.result.faults;
-  c->operations = outcome.result.operations;
-  if (auto saved = save_case(to, *c); !saved) return complain(kIo, saved.error().message);
-  fmt::print("added {}: {} {}, {} ms of CPU time\n", to, fails ? "violates" : "once violated", c->property, c->cpu_ms);
+  if (fails) {
+    c.build = build_id();
+    c.property = outcome.result.property;
+  }
+  c.trace_hash = 0;  // later builds have other hashes, for which `replay` would say that the case does not reproduce
+  c.cpu_ms = static_cast<uint64_t>(outcome.cpu_us) / 1000 + 1;
+  c.faults = outcome.result.faults;
+  c.operations = outcome.result.operations;
+  if (auto saved = save_case(to, c); !saved) return complain(kIo, saved.error().message);
+  fmt::print("added {}: {} {}, {} ms of CPU time\n", to, fails ? "violates" : "once violated", c.property, c.cpu_ms);
   return kOk;
 }
 
 int add_cases(const CorpusFlags& flags, const Harness& harness) {
   int exit = kOk;
-  for (const std::string& path : flags.cases)
-    if (const int one = add_case(path, flags, harness); one != kOk) exit = one;
+  for (const std::string& path : flags.cases) {
+    const auto c = load_fixed(harness, path);
+    const int one = c ? add_case(*c, path, !flags.no_shrink && !c->recipe.edits.written, flags, harness)
+                      : complain(kUsage, c.error().message);
+    if (one == kInterrupted) return one;
+    if (one != kOk) exit = one;
+  }
   return exit;
 }
 
@@ -273,10 +302,10 @@ void add_corpus(CLI::App& app, Run& run, const Harness& harness) {
   all->add_option("--junit", flags->junit, "write a JUnit report to this file");
   all->add_flag("--github", flags->github, "print failures as GitHub annotations as well");
   all->add_flag("--json", flags->json, "print one JSON object on stdout and nothing else");
-  add("add", "Add cases that fail, or that failed once",
-      "Examples:\n  {0} sim --seed {2}\n  {0} corpus add cases/{1}-7.case", add_cases)
-      ->add_option("CASE", flags->cases, "case files that sim wrote")
-      ->required();
+  CLI::App* adding = add("add", "Add cases that failed once; shrink those that still fail",
+                         "Examples:\n  {0} sim --seed {2}\n  {0} corpus add cases/{1}-7.case", add_cases);
+  adding->add_option("CASE", flags->cases, "case files that sim wrote")->required();
+  adding->add_flag("--no-shrink", flags->no_shrink, "keep the cases as they are; a case with a [plan] is never shrunk");
   add("prune", "Remove duplicates, and cases whose format or options this build does not know",
       "Examples:\n  {0} corpus prune --dry-run\n  {0} corpus prune", prune)
       ->add_flag("--dry-run", flags->dry_run, "show what would be removed; remove nothing");

@@ -13,9 +13,8 @@ import xml.etree.ElementTree
 
 VIOLATED, USAGE = 1, 2
 # Small runs with so little time to heal that some fail, as in branching.py.
-FAILING = ["--seeds", "1..40", "--keep-going", *(word for setting in ("duration=5000", "operations=200",
-                                                                      "heal_timeout=1000", "rots=5")
-                                                 for word in ("--set", setting))]
+FAILING = ["--seeds", "1..40", *(word for setting in ("duration=5000", "operations=200", "heal_timeout=1000", "rots=5")
+                                 for word in ("--set", setting))]
 CALM = ["calm", "--seeds", "1..2", "--set", "duration=2000", "--set", "operations=100"]
 # A case whose run passes. The corpus takes it only if a property failed once.
 PASSING = """format = 1
@@ -71,7 +70,7 @@ def only_failures_are_added(corpus):
     failure = json.loads(found.stdout)["failures"][0]
     name = os.path.basename(failure["case"])
     for answer in (f"added corpus/{name}: violates {failure['property']}, ", "is in the corpus already"):
-        done = corpus("add", failure["case"])
+        done = corpus("add", "--no-shrink", failure["case"])
         require(done.returncode == 0 and answer in done.stdout and done.stdout.count("\n") == 1,
                 "a case is added once", done)
 
@@ -89,6 +88,19 @@ def only_failures_are_added(corpus):
     require(corpus.files() == sorted([name, "kv-small-1.case", "kv-small-1-2.case"]),
             "different runs of a seed have different names", done)
     return name
+
+
+def failures_are_shrunk(corpus):
+    corpus.run("sim", "--seed", "7", "--set", "latency=500ms", "heal_timeout=1s", "duration=2s", "--out", "slow")
+    for folder, flags in (("whole", ["--no-shrink"]), ("small", [])):
+        done = corpus("add", "slow/kv-7.case", "--dir", folder, *flags)
+        require(done.returncode == 0 and os.listdir(f"{corpus.folder}/{folder}") == ["kv-7.case"], "one file", done)
+        with open(f"{corpus.folder}/{folder}/kv-7.case", encoding="utf-8") as file:
+            require(("shrunk_from" in file.read()) == (not flags), "a case is shrunk, except with --no-shrink", done)
+    done = corpus("add", "slow/kv-7.case", "--dir", "small")
+    require("is in the corpus already" in done.stdout, "a shrunk case is added once", done)
+    done = corpus("run", "--dir", "small")
+    require(done.returncode == VIOLATED, "the small case fails", done)
 
 
 def cases_are_listed_by_cost(corpus, name):
@@ -158,6 +170,7 @@ def main():
     with tempfile.TemporaryDirectory() as folder:
         corpus = Corpus(sys.argv[1], folder)
         name = only_failures_are_added(corpus)
+        failures_are_shrunk(corpus)
         cases_are_listed_by_cost(corpus, name)
         failures_are_reported(corpus, name)
         sim_runs_the_corpus_first(corpus, name)
