@@ -61,7 +61,11 @@ void add_check(CLI::App& app, Run& run) {
   check->add_option("--model", flags->model, "what the history reads and writes: one register, or keys (kv)")
       ->check(one_of({"register", "kv"}))
       ->capture_default_str();
-  check->add_option("--format", flags->format, "format of the file")
+  check
+      ->add_option("--format", flags->format,
+                   "jsonl: one JSON object per operation, as --history of sim and replay\n"
+                   "writes; jepsen: the log of a Jepsen register test; kv: one EDN map per\n"
+                   "event, such as {:process 0, :type :invoke, :f :get, :key \"4\", :value nil}")
       ->check(one_of({"jepsen", "kv", "jsonl"}))
       ->capture_default_str();
   check->add_option("--html", flags->html, "write a timeline of the history to this file");

@@ -417,7 +417,7 @@ void add_shard_options(CLI::App& app, NodeFlags& flags) {
   app.add_option("--rack", flags.rack, "rack of a node that joins; nodes of the same rack may fail together");
   app.add_flag("--no-balance", flags.no_balance,
                "do not repair, split and balance shards automatically; give this to\n"
-               "all nodes, because the leader of the shard map decides");
+               "all nodes, because any node may be elected to plan these changes");
   app.add_flag("--accept-loss", flags.accept_loss,
                "start even if the log is damaged and no other node has the lost data:\n"
                "drop the damaged part and all that follows it, and log what is lost.\n"

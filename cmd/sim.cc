@@ -625,8 +625,9 @@ void add_sim(CLI::App& app, Run& run, const Harness& harness) {
   sim->add_option("-j,--jobs", flags->jobs, "number of processes; default: one per core that the process may use")
       ->check(CLI::Range(1, 1024));
   sim->add_option("--shard", flags->shard,
-                  "I/N: simulate only part I (from 0) of N of the seeds; /N: in a parallel\njob that knows its own "
-                  "index; default: what the job knows");
+                  "I/N: simulate only part I (from 0) of N of the seeds; /N: read I from\n"
+                  "the environment, as in a Kubernetes Indexed Job; default: read both\n"
+                  "from the variables of Slurm, GitLab or Buildkite, or else run all seeds");
   sim->add_option(
       "--merge", flags->merge,
       "DIR...: simulate nothing; join the results of several machines,\nwhich are files *.json from --json");

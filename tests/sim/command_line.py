@@ -143,6 +143,13 @@ def progress_needs_a_terminal(mneme):
     return wrong
 
 
+def help_explains(mneme):
+    """Returns the mistakes."""
+    wanted = (("sim", "Slurm"), ("node", "elected"), ("check", "EDN map"), ("client", "MNEME_PASSWORD)"))
+    return [f"{command} --help lacks '{words}'" for command, words in wanted
+            if words not in run(mneme, command, "--help").stdout]
+
+
 def examples_work(mneme):
     """Runs the examples of --help one after the other, except for the long run of `sim`. Returns the mistakes."""
     wrong = []
@@ -197,6 +204,7 @@ def main():
     wrong += examples_work(mneme) + settings_have_an_order(mneme) + progress_needs_a_terminal(mneme)
     wrong += durations_are_alike(mneme)
     wrong += clients_have_settings(mneme)
+    wrong += help_explains(mneme)
     if (processes := processes_on_one_core(mneme)) != 1:
         wrong.append(f"with one core, sim starts {processes} processes")
     print("\n".join(wrong) or f"{len(MISTAKES)} mistakes get the right answers")
