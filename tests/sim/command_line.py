@@ -6,12 +6,14 @@ usage: command_line.py MNEME
 import json
 import os
 import pty
+import select
+import signal
 import subprocess
 import sys
 import tempfile
 import time
 
-VIOLATED, USAGE, IO = 1, 2, 74
+VIOLATED, USAGE, INCONCLUSIVE, IO, INTERRUPTED = 1, 2, 4, 74, 130
 SMALL = ["sim", "calm", "--seed", "1", "--set", "duration=2000", "--set", "operations=100", "--out",
          "/tmp/mneme-test-cases"]
 # Seeds of which some fail, as in reports.py. Their report is longer than the buffer of stdout.
@@ -143,6 +145,56 @@ def progress_needs_a_terminal(mneme):
     return wrong
 
 
+def colours_need_a_terminal(mneme):
+    """Returns the mistakes."""
+    wrong = []
+    for flags, variables, coloured in (([], {}, True), ([], {"NO_COLOR": "1"}, False), ([], {"TERM": "dumb"}, False),
+                                       (["--color=never"], {}, False), (["--color=always"], {"NO_COLOR": "1"}, True)):
+        ours, theirs = pty.openpty()
+        usual = {name: value for name, value in os.environ.items() if name != "NO_COLOR"}
+        run(mneme, *SMALL, *flags, stdout=theirs, env={**usual, "TERM": "xterm", **variables})
+        os.close(theirs)
+        text = os.read(ours, 10000)
+        os.close(ours)
+        if b"1 passed" not in text or (b"\x1b[" in text) != coloured:
+            wrong.append(f"colours on a terminal with {flags} {variables}: {text}")
+    for flags in ([], ["--color=always"]):
+        if ("\x1b[" in (text := run(mneme, *SMALL, *flags).stdout)) != bool(flags):
+            wrong.append(f"colours in a pipe with {flags}: {text!r}")
+    return wrong
+
+
+def endless_runs_end(mneme):
+    """By --for, and by Ctrl-C. Returns the mistakes."""
+    wrong = []
+    endless = [mneme, "sim", "calm", "--set", "duration=1s", "-j1", "--json", "--for"]
+    done = run(*endless, "1s")
+    if done.returncode != 0 or not 1 <= json.loads(done.stdout)["wall_s"] < 30:
+        wrong.append(f"--for 1s: {done}")
+    ours, theirs = pty.openpty()
+    with subprocess.Popen([*endless, "60s"], stdout=subprocess.PIPE, stderr=theirs,
+                          env={**os.environ, "TERM": "xterm"}) as process:
+        select.select([ours], [], [], 60)  # the progress line shows that the seeds run
+        process.send_signal(signal.SIGINT)
+        text, _ = process.communicate(timeout=120)
+    os.close(theirs)
+    os.close(ours)
+    if process.returncode != INTERRUPTED or json.loads(text)["exit_code"] != INTERRUPTED:
+        wrong.append(f"SIGINT: exit code {process.returncode}: {text}")
+    return wrong
+
+
+def a_spent_budget_is_inconclusive(mneme):
+    """Returns the mistakes."""
+    operations = [*({"op": "append", "value": value} for value in "abcabc"), {"op": "get", "result": "cbacba"}]
+    with tempfile.NamedTemporaryFile("w") as file:
+        for n, operation in enumerate(operations, 1):
+            print(json.dumps({"client": n, "key": "k", "call": n, "return": 10 + n, **operation}), file=file)
+        file.flush()
+        codes = [run(mneme, "check", file.name, *flags).returncode for flags in ([], ["--steps", "1"])]
+    return [] if codes == [0, INCONCLUSIVE] else [f"check without and with --steps 1: exit codes {codes}"]
+
+
 def help_explains(mneme):
     """Returns the mistakes."""
     wanted = (("sim", "Slurm"), ("node", "elected"), ("check", "EDN map"), ("client", "MNEME_PASSWORD)"))
@@ -205,6 +257,7 @@ def main():
     wrong += durations_are_alike(mneme)
     wrong += clients_have_settings(mneme)
     wrong += help_explains(mneme)
+    wrong += colours_need_a_terminal(mneme) + endless_runs_end(mneme) + a_spent_budget_is_inconclusive(mneme)
     if (processes := processes_on_one_core(mneme)) != 1:
         wrong.append(f"with one core, sim starts {processes} processes")
     print("\n".join(wrong) or f"{len(MISTAKES)} mistakes get the right answers")

@@ -95,6 +95,8 @@ def traces_have_levels_and_filters(mneme, case):
     calls = [text for *_, text in trace(mneme, case, "--client")[0]]
     require(any(re.match(r"calls \w+ k\d", text) for text in calls) and any(" from n" in text for text in calls),
             "operations have a start, and an end with the node that answered", done)
+    done = run(mneme, "replay", case, "--client", "--set", "sessions=100", "retrying=0", "duration=5s")
+    require(re.search(r"sends .* to n\d, session \d+, number \d+", done.stdout), "session numbers are shown", done)
     unknown = run(mneme, "replay", case, "--node", "n99")
     require(unknown.returncode == USAGE and "this run has world, n1" in unknown.stderr, "machines are listed", unknown)
 

@@ -58,6 +58,18 @@ def reports_have_all_failures(mneme, done, junit, folder):
     require(again.returncode == VIOLATED, "the command repeats the failure", again)
 
 
+def json_has_the_promised_fields(done):
+    result = json.loads(done.stdout)
+    for found, kind, names in (
+            (result, str, "build scenario trace_hash"), (result, float, "virtual_s wall_s cpu_s"),
+            (result, int, "seeds passed failed inconclusive events operations"),
+            (result["sometimes"], int, "election_won"), (result["failures"][0], str, "property summary case"),
+            (result["failures"][0], int, "seed"), (result["failures"][0], float, "cpu_s")):
+        for name in names.split():
+            require(isinstance(found.get(name), kind), f"the field '{name}' is of type {kind.__name__}", done)
+    require(re.fullmatch("[0-9a-f]{16}", result["trace_hash"]), "the trace hash has 16 hex digits", done)
+
+
 def unwritable_files_are_errors(mneme, folder):
     calm = ["sim", "calm", "--seed", "1", "--set", "duration=2000", "--set", "operations=100"]
     done = run(mneme, *calm, "--junit", os.path.join(folder, "none", "junit.xml"))
@@ -125,6 +137,7 @@ def missing_parts_are_errors(mneme, folder):
 def main():
     with tempfile.TemporaryDirectory() as folder:
         whole = failures_are_reported(sys.argv[1], folder)
+        json_has_the_promised_fields(whole)
         unwritable_files_are_errors(sys.argv[1], folder)
         results_are_joined(sys.argv[1], folder, whole)
         missing_parts_are_errors(sys.argv[1], folder)
