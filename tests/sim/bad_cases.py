@@ -3,7 +3,6 @@
 code of docs, never with a crash or a hang.
 
 usage: bad_cases.py MNEME [ROUNDS]
-# end of the case
 """
 import os
 import random
@@ -54,6 +53,7 @@ faults = [
 operations = [
   "  0.310000000s c1.3 SET k1 bytes=20",
 ]
+# end of the case
 """
 # Whole files that are wrong, and what the sentence must say.
 MISTAKES = {
