@@ -231,9 +231,12 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
     hooks.until = selection->until;
     c.trace_hash = 0;  // a run that failed and then ended early has another hash than the recorded one
   }
-  if (flags.plan)
-    for (const sim::FaultPtr& fault : c.recipe.system->plan(c.recipe, *options).value().faults)
+  if (flags.plan) {
+    const auto plan = c.recipe.system->plan(c.recipe, *options);
+    if (!plan) return complain(kUsage, plan.error().message);
+    for (const sim::FaultPtr& fault : plan->faults)
       fmt::print("{:>6}  {:>9}  {}\n", fault->item, format_seconds(fault->at), fault->text());
+  }
 
   if (!flags.at.empty()) {
     const auto moment = parse_moment(flags.at, c.recipe.system->probes);

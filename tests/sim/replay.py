@@ -112,6 +112,11 @@ def stories_have_about_100_lines(mneme):
     require(re.search(r" c1 +process +starts", done.stdout), "-v has the routine lines", done)
 
 
+def plans_are_printed(mneme):
+    done = run(mneme, "replay", "7", "--plan", "--until", "1s")
+    require(done.returncode == 0 and re.match(r" *\d+ +\d+\.\d+ s  \w", done.stdout), "--plan lists faults", done)
+
+
 def traces_end_with_their_output(mneme, case):
     with subprocess.Popen([mneme, "replay", case, "-vv"], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as reader:
         reader.stdout.readline()
@@ -157,6 +162,7 @@ def main():
         until_ends_only_longer_runs(sys.argv[1], case)
         traces_have_levels_and_filters(sys.argv[1], case)
         stories_have_about_100_lines(sys.argv[1])
+        plans_are_printed(sys.argv[1])
         traces_end_with_their_output(sys.argv[1], case)
         histories_can_be_checked(sys.argv[1], case)
         fixed_cases_are_told(sys.argv[1], case)
