@@ -118,9 +118,12 @@ std::optional<Decision> find_decision(const RecordedRun& run, const Story& story
   // At `low` the failure can be avoided, at `high` it is decided.
   sim::WorldTime low = 0, high = story.violated + 1;
   if (decided(0)) high = 0;
-  // If servers tell what their messages carry, the other messages only keep connections alive.
+  // If the part of the system is known, lines that do not name it are background work, such as pings.
   auto matters = [&](const LogLine& line) {
-    return is_of_server(run, line) && story.concerns(line.text) && (story.parts.empty() || line.area != "net");
+    const bool named =
+        std::ranges::any_of(story.parts, [&](const std::string& part) { return names(line.text, part); });
+    return is_of_server(run, line) && story.concerns(line.text) &&
+           (story.parts.empty() || named || is_notable(line) || line.area == "draw");
   };
   for (const bool notable : {true, false}) {
     std::vector<sim::WorldTime> times;

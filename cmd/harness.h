@@ -69,7 +69,7 @@ Result<void> apply_settings(sim::Options& options, const std::vector<std::string
 Result<sim::Recipe> make_recipe(const Harness& harness, const std::string& scenario,
                                 const std::vector<std::string>& settings);
 
-// Names a run for people, such as "seed 7" or "seed 7, branch 81234.2".
+// Names a run for people, such as "seed 7" or "seed 7, branch n3:election_won:28.4s:2".
 std::string name_of(uint64_t seed, const sim::Branches& branches);
 
 }  // namespace mneme::cmd
