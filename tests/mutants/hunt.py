@@ -25,7 +25,9 @@ import signal
 import subprocess
 import sys
 import time
+import tomllib
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import report
@@ -37,7 +39,8 @@ TREE = SCRATCH / "tree"
 OK, MISSED, USAGE, HARNESS, INTERRUPTED = 0, 1, 2, 70, 130
 
 NOT_REPRODUCED = 5  # exit code of `mneme replay` for a case that passes
-SHRINK_SECONDS = 60
+VIOLATED = 1
+TIMINGS = 300  # with which a plan of smallest.toml is tried
 
 FIRST_BATCH = 4
 LARGEST_BATCH = 128
@@ -309,29 +312,57 @@ def hunt_in_ranges(mutant, command, arguments, black_box):
     return median_of(runs)
 
 
+def passes_without_mutant(case):
+    done = subprocess.run([SCRATCH / "bin" / "control", "replay", case], capture_output=True, cwd=SCRATCH)
+    return done.returncode in (OK, NOT_REPRODUCED)
+
+
 def shrink(mutant, command, case):
     """Shrinks the case, and runs the result without the mutant, too: there it must pass."""
     cases = SCRATCH / "cases" / f"{mutant.id}-small"
-    line = [str(command), "shrink", str(case), "--json", "--for", f"{SHRINK_SECONDS}s", "--out", str(cases)]
-    run = subprocess.run(line, capture_output=True, text=True, cwd=SCRATCH)
+    # One process makes no run in vain, and wait4() reports all of its time.
+    line = [str(command), "shrink", str(case), "--json", "-j", "1", "--out", str(cases)]
+    with subprocess.Popen(line, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, cwd=SCRATCH) as run:
+        printed = run.stdout.read()
+        usage = os.wait4(run.pid, 0)[2]
     try:
-        small = json.loads(run.stdout)
+        small = json.loads(printed)
     except ValueError:
-        raise Broken(f"{' '.join(line)}\nended with exit code {run.returncode} and printed no JSON object:\n"
-                     f"{(run.stdout + run.stderr).strip()[-2000:]}")
-    control = subprocess.run([str(SCRATCH / "bin" / "control"), "replay", small["case"]], capture_output=True, cwd=SCRATCH)
-    small["passes_without"] = control.returncode == NOT_REPRODUCED
+        raise Broken(f"{' '.join(line)}\nprinted no JSON object:\n{printed.strip()[-2000:]}")
+    small["cpu_s"] = max(small["cpu_s"], usage.ru_utime + usage.ru_stime)
+    small["passes_without"] = passes_without_mutant(small["case"])
+    small["by_hand"] = smallest_by_hand(mutant, command)
     say(f"{mutant.id}: shrunk to {small['faults']} of {small['from']['faults']} faults and {small['operations']} of "
         f"{small['from']['operations']} operations, {small['cpu_s']:.1f} CPU seconds"
         + ("" if small["passes_without"] else "; it fails without the mutant, too"))
     return small
 
 
+def smallest_by_hand(mutant, command):
+    """Returns the number of items in the mutant's plan of smallest.toml. None: there is none, or it does not work."""
+    plan = tomllib.loads(read_text(PATCHES / "smallest.toml")).get(mutant.id)
+    if plan is None:
+        return None
+    case = SCRATCH / "cases" / f"{mutant.id}-by-hand.case"
+    options = "".join(f"{name} = {json.dumps(value)}\n" for name, value in plan.pop("options", {}).items())
+    end = plan.pop("end", "6s")
+    lists = "".join(f"{name} = {json.dumps(lines)}\n" for name, lines in plan.items())
+    for timing in range(TIMINGS):
+        case.write_text(f'format = 2\nseed = 1\ntiming = {timing}\nend = "{end}"\n[options]\n{options}'
+                        f'[plan]\n{lists}# end of the case\n')
+        done = subprocess.run([command, "replay", case], capture_output=True, text=True)
+        if done.returncode == USAGE:
+            raise Usage(done.stderr.strip())
+        if done.returncode == VIOLATED and passes_without_mutant(case):
+            return len(plan.get("faults", [])) + len(plan.get("operations", []))
+    say(f"{mutant.id}: its plan in smallest.toml fails with none of {TIMINGS} timings")
+    return None
+
+
 def examine(mutant, command, arguments):
     result = {"id": mutant.id, "mistake": mutant.mistake, "source": mutant.source, "expected": mutant.expected,
               "scenario": mutant.scenario, "needs": mutant.needs, "seconds": arguments.seconds, "black_box_seconds": arguments.black_box_seconds}
     result.update(hunt_in_ranges(mutant, command, arguments, False))
-    result["shrunk"] = shrink(mutant, command, result["case"]) if result["caught"] and not arguments.sample else None
     result["black_box"] = hunt_in_ranges(mutant, command, arguments, True) if arguments.black_box_seconds else None
     result["ways"] = compare_ways(mutant, command, arguments) if arguments.ways_seconds else None
     return result
@@ -476,6 +507,11 @@ def hunt_all(mutants, arguments):
         say(f"{mutant.id}: built in {time.monotonic() - begin:.0f} s: {mutant.mistake}")
         results[mutant.id] = examine(mutant, command, arguments)
     restore(files)
+    caught = [mutant for mutant in mutants if results[mutant.id]["caught"] and not arguments.sample]
+    with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+        shrunk = pool.map(lambda one: shrink(one, SCRATCH / "bin" / one.id, results[one.id]["case"]), caught)
+        for mutant, small in zip(caught, shrunk):
+            results[mutant.id]["shrunk"] = small
     control = run_control(control_command, [seed for result in results.values() for seed in seeds_that_caught(result)])
     held.close()
     return results, control

@@ -163,12 +163,21 @@ def shrunk_of(results):
     text = f"""`mneme shrink` looks for the few faults and client operations that the failure of the median range needs, and
         for the options of network, disk and schedule that may not be switched off (*disturbances*). It takes
         {statistics.median_low(spent):.1f} CPU seconds in the median, and at most {max(spent):.1f}. {passing} of the
-        {len(shrunk)} small cases pass without the mutant."""
-    rows = [(id, f"{small['faults']} of {small['from']['faults']}", f"{small['operations']} of {small['from']['operations']}",
-             small["decisions"], small["runs"], f"{small['cpu_s']:.1f}", "yes" if small["passes_without"] else "**no**")
-            for id, small in shrunk]
-    return ["## Shrunk cases\n", wrapped(text) + "\n",
-            markdown_table(("id", "faults", "operations", "disturbances", "runs", "CPU s", "passes without the mutant"), rows)]
+        {len(shrunk)} small cases pass without the mutant. *Limit*: the search has used up its events. *By hand*: the
+        faults and operations of the smallest plan that we could write with knowledge of the bug
+        (`tests/mutants/smallest.toml`); *ratio*: those of the shrunk case, divided by these."""
+
+    def by_hand(small):
+        items, least = small["faults"] + small["operations"], small.get("by_hand")
+        return (least, f"{items / least:.1f}") if least else ("", "")
+
+    rows = [(id, f"{small['faults']} of {small['from']['faults']}",
+             f"{small['operations']} of {small['from']['operations']}", small["decisions"],
+             f"{small['runs']}{'' if small['complete'] else ' (limit)'}", f"{small['cpu_s']:.1f}",
+             "yes" if small["passes_without"] else "**no**", *by_hand(small)) for id, small in shrunk]
+    columns = ("id", "faults", "operations", "disturbances", "runs", "CPU s", "passes without the mutant", "by hand",
+               "ratio")
+    return ["## Shrunk cases\n", wrapped(text) + "\n", markdown_table(columns, rows)]
 
 
 def document(results, control, pending):
