@@ -163,19 +163,22 @@ def shrunk_of(results):
     text = f"""`mneme shrink` looks for the few faults and client operations that the failure of the median range needs, and
         for the options of network, disk and schedule that may not be switched off (*disturbances*). It takes
         {statistics.median_low(spent):.1f} CPU seconds in the median, and at most {max(spent):.1f}. {passing} of the
-        {len(shrunk)} small cases pass without the mutant. *Limit*: the search has used up its events. *By hand*: the
-        faults and operations of the smallest plan that we could write with knowledge of the bug
-        (`tests/mutants/smallest.toml`); *ratio*: those of the shrunk case, divided by these."""
+        {len(shrunk)} small cases pass without the mutant. *Limit*: the search has used up its events. *Optimum*: the
+        faults and operations of the smallest plan that is known. That is 0 if the mutant fails without any; otherwise it
+        comes from a plan that was written with knowledge of the bug (`tests/mutants/smallest.toml`), unless the shrunk
+        case is smaller. *Ratio*: the size of the shrunk case, divided by the optimum."""
 
-    def by_hand(small):
-        items, least = small["faults"] + small["operations"], small.get("by_hand")
-        return (least, f"{items / least:.1f}") if least else ("", "")
+    def optimum(small):
+        items, by_hand = small["faults"] + small["operations"], small.get("by_hand")
+        if items == 0:
+            return 0, "1.0"
+        return (min(items, by_hand), f"{max(items / by_hand, 1):.1f}") if by_hand else ("", "")
 
     rows = [(id, f"{small['faults']} of {small['from']['faults']}",
              f"{small['operations']} of {small['from']['operations']}", small["decisions"],
              f"{small['runs']}{'' if small['complete'] else ' (limit)'}", f"{small['cpu_s']:.1f}",
-             "yes" if small["passes_without"] else "**no**", *by_hand(small)) for id, small in shrunk]
-    columns = ("id", "faults", "operations", "disturbances", "runs", "CPU s", "passes without the mutant", "by hand",
+             "yes" if small["passes_without"] else "**no**", *optimum(small)) for id, small in shrunk]
+    columns = ("id", "faults", "operations", "disturbances", "runs", "CPU s", "passes without the mutant", "optimum",
                "ratio")
     return ["## Shrunk cases\n", wrapped(text) + "\n", markdown_table(columns, rows)]
 
