@@ -125,14 +125,20 @@ Story tell(const RecordedRun& run) {
   story.from = std::min(story.from, story.violated);
 
   std::set<uint32_t> started;
+  std::map<uint32_t, int> ends;         // by server, since the last fault
   std::map<std::string, Step> leaders;  // before the story begins, by part
   std::vector<Step>& steps = story.steps;
   for (const LogLine& line : run.lines) {
     if (line.at > story.violated) break;
-    if (is_fault(line)) steps.push_back({line.at, Step::Kind::kFault, "", fault_in_words(line.text)});
+    if (is_fault(line)) {
+      steps.push_back({line.at, Step::Kind::kFault, "", fault_in_words(line.text)});
+      ends.clear();
+    }
     if (line.actor == 0 || line.actor > run.servers || line.level < env::Level::kNotice) continue;
     const std::string& machine = run.machines[line.actor];
     if (line.area == "process") {
+      if (ends[line.actor] >= 2) continue;  // the server ends after each start
+      ends[line.actor] += line.text.starts_with("ends: ");
       if (line.text == "starts" && !started.insert(line.actor).second)
         steps.push_back({line.at, Step::Kind::kRestart, machine, "starts again"});
       if (line.text.starts_with("ends: ")) steps.push_back({line.at, Step::Kind::kOther, machine, line.text});
