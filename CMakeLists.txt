@@ -145,12 +145,18 @@ mneme_library(mneme_disk disk DEPENDS mneme_env Threads::Threads ${URING})
 file(GLOB cmd_sources CONFIGURE_DEPENDS cmd/*.cc)
 list(TRANSFORM harness_sources PREPEND ${PROJECT_SOURCE_DIR}/ OUTPUT_VARIABLE harness_files)
 list(REMOVE_ITEM cmd_sources ${harness_files})
-file(GLOB scenarios CONFIGURE_DEPENDS sim/scenarios/library/*.toml)
+file(GLOB scenarios CONFIGURE_DEPENDS sim/scenarios/library/*.toml sim/guest/library/*.toml)
 add_custom_command(OUTPUT built_in_scenarios.cc DEPENDS ${scenarios} cmd/embed_scenarios.cmake
                    COMMAND ${CMAKE_COMMAND} -DLIBRARY=${PROJECT_SOURCE_DIR}/sim/scenarios/library -DOUTPUT=built_in_scenarios.cc
                            -P ${PROJECT_SOURCE_DIR}/cmd/embed_scenarios.cmake)
 add_executable(mneme ${cmd_sources} ${PROJECT_BINARY_DIR}/built_in_scenarios.cc)
 target_link_libraries(mneme PRIVATE mneme_harness mneme_scenarios mneme_net mneme_disk)
+if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+  find_library(SECCOMP seccomp REQUIRED)  # the names of system calls
+  mneme_library(mneme_guest sim/guest DEPENDS mneme_run mneme_protocol ${SECCOMP})
+  target_compile_options(mneme_guest PRIVATE $<$<CONFIG:Release>:-O1>)  # its time is spent in the kernel
+  target_link_libraries(mneme PRIVATE mneme_guest)
+endif()
 # The commands wait for nodes or for seeds: compiling them with -O3 takes half as long again and gains nothing.
 foreach(target mneme mneme_harness)
   target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)

@@ -247,6 +247,11 @@ Result<Case> load_case(const Harness& harness, const std::string& path) {
   if (const toml::node* named = table.get("system")) {
     const std::string name = named->value_or(std::string());
     system = harness.find(name);
+    if (name == "guest" && harness.load_guests) {  // the scenario has the programs
+      const auto scenario = load_scenario(harness, table["scenario"].value_or(""));
+      if (!scenario) return at_line(named->source().begin.line, scenario.error().message);
+      system = scenario->system;
+    }
     if (!system)
       return at_line(named->source().begin.line,
                      fmt::format("this program has no system '{}'{}", name, suggestion(name, harness.system_names())));

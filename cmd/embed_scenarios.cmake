@@ -3,6 +3,8 @@
 #   cmake -DLIBRARY=FOLDER -DOUTPUT=FILE.cc -P embed_scenarios.cmake
 file(GLOB files ${LIBRARY}/*.toml)
 list(SORT files)
+file(GLOB guests ${LIBRARY}/../../guest/library/*.toml)
+list(APPEND files ${guests})
 set(default ${LIBRARY}/kv.toml)
 list(REMOVE_ITEM files ${default})
 set(text "#include \"cmd/kv_system.h\"\n\nnamespace mneme::cmd {\n\nstd::span<const BuiltInScenario> built_in_scenarios() {\n  static constexpr BuiltInScenario all[] = {\n")

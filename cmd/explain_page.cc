@@ -87,7 +87,7 @@ class PageLines {
 
   bool has(size_t i) const {
     const LogLine& line = run_.lines[i];
-    if (line.at > until_ || line.area == "draw") return false;
+    if (line.at > until_ || line.area == "draw" || line.area == "call") return false;
     if (line.at < story_.from - kBefore)  // who runs and who leads when the diagram begins
       return line.actor > 0 && line.actor <= run_.servers &&
              (line.area == "process" || (line.text.contains(" leader of ") && story_.concerns(line.text)));

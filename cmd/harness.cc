@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <fstream>
 #include <map>
 #include <set>
 
@@ -39,7 +40,7 @@ class Parser {
   Parser(const Harness& harness, std::string where, int depth)
       : harness_(harness), where_(std::move(where)), depth_(depth) {}
 
-  Result<Scenario> parse(const toml::table& table) {
+  Result<Scenario> parse(const toml::table& table, std::string_view source) {
     const sim::SystemKind* system = &harness_.systems.front();
     if (const toml::node* named = table.get("system")) {
       system = harness_.find(named->value_or(std::string_view()));
@@ -54,9 +55,16 @@ class Parser {
       scenario.system = loaded->system;
       scenario.options = loaded->options;
     }
+    if (table.contains("machine") && harness_.load_guests) {
+      GuestScenario guests = TRY(harness_.load_guests(where_, source));
+      scenario = {guests.system, "", std::move(guests.options)};
+      taken_ = std::move(guests.keys);
+    }
     for (auto& [key, node] : table) {
-      if (key == "extends" || key == "system") continue;
-      if (key == "what") {
+      if (key == "extends" || key == "system" || is_taken(key.str())) continue;
+      if (key == "duration" && !taken_.empty()) {
+        TRY(set(scenario.options, "workload", "duration", node));
+      } else if (key == "what") {
         auto text = node.value_exact<std::string>();
         if (!text) return wrong(node, "what must be text in quotes");
         scenario.what = *text;
@@ -64,7 +72,9 @@ class Parser {
         return wrong(node, fmt::format("unknown key '{}'; known are: what, system, extends{}", key.str(),
                                        sections(scenario.options.table())));
       } else if (const toml::table* section = node.as_table()) {
-        for (auto& [name, value] : *section) TRY(set(scenario.options, key.str(), name.str(), value));
+        for (auto& [name, value] : *section)
+          if (!is_taken(fmt::format("{}.{}", key.str(), name.str())))
+            TRY(set(scenario.options, key.str(), name.str(), value));
       } else {
         return wrong(node, fmt::format("{0} must be a section: write [{0}]", key.str()));
       }
@@ -76,6 +86,7 @@ class Parser {
   }
 
  private:
+  bool is_taken(std::string_view key) const { return std::ranges::count(taken_, key) > 0; }
   std::unexpected<Error> wrong(const toml::node& node, std::string_view what) const {
     return fail(ErrorCode::kInvalid, fmt::format("{}:{}: {}", where_, node.source().begin.line, what));
   }
@@ -113,18 +124,18 @@ class Parser {
   const Harness& harness_;
   std::string where_;
   int depth_;
+  std::vector<std::string_view> taken_;              // GuestScenario::keys
   std::map<std::string, toml::source_index> lines_;  // of the options that this scenario sets, by name
 };
 
-template <class Parse>
-Result<Scenario> load(const Harness& harness, const std::string& where, int depth, Parse&& parse) {
+Result<Scenario> load(const Harness& harness, const std::string& where, int depth, std::string_view source) {
   toml::table table;
   try {
-    table = parse();
+    table = toml::parse(source);
   } catch (const toml::parse_error& error) {
     return fail(ErrorCode::kInvalid, fmt::format("{}:{}: {}", where, error.source().begin.line, error.description()));
   }
-  return Parser(harness, where, depth).parse(table);
+  return Parser(harness, where, depth).parse(table, source);
 }
 
 const BuiltInScenario* find_built_in(const Harness& harness, std::string_view name) {
@@ -146,7 +157,7 @@ Result<Scenario> load_built_in(const Harness& harness, std::string_view name, in
     return fail(ErrorCode::kInvalid,
                 fmt::format("there is no built-in scenario '{}'{}", name, nearest_scenario(harness, name)));
   if (depth > kMostExtensions) return fail(ErrorCode::kInvalid, fmt::format("scenario '{}' extends itself", name));
-  return load(harness, fmt::format("scenario {}", name), depth, [&] { return toml::parse(found->toml); });
+  return load(harness, fmt::format("scenario {}", name), depth, found->toml);
 }
 
 }  // namespace
@@ -171,7 +182,9 @@ Result<Scenario> load_scenario(const Harness& harness, const std::string& name_o
         name_or_path.contains('=') ? "; write --set in front of an option" : nearest_scenario(harness, name_or_path);
     return fail(ErrorCode::kInvalid, fmt::format("there is no scenario and no file '{}'{}", name_or_path, advice));
   }
-  return load(harness, name_or_path, 0, [&] { return toml::parse_file(name_or_path); });
+  std::ifstream file(name_or_path);
+  if (!file) return fail(ErrorCode::kInvalid, fmt::format("cannot read {}", name_or_path));
+  return load(harness, name_or_path, 0, std::string(std::istreambuf_iterator<char>(file), {}));
 }
 
 std::string name_of(uint64_t seed, const sim::Branches& branches) {

@@ -30,10 +30,19 @@ struct BuiltInScenario {
   std::string_view toml;
 };
 
+// The system that a scenario with sections [machine.NAME] describes.
+struct GuestScenario {
+  const sim::SystemKind* system;       // valid until the program ends
+  sim::Options options;                // unless the scenario gives others
+  std::vector<std::string_view> keys;  // of the file that are no options, such as "properties.linearizable"
+};
+
 struct Harness {
   std::vector<sim::SystemKind> systems;             // the first is the default
   std::span<const BuiltInScenario> scenarios = {};  // of the first system; the first is the default
   std::string failing_seed = "7";                   // with its options: a run that fails, for the examples of --help
+  // `toml` has no syntax error; `where` names it in errors. Null: this program cannot run stock programs.
+  Result<GuestScenario> (*load_guests)(const std::string& where, std::string_view toml) = nullptr;
 
   const sim::SystemKind* find(std::string_view system) const;  // null: there is none of that name
   std::vector<std::string_view> system_names() const;

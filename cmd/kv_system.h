@@ -10,8 +10,9 @@ namespace mneme::cmd {
 
 sim::SystemKind kv_system();
 
-// The files of sim/scenarios/library: first the default, `kv`, then the others in the order of their names. The build
-// generates this function (cmd/embed_scenarios.cmake). The span is valid until the program ends.
+// The files of sim/scenarios/library: first the default, `kv`, then the others in the order of their names, then those
+// of sim/guest/library. The build generates this function (cmd/embed_scenarios.cmake). The span is valid until the
+// program ends.
 std::span<const BuiltInScenario> built_in_scenarios();
 
 }  // namespace mneme::cmd

@@ -1,6 +1,7 @@
 // The program `mneme`. Each sub-command is defined in its own file.
 #include <csignal>
 
+#include "cmd/guest_scenario.h"
 #include "cmd/harness.h"
 #include "cmd/kv_system.h"
 #include "core/fiber/stack_overflow.h"
@@ -11,7 +12,8 @@ int main(int argc, char** argv) {
   mneme::fiber::report_stack_overflows();
   program = argv[0];
   // If messages take half a second, no group has a leader within one.
-  const Harness harness{{kv_system()}, built_in_scenarios(), "7 --set latency=500ms heal_timeout=1s"};
+  const Harness harness{
+      {kv_system()}, built_in_scenarios(), "7 --set latency=500ms heal_timeout=1s", load_guest_scenario};
   CLI::App app("Mneme: a replicated key-value store, and a deterministic simulator that tests it");
   app.set_version_flag("--version", "mneme " MNEME_VERSION " (" + build_id() + ")");
   set_up(app);

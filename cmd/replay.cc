@@ -202,6 +202,8 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
   auto found = find_case(harness, flags.what, flags.scenario, flags.settings, flags.branches);
   if (!found) return complain(kUsage, found.error().message);
   Case& c = *found;
+  if (!flags.at.empty() && c.recipe.system->has_guests)
+    return complain(kUsage, "--at does not work with stock programs; use --until and -vv");
   if (flags.black_box_only && !c.black_box_only) forget_result(c);
   const auto options = c.recipe.options.expand(sim::Fate(c.recipe.seed));
   if (!options) return complain(kUsage, options.error().message);
@@ -247,6 +249,7 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
   }
 
   const SeedOutcome outcome = run_in_child(c.recipe, hooks);
+  if (outcome.refused()) return show_progress(""), complain(kUsage, outcome.result.summary);
   show_progress("");
   const sim::RunResult& result = outcome.result;
   if (outcome.output_lost) return std::ferror(stdout) ? +kIo : complain(kIo, "cannot write the trace to stdout");

@@ -44,7 +44,8 @@ void add_scenarios(CLI::App& app, Run& run, const Harness& harness) {
       for (const BuiltInScenario& s : harness.scenarios) width = std::max(width, s.name.size());
       for (const sim::SystemKind& system : harness.systems) width = std::max(width, system.name.size());
       for (const BuiltInScenario& s : harness.scenarios)
-        fmt::print("{:<{}}  {}\n", s.name, width, load_scenario(harness, std::string(s.name)).value().what);
+        if (const auto scenario = load_scenario(harness, std::string(s.name)))  // guests need x86-64
+          fmt::print("{:<{}}  {}\n", s.name, width, scenario->what);
       for (const sim::SystemKind& system : harness.systems)
         if (std::ranges::find(harness.scenarios, system.name, &BuiltInScenario::name) == harness.scenarios.end())
           fmt::print("{:<{}}  {}\n", system.name, width, system.what);

@@ -23,6 +23,9 @@ struct SeedOutcome {
   sim::RunResult result;
   int64_t cpu_us = 0;        // of a forked branch: only what follows the fork
   int64_t peak_rss_kib = 0;  // resident memory, including pages shared with the parent
+
+  // The system has refused the recipe, for the reason in the summary. That says nothing about its properties.
+  bool refused() const { return crashed && result.verdict != sim::RunVerdict::kFailed; }
 };
 
 // How to run branches: kFork forks the process where a branch leaves the run. kReplay runs each branch from the

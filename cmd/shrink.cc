@@ -146,6 +146,7 @@ std::expected<SmallCase, int> shrink_case(const Case& c, const ShrinkFlags& flag
   hooks.white_box = !c.black_box_only;
   const SeedOutcome original = run_in_child(c.recipe, hooks);
   const sim::RunResult& failed = original.result;
+  if (original.refused()) return std::unexpected(complain(kUsage, failed.summary));
   if (failed.verdict != sim::RunVerdict::kFailed && !original.crashed)
     return std::unexpected(
         complain(kNotReproduced,

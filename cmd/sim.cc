@@ -320,11 +320,14 @@ class SeedReport {
   const Wanted& wanted_;
   const std::chrono::steady_clock::time_point begin_ = std::chrono::steady_clock::now();
   Tally tally_;
-  bool stop_ = false;  // a failure or divergence ends the run, because --keep-going is not given
-  bool cut_ = false;   // the user or --for has ended the run
+  std::string refusal_;      // see SeedOutcome::refused()
+  std::set<RunId> aborted_;  // inconclusive runs without a trace hash, which real time has ended
+  bool stop_ = false;        // a failure or divergence ends the run, because --keep-going is not given
+  bool cut_ = false;         // the user or --for has ended the run
 };
 
 bool SeedReport::take(SeedOutcome outcome) {
+  if (outcome.refused()) return refusal_ = fmt::format("seed {}: {}", outcome.seed, outcome.result.summary), false;
   compare_second_run(outcome);
   if (outcome.second) return !stop_;
   count(outcome, tally_);
@@ -344,6 +347,8 @@ void SeedReport::compare_second_run(const SeedOutcome& outcome) {
   const uint64_t hash = outcome.crashed ? 0 : outcome.result.trace_hash;
   const RunId id{outcome.seed, outcome.branches};
   (outcome.second ? tally_.second_hashes : tally_.hashes)[id] = hash;
+  if (hash == 0 && outcome.result.verdict == sim::RunVerdict::kInconclusive) aborted_.insert(id);
+  if (aborted_.contains(id)) return;
   const auto& others = outcome.second ? tally_.hashes : tally_.second_hashes;
   if (auto other = others.find(id); other != others.end() && other->second != hash) {
     tally_.diverged.push_back(id);
@@ -402,6 +407,7 @@ uint64_t SeedReport::hash_of_all() {
 
 int SeedReport::finish(bool healthy) {
   show_progress("");
+  if (!refusal_.empty()) return complain(kUsage, refusal_);
   const double wall_s = seconds_since(begin_);
   const uint64_t hash = hash_of_all();
   std::sort(tally_.failures.begin(), tally_.failures.end(), [](const Failure& a, const Failure& b) {

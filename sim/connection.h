@@ -46,6 +46,8 @@ class Connection {
   size_t receive(int side, std::span<uint8_t> into);
   // Closes one end: with a FIN, or silently after a power loss.
   void leave(int side, bool silently);
+  // Sends a FIN, and leaves the end open for reading.
+  void end_output(int side) { push(side, Segment{.kind = Segment::Kind::kFin}); }
   void reset_both();
   // Faults of this connection; see the methods of Network.
   void reset_end(int side) { break_side(side); }
@@ -147,6 +149,10 @@ class MachineStream final : public env::Stream {
   const env::Address& peer() const override { return peer_; }
   uint64_t id() const override { return id_; }
 
+  // Tells the other side that nothing more is written, as shutdown(SHUT_WR) does.
+  void end_output() {
+    if (connection_ && !connection_->side(side_).reset) connection_->end_output(side_);
+  }
   // Forgets the connection without closing it, because the process has ended and the Network closes it.
   void detach() { connection_ = nullptr; }
   void wake();

@@ -131,6 +131,7 @@ class DiskState {
   };
   std::vector<File> files() const;  // sorted by path
   uint64_t bytes_used() const;      // by all files, in whole pages, as DiskFailures::space counts them
+  const DiskTree& tree() const { return tree_; }
   const DiskOptions& options() const { return options_; }
 
  private:

@@ -117,6 +117,7 @@ void Machine::crash(CrashKind kind) {
   booting_ = false;
   if (process_ && !process_->dead) {
     world_.trace().record(actor_, "process", kind == CrashKind::kPowerLoss ? "loses power" : "is killed");
+    if (process_->before_crash) process_->before_crash();
     process_->dead = true;
     world_.network().process_ended(*this, kind);
     process_->disk->crashed();

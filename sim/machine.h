@@ -130,6 +130,7 @@ struct Machine::Process {
   Machine& machine;
   bool dead = false;  // crashed, or the program has returned
   fiber::Scope* scope = nullptr;
+  std::function<void()> before_crash;  // for a process with state outside the simulator; may be empty
   MachineClock clock;
   std::unique_ptr<env::Network> network;
   std::unique_ptr<MachineDisk> disk;

@@ -102,6 +102,14 @@ if(NOT MNEME_ASAN)
   add_test(NAME sim_memory COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/memory.py 1..200 64 $<TARGET_FILE:mneme>)
 endif()
 
+# Tests with stock programs under the simulator. They are skipped where the kernel or a container forbids guests.
+if(NOT MNEME_ASAN)
+  foreach(test calls scenarios)
+    add_test(NAME guest_${test} COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/guest/${test}.py $<TARGET_FILE:mneme>)
+    set_tests_properties(guest_${test} PROPERTIES SKIP_RETURN_CODE 77)
+  endforeach()
+endif()
+
 # Tests with real nodes. ctest -L real runs only these tests, and ctest -LE real all others.
 if(NOT MNEME_ASAN)
   add_subdirectory(real)

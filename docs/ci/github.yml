@@ -30,7 +30,7 @@ jobs:
         with: {name: mneme}
       - run: |
           apt-get update
-          apt-get install -y libboost-context1.74.0 libfmt9 libssl3 libtomlplusplus3 liburing2
+          apt-get install -y libboost-context1.74.0 libfmt9 libssl3 libtomlplusplus3 libseccomp2 liburing2
           install -m 755 mneme /usr/local/bin/
           mkdir results
       - run: |
@@ -52,7 +52,7 @@ jobs:
         with: {pattern: results-*, path: results, merge-multiple: true}
       - run: |
           apt-get update
-          apt-get install -y libboost-context1.74.0 libfmt9 libssl3 libtomlplusplus3 liburing2
+          apt-get install -y libboost-context1.74.0 libfmt9 libssl3 libtomlplusplus3 libseccomp2 liburing2
           install -m 755 mneme /usr/local/bin/
       - run: |
           mneme sim --merge results

@@ -15,7 +15,7 @@ build:
 .with_mneme:
   before_script:
     - apt-get update
-    - apt-get install -y libboost-context1.74.0 libfmt9 libssl3 libtomlplusplus3 liburing2
+    - apt-get install -y libboost-context1.74.0 libfmt9 libssl3 libtomlplusplus3 libseccomp2 liburing2
     - install -m 755 build/release/mneme /usr/local/bin/
     - mkdir -p results
 

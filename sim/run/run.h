@@ -143,6 +143,8 @@ struct SystemKind {
   // Returns one operation that writes as many bytes as these, which have the same key and are sorted by time. May be
   // empty.
   std::function<ClientOperation(std::span<const ClientOperation>)> combine = {};
+  // Runs have real processes (sim/guest), so they cannot be forked, and their events cost far more.
+  bool has_guests = false;
 
   Recipe recipe(uint64_t seed = 1) const { return {this, name, seed, Options(*options)}; }
 };

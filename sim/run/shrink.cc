@@ -16,6 +16,7 @@ namespace {
 // Costs are counted in events. A million take about a CPU second.
 constexpr uint64_t kCostOfRun = 5000;               // starting a process and its machines
 constexpr uint64_t kCostOfOperation = 3;            // planning it
+constexpr uint64_t kCostOfGuestEvent = 3;           // the true cost is about 30, so the search takes some minutes
 constexpr uint64_t kBudgetToLeaveOut = 32'000'000;  // passes 1 to 5
 constexpr uint64_t kBudget = 35'000'000;
 
@@ -99,7 +100,8 @@ std::optional<size_t> Shrinker::attempt(size_t count, const std::function<void(D
   const bool cut = best_.base.edits.end != INT64_MAX && fails_before_end(best_.base, failed_);
   std::optional<size_t> found;
   auto take = [&](size_t nth, const RunResult& result) {
-    cost_ += kCostOfRun + result.events + kCostOfOperation * best_.operations.size();
+    cost_ += kCostOfRun + result.events * (best_.base.system->has_guests ? kCostOfGuestEvent : 1) +
+             kCostOfOperation * best_.operations.size();
     if (signature_of(result) != signature_) return !is_spent();
     const Draft draft = changed(nth);
     if ((cut && !fails_before_end(draft.base, result)) || (!draft.is_fair() && best_.is_fair())) return !is_spent();
@@ -116,6 +118,7 @@ std::optional<size_t> Shrinker::attempt(size_t count, const std::function<void(D
 
 // Tries the change with up to `count` other timings.
 bool Shrinker::attempt_retimed(size_t count, const std::function<void(Draft&, Variation&)>& change) {
+  if (best_.base.system->has_guests) count = (count + 7) / 8;  // each run takes seconds
   const uint64_t first = std::exchange(variations_, variations_ + count);
   const auto found = attempt(count, [&](Draft& draft, size_t nth) {
     Variation variation(draft.base.seed, first + nth);

@@ -66,6 +66,7 @@ class SystemRun final : public Builder, private FaultHost {
   void violated(std::string property, std::string summary) override { found(std::move(property), std::move(summary)); }
   WorldTime faults_end() const override { return std::min(duration(), recipe_.edits.end); }
   const World& world() const override { return world_; }
+  Machine& own_machine() override { return world_.machine(world_.scheduler().current().actor()); }
 
   FaultTargets targets() const {
     FaultTargets targets{.servers = static_cast<uint32_t>(servers_.size()),

@@ -82,6 +82,8 @@ class Builder {
   virtual void violated(std::string property, std::string summary) = 0;
   // The world's time, for the calls and returns of a history: one clock for all machines.
   virtual const World& world() const = 0;
+  // The machine of the calling program.
+  virtual Machine& own_machine() = 0;
   // When the last fault is over and everything is healed, in the world's time: the option `duration`. Two things stay
   // as they are: half-open connections, so clients need timeouts, and wall clocks that have jumped.
   virtual WorldTime faults_end() const = 0;

@@ -38,7 +38,8 @@ std::vector<size_t> lowerable_options(const Options& options) {
   for (size_t i = 0; i < options.table().size(); ++i) {
     const OptionSpec& spec = options.table()[i];
     const bool depends = spec.benign() != 0 && (spec.unit == "ms" || spec.unit == "us" || spec.unit == "ppm");
-    if (options.at(i) > spec.benign() && !depends) places.push_back(i);
+    const bool is_deadline = spec.section == "properties" && spec.unit == "ms";
+    if (options.at(i) > spec.benign() && !depends && !is_deadline) places.push_back(i);
   }
   return places;
 }

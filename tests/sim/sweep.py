@@ -21,7 +21,7 @@ def arguments():
     parser.add_argument("mneme")
     parser.add_argument("--total", type=int, default=1000, help="number of seeds in all scenarios together")
     parser.add_argument("--first", type=int, default=1, help="the first seed of each scenario")
-    parser.add_argument("--scenarios", default="", help="names, comma-separated; default: all built-in ones")
+    parser.add_argument("--scenarios", default="", help="names, comma-separated; default: all of the simulated store")
     parser.add_argument("--probes", default=os.path.join(HERE, "mandatory_probes.txt"))
     parser.add_argument("--out", default="cases", help="directory for case files")
     return parser.parse_args()
@@ -29,7 +29,7 @@ def arguments():
 
 def names_of_scenarios(mneme):
     listed = subprocess.run([mneme, "scenarios"], capture_output=True, text=True, check=True).stdout
-    return [line.split()[0] for line in listed.splitlines()]
+    return [line.split()[0] for line in listed.splitlines() if "stock programs:" not in line]
 
 
 def probes_of(path):

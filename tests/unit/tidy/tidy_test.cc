@@ -63,6 +63,7 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
       {"sim/check", {"core/base"}},
       {"sim/faults", {"core/base", "core/fiber", "core/env", "sim"}},
       {"sim/run", {"core/base", "core/fiber", "core/env", "sim", "sim/check", "sim/faults"}},
+      {"sim/guest", {"core/base", "core/fiber", "core/env", "core/protocol", "sim", "sim/check", "sim/run"}},
       {"sim/examples", {"mneme/core/base", "mneme/core/fiber", "mneme/core/env", "mneme/sim/run"}},
       {"sim/scenarios",
        {"core/base", "core/fiber", "core/env", "core/raft", "core/kv", "core/shard", "core/wal", "core/protocol",

@@ -1,0 +1,123 @@
+#include "sim/guest/call.h"
+
+#include <fmt/format.h>
+#include <seccomp.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <climits>
+
+namespace mneme::sim::guest {
+
+std::string Call::text(uint64_t address) {
+  constexpr size_t kPiece = 256;  // divides a page, so no read goes into a page that the text does not reach
+  std::string all;
+  while (all.size() < PATH_MAX && !all.contains('\0')) {
+    const size_t at = all.size();
+    all.resize(at + kPiece - (address + at) % kPiece);
+    read(address + at, &all[at], all.size() - at);
+  }
+  return all.c_str();
+}
+
+HostFd Call::fd(int64_t guests) const {
+  return HostFd(::syscall(SYS_pidfd_getfd, thread.process->handle.get(), static_cast<int>(guests), 0));
+}
+
+Waited Call::wait(std::span<pollfd> fds, Instant deadline, const std::function<bool()>& done, uint64_t mask) {
+  const uint64_t masked = mask == 0 ? 0 : get<uint64_t>(mask);
+  auto has_signal = [&] {
+    const Signals& signals = kernel.signals_of(thread);
+    return (signals.pending & ~signals.ignored & ~(mask == 0 ? signals.blocked : masked)) != 0;
+  };
+  const Instant began = kernel.env.clock.now();
+  const bool over = kernel.readiness.wait(fds, deadline, [&] { return (done && done()) || has_signal(); });
+  kernel.env.scheduler.throw_if_cancelled();
+  if (kernel.env.clock.now() > began) thread.calls_in_a_row = 0;
+  if (!over) return Waited::kTimeout;
+  return (done && done()) || std::ranges::any_of(fds, &pollfd::revents) ? Waited::kReady : Waited::kSignal;
+}
+
+// sigsuspend() returns at once, and the handler runs under its mask.
+int64_t Call::interrupted(uint64_t mask) {
+  return mask == 0 ? -EINTR : thread.tracee.execute(SYS_rt_sigsuspend, {mask, 8});
+}
+
+int64_t Call::wait_for(const HostFd& fd, short events, bool may_wait) {
+  if (fd.ready(events) != 0) return 0;
+  if (!may_wait || (fd.flags() & O_NONBLOCK)) return -EAGAIN;
+  timeval timeout{};
+  socklen_t size = sizeof timeout;
+  ::getsockopt(fd.get(), SOL_SOCKET, events == POLLIN ? SO_RCVTIMEO : SO_SNDTIMEO, &timeout, &size);
+  pollfd one{fd.get(), events, 0};
+  const Waited waited =
+      wait({&one, 1}, duration_of(timeout) == 0ns ? kNever : kernel.env.clock.now() + duration_of(timeout));
+  return waited == Waited::kReady ? 0 : waited == Waited::kTimeout ? -EAGAIN : Tracee::kInterrupted;
+}
+
+int64_t Call::unsupported() {
+  kernel.give_up(
+      thread, fmt::format("calls {}({:#x}), which is not supported", name_of_call(number), fmt::join(arguments, ", ")));
+  return -ENOSYS;
+}
+
+Duration duration_of(timespec time) {
+  constexpr time_t kCentury = time_t{100} * 365 * 86'400;
+  return std::chrono::seconds(std::clamp<time_t>(time.tv_sec, 0, kCentury)) +
+         Duration(std::clamp<long>(time.tv_nsec, 0, kCentury));
+}
+
+timespec timespec_of(Duration duration) {
+  const int64_t ns = std::max<int64_t>(duration.count(), 0);
+  return {ns / 1'000'000'000, ns % 1'000'000'000};
+}
+
+Instant deadline_at(Call& call, uint64_t address) {
+  return address == 0 ? kNever : call.kernel.env.clock.now() + duration_of(call.get<timespec>(address));
+}
+
+const CallKind* find_call(long number) {
+  static const std::map<long, const CallKind*> kByNumber = [] {
+    std::map<long, const CallKind*> all;
+    for (const std::span<const CallKind> family :
+         {process_calls(), time_calls(), io_calls(), file_calls(), socket_calls()})
+      for (const CallKind& kind : family) CHECK(all.emplace(kind.number, &kind).second);
+    return all;
+  }();
+  const auto found = kByNumber.find(number);
+  return found == kByNumber.end() ? nullptr : found->second;
+}
+
+std::span<const long> unstopped_calls() {
+  static constexpr long kCalls[] = {
+      // Memory.
+      SYS_brk, SYS_munmap, SYS_mprotect, SYS_mremap, SYS_madvise, SYS_membarrier, SYS_shmget, SYS_shmat, SYS_shmdt,
+      SYS_shmctl, SYS_memfd_create,
+      // The process itself.
+      SYS_getpid, SYS_getppid, SYS_gettid, SYS_getuid, SYS_geteuid, SYS_getgid, SYS_getegid, SYS_getresuid,
+      SYS_getresgid, SYS_setuid, SYS_setgid, SYS_setresuid, SYS_setresgid, SYS_setgroups, SYS_capget, SYS_getpgrp,
+      SYS_getpgid, SYS_setpgid, SYS_getsid, SYS_setsid, SYS_prctl, SYS_arch_prctl, SYS_set_tid_address,
+      SYS_set_robust_list, SYS_getrlimit, SYS_setrlimit, SYS_prlimit64, SYS_uname, SYS_umask, SYS_sched_getparam,
+      SYS_sched_getscheduler, SYS_sched_get_priority_min, SYS_sched_get_priority_max, SYS_fork, SYS_vfork,
+      SYS_exit_group,
+      // Signal handlers.
+      SYS_rt_sigaction, SYS_rt_sigprocmask, SYS_rt_sigreturn, SYS_rt_sigpending, SYS_sigaltstack,
+      // Descriptors.
+      SYS_close, SYS_close_range, SYS_dup, SYS_dup2, SYS_dup3, SYS_pipe, SYS_pipe2, SYS_socketpair, SYS_eventfd,
+      SYS_eventfd2, SYS_epoll_create, SYS_epoll_create1, SYS_epoll_ctl, SYS_inotify_init, SYS_inotify_init1,
+      SYS_inotify_add_watch, SYS_inotify_rm_watch,
+      // Reading files, and what the simulated disk does not keep.
+      SYS_lseek, SYS_getdents64, SYS_access, SYS_faccessat, SYS_faccessat2, SYS_readlink, SYS_readlinkat, SYS_getcwd,
+      SYS_chdir, SYS_fchdir, SYS_fadvise64, SYS_readahead, SYS_sync_file_range, SYS_chmod, SYS_fchmod, SYS_fchmodat,
+      SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat, SYS_utime, SYS_utimes, SYS_utimensat, SYS_getxattr,
+      SYS_lgetxattr, SYS_fgetxattr, SYS_listxattr, SYS_flistxattr};
+  return kCalls;
+}
+
+std::string name_of_call(long number) {
+  const std::unique_ptr<char, void (*)(void*)> name(
+      ::seccomp_syscall_resolve_num_arch(SCMP_ARCH_NATIVE, static_cast<int>(number)), std::free);
+  return name ? name.get() : fmt::format("system_call_{}", number);
+}
+
+}  // namespace mneme::sim::guest

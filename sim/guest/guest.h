@@ -1,0 +1,32 @@
+// Runs an unchanged Linux program, with all its threads and child processes, as the process of a simulated machine.
+//
+//   Result<Exit> exit = run_guest(env, machine, tracer, {.line = "redis-server redis.conf"}, on_line);
+//
+// Each thread of the guest has a fiber. The fiber resumes its thread up to the next system call (tracee.h), answers the
+// call (call.h), and lets the world's schedule choose who is next. Linux executes all calls that stay within the
+// machine and do not block; with one thread running at a time, their results are the same in every run. The simulator
+// supplies the rest: time, waiting (readiness.h), random numbers, TCP (tcp.h) and what the disk keeps (mirror.h).
+//
+// docs/ANY-PROGRAM.md lists what is supported.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "sim/guest/sandbox.h"
+#include "sim/machine.h"
+
+namespace mneme::sim::guest {
+
+struct Exit {
+  int code = 0;      // as a shell reports it: 128 + n after signal n
+  std::string text;  // "ended with exit code 1: " and the last line of output
+};
+
+// Suspends until the command has ended, and kills what it has left running. A crash of the machine kills everything.
+// All output goes to the trace; `on_line`, if given, also receives each line of standard output. kUnsupported: the
+// program cannot be simulated, or is missing. kTimeout: a thread has exceeded Tracer::kMostCpuSeconds.
+Result<Exit> run_guest(Env& env, Machine& machine, Tracer& tracer, const Command& command,
+                       const std::function<void(std::string_view)>& on_line = {});
+
+}  // namespace mneme::sim::guest

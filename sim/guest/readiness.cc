@@ -1,0 +1,46 @@
+#include "sim/guest/readiness.h"
+
+#include <cerrno>
+
+namespace mneme::sim::guest {
+
+namespace {
+
+bool any_ready(std::span<pollfd> fds) {
+  int ready = 0;
+  while (!fds.empty() && (ready = ::poll(fds.data(), fds.size(), 0)) < 0 && errno == EINTR) {
+  }
+  return ready > 0;
+}
+
+}  // namespace
+
+bool Readiness::wait(std::span<pollfd> fds, Instant deadline, const std::function<bool()>& done) {
+  auto over = [&] { return any_ready(fds) || (done && done()); };
+  if (over()) return true;
+  if (deadline <= env_.clock.now()) return false;
+  look();  // others may wait for what this fiber has just done
+  Waiter waiter{fds, done, fiber::Condition(env_.scheduler)};
+  waiters_.push_back(&waiter);
+  struct Leave {
+    std::vector<Waiter*>& waiters;
+    Waiter* waiter;
+    ~Leave() { std::erase(waiters, waiter); }
+  } leave{waiters_, &waiter};
+  if (deadline == kNever) return waiter.woken.wait_until(over), true;
+  return waiter.woken.wait_until(env_.clock.timers(), deadline, over) || over();
+}
+
+void Readiness::look() {
+  all_.clear();
+  for (const Waiter* waiter : waiters_) all_.insert(all_.end(), waiter->fds.begin(), waiter->fds.end());
+  any_ready(all_);
+  const pollfd* polled = all_.data();
+  for (Waiter* waiter : waiters_) {
+    bool over = waiter->done && waiter->done();
+    for (size_t i = 0; i < waiter->fds.size(); ++i) over |= polled++->revents != 0;
+    if (over) waiter->woken.notify_one();
+  }
+}
+
+}  // namespace mneme::sim::guest

@@ -1,0 +1,225 @@
+#include "sim/guest/sandbox.h"
+
+#include <fmt/format.h>
+#include <linux/audit.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <net/if.h>
+#include <sched.h>
+#include <sys/ioctl.h>
+#include <sys/mount.h>
+#include <sys/personality.h>
+#include <sys/prctl.h>
+#include <sys/ptrace.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/sysmacros.h>
+
+#include <csignal>
+#include <cstring>
+#include <filesystem>
+
+namespace mneme::sim::guest {
+
+namespace {
+
+namespace fs = std::filesystem;
+
+// --- In the new processes
+
+constexpr int kChannel = 3;  // to the simulator
+
+// Tells the simulator what has failed, and ends the process.
+void require(bool done, std::string_view what) {
+  if (done) return;
+  const std::string text = fmt::format("{}: {}", what, std::strerror(errno));
+  ::send(kChannel, text.data(), text.size(), 0);
+  ::_exit(1);
+}
+
+void write_text(const std::string& path, std::string_view text) {
+  const HostFd file(::open(path.c_str(), O_WRONLY | O_CREAT, 0644));
+  require(::write(file.get(), text.data(), text.size()) == std::ssize(text), "cannot write " + path);
+}
+
+HostFd read_only_copy(const std::string& path) {
+  HostFd tree(::open_tree(AT_FDCWD, path.c_str(), OPEN_TREE_CLONE | AT_RECURSIVE));
+  mount_attr attributes{.attr_set = MOUNT_ATTR_RDONLY | MOUNT_ATTR_NOSUID};
+  if (!S_ISCHR(tree.status().st_mode)) attributes.attr_set |= MOUNT_ATTR_NODEV;
+  require(tree && ::mount_setattr(tree.get(), "", AT_EMPTY_PATH | AT_RECURSIVE, &attributes, sizeof attributes) == 0,
+          "cannot mount " + path);
+  return tree;
+}
+
+void attach(const HostFd& tree, const fs::path& at) {
+  std::error_code ignored;
+  const bool directory = S_ISDIR(tree.status().st_mode);
+  fs::create_directories(directory ? at : at.parent_path(), ignored);
+  if (!directory) ::mknod(at.c_str(), S_IFREG, 0);
+  require(::move_mount(tree.get(), "", AT_FDCWD, at.c_str(), MOVE_MOUNT_F_EMPTY_PATH) == 0,
+          "cannot mount /" + at.string());
+}
+
+void mount_new(const char* type, const char* at, const char* options) {
+  std::error_code ignored;
+  fs::create_directories(at, ignored);
+  require(::mount(type, at, type, MS_NOSUID | MS_NODEV, options) == 0, fmt::format("cannot mount a new {}", type));
+}
+
+void make_root(const Command& command, const std::string& hosts) {
+  require(::mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0, "cannot make mounts private");
+  std::error_code ignored;
+  std::vector<std::pair<fs::path, HostFd>> trees;  // taken first, because the new root hides the host's /tmp
+  for (const fs::path path : {"/usr", "/etc", "/opt", "/bin", "/sbin", "/lib", "/lib64", "/dev/null", "/dev/zero",
+                              "/dev/random", "/dev/urandom"})
+    if (fs::exists(path, ignored)) trees.emplace_back(path.relative_path(), read_only_copy(path));
+  for (const std::string& path : command.mounts)
+    trees.emplace_back(fs::path(path).relative_path(), read_only_copy(path));
+  trees.emplace_back("dev/console", read_only_copy("/dev/full"));
+  // The file is out of reach if a build has just replaced it.
+  if (const fs::path own = fs::read_symlink("/proc/self/exe", ignored); fs::exists(own, ignored))
+    trees.emplace_back("run/bin/mneme", read_only_copy(own));
+
+  mount_new("tmpfs", "/tmp", "mode=755");
+  require(::chdir("/tmp") == 0, "cannot enter the new root");
+  mount_new("tmpfs", "data", "size=2g,mode=700");
+  for (const char* scratch : {"tmp", "dev/shm"}) mount_new("tmpfs", scratch, "size=1g");
+  mount_new("proc", "proc", "subset=pid");
+  for (const auto& [at, tree] : trees) attach(tree, at);
+  const std::pair<std::string, std::string> files[] = {{"hosts", hosts},
+                                                       {"passwd", "guest:x:1000:1000::/data:/bin/sh\n"},
+                                                       {"group", "guest:x:1000:\n"},
+                                                       {"resolv.conf", ""}};
+  for (const auto& [name, text] : files) {
+    if (!fs::is_regular_file(fs::symlink_status("etc/" + name, ignored))) continue;
+    write_text("." + name, text);
+    attach(read_only_copy("." + name), "etc/" + name);
+  }
+  fs::create_symlink("/proc/self/fd", "dev/fd", ignored);
+  for (int fd = 0; const char* name : {"dev/stdin", "dev/stdout", "dev/stderr"})
+    fs::create_symlink(fmt::format("/proc/self/fd/{}", fd++), name, ignored);
+
+  mount_attr read_only{.attr_set = MOUNT_ATTR_RDONLY};
+  require(::syscall(SYS_pivot_root, ".", ".") == 0 && ::umount2(".", MNT_DETACH) == 0 && ::chdir("/data") == 0 &&
+              ::mount_setattr(AT_FDCWD, "/", 0, &read_only, sizeof read_only) == 0,
+          "cannot change the root directory");
+}
+
+void set_up_process(const Command& command, const std::string& host_name) {
+  ifreq loopback{};
+  std::strcpy(loopback.ifr_name, "lo");
+  loopback.ifr_flags = IFF_UP;
+  require(::ioctl(HostFd(::socket(AF_INET, SOCK_DGRAM, 0)).get(), SIOCSIFFLAGS, &loopback) == 0,
+          "cannot start the loopback interface");
+  require(::sethostname(host_name.data(), host_name.size()) == 0 && ::setsid() > 0, "cannot set the host name");
+  ::close_range(0, 2, 0);
+  require(::open("/dev/null", O_RDONLY) == 0 && ::open("/dev/console", O_WRONLY) == 1 &&
+              ::open("/dev/console", O_RDWR) == 2,
+          "cannot open /dev/null and /dev/full");
+  const rlimit stack{8 << 20, 8 << 20}, files{command.descriptors, command.descriptors}, none{};
+  require(::setrlimit(RLIMIT_STACK, &stack) == 0 && ::setrlimit(RLIMIT_NOFILE, &files) == 0 &&
+              ::setrlimit(RLIMIT_CORE, &none) == 0,
+          "cannot set the limits of stack and descriptors");
+  require(::personality(ADDR_NO_RANDOMIZE) >= 0, "cannot turn off random addresses");
+  require(::prctl(PR_SET_TSC, PR_TSC_SIGSEGV) == 0, "cannot trap the cycle counter");
+  for (int signal = 1; signal < NSIG; ++signal) std::signal(signal, SIG_DFL);
+  const sigset_t no_signals{};
+  ::sigprocmask(SIG_SETMASK, &no_signals, nullptr);
+}
+
+void install_filter(std::span<const long> unstopped) {
+  std::vector<sock_filter> code = {BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, arch)),
+                                   BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, AUDIT_ARCH_X86_64, 1, 0),
+                                   BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_KILL_PROCESS),
+                                   BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr))};
+  for (const long number : unstopped) {
+    code.push_back(BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, static_cast<uint32_t>(number), 0, 1));
+    code.push_back(BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW));
+  }
+  code.push_back(BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_TRACE));
+  const sock_fprog filter{static_cast<unsigned short>(code.size()), code.data()};
+  // Without SPEC_ALLOW, some kernels flush the branch predictor at every stop.
+  require(::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
+              ::syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW, &filter) == 0,
+          "cannot install a seccomp filter");
+}
+
+[[noreturn]] void start_command(const Command& command, std::span<const long> unstopped) {
+  std::vector<const char*> environment;
+  for (const std::string& variable : command.environment) environment.push_back(variable.c_str());
+  environment.push_back(nullptr);
+  std::signal(SIGCHLD, SIG_IGN);  // so Linux removes orphans when they end
+  install_filter(unstopped);
+  const long child = ::syscall(SYS_fork);
+  require(child >= 0, "cannot start a process");
+  if (child == 0) {
+    std::signal(SIGCHLD, SIG_DFL);
+    ::close(kChannel);
+    ::execle("/bin/sh", "sh", "-c", command.line.c_str(), nullptr, environment.data());
+  }
+  ::_exit(127);
+}
+
+// --- In the simulator
+
+std::unexpected<Error> forbidden(std::string_view what) {
+  return fail(ErrorCode::kUnsupported,
+              fmt::format("{}; stock programs need Linux 5.12 or later with user namespaces, ptrace and seccomp, which "
+                          "containers and chroot may forbid",
+                          what));
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Sandbox>> Sandbox::start(Tracer& tracer, const Command& command, const std::string& host_name,
+                                                const std::string& hosts, std::span<const long> unstopped) {
+  int ends[2];
+  if (::socketpair(AF_UNIX, SOCK_STREAM, 0, ends) != 0) return forbidden("no descriptor is left");
+  const HostFd ours(ends[0]), theirs(ends[1]);
+  const uid_t user = ::geteuid();
+  const gid_t group = ::getegid();
+  constexpr long kNamespaces = CLONE_NEWUSER | CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWNET | CLONE_NEWIPC | CLONE_NEWUTS;
+  const auto first = static_cast<pid_t>(::syscall(SYS_clone, kNamespaces | SIGCHLD, 0, 0, 0, 0));
+  if (first < 0) return forbidden(fmt::format("cannot create namespaces: {}", std::strerror(errno)));
+  if (first == 0) {
+    ::close(ours.get());
+    ::dup2(theirs.get(), kChannel);
+    ::close_range(kChannel + 1, ~0u, 0);
+    if (char traced = 0; ::read(kChannel, &traced, 1) != 1) ::_exit(1);
+    ::umask(022);
+    write_text("/proc/self/setgroups", "deny");
+    write_text("/proc/self/uid_map", fmt::format("1000 {} 1", user));
+    write_text("/proc/self/gid_map", fmt::format("1000 {} 1", group));
+    make_root(command, hosts);
+    set_up_process(command, host_name);
+    start_command(command, unstopped);
+  }
+
+  std::unique_ptr<Sandbox> sandbox(new Sandbox(tracer, first));
+  constexpr long kOptions = PTRACE_O_EXITKILL | PTRACE_O_TRACESECCOMP | PTRACE_O_TRACECLONE | PTRACE_O_TRACEFORK |
+                            PTRACE_O_TRACEVFORK | PTRACE_O_TRACEEXEC | PTRACE_O_TRACESYSGOOD;
+  if (::ptrace(PTRACE_SEIZE, first, 0, kOptions) != 0 || ::ptrace(PTRACE_INTERRUPT, first, 0, 0) != 0)
+    return forbidden(fmt::format("cannot trace a process: {}", std::strerror(errno)));
+  tracer.wait(0, first);
+  ::send(ours.get(), "!", 1, 0);
+  for (Stop stop; (stop = sandbox->first_.resume()) != Stop::kNewProcess;) {
+    if (stop != Stop::kEnded) continue;
+    char why[512] = {};
+    ::recv(ours.get(), why, sizeof why - 1, MSG_DONTWAIT);
+    return forbidden(why);
+  }
+  sandbox->process_ = sandbox->first_.child();
+  sandbox->root_ = HostFd(::open(fmt::format("/proc/{}/root", first).c_str(), O_PATH));
+  return sandbox;
+}
+
+Sandbox::~Sandbox() {
+  if (!first_.ended()) ::kill(first_.id(), SIGKILL);
+  first_.reap_if_killed();
+}
+
+// The console is the host's /dev/full: a character device, as libc expects of a terminal, that programs seldom use.
+bool is_console(const struct stat& status) { return S_ISCHR(status.st_mode) && status.st_rdev == makedev(1, 7); }
+
+}  // namespace mneme::sim::guest

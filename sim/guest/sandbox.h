@@ -1,0 +1,57 @@
+// The namespaces in which the processes of one machine live, from its start to its next crash.
+//
+// A guest has its own users, process ids, mounts, network, IPC and host name. It runs as user 1000 without
+// capabilities, and may read those mounted files that the simulator's user may read. It sees these files:
+//
+//   /data                          its working directory: a tmpfs that mirrors the simulated disk (mirror.h)
+//   /tmp, /dev/shm                 empty at each start
+//   /usr, /etc, /opt, /bin, ...    the host's, read-only; so are Command::mounts, and this program as /run/bin/mneme
+//   /etc/hosts, passwd, group      the machines of the world, and the one user
+//   /dev/console                   standard output (opened O_WRONLY) and standard error (O_RDWR)
+//
+// The first process of the namespaces only starts the command and then stays stopped. Linux kills it when the simulator
+// dies, and with it all other processes; the mounts vanish with them.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "core/base/error.h"
+#include "sim/guest/host_fd.h"
+#include "sim/guest/tracee.h"
+
+namespace mneme::sim::guest {
+
+struct Command {
+  std::string line;                      // for /bin/sh -c
+  std::vector<std::string> environment;  // "NAME=value"; nothing is inherited
+  std::vector<std::string> mounts;       // absolute paths of the host
+  uint64_t descriptors = 1024;           // limit per process
+};
+
+class Sandbox {
+ public:
+  // `hosts`: the content of /etc/hosts. `unstopped`: the system calls at which threads do not stop. kUnsupported: the
+  // kernel or a container forbids something, or a mount does not exist. Does not suspend.
+  static Result<std::unique_ptr<Sandbox>> start(Tracer& tracer, const Command& command, const std::string& host_name,
+                                                const std::string& hosts, std::span<const long> unstopped);
+  // Kills all processes, and blocks until they are gone.
+  ~Sandbox();
+
+  // The process that will execute the command. It is stopped.
+  pid_t process() const { return process_; }
+  const HostFd& root() const { return root_; }
+
+ private:
+  Sandbox(Tracer& tracer, pid_t first) : first_(tracer, first, first) {}
+
+  Tracee first_;
+  pid_t process_ = 0;
+  HostFd root_;
+};
+
+// True if the descriptor with this status is a guest's /dev/console.
+bool is_console(const struct stat& status);
+
+}  // namespace mneme::sim::guest

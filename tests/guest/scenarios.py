@@ -1,0 +1,79 @@
+#!/usr/bin/env python3
+"""Tests scenarios of stock programs: the built-in ones, a failure from the seed to its explanation, and mistakes.
+
+usage: scenarios.py MNEME
+"""
+import json
+import pathlib
+import sys
+import tempfile
+
+from common import INCONCLUSIVE, PASSED, USAGE, VIOLATED, require, run, scenario, skip_if_forbidden
+
+LIBRARY = pathlib.Path(__file__).resolve().parents[2] / "sim/guest/library"
+# What m1 runs, more lines of the scenario, and what the one sentence must say.
+MISTAKES = [
+    ("no-such-program", "", "m1 cannot start its program: sh: 1: no-such-program: not found; install it"),
+    ("unshare -m true", "", "unshare on m1 calls unshare(0x20000, "),
+    ("cd /tmp; ln -s /data d; ln -s / d/out", "", "ln on m1 calls symlinkat("),
+    ("{folder}/32-bit", "", "is a 32-bit program"),
+    ("ping {m2.ip}", "", "scenario.toml:4: there is no machine 'm2'; the machines are m1"),
+    ("true", '[clients]\nprotocol = "resp"\nnodes = ["r1"]', "scenario.toml:7: there is no machine 'r1'"),
+    ("true", "cuont = 3", "scenario.toml:5: unknown key 'cuont'"),
+    ("true", "count = 300", "scenario.toml:5: count must be a whole number from 1 to 60"),
+    ("true", 'files."../x" = ""', "'../x' is not the name of a file"),
+    ("sleep 100", "[clients]\nrun = 'echo {}'", "which is neither a call nor the end of one"),
+]
+STALE_READ = """[clients]
+count = 1
+run = "cat history"
+files.history = '''
+{"op": "set", "key": "k", "value": "new"}
+{}
+{"op": "get", "key": "k"}
+{"result": null}
+'''"""
+SET_UP = """[setup]
+run = ["redis-cli -h m1 incr setups"]
+[properties]
+after_healing = "[ $(redis-cli -h m1 get setups) = %d ]"
+heal_timeout = "2s"
+"""
+
+
+def main(mneme, folder):
+    def sim(*arguments):
+        return run(mneme, "sim", *arguments, cwd=folder)
+
+    skip_if_forbidden(mneme, folder)
+    for name in ("sqlite", "etcd", "real-nodes", "redis-sentinel"):
+        done = sim(name, "--seeds", "1..2", "--verify", "--keep-going", "--json")
+        require(done.returncode in (PASSED, VIOLATED), f"{name} runs alike twice", done)
+        found = {failure["property"] for failure in json.loads(done.stdout)["failures"]}
+        require(found <= ({"durability"} if name == "redis-sentinel" else set()), f"{name} is correct", done)
+    done = sim("redis-sentinel", "--seeds", "1..40")
+    require("acknowledged writes are lost" in done.stdout, "Redis with Sentinel loses writes", done)
+
+    pathlib.Path(folder, "off.toml").write_text((LIBRARY / "sqlite.toml").read_text().replace('= "full"', '= "off"'))
+    done = sim("off.toml", "--json")
+    require("the database is corrupt" in done.stdout, "power losses corrupt SQLite with synchronous=off", done)
+    done = run(mneme, "explain", json.loads(done.stdout)["failures"][0]["case"], "--html", "page.html", cwd=folder)
+    require("power loss db1" in done.stdout and "  needs " in done.stdout, "the failure is explained", done)
+
+    done = sim(scenario(folder, "sleep 100", STALE_READ), "--seed", "1")
+    require(done.returncode == VIOLATED and "linearizable" in done.stdout, "a printed history is checked", done)
+    for setups, code in ((1, PASSED), (2, VIOLATED)):
+        done = sim(scenario(folder, "redis-server --protected-mode no", SET_UP % setups), "--seed", "1")
+        require(done.returncode == code, "the setup runs once, and after_healing is checked", done)
+    done = sim(scenario(folder, "while :; do :; done"), "--seed", "1", "--verify")
+    require(done.returncode == INCONCLUSIVE and "10 CPU seconds" in done.stdout, "a busy loop is inconclusive", done)
+
+    run("gcc", "-m32", "-nostdlib", "-static", "-x", "assembler", "-", "-o", f"{folder}/32-bit", input="hlt\n")
+    for line, more, sentence in MISTAKES:
+        done = sim(scenario(folder, line.replace("{folder}", folder), more), "--seed", "1")
+        said = sentence in done.stderr or "Exec format error" in done.stderr  # if Linux runs no 32-bit programs
+        require(done.returncode == USAGE and said and done.stderr.count("\n") == 1, f"mneme says: {sentence}", done)
+
+
+with tempfile.TemporaryDirectory() as temporary:
+    main(pathlib.Path(sys.argv[1]).resolve(), temporary)
