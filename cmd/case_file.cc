@@ -146,6 +146,16 @@ Result<void> read_key(std::string_view key, const toml::node& node, Case& c) {
   return {};
 }
 
+// A branch at an unknown probe would never be taken, so its case would pass.
+Result<void> check_branches(const sim::Recipe& recipe) {
+  for (const sim::Branch& branch : recipe.branches)
+    if (std::ranges::count(recipe.system->probes, branch.probe,
+                           [](Probe probe) { return sim::branch_word(mneme::name_of(probe)); }) == 0)
+      return fail(ErrorCode::kInvalid,
+                  fmt::format("branch {}: there is no probe '{}'", sim::to_text({branch}), branch.probe));
+  return {};
+}
+
 // The table [plan] or [remove] of a case.
 std::string text_of(const sim::Recipe& recipe) {
   const sim::PlanEdits& edits = recipe.edits;
@@ -269,6 +279,8 @@ Result<Case> load_case(const Harness& harness, const std::string& path) {
   if (!options)
     return at_line(table["options"].node() ? table["options"].node()->source().begin.line : 1, options.error().message,
                    ErrorCode::kUnsupported);
+  if (const auto known = check_branches(c.recipe); !known)
+    return at_line(table.get("branches")->source().begin.line, known.error().message);
   if (!c.recipe.edits.written) return c;
   const uint32_t line = table["plan"].node()->source().begin.line;
   if (const auto plan = system->plan(c.recipe, *options); !plan) return at_line(line, plan.error().message);
@@ -293,6 +305,7 @@ Result<Case> find_case(const Harness& harness, const std::string& what, const st
   Case c{.recipe = TRY(make_recipe(harness, scenario.empty() ? harness.default_scenario() : scenario, settings))};
   c.recipe.seed = seed->first;
   for (const std::string& branch : branches) TRY(sim::add_branch(c.recipe.branches, branch));
+  TRY(check_branches(c.recipe));
   return c;
 }
 

@@ -18,7 +18,7 @@
 //   faults = 38                   faults that struck
 //   operations = 412              operations of clients
 //   [options]                     all options, with the values that the seed has drawn. With [plan]: only those that
-//                                 differ from a benign run (OptionSpec::benign)
+//                                 differ from a benign run (OptionSpec::benign), so a case changes with these values
 //   nodes = 3
 //   [remove]                      faults and operations that the run leaves out of what the seed draws
 //   faults = [1003]

@@ -116,7 +116,8 @@ int run_shrink(const ShrinkFlags& flags, const Harness& harness) {
                   {"cpu_s", done->cpu_s}});
     return interrupted ? kInterrupted : kViolated;
   }
-  TrialPool pool(original->black_box_only, flags.jobs);
+  TrialPool pool(original->black_box_only, flags.jobs,
+                 done->stopped ? TrialPool::Clock::now() : TrialPool::Clock::time_point::max());
   const sim::RunResult& result = run.outcome.result;
   print_text(*done, result, sim::find_necessity(sim::Draft(shrunk.recipe), result, std::ref(pool)), decision);
   return interrupted ? kInterrupted : kViolated;

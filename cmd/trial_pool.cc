@@ -24,7 +24,7 @@ bool TrialPool::operator()(const sim::Trials& trials) {
   std::map<uint64_t, sim::RunResult> early;  // results that wait for those of lower numbers
   size_t next = 0;
   bool wanted = true;
-  run_lanes(
+  const bool healthy = run_lanes(
       plan,
       [&](SeedOutcome outcome) {
         ++runs_;
@@ -34,6 +34,7 @@ bool TrialPool::operator()(const sim::Trials& trials) {
         return wanted;
       },
       [&] { return !stopped(); });
+  if (!healthy && !interrupted) std::exit(complain(kHarness, "a worker process failed; this is a bug in the harness"));
   return !wanted || next == trials.count;
 }
 

@@ -18,9 +18,8 @@ class NecessityFinder {
   NecessityFinder(const Draft& draft, const RunResult& failed, const RunTrials& run_trials)
       : draft_(draft),
         signature_(signature_of(failed)),
-        cut_(fails_before_end(draft.base, failed)),
         run_trials_(run_trials),
-        tries_left_(std::min(kMostTries, kMostTriedEvents / (failed.events + 1))) {}
+        tries_left_(failed.property == "hang" ? 0 : std::min(kMostTries, kMostTriedEvents / (failed.events + 1))) {}
 
   Necessity run() {
     const size_t faults = draft_.faults.size();
@@ -57,7 +56,7 @@ class NecessityFinder {
       failing.push_back(signature_of(result) == signature_);
       return true;
     };
-    return run_trials_({count, recipe, take, cut_}) ? failing : std::vector<bool>();
+    return run_trials_({count, recipe, take}) ? failing : std::vector<bool>();
   }
 
   std::string needs_of(size_t fault, const FaultParameter& parameter) {
@@ -98,7 +97,6 @@ class NecessityFinder {
 
   const Draft& draft_;
   const std::string signature_;
-  const bool cut_;  // Trials::cut
   const RunTrials& run_trials_;
   uint64_t tries_left_;
 };

@@ -223,6 +223,8 @@ RunResult SystemRun::run(const std::vector<FaultPtr>& faults) {
     finding_->operations = verdict.operations;
     finding_->unknown = verdict.unknown;
     verdict = *finding_;
+  } else {
+    found_at_ = -1;  // the judge has the last word
   }
   return {.verdict = cut_ ? RunVerdict::kPassed : verdict.verdict,
           .cut = cut_,

@@ -130,6 +130,12 @@ def main():
                 done = subprocess.run([mneme, command, f"{folder}/{number}.case"], capture_output=True, text=True)
                 if done.returncode != USAGE or sentence not in done.stderr:
                     wrong.append(f"{command} does not say '{sentence}': {done.stderr}")
+        with open(f"{folder}/good.case", "w", encoding="utf-8") as file:
+            file.write(CASE)
+        for command in ("replay", "shrink", "explain"):
+            done = subprocess.run([mneme, command, file.name, "--set", "nodes=1"], capture_output=True, text=True)
+            if done.returncode != USAGE:
+                wrong.append(f"{command} accepts options that contradict the plan: {done.stdout}{done.stderr}")
     print("\n".join(wrong[:20]) or f"{len(texts)} bad cases get an answer")
     return 1 if wrong else 0
 

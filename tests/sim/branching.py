@@ -78,7 +78,8 @@ def failing_branches_replay(mneme, cases):
 
 
 def wrong_branches_are_told(mneme, cases):
-    for wrong in (["7"], ["n1:vote_given:7.0s:0"], ["n1:vote_given:9.0s:1", "--branch", "n1:vote_given:8.0s:1"]):
+    for wrong in (["7"], ["n1:nonsense:7.0s:1"],
+                  ["n1:vote_given:7.0s:0"], ["n1:vote_given:9.0s:1", "--branch", "n1:vote_given:8.0s:1"]):
         done = run(mneme, "replay", "1", "--branch", *wrong)
         require(done.returncode == 2 and "branch" in done.stderr, "an invalid branch is a usage error", done)
 
