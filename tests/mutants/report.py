@@ -164,8 +164,8 @@ def shrunk_of(results):
         for the options of network, disk and schedule that may not be switched off (*disturbances*). It takes
         {statistics.median_low(spent):.1f} CPU seconds in the median, and at most {max(spent):.1f}. {passing} of the
         {len(shrunk)} small cases pass without the mutant. *Limit*: the search has used up its events. *Optimum*: the
-        faults and operations of the smallest plan that is known. That is 0 if the mutant fails without any; otherwise it
-        comes from a plan that was written with knowledge of the bug (`tests/mutants/smallest.toml`), unless the shrunk
+        faults and operations of the smallest plan that is known. That is 0 if the mutant fails without any; otherwise
+        it comes from a plan written with knowledge of the bug (`tests/mutants/smallest.toml`), unless the shrunk
         case is smaller. *Ratio*: the size of the shrunk case, divided by the optimum."""
 
     def optimum(small):

@@ -67,7 +67,7 @@ def failing_branches_replay(mneme, cases):
                 "a failing branch replays from its case file", by_case)
         by_seed = run(mneme, "replay", str(failure["seed"]), *SETTINGS,
                       *(word for branch in failure["branches"].split() for word in ("--branch", branch)))
-        require(by_seed.stdout == by_case.stdout, "a failing branch replays from its seed and the name of the branch", by_seed)
+        require(by_seed.stdout == by_case.stdout, "a failing branch replays from its seed and its name", by_seed)
 
     text = run(mneme, "sim", "--seed", str(branched[0]["seed"]), "--keep-going", "--branch", str(ENERGY), "--out",
                cases, *SETTINGS)

@@ -85,7 +85,8 @@ def main():
             small = run(program, "shrink", command[2], "--out", cases)
             require(small.returncode == VIOLATED and violated in small.stdout and "  needs " in small.stdout,
                     "the case can be shrunk", small)
-            told = run(program, "explain", command[2].replace(".case", "-small.case"), "--html", f"{folder}/{name}.html")
+            told = run(program, "explain", command[2].replace(".case", "-small.case"),
+                       "--html", f"{folder}/{name}.html")
             require(os.path.exists(f"{folder}/{name}.html"), "there is a page", told)
             require(told.returncode == VIOLATED and violated in told.stdout, "the failure is explained", told)
             corpus = ("--dir", f"{folder}/corpus-{name}")
