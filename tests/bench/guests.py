@@ -1,0 +1,42 @@
+"""Measures stock programs under the simulator, by real time: only one process of a run works at a time."""
+import os
+import statistics
+import tempfile
+
+from common import MNEME, ROOT, Figure, Problem, run
+
+CALLS = 100_000
+
+
+def seconds(scenario, turns, *settings):
+    """Returns the median time of seed 1 of the scenario, which is given as text."""
+    with tempfile.NamedTemporaryFile("w", suffix=".toml") as file:
+        file.write(scenario)
+        file.flush()
+        command = [MNEME, "replay", "1", "--scenario", file.name, "--set", *settings]
+        return statistics.median(run(command, 120)[1] for _ in range(turns))
+
+
+def alone(line):
+    return f'[machine.m]\nrun = "{line}"\n[faults]\n'
+
+
+def built_in(name):
+    with open(os.path.join(ROOT, "sim", "guest", "library", f"{name}.toml")) as file:
+        return file.read()
+
+
+def measure(report, flags):
+    turns = min(flags.turns, 3)
+    try:
+        calls = seconds(alone(f"perl -e 'time for 1..{CALLS}; sleep'"), turns, "duration=10s")
+    except Problem as problem:
+        return report.skip("guests", str(problem))
+    report.add(Figure("guests", "a system call", "us", calls / CALLS * 1e6, 20, True))
+    for what, scenario, duration, target, *settings in (
+        ("idle redis-server", alone("redis-server"), 500, 500),
+        ("three Redis, three Sentinels", built_in("redis-sentinel"), 40, 25, "partitions=0", "settle=0"),
+        ("three nodes, 100 operations/s", built_in("real-nodes") + "[faults]\n", 10, 5),
+    ):
+        spent = seconds(scenario, turns, f"duration={duration}s", *settings)
+        report.add(Figure("guests", what, "virtual s/s", duration / spent, target))
