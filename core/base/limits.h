@@ -1,7 +1,7 @@
 // Every bound of the store, with compile-time checks of how the bounds relate.
 //
 // Code that decodes outside input returns an error if a bound is exceeded. Other code enforces a bound where it keeps
-// the data.
+// the data. Bounds that tuning.h lists are read from there, so that simulations can lower them.
 #pragma once
 
 #include <cstddef>
@@ -26,6 +26,7 @@ inline constexpr size_t kMaxSexpDepth = 32;
 
 // Connections.
 inline constexpr size_t kMaxBatchCommands = 1024;            // commands of one connection that are executed at once
+inline constexpr size_t kFullBatchBytes = 512 * kKiB;        // such a batch is executed before more is parsed
 inline constexpr size_t kReadChunkBytes = 64 * kKiB;         // read from a stream in one call
 inline constexpr size_t kKeptClientBufferBytes = 32 * kKiB;  // memory that a client's empty read buffer may keep
 inline constexpr size_t kKeptPeerBufferBytes = 16 * kKiB;    // the same for a peer's; a node may have hundreds of peers
@@ -55,6 +56,8 @@ inline constexpr size_t kMaxInflightAppends = 64;      // unanswered append mess
 inline constexpr size_t kMaxWaitingReads = 16 * kKiB;  // unanswered linearizable reads of a replica, also for followers
 inline constexpr size_t kMaxUncommittedBytes = 64 * kMiB;  // payload that a leader has accepted and not committed
 inline constexpr size_t kMaxPeerQueueBytes = 32 * kMiB;    // queued for one peer; above this, new messages are dropped
+inline constexpr size_t kMaxForwards = 4096;               // requests of other nodes that a node serves at a time
+inline constexpr size_t kForwardPieceBytes = 8 * kMiB;     // of the reply to such a request, in one frame
 inline constexpr size_t kSnapshotChunkBytes = 256 * kKiB;
 inline constexpr size_t kMaxGroupReplicas = 64;   // replicas of a Raft group, and nodes that --cluster can name
 inline constexpr size_t kMaxUnprovenPeers = 256;  // connections that have not proven the cluster secret yet
@@ -74,6 +77,8 @@ inline constexpr size_t kMaxMapBytes = 256 * kMiB;  // an encoded shard map; far
 inline constexpr size_t kSectorBytes = 512;  // the unit that a disk writes completely or not at all
 inline constexpr size_t kMaxFrameBytes = 32 * kMiB;
 inline constexpr size_t kSegmentBytes = 64 * kMiB;
+inline constexpr size_t kGroupCommitBytes = 4 * kMiB;        // a batch of this size takes no more records
+inline constexpr size_t kCheckpointChunkBytes = 256 * kKiB;  // of a checkpoint, encoded and written in one step
 // Long writes, such as checkpoints and new segments, are synced after each part of this size. A single sync at the end
 // would delay the syncs of the write-ahead log.
 inline constexpr size_t kWritebackBytes = 1 * kMiB;
@@ -93,6 +98,7 @@ static_assert(kMaxFrameBytes < kSegmentBytes);
 static_assert(kMaxReplicas <= kMaxGroupReplicas);
 static_assert(kMaxClusterNodes * (2 * kMaxAddressBytes + kMaxRackBytes + 64) <
               kMaxEntryBytes);  // founding is one entry
+static_assert(kForwardPieceBytes + 64 <= kMaxPeerFrameBytes);
 static_assert(kMaxAppendBytes <= kMaxPeerFrameBytes);
 static_assert(4 * kMaxSexpFrameBytes < kMaxBufferedBytes);
 static_assert(4 * kMaxSnapshotTransfers + kMaxUnplacedConnections < kOwnDescriptors);

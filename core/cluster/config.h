@@ -27,6 +27,19 @@ inline constexpr std::string_view kSecretNeeded =
     "a node of a cluster needs the cluster secret: create it once with `mneme cluster secret > FILE`, and start every "
     "node with --secret-file FILE";
 
+// The counters by which a node enforces its bounds. All are 0 in a cluster at rest without clients. A counter that
+// leaks makes the node refuse work some day, so simulations check them.
+struct Usage {
+  size_t clients = 0;
+  size_t buffered_bytes = 0;    // of unfinished requests
+  size_t unsent_bytes = 0;      // of replies
+  size_t unproven_peers = 0;    // connections without a proof of the cluster secret
+  size_t peer_queue_bytes = 0;  // in the longest queue to another node
+  size_t forwards_served = 0;   // batches of other nodes
+  size_t forwards_waiting = 0;  // batches that this node has forwarded
+  size_t snapshots = 0;         // being sent or received
+};
+
 struct Config {
   NodeId id{1};
   env::Address listen;
@@ -80,8 +93,9 @@ struct Config {
   size_t max_buffered_bytes = limits::kMaxBufferedBytes;  // for unfinished requests on all connections
   std::string password;                                   // of clients; empty: none is needed
 
-  size_t* connections = nullptr;          // if not null, the node keeps the number of its client connections here
-  replica::Observer* observer = nullptr;  // for simulations and tests; may be null
+  size_t* connections = nullptr;            // if not null, the node keeps the number of its client connections here
+  std::function<Usage()>* usage = nullptr;  // if not null, set while the node runs
+  replica::Observer* observer = nullptr;    // for simulations and tests; may be null
 };
 
 }  // namespace mneme::node

@@ -7,6 +7,7 @@
 #include "core/base/bytes.h"
 #include "core/base/hash.h"
 #include "core/base/limits.h"
+#include "core/base/tuning.h"
 
 namespace mneme::node {
 
@@ -16,15 +17,12 @@ constexpr std::string_view kMapCacheMagic = "MNEMEMAP";
 constexpr uint32_t kMapCacheVersion = 1;
 constexpr char kMapCacheFile[] = "map";
 constexpr size_t kHeaderBytes = 16;
-// Changes within this time are saved together.
-constexpr Duration kSavePause = 1s;
 // Bounds the rate at which maps are written: after saving a large map, run() waits longer.
 constexpr size_t kSavedBytesPerSecond = 16 * limits::kKiB;
 constexpr int64_t kFirstSaveTimes = 16;  // the nodes' first saves are spread over so many points of time
-// How long, and how many, earlier maps are remembered for changes_since(). Every heartbeat interval the peers say which
+// How many earlier maps are remembered for changes_since(). Every heartbeat interval the peers say which
 // version they have, so older ones are hardly needed. An earlier map takes only the memory of the parts that have
 // changed since.
-constexpr Duration kKeepEarlierFor = 5s;
 constexpr size_t kMaxEarlierMaps = 1024;
 constexpr size_t kMaxReceivedBytes = 64 * limits::kKiB;  // of remembered changes from other nodes
 constexpr Duration kSettleTime = 1s;                     // see settled_version()
@@ -82,7 +80,7 @@ Result<void> MapCache::run(NodeId node) {
       if (saved.error().code != ErrorCode::kNoSpace) return saved;
       env_.trace.reached(Probe::disk_full_met);
     }
-    env_.clock.sleep_for(env_.scheduler, kSavePause + pause);
+    env_.clock.sleep_for(env_.scheduler, env_.tuning.map_save_pause + pause);
   }
 }
 
@@ -120,7 +118,7 @@ bool MapCache::adopt_if_newer(std::shared_ptr<const shard::Map> map) {
 void MapCache::forget_old_maps() {
   const Instant now = env_.clock.now();
   while (!earlier_.empty() &&
-         (earlier_.size() >= kMaxEarlierMaps || earlier_.front().replaced_at + kKeepEarlierFor < now))
+         (earlier_.size() >= kMaxEarlierMaps || earlier_.front().replaced_at + env_.tuning.map_history < now))
     earlier_.pop_front();
 }
 

@@ -14,6 +14,9 @@
 
 namespace mneme {
 
+struct Tuning;  // core/base/tuning.h
+extern const Tuning kRealTuning;
+
 // One Env per reactor. The referenced objects must outlive every object that holds a copy of the Env.
 struct Env {
   fiber::Scheduler& scheduler;
@@ -22,6 +25,7 @@ struct Env {
   env::Disk& disk;
   env::Random& random;
   env::Trace& trace;
+  const Tuning& tuning = kRealTuning;  // of the store; other systems ignore it
 };
 
 }  // namespace mneme

@@ -69,6 +69,14 @@ void CancelContext::cancel() {
   for (CancelContext* child = first_child_; child; child = child->next_sibling_) child->cancel();
 }
 
+size_t CancelContext::count_fibers(uint32_t actor) const {
+  size_t count = 0;
+  for (const Fiber* fiber = first_fiber_; fiber; fiber = fiber->next_in_context_) count += fiber->actor_ == actor;
+  for (const CancelContext* child = first_child_; child; child = child->next_sibling_)
+    count += child->count_fibers(actor);
+  return count;
+}
+
 void CancelContext::add(Fiber* fiber) {
   fiber->cancel_context_ = this;
   fiber->previous_in_context_ = nullptr;

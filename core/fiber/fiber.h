@@ -64,6 +64,7 @@ class CancelContext {
   CancelContext() = default;  // for Scheduler::root_
   void add(Fiber* fiber);
   void remove(Fiber* fiber);
+  size_t count_fibers(uint32_t actor) const;  // in and below this context
 
   Scheduler* scheduler_ = nullptr;
   CancelContext* parent_ = nullptr;
@@ -180,6 +181,7 @@ class Scheduler {
   size_t ready_count() const { return ready_.size(); }  // fibers that wait for their turn
   size_t live_count() const { return live_; }           // spawned fibers that have not ended
   uint64_t switches() const { return switches_; }       // from one fiber to another, since the scheduler exists
+  size_t fibers_of(uint32_t actor) const { return root_.count_fibers(actor); }  // looks at every fiber
   // Assigns the current fiber, and the fibers that it spawns from now on, to an actor. In the simulator, actors are the
   // machines, and 0 is the simulated world itself; on a real node, all fibers have actor 0. Lineages start anew here:
   // from now on they depend only on `actor` and on what this fiber and its descendants spawn.

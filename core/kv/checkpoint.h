@@ -90,8 +90,9 @@ inline constexpr size_t kMaxCheckpointBlockBytes =
 // `machine` must outlive the writer. A machine has at most one writer at a time.
 class CheckpointWriter final : private TableObserver, private SessionObserver {
  public:
-  // `term`: of the last applied entry.
-  CheckpointWriter(StateMachine& machine, Term term);
+  // `term`: of the last applied entry. `block_bytes`: the size at which a block is full, if that is to be below
+  // kCheckpointBlockBytes.
+  CheckpointWriter(StateMachine& machine, Term term, size_t block_bytes = kCheckpointBlockBytes);
   ~CheckpointWriter() override;
   CheckpointWriter(const CheckpointWriter&) = delete;
   CheckpointWriter& operator=(const CheckpointWriter&) = delete;
@@ -125,6 +126,7 @@ class CheckpointWriter final : private TableObserver, private SessionObserver {
   void stop();
 
   StateMachine& machine_;
+  const size_t block_bytes_;
   LogIndex index_;
   Term term_;
   Phase phase_ = Phase::kRecords;

@@ -20,8 +20,11 @@ void append_record(std::string& block, std::string_view key, const Value& value)
 
 }  // namespace
 
-CheckpointWriter::CheckpointWriter(StateMachine& machine, Term term)
-    : machine_(machine), index_(machine.applied()), term_(term) {
+CheckpointWriter::CheckpointWriter(StateMachine& machine, Term term, size_t block_bytes)
+    : machine_(machine),
+      block_bytes_(std::min(block_bytes, kCheckpointBlockBytes)),
+      index_(machine.applied()),
+      term_(term) {
   write_header();
   machine_.table_.observe(this);
   machine_.sessions_.observe(this);
@@ -92,7 +95,7 @@ void CheckpointWriter::write_header() {
 // Merges the current table with the copied old values. If a key has a copy, the copy is written.
 void CheckpointWriter::write_records() {
   std::string block;
-  auto full = [&] { return block.size() >= kCheckpointBlockBytes; };
+  auto full = [&] { return block.size() >= block_bytes_; };
   // Continue at the smallest key that is greater than `key`.
   auto wrote = [&](std::string_view key) { (next_key_ = key) += '\0'; };
   auto old = old_records_.begin();
@@ -125,7 +128,7 @@ void CheckpointWriter::write_sessions() {
   Writer out(session_block_);
   bool full = false;
   auto end_item = [&] {
-    if (session_block_.size() < kCheckpointBlockBytes) return;
+    if (session_block_.size() < block_bytes_) return;
     write_block(kSessionsBlock, session_block_);
     session_block_.clear();
     full = true;
@@ -168,7 +171,7 @@ void CheckpointWriter::write_sessions() {
 }
 
 void CheckpointWriter::write_map() {
-  const std::string_view block = std::string_view(map_).substr(map_written_, kCheckpointBlockBytes);
+  const std::string_view block = std::string_view(map_).substr(map_written_, block_bytes_);
   if (block.empty()) {
     held_bytes_ -= map_.size();
     map_ = {};

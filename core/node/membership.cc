@@ -4,15 +4,13 @@
 
 #include <algorithm>
 
+#include "core/base/tuning.h"
 #include "core/cluster/address.h"
 #include "core/node/data_directory.h"
 
 namespace mneme::node {
 
 namespace {
-
-constexpr Duration kJoinPause = 500ms;  // between attempts to join
-constexpr Duration kMemberPause = 1s;   // between checks of this node's membership and address
 
 std::unexpected<Error> removed(NodeId node) {
   return fail(ErrorCode::kRefused, fmt::format("this data directory belonged to node {}, which was removed from the "
@@ -34,7 +32,7 @@ void Membership::watch(fiber::Scope& scope) {
 Result<std::vector<std::pair<NodeId, Incarnation>>> Membership::learn_founders() {
   if (config_.cluster.empty()) return std::vector{std::pair(identity_.node, identity_.incarnation)};
   shard::Map told;
-  for (Instant ask_at = env_.clock.now() + kMemberPause;;) {
+  for (Instant ask_at = env_.clock.now() + env_.tuning.member_pause;;) {
     std::vector<std::pair<NodeId, Incarnation>> founders;
     for (const Member& member : config_.cluster) {
       const Incarnation incarnation = member.id == identity_.node ? identity_.incarnation
@@ -54,7 +52,7 @@ Result<std::vector<std::pair<NodeId, Incarnation>>> Membership::learn_founders()
     for (const Member& member : config_.cluster)
       if (!told.cluster() && connections_.known_incarnation(member.id))
         told = joining_.fetch_map(member.address).value_or(shard::Map());
-    ask_at = env_.clock.now() + kMemberPause;
+    ask_at = env_.clock.now() + env_.tuning.member_pause;
   }
 }
 
@@ -96,7 +94,7 @@ Result<void> Membership::join() {
     if (id.error().code == ErrorCode::kRefused) return std::unexpected(id.error());
     env::log(env_.trace, env::Level::kWarn, "node", "cannot join through {}: {}", env::to_string(address),
              id.error().message);
-    env_.clock.sleep_for(env_.scheduler, kJoinPause);
+    env_.clock.sleep_for(env_.scheduler, env_.tuning.join_pause);
   }
 }
 
@@ -115,14 +113,14 @@ Result<void> Membership::end_when_removed() {
     auto still_member = joining_.join(connections_.wait_for_refusal(), {});
     if (!still_member && still_member.error().code == ErrorCode::kRefused)
       return std::unexpected(std::move(still_member).error());
-    env_.clock.sleep_for(env_.scheduler, kMemberPause);
+    env_.clock.sleep_for(env_.scheduler, env_.tuning.member_pause);
   }
 }
 
 // Keeps this node's address in the shard map up to date. The others cannot reach a node under an old address, so this
 // node sends the new one directly to the members of the meta group. They may need its vote to commit the change.
 Result<void> Membership::keep_address() {
-  for (;; env_.clock.sleep_for(env_.scheduler, kMemberPause)) {
+  for (;; env_.clock.sleep_for(env_.scheduler, env_.tuning.member_pause)) {
     const auto map = map_.shared();
     const shard::Node* own = map->node(identity_.node);
     const std::string wanted = own ? wanted_address(config_, *own, map->nodes().size() == 1) : std::string();

@@ -48,7 +48,12 @@ class Node {
                 .replicas = replicas_,
                 .peers = peers_,
                 .router = router_,
-                .reconciler = reconciler_} {}
+                .reconciler = reconciler_} {
+    if (config.usage) *config.usage = [this] { return usage(); };
+  }
+  ~Node() {
+    if (config_.usage) *config_.usage = nullptr;
+  }
 
   Result<void> run(const Listening& listening, Ending* ending);
 
@@ -56,6 +61,7 @@ class Node {
   Result<void> accept(fiber::Scope& scope);
   void serve(Connection& connection);
   void hand_over();
+  Usage usage();
 
   Env& env_;
   const Config& config_;
@@ -71,6 +77,19 @@ class Node {
   Server server_;
   std::unique_ptr<env::Listener> listener_;
 };
+
+Usage Node::usage() {
+  size_t longest_queue = 0;
+  for (const auto& link : peers_.connections.links()) longest_queue = std::max(longest_queue, link->outbox.bytes());
+  return {.clients = server_.clients.size() + server_.unplaced.size(),
+          .buffered_bytes = server_.buffers.bytes(),
+          .unsent_bytes = server_.unsent_bytes,
+          .unproven_peers = peers_.handshakes.unproven(),
+          .peer_queue_bytes = longest_queue,
+          .forwards_served = peers_.forwarding.served(),
+          .forwards_waiting = replicas_.forwards().size(),
+          .snapshots = peers_.snapshots.transfers()};
+}
 
 Result<void> Node::accept(fiber::Scope& scope) {
   for (;;) {

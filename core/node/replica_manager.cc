@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/base/tuning.h"
 #include "core/kv/checkpoint.h"
 
 namespace mneme::node {
@@ -103,6 +104,7 @@ replica::ReplicaConfig ReplicaManager::config_for(GroupId group, uint32_t genera
                .max_append_bytes = config_.max_append_bytes,
                .max_inflight_appends = config_.max_inflight_appends,
                .max_uncommitted_bytes = config_.max_uncommitted_bytes,
+               .max_waiting_reads = env_.tuning.waiting_reads,
                .may_quiesce = config_.may_quiesce,
                .follower_reads = true,
                .lease = config_.lease,
@@ -110,6 +112,7 @@ replica::ReplicaConfig ReplicaManager::config_for(GroupId group, uint32_t genera
       .directory = directory_of(group),
       .checkpoint_log_bytes = config_.checkpoint_log_bytes,
       .keep_entries = config_.keep_entries,
+      .checkpoint_chunk_bytes = env_.tuning.checkpoint_chunk_bytes,
   };
   const shard::Shard* shard = map_.map().shard(group);
   if (const Wanted wanted = shard ? this->wanted(*shard) : Wanted(); wanted.founding && wanted.generation == generation)

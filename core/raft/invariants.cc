@@ -74,6 +74,8 @@ std::optional<std::string> check_state(const Raft& raft, const View& v) {
     return bad("its configuration is that of entry {}, beyond the log's end {}", v.configuration.value, v.last.value);
   if (v.configuration >= v.first && raft.log().at(v.configuration).kind != EntryKind::kConfig)
     return bad("its configuration is that of entry {}, which is not a configuration", v.configuration.value);
+  if (v.uncommitted_bytes != 0 && (v.role != Role::kLeader || v.commit == v.last))
+    return bad("counts {} uncommitted bytes but has no uncommitted proposal", v.uncommitted_bytes);
   if (v.lease) {
     if (v.role != Role::kLeader) return bad("has a lease but does not lead");
     if (!v.committed_in_term) return bad("has a lease but has committed nothing in its term");

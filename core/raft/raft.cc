@@ -15,6 +15,7 @@ Config with_defaults(Config config) {
   if (config.max_append_bytes == 0) config.max_append_bytes = limits::kMaxAppendBytes;
   if (config.max_inflight_appends == 0) config.max_inflight_appends = limits::kMaxInflightAppends;
   if (config.max_uncommitted_bytes == 0) config.max_uncommitted_bytes = limits::kMaxUncommittedBytes;
+  if (config.max_waiting_reads == 0) config.max_waiting_reads = limits::kMaxWaitingReads;
   CHECK(config.id);
   CHECK(config.voters.size() <= limits::kMaxGroupReplicas);
   CHECK(std::is_sorted(config.voters.begin(), config.voters.end()));

@@ -92,6 +92,7 @@ struct Config {
   size_t max_append_bytes = 0;       // entries in one kAppend; a single larger entry is sent alone
   size_t max_inflight_appends = 0;   // unanswered kAppends to one follower
   size_t max_uncommitted_bytes = 0;  // payloads that were proposed and are not committed yet
+  size_t max_waiting_reads = 0;      // reads without an answer, those of followers included
   bool may_quiesce = false;          // see Quiescence; must be the same on all replicas of the group
   bool follower_reads = false;       // read_index() on a follower asks the leader
   // See Leases. How long a majority's reply to the leader replaces a read round: at most election_timeout; 0: no
@@ -162,6 +163,7 @@ struct Status {
 
   // Leaders only.
   bool committed_in_term = false;  // an entry of this term is committed
+  size_t uncommitted_bytes = 0;    // payloads of this term's uncommitted proposals
   Transfer transfer;
 
   bool operator==(const Status&) const = default;

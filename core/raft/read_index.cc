@@ -45,7 +45,7 @@ bool reads_open(const Core& c) {
 }
 
 bool may_wait(const Core& c) {
-  return c.reads_waiting.size() + c.reads_pending.size() + c.reads_requested.size() < limits::kMaxWaitingReads;
+  return c.reads_waiting.size() + c.reads_pending.size() + c.reads_requested.size() < c.config.max_waiting_reads;
 }
 
 Result<void> ask_read(Core& c, uint64_t context) {

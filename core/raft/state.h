@@ -124,7 +124,6 @@ struct Core : Status {
   Instant check_at;                        // the next check-quorum
   bool flush_due = false;                  // there may be something to send to followers
   int idle_heartbeats = 0;                 // consecutive timed heartbeats at which the group was idle
-  size_t uncommitted_bytes = 0;            // payloads of this term's uncommitted proposals
   uint64_t round = 1;                      // the latest read round; never falls, not even in a new term
   std::vector<PendingRead> reads_pending;  // ascending by round
   std::vector<PendingRestore> restores;
@@ -259,7 +258,7 @@ Result<void> ask_read(Core& c, uint64_t context);
 // True if the next ready() must begin a read round.
 bool round_due(const Core& c);
 bool reads_open(const Core& c);  // a read or a kRestore is unanswered
-bool may_wait(const Core& c);    // fewer than limits::kMaxWaitingReads are unanswered
+bool may_wait(const Core& c);    // fewer than Config::max_waiting_reads are unanswered
 void answer_read(Core& c, ReplicaId asker, ReadState read);
 void wait_or_answer(Core& c, ReplicaId asker, uint64_t context);
 void begin_round(Core& c);

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <charconv>
 
+#include "core/base/tuning.h"
+
 namespace mneme::replica {
 
 namespace {
@@ -105,7 +107,7 @@ Result<std::unique_ptr<CheckpointStore::Part>> CheckpointStore::create(uint64_t 
 Result<void> CheckpointStore::Part::write(std::string_view bytes) {
   TRY(file_->write(offset_, as_bytes(bytes)));
   offset_ += bytes.size();
-  if (offset_ - synced_ >= limits::kWritebackBytes) {
+  if (offset_ - synced_ >= store_.env_.tuning.writeback_bytes) {
     TRY(file_->sync());
     synced_ = offset_;
   }

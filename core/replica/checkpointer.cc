@@ -158,7 +158,7 @@ Result<void> Checkpointer::write(std::shared_ptr<void> owner) {
   raft::LogPosition position;
   {
     // The writer preserves the state as it is now. From here on this fiber suspends.
-    kv::CheckpointWriter writer(*machine, applier_.term());
+    kv::CheckpointWriter writer(*machine, applier_.term(), config_.checkpoint_chunk_bytes);
     position = {writer.index(), writer.term()};
     part = TRY(store_.create(id));
     if (env_.random.rarely(Site::kSlowCheckpoint, position.index.value))

@@ -1,16 +1,17 @@
 #include "core/replica/log_writer.h"
 
+#include "core/base/tuning.h"
+
 namespace mneme::replica {
 
 namespace {
-// A batch of this size takes no more records.
-constexpr size_t kEnoughBytes = 4 * limits::kMiB;
 constexpr Duration kAppendRetryPause = 200ms;
 constexpr Duration kLatestFlush = 20ms;  // upper bound of the pause that Site::kLateFlush draws
 }  // namespace
 
 wal::Batch& LogWriter::batch() {
-  bool start_new = waiting_.empty() || waiting_.back()->closed || waiting_.back()->batch.bytes() >= kEnoughBytes;
+  bool start_new =
+      waiting_.empty() || waiting_.back()->closed || waiting_.back()->batch.bytes() >= env_.tuning.group_commit_bytes;
   if (!start_new && !waiting_.back()->completions.empty() && env_.random.rarely(Site::kShortBatch, frames_))
     start_new = true;
   return start_new ? begin_frame().batch : waiting_.back()->batch;

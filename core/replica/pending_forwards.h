@@ -22,6 +22,7 @@ class PendingForwards final : private Call::Register {
     waiting_[call.origin.request] = &call;
     call.registered(*this, call.origin.request, 0);
   }
+  size_t size() const { return waiting_.size(); }
   // The call that waits for that batch; null: none.
   Call* find(const kv::Origin& origin) const;
   Call* find(uint64_t request) const {

@@ -7,6 +7,7 @@
 
 #include "core/base/hash.h"
 #include "core/base/limits.h"
+#include "core/base/tuning.h"
 #include "core/kv/errors.h"
 #include "core/raft/text.h"
 #include "core/wal/record.h"
@@ -15,10 +16,6 @@ namespace mneme::replica {
 
 namespace {
 
-// How long after a key's expiry the leader removes the key, if no read needs that earlier.
-constexpr Duration kSweepDelay = 250ms;
-// Interval at which a leader with expiring keys compares its wall clock with the log (time_.wall_has_moved()).
-constexpr Duration kWallCheck = 5s;
 constexpr std::string_view kNotBegun = "the shard is not ready yet";
 constexpr std::string_view kGone = "this node no longer has a replica of the shard";
 
@@ -147,8 +144,8 @@ void Replica::arm_timer() {
     // Wake up to remove expired keys that nobody reads. This replica's clock only estimates when that is; log time
     // decides.
     if (int64_t first = machine().table().first_expiry_ms(); first != INT64_MAX) {
-      const int64_t in_ms = std::clamp<int64_t>(first - time_.now(), 0, kWallCheck / 1ms);
-      at = std::min(at, env_.clock.now() + kSweepDelay + std::chrono::milliseconds(in_ms));
+      const int64_t in_ms = std::clamp<int64_t>(first - time_.now(), 0, env_.tuning.wall_check / 1ms);
+      at = std::min(at, env_.clock.now() + env_.tuning.sweep_delay + std::chrono::milliseconds(in_ms));
     }
   }
   if (tick_.armed() && tick_.at() <= at) return;  // the timer fires earlier, and is then set anew

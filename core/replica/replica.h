@@ -49,7 +49,7 @@ struct ReplicaConfig {
   std::string directory;            // for the group's checkpoints
   size_t checkpoint_log_bytes = 0;  // bytes of applied entries after which a checkpoint is taken
   uint64_t keep_entries = 0;        // kept in memory although a checkpoint covers them, for slow followers
-  size_t checkpoint_chunk_bytes = 256 * limits::kKiB;
+  size_t checkpoint_chunk_bytes = limits::kCheckpointChunkBytes;
 };
 
 // Sends messages to other replicas. The calls do not suspend, and messages may be lost.

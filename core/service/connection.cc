@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/base/tuning.h"
 #include "core/fiber/scope.h"
 
 namespace mneme::node {
@@ -25,7 +26,7 @@ size_t places_for_clients(const Server& server) {
 std::shared_ptr<Connection> Connection::accept(Server& server, std::unique_ptr<env::Stream> stream) {
   ++server.stats.connections;
   auto connection = std::make_shared<Connection>(server, std::move(stream));
-  if (server.unplaced.size() > limits::kMaxUnplacedConnections) {
+  if (server.unplaced.size() > server.env.tuning.unplaced_connections) {
     const std::shared_ptr<env::Stream> oldest = server.unplaced.front();
     server.unplaced.erase(server.unplaced.begin());
     ++server.stats.rejected_connections;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/base/tuning.h"
 #include "core/kv/internal.h"
 
 namespace mneme::node {
@@ -11,7 +12,6 @@ namespace mneme::node {
 namespace {
 
 constexpr Duration kIdleInterval = 5s;
-constexpr Duration kPlanInterval = 1s;
 constexpr uint64_t kCaughtUpEntries = 64;  // a learner this close to the leader's commit index may become a voter
 
 ReplicaId raft_id(const shard::Replica& replica) { return ReplicaId(replica.node, replica.generation); }
@@ -45,7 +45,7 @@ void Reconciler::wait(bool busy, uint64_t version) {
 Result<void> Reconciler::keep_planning() {
   std::optional<std::pair<uint64_t, std::vector<NodeId>>> last_without_work;
   for (;;) {
-    env_.clock.sleep_for(env_.scheduler, kPlanInterval);
+    env_.clock.sleep_for(env_.scheduler, env_.tuning.plan_interval);
     const replica::Replica* meta = replicas_.find(shard::kMetaGroup);
     if (!meta || !meta->leads() || meta->machine().map().version() != map_.version()) continue;
     std::pair seen(map_.version(), silent_nodes());

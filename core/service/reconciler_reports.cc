@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <deque>
 
+#include "core/base/tuning.h"
 #include "core/kv/internal.h"
 #include "core/protocol/reply_reader.h"
 #include "core/service/reconciler.h"
@@ -12,8 +13,6 @@ namespace mneme::node {
 
 namespace {
 
-constexpr Duration kSizeInterval = 10s;   // the size and load of a shard are reported at most this often
-constexpr Duration kRepeatInterval = 1s;  // a report that the map does not show yet is repeated after this time
 constexpr uint64_t kNoticeableBytes = 1 << 20;
 
 shard::Configuration shard_configuration(const raft::Configuration& raft) {
@@ -60,7 +59,7 @@ std::optional<shard::Report> Reconciler::report_of(const replica::Replica& repli
   if (told.term != raft.status().term)
     told = {.term = raft.status().term, .at = Instant(), .measured_at = env_.clock.now()};
   const Duration since = env_.clock.now() - told.measured_at;
-  if (since >= kSizeInterval) {
+  if (since >= env_.tuning.size_interval) {
     const uint64_t entries = replica.applied_entries() - std::min(told.applied, replica.applied_entries());
     told.writes_per_second = entries * 1000 / static_cast<uint64_t>(since / 1ms);
     told.applied = replica.applied_entries();
@@ -82,9 +81,9 @@ bool Reconciler::worth_telling(const shard::Report& report, const shard::Shard& 
   const shard::Report& known = shard.last_report;
   const Duration since = env_.clock.now() - told.at;
   if (report.epoch != known.epoch || report.term != known.term || report.leader != known.leader)
-    return told.number == 0 || since >= kRepeatInterval;
-  return since >= kSizeInterval && (differs(report.bytes, known.bytes, kNoticeableBytes) ||
-                                    differs(report.writes_per_second, known.writes_per_second, 100));
+    return told.number == 0 || since >= env_.tuning.report_repeat;
+  return since >= env_.tuning.size_interval && (differs(report.bytes, known.bytes, kNoticeableBytes) ||
+                                                differs(report.writes_per_second, known.writes_per_second, 100));
 }
 
 // True if the group is quiescent, the map shows its present state, and its load need not be measured yet. Nearly all of
@@ -98,7 +97,7 @@ bool Reconciler::has_no_news(const replica::Replica& replica, const shard::Shard
     return false;
   const auto told = told_.find(replica.group());
   return told != told_.end() && told->second.term == raft.status().term &&
-         env_.clock.now() < told->second.measured_at + kSizeInterval;
+         env_.clock.now() < told->second.measured_at + env_.tuning.size_interval;
 }
 
 void Reconciler::add_news(replica::Replica& replica, const shard::Shard& shard, std::vector<shard::Command>& news) {

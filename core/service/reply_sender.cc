@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "core/base/tuning.h"
+
 namespace mneme::node {
 
 namespace {
@@ -35,7 +37,8 @@ bool ReplySender::send(fiber::Scope& scope, std::string& replies) {
 }
 
 bool ReplySender::fits() const {
-  return queue_.empty() || (unsent_ <= limits::kMaxUnsentBytes && server_.unsent_bytes <= limits::kMaxAllUnsentBytes);
+  return queue_.empty() ||
+         (unsent_ <= server_.env.tuning.unsent_bytes && server_.unsent_bytes <= server_.env.tuning.all_unsent_bytes);
 }
 
 template <class Condition>

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/text.h"
+#include "core/base/tuning.h"
 #include "core/kv/errors.h"
 #include "core/kv/internal.h"
 #include "core/protocol/resp.h"
@@ -21,17 +22,11 @@ using replica::Outcome;
 
 namespace {
 
-// A batch of this size is executed before more commands are parsed.
-constexpr size_t kFullBatchBytes = 512 * limits::kKiB;
-// So is a batch whose replies have this size, as expected_reply_bytes() estimates.
+// A batch whose replies have this size, as expected_reply_bytes() estimates, is executed before more is parsed.
 constexpr size_t kFullBatchReplyBytes = limits::kMiB;
 constexpr size_t kKeptRequests = 16;  // memory for more is freed after each batch and transaction
-static_assert(kFullBatchBytes + limits::kMaxCommandBytes + limits::kMaxCommandArgs * 4 + 4096 <=
+static_assert(limits::kFullBatchBytes + limits::kMaxCommandBytes + limits::kMaxCommandArgs * 4 + 4096 <=
               limits::kMaxEntryBytes);
-
-// How often the meta group, which opens the sessions, hears that a session is in use. It forgets a session that is not
-// used for kv::kSessionIdleMs, which is much longer.
-constexpr Duration kSessionCheckInterval = 1min;
 
 // True for errors that refuse a whole transaction. No executed command has such a reply.
 bool refuses_transaction(std::string_view reply) {
@@ -81,7 +76,7 @@ void RespSession::report_memory() {
 
 bool RespSession::fill_batch() {
   need_ = 0;
-  while (requests_.size() < limits::kMaxBatchCommands && batch_bytes_ < kFullBatchBytes &&
+  while (requests_.size() < server_.env.tuning.batch_commands && batch_bytes_ < server_.env.tuning.batch_bytes &&
          reply_bytes_ < kFullBatchReplyBytes) {
     parser_.restrict(server_.must_authenticate(client_));
     auto step = parser_.next(std::string_view(buffer_).substr(consumed_));
@@ -395,7 +390,7 @@ void RespSession::session_seq(Args args) {
   }
   sequence_ = static_cast<uint64_t>(*number);
   ack_ = ack;
-  if (session_failure_.empty() && server_.env.clock.now() < session_checked_at_ + kSessionCheckInterval)
+  if (session_failure_.empty() && server_.env.clock.now() < session_checked_at_ + server_.env.tuning.session_check)
     return answer(put_ok);
   if (session_failure_.starts_with("EXPIRED")) return answer_error(session_failure_);
   check_session();  // again: the meta group did not answer, or must hear that the session is in use

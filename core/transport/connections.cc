@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "core/base/tuning.h"
+
 namespace mneme::node {
 
 using protocol::Progress;
@@ -11,9 +13,6 @@ using protocol::Progress;
 namespace {
 
 constexpr Duration kFirstReconnectDelay = 20ms;
-constexpr Duration kLastReconnectDelay = 1s;
-constexpr Duration kLooksAgain = 5s;   // how often a large cluster's neighbours are determined
-constexpr Duration kKeptUnused = 60s;  // how long a node stays a neighbour after its last message
 
 }  // namespace
 
@@ -51,7 +50,7 @@ Connections::Link& Connections::entry(NodeId peer) {
   auto at =
       std::lower_bound(links_.begin(), links_.end(), peer, [](const auto& link, NodeId id) { return link->node < id; });
   if (at != links_.end() && (*at)->node == peer) return **at;
-  return **links_.insert(at, std::make_unique<Link>(env_.scheduler, peer));
+  return **links_.insert(at, std::make_unique<Link>(env_, peer));
 }
 
 // The link to another node of the cluster. Null: there is no such node, or it was removed.
@@ -99,7 +98,8 @@ void Connections::update_links() {
     if (Link* link = known(id)) keep(*link);
   if (directory_.is_small_cluster()) return;
   for (auto& link : links_) {
-    if (!link->kept || wanted.contains(link->node) || env_.clock.now() < link->used_at + kKeptUnused) continue;
+    if (!link->kept || wanted.contains(link->node) || env_.clock.now() < link->used_at + env_.tuning.neighbour_kept)
+      continue;
     link->kept = false;
     liveness_.ignore(link->node);
     link->outbox.wake();
@@ -115,7 +115,7 @@ Result<void> Connections::keep_links() {
     if (directory_.is_small_cluster())
       map_.wait_for_change(version);
     else
-      env_.clock.sleep_for(env_.scheduler, kLooksAgain);
+      env_.clock.sleep_for(env_.scheduler, env_.tuning.neighbour_interval);
   }
 }
 
@@ -184,7 +184,7 @@ Result<void> Connections::keep_connected(Link& link) {
     if (!link.kept) break;
     const Duration jitter = env_.random.draw_below(delay, Site::kReconnectDelay, link.node.value, ++link.attempts);
     env_.clock.sleep_for(env_.scheduler, delay / 2 + jitter);
-    delay = std::min(delay * 2, kLastReconnectDelay);
+    delay = std::min(delay * 2, env_.tuning.reconnect_delay);
   }
   return {};
 }

@@ -19,6 +19,7 @@
 #include <string>
 #include <vector>
 
+#include "core/base/tuning.h"
 #include "core/env/env.h"
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
@@ -33,7 +34,7 @@ class Connections {
  public:
   // Another node, and the connection to it.
   struct Link {
-    Link(fiber::Scheduler& scheduler, NodeId id) : node(id), came(scheduler), outbox(scheduler) {}
+    Link(Env& env, NodeId id) : node(id), came(env.scheduler), outbox(env.scheduler, env.tuning.peer_queue_bytes) {}
     const NodeId node;
     Incarnation incarnation;  // as the node reported it last
     ClusterId cluster;        // likewise; 0: the node has not founded or joined one

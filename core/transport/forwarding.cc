@@ -2,6 +2,7 @@
 
 #include <deque>
 
+#include "core/base/tuning.h"
 #include "core/fiber/scope.h"
 #include "core/protocol/reply_reader.h"
 
@@ -13,8 +14,6 @@ using replica::Request;
 
 namespace {
 
-constexpr size_t kMaxForwards = 4096;  // requests of other nodes that are served at a time
-
 // Bodies of the frames that carry requests to a leader and their outcomes back. `blob`: a 4-byte length and the bytes.
 //
 //   kForward       request number u64, group u64, batch (core/kv/batch.h) whose origin is the sender
@@ -23,13 +22,11 @@ constexpr size_t kMaxForwards = 4096;  // requests of other nodes that are serve
 //   content        of kDone: number of replies u32, a blob for each reply
 //                  otherwise: node id of the leader u64 (0: unknown), the reason as a blob
 //
-// Content longer than kForwardPieceBytes goes into several kForwardReply frames in a row, because a frame has a bound.
-constexpr size_t kForwardPieceBytes = 8 * limits::kMiB;
+// Long content goes into several kForwardReply frames in a row, because a frame has a bound.
 constexpr size_t kMaxForwardReplyBytes = 3 * limits::kMaxReplyBytes;
 constexpr size_t kMaxReplies = limits::kMaxEntryBytes / kv::kBatchCommandBytes;  // no batch has more commands
-static_assert(kForwardPieceBytes + 64 <= limits::kMaxPeerFrameBytes);
 
-void put_reply(Outbox& outbox, uint64_t request, const replica::Call& call) {
+void put_reply(Outbox& outbox, uint64_t request, const replica::Call& call, size_t piece_bytes) {
   std::string content;
   Writer content_writer(content);
   if (call.outcome == Outcome::kDone) {
@@ -41,7 +38,7 @@ void put_reply(Outbox& outbox, uint64_t request, const replica::Call& call) {
   }
   std::string_view rest = content;
   do {
-    const std::string_view piece = rest.substr(0, kForwardPieceBytes);
+    const std::string_view piece = rest.substr(0, piece_bytes);
     rest.remove_prefix(piece.size());
     outbox.put(FrameType::kForwardReply, [&](std::string& out) {
       Writer writer(out);
@@ -55,6 +52,12 @@ void put_reply(Outbox& outbox, uint64_t request, const replica::Call& call) {
 
 // A batch of another node. Owns the payload, because the requests refer to it and the connection's buffer changes.
 struct Served {
+  // Counts from the arrival on: any number of batches may arrive before the fiber of the first one runs.
+  explicit Served(size_t& all) : count(++all) {}
+  ~Served() { --count; }
+  Served(const Served&) = delete;
+
+  size_t& count;
   std::string payload;
   std::deque<Request> requests;
   kv::BatchHeader header;
@@ -142,12 +145,12 @@ void Forwarding::take_request(fiber::Scope& scope, NodeId from, std::string_view
   const GroupId group = reader.id<GroupId>();
   env::log(env_.trace, env::Level::kDebug, "peers", "group {}: n{}->here forward", group.value, from.value);
   auto answer = [this, from, request](const replica::Call& call) {
-    if (Outbox* outbox = connections_.outbox(from)) put_reply(*outbox, request, call);
+    if (Outbox* outbox = connections_.outbox(from)) put_reply(*outbox, request, call, env_.tuning.forward_piece_bytes);
   };
-  auto served = std::make_shared<Served>();
+  auto served = std::make_shared<Served>(served_);
   served->payload = as_text(reader.raw(reader.remaining()));
   std::string why = decode(*served);
-  if (why.empty() && served_ >= kMaxForwards) why = "the leader serves too many forwarded requests";
+  if (why.empty() && served_ > env_.tuning.forwards) why = "the leader serves too many forwarded requests";
   if (why.empty() && !replicas_.find(group)) why = "this node has no replica of the shard";
   if (!why.empty()) {
     replica::Call refused(env_.scheduler, group, {}, {});
@@ -155,11 +158,6 @@ void Forwarding::take_request(fiber::Scope& scope, NodeId from, std::string_view
     return answer(refused);
   }
   scope.spawn("forward", [this, group, served, answer, from] {
-    struct Count {
-      size_t& count;
-      explicit Count(size_t& c) : count(c) { ++count; }
-      ~Count() { --count; }
-    } count(served_);
     std::vector<Request*> requests;
     for (Request& one : served->requests) requests.push_back(&one);
     replica::Call call(env_.scheduler, group, served->header.origin, std::move(requests));

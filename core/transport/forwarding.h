@@ -26,6 +26,7 @@ class Forwarding {
   // Takes the outcome of a batch that was sent by send(), or a piece of it. `pieces` collects an outcome that arrives
   // in several frames; one string per connection. kCorrupt, kTooLarge: the frame is malformed.
   Result<void> take_reply(std::string_view body, std::string& pieces);
+  size_t served() const { return served_; }
 
  private:
   Env& env_;

@@ -5,13 +5,13 @@
 #include <algorithm>
 
 #include "core/base/limits.h"
+#include "core/base/tuning.h"
 #include "core/fiber/scope.h"
 
 namespace mneme::node {
 
 namespace {
 
-constexpr Duration kHandshakeTimeout = 5s;
 constexpr Duration kComplaintPause = 10s;  // between log lines about refused connections: there may be thousands
 
 template <size_t kSize>
@@ -43,12 +43,13 @@ std::string Handshakes::greet() {
 
 Result<Handshakes::Connected> Handshakes::connect(const env::Address& address, const protocol::Hello& hello) {
   if (secrets_.empty()) return fail(ErrorCode::kUnsupported, "this node was started without a cluster secret");
-  return fiber::with_deadline(
-      env_.scheduler, env_.clock.timers(), env_.clock.now() + kHandshakeTimeout, [&]() -> Result<Connected> {
-        auto made = prove(TRY(env_.network.connect(address)), hello);
-        if (made || made.error().code == ErrorCode::kClosed) return made;
-        return fail(ErrorCode::kUnsupported, fmt::format("{}: {}", env::to_string(address), made.error().message));
-      });
+  return fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + env_.tuning.handshake_timeout,
+                              [&]() -> Result<Connected> {
+                                auto made = prove(TRY(env_.network.connect(address)), hello);
+                                if (made || made.error().code == ErrorCode::kClosed) return made;
+                                return fail(ErrorCode::kUnsupported,
+                                            fmt::format("{}: {}", env::to_string(address), made.error().message));
+                              });
 }
 
 Result<Handshakes::Connected> Handshakes::prove(std::unique_ptr<env::Stream> stream, const protocol::Hello& hello) {
@@ -83,7 +84,7 @@ Result<Handshakes::Connected> Handshakes::prove(std::unique_ptr<env::Stream> str
 // --- Accepting
 
 Result<Handshakes::Accepted> Handshakes::accept(env::Stream& stream, std::string first, const Judge& judge) {
-  if (unproven_.size() >= limits::kMaxUnprovenPeers) {
+  if (unproven_.size() >= env_.tuning.unproven_peers) {
     unproven_.front()->close();
     unproven_.erase(unproven_.begin());
   }
@@ -93,7 +94,7 @@ Result<Handshakes::Accepted> Handshakes::accept(env::Stream& stream, std::string
     env::Stream* stream;
     ~Leave() { std::erase(unproven, stream); }
   } leave{unproven_, &stream};
-  return fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + kHandshakeTimeout,
+  return fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + env_.tuning.handshake_timeout,
                               [&] { return check(stream, first, judge); });
 }
 

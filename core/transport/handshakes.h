@@ -42,6 +42,7 @@ class Handshakes {
   using Judge = std::function<protocol::Answer(const protocol::Hello&)>;
   // `first`: the bytes already read from the connection. After any error the caller closes the connection. Suspends.
   Result<Accepted> accept(env::Stream& stream, std::string first, const Judge& judge);
+  size_t unproven() const { return unproven_.size(); }
 
  private:
   std::string greet();

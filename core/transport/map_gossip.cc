@@ -2,14 +2,14 @@
 
 #include <algorithm>
 
+#include "core/base/tuning.h"
+
 namespace mneme::node {
 
 using protocol::FrameType;
 
 namespace {
 
-// A peer whose pings do not show the version sent to it after this time gets the changes again.
-constexpr Duration kMapPause = 1s;
 // Changes of the map within this time are sent together. With many neighbours the time is longer, so that the leader
 // sends at most kNewsPerSecond changes per second: each costs its receiver a new version of the map.
 constexpr Duration kNewsPause = 20ms;
@@ -86,7 +86,7 @@ Result<void> MapGossip::take_ping(NodeId from, std::string_view body) {
     replicas_.process_restarted(from);
   }
   if (!link.connected) return {};
-  const bool on_its_way = version < peer.map_version && env_.clock.now() < peer.map_sent_at + kMapPause;
+  const bool on_its_way = version < peer.map_version && env_.clock.now() < peer.map_sent_at + env_.tuning.map_repeat;
   if (on_its_way) return {};
   peer.map_version = version;
   // Newer versions are sent to all neighbours anyway.

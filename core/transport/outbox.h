@@ -4,7 +4,6 @@
 #include <optional>
 #include <string>
 
-#include "core/base/limits.h"
 #include "core/fiber/sync.h"
 #include "core/protocol/peer.h"
 
@@ -12,7 +11,7 @@ namespace mneme::node {
 
 class Outbox {
  public:
-  explicit Outbox(fiber::Scheduler& scheduler) : filled_(scheduler) {}
+  Outbox(fiber::Scheduler& scheduler, size_t max_bytes) : max_bytes_(max_bytes), filled_(scheduler) {}
 
   // Appends a frame. `put_body` appends the body to the string that it gets. Only while there is a connection. Does not
   // suspend.
@@ -24,7 +23,8 @@ class Outbox {
     filled_.notify_one();
   }
   // False: the other node reads too slowly, so messages to it must be dropped.
-  bool has_room() const { return bytes_.size() <= limits::kMaxPeerQueueBytes; }
+  bool has_room() const { return bytes_.size() <= max_bytes_; }
+  size_t bytes() const { return bytes_.size(); }
 
   // For the fiber that writes to the connection.
   void begin(const protocol::FrameKey& key) {  // a new connection
@@ -41,6 +41,7 @@ class Outbox {
   void take(std::string& bytes) { std::swap(bytes, bytes_); }  // `bytes` must be empty
 
  private:
+  const size_t max_bytes_;
   std::optional<protocol::PeerFrameWriter> writer_;  // numbers and authenticates the frames of one connection
   std::string bytes_;
   fiber::Condition filled_;

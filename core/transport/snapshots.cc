@@ -5,6 +5,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "core/base/tuning.h"
 #include "core/raft/codec.h"
 #include "core/transport/frame_stream.h"
 
@@ -14,7 +15,6 @@ using protocol::FrameType;
 
 namespace {
 
-constexpr Duration kStallTimeout = 10s;
 enum class AckStatus : uint8_t { kGoOn = 0, kRefused = 1, kDamaged = 2 };
 
 struct StreamHash {
@@ -101,7 +101,8 @@ Result<void> Snapshots::transfer(GroupId group, const raft::Message& message, ui
   const auto made = TRY(connections_.connect(message.to.node(), protocol::Purpose::kBulk));
   FrameStream bulk(*made.stream, made.keys.connecting, made.keys.accepting);
   auto in_time = [&](auto&& fn) {
-    return fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + kStallTimeout, fn);
+    return fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + env_.tuning.snapshot_timeout,
+                                fn);
   };
   auto expect_ack = [&]() -> Result<uint64_t> {
     auto [type, body] = TRY(bulk.get());
@@ -158,7 +159,8 @@ Result<void> Snapshots::serve(env::Stream& stream, const Handshakes::Accepted& p
   const NodeId from = peer.hello.sender;
   FrameStream bulk(stream, peer.keys.accepting, peer.keys.connecting);
   auto in_time = [&](auto&& fn) {
-    return fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + kStallTimeout, fn);
+    return fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + env_.tuning.snapshot_timeout,
+                                fn);
   };
   auto get = [&] { return in_time([&] { return bulk.get(); }); };
 
@@ -175,7 +177,7 @@ Result<void> Snapshots::serve(env::Stream& stream, const Handshakes::Accepted& p
   // removed during the transfer, so this fiber keeps it alive.
   const std::shared_ptr<replica::Replica> replica = replicas_.hold(group);
   if (!replica || replica->id() != message.to || replica->receiving_snapshot || replica->checkpointer().is_pinned() ||
-      message.log.index <= replica->machine().applied() || receiving_ >= limits::kMaxSnapshotTransfers)
+      message.log.index <= replica->machine().applied() || receiving_ >= env_.tuning.snapshot_transfers)
     return bulk.put(FrameType::kSnapshotAck, ack(AckStatus::kRefused, 0));
   struct Receiving {
     bool& flag;

@@ -14,6 +14,7 @@
 #include <set>
 #include <utility>
 
+#include "core/base/tuning.h"
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
 #include "core/replica/replica_table.h"
@@ -29,7 +30,7 @@ class Snapshots {
         config_(config),
         connections_(connections),
         replicas_(replicas),
-        places_(env.scheduler, limits::kMaxSnapshotTransfers) {}
+        places_(env.scheduler, env.tuning.snapshot_transfers) {}
 
   // Snapshots are sent by fibers of `scope`. Before this call none is sent.
   void start(fiber::Scope& scope) { scope_ = &scope; }
@@ -37,6 +38,7 @@ class Snapshots {
   void send(GroupId group, const raft::Message& message, uint64_t checkpoint_id);
   // Receives the snapshot of an incoming bulk connection and gives it to its replica. Suspends.
   Result<void> serve(env::Stream& stream, const Handshakes::Accepted& peer);
+  size_t transfers() const { return sending_.size() + receiving_; }  // under way or waiting
 
  private:
   Result<void> transfer(GroupId group, const raft::Message& message, uint64_t checkpoint_id, bool& damaged);

@@ -1,0 +1,9 @@
+#include "core/env/env.h"
+
+#include "core/base/tuning.h"
+
+namespace mneme {
+
+constinit const Tuning kRealTuning;
+
+}  // namespace mneme
