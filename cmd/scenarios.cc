@@ -23,11 +23,14 @@ void print_options(const sim::OptionTable& table) {
     for (size_t i = 0; i < table.size(); ++i) {
       const sim::OptionSpec& o = table[i];
       if (o.section != section) continue;
-      const std::string drawn = o.from == o.to ? o.text(o.from) : o.text(o.from) + ".." + o.text(o.to);
+      std::string drawn = o.from == o.to ? o.text(o.from) : o.text(o.from) + ".." + o.text(o.to);
+      if (o.spread != sim::Spread::kEven) drawn.insert(0, o.spread == sim::Spread::kSeldom ? "?" : "~");
       fmt::print("{:<{}}  {:>14}  {}{}\n", o.name, width, drawn, o.what,
                  o.unit.empty() || o.named() ? "" : fmt::format(" ({})", o.unit));
     }
   }
+  fmt::print(
+      "\n~ all orders of magnitude are equally likely\n? the same in some seeds; the others use the real value\n");
 }
 
 }  // namespace

@@ -13,6 +13,7 @@ namespace {
 constexpr size_t kSegmentBytes = 64 * 1024;  // largest segment
 constexpr uint32_t kMostSingles = 64;        // most bytes of a segment that arrive one at a time
 constexpr size_t kKeptBytes = 4096;          // most buffer capacity that an empty pipe keeps
+constexpr WorldTime kLateSegment = 200 * kMillisecond;
 }  // namespace
 
 // --- Connection
@@ -69,16 +70,14 @@ void Connection::note(int from, std::string_view what) {
                         world_.machine(actor).name(), id_, what);
 }
 
-int64_t Connection::draw_latency(int from, uint64_t nth) {
+int64_t Connection::draw_latency(int from) {
   const WorldOptions& options = world_.options();
   int64_t latency =
       options.latency_base_ns +
       static_cast<int64_t>(Fate::scale(
           world_.choose(Choice::kSegmentLatency, cause(from), TimedCount::window(world_.now(), TimedCount::kRarely)),
           static_cast<uint64_t>(options.latency_base_ns)));
-  if (world_.chance(options.latency_tail_ppm, Choice::kSegmentTail, cause(from), nth))
-    latency += static_cast<int64_t>(Fate::scale(world_.choose(Choice::kSegmentTail, cause(from), nth, 1),
-                                                static_cast<uint64_t>(options.latency_tail_ns)));
+  latency += world_.hiccup(options.latency_tail_ppm, options.latency_tail_ns, Choice::kSegmentTail, cause(from));
   return pipes_[from].link.slowed(world_.now(), latency);
 }
 
@@ -86,7 +85,7 @@ void Connection::push(int from, Segment segment) {
   Pipe& pipe = pipes_[from];
   const WorldOptions& options = world_.options();
   const uint64_t nth = pipe.sent.next(world_.now());
-  segment.latency = draw_latency(from, nth);
+  segment.latency = draw_latency(from);
   segment.sent_at = world_.now();
   segment.at = next_instant(pipe.link.transmit(world_.now(), segment.bytes, options.bandwidth) + segment.latency);
   if (world_.chance(options.crumble_ppm, Choice::kSegmentCrumble, cause(from), nth))
@@ -208,7 +207,7 @@ WorldTime Connection::user_timeout(int from) const {
 void Connection::retransmit(int from) {
   Pipe& pipe = pipes_[from];
   Segment& segment = pipe.segments.front();
-  const uint64_t retry = pipe.retransmitted.next(world_.now());
+  const uint64_t retry = TimedCount::window(std::max(closed_until(from), world_.now()), TimedCount::kRarely);
   const WorldTime delay =
       static_cast<WorldTime>(world_.fate().between(20, 400, Choice::kRetransmitDelay, cause(from), retry)) *
       kMillisecond;
@@ -282,6 +281,21 @@ void Connection::deliver(int from) {
 
 void Connection::stall(int from, WorldTime until) {
   pipes_[from].stalled_until = std::max(pipes_[from].stalled_until, until);
+}
+
+bool Connection::is_impaired() const {
+  auto is_open = [](const Side& side) { return !side.gone && !side.reset; };
+  auto is_late = [](const Pipe& pipe) {
+    return !pipe.segments.empty() && pipe.segments.front().at - pipe.segments.front().sent_at > kLateSegment;
+  };
+  return (swallowed_ && is_open(sides_[0])) || std::ranges::any_of(pipes_, is_late);
+}
+
+bool Connection::is_half_open() const {
+  auto is_unaware = [this](int side) {
+    return (sides_[1 - side].gone || sides_[1 - side].reset) && !sides_[side].ended;
+  };
+  return swallowed_ || is_unaware(0) || is_unaware(1);
 }
 
 void Connection::break_side(int side) {
@@ -368,6 +382,7 @@ Result<size_t> MachineStream::write_some(ByteView data) {
     if (room == 0) break;
     const ByteView segment = data.subspan(accepted, std::min(room, data.size() - accepted));
     world.trace().fold_bytes(EventKind::kOutput, process_.machine.actor(), segment);
+    world.trace().step({.what = "send", .bytes = segment.size()});
     connection_->send(side_, segment);
     accepted += segment.size();
   }

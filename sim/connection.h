@@ -63,6 +63,8 @@ class Connection {
     }
   }
   void swallow() { swallowed_ = true; }
+  bool is_impaired() const;
+  bool is_half_open() const;
   void add_in_flight(std::vector<Network::InFlight>& all) const;
   uint64_t id() const { return id_; }
 
@@ -101,7 +103,6 @@ class Connection {
     size_t arrived = 0;
     TimedCount sent;
     TimedCount delivered;
-    TimedCount retransmitted;
   };
   uint64_t cause(int from) const { return cause_ * 2 + static_cast<uint64_t>(from); }
   // How long bytes may stay unacknowledged before the sender's end breaks.
@@ -110,7 +111,7 @@ class Connection {
   WorldTime closed_until(int from) const {
     return std::max(pipes_[from].link.blocked_until, pipes_[from].stalled_until);
   }
-  int64_t draw_latency(int from, uint64_t nth);
+  int64_t draw_latency(int from);
   void put(int from, ByteView data);
   void push(int from, Segment segment);
   void arrive(int from);

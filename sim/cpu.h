@@ -12,6 +12,7 @@
 #include <cstdint>
 
 #include "sim/event.h"
+#include "sim/fate.h"
 
 namespace mneme::sim {
 
@@ -40,9 +41,14 @@ class Cpu {
   // this machine may run.
   void expect_release();
 
+  // Names the machine's next turn by time, for the schedule (TimedCount). end_turn() moves on to the one after it.
+  uint64_t turn_at(WorldTime now) const { return TimedCount(turns_).next(now); }
+  void end_turn(WorldTime now) { turns_.next(now); }
+
  private:
   void hold(WorldTime& hold, WorldTime until);
 
+  TimedCount turns_;
   World& world_;
   uint32_t actor_;
   int64_t compute_ns_ = 0;

@@ -39,7 +39,7 @@ struct MachineDisk::Operation : Event {
 MachineDisk::MachineDisk(Machine& machine, DiskState& state) : machine_(machine), state_(state) {}
 MachineDisk::~MachineDisk() { CHECK(pending_.empty()); }
 
-uint64_t MachineDisk::take_time(Kind kind, uint64_t bytes) {
+uint64_t MachineDisk::take_time(Kind kind, uint64_t bytes, const RunTrace::Step& step) {
   World& world = machine_.world();
   machine_.process()->check_alive();
   const DiskOptions& options = state_.options_;
@@ -50,13 +50,12 @@ uint64_t MachineDisk::take_time(Kind kind, uint64_t bytes) {
                                                            TimedCount::window(world.now(), TimedCount::kRarely)),
                                               static_cast<uint64_t>(base)));
   time += static_cast<int64_t>(bytes / 2);  // 2 GB/s
-  if (world.chance(options.tail_ppm, Choice::kDiskTail, machine_.actor(), nth))
-    time += static_cast<int64_t>(
-        Fate::scale(world.choose(Choice::kDiskTail, machine_.actor(), nth, 1), static_cast<uint64_t>(options.tail_ns)));
+  time += world.hiccup(options.tail_ppm, options.tail_ns, Choice::kDiskTail, machine_.actor());
   time *= state_.failures.slowness;
   Operation operation(machine_, state_);
   operation.wait_until(next_instant(world.now() + time));
   pending_.push_back(&operation);
+  world.trace().step(step);
   {
     fiber::Shield shield(world.scheduler());
     world.scheduler().park(false);
@@ -64,6 +63,11 @@ uint64_t MachineDisk::take_time(Kind kind, uint64_t bytes) {
   std::erase(pending_, &operation);
   machine_.process()->check_alive();
   return nth;
+}
+
+void MachineDisk::stall_last(WorldTime until) {
+  if (!pending_.empty() && pending_.back()->scheduled())
+    pending_.back()->wait_until(std::max(until, pending_.back()->at()));
 }
 
 void MachineDisk::crashed() {
@@ -87,12 +91,12 @@ class MachineFile final : public env::File {
   ~MachineFile() override { --disk_.open_files_; }
 
   Result<size_t> read(uint64_t offset, std::span<uint8_t> into) override {
-    const uint64_t nth = disk_.take_time(MachineDisk::Kind::kRead, into.size());
+    const uint64_t nth = disk_.take_time(MachineDisk::Kind::kRead, into.size(), {"read", path_});
     if (offset >= content().size() || into.empty()) return size_t{0};
     size_t count = std::min<size_t>(into.size(), content().size() - offset);
     if (auto sector = content().unreadable_in(offset, offset + count)) {
       if (*sector * kSector <= offset)
-        return fail(ErrorCode::kIo, fmt::format("reading {} at byte {}: input/output error", path_, offset));
+        return state_.report(ErrorCode::kIo, fmt::format("reading {} at byte {}: input/output error", path_, offset));
       count = *sector * kSector - offset;
     }
     count = shortened(nth, count);
@@ -109,7 +113,7 @@ class MachineFile final : public env::File {
     const bool late =
         world.chance(kLatePpm, Choice::kLateWrite, machine_.actor(), state_.operations_.next(world.now()));
     if (!late) TRY(put(offset, data));
-    disk_.take_time(MachineDisk::Kind::kWrite, data.size());
+    disk_.take_time(MachineDisk::Kind::kWrite, data.size(), {"write", path_});
     if (late) TRY(put(offset, data));
     machine_.world().trace().detail(machine_.actor(), "disk", "{}: {} bytes written at {}", path_, data.size(), offset);
     return {};
@@ -132,7 +136,7 @@ class MachineFile final : public env::File {
     TRY(may_write(size_bytes, 0));
     if (size_bytes > content().size() && size_bytes > state_.room(*inode_)) return full();
     content().truncate(size_bytes);
-    disk_.take_time(MachineDisk::Kind::kMeta, 0);
+    disk_.take_time(MachineDisk::Kind::kMeta, 0, {"truncate", path_});
     return {};
   }
 
@@ -145,7 +149,7 @@ class MachineFile final : public env::File {
   FileContent& content() { return inode_->content; }
 
   std::unexpected<Error> full() const {
-    return fail(ErrorCode::kNoSpace, fmt::format("writing {}: no space left on device", path_));
+    return state_.report(ErrorCode::kNoSpace, fmt::format("writing {}: no space left on device", path_));
   }
 
   size_t shortened(uint64_t nth, size_t count) const {
@@ -181,17 +185,17 @@ class MachineFile final : public env::File {
   Result<void> may_write_parts(uint64_t begin, uint64_t end) {
     for (uint64_t edge : {begin, end})
       if (edge % kSector != 0 && content().unreadable_in(edge, edge + 1))
-        return fail(ErrorCode::kIo, fmt::format("writing {} at byte {}: input/output error", path_, edge));
+        return state_.report(ErrorCode::kIo, fmt::format("writing {} at byte {}: input/output error", path_, edge));
     return {};
   }
 
   Result<void> sync_after(uint64_t bytes) {
     // A sync covers only the writes that were made before it was called.
     const uint64_t covered = content().operations();
-    disk_.take_time(MachineDisk::Kind::kSync, bytes);
+    disk_.take_time(MachineDisk::Kind::kSync, bytes, {"sync", path_});
     if (!state_.sync_file(inode_, covered)) {
       machine_.world().trace().record(machine_.actor(), "fault", fmt::format("sync of {} fails", path_));
-      return fail(ErrorCode::kIo, fmt::format("syncing {}: input/output error", path_));
+      return state_.report(ErrorCode::kIo, fmt::format("syncing {}: input/output error", path_));
     }
     machine_.world().trace().detail(machine_.actor(), "disk", "{}: synced", path_);
     return {};
@@ -207,7 +211,7 @@ class MachineFile final : public env::File {
 
 Result<std::unique_ptr<env::File>> MachineDisk::open(const std::string& path, env::OpenMode mode) {
   TRY(env::check_path(path, false));
-  take_time(Kind::kMeta, 0);
+  take_time(Kind::kMeta, 0, {"open", path});
   TRY(machine_.process()->take_descriptor_for(path));
   const DiskTree::Place at = state_.tree_.place(path);
   auto inode = at.inode;
@@ -215,7 +219,7 @@ Result<std::unique_ptr<env::File>> MachineDisk::open(const std::string& path, en
     if (inode) return fail(ErrorCode::kExists, fmt::format("{} exists already", path));
     if (!at.directory) return fail(ErrorCode::kNotFound, fmt::format("creating {}: no such directory", path));
     if (!state_.has_room_for_entry())
-      return fail(ErrorCode::kNoSpace, fmt::format("creating {}: no space left on device", path));
+      return state_.report(ErrorCode::kNoSpace, fmt::format("creating {}: no space left on device", path));
     inode = state_.tree_.make(at, false);
     machine_.world().trace().detail(machine_.actor(), "disk", "{}: created", path);
   } else if (!inode) {
@@ -233,7 +237,7 @@ Result<std::shared_ptr<Inode>> MachineDisk::directory(const std::string& path, c
 
 Result<std::vector<std::string>> MachineDisk::list(const std::string& path) {
   TRY(env::check_path(path, true));
-  take_time(Kind::kMeta, 0);
+  take_time(Kind::kMeta, 0, {"list", path});
   TRY(machine_.process()->take_descriptor_for(path));
   const auto listed = TRY(directory(path, "listing"));
   std::vector<std::string> names;
@@ -243,7 +247,7 @@ Result<std::vector<std::string>> MachineDisk::list(const std::string& path) {
 
 Result<void> MachineDisk::make_dir(const std::string& path) {
   TRY(env::check_path(path, false));
-  take_time(Kind::kMeta, 0);
+  take_time(Kind::kMeta, 0, {"make directory", path});
   const DiskTree::Place at = state_.tree_.place(path);
   if (at.inode) {
     if (at.inode->directory) return {};
@@ -252,7 +256,7 @@ Result<void> MachineDisk::make_dir(const std::string& path) {
   if (!at.directory)
     return fail(ErrorCode::kNotFound, fmt::format("making directory {}: no such parent directory", path));
   if (!state_.has_room_for_entry())
-    return fail(ErrorCode::kNoSpace, fmt::format("making directory {}: no space left on device", path));
+    return state_.report(ErrorCode::kNoSpace, fmt::format("making directory {}: no space left on device", path));
   state_.tree_.make(at, true);
   return {};
 }
@@ -260,7 +264,7 @@ Result<void> MachineDisk::make_dir(const std::string& path) {
 Result<void> MachineDisk::rename(const std::string& from, const std::string& to) {
   TRY(env::check_path(from, false));
   TRY(env::check_path(to, false));
-  take_time(Kind::kMeta, 0);
+  take_time(Kind::kMeta, 0, {"rename", from});
   const DiskTree::Place old = state_.tree_.place(from);
   const DiskTree::Place now = state_.tree_.place(to);
   if (!old.inode) return fail(ErrorCode::kNotFound, fmt::format("renaming {}: no such file or directory", from));
@@ -277,7 +281,7 @@ Result<void> MachineDisk::rename(const std::string& from, const std::string& to)
 
 Result<void> MachineDisk::remove(const std::string& path) {
   TRY(env::check_path(path, false));
-  take_time(Kind::kMeta, 0);
+  take_time(Kind::kMeta, 0, {"remove", path});
   const DiskTree::Place what = state_.tree_.place(path);
   if (!what.inode) return fail(ErrorCode::kNotFound, fmt::format("removing {}: no such file or directory", path));
   if (!what.inode->entries.empty())
@@ -291,7 +295,7 @@ Result<void> MachineDisk::remove(const std::string& path) {
 
 Result<void> MachineDisk::sync_dir(const std::string& path) {
   TRY(env::check_path(path, true));
-  take_time(Kind::kSync, 0);
+  take_time(Kind::kSync, 0, {"sync directory", path});
   TRY(machine_.process()->take_descriptor_for(path));
   state_.sync_directory(TRY(directory(path, "syncing")));
   machine_.world().trace().detail(machine_.actor(), "disk", "directory {}: synced", path.empty() ? "/" : path);
@@ -300,7 +304,7 @@ Result<void> MachineDisk::sync_dir(const std::string& path) {
 
 Result<std::unique_ptr<env::DirectoryLock>> MachineDisk::lock(const std::string& path) {
   TRY(env::check_path(path, true));
-  take_time(Kind::kMeta, 0);
+  take_time(Kind::kMeta, 0, {"lock", path});
   TRY(machine_.process()->take_descriptor_for(path));
   auto inode = TRY(directory(path, "locking"));
   if (inode->locked_by_boot == machine_.boots())

@@ -15,6 +15,7 @@
 #include "core/fiber/fiber.h"
 #include "sim/disk_state.h"
 #include "sim/event.h"
+#include "sim/trace.h"
 
 namespace mneme::sim {
 
@@ -35,6 +36,8 @@ class MachineDisk final : public env::Disk {
 
   // Called when the process crashes: wakes the fibers that wait for operations, which then throw Cancelled.
   void crashed();
+  // Delays the pending operation that began last, if there is one. Others overtake it.
+  void stall_last(WorldTime until);
   size_t open_files() const { return open_files_; }
 
  private:
@@ -43,7 +46,7 @@ class MachineDisk final : public env::Disk {
   enum class Kind : uint8_t { kRead, kWrite, kSync, kMeta };
   // Suspends for the latency of an operation on `bytes` bytes. Returns the operation's number, which names it in
   // decisions. Throws Cancelled if the process crashes meanwhile.
-  uint64_t take_time(Kind kind, uint64_t bytes);
+  uint64_t take_time(Kind kind, uint64_t bytes, const RunTrace::Step& step);
   Result<std::shared_ptr<Inode>> directory(const std::string& path, const char* operation);
 
   Machine& machine_;

@@ -87,7 +87,13 @@ std::pair<std::string, std::shared_ptr<Inode>> DiskState::pick_file(uint64_t cau
     if (path.starts_with(under) && !inode->directory && !inode->content.durable().empty())
       files.emplace_back(path, inode);
   if (files.empty()) return {};
-  return files[Fate::scale(world_.choose(Choice::kDamagePlace, actor_, cause, 0), files.size())];
+  // Each file draws a rank, so the choice rarely changes if there is one file more or less. The same holds for sectors.
+  // A file of more than a sector is three times as likely.
+  const uint64_t drawn = world_.choose(Choice::kDamagePlace, actor_, cause, 0);
+  return std::ranges::max(files, {}, [&](const auto& file) {
+    const uint64_t rank = xxh3(file.first, drawn);
+    return file.second->content.durable().size() <= kSector ? rank : std::max({rank, mix(rank), mix(rank + 1)});
+  });
 }
 
 // Prefers sectors with content: damage to preallocated zeros rarely matters.
@@ -95,7 +101,7 @@ uint64_t DiskState::pick_sector(const Inode& inode, uint64_t cause) const {
   const std::vector<uint64_t> written = inode.content.durable().written_sectors();
   const uint64_t drawn = world_.choose(Choice::kDamagePlace, actor_, cause, 1);
   return written.empty() ? Fate::scale(drawn, sectors_of(inode.content.durable().size()))
-                         : written[Fate::scale(drawn, written.size())];
+                         : std::ranges::max(written, {}, [&](uint64_t sector) { return mix(drawn + sector); });
 }
 
 std::string DiskState::rot(uint64_t cause, std::string_view under) {
@@ -116,8 +122,9 @@ std::string DiskState::rot_last_written(uint64_t cause) {
   damaged_path_.clear();
   const std::shared_ptr<Inode> inode = last_written_.lock();
   if (!inode) return "";
-  for (const auto& [path, known] : tree_.durable())
-    if (known == inode) damaged_path_ = path;
+  for (const auto& files : {tree_.durable(), tree_.cached()})
+    for (const auto& [path, known] : files)
+      if (known == inode) damaged_path_ = path;
   auto pick = [&](uint64_t nth, uint64_t n) {
     return Fate::scale(world_.choose(Choice::kDamageBits, actor_, cause, nth), n);
   };

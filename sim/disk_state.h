@@ -35,7 +35,7 @@
 //     all pages of its size, holes included; a removed file takes none, even while it is open. Either no file
 //     can grow, even if others are removed, or the sum of all files has a limit.
 //   - Slow disk: latencies are multiplied. Hung disk: no operation completes until the fault ends; a crash cancels
-//     the waiting ones.
+//     the waiting ones. Stall: one operation takes long, and later ones overtake it.
 //   - Wiped disk: empty. Old copy: everything as it was durable when the copy was taken.
 #pragma once
 
@@ -47,6 +47,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/base/error.h"
 #include "sim/disk_tree.h"
 #include "sim/fate.h"
 
@@ -113,6 +114,9 @@ class DiskState {
   // Makes durable everything that lying syncs reported as durable.
   void keep_promises();
 
+  // How often an operation has failed with kIo or kNoSpace.
+  uint64_t errors() const { return errors_; }
+
   // The rest shows the cached state, as processes see it.
   bool contains(const std::string& path) const { return tree_.find(path) != nullptr; }
   // Size of a file in bytes; 0 if there is none.
@@ -148,6 +152,10 @@ class DiskState {
     uint64_t operations;  // FileContent::operations() that the syncs covered; 0 for a directory
   };
 
+  std::unexpected<Error> report(ErrorCode code, std::string message) {
+    ++errors_;
+    return fail(code, std::move(message));
+  }
   // Completes a sync that covers the first `operations` operations on the file. False: the sync fails.
   bool sync_file(const std::shared_ptr<Inode>& inode, uint64_t operations);
   void sync_directory(const std::shared_ptr<Inode>& directory);
@@ -170,6 +178,7 @@ class DiskState {
   DiskOptions options_;
   DiskTree tree_;
   std::optional<DiskTree> copy_;  // see take_copy()
+  uint64_t errors_ = 0;
   TimedCount power_losses_;
   TimedCount operations_;  // of all processes; see MachineDisk::take_time
   std::vector<Stray> strays_;

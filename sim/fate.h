@@ -7,6 +7,8 @@
 // integers.
 #pragma once
 
+#include <algorithm>
+#include <bit>
 #include <cstdint>
 
 #include "core/base/hash.h"
@@ -72,6 +74,17 @@ class Fate {
   // Uniform in [low, high].
   uint64_t between(uint64_t low, uint64_t high, Choice choice, uint64_t a = 0, uint64_t b = 0, uint64_t c = 0) const {
     return low + scale(draw(choice, a, b, c), high - low + 1);
+  }
+  // In [low, high], so that each doubling of `low` is equally likely: 1 to 10 about as often as 100 to 1,000.
+  uint64_t magnitude(uint64_t low, uint64_t high, Choice choice, uint64_t a = 0, uint64_t b = 0, uint64_t c = 0) const {
+    if (low == high) return low;
+    low = std::max<uint64_t>(low, 1);
+    const auto doublings = static_cast<uint64_t>(std::bit_width(high / low));
+    for (uint64_t bits = draw(choice, a, b, c);; bits = mix(bits + 1)) {
+      const uint64_t from = low << scale(bits, doublings);
+      const uint64_t value = from + scale(bits << 16, std::min(from, high - low + 1));
+      if (value <= high) return value;
+    }
   }
   // True with a probability given in parts per million.
   bool chance(uint32_t ppm, Choice choice, uint64_t a = 0, uint64_t b = 0, uint64_t c = 0) const {

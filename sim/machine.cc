@@ -16,7 +16,11 @@ class MachineRandom final : public env::Random {
   uint64_t draw(Site site, uint64_t about, uint64_t) override {
     machine_.process()->check_alive();
     World& world = machine_.world();
-    if (site == Site::kElectionTimeout) world.trace().detail(machine_.actor(), "draw", "draws an election timeout");
+    if (site == Site::kElectionTimeout) {
+      world.trace().detail(machine_.actor(), "draw", "draws an election timeout");
+      // Only the last of several draws in a row counts, so their number must not matter.
+      return world.choose(Choice::kCore, key(site), TimedCount::window(world.now(), TimedCount::kRarely + 1), about);
+    }
     return world.choose(Choice::kCore, key(site), machine_.draws_at(site, about).draws.next(world.now()), about);
   }
   bool rarely(Site site, uint64_t cause) override {
@@ -27,8 +31,9 @@ class MachineRandom final : public env::Random {
     Machine::SiteDraws& draws = machine_.draws_at(site);
     if (draws.cause == cause) return draws.fires;  // one decision, however often core asks for it
     draws.cause = cause;
+    // A site fires for a whole window of time, so one more call changes no other.
     draws.fires = world.chance(options.rarely_fires_ppm * weight_of(site), Choice::kCoreRarelyFires, key(site),
-                               draws.rare.next(world.now()));
+                               TimedCount::window(world.now(), TimedCount::kRarely));
     if (draws.fires)
       world.trace().detail(machine_.actor(), "draw", "takes the rare path of BUGGIFY site {}",
                            static_cast<uint32_t>(site));
@@ -67,7 +72,9 @@ Machine::Process::Process(Machine& m)
       disk(std::make_unique<MachineDisk>(m, m.disk_)),
       random(std::make_unique<MachineRandom>(m)),
       trace(std::make_unique<MachineTrace>(m)),
-      env{m.world().scheduler(), clock, *network, *disk, *random, *trace} {}
+      env{m.world().scheduler(), clock, *network, *disk, *random, *trace} {
+  clock.set_tick(m.options_.tick_ns);
+}
 
 Machine::Process::~Process() = default;
 

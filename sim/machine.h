@@ -37,6 +37,9 @@ struct MachineOptions {
   bool disk_blocks = false;  // a disk operation blocks the whole process, as a blocking system call does
   int64_t compute_ns = 0;    // CPU time of a fiber's turn, from one suspension to the next
   int32_t drift_ppm = 0;     // monotonic clock: 100 gains 100 us per second; at least -1,000,000
+  // Timers fire at the next tick, as with a kernel's timer wheel. So a timer that is set a little later mostly fires at
+  // the same time, and a small change of a run does not shift all later heartbeats.
+  int64_t tick_ns = 1;
   int64_t wall_offset_ms = 0;
   size_t max_descriptors = 0;  // per process; 0: no limit
   DiskOptions disk;
@@ -86,7 +89,6 @@ class Machine {
   // The random decisions of the machine's processes at one site (core/base/chance.h).
   struct SiteDraws {
     TimedCount draws{TimedCount::kRarely};
-    TimedCount rare;
     std::optional<uint64_t> cause;  // of the last call of rarely()
     bool fires = false;             // its result
   };

@@ -52,7 +52,9 @@ void MachineClock::next_changed() {
       world_.events().cancel(due_);
       return;
     }
-    at = std::max(at, base_world_ + static_cast<int64_t>(elapsed));
+    const WorldTime exactly = base_world_ + static_cast<int64_t>(elapsed);
+    const WorldTime phase = due_.actor() * tick_ns_ * 5 / 13;  // machines do not tick together
+    if (exactly > at) at = exactly + (tick_ns_ - 1 - (exactly + phase) % tick_ns_);
   }
   // An event that is scheduled earlier stays: when it happens, fire_due() calls next_changed() again.
   if (due_.scheduled() && due_.at() <= at) return;

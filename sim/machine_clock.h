@@ -33,6 +33,8 @@ class MachineClock final : public env::Clock, private fiber::TimerQueue {
   fiber::TimerQueue& timers() override { return *this; }
 
   void set_drift(int32_t ppm);  // at least -1,000,000, at which the clock stands still
+  // From now on timers fire only at the ticks of the machine, which are `ns` of the world's time apart.
+  void set_tick(int64_t ns) { tick_ns_ = ns; }
   void jump_wall(int64_t ms) { wall_offset_ms_ += ms; }
 
  private:
@@ -47,6 +49,7 @@ class MachineClock final : public env::Clock, private fiber::TimerQueue {
 
   World& world_;
   Due due_;
+  int64_t tick_ns_ = 1;
   int32_t drift_ppm_;
   int64_t wall_offset_ms_;
   WorldTime base_world_ = 0;  // when the drift last changed

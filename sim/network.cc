@@ -225,10 +225,17 @@ MachineListener* Network::listener_at(uint32_t actor, uint16_t port) {
 }
 
 Connection& Network::connect_now(uint32_t from, uint32_t to) {
-  // "The connection from `from` to `to` that began at this time" is the cause of all decisions about the connection.
-  const uint64_t nth = link(from, to).connections.next(world_.now());
-  const uint64_t cause = mix((uint64_t{from} << 48) + (uint64_t{to} << 32) + nth);
-  const uint64_t id = ++connections_made_;
+  // The cause of all decisions about the connection is its link, and the first number that no open connection of the
+  // link has. So a connection that replaces another one has the same latencies, whenever it was made.
+  std::vector<uint64_t>& open = link(from, to).connections;
+  auto place = std::ranges::find_if(open, [this](uint64_t id) {
+    Connection* connection = find(id);
+    return !connection || connection->side(0).gone;
+  });
+  if (place == open.end()) place = open.insert(place, 0);
+  const uint64_t cause =
+      mix((uint64_t{from} << 48) + (uint64_t{to} << 32) + static_cast<uint64_t>(place - open.begin()));
+  const uint64_t id = *place = ++connections_made_;
   auto& slot = connections_[id];
   slot = std::make_unique<Connection>(*this, world_, id, cause, from, to, link(from, to), link(to, from));
   return *slot;
@@ -313,6 +320,17 @@ std::vector<Connection*> Network::between(uint32_t a, uint32_t b) {
 
 void Network::reset(uint32_t a, uint32_t b) {
   for (Connection* connection : between(a, b)) connection->reset_both();
+}
+
+void Network::reset_half_open() {
+  std::vector<Connection*> found;  // a reset may remove its connection
+  for (auto& [id, connection] : connections_)
+    if (connection->is_half_open()) found.push_back(connection.get());
+  for (Connection* connection : found) connection->reset_both();
+}
+
+bool Network::is_impaired() const {
+  return std::ranges::any_of(connections_, [](const auto& entry) { return entry.second->is_impaired(); });
 }
 
 void Network::swallow(uint32_t a, uint32_t b) {

@@ -84,6 +84,10 @@ class Network {
   void swallow(uint32_t a, uint32_t b);
   // reset_end() breaks the end at machine `at` and does not tell the one at `other`.
   void reset_end(uint32_t at, uint32_t other);
+  // Breaks all half-open connections, as TCP's keep-alive does after some minutes.
+  void reset_half_open();
+  // Whether a connection still drops its data, or has a segment that takes more than 200 ms.
+  bool is_impaired() const;
   // Tampers with the next write in one direction, on each connection that exists now. `choice` selects the bit that
   // kChange flips.
   void tamper(uint32_t from, uint32_t to, Tampering how, uint64_t choice);

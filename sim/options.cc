@@ -167,8 +167,13 @@ Result<Options> Options::expand(const Fate& fate) const {
     if (given(i)) continue;
     const OptionRange range = this->range(i);
     const uint64_t named = xxh3(as_bytes((*table_)[i].name));
-    auto value = static_cast<int64_t>(
-        fate.between(static_cast<uint64_t>(range.from), static_cast<uint64_t>(range.to), Choice::kSwarm, named, 0));
+    const OptionSpec& spec = (*table_)[i];
+    const auto [from, to] = std::pair(static_cast<uint64_t>(range.from), static_cast<uint64_t>(range.to));
+    auto value =
+        static_cast<int64_t>(spec.spread == Spread::kEven ? fate.between(from, to, Choice::kSwarm, named, 0)
+                                                          : fate.magnitude(from, to, Choice::kSwarm, named, 0));
+    if (spec.spread == Spread::kSeldom && !ranges_[i] && fate.chance(750'000, Choice::kSwarm, named, 3))
+      value = spec.benign();
     // A kind of fault or operation that may be absent is absent in a third of the seeds.
     if (range.from == 0 && fate.chance(333'333, Choice::kSwarm, named, 1)) value = 0;
     expanded.ranges_[i] = {value, value};

@@ -35,6 +35,13 @@
 
 namespace mneme::sim {
 
+// How values are drawn from a range.
+enum class Spread : uint8_t {
+  kEven,        // all values are equally likely
+  kMagnitudes,  // all orders of magnitude are
+  kSeldom,      // the same in a quarter of the seeds, and OptionSpec::usual in the others unless a range was given
+};
+
 struct OptionSpec {
   std::string_view section;  // under which scenario files and lists have the option
   std::string_view name;
@@ -44,10 +51,12 @@ struct OptionSpec {
   int64_t from = 0;  // bounds of what is drawn
   int64_t to = 0;
   std::string_view what;
+  Spread spread = Spread::kEven;
+  std::optional<int64_t> usual = {};  // see benign()
 
   bool named() const { return unit.find('|') != std::string_view::npos; }
   // The value in a run without faults and disturbances. A case with a written plan lists only other values.
-  int64_t benign() const { return section == "faults" && lowest == 0 ? 0 : from; }
+  int64_t benign() const { return usual.value_or(section == "faults" && lowest == 0 ? 0 : from); }
   // A value as it is written, without a unit.
   std::string text(int64_t value) const;
   // The values that may be written, for people: "a whole number from 1 to 9, in ms".
@@ -66,6 +75,7 @@ class OptionTable {
   // The specs outlive the table.
   explicit OptionTable(std::initializer_list<std::span<const OptionSpec>> groups, Reconcile reconcile = {});
   void add(const OptionSpec& spec);  // no two options have the same name
+  void replace(const OptionSpec& spec) { specs_[places_.at(spec.name)] = &spec; }
   bool has(std::string_view name) const { return places_.contains(name); }
 
   size_t size() const { return specs_.size(); }

@@ -4,7 +4,8 @@
 // event, or what a fiber does from one suspension to the next. Strategies:
 //   - FIFO: the task that has been ready longest.
 //   - Random: every turn of a task draws a rank; the highest rank runs. (Yuan, Yang, Gu: Partial order aware
-//     concurrency sampling, CAV 2018, without its reassignment.)
+//     concurrency sampling, CAV 2018, where the fibers of one machine count as racing, so each turn reassigns their
+//     ranks.)
 //   - PCT of depth d: every task draws a priority; the highest priority runs. At d-1 randomly drawn picks, the task
 //     that would run drops below all others. A bug that needs d ordering constraints among n tasks within k picks is
 //     found with a probability of at least 1/(n k^(d-1)). (Burckhardt et al.: A randomized scheduler with probabilistic

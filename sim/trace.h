@@ -83,6 +83,18 @@ class RunTrace {
     if (recorder_) record(actor, area, fmt::format(format, std::forward<Args>(args)...), env::Level::kDebug);
   }
 
+  // The current fiber begins a step that involves its disk or the network. `what`: a literal such as "rename". `path`:
+  // of the file, if there is one. `bytes`: of the message, if there is one.
+  struct Step {
+    std::string_view what;
+    std::string_view path = {};
+    size_t bytes = 0;
+  };
+  void step(const Step& step) {
+    if (after_step) after_step(step);
+  }
+  std::function<void(const Step&)> after_step;  // called in the middle of a process's work, like after_probe
+
   void reached(Probe probe, uint32_t actor) {
     ++probes_[static_cast<size_t>(probe)];
     if (after_probe) after_probe(probe, actor);
@@ -90,6 +102,8 @@ class RunTrace {
   // Called when a process reaches a probe, in the middle of that process's work. So a fault that waits for the probe
   // must not strike here, but in an event or fiber of the world.
   std::function<void(Probe probe, uint32_t actor)> after_probe;
+  // For probes of oracles: counts the run once, and triggers nothing.
+  void note(Probe probe) { probes_[static_cast<size_t>(probe)] = 1; }
   uint64_t times_reached(Probe probe) const { return probes_[static_cast<size_t>(probe)]; }
   const ProbeCounts& probes() const { return probes_; }
 

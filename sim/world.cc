@@ -37,6 +37,12 @@ Machine* World::find_machine(std::string_view name) {
   return nullptr;
 }
 
+WorldTime World::hiccup(uint32_t ppm, WorldTime longest, Choice choice, uint64_t cause) {
+  if (ppm == 0 || longest == 0) return 0;
+  const WorldTime shifted = now_ + static_cast<WorldTime>(mix(cause) >> 24);
+  return chance(ppm, choice, cause, static_cast<uint64_t>(shifted / longest)) ? longest - 1 - shifted % longest : 0;
+}
+
 void World::happen(Event& event) {
   events_.cancel(event);
   now_ = std::max(now_, event.at());
@@ -80,6 +86,7 @@ size_t World::choose(const std::deque<fiber::Fiber*>& ready) {
   if (choice == kNone) return kNone;
   const uint32_t actor = ready[choice]->actor();
   trace_.begin_event(EventKind::kFiber, actor, ready[choice]->id());
+  if (searching_ && actor != 0) machine(actor).cpu().end_turn(now_);
   // Unwinding after a crash takes no time.
   if (computing_takes_time_ && actor != 0 && !machine(actor).unwinding()) machine(actor).cpu().begin_turn();
   return choice;
@@ -110,8 +117,16 @@ size_t World::search(const std::deque<fiber::Fiber*>& ready) {
       machine(fiber.actor()).cpu().expect_release();
       continue;
     }
+    if (options_.schedule.strategy == Strategy::kRandom) {
+      // Lineages and turns are running counts, so ranks drawn by them would all change after one more fiber or turn.
+      const auto place =
+          std::ranges::count(fibers_, fiber.actor(), [&](size_t earlier) { return ready[earlier]->actor(); });
+      line_.push_back(
+          {fold(fiber.actor(), static_cast<uint64_t>(place) << 32), machine(fiber.actor()).cpu().turn_at(now_)});
+    } else {
+      line_.push_back({fiber.lineage(), fiber.turns()});
+    }
     fibers_.push_back(i);
-    line_.push_back({fiber.lineage(), fiber.turns()});
   }
   if (fibers_.empty()) crowded_picks_ = 0;
   line_up_events();

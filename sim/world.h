@@ -98,12 +98,18 @@ class World final : private fiber::EventSource, private fiber::SchedulingPolicy 
   bool chance(uint32_t ppm, Choice choice, uint64_t a = 0, uint64_t b = 0, uint64_t c = 0) {
     return ppm != 0 && Fate::scale(choose(choice, a, b, c), 1'000'000) < ppm;
   }
+  // The long tail of a latency: up to `longest` with a probability of `ppm`, and otherwise 0. The delay belongs to the
+  // time and not to the message: `cause`, such as a link, stands still now and then. So one more message causes no
+  // other delays.
+  WorldTime hiccup(uint32_t ppm, WorldTime longest, Choice choice, uint64_t cause);
 
   // Continues the run as a branch: later decisions are drawn from a new seed, which is itself a decision with `name` as
   // its cause. Earlier decisions and the trace hash up to here stay as they are.
   void branch(uint64_t name) { fate_ = Fate(choose(Choice::kBranch, name)); }
   // Continues the run with other latencies, timers, schedule and disk damage; see Fate::redraw().
   void redraw(uint64_t nth) { fate_.redraw(nth); }
+  // Ends BUGGIFY and the long tail of network latencies, so that a healed system can be held to a latency.
+  void calm_down() { options_.rarely_enabled_ppm = options_.latency_tail_ppm = 0; }
 
   // Only for fibers of the world itself. Suspends; cancellable.
   void sleep_until(WorldTime at);

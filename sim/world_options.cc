@@ -33,7 +33,7 @@ WorldOptions world_options(const Options& o) {
   WorldOptions world;
   world.latency_base_ns = o[WorldOption::latency] * 1000;
   world.latency_tail_ns = o[WorldOption::latency_tail] * 1000;
-  world.latency_tail_ppm = o[WorldOption::latency_tail] > 0 ? 10'000 : 0;
+  world.latency_tail_ppm = o[WorldOption::latency_tail] > 0 ? 20'000 : 0;
   world.split_ppm = static_cast<uint32_t>(o[WorldOption::split]);
   world.crumble_ppm = static_cast<uint32_t>(o[WorldOption::crumble]);
   world.coalesce_ppm = static_cast<uint32_t>(o[WorldOption::coalesce]);

@@ -15,7 +15,7 @@ namespace mneme::sim {
 #define MNEME_WORLD_OPTIONS(X)                                                                                         \
   X(workload, duration, "ms", 100, 86400000, 30000, 36000, "virtual time until faults end and everything is healed")   \
   X(network, latency, "us", 1, 10000000, 50, 2000, "minimum network latency")                                          \
-  X(network, latency_tail, "us", 0, 10000000, 0, 40000, "maximum network latency, of one segment in a hundred")        \
+  X(network, latency_tail, "us", 0, 10000000, 0, 40000, "maximum network latency, of one segment in fifty")            \
   X(network, split, "ppm", 0, 1000000, 0, 200000, "segments that arrive in two parts")                                 \
   X(network, crumble, "ppm", 0, 1000000, 0, 20000, "segments whose first bytes arrive one at a time")                  \
   X(network, coalesce, "ppm", 0, 1000000, 0, 200000, "segments that are held back and arrive with the next one")       \
@@ -31,6 +31,7 @@ namespace mneme::sim {
   X(schedule, compute, "us", 0, 10000, 0, 20, "CPU time of a fiber's turn on a server")                                \
   X(schedule, rarely, "ppm", 0, 1000000, 0, 500000, "share of BUGGIFY sites that are enabled")                         \
   X(schedule, stack, "KiB", 128, 65536, 128, 128, "size of a fiber's stack")                                                    \
+  X(faults, related, "percent", 0, 100, 0, 80, "faults that come in pairs and triples, mostly on one server")          \
   X(properties, heal_timeout, "ms", 1000, 600000, 20000, 20000, "virtual time in which a healed system must recover")
 // clang-format on
 

@@ -77,6 +77,7 @@ class Chance {
 };
 
 // States of core that the simulations together should reach. The names appear in reports; the order does not matter.
+// From calm_stretch_judged on, they count the runs in which an oracle applied, or accepted an exception.
 #define MNEME_PROBES(X)              \
   X(joint_configuration_entered)     \
   X(joint_configuration_left)        \
@@ -142,7 +143,15 @@ class Chance {
   X(split_lost)                      \
   X(node_known_from_log)             \
   X(stranger_refused)                \
-  X(changed_frame_refused)
+  X(changed_frame_refused)           \
+  X(calm_stretch_judged)             \
+  X(service_audited)                 \
+  X(excused_damaged_identity)        \
+  X(excused_only_copy_damaged)       \
+  X(excused_log_damaged_twice)       \
+  X(excused_stray_write)             \
+  X(excused_majority_damaged)        \
+  X(excused_needed_machine_down)
 
 enum class Probe : uint16_t {
 #define X(name) name,

@@ -1,4 +1,4 @@
-// Ambushes: faults that wait until a server reaches a probe. Also the faults of branches.
+// Ambushes: faults that wait until a server reaches a probe or a gap. Also the faults of branches.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -21,7 +21,7 @@ const FaultKind& kind_named(std::span<const FaultKind> kinds, std::string_view c
 const FaultKind& isolated_leaders() { return kind_named(process_faults(), "isolated_leaders"); }
 
 // Some are listed twice because they are to be likelier.
-std::span<const Attack> attacks() {
+std::span<const Attack> usual_attacks() {
   static const Attack kAttacks[] = {{&kind_named(process_faults(), "kills"), "kill that server"},
                                     {&kind_named(process_faults(), "power_losses"), "cut the power of that server"},
                                     {&kind_named(process_faults(), "power_losses"), "cut the power of that server"},
@@ -30,6 +30,18 @@ std::span<const Attack> attacks() {
                                     {&kind_named(process_faults(), "blackouts"), "cut the power of all servers"},
                                     {&isolated_leaders(), "isolate that server and cut the power of all others"},
                                     {&isolated_leaders(), "isolate that server and cut the power of all others"}};
+  return kAttacks;
+}
+
+std::span<const Attack> all_attacks() {
+  static const std::vector<Attack> kAttacks = [] {
+    std::vector<Attack> all(usual_attacks().begin(), usual_attacks().end());
+    all.insert(all.end(), 3, {&kind_named(process_faults(), "power_losses"), "cut the power of that server"});
+    all.insert(all.end(), 5, {&kind_named(disk_faults(), "disk_stalls"), "stall that disk operation"});
+    all.insert(all.end(), 3, {&kind_named(disk_faults(), "failed_syncs"), "fail the next sync of that server"});
+    all.push_back({&kind_named(disk_faults(), "full_disks"), "fill the disk of that server"});
+    return all;
+  }();
   return kAttacks;
 }
 
@@ -53,8 +65,12 @@ class ProbeAmbush final : public Ambush {
   }
 };
 
-constexpr FaultKind kAmbushFaults[] = {fault_kind<ProbeAmbush>(
-    17, {"faults", "ambushes", "", 0, 1000, 0, 6, "faults within 50 ms after a rare event, such as an election"})};
+constexpr FaultKind kAmbushFaults[] = {
+    fault_kind<ProbeAmbush>(
+        17, {"faults", "ambushes", "", 0, 1000, 0, 6, "faults within 50 ms after a rare event, such as an election"}),
+    fault_kind<GapAmbush>(
+        52, {"faults", "gap_ambushes", "", 0, 1000, 0, 30, "faults that wait to strike between two steps of a server"}),
+};
 
 class BranchStrike final : public Ambush {
  public:
@@ -113,15 +129,17 @@ void Ambush::parameters(FaultParameters& p) {
   p.add("delay", FaultParameters::Type::kTime, delay);
 }
 
+std::span<const Attack> Ambush::attacks() const { return usual_attacks(); }
+
 void Ambush::add_attack(FaultParameters& p) {
   static const std::vector<std::string_view> kNames = [] {
     std::vector<std::string_view> names;
-    for (const Attack& one : attacks()) names.push_back(one.text);
+    for (const Attack& one : all_attacks()) names.push_back(one.text);
     return names;
   }();
   auto place = static_cast<size_t>(std::ranges::find(kNames, attack.text) - kNames.begin()) % kNames.size();
   p.named("attack", place, kNames);
-  attack = attacks()[place];
+  attack = all_attacks()[place];
 }
 
 std::string Ambush::trigger_text() const {
@@ -132,5 +150,49 @@ std::string Ambush::text() const {
   return fmt::format("ambush: when {}, wait {}.{:03} ms, then {} for {}", trigger_text(), delay / kMillisecond,
                      delay / 1000 % 1000, attack.text, format_seconds(duration));
 }
+
+// --- Gaps
+
+bool GapAmbush::draw(const FaultDraws& d) {
+  // Related ambushes wait for the same gap, in threes, so that several faults have one cause.
+  const bool related = d.chance(static_cast<uint32_t>(d.options["related"] * 10'000), 100);
+  const FaultDraws cause = d.of(related ? item - item % 1000 % 3 : item);
+  at = cause.time();
+  choice_ = cause.between(0, ~uint64_t{0}, 5);
+  on_leader = cause.chance(250'000, 11);
+  during_fault = cause.chance(250'000, 12);
+  const bool survived = draw_attack(d);
+  delay = d.chance(600'000, 13) ? 1 : static_cast<WorldTime>(d.magnitude(20'000, 100'000'000, 14));
+  duration = static_cast<WorldTime>(d.magnitude(5, 2000, 15)) * kMillisecond;
+  return survived;
+}
+
+void GapAmbush::strike(Faults& run) const {
+  run.lay_in_gap(std::static_pointer_cast<const GapAmbush>(shared_from_this()));
+}
+
+void GapAmbush::parameters(FaultParameters& p) {
+  Fault::parameters(p);
+  p.add("choice", FaultParameters::Type::kChoice, choice_);
+  p.add("on_leader", FaultParameters::Type::kFlag, on_leader);
+  p.add("during_fault", FaultParameters::Type::kFlag, during_fault);
+  p.add("delay", FaultParameters::Type::kTime, delay);
+  add_attack(p);
+}
+
+uint64_t GapAmbush::kind_of(std::string_view fiber, const RunTrace::Step& step) {
+  auto hash = static_cast<uint64_t>(std::bit_width(step.bytes)) / 2;
+  for (const std::string_view text : {fiber, step.what, step.path})
+    for (const char letter : text)
+      if (letter > 'f' && letter <= 'z') hash = hash * 31 + static_cast<uint8_t>(letter);  // numbers may be hexadecimal
+  return mix(hash);
+}
+
+std::string GapAmbush::trigger_text() const {
+  return fmt::format("a {} makes a step of class {:04x}{}", on_leader ? "leader" : "server", choice_ >> 48,
+                     during_fault ? " during another fault" : "");
+}
+
+std::span<const Attack> GapAmbush::attacks() const { return all_attacks(); }
 
 }  // namespace mneme::sim

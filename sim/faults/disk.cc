@@ -109,6 +109,18 @@ class HungDisk final : public Fault {
   std::string text() const override { return fmt::format("disk of {} hangs for {}", name(), format_seconds(duration)); }
 };
 
+// The fiber that waits for the operation finds its process in another state afterwards.
+class DiskStall final : public Fault {
+ public:
+  bool draw(const FaultDraws& d) override { return duration = d.lasting(5, 2000), true; }
+  void strike(Faults& run) const override {
+    if (Machine::Process* process = run.machine(server).process()) process->disk->stall_last(run.until(*this));
+  }
+  std::string text() const override {
+    return fmt::format("the current disk operation of {} stalls for {}", name(), format_seconds(duration));
+  }
+};
+
 class Evict final : public Fault {
  public:
   bool draw(const FaultDraws&) override { return true; }
@@ -128,6 +140,7 @@ constexpr FaultKind kDiskFaults[] = {
     fault_kind<SlowDisk>(13, {"faults", "slow_disks", "", 0, 1000, 0, 2, "times that a disk is slow for a while"}),
     fault_kind<HungDisk>(26,
                          {"faults", "hung_disks", "", 0, 1000, 0, 1, "times that a disk does not answer for a while"}),
+    fault_kind<DiskStall>(53, {"faults", "disk_stalls", "", 0, 1000, 0, 0, "disk operations that later ones overtake"}),
     fault_kind<Evict>(27, {"faults", "evictions", "", 0, 1000, 0, 4, "times that a page cache drops its clean pages"}),
 };
 

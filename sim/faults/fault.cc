@@ -20,6 +20,13 @@ std::string MachineNames::of_set(uint64_t machines) const {
   return text;
 }
 
+WorldTime FaultDraws::time() const {
+  const auto end = static_cast<uint64_t>(targets.until / kMillisecond);
+  // The first second is quiet, so that there is something to lose.
+  return static_cast<WorldTime>(between(std::min<uint64_t>(1000, end / 10), end, 0)) * kMillisecond +
+         static_cast<WorldTime>(between(0, 999'999, 10));
+}
+
 void FaultDraws::aim_at_exposed(Fault& fault) const {
   if (targets.exposed_clients != 0) fault.server = static_cast<uint32_t>(between(1, targets.exposed(), 4));
 }
@@ -44,10 +51,22 @@ void add_options(OptionTable& table, std::span<const FaultKind> kinds) {
 
 namespace {
 
+// Makes the fault a part of an incident: it strikes 0.1 ms to 3 s after the incident begins, and mostly on the same
+// server. With the usual numbers of faults, two to five belong to one incident. Independent faults would hardly ever
+// meet within a sync, an election or a lease.
+void join_incident(Fault& fault, const FaultDraws& draws) {
+  constexpr uint64_t kFirstIncident = 100;  // items that no fault has
+  constexpr uint64_t kIncidents = 6;
+  const FaultDraws incident = draws.of(kFirstIncident + draws.between(1, kIncidents, 101));
+  const WorldTime at = incident.time() + static_cast<WorldTime>(draws.magnitude(100'000, 3'000'000'000, 102));
+  if (at < draws.targets.until) fault.at = at;
+  if (draws.chance(666'667, 103)) fault.server = incident.server(1);
+}
+
 std::vector<FaultPtr> draw_faults(std::span<const FaultKind> kinds, const Fate& fate, const Options& options,
                                   const FaultTargets& targets, const PlanEdits& edits) {
   std::vector<FaultPtr> faults;
-  const auto end = static_cast<uint64_t>(targets.until / kMillisecond);
+  const auto related_ppm = static_cast<uint32_t>(options["related"] * 10'000);
   for (const FaultKind& kind : kinds) {
     const int64_t count = kind.is_planned() ? options[kind.count.name] : 0;
     for (int64_t nth = 0; nth < count; ++nth) {
@@ -55,10 +74,9 @@ std::vector<FaultPtr> draw_faults(std::span<const FaultKind> kinds, const Fate& 
       fault->kind = &kind;
       fault->item = kind.number * 1000 + static_cast<uint64_t>(nth);
       const FaultDraws draws(fate, options, targets, fault->item);
-      // The first second is quiet, so that there is something to lose.
-      fault->at = static_cast<WorldTime>(draws.between(std::min<uint64_t>(1000, end / 10), end, 0)) * kMillisecond +
-                  static_cast<WorldTime>(draws.between(0, 999'999, 10));
+      fault->at = draws.time();
       fault->server = draws.server(1);
+      if (draws.chance(related_ppm, 100)) join_incident(*fault, draws);
       fault->names = targets.machine_names();
       if (!fault->draw(draws) || edits.faults.contains(fault->item)) continue;
       faults.push_back(fault);

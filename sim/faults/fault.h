@@ -78,6 +78,14 @@ class FaultDraws {
   uint64_t between(uint64_t low, uint64_t high, uint64_t what) const {
     return fate_.between(low, high, Choice::kPlan, item_, what);
   }
+  // In [low, high]; all orders of magnitude are equally likely.
+  uint64_t magnitude(uint64_t low, uint64_t high, uint64_t what) const {
+    return fate_.magnitude(low, high, Choice::kPlan, item_, what);
+  }
+  // The draws of another fault, for faults that have something in common.
+  FaultDraws of(uint64_t item) const { return {fate_, options, targets, item}; }
+  // When a fault strikes that is related to no other. Uses 0 and 10.
+  WorldTime time() const;
   bool chance(uint32_t ppm, uint64_t what) const { return fate_.chance(ppm, Choice::kPlan, item_, what); }
   uint32_t server(uint64_t what) const { return static_cast<uint32_t>(between(1, targets.servers, what)); }
   // Between `low` and `high` milliseconds; short times are likelier. Uses 2 and 3.
@@ -244,7 +252,7 @@ std::span<const FaultKind> process_faults();
 std::span<const FaultKind> network_faults();
 std::span<const FaultKind> disk_faults();
 std::span<const FaultKind> clock_faults();
-std::span<const FaultKind> ambush_faults();  // wait for FaultTargets::triggers
+std::span<const FaultKind> ambush_faults();  // wait for FaultTargets::triggers, or for any step of a server
 
 // The faults of a run, by time: drawn, or as `edits` says. kInvalid: a written fault does not fit the run.
 Result<std::vector<FaultPtr>> plan_faults(std::span<const FaultKind> kinds, const Fate& fate, const Options& options,

@@ -16,7 +16,26 @@ Faults::Faults(World& world, FaultHost& host, const FaultTargets& targets)
     spring([&](const Ambush& ambush, uint32_t& left) {
       return ambush.is_trigger(probe, actor) && --left == 0 ? actor : 0;
     });
+    gap_opens({name_of(probe)});
   };
+  world_.trace().after_step = [this](const RunTrace::Step& step) { gap_opens(step); };
+}
+
+void Faults::gap_opens(const RunTrace::Step& step) {
+  if (gap_ambushes_.empty() || ended_) return;
+  const fiber::Fiber& fiber = world_.scheduler().current();
+  const uint32_t server = fiber.actor();
+  if (server == 0 || server > targets_.servers) return;
+  const uint64_t kind = GapAmbush::kind_of(fiber.name(), step);
+  std::erase_if(gap_ambushes_, [&](const auto& ambush) {
+    if (!ambush->waits_for(kind) || machine(server).unwinding()) return false;
+    if ((ambush->on_leader && !host_.leads(server)) || (ambush->during_fault && world_.now() >= over_at_)) return false;
+    world_.trace().detail(server, "fault", "ambush: sprung by fiber '{}' at its step '{}' {}", fiber.name(), step.what,
+                          step.path);
+    sprung_.push_back({ambush->attack_on(server, targets_), ambush->delay});
+    ambushed_.notify_one();
+    return true;
+  });
 }
 
 void Faults::run(fiber::Scope& scope, std::vector<FaultPtr> faults, WorldTime end) {
@@ -43,12 +62,13 @@ void Faults::run(fiber::Scope& scope, std::vector<FaultPtr> faults, WorldTime en
 void Faults::replace(std::vector<FaultPtr> faults) {
   if (scope_ && !striking_) return;  // run() has returned
   ambushes_.clear();
+  gap_ambushes_.clear();
   planned_.clear();
   for (FaultPtr& fault : faults) {
     if (fault->at > world_.now())
       planned_.push_back(std::move(fault));
     else if (auto ambush = std::dynamic_pointer_cast<const Ambush>(fault))
-      lay(std::move(ambush));
+      ambush->strike(*this);
   }
   replaced_ = true;
   if (striking_) striking_->cancel();
@@ -56,6 +76,7 @@ void Faults::replace(std::vector<FaultPtr> faults) {
 
 void Faults::end() {
   ended_ = true;
+  over_at_ = std::min(over_at_, world_.now());
   network().heal();
   for (uint32_t n = 1; n <= targets_.exposed(); ++n) {
     machine(n).disk().cancel_failures();
@@ -67,13 +88,17 @@ void Faults::end() {
 
 void Faults::apply(const Fault& fault) {
   if (ended_) return;
-  if (!dynamic_cast<const Ambush*>(&fault)) struck_.push_back(words_of(fault, world_.now()));
+  if (!dynamic_cast<const Ambush*>(&fault)) {
+    struck_.push_back(words_of(fault, world_.now()));
+    over_at_ = std::max(over_at_, world_.now() + fault.duration);
+  }
   if (world_.trace().recording()) world_.trace().record(0, "fault", fault.text());
   fault.strike(*this);
 }
 
 WorldTime Faults::until(const Fault& fault) {
   const WorldTime end = world_.now() + fault.duration;
+  over_at_ = std::max(over_at_, end);
   if (world_.trace().recording()) world_.trace().record_later(end, "over: " + fault.text());
   return end;
 }
@@ -115,7 +140,12 @@ void Faults::strike_from_ambush() {
   for (;;) {
     ambushed_.wait_until([this] { return !sprung_.empty(); });
     for (Sprung& one : std::exchange(sprung_, {}))
-      later(one.delay, [this, attack = std::move(one.attack)] { apply(*attack); });
+      later(one.delay, [this, attack = std::move(one.attack)] {
+        // The attack ends at a round time, so a trigger that comes a little later does not shift all that follows.
+        const auto round = static_cast<WorldTime>(std::bit_floor(static_cast<uint64_t>(attack->duration / 4 + 1)));
+        attack->duration -= (world_.now() + attack->duration) % round;
+        apply(*attack);
+      });
   }
 }
 

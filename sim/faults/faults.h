@@ -1,4 +1,4 @@
-// Lets planned faults strike, and springs ambushes: faults that wait for a server to reach a probe.
+// Lets planned faults strike, and springs ambushes: faults that wait for a server to reach a probe or a gap.
 #pragma once
 
 #include <functional>
@@ -35,6 +35,8 @@ class FaultHost {
   virtual void wipe(uint32_t server, WorldTime down) = 0;
   // False while the page cache hides what the disk has lost without telling.
   virtual bool may_evict(uint32_t) const { return true; }
+  // Whether the server leads others now; true if the system does not tell.
+  virtual bool leads(uint32_t) const { return true; }
 };
 
 // A fault that an ambush ends in.
@@ -66,6 +68,31 @@ class Ambush : public Fault {
   virtual std::string trigger_text() const;  // "election_won has occurred 3 times"
   // For kinds that call draw_attack(): adds what it draws.
   void add_attack(FaultParameters& p);
+  virtual std::span<const Attack> attacks() const;  // from which draw_attack() draws
+};
+
+// An ambush that strikes between two steps of a server: after a write and before its sync, between two renames, after a
+// message has left and before its reply. It needs no probe in the system.
+//
+// Each disk operation, message and probe opens a gap. The kind of the gap is a hash of the fiber's name, the step, the
+// file's name without numbers, and the order of magnitude of the message. An ambush waits for a random hundredth of all
+// kinds. So a kind that occurs once in a run is struck about as often as one that occurs all the time.
+class GapAmbush final : public Ambush {
+ public:
+  bool draw(const FaultDraws& d) override;
+  void strike(Faults& run) const override;
+  void parameters(FaultParameters& p) override;
+  static uint64_t kind_of(std::string_view fiber, const RunTrace::Step& step);
+  bool waits_for(uint64_t kind) const { return kind * (choice_ | 1) < UINT64_MAX / 100; }
+
+  bool on_leader = false;     // strikes only a server that leads
+  bool during_fault = false;  // strikes only while another fault lasts
+
+ private:
+  std::string trigger_text() const override;
+  std::span<const Attack> attacks() const override;
+
+  uint64_t choice_ = 0;  // selects the kinds of gap
 };
 
 // Draws the faults of a run anew, for a branch of the run (sim/run/branching.h) that begins at `now`. Half of the
@@ -94,6 +121,8 @@ class Faults {
   void end();
   // The faults that struck, in words (words.h). Of an ambush, this is the fault in which it ended.
   const std::vector<std::string>& struck() const { return struck_; }
+  // When the faults that have struck so far are all over.
+  WorldTime over_at() const { return over_at_; }
 
   // For faults.
   World& world() { return world_; }
@@ -111,6 +140,7 @@ class Faults {
   // Reports damage that was just done to the server's disk; `what` is empty if there was nothing to damage.
   void damaged(uint32_t server, const std::string& what);
   void lay(std::shared_ptr<const Ambush> ambush) { ambushes_.push_back({ambush, ambush->nth}); }
+  void lay_in_gap(std::shared_ptr<const GapAmbush> ambush) { gap_ambushes_.push_back(std::move(ambush)); }
   // Runs `then` after `delay`, unless faults have ended by then.
   template <class F>
   void later(WorldTime delay, F then) {
@@ -137,10 +167,11 @@ class Faults {
     uint32_t left;
   };
   struct Sprung {
-    FaultPtr attack;
+    std::shared_ptr<Fault> attack;
     WorldTime delay;
   };
   void apply(const Fault& fault);
+  void gap_opens(const RunTrace::Step& step);
   void strike_from_ambush();
 
   World& world_;
@@ -152,7 +183,9 @@ class Faults {
   std::vector<FaultPtr> planned_;
   fiber::Scope* striking_ = nullptr;  // run() goes through the planned faults in it
   bool replaced_ = false;             // planned_ is new, so run() begins with it again
+  WorldTime over_at_ = 0;
   std::vector<Laid> ambushes_;
+  std::vector<std::shared_ptr<const GapAmbush>> gap_ambushes_;
   std::vector<Sprung> sprung_;  // about to strike
   fiber::Condition ambushed_;
 };

@@ -60,6 +60,7 @@ class Shrinker {
 
   bool write_down();
   void fix_ambushes();
+  void judge_less();
   void end_early();
   void begin_late();
   void lower_options(bool by_section);
@@ -168,6 +169,14 @@ void Shrinker::fix_ambushes() {
   ambushes_.clear();
   if (std::ranges::none_of(best_.faults, is_ambush)) return;
   if (attempt([&](Draft& draft) { draft.faults = faults_that_struck(draft, failed_); })) drop_items();
+}
+
+// Checks at the end of a run may bring operations and restarts of their own. They go first, so that the failure does
+// not come to depend on what the case does not list.
+void Shrinker::judge_less() {
+  for (const size_t option : lowerable_options(best_.base.options))
+    if (best_.base.options.table()[option].section == "properties")
+      attempt([&](Draft& draft) { make_benign(draft, option); });
 }
 
 void Shrinker::end_early() {
@@ -383,6 +392,7 @@ void Shrinker::weaken() {
 std::optional<Shrunk> Shrinker::run() {
   const PlanSize from = best_.size();
   if (!write_down()) return {};
+  judge_less();
   end_early();
   begin_late();
   drop_operations([](const ClientOperation& op) { return op.key; });

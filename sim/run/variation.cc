@@ -39,7 +39,9 @@ std::vector<size_t> lowerable_options(const Options& options) {
     const OptionSpec& spec = options.table()[i];
     const bool depends = spec.benign() != 0 && (spec.unit == "ms" || spec.unit == "us" || spec.unit == "ppm");
     const bool is_deadline = spec.section == "properties" && spec.unit == "ms";
-    if (options.at(i) > spec.benign() && !depends && !is_deadline) places.push_back(i);
+    if (spec.spread == Spread::kSeldom ? options.at(i) != spec.benign()
+                                       : options.at(i) > spec.benign() && !depends && !is_deadline)
+      places.push_back(i);
   }
   return places;
 }

@@ -27,8 +27,7 @@ std::vector<std::string> HistoryRecorder::arguments(const PlannedOp& op) const {
     case OpKind::kGet: return {"GET", key};
     case OpKind::kSet: return {"SET", key, value};
     case OpKind::kDel: return {"DEL", key};
-    case OpKind::kCas:
-      return {"CAS", key, last_seen_.size() > op.key && !op.guess ? last_seen_[op.key] : "c0.0", value};
+    case OpKind::kCas: return {"CAS", key, last_seen_.contains(key) && !op.guess ? last_seen_.at(key) : "c0.0", value};
     case OpKind::kIncr: return {"INCRBY", key, std::to_string(op.amount)};
     case OpKind::kAppend: return {"APPEND", key, "+" + tag};
     case OpKind::kSetPx:
@@ -103,10 +102,8 @@ void HistoryRecorder::finish(size_t at, ClientOutcome outcome, std::string reply
                       : outcome == ClientOutcome::kOk ? ", from " + record.server
                                                       : ", last sent to " + record.server));
   if (outcome == ClientOutcome::kOk && record.kind == OpKind::kGet && reply.starts_with('$') && reply[1] != '-') {
-    const size_t key = static_cast<size_t>(std::stoul(record.args[1].substr(1)));
-    if (last_seen_.size() <= key) last_seen_.resize(key + 1, "c0.0");
     const size_t line = reply.find("\r\n") + 2;
-    last_seen_[key] = reply.substr(line, reply.size() - line - 2);
+    last_seen_[record.args[1]] = reply.substr(line, reply.size() - line - 2);
   }
   record.reply = std::move(reply);
 }

@@ -12,6 +12,7 @@
 //   recorder.finish(at, outcome, reply);          // the return
 #pragma once
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -61,7 +62,7 @@ class HistoryRecorder {
   World& world_;
   ClientHistory& log_;
   uint32_t client_;
-  std::vector<std::string> last_seen_;  // by key: the value that GET returned last; CAS expects it
+  std::map<std::string, std::string> last_seen_;  // by key: the value that GET returned last; CAS expects it
 };
 
 }  // namespace mneme::sim

@@ -175,8 +175,8 @@ constexpr FaultKind kAmbushKinds[] = {
     fault_kind<IsolationUntilCheckpoint>(34, {"faults", "isolations_until_checkpoint", "", 0, 1000, 0, 2,
                                               "leaders isolated until another node has completed a checkpoint"}),
     fault_kind<ShardHunt>(
-        37, {"operations", "hunts", "", 0, 1000, 0, 0, "faults on a node of an operation, right after a step of it"}),
-    fault_kind<MetaHunt>(38, {"operations", "meta_hunts", "", 0, 1000, 0, 0,
+        37, {"operations", "hunts", "", 0, 1000, 0, 4, "faults on a node of an operation, right after a step of it"}),
+    fault_kind<MetaHunt>(38, {"operations", "meta_hunts", "", 0, 1000, 0, 2,
                               "faults on the meta group's leader, right after a step of an operation"}),
     kIsolateWithSlowClock,
     kEndIsolation,

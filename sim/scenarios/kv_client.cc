@@ -47,15 +47,24 @@ Result<void> KvClient::run(Env& env) {
   return {};
 }
 
-Result<void> KvClient::read_all(Env& env, int64_t keys, WorldTime deadline, WorldTime each) {
+Result<void> KvClient::read_all(Env& env, const std::set<uint32_t>& keys, WorldTime deadline, WorldTime each) {
   stream_.reset();
   all_in_turn_ = true;
-  for (int64_t key = 0; key < keys; ++key) {
+  for (const uint32_t key : keys) {
     TRY(read_surely(env, fmt::format("k{}", key), deadline));
     deadline = std::max(deadline, world_.now() + each);
   }
   drop();
   return {};
+}
+
+Result<OpRecord> KvClient::perform_at(Env& env, uint32_t node, const PlannedOp& op) {
+  if (!stream_ || node_ != node) TRY(connect(env, node));
+  const size_t record = recorder_.begin(op);
+  std::string reply;
+  if (attempt(env, record, recorder_.record(record).args, reply) != Attempt::kAnswered) drop();
+  recorder_.finish(record, stream_ ? judge(reply) : ClientOutcome::kUnknown, reply);
+  return recorder_.record(record);
 }
 
 // --- Operations
@@ -276,9 +285,14 @@ Result<void> KvClient::read_surely(Env& env, const std::string& key, WorldTime d
 
 Result<void> KvClient::connect(Env& env) {
   const uint64_t nth = ++connections_;
-  const uint64_t when = all_in_turn_ ? 0 : static_cast<uint64_t>(world_.now() / kMillisecond);
+  const uint64_t when = all_in_turn_ ? 0 : attempts_.next(world_.now());
   const uint64_t drawn = Fate::scale(world_.choose(Choice::kClient, number_, when, 1), nodes_);
-  const auto node = static_cast<uint32_t>(all_in_turn_ ? 1 + (drawn + nth) % nodes_ : 1 + drawn);
+  return connect(env, static_cast<uint32_t>(all_in_turn_ ? 1 + (drawn + nth) % nodes_ : 1 + drawn));
+}
+
+Result<void> KvClient::connect(Env& env, uint32_t node) {
+  drop();
+  node_ = node;
   buffer_.clear();
   sent_on_stream_ = 0;
   session_bound_ = false;

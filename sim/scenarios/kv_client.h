@@ -13,6 +13,7 @@
 #pragma once
 
 #include <functional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -42,10 +43,14 @@ class KvClient final : public KvClientProcess {
   Result<void> run(Env& env) override;
   bool finished() const override { return next_ == plan_.operations.size(); }
 
-  // The auditor's process: reads every key with GET, again and again until there is a reply. kTimeout: a key has no
+  // The auditor's process: reads the keys with GET, again and again until there is a reply. kTimeout: a key has no
   // reply at its deadline, which is `deadline` for the first key, and for later keys at least `each` after the previous
   // reply.
-  Result<void> read_all(Env& env, int64_t keys, WorldTime deadline, WorldTime each);
+  Result<void> read_all(Env& env, const std::set<uint32_t>& keys, WorldTime deadline, WorldTime each);
+  // Makes one attempt through this node, and returns its record. Errors: those of connecting.
+  Result<OpRecord> perform_at(Env& env, uint32_t node, const PlannedOp& op);
+  // Closes the connection. The process that has called perform_at() does so before it ends.
+  void drop() { stream_.reset(); }
 
  private:
   struct Connection;
@@ -70,9 +75,9 @@ class KvClient final : public KvClientProcess {
   void finish(const std::vector<size_t>& records, ClientOutcome outcome, std::string reply);
   Attempt attempt(Env& env, size_t record, const std::vector<std::string>& command, std::string& reply);
   Result<void> connect(Env& env);
+  Result<void> connect(Env& env, uint32_t node);
   Result<std::string> read_reply(Env& env, Instant deadline);
   bool open_session(Env& env);
-  void drop() { stream_.reset(); }
 
   World& world_;
   HistoryRecorder recorder_;
@@ -81,11 +86,13 @@ class KvClient final : public KvClientProcess {
   uint32_t nodes_;
   AddressOf address_;
   Duration timeout_;
-  size_t next_ = 0;           // index of the next planned operation
-  uint64_t connections_ = 0;  // made so far
-  bool all_in_turn_ = false;  // connects to one node after another, so that none is missed
+  size_t next_ = 0;                               // index of the next planned operation
+  uint64_t connections_ = 0;                      // made so far
+  TimedCount attempts_{TimedCount::kRarely + 3};  // to connect
+  bool all_in_turn_ = false;                      // connects to one node after another, so that none is missed
 
   std::unique_ptr<env::Stream> stream_;
+  uint32_t node_ = 0;  // to which stream_ leads
   std::string buffer_;
   uint64_t sent_on_stream_ = 0;  // commands written on this connection
   uint64_t session_ = 0;         // id; 0: none is open

@@ -21,12 +21,14 @@ KvCluster::KvCluster(World& world, const Options& options, KvOracle& oracle, KvN
       nodes_(nodes),
       damage_(damage),
       found_(std::move(found)),
+      tuning_(tuning_of(options)),
       servers_(nodes.size()) {}
 
 void KvCluster::make_machines(fiber::Scope& scope) {
   scope_ = &scope;
   for (uint32_t n = 1; n <= nodes_.size(); ++n) {
     MachineOptions machine = server_options(options_, world_.fate(), n);
+    machine.tick_ns = std::max<int64_t>(options_[KvOption::tick] * 1000, 1);
     if (options_[KvOption::idle_clients] > 0)
       machine.max_descriptors =
           limits::kOwnDescriptors + nodes_.size() * limits::kDescriptorsPerNode + kPlacesForClients;
@@ -55,7 +57,9 @@ void KvCluster::make_config(uint32_t n) {
   config.keep_entries = static_cast<uint64_t>(options_[KvOption::keep_entries]);
   config.max_append_bytes = static_cast<size_t>(options_[KvOption::max_append]);
   config.max_inflight_appends = static_cast<size_t>(options_[KvOption::max_inflight]);
-  config.snapshot_chunk_bytes = 4096;
+  config.snapshot_chunk_bytes = static_cast<size_t>(options_[KvOption::snapshot_chunk]);
+  config.max_uncommitted_bytes = static_cast<size_t>(options_[KvOption::uncommitted]);
+  config.usage = &servers_[n - 1].usage;
   config.max_memory_bytes = static_cast<size_t>(options_[KvOption::memory]) * limits::kKiB;
   if (config.max_memory_bytes != 0) {
     // Memory that a process uses beyond its data, in percent. The share differs, so nodes are full at different times.
@@ -96,7 +100,8 @@ void KvCluster::replace(uint32_t n, WorldTime down, bool same_address) {
 void KvCluster::retire(uint32_t n) {
   servers_[n - 1].last_end = "it was removed from the cluster";
   servers_[n - 1].retired = true;
-  const uint64_t pause = world_.fate().between(1, 5000, Choice::kMachine, n, world_.now() / kMillisecond, 2);
+  const uint64_t pause =
+      world_.fate().between(1, 5000, Choice::kMachine, n, TimedCount::window(world_.now(), TimedCount::kRarely), 2);
   crash_for(n, CrashKind::kKill, static_cast<WorldTime>(pause) * kMillisecond);
 }
 
@@ -105,15 +110,31 @@ bool KvCluster::is_removed(uint32_t n) const {
   return node && node->state == shard::NodeState::kRemoved;
 }
 
+bool KvCluster::is_serving(uint32_t n) const {
+  return world_.machine(n).running() && nodes_.id(n) && !is_removed(n) && !damage_.is_wiped(n);
+}
+
+bool KvCluster::leads(uint32_t n) const {
+  return std::ranges::any_of(oracle_.groups(),
+                             [&](GroupId group) { return group != shard::kMetaGroup && nodes_.leader_of(group) == n; });
+}
+
+std::optional<node::Usage> KvCluster::usage(uint32_t n) const {
+  const auto& read = servers_[n - 1].usage;
+  return read ? std::optional(read()) : std::nullopt;
+}
+
 void KvCluster::boot(uint32_t n) {
   Server& server = servers_[n - 1];
   Machine& machine = world_.machine(n);
   if (stopping_ || nodes_.is_off(n) || server.lost || server.held || machine.running()) return;
   oracle_.stopped(nodes_.id(n));
   server.asked = false;
+  server.disk_errors = machine.disk().errors();
   machine.boot(
       *scope_,
-      [&server](Env& env) {
+      [this, &server](Env& own) {
+        Env env{own.scheduler, own.clock, own.network, own.disk, own.random, own.trace, tuning_};
         node::Ending ending(env.scheduler);
         struct Known {
           node::Ending*& place;
@@ -188,7 +209,7 @@ void KvCluster::let_go(uint32_t n) {
 
 void KvCluster::ended(uint32_t n, Result<void> result) {
   Server& server = servers_[n - 1];
-  const Machine& machine = world_.machine(n);
+  Machine& machine = world_.machine(n);
   oracle_.stopped(nodes_.id(n));
   if (result && server.asked) return boot_later(n, server.down);
   if (machine.refused_files() > 0)
@@ -196,11 +217,13 @@ void KvCluster::ended(uint32_t n, Result<void> result) {
                                               result ? "" : result.error().message)});
   const ErrorCode code = result ? ErrorCode::kInvalid : result.error().code;
   server.last_end = result ? "it ended without an error" : result.error().message;
-  if (code == ErrorCode::kIo || code == ErrorCode::kNoSpace) {
-    const uint64_t pause = world_.fate().between(50, 2000, Choice::kMachine, n, world_.now() / kMillisecond, 1);
+  const auto excuse = code == ErrorCode::kCorrupt ? damage_.excuse_for_end(n, server.last_end) : std::nullopt;
+  if (excuse) world_.trace().note(*excuse);
+  if ((code == ErrorCode::kIo || code == ErrorCode::kNoSpace) && machine.disk().errors() > server.disk_errors) {
+    const uint64_t pause =
+        world_.fate().between(50, 2000, Choice::kMachine, n, TimedCount::window(world_.now(), TimedCount::kRarely), 1);
     boot_later(n, static_cast<WorldTime>(pause) * kMillisecond);
-  } else if ((code == ErrorCode::kCorrupt && damage_.may_give_up(n)) ||
-             (code == ErrorCode::kRefused && (damage_.is_wiped(n) || is_removed(n)))) {
+  } else if (excuse || (code == ErrorCode::kRefused && (damage_.is_wiped(n) || is_removed(n)))) {
     server.lost = true;
   } else {
     found_({"node ended", fmt::format("n{}: {}", n, server.last_end)});

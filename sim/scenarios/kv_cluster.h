@@ -1,9 +1,8 @@
 // The store nodes of a kv run: starts and stops their processes, and judges why a node's process ended.
 //
 // A node may end by itself only for the reasons below. Every other end is a finding.
-//   kIo, kNoSpace  its disk failed or is full. The node is started again.
-//   kCorrupt       its files are damaged, and a fault has damaged them. The node is lost for good. A damaged checkpoint
-//                  is a valid reason only if no other machine has a voter of that group; otherwise the node must go on.
+//   kIo, kNoSpace  its disk has given this process such an error. The node is started again.
+//   kCorrupt       KvDamage::excuse_for_end() has a reason. The node is lost for good.
 //   kRefused       its disk was wiped, or the cluster has removed the node. The node is lost for good.
 //
 // Parameters of type uint32_t are machine numbers (kv_nodes.h).
@@ -20,6 +19,7 @@
 #include "sim/faults/faults.h"
 #include "sim/machine.h"
 #include "sim/scenarios/kv_damage.h"
+#include "sim/scenarios/kv_limits.h"
 #include "sim/scenarios/kv_nodes.h"
 #include "sim/scenarios/kv_oracle.h"
 
@@ -58,6 +58,11 @@ class KvCluster final : public FaultHost {
   bool is_retired(uint32_t machine) const { return servers_[machine - 1].retired; }
   // Whether the node runs, and if not, why: "down: <the error with which it ended>".
   std::string state(uint32_t machine) const;
+  // Whether the machine runs a node that belongs to the cluster.
+  bool is_serving(uint32_t machine) const;
+  // The counters of the machine's node; nothing: it does not run.
+  std::optional<node::Usage> usage(uint32_t machine) const;
+  const Tuning& tuning() const { return tuning_; }
 
   // Starts the process of a client, from 1; set by the run.
   std::function<void(uint32_t)> start_client;
@@ -73,6 +78,7 @@ class KvCluster final : public FaultHost {
   bool may_damage(uint32_t machine) const override { return damage_.may_damage(machine); }
   bool may_wipe(uint32_t machine) override { return damage_.founded() && may_damage(machine); }
   bool may_evict(uint32_t machine) const override { return !damage_.has_hidden_loss(machine); }
+  bool leads(uint32_t machine) const override;
   void damaged(uint32_t machine, const std::string& path) override { damage_.damage(machine, path); }
 
   // What a machine runs.
@@ -84,7 +90,9 @@ class KvCluster final : public FaultHost {
     node::Ending* ending = nullptr;  // asks the running process to shut down; null: none runs
     bool asked = false;              // the running process was asked to shut down
     WorldTime down = 0;              // from that shutdown to the next start
-    std::string last_end;            // why its node last ended by itself
+    uint64_t disk_errors = 0;        // DiskState::errors() when the process started
+    std::function<node::Usage()> usage;
+    std::string last_end;  // why its node last ended by itself
   };
   void make_config(uint32_t machine);
   void boot_later(uint32_t machine, WorldTime delay);
@@ -98,6 +106,7 @@ class KvCluster final : public FaultHost {
   KvNodes& nodes_;
   KvDamage& damage_;
   std::function<void(Finding)> found_;
+  const Tuning tuning_;
   std::vector<Server> servers_;
   fiber::Scope* scope_ = nullptr;
   bool stopping_ = false;

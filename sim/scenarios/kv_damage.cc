@@ -12,7 +12,12 @@ constexpr uint64_t kFoundingIdentityBytes = 56;
 }  // namespace
 
 KvDamage::KvDamage(World& world, const Options& options, KvOracle& oracle, const KvNodes& nodes)
-    : world_(world), options_(options), oracle_(oracle), nodes_(nodes), disks_(nodes.size()) {}
+    : world_(world), options_(options), oracle_(oracle), nodes_(nodes), disks_(nodes.size()) {
+  oracle.has_damaged_checkpoint = [this](NodeId node, GroupId group) {
+    const uint32_t n = nodes_.machine_of(node);
+    return n != 0 && has_damaged_checkpoint(n, group);
+  };
+}
 
 bool KvDamage::may_damage(uint32_t n) const {
   if (nodes_.is_off(n)) return false;
@@ -53,9 +58,22 @@ void KvDamage::damage(uint32_t n) {
 
 void KvDamage::damage(uint32_t n, const std::string& path) {
   constexpr std::string_view kCheckpoints = "group-";  // directories; see core/node/replica_manager.cc
-  if (!path.starts_with(kCheckpoints)) return damage(n);
-  disks_[n - 1].damaged_checkpoints.insert(GroupId(std::stoull(path.substr(kCheckpoints.size()))));
-  oracle_.damaged(nodes_.id(n));
+  if (path.empty()) return;                            // the file has no name any more
+  Disk& disk = disks_[n - 1];
+  disk.damaged_files.push_back(path.substr(0, path.find('.')));  // a temporary file loses its suffix later
+  if (path.starts_with("wal/")) {
+    damage(n);
+  } else if (path.starts_with(kCheckpoints)) {
+    disk.damaged_checkpoints.insert(GroupId(std::stoull(path.substr(kCheckpoints.size()))));
+  } else {
+    disk.damaged = true;
+  }
+}
+
+bool KvDamage::has_damaged_checkpoint(uint32_t n, GroupId group) const {
+  const GroupId last_founded(shard::kMetaGroup.value + static_cast<uint64_t>(options_[KvOption::shards]));
+  const std::set<GroupId>& damaged = disks_[n - 1].damaged_checkpoints;
+  return damaged.contains(group) || (!damaged.empty() && group > last_founded && group > *damaged.begin());
 }
 
 void KvDamage::wipe(uint32_t n) {
@@ -70,19 +88,29 @@ void KvDamage::replace_disk(uint32_t n) {
 }
 
 bool KvDamage::is_intact(uint32_t n, GroupId group) const {
-  const GroupId last_founded(shard::kMetaGroup.value + static_cast<uint64_t>(options_[KvOption::shards]));
-  const std::set<GroupId>& damaged = disks_[n - 1].damaged_checkpoints;
-  return !is_damaged(n) && !damaged.contains(group) &&
-         (damaged.empty() || group <= last_founded || group < *damaged.begin());
+  return !is_damaged(n) && !has_damaged_checkpoint(n, group);
 }
 
-bool KvDamage::may_give_up(uint32_t n) const {
-  if (is_damaged(n)) return true;
+std::optional<Probe> KvDamage::excuse_for_end(uint32_t n, std::string_view message) const {
+  const Disk& disk = disks_[n - 1];
   auto is_here = [&](ReplicaId replica) { return nodes_.machine_of(replica.node()) == n; };
-  for (GroupId group : disks_[n - 1].damaged_checkpoints)
-    for (const raft::Configuration& configuration : oracle_.shape().configurations(group))
-      if (std::all_of(configuration.voters.begin(), configuration.voters.end(), is_here)) return true;
-  return false;
+  auto is_only_copy = [&](GroupId group) {
+    return std::ranges::any_of(oracle_.shape().configurations(group), [&](const raft::Configuration& configuration) {
+      return std::ranges::all_of(configuration.voters, is_here);
+    });
+  };
+  auto is_log = [](const std::string& path) { return path.starts_with("wal/"); };
+  for (const std::string& path : disk.damaged_files) {
+    if (!message.contains(path)) continue;
+    if (path == "identity" || (path == "map" && nodes_.id(n) > NodeId(nodes_.founders())))
+      return Probe::excused_damaged_identity;
+    if (path == "map") continue;
+    if (nodes_.founders() == 1 || (is_log(path) ? std::ranges::any_of(oracle_.groups(), is_only_copy)
+                                                : std::ranges::any_of(disk.damaged_checkpoints, is_only_copy)))
+      return Probe::excused_only_copy_damaged;
+    if (is_log(path) && std::ranges::count_if(disk.damaged_files, is_log) > 1) return Probe::excused_log_damaged_twice;
+  }
+  return disk.stray ? std::optional(Probe::excused_stray_write) : std::nullopt;
 }
 
 // --- Hidden losses
@@ -131,7 +159,7 @@ std::map<GroupId, Term> KvDamage::terms(uint32_t n) const {
 
 void KvDamage::begin_hidden_loss(uint32_t n) {
   damage(n);
-  disks_[n - 1].has_hidden_loss = true;
+  disks_[n - 1].has_hidden_loss = disks_[n - 1].stray = true;
   disks_[n - 1].doubted_in = terms(n);
 }
 

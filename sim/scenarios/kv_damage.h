@@ -12,6 +12,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -34,7 +35,7 @@ class KvDamage {
   // that starts for the first time, so the cluster may accept it.
   bool founded() const;
 
-  // Notes that data on the machine's disk is, or may be, damaged for good.
+  // Notes that the machine's log is, or may be, damaged for good.
   void damage(uint32_t machine);
   // The same for the file `path`. If it belongs to a checkpoint, only the replica of that group counts as damaged.
   void damage(uint32_t machine, const std::string& path);
@@ -49,9 +50,13 @@ class KvDamage {
   // Whether the machine's replica of the group has lost nothing: neither its log was damaged nor its checkpoint, nor
   // that of a group from which it may have been split off.
   bool is_intact(uint32_t machine, GroupId group) const;
-  // Whether the node may end with kCorrupt: its log was damaged, or the machine has all voters of a group whose
-  // checkpoint was damaged there.
-  bool may_give_up(uint32_t machine) const;
+  // The exception under which the node may end with kCorrupt and this message; nothing: the node must go on. The
+  // message must name a file that a fault has damaged, and the node must have no way to repair that file:
+  //   excused_damaged_identity   the file `identity`, or the map of a node that joined and so knows no other node
+  //   excused_only_copy_damaged  the log or a checkpoint, and the machine has all voters of a group concerned
+  //   excused_log_damaged_twice  the log, which has two copies of each vote and header, in more than one place
+  //   excused_stray_write        any file, after the disk has silently lost or misplaced writes
+  std::optional<Probe> excuse_for_end(uint32_t machine, std::string_view message) const;
 
   // Whether the limit allows the machine's disk to return to an earlier state now. Always true with the option
   // limit=lifted.
@@ -66,13 +71,17 @@ class KvDamage {
 
  private:
   struct Disk {
-    bool damaged = false;                   // see is_damaged()
-    std::set<GroupId> damaged_checkpoints;  // groups whose checkpoint was damaged
-    bool wiped = false;                     // wipe() was called
+    bool damaged = false;                    // see is_damaged()
+    std::set<GroupId> damaged_checkpoints;   // groups whose checkpoint was damaged
+    std::vector<std::string> damaged_files;  // a path for each fault
+    bool stray = false;                      // writes may have been lost or misplaced
+    bool wiped = false;                      // wipe() was called
     bool has_hidden_loss = false;
     std::map<GroupId, Term> doubted_in;  // the terms of the node's replicas when the hidden loss began
   };
   bool has_first_disk(uint32_t machine) const { return !nodes_.is_replaced(machine) && !is_wiped(machine); }
+  // Also true if a checkpoint was damaged of a group from which this one may have been split off.
+  bool has_damaged_checkpoint(uint32_t machine, GroupId group) const;
   bool has_other_member(uint32_t n) const;
   bool is_dispensable(uint32_t machine) const;
   // Whether a configuration that may be in force has the machine's node as a member.

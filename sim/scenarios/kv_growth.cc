@@ -10,6 +10,7 @@ namespace mneme::sim {
 
 namespace {
 // The most that is applied while a checkpoint is written, or by a node that catches up before a checkpoint begins.
+// With large values it is more: what clients write in ten seconds.
 constexpr uint64_t kWhileWritten = 128 * limits::kKiB;
 // Spans in the log when a checkpoint frees it: one was applied before the checkpoint began, one while it was written,
 // and one before an earlier checkpoint that failed because the disk was full.
@@ -29,8 +30,12 @@ KvGrowth::KvGrowth(const Options& o, uint64_t largest_planned)
   const uint64_t segment = static_cast<uint64_t>(o[KvOption::segment]) * limits::kKiB;
   const uint64_t largest = std::max(
       largest_planned, static_cast<uint64_t>(o[KvOption::value_bytes]) * (o[KvOption::large_values] > 0 ? 100 : 1));
-  span_bytes_ = kSpans * (std::max(static_cast<uint64_t>(o[KvOption::checkpoint]) * limits::kKiB, kWhileWritten) +
-                          kLargestTogether * largest);
+  const auto in_ten_seconds =
+      static_cast<uint64_t>(o[KvOption::operations] * 10'000 / o[WorldOption::duration] * o[KvOption::value_bytes]);
+  span_bytes_ =
+      kSpans *
+      (std::max({static_cast<uint64_t>(o[KvOption::checkpoint]) * limits::kKiB, kWhileWritten, in_ten_seconds}) +
+       kLargestTogether * largest);
   log_bytes_ = span_bytes_ * kLogOverhead + 4 * segment;
   if (o[WorldOption::rarely] > 0) log_bytes_ += span_bytes_ / kLeastEntryBytes / kEarlySegments * segment;
   checkpoint_files_ = 3 + static_cast<uint64_t>(o[KvOption::nodes] + o["joins"]);
@@ -55,9 +60,10 @@ uint64_t KvGrowth::bytes_upto(GroupId group, LogIndex index) const {
 namespace {
 
 std::optional<Finding> beyond(const char* property, uint64_t node, std::string_view what, uint64_t figure,
-                              uint64_t bound) {
+                              uint64_t bound, GroupId group = {}) {
   if (figure <= bound) return std::nullopt;
-  return Finding{property, fmt::format("n{} has {} {}; the bound is {}", node, figure, what, bound)};
+  const std::string of_group = group ? fmt::format(" of group {}", group.value) : "";
+  return Finding{property, fmt::format("n{} has {} {}{}; the bound is {}", node, figure, what, of_group, bound)};
 }
 
 }  // namespace
@@ -70,21 +76,19 @@ std::optional<Finding> KvGrowth::check_log(uint64_t node, uint64_t log_bytes) co
 }
 
 std::optional<Finding> KvGrowth::check(uint64_t node, GroupId group, uint64_t files, const raft::View* replica) const {
-  auto of_group = [&](std::string_view what) { return fmt::format("{} of group {}", what, group.value); };
-  if (auto found = beyond("disk growth", node, of_group("files of checkpoints"), files, checkpoint_files_))
-    return found;
+  if (auto found = beyond("disk growth", node, "files of checkpoints", files, checkpoint_files_, group)) return found;
   if (!replica) return std::nullopt;
   const LogIndex wanted(replica->first.prev().value + keep_entries_);
   if (wanted < replica->applied) {
     const uint64_t bytes = bytes_upto(group, replica->applied) - bytes_upto(group, wanted);
-    if (auto found = beyond("memory growth", node, of_group("bytes of applied entries in memory"), bytes, span_bytes_))
+    if (auto found = beyond("memory growth", node, "bytes of applied entries in memory", bytes, span_bytes_, group))
       return found;
   }
   // An installed snapshot replaces entries, although its record may not be stored yet.
   const LogIndex stored = std::max(replica->persisted, replica->first.prev());
   if (replica->role != raft::Role::kFollower || replica->last <= stored) return std::nullopt;
-  return beyond("queue growth", node, of_group("entries that are not stored yet"), replica->last.value - stored.value,
-                unstored_);
+  return beyond("queue growth", node, "entries that are not stored yet", replica->last.value - stored.value, unstored_,
+                group);
 }
 
 }  // namespace mneme::sim

@@ -91,20 +91,20 @@ class Replace final : public KvFault<> {
 
 constexpr FaultKind kOperationKinds[] = {
     fault_kind<ShardOperation<OperationKind::kSplit>>(
-        39, {"operations", "splits", "", 0, 1000, 0, 0, "splits of a shard, between keys in use"}),
+        39, {"operations", "splits", "", 0, 1000, 0, 3, "splits of a shard, between keys in use"}),
     fault_kind<ShardOperation<OperationKind::kMove>>(
-        40, {"operations", "moves", "", 0, 1000, 0, 0, "replicas moved to another node"}),
+        40, {"operations", "moves", "", 0, 1000, 0, 5, "replicas moved to another node"}),
     fault_kind<ShardOperation<OperationKind::kAdd>>(
-        41, {"operations", "adds", "", 0, 1000, 0, 0, "replicas added to a shard"}),
+        41, {"operations", "adds", "", 0, 1000, 0, 2, "replicas added to a shard"}),
     fault_kind<ShardOperation<OperationKind::kTake>>(
-        42, {"operations", "takes", "", 0, 1000, 0, 0, "surplus replicas removed from a shard"}),
+        42, {"operations", "takes", "", 0, 1000, 0, 3, "surplus replicas removed from a shard"}),
     fault_kind<ShardOperation<OperationKind::kTransfer>>(
-        43, {"operations", "transfers", "", 0, 1000, 0, 0, "transfers of a shard's leadership"}),
-    fault_kind<Drain>(44, {"operations", "drains", "", 0, 1000, 0, 0, "nodes drained for a while"}),
-    fault_kind<Join>(45, {"operations", "joins", "", 0, 8, 0, 0, "additional machines that join"}),
-    fault_kind<Remove>(46, {"operations", "removals", "", 0, 100, 0, 0, "nodes drained and then removed permanently"}),
+        43, {"operations", "transfers", "", 0, 1000, 0, 6, "transfers of a shard's leadership"}),
+    fault_kind<Drain>(44, {"operations", "drains", "", 0, 1000, 0, 1, "nodes drained for a while"}),
+    fault_kind<Join>(45, {"operations", "joins", "", 0, 8, 0, 2, "additional machines that join"}),
+    fault_kind<Remove>(46, {"operations", "removals", "", 0, 100, 0, 1, "nodes drained and then removed permanently"}),
     fault_kind<Replace>(
-        47, {"operations", "replacements", "", 0, 100, 0, 0, "machines that lose their disk and join as new nodes"}),
+        47, {"operations", "replacements", "", 0, 100, 0, 1, "machines that lose their disk and join as new nodes"}),
 };
 
 }  // namespace

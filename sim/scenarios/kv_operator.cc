@@ -154,8 +154,8 @@ bool KvOperator::empty_and_forget(Env& env, NodeId node, NodeId successor) {
 
 std::string KvOperator::ask(Env& env, const std::vector<std::string>& command) {
   for (int attempt = 0; attempt < kAttempts && !ended_; ++attempt) {
-    const auto when = static_cast<uint64_t>(world_.now() / kMillisecond);
-    const uint64_t drawn = world_.choose(Choice::kClient, number_, when, 1);
+    const uint64_t when = TimedCount::window(world_.now(), TimedCount::kRarely + 2);
+    const uint64_t drawn = world_.choose(Choice::kClient, number_, when, static_cast<uint64_t>(attempt));
     auto reply = ask(env, 1 + static_cast<uint32_t>(Fate::scale(drawn, nodes_.size())), command);
     std::string words;
     for (const std::string& word : command) words += (words.empty() ? "" : " ") + word;

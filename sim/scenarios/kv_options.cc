@@ -6,17 +6,64 @@
 
 #include "sim/faults/fault.h"
 #include "sim/scenarios/kv_faults.h"
+#include "sim/scenarios/kv_limits.h"
 
 namespace mneme::sim {
 
 namespace {
 
+using enum Spread;
+
 constexpr OptionSpec kSpecs[] = {
-#define X(section, name, unit, lowest, highest, from, to, what) \
-  {#section, #name, unit, lowest, highest, from, to, what},
+#define X(section, name, ...) {#section, #name, __VA_ARGS__},
     MNEME_KV_OPTIONS(X)
 #undef X
 };
+
+// The store's runs differ more in length than those of other systems: many short ones try many options, and a few long
+// ones build up state.
+constexpr OptionSpec kDuration{
+    "workload",  "duration", "ms",   100,
+    86'400'000,  4000,       40'000, "virtual time until faults end and everything is healed",
+    kMagnitudes, 30'000};
+
+// Swarm testing by whole families. Without crashes, for example, a process lives long enough for a leak to show.
+// Options that the user has set stay as they are.
+void leave_out_families(Options& drawn, const Options& asked, const Fate& fate) {
+  uint64_t family = 0;
+  auto in_percent_of_seeds = [&](uint32_t percent) { return fate.chance(percent * 10'000, Choice::kSwarm, ++family); };
+  auto leave_out = [&](const OptionSpec& spec) {
+    if (!asked.asked(spec.name)) drawn.fix(spec.name, spec.benign());
+  };
+  auto leave_out_section = [&](std::string_view section) {
+    for (size_t i = 0; i < drawn.table().size(); ++i)
+      if (drawn.table()[i].section == section) leave_out(drawn.table()[i]);
+  };
+  for (const std::span<const FaultKind> kinds : {process_faults(), network_faults(), disk_faults()})
+    if (in_percent_of_seeds(15))
+      for (const FaultKind& kind : kinds)
+        if (kind.is_planned()) leave_out(kind.count);
+  if (in_percent_of_seeds(25)) leave_out_section("limits");
+  // The limit of silent rollback is stated for fixed groups.
+  const bool rolls_back =
+      std::ranges::any_of(kv_rollback_kinds(), [&](const FaultKind& kind) { return drawn[kind.count.name] > 0; });
+  if (in_percent_of_seeds(60) || rolls_back || drawn[KvOption::nodes] < 3) leave_out_section("operations");
+}
+
+// Keeps the load between 20 and 300 operations per second. A short run also gets fewer faults; otherwise its cluster
+// would hardly ever be up.
+void fit_to_duration(Options& drawn, const Options& asked, const Fate& fate) {
+  const int64_t ms = std::min(drawn[WorldOption::duration], kDuration.to);
+  if (!asked.asked(KvOption::operations))
+    drawn.fix(KvOption::operations, std::clamp(drawn[KvOption::operations], ms / 50, ms * 3 / 10));
+  if (asked.asked(WorldOption::duration)) return;
+  const int64_t percent = std::min<int64_t>(20 + ms / 300, 100);
+  for (const FaultKind& kind : kv_fault_kinds()) {
+    if (kind.count.section != "faults" || asked.asked(kind.count.name)) continue;
+    const auto rounding = static_cast<int64_t>(fate.between(0, 99, Choice::kSwarm, kind.number, 4));
+    drawn.fix(kind.count.name, (drawn[kind.count.name] * percent + rounding) / 100);
+  }
+}
 
 auto contradiction(std::string why) { return fail(ErrorCode::kInvalid, std::move(why)); }
 
@@ -46,6 +93,8 @@ Result<void> reconcile(Options& drawn, const Options& asked, const Fate& fate) {
   // An odd number of nodes: an even one has no larger minority.
   if (!asked.given(KvOption::nodes) && drawn[KvOption::nodes] < asked.range(KvOption::nodes).to)
     drawn.fix(KvOption::nodes, drawn[KvOption::nodes] | 1);
+  leave_out_families(drawn, asked, fate);
+  fit_to_duration(drawn, asked, fate);
   // A reply waits for a sync on the slowest disk of a majority, and for the sync before it if one is under way.
   const int64_t slowest_sync =
       drawn[WorldOption::sync_latency] * (1 + drawn[WorldOption::sync_spread]) / 1000;  // ms, at least
@@ -108,7 +157,8 @@ std::span<const OptionSpec> specs_of(KvOption) { return kSpecs; }
 
 const OptionTable& kv_option_table() {
   static const OptionTable kTable = [] {
-    OptionTable table({specs_of(KvOption{}), specs_of(WorldOption{})}, reconcile);
+    OptionTable table({specs_of(KvOption{}), kv_limit_specs(), specs_of(WorldOption{})}, reconcile);
+    table.replace(kDuration);
     add_options(table, kv_fault_kinds());
     return table;
   }();

@@ -43,7 +43,7 @@ void KvOracle::started(NodeId node, GroupId id, const raft::Raft& raft, LogIndex
   shape_.in_force(id, raft.memberships().index(), raft.memberships().now());
   if (!violated_) return raft_changed(node, id, raft);
   if (auto wrong = group.cluster.restarted(raft)) return violate(id, "raft invariant", *wrong);
-  if (raft.status().suspect && !damaged_.contains(node.value))
+  if (raft.status().suspect && !damaged_.contains(node.value) && !has_damaged_checkpoint(node, id))
     return violate(id, "raft invariant", fmt::format("n{} is suspect, and nothing damaged its disk", node.value));
   if (applied) compare_digest(node, id, applied, digest);
   raft_changed(node, id, raft);

@@ -75,8 +75,10 @@ class KvOracle final : public replica::Observer {
   // The node's disk has returned to an earlier state without its knowledge, so its former promises no longer count.
   void rolled_back(NodeId node);
 
-  // Data on the node's disk is, or may be, damaged, so its replicas may be suspect from the next start on.
+  // The node's log is, or may be, damaged, so its replicas may be suspect from the next start on.
   void damaged(NodeId node) { damaged_.insert(node.value); }
+  // The only other reason for which a replica may be suspect.
+  std::function<bool(NodeId, GroupId)> has_damaged_checkpoint = [](NodeId, GroupId) { return false; };
 
   // The last view of the node's replica; null: the process has ended, or the replica has not started.
   const raft::View* last_seen(NodeId node, GroupId group) const;

@@ -86,6 +86,7 @@ std::optional<std::string> KvProgress::unsettled() const {
     if (cluster_.is_retired(n) && world_.machine(n).running())
       return fmt::format("n{} was removed from the cluster, but still runs after a restart", n);
   const shard::Map& map = oracle_.shape().map();
+  if (!map.cluster()) return "the meta group has not recorded the founding";
   size_t up = 0;
   for (const auto& [id, node] : map.nodes()) up += node.state == shard::NodeState::kUp && is_alive(id);
   const bool balanced = options_[KvOption::balance] != 0 && up >= map.replication_factor();

@@ -17,6 +17,8 @@
 #include "sim/scenarios/kv_library_client.h"
 #include "sim/scenarios/kv_operator.h"
 #include "sim/scenarios/kv_progress.h"
+#include "sim/scenarios/kv_rest.h"
+#include "sim/scenarios/kv_service.h"
 #include "sim/scenarios/kv_targets.h"
 #include "sim/scenarios/kv_transfer_client.h"
 #include "sim/scenarios/kv_verdict.h"
@@ -25,8 +27,14 @@ namespace mneme::sim {
 
 namespace {
 
-constexpr int64_t kLeastOperations = 1000;
+constexpr uint32_t kFirstKeys = 8;  // that are read as soon as the cluster is healed
 constexpr WorldTime kGrowthInterval = 100 * kMillisecond;
+
+WorldOptions kv_world_options(const Options& options) {
+  WorldOptions world = world_options(options);
+  world.window_bytes = static_cast<size_t>(options[KvOption::send_window]) * limits::kKiB;
+  return world;
+}
 
 // One run: owns the world, its nodes and clients, the faults, and the oracles.
 class KvRun {
@@ -34,7 +42,7 @@ class KvRun {
   KvRun(const Recipe& recipe, const Options& options, Plan plan, const RunHooks& hooks)
       : options_(options),
         hooks_(hooks),
-        world_(recipe.world_seed(), world_options(options), hooks.recorder),
+        world_(recipe.world_seed(), kv_world_options(options), hooks.recorder),
         plan_(std::move(plan)),
         end_(recipe.edits.end),
         oracle_(
@@ -65,6 +73,7 @@ class KvRun {
     oracle_.after_step = [this] {
       if (world_.now() >= growth_due_) look_for_growth();
     };
+    for (uint32_t key = 0; key < kFirstKeys && key < options[KvOption::keys]; ++key) audited_keys_.insert(key);
     auditor_plan_.style = ClientStyle::kPlain;
     if (hooks.begins) hooks.begins(world_, inspector_);
   }
@@ -77,9 +86,14 @@ class KvRun {
   void make_clients();
   void start_client(uint32_t client);
   void main(fiber::Scope& scope);
-  void heal();
+  bool heal();
+  void examine();
+  void end_clients();
+  Result<void> as_auditor(Machine::Program program);
   bool audit(std::string_view after, uint64_t machines = ~uint64_t{0});
-  void settle();
+  bool settle();
+  bool audit_service();
+  bool has_trouble();
   void look_for_growth();
   void look_for_leaks();
   void found(Finding finding);
@@ -102,6 +116,9 @@ class KvRun {
   Brancher brancher_;
   KvGrowth growth_;
   KvTargets targets_;
+  KvService service_{world_, options_};
+  const KvRest rest_{world_, oracle_, nodes_, cluster_};
+  std::set<uint32_t> audited_keys_;
   const KvInspector inspector_{oracle_, nodes_};
   WorldTime growth_due_ = 0;  // world time of the next check
   ClientHistory log_;
@@ -191,8 +208,8 @@ void KvRun::start_client(uint32_t c) {
 }
 
 // Heals the cluster when faults have ended. The cluster must make progress with the machines of
-// KvProgress::quorum_to_heal() alone, and afterwards take back the others.
-void KvRun::heal() {
+// KvProgress::quorum_to_heal() alone, and afterwards take back the others. Returns false if the run is over.
+bool KvRun::heal() {
   const uint64_t first = progress_.quorum_to_heal();
   faults_.end();
   operator_.end();
@@ -206,38 +223,95 @@ void KvRun::heal() {
     cluster_.boot(n);
   }
   world_.trace().record(0, "world", fmt::format("healed: {}", names));
-  // If the run made little progress, clients go on until there are enough operations to check.
-  const WorldTime deadline = world_.now() + options_[WorldOption::heal_timeout] * kMillisecond;
-  const auto enough = static_cast<size_t>(std::min<int64_t>(options_[KvOption::operations] * 5 / 8, kLeastOperations));
-  auto finished = [this] { return std::ranges::all_of(clients_, [](auto& client) { return client->finished(); }); };
-  while (!finding_ && log_.records.size() < enough && !finished() && world_.now() < deadline)
-    world_.sleep_for(10 * kMillisecond);
-  if (first == ~uint64_t{0}) {
-    (void)audit("everything was healed");
-    return;
-  }
-  if (!audit(names + " were healed", first)) return;
+  if (first == ~uint64_t{0}) return audit("everything was healed");
+  if (!audit(names + " were healed", first)) return false;
   world_.trace().record(0, "world", "healed: everything");
   for (uint32_t n = 1; n <= nodes_.size(); ++n) cluster_.let_go(n);
   world_.sleep_for(options_[KvOption::election_timeout] * kMillisecond);
-  if (audit("everything was healed")) settle();
+  return audit("everything was healed");
 }
 
-// Waits until all operations have ended and every shard has its replicas. No new operation begins meanwhile.
-void KvRun::settle() {
-  if (finding_ || !oracle_.shape().map().cluster() || !progress_.must_progress()) return;
+// Lets the clients finish their plans. Then ends every process that is no node, and all that is left of their
+// connections.
+void KvRun::end_clients() {
+  const WorldTime deadline =
+      std::max(world_.now(), plan_.last_operation_at()) + options_[KvOption::client_timeout] * kMillisecond;
+  for (uint32_t c = 1; c <= client_count(); ++c)
+    while (!finding_ && client_machine(c).running() && world_.now() < deadline) world_.sleep_for(50 * kMillisecond);
+  stopping_ = true;
+  for (uint32_t m = nodes_.size() + 1; m <= world_.machine_count(); ++m) world_.machine(m).crash(CrashKind::kKill);
+  world_.sleep_for(kMillisecond);  // until their fibers have ended
+  world_.network().reset_half_open();
+  world_.calm_down();
+}
+
+void KvRun::examine() {
+  end_clients();
+  if (!settle() || !audit_service() || !settle()) return;
+  for (const PlannedClient& client : plan_.clients)
+    for (const PlannedOp& op : client.operations)
+      if (op.kind != OpKind::kGet) audited_keys_.insert(op.key);
+  const bool restarts = options_[KvOption::audit] == static_cast<int64_t>(Audit::kRestart);
+  if (restarts) {
+    world_.trace().record(0, "fault", "power loss of all nodes, for the last audit");
+    for (uint32_t n = 1; n <= nodes_.size(); ++n) cluster_.hold_down(n);
+    world_.sleep_for(kMillisecond);
+    for (uint32_t n = 1; n <= nodes_.size(); ++n) cluster_.let_go(n);
+  }
+  (void)audit(restarts ? "all nodes were restarted" : "the cluster came to rest");
+}
+
+// Waits until all operations have ended, every shard has its replicas, and the cluster is at rest. Returns false if the
+// run is over.
+bool KvRun::settle() {
   const WorldTime timeout = (options_[WorldOption::heal_timeout] + 3 * options_[KvOption::lost_after]) * kMillisecond;
-  const WorldTime deadline = world_.now() + timeout;
-  std::optional<std::string> left;
-  while (!finding_ && (left = progress_.unsettled()) && world_.now() < deadline) world_.sleep_for(100 * kMillisecond);
-  if (!left || finding_) return;
-  found({"settling",
-         fmt::format("{} ms after everything was healed: {}", timeout / kMillisecond, *left),
-         {},
-         progress_.account()});
+  for (const WorldTime deadline = world_.now() + timeout; !finding_; world_.sleep_for(97 * kMillisecond)) {
+    if (!progress_.must_progress()) {
+      world_.trace().note(Probe::excused_majority_damaged);
+      return false;
+    }
+    const std::optional<std::string> work = progress_.unsettled();
+    std::optional<Finding> left = work ? Finding{"settling", *work} : rest_.restless(hooks_.white_box);
+    if (!left) return true;
+    if (world_.now() < deadline) continue;
+    left->summary = fmt::format("{} ms after everything was healed: {}", timeout / kMillisecond, left->summary);
+    left->account = progress_.account();
+    found(std::move(*left));
+  }
+  return false;
 }
 
-// Reads every key once more, one after the other. heal_timeout is the deadline for the first reply; each reply then
+// Runs a process on the auditor's machine, and waits for its end.
+Result<void> KvRun::as_auditor(Machine::Program program) {
+  std::optional<Result<void>> result;
+  client_machine(client_count() + 1).boot(*scope_, std::move(program), [&](Result<void> r) { result = std::move(r); });
+  while (!result) world_.sleep_for(10 * kMillisecond);
+  return *result;
+}
+
+bool KvRun::audit_service() {
+  std::vector<uint32_t> machines;
+  for (uint32_t n = 1; n <= nodes_.size(); ++n)
+    if (cluster_.is_serving(n)) machines.push_back(n);
+  const auto served = as_auditor([&, map = oracle_.shape().map()](Env& env) {
+    auto result = service_.audit(env, *auditor_, machines, map);
+    auditor_->drop();
+    return result;
+  });
+  if (!served) found({"service", served.error().message, {}, progress_.account()});
+  return served.has_value();
+}
+
+// Whether anything gives the cluster a reason to fail its clients now.
+bool KvRun::has_trouble() {
+  if (world_.now() <= faults_.over_at() + options_[KvOption::heartbeat] * kMillisecond) return true;
+  for (uint32_t n = 1; n <= nodes_.size(); ++n)
+    if (!nodes_.is_off(n) && !cluster_.is_serving(n)) return true;
+  const Machine* idle = world_.find_machine("idle");
+  return (idle && idle->running()) || world_.network().is_impaired() || !progress_.must_progress();
+}
+
+// Reads audited_keys_, one after the other. heal_timeout is the deadline for the first reply; each reply then
 // gives the next read enough time for an election. Returns false if the run is over, because the cluster cannot answer.
 //
 // While only `machines` are up, a cluster without an answer may be legitimate: late messages from a machine that is
@@ -247,23 +321,16 @@ bool KvRun::audit(std::string_view after, uint64_t machines) {
   const WorldTime begun = world_.now();
   const WorldTime deadline = begun + options_[WorldOption::heal_timeout] * kMillisecond;
   const WorldTime each = (options_[KvOption::client_timeout] + 4 * options_[KvOption::election_timeout]) * kMillisecond;
-  bool done = false;
-  Result<void> result;
-  client_machine(client_count() + 1)
-      .boot(
-          *scope_, [&](Env& env) { return auditor_->read_all(env, options_[KvOption::keys], deadline, each); },
-          [&](Result<void> r) {
-            result = std::move(r);
-            done = true;
-          });
-  while (!done) world_.sleep_for(10 * kMillisecond);
+  const auto result = as_auditor([&](Env& env) { return auditor_->read_all(env, audited_keys_, deadline, each); });
   if (result) return true;
   // A cluster with too many damaged disks may stop making progress. The run ends here, without a violation.
   if (!progress_.must_progress() && options_[KvOption::regime] == static_cast<int64_t>(Regime::kUnrestricted)) {
+    world_.trace().note(Probe::excused_majority_damaged);
     world_.trace().record(0, "world", "no progress, which is allowed: too many disks are damaged");
     return false;
   }
   if (!progress_.can_progress(machines)) {
+    world_.trace().note(Probe::excused_needed_machine_down);
     world_.trace().record(0, "world", "no progress, which is allowed: the cluster needs a machine that is kept down");
     return true;
   }
@@ -279,6 +346,7 @@ void KvRun::look_for_growth() {
   for (uint32_t n = 1; n <= nodes_.size(); ++n) {
     const DiskState& disk = world_.machine(n).disk();
     if (auto grown = growth_.check_log(n, disk.contents("wal").bytes)) return found(std::move(*grown));
+    if (auto beyond = rest_.beyond_bound(n)) return found(std::move(*beyond));
     for (GroupId group : oracle_.groups()) {
       const uint64_t files = disk.contents(fmt::format("group-{}", group.value)).files;
       if (auto grown = growth_.check(n, group, files, nodes_.last_seen(n, group))) return found(std::move(*grown));
@@ -307,6 +375,9 @@ void KvRun::main(fiber::Scope& scope) {
   make_clients();
   for (uint32_t n = 1; n <= nodes_.size(); ++n) cluster_.boot(n);
   for (uint32_t c = 1; c <= client_count(); ++c) start_client(c);
+  scope.spawn("calm", [this] {
+    for (; !stopping_; world_.sleep_for(options_[KvOption::heartbeat] * kMillisecond)) service_.sample(has_trouble());
+  });
   const WorldTime faults_end = std::min(options_[WorldOption::duration] * kMillisecond, end_);
   auto faults = fiber::with_scope(world_.scheduler(), [&](fiber::Scope& inner) {
     striking_ = &inner;
@@ -315,7 +386,7 @@ void KvRun::main(fiber::Scope& scope) {
   striking_ = nullptr;
   CHECK(faults.has_value());
   cut_ = hooks_.until < faults_end && !finding_;
-  if (!finding_ && !cut_) heal();
+  if (!finding_ && !cut_ && heal() && options_[KvOption::audit] != static_cast<int64_t>(Audit::kReads)) examine();
   if (hooks_.white_box) look_for_growth();
   world_.trace().record(0, "world", "the run ends");
   stopping_ = true;
@@ -331,6 +402,7 @@ RunResult KvRun::run() {
     CHECK(ended.has_value());
   });
   look_for_leaks();
+  if (!finding_) finding_ = service_.judge_calm(log_.records);
   RunResult result;
   for (const OpRecord& record : log_.records) {
     ++result.operations;

@@ -9,11 +9,14 @@
 namespace mneme::sim {
 
 KvTargets::KvTargets(World& world, const KvNodes& nodes, Duration election_timeout)
-    : world_(world), nodes_(nodes), election_timeout_(election_timeout) {
+    : world_(world),
+      nodes_(nodes),
+      election_timeout_(election_timeout),
+      last_(nodes.size() + 1, std::vector<Read>(nodes.size() + 1)) {
   world_.network().after_read = [this](uint32_t reader, uint32_t writer) {
     if (std::max(reader, writer) > nodes_.size()) return;
     const Machine& machine = world_.machine(reader);
-    last_[{reader, writer}] = {machine.boots(), machine.monotonic()};
+    last_[reader][writer] = {machine.boots(), machine.monotonic()};
     if (const NodeId node = nodes_.id(writer)) home_[node] = writer;
   };
 }
@@ -40,11 +43,11 @@ std::optional<std::string> KvTargets::check(NodeId leader, NodeId target) const 
   if (reader == 0) return {};
   const Machine& machine = world_.machine(reader);
   const auto home = home_.find(target);
-  const auto last = last_.find({reader, home == home_.end() ? 0 : home->second});
-  if (last == last_.end() || last->second.boots != machine.boots())
+  const Read& last = last_[reader][home == home_.end() ? 0 : home->second];
+  if (last.boots != machine.boots())
     return fmt::format("n{} begins an operation with the target n{}, from which it has never heard", leader.value,
                        target.value);
-  const Duration silence = machine.monotonic() - last->second.at;
+  const Duration silence = machine.monotonic() - last.at;
   if (silence <= election_timeout_) return {};
   return fmt::format("n{} begins an operation with the target n{}, which has been silent for {} ms", leader.value,
                      target.value, silence / 1ms);

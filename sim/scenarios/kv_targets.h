@@ -34,7 +34,7 @@ class KvTargets {
   World& world_;
   const KvNodes& nodes_;
   Duration election_timeout_;
-  std::map<std::pair<uint32_t, uint32_t>, Read> last_;  // by (reader, writer), both machines
+  std::vector<std::vector<Read>> last_;  // by reader and writer, both machines
   // The machine on which each node was last. A node's bytes may still arrive when its machine runs another node.
   std::map<NodeId, uint32_t> home_;
 };

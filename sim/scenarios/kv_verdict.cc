@@ -100,9 +100,9 @@ void judge(const ClientHistory& log, KvOracle& oracle, const KvNodes& nodes, std
     if (hooks.recorder && !finding->operations.empty()) add_possible_values(log, *finding, result);
     return;
   }
-  if (finding && finding->property != "liveness" && finding->property != "node ended" && finding->property != "leak" &&
-      finding->property != "conservation")
-    return;
+  constexpr std::string_view kSeenFromOutside[] = {"liveness", "node ended", "leak",       "conservation",
+                                                   "service",  "resources",  "descriptors"};
+  if (finding && std::ranges::count(kSeenFromOutside, finding->property) == 0) return;
   if (!hooks.black_box) return;
   std::vector<check::OpId> ids;
   check::History history = to_history(log.records, &ids);

@@ -47,7 +47,8 @@ PlannedOp draw_operation(const Fate& fate, const Options& options, uint64_t clie
                                                                          : 0;
   op.by_wall = op.kind == OpKind::kSetPx && between(0, 3, 10) == 0;
   const bool large = static_cast<int64_t>(between(0, 999'999, 6)) < options[KvOption::large_values];
-  op.padding = static_cast<uint32_t>(options[KvOption::value_bytes] * (large ? 100 : 1));
+  const auto least = static_cast<uint64_t>(options[KvOption::value_bytes]);
+  op.padding = static_cast<uint32_t>(large ? between(least, 100 * least, 11) : least);
   op.guess = between(0, 3, 7) == 0;
   return op;
 }
@@ -56,9 +57,10 @@ PlannedOp draw_operation(const Fate& fate, const Options& options, uint64_t clie
 // keep their times.
 std::vector<PlannedOp> draw_operations(const Fate& fate, const Options& options, uint32_t client, bool grouped,
                                        uint64_t count) {
-  constexpr WorldTime kAfterFaults = 2000 * kMillisecond;  // the clients go on while the cluster recovers
+  constexpr WorldTime kAfterFaults = 1000 * kMillisecond;  // the clients go on while the cluster recovers
   const uint64_t mean_pause =
-      static_cast<uint64_t>(options[WorldOption::duration] * kMillisecond + kAfterFaults) / count;
+      static_cast<uint64_t>((options[WorldOption::duration] + options[KvOption::calm]) * kMillisecond + kAfterFaults) /
+      count;
   std::vector<PlannedOp> operations;
   WorldTime at = 0;
   for (uint32_t nth = 0; nth < count;) {
@@ -76,6 +78,10 @@ std::vector<PlannedOp> draw_operations(const Fate& fate, const Options& options,
       operations.back().group = group;
     }
   }
+  // All clients end at about the same time, however few operations they have.
+  const auto end = static_cast<WorldTime>(mean_pause * count);
+  if (at > end)
+    for (PlannedOp& op : operations) op.at = static_cast<WorldTime>(static_cast<__int128>(op.at) * end / at);
   return operations;
 }
 
@@ -145,6 +151,13 @@ uint64_t Plan::largest_value() const {
   for (const PlannedClient& client : clients)
     for (const PlannedOp& op : client.operations) largest = std::max(largest, op.padding);
   return largest;
+}
+
+WorldTime Plan::last_operation_at() const {
+  WorldTime last = 0;
+  for (const PlannedClient& client : clients)
+    if (!client.operations.empty()) last = std::max(last, client.operations.back().at);
+  return last;
 }
 
 FaultTargets fault_targets(const Options& options, uint64_t damageable) {

@@ -58,6 +58,7 @@ struct Plan {
   uint64_t damageable = 0;
 
   uint64_t largest_value() const;  // in bytes
+  WorldTime last_operation_at() const;
 };
 
 // For people: "c3 SET k1 c3.17". `client` is numbered from 1.

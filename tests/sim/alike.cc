@@ -73,6 +73,7 @@ int main(int argc, char** argv) {
   std::map<std::string, std::vector<double>> by_kind;
   for (uint64_t seed = std::strtoull(argv[1], nullptr, 10); seed <= std::strtoull(argv[2], nullptr, 10); ++seed) {
     Recipe recipe = kv_recipe(seed);
+    recipe.options.fix(KvOption::audit, 0);  // as in shrinking; the audit's operations have no planned times
     const Fate fate(seed);
     const auto options = recipe.options.expand(fate);
     CHECK(options.has_value());

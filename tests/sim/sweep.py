@@ -3,8 +3,9 @@
 
 usage: sweep.py MNEME [--total 1000] [--first 1] [--scenarios kv,storm] [--probes FILE] [--out DIR]
 
-A quarter of the seeds goes to the default scenario, the rest evenly to the others. Exit code 1: a seed failed, was
-inconclusive or gave two different runs, or no run reached a probe of the file (one name per line).
+A quarter of the seeds goes to the default scenario, and the rest evenly to the others, except that `soak` gets a fifth
+of a share. No two scenarios get the same seed, because they would draw the same options. Exit code 1: a seed failed, was
+inconclusive or gave two different runs; no run reached a probe of the file; or too many runs needed an exception.
 """
 import argparse
 import json
@@ -20,7 +21,7 @@ def arguments():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", 1)[0])
     parser.add_argument("mneme")
     parser.add_argument("--total", type=int, default=1000, help="number of seeds in all scenarios together")
-    parser.add_argument("--first", type=int, default=1, help="the first seed of each scenario")
+    parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--scenarios", default="", help="names, comma-separated; default: all of the simulated store")
     parser.add_argument("--probes", default=os.path.join(HERE, "mandatory_probes.txt"))
     parser.add_argument("--out", default="cases", help="directory for case files")
@@ -33,23 +34,30 @@ def names_of_scenarios(mneme):
 
 
 def probes_of(path):
+    """Returns the mandatory probes, and for each exception of an oracle the percentage of runs that may use it."""
     with open(path, encoding="utf-8") as file:
-        lines = (line.split("#")[0].strip() for line in file)
-        return [line for line in lines if line]
+        lines = [words for line in file if (words := line.split("#")[0].split())]
+    return [words[0] for words in lines if len(words) == 1], {words[0]: int(words[3]) for words in lines if words[1:]}
+
+
+def seeds_of(names, total):
+    """Returns the number of seeds for each scenario."""
+    weights = [1 if name == "soak" else 5 for name in names[1:]]
+    others = [max(1, total * 3 * weight // (4 * sum(weights))) for weight in weights]
+    return [max(1, total - sum(others)), *others]
 
 
 def main():
     flags = arguments()
     names = flags.scenarios.split(",") if flags.scenarios else names_of_scenarios(flags.mneme)
-    default = max(1, flags.total // 4) if len(names) > 1 else flags.total
-    others = max(1, (flags.total - default) // max(1, len(names) - 1))
+    first = flags.first
     reached, passed, wrong = {}, 0, False
     begin = time.monotonic()
     print(f"{'scenario':<16} {'seeds':>6} {'passed':>6} {'operations':>11} {'unknown':>8} {'faults':>8} "
           f"{'CPU s':>6}  trace hash", flush=True)
-    for i, name in enumerate(names):
-        count = default if i == 0 else others
-        seeds = f"{flags.first}..{flags.first + count - 1}"
+    for name, count in zip(names, seeds_of(names, flags.total)):
+        seeds = f"{first}..{first + count - 1}"
+        first += count
         # Its stderr, with progress and the first events that differ, goes to the terminal.
         run = subprocess.run([flags.mneme, "sim", name, "--seeds", seeds, "--verify", "--keep-going", "--json", "--out",
                               os.path.join(flags.out, name)], stdout=subprocess.PIPE, text=True)
@@ -69,7 +77,7 @@ def main():
         for probe, times in result["sometimes"].items():
             reached[probe] = reached.get(probe, 0) + times
     print(f"{passed} seeds passed in {time.monotonic() - begin:.0f} s")
-    mandatory = probes_of(flags.probes)
+    mandatory, exceptions = probes_of(flags.probes)
     unknown = [probe for probe in mandatory if probe not in reached]
     missing = [probe for probe in mandatory if reached.get(probe) == 0]
     for probe in unknown:
@@ -78,6 +86,11 @@ def main():
         print(f"of {len(mandatory)} mandatory probes, these were never reached: {', '.join(missing)}")
     else:
         print(f"all {len(mandatory)} mandatory probes were reached")
+    for exception, most in exceptions.items():
+        share = 100 * reached[exception] / (first - flags.first)
+        too_often = share > most and not flags.scenarios  # the bounds are those of all scenarios together
+        print(f"{exception:<30} {share:>4.1f} % of the runs, {'MORE THAN' if too_often else 'at most'} {most} %")
+        wrong |= too_often
     return 1 if wrong or unknown or missing else 0
 
 

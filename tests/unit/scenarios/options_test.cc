@@ -162,3 +162,20 @@ TEST_CASE("nodes of a cluster above link_all_up_to connect only to those that th
   CHECK(hash_with("16") == hash_with("9"));
   CHECK(hash_with("16") != hash_with("8"));
 }
+
+TEST_CASE("sizes spread over orders of magnitude, and a limit is small in some seeds and real in the others",
+          "[scenarios]") {
+  std::multiset<size_t> digits_of_keys;
+  int small_queues = 0;
+  for (uint64_t seed = 1; seed <= 300; ++seed) {
+    const Options options = *KvOptions().expand(Fate(seed));
+    digits_of_keys.insert(std::to_string(options[KvOption::keys]).size());
+    if (options["peer_queue_bytes"] <= 65536)
+      ++small_queues;
+    else
+      CHECK(options["peer_queue_bytes"] == 32 << 20);
+  }
+  for (size_t digits = 1; digits <= 4; ++digits) CHECK(digits_of_keys.count(digits) >= 15);
+  CHECK(small_queues > 30);
+  CHECK(small_queues < 90);
+}

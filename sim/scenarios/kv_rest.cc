@@ -1,0 +1,95 @@
+#include "sim/scenarios/kv_rest.h"
+
+#include <fmt/format.h>
+
+#include "core/replica/replica.h"
+#include "sim/network.h"
+
+namespace mneme::sim {
+
+namespace {
+
+constexpr size_t kOwnFiles = 2;    // the current segment of the log and the next one
+constexpr size_t kOwnFibers = 22;  // that Node::run() starts, and a few to spare
+
+struct Amount {
+  std::string_view what;
+  size_t value;
+  size_t bound = 0;
+};
+
+std::optional<Finding> first_beyond(uint32_t machine, std::string_view when, std::initializer_list<Amount> amounts) {
+  for (const auto& [what, value, bound] : amounts)
+    if (value > bound)
+      return Finding{"resources", fmt::format("n{} has {} {}; the bound{} is {}", machine, value, what, when, bound)};
+  return {};
+}
+
+}  // namespace
+
+std::optional<Finding> KvRest::beyond_bound(uint32_t n) const {
+  const auto usage = cluster_.usage(n);
+  if (!usage) return {};
+  const Tuning& tuning = cluster_.tuning();
+  // A queue takes one more item as long as it is not beyond its bound.
+  return first_beyond(
+      n, "",
+      {{"bytes of unfinished requests", usage->buffered_bytes, limits::kMaxBufferedBytes},
+       {"bytes of unsent replies", usage->unsent_bytes, tuning.all_unsent_bytes + limits::kMaxReplyBytes},
+       {"bytes in the queue to a peer", usage->peer_queue_bytes, tuning.peer_queue_bytes + limits::kMaxPeerFrameBytes},
+       {"connections without a proof", usage->unproven_peers, tuning.unproven_peers},
+       {"forwarded requests in service", usage->forwards_served, tuning.forwards}});
+}
+
+std::optional<Finding> KvRest::holds_resources(uint32_t n) const {
+  const auto usage = cluster_.usage(n);
+  if (!usage) return {};
+  const size_t streams = world_.network().open_streams(n);
+  const size_t peers = oracle_.shape().map().nodes().size() - 1;
+  return first_beyond(n, " at rest",
+                      {{"clients", usage->clients},
+                       {"bytes of unfinished requests", usage->buffered_bytes},
+                       {"bytes of unsent replies", usage->unsent_bytes},
+                       {"connections without a proof", usage->unproven_peers},
+                       {"bytes in the queue to a peer", usage->peer_queue_bytes},
+                       {"forwarded requests in service", usage->forwards_served},
+                       {"forwarded requests without an outcome", usage->forwards_waiting},
+                       {"snapshot transfers", usage->snapshots},
+                       {"open files", world_.machine(n).process()->disk->open_files(), kOwnFiles},
+                       {"connections", streams, 2 * peers},
+                       {"fibers", world_.scheduler().fibers_of(n), kOwnFibers + peers + streams}});
+}
+
+std::optional<Finding> KvRest::lags(GroupId group) const {
+  auto finding = [&](std::string summary) {
+    return Finding{.property = "convergence", .summary = std::move(summary), .group = group};
+  };
+  const uint32_t leader = nodes_.leader_of(group);
+  if (leader == 0) return finding(fmt::format("group {} has no leader", group.value));
+  const LogIndex last = nodes_.last_seen(leader, group)->last;
+  for (const ReplicaId member : oracle_.shape().configurations(group).front().members()) {
+    const uint32_t n = nodes_.machine_of(member.node());
+    if (n == 0 || !cluster_.is_serving(n)) continue;
+    const raft::View* seen = nodes_.last_seen(n, group);
+    if (!seen) return finding(fmt::format("n{} is a member of group {} but has no replica", n, group.value));
+    if (seen->applied != last)
+      return finding(fmt::format("n{} has applied group {} up to {}, but the leader's log ends at {}", n, group.value,
+                                 seen->applied.value, last.value));
+    if (seen->suspect) return finding(fmt::format("n{}'s replica of group {} is still suspect", n, group.value));
+    for (const auto& replica : oracle_.replicas_on(member.node()))
+      if (replica->group() == group && (replica->checkpointer().is_due() || replica->checkpointer().is_pinned()))
+        return finding(fmt::format("n{} does not take the checkpoint of group {} that is due", n, group.value));
+  }
+  return {};
+}
+
+std::optional<Finding> KvRest::restless(bool replicas) const {
+  if (replicas)
+    for (const GroupId group : oracle_.groups())
+      if (auto finding = lags(group)) return finding;
+  for (uint32_t n = 1; n <= nodes_.size(); ++n)
+    if (auto finding = holds_resources(n)) return finding;
+  return {};
+}
+
+}  // namespace mneme::sim

@@ -1,0 +1,39 @@
+// Checks the resources of the nodes of a kv run, and the state in which a healed cluster comes to rest.
+//
+//   resources    At all times each counter of node::Usage is within its bound. At rest all are 0, and a node has no
+//                more files, connections and fibers than it needs for itself and its peers.
+//   convergence  At rest every replica on a running node has applied its leader's whole log, is not suspect, and has
+//                no checkpoint left to take. The oracle has compared their digests at that index.
+//
+// Checks cause no events, so they do not change a run.
+#pragma once
+
+#include <optional>
+
+#include "sim/scenarios/kv_cluster.h"
+
+namespace mneme::sim {
+
+class KvRest {
+ public:
+  // All references outlive this object.
+  KvRest(World& world, const KvOracle& oracle, const KvNodes& nodes, const KvCluster& cluster)
+      : world_(world), oracle_(oracle), nodes_(nodes), cluster_(cluster) {}
+
+  // The first counter of the machine's node that is beyond its bound.
+  std::optional<Finding> beyond_bound(uint32_t machine) const;
+  // The first reason why the cluster is not at rest. Only while no client is connected. `replicas`: look at the
+  // replicas, too, and not only at what a node's operator can see.
+  std::optional<Finding> restless(bool replicas) const;
+
+ private:
+  std::optional<Finding> holds_resources(uint32_t machine) const;
+  std::optional<Finding> lags(GroupId group) const;
+
+  World& world_;
+  const KvOracle& oracle_;
+  const KvNodes& nodes_;
+  const KvCluster& cluster_;
+};
+
+}  // namespace mneme::sim
