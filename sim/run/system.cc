@@ -64,6 +64,7 @@ class SystemRun final : public Builder, private FaultHost {
   }
   void may_damage(int64_t count) override { damaged_disks_ = count; }
   void violated(std::string property, std::string summary) override { found(std::move(property), std::move(summary)); }
+  void at_rest(std::function<Verdict()> condition) override { at_rest_.push_back(std::move(condition)); }
   WorldTime faults_end() const override { return std::min(duration(), recipe_.edits.end); }
   const World& world() const override { return world_; }
   Machine& own_machine() override { return world_.machine(world_.scheduler().current().actor()); }
@@ -109,6 +110,7 @@ class SystemRun final : public Builder, private FaultHost {
   void boot_client(size_t i);
   void server_ended(uint32_t server, const Result<void>& result);
   void wait_for_clients();
+  void wait_for_rest();
   void found(std::string property, std::string summary) {
     if (finding_) return;
     world_.trace().record(0, "verdict", property + ": " + summary);
@@ -139,6 +141,7 @@ class SystemRun final : public Builder, private FaultHost {
   World world_;
   std::vector<Process> servers_;
   std::vector<Process> clients_;
+  std::vector<std::function<Verdict()>> at_rest_;
   int64_t damaged_disks_ = 0;
   fiber::Scope* scope_ = nullptr;
   bool stopping_ = false;         // nothing is booted any more
@@ -187,6 +190,19 @@ void SystemRun::wait_for_clients() {
   }
 }
 
+void SystemRun::wait_for_rest() {
+  const WorldTime timeout = options_[WorldOption::heal_timeout] * kMillisecond;
+  for (const WorldTime deadline = world_.now() + timeout; !finding_; world_.sleep_for(10 * kMillisecond)) {
+    Verdict verdict;
+    for (const auto& condition : at_rest_)
+      if (verdict.verdict == RunVerdict::kPassed) verdict = condition();
+    if (verdict.verdict == RunVerdict::kPassed) return;
+    if (world_.now() >= deadline)
+      found(verdict.property,
+            fmt::format("{} after the last client ended: {}", format_seconds(timeout), verdict.summary));
+  }
+}
+
 void SystemRun::main(fiber::Scope& scope, const std::vector<FaultPtr>& faults) {
   scope_ = &scope;
   for (uint32_t n = 1; n <= servers_.size(); ++n) {
@@ -204,6 +220,7 @@ void SystemRun::main(fiber::Scope& scope, const std::vector<FaultPtr>& faults) {
     for (uint32_t n = 1; n <= servers_.size(); ++n) boot(n);
     world_.trace().record(0, "world", "healed: everything");
     wait_for_clients();
+    wait_for_rest();
   }
   world_.trace().record(0, "world", "the run ends");
   stopping_ = true;

@@ -80,6 +80,9 @@ class Builder {
   virtual void may_damage(int64_t count) = 0;
   // Reports that the system is wrong, from any program. Only the first report counts.
   virtual void violated(std::string property, std::string summary) = 0;
+  // Adds a condition for the system at rest. Once all clients have ended, the servers run on until all conditions hold
+  // at the same time. A condition that does not hold after `heal_timeout` is the verdict. sim/run/oracles.h has some.
+  virtual void at_rest(std::function<Verdict()> condition) = 0;
   // The world's time, for the calls and returns of a history: one clock for all machines.
   virtual const World& world() const = 0;
   // The machine of the calling program.
