@@ -68,6 +68,7 @@ add_test(NAME same_everywhere
 add_test(NAME sim_sweep COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/sweep.py $<TARGET_FILE:mneme> --total 1000
                                 --out /tmp/mneme-test-cases)
 add_test(NAME mutants_apply COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/mutants/apply.py)
+add_test(NAME mutants_mechanical COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/mutants/mutations_test.py)
 add_test(NAME sim_scenario_files
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/scenario_files.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_seed_parts COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/seed_parts.py $<TARGET_FILE:mneme>)

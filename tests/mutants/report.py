@@ -201,6 +201,8 @@ def document(results, control, pending):
     missed = [(result["id"], result["needs"] or "not known yet") for result in whole if not result["caught"]]
     if missed:
         parts += ["## Missed\n", markdown_table(("id", "what catching it needs"), missed)]
+    if (mechanical := Path(__file__).parent / "mechanical.md").exists():
+        parts.append(mechanical.read_text())
     parts += shrunk_of(whole)
     parts += ways_of(whole)
     parts += ["## Not planted\n",

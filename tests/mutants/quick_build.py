@@ -1,0 +1,114 @@
+#!/usr/bin/env python3
+"""Builds a mneme in which a few .cc files of core are replaced, in a few CPU seconds. Never changes the work tree.
+
+usage: quick_build.py OUTPUT PATCH...     for patches that change only .cc files of core
+
+Only the replaced files are compiled, with -O1 and precompiled system headers. They are linked before the objects of
+build/release, and the linker takes the first definition of each function. The release build inlines functions across
+the files of a library, which would bypass the replacement. So the library is compiled once more with -fPIC, where GCC
+must assume that any function may be replaced. These objects are kept in build/mutants/quick.
+"""
+import hashlib
+import json
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from hunt import ROOT, SCRATCH, Broken, say
+
+RELEASE = ROOT / "build" / "release"
+QUICK = SCRATCH / "quick"
+SYSTEM_HEADERS = ("algorithm array chrono deque expected functional map memory optional set span string unordered_map "
+                  "variant vector fmt/format.h").split()
+
+
+class DoesNotCompile(Broken):
+    pass
+
+
+def run(line, cwd=RELEASE, error=Broken):
+    done = subprocess.run(line, cwd=cwd, capture_output=True, text=True)
+    if done.returncode != 0:
+        raise error(f"{shlex.join(map(str, line))}\n{(done.stdout + done.stderr).strip()[-2000:]}")
+    return done.stdout
+
+
+class Builder:
+    """Brings build/release up to date. Neither that build nor the sources may change while a Builder is in use."""
+
+    def __init__(self):
+        if not (RELEASE / "build.ninja").exists():
+            run(["cmake", "--preset", "release"], ROOT)
+        run(["ninja", "mneme"])
+        QUICK.mkdir(parents=True, exist_ok=True)
+        self.control = RELEASE / "mneme"
+        self.units = json.loads((RELEASE / "compile_commands.json").read_text())
+        self.link = shlex.split(run(["ninja", "-t", "commands", "-s", "mneme"]).split("&&")[1])
+        self.cache = ["ccache"] if shutil.which("ccache") else []
+        self.header = QUICK / "system.h"
+        includes = "".join(f"#include <{name}>\n" for name in SYSTEM_HEADERS)
+        if not self.header.with_suffix(".h.gch").exists() or self.header.read_text() != includes:
+            self.header.write_text(includes)
+            run([*self.units_of("raft")[0][0], "-O1", "-x", "c++-header", self.header])
+
+    def units_of(self, folder):
+        """Returns for each object of the library in core/`folder`: the compiler with its flags, object, source."""
+        lines = [shlex.split(unit["command"]) for unit in self.units if f"/mneme_{folder}.dir/" in unit["command"]]
+        return [([*line[:line.index("-o")], "-w", "-g0"], RELEASE / line[-3], line[-1]) for line in lines]
+
+    def replaceable(self, folder):
+        """Returns the objects of the library in a form in which each function can be replaced."""
+        objects = []
+        for compiler, released, source in self.units_of(folder):
+            kept = QUICK / f"{folder}-{hashlib.sha256(released.read_bytes()).hexdigest()[:16]}.o"
+            if not kept.exists():
+                say(f"compiling core/{folder} for mutants")
+                run([*self.cache, *compiler, "-O2", "-fPIC", "-fsemantic-interposition", "-c", source, "-o",
+                     kept.with_suffix(".part")])
+                kept.with_suffix(".part").rename(kept)
+            objects.append(kept)
+        return objects
+
+    def build(self, texts, output):
+        """`texts`: the new text of each file, by its path such as "core/raft/log.cc". May raise DoesNotCompile."""
+        with tempfile.TemporaryDirectory(dir=QUICK) as scratch:
+            objects = []
+            for name, text in texts.items():
+                source = Path(scratch) / name
+                source.parent.mkdir(parents=True, exist_ok=True)
+                source.write_text(text)
+                objects.append(source.with_suffix(".o"))
+                compiler = self.units_of(source.parent.name)[0][0]
+                run([*compiler, "-O1", "-include", self.header, "-c", source, "-o", objects[-1]], error=DoesNotCompile)
+            for folder in sorted({Path(name).parent.name for name in texts}):
+                objects += self.replaceable(folder)
+            rest = self.link[1:]
+            rest[rest.index("-o") + 1] = output
+            run([self.link[0], "-Wl,--allow-multiple-definition", *objects, *rest])
+
+
+def patched(patches):
+    """Returns the texts of the files that the patches change, by path."""
+    names = sorted({name for patch in patches for name in re.findall(r"^\+\+\+ b/(\S+)", patch.read_text(), re.M)})
+    with tempfile.TemporaryDirectory() as scratch:
+        for name in names:
+            if not re.fullmatch(r"core/\w+/\w+\.cc", name):
+                raise Broken(f"{name} is no .cc file of core; use script/mutants --patch")
+            (Path(scratch) / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / name, Path(scratch) / name)
+        for patch in patches:
+            run(["git", "apply", "-C1", patch.resolve()], scratch)
+        return {name: (Path(scratch) / name).read_text() for name in names}
+
+
+if __name__ == "__main__":
+    if len(sys.argv) < 3:
+        sys.exit(__doc__)
+    try:
+        Builder().build(patched([Path(name) for name in sys.argv[2:]]), Path(sys.argv[1]).resolve())
+    except (Broken, OSError) as error:
+        sys.exit(f"quick_build: {error}")
