@@ -11,6 +11,7 @@
 #include "core/kv/batch.h"
 #include "core/kv/shard_state.h"
 #include "core/raft/raft.h"
+#include "core/replica/raft_observer.h"
 
 namespace mneme::replica {
 
@@ -28,6 +29,11 @@ class Observer {
                        uint64_t /*digest*/) {}
   // The same replica again, for observers that look at it later.
   virtual void opened(const std::weak_ptr<const Replica>& /*replica*/) {}
+  // Follows started(). Returns an observer for each step of the replica's Raft, or null. `raft` outlives that observer.
+  virtual std::unique_ptr<RaftObserver> observe_raft(GroupId /*group*/, const raft::Config& /*config*/,
+                                                     const raft::Raft& /*raft*/) {
+    return nullptr;
+  }
   // The replica's Raft may have changed, by any number of steps.
   virtual void raft_changed(NodeId /*node*/, GroupId /*group*/, const raft::Raft& /*raft*/) {}
   // The replica applied an entry. `digest`: of the state afterwards.

@@ -114,12 +114,14 @@ Replica::Replica(const Shared& shared, ReplicaConfig config, const raft::Durable
   if (!observer_) return;
   observer_->started(config_.raft.id.node(), config_.group, raft_, machine().applied(), machine().digest());
   observer_->shard_changed(config_.raft.id.node(), config_.group, machine().applied(), machine().shard());
+  raft_observer_ = observer_->observe_raft(config_.group, config_.raft, raft_);
 }
 
 Replica::~Replica() { replica_scheduler_.forget(*this); }
 
 void Replica::retire() {
   if (std::exchange(retired_, true)) return;
+  raft_observer_.reset();
   replica_scheduler_.forget(*this);
   if (tick_.armed()) env_.clock.timers().disarm(tick_);
   calls_.settle_all("this node's replica was removed in the meantime", kGone);
@@ -167,7 +169,9 @@ void Replica::step(raft::Message message, LogTime time) {
   }
   if (env_.trace.wants(env::Level::kDebug))
     env::log(env_.trace, env::Level::kDebug, "raft", "group {}: {}", config_.group.value, raft::text_of(message));
-  raft_.step(std::move(message), env_.clock.now());
+  const Instant now = env_.clock.now();
+  if (raft_observer_) raft_observer_->receiving(message, now);
+  raft_.step(std::move(message), now);
   raft_changed();
   // Many replies only update a follower's progress. Then no turn is needed.
   if (raft_.has_ready() || raft_.status().leader != leader_seen_ || !tick_.armed() ||
@@ -236,7 +240,9 @@ Result<void> Replica::change(const raft::Change& change) {
 void Replica::read(Call& call) {
   if (retired_) return call.settle(Outcome::kNotDone, kGone);
   const uint64_t context = calls_.next_context();
-  if (auto asked = raft_.read_index(context, env_.clock.now()); !asked) return refuse(call, asked.error().message);
+  const Instant now = env_.clock.now();
+  if (auto asked = raft_.read_index(context, now); !asked) return refuse(call, asked.error().message);
+  if (raft_observer_) raft_observer_->read_begun(context, now);
   calls_.add_read(call, context);
   wake();
 }
@@ -267,19 +273,23 @@ Result<void> Replica::process() {
 }
 
 Result<void> Replica::handle(raft::Ready ready) {
+  if (raft_observer_) raft_observer_->ready(ready, env_.clock.now());
   const LogTime time = time_.known();
-  for (raft::Message& message : ready.messages) {
-    if (message.type == raft::MessageType::kSnapshot)
-      transport_.send_snapshot(config_.group, message, checkpointer_.id());
-    else
-      transport_.send(config_.group, message, time);
-  }
+  for (const raft::Message& message : ready.messages) send(message, time);
   if (ready.needs_persisting() || !ready.messages_after_persist.empty()) persist(ready);
   if (ready.snapshot) install(*ready.snapshot);
   TRY(apply(ready.committed));
   for (const raft::ReadState& read : ready.reads) calls_.confirm_read(read.context, read.index);
   for (uint64_t context : ready.failed_reads) calls_.fail_read(context, "leadership was lost");
   return {};
+}
+
+void Replica::send(const raft::Message& message, LogTime time) {
+  if (raft_observer_) raft_observer_->sending(message);
+  if (message.type == raft::MessageType::kSnapshot)
+    transport_.send_snapshot(config_.group, message, checkpointer_.id());
+  else
+    transport_.send(config_.group, message, time);
 }
 
 void Replica::persist(raft::Ready& ready) {
@@ -302,8 +312,9 @@ void Replica::persist(raft::Ready& ready) {
       checkpointer_.recorded(checkpoint);
       log_.log().covered(config_.group, snapshot->index);
     }
+    if (raft_observer_) raft_observer_->persisted(number);
     raft_.persisted(number);
-    for (const raft::Message& message : messages) transport_.send(config_.group, message, time_.known());
+    for (const raft::Message& message : messages) send(message, time_.known());
     raft_changed();
     wake();
   });

@@ -204,6 +204,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   // Tells the observer that raft_ may have changed.
   void raft_changed() {
     if (observer_ && !retired_) observer_->raft_changed(config_.raft.id.node(), config_.group, raft_);
+    if (raft_observer_) raft_observer_->stepped();
   }
   // Does all pending work. Does not suspend.
   Result<void> turn();
@@ -211,6 +212,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   void refuse(Call& call, std::string_view why);
   Result<void> process();
   Result<void> handle(raft::Ready ready);
+  void send(const raft::Message& message, LogTime time);
   void persist(raft::Ready& ready);
   Result<void> apply(const std::vector<raft::Entry>& entries);
   void install(const raft::LogPosition& position);
@@ -230,6 +232,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   PendingCalls calls_;
   Applier applier_;
   raft::Raft raft_;
+  std::unique_ptr<RaftObserver> raft_observer_;  // may be null
   GroupTime time_;
   Checkpointer checkpointer_;
   fiber::Condition leader_changed_;
