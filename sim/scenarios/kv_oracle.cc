@@ -8,6 +8,7 @@
 #include "core/protocol/resp.h"
 #include "core/replica/replica.h"
 #include "sim/check/commit_order.h"
+#include "sim/scenarios/raft_spec.h"
 
 namespace mneme::sim {
 
@@ -52,6 +53,14 @@ void KvOracle::started(NodeId node, GroupId id, const raft::Raft& raft, LogIndex
 void KvOracle::opened(const std::weak_ptr<const replica::Replica>& opened) {
   const auto replica = opened.lock();
   replicas_[{replica->id().node(), replica->group()}] = opened;
+}
+
+std::unique_ptr<replica::RaftObserver> KvOracle::observe_raft(GroupId group, const raft::Config& config,
+                                                              const raft::Raft& raft) {
+  if (!violated_) return nullptr;
+  return raft_specification(config, RaftState::of(raft), [this, group, node = config.id.node()](std::string summary) {
+    if (running_.contains(node.value)) violate(group, "raft specification", std::move(summary));
+  });
 }
 
 std::vector<std::shared_ptr<const replica::Replica>> KvOracle::replicas_on(NodeId node) const {

@@ -1,7 +1,8 @@
 // Observes all replicas of a kv run, and judges the clients' replies by the order in which replicas executed commands.
 //
 // For each group:
-//   after every step      Raft's invariants of one replica and of all together (core/raft/invariants.h)
+//   after every step      Raft's invariants of one replica and of all together (core/raft/invariants.h), then the
+//                         specification of Raft (raft_spec.h)
 //   at each index         all replicas have the same digest
 //   at the end of a run   judge() replays the agreed log into KvModel, a split child's after its parent's. Every
 //                         acknowledged write is in a log, every reply is the model's, and the order respects the times
@@ -50,6 +51,8 @@ class KvOracle final : public replica::Observer {
   void sending(uint64_t stream, uint64_t nth, const kv::Origin& origin, size_t position) override;
   void started(NodeId node, GroupId group, const raft::Raft& raft, LogIndex applied, uint64_t digest) override;
   void opened(const std::weak_ptr<const replica::Replica>& replica) override;
+  std::unique_ptr<replica::RaftObserver> observe_raft(GroupId group, const raft::Config& config,
+                                                      const raft::Raft& raft) override;
   void raft_changed(NodeId node, GroupId group, const raft::Raft& raft) override;
   void applied(NodeId node, GroupId group, const raft::Entry& entry, uint64_t digest) override;
   void installed(NodeId node, GroupId group, LogIndex index, uint64_t digest) override;

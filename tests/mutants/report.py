@@ -203,6 +203,7 @@ def document(results, control, pending):
         parts += ["## Missed\n", markdown_table(("id", "what catching it needs"), missed)]
     if (mechanical := Path(__file__).parent / "mechanical.md").exists():
         parts.append(mechanical.read_text())
+    parts.append((Path(__file__).parent / "raft_spec.md").read_text())
     parts += shrunk_of(whole)
     parts += ways_of(whole)
     parts += ["## Not planted\n",
