@@ -207,6 +207,7 @@ std::string KvModel::execute(const std::vector<std::string_view>& args, size_t p
     sessions_[id].used_ms = times_.back();
     return integer(static_cast<int64_t>(id));
   }
+  if (args.size() < 2) return "?";  // of a client that judges its replies itself
   const std::string_view key = args[1];
   const auto now = get(key, last_);
   const std::optional<std::string> held = now ? std::optional(now->bytes) : std::nullopt;

@@ -56,6 +56,7 @@ namespace mneme::sim {
   X(workload, sessions, "percent", 0, 100, 0, 60, "clients that use sessions")                                         \
   X(workload, library, "percent", 0, 100, 0, 60, "clients that use the client library")                                \
   X(workload, transferring, "percent", 0, 100, 0, 0, "clients that transfer amounts between keys and check the sum")   \
+  X(workload, keyspace, "percent", 0, 100, 0, 20, "clients that use MSET, MGET, SCAN, RANGE and the like")             \
   X(workload, pipelining, "percent", 0, 100, 0, 60, "clients that pipeline, except for retrying ones")                 \
   X(workload, pipeline, "", 2, 1000, 2, 16, "maximum number of commands in a pipeline")                                \
   X(workload, transactions, "percent", 0, 100, 0, 60, "pipelining clients that use MULTI, if there is one shard")      \

@@ -14,6 +14,7 @@
 #include "sim/scenarios/kv_hostile.h"
 #include "sim/scenarios/kv_idle_clients.h"
 #include "sim/scenarios/kv_inspector.h"
+#include "sim/scenarios/kv_keyspace_client.h"
 #include "sim/scenarios/kv_library_client.h"
 #include "sim/scenarios/kv_operator.h"
 #include "sim/scenarios/kv_progress.h"
@@ -163,6 +164,18 @@ std::unique_ptr<KvClientProcess> KvRun::make_client(const PlannedClient& plan, u
     case ClientStyle::kLibrary:
     case ClientStyle::kLibrarySession:
       return std::make_unique<KvLibraryClient>(world_, log_, plan, c, std::move(nodes), timeout);
+    case ClientStyle::kKeyspace: {
+      auto options = [=, factor = plan.timeout_factor] {
+        return client::Options{.seeds = nodes(),
+                               .sessions = c % 2 == 0,
+                               .timeout = timeout * factor,
+                               .connect_timeout = timeout,
+                               .silence = timeout};
+      };
+      return std::make_unique<KvKeyspaceClient>(world_, plan, c, options, [this](std::string wrong) {
+        found({"keyspace", std::move(wrong)});
+      });
+    }
     case ClientStyle::kTransfers:
       return std::make_unique<KvTransferClient>(world_, plan, c, std::move(nodes), timeout, [this](std::string wrong) {
         found({"conservation", std::move(wrong)});

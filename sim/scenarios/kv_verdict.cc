@@ -100,8 +100,8 @@ void judge(const ClientHistory& log, KvOracle& oracle, const KvNodes& nodes, std
     if (hooks.recorder && !finding->operations.empty()) add_possible_values(log, *finding, result);
     return;
   }
-  constexpr std::string_view kSeenFromOutside[] = {"liveness", "node ended", "leak",       "conservation",
-                                                   "service",  "resources",  "descriptors"};
+  constexpr std::string_view kSeenFromOutside[] = {"liveness", "node ended", "leak",        "conservation",
+                                                   "service",  "resources",  "descriptors", "keyspace"};
   if (finding && std::ranges::count(kSeenFromOutside, finding->property) == 0) return;
   if (!hooks.black_box) return;
   std::vector<check::OpId> ids;

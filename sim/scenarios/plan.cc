@@ -10,6 +10,8 @@ namespace mneme::sim {
 
 namespace {
 
+constexpr uint64_t kKeyspaceOperations = 60;  // of one client, at most: each of its reads covers all of its keys
+
 PlannedOp draw_operation(const Fate& fate, const Options& options, uint64_t client, uint64_t nth) {
   auto between = [&](uint64_t low, uint64_t high, uint64_t what) {
     return fate.between(low, high, Choice::kOperation, client, nth, what);
@@ -101,11 +103,13 @@ std::vector<PlannedClient> draw_clients(const Fate& fate, const Options& options
       return static_cast<int64_t>(fate.between(0, 99, Choice::kClient, c, what)) < options[share];
     };
     const bool transfers = drawn(KvOption::transferring, 6);
-    if (drawn(KvOption::library, 3) || transfers) {
+    const bool keyspace = c > 0 && drawn(KvOption::keyspace, 8);
+    if (drawn(KvOption::library, 3) || transfers || keyspace) {
       const bool session = client.style == ClientStyle::kSession;
-      client.style = transfers ? ClientStyle::kTransfers
-                     : session ? ClientStyle::kLibrarySession
-                               : ClientStyle::kLibrary;
+      client.style = transfers  ? ClientStyle::kTransfers
+                     : keyspace ? ClientStyle::kKeyspace
+                     : session  ? ClientStyle::kLibrarySession
+                                : ClientStyle::kLibrary;
       client.timeout_factor = static_cast<uint32_t>(fate.between(1, 8, Choice::kClient, c, 4));
       constexpr uint32_t kRoom[] = {1, 3, 1024, 1024};
       client.max_requests = kRoom[fate.between(0, std::size(kRoom) - 1, Choice::kClient, c, 5)];
@@ -113,7 +117,8 @@ std::vector<PlannedClient> draw_clients(const Fate& fate, const Options& options
     const bool grouped = drawn(KvOption::pipelining, 2);
     client.pipelines = grouped && client.style != ClientStyle::kRetrying;
     client.transactions = client.pipelines && options[KvOption::shards] == 1 && drawn(KvOption::transactions, 7);
-    client.operations = draw_operations(fate, options, c, grouped, each);
+    client.operations =
+        draw_operations(fate, options, c, grouped, keyspace ? std::min(each, kKeyspaceOperations) : each);
     all.push_back(std::move(client));
   }
   return all;

@@ -32,13 +32,13 @@ struct PlannedOp {
   bool operator==(const PlannedOp&) const = default;
 };
 
-enum class ClientStyle : uint8_t { kPlain, kRetrying, kSession, kLibrary, kLibrarySession, kTransfers };
+enum class ClientStyle : uint8_t { kPlain, kRetrying, kSession, kLibrary, kLibrarySession, kTransfers, kKeyspace };
 
 struct PlannedClient {
   ClientStyle style = ClientStyle::kPlain;
   bool pipelines = false;     // sends the commands of a group at once
   bool transactions = false;  // what it sends at once is one transaction
-  // For clients that use the client library, kTransfers included:
+  // For clients that use the client library, kTransfers and kKeyspace included:
   uint32_t timeout_factor = 1;  // a call may take this many times KvOption::client_timeout
   uint32_t max_requests = 1;    // client::Options::max_requests
   std::vector<PlannedOp> operations;
