@@ -41,10 +41,24 @@ class MachineRandom final : public env::Random {
   }
 
  private:
-  // Multiplies rarely_fires_ppm for sites that are reached only rarely.
-  static uint32_t weight_of(Site site) {
-    if (site == Site::kSnapshotFirst || site == Site::kEagerRewrite) return 25;
-    return site == Site::kSlowCheckpoint ? 10 : 1;
+  // Multiplies rarely_fires_ppm. In some seeds a rare path is the usual one, so that it meets other rare events.
+  uint32_t weight_of(Site site) const {
+    switch (site) {
+      // Frequent elections, pauses or segments would leave the system no time or space to work.
+      case Site::kHastyElection:
+      case Site::kLateTimer:
+      case Site::kLateFlush:
+      case Site::kEarlySegment: return 1;
+      // These are reached only rarely.
+      case Site::kSlowCheckpoint: return 10;
+      case Site::kSnapshotFirst:
+      case Site::kEagerCompact:
+      case Site::kEagerRewrite: return 25;
+      default: break;
+    }
+    if (is_named(site)) return 1;
+    return static_cast<uint32_t>(
+        machine_.world().fate().magnitude(1, 20, Choice::kCoreRarelyEnabled, static_cast<uint64_t>(site), 1));
   }
   uint64_t key(Site site) const { return (static_cast<uint64_t>(site) << 32) + machine_.actor(); }
   Machine& machine_;

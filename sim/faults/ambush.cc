@@ -69,7 +69,7 @@ constexpr FaultKind kAmbushFaults[] = {
     fault_kind<ProbeAmbush>(
         17, {"faults", "ambushes", "", 0, 1000, 0, 6, "faults within 50 ms after a rare event, such as an election"}),
     fault_kind<GapAmbush>(
-        52, {"faults", "gap_ambushes", "", 0, 1000, 0, 30, "faults that wait to strike between two steps of a server"}),
+        52, {"faults", "gap_ambushes", "", 0, 1000, 0, 40, "faults that wait to strike between two steps of a server"}),
 };
 
 class BranchStrike final : public Ambush {

@@ -134,7 +134,7 @@ constexpr FaultKind kDiskFaults[] = {
     fault_kind<FailSync>(9, {"faults", "failed_syncs", "", 0, 1000, 0, 2, "syncs that fail"}),
     fault_kind<Rot>(10, {"faults", "rots", "", 0, 1000, 0, 2, "sectors with bit rot"}),
     fault_kind<ReadError>(11, {"faults", "read_errors", "", 0, 1000, 0, 1, "sectors that cannot be read"}),
-    fault_kind<TailRot>(28, {"faults", "tail_rots", "", 0, 1000, 0, 4, "power losses with bit rot in the last write"}),
+    fault_kind<TailRot>(28, {"faults", "tail_rots", "", 0, 1000, 0, 8, "power losses with bit rot in the last write"}),
     fault_kind<Wipe>(21, {"faults", "wipes", "", 0, 100, 0, 1, "disks wiped, within the limits of the regime"}),
     fault_kind<FullDisk>(12, {"faults", "full_disks", "", 0, 1000, 0, 1, "times that a disk is full for a while"}),
     fault_kind<SlowDisk>(13, {"faults", "slow_disks", "", 0, 1000, 0, 2, "times that a disk is slow for a while"}),

@@ -27,8 +27,15 @@ void Faults::gap_opens(const RunTrace::Step& step) {
   const uint32_t server = fiber.actor();
   if (server == 0 || server > targets_.servers) return;
   const uint64_t kind = GapAmbush::kind_of(fiber.name(), step);
+  // A step that changes a file's name or makes data durable counts as four kinds: most crash bugs are next to one.
+  const bool counts_more = step.what == "rename" || step.what == "remove" || step.what.starts_with("sync");
+  auto waits = [&](const GapAmbush& ambush) {
+    for (uint64_t nth = 0; nth < (counts_more ? 4 : 1); ++nth)
+      if (ambush.waits_for(kind + nth * 0x9e3779b97f4a7c15u)) return true;
+    return false;
+  };
   std::erase_if(gap_ambushes_, [&](const auto& ambush) {
-    if (!ambush->waits_for(kind) || machine(server).unwinding()) return false;
+    if (!waits(*ambush) || machine(server).unwinding()) return false;
     if ((ambush->on_leader && !host_.leads(server)) || (ambush->during_fault && world_.now() >= over_at_)) return false;
     world_.trace().detail(server, "fault", "ambush: sprung by fiber '{}' at its step '{}' {}", fiber.name(), step.what,
                           step.path);

@@ -49,6 +49,22 @@ class Block final : public LinkFault {
   }
 };
 
+// A server receives everything, but no other server hears it. A leader then gathers entries that it cannot commit.
+class Mute final : public Fault {
+ public:
+  bool draw(const FaultDraws& d) override {
+    return duration = d.lasting(300, 3000), d.targets.servers > 1 && d.survived("one_way_blocks");
+  }
+  void strike(Faults& run) const override {
+    const WorldTime until = run.until(*this);
+    for (uint32_t other = 1; other <= run.targets().servers; ++other)
+      if (other != server) run.network().block(server, other, until);
+  }
+  std::string text() const override {
+    return fmt::format("block {} -> all servers for {}", name(), format_seconds(duration));
+  }
+};
+
 class Clog final : public LinkFault {
  public:
   bool draw(const FaultDraws& d) override { return duration = d.lasting(10, 3000), draw_peer(d); }
@@ -188,6 +204,7 @@ constexpr FaultKind kNetworkFaults[] = {
     fault_kind<Partition>(
         5, {"faults", "partitions", "", 0, 1000, 2, 6, "partitions between a set of machines and the others"}),
     fault_kind<Block>(6, {"faults", "one_way_blocks", "", 0, 1000, 0, 6, "one-way blocks between two machines"}),
+    fault_kind<Mute>(54, {"faults", "mutes", "", 0, 1000, 0, 6, "times that no server hears a server that hears all"}),
     fault_kind<Clog>(7, {"faults", "clogs", "", 0, 1000, 0, 3, "one-way delays between two machines"}),
     fault_kind<Reset>(8, {"faults", "resets", "", 0, 1000, 0, 20, "resets of all connections between two machines"}),
     fault_kind<SlowLink>(22, {"faults", "slow_links", "", 0, 1000, 0, 3,
@@ -196,7 +213,7 @@ constexpr FaultKind kNetworkFaults[] = {
                            "times that open connections stall in one direction, while new ones work"}),
     fault_kind<HalfOpen>(24, {"faults", "half_opens", "", 0, 1000, 0, 4,
                               "times that connections break at one end only, or silently drop all data"}),
-    fault_kind<Tamper>(50, {"faults", "tamperings", "", 0, 1000, 0, 8,
+    fault_kind<Tamper>(50, {"faults", "tamperings", "", 0, 1000, 0, 24,
                             "times that an attacker changes, repeats or omits bytes between two servers"}),
     fault_kind<Flap>(51, {"faults", "flaps", "", 0, 1000, 0, 0, "times that a machine's link fails repeatedly"}),
 };

@@ -172,7 +172,7 @@ class MetaHunt final : public Hunt {
 constexpr FaultKind kAmbushKinds[] = {
     fault_kind<IsolationWithSlowClock>(29, {"faults", "isolations_with_slow_clock", "", 0, 1000, 0, 2,
                                             "leaders isolated while they answer reads, with the slowest clock"}),
-    fault_kind<IsolationUntilCheckpoint>(34, {"faults", "isolations_until_checkpoint", "", 0, 1000, 0, 2,
+    fault_kind<IsolationUntilCheckpoint>(34, {"faults", "isolations_until_checkpoint", "", 0, 1000, 0, 5,
                                               "leaders isolated until another node has completed a checkpoint"}),
     fault_kind<ShardHunt>(
         37, {"operations", "hunts", "", 0, 1000, 0, 4, "faults on a node of an operation, right after a step of it"}),
