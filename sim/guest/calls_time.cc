@@ -22,9 +22,7 @@ bool is_wall(int clock) { return clock == CLOCK_REALTIME || clock == CLOCK_REALT
 Duration reading_of(Call& c, int clock) {
   if (clock < 0 || clock == CLOCK_PROCESS_CPUTIME_ID || clock == CLOCK_THREAD_CPUTIME_ID)
     return std::chrono::microseconds(c.thread.process->calls);
-  if (!is_wall(clock)) return now_of(c) - Instant();
-  return std::chrono::milliseconds(kEpochMs + c.kernel.machine.options().wall_offset_ms) +
-         Duration(c.kernel.machine.world().now());
+  return is_wall(clock) ? c.kernel.wall_time() : now_of(c) - Instant();
 }
 
 // When the clock will show this time, unless it jumps.

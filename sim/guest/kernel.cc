@@ -101,28 +101,51 @@ Thread& Kernel::add_thread(pid_t id, std::shared_ptr<Process> process) {
   return *thread;
 }
 
+std::shared_ptr<Process> Kernel::add_child(Thread& parent) {
+  std::shared_ptr<Process> child = add_thread(parent.tracee.child(), nullptr).process;
+  child->clocks_address = parent.process->clocks_address;
+  return child;
+}
+
+void Kernel::begin_program(Thread& thread) {
+  const std::optional<uint64_t> clocks_address = thread.tracee.prepare_program(random_bytes(16));
+  if (!clocks_address) give_up(thread, "is a 32-bit program, which is not supported");
+  thread.process->clocks_address = clocks_address.value_or(0);
+  thread.process->clocks = {};
+  thread.process->holds_parent = false;
+  signal_sent();  // the other threads of the process are gone
+}
+
+Duration Kernel::wall_time() const {
+  return std::chrono::milliseconds(kEpochMs + machine.options().wall_offset_ms) + Duration(machine.world().now());
+}
+
+void Kernel::update_clocks(Thread& thread) {
+  Process& process = *thread.process;
+  const VdsoClocks now{(env.clock.now() - Instant()).count(), std::max<int64_t>(wall_time().count(), 0)};
+  if (process.clocks_address != 0 && std::exchange(process.clocks, now) != now)
+    thread.tracee.write(process.clocks_address, &now, sizeof now);
+}
+
 void Kernel::serve(Thread& thread) {
   Tracee& tracee = thread.tracee;
   for (;;) {
     env.scheduler.throw_if_cancelled();
+    update_clocks(thread);
     switch (tracee.resume()) {
       case Stop::kCall: answer_call(thread); break;
       case Stop::kCycleCounter:
         tracee.answer_cycle_counter(2 * static_cast<uint64_t>((env.clock.now() - Instant()).count()));
         break;
       case Stop::kNewThread: add_thread(tracee.child(), thread.process); break;
-      case Stop::kNewProcess: add_thread(tracee.child(), nullptr); break;
+      case Stop::kNewProcess: add_child(thread); break;
       case Stop::kVfork: {
-        const std::shared_ptr<Process> child = add_thread(tracee.child(), nullptr).process;
+        const std::shared_ptr<Process> child = add_child(thread);
         child->holds_parent = true;
         readiness.wait({}, kNever, [&] { return !child->holds_parent; });
         break;
       }
-      case Stop::kExec:
-        if (!tracee.prepare_program(random_bytes(16))) give_up(thread, "is a 32-bit program, which is not supported");
-        thread.process->holds_parent = false;
-        signal_sent();  // the other threads of the process are gone
-        break;
+      case Stop::kExec: begin_program(thread); break;
       case Stop::kStopped: give_up(thread, "is stopped by a signal, which is not supported"); break;
       case Stop::kEnded:
         ended(thread);

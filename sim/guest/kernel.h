@@ -7,6 +7,7 @@
 #include "sim/guest/guest.h"
 #include "sim/guest/mirror.h"
 #include "sim/guest/tcp.h"
+#include "sim/guest/vdso.h"
 
 namespace mneme::sim::guest {
 
@@ -42,6 +43,8 @@ struct Process {
   bool holds_parent = false;          // made by vfork(), and has neither ended nor executed a program
   std::map<int, SignalFd> signalfds;  // by the descriptor that the process got
   uint64_t calls = 0;                 // each counts as a microsecond of CPU time
+  uint64_t clocks_address = 0;        // of its VdsoClocks; 0: none
+  VdsoClocks clocks;                  // as last written to that address
 };
 
 // Sets of signals; bit n - 1 is signal n.
@@ -83,6 +86,7 @@ class Kernel {
   // Ends the guest with kUnsupported: "PROGRAM on MACHINE " + `what`.
   void give_up(const Thread& thread, std::string_view what);
   size_t threads_of(const Process& process) const;
+  Duration wall_time() const;  // since the Unix epoch
   std::string random_bytes(size_t count);
   void print(bool is_error, std::string_view bytes);
 
@@ -108,6 +112,9 @@ class Kernel {
 
  private:
   Thread& add_thread(pid_t id, std::shared_ptr<Process> process);
+  std::shared_ptr<Process> add_child(Thread& parent);
+  void begin_program(Thread& thread);
+  void update_clocks(Thread& thread);
   void serve(Thread& thread);
   void answer_call(Thread& thread);
   void ended(Thread& thread);

@@ -2,6 +2,7 @@
 
 #include <elf.h>
 #include <sched.h>
+#include <sys/mman.h>
 #include <sys/ptrace.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
@@ -14,6 +15,7 @@
 #include <ctime>
 
 #include "core/base/check.h"
+#include "sim/guest/vdso.h"
 
 namespace mneme::sim::guest {
 
@@ -178,18 +180,36 @@ void Tracee::answer_cycle_counter(uint64_t cycles) {
   ::ptrace(PTRACE_SETREGS, thread_, 0, &registers_);
 }
 
+// Before the first instruction of a program: puts a SYSCALL instruction there for the time of the call.
+int64_t Tracee::execute_at_entry(long number, const Arguments& arguments) {
+  constexpr long kSyscallInstruction = 0x050f;
+  const long code = ::ptrace(PTRACE_PEEKTEXT, thread_, registers_.rip, 0);
+  if (::ptrace(PTRACE_POKETEXT, thread_, registers_.rip, kSyscallInstruction) != 0) return -errno;
+  executed_ = true;
+  registers_.rip += 2;
+  const int64_t result = execute(number, arguments);
+  registers_.rip -= 2;
+  ::ptrace(PTRACE_POKETEXT, thread_, registers_.rip, code);
+  answer(0);
+  return result;
+}
+
 // The stack has argc, the arguments, 0, the environment, 0, and the auxiliary vector (System V ABI, figure 3.9).
-bool Tracee::prepare_program(std::string_view random) {
+std::optional<uint64_t> Tracee::prepare_program(std::string_view random) {
   constexpr uint64_t kSegmentOf64Bits = 0x33;
-  if (registers_.cs != kSegmentOf64Bits) return false;
+  if (registers_.cs != kSegmentOf64Bits) return {};
+  step(PTRACE_SYSCALL);  // to the end of execve()
+  const auto vdso = static_cast<uint64_t>(
+      execute_at_entry(SYS_mmap, {0, 2 * kVdsoPage, PROT_READ | PROT_WRITE | PROT_EXEC, MAP_PRIVATE | MAP_ANONYMOUS}));
+  const bool has_vdso = write(vdso, vdso_image().data(), kVdsoPage);
+  const Elf64_auxv_t replaced = has_vdso ? Elf64_auxv_t{AT_SYSINFO_EHDR, {vdso}} : Elf64_auxv_t{AT_IGNORE, {0}};
   uint64_t at = registers_.rsp + 8;
   for (uint64_t zeros = 0, word = 0; zeros < 2 && read(at, &word, 8); at += 8) zeros += word == 0;
   for (Elf64_auxv_t entry{}; read(at, &entry, sizeof entry) && entry.a_type != AT_NULL; at += sizeof entry) {
-    const Elf64_auxv_t ignored{AT_IGNORE, {0}};
-    if (entry.a_type == AT_SYSINFO_EHDR) write(at, &ignored, sizeof ignored);
+    if (entry.a_type == AT_SYSINFO_EHDR) write(at, &replaced, sizeof replaced);
     if (entry.a_type == AT_RANDOM) write(entry.a_un.a_val, random.data(), random.size());
   }
-  return true;
+  return has_vdso ? vdso + kVdsoPage : 0;
 }
 
 bool Tracee::read(uint64_t address, void* into, size_t bytes) const {

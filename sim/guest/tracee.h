@@ -17,6 +17,7 @@
 #include <array>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -82,9 +83,10 @@ class Tracee {
   static constexpr int64_t kInterrupted = -512;
 
   void answer_cycle_counter(uint64_t cycles);
-  // At Stop::kExec: hides the vdso, so that reading a clock is a system call, and replaces the 16 random bytes that
-  // Linux gives to a program. False: the program has 32 bits.
-  bool prepare_program(std::string_view random);
+  // At Stop::kExec: replaces the vdso (vdso.h) and the 16 random bytes that Linux gives to a program. Returns the
+  // address of the VdsoClocks; 0: Linux refuses the memory, so the program has no vdso. Nothing: the program has 32
+  // bits.
+  std::optional<uint64_t> prepare_program(std::string_view random);
   uint64_t stack() const { return registers_.rsp; }
 
   // Copy from and to the thread's memory. False: the address is bad.
@@ -93,7 +95,8 @@ class Tracee {
 
  private:
   bool step(int request, int signal = 0);  // false: the thread has ended
-  size_t cycle_counter_bytes() const;      // of the next instruction; 0: it is another one
+  int64_t execute_at_entry(long number, const Arguments& arguments);
+  size_t cycle_counter_bytes() const;  // of the next instruction; 0: it is another one
 
   Tracer& tracer_;
   const pid_t process_;

@@ -6,6 +6,7 @@ import tempfile
 from common import MNEME, ROOT, Figure, Problem, run
 
 CALLS = 100_000
+SYS_TIME = 201  # the function time() would not stop the guest
 
 
 def seconds(scenario, turns, *settings):
@@ -29,7 +30,7 @@ def built_in(name):
 def measure(report, flags):
     turns = min(flags.turns, 3)
     try:
-        calls = seconds(alone(f"perl -e 'time for 1..{CALLS}; sleep'"), turns, "duration=10s")
+        calls = seconds(alone(f"perl -e 'syscall {SYS_TIME}, 0 for 1..{CALLS}; sleep'"), turns, "duration=10s")
     except Problem as problem:
         return report.skip("guests", str(problem))
     report.add(Figure("guests", "a system call", "us", calls / CALLS * 1e6, 20, True))
