@@ -1,5 +1,7 @@
 #include "sim/guest/tracee.h"
 
+#include <asm/prctl.h>
+#include <cpuid.h>
 #include <elf.h>
 #include <sched.h>
 #include <sys/mman.h>
@@ -93,7 +95,7 @@ bool Tracee::step(int request, int signal) {
 
 Stop Tracee::resume() {
   executed_ = false;
-  for (int signal = 0; step(PTRACE_CONT, signal); signal = WSTOPSIG(status_)) {
+  for (int signal = 0; step(PTRACE_CONT, signal);) {
     ::ptrace(PTRACE_GETREGS, thread_, 0, &registers_);
     switch (status_ >> 16) {
       case PTRACE_EVENT_SECCOMP: return Stop::kCall;
@@ -107,6 +109,7 @@ Stop Tracee::resume() {
         return resume();  // only the news of a SIGCONT
       default:
         if (WSTOPSIG(status_) == SIGSEGV && cycle_counter_bytes() > 0) return Stop::kCycleCounter;
+        signal = WSTOPSIG(status_) == SIGSEGV && answer_cpuid() ? 0 : WSTOPSIG(status_);
     }
   }
   return Stop::kEnded;
@@ -180,6 +183,23 @@ void Tracee::answer_cycle_counter(uint64_t cycles) {
   ::ptrace(PTRACE_SETREGS, thread_, 0, &registers_);
 }
 
+// False: the next instruction is not CPUID. Hides the instructions that give random numbers, and the number of the
+// processor.
+bool Tracee::answer_cpuid() {
+  constexpr uint16_t kCpuidInstruction = 0xa20f;
+  if (uint16_t code = 0; !read(registers_.rip, &code, sizeof code) || code != kCpuidInstruction) return false;
+  const auto leaf = static_cast<uint32_t>(registers_.rax), subleaf = static_cast<uint32_t>(registers_.rcx);
+  uint32_t a = 0, b = 0, c = 0, d = 0;
+  __cpuid_count(leaf, subleaf, a, b, c, d);
+  if (leaf == 1) b &= 0x00ff'ffff, c &= ~uint32_t{bit_RDRND};
+  if (leaf == 7 && subleaf == 0) b &= ~uint32_t{bit_RDSEED}, c &= ~uint32_t{bit_RDPID};
+  if (leaf == 0xb || leaf == 0x1f) d = 0;
+  registers_.rax = a, registers_.rbx = b, registers_.rcx = c, registers_.rdx = d;
+  registers_.rip += sizeof kCpuidInstruction;
+  ::ptrace(PTRACE_SETREGS, thread_, 0, &registers_);
+  return true;
+}
+
 // Before the first instruction of a program: puts a SYSCALL instruction there for the time of the call.
 int64_t Tracee::execute_at_entry(long number, const Arguments& arguments) {
   constexpr long kSyscallInstruction = 0x050f;
@@ -198,7 +218,8 @@ int64_t Tracee::execute_at_entry(long number, const Arguments& arguments) {
 std::optional<uint64_t> Tracee::prepare_program(std::string_view random) {
   constexpr uint64_t kSegmentOf64Bits = 0x33;
   if (registers_.cs != kSegmentOf64Bits) return {};
-  step(PTRACE_SYSCALL);  // to the end of execve()
+  step(PTRACE_SYSCALL);                                   // to the end of execve()
+  execute_at_entry(SYS_arch_prctl, {ARCH_SET_CPUID, 0});  // CPUID raises SIGSEGV from now on, if the processor can
   const auto vdso = static_cast<uint64_t>(
       execute_at_entry(SYS_mmap, {0, 2 * kVdsoPage, PROT_READ | PROT_WRITE | PROT_EXEC, MAP_PRIVATE | MAP_ANONYMOUS}));
   const bool has_vdso = write(vdso, vdso_image().data(), kVdsoPage);

@@ -95,6 +95,7 @@ class Tracee {
 
  private:
   bool step(int request, int signal = 0);  // false: the thread has ended
+  bool answer_cpuid();
   int64_t execute_at_entry(long number, const Arguments& arguments);
   size_t cycle_counter_bytes() const;  // of the next instruction; 0: it is another one
 
