@@ -188,6 +188,7 @@ void Kernel::ended(Thread& thread) {
              fmt::format("a program on {} has computed for {} CPU seconds without a system call, or Linux blocks it",
                          machine.name(), Tracer::kMostCpuSeconds))
             .error());
+  if (thread.tracee.id() == thread.process->id) sandbox_->reap_orphans();
   if (thread.number == 1) status_ = thread.tracee.exit_status();
   thread.process->holds_parent = false;
   wake_changed_futexes();

@@ -15,6 +15,7 @@
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
+#include <sys/wait.h>
 
 #include <csignal>
 #include <cstring>
@@ -149,19 +150,23 @@ void install_filter(std::span<const long> unstopped) {
   std::vector<const char*> environment;
   for (const std::string& variable : command.environment) environment.push_back(variable.c_str());
   environment.push_back(nullptr);
-  std::signal(SIGCHLD, SIG_IGN);  // so Linux removes orphans when they end
   install_filter(unstopped);
   const long child = ::syscall(SYS_fork);
   require(child >= 0, "cannot start a process");
   if (child == 0) {
-    std::signal(SIGCHLD, SIG_DFL);
     ::close(kChannel);
     ::execle("/bin/sh", "sh", "-c", command.line.c_str(), nullptr, environment.data());
+    ::_exit(127);
   }
-  ::_exit(127);
+  sigset_t all;
+  ::sigfillset(&all);
+  ::sigprocmask(SIG_SETMASK, &all, nullptr);
+  for (;;) ::pause();  // the simulator executes other calls instead
 }
 
 // --- In the simulator
+
+constexpr uint64_t kAllProcesses = ~uint64_t{0};  // of the namespace, in a call of its first process
 
 std::unexpected<Error> forbidden(std::string_view what) {
   return fail(ErrorCode::kUnsupported,
@@ -210,11 +215,25 @@ Result<std::unique_ptr<Sandbox>> Sandbox::start(Tracer& tracer, const Command& c
     return forbidden(why);
   }
   sandbox->process_ = sandbox->first_.child();
+  sandbox->first_.resume();
   sandbox->root_ = HostFd(::open(fmt::format("/proc/{}/root", first).c_str(), O_PATH));
   return sandbox;
 }
 
+void Sandbox::reap(int options) {
+  while (first_.execute(SYS_wait4, {kAllProcesses, 0, static_cast<uint64_t>(options | __WALL)}) > 0) {
+  }
+}
+
+void Sandbox::reap_orphans() { reap(WNOHANG); }
+
 Sandbox::~Sandbox() {
+  // Killing the first process would end all others too, but Linux adds their CPU time to that of the simulator only if
+  // a parent waits for them.
+  if (process_ != 0) {
+    first_.execute(SYS_kill, {kAllProcesses, SIGKILL});
+    reap(0);
+  }
   if (!first_.ended()) ::kill(first_.id(), SIGKILL);
   first_.reap_if_killed();
 }

@@ -9,7 +9,7 @@
 //   /etc/hosts, passwd, group      the machines of the world, and the one user
 //   /dev/console                   standard output (opened O_WRONLY) and standard error (O_RDWR)
 //
-// The first process of the namespaces only starts the command and then stays stopped. Linux kills it when the simulator
+// The first process of the namespaces only starts the command and reaps orphans. Linux kills it when the simulator
 // dies, and with it all other processes; the mounts vanish with them.
 #pragma once
 
@@ -42,9 +42,12 @@ class Sandbox {
   // The process that will execute the command. It is stopped.
   pid_t process() const { return process_; }
   const HostFd& root() const { return root_; }
+  // Call when a process has ended.
+  void reap_orphans();
 
  private:
   Sandbox(Tracer& tracer, pid_t first) : first_(tracer, first, first) {}
+  void reap(int options);
 
   Tracee first_;
   pid_t process_ = 0;

@@ -67,6 +67,7 @@ def main(mneme, folder):
         require(done.returncode == code, "the setup runs once, and after_healing is checked", done)
     done = sim(scenario(folder, "while :; do :; done"), "--seed", "1", "--verify")
     require(done.returncode == INCONCLUSIVE and "10 CPU seconds" in done.stdout, "a busy loop is inconclusive", done)
+    require(float(done.stdout.split(" s of CPU")[0].split("(")[-1]) > 9, "the CPU time of guests is reported", done)
 
     run("gcc", "-m32", "-nostdlib", "-static", "-x", "assembler", "-", "-o", f"{folder}/32-bit", input="hlt\n")
     for line, more, sentence in MISTAKES:
