@@ -202,8 +202,8 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
   auto found = find_case(harness, flags.what, flags.scenario, flags.settings, flags.branches);
   if (!found) return complain(kUsage, found.error().message);
   Case& c = *found;
-  if (!flags.at.empty() && c.recipe.system->has_guests)
-    return complain(kUsage, "--at does not work with stock programs; use --until and -vv");
+  if (flags.gdb && c.recipe.system->has_guests)
+    return complain(kUsage, "--gdb does not work with stock programs; use --at alone, or --until and -vv");
   if (flags.black_box_only && !c.black_box_only) forget_result(c);
   const auto options = c.recipe.options.expand(sim::Fate(c.recipe.seed));
   if (!options) return complain(kUsage, options.error().message);

@@ -250,7 +250,7 @@ std::vector<SeedOutcome> finish(const Child& child, uint64_t seed, const sim::Br
     for (uint64_t nth = 1; nth <= branches; ++nth) {
       sim::Branches branched = outcome.branches;
       branched.emplace_back(place).nth = nth;
-      if (branching == Branching::kReplay) {
+      if (branching == Branching::kReplay || recipe.system->has_guests) {
         postponed.push_back(recipe);
         postponed.back().branches = std::move(branched);
         continue;

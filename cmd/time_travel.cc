@@ -227,7 +227,7 @@ void TimeTravel::event_begins(uint64_t number) {
   event_ = session_->event = number;
   const Moment& goal = session_->goal;
   if (reached(goal)) return stop();
-  if (goal.kind != Moment::Kind::kEvent || gdb_ || snapshots_ == kMostSnapshots) return;
+  if (goal.kind != Moment::Kind::kEvent || gdb_ || snapshots_ == kMostSnapshots || recipe_.system->has_guests) return;
   const uint64_t left = goal.value - number;
   if (left >= kNearest && std::has_single_bit(left)) leave_snapshot();
 }
@@ -247,7 +247,7 @@ void TimeTravel::stop() {
     return start_debugger();
   }
   // Only the number of an event tells beforehand where to leave snapshots.
-  if (event_ - snapshot_ > 2 * kNearest && !session_->again) {
+  if (event_ - snapshot_ > 2 * kNearest && !session_->again && !recipe_.system->has_guests) {
     session_->again = true;
     session_->from_beginning = snapshots_ == kMostSnapshots;
     go_back_to({.value = event_});

@@ -15,6 +15,8 @@
 // Snapshots are left 1024, 2048, 4096, ... events before the moment where the run will stop. So going back by n events
 // costs about as much as running n events, and few processes are alive. Only the last process reads input. Each process
 // is killed when the one before it dies.
+//
+// A run with stock programs cannot be forked. It has no snapshots, so going back repeats it from the start.
 #pragma once
 
 #include <sys/types.h>

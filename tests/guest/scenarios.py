@@ -60,6 +60,11 @@ def main(mneme, folder):
     done = run(mneme, "explain", json.loads(done.stdout)["failures"][0]["case"], "--html", "page.html", cwd=folder)
     require("power loss db1" in done.stdout and "  needs " in done.stdout, "the failure is explained", done)
 
+    done = run(mneme, "replay", "1", "--scenario", "sqlite", "--at", "3000", input="step 1500\nback 1500\ngo end\n")
+    stops = [line for line in done.stdout.splitlines() if ", before event " in line]
+    whole = run(mneme, "replay", "1", "--scenario", "sqlite").stdout
+    require(len(stops) == 4 and stops[0] == stops[2] != stops[1] and whole in done.stdout, "--at goes back", done)
+
     done = sim(scenario(folder, "sleep 100", STALE_READ), "--seed", "1")
     require(done.returncode == VIOLATED and "linearizable" in done.stdout, "a printed history is checked", done)
     for setups, code in ((1, PASSED), (2, VIOLATED)):
