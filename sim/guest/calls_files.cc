@@ -68,17 +68,36 @@ int64_t change(Call& c, bool found) {
   return result == 0 && !found ? c.unsupported() : result;
 }
 
+// A read-only mount does not protect the host's named pipes. Guests can make none of their own.
+bool is_named_pipe(const HostFd& file) {
+  struct statfs system {};
+  return S_ISFIFO(file.status().st_mode) && (::fstatfs(file.get(), &system) != 0 || system.f_type != PIPEFS_MAGIC);
+}
+
+// Like open_in_guest(), but slower, and follows links such as /proc/self/fd/3 too. Executes calls.
+HostFd open_by_guest(Call& c, int directory, uint64_t address) {
+  const int64_t fd = c.thread.tracee.execute(SYS_openat, {static_cast<uint64_t>(directory), address, O_PATH});
+  HostFd file = c.fd(fd);
+  if (file) c.thread.tracee.execute(SYS_close, {static_cast<uint64_t>(fd)});
+  return file;
+}
+
 // `at`: the place of the path among the arguments; the flags follow it, except in creat().
 int64_t open_file(Call& c, int directory, size_t at) {
   const int flags = c.number == SYS_creat ? O_CREAT | O_TRUNC | O_WRONLY : c.as_int(at + 1);
-  const std::string path = std::filesystem::path(absolute_path(c, directory, c.text(c[at]))).lexically_normal();
+  const std::string given = absolute_path(c, directory, c.text(c[at]));
+  const std::string path = std::filesystem::path(given).lexically_normal();
   if (const int64_t result = path.starts_with("/proc/") ? open_proc(c, path.substr(6), c[at], flags) : kNative;
       result != kNative)
     return result;
-  if ((flags & (O_ACCMODE | O_CREAT | O_TRUNC)) == O_RDONLY) return kNative;
-  if (path == "/dev/stderr") c.arguments[at + 1] = O_RDWR | (flags & O_CLOEXEC);  // see sandbox.h
   Mirror& mirror = c.kernel.mirror;
-  const Mirror::Lock lock(mirror);
+  const bool writes = (flags & (O_ACCMODE | O_CREAT | O_TRUNC)) != O_RDONLY;
+  std::optional<Mirror::Lock> lock;
+  if (writes) lock.emplace(mirror);  // suspends, so the path is examined afterwards
+  const HostFd found = open_in_guest(c, given);
+  if (found ? is_named_pipe(found) : is_named_pipe(open_by_guest(c, directory, c[at]))) return -EACCES;
+  if (!writes) return found ? kNative : c.execute();
+  if (path == "/dev/stderr") c.arguments[at + 1] = O_RDWR | (flags & O_CLOEXEC);  // see sandbox.h
   const int64_t fd = c.execute();
   const HostFd file = c.fd(fd);
   const std::optional<std::string> on_disk = mirror.path_of(file);

@@ -49,10 +49,15 @@ def nothing_gets_out(mneme, folder, how):
         unix.bind(f"{folder}/socket-{len(how)}")
         os.chmod(unix.getsockname(), 0o777)
         unix.listen()
+        pipe = f"pipe-{len(how)}"
+        os.mkfifo(f"{folder}/{pipe}")
+        os.chmod(f"{folder}/{pipe}", 0o666)
         attempts = [f"bash -c 'echo >/dev/tcp/127.0.0.1/{listener.getsockname()[1]}'", f"touch {folder}/escaped",
                     "touch /usr/escaped", "touch /escaped", "cat /proc/1/environ",
                     f"perl -MIO::Socket::UNIX -e 'exit !IO::Socket::UNIX->new(q({unix.getsockname()}))'",
                     f"(cd /tmp; ln -s {folder} out; perl -e 'exit !truncate(q(out/scenario.toml), 0)')",
+                    f"(true <>{folder}/{pipe})", f"(exec 4<{folder}; true <>/dev/fd/4/{pipe})",
+                    f"dd if={folder}/{pipe} iflag=nonblock",
                     "[ -n \"$INHERITED\" ]"]
         line = "".join(f"{attempt} 2>/dev/null || echo refused; " for attempt in attempts) + "sleep 100"
         lines, done = output_of(mneme, scenario(folder, line), env=dict(os.environ, INHERITED="yes"), **how)
