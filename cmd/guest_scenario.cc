@@ -33,6 +33,7 @@ class GuestParser {
       if (error) return wrong(*file.get("mounts"), fmt::format("cannot mount {}: {}", path, error.message()));
     }
     scenario.loses_power = !file["faults"] || (file["faults"]["power_losses"] && file["faults"]["power_losses"] != 0);
+    scenario.damages_disk = file.contains("faults");
     TRY(read_servers(*TRY(section(file, "machine", {})), scenario));
     if (const toml::table* setup = TRY(section(file, "setup", {"run"})))
       for (const std::string& line : TRY(texts(*setup, "run")))
@@ -207,6 +208,7 @@ Result<GuestScenario> load_guest_scenario(const std::string& where, std::string_
     if (const sim::OptionSpec& spec = (*system.options)[i]; spec.section == "faults" && spec.unit.empty())
       options.fix(spec.name, spec.benign());
   options.fix("bandwidth", 0);    // drawn values are too small for many programs
+  options.fix("short_reads", 0);  // Linux has none on local files, and many programs rely on that
   options.fix("disk_blocks", 0);  // the disk blocks only the calling thread
   return GuestScenario{&system,
                        std::move(options),

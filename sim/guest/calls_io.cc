@@ -57,6 +57,26 @@ int64_t read_random(Call& c) {
   return total;
 }
 
+int64_t read_file(Call& c, const HostFd& fd) {
+  if (c.number == SYS_recvfrom || c.number == SYS_recvmsg) return -ENOTSOCK;
+  const bool positioned = c.number == SYS_pread64 || c.number == SYS_preadv;
+  const Mirror::Lock lock(c.kernel.mirror);
+  const off_t offset = positioned ? static_cast<off_t>(c[3]) : ::lseek(fd.get(), 0, SEEK_CUR);
+  if (offset < 0) return -EINVAL;
+  int64_t total = 0;
+  for (const iovec& buffer : buffers_of(c)) {
+    Bytes bytes(buffer.iov_len);
+    const int64_t got = c.kernel.mirror.read(fd, static_cast<uint64_t>(offset + total), bytes);
+    if (got < 0 && total == 0) return got;
+    if (got < 0) break;
+    c.write(reinterpret_cast<uint64_t>(buffer.iov_base), bytes.data(), static_cast<size_t>(got));
+    total += got;
+    if (got < std::ssize(bytes)) break;
+  }
+  if (!positioned) ::lseek(fd.get(), offset + total, SEEK_SET);
+  return total;
+}
+
 // MSG_WAITALL would block in Linux, so the pieces are read one by one.
 int64_t read_all(Call& c, const HostFd& fd) {
   if (c.number != SYS_recvfrom || (c[3] & MSG_PEEK)) return c.unsupported();
@@ -97,8 +117,8 @@ bool is_stream(const HostFd& socket) {
 int64_t read_call(Call& c) {
   const HostFd fd = c.fd(c.as_int(0));
   const struct stat status = fd.status();
-  if (!fd || S_ISREG(status.st_mode) || (c.number == SYS_read && c[2] == 0) || (fd.flags() & O_ACCMODE) == O_WRONLY)
-    return kNative;
+  if (!fd || (c.number == SYS_read && c[2] == 0) || (fd.flags() & (O_WRONLY | O_PATH))) return kNative;
+  if (S_ISREG(status.st_mode)) return c.kernel.mirror.has(status) ? read_file(c, fd) : kNative;
   if (status.st_rdev == makedev(1, 8) || status.st_rdev == makedev(1, 9)) return read_random(c);
   if (is_console(status)) return 0;
   TcpSocket* tcp = c.kernel.tcp.find(status);

@@ -119,6 +119,14 @@ void Mirror::collect_mapped(File& file) {
   }
 }
 
+int64_t Mirror::read(const HostFd& file, uint64_t offset, std::span<uint8_t> into) {
+  const auto known = find(file);
+  if (!known || known->mapped)
+    return or_errno(::pread(file.get(), into.data(), into.size(), static_cast<off_t>(offset)));
+  const Result<size_t> got = known->simulated->read(offset, into);
+  return got ? static_cast<int64_t>(*got) : errno_of(got);
+}
+
 int64_t Mirror::write(const HostFd& file, uint64_t offset, std::string_view bytes) {
   if (bytes.empty()) return 0;
   // The real write must not fail after the simulated one.

@@ -1,9 +1,9 @@
 // Keeps a guest's directory /data and the simulated disk of its machine alike.
 //
-// Guests work on real files in a tmpfs, so that reading, mmap and locks need no simulation. Each change is also made on
-// the simulated disk, which supplies its latency, its errors, and what a power loss leaves (sim/disk_state.h). At each
-// start of the machine, the real files are written anew from that disk. So a guest sees damage of the disk only after a
-// restart, as if its page cache were never evicted. Modes, owners and times do not survive a restart.
+// Guests work on real files in a tmpfs, so that mmap and locks need no simulation. Each change is also made on the
+// simulated disk, which answers reads and supplies latency, errors, and what a power loss leaves (sim/disk_state.h). At
+// each start of the machine, the real files are written anew from that disk. So a mapping shows damage of the disk only
+// after a restart, as if its pages were never evicted. Modes, owners and times do not survive a restart.
 //
 // Paths are those of env::Disk. Results are those of system calls: -errno after an error. Functions that change
 // something suspend, and the caller holds a Lock, except for sync() and mapped().
@@ -48,6 +48,8 @@ class Mirror {
   // The guest can now write to the file through memory. Changed pages become writes at each sync and crash.
   void mapped(const HostFd& file);
 
+  // Suspends; the caller holds a Lock.
+  int64_t read(const HostFd& file, uint64_t offset, std::span<uint8_t> into);
   // These change both the simulated and the real file.
   int64_t write(const HostFd& file, uint64_t offset, std::string_view bytes);
   int64_t truncate(const HostFd& file, uint64_t size);

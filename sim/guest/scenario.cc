@@ -26,6 +26,7 @@ class Guests final : public System {
 
   void build(Builder& b) override {
     builder_ = &b;
+    if (scenario_.damages_disk) b.may_damage(1);
     resp_.emplace(scenario_, b);
     for (const ServerGroup& group : scenario_.servers) {
       servers_ += static_cast<uint32_t>(group.programs.size());

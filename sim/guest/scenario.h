@@ -35,7 +35,8 @@ struct Scenario {
   std::vector<Program> client_programs;  // each prints its history (printed_history.h)
   uint32_t resp_clients = 0;             // instead of these (resp_clients.h)
   std::vector<env::Address> resp_nodes;
-  bool loses_power = true;  // false: other faults, such as kills, do not cut the power either
+  bool loses_power = true;    // false: other faults, such as kills, do not cut the power either
+  bool damages_disk = false;  // faults such as bit rot may strike, all on the same server
   bool linearizable = false;
   bool acknowledged_writes_survive = false;
   std::optional<Command> after_healing;

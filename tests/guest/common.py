@@ -17,11 +17,12 @@ def require(condition, what, done):
         sys.exit(f"this does not hold: {what}\nexit code {done.returncode}\n{done.stdout[-4000:]}\n{done.stderr}")
 
 
-def scenario(folder, line, more=""):
-    """Writes a scenario without faults in which the machine m1 runs the line, and returns its path."""
+def scenario(folder, line, more="", faults=""):
+    """Writes a scenario in which the machine m1 runs the line, and returns its path."""
     path = f"{folder}/scenario.toml"
     with open(path, "w", encoding="utf-8") as file:
-        file.write(f'duration = "20s"\nmounts = ["."]\n[machine.m]\nrun = {json.dumps(line)}\n{more}\n[faults]\n')
+        file.write(f'duration = "20s"\nmounts = ["."]\n[machine.m]\nrun = {json.dumps(line)}\n{more}\n')
+        file.write(f"[faults]\n{faults}\n")
     return path
 
 

@@ -65,6 +65,11 @@ def main(mneme, folder):
     whole = run(mneme, "replay", "1", "--scenario", "sqlite").stdout
     require(len(stops) == 4 and stops[0] == stops[2] != stops[1] and whole in done.stdout, "--at goes back", done)
 
+    line = "seq 999 | tee f >/tmp/f; sync; while cmp f /tmp/f; do sleep 1; done"
+    for faults, seen in (("read_errors = 3", "Input/output error"), ("rots = 3\nevictions = 9", "differ")):
+        done = sim(scenario(folder, line, 'restart = "never"', faults), "--seeds", "1..5")
+        require(done.returncode == VIOLATED and seen in done.stdout, f"a running program notices {faults}", done)
+
     done = sim(scenario(folder, "sleep 100", STALE_READ), "--seed", "1")
     require(done.returncode == VIOLATED and "linearizable" in done.stdout, "a printed history is checked", done)
     for setups, code in ((1, PASSED), (2, VIOLATED)):
