@@ -27,6 +27,12 @@ std::string program_of(const Thread& thread) {
   return name.substr(0, name.find('\n'));
 }
 
+// True for the calls with which a program prints an error and ends.
+bool may_be_part_of_exit(const CallKind& kind) {
+  constexpr long kCalls[] = {SYS_write, SYS_writev, SYS_ioctl, SYS_fcntl, SYS_futex, SYS_getrandom, SYS_tgkill};
+  return !kind.yields || std::ranges::count(kCalls, kind.number) > 0;
+}
+
 }  // namespace
 
 GuestTimer::GuestTimer(env::Clock& its_clock)
@@ -163,6 +169,8 @@ void Kernel::answer_call(Thread& thread) {
   Call call(*this, thread);
   ++thread.process->calls;
   const CallKind* kind = find_call(call.number);
+  if (kind && !may_be_part_of_exit(*kind))
+    thread.process->lacks_io_uring = call.number == SYS_io_uring_setup ? program_of(thread) : "";
   if (kind && kind->yields) {
     readiness.look();
     env.scheduler.yield();
@@ -188,6 +196,12 @@ void Kernel::ended(Thread& thread) {
              fmt::format("a program on {} has computed for {} CPU seconds without a system call, or Linux blocks it",
                          machine.name(), Tracer::kMostCpuSeconds))
             .error());
+  const int status = thread.tracee.exit_status();
+  const bool has_failed = WIFSIGNALED(status) ? WTERMSIG(status) == SIGABRT : status != 0;
+  if (const std::string& program = thread.process->lacks_io_uring; !program.empty() && has_failed)
+    scope_->fail({ErrorCode::kUnsupported,
+                  fmt::format("{} on {} needs io_uring, which is not supported; configure it to work without", program,
+                              machine.name())});
   if (thread.tracee.id() == thread.process->id) sandbox_->reap_orphans();
   if (thread.number == 1) status_ = thread.tracee.exit_status();
   thread.process->holds_parent = false;

@@ -43,6 +43,7 @@ struct Process {
   bool holds_parent = false;          // made by vfork(), and has neither ended nor executed a program
   std::map<int, SignalFd> signalfds;  // by the descriptor that the process got
   uint64_t calls = 0;                 // each counts as a microsecond of CPU time
+  std::string lacks_io_uring;         // the name of the program, from its request for io_uring until it goes on without
   uint64_t clocks_address = 0;        // of its VdsoClocks; 0: none
   VdsoClocks clocks;                  // as last written to that address
 };

@@ -17,6 +17,7 @@ MISTAKES = [
     ("unshare -m true", "", "unshare on m1 calls unshare(0x20000, "),
     ("cd /tmp; ln -s /data d; ln -s / d/out", "", "ln on m1 calls symlinkat("),
     ("{folder}/32-bit", "", "is a 32-bit program"),
+    ("mneme node --io uring", "", "mneme on m1 needs io_uring"),
     ("ping {m2.ip}", "", "scenario.toml:4: there is no machine 'm2'; the machines are m1"),
     ("true", '[clients]\nprotocol = "resp"\nnodes = ["r1"]', "scenario.toml:7: there is no machine 'r1'"),
     ("true", "cuont = 3", "scenario.toml:5: unknown key 'cuont'"),
