@@ -56,6 +56,7 @@ struct NodeFlags {
   uint64_t split_writes = node::Config().split_writes_per_second;
   std::string io = "adaptive";
   std::string log = "info";
+  std::vector<std::string> log_probes;
   int64_t election_timeout_ms = 1000;
   int64_t heartbeat_ms = 200;
   int64_t request_timeout_ms = 5000;
@@ -355,6 +356,11 @@ int run_node(NodeFlags flags, bool listen_given) {
                                : flags.log == "notice" ? env::Level::kNotice
                                : flags.log == "warn"   ? env::Level::kWarn
                                                        : env::Level::kError);
+  for (const std::string& name : flags.log_probes) {
+    const auto probe = std::ranges::find(kCoreProbes, name, [](Probe one) { return name_of(one); });
+    if (probe == kCoreProbes.end()) return complain(kUsage, fmt::format("--log-probes: there is no probe '{}'", name));
+    trace.announce(*probe);
+  }
   net::TurnWatch watch(scheduler, loop, trace, std::chrono::milliseconds(flags.slow_turns_ms));
   const bool watched = flags.slow_turns_ms > 0;
   int exit = kOk;
@@ -441,6 +447,8 @@ void add_process_options(CLI::App& app, NodeFlags& flags) {
   app.add_option("--log", flags.log, "least important level to log: debug, info, notice, warn or error")
       ->check(one_of({"debug", "info", "notice", "warn", "error"}))
       ->capture_default_str();
+  app.add_option("--log-probes", flags.log_probes, "NAME,...: log each of these events, such as election_won")
+      ->delimiter(',');
   app.add_option("--slow-turns", flags.slow_turns_ms, "log what blocks the node for this many milliseconds; 0: off")
       ->transform(as_milliseconds())
       ->check(CLI::Range(0, 60'000))

@@ -66,6 +66,11 @@ void StderrTrace::line(env::Level level, std::string_view area, std::string_view
   if (wants(level)) say(format_line(clock_.wall(), level, area, text));
 }
 
+void StderrTrace::reached(Probe probe) {
+  ++reached_[static_cast<size_t>(probe)];
+  if (announced_[static_cast<size_t>(probe)]) say(fmt::format("probe {}", name_of(probe)));
+}
+
 void StderrTrace::say(std::string_view text) {
   if (lost_ > 0) {
     const std::string missing =

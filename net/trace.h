@@ -40,7 +40,9 @@ class StderrTrace final : public env::Trace {
   void line(env::Level level, std::string_view area, std::string_view text) override;
   // Writes `text` as a line without time, level and area.
   void say(std::string_view text);
-  void reached(Probe probe) override { ++reached_[static_cast<size_t>(probe)]; }
+  void reached(Probe probe) override;
+  // From now on writes the line "probe NAME" whenever this probe is reached.
+  void announce(Probe probe) { announced_[static_cast<size_t>(probe)] = true; }
 
   uint64_t count(Probe probe) const { return reached_[static_cast<size_t>(probe)]; }
 
@@ -50,6 +52,7 @@ class StderrTrace final : public env::Trace {
   LineOutput output_;
   uint64_t lost_ = 0;  // lines dropped since the last one that was written
   ProbeCounts reached_{};
+  std::array<bool, std::tuple_size_v<ProbeCounts>> announced_{};
 };
 
 }  // namespace mneme::net
