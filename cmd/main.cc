@@ -4,6 +4,7 @@
 #include "cmd/guest_scenario.h"
 #include "cmd/harness.h"
 #include "cmd/kv_system.h"
+#include "cmd/real_nodes.h"
 #include "core/fiber/stack_overflow.h"
 
 int main(int argc, char** argv) {
@@ -12,8 +13,10 @@ int main(int argc, char** argv) {
   mneme::fiber::report_stack_overflows();
   program = argv[0];
   // If messages take half a second, no group has a leader within one.
-  const Harness harness{
-      {kv_system()}, built_in_scenarios(), "7 --set latency=500ms heal_timeout=1s", load_guest_scenario};
+  const Harness harness{{kv_system(), real_nodes_system()},
+                        built_in_scenarios(),
+                        "7 --set latency=500ms heal_timeout=1s",
+                        load_guest_scenario};
   CLI::App app("Mneme: a replicated key-value store, and a deterministic simulator that tests it");
   app.set_version_flag("--version", "mneme " MNEME_VERSION " (" + build_id() + ")");
   set_up(app);

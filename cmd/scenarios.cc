@@ -54,6 +54,7 @@ void add_scenarios(CLI::App& app, Run& run, const Harness& harness) {
           fmt::print("{:<{}}  {}\n", system.name, width, system.what);
       if (!*options) return +kOk;
       for (const sim::SystemKind& system : harness.systems) {
+        if (&system != &harness.systems.front() && system.options == harness.systems.front().options) continue;
         if (harness.systems.size() > 1) fmt::print("\nOptions of {}:\n", system.name);
         print_options(*system.options);
       }

@@ -65,10 +65,16 @@ Kernel::~Kernel() {
   for (Thread& thread : threads_) thread.tracee.reap_if_killed();
 }
 
-Result<Exit> Kernel::run() {
+Result<Exit> Kernel::run(const std::function<void()>& wait_for_stop) {
   TRY(fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
     scope_ = &scope;
-    add_thread(sandbox_->process(), nullptr);
+    const std::shared_ptr<Process> first = add_thread(sandbox_->process(), nullptr).process;
+    if (wait_for_stop)
+      scope.spawn_daemon("stop", [this, first, &wait_for_stop] {
+        wait_for_stop();
+        ::syscall(SYS_pidfd_send_signal, first->handle.get(), SIGTERM, nullptr, 0);
+        signal_sent();
+      });
     readiness.wait({}, kNever, [&] { return status_.has_value(); });
     env.clock.sleep_for(env.scheduler, 1ms);  // the last bytes leave their sockets
   }));
@@ -277,12 +283,13 @@ void Kernel::print(bool is_error, std::string_view bytes) {
 }
 
 Result<Exit> run_guest(Env& env, Machine& machine, Tracer& tracer, const Command& command,
-                       const std::function<void(std::string_view)>& on_line) {
+                       const std::function<void(std::string_view)>& on_line,
+                       const std::function<void()>& wait_for_stop) {
   std::string hosts = "127.0.0.1 localhost\n";
   for (uint32_t n = 1; n <= machine.world().machine_count(); ++n)
     hosts += fmt::format("{} {}\n", address_of(n), machine.world().machine(n).name());
   auto sandbox = TRY(Sandbox::start(tracer, command, machine.name(), hosts, unstopped_calls()));
-  return Kernel(env, machine, tracer, std::move(sandbox), on_line).run();
+  return Kernel(env, machine, tracer, std::move(sandbox), on_line).run(wait_for_stop);
 }
 
 }  // namespace mneme::sim::guest

@@ -79,7 +79,7 @@ class Kernel {
          std::function<void(std::string_view)> on_line);
   ~Kernel();
   // Implements run_guest().
-  Result<Exit> run();
+  Result<Exit> run(const std::function<void()>& wait_for_stop);
 
   // For fibers that end with the guest.
   fiber::Scope& scope() { return *scope_; }

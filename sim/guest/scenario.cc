@@ -160,6 +160,11 @@ class Guests final : public System {
 
 }  // namespace
 
+Result<RunResult> result_after(const Error& trouble) {
+  if (trouble.code != ErrorCode::kTimeout) return std::unexpected(trouble);
+  return RunResult{.verdict = RunVerdict::kInconclusive, .property = "CPU time", .summary = trouble.message};
+}
+
 SystemKind system_of(Scenario given) {
   const auto scenario = std::make_shared<const Scenario>(std::move(given));
   const auto trouble = std::make_shared<std::optional<Error>>();
@@ -170,9 +175,7 @@ SystemKind system_of(Scenario given) {
   kind.run = [trouble, run = std::move(kind.run)](const Recipe& recipe, const RunHooks& hooks) -> Result<RunResult> {
     trouble->reset();
     Result<RunResult> result = run(recipe, hooks);
-    if (!*trouble) return result;
-    if ((*trouble)->code != ErrorCode::kTimeout) return std::unexpected(**trouble);
-    return RunResult{.verdict = RunVerdict::kInconclusive, .property = "CPU time", .summary = (*trouble)->message};
+    return *trouble ? result_after(**trouble) : result;
   };
   return kind;
 }

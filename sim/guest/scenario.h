@@ -42,6 +42,9 @@ struct Scenario {
   std::optional<Command> after_healing;
 };
 
+// The result of a run in which run_guest() has returned this error.
+Result<RunResult> result_after(const Error& trouble);
+
 // A run of the result returns kUnsupported if a program cannot be simulated.
 SystemKind system_of(Scenario scenario);
 

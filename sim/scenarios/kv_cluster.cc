@@ -32,6 +32,8 @@ void KvCluster::make_machines(fiber::Scope& scope) {
     if (options_[KvOption::idle_clients] > 0)
       machine.max_descriptors =
           limits::kOwnDescriptors + nodes_.size() * limits::kDescriptorsPerNode + kPlacesForClients;
+    servers_[n - 1].config.max_descriptors = machine.max_descriptors;
+    if (external_node) machine.max_descriptors = 0;
     world_.add_machine(fmt::format("n{}", n), machine).disk().failures.short_reads_ppm =
         static_cast<uint32_t>(options_[WorldOption::short_reads]);
     make_config(n);
@@ -66,7 +68,6 @@ void KvCluster::make_config(uint32_t n) {
     const uint64_t overhead = world_.fate().between(0, 50, Choice::kMachine, n, 0, 2);
     config.process_memory = [overhead](size_t data, size_t) { return data + data * overhead / 100; };
   }
-  config.max_descriptors = world_.machine(n).options().max_descriptors;
   config.observer = &oracle_;
   config.secrets = {"the secret of the cluster"};
   config.shards = static_cast<uint32_t>(options_[KvOption::shards]);
@@ -133,7 +134,7 @@ void KvCluster::boot(uint32_t n) {
   server.disk_errors = machine.disk().errors();
   machine.boot(
       *scope_,
-      [this, &server](Env& own) {
+      [this, &server, &machine](Env& own) {
         Env env{own.scheduler, own.clock, own.network, own.disk, own.random, own.trace, tuning_};
         node::Ending ending(env.scheduler);
         struct Known {
@@ -141,6 +142,7 @@ void KvCluster::boot(uint32_t n) {
           Known(node::Ending*& p, node::Ending& e) : place(p) { place = &e; }
           ~Known() { place = nullptr; }
         } known(server.ending, ending);
+        if (external_node) return external_node(env, machine, server.config, ending);
         return node::run_node(env, server.config, {}, &ending);
       },
       [this, n](Result<void> result) { ended(n, std::move(result)); });

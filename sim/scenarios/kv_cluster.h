@@ -19,6 +19,7 @@
 #include "sim/faults/faults.h"
 #include "sim/machine.h"
 #include "sim/scenarios/kv_damage.h"
+#include "sim/scenarios/kv_external_node.h"
 #include "sim/scenarios/kv_limits.h"
 #include "sim/scenarios/kv_nodes.h"
 #include "sim/scenarios/kv_oracle.h"
@@ -66,6 +67,8 @@ class KvCluster final : public FaultHost {
 
   // Starts the process of a client, from 1; set by the run.
   std::function<void(uint32_t)> start_client;
+  // Runs instead of node::run_node(), unless it is empty; set before make_machines().
+  ExternalNode external_node;
 
  private:
   // FaultHost. A power loss that would reveal a hidden loss beyond the limit (kv_damage.h) becomes a kill. stop_for()

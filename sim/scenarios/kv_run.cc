@@ -37,10 +37,21 @@ WorldOptions kv_world_options(const Options& options) {
   return world;
 }
 
+// A map with the shards of a new cluster. Stands in for the map of external nodes, which the oracle does not see.
+shard::Map map_of_new_cluster(const Options& options) {
+  shard::Map map;
+  const shard::FoundCluster founding{.cluster = ClusterId(1),
+                                     .replication_factor = 1,
+                                     .shards = static_cast<uint32_t>(options[KvOption::shards]),
+                                     .nodes = {{NodeId(1), Incarnation(1), "n1:1", "n1:1", ""}}};
+  CHECK(map.apply(founding).has_value());
+  return map;
+}
+
 // One run: owns the world, its nodes and clients, the faults, and the oracles.
 class KvRun {
  public:
-  KvRun(const Recipe& recipe, const Options& options, Plan plan, const RunHooks& hooks)
+  KvRun(const Recipe& recipe, const Options& options, Plan plan, const RunHooks& hooks, const ExternalNode& node)
       : options_(options),
         hooks_(hooks),
         world_(recipe.world_seed(), kv_world_options(options), hooks.recorder),
@@ -63,6 +74,7 @@ class KvRun {
       return targets_.proposed(leader, entry);
     };
     oracle_.shape().after_step = [this](const shard::Shard& shard) { faults_.stepped(shard); };
+    cluster_.external_node = node;
     cluster_.start_client = [this](uint32_t client) { start_client(client); };
     oracle_.world_time = [this] { return world_.now(); };
     oracle_.after_apply = [this](GroupId group, const raft::Entry& entry) { growth_.applied(group, entry); };
@@ -306,7 +318,8 @@ bool KvRun::audit_service() {
   std::vector<uint32_t> machines;
   for (uint32_t n = 1; n <= nodes_.size(); ++n)
     if (cluster_.is_serving(n)) machines.push_back(n);
-  const auto served = as_auditor([&, map = oracle_.shape().map()](Env& env) {
+  const shard::Map map = cluster_.external_node ? map_of_new_cluster(options_) : oracle_.shape().map();
+  const auto served = as_auditor([&](Env& env) {
     auto result = service_.audit(env, *auditor_, machines, map);
     auditor_->drop();
     return result;
@@ -439,10 +452,12 @@ RunResult KvRun::run() {
 
 }  // namespace
 
-Result<RunResult> run_kv(const Recipe& recipe, const RunHooks& hooks) {
+Result<RunResult> run_kv(const Recipe& recipe, const RunHooks& hooks) { return run_kv_with({}, recipe, hooks); }
+
+Result<RunResult> run_kv_with(const ExternalNode& node, const Recipe& recipe, const RunHooks& hooks) {
   const Options options = TRY(recipe.options.expand(Fate(recipe.seed)));
   Plan plan = TRY(make_plan(Fate(recipe.seed), options, recipe.edits));
-  auto run = std::make_unique<KvRun>(recipe, options, std::move(plan), hooks);
+  auto run = std::make_unique<KvRun>(recipe, options, std::move(plan), hooks, node);
   return run->run();
 }
 

@@ -22,8 +22,8 @@ def alone(line):
     return f'[machine.m]\nrun = "{line}"\n[faults]\n'
 
 
-def built_in(name):
-    with open(os.path.join(ROOT, "sim", "guest", "library", f"{name}.toml")) as file:
+def built_in(name, folder="guest"):
+    with open(os.path.join(ROOT, "sim", folder, "library", f"{name}.toml")) as file:
         return file.read()
 
 
@@ -37,7 +37,9 @@ def measure(report, flags):
     for what, scenario, duration, target, *settings in (
         ("idle redis-server", alone("redis-server"), 500, 500),
         ("three Redis, three Sentinels", built_in("redis-sentinel"), 40, 25, "partitions=0", "settle=0"),
-        ("three nodes, 100 operations/s", built_in("real-nodes") + "[faults]\n", 10, 5),
+        ("three nodes, 100 operations/s", 'system = "real-nodes"\n' + built_in("calm", "scenarios"), 20, 5,
+         "nodes=3", "operations=2400", "pipelining=0", "idle_clients=0", "disk_blocks=0", "tick=0", "calm=0",
+         "audit=reads", "heal=all", "clients=8"),
     ):
         spent = seconds(scenario, turns, f"duration={duration}s", *settings)
         report.add(Figure("guests", what, "virtual s/s", duration / spent, target))
