@@ -216,6 +216,11 @@ Result<std::unique_ptr<Sandbox>> Sandbox::start(Tracer& tracer, const Command& c
   }
   sandbox->process_ = sandbox->first_.child();
   sandbox->first_.resume();
+  const HostFd handle(::syscall(SYS_pidfd_open, first, 0));
+  if (!handle || !HostFd(::syscall(SYS_pidfd_getfd, handle.get(), kChannel, 0)))
+    return forbidden(fmt::format("cannot copy a descriptor of a process: {}", std::strerror(errno)));
+  if (char byte = 0; !sandbox->first_.read(sandbox->first_.stack(), &byte, 1))
+    return forbidden(fmt::format("cannot read the memory of a process: {}", std::strerror(errno)));
   sandbox->root_ = HostFd(::open(fmt::format("/proc/{}/root", first).c_str(), O_PATH));
   return sandbox;
 }
