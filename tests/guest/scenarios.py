@@ -5,6 +5,7 @@ usage: scenarios.py MNEME
 """
 import json
 import pathlib
+import shutil
 import sys
 import tempfile
 
@@ -25,6 +26,9 @@ MISTAKES = [
     ("true", 'files."../x" = ""', "'../x' is not the name of a file"),
     ("sleep 100", "[clients]\nrun = 'echo {}'", "which is neither a call nor the end of one"),
 ]
+# System calls that a container may forbid, and what the one sentence must say.
+FORBIDDEN = {"clone": "cannot create namespaces", "ptrace": "cannot trace", "seccomp": "cannot install a seccomp",
+             "mount": "cannot make mounts", "pidfd_getfd": "cannot copy", "process_vm_readv": "cannot read the memory"}
 STALE_READ = """[clients]
 count = 1
 run = "cat history"
@@ -42,11 +46,59 @@ heal_timeout = "2s"
 """
 
 
+def build_tool(folder, name):
+    source = pathlib.Path(__file__).parent / "tools" / f"{name}.c"
+    built = run("gcc", "-Wall", "-Werror", source, "-lseccomp", "-o", f"{folder}/{name}")
+    require(built.returncode == 0, f"{name} compiles", built)
+    return f"{folder}/{name}"
+
+
+def containers_get_one_sentence(mneme, folder):
+    forbid = build_tool(folder, "forbid")
+    for call, sentence in FORBIDDEN.items():
+        done = run(forbid, call, mneme, "sim", scenario(folder, "sleep 100"), "--seed", "1", cwd=folder)
+        said = sentence in done.stderr and "stock programs need" in done.stderr and done.stderr.count("\n") == 1
+        require(done.returncode == USAGE and said, f"without {call}, mneme says: {sentence}", done)
+
+
+def random_instructions_are_hidden(mneme, folder):
+    path = scenario(folder, build_tool(folder, "cpuid") + " && sleep 100", 'restart = "never"')
+    done = run(mneme, "replay", "1", "--scenario", path)
+    require(done.returncode == PASSED, "CPUID hides RDRAND and RDSEED", done)
+
+
+def valkey_keeps_synced_writes(mneme, folder):
+    if not shutil.which("valkey-server"):
+        return print("not tested: valkey-server is not on the PATH")
+    server = pathlib.Path(shutil.which("valkey-server")).resolve()
+    path = pathlib.Path(scenario(folder, f"{server} --protected-mode no --appendonly yes --appendfsync always",
+                                 '[clients]\nprotocol = "resp"', "kills = 2"))
+    path.write_text(path.read_text().replace('["."]', f'["{server.parents[1]}"]'))
+    done = run(mneme, "sim", path, "--seed", "1", "--verify", cwd=folder)
+    require(done.returncode == PASSED, "Valkey is linearizable under kills, and runs alike twice", done)
+
+
+def real_nodes_are_attacked_and_judged(mneme):
+    def replay(*settings):
+        return run(mneme, "replay", "1", "--scenario", "real-nodes", "-v", "--set", "operations=200", *settings)
+
+    done = replay("ambushes=20", "stops=10")
+    require(done.returncode == PASSED and "probe election_won" in done.stdout, "real nodes report probes", done)
+    done = replay("duration=1s", "latency=500ms", "heal_timeout=1s")
+    require(done.returncode == VIOLATED and "liveness" in done.stdout, "real nodes must make progress", done)
+    done = replay("splits=1")
+    require(done.returncode == USAGE and "the option splits" in done.stderr, "what cannot strike is refused", done)
+
+
 def main(mneme, folder):
     def sim(*arguments):
         return run(mneme, "sim", *arguments, cwd=folder)
 
     skip_if_forbidden(mneme, folder)
+    containers_get_one_sentence(mneme, folder)
+    random_instructions_are_hidden(mneme, folder)
+    valkey_keeps_synced_writes(mneme, folder)
+    real_nodes_are_attacked_and_judged(mneme)
     for name in ("sqlite", "etcd", "real-nodes", "redis-sentinel"):
         done = sim(name, "--seeds", "1..2", "--verify", "--keep-going", "--json")
         require(done.returncode in (PASSED, VIOLATED), f"{name} runs alike twice", done)
