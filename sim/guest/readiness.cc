@@ -1,6 +1,7 @@
 #include "sim/guest/readiness.h"
 
 #include <cerrno>
+#include <utility>
 
 namespace mneme::sim::guest {
 
@@ -27,8 +28,11 @@ bool Readiness::wait(std::span<pollfd> fds, Instant deadline, const std::functio
     Waiter* waiter;
     ~Leave() { std::erase(waiters, waiter); }
   } leave{waiters_, &waiter};
-  if (deadline == kNever) return waiter.woken.wait_until(over), true;
-  return waiter.woken.wait_until(env_.clock.timers(), deadline, over) || over();
+  // wait_until() asks before it suspends, but nothing has changed since the poll above.
+  bool suspended = false;
+  auto over_later = [&] { return std::exchange(suspended, true) && over(); };
+  if (deadline == kNever) return waiter.woken.wait_until(over_later), true;
+  return waiter.woken.wait_until(env_.clock.timers(), deadline, over_later) || over();
 }
 
 void Readiness::look() {
