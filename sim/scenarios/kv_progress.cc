@@ -31,6 +31,14 @@ uint64_t KvProgress::quorum_to_heal() const {
 }
 
 bool KvProgress::can_progress(uint64_t machines, bool intact_only) const {
+  // The oracle does not know the groups of external nodes, but here every node is a voter of each of them.
+  if (cluster_.external_node && options_[KvOption::copies] >= nodes_.size()) {
+    const GroupId any_group(UINT64_MAX);  // counts as split off from every group
+    uint32_t up = 0;
+    for (uint32_t n = 1; n <= nodes_.size(); ++n)
+      up += (machines >> n & 1) != 0 && (!intact_only || damage_.is_intact(n, any_group));
+    return up > nodes_.size() / 2;
+  }
   // A founding group's replicas are known once one of them has started. Until then every machine may be needed.
   for (int64_t i = 0; i <= options_[KvOption::shards]; ++i)
     if (oracle_.shape().configurations(GroupId(shard::kMetaGroup.value + static_cast<uint64_t>(i))).empty())
