@@ -75,6 +75,8 @@ bool Tracer::overran() const { return watched.overran; }
 // Waits for any thread, because Linux reports the end of a main thread only after that of all others.
 int Tracer::wait(pid_t process, pid_t thread) {
   if (const auto known = early_.extract(thread)) return known.mapped();
+  // Usually the thread has stopped already, and asking for one thread is faster.
+  if (int status = 0; ::waitpid(thread, &status, __WALL | WNOHANG) == thread) return status;
   watched.since = -1;
   watched.process = process;
   for (int status = 0;;) {
