@@ -57,7 +57,18 @@ bool Liveness::refuse(const replica::Replica& replica, replica::Call& call) cons
     if (!shard::is_command<shard::BeginOperation>(*encoded) && !shard::is_command<shard::SetAddress>(*encoded))
       continue;
     const auto command = shard::decode_command(*encoded);
-    const auto allowed = command ? check(*command, map_ahead(replica)) : Result<void>();
+    if (!command) continue;  // apply() refuses it
+    const shard::Map map = map_ahead(replica);
+    Result<void> allowed = check(*command, map);
+    // In a large cluster, a node that has just got its replica of the map is not connected to all others yet.
+    const auto* begin = std::get_if<shard::BeginOperation>(&*command);
+    const NodeId target = begin ? begin->action.target : NodeId();
+    const bool watched = neighbours_.contains(target) && neighbours_.at(target).watched;
+    if (allowed && map.node(target) && target != replica.id().node() && !watched)
+      allowed =
+          fail(ErrorCode::kRefused,
+               fmt::format("the new leader of the shard map has not heard from node {} yet; try again in a few seconds",
+                           target.value));
     if (allowed) continue;
     for (replica::Request* refused : call.requests) {
       refused->text.clear();

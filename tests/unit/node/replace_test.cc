@@ -67,6 +67,23 @@ TEST_CASE("an operation whose target is silent or draining is refused", "[node]"
   });
 }
 
+TEST_CASE("a new leader of a large cluster's map refuses a target that is not its neighbour yet", "[node]") {
+  Cluster cluster([](Config& config) {
+    config.link_all_up_to = 1;
+    config.replication_factor = 1;
+  });
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    const uint64_t old_leader = cluster.holders(1, 1).at(0);
+    const uint32_t dead = old_leader == 3 ? 2 : 3;
+    cluster.in_world([&] { cluster.machine(dead).crash(sim::CrashKind::kPowerLoss); });
+    cluster.sleep(71s);  // node 4 drops the neighbours that it does not need
+    cluster.begin(4, {"MNEME.MOVE", "1", "FROM", std::to_string(old_leader), "TO", "4"});
+    cluster.sleep(2s);
+    CHECK(holds(cluster.ask(4, {"MNEME.ADD", "1", std::to_string(dead)}).text, "REFUSED the new leader"));
+  });
+}
+
 TEST_CASE("an operation whose target is being removed is abandoned at once, even without automatic balancing",
           "[node]") {
   Cluster cluster;  // a silent node counts as lost after five minutes
