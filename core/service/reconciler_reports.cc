@@ -29,14 +29,15 @@ shard::Configuration shard_configuration(const raft::Configuration& raft) {
   return out;
 }
 
-// Decodes the map's answer to a command. An error becomes kRefused. Only the error of a map that is not founded yet
-// becomes kUnavailable, because that passes soon.
-Result<shard::Answer> answer_of(std::string_view reply) {
+// Decodes the map's answer to a command. An error becomes kRefused. Those that may pass soon become kUnavailable: the
+// map is not founded yet, or a joining node's address belongs to a node that this node's map does not have yet.
+Result<shard::Answer> answer_of(const shard::Command& command, std::string_view reply) {
   const auto parsed = protocol::parse_reply(reply);
   if (!parsed) return std::unexpected(parsed.error());
   if (parsed->kind == protocol::Reply::Kind::kError) {
     const size_t blank = parsed->text.find(' ');
-    const bool too_early = parsed->text.starts_with("UNAVAILABLE ");
+    const bool too_early = parsed->text.starts_with("UNAVAILABLE ") ||
+                           (parsed->text.starts_with("EXISTS ") && std::holds_alternative<shard::AddNode>(command));
     return fail(too_early ? ErrorCode::kUnavailable : ErrorCode::kRefused,
                 parsed->text.substr(blank == std::string::npos ? 0 : blank + 1));
   }
@@ -177,7 +178,7 @@ Result<std::vector<Result<shard::Answer>>> Reconciler::tell(const std::vector<sh
     return fail(ErrorCode::kTimeout,
                 fmt::format("it is unknown whether the shard map was changed: {}", requests[0].text));
   std::vector<Result<shard::Answer>> answers;
-  for (const replica::Request& request : requests) answers.push_back(answer_of(request.text));
+  for (size_t i = 0; i < commands.size(); ++i) answers.push_back(answer_of(commands[i], requests[i].text));
   return answers;
 }
 

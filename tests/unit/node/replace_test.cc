@@ -139,6 +139,22 @@ TEST_CASE("no node can join at the address of a running one", "[node]") {
   });
 }
 
+// Both ask at once, so the map of the node that admits them has neither. A node that ends fails the test.
+TEST_CASE("a joining node tries again if its address was taken a moment ago", "[node]") {
+  Cluster cluster([](Config& config) {
+    config.cluster.resize(std::min<size_t>(config.cluster.size(), 2));
+    if (config.listen.host < "n3") return;
+    config.id = {};
+    config.cluster.clear();
+    config.join = {{"n1", 6399}};
+    config.advertise = {"n4", 6399};
+  });
+  cluster.run([&] {
+    cluster.sleep(10s);
+    CHECK(cluster.map(1)["nodes"].size() >= 3);
+  });
+}
+
 TEST_CASE("a node that was removed while it was down ends at its next start, and says why", "[node]") {
   Cluster cluster;
   cluster.run([&] {
