@@ -58,7 +58,7 @@ double seconds_since(std::chrono::steady_clock::time_point begin) {
 
 std::string human_seconds(double s) {
   if (s < 120) return fmt::format("{:.1f} s", s);
-  return fmt::format("{:.0f} min {:02.0f} s", std::floor(s / 60), s - 60 * std::floor(s / 60));
+  return fmt::format("{} min {:02} s", std::lround(s) / 60, std::lround(s) % 60);
 }
 
 // A run among those of a batch.
