@@ -102,7 +102,7 @@ void judge(const ClientHistory& log, KvOracle& oracle, const KvNodes& nodes, std
   }
   constexpr std::string_view kSeenFromOutside[] = {"liveness", "node ended", "leak",        "conservation",
                                                    "service",  "resources",  "descriptors", "keyspace"};
-  if (finding && std::ranges::count(kSeenFromOutside, finding->property) == 0) return;
+  if (finding && std::ranges::count(kSeenFromOutside, finding->property) == 0) finding.reset();
   if (!hooks.black_box) return;
   std::vector<check::OpId> ids;
   check::History history = to_history(log.records, &ids);
