@@ -95,6 +95,12 @@ void on_heartbeat(Core& c, const Message& m) {
   reply.round = m.round;
   send_reply(c, std::move(reply));
   ask_restore(c);
+  // The disk has silently lost entries that this replica acknowledged. In an idle group no append would show that.
+  if (!c.suspect && m.commit > c.log.last()) {
+    Message append = m;
+    append.log = {m.commit, m.term};
+    reject(c, append);
+  }
 }
 
 }  // namespace mneme::raft
