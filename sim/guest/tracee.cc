@@ -151,7 +151,8 @@ int64_t Tracee::execute(long number, const Arguments& a) {
     const uint64_t all = ~uint64_t{0};
     ::ptrace(PTRACE_GETSIGMASK, thread_, sizeof mask, &mask);
     ::ptrace(PTRACE_SETSIGMASK, thread_, sizeof all, &all);
-    step(PTRACE_SYSCALL);
+    while (step(PTRACE_SYSCALL) && status_ >> 16 == PTRACE_EVENT_STOP) {  // SIGCONT causes this stop, even if blocked
+    }
     ::ptrace(PTRACE_SETSIGMASK, thread_, sizeof mask, &mask);
   }
   executed_ = true;
