@@ -84,7 +84,7 @@ std::string DiskState::restore_copy() {
 std::pair<std::string, std::shared_ptr<Inode>> DiskState::pick_file(uint64_t cause, std::string_view under) const {
   std::vector<std::pair<std::string, std::shared_ptr<Inode>>> files;
   for (auto& [path, inode] : tree_.durable())
-    if (path.starts_with(under) && !inode->directory && !inode->content.durable().empty())
+    if (path.starts_with(under) && !inode->directory && !inode->content.durable().empty() && tree_.find(path) == inode)
       files.emplace_back(path, inode);
   if (files.empty()) return {};
   // Each file draws a rank, so the choice rarely changes if there is one file more or less. The same holds for sectors.

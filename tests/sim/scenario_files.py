@@ -11,7 +11,7 @@ import tempfile
 
 MISTAKES = [
     ('[faults]\nkilss = 3\n', 2, "unknown option 'kilss'; the nearest is 'kills'"),
-    ('what = "x"\n\n[fault]\nkills = 3\n', 3, "unknown key 'fault'; known are: what, system, extends, [cluster], [workload]"),
+    ('what = "x"\n\n[fault]\nkills = 3\n', 3, "unknown key 'fault'; known are: what, system, extends, [cluster], [limits]"),
     ('[cluster]\nkills = 3\n', 2, "kills belongs under [faults]"),
     ('[cluster]\nheartbeat = "100 KiB"\n', 2, "whole number from 5 to 10000, in ms or with a unit (us, s, m, min, h)"),
     ('[cluster]\nheartbeat = 1.5\n', 2, "a range of two of these: [from, to]"),

@@ -47,7 +47,8 @@ def moments_are_found():
     for nth in (3, 1):
         at = travel("20s", f"go election_won:{nth}", "nodes", "probes", "back", "probes")
         counts = [int(count) for count in re.findall(r"^ +(\d+)  election_won$", at, re.M)]
-        require(counts == [nth, nth - 1][:nth] and "leads " in at, "a probe is found, also backwards", at)
+        before = counts[1] if counts[1:] else 0  # one event may win several elections
+        require(before < nth <= counts[0] and "leads " in at, "a probe is found, also backwards", at)
 
 
 def state_is_the_same_again():
@@ -80,8 +81,8 @@ def logs_and_tables_are_listed():
 
 
 def unsynced_bytes_are_shown():
-    trace = replay("-vv", "--node", "n1", "--from", "5s", "--until", "6s").stdout
-    write = re.search(r"^ *(\d+) .* disk +(\S+): (\d+) bytes written at \d+, sync begins", trace, re.M)
+    trace = replay("-vv", "--node", "n1", "--from", "5s").stdout
+    write = re.search(r"^ *(\d+) .* disk +(wal/\S+): (\d+) bytes written at \d+, sync begins", trace, re.M)
     event, path, size = write.groups()
     disk = travel(str(int(event) + 1), "disk n1")
     require(re.search(rf"^ +\d+ +{size}  {path}$", disk, re.M), "bytes are not synced while the sync runs", disk)

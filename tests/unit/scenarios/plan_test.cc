@@ -36,7 +36,7 @@ Options options_of(uint64_t seed) {
   KvOptions options;
   REQUIRE(options.set("operations", "60").has_value());
   for (const FaultKind& kind : kv_fault_kinds())
-    if (kind.is_planned() && kind.count.to <= 1)
+    if (kind.is_planned() && (kind.count.to <= 1 || kind.count.section == "operations"))
       REQUIRE(options.set(kind.count.name, "1").has_value());  // seeds draw it seldom or never
   auto expanded = options.expand(Fate(seed));
   REQUIRE(expanded.has_value());
@@ -157,6 +157,7 @@ TEST_CASE("which clients use the library, or transfer, changes nothing else of a
     auto with = [&](const char* option, const char* share) {
       Options options = options_of(seed);
       REQUIRE(options.set("library", "0").has_value());
+      REQUIRE(options.set("keyspace", "0").has_value());
       REQUIRE(options.set("transferring", "0").has_value());
       REQUIRE(options.set(option, share).has_value());
       return make_plan(Fate(seed), options, {}).value();

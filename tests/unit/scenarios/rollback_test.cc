@@ -39,6 +39,7 @@ Summary run_seeds(const char* fault, const char* limit, uint64_t seeds) {
                                {"operations", "1000"},
                                {"partitions", "6"},
                                {"wipes", "0"},
+                               {"tail_rots", "0"},
                                {"rots", "0"},
                                {"read_errors", "0"}})
       REQUIRE(recipe.options.set(name, value).has_value());
@@ -67,6 +68,6 @@ TEST_CASE("silent rollback within its limit violates no property", "[scenarios]"
 TEST_CASE("silent rollback without the limit violates a property, and the run fails", "[scenarios]") {
   for (const char* fault : kRollbackFaults) {
     INFO(fault);
-    CHECK(run_seeds(fault, "lifted", 60).violated != "");
+    CHECK(run_seeds(fault, "lifted", 300).violated != "");
   }
 }
