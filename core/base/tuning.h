@@ -1,7 +1,7 @@
 // The bounds and intervals that each node may choose for itself: no format and no other node depends on them.
 //
 // Real nodes use the values below. A short simulation would never reach most of them, so it draws smaller ones
-// (sim/scenarios/kv_limits.cc). The store must be correct with any positive values. Code reads them from Env::tuning.
+// (sim/scenarios/kv_limits.cc). The store must be safe with any values from 1, or 1 ms. Code reads Env::tuning.
 #pragma once
 
 #include "core/base/limits.h"
@@ -23,7 +23,7 @@ struct Tuning {
   size_t forward_piece_bytes = limits::kForwardPieceBytes;
   size_t snapshot_transfers = limits::kMaxSnapshotTransfers;
   size_t group_commit_bytes = limits::kGroupCommitBytes;
-  size_t writeback_bytes = limits::kWritebackBytes;
+  size_t writeback_bytes = limits::kWritebackBytes;  // only of checkpoints
   size_t checkpoint_chunk_bytes = limits::kCheckpointChunkBytes;
 
   Duration join_pause = 500ms;       // between attempts to join a cluster

@@ -192,7 +192,7 @@ Result<NodeId> Membership::admit(Incarnation incarnation, const std::string& add
                                          std::string(shard::kNoAddress)});
   commands.push_back(shard::AddNode{incarnation, address, address, rack});
   auto told = TRY(reconciler_.tell(commands, deadline));
-  // The node at the address is alive, or has changed since this node's map. Neither need last.
+  // The node at the address is alive, or has changed since this node's map. Both may be temporary.
   if (at_address && !told.front()) return fail(ErrorCode::kUnavailable, told.front().error().message);
   const shard::Answer answer = TRY(std::move(told.back()));
   // The reply to the joining node has the shard map, so wait until that has the node.

@@ -7,8 +7,8 @@
 // less than the leader of the meta group, or its knowledge may be old. So the leader checks these commands right before
 // it appends them to its log:
 //
-//   BeginOperation  refused if its target node is silent or not up: the operation could not end, and would block all
-//                   others of the shard until it is given up
+//   BeginOperation  refused if its target node is silent, not up, or no neighbour yet: the operation might not end,
+//                   and would block all others of the shard until it is given up
 //   SetAddress      to kNoAddress, which takes the address from a node: refused until the node has been silent for an
 //                   election timeout
 #pragma once

@@ -55,8 +55,8 @@ class KvCluster final : public FaultHost {
 
   // Whether the machine's node has ended for good.
   bool is_lost(uint32_t machine) const { return servers_[machine - 1].lost; }
-  // Whether the cluster has removed the machine's node, see retire().
-  bool is_retired(uint32_t machine) const { return servers_[machine - 1].retired; }
+  // Whether the cluster has removed the machine's node, see retire(). A wiped machine may have a new node by now.
+  bool is_retired(uint32_t machine) const { return servers_[machine - 1].retired && is_removed(machine); }
   // Whether the node runs, and if not, why: "down: <the error with which it ended>".
   std::string state(uint32_t machine) const;
   // Whether the machine runs a node that belongs to the cluster.

@@ -101,7 +101,8 @@ std::optional<Probe> KvDamage::excuse_for_end(uint32_t n, std::string_view messa
   };
   auto is_log = [](const std::string& path) { return path.starts_with("wal/"); };
   for (const std::string& path : disk.damaged_files) {
-    if (!message.contains(path)) continue;
+    if (path == "map" ? !message.contains("file map") && !message.contains("reading map") : !message.contains(path))
+      continue;
     if (path == "identity" || (path == "map" && nodes_.id(n) > NodeId(nodes_.founders())))
       return Probe::excused_damaged_identity;
     if (path == "map") continue;

@@ -55,7 +55,7 @@ class KvDamage {
   //   excused_damaged_identity   the file `identity`, or the map of a node that joined and so knows no other node
   //   excused_only_copy_damaged  the log or a checkpoint, and the machine has all voters of a group concerned
   //   excused_log_damaged_twice  the log, which has two copies of each vote and header, in more than one place
-  //   excused_stray_write        any file, after the disk has silently lost or misplaced writes
+  //   excused_stray_write        any message, after the disk has silently lost or misplaced writes
   std::optional<Probe> excuse_for_end(uint32_t machine, std::string_view message) const;
 
   // Whether the limit allows the machine's disk to return to an earlier state now. Always true with the option

@@ -39,19 +39,24 @@ void leave_out_families(Options& drawn, const Options& asked, const Fate& fate) 
     for (size_t i = 0; i < drawn.table().size(); ++i)
       if (drawn.table()[i].section == section) leave_out(drawn.table()[i]);
   };
+  auto leave_out_kinds = [&](std::span<const FaultKind> kinds) {
+    for (const FaultKind& kind : kinds)
+      if (kind.is_planned()) leave_out(kind.count);
+  };
   for (const std::span<const FaultKind> kinds : {process_faults(), network_faults(), disk_faults()})
-    if (in_percent_of_seeds(15))
-      for (const FaultKind& kind : kinds)
-        if (kind.is_planned()) leave_out(kind.count);
+    if (in_percent_of_seeds(10)) leave_out_kinds(kinds);
   if (in_percent_of_seeds(25)) leave_out_section("limits");
   // The limit of silent rollback is stated for fixed groups.
   const bool rolls_back =
       std::ranges::any_of(kv_rollback_kinds(), [&](const FaultKind& kind) { return drawn[kind.count.name] > 0; });
   if (in_percent_of_seeds(60) || rolls_back || drawn[KvOption::nodes] < 3) leave_out_section("operations");
+  if (in_percent_of_seeds(8))  // nearly all that ends processes
+    for (const std::span<const FaultKind> kinds : {process_faults(), ambush_faults(), disk_faults()})
+      leave_out_kinds(kinds);
 }
 
-// Keeps the load between 20 and 300 operations per second. A short run also gets fewer faults; otherwise its cluster
-// would hardly ever be up.
+// Keeps the load of a run of up to 40 s between 20 and 300 operations per second. A short run also gets fewer faults;
+// otherwise its cluster would hardly ever be up.
 void fit_to_duration(Options& drawn, const Options& asked, const Fate& fate) {
   const int64_t ms = std::min(drawn[WorldOption::duration], kDuration.to);
   if (!asked.asked(KvOption::operations))
@@ -98,9 +103,11 @@ Result<void> reconcile(Options& drawn, const Options& asked, const Fate& fate) {
   // A reply waits for a sync on the slowest disk of a majority, and for the sync before it if one is under way.
   const int64_t slowest_sync =
       drawn[WorldOption::sync_latency] * (1 + drawn[WorldOption::sync_spread]) / 1000;  // ms, at least
-  for (KvOption timeout : {KvOption::request_timeout, KvOption::election_timeout, KvOption::client_timeout})
+  const int64_t round_trips = 20 * drawn[WorldOption::latency] / 1000;                  // ms
+  for (const char* timeout : {"request_timeout", "election_timeout", "client_timeout", "handshake_timeout"})
     if (!asked.given(timeout))
-      drawn.fix(timeout, std::min(std::max(drawn[timeout], 7 * slowest_sync), drawn.spec(timeout).highest));
+      drawn.fix(timeout,
+                std::min(std::max(drawn[timeout], 7 * slowest_sync + round_trips), drawn.spec(timeout).highest));
   if (drawn[KvOption::heartbeat] * 2 > drawn[KvOption::election_timeout]) {
     if (asked.given(KvOption::heartbeat) && asked.given(KvOption::election_timeout))
       return contradiction(fmt::format("heartbeat = {} ms must be at most half of election_timeout = {} ms",
@@ -133,6 +140,14 @@ Result<void> reconcile(Options& drawn, const Options& asked, const Fate& fate) {
     drawn.fix(WorldOption::bandwidth, std::max({drawn[WorldOption::bandwidth], int64_t{256},
                                                 std::min(usable, drawn.spec(WorldOption::bandwidth).highest)}));
   }
+  // A chunk of a snapshot must arrive, and the file must be synced, before the transfer is given up.
+  const int64_t bandwidth = drawn[WorldOption::bandwidth];
+  const int64_t chunk_ms =
+      (bandwidth == 0 ? 0 : drawn[KvOption::snapshot_chunk] / bandwidth) + 7 * slowest_sync + round_trips;
+  if (!asked.given("snapshot_timeout") && drawn["snapshot_timeout"] < 4 * chunk_ms)
+    drawn.fix("snapshot_timeout", drawn.spec("snapshot_timeout").highest);
+  if (!asked.given(KvOption::tick))
+    drawn.fix(KvOption::tick, std::min(drawn[KvOption::tick], drawn[KvOption::heartbeat] * 250));
   TRY(bound_drift(drawn, asked));
   // A damaged disk may be lost for good, so in the recoverable regime a majority must have disks that are never
   // damaged.

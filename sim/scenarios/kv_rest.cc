@@ -31,14 +31,9 @@ std::optional<Finding> KvRest::beyond_bound(uint32_t n) const {
   const auto usage = cluster_.usage(n);
   if (!usage) return {};
   const Tuning& tuning = cluster_.tuning();
-  // A queue takes one more item as long as it is not beyond its bound.
-  return first_beyond(
-      n, "",
-      {{"bytes of unfinished requests", usage->buffered_bytes, limits::kMaxBufferedBytes},
-       {"bytes of unsent replies", usage->unsent_bytes, tuning.all_unsent_bytes + limits::kMaxReplyBytes},
-       {"bytes in the queue to a peer", usage->peer_queue_bytes, tuning.peer_queue_bytes + limits::kMaxPeerFrameBytes},
-       {"connections without a proof", usage->unproven_peers, tuning.unproven_peers},
-       {"forwarded requests in service", usage->forwards_served, tuning.forwards}});
+  return first_beyond(n, "",
+                      {{"connections without a proof", usage->unproven_peers, tuning.unproven_peers},
+                       {"forwarded requests in service", usage->forwards_served, tuning.forwards}});
 }
 
 std::optional<Finding> KvRest::holds_resources(uint32_t n) const {

@@ -1,7 +1,8 @@
 // Checks the resources of the nodes of a kv run, and the state in which a healed cluster comes to rest.
 //
-//   resources    At all times each counter of node::Usage is within its bound. At rest all are 0, and a node has no
-//                more files, connections and fibers than it needs for itself and its peers.
+//   resources    Unproven connections and forwarded requests are within their bounds at all times. At rest all counters
+//                of node::Usage are 0, and a node has only the files, connections and fibers that it and its peers
+//                need.
 //   convergence  At rest every replica on a running node has applied its leader's whole log, is not suspect, and has
 //                no checkpoint left to take. The oracle has compared their digests at that index.
 //

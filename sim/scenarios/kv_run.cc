@@ -48,6 +48,14 @@ shard::Map map_of_new_cluster(const Options& options) {
   return map;
 }
 
+std::set<uint32_t> written_keys(const Plan& plan) {
+  std::set<uint32_t> keys;
+  for (const PlannedClient& client : plan.clients)
+    for (const PlannedOp& op : client.operations)
+      if (op.kind != OpKind::kGet) keys.insert(op.key);
+  return keys;
+}
+
 // One run: owns the world, its nodes and clients, the faults, and the oracles.
 class KvRun {
  public:
@@ -87,6 +95,7 @@ class KvRun {
       if (world_.now() >= growth_due_) look_for_growth();
     };
     for (uint32_t key = 0; key < kFirstKeys && key < options[KvOption::keys]; ++key) audited_keys_.insert(key);
+    if (auto written = written_keys(plan_); written.size() <= kFirstKeys) audited_keys_.merge(written);
     auditor_plan_.style = ClientStyle::kPlain;
     if (hooks.begins) hooks.begins(world_, inspector_);
   }
@@ -272,10 +281,9 @@ void KvRun::end_clients() {
 
 void KvRun::examine() {
   end_clients();
-  if (!settle() || !audit_service() || !settle()) return;
-  for (const PlannedClient& client : plan_.clients)
-    for (const PlannedOp& op : client.operations)
-      if (op.kind != OpKind::kGet) audited_keys_.insert(op.key);
+  if (settle() && audit_service()) settle();
+  if (finding_) return;
+  audited_keys_.merge(written_keys(plan_));
   const bool restarts = options_[KvOption::audit] == static_cast<int64_t>(Audit::kRestart);
   if (restarts) {
     world_.trace().record(0, "fault", "power loss of all nodes, for the last audit");
@@ -286,10 +294,11 @@ void KvRun::examine() {
   (void)audit(restarts ? "all nodes were restarted" : "the cluster came to rest");
 }
 
-// Waits until all operations have ended, every shard has its replicas, and the cluster is at rest. Returns false if the
-// run is over.
+// Waits until all operations have ended, every shard has its replicas, and the cluster is at rest. False: that is a
+// finding, or too many disks are damaged.
 bool KvRun::settle() {
   const WorldTime timeout = (options_[WorldOption::heal_timeout] + 3 * options_[KvOption::lost_after]) * kMillisecond;
+  bool restarted = false;
   for (const WorldTime deadline = world_.now() + timeout; !finding_; world_.sleep_for(97 * kMillisecond)) {
     if (!progress_.must_progress()) {
       world_.trace().note(Probe::excused_majority_damaged);
@@ -298,6 +307,10 @@ bool KvRun::settle() {
     const std::optional<std::string> work = progress_.unsettled();
     std::optional<Finding> left = work ? Finding{"settling", *work} : rest_.restless(hooks_.white_box);
     if (!left) return true;
+    // A removed node ends when it is refused at its start, so it runs on if all others had an old map then.
+    if (world_.now() >= deadline - timeout / 2 && !std::exchange(restarted, true))
+      for (uint32_t n = 1; n <= nodes_.size(); ++n)
+        if (cluster_.is_retired(n)) faults_.host().crash_for(n, CrashKind::kKill, kMillisecond);
     if (world_.now() < deadline) continue;
     left->summary = fmt::format("{} ms after everything was healed: {}", timeout / kMillisecond, left->summary);
     left->account = progress_.account();

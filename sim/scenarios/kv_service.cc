@@ -12,11 +12,11 @@ namespace mneme::sim {
 
 namespace {
 
-// Whether the node has done its duty: a refusal that the command or the options call for counts.
+// Whether the operation succeeded, or was refused for a reason that lies in the command.
 bool is_served(const OpRecord& record) {
-  constexpr std::string_view kRightly[] = {"OOM", "CROSSSLOT", "EXECABORT", "EXPIRED"};
+  constexpr std::string_view kValidRefusals[] = {"CROSSSLOT", "EXECABORT", "EXPIRED"};
   return record.outcome == ClientOutcome::kOk ||
-         std::ranges::any_of(kRightly, [&](std::string_view word) { return record.reply.contains(word); });
+         std::ranges::any_of(kValidRefusals, [&](std::string_view word) { return record.reply.contains(word); });
 }
 
 std::string how_served(const OpRecord& record) {
@@ -55,7 +55,8 @@ Result<void> KvService::visit(Env& env, KvClient& auditor, uint32_t machine, std
   for (PlannedOp& command : commands) {
     command.nth = commands_++;
     const OpRecord record = TRY(auditor.perform_at(env, machine, command));
-    if (!is_served(record) || record.returned - record.called > lone_latency())
+    const bool is_full = options_[KvOption::memory] != 0 && record.reply.starts_with("-OOM");
+    if ((record.outcome != ClientOutcome::kOk && !is_full) || record.returned - record.called > lone_latency())
       return fail(ErrorCode::kTimeout, how_served(record));
   }
   return {};
@@ -103,7 +104,7 @@ std::optional<Finding> KvService::judge_calm(const std::vector<OpRecord>& record
   for (const OpRecord& record : records) {
     auto is_within = [&](const Stretch& calm) { return calm.from <= record.called && record.returned <= calm.to; };
     if (record.outcome == ClientOutcome::kOpen || std::ranges::none_of(calm_, is_within)) continue;
-    // The commands of a pipeline share their fate, so only the first counts.
+    // The commands of a pipeline succeed or fail together, so only the first counts.
     if (before && before->client == record.client && before->called == record.called) continue;
     before = &record;
     ++judged;

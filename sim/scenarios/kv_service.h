@@ -1,7 +1,7 @@
 // Judges whether a cluster without faults serves its clients, and promptly (property "service"). Safety alone is not
 // enough: a node that answers every write with "unknown" never gives a wrong reply.
 //
-// The audit. When the healed cluster is at rest, one client sends every kind of command to every shard through every
+// The audit. When the healed cluster is at rest, one client sends each OpKind to every shard through every
 // node. The client works alone, so no other traffic wakes what should wake by itself. All commands of a visit to one
 // shard through one node must succeed within lone_latency(). A visit that fails is repeated until `heal_timeout`,
 // because a checkpoint or a move of the leadership may be in its way.

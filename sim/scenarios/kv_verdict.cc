@@ -116,7 +116,7 @@ void judge(const ClientHistory& log, KvOracle& oracle, const KvNodes& nodes, std
       if (ids[record] != kNoOperation) history.operations[ids[record]].revision = ++revision;
   }
   check::Verdict verdict = check::check(history, how);
-  if (verdict.answer == check::Answer::kLinearizable) {
+  if (verdict.answer == check::Answer::kLinearizable || (finding && verdict.answer == check::Answer::kInconclusive)) {
     if (finding) report(*finding, oracle, nodes, result);
     return;
   }
