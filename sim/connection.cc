@@ -58,6 +58,7 @@ void Connection::add_in_flight(std::vector<Network::InFlight>& all) const {
 }
 
 void Connection::clear(Pipe& pipe) {
+  if (window(pipe.from) == 0) wake(pipe.from);
   pipe.segments.clear();
   pipe.bytes.resize(pipe.begin + pipe.arrived);
   world_.events().cancel(pipe);
@@ -316,6 +317,7 @@ void Connection::leave(int side, bool silently) {
   if (own.gone) return;
   own.gone = true;
   own.stream = nullptr;
+  if (window(1 - side) == 0) wake(1 - side);  // TCP probes a closed window, so a waiting writer learns of the end
   pipes_[1 - side].take(pipes_[1 - side].arrived);
   // An end that was reset sends no FIN.
   if (!silently && !own.reset) push(side, Segment{.kind = Segment::Kind::kFin});

@@ -127,6 +127,22 @@ TEST_CASE("an end of a swallowed connection breaks only if it sends, after its u
   CHECK(two.world.network().connection_count() == 0);
 }
 
+TEST_CASE("a writer that waits for the window goes on when the other end drops its bytes", "[network]") {
+  TwoMachines two;
+  size_t written = 0;
+  two.world.network().overhear = [&](uint64_t, uint32_t, uint32_t, ByteView data) { written += data.size(); };
+  two.run([&] {
+    two.connect();
+    written = 0;
+    // The writer hears of neither the end nor the reset.
+    two.world.network().block(two.server.actor(), two.client.actor(), two.world.now() + 3600 * kSecond);
+    two.server.crash(CrashKind::kKill);
+    two.write(two.near, 0, Bytes(2 * two.world.options().window_bytes, 'x'));
+    two.world.sleep_for(kSecond);
+    CHECK(written == 2 * two.world.options().window_bytes);
+  });
+}
+
 TEST_CASE("after reset_end() the other end learns of the reset when it sends", "[network]") {
   TwoMachines two;
   two.run([&] {
