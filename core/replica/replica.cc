@@ -268,6 +268,7 @@ Result<void> Replica::process() {
       propose_time();
     if (!raft_.has_ready()) break;
   }
+  staged_.clear();  // Raft did not need these snapshots
   note_leader();
   return {};
 }

@@ -261,6 +261,25 @@ TEST_CASE("a snapshot that began before the replica's own checkpoint, and covers
   });
 }
 
+TEST_CASE("a replica does not keep a snapshot whose entries it has already") {
+  Watched watched;
+  OneMachine one;
+  one.run([&] {
+    auto ran = one.process([&](Env& env) {
+      return with_replica(env, config_with_checkpoints(), &watched, [&](Replica& replica, Others&) -> Result<void> {
+        raft::LogPosition last;
+        TRY(feed(env, replica, watched, last, [&] { return last.index >= LogIndex(3); }));
+        const auto keep = replica.checkpointer().store().keep_next();
+        TRY(receive(env, replica, keep, last.term, last.index));
+        env.clock.sleep_for(env.scheduler, 100ms);
+        CHECK(keep.use_count() == 1);
+        return {};
+      });
+    });
+    CHECK(ran.has_value());
+  });
+}
+
 TEST_CASE("the checkpoint that the log refers to stays until the record of a received snapshot is durable") {
   for (uint64_t seed = 1; seed <= 10; ++seed) {  // a removal survives a power loss only by chance
     INFO("seed " << seed);
