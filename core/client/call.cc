@@ -164,7 +164,11 @@ Answer Client::attempt(Call& call) {
 
 Answer Client::interpret(Call& call, const env::Address& from, std::string reply) {
   switch (judge(reply)) {
-    case Verdict::kUncertain: return {.outcome = Outcome::kUnknown, .why = text_of(reply)};
+    case Verdict::kUncertain:
+      call.may_have_happened = true;
+      // Some of the command's shards have forgotten the session, so no retry in it can succeed.
+      if (call.number.value != 0 && reply.contains("EXPIRED")) return expired(call, reply);
+      return {.outcome = Outcome::kUnknown, .why = text_of(reply)};
     case Verdict::kMoved: return redirect(call, from, reply, false);
     case Verdict::kAsk: return redirect(call, from, reply, true);
     case Verdict::kTryAgain: return {.why = text_of(reply)};

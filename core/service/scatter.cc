@@ -186,6 +186,14 @@ void Scatter::finish(uint64_t pick) {
     const auto failed = std::ranges::find_if(outcomes, [](Outcome o) { return o != Outcome::kDone; });
     return whole_.settle(outcome, texts[static_cast<size_t>(failed - outcomes.begin())]);
   }
+  // Each shard has its own sessions. EXPIRED would tell the client that nothing was executed.
+  auto session_refuses = [](std::string_view text) {
+    return text.starts_with("-EXPIRED") || text.starts_with("-ERR session");
+  };
+  if (const auto refusal = std::ranges::find_if(texts, session_refuses);
+      refusal != texts.end() && !whole_.spec->is(kv::kRead) && !std::ranges::all_of(texts, session_refuses))
+    return whole_.settle(Outcome::kUnknown,
+                         fmt::format("only some parts were executed: {}", refusal->substr(1, refusal->find('\r') - 1)));
   std::string reply;
   if (auto gathered = gather(texts, pick, reply); !gathered) {
     reply.clear();

@@ -157,6 +157,20 @@ TEST_CASE("a write that may have been executed in an expired session ends as unk
   CHECK(servers.heard[1].back().session == "72");
 }
 
+TEST_CASE("a write whose session has expired in some of its shards ends as unknown, and so does the session",
+          "[client]") {
+  World servers;
+  servers.handlers[1] = [](Peer& peer, const Words&) {
+    peer.say(peer.session == "71" ? "-UNCERTAIN only some parts were executed: EXPIRED session 71 is unknown\r\n"
+                                  : ":1\r\n");
+  };
+  REQUIRE(servers.with_sessions([&](Env&, Client& client) {
+    CHECK(client.call({"DEL", "k", "l"}).outcome == Outcome::kUnknown);
+    CHECK(servers.heard[1].size() == 1);
+    CHECK(client.call({"INCR", "k"}).raw == ":1\r\n");
+  }));
+}
+
 TEST_CASE("a write to a node that does not know SESSION SEQ ends as unknown and is not repeated", "[client]") {
   World servers(1);
   servers.handlers[1] = [](Peer& peer, const Words&) { peer.say("+OK\r\n"); };

@@ -172,6 +172,16 @@ TEST_CASE("the first error of a part is the reply to the whole command") {
   CHECK(divided.gather({":1\r\n", ":0\r\n", ":1\r\n"}) == ":2\r\n");
 }
 
+TEST_CASE("a write is answered with EXPIRED only if no part was executed") {
+  const std::string expired = "-EXPIRED session 7 is unknown\r\n";
+  Divided divided(Words{"DEL", "foo", "bar"});
+  CHECK(divided.gather({expired, expired}) == expired);
+  divided.scatter.parts()[0].settle(Outcome::kDone, ":1\r\n");
+  divided.scatter.finish(0);
+  CHECK(divided.whole.outcome == Outcome::kUnknown);
+  CHECK(divided.whole.text == "only some parts were executed: EXPIRED session 7 is unknown");
+}
+
 TEST_CASE("a malformed reply of a part gives an error, and no output") {
   Divided values(Words{"MGET", "foo", "bar"});
   Divided counts(Words{"DEL", "foo", "bar"});
