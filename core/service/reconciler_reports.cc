@@ -29,7 +29,7 @@ shard::Configuration shard_configuration(const raft::Configuration& raft) {
   return out;
 }
 
-// Decodes the map's answer to a command. An error becomes kRefused. Those that may pass soon become kUnavailable: the
+// Decodes the map's answer to a command. An error becomes kRefused. Temporary errors become kUnavailable: the
 // map is not founded yet, or a joining node's address belongs to a node that this node's map does not have yet.
 Result<shard::Answer> answer_of(const shard::Command& command, std::string_view reply) {
   const auto parsed = protocol::parse_reply(reply);

@@ -109,7 +109,7 @@ class HungDisk final : public Fault {
   std::string text() const override { return fmt::format("disk of {} hangs for {}", name(), format_seconds(duration)); }
 };
 
-// The fiber that waits for the operation finds its process in another state afterwards.
+// Delays one disk operation. Other fibers run on, so the waiting fiber resumes in a changed state.
 class DiskStall final : public Fault {
  public:
   bool draw(const FaultDraws& d) override { return duration = d.lasting(5, 2000), true; }

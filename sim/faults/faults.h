@@ -76,7 +76,7 @@ class Ambush : public Fault {
 //
 // Each disk operation, message and probe opens a gap. The kind of the gap is a hash of the fiber's name, the step, the
 // file's name without numbers, and the order of magnitude of the message. An ambush waits for a random hundredth of all
-// kinds. So a kind that occurs once in a run is struck about as often as one that occurs all the time.
+// kinds. So a frequent kind hides a rare one only if the same ambush waits for both.
 class GapAmbush final : public Ambush {
  public:
   bool draw(const FaultDraws& d) override;

@@ -40,7 +40,7 @@ class Oracles {
   void has_state(uint64_t digest);
 
   // Property "progress": whatever a machine attempts, such as "write", succeeds at least once after faults have ended.
-  // So attempt it until then.
+  // So the program must repeat each kind of attempt after Builder::faults_end().
   void attempted(const std::string& what, bool succeeded);
 
   // Property "resources": a server's counter never exceeds its bound, and is 0 at rest. Call after each change. The

@@ -171,8 +171,8 @@ void Shrinker::fix_ambushes() {
   if (attempt([&](Draft& draft) { draft.faults = faults_that_struck(draft, failed_); })) drop_items();
 }
 
-// Checks at the end of a run may bring operations and restarts of their own. They go first, so that the failure does
-// not come to depend on what the case does not list.
+// Checks at the end of a run may bring operations and restarts of their own. This pass switches them off first;
+// otherwise the failure could come to depend on events that the case does not list.
 void Shrinker::judge_less() {
   for (const size_t option : lowerable_options(best_.base.options))
     if (best_.base.options.table()[option].section == "properties")

@@ -294,8 +294,8 @@ void KvRun::examine() {
   (void)audit(restarts ? "all nodes were restarted" : "the cluster came to rest");
 }
 
-// Waits until all operations have ended, every shard has its replicas, and the cluster is at rest. False: that is a
-// finding, or too many disks are damaged.
+// Waits until all operations have ended, every shard has its replicas, and the cluster is at rest. Returns false if
+// the cluster misses the deadline, which is a finding, or if too many disks are damaged.
 bool KvRun::settle() {
   const WorldTime timeout = (options_[WorldOption::heal_timeout] + 3 * options_[KvOption::lost_after]) * kMillisecond;
   bool restarted = false;
