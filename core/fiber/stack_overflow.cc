@@ -23,7 +23,8 @@ void print_number(size_t number) {
   print({at, static_cast<size_t>(digits + sizeof digits - at)});
 }
 
-void handle(int signal, siginfo_t* info, void*) {
+// AddressSanitizer has a handler of its own.
+[[maybe_unused]] void handle(int signal, siginfo_t* info, void*) {
   const Fiber* fiber = Scheduler::current_on_thread();
   const auto* at = static_cast<const std::byte*>(info->si_addr);
   if (fiber && fiber->stack().guards(at)) {
