@@ -302,12 +302,14 @@ bool ReplicaManager::is_gone(GroupId group, uint32_t generation) const {
 
 Result<void> ReplicaManager::create_child(PendingChild child) {
   if (has_existed(child.group) || is_gone(child.group, child.generation)) return {};
+  // A damaged log may have lost an earlier replica of the child, but only if the split is older than the damage.
+  const bool is_new = child.parent->replica().is_after_damage(child.origin.entry.index);
   wal::GroupState state{.group = child.group,
                         .generation = child.generation,
                         .hard_state = {.term = kFirstChildTerm},
                         .checkpoint = kChildStart,
                         .origin = child.origin,
-                        .suspect = log_->unknown_groups_suspect()};
+                        .suspect = log_->unknown_groups_suspect() && !is_new};
   const std::shared_ptr<replica::Replica> blank = replicas_.hold(child.group);
   if (blank) {
     if (blank->id().generation() != child.generation) return {};
@@ -324,6 +326,7 @@ Result<void> ReplicaManager::create_child(PendingChild child) {
   if (!blank) batch.begin_replica(child.group, child.generation);
   batch.hard_state(child.group, state.hard_state);
   batch.split_off(child.group, kChildStart, child.origin);
+  if (log_->unknown_groups_suspect() && !state.suspect) batch.suspect(child.group, false);
   log_writer_->wait_until_durable();
   env_.trace.reached(Probe::shard_split);
   env::log(env_.trace, env::Level::kNotice, "node", "created a replica of group {}, which was split off group {}",

@@ -251,3 +251,29 @@ TEST_CASE("other nodes restore a child without a checkpoint whose split is damag
   });
   CHECK(cluster.world().trace().times_reached(Probe::split_lost) == 1);
 }
+
+TEST_CASE("a split child elects a leader although most of its nodes once had a damaged log", "[node]") {
+  Cluster cluster([](Config& config) { config.shards = 1; });
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    REQUIRE(cluster.ask(4, {"SET", "foo", "to be damaged"}).text == "OK");  // the child gets this key
+    for (const uint64_t node : {1, 2}) {
+      cluster.sleep(1s);
+      cluster.in_world([&] { cluster.machine(node).crash(sim::CrashKind::kPowerLoss); });
+      cluster.in_world([&] { cluster.run_on(node, [](Env& env) { return damage_log(env, "to be damaged"); }); });
+      cluster.sleep(1s);
+      cluster.in_world([&] { cluster.boot(node); });
+      cluster.sleep(10s);
+      REQUIRE(cluster.replica(node, kParent)["suspect"] == false);
+    }
+    REQUIRE(cluster.outcome(4, cluster.begin(4, {"MNEME.SPLIT", "2", "AT", "1000"})) == "done");
+    CHECK(cluster.ask(4, {"GET", "foo"}).text == "to be damaged");
+
+    for (const uint64_t node : {1, 2}) {
+      cluster.in_world([&] { cluster.machine(node).crash(sim::CrashKind::kPowerLoss); });
+      cluster.in_world([&] { cluster.boot(node); });
+    }
+    cluster.sleep(5s);
+    CHECK(cluster.ask(4, {"GET", "foo"}).text == "to be damaged");
+  });
+}
