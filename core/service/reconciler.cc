@@ -40,15 +40,15 @@ void Reconciler::wait(bool busy, uint64_t version) {
 
 // --- Planning
 
-// A plan depends only on the map and on the nodes that are silent. If a plan was empty, there is no new one until one
-// of these changes. With Config::balance off, the planner still gives up operations that cannot end.
+// A plan depends only on the meta group's state and on the nodes that are silent. If a plan was empty, there is no new
+// one until one of these changes. With Config::balance off, the planner still gives up operations that cannot end.
 Result<void> Reconciler::keep_planning() {
-  std::optional<std::pair<uint64_t, std::vector<NodeId>>> last_without_work;
+  std::optional<std::pair<LogIndex, std::vector<NodeId>>> last_without_work;
   for (;;) {
     env_.clock.sleep_for(env_.scheduler, env_.tuning.plan_interval);
     const replica::Replica* meta = replicas_.find(shard::kMetaGroup);
     if (!meta || !meta->leads() || meta->machine().map().version() != map_.version()) continue;
-    std::pair seen(map_.version(), silent_nodes());
+    std::pair seen(meta->machine().applied(), silent_nodes());
     if (last_without_work == seen) continue;
     shard::Plan plan = this->plan();
     if (!config_.balance) plan.operations.clear();
@@ -88,7 +88,10 @@ shard::Plan Reconciler::plan(NodeId preferred) const {
   options.lost_after_ms = static_cast<uint64_t>(config_.lost_after / 1ms);
   options.split_bytes = config_.split_bytes;
   options.split_writes_per_second = config_.split_writes_per_second;
-  return shard::plan(map_.map(), liveness, options);
+  // New sizes and loads make no new version of the map, so only the meta group's replicas have them.
+  const replica::Replica* meta = replicas_.find(shard::kMetaGroup);
+  const bool is_current = meta && meta->machine().map().version() == map_.version();
+  return shard::plan(is_current ? meta->machine().map() : map_.map(), liveness, options);
 }
 
 // Makes the group raise its epoch, so that the step can never be made. The group's leader then reports that to the map.

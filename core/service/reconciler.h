@@ -54,6 +54,9 @@ class Reconciler {
     uint64_t applied = 0;  // Replica::applied_entries() at `measured_at`
     Instant measured_at;   // when `writes_per_second` was measured
     uint64_t writes_per_second = 0;
+    // The last report that the meta group has confirmed. Sizes and loads alone make no new version of the map, so this
+    // node's copy may never show it.
+    shard::Report confirmed;
   };
 
   static constexpr size_t kMaxToldAtOnce = 64;  // commands in one batch to the map

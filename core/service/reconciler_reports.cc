@@ -83,8 +83,10 @@ bool Reconciler::worth_telling(const shard::Report& report, const shard::Shard& 
   const Duration since = env_.clock.now() - told.at;
   if (report.epoch != known.epoch || report.term != known.term || report.leader != known.leader)
     return told.number == 0 || since >= env_.tuning.report_repeat;
-  return since >= env_.tuning.size_interval && (differs(report.bytes, known.bytes, kNoticeableBytes) ||
-                                                differs(report.writes_per_second, known.writes_per_second, 100));
+  const shard::Report& newest = told.confirmed.number > known.number ? told.confirmed : known;
+  const uint64_t noticeable_bytes = std::min(kNoticeableBytes, config_.split_bytes / 8);
+  return since >= env_.tuning.size_interval && (differs(report.bytes, newest.bytes, noticeable_bytes) ||
+                                                differs(report.writes_per_second, newest.writes_per_second, 100));
 }
 
 // True if the group is quiescent, the map shows its present state, and its load need not be measured yet. Nearly all of
@@ -158,10 +160,14 @@ void Reconciler::tell_and_log(const std::vector<shard::Command>& commands, Durat
   auto told = tell(commands, env_.clock.now() + timeout);
   if (!told)
     env::log(env_.trace, env::Level::kDebug, "shard", "updating the shard map failed: {}", told.error().message);
-  for (size_t i = 0; told && i < told->size(); ++i)
+  for (size_t i = 0; told && i < told->size(); ++i) {
+    const auto* report = std::get_if<shard::Report>(&commands[i]);
     if (!(*told)[i])
       env::log(env_.trace, env::Level::kDebug, "shard", "the shard map refused a command: {}",
                (*told)[i].error().message);
+    else if (report)
+      told_[report->group].confirmed = *report;
+  }
 }
 
 Result<std::vector<Result<shard::Answer>>> Reconciler::tell(const std::vector<shard::Command>& commands,

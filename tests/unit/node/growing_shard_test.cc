@@ -1,0 +1,40 @@
+// Tests a shard that grows while nothing else changes, so the shard map gets no new version.
+#include "tests/unit/node/cluster.h"
+
+using namespace mneme;
+using namespace mneme::node;
+
+namespace {
+
+// Waits until the planner has nothing left to do, and then writes 3 MiB.
+void grow_in_a_quiet_cluster(Cluster& cluster) {
+  REQUIRE(cluster.serves());
+  cluster.sleep(20s);
+  const std::string value(64 * limits::kKiB, 'v');
+  for (int key = 0; key < 48; ++key) REQUIRE(cluster.ask(1, {"SET", std::to_string(key), value}).text == "OK");
+  cluster.sleep(40s);
+}
+
+}  // namespace
+
+TEST_CASE("a shard that grows beyond the limit is split", "[node]") {
+  Cluster cluster([](Config& config) {
+    config.shards = 1;
+    config.balance = true;
+    config.split_bytes = 2 * limits::kMiB;
+  });
+  cluster.run([&] {
+    grow_in_a_quiet_cluster(cluster);
+    CHECK(cluster.map(1)["shards"].size() > 2);
+  });
+}
+
+TEST_CASE("the new size of a shard is not reported again and again", "[node]") {
+  Cluster cluster([](Config& config) { config.shards = 1; });
+  cluster.run([&] {
+    grow_in_a_quiet_cluster(cluster);
+    const uint64_t last = cluster.replica(1, 1)["log_last"];
+    cluster.sleep(40s);
+    CHECK(cluster.replica(1, 1)["log_last"] == last);
+  });
+}
