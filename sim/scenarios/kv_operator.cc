@@ -6,8 +6,7 @@
 
 #include "core/base/hash.h"
 #include "core/fiber/scope.h"
-#include "core/protocol/reply_reader.h"
-#include "core/protocol/request.h"
+#include "sim/scenarios/resp_connection.h"
 #include "sim/world.h"
 
 namespace mneme::sim {
@@ -163,11 +162,7 @@ std::string KvOperator::ask(Env& env, const std::vector<std::string>& command) {
         0, "operator",
         fmt::format("{} -> {}", words, reply ? reply->substr(0, reply->find('\r')) : reply.error().message),
         env::Level::kInfo);
-    constexpr std::string_view kAskAnother[] = {"-CLUSTERDOWN", "-LOADING", "-TRYAGAIN", "-UNCERTAIN",
-                                                "-ERR max number"};
-    if (reply && std::none_of(std::begin(kAskAnother), std::end(kAskAnother),
-                              [&](std::string_view word) { return reply->starts_with(word); }))
-      return *reply;
+    if (reply && !is_temporary_error(*reply)) return *reply;
     env.clock.sleep_for(env.scheduler, kPauseBetweenCommands);
   }
   return {};
@@ -175,24 +170,7 @@ std::string KvOperator::ask(Env& env, const std::vector<std::string>& command) {
 
 Result<std::string> KvOperator::ask(Env& env, uint32_t node, const std::vector<std::string>& command) {
   const Duration timeout = std::chrono::milliseconds(options_[KvOption::client_timeout]);
-  return fiber::with_deadline(
-      env.scheduler, env.clock.timers(), env.clock.now() + timeout, [&]() -> Result<std::string> {
-        const auto stream = TRY(env.network.connect(nodes_.address(node)));
-        std::string out;
-        protocol::put_command(out, std::vector<std::string_view>(command.begin(), command.end()));
-        TRY(stream->write(as_bytes(out)));
-        std::string buffer;
-        protocol::ReplyParser parser;
-        for (;;) {
-          auto step = parser.next(buffer);
-          if (step.progress == protocol::Progress::kError) return std::unexpected(step.error);
-          if (step.progress == protocol::Progress::kDone) return buffer.substr(0, step.length);
-          uint8_t chunk[4096];
-          const size_t got = TRY(stream->read(chunk));
-          if (got == 0) return fail(ErrorCode::kClosed, "the node closed the connection");
-          buffer.append(reinterpret_cast<char*>(chunk), got);
-        }
-      });
+  return TRY(RespConnection::open(env, nodes_.address(node), timeout)).ask(command);
 }
 
 }  // namespace mneme::sim

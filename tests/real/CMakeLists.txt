@@ -8,6 +8,7 @@ endfunction()
 
 mneme_real_test(differential differential.py)
 mneme_real_test(differential_follower differential.py --follower --seed 2 --commands 3000)
+mneme_real_test(transcripts transcripts.py)
 mneme_real_test(cluster cluster.py)
 mneme_real_test(shards shards.py)
 mneme_real_test(replace replace.py)

@@ -455,19 +455,11 @@ def test(binary, arguments):
     parser.add_argument("--commands", type=int, default=8000)
     parser.add_argument("--follower", action="store_true")
     options = parser.parse_args(arguments)
-    server = shutil.which("redis-server")
-    if not server:
+    if not shutil.which("redis-server"):
         return "redis-server not found (apt install redis-server)"
 
     directory = harness.temporary_directory()
-    port = harness.free_ports(1)[0]
-    # One database and the same limit on values as Mneme, otherwise the defaults of Redis.
-    redis = harness.start(
-        [server, "--port", str(port), "--bind", "127.0.0.1", "--dir", directory, "--save", "", "--appendonly", "no",
-         "--databases", "1", "--proto-max-bulk-len", str(8 << 20)],
-        directory + "/redis.log",
-    )  # fmt: skip
-    harness.wait_until(lambda: harness.listens(port), 10, "redis-server listens")
+    redis, port = harness.start_redis(directory)
     if options.follower:
         cluster = harness.Cluster(binary, directory, flags=["--max-memory", "0"])
         cluster.start()

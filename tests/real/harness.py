@@ -206,6 +206,16 @@ class Connection:
             return bytes(self.buffer[self.at :])
 
 
+def start_redis(directory):
+    """Starts a redis-server with one database and Mneme's limit on values. Returns its process and port."""
+    port = free_ports(1)[0]
+    redis = start(["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--dir", directory, "--save", "",
+                   "--appendonly", "no", "--databases", "1", "--proto-max-bulk-len", str(8 << 20)],
+                  directory + "/redis.log")
+    wait_until(lambda: listens(port), 10, "redis-server listens")
+    return redis, port
+
+
 def as_bytes(word):
     return word if isinstance(word, bytes) else str(word).encode()
 
