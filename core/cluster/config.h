@@ -38,6 +38,8 @@ struct Usage {
   size_t forwards_served = 0;   // batches of other nodes
   size_t forwards_waiting = 0;  // batches that this node has forwarded
   size_t snapshots = 0;         // being sent or received
+  size_t unsaved_map_versions = 0;
+  size_t unused_map_versions = 0;  // by which the replica of the meta group is ahead of the node's map
 };
 
 struct Config {
@@ -93,7 +95,7 @@ struct Config {
   size_t max_buffered_bytes = limits::kMaxBufferedBytes;  // for unfinished requests on all connections
   std::string password;                                   // of clients; empty: none is needed
 
-  size_t* connections = nullptr;            // if not null, the node keeps the number of its client connections here
+  size_t* connections = nullptr;            // if not null, kept at the number of clients, for the disk's hot path
   std::function<Usage()>* usage = nullptr;  // if not null, set while the node runs
   replica::Observer* observer = nullptr;    // for simulations and tests; may be null
 };

@@ -46,6 +46,7 @@ class MapCache {
   const shard::Map& map() const { return *map_; }
   const std::shared_ptr<const shard::Map>& shared() const { return map_; }
   uint64_t version() const { return map_->version(); }
+  uint64_t saved_version() const { return saved_version_; }
   // Replaces the map by `map` if that is newer and of the same cluster; otherwise returns false. Keeps the previous map
   // for a few seconds, for changes_since(). This needs little memory if `map` was made by changing a copy of the
   // previous one, because the two then share all unchanged parts.

@@ -81,6 +81,8 @@ class Node {
 Usage Node::usage() {
   size_t longest_queue = 0;
   for (const auto& link : peers_.connections.links()) longest_queue = std::max(longest_queue, link->outbox.bytes());
+  const replica::Replica* meta = replicas_.find(shard::kMetaGroup);
+  const uint64_t newest_map = std::max(map_.version(), meta ? meta->machine().map().version() : 0);
   return {.clients = server_.clients.size() + server_.unplaced.size(),
           .buffered_bytes = server_.buffers.bytes(),
           .unsent_bytes = server_.unsent_bytes,
@@ -88,7 +90,9 @@ Usage Node::usage() {
           .peer_queue_bytes = longest_queue,
           .forwards_served = peers_.forwarding.served(),
           .forwards_waiting = replicas_.forwards().size(),
-          .snapshots = peers_.snapshots.transfers()};
+          .snapshots = peers_.snapshots.transfers(),
+          .unsaved_map_versions = map_.version() - map_.saved_version(),
+          .unused_map_versions = newest_map - map_.version()};
 }
 
 Result<void> Node::accept(fiber::Scope& scope) {

@@ -46,6 +46,8 @@ class Observer {
                              const kv::ShardState& /*shard*/) {}
   // The replica was removed or replaced while the node goes on.
   virtual void replica_removed(NodeId /*node*/, GroupId /*group*/) {}
+  // The node cannot use a frame that is known to come from `peer` unchanged.
+  virtual void frame_refused(NodeId /*node*/, NodeId /*peer*/, const Error& /*why*/) {}
   // The state at index `applied` answered a batch of reads.
   virtual void read_served(NodeId /*node*/, GroupId /*group*/, const kv::Origin& /*origin*/, LogIndex /*applied*/) {}
 };

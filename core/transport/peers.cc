@@ -38,7 +38,7 @@ Result<void> Peers::serve_control(env::Stream& stream, const Handshakes::Accepte
   const NodeId from = peer.hello.sender;
   std::string pieces;  // of a forwarded reply
   return fiber::with_scope(env_.scheduler, [&](fiber::Scope& scope) {
-    return connections.serve(stream, peer, [&](FrameType type, std::string_view body) -> Result<void> {
+    auto take = [&](FrameType type, std::string_view body) -> Result<void> {
       if (!open_) return {};
       if (type != FrameType::kPing) (void)connections.use(from);
       switch (type) {
@@ -50,6 +50,11 @@ Result<void> Peers::serve_control(env::Stream& stream, const Handshakes::Accepte
         case FrameType::kMapChange: return map_gossip.take_change(body);
         default: return fail(ErrorCode::kCorrupt, "a frame that does not belong on a control connection");
       }
+    };
+    return connections.serve(stream, peer, [&](FrameType type, std::string_view body) {
+      Result<void> taken = take(type, body);
+      if (!taken && observer_) observer_->frame_refused(identity_.node, from, taken.error());
+      return taken;
     });
   });
 }

@@ -44,7 +44,8 @@ class Peers {
         snapshots(env, config, connections, replicas),
         raft(connections, snapshots, replicas),
         env_(env),
-        identity_(identity) {}
+        identity_(identity),
+        observer_(config.observer) {}
 
   // Starts the fibers. `scope` must be the one in which serve() runs.
   void start(fiber::Scope& scope);
@@ -71,6 +72,7 @@ class Peers {
 
   Env& env_;
   const Identity& identity_;
+  replica::Observer* observer_;  // may be null
   bool open_ = false;
 };
 
