@@ -146,6 +146,9 @@ class Chance {
   X(changed_frame_refused)           \
   X(calm_stretch_judged)             \
   X(service_audited)                 \
+  X(transcript_played)               \
+  X(commands_audited)                \
+  X(operations_audited)              \
   X(excused_damaged_identity)        \
   X(excused_only_copy_damaged)       \
   X(excused_log_damaged_twice)       \

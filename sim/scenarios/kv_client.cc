@@ -300,7 +300,11 @@ Result<void> KvClient::connect(Env& env, uint32_t node) {
                                      [&] { return env.network.connect(address_(node)); });
   if (!stream) return std::unexpected(std::move(stream).error());
   stream_ = std::move(*stream);
-  return {};
+  // A node that is starting, or alone, refuses READONLY. Then the leader answers the reads.
+  if (std::string reply; !plan_.readonly || attempt(env, SIZE_MAX, {"READONLY"}, reply) == Attempt::kAnswered)
+    return {};
+  drop();
+  return fail(ErrorCode::kTimeout, "READONLY was not answered");
 }
 
 // Sends a command and reads its reply. `record`: the record of the command; SIZE_MAX: none.

@@ -73,6 +73,7 @@ void KvCluster::make_config(uint32_t n) {
   config.shards = static_cast<uint32_t>(options_[KvOption::shards]);
   config.replication_factor = static_cast<uint32_t>(std::min(options_[KvOption::copies], options_[KvOption::nodes]));
   config.balance = options_[KvOption::balance] != 0;
+  config.split_bytes = static_cast<uint64_t>(options_[KvOption::split_above]) * limits::kKiB;
   config.lost_after = std::chrono::milliseconds(options_[KvOption::lost_after]);
   config.link_all_up_to = static_cast<size_t>(options_[KvOption::link_all_up_to]);
 }
@@ -98,6 +99,13 @@ void KvCluster::replace(uint32_t n, WorldTime down, bool same_address) {
   boot_later(n, down);
 }
 
+void KvCluster::change_address(uint32_t n) {
+  nodes_.change_port(n);
+  world_.trace().record(n, "fault", "restarts with the address " + env::to_string(nodes_.address(n)));
+  restart(n);
+  servers_[n - 1].config.listen = servers_[n - 1].config.advertise = nodes_.address(n);
+}
+
 void KvCluster::retire(uint32_t n) {
   servers_[n - 1].last_end = "it was removed from the cluster";
   servers_[n - 1].retired = true;
@@ -113,6 +121,13 @@ bool KvCluster::is_removed(uint32_t n) const {
 
 bool KvCluster::is_serving(uint32_t n) const {
   return world_.machine(n).running() && nodes_.id(n) && !is_removed(n) && !damage_.is_wiped(n);
+}
+
+std::vector<uint32_t> KvCluster::serving() const {
+  std::vector<uint32_t> machines;
+  for (uint32_t n = 1; n <= nodes_.size(); ++n)
+    if (is_serving(n)) machines.push_back(n);
+  return machines;
 }
 
 bool KvCluster::leads(uint32_t n) const {

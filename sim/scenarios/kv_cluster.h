@@ -47,6 +47,10 @@ class KvCluster final : public FaultHost {
   void retire(uint32_t machine);
   // Power loss. The machine starts again after `down`, and its disk is as it was when the copy was taken.
   void put_back_copy(uint32_t machine, WorldTime down);
+  // Kills the machine's process, and starts it again at once.
+  void restart(uint32_t machine) { crash_for(machine, CrashKind::kKill, kMillisecond); }
+  // Restarts the node of a founder on another port, which the node advertises.
+  void change_address(uint32_t machine);
   // Crashes the machine and keeps it down until let_go().
   void hold_down(uint32_t machine);
   void let_go(uint32_t machine);
@@ -61,6 +65,7 @@ class KvCluster final : public FaultHost {
   std::string state(uint32_t machine) const;
   // Whether the machine runs a node that belongs to the cluster.
   bool is_serving(uint32_t machine) const;
+  std::vector<uint32_t> serving() const;  // all such machines
   // The counters of the machine's node; nothing: it does not run.
   std::optional<node::Usage> usage(uint32_t machine) const;
   const Tuning& tuning() const { return tuning_; }

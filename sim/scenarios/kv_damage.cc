@@ -13,6 +13,9 @@ constexpr uint64_t kFoundingIdentityBytes = 56;
 
 KvDamage::KvDamage(World& world, const Options& options, KvOracle& oracle, const KvNodes& nodes)
     : world_(world), options_(options), oracle_(oracle), nodes_(nodes), disks_(nodes.size()) {
+  oracle.damaged_logs_found = [&trace = world.trace()] {
+    return trace.times_reached(Probe::damaged_tail_found) + trace.times_reached(Probe::damaged_middle_found);
+  };
   oracle.has_damaged_checkpoint = [this](NodeId node, GroupId group) {
     const uint32_t n = nodes_.machine_of(node);
     return n != 0 && has_damaged_checkpoint(n, group);
@@ -52,13 +55,14 @@ bool KvDamage::has_other_member(uint32_t n) const {
 }
 
 void KvDamage::damage(uint32_t n) {
-  disks_[n - 1].damaged = true;
+  disks_[n - 1].damaged = any_damaged_ = true;
   oracle_.damaged(nodes_.id(n));
 }
 
 void KvDamage::damage(uint32_t n, const std::string& path) {
   constexpr std::string_view kCheckpoints = "group-";  // directories; see core/node/replica_manager.cc
   if (path.empty()) return;                            // the file has no name any more
+  any_damaged_ = true;
   Disk& disk = disks_[n - 1];
   disk.damaged_files.push_back(path.substr(0, path.find('.')));  // a temporary file loses its suffix later
   if (path.starts_with("wal/")) {
@@ -112,6 +116,15 @@ std::optional<Probe> KvDamage::excuse_for_end(uint32_t n, std::string_view messa
     if (is_log(path) && std::ranges::count_if(disk.damaged_files, is_log) > 1) return Probe::excused_log_damaged_twice;
   }
   return disk.stray ? std::optional(Probe::excused_stray_write) : std::nullopt;
+}
+
+std::optional<std::string> KvDamage::false_alarm() const {
+  if (any_damaged_) return {};
+  for (const Probe alarm : {Probe::damaged_tail_found, Probe::damaged_middle_found, Probe::checkpoint_renewed,
+                            Probe::split_lost, Probe::acknowledged_entries_missing, Probe::wiped_node_refused})
+    if (world_.trace().times_reached(alarm) > 0)
+      return fmt::format("a node reacts to damage ({}), but no disk was damaged", name_of(alarm));
+  return {};
 }
 
 // --- Hidden losses

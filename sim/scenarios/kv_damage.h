@@ -57,6 +57,8 @@ class KvDamage {
   //   excused_log_damaged_twice  the log, which has two copies of each vote and header, in more than one place
   //   excused_stray_write        any message, after the disk has silently lost or misplaced writes
   std::optional<Probe> excuse_for_end(uint32_t machine, std::string_view message) const;
+  // A sentence if a node has begun a repair although no disk was damaged. Repairs hide the bugs that cause them.
+  std::optional<std::string> false_alarm() const;
 
   // Whether the limit allows the machine's disk to return to an earlier state now. Always true with the option
   // limit=lifted.
@@ -93,6 +95,7 @@ class KvDamage {
   KvOracle& oracle_;
   const KvNodes& nodes_;
   std::vector<Disk> disks_;
+  bool any_damaged_ = false;  // in this run; replaced disks count, too
 };
 
 }  // namespace mneme::sim

@@ -65,8 +65,10 @@ Result<void> KvHostile::run(Env& env) {
       const PlannedIntrusion plan = to_do_.front();
       to_do_.pop_front();
       scope.spawn("intrusion", [this, &env, plan] {
-        (void)fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + Duration(plan.duration),
-                                   [&] { return intrude(env, plan); });
+        const auto ended =
+            fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + Duration(plan.duration),
+                                 [&] { return intrude(env, plan); });
+        return !ended && ended.error().code == ErrorCode::kCorrupt ? ended : Result<void>();
       });
     }
   });
@@ -161,8 +163,13 @@ Result<void> KvHostile::forge(Env& env, const PlannedIntrusion& plan) {
     said += forged_frames(plan);
   }
   TRY(stream->write(as_bytes(said)));
-  for (uint8_t answer[4096];;)
-    if (TRY(stream->read(answer)) == 0) return {};
+  std::string answer;
+  while (TRY(env::read_more(*stream, answer)) > 0) continue;
+  // An operator who has mistyped the secret gets the same refusal, so it must be readable.
+  const auto refusal = protocol::decode_refusal(answer);
+  if (answer.empty() || refusal || answer.starts_with("-ERR max")) return {};
+  return fail(ErrorCode::kCorrupt, fmt::format("n{} refuses a wrong secret with a malformed reply: {}", plan.target,
+                                               refusal.error().message));
 }
 
 Result<void> KvHostile::replay(Env& env, const PlannedIntrusion& plan, bool mangled) {

@@ -40,7 +40,8 @@ class KvHostile {
   // All references outlive this object.
   KvHostile(World& world, const KvNodes& nodes, const KvShape& shape);
 
-  // Runs as the attacker's process, and reads the network's traffic from then on. Returns only when it is cancelled.
+  // Runs as the attacker's process, and reads the network's traffic from then on. Returns when it is cancelled,
+  // or with kCorrupt if a node's refusal is malformed.
   Result<void> run(Env& env);
   // Starts an intrusion. Does not suspend; may be called from outside the process.
   void begin(const PlannedIntrusion& intrusion);

@@ -45,8 +45,16 @@ void KvLibraryClient::perform(Env& env, client::Client& client, const PlannedOp&
   recorder_.record(record).repeats = op.kind == OpKind::kGet;
   const std::vector<std::string> words = recorder_.record(record).args;  // records move when others are added
   const std::vector<std::string_view> args(words.begin(), words.end());
+  const Instant begun = env.clock.now();
   client::Answer answer = client.call(args, {.tag = record + 1});
   const bool done = answer.outcome == client::Outcome::kDone;
+  // The library repeats reads and numbered writes until its next pause would end after the deadline.
+  const bool repeatable =
+      op.kind == OpKind::kGet || (plan_.style == ClientStyle::kLibrarySession && !answer.why.contains("session"));
+  if (const Duration taken = env.clock.now() - begun;
+      !done && repeatable && taken < timeout_ * plan_.timeout_factor / 4)
+    report_violation_(fmt::format("the client library gives up {} after only {} ms: {}",
+                                  recorder_.record(record).text(), taken / 1ms, answer.why));
   conclude(record, std::move(answer));
   if (!done) env.clock.sleep_for(env.scheduler, kPauseAfterLibraryFailure);
 }

@@ -23,10 +23,17 @@ namespace mneme::sim {
 class KvLibraryClient final : public KvClientProcess, private client::Observer {
  public:
   // `nodes` returns the nodes' present addresses. `timeout` limits connecting and the silence of a connection; a call
-  // may take PlannedClient::timeout_factor times as long.
+  // may take PlannedClient::timeout_factor times as long. `report_violation` gets a sentence if the library gives up
+  // a call that it should repeat.
   KvLibraryClient(World& world, ClientHistory& log, const PlannedClient& plan, uint32_t number,
-                  std::function<std::vector<env::Address>()> nodes, Duration timeout)
-      : world_(world), recorder_(world, log, number), plan_(plan), nodes_(std::move(nodes)), timeout_(timeout) {}
+                  std::function<std::vector<env::Address>()> nodes, Duration timeout,
+                  std::function<void(std::string)> report_violation)
+      : world_(world),
+        recorder_(world, log, number),
+        plan_(plan),
+        nodes_(std::move(nodes)),
+        timeout_(timeout),
+        report_violation_(std::move(report_violation)) {}
 
   Result<void> run(Env& env) override;
   bool finished() const override { return next_ == plan_.operations.size(); }
@@ -42,6 +49,7 @@ class KvLibraryClient final : public KvClientProcess, private client::Observer {
   const PlannedClient& plan_;
   std::function<std::vector<env::Address>()> nodes_;
   Duration timeout_;
+  std::function<void(std::string)> report_violation_;
   size_t next_ = 0;
 };
 

@@ -102,7 +102,7 @@ const std::vector<KvModel::Answer>& KvModel::apply(LogIndex index, std::string_v
 void KvModel::apply_unit(const std::vector<Command>& commands, const kv::CommandMeta& meta, const Times& times) {
   auto refuse = [&](const char* why) { answers_.insert(answers_.end(), commands.size(), {why, false}); };
   const bool spread = std::any_of(commands.begin(), commands.end(), [&](const Command& command) {
-    return command.size() > 1 && slot_of(command[1]) != slot_of(commands[0][1]);
+    return command.size() > 1 && commands[0].size() > 1 && slot_of(command[1]) != slot_of(commands[0][1]);
   });
   const bool crosses = spread && slots_.size() < kSlots;
   if (!owns(commands[0])) return refuse("-CLUSTERDOWN Hash slot not served\r\n");
@@ -207,7 +207,7 @@ std::string KvModel::execute(const std::vector<std::string_view>& args, size_t p
     sessions_[id].used_ms = times_.back();
     return integer(static_cast<int64_t>(id));
   }
-  if (args.size() < 2) return "?";  // of a client that judges its replies itself
+  if (args.size() < 2 || args[1].starts_with('{')) return "?";  // of a client that judges its replies itself
   const std::string_view key = args[1];
   const auto now = get(key, last_);
   const std::optional<std::string> held = now ? std::optional(now->bytes) : std::nullopt;

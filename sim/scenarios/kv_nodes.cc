@@ -19,8 +19,8 @@ KvNodes::KvNodes(const Options& options, const KvOracle& oracle)
 
 std::vector<env::Address> KvNodes::others(uint32_t n) const {
   std::vector<env::Address> addresses;
-  for (uint32_t m = 1; m <= size(); ++m)
-    if (m != n && !is_off(m)) addresses.push_back(address(m));
+  for (uint32_t back = 1; back < size(); ++back)
+    if (const uint32_t m = (n - 1 + size() - back) % size() + 1; !is_off(m)) addresses.push_back(address(m));
   return addresses;
 }
 

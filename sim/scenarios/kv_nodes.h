@@ -25,7 +25,8 @@ class KvNodes {
   uint32_t size() const { return static_cast<uint32_t>(places_.size()); }
   // Where the machine's node listens.
   env::Address address(uint32_t machine) const { return places_[machine - 1].address; }
-  // The addresses of all other machines that are not off.
+  // The addresses of all other machines that are not off, from the previous one backwards. So nodes join through
+  // different others, also through those without a replica of the meta group.
   std::vector<env::Address> others(uint32_t machine) const;
   // The id of the machine's present node; 0: it has none yet.
   NodeId id(uint32_t machine) const;
@@ -37,6 +38,8 @@ class KvNodes {
   void join(uint32_t machine) { places_[machine - 1].off = false; }
   // Notes that the machine's node is gone for good and that the next one there is new.
   void replace(uint32_t machine, bool same_address);
+  // Gives the machine another address. Only for a founder that was not replaced, whose id does not depend on it.
+  void change_port(uint32_t machine) { ++places_[machine - 1].address.port; }
   // Whether replace() was called for the machine.
   bool is_replaced(uint32_t machine) const { return places_[machine - 1].replaced; }
 

@@ -32,6 +32,7 @@ namespace mneme::sim {
   X(cluster, lease, "percent", 1, 100, 30, 100, "lease duration, relative to the election timeout")                    \
   X(cluster, max_drift, "ppm", 2000, 900000, 2000, 200000, "clock drift that nodes with leases allow for")             \
   X(cluster, link_all_up_to, "", 0, 1000, 1, 1, "most nodes that all connect to each other", kSeldom, 16)              \
+  X(cluster, split_above, "KiB", 16, 8388608, 8388608, 8388608, "size above which a shard is split automatically")     \
   X(limits, uncommitted, "bytes", 1, 67108864, 256, 65536, "proposals that are not committed", kSeldom, 67108864)      \
   X(limits, snapshot_chunk, "bytes", 64, 262144, 512, 262144, "part of a snapshot in one frame", kMagnitudes, 4096)    \
   X(limits, send_window, "KiB", 1, 65536, 4, 32, "bytes of a connection that are sent and not read", kSeldom, 256)     \
@@ -60,9 +61,15 @@ namespace mneme::sim {
   X(workload, pipelining, "percent", 0, 100, 0, 60, "clients that pipeline, except for retrying ones")                 \
   X(workload, pipeline, "", 2, 1000, 2, 16, "maximum number of commands in a pipeline")                                \
   X(workload, transactions, "percent", 0, 100, 0, 60, "pipelining clients that use MULTI, if there is one shard")      \
+  X(workload, readonly, "percent", 0, 100, 0, 60, "clients that read from followers, unless they use the library")     \
+  X(workload, transcripts, "", 0, 10000, 4, 20, "transcripts of all commands, played during faults", kSeldom, 0)       \
   X(faults, regime, "recoverable|unrestricted", 0, 1, 0, 0, "disks that faults may damage: of a minority, or any")     \
   X(faults, limit, "kept|lifted", 0, 1, 0, 0, "limit of silent rollback (kv_rollback.cc); lifted: expect violations")  \
   X(properties, audit, "reads|service|restart", 0, 2, 1, 2, "how far the healed cluster is examined", kEven, 0)        \
+  X(properties, audit_commands, "", 0, 1, 1, 1, "1: the audit plays all transcripts", kSeldom, 0)                      \
+  X(properties, audit_operations, "", 0, 1, 1, 1, "1: the audit splits, moves and drains", kSeldom, 0)                 \
+  X(properties, bulk_keys, "", 10, 100000, 10, 300, "keys that are loaded before those operations", kMagnitudes)       \
+  X(properties, specification, "", 0, 1, 1, 1, "1: each step of a replica must follow the specification of Raft")      \
   X(properties, heal, "all|quorum", 0, 1, 0, 1, "nodes that must recover first when faults end; then all")
 // clang-format on
 
@@ -88,7 +95,7 @@ int32_t slowest_clock(const Options& options);
 
 enum class Regime : int64_t { kRecoverable = 0, kUnrestricted = 1 };    // whose disks may be damaged: a minority's, any
 enum class Limit : int64_t { kKept = 0, kLifted = 1 };                  // of silent rollback; see kv_rollback.cc
-enum class Audit : int64_t { kReads = 0, kService = 1, kRestart = 2 };  // each includes those before; see kv_run.h
+enum class Audit : int64_t { kReads = 0, kService = 1, kRestart = 2 };  // each includes those before; see kv_audit.h
 enum class Heal : int64_t { kAll = 0, kQuorum = 1 };  // which machines are healed first at the end of a run
 
 }  // namespace mneme::sim

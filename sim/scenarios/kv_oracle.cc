@@ -44,10 +44,32 @@ void KvOracle::started(NodeId node, GroupId id, const raft::Raft& raft, LogIndex
   shape_.in_force(id, raft.memberships().index(), raft.memberships().now());
   if (!violated_) return raft_changed(node, id, raft);
   if (auto wrong = group.cluster.restarted(raft)) return violate(id, "raft invariant", *wrong);
-  if (raft.status().suspect && !damaged_.contains(node.value) && !has_damaged_checkpoint(node, id))
-    return violate(id, "raft invariant", fmt::format("n{} is suspect, and nothing damaged its disk", node.value));
+  if (auto wrong = check_suspect(node, id, raft.status())) return violate(id, "raft invariant", *wrong);
   if (applied) compare_digest(node, id, applied, digest);
   raft_changed(node, id, raft);
+}
+
+std::optional<std::string> KvOracle::check_suspect(NodeId node, GroupId group, const raft::Status& now) {
+  const auto stopped = groups_[group].stopped.extract(node.value);
+  if (!now.suspect) return {};
+  const bool checkpoint = has_damaged_checkpoint(node, group);
+  if (!damaged_.contains(node.value) && !checkpoint)
+    return fmt::format("n{} is suspect, and nothing damaged its disk", node.value);
+  if (!stopped || stopped.mapped().view.id != now.id || rolled_back_.contains(node.value)) return {};
+  const raft::View& before = stopped.mapped().view;
+  if (!before.suspect && !checkpoint && stopped.mapped().damaged_logs_found == damaged_logs_found())
+    return fmt::format("n{} is suspect again, and has found no new damage", node.value);
+  const raft::HardState durable = before.hard_durable;
+  if (now.term < durable.term || (now.term == durable.term && durable.vote && now.vote != durable.vote))
+    return fmt::format("n{} has lost its durable term {}, or its vote in it, to damage and goes on", node.value,
+                       durable.term.value);
+  return {};
+}
+
+void KvOracle::frame_refused(NodeId node, NodeId peer, const Error& why) {
+  if (violated_)
+    violate({}, "false alarm",
+            fmt::format("n{} refuses an authentic frame of n{}: {}", node.value, peer.value, why.message));
 }
 
 void KvOracle::opened(const std::weak_ptr<const replica::Replica>& opened) {
@@ -57,7 +79,7 @@ void KvOracle::opened(const std::weak_ptr<const replica::Replica>& opened) {
 
 std::unique_ptr<replica::RaftObserver> KvOracle::observe_raft(GroupId group, const raft::Config& config,
                                                               const raft::Raft& raft) {
-  if (!violated_) return nullptr;
+  if (!violated_ || !uses_specification) return nullptr;
   return raft_specification(config, RaftState::of(raft), [this, group, node = config.id.node()](std::string summary) {
     if (running_.contains(node.value)) violate(group, "raft specification", std::move(summary));
   });
@@ -83,11 +105,12 @@ void KvOracle::raft_changed(NodeId node, GroupId id, const raft::Raft& raft) {
     at->second = now;
     return;
   }
-  if (!first && id == shard::kMetaGroup && now.role == raft::Role::kLeader && judge_proposal)
-    for (LogIndex index = at->second.last.next(); index <= now.last; index = index.next())
-      if (auto wrong =
-              raft.log().at(index).term == now.term ? judge_proposal(node, raft.log().at(index)) : std::nullopt)
-        return violate(id, "target", *wrong);
+  if (!first && now.role == raft::Role::kLeader && judge_proposal)
+    for (LogIndex index = at->second.last.next(); index <= now.last; index = index.next()) {
+      const raft::Entry& entry = raft.log().at(index);
+      if (entry.term != now.term || (id != shard::kMetaGroup && entry.kind != raft::EntryKind::kConfig)) continue;
+      if (auto wrong = judge_proposal(node, entry)) return violate(id, "target", *wrong);
+    }
   if (first || at->second != now) {
     if (auto wrong = raft::check_state(raft, now)) return violate(id, "raft invariant", *wrong);
     if (auto wrong = first ? std::nullopt : raft::check_transition(at->second, raft, now))
@@ -115,7 +138,8 @@ void KvOracle::replica_removed(NodeId node, GroupId group) {
 
 void KvOracle::stopped(NodeId node) {
   for (auto& [id, group] : groups_) {
-    group.last_seen.erase(node.value);
+    if (const auto seen = group.last_seen.extract(node.value))
+      group.stopped[node.value] = {seen.mapped(), damaged_logs_found()};
     if (group.timed.erase(node.value) > 0) count_timed(id);
   }
   if (leases_) leases_->gone(node);
@@ -123,6 +147,7 @@ void KvOracle::stopped(NodeId node) {
 }
 
 void KvOracle::rolled_back(NodeId node) {
+  rolled_back_.insert(node.value);
   for (auto& [id, group] : groups_)
     if (auto own = group.replica.find(node.value); own != group.replica.end()) group.cluster.rolled_back(own->second);
 }

@@ -3,6 +3,7 @@
 // For each group:
 //   after every step      Raft's invariants of one replica and of all together (core/raft/invariants.h), then the
 //                         specification of Raft (raft_spec.h)
+//   at each restart       a replica is suspect only after damage, and keeps its term and vote even then
 //   at each index         all replicas have the same digest
 //   at the end of a run   judge() replays the agreed log into KvModel, a split child's after its parent's. Every
 //                         acknowledged write is in a log, every reply is the model's, and the order respects the times
@@ -58,14 +59,16 @@ class KvOracle final : public replica::Observer {
   void installed(NodeId node, GroupId group, LogIndex index, uint64_t digest) override;
   void replica_removed(NodeId node, GroupId group) override;
   void shard_changed(NodeId node, GroupId group, LogIndex applied, const kv::ShardState& shard) override;
+  void frame_refused(NodeId node, NodeId peer, const Error& why) override;
   void read_served(NodeId node, GroupId group, const kv::Origin& origin, LogIndex applied) override;
   // Called after each step of a replica without a violation, and for each entry that a replica applies.
   std::function<void()> after_step;
   std::function<void(GroupId, const raft::Entry&)> after_apply;
-  // Called for each entry that the leader of the meta group has just appended. Returns a sentence about a violation, if
-  // there is one.
+  // Called for each configuration, and each entry of the meta group, that a leader has just appended. Returns a
+  // sentence about a violation, if there is one.
   std::function<std::optional<std::string>(NodeId leader, const raft::Entry&)> judge_proposal;
 
+  bool uses_specification = true;  // set before the first node starts
   // Has kv_leases.h judge the leases. Call before the first node starts, and only if nodes use leases.
   void watch_leases(KvLeases::Clock clock) { leases_.emplace(std::move(clock)); }
 
@@ -82,6 +85,8 @@ class KvOracle final : public replica::Observer {
   void damaged(NodeId node) { damaged_.insert(node.value); }
   // The only other reason for which a replica may be suspect.
   std::function<bool(NodeId, GroupId)> has_damaged_checkpoint = [](NodeId, GroupId) { return false; };
+  // How often any node has found its log damaged so far.
+  std::function<uint64_t()> damaged_logs_found = [] { return 0; };
 
   // The last view of the node's replica; null: the process has ended, or the replica has not started.
   const raft::View* last_seen(NodeId node, GroupId group) const;
@@ -118,7 +123,13 @@ class KvOracle final : public replica::Observer {
     NodeId node = {};     // of that replica
     Term term = {};
   };
+  // A replica at the end of its process.
+  struct Stopped {
+    raft::View view;
+    uint64_t damaged_logs_found;
+  };
   struct Group {
+    std::map<uint64_t, Stopped> stopped;  // by node; until the replica starts again
     raft::ClusterInvariants cluster;
     std::map<uint64_t, raft::View> last_seen;  // by node
     std::map<uint64_t, ReplicaId> replica;     // by node: its last replica
@@ -151,6 +162,7 @@ class KvOracle final : public replica::Observer {
   };
   // Reports the first violation; ignores later ones.
   void violate(GroupId group, std::string property, std::string summary);
+  std::optional<std::string> check_suspect(NodeId node, GroupId group, const raft::Status& now);
   // All replicas must have the same digest at an index.
   void compare_digest(NodeId node, GroupId group, LogIndex index, uint64_t digest);
   Applied& at(GroupId group, LogIndex index);
@@ -169,9 +181,10 @@ class KvOracle final : public replica::Observer {
   bool found_ = false;
   std::map<GroupId, Group> groups_;
   std::map<std::pair<NodeId, GroupId>, std::weak_ptr<const replica::Replica>> replicas_;  // the last of each
-  std::set<uint64_t> running_;  // nodes with a running process
-  std::set<uint64_t> damaged_;  // nodes, see damaged()
-  std::vector<size_t> order_;   // see order()
+  std::set<uint64_t> running_;      // nodes with a running process
+  std::set<uint64_t> damaged_;      // nodes, see damaged()
+  std::set<uint64_t> rolled_back_;  // nodes
+  std::vector<size_t> order_;       // see order()
   // By batch of reads: where it was answered.
   std::unordered_map<kv::Origin, std::vector<Execution>, OriginHash> reads_;
   // By stream and number of the command on it: each batch in which the command was proposed, and its position there.

@@ -4,6 +4,8 @@
 
 #include <vector>
 
+#include "core/replica/replica.h"
+
 namespace mneme::sim {
 
 KvProgress::KvProgress(World& world, const Options& options, const KvOracle& oracle, const KvNodes& nodes,
@@ -96,12 +98,34 @@ std::optional<std::string> KvProgress::unsettled() const {
       return fmt::format("n{} was removed from the cluster, but still runs after a restart", n);
   const shard::Map& map = oracle_.shape().map();
   if (!map.cluster()) return "the meta group has not recorded the founding";
+  for (uint32_t n = 1; n <= nodes_.size(); ++n) {
+    const shard::Node* node = cluster_.is_serving(n) ? map.node(nodes_.id(n)) : nullptr;
+    if (world_.machine(n).running() && !damage_.is_wiped(n) &&
+        (!nodes_.id(n) || (node && node->state == shard::NodeState::kJoining)))
+      return fmt::format("n{} is still joining", n);
+    if (node && node->peer_address != env::to_string(nodes_.address(n)))
+      return fmt::format("the shard map has the old address {} of n{}", node->peer_address, n);
+  }
   size_t up = 0;
   for (const auto& [id, node] : map.nodes()) up += node.state == shard::NodeState::kUp && is_alive(id);
   const bool balanced = options_[KvOption::balance] != 0 && up >= map.replication_factor();
   for (const auto& [group, shard] : map.shards())
     if (auto left = unsettled(shard, balanced)) return left;
-  return {};
+  return balanced ? unused_node() : std::nullopt;
+}
+
+// The planner weighs replicas by size and load. Whatever the weights, it must use a node that has no replica at all.
+std::optional<std::string> KvProgress::unused_node() const {
+  uint32_t unused = 0;
+  size_t most = 0;
+  for (const uint32_t n : cluster_.serving()) {
+    if (oracle_.shape().map().node(nodes_.id(n))->state != shard::NodeState::kUp) continue;
+    const size_t replicas = oracle_.replicas_on(nodes_.id(n)).size();
+    most = std::max(most, replicas);
+    if (replicas == 0) unused = n;
+  }
+  if (unused == 0 || most < 3) return {};
+  return fmt::format("n{} has no replica, although another node has {}", unused, most);
 }
 
 std::optional<std::string> KvProgress::unsettled(const shard::Shard& shard, bool balanced) const {
@@ -111,6 +135,12 @@ std::optional<std::string> KvProgress::unsettled(const shard::Shard& shard, bool
                        text_of(pending->action), name_of(pending->step));
   if (is_joint(shard.configuration())) return fmt::format("shard {} is in a joint configuration", group);
   if (!balanced) return {};
+  // Leaders report sizes only roughly, hence the margin.
+  const auto too_large = static_cast<uint64_t>(options_[KvOption::split_above]) * limits::kKiB * 5 / 4;
+  for (const auto& replica : oracle_.replicas_on(shard.last_report.leader))
+    if (replica->group() == shard.group() && replica->machine().bytes_used() > too_large && shard.slots.size() > 1 &&
+        cluster_.serving().size() > 1)
+      return fmt::format("shard {} has {} KiB and is not split", group, replica->machine().bytes_used() / limits::kKiB);
   const size_t wanted = oracle_.shape().map().replication_factor();
   size_t alive = 0;
   for (const shard::Member& member : shard.configuration()) {

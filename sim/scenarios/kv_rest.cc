@@ -33,7 +33,8 @@ std::optional<Finding> KvRest::beyond_bound(uint32_t n) const {
   const Tuning& tuning = cluster_.tuning();
   return first_beyond(n, "",
                       {{"connections without a proof", usage->unproven_peers, tuning.unproven_peers},
-                       {"forwarded requests in service", usage->forwards_served, tuning.forwards}});
+                       {"forwarded requests in service", usage->forwards_served, tuning.forwards},
+                       {"applied versions of the shard map that it does not use", usage->unused_map_versions}});
 }
 
 std::optional<Finding> KvRest::holds_resources(uint32_t n) const {
@@ -50,6 +51,7 @@ std::optional<Finding> KvRest::holds_resources(uint32_t n) const {
                        {"forwarded requests in service", usage->forwards_served},
                        {"forwarded requests without an outcome", usage->forwards_waiting},
                        {"snapshot transfers", usage->snapshots},
+                       {"unsaved versions of the shard map", usage->unsaved_map_versions},
                        {"open files", world_.machine(n).process()->disk->open_files(), kOwnFiles},
                        {"connections", streams, 2 * peers},
                        {"fibers", world_.scheduler().fibers_of(n), kOwnFibers + peers + streams}});
@@ -62,9 +64,14 @@ std::optional<Finding> KvRest::lags(GroupId group) const {
   const uint32_t leader = nodes_.leader_of(group);
   if (leader == 0) return finding(fmt::format("group {} has no leader", group.value));
   const LogIndex last = nodes_.last_seen(leader, group)->last;
-  for (const ReplicaId member : oracle_.shape().configurations(group).front().members()) {
+  const std::vector<ReplicaId> members = oracle_.shape().configurations(group).front().members();
+  auto serves = [&](ReplicaId member) {
     const uint32_t n = nodes_.machine_of(member.node());
-    if (n == 0 || !cluster_.is_serving(n)) continue;
+    return n != 0 && cluster_.is_serving(n);
+  };
+  for (const ReplicaId member : members) {
+    if (!serves(member)) continue;
+    const uint32_t n = nodes_.machine_of(member.node());
     const raft::View* seen = nodes_.last_seen(n, group);
     if (!seen) return finding(fmt::format("n{} is a member of group {} but has no replica", n, group.value));
     if (seen->applied != last)
@@ -75,6 +82,34 @@ std::optional<Finding> KvRest::lags(GroupId group) const {
       if (replica->group() == group && (replica->checkpointer().is_due() || replica->checkpointer().is_pinned()))
         return finding(fmt::format("n{} does not take the checkpoint of group {} that is due", n, group.value));
   }
+  const shard::Shard* shard = oracle_.shape().map().shard(group);
+  if (!shard || shard->last_report.term != nodes_.last_seen(leader, group)->term)
+    return finding(fmt::format("the shard map does not know that n{} leads group {}", leader, group.value));
+  auto is_quiescent = [&](ReplicaId member) { return oracle_.last_seen(member.node(), group)->quiescent; };
+  // A single replica has no timer in any case.
+  if (members.size() > 1 && std::ranges::all_of(members, serves) && !std::ranges::all_of(members, is_quiescent))
+    return finding(fmt::format("group {} is idle but does not become quiescent", group.value));
+  return {};
+}
+
+Result<void> KvRest::check_tables() const {
+  constexpr uint16_t kStride = 512;  // only some slots, because a small table counts its records for each
+  for (const uint32_t n : cluster_.serving())
+    for (const auto& replica : oracle_.replicas_on(nodes_.id(n))) {
+      const kv::Table& table = replica->machine().table();
+      size_t records = 0, bytes = 0, sampled = 0;
+      table.for_each_record({}, [&](const kv::Record& record) {
+        records += replica->machine().shard().slots.contains(record.slot);
+        bytes += kv::Table::bytes_of(record.key_size, record.value.size());
+        sampled += record.slot % kStride == 0 && table.find(record.key());
+        return true;
+      });
+      for (uint16_t slot = 0; slot < kSlots; slot += kStride) sampled -= table.size_of_slot(slot);
+      if (records != table.record_count() || bytes != table.bytes_used() || sampled != 0)
+        return fail(ErrorCode::kCorrupt,
+                    fmt::format("n{} counts other records or bytes in group {} than its slots have", n,
+                                replica->group().value));
+    }
   return {};
 }
 

@@ -4,7 +4,8 @@
 //                of node::Usage are 0, and a node has only the files, connections and fibers that it and its peers
 //                need.
 //   convergence  At rest every replica on a running node has applied its leader's whole log, is not suspect, and has
-//                no checkpoint left to take. The oracle has compared their digests at that index.
+//                no checkpoint left to take. The oracle has compared their digests at that index. The shard map names
+//                the leader, and the group is quiescent if all its members run.
 //
 // Checks cause no events, so they do not change a run.
 #pragma once
@@ -26,6 +27,8 @@ class KvRest {
   // The first reason why the cluster is not at rest. Only while no client is connected. `replicas`: look at the
   // replicas, too, and not only at what a node's operator can see.
   std::optional<Finding> restless(bool replicas) const;
+  // Counts the records and bytes of all tables anew. The error names a table whose own counters differ.
+  Result<void> check_tables() const;
 
  private:
   std::optional<Finding> holds_resources(uint32_t machine) const;

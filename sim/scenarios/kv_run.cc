@@ -8,6 +8,7 @@
 #include "sim/check/formats.h"
 #include "sim/network.h"
 #include "sim/run/brancher.h"
+#include "sim/scenarios/kv_audit.h"
 #include "sim/scenarios/kv_client.h"
 #include "sim/scenarios/kv_faults.h"
 #include "sim/scenarios/kv_growth.h"
@@ -28,32 +29,12 @@ namespace mneme::sim {
 
 namespace {
 
-constexpr uint32_t kFirstKeys = 8;  // that are read as soon as the cluster is healed
 constexpr WorldTime kGrowthInterval = 100 * kMillisecond;
 
 WorldOptions kv_world_options(const Options& options) {
   WorldOptions world = world_options(options);
   world.window_bytes = static_cast<size_t>(options[KvOption::send_window]) * limits::kKiB;
   return world;
-}
-
-// A map with the shards of a new cluster. Stands in for the map of external nodes, which the oracle does not see.
-shard::Map map_of_new_cluster(const Options& options) {
-  shard::Map map;
-  const shard::FoundCluster founding{.cluster = ClusterId(1),
-                                     .replication_factor = 1,
-                                     .shards = static_cast<uint32_t>(options[KvOption::shards]),
-                                     .nodes = {{NodeId(1), Incarnation(1), "n1:1", "n1:1", ""}}};
-  CHECK(map.apply(founding).has_value());
-  return map;
-}
-
-std::set<uint32_t> written_keys(const Plan& plan) {
-  std::set<uint32_t> keys;
-  for (const PlannedClient& client : plan.clients)
-    for (const PlannedOp& op : client.operations)
-      if (op.kind != OpKind::kGet) keys.insert(op.key);
-  return keys;
 }
 
 // One run: owns the world, its nodes and clients, the faults, and the oracles.
@@ -77,13 +58,14 @@ class KvRun {
         faults_(world_, fault_targets(options, plan_.damageable), nodes_, damage_, cluster_, operator_, hostile_),
         brancher_(faults_, kv_fault_kinds(), options, recipe, hooks),
         growth_(options, plan_.largest_value()),
-        targets_(world_, nodes_, std::chrono::milliseconds(options[KvOption::election_timeout])) {
+        targets_(world_, nodes_, options) {
     oracle_.judge_proposal = [this](NodeId leader, const raft::Entry& entry) {
       return targets_.proposed(leader, entry);
     };
     oracle_.shape().after_step = [this](const shard::Shard& shard) { faults_.stepped(shard); };
     cluster_.external_node = node;
     cluster_.start_client = [this](uint32_t client) { start_client(client); };
+    oracle_.uses_specification = options[KvOption::specification] != 0;
     oracle_.world_time = [this] { return world_.now(); };
     oracle_.after_apply = [this](GroupId group, const raft::Entry& entry) { growth_.applied(group, entry); };
     if (options[KvOption::leases] != 0)
@@ -94,9 +76,7 @@ class KvRun {
     oracle_.after_step = [this] {
       if (world_.now() >= growth_due_) look_for_growth();
     };
-    for (uint32_t key = 0; key < kFirstKeys && key < options[KvOption::keys]; ++key) audited_keys_.insert(key);
-    if (auto written = written_keys(plan_); written.size() <= kFirstKeys) audited_keys_.merge(written);
-    auditor_plan_.style = ClientStyle::kPlain;
+    auditor_plan_.readonly = options[KvOption::readonly] > 30;  // in a third of the seeds
     if (hooks.begins) hooks.begins(world_, inspector_);
   }
 
@@ -108,13 +88,10 @@ class KvRun {
   void make_clients();
   void start_client(uint32_t client);
   void main(fiber::Scope& scope);
-  bool heal();
-  void examine();
+  void start_other_processes();
+  void heal_and_audit();
+  bool heal(KvAudit& audit);
   void end_clients();
-  Result<void> as_auditor(Machine::Program program);
-  bool audit(std::string_view after, uint64_t machines = ~uint64_t{0});
-  bool settle();
-  bool audit_service();
   bool has_trouble();
   void look_for_growth();
   void look_for_leaks();
@@ -140,7 +117,6 @@ class KvRun {
   KvTargets targets_;
   KvService service_{world_, options_};
   const KvRest rest_{world_, oracle_, nodes_, cluster_};
-  std::set<uint32_t> audited_keys_;
   const KvInspector inspector_{oracle_, nodes_};
   WorldTime growth_due_ = 0;  // world time of the next check
   ClientHistory log_;
@@ -178,13 +154,16 @@ std::unique_ptr<KvClientProcess> KvRun::make_client(const PlannedClient& plan, u
     for (uint32_t n = 1; n <= nodes_.size(); ++n) addresses.push_back(nodes_.address(n));
     return addresses;
   };
+  auto reporter = [this](const char* property) {
+    return [=, this](std::string wrong) { found({property, std::move(wrong)}); };
+  };
   switch (plan.style) {
     case ClientStyle::kPlain:
     case ClientStyle::kRetrying:
     case ClientStyle::kSession: break;
     case ClientStyle::kLibrary:
     case ClientStyle::kLibrarySession:
-      return std::make_unique<KvLibraryClient>(world_, log_, plan, c, std::move(nodes), timeout);
+      return std::make_unique<KvLibraryClient>(world_, log_, plan, c, std::move(nodes), timeout, reporter("service"));
     case ClientStyle::kKeyspace: {
       auto options = [=, factor = plan.timeout_factor] {
         return client::Options{.seeds = nodes(),
@@ -193,14 +172,10 @@ std::unique_ptr<KvClientProcess> KvRun::make_client(const PlannedClient& plan, u
                                .connect_timeout = timeout,
                                .silence = timeout};
       };
-      return std::make_unique<KvKeyspaceClient>(world_, plan, c, options, [this](std::string wrong) {
-        found({"keyspace", std::move(wrong)});
-      });
+      return std::make_unique<KvKeyspaceClient>(world_, plan, c, options, reporter("keyspace"));
     }
     case ClientStyle::kTransfers:
-      return std::make_unique<KvTransferClient>(world_, plan, c, std::move(nodes), timeout, [this](std::string wrong) {
-        found({"conservation", std::move(wrong)});
-      });
+      return std::make_unique<KvTransferClient>(world_, plan, c, std::move(nodes), timeout, reporter("conservation"));
   }
   return speaks_itself(plan, c);
 }
@@ -215,23 +190,26 @@ void KvRun::make_clients() {
     else
       clients_.push_back(make_client(plan_.clients[c - 1], c));
   }
-  world_.add_machine("operator", {})
-      .boot(
-          *scope_, [this](Env& env) { return operator_.run(env); }, [](Result<void>) {});
-  if (options_["intrusions"] > 0)
-    world_.add_machine("attacker", {})
-        .boot(
-            *scope_, [this](Env& env) { return hostile_.run(env); }, [](Result<void>) {});
-  if (options_[KvOption::idle_clients] == 0) return;
-  const auto node = static_cast<uint32_t>(world_.fate().between(1, nodes_.founders(), Choice::kMachine, 0, 0, 3));
-  world_.add_machine("idle", {})
-      .boot(
-          *scope_,
-          [this, node](Env& env) {
-            return run_idle_clients(env, nodes_.address(node), options_[KvOption::idle_clients],
-                                    std::chrono::milliseconds(options_[WorldOption::duration]));
-          },
-          [](Result<void>) {});
+}
+
+// Starts the processes that are neither nodes nor planned clients, each on a machine of its own.
+void KvRun::start_other_processes() {
+  auto start = [&](std::string name, Machine::Program program) {
+    world_.add_machine(std::move(name), {}).boot(*scope_, std::move(program), [this](Result<void> result) {
+      if (!result && result.error().code == ErrorCode::kCorrupt) found({"replies", result.error().message});
+    });
+  };
+  start("operator", [this](Env& env) { return operator_.run(env); });
+  if (options_["intrusions"] > 0) start("attacker", [this](Env& env) { return hostile_.run(env); });
+  if (options_[KvOption::idle_clients] > 0)
+    start("idle", [this](Env& env) {
+      const auto node = static_cast<uint32_t>(world_.fate().between(1, nodes_.founders(), Choice::kMachine, 0, 0, 3));
+      return run_idle_clients(env, nodes_.address(node), options_[KvOption::idle_clients],
+                              std::chrono::milliseconds(options_[WorldOption::duration]));
+    });
+  if (options_[KvOption::transcripts] > 0)
+    start("player",
+          [this](Env& env) { return KvPlayer(env, world_, options_, nodes_, cluster_).play_during_faults(); });
 }
 
 void KvRun::start_client(uint32_t c) {
@@ -241,9 +219,18 @@ void KvRun::start_client(uint32_t c) {
       *scope_, [this, c](Env& env) { return clients_[c - 1]->run(env); }, [](Result<void>) {});
 }
 
+void KvRun::heal_and_audit() {
+  KvAudit audit({world_, options_, plan_, oracle_, nodes_, damage_, cluster_, progress_, rest_, service_,
+                 client_machine(client_count() + 1), *auditor_, *scope_, hooks_.white_box, finding_,
+                 [this](Finding finding) { found(std::move(finding)); }});
+  if (!heal(audit) || options_[KvOption::audit] == static_cast<int64_t>(Audit::kReads)) return;
+  end_clients();
+  audit.examine();
+}
+
 // Heals the cluster when faults have ended. The cluster must make progress with the machines of
 // KvProgress::quorum_to_heal() alone, and afterwards take back the others. Returns false if the run is over.
-bool KvRun::heal() {
+bool KvRun::heal(KvAudit& audit) {
   const uint64_t first = progress_.quorum_to_heal();
   faults_.end();
   operator_.end();
@@ -257,12 +244,12 @@ bool KvRun::heal() {
     cluster_.boot(n);
   }
   world_.trace().record(0, "world", fmt::format("healed: {}", names));
-  if (first == ~uint64_t{0}) return audit("everything was healed");
-  if (!audit(names + " were healed", first)) return false;
+  if (first == ~uint64_t{0}) return audit.read_keys("everything was healed");
+  if (!audit.read_keys(names + " were healed", first)) return false;
   world_.trace().record(0, "world", "healed: everything");
   for (uint32_t n = 1; n <= nodes_.size(); ++n) cluster_.let_go(n);
   world_.sleep_for(options_[KvOption::election_timeout] * kMillisecond);
-  return audit("everything was healed");
+  return audit.read_keys("everything was healed");
 }
 
 // Lets the clients finish their plans. Then ends every process that is no node, and all that is left of their
@@ -279,68 +266,6 @@ void KvRun::end_clients() {
   world_.calm_down();
 }
 
-void KvRun::examine() {
-  end_clients();
-  if (settle() && audit_service()) settle();
-  if (finding_) return;
-  audited_keys_.merge(written_keys(plan_));
-  const bool restarts = options_[KvOption::audit] == static_cast<int64_t>(Audit::kRestart);
-  if (restarts) {
-    world_.trace().record(0, "fault", "power loss of all nodes, for the last audit");
-    for (uint32_t n = 1; n <= nodes_.size(); ++n) cluster_.hold_down(n);
-    world_.sleep_for(kMillisecond);
-    for (uint32_t n = 1; n <= nodes_.size(); ++n) cluster_.let_go(n);
-  }
-  (void)audit(restarts ? "all nodes were restarted" : "the cluster came to rest");
-}
-
-// Waits until all operations have ended, every shard has its replicas, and the cluster is at rest. Returns false if
-// the cluster misses the deadline, which is a finding, or if too many disks are damaged.
-bool KvRun::settle() {
-  const WorldTime timeout = (options_[WorldOption::heal_timeout] + 3 * options_[KvOption::lost_after]) * kMillisecond;
-  bool restarted = false;
-  for (const WorldTime deadline = world_.now() + timeout; !finding_; world_.sleep_for(97 * kMillisecond)) {
-    if (!progress_.must_progress()) {
-      world_.trace().note(Probe::excused_majority_damaged);
-      return false;
-    }
-    const std::optional<std::string> work = progress_.unsettled();
-    std::optional<Finding> left = work ? Finding{"settling", *work} : rest_.restless(hooks_.white_box);
-    if (!left) return true;
-    // A removed node ends when it is refused at its start, so it runs on if all others had an old map then.
-    if (world_.now() >= deadline - timeout / 2 && !std::exchange(restarted, true))
-      for (uint32_t n = 1; n <= nodes_.size(); ++n)
-        if (cluster_.is_retired(n)) faults_.host().crash_for(n, CrashKind::kKill, kMillisecond);
-    if (world_.now() < deadline) continue;
-    left->summary = fmt::format("{} ms after everything was healed: {}", timeout / kMillisecond, left->summary);
-    left->account = progress_.account();
-    found(std::move(*left));
-  }
-  return false;
-}
-
-// Runs a process on the auditor's machine, and waits for its end.
-Result<void> KvRun::as_auditor(Machine::Program program) {
-  std::optional<Result<void>> result;
-  client_machine(client_count() + 1).boot(*scope_, std::move(program), [&](Result<void> r) { result = std::move(r); });
-  while (!result) world_.sleep_for(10 * kMillisecond);
-  return *result;
-}
-
-bool KvRun::audit_service() {
-  std::vector<uint32_t> machines;
-  for (uint32_t n = 1; n <= nodes_.size(); ++n)
-    if (cluster_.is_serving(n)) machines.push_back(n);
-  const shard::Map map = cluster_.external_node ? map_of_new_cluster(options_) : oracle_.shape().map();
-  const auto served = as_auditor([&](Env& env) {
-    auto result = service_.audit(env, *auditor_, machines, map);
-    auditor_->drop();
-    return result;
-  });
-  if (!served) found({"service", served.error().message, {}, progress_.account()});
-  return served.has_value();
-}
-
 // Whether anything gives the cluster a reason to fail its clients now.
 bool KvRun::has_trouble() {
   if (world_.now() <= faults_.over_at() + options_[KvOption::heartbeat] * kMillisecond) return true;
@@ -350,41 +275,13 @@ bool KvRun::has_trouble() {
   return (idle && idle->running()) || world_.network().is_impaired() || !progress_.must_progress();
 }
 
-// Reads audited_keys_, one after the other. heal_timeout is the deadline for the first reply; each reply then
-// gives the next read enough time for an election. Returns false if the run is over, because the cluster cannot answer.
-//
-// While only `machines` are up, a cluster without an answer may be legitimate: late messages from a machine that is
-// held down can make that machine look alive, and cause a change of membership that needs it.
-bool KvRun::audit(std::string_view after, uint64_t machines) {
-  if (finding_) return false;
-  const WorldTime begun = world_.now();
-  const WorldTime deadline = begun + options_[WorldOption::heal_timeout] * kMillisecond;
-  const WorldTime each = (options_[KvOption::client_timeout] + 4 * options_[KvOption::election_timeout]) * kMillisecond;
-  const auto result = as_auditor([&](Env& env) { return auditor_->read_all(env, audited_keys_, deadline, each); });
-  if (result) return true;
-  // A cluster with too many damaged disks may stop making progress. The run ends here, without a violation.
-  if (!progress_.must_progress() && options_[KvOption::regime] == static_cast<int64_t>(Regime::kUnrestricted)) {
-    world_.trace().note(Probe::excused_majority_damaged);
-    world_.trace().record(0, "world", "no progress, which is allowed: too many disks are damaged");
-    return false;
-  }
-  if (!progress_.can_progress(machines)) {
-    world_.trace().note(Probe::excused_needed_machine_down);
-    world_.trace().record(0, "world", "no progress, which is allowed: the cluster needs a machine that is kept down");
-    return true;
-  }
-  found({"liveness",
-         fmt::format("{} ms after {}: {}", (world_.now() - begun) / kMillisecond, after, result.error().message),
-         {},
-         progress_.account()});
-  return false;
-}
-
 void KvRun::look_for_growth() {
   growth_due_ = world_.now() + kGrowthInterval;
+  if (auto alarm = damage_.false_alarm()) return found({"false alarm", std::move(*alarm)});
   for (uint32_t n = 1; n <= nodes_.size(); ++n) {
     const DiskState& disk = world_.machine(n).disk();
     if (auto grown = growth_.check_log(n, disk.contents("wal").bytes)) return found(std::move(*grown));
+    if (auto busy = growth_.check_errors(n, disk.errors(), world_.now())) return found(std::move(*busy));
     if (auto beyond = rest_.beyond_bound(n)) return found(std::move(*beyond));
     for (GroupId group : oracle_.groups()) {
       const uint64_t files = disk.contents(fmt::format("group-{}", group.value)).files;
@@ -412,6 +309,7 @@ void KvRun::main(fiber::Scope& scope) {
   scope_ = &scope;
   cluster_.make_machines(scope);
   make_clients();
+  start_other_processes();
   for (uint32_t n = 1; n <= nodes_.size(); ++n) cluster_.boot(n);
   for (uint32_t c = 1; c <= client_count(); ++c) start_client(c);
   scope.spawn("calm", [this] {
@@ -425,7 +323,7 @@ void KvRun::main(fiber::Scope& scope) {
   striking_ = nullptr;
   CHECK(faults.has_value());
   cut_ = hooks_.until < faults_end && !finding_;
-  if (!finding_ && !cut_ && heal() && options_[KvOption::audit] != static_cast<int64_t>(Audit::kReads)) examine();
+  if (!finding_ && !cut_) heal_and_audit();
   if (hooks_.white_box) look_for_growth();
   world_.trace().record(0, "world", "the run ends");
   stopping_ = true;

@@ -66,6 +66,7 @@ Result<void> KvService::audit(Env& env, KvClient& auditor, const std::vector<uin
                               const shard::Map& map) {
   const Duration until_quiescent = std::chrono::milliseconds(options_[KvOption::election_timeout]);
   const WorldTime timeout = options_[WorldOption::heal_timeout] * kMillisecond;
+  const ProbeCounts before = world_.trace().probes();
   env.clock.sleep_for(env.scheduler, until_quiescent);
   for (const auto& [group, shard] : map.shards()) {
     if (group == shard::kMetaGroup) continue;
@@ -80,6 +81,10 @@ Result<void> KvService::audit(Env& env, KvClient& auditor, const std::vector<uin
                                   format_seconds(lone_latency()), served.error().message));
       }
   }
+  // The leader takes over reads that a follower cannot answer, so latencies alone would not show this.
+  auto times = [&](Probe probe) { return world_.trace().times_reached(probe) - before[static_cast<size_t>(probe)]; };
+  if (times(Probe::follower_read_requested) > 3 && times(Probe::follower_read_answered) == 0)
+    return fail(ErrorCode::kTimeout, "followers answer no read in an idle cluster");
   world_.trace().note(Probe::service_audited);
   return {};
 }

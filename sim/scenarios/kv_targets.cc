@@ -8,10 +8,11 @@
 
 namespace mneme::sim {
 
-KvTargets::KvTargets(World& world, const KvNodes& nodes, Duration election_timeout)
+KvTargets::KvTargets(World& world, const KvNodes& nodes, const Options& options)
     : world_(world),
       nodes_(nodes),
-      election_timeout_(election_timeout),
+      election_timeout_(std::chrono::milliseconds(options[KvOption::election_timeout])),
+      all_connected_(options[KvOption::link_all_up_to] >= nodes.size() + options["replacements"]),
       last_(nodes.size() + 1, std::vector<Read>(nodes.size() + 1)) {
   world_.network().after_read = [this](uint32_t reader, uint32_t writer) {
     if (std::max(reader, writer) > nodes_.size()) return;
@@ -22,6 +23,13 @@ KvTargets::KvTargets(World& world, const KvNodes& nodes, Duration election_timeo
 }
 
 std::optional<std::string> KvTargets::proposed(NodeId leader, const raft::Entry& entry) const {
+  if (entry.kind == raft::EntryKind::kConfig && all_connected_) {
+    const raft::Configuration next = raft::decode_configuration(*entry.payload).value();
+    const auto heard = std::ranges::count_if(next.voters, [&](ReplicaId id) { return !check(leader, id.node()); });
+    if (next.joint() && 2 * heard <= std::ssize(next.voters))
+      return fmt::format("n{} changes its group to {} voters, of which it has lately heard only {}", leader.value,
+                         next.voters.size(), heard);
+  }
   if (entry.kind != raft::EntryKind::kData) return {};
   auto reader = kv::BatchReader::open(*entry.payload);
   if (!reader) return {};

@@ -2,7 +2,8 @@
 //
 // When the leader of the meta group appends a BeginOperation to its log, the leader's process must have read something
 // from the target's machine within the last election timeout, by its own clock. An operation toward a dead node would
-// block its shard until the operation is abandoned.
+// block its shard until the operation is abandoned. Likewise, a leader that changes its group's voters must have heard
+// from a majority of the new ones; otherwise the group could commit nothing any more.
 #pragma once
 
 #include <map>
@@ -18,9 +19,9 @@ namespace mneme::sim {
 class KvTargets {
  public:
   // Both references outlive this object, which sets Network::after_read.
-  KvTargets(World& world, const KvNodes& nodes, Duration election_timeout);
+  KvTargets(World& world, const KvNodes& nodes, const Options& options);
 
-  // Checks an entry that the leader of the meta group has appended. Returns a sentence about a violation, if there is
+  // Checks an entry that a leader has appended. Returns a sentence about a violation, if there is
   // one.
   std::optional<std::string> proposed(NodeId leader, const raft::Entry& entry) const;
 
@@ -34,6 +35,7 @@ class KvTargets {
   World& world_;
   const KvNodes& nodes_;
   Duration election_timeout_;
+  bool all_connected_;                   // otherwise a new neighbour counts as alive for an election timeout
   std::vector<std::vector<Read>> last_;  // by reader and writer, both machines
   // The machine on which each node was last. A node's bytes may still arrive when its machine runs another node.
   std::map<NodeId, uint32_t> home_;

@@ -101,7 +101,8 @@ void judge(const ClientHistory& log, KvOracle& oracle, const KvNodes& nodes, std
     return;
   }
   constexpr std::string_view kSeenFromOutside[] = {"liveness", "node ended", "leak",        "conservation",
-                                                   "service",  "resources",  "descriptors", "keyspace"};
+                                                   "service",  "resources",  "descriptors", "keyspace",
+                                                   "replies",  "operations"};
   if (finding && std::ranges::count(kSeenFromOutside, finding->property) == 0) finding.reset();
   if (!hooks.black_box) return;
   std::vector<check::OpId> ids;

@@ -113,6 +113,8 @@ std::vector<PlannedClient> draw_clients(const Fate& fate, const Options& options
       client.timeout_factor = static_cast<uint32_t>(fate.between(1, 8, Choice::kClient, c, 4));
       constexpr uint32_t kRoom[] = {1, 3, 1024, 1024};
       client.max_requests = kRoom[fate.between(0, std::size(kRoom) - 1, Choice::kClient, c, 5)];
+    } else {
+      client.readonly = drawn(KvOption::readonly, 9);
     }
     const bool grouped = drawn(KvOption::pipelining, 2);
     client.pipelines = grouped && client.style != ClientStyle::kRetrying;

@@ -38,6 +38,7 @@ struct PlannedClient {
   ClientStyle style = ClientStyle::kPlain;
   bool pipelines = false;     // sends the commands of a group at once
   bool transactions = false;  // what it sends at once is one transaction
+  bool readonly = false;      // sends READONLY first, so followers answer its reads
   // For clients that use the client library, kTransfers and kKeyspace included:
   uint32_t timeout_factor = 1;  // a call may take this many times KvOption::client_timeout
   uint32_t max_requests = 1;    // client::Options::max_requests

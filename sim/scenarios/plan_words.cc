@@ -84,6 +84,7 @@ Result<void> read_client(std::string_view text, std::vector<PlannedClient>& clie
   client.style = static_cast<ClientStyle>(TRY(place_of(line.words[1], kStyles, "kind of client")));
   client.pipelines = TRY(line.take("pipelines", 0, 0, 1)) != 0;
   client.transactions = TRY(line.take("transactions", 0, 0, 1)) != 0;
+  client.readonly = TRY(line.take("readonly", 0, 0, 1)) != 0;
   client.timeout_factor = static_cast<uint32_t>(TRY(line.take("timeout", 1, 1, 1000)));
   client.max_requests = static_cast<uint32_t>(TRY(line.take("requests", 1, 1, 1'000'000)));
   return all_taken(line);
@@ -122,6 +123,7 @@ std::string words_of(const PlannedClient& planned, uint32_t client) {
   std::string words = fmt::format("c{} {}", client, kStyles[static_cast<size_t>(planned.style)]);
   if (planned.pipelines) words += " pipelines=1";
   if (planned.transactions) words += " transactions=1";
+  if (planned.readonly) words += " readonly=1";
   if (planned.timeout_factor != 1) words += fmt::format(" timeout={}", planned.timeout_factor);
   if (planned.max_requests != 1) words += fmt::format(" requests={}", planned.max_requests);
   return words;

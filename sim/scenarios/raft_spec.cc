@@ -59,10 +59,11 @@ class Specification final : public replica::RaftObserver {
     require(written_hard_ == HardState{term_, vote_} && written_.last() == log_.last(),
             "every change of term, vote and log is written");
     for (const raft::ReadState& read : ready.reads) {
-      answer(reads_[read.context], read.index);
+      answer_read(reads_[read.context], read.index);
       reads_.erase(read.context);
     }
     for (uint64_t context : ready.failed_reads) reads_.erase(context);
+    require(reads_.empty() || reads_.begin()->second.term == term_, "a read is answered, or fails, in its term");
   }
 
   void persisted(uint64_t number) override {
@@ -309,6 +310,13 @@ class Specification final : public replica::RaftObserver {
     }
   }
 
+  // Until a leader has committed an entry of its own, it may not know all that earlier leaders have committed.
+  void answer_read(const Question& read, LogIndex index) {
+    answer(read, index);
+    require(state_of(read.term).leader != id_ || log_.has({index, read.term}),
+            "a read index is an entry of the leader's term");
+  }
+
   void answer(const Question& question, LogIndex index) {
     require(state_of(question.term).round_confirmed >= question.round,
             "a quorum confirms the leader after a read or restore began");
@@ -356,7 +364,7 @@ class Specification final : public replica::RaftObserver {
         for (auto& [context, read] : reads_) read.requests.push_back(m.round);
         break;
       case kReadIndexReply:
-        if (!m.reject) answer(t.questions[{m.to, m.round}], m.commit);
+        if (!m.reject) answer_read(t.questions[{m.to, m.round}], m.commit);
         break;
       case kRestore: t.restore_nonce = m.round; break;
       case kRestoreReply: answer(t.questions[{m.to, m.round}], m.log.index); break;

@@ -33,8 +33,8 @@ static void mutant_reached() {{ static const int once = std::fclose(std::fopen({
 #line 1
 """
 # A few seconds are too short for all scenarios, so those that differ most from kv come first.
-FIRST_SCENARIOS = ("reshape storm transfers_of_value churn sessions ttl unrestricted splits single full_disk "
-                   "small_memory meta founding").split()
+FIRST_SCENARIOS = ("reshape storm bulk_load transfers_of_value churn sessions ttl unrestricted splits single "
+                   "full_disk small_memory meta founding").split()
 HANG_SECONDS, HANG_FACTOR = 5, 10  # a run hangs if it exceeds both: CPU seconds, and times the control's CPU seconds
 CONTROL_SECONDS = 60
 MEMORY_BYTES = 4 << 30

@@ -335,6 +335,19 @@ TEST_CASE("the specification rejects a wrong leader", "[raft_spec]") {
     r.read(2, 2);
     r.breaks("covers what the leader had");
   }
+  SECTION("reads before it has committed an entry of its term") {
+    r.read(2, 2);
+    r.breaks("an entry of the leader's term");
+  }
+  SECTION("keeps a read waiting after its term") {
+    r.spec->read_begun(7, {});
+    r.status.role = Role::kFollower;
+    r.status.term = Term(4);
+    r.status.vote = {};
+    r.receive({.type = kHeartbeat});
+    r.write();
+    r.breaks("or fails, in its term");
+  }
   SECTION("extends its lease") {
     r.receive({.type = kHeartbeatReply, .round = 1});
     r.lease_end = Instant() + 501ms;

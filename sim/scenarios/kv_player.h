@@ -1,0 +1,48 @@
+// Plays transcripts (transcript.h) against the nodes of a kv run. Each play gets a new connection and new keys, and
+// draws whether it pipelines and whether it sends inline commands.
+//
+// All methods suspend, and run in the process whose Env the constructor got.
+#pragma once
+
+#include <functional>
+
+#include "sim/scenarios/kv_cluster.h"
+#include "sim/scenarios/transcript.h"
+
+namespace mneme::sim {
+
+class KvPlayer {
+ public:
+  // All references outlive the player.
+  KvPlayer(Env& env, World& world, const Options& options, const KvNodes& nodes, const KvCluster& cluster)
+      : env_(env), world_(world), options_(options), nodes_(nodes), cluster_(cluster) {}
+
+  // Plays as many built-in transcripts as the option `transcripts` says, spread over the time of the faults.
+  // Interrupted plays are not repeated. kCorrupt: a reply is wrong.
+  Result<void> play_during_faults();
+
+  // The rest is for a healed cluster.
+
+  // One attempt. `machine`: 0 is any that serves. The result is that of sim::play().
+  Result<uint64_t> play(const Transcript& transcript, uint32_t machine = 0);
+  // Calls `attempt` until it succeeds, fails with kCorrupt, or `heal_timeout` has passed. Returns its last result.
+  Result<void> repeat(const std::function<Result<void>()>& attempt);
+  // Repeats interrupted plays, so the transcript must complete.
+  Result<void> complete(const Transcript& transcript);
+  // A number below `count`.
+  size_t draw(size_t count);
+  void sleep_for(Duration duration) { env_.clock.sleep_for(env_.scheduler, duration); }
+
+ private:
+  Result<uint64_t> play(const Transcript& transcript, uint32_t machine, Duration timeout);
+
+  Env& env_;
+  World& world_;
+  const Options& options_;
+  const KvNodes& nodes_;
+  const KvCluster& cluster_;
+  uint64_t plays_ = 0;
+  uint64_t draws_ = 0;  // since the last play began
+};
+
+}  // namespace mneme::sim
