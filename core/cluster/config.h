@@ -95,7 +95,7 @@ struct Config {
   size_t max_buffered_bytes = limits::kMaxBufferedBytes;  // for unfinished requests on all connections
   std::string password;                                   // of clients; empty: none is needed
 
-  size_t* connections = nullptr;            // if not null, kept at the number of clients, for the disk's hot path
+  size_t* connections = nullptr;            // if not null, the node keeps the number of its client connections here
   std::function<Usage()>* usage = nullptr;  // if not null, set while the node runs
   replica::Observer* observer = nullptr;    // for simulations and tests; may be null
 };

@@ -237,12 +237,20 @@ Result<void> ReplicaManager::follow(GroupId group, const shard::Shard& shard) {
   return make(group, wanted.generation);
 }
 
+// A new replica is not suspect, even if the log was damaged before. This record precedes all that a replica promises,
+// and recovery either finds it or refuses to start, as it does for a vote. So a replica that the log does not know has
+// promised nothing. If new replicas were suspect, a split child on such nodes could never elect a leader.
+void ReplicaManager::record_beginning(wal::Batch& batch, GroupId group, uint32_t generation) const {
+  batch.begin_replica(group, generation);
+  if (log_->unknown_groups_suspect()) batch.suspect(group, false);
+}
+
 Result<void> ReplicaManager::make(GroupId group, uint32_t generation) {
-  log_writer_->batch().begin_replica(group, generation);
+  record_beginning(log_writer_->batch(), group, generation);
   env::log(env_.trace, env::Level::kNotice, "node", "created a replica of group {}, generation {}", group.value,
            generation);
   env_.trace.reached(Probe::replica_made);
-  return open_replica({.group = group, .generation = generation, .suspect = log_->unknown_groups_suspect()});
+  return open_replica({.group = group, .generation = generation});
 }
 
 Result<void> ReplicaManager::remove(GroupId group) {
@@ -302,14 +310,11 @@ bool ReplicaManager::is_gone(GroupId group, uint32_t generation) const {
 
 Result<void> ReplicaManager::create_child(PendingChild child) {
   if (has_existed(child.group) || is_gone(child.group, child.generation)) return {};
-  // A damaged log may have lost an earlier replica of the child, but only if the split is older than the damage.
-  const bool is_new = child.parent->replica().is_after_damage(child.origin.entry.index);
   wal::GroupState state{.group = child.group,
                         .generation = child.generation,
                         .hard_state = {.term = kFirstChildTerm},
                         .checkpoint = kChildStart,
-                        .origin = child.origin,
-                        .suspect = log_->unknown_groups_suspect() && !is_new};
+                        .origin = child.origin};
   const std::shared_ptr<replica::Replica> blank = replicas_.hold(child.group);
   if (blank) {
     if (blank->id().generation() != child.generation) return {};
@@ -323,10 +328,9 @@ Result<void> ReplicaManager::create_child(PendingChild child) {
     if (config_.observer) config_.observer->replica_removed(identity_.node, child.group);
   }
   wal::Batch& batch = log_writer_->batch();
-  if (!blank) batch.begin_replica(child.group, child.generation);
+  if (!blank) record_beginning(batch, child.group, child.generation);
   batch.hard_state(child.group, state.hard_state);
   batch.split_off(child.group, kChildStart, child.origin);
-  if (log_->unknown_groups_suspect() && !state.suspect) batch.suspect(child.group, false);
   log_writer_->wait_until_durable();
   env_.trace.reached(Probe::shard_split);
   env::log(env_.trace, env::Level::kNotice, "node", "created a replica of group {}, which was split off group {}",

@@ -91,6 +91,7 @@ class ReplicaManager final : private replica::Host {
   Result<void> follow(GroupId group, const shard::Shard& shard);
   Result<void> keep_watch();  // fiber: wakes quiescent replicas if the nodes of their group are silent
   bool can_stay_quiescent(const raft::Raft& raft) const;
+  void record_beginning(wal::Batch& batch, GroupId group, uint32_t generation) const;
   Result<void> make(GroupId group, uint32_t generation);
   Result<void> remove(GroupId group);
   Result<void> create_child(PendingChild child);

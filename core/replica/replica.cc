@@ -135,7 +135,6 @@ Result<void> Replica::turn() {
   raft_.tick(now);
   if (due) raft_changed();  // otherwise only Raft's clock has moved
   TRY(process());
-  if (!trusted_end_ && !raft_.status().suspect) trusted_end_ = raft_.log().last();
   checkpointer_.append_again();
   arm_timer();
   return {};

@@ -179,9 +179,6 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   void wait_for_proposals() { calls_.wait_for_proposals(); }
   // Suspends until the known leader changes. May also return without a change.
   void wait_for_leader_change() { leader_changed_.wait(); }
-  // True if the entry at `index` has certainly been committed only after the last damage to this replica: the log ended
-  // before `index` at a time when the replica was not suspect.
-  bool is_after_damage(LogIndex index) const { return trusted_end_ && index > *trusted_end_; }
   uint64_t applied_entries() const { return applier_.entries(); }
 
   bool receiving_snapshot = false;  // set by Snapshots while it receives a snapshot for this replica
@@ -244,10 +241,9 @@ class Replica final : public std::enable_shared_from_this<Replica> {
     Replica& replica;
   } tick_;
 
-  LogIndex time_entry_;                  // an entry that only moves log time, proposed and not applied yet; 0: none
-  LogIndex internal_entry_;              // the last entry of propose_internal() since this replica began to lead
-  ReplicaId leader_seen_;                // the leader that host_ was last told of
-  std::optional<LogIndex> trusted_end_;  // of the log, in the first turn in which this replica was not suspect
+  LogIndex time_entry_;      // an entry that only moves log time, proposed and not applied yet; 0: none
+  LogIndex internal_entry_;  // the last entry of propose_internal() since this replica began to lead
+  ReplicaId leader_seen_;    // the leader that host_ was last told of
   std::vector<Staged> staged_;
   Term recovered_term_;  // when the process started; for Probe::election_during_recovery
   bool heard_leader_ = false;

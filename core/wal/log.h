@@ -86,8 +86,8 @@ class Log {
   // ever, so that no late message can bring a removed replica back.
   std::optional<uint32_t> removed_generation(GroupId group) const { return table_.removed(group); }
   const std::map<GroupId, uint32_t>& removed_generations() const { return table_.removed(); }
-  // True if lost frames may have held the only records of some groups. A group that existed before and is missing in
-  // take_recovered() is then suspect. The log records it as suspect together with its first record.
+  // True if frames were ever lost. The log then marks each group as suspect with its first record, because a group
+  // without Batch::begin_replica() may have had records in those frames only.
   bool unknown_groups_suspect() const { return table_.unknown_suspect(); }
 
   // Makes the batch durable. Suspends. A second call at the same time is a bug, and so are records that contradict the
