@@ -51,6 +51,7 @@ class Reconciler {
     Term term;             // leader's term
     uint64_t number = 0;   // of messages in this term
     Instant at;            // when the last one was made
+    Epoch slots_epoch;     // of the shard whose load is measured; 0: the measurement has not begun
     uint64_t applied = 0;  // Replica::applied_entries() at `measured_at`
     Instant measured_at;   // when `writes_per_second` was measured
     uint64_t writes_per_second = 0;

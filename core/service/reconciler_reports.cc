@@ -57,8 +57,13 @@ std::optional<shard::Report> Reconciler::report_of(const replica::Replica& repli
   // Only a configuration that is committed and applied is reported.
   if (raft.memberships().index() > machine.applied() || !machine.shard().begun()) return std::nullopt;
   Told& told = told_[replica.group()];
-  if (told.term != raft.status().term)
-    told = {.term = raft.status().term, .at = Instant(), .measured_at = env_.clock.now()};
+  if (told.term != raft.status().term) told = {.term = raft.status().term};
+  // Entries from before this leadership, or from before a split, are no load of the shard as it is now.
+  if (std::exchange(told.slots_epoch, machine.shard().slots_epoch) != machine.shard().slots_epoch) {
+    told.applied = replica.applied_entries();
+    told.measured_at = env_.clock.now();
+    told.writes_per_second = 0;
+  }
   const Duration since = env_.clock.now() - told.measured_at;
   if (since >= env_.tuning.size_interval) {
     const uint64_t entries = replica.applied_entries() - std::min(told.applied, replica.applied_entries());
@@ -85,7 +90,8 @@ bool Reconciler::worth_telling(const shard::Report& report, const shard::Shard& 
     return told.number == 0 || since >= env_.tuning.report_repeat;
   const shard::Report& newest = told.confirmed.number > known.number ? told.confirmed : known;
   const uint64_t noticeable_bytes = std::min(kNoticeableBytes, config_.split_bytes / 8);
-  return since >= env_.tuning.size_interval && (differs(report.bytes, newest.bytes, noticeable_bytes) ||
+  const bool unconfirmed = told.number > newest.number;  // the map may or may not have the last report
+  return since >= env_.tuning.size_interval && (unconfirmed || differs(report.bytes, newest.bytes, noticeable_bytes) ||
                                                 differs(report.writes_per_second, newest.writes_per_second, 100));
 }
 

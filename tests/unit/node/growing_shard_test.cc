@@ -38,3 +38,19 @@ TEST_CASE("the new size of a shard is not reported again and again", "[node]") {
     CHECK(cluster.replica(1, 1)["log_last"] == last);
   });
 }
+
+TEST_CASE("a new leader does not report the writes of earlier terms as load", "[node]") {
+  Cluster cluster([](Config& config) {
+    config.shards = 1;
+    config.balance = true;
+    config.split_writes_per_second = 120;
+  });
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    for (int write = 0; write < 3000; ++write, cluster.sleep(12ms)) cluster.ask(1, {"SET", "k", "v"});
+    const uint64_t leader = cluster.shard(1, 2)["leader"];
+    cluster.in_world([&] { cluster.machine(leader).crash(sim::CrashKind::kKill); });
+    cluster.sleep(40s);
+    CHECK(cluster.map(leader % 4 + 1)["shards"].size() == 2);
+  });
+}
