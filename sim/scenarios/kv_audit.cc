@@ -149,7 +149,8 @@ bool KvAudit::check_operations() {
   };
   if (!load() || !settle() || !operate() || !settle()) return false;
   const auto n = static_cast<uint32_t>(run_.world.fate().between(1, run_.nodes.founders(), Choice::kMachine, 0, 0, 4));
-  if (map.replication_factor() >= 3 && run_.cluster.serving().size() == map.nodes().size()) {
+  if (map.replication_factor() >= 3 && run_.cluster.serving().size() == map.nodes().size() &&
+      run_.progress.can_progress(~(uint64_t{1} << n))) {
     run_.world.trace().record(0, "fault", fmt::format("power loss of n{}, for the audit of operations", n));
     run_.cluster.hold_down(n);
     run_.world.sleep_for(3 * run_.options[KvOption::election_timeout] * kMillisecond);

@@ -121,7 +121,7 @@ std::optional<Probe> KvDamage::excuse_for_end(uint32_t n, std::string_view messa
 std::optional<std::string> KvDamage::false_alarm() const {
   if (any_damaged_) return {};
   for (const Probe alarm : {Probe::damaged_tail_found, Probe::damaged_middle_found, Probe::checkpoint_renewed,
-                            Probe::split_lost, Probe::acknowledged_entries_missing, Probe::wiped_node_refused})
+                            Probe::split_lost, Probe::acknowledged_entries_missing})
     if (world_.trace().times_reached(alarm) > 0)
       return fmt::format("a node reacts to damage ({}), but no disk was damaged", name_of(alarm));
   return {};

@@ -78,7 +78,7 @@ std::optional<Finding> KvGrowth::check_log(uint64_t node, uint64_t log_bytes) co
 std::optional<Finding> KvGrowth::check_errors(uint64_t node, uint64_t errors, WorldTime now) {
   const auto [before, then] = std::exchange(errors_[node], {errors, now});
   const auto bound = static_cast<uint64_t>(500 + (now - then) / kMillisecond);
-  return beyond("resources", node, "failed disk operations in a row", errors - before, bound);
+  return beyond("resources", node, "failed disk operations since the last check", errors - before, bound);
 }
 
 std::optional<Finding> KvGrowth::check(uint64_t node, GroupId group, uint64_t files, const raft::View* replica) const {

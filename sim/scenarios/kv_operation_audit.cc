@@ -27,9 +27,12 @@ class OperationAudit {
       : player_(player), options_(options), nodes_(nodes), cluster_(cluster), map_(map) {}
 
   Result<void> run() {
-    for (const auto step : {&OperationAudit::transfer, &OperationAudit::split, &OperationAudit::move,
-                            &OperationAudit::add, &OperationAudit::remove})
-      TRY(player_.repeat([&] { return (this->*step)(); }));
+    for (const auto step :
+         {&OperationAudit::transfer, &OperationAudit::split, &OperationAudit::move, &OperationAudit::add}) {
+      const GroupId group = any_group();  // the same in all attempts, so that a shard cannot refuse for ever
+      TRY(player_.repeat([&] { return (this->*step)(group); }));
+    }
+    TRY(player_.repeat([&] { return remove(); }));
     TRY(drain());
     return for_bulk_keys(player_, options_, false);
   }
@@ -37,14 +40,16 @@ class OperationAudit {
  private:
   // --- One attempt at each operation. The shard is a copy, because the map changes meanwhile.
 
-  Result<void> transfer() {
-    const shard::Shard shard = any_shard();
+  Result<void> transfer(GroupId group) {
+    const shard::Shard shard = *map_.shard(group);
     const NodeId to = any_node([&](NodeId id) { return votes(shard.group(), id) && id != shard.last_report.leader; });
-    return to ? operate("TRANSFER", shard.group(), fmt::format("{}", to.value)) : Result<void>();
+    if (!to) return {};
+    TRY(operate("TRANSFER", group, fmt::format("{}", to.value)));
+    return expect(map_.shard(group)->last_report.term > shard.last_report.term);  // the planner may move it on
   }
 
-  Result<void> split() {
-    const shard::Shard shard = *map_.shard(map_.owner_of(static_cast<uint16_t>(player_.draw(kSlots))));
+  Result<void> split(GroupId group) {
+    const shard::Shard shard = *map_.shard(std::max(group, shard::kFirstDataGroup));
     if (shard.slots.size() < 2) return {};
     for (const uint16_t edge : {shard.slots.ranges().front().begin, shard.slots.ranges().back().end})
       TRY(retry_on_error(play("MNEME.SPLIT {} AT {} -> -REFUSED ... | -ERR ...", shard.group().value, edge)));
@@ -54,8 +59,7 @@ class OperationAudit {
     return expect(names_slot ? map_.owner_of(at) != shard.group() : map_.shard(shard.group())->slots != shard.slots);
   }
 
-  Result<void> move() {
-    const GroupId group = any_shard().group();
+  Result<void> move(GroupId group) {
     const NodeId from = any_node([&](NodeId id) { return votes(group, id); });
     const NodeId to = any_node([&](NodeId id) { return !member(group, id); });
     if (!from || !to) return {};
@@ -63,8 +67,7 @@ class OperationAudit {
     return expect(votes(group, to) && !member(group, from));
   }
 
-  Result<void> add() {
-    const GroupId group = any_shard().group();
+  Result<void> add(GroupId group) {
     const NodeId to = any_node([&](NodeId id) { return !member(group, id); });
     if (!to) return {};
     TRY(operate("ADD", group, fmt::format("{}", to.value)));
@@ -148,10 +151,10 @@ class OperationAudit {
 
   // --- The map
 
-  const shard::Shard& any_shard() {
+  GroupId any_group() {
     std::vector<GroupId> groups;
     for (const auto& [group, shard] : map_.shards()) groups.push_back(group);
-    return *map_.shard(groups[player_.draw(groups.size())]);
+    return groups[player_.draw(groups.size())];
   }
   // One of the nodes that are up and fit; 0: there is none.
   NodeId any_node(const std::function<bool(NodeId)>& fits) {

@@ -1,7 +1,7 @@
 // Checks that a healed cluster does what its operator asks for (property "operations").
 //
 // During faults any operation may be refused or abandoned, so a cluster that refuses all of them would pass. Here each
-// kind must succeed, as far as the cluster has nodes for it. An attempt that fails is repeated until `heal_timeout`,
+// kind must succeed, as far as the cluster has nodes for it. An attempt that fails is repeated for a while,
 // because the planner may be in its way. While an operation is pending, and at the end, no key may be missing.
 //
 //   TRY(load_bulk_keys(player, options));

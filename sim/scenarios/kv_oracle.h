@@ -183,7 +183,7 @@ class KvOracle final : public replica::Observer {
   std::map<std::pair<NodeId, GroupId>, std::weak_ptr<const replica::Replica>> replicas_;  // the last of each
   std::set<uint64_t> running_;      // nodes with a running process
   std::set<uint64_t> damaged_;      // nodes, see damaged()
-  std::set<uint64_t> rolled_back_;  // nodes
+  std::set<uint64_t> rolled_back_;  // nodes, see rolled_back()
   std::vector<size_t> order_;       // see order()
   // By batch of reads: where it was answered.
   std::unordered_map<kv::Origin, std::vector<Execution>, OriginHash> reads_;

@@ -56,7 +56,8 @@ Result<uint64_t> KvPlayer::play(const Transcript& transcript, uint32_t machine) 
 }
 
 Result<void> KvPlayer::repeat(const std::function<Result<void>()>& attempt) {
-  for (const WorldTime deadline = world_.now() + options_[WorldOption::heal_timeout] * kMillisecond;;) {
+  const int64_t timeout_ms = options_[WorldOption::heal_timeout] + 2 * options_[KvOption::lost_after];
+  for (const WorldTime deadline = world_.now() + timeout_ms * kMillisecond;;) {
     Result<void> result = attempt();
     if (result || result.error().code == ErrorCode::kCorrupt || world_.now() >= deadline) return result;
     sleep_for(2 * std::chrono::milliseconds(options_[KvOption::heartbeat]));

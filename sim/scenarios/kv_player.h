@@ -1,7 +1,7 @@
 // Plays transcripts (transcript.h) against the nodes of a kv run. Each play gets a new connection and new keys, and
 // draws whether it pipelines and whether it sends inline commands.
 //
-// All methods suspend, and run in the process whose Env the constructor got.
+// All methods but draw() suspend. They run in the process whose Env the constructor got.
 #pragma once
 
 #include <functional>
@@ -25,7 +25,8 @@ class KvPlayer {
 
   // One attempt. `machine`: 0 is any that serves. The result is that of sim::play().
   Result<uint64_t> play(const Transcript& transcript, uint32_t machine = 0);
-  // Calls `attempt` until it succeeds, fails with kCorrupt, or `heal_timeout` has passed. Returns its last result.
+  // Calls `attempt` until it succeeds, fails with kCorrupt, or the time is up: `heal_timeout`, and twice `lost_after`
+  // for operations that wait for a dead node. Returns its last result.
   Result<void> repeat(const std::function<Result<void>()>& attempt);
   // Repeats interrupted plays, so the transcript must complete.
   Result<void> complete(const Transcript& transcript);

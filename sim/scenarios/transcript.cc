@@ -56,6 +56,7 @@ std::string unescaped(std::string_view text) {
       bytes += text[1] == 'r' ? '\r' : text[1] == 'n' ? '\n' : text[1];
     } else if (text[0] == '<') {
       length = text.find('>') + 1;
+      CHECK(length >= 4);  // at least <1x>
       bytes.append(leading_number(text.substr(1)), text[length - 2]);
     } else {
       length = 1;
