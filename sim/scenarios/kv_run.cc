@@ -284,8 +284,10 @@ void KvRun::look_for_growth() {
     if (auto busy = growth_.check_errors(n, disk.errors(), world_.now())) return found(std::move(*busy));
     if (auto beyond = rest_.beyond_bound(n)) return found(std::move(*beyond));
     for (GroupId group : oracle_.groups()) {
-      const uint64_t files = disk.contents(fmt::format("group-{}", group.value)).files;
-      if (auto grown = growth_.check(n, group, files, nodes_.last_seen(n, group))) return found(std::move(*grown));
+      // A power loss may bring removed files back. The replica removes them again before it hears of a leader.
+      const raft::View* seen = nodes_.last_seen(n, group);
+      const uint64_t files = seen && seen->leader ? disk.contents(fmt::format("group-{}", group.value)).files : 0;
+      if (auto grown = growth_.check(n, group, files, seen)) return found(std::move(*grown));
     }
   }
 }
