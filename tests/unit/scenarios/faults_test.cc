@@ -10,24 +10,27 @@ namespace {
 // Watches for the end of each kIsolateUntilCheckpoint.
 struct Heard final : Recorder {
   void line(WorldTime, uint32_t actor, env::Level, std::string_view, std::string_view text) override {
-    if (text.starts_with("checkpoint ") && text.find(" at index ") != std::string_view::npos) last_checkpoint = actor;
-    if (text.starts_with("isolate n") && text.find("until another node completes a checkpoint") != text.npos)
+    if (text.starts_with("checkpoint ") && text.find(" at index ") != std::string_view::npos)
+      by_another |= actor != isolated;
+    if (text.starts_with("isolate n") && text.find("until another node completes a checkpoint") != text.npos) {
       isolated = static_cast<uint32_t>(text[9] - '0');
+      by_another = false;
+    }
     if (text == "heal the network" && isolated != 0) {
       ++ended;
-      by_itself += last_checkpoint == isolated;
+      by_itself += !by_another;
       isolated = 0;
     }
   }
-  uint32_t isolated = 0;         // the node that is cut off; 0: none
-  uint32_t last_checkpoint = 0;  // the node that completed the last checkpoint
+  uint32_t isolated = 0;    // the node that is cut off; 0: none
+  bool by_another = false;  // another node has completed a checkpoint since then
   int ended = 0;
   int by_itself = 0;  // isolations that ended by a checkpoint of the isolated node itself
 };
 
 }  // namespace
 
-TEST_CASE("an isolated ends when another node has completed a checkpoint", "[scenarios]") {
+TEST_CASE("an isolation ends when another node has completed a checkpoint", "[scenarios]") {
   Heard heard;
   for (uint64_t seed = 1; seed <= 30; ++seed) {
     Recipe recipe = kv_recipe(seed);
