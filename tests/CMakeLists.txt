@@ -111,6 +111,9 @@ if(NOT MNEME_ASAN)
   endforeach()
 endif()
 
+# script/test runs tests side by side. These use real clocks or a browser, so they run alone.
+set_tests_properties(unit_contract sim_page PROPERTIES RUN_SERIAL ON)
+
 # Tests with real nodes. ctest -L real runs only these tests, and ctest -LE real all others.
 if(NOT MNEME_ASAN)
   add_subdirectory(real)
@@ -124,3 +127,5 @@ add_test(NAME sim_alike COMMAND alike 1 40)
 add_executable(saved_cases sim/saved_cases.cc ${CMAKE_SOURCE_DIR}/cmd/kv_system.cc)
 target_link_libraries(saved_cases PRIVATE mneme_harness mneme_scenarios)
 add_test(NAME sim_saved_cases COMMAND saved_cases 250 200 ${CMAKE_SOURCE_DIR}/build/clang/mneme 7)
+# The longest test that uses only one core begins first.
+set_tests_properties(sim_saved_cases PROPERTIES COST 200)
