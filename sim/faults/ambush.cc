@@ -70,6 +70,8 @@ constexpr FaultKind kAmbushFaults[] = {
         17, {"faults", "ambushes", "", 0, 1000, 0, 6, "faults within 50 ms after a rare event, such as an election"}),
     fault_kind<GapAmbush>(
         52, {"faults", "gap_ambushes", "", 0, 1000, 0, 40, "faults that wait to strike between two steps of a server"}),
+    fault_kind<StartAmbush>(55, {"faults", "start_ambushes", "", 0, 1000, 2, 10,
+                                 "faults that strike while a server starts or recovers", Spread::kSeldom, 0}),
 };
 
 class BranchStrike final : public Ambush {
@@ -150,6 +152,30 @@ std::string Ambush::text() const {
   return fmt::format("ambush: when {}, wait {}.{:03} ms, then {} for {}", trigger_text(), delay / kMillisecond,
                      delay / 1000 % 1000, attack.text, format_seconds(duration));
 }
+
+// --- Starts
+
+bool StartAmbush::draw(const FaultDraws& d) {
+  if (d.chance(500'000, 11)) at = 0;  // waits for the first start
+  nth = static_cast<uint32_t>(d.between(1, 40, 7));
+  const bool survived = draw_attack(d);
+  delay = 1;
+  duration = static_cast<WorldTime>(d.magnitude(5, 500, 15)) * kMillisecond;
+  return survived;
+}
+
+void StartAmbush::parameters(FaultParameters& p) {
+  Fault::parameters(p);
+  p.number("nth", nth, 1, 1'000'000);
+  p.add("delay", FaultParameters::Type::kTime, delay);
+  add_attack(p);
+}
+
+std::string StartAmbush::trigger_text() const {
+  return fmt::format("a process of {} begins its disk operation {}", names.of(server), nth);
+}
+
+std::span<const Attack> StartAmbush::attacks() const { return all_attacks(); }
 
 // --- Gaps
 

@@ -9,7 +9,7 @@
 namespace mneme::sim {
 
 Faults::Faults(World& world, FaultHost& host, const FaultTargets& targets)
-    : world_(world), host_(host), targets_(targets), ambushed_(world.scheduler()) {
+    : world_(world), host_(host), targets_(targets), started_(targets.servers + 1), ambushed_(world.scheduler()) {
   // A probe is reached in the middle of a process's work, so the attack follows from a fiber of the world's.
   world_.trace().after_probe = [this](Probe probe, uint32_t actor) {
     if (actor > targets_.servers) return;
@@ -18,7 +18,24 @@ Faults::Faults(World& world, FaultHost& host, const FaultTargets& targets)
     });
     gap_opens({name_of(probe)});
   };
-  world_.trace().after_step = [this](const RunTrace::Step& step) { gap_opens(step); };
+  world_.trace().after_step = [this](const RunTrace::Step& step) {
+    if (step.what != "send") disk_operation_begins();
+    gap_opens(step);
+  };
+}
+
+void Faults::disk_operation_begins() {
+  const uint32_t server = world_.scheduler().current().actor();
+  if (server == 0 || server > targets_.servers || ended_ || machine(server).unwinding()) return;
+  Started& process = started_[server];
+  if (process.boots != machine(server).boots()) process = {.boots = machine(server).boots()};
+  ++process.disk_operations;
+  auto waits = [&](const Ambush& ambush) {
+    return ambush.nth == process.disk_operations && ambush.server == server &&
+           dynamic_cast<const StartAmbush*>(&ambush);
+  };
+  if (std::ranges::any_of(ambushes_, [&](const Laid& laid) { return waits(*laid.ambush); }))
+    spring([&](const Ambush& ambush, uint32_t&) { return waits(ambush) ? server : 0; });
 }
 
 void Faults::gap_opens(const RunTrace::Step& step) {
@@ -98,9 +115,18 @@ void Faults::apply(const Fault& fault) {
   if (!dynamic_cast<const Ambush*>(&fault)) {
     struck_.push_back(words_of(fault, world_.now()));
     over_at_ = std::max(over_at_, world_.now() + fault.duration);
+    std::erase_if(lasting_, [this](const auto& one) { return one.first <= world_.now(); });
+    lasting_.emplace_back(world_.now() + fault.duration, fault.kind);
   }
   if (world_.trace().recording()) world_.trace().record(0, "fault", fault.text());
   fault.strike(*this);
+}
+
+const FaultKind* Faults::under_way() const {
+  const FaultKind* newest = nullptr;
+  for (const auto& [end, kind] : lasting_)
+    if (end > world_.now()) newest = kind;
+  return newest;
 }
 
 WorldTime Faults::until(const Fault& fault) {

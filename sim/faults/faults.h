@@ -37,6 +37,8 @@ class FaultHost {
   virtual bool may_evict(uint32_t) const { return true; }
   // Whether the server leads others now; true if the system does not tell.
   virtual bool leads(uint32_t) const { return true; }
+  // A number for the kind of long operation in which the server takes part, such as a move of a replica; 0: none.
+  virtual uint64_t operation_of(uint32_t) const { return 0; }
 };
 
 // A fault that an ambush ends in.
@@ -95,6 +97,19 @@ class GapAmbush final : public Ambush {
   uint64_t choice_ = 0;  // selects the kinds of gap
 };
 
+// An ambush that strikes a server at the `nth` disk operation of a process: while the server creates its files at its
+// first start, or recovers them after a crash. Other faults spare the first second, and seldom meet a recovery.
+class StartAmbush final : public Ambush {
+ public:
+  bool draw(const FaultDraws& d) override;
+  void parameters(FaultParameters& p) override;
+  bool is_trigger(Probe, uint32_t) const override { return false; }
+
+ private:
+  std::string trigger_text() const override;
+  std::span<const Attack> attacks() const override;
+};
+
 // Draws the faults of a run anew, for a branch of the run (sim/run/branching.h) that begins at `now`. Half of the
 // branches begin with an attack on a random server within 50 ms, because the state that made the moment rare often does
 // not last longer. `edits` has no written plan.
@@ -123,6 +138,8 @@ class Faults {
   const std::vector<std::string>& struck() const { return struck_; }
   // When the faults that have struck so far are all over.
   WorldTime over_at() const { return over_at_; }
+  // The kind of the newest fault that is not over; null: there is none.
+  const FaultKind* under_way() const;
 
   // For faults.
   World& world() { return world_; }
@@ -170,7 +187,14 @@ class Faults {
     std::shared_ptr<Fault> attack;
     WorldTime delay;
   };
+  // The newest process of a server.
+  struct Started {
+    uint64_t boots = 0;  // as Machine::boots()
+    uint64_t disk_operations = 0;
+  };
+
   void apply(const Fault& fault);
+  void disk_operation_begins();
   void gap_opens(const RunTrace::Step& step);
   void strike_from_ambush();
 
@@ -184,6 +208,8 @@ class Faults {
   fiber::Scope* striking_ = nullptr;  // run() goes through the planned faults in it
   bool replaced_ = false;             // planned_ is new, so run() begins with it again
   WorldTime over_at_ = 0;
+  std::vector<std::pair<WorldTime, const FaultKind*>> lasting_;  // ends and kinds of faults, the newest last
+  std::vector<Started> started_;                                 // by server
   std::vector<Laid> ambushes_;
   std::vector<std::shared_ptr<const GapAmbush>> gap_ambushes_;
   std::vector<Sprung> sprung_;  // about to strike

@@ -10,7 +10,7 @@ using namespace mneme::sim;
 
 namespace {
 
-enum Bug { kNone, kNoSync, kLateSync, kStaleRead, kDiverges, kStuck, kLeak, kOverflow };
+enum Bug { kNone, kNoSync, kLateSync, kStaleRead, kDiverges, kStuck, kLeak, kOverflow, kEarlyMark };
 
 // Each server counts to 3 by the length of a file, and then is idle.
 struct Counting final : System {
@@ -32,6 +32,7 @@ struct Counting final : System {
   }
 
   Result<void> count(Env& env, uint32_t number) {
+    if (bug == kEarlyMark) TRY(mark_first_start(env));
     auto opened = env.disk.open("count", env::OpenMode::kReadWrite);
     const auto file = TRY(opened ? std::move(opened) : env.disk.open("count", env::OpenMode::kCreate));
     TRY(env.disk.sync_dir(""));
@@ -51,6 +52,16 @@ struct Counting final : System {
     for (;;) env.clock.sleep_for(env.scheduler, 1h);
   }
 
+  // Records that the file `count` exists, before it is created.
+  Result<void> mark_first_start(Env& env) {
+    if (!env.disk.open("mark", env::OpenMode::kReadWrite)) {
+      TRY(env.disk.open("mark", env::OpenMode::kCreate));
+      return env.disk.sync_dir("");
+    }
+    oracles->uses("lost files", env.disk.open("count", env::OpenMode::kReadWrite) ? 0 : 1, 0);
+    return {};
+  }
+
   Verdict judge() override { return Verdict::holds(); }
 
   std::optional<Oracles> oracles;
@@ -58,13 +69,14 @@ struct Counting final : System {
 };
 
 // The properties that 100 seeds violate.
-std::multiset<std::string> violations(Bug bug, int64_t gap_ambushes = 0) {
+std::multiset<std::string> violations(Bug bug, int64_t gap_ambushes = 0, int64_t start_ambushes = 0) {
   static const SystemKind kSystem = sim::system<Counting>("counting");
   std::multiset<std::string> found;
   for (uint64_t seed = 1; seed <= 100; ++seed) {
     Recipe recipe = kSystem.recipe(seed);
     recipe.options.fix("bug", bug);
     recipe.options.fix("gap_ambushes", gap_ambushes);
+    recipe.options.fix("start_ambushes", start_ambushes);
     const RunResult result = kSystem.run(recipe, {}).value();
     if (result.verdict != RunVerdict::kPassed) found.insert(result.property);
   }
@@ -73,7 +85,7 @@ std::multiset<std::string> violations(Bug bug, int64_t gap_ambushes = 0) {
 
 }  // namespace
 
-TEST_CASE("the oracles for any system accept a correct one", "[oracles]") { CHECK(violations(kNone, 300).empty()); }
+TEST_CASE("the oracles for any system accept a correct one", "[oracles]") { CHECK(violations(kNone, 300, 40).empty()); }
 
 TEST_CASE("each oracle for any system finds its bug, and no other oracle does", "[oracles]") {
   for (const auto& [bug, property] : {std::pair(kNoSync, "durability"),
@@ -92,4 +104,9 @@ TEST_CASE("each oracle for any system finds its bug, and no other oracle does", 
 TEST_CASE("gap ambushes strike between a write and its sync, which faults at random times miss", "[oracles]") {
   CHECK(violations(kLateSync, 0).size() <= 3);
   CHECK(violations(kLateSync, 300).size() >= 10);
+}
+
+TEST_CASE("start ambushes interrupt a first start, which all other faults spare", "[oracles]") {
+  CHECK(violations(kEarlyMark, 300, 0).empty());
+  CHECK(violations(kEarlyMark, 0, 40).size() >= 10);
 }

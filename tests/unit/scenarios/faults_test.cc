@@ -55,6 +55,7 @@ TEST_CASE("related faults strike the same server within milliseconds", "[scenari
       KvOptions options;
       options.fix("related", related);
       options.fix("gap_ambushes", 0);
+      options.fix("start_ambushes", 0);
       const auto faults = make_plan(Fate(seed), *options.expand(Fate(seed)), {}).value().faults;
       for (size_t i = 1; i < faults.size(); ++i)
         pairs += faults[i]->server == faults[i - 1]->server && faults[i]->at - faults[i - 1]->at < 5 * kMillisecond;
