@@ -64,6 +64,12 @@ class Specification final : public replica::RaftObserver {
     }
     for (uint64_t context : ready.failed_reads) reads_.erase(context);
     require(reads_.empty() || reads_.begin()->second.term == term_, "a read is answered, or fails, in its term");
+    for (const DueReply& due : due_replies_) {
+      auto meets = [&](const Message& m) { return due.is_met_by(m); };
+      require(std::ranges::any_of(ready.messages_after_persist, meets) || std::ranges::any_of(ready.messages, meets),
+              "every vote, append and heartbeat gets its reply");
+    }
+    due_replies_.clear();
   }
 
   void persisted(uint64_t number) override {
@@ -163,6 +169,7 @@ class Specification final : public replica::RaftObserver {
   void enter_term(Term term) {
     term_ = term;
     current_ = &terms_[term];
+    due_replies_.clear();
     vote_ = {};
     role_ = Role::kFollower;
   }
@@ -178,6 +185,7 @@ class Specification final : public replica::RaftObserver {
     if (config_.lease > Duration::zero() && !m.transfer && configuration().members() != std::vector{id_})
       require(now_ >= promised_until_, "no vote is given while the leader may have a lease");
     vote_ = m.from;
+    due_replies_.push_back({kVoteReply, m.from});
   }
 
   // A voter stays eligible until it knows that its removal is committed (thesis 4.2.2).
@@ -217,18 +225,22 @@ class Specification final : public replica::RaftObserver {
   }
 
   void accept_append(const Message& m) {
-    if (m.log.index >= commit_ && !log_.has(m.log)) return;
+    const bool fits = m.log.index < commit_ || log_.has(m.log);
+    const LogIndex end(m.log.index.value + m.entries.size());
+    due_replies_.push_back({kAppendReply, m.from, !fits, fits ? end : m.log.index, m.round});
+    if (!fits) return;
     for (const Entry& entry : m.entries) {
       if (entry.index <= commit_ || log_.has({entry.index, entry.term})) continue;
       put(entry);
       require(is_in_real_log(entry), "a follower stores the entries that it is sent");
     }
-    match(LogIndex(m.log.index.value + m.entries.size()), m.commit);
+    match(end, m.commit);
   }
 
   // The leader sends a commit index only as far as this replica has acknowledged, perhaps before a restart. A suspect
   // replica may have lost those entries.
   void accept_heartbeat(const Message& m) {
+    if (m.round != 0 && !m.quiesce) due_replies_.push_back({.type = kHeartbeatReply, .to = m.from, .round = m.round});
     const LogIndex common = suspect_ ? current_->matched : last();
     if (real_.status.commit <= std::min(m.commit, common)) commit_ = std::max(commit_, real_.status.commit);
   }
@@ -480,6 +492,7 @@ class Specification final : public replica::RaftObserver {
   TermState* current_ = nullptr;        // of term_
   std::map<uint64_t, Question> reads_;  // this replica's own unanswered reads, by context
   Instant promised_until_;              // a leader's lease may depend on this replica until then
+  std::vector<DueReply> due_replies_;
   bool suspect_ = false;
   bool restored_ = false;  // the durable log has reached a restore_target
 

@@ -99,6 +99,20 @@ struct Question {
   std::vector<uint64_t> requests;  // on a follower: each kReadIndex that has left since the read began
 };
 
+// A reply that the next Ready must have, unless the term ends before. Without it the sender would wait for a timeout.
+struct DueReply {
+  raft::MessageType type;
+  ReplicaId to;
+  bool reject = false;
+  LogIndex index;
+  uint64_t round = 0;
+
+  // One reply may stand for earlier ones of its kind.
+  bool is_met_by(const raft::Message& m) const {
+    return m.type == type && m.to == to && m.reject == reject && m.log.index >= index && m.round >= round;
+  }
+};
+
 // What the replica has learned and done in one term. Outlives the term, because messages leave after a delay.
 struct TermState {
   ReplicaId leader;  // 0: not known

@@ -45,6 +45,7 @@ struct PlayedReplica {
     ready.number = ++writes;
     ready.hard_state = {status.term, status.vote};
     ready.entries = log.hand_out(writes);
+    ready.messages_after_persist = std::exchange(replies, {});
     spec->ready(ready, {});
   }
   void persist() {
@@ -55,10 +56,12 @@ struct PlayedReplica {
   }
   void vote_for(ReplicaId candidate, raft::LogPosition last = at(2, 1)) {
     status.vote = candidate;
+    replies.push_back({.type = kVoteReply, .to = candidate});
     receive({.type = kVote, .from = candidate, .log = last});
   }
   void accept(const raft::Entry& third) {
     log.append(third);
+    replies.push_back({.type = kAppendReply, .to = kPeer, .log = {third.index, third.term}});
     receive({.type = kAppend, .log = at(2, 1), .entries = {third}});
   }
   void campaign(ReplicaId supporter = kPeer) {
@@ -97,6 +100,7 @@ struct PlayedReplica {
   raft::Memberships members;
   Instant lease_end;
   uint64_t writes = 0;
+  std::vector<Message> replies;  // for the next Ready
   std::string finding;
   std::unique_ptr<replica::RaftObserver> spec =
       raft_specification({.id = kSelf, .lease = 500ms}, {status, log, members, [this] { return lease_end; }},
@@ -118,6 +122,18 @@ TEST_CASE("a finding names node, term, index and rule, and waits for the end of 
   r.spec->sending({.type = kVoteReply, .from = kSelf, .to = kPeer, .term = Term(2)});
   CHECK(r.finding == "");
   r.breaks("node 1 in term 2, last index 2: breaks the rule \"a vote is durable\" when sending 1->2 vote-reply");
+}
+
+TEST_CASE("the specification rejects a replica that drops a reply", "[raft_spec]") {
+  PlayedReplica r;
+  SECTION("to a vote request") { r.vote_for(kPeer); }
+  SECTION("to an append") { r.accept(entry(3, 2)); }
+  SECTION("to an append that does not fit") { r.receive({.type = kAppend, .log = at(9, 2)}); }
+  SECTION("to a heartbeat") { r.receive({.type = kHeartbeat, .round = 1}); }
+  REQUIRE(r.finding == "");
+  r.replies.clear();
+  r.write();
+  r.breaks("gets its reply");
 }
 
 TEST_CASE("the specification rejects a wrong voter", "[raft_spec]") {
