@@ -89,6 +89,7 @@ bool MapCache::is_newer(const shard::Map& map) const {
 }
 
 void MapCache::adopt(std::shared_ptr<const shard::Map> map) {
+  CHECK(received_.empty() ? received_bytes_ == 0 : received_.back().version_before == map_->version());
   map_ = std::move(map);
   computed_changes_.clear();
   (void)settled_version();

@@ -197,6 +197,8 @@ Result<void> ReplicaManager::follow_map() {
   settled_ = map;
   for (GroupId group : std::exchange(unsettled_, {}))
     if (const shard::Shard* shard = map->shard(group)) TRY(follow(group, *shard));
+  // Otherwise no timer would end the wait for a split child.
+  CHECK(std::ranges::all_of(awaited_, [this](const auto& child) { return unsettled_.contains(child.first); }));
   return {};
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <numeric>
 #include <string_view>
 
 #include "core/base/check.h"
@@ -236,6 +237,8 @@ void Placement::lead(size_t shard, std::optional<size_t> node) {
 
 void Placement::enlist(size_t node) {
   const NodeView& view = nodes_[node];
+  auto add_weight = [this](uint64_t sum, size_t shard) { return sum + shards_[shard].weight; };
+  CHECK(view.weight == std::accumulate(view.shards.begin(), view.shards.end(), uint64_t{0}, add_weight));
   if (!view.up || !free(node)) return;
   auto& rack = racks_[view.rack];
   if (!rack.empty()) by_lightest_.erase({rack.begin()->first, view.rack});
