@@ -31,13 +31,14 @@ inline constexpr std::string_view kSecretNeeded =
 // leaks makes the node refuse work some day, so simulations check them.
 struct Usage {
   size_t clients = 0;
-  size_t buffered_bytes = 0;    // of unfinished requests
-  size_t unsent_bytes = 0;      // of replies
-  size_t unproven_peers = 0;    // connections without a proof of the cluster secret
-  size_t peer_queue_bytes = 0;  // in the longest queue to another node
-  size_t forwards_served = 0;   // batches of other nodes
-  size_t forwards_waiting = 0;  // batches that this node has forwarded
-  size_t snapshots = 0;         // being sent or received
+  size_t buffered_bytes = 0;     // of unfinished requests
+  size_t unsent_bytes = 0;       // of replies
+  size_t unproven_peers = 0;     // connections without a proof of the cluster secret
+  size_t peer_queue_bytes = 0;   // in the longest queue to another node
+  size_t forwards_served = 0;    // batches of other nodes
+  size_t forwards_waiting = 0;   // batches that this node has forwarded
+  size_t forwards_stranded = 0;  // those of them that count on a reply although their connection has ended
+  size_t snapshots = 0;          // being sent or received
   size_t unsaved_map_versions = 0;
   size_t unused_map_versions = 0;  // by which the replica of the meta group is ahead of the node's map
 };

@@ -81,6 +81,9 @@ class Node {
 Usage Node::usage() {
   size_t longest_queue = 0;
   for (const auto& link : peers_.connections.links()) longest_queue = std::max(longest_queue, link->outbox.bytes());
+  size_t stranded = 0;
+  for (const auto& link : peers_.connections.links())
+    stranded += link->connected ? 0 : replicas_.forwards().waiting_for(link->node);
   const replica::Replica* meta = replicas_.find(shard::kMetaGroup);
   const uint64_t newest_map = std::max(map_.version(), meta ? meta->machine().map().version() : 0);
   return {.clients = server_.clients.size() + server_.unplaced.size(),
@@ -90,6 +93,7 @@ Usage Node::usage() {
           .peer_queue_bytes = longest_queue,
           .forwards_served = peers_.forwarding.served(),
           .forwards_waiting = replicas_.forwards().size(),
+          .forwards_stranded = stranded,
           .snapshots = peers_.snapshots.transfers(),
           .unsaved_map_versions = map_.version() - map_.saved_version(),
           .unused_map_versions = newest_map - map_.version()};

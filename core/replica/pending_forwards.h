@@ -8,6 +8,7 @@
 // No function suspends.
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <map>
 
@@ -23,6 +24,11 @@ class PendingForwards final : private Call::Register {
     call.registered(*this, call.origin.request, 0);
   }
   size_t size() const { return waiting_.size(); }
+  // The number of calls that still count on a reply of this node.
+  size_t waiting_for(NodeId node) const {
+    return static_cast<size_t>(std::ranges::count_if(
+        waiting_, [node](const auto& one) { return one.second->forwarded_to == node && !one.second->cut_off; }));
+  }
   // The call that waits for that batch; null: none.
   Call* find(const kv::Origin& origin) const;
   Call* find(uint64_t request) const {

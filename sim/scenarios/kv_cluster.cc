@@ -22,6 +22,7 @@ KvCluster::KvCluster(World& world, const Options& options, KvOracle& oracle, KvN
       damage_(damage),
       found_(std::move(found)),
       tuning_(tuning_of(options)),
+      fully_connected_(options[KvOption::link_all_up_to] >= nodes.size() + options["replacements"] + options["wipes"]),
       servers_(nodes.size()) {}
 
 void KvCluster::make_machines(fiber::Scope& scope) {
@@ -133,6 +134,13 @@ std::vector<uint32_t> KvCluster::serving() const {
 bool KvCluster::leads(uint32_t n) const {
   return std::ranges::any_of(oracle_.groups(),
                              [&](GroupId group) { return group != shard::kMetaGroup && nodes_.leader_of(group) == n; });
+}
+
+uint64_t KvCluster::operation_of(uint32_t n) const {
+  for (const auto& [group, shard] : oracle_.shape().map().shards())
+    if (shard.pending() && member_on(shard.configuration(), nodes_.id(n)))
+      return 1 + static_cast<uint64_t>(shard.pending()->step);
+  return 0;
 }
 
 std::optional<node::Usage> KvCluster::usage(uint32_t n) const {

@@ -68,6 +68,8 @@ class KvCluster final : public FaultHost {
   std::vector<uint32_t> serving() const;  // all such machines
   // The counters of the machine's node; nothing: it does not run.
   std::optional<node::Usage> usage(uint32_t machine) const;
+  // Whether every node keeps a connection to every other, however many nodes join.
+  bool is_fully_connected() const { return fully_connected_; }
   const Tuning& tuning() const { return tuning_; }
 
   // Starts the process of a client, from 1; set by the run.
@@ -87,6 +89,7 @@ class KvCluster final : public FaultHost {
   bool may_wipe(uint32_t machine) override { return damage_.founded() && may_damage(machine); }
   bool may_evict(uint32_t machine) const override { return !damage_.has_hidden_loss(machine); }
   bool leads(uint32_t machine) const override;
+  uint64_t operation_of(uint32_t machine) const override;
   void damaged(uint32_t machine, const std::string& path) override { damage_.damage(machine, path); }
 
   // What a machine runs.
@@ -115,6 +118,7 @@ class KvCluster final : public FaultHost {
   KvDamage& damage_;
   std::function<void(Finding)> found_;
   const Tuning tuning_;
+  const bool fully_connected_;
   std::vector<Server> servers_;
   fiber::Scope* scope_ = nullptr;
   bool stopping_ = false;

@@ -37,6 +37,13 @@ std::optional<Finding> KvRest::beyond_bound(uint32_t n) const {
                        {"applied versions of the shard map that it does not use", usage->unused_map_versions}});
 }
 
+std::optional<Finding> KvRest::waits_in_vain(uint32_t n) const {
+  const auto usage = cluster_.usage(n);
+  // In a large cluster a node closes unused connections itself, and replies still arrive then.
+  if (!usage || !cluster_.is_fully_connected()) return {};
+  return first_beyond(n, "", {{"forwarded requests that wait for a lost connection", usage->forwards_stranded}});
+}
+
 std::optional<Finding> KvRest::holds_resources(uint32_t n) const {
   const auto usage = cluster_.usage(n);
   if (!usage) return {};

@@ -24,6 +24,9 @@ class KvRest {
 
   // The first counter of the machine's node that is beyond its bound.
   std::optional<Finding> beyond_bound(uint32_t machine) const;
+  // Whether requests of the machine's node wait for a timeout although the node knows that their connection is lost.
+  // Call it between the turns of the node's fibers.
+  std::optional<Finding> waits_in_vain(uint32_t machine) const;
   // The first reason why the cluster is not at rest. Only while no client is connected. `replicas`: look at the
   // replicas, too, and not only at what a node's operator can see.
   std::optional<Finding> restless(bool replicas) const;

@@ -93,6 +93,7 @@ class KvRun {
   bool heal(KvAudit& audit);
   void end_clients();
   bool has_trouble();
+  void sample();
   void look_for_growth();
   void look_for_leaks();
   void found(Finding finding);
@@ -275,6 +276,13 @@ bool KvRun::has_trouble() {
   return (idle && idle->running()) || world_.network().is_impaired() || !progress_.must_progress();
 }
 
+// Runs once in each heartbeat interval, in a fiber of the world.
+void KvRun::sample() {
+  service_.sample(has_trouble());
+  for (uint32_t n = 1; n <= nodes_.size() && hooks_.white_box; ++n)
+    if (auto waits = rest_.waits_in_vain(n)) return found(std::move(*waits));
+}
+
 void KvRun::look_for_growth() {
   growth_due_ = world_.now() + kGrowthInterval;
   if (auto alarm = damage_.false_alarm()) return found({"false alarm", std::move(*alarm)});
@@ -315,7 +323,7 @@ void KvRun::main(fiber::Scope& scope) {
   for (uint32_t n = 1; n <= nodes_.size(); ++n) cluster_.boot(n);
   for (uint32_t c = 1; c <= client_count(); ++c) start_client(c);
   scope.spawn("calm", [this] {
-    for (; !stopping_; world_.sleep_for(options_[KvOption::heartbeat] * kMillisecond)) service_.sample(has_trouble());
+    for (; !stopping_; world_.sleep_for(options_[KvOption::heartbeat] * kMillisecond)) sample();
   });
   const WorldTime faults_end = std::min(options_[WorldOption::duration] * kMillisecond, end_);
   auto faults = fiber::with_scope(world_.scheduler(), [&](fiber::Scope& inner) {
