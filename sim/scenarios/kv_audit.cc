@@ -5,6 +5,7 @@
 #include "core/replica/replica.h"
 #include "core/wal/inspect.h"
 #include "sim/network.h"
+#include "sim/scenarios/kv_limit_audit.h"
 #include "sim/scenarios/kv_operation_audit.h"
 #include "sim/scenarios/kv_views.h"
 
@@ -65,6 +66,7 @@ void KvAudit::examine() {
   const bool restarts = run_.options[KvOption::audit] == static_cast<int64_t>(Audit::kRestart);
   if (restarts) restart();
   if (!read_keys(restarts ? "all nodes were restarted" : "the cluster came to rest")) return;
+  if (run_.options[KvOption::audit_limits] != 0 && !run_.cluster.external_node && settle() && !check_limits()) return;
   // Last, because a transcript deletes all keys.
   if (wanted(KvOption::audit_commands) && settle() && check_commands() && settle()) check_silence();
 }
@@ -178,6 +180,13 @@ void KvAudit::restart() {
     holds("views", run_on(run_.world.machine(n), inspect));
   }
   for (uint32_t n = 1; n <= run_.nodes.size(); ++n) run_.cluster.let_go(n);
+}
+
+bool KvAudit::check_limits() {
+  return holds(
+      "limits", run_on(run_.machine, [&](Env& env) {
+        return KvLimitAudit(env, run_.world, run_.options, run_.oracle, run_.nodes, run_.cluster).run(run_.white_box);
+      }));
 }
 
 bool KvAudit::check_commands() {

@@ -6,9 +6,10 @@
 //            rest again. Finally every key that was written is read.
 //   restart  Before those reads all machines lose power, so that what is on their disks is judged, too.
 //
-// Two options add to `service`:
+// Three options add to `service`:
 //   audit_operations  The cluster carries out each kind of operation (kv_operation_audit.h), first with all nodes and
 //                     then without one. That node then changes its address.
+//   audit_limits      The limits of sizes, connections and memory hold (kv_limit_audit.h).
 //   audit_commands    All nodes describe the cluster correctly (kv_views.h), and all transcripts complete
 //                     (transcript.h). A key that nobody reads is removed after its expiry. Then the logs stop growing.
 //
@@ -58,6 +59,7 @@ class KvAudit {
   bool check_service();
   bool check_operations();
   void restart();
+  bool check_limits();
   bool check_commands();
   Result<void> check_expiry(KvPlayer& player) const;
   void check_silence();
