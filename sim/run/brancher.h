@@ -5,6 +5,8 @@
 // drawn anew, unless the recipe has a written plan.
 #pragma once
 
+#include <map>
+
 #include "sim/faults/faults.h"
 #include "sim/run/run.h"
 
@@ -25,6 +27,7 @@ class Brancher {
 
  private:
   void reached(Probe probe, uint32_t actor);
+  bool is_rare(Probe probe, uint32_t actor, uint64_t window);
   void event_begins(uint64_t number, uint64_t hash);
   void take(const Branch& branch);
 
@@ -38,7 +41,9 @@ class Brancher {
   bool due_ = false;          // the run has reached the place of the recipe's next branch
   Branch place_;              // where the run has reached the first probe of first_
   bool asks_ = true;
-  bool redrawn_;  // there is nothing more to do for Recipe::redraw
+  bool in_branch_ = false;  // the run has taken a branch, so its situations do not count any more
+  std::map<std::pair<uint32_t, Probe>, uint64_t> next_window_;  // by server and probe: in which a situation counts
+  bool redrawn_;                                                // there is nothing more to do for Recipe::redraw
 };
 
 }  // namespace mneme::sim

@@ -3,7 +3,7 @@
 // A moment is rare if the run reaches a rare probe for the first time. Of core's probes, those are rare that few runs
 // of the scenario `kv` reach; these numbers were measured once and are a table in branching.cc. Named probes
 // (core/base/chance.h) all count as rare, and share the branches of a run equally. So a run's branches depend on
-// nothing but the run.
+// nothing but the run. With `sim --guided`, earlier runs decide what is rare instead (novelty.h).
 #pragma once
 
 #include <compare>
@@ -48,6 +48,8 @@ class Energy {
   // Returns how many branches to make at an event if the run has just reached these probes for the first time, and
   // deducts them from the energy.
   uint64_t spend(std::span<const Probe> reached_first);
+  // The same for a new situation, which gets one branch.
+  uint64_t spend_one() { return left_ == 0 ? 0 : (--left_, 1); }
 
  private:
   uint64_t worth(Probe probe) const;

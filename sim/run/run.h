@@ -15,6 +15,7 @@
 #include "sim/options.h"
 #include "sim/run/branching.h"
 #include "sim/run/inspector.h"
+#include "sim/run/novelty.h"
 #include "sim/world.h"
 
 namespace mneme::sim {
@@ -97,6 +98,8 @@ struct RunHooks {
   // and there is no finding yet. Returns n to take the nth branch at this place, or 0 to go on without one. May fork
   // the process and return different values in both.
   std::function<uint64_t(const Branch& place, std::span<const Probe> first)> branch;
+  // If not null, `branch` is called after new situations instead, and the run's situations are counted here.
+  Novelty* novelty = nullptr;
   WorldTime until = INT64_MAX;  // end the run at this time if faults still strike then; see RunResult::cut
   bool black_box = true;        // use the linearizability checker
   bool white_box = true;        // use the oracles that observe the servers

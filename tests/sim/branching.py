@@ -77,6 +77,15 @@ def failing_branches_replay(mneme, cases):
             "the text output counts the branches", text)
 
 
+def guided_branches_replay(mneme, cases):
+    result, done = found(mneme, cases, "--branch", "3", "--guided", "--verify", "-j2")
+    branched = [failure for failure in result["failures"] if failure["branches"]]
+    require(branched and not result["diverged"], "guided branches are the same when they are run by name", done)
+    require(min(failure["seed"] for failure in branched) > 16, "the first seeds only count situations", done)
+    replayed = run(mneme, "replay", branched[0]["case"])
+    require(replayed.returncode == VIOLATED, "a guided branch replays without the seeds before it", replayed)
+
+
 def wrong_branches_are_told(mneme, cases):
     for wrong in (["7"], ["n1:nonsense:7.0s:1"],
                   ["n1:vote_given:7.0s:0"], ["n1:vote_given:9.0s:1", "--branch", "n1:vote_given:8.0s:1"]):
@@ -153,6 +162,7 @@ def main():
     cases = tempfile.mkdtemp(prefix="mneme-branching-")
     try:
         failing_branches_replay(mneme, cases)
+        guided_branches_replay(mneme, cases)
         wrong_branches_are_told(mneme, cases)
         unsteady_branches_are_seen(mneme, unsteady, cases)
         nothing_is_left_behind(mneme, cases)
