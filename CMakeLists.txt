@@ -38,6 +38,17 @@ if(MNEME_ASAN)
   add_link_options(-fsanitize=address,undefined)
 endif()
 
+# Profile-guided optimisation of core and sim with GCC. `script/build profiled` goes through both stages.
+set(MNEME_PROFILE "" CACHE STRING "generate: count what runs do; use: optimise by those counts")
+if(MNEME_PROFILE STREQUAL "generate")
+  set(profile_options -fprofile-generate)
+  add_link_options(-fprofile-generate -Wl,--undefined=__gcov_dump)
+elseif(MNEME_PROFILE STREQUAL "use")
+  # Fibers leave functions without returning, so the counts need correction.
+  set(profile_options -fprofile-use -fprofile-correction -Wno-missing-profile -flto -fno-plt)
+  add_link_options(-flto=auto -fuse-ld=bfd -w)
+endif()
+
 # Dependencies of the simulator, each with its purpose.
 find_package(Boost REQUIRED COMPONENTS context)  # fibers: the assembly that switches stacks
 find_package(fmt REQUIRED)                       # text formatting that GCC 12 lacks
@@ -57,6 +68,9 @@ function(mneme_library name folder)
   add_library(${name} STATIC ${sources})
   if(MNEME_SEPARATE_CORE AND folder MATCHES "^core/")
     set_target_properties(${name} PROPERTIES UNITY_BUILD OFF)
+  endif()
+  if(folder MATCHES "^(core|sim)" AND NOT folder STREQUAL "sim/guest")
+    target_compile_options(${name} PRIVATE ${profile_options})
   endif()
   mneme_use_headers(${name})
   target_link_libraries(${name} PUBLIC ${arg_DEPENDS})

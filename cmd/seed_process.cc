@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <malloc.h>
 #include <signal.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -17,6 +18,9 @@
 #include "core/base/bytes.h"
 #include "core/base/check.h"
 #include "sim/run/branching.h"
+
+// Saves the profile of a training build (script/build profiled), which _exit() would drop. Null in other builds.
+extern "C" [[gnu::weak]] void __gcov_dump();
 
 namespace mneme::cmd {
 
@@ -182,6 +186,9 @@ Child start_child(bool silent) {
     if (silent) ::dup2(errors, STDOUT_FILENO);  // stdout may be the pipe of a lane (seed_lanes.h)
     ::close(errors);
     ::alarm(kSecondsPerRun);
+    // A run is short, so freed memory stays in the heap; otherwise the kernel would clear the same pages many times.
+    ::mallopt(M_MMAP_THRESHOLD, 32 << 20);
+    ::mallopt(M_TRIM_THRESHOLD, 1 << 30);
     return {0, out[1], -1};
   }
   ::close(out[1]);
@@ -281,6 +288,7 @@ std::vector<SeedOutcome> finish(const Child& child, uint64_t seed, const sim::Br
   write_all(out, encode(outcome));
   ::alarm(0);
   for (const sim::Recipe& one : postponed) write_all(out, encode(run_in_child(one, plain)));
+  if (__gcov_dump) __gcov_dump();
   _exit(0);
 }
 
