@@ -196,8 +196,11 @@ Result<void> ReplicaManager::follow_map() {
                                   [this](GroupId group, const shard::Shard&) { unsettled_.insert(group); });
   settled_ = map;
   for (GroupId group : std::exchange(unsettled_, {}))
-    if (const shard::Shard* shard = map->shard(group)) TRY(follow(group, *shard));
-  // Otherwise no timer would end the wait for a split child.
+    if (const shard::Shard* shard = map->shard(group))
+      TRY(follow(group, *shard));
+    else
+      awaited_.erase(group);
+  // An awaited split child stays in unsettled_; otherwise no timer would end the wait.
   CHECK(std::ranges::all_of(awaited_, [this](const auto& child) { return unsettled_.contains(child.first); }));
   return {};
 }
