@@ -139,7 +139,10 @@ void Variation::lay_ambushes(Draft& draft, std::span<const FaultPtr> ambushes) {
     draft.faults[i] = *ambush;
     auto& laid = static_cast<Ambush&>(draft.edit(i));
     laid.at = std::max<WorldTime>(struck->at - laid.delay - time_up_to(4 * kOneSecond), 0);
-    laid.nth = 1;
+    if (dynamic_cast<const StartAmbush*>(&laid))
+      laid.server = struck->server;
+    else
+      laid.nth = 1;
   }
 }
 
