@@ -77,11 +77,14 @@ Result<void> KvLimitAudit::check_memory(client::Client& client, bool white_box) 
   const std::string value(limit / kValuesInLimit, 'v');
   size_t stored = 0;
   return player_.repeat([&]() -> Result<void> {
-    while (client.call({"SET", fmt::format("{{fill}}{}", stored), value}).raw.starts_with("+OK"))
+    client::Answer answer;
+    while ((answer = client.call({"SET", fmt::format("{{fill}}{}", stored), value})).raw.starts_with("+OK"))
       if (++stored > kValuesInLimit)
         return fail(ErrorCode::kCorrupt,
                     fmt::format("a shard stores {} values of {} bytes; the memory limit is {} bytes", stored,
                                 value.size(), limit));
+    if (!answer.raw.starts_with("-OOM"))
+      return fail(ErrorCode::kUnavailable, "a write near the memory limit fails: " + answer.why + answer.raw);
     if (!white_box || has_complete_checkpoint(oracle_.shape().map().owner_of(slot_of("{fill}")))) return {};
     return fail(ErrorCode::kTimeout, "writes are refused for lack of memory, but no node takes a checkpoint");
   });
