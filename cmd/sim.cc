@@ -650,8 +650,8 @@ void add_sim(CLI::App& app, Run& run, const Harness& harness) {
   sim->add_option("--branch", flags->branch, "fork up to this many more runs per seed, at rare events")
       ->capture_default_str();
   sim->add_flag("--guided", flags->guided,
-                "branch where role, operation and fault combine as in few earlier\nseeds; the branches then depend on "
-                "the first seed and on -j")
+                "branch at combinations of role, operation and fault that were rare in\nearlier seeds; the branches "
+                "then depend on the first seed and on -j")
       ->needs("--branch");
   sim->add_flag("--black-box-only", flags->black_box_only, "check only what clients see, not the state of the servers");
   sim->add_option("--out", flags->out, "directory for the case files of failures")->capture_default_str();

@@ -98,7 +98,7 @@ class GapAmbush final : public Ambush {
 };
 
 // An ambush that strikes a server at the `nth` disk operation of a process: while the server creates its files at its
-// first start, or recovers them after a crash. Other faults spare the first second, and seldom meet a recovery.
+// first start, or recovers them after a crash. Other faults spare the beginning, and seldom meet a recovery.
 class StartAmbush final : public Ambush {
  public:
   bool draw(const FaultDraws& d) override;

@@ -40,7 +40,7 @@ void Brancher::reached(Probe probe, uint32_t actor) {
 bool Brancher::is_rare(Probe probe, uint32_t actor, uint64_t window) {
   if (!hooks_.novelty) return faults_.world().trace().times_reached(probe) == 1;
   if (in_branch_ || !faults_.striking() || actor == 0 || actor > faults_.targets().servers) return false;
-  // The name of a branch means the first time in its window.
+  // A replay branches at the probe's first occurrence in the window, so later occurrences cannot be used.
   if (std::exchange(next_window_[{actor, probe}], window + 1) > window) return false;
   const uint64_t server = fold(faults_.host().leads(actor), faults_.host().operation_of(actor) << 1);
   const FaultKind* fault = faults_.under_way();

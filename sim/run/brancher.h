@@ -42,8 +42,9 @@ class Brancher {
   Branch place_;              // where the run has reached the first probe of first_
   bool asks_ = true;
   bool in_branch_ = false;  // the run has taken a branch, so its situations do not count any more
-  std::map<std::pair<uint32_t, Probe>, uint64_t> next_window_;  // by server and probe: in which a situation counts
-  bool redrawn_;                                                // there is nothing more to do for Recipe::redraw
+  // By server and probe: the earliest window in which a situation counts again.
+  std::map<std::pair<uint32_t, Probe>, uint64_t> next_window_;
+  bool redrawn_;  // there is nothing more to do for Recipe::redraw
 };
 
 }  // namespace mneme::sim

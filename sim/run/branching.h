@@ -48,7 +48,7 @@ class Energy {
   // Returns how many branches to make at an event if the run has just reached these probes for the first time, and
   // deducts them from the energy.
   uint64_t spend(std::span<const Probe> reached_first);
-  // The same for a new situation, which gets one branch.
+  // Returns the number of branches for a new situation, and deducts it: 1, or 0 if no energy is left.
   uint64_t spend_one() { return left_ == 0 ? 0 : (--left_, 1); }
 
  private:
