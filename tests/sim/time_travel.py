@@ -54,11 +54,17 @@ def moments_are_found():
 def state_is_the_same_again():
     """The same moment has the same state, whichever way leads there."""
     look = ["nodes", "node n1", "node n2", "table n1 k1", "table n2 k1", "table n3 k1", "flight", "disk n2", "log 50"]
-    trace = replay("-vv", "--node", "n1", "--from", "12s", "--until", "13s").stdout
-    event = re.search(r"^ *(\d+) .* net +n\d -> n1 connection \d+: \d+ bytes", trace, re.M)[1]
+    # Data arrives at n1 right after a successful write, so some node leads then.
+    trace = replay("-vv").stdout
+    writes = list(re.finditer(r" client +SET .* -> OK", trace))
+    arrival = re.compile(r"^ *(\d+) .* net +n\d -> n1 connection \d+: \d+ bytes", re.M)
+    event = arrival.search(trace, writes[len(writes) // 2].end())[1]
+    # Neither way may leave the run, because a step stops at its ends.
+    earlier, later = int(event) // 2, (int(re.search(r"(\d+) events, trace hash", trace)[1]) - int(event)) // 2
     once = travel(event, *look)
     there = once.index(f"before event {event} of n1: data arrives")
-    for way in (["back 30000", "step 30000"], ["step 9000", "back 9000"], ["step", "back"], ["go end", f"go {event}"]):
+    for way in ([f"back {earlier}", f"step {earlier}"], [f"step {later}", f"back {later}"], ["step", "back"],
+                ["go end", f"go {event}"]):
         again = travel(event, *way, *look)
         require(again.endswith(once[there:]), f"{way} leads to the same state", f"{once}\n--- and then\n{again}")
     for wanted in (r"^n\d +runs .*leads \d \(term \d+, commit \d+\)", r"^  log: last entry \d+ of term \d+; durable",
