@@ -1,4 +1,5 @@
-// The bounds and intervals that each node may choose for itself: no format and no other node depends on them.
+// The bounds and intervals that a simulation may lower, because no format and no client depends on them. Each node may
+// have its own, except for max_sessions.
 //
 // Real nodes use the values below. A short simulation would never reach most of them, so it draws smaller ones
 // (sim/scenarios/kv_limits.cc). The store must be safe with any values from 1, or 1 ms. Code reads Env::tuning.
@@ -25,6 +26,7 @@ struct Tuning {
   size_t group_commit_bytes = limits::kGroupCommitBytes;
   size_t writeback_bytes = limits::kWritebackBytes;  // only of checkpoints
   size_t checkpoint_chunk_bytes = limits::kCheckpointChunkBytes;
+  size_t max_sessions = limits::kMaxSessions;  // decides what a state machine keeps, so all nodes need the same
 
   Duration join_pause = 500ms;       // between attempts to join a cluster
   Duration member_pause = 1s;        // between checks of this node's membership and address

@@ -150,7 +150,8 @@ class CheckpointWriter final : private TableObserver, private SessionObserver {
 // The loader validates the whole stream: a damaged, truncated or mixed-up one gives an error, never a partial state.
 class CheckpointLoader {
  public:
-  explicit CheckpointLoader(Probes* probes = nullptr);
+  // The arguments are those of StateMachine.
+  explicit CheckpointLoader(Probes* probes = nullptr, size_t max_sessions = limits::kMaxSessions);
 
   // kCorrupt: the stream is damaged; kUnsupported: a later build wrote it. After an error, destroy the loader. Buffers
   // at most one incomplete block.

@@ -18,8 +18,8 @@ bool valid_num(std::string_view text) {
 
 }  // namespace
 
-CheckpointLoader::CheckpointLoader(Probes* probes)
-    : machine_(std::make_unique<StateMachine>(probes)), probes_(probes) {}
+CheckpointLoader::CheckpointLoader(Probes* probes, size_t max_sessions)
+    : machine_(std::make_unique<StateMachine>(probes, ShardState(), max_sessions)), probes_(probes) {}
 
 Result<void> CheckpointLoader::feed(std::string_view bytes) {
   buffer_ += bytes;

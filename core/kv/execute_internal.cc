@@ -85,7 +85,7 @@ Result<void> StateMachine::shard_divide(Args args, const MachineCall& call) {
   if (lower.slots.empty() || upper.slots.empty())
     return fail(ErrorCode::kInvalid,
                 fmt::format("slot {} does not divide the slots {} of the shard", request.at, shard_.slots.text()));
-  auto child = std::make_unique<StateMachine>(probes_, std::move(upper));
+  auto child = std::make_unique<StateMachine>(probes_, std::move(upper), sessions_.capacity());
   child->applied_ = LogIndex(1);
   child->set_configuration(request.configuration);
   table_.split(request.at, child->table_);

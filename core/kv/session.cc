@@ -41,7 +41,7 @@ void SessionTable::before_change(uint64_t id, const Session* session) {
 
 size_t SessionTable::open(SessionId id, int64_t now_ms) {
   size_t removed = 0;
-  while (sessions_.size() >= limits::kMaxSessions) {
+  while (sessions_.size() >= capacity_) {
     remove(sessions_.find(by_use_.begin()->second));
     ++removed;
   }
@@ -199,7 +199,7 @@ void SessionTable::split(uint16_t at, SessionTable& to) {
 }
 
 bool SessionTable::restore(SessionId id, int64_t last_used_ms, uint64_t acknowledged) {
-  if (sessions_.size() >= limits::kMaxSessions || !id || last_used_ms < 0) return false;
+  if (sessions_.size() >= capacity_ || !id || last_used_ms < 0) return false;
   if (!sessions_.empty() && id.value <= sessions_.rbegin()->first) return false;
   Session& session = sessions_[id.value];
   session.last_used_ms = last_used_ms;

@@ -19,7 +19,7 @@
 // the table including forgotten(), so both shards still answer retries of what was executed before.
 //
 // The table is replicated state: it changes only by log entries, and `now_ms` is log time. Its bounds:
-//   - limits::kMaxSessions sessions. To add another one, the table removes the least recently used, ties by id.
+//   - capacity() sessions. To add another one, the table removes the least recently used, ties by id.
 //   - limits::kMaxSessionReplies replies and kMaxSessionBytes in a session. Beyond that its commands are refused until
 //     the client acknowledges replies.
 //   - kSessionIdleMs without use. From then on the session counts as unknown; sweep() frees its memory later.
@@ -72,6 +72,10 @@ class SessionObserver {
 
 class SessionTable {
  public:
+  // `capacity`: at least 1, and the same on all replicas of the group.
+  explicit SessionTable(size_t capacity = limits::kMaxSessions) : capacity_(capacity) {}
+  size_t capacity() const { return capacity_; }
+
   // True if session `id` was certainly never in this table, so that open() may add it.
   bool never_seen(SessionId id) const { return id > forgotten_ && !sessions_.contains(id.value); }
   // The highest id of all removed sessions; 0: none was removed.
@@ -136,6 +140,7 @@ class SessionTable {
   void remove(Sessions::iterator session);
   static uint64_t digest_of(uint64_t id, const Session& session);
 
+  size_t capacity_;
   Sessions sessions_;
   std::set<std::pair<int64_t, uint64_t>> by_use_;  // (last use, id) of all sessions
   SessionId forgotten_;

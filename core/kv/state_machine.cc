@@ -42,7 +42,8 @@ bool ends_unit(const CommandMeta& meta) { return !(meta.flags & kInTransaction) 
 
 }  // namespace
 
-StateMachine::StateMachine(Probes* probes, ShardState shard) : probes_(probes) {
+StateMachine::StateMachine(Probes* probes, ShardState shard, size_t max_sessions)
+    : sessions_(max_sessions), probes_(probes) {
   CHECK(shard.valid());
   set_shard(std::move(shard));
 }

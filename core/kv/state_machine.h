@@ -88,8 +88,8 @@ class StateMachine {
   static std::span<const CommandSpec> commands();
 
   // `probes` only observe and may be null. `shard`: initial shard state, which must be the same on all replicas of the
-  // group; by default the group waits for mneme.begin.
-  explicit StateMachine(Probes* probes = nullptr, ShardState shard = {});
+  // group; by default the group waits for mneme.begin. `max_sessions`: the capacity of the session table.
+  explicit StateMachine(Probes* probes = nullptr, ShardState shard = {}, size_t max_sessions = limits::kMaxSessions);
   StateMachine(const StateMachine&) = delete;
   StateMachine& operator=(const StateMachine&) = delete;
 

@@ -73,7 +73,7 @@ Result<std::unique_ptr<kv::StateMachine>> CheckpointStore::load(uint64_t id, con
   };
   auto file = env_.disk.open(name, env::OpenMode::kRead);
   if (!file) return wrong(file.error());
-  kv::CheckpointLoader loader(&env_.trace);
+  kv::CheckpointLoader loader(&env_.trace, env_.tuning.max_sessions);
   Bytes buffer(kReadBytes);
   for (uint64_t offset = 0;;) {
     auto got = env::read_up_to(**file, offset, buffer);

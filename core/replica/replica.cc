@@ -48,7 +48,7 @@ Result<std::shared_ptr<Replica>> Replica::open(const Shared& shared, ReplicaConf
   Env& env = shared.env;
   std::shared_ptr<kv::StateMachine>& machine = beginning.machine;
   CHECK(machine || recovered.checkpoint_id == 0);
-  if (!machine) machine = std::make_shared<kv::StateMachine>(&env.trace, config.shard);
+  if (!machine) machine = std::make_shared<kv::StateMachine>(&env.trace, config.shard, env.tuning.max_sessions);
   for (const raft::Entry& entry : recovered.entries) {
     if (entry.kind != raft::EntryKind::kConfig) continue;
     if (auto read = raft::decode_configuration(entry.payload ? *entry.payload : std::string()); !read)

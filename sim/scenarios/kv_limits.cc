@@ -21,6 +21,7 @@ namespace {
   X(group_commit_bytes, "bytes", 64, 16384, "records that share a sync")                                               \
   X(writeback_bytes, "bytes", 4096, 65536, "part of a checkpoint between two syncs")                                   \
   X(checkpoint_chunk_bytes, "bytes", 64, 4096, "part of a checkpoint in one write")                                    \
+  X(max_sessions, "", 2, 12, "sessions that a group keeps")                                                            \
   X(join_pause, "ms", 20, 200, "between attempts to join")                                                             \
   X(member_pause, "ms", 100, 500, "between checks of a node's own membership")                                         \
   X(handshake_timeout, "ms", 500, 2000, "time to prove the secret")                                                    \

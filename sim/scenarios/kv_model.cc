@@ -128,17 +128,22 @@ void KvModel::apply_unit(const std::vector<Command>& commands, const kv::Command
 KvModel::Session* KvModel::use_session(uint64_t id) {
   for (auto next = sessions_.begin(); next != sessions_.end();) {
     const auto one = next++;
-    if (times_.back() - one->second.used_ms < 3'600'000) continue;
-    forgotten_ = std::max(forgotten_, one->first);
-    sessions_.erase(one);
+    if (times_.back() - one->second.used_ms >= 3'600'000) forget_session(one);
   }
   auto found = sessions_.find(id);
   if (found == sessions_.end()) {
     if (slots_.empty() || id <= forgotten_) return nullptr;
+    if (sessions_.size() >= max_sessions_)
+      forget_session(std::ranges::min_element(sessions_, {}, [](const auto& one) { return one.second.used_ms; }));
     found = sessions_.try_emplace(id).first;
   }
   found->second.used_ms = times_.back();
   return &found->second;
+}
+
+void KvModel::forget_session(std::map<uint64_t, Session>::iterator session) {
+  forgotten_ = std::max(forgotten_, session->first);
+  sessions_.erase(session);
 }
 
 void KvModel::configure(LogIndex index) {

@@ -18,7 +18,8 @@
 //
 // Sessions: a session exists until it was unused for an hour of log time. The meta group opens sessions; an id is 2^20
 // times the entry's index plus the position in the entry. In another group a session exists from its first use there,
-// unless that group has already forgotten it or a session with a higher id.
+// unless that group has already forgotten it or a session with a higher id. A shard that has the most sessions forgets
+// the least recently used one to make room, ties by id.
 #pragma once
 
 #include <cstdint>
@@ -53,6 +54,11 @@ class KvModel {
     Lifetime life;
     WorldTime at = 0;
   };
+  // Call before the first apply(). Without a call, a group keeps any number of sessions.
+  void limit_sessions(size_t most) { max_sessions_ = most; }
+  // For the meta group: whether it has opened more sessions than it can keep. The model does not know which are left.
+  bool has_too_many_sessions() const { return sessions_.size() > max_sessions_; }
+
   // Applies the entry at last() + 1. Returns one answer for each command, valid until the next apply().
   const std::vector<Answer>& apply(LogIndex index, std::string_view payload, const Times& times);
   // The keys that expired by the last apply(), and the keys with a time to live that its commands found.
@@ -113,7 +119,9 @@ class KvModel {
   };
   // Finds the session, or begins it where that is allowed. Null: it is unknown or has expired.
   Session* use_session(uint64_t id);
+  void forget_session(std::map<uint64_t, Session>::iterator session);
   std::map<uint64_t, Session> sessions_;
+  size_t max_sessions_ = SIZE_MAX;
   uint64_t forgotten_ = 0;    // the highest id of a session that was removed
   uint64_t epoch_ = 0;        // 0: the group has no shard yet
   uint64_t slots_epoch_ = 0;  // at which the slots last changed

@@ -323,6 +323,7 @@ std::vector<KvOracle::Executed> KvOracle::executions(Judging& judging, size_t re
 std::optional<Finding> KvOracle::replay(Judging& judging, GroupId id, std::vector<Place>& places) {
   const std::vector<Applied>& log = groups_[id].log;
   KvModel& model = judging.models[id];
+  model.limit_sessions(max_sessions);
   for (LogIndex index = model.last().next(); index.value <= log.size(); index = index.next()) {
     const Applied& entry = log[index.value - 1];
     if (!entry.known)
@@ -380,6 +381,10 @@ std::optional<Finding> KvOracle::judge_expiry(GroupId group, const KvModel& mode
 
 std::optional<Finding> KvOracle::judge_answers(const Judging& judging) const {
   const auto& [records, asked, placed, answers, models, repeated, uncertain, expiry] = judging;
+  // The meta group opens sessions. It ends one after an hour by its own time, or to make room for another one.
+  const auto meta = models.find(shard::kMetaGroup);
+  const bool sessions_last = !lifetimes_.may_skip(shard::kMetaGroup, kSessionIdleMs) &&
+                             (meta == models.end() || !meta->second.has_too_many_sessions());
   for (size_t i = 0; i < records.size(); ++i) {
     const OpRecord& record = records[i];
     if (record.outcome == ClientOutcome::kFailed && placed[i])
@@ -392,10 +397,9 @@ std::optional<Finding> KvOracle::judge_answers(const Judging& judging) const {
       return Finding{
           "exactly once", fmt::format("{} waited for its reply and got '{}'", record.text(), refusal), {record}};
     // While a session exists, its replies are repeated, except for one that was too long to keep: then the client is
-    // told only that the command was executed. Sessions expire after an hour by the time of the meta group, which opens
-    // them.
-    if (!lifetimes_.may_skip(shard::kMetaGroup, kSessionIdleMs) && refusal.starts_with("-EXPIRED") &&
-        !refusal.ends_with("the command was executed") && !answers[i].empty() &&
+    // told only that the command was executed.
+    if (sessions_last && refusal.starts_with("-EXPIRED") && !refusal.ends_with("the command was executed") &&
+        !answers[i].empty() &&
         std::none_of(answers[i].begin(), answers[i].end(), [](auto& a) { return a.starts_with("-EXPIRED"); }))
       return Finding{
           "exactly once",

@@ -68,7 +68,8 @@ class KvOracle final : public replica::Observer {
   // sentence about a violation, if there is one.
   std::function<std::optional<std::string>(NodeId leader, const raft::Entry&)> judge_proposal;
 
-  bool uses_specification = true;  // set before the first node starts
+  bool uses_specification = true;              // set before the first node starts
+  size_t max_sessions = limits::kMaxSessions;  // as in the nodes' Tuning; set before judge()
   // Has kv_leases.h judge the leases. Call before the first node starts, and only if nodes use leases.
   void watch_leases(KvLeases::Clock clock) { leases_.emplace(std::move(clock)); }
 

@@ -66,6 +66,7 @@ class KvRun {
     cluster_.external_node = node;
     cluster_.start_client = [this](uint32_t client) { start_client(client); };
     oracle_.uses_specification = options[KvOption::specification] != 0;
+    oracle_.max_sessions = cluster_.tuning().max_sessions;
     oracle_.world_time = [this] { return world_.now(); };
     oracle_.after_apply = [this](GroupId group, const raft::Entry& entry) { growth_.applied(group, entry); };
     if (options[KvOption::leases] != 0)

@@ -86,6 +86,22 @@ TEST_CASE("an expired session is found where the replicas' order has an answer",
   }
 }
 
+TEST_CASE("a session may end only if the meta group has opened more than it keeps", "[scenarios]") {
+  Story story;
+  story.sent(1, ClientOutcome::kUnknown);
+  story.executed(1);
+  story.records[0].reply = "-EXPIRED session 9 is unknown\r\n";
+  kv::BatchBuilder batch(kv::BatchHeader{.log_time_ms = 1});
+  for (int opened = 0; opened < 3; ++opened) batch.add({}, std::vector<std::string_view>{"SESSION", "OPEN"});
+  const raft::Entry entry{Term(1), LogIndex(1), raft::EntryKind::kData,
+                          std::make_shared<const std::string>(std::move(batch).finish())};
+  story.oracle.applied(NodeId(1), shard::kMetaGroup, entry, 1);
+  story.oracle.max_sessions = 3;
+  CHECK(story.property() == "exactly once");
+  story.oracle.max_sessions = 2;
+  CHECK(story.property() == "");
+}
+
 TEST_CASE("an answer that a client acknowledged while it waited for it is found", "[scenarios]") {
   Story story;
   story.sent(1, ClientOutcome::kUnknown);
