@@ -2,6 +2,8 @@
 //
 //   sizes        A command with the longest key, and one with the most arguments, reach the node's commands. With one
 //                byte or one argument more they are refused.
+//   replies      In some runs: a session keeps the most replies, and refuses one more command until its client
+//                acknowledges a reply.
 //   connections  The peers of a node lose their connections to it several times, and the node is not told. The node
 //                keeps at most one old connection of each peer.
 //   memory       With the option `memory`: a value larger than the limit is refused. Small values are refused before
@@ -32,6 +34,7 @@ class KvLimitAudit {
 
  private:
   Result<void> check_sizes(client::Client& client);
+  Result<void> check_session_replies();
   Result<void> check_connections();
   Result<void> check_memory(client::Client& client, bool white_box);
   Result<void> expect(client::Client& client, std::string_view what, std::vector<std::string_view> command,
