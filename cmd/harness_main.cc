@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "cmd/harness.h"
+#include "cmd/process.h"
 #include "core/base/text.h"
 #include "core/fiber/stack_overflow.h"
 #include "sim/run/system.h"
@@ -103,6 +104,9 @@ void set_up(CLI::App& app) {
 }
 
 int parse_and_run(CLI::App& app, Run& run, int argc, char** argv) {
+  // Before anything is read, because a file of options may be a pipe.
+  if (const std::string_view command = argc > 1 ? argv[1] : ""; command == "sim" || command == "shrink")
+    restart_with_larger_allocator_caches(argv);
   try {
     app.name(program);
     defer_variables(app);

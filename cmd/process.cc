@@ -11,6 +11,8 @@
 #include <chrono>
 #include <csignal>
 #include <cstdint>
+#include <cstdlib>
+#include <filesystem>
 #include <fstream>
 #include <limits>
 #include <string>
@@ -63,6 +65,14 @@ void make_robust() {
     ::close(own);
   }
   for (int signal : {SIGHUP, SIGUSR1, SIGUSR2, SIGPIPE, SIGALRM, SIGXFSZ}) std::signal(signal, SIG_IGN);
+}
+
+void restart_with_larger_allocator_caches(char** argv) {
+  std::error_code error;
+  const std::filesystem::path self = std::filesystem::read_symlink("/proc/self/exe", error);
+  if (error || std::getenv("GLIBC_TUNABLES")) return;
+  ::setenv("GLIBC_TUNABLES", "glibc.malloc.tcache_count=4000", 1);
+  ::execv(self.c_str(), argv);
 }
 
 size_t raise_descriptor_limit() {

@@ -1,5 +1,5 @@
-// Prepares the process of a node (descriptors, signals), measures its memory, and finds out how much memory and how
-// many cores a process may use.
+// Prepares the process of a node (descriptors, signals) or of a simulation (allocator), measures its memory, and finds
+// out how much memory and how many cores a process may use.
 #pragma once
 
 #include <cstddef>
@@ -13,6 +13,11 @@ namespace mneme::cmd {
 //     block the node. Other processes that share the pipe or terminal are not affected.
 //   - Ignores SIGHUP, which a closing terminal sends, and SIGUSR1, SIGUSR2, SIGPIPE, SIGALRM and SIGXFSZ.
 void make_robust();
+
+// Executes the program again with larger caches of freed memory in glibc's allocator, which saves a simulation a tenth
+// of its time. glibc reads that setting only when a program starts, from the variable GLIBC_TUNABLES. Returns if the
+// variable is set already, or if the program cannot be executed.
+void restart_with_larger_allocator_caches(char** argv);
 
 // Raises the limit of open files to the hard limit, and returns it. 0: the limit is unknown.
 size_t raise_descriptor_limit();

@@ -539,9 +539,10 @@ std::string find_divergence(const sim::Recipe& recipe, const RunId& run) {
   auto hash_file = [&](int n) { return fmt::format("{}/{}.hashes", directory, n); };
   for (int attempt = 0; attempt < 3; ++attempt) {
     if (write_hashes(one, hash_file(1)) != kOk) return failed;
-    const std::string command =
-        fmt::format("MALLOC_PERTURB_=165 MNEME_DISPLACEMENT={} $(readlink /proc/{}/exe) sim-hashes {} {}",
-                    std::string(4096, 'x'), ::getpid(), case_path, hash_file(2));
+    const std::string command = fmt::format(
+        "GLIBC_TUNABLES= MALLOC_PERTURB_=165 MNEME_DISPLACEMENT={} "
+        "$(readlink /proc/{}/exe) sim-hashes {} {}",
+        std::string(4096, 'x'), ::getpid(), case_path, hash_file(2));
     if (std::system(command.c_str()) != 0) return failed;
     std::ifstream a(hash_file(1), std::ios::binary);
     std::ifstream b(hash_file(2), std::ios::binary);
