@@ -3,7 +3,8 @@
 
 usage: sweep.py MNEME [--total 1000] [--first 1] [--scenarios kv,storm] [--probes FILE] [--out DIR]
 
-A quarter of the seeds goes to the default scenario, and the rest evenly to the others, except that `soak` gets a fifth
+The seeds run in rounds of 1,000, so a longer sweep begins with the runs of a shorter one, and --first continues a sweep.
+A quarter of each round goes to the default scenario, and the rest evenly to the others, except that `soak` gets a fifth
 of a share. No two scenarios get the same seed, because they would draw the same options. Exit code 1: a seed failed, was
 inconclusive or gave two different runs; no run reached a probe of the file; or too many runs needed an exception.
 """
@@ -13,8 +14,11 @@ import os
 import subprocess
 import sys
 import time
+from collections import Counter
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+ROUND = 1000  # seeds
+SUMMED = ("seeds", "passed", "operations", "unknown", "faults", "cpu_s")
 
 
 def arguments():
@@ -47,51 +51,80 @@ def seeds_of(names, total):
     return [max(1, total - sum(others)), *others]
 
 
+class Sweep:
+    def __init__(self, flags):
+        self.flags = flags
+        names = flags.scenarios.split(",") if flags.scenarios else names_of_scenarios(flags.mneme)
+        self.sums = {name: Counter() for name in names}
+        self.hashes = dict.fromkeys(names, 0)  # the exclusive or of the trace hashes of all rounds
+        self.reached = Counter()
+        self.next_seed = flags.first
+        self.wrong = False
+
+    def total(self, what):
+        return sum(sums[what] for sums in self.sums.values())
+
+    def run_round(self, seeds):
+        for name, count in zip(self.sums, seeds_of(list(self.sums), seeds)):
+            self.simulate(name, f"{self.next_seed}..{self.next_seed + count - 1}")
+            self.next_seed += count
+
+    def simulate(self, name, seeds):
+        # Its stderr, with progress and the first events that differ, goes to the terminal.
+        run = subprocess.run([self.flags.mneme, "sim", name, "--seeds", seeds, "--verify", "--keep-going", "--json",
+                              "--out", os.path.join(self.flags.out, name)], stdout=subprocess.PIPE, text=True)
+        if not run.stdout:  # the reason is on stderr
+            sys.exit(run.returncode or 70)
+        result = json.loads(run.stdout)
+        for failure in result["failures"]:
+            print(f"FAIL {name} seed {failure['seed']}  {failure['property']}: {failure['summary']}\n"
+                  f"     mneme replay {failure['case']}", flush=True)
+        for seed in result["inconclusive_seeds"]:
+            print(f"INCONCLUSIVE seed {seed}:  mneme replay {seed} --scenario {name}", flush=True)
+        self.wrong |= run.returncode != 0
+        self.sums[name].update({what: result[what] for what in SUMMED})
+        self.hashes[name] ^= int(result["trace_hash"], 16)
+        self.reached.update(result["sometimes"])
+
+    def print_table(self):
+        print(f"{'scenario':<18} {'seeds':>6} {'passed':>6} {'operations':>11} {'unknown':>8} {'faults':>8} "
+              f"{'CPU s':>7}  trace hash")
+        for name, sums in self.sums.items():
+            share = 100 * sums["unknown"] / max(1, sums["operations"])
+            print(f"{name:<18} {sums['seeds']:>6} {sums['passed']:>6} {sums['operations']:>11,} {share:>7.1f}% "
+                  f"{sums['faults']:>8,} {sums['cpu_s']:>7.1f}  {self.hashes[name]:016x}")
+
+    def judge_probes(self):
+        mandatory, exceptions = probes_of(self.flags.probes)
+        unknown = [probe for probe in mandatory if probe not in self.reached]
+        missing = [probe for probe in mandatory if self.reached.get(probe) == 0]
+        for probe in unknown:
+            print(f"{self.flags.probes} names a probe that does not exist: {probe}")
+        if missing:
+            print(f"of {len(mandatory)} mandatory probes, these were never reached: {', '.join(missing)}")
+        else:
+            print(f"all {len(mandatory)} mandatory probes were reached")
+        self.wrong |= bool(unknown or missing)
+        for exception, most in exceptions.items():
+            share = 100 * self.reached[exception] / self.total("seeds")
+            too_often = share > most and not self.flags.scenarios  # the bounds are those of all scenarios together
+            print(f"{exception:<30} {share:>4.1f} % of the runs, {'MORE THAN' if too_often else 'at most'} {most} %")
+            self.wrong |= too_often
+
+
 def main():
     flags = arguments()
-    names = flags.scenarios.split(",") if flags.scenarios else names_of_scenarios(flags.mneme)
-    first = flags.first
-    reached, passed, wrong = {}, 0, False
+    if flags.total < 1:
+        sys.exit("sweep: --total must be at least 1")
+    sweep = Sweep(flags)
     begin = time.monotonic()
-    print(f"{'scenario':<16} {'seeds':>6} {'passed':>6} {'operations':>11} {'unknown':>8} {'faults':>8} "
-          f"{'CPU s':>6}  trace hash", flush=True)
-    for name, count in zip(names, seeds_of(names, flags.total)):
-        seeds = f"{first}..{first + count - 1}"
-        first += count
-        # Its stderr, with progress and the first events that differ, goes to the terminal.
-        run = subprocess.run([flags.mneme, "sim", name, "--seeds", seeds, "--verify", "--keep-going", "--json", "--out",
-                              os.path.join(flags.out, name)], stdout=subprocess.PIPE, text=True)
-        if not run.stdout:  # the reason is on stderr
-            return run.returncode or 70
-        result = json.loads(run.stdout)
-        share = 100 * result["unknown"] / max(1, result["operations"])
-        print(f"{name:<16} {count:>6} {result['passed']:>6} {result['operations']:>11,} {share:>7.1f}% "
-              f"{result['faults']:>8,} {result['cpu_s']:>6.1f}  {result['trace_hash']}", flush=True)
-        for failure in result["failures"]:
-            print(f"  FAIL seed {failure['seed']}  {failure['property']}: {failure['summary']}\n"
-                  f"       mneme replay {failure['case']}")
-        for seed in result["inconclusive_seeds"]:
-            print(f"  INCONCLUSIVE seed {seed}:  mneme replay {seed} --scenario {name}")
-        wrong |= run.returncode != 0
-        passed += result["passed"]
-        for probe, times in result["sometimes"].items():
-            reached[probe] = reached.get(probe, 0) + times
-    print(f"{passed} seeds passed in {time.monotonic() - begin:.0f} s")
-    mandatory, exceptions = probes_of(flags.probes)
-    unknown = [probe for probe in mandatory if probe not in reached]
-    missing = [probe for probe in mandatory if reached.get(probe) == 0]
-    for probe in unknown:
-        print(f"{flags.probes} names a probe that does not exist: {probe}")
-    if missing:
-        print(f"of {len(mandatory)} mandatory probes, these were never reached: {', '.join(missing)}")
-    else:
-        print(f"all {len(mandatory)} mandatory probes were reached")
-    for exception, most in exceptions.items():
-        share = 100 * reached[exception] / (first - flags.first)
-        too_often = share > most and not flags.scenarios  # the bounds are those of all scenarios together
-        print(f"{exception:<30} {share:>4.1f} % of the runs, {'MORE THAN' if too_often else 'at most'} {most} %")
-        wrong |= too_often
-    return 1 if wrong or unknown or missing else 0
+    for done in range(0, flags.total, ROUND):
+        sweep.run_round(min(ROUND, flags.total - done))
+        print(f"{sweep.total('passed')} of {sweep.total('seeds')} seeds passed in {time.monotonic() - begin:.0f} s; "
+              f"the next seed is {sweep.next_seed}", flush=True)
+    sweep.print_table()
+    sweep.judge_probes()
+    return 1 if sweep.wrong else 0
 
 
 sys.exit(main())
