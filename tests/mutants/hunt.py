@@ -51,7 +51,8 @@ CASUAL_RANGES, RECORDED_RANGES, WAYS_RANGES = 1, 5, 3
 WAYS = (("as drawn", ()), ("fifo", ("--set", "strategy=fifo")), ("random", ("--set", "strategy=random")),
         ("pct", ("--set", "strategy=pct")), ("delay", ("--set", "strategy=delay")),
         ("no BUGGIFY", ("--set", "rarely=0")),
-        ("no ambushes", ("--set", "ambushes=0", "--set", "isolations_with_slow_clock=0", "--set", "isolations_until_checkpoint=0")),
+        ("no ambushes", ("--set", "ambushes=0", "--set", "gap_ambushes=0", "--set", "start_ambushes=0",
+                         "--set", "isolations_with_slow_clock=0", "--set", "isolations_until_checkpoint=0")),
         ("8 branches", ("--branch", "8")))
 KEYS = ("id", "mistake", "expected", "source", "scenario", "needs")
 PENDING_KEYS = ("id", "state", "mistake", "reason", "source")
