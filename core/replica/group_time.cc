@@ -20,7 +20,19 @@ LogClock GroupTime::after_start(Env& env, const kv::StateMachine& machine, const
   return LogClock(LogClock::reckon(log_ms, wall_ms, env.clock.wall()), env.clock.now());
 }
 
+// A leader's estimate is fresh however long its group was quiescent.
+void GroupTime::refresh_if_leading() {
+  const raft::Status& status = raft_.status();
+  if (status.role == raft::Role::kLeader && status.term == led_term_) clock_.refresh(env_.clock.now());
+}
+
+void GroupTime::hear(LogTime time) {
+  refresh_if_leading();
+  clock_.hear(time, env_.clock.now());
+}
+
 int64_t GroupTime::now() {
+  refresh_if_leading();
   const Instant now = env_.clock.now();
   if (raft_.status().role == raft::Role::kLeader && led_term_ != raft_.status().term) {
     led_term_ = raft_.status().term;

@@ -24,7 +24,7 @@ class GroupTime {
   // The log time to send to other replicas.
   LogTime known();
   // Takes the known() of another replica.
-  void hear(LogTime time) { clock_.hear(time, env_.clock.now()); }
+  void hear(LogTime time);
   // Writes log time and wall time into the header of an encoded batch, which is about to be proposed.
   std::string stamp(std::string payload);
   // True if the wall clock was set since the last entry, and keys expire. If all replicas restart, only the last entry
@@ -34,6 +34,7 @@ class GroupTime {
 
  private:
   int64_t wall_ms() const;
+  void refresh_if_leading();
 
   Env& env_;
   const raft::Raft& raft_;

@@ -14,14 +14,21 @@
 // would jump, and keys written since the election would expire early. So an estimate names the term in which such a
 // leader last began it, and replaces every estimate that began in an earlier term.
 //
+// Monotonic clocks drift apart while a group is quiescent or a replica is cut off: at 100 ppm, by 8.6 s a day. If the
+// leader then adopted a follower's higher estimate, the keys that it has just written would expire early. So an
+// estimate is *stale* if, for kFreshFor, its replica has neither led nor received a fresh estimate. A fresh estimate
+// may lower a stale one, and never adopts one. A leader that is elected with a stale estimate begins it anew.
+//
 //   LogClock clock(LogClock::reckon(log_ms, proposed_ms, wall), now);
 //   clock.hear(theirs, now);         // with every message
 //   clock.lead(term, at_least, now); // once in each term in which this replica leads
+//   clock.refresh(now);              // before each other call while this replica leads
 //   clock.read(now)                  // the time to stamp on proposals and to compare with the expiry of keys
 #pragma once
 
 #include <algorithm>
 #include <cstdint>
+#include <optional>
 
 #include "core/base/ids.h"
 #include "core/base/limits.h"
@@ -32,12 +39,16 @@ namespace mneme::replica {
 // A replica's estimate of log time, as it is sent to others.
 struct LogTime {
   int64_t ms = 0;  // 0: not known
-  Term begun;      // the term of the last leader that took log time from its wall clock; 0: none did
+  Term begun;      // the term of the last leader that began with an unknown or stale estimate; 0: none did
+  bool stale = false;
 };
 
 // All log times are in milliseconds since the Unix epoch, from 1 to limits::kMaxTimeMs.
 class LogClock {
  public:
+  // Even clocks whose rates differ by 5 percent stay within half a second for so long.
+  static constexpr Duration kFreshFor = 10s;
+
   // Estimates log time after a process start. `log_ms`, `proposed_ms`: the log time of the last entry, and the
   // proposer's wall time. `wall`: this node's wall time now.
   static int64_t reckon(int64_t log_ms, int64_t proposed_ms, WallTime wall) {
@@ -51,22 +62,29 @@ class LogClock {
     return now <= at_ ? ms_ : std::min<int64_t>(ms_ + (now - at_) / 1ms, limits::kMaxTimeMs);
   }
   // The log time to send to other replicas; not known while the estimate comes only from the wall clock.
-  LogTime known(Instant now) const { return known_ ? LogTime{read(now), begun_} : LogTime{}; }
+  LogTime known(Instant now) const { return known_ ? LogTime{read(now), begun_, is_stale(now)} : LogTime{}; }
 
   // Takes the known() of another replica, which was read at `now` or earlier.
   void hear(LogTime time, Instant now) {
     if (time.ms == 0) return;
-    if (!known_ || time.begun > begun_ || (time.begun == begun_ && time.ms > read(now))) {
-      begun_ = time.begun;
-      set(time.ms, now);
+    if (!known_ || time.begun > begun_) return replace(time, now);
+    if (time.begun < begun_) return;
+    if (time.stale) {
+      if (is_stale(now) && time.ms > read(now)) replace(time, now);
+      return;
     }
+    // Setting the clock to its own time would lose a fraction of a millisecond with every message.
+    if (const int64_t ms = std::max(time.ms, read(now) - possible_gain_ms(now)); ms != read(now)) set(ms, now);
+    refresh(now);
   }
   // Called when this replica is elected in `term`: its estimate becomes the group's time, but is at least `log_ms`, the
   // latest log time in its log.
   void lead(Term term, int64_t log_ms, Instant now) {
-    if (!known_) begun_ = term;
+    if (!known_ || is_stale(now)) begun_ = term;
     set(std::max(read(now), log_ms), now);
+    refresh(now);
   }
+  void refresh(Instant now) { refreshed_at_ = now; }
   // The clock of a group that was split off, whose terms begin anew.
   LogClock for_child() const {
     LogClock child = *this;
@@ -75,6 +93,18 @@ class LogClock {
   }
 
  private:
+  bool is_stale(Instant now) const { return !refreshed_at_ || now - *refreshed_at_ >= kFreshFor; }
+  // By how much a fresh estimate may lower this one. Drift explains at most a tenth of the time since the last refresh;
+  // a larger difference is the delay of the message.
+  int64_t possible_gain_ms(Instant now) const {
+    if (!is_stale(now)) return 0;
+    return refreshed_at_ ? (now - *refreshed_at_) / 1ms / 10 : limits::kMaxTimeMs;
+  }
+  void replace(LogTime time, Instant now) {
+    begun_ = time.begun;
+    set(time.ms, now);
+    refreshed_at_ = time.stale ? std::nullopt : std::optional(now);
+  }
   void set(int64_t ms, Instant now) {
     ms_ = ms;
     at_ = now;
@@ -83,8 +113,9 @@ class LogClock {
 
   int64_t ms_;  // log time at `at_`
   Instant at_;
-  bool known_ = false;  // false: the estimate comes only from the wall clock
-  Term begun_;          // see LogTime
+  std::optional<Instant> refreshed_at_;  // nothing: never, or the estimate is the stale one of another replica
+  bool known_ = false;                   // false: the estimate comes only from the wall clock
+  Term begun_;                           // see LogTime
 };
 
 }  // namespace mneme::replica

@@ -4,6 +4,10 @@
 
 namespace mneme::node {
 
+namespace {
+constexpr uint64_t kStaleTimeBit = uint64_t{1} << 63;  // in the term of a LogTime; see protocol/peer.h
+}
+
 void RaftTransport::send(GroupId group, const raft::Message& message, replica::LogTime time) {
   Outbox* outbox = connections_.outbox(message.to.node());
   if (!outbox) return;
@@ -12,7 +16,7 @@ void RaftTransport::send(GroupId group, const raft::Message& message, replica::L
     writer.id(group);
     writer.u32(message.to.generation());
     writer.i64(time.ms);
-    writer.id(time.begun);
+    writer.u64(time.begun.value | (time.stale ? kStaleTimeBit : 0));
     raft::encode(message, out);
   });
 }
@@ -22,7 +26,9 @@ Result<void> RaftTransport::take(NodeId from, std::string_view body) {
   const GroupId group = reader.id<GroupId>();
   const uint32_t generation = reader.u32();
   replica::LogTime time{.ms = reader.i64()};
-  time.begun = reader.id<Term>();
+  const uint64_t begun = reader.u64();
+  time.begun = Term(begun & ~kStaleTimeBit);
+  time.stale = (begun & kStaleTimeBit) != 0;
   if (!reader.ok()) return fail(ErrorCode::kCorrupt, "a raft frame is too short");
   if (time.ms < 0 || time.ms > limits::kMaxTimeMs || time.begun.value >= limits::kTermEnd)
     return fail(ErrorCode::kCorrupt, "a raft frame has an impossible log time");

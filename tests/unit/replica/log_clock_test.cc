@@ -80,6 +80,12 @@ TEST_CASE("log time advances with the monotonic clock, and adopts any greater ti
   CHECK(clock.read(after(7s)) == 10'000);
 }
 
+TEST_CASE("frequent messages do not slow log time down", "[replica]") {
+  LogClock clock(700, after(0s));
+  for (Duration passed = 0s; passed < 1s; passed += 400us) clock.hear({.ms = 1000}, after(passed));
+  CHECK(clock.read(after(1s)) == 2000);
+}
+
 TEST_CASE("an estimate from the wall clock is not sent to others, and is replaced by the first time that they send",
           "[replica]") {
   LogClock clock(LogClock::reckon(1000, 500'000, WallTime{560'000}), after(0s));
@@ -115,6 +121,40 @@ TEST_CASE("an estimate from before the group began its time anew changes nothing
   CHECK(isolated.known(after(3s)).begun == Term(5));
   // A child's terms begin at 1. Its time must be replaced if a majority of its replicas restarts.
   CHECK(isolated.for_child().known(after(3s)).begun == Term());
+}
+
+TEST_CASE("an estimate that has drifted during a long silence does not move the group's time", "[replica]") {
+  LogClock leader(1000, after(0s));
+  leader.lead(Term(1), 0, after(0s));
+  LogClock follower(0, after(0s));
+  follower.hear(leader.known(after(0s)), after(0s));
+  // After 1,000 s by the leader's clock, the follower's clock has gained 5 s.
+  const Instant for_leader = after(1000s), for_follower = after(1005s);
+  leader.refresh(for_leader);
+  REQUIRE(follower.known(for_follower).stale);
+
+  SECTION("the leader ignores it, and replaces it") {
+    leader.hear(follower.known(for_follower), for_leader);
+    CHECK(leader.read(for_leader) == 1'001'000);
+    follower.hear(leader.known(for_leader), for_follower);
+    CHECK(follower.read(for_follower) == 1'001'000);
+    CHECK(!follower.known(for_follower).stale);
+  }
+  SECTION("a message that was long on its way lowers it only as far as drift can explain") {
+    follower.hear({.ms = 2000, .begun = Term(1)}, for_follower);
+    CHECK(follower.read(for_follower) == 1'006'000 - 100'500);
+  }
+  SECTION("a restarted replica prefers it to its wall clock") {
+    LogClock restarted(7, after(0s));
+    restarted.hear(follower.known(for_follower), after(0s));
+    CHECK(restarted.read(after(0s)) == 1'006'000);
+    CHECK(restarted.known(after(0s)).stale);
+  }
+  SECTION("if its replica is elected, the old leader's estimate counts no more") {
+    follower.lead(Term(2), 0, for_follower);
+    follower.hear({.ms = 2'000'000, .begun = Term(1)}, for_follower);
+    CHECK(follower.read(for_follower) == 1'006'000);
+  }
 }
 
 TEST_CASE("a leader's log time is never before its log, and cannot overflow", "[replica]") {
