@@ -11,6 +11,7 @@ namespace mneme::sim {
 namespace {
 
 constexpr int64_t kFastestClock = 50'000;  // ppm
+constexpr WorldTime kLongRun = 600'000 * kMillisecond;
 
 class Drift final : public MachineFault {
  public:
@@ -21,6 +22,8 @@ class Drift final : public MachineFault {
     const int64_t gains = std::min(loses, kFastestClock);
     ppm_ = static_cast<int32_t>(static_cast<int64_t>(d.between(0, static_cast<uint64_t>(loses + gains), 5)) - loses);
     if (d.chance(150'000, 6)) ppm_ = d.targets.slowest_clock;
+    // In a long run a fast clock stays fast for long, so that errors add up as they do in days on real machines.
+    if (ppm_ > 0 && d.targets.until >= kLongRun) duration = std::max(duration, (d.targets.until - at) / 2);
     return true;
   }
   void strike(Faults& run) const override { run.drift(*this, ppm_); }
