@@ -191,7 +191,8 @@ def document(results, places, arguments):
         --write` draws mutants uniformly from {places} places in `core`: a negated condition, a dropped call, an error
         by one, or two statements swapped around a suspension. Each is hunted for {arguments.seconds} CPU seconds, by
         the simulator alone. A mutant is killed by an *oracle*, by a failed *check*, or by a *crash* or *hang* of the
-        run. The kill rate leaves out the survivors that `tests/mutants/survivors.toml` explains as *equivalent*."""
+        run. The kill rate leaves out the survivors that `tests/mutants/survivors.toml` explains as *equivalent*.
+        The simulator was improved with the survivors of `--seed 1` in view, so expect a lower rate with other seeds."""
     folders = {}
     for result in results:
         folders.setdefault(result["file"].rpartition("/")[0], []).append(result)
