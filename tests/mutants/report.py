@@ -201,9 +201,7 @@ def document(results, control, pending):
     missed = [(result["id"], result["needs"] or "not known yet") for result in whole if not result["caught"]]
     if missed:
         parts += ["## Missed\n", markdown_table(("id", "what catching it needs"), missed)]
-    if (mechanical := Path(__file__).parent / "mechanical.md").exists():
-        parts.append(mechanical.read_text())
-    parts.append((Path(__file__).parent / "raft_spec.md").read_text())
+    parts += [(Path(__file__).parent / name).read_text() for name in ("mechanical.md", "mechanisms.md", "raft_spec.md")]
     parts += shrunk_of(whole)
     parts += ways_of(whole)
     parts += ["## Not planted\n",
