@@ -104,7 +104,7 @@ void set_up(CLI::App& app) {
 }
 
 int parse_and_run(CLI::App& app, Run& run, int argc, char** argv) {
-  // Before anything is read, because a file of options may be a pipe.
+  // The restart comes before parsing, because a file of options may be a pipe, which can be read only once.
   if (const std::string_view command = argc > 1 ? argv[1] : ""; command == "sim" || command == "shrink")
     restart_with_larger_allocator_caches(argv);
   try {

@@ -72,7 +72,7 @@ Lane start_lane(const LanePlan& plan, unsigned number, bool second) {
     }
     ::dup2(out[1], STDOUT_FILENO);
     ::setenv("MALLOC_PERTURB_", "165", 1);
-    ::unsetenv("GLIBC_TUNABLES");  // the allocator does not fill blocks from its caches (process.h)
+    ::unsetenv("GLIBC_TUNABLES");  // large caches (process.h) would bypass MALLOC_PERTURB_
     // The environment lies above the stack, so its size changes the addresses of all stack frames.
     ::setenv("MNEME_DISPLACEMENT", std::string(4096 + 512 * (number + 1), 'x').c_str(), 1);
     std::vector<std::string> arguments = {"mneme",

@@ -150,7 +150,7 @@ class CheckpointWriter final : private TableObserver, private SessionObserver {
 // The loader validates the whole stream: a damaged, truncated or mixed-up one gives an error, never a partial state.
 class CheckpointLoader {
  public:
-  // The arguments are those of StateMachine.
+  // Both arguments go to the constructor of the StateMachine that is loaded.
   explicit CheckpointLoader(Probes* probes = nullptr, size_t max_sessions = limits::kMaxSessions);
 
   // kCorrupt: the stream is damaged; kUnsupported: a later build wrote it. After an error, destroy the loader. Buffers

@@ -38,9 +38,9 @@ namespace mneme::replica {
 
 // A replica's estimate of log time, as it is sent to others.
 struct LogTime {
-  int64_t ms = 0;  // 0: not known
-  Term begun;      // the term of the last leader that began with an unknown or stale estimate; 0: none did
-  bool stale = false;
+  int64_t ms = 0;      // 0: not known
+  Term begun;          // the term of the last leader that began with an unknown or stale estimate; 0: none did
+  bool stale = false;  // the sender has not compared its estimate with a fresh one for kFreshFor
 };
 
 // All log times are in milliseconds since the Unix epoch, from 1 to limits::kMaxTimeMs.
@@ -84,6 +84,7 @@ class LogClock {
     set(std::max(read(now), log_ms), now);
     refresh(now);
   }
+  // Marks the estimate as fresh for kFreshFor from `now` on.
   void refresh(Instant now) { refreshed_at_ = now; }
   // The clock of a group that was split off, whose terms begin anew.
   LogClock for_child() const {
@@ -93,12 +94,14 @@ class LogClock {
   }
 
  private:
+  static constexpr int64_t kMostGainPercent = 10;  // of one monotonic clock over another
+
   bool is_stale(Instant now) const { return !refreshed_at_ || now - *refreshed_at_ >= kFreshFor; }
-  // By how much a fresh estimate may lower this one. Drift explains at most a tenth of the time since the last refresh;
-  // a larger difference is the delay of the message.
+  // By how much a fresh estimate may lower this one. A difference beyond what drift can cause since the last
+  // refresh is the delay of the message.
   int64_t possible_gain_ms(Instant now) const {
     if (!is_stale(now)) return 0;
-    return refreshed_at_ ? (now - *refreshed_at_) / 1ms / 10 : limits::kMaxTimeMs;
+    return refreshed_at_ ? (now - *refreshed_at_) / 1ms * kMostGainPercent / 100 : limits::kMaxTimeMs;
   }
   void replace(LogTime time, Instant now) {
     begun_ = time.begun;

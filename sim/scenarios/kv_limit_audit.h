@@ -2,8 +2,8 @@
 //
 //   sizes        A command with the longest key, and one with the most arguments, reach the node's commands. With one
 //                byte or one argument more they are refused.
-//   replies      In some runs: a session keeps the most replies, and refuses one more command until its client
-//                acknowledges a reply.
+//   replies      In some runs: a session keeps kMaxSessionReplies replies, and then refuses new commands until its
+//                client acknowledges a reply.
 //   connections  The peers of a node lose their connections to it several times, and the node is not told. The node
 //                keeps at most one old connection of each peer.
 //   memory       With the option `memory`: a value larger than the limit is refused. Small values are refused before

@@ -18,8 +18,8 @@
 //
 // Sessions: a session exists until it was unused for an hour of log time. The meta group opens sessions; an id is 2^20
 // times the entry's index plus the position in the entry. In another group a session exists from its first use there,
-// unless that group has already forgotten it or a session with a higher id. A shard that has the most sessions forgets
-// the least recently used one to make room, ties by id.
+// unless that group has already forgotten it or a session with a higher id. A shard whose session table is full
+// forgets the least recently used session to make room, ties by id.
 #pragma once
 
 #include <cstdint>
