@@ -43,12 +43,6 @@ bool KvLifetimes::interrupted(GroupId group, WorldTime from, WorldTime to) const
                      [&](const Interval& outage) { return outage.first <= to && outage.second >= from; });
 }
 
-// The first outage lasts until the cluster is founded.
-bool KvLifetimes::may_skip(GroupId group, int64_t ms) const {
-  const auto outages = outages_.find(group);
-  return outages != outages_.end() && outages->second.size() > 1 && 2 * errors_.wall_ms >= ms;
-}
-
 WorldTime KvLifetimes::slack(GroupId group, const Lifetime& life, WorldTime at) const {
   const int64_t rate_error_ppm = std::max(-errors_.slowest_ppm, errors_.fastest_ppm);
   WorldTime slack = kSlack + misjudged(life.ttl_ms, rate_error_ppm);

@@ -31,16 +31,12 @@ struct Lifetime {
 
 class KvLifetimes {
  public:
-  // The largest clock errors of any node during the run. Call before gone(), found() and may_skip().
+  // The largest clock errors of any node during the run. Call before gone() and found().
   void set_clock_errors(const ClockErrors& errors) { errors_ = errors; }
   // Reports whether a majority of the group's voters runs and knows the group's time. Call when that may have changed.
   void majority_runs(GroupId group, bool runs, WorldTime now);
   // The child of a split has its keys, and so its outages, from the parent.
   void split_off(GroupId child, GroupId parent);
-
-  // Whether the group's time may have jumped by `ms`: no majority ran for a while, and wall clocks were wrong by
-  // enough.
-  bool may_skip(GroupId group, int64_t ms) const;
 
   // Returns a sentence if the key disappeared too early. `at`: when a replica had applied the entry by which it
   // expired.

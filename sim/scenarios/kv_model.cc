@@ -126,19 +126,48 @@ void KvModel::apply_unit(const std::vector<Command>& commands, const kv::Command
 }
 
 KvModel::Session* KvModel::use_session(uint64_t id) {
+  forget_idle_sessions();
+  const auto found = sessions_.find(id);
+  if (found == sessions_.end()) return slots_.empty() || id <= forgotten_ ? nullptr : &add_session(id);
+  found->second.used_ms = times_.back();
+  return &found->second;
+}
+
+KvModel::Session& KvModel::add_session(uint64_t id) {
+  if (sessions_.size() >= max_sessions_)
+    forget_session(std::ranges::min_element(sessions_, {}, [](const auto& one) { return one.second.used_ms; }));
+  Session& added = sessions_[id];
+  added.used_ms = times_.back();
+  return added;
+}
+
+void KvModel::forget_idle_sessions() {
   for (auto next = sessions_.begin(); next != sessions_.end();) {
     const auto one = next++;
     if (times_.back() - one->second.used_ms >= 3'600'000) forget_session(one);
   }
-  auto found = sessions_.find(id);
-  if (found == sessions_.end()) {
-    if (slots_.empty() || id <= forgotten_) return nullptr;
-    if (sessions_.size() >= max_sessions_)
-      forget_session(std::ranges::min_element(sessions_, {}, [](const auto& one) { return one.second.used_ms; }));
-    found = sessions_.try_emplace(id).first;
+}
+
+std::string KvModel::manage_sessions(const Command& args, size_t position, WorldTime applied) {
+  forget_idle_sessions();
+  if (args[0] == "mneme.touch") {
+    if (const uint64_t id = Reader(args[1]).u64(); !use_session(id)) denied_.try_emplace(id, applied);
+    return {};
   }
-  found->second.used_ms = times_.back();
-  return &found->second;
+  if (args[1] == "OPEN") {
+    const uint64_t id = (last_.value << 20) + position;
+    add_session(id);
+    return integer(static_cast<int64_t>(id));
+  }
+  const auto closed = sessions_.find(static_cast<uint64_t>(number(args[2]).value_or(0)));
+  if (closed == sessions_.end()) return integer(0);
+  forget_session(closed);
+  return integer(1);
+}
+
+bool KvModel::has_denied_session(SessionId id, WorldTime time) const {
+  const auto denied = denied_.find(id.value);
+  return denied != denied_.end() && denied->second <= time;
 }
 
 void KvModel::forget_session(std::map<uint64_t, Session>::iterator session) {
@@ -206,12 +235,8 @@ std::string KvModel::change_shard(const std::vector<std::string_view>& args) {
 
 std::string KvModel::execute(const std::vector<std::string_view>& args, size_t position, const Times& times) {
   const std::string_view name = args[0];
+  if (name == "SESSION" || name == "mneme.touch") return manage_sessions(args, position, times.applied);
   if (name.starts_with("mneme.")) return change_shard(args);
-  if (name == "SESSION") {
-    const uint64_t id = (last_.value << 20) + position;
-    sessions_[id].used_ms = times_.back();
-    return integer(static_cast<int64_t>(id));
-  }
   if (args.size() < 2 || args[1].starts_with('{')) return "?";  // of a client that judges its replies itself
   const std::string_view key = args[1];
   const auto now = get(key, last_);

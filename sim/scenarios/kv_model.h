@@ -18,7 +18,7 @@
 //
 // Sessions: a session exists until it was unused for an hour of log time. The meta group opens sessions; an id is 2^20
 // times the entry's index plus the position in the entry. In another group a session exists from its first use there,
-// unless that group has already forgotten it or a session with a higher id. A shard whose session table is full
+// unless that group has already forgotten it or a session with a higher id. A group whose session table is full
 // forgets the least recently used session to make room, ties by id.
 #pragma once
 
@@ -56,8 +56,8 @@ class KvModel {
   };
   // Call before the first apply(). Without a call, a group keeps any number of sessions.
   void limit_sessions(size_t most) { max_sessions_ = most; }
-  // For the meta group: whether it has opened more sessions than it can keep. The model does not know which are left.
-  bool has_too_many_sessions() const { return sessions_.size() > max_sessions_; }
+  // For the meta group: whether a node has asked for this session when the group did not have it, at `time` or before.
+  bool has_denied_session(SessionId id, WorldTime time) const;
 
   // Applies the entry at last() + 1. Returns one answer for each command, valid until the next apply().
   const std::vector<Answer>& apply(LogIndex index, std::string_view payload, const Times& times);
@@ -119,8 +119,13 @@ class KvModel {
   };
   // Finds the session, or begins it where that is allowed. Null: it is unknown or has expired.
   Session* use_session(uint64_t id);
+  Session& add_session(uint64_t id);
   void forget_session(std::map<uint64_t, Session>::iterator session);
+  void forget_idle_sessions();
+  // The commands of the meta group: SESSION OPEN, SESSION CLOSE, and the one by which a node asks for a session.
+  std::string manage_sessions(const Command& args, size_t position, WorldTime applied);
   std::map<uint64_t, Session> sessions_;
+  std::map<uint64_t, WorldTime> denied_;  // by session: when it was first asked for in vain
   size_t max_sessions_ = SIZE_MAX;
   uint64_t forgotten_ = 0;    // the highest id of a session that was removed
   uint64_t epoch_ = 0;        // 0: the group has no shard yet

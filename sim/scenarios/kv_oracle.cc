@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
 #include <tuple>
 
 #include "core/protocol/resp.h"
@@ -14,13 +15,20 @@ namespace mneme::sim {
 
 namespace {
 
-constexpr int64_t kSessionIdleMs = 3'600'000;
-
 // The reply in RESP2, as the clients of a run get it.
 std::string wire(const std::string& canonical) {
   std::string out;
   protocol::downgrade(canonical, out);
   return out;
+}
+
+// The session that the error "-EXPIRED session N is unknown" names; 0 for any other text.
+SessionId unknown_session_of(std::string_view refusal) {
+  constexpr std::string_view kBefore = "-EXPIRED session ";
+  uint64_t id = 0;
+  if (refusal.starts_with(kBefore))
+    std::from_chars(refusal.data() + kBefore.size(), refusal.data() + refusal.size(), id);
+  return SessionId(id);
 }
 
 }  // namespace
@@ -381,10 +389,7 @@ std::optional<Finding> KvOracle::judge_expiry(GroupId group, const KvModel& mode
 
 std::optional<Finding> KvOracle::judge_answers(const Judging& judging) const {
   const auto& [records, asked, placed, answers, models, repeated, uncertain, expiry] = judging;
-  // The meta group opens sessions. It ends one after an hour by its own time, or to make room for another one.
   const auto meta = models.find(shard::kMetaGroup);
-  const bool sessions_last = !lifetimes_.may_skip(shard::kMetaGroup, kSessionIdleMs) &&
-                             (meta == models.end() || !meta->second.has_too_many_sessions());
   for (size_t i = 0; i < records.size(); ++i) {
     const OpRecord& record = records[i];
     if (record.outcome == ClientOutcome::kFailed && placed[i])
@@ -396,11 +401,11 @@ std::optional<Finding> KvOracle::judge_answers(const Judging& judging) const {
     if (refusal.starts_with("-EXPIRED the reply to number") && refusal.ends_with("was acknowledged"))
       return Finding{
           "exactly once", fmt::format("{} waited for its reply and got '{}'", record.text(), refusal), {record}};
-    // While a session exists, its replies are repeated, except for one that was too long to keep: then the client is
-    // told only that the command was executed.
-    if (sessions_last && refusal.starts_with("-EXPIRED") && !refusal.ends_with("the command was executed") &&
-        !answers[i].empty() &&
-        std::none_of(answers[i].begin(), answers[i].end(), [](auto& a) { return a.starts_with("-EXPIRED"); }))
+    // A session has ended only if the model of a shard has refused this command, or the model of the meta group has
+    // denied this session.
+    if (const SessionId session = unknown_session_of(refusal);
+        session && std::ranges::none_of(answers[i], [](auto& answer) { return answer.starts_with("-EXPIRED"); }) &&
+        (meta == models.end() || !meta->second.has_denied_session(session, record.returned)))
       return Finding{
           "exactly once",
           fmt::format("{} was answered '{}', though its session lived and it had not acknowledged the answer",

@@ -86,20 +86,45 @@ TEST_CASE("an expired session is found where the replicas' order has an answer",
   }
 }
 
-TEST_CASE("a session may end only if the meta group has opened more than it keeps", "[scenarios]") {
+TEST_CASE("only the session that the meta group has removed may be called unknown", "[scenarios]") {
+  const SessionId first(uint64_t{1} << 20), second(uint64_t{2} << 20);
   Story story;
-  story.sent(1, ClientOutcome::kUnknown);
-  story.executed(1);
-  story.records[0].reply = "-EXPIRED session 9 is unknown\r\n";
-  kv::BatchBuilder batch(kv::BatchHeader{.log_time_ms = 1});
-  for (int opened = 0; opened < 3; ++opened) batch.add({}, std::vector<std::string_view>{"SESSION", "OPEN"});
-  const raft::Entry entry{Term(1), LogIndex(1), raft::EntryKind::kData,
-                          std::make_shared<const std::string>(std::move(batch).finish())};
-  story.oracle.applied(NodeId(1), shard::kMetaGroup, entry, 1);
-  story.oracle.max_sessions = 3;
-  CHECK(story.property() == "exactly once");
   story.oracle.max_sessions = 2;
-  CHECK(story.property() == "");
+  LogIndex last;
+  auto in_meta_group = [&](const std::vector<std::string>& words) {
+    last = last.next();
+    kv::BatchBuilder batch(kv::BatchHeader{.log_time_ms = static_cast<int64_t>(last.value)});
+    batch.add({}, std::vector<std::string_view>(words.begin(), words.end()));
+    const raft::Entry entry{Term(1), last, raft::EntryKind::kData,
+                            std::make_shared<const std::string>(std::move(batch).finish())};
+    story.oracle.applied(NodeId(1), shard::kMetaGroup, entry, last.value);
+  };
+  auto if_called_unknown = [&](SessionId session) {
+    in_meta_group(kv::touch_command(session));
+    story.records[0].reply = "-EXPIRED session " + std::to_string(session.value) + " is unknown\r\n";
+    return story.property();
+  };
+  story.sent(1, ClientOutcome::kFailed);
+  in_meta_group({"SESSION", "OPEN"});
+  in_meta_group({"SESSION", "OPEN"});
+  in_meta_group(kv::touch_command(first));
+
+  SECTION("the table has room") { CHECK(if_called_unknown(second) == "exactly once"); }
+  SECTION("a third session replaces the least recently used") {
+    in_meta_group({"SESSION", "OPEN"});
+    CHECK(if_called_unknown(first) == "exactly once");
+    CHECK(if_called_unknown(second) == "");
+  }
+  SECTION("a client closes its session") {
+    in_meta_group({"SESSION", "CLOSE", std::to_string(first.value)});
+    CHECK(if_called_unknown(second) == "exactly once");
+    CHECK(if_called_unknown(first) == "");
+  }
+  SECTION("the session ends after the reply") {
+    story.oracle.world_time = [&] { return story.records[0].returned + 1; };
+    in_meta_group({"SESSION", "OPEN"});
+    CHECK(if_called_unknown(second) == "exactly once");
+  }
 }
 
 TEST_CASE("an answer that a client acknowledged while it waited for it is found", "[scenarios]") {
