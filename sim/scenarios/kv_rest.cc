@@ -9,8 +9,9 @@ namespace mneme::sim {
 
 namespace {
 
-constexpr size_t kOwnFiles = 2;    // the current segment of the log and the next one
-constexpr size_t kOwnFibers = 22;  // that Node::run() starts, and a few to spare
+constexpr size_t kOwnFiles = 2;      // the current segment of the log and the next one
+constexpr size_t kPassingFiles = 4;  // open for a moment: the map, the identity, older segments
+constexpr size_t kOwnFibers = 22;    // that Node::run() starts, and a few to spare
 
 struct Amount {
   std::string_view what;
@@ -31,10 +32,43 @@ std::optional<Finding> KvRest::beyond_bound(uint32_t n) const {
   const auto usage = cluster_.usage(n);
   if (!usage) return {};
   const Tuning& tuning = cluster_.tuning();
+  const size_t groups = oracle_.groups().size();
+  // A group may be writing a checkpoint, and each snapshot that is sent or received has a file.
+  const size_t files = kOwnFiles + kPassingFiles + groups + 2 * tuning.snapshot_transfers;
+  // A connection has a fiber that reads, one that writes, and one for each shard that its batch concerns. For each peer
+  // there is a link, and each group may have a snapshot waiting for it.
+  const size_t fibers = kOwnFibers + world_.network().open_streams(n) * (2 + groups) + nodes_.size() * (1 + groups) +
+                        usage->forwards_served;
+  if (auto finding = too_much_uncommitted(n)) return finding;
   return first_beyond(n, "",
                       {{"connections without a proof", usage->unproven_peers, tuning.unproven_peers},
                        {"forwarded requests in service", usage->forwards_served, tuning.forwards},
+                       {"open files", world_.machine(n).process()->disk->open_files(), files},
+                       {"fibers", world_.scheduler().fibers_of(n), fibers},
                        {"applied versions of the shard map that it does not use", usage->unused_map_versions}});
+}
+
+// Counts the bytes in the leaders' logs, because a leader's own counter may be wrong. A single proposal may exceed the
+// bound; otherwise a large command could never be executed.
+std::optional<Finding> KvRest::too_much_uncommitted(uint32_t n) const {
+  for (const auto& replica : oracle_.replicas_on(nodes_.id(n))) {
+    if (!nodes_.last_seen(n, replica->group())) continue;
+    const raft::View now = raft::view_of(replica->raft());
+    if (now.role != raft::Role::kLeader) continue;
+    size_t proposals = 0, bytes = 0;
+    for (LogIndex index = now.commit.next(); index <= now.last; index = index.next()) {
+      const raft::Entry& entry = replica->raft().log().at(index);
+      if (entry.term != now.term || entry.kind != raft::EntryKind::kData) continue;
+      ++proposals;
+      bytes += entry.payload_bytes();
+    }
+    const size_t bound = proposals > 1 ? static_cast<size_t>(options_[KvOption::uncommitted]) : bytes;
+    if (auto finding = first_beyond(n, "",
+                                    {{"uncommitted bytes in one group", bytes, bound},
+                                     {"uncommitted bytes by its own count", now.uncommitted_bytes, bytes}}))
+      return finding;
+  }
+  return {};
 }
 
 std::optional<Finding> KvRest::waits_in_vain(uint32_t n) const {

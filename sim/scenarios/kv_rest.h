@@ -1,8 +1,8 @@
 // Checks the resources of the nodes of a kv run, and the state in which a healed cluster comes to rest.
 //
-//   resources    Unproven connections and forwarded requests are within their bounds at all times. At rest all counters
-//                of node::Usage are 0, and a node has only the files, connections and fibers that it and its peers
-//                need.
+//   resources    Unproven connections, forwarded requests, open files, fibers and uncommitted bytes are within their
+//                bounds at all times. At rest all counters of node::Usage are 0, and a node has only the files,
+//                connections and fibers that it and its peers need.
 //   convergence  At rest every replica on a running node has applied its leader's whole log, is not suspect, and has
 //                no checkpoint left to take. The oracle has compared their digests at that index. The shard map names
 //                the leader, and the group is quiescent if all its members run.
@@ -19,8 +19,8 @@ namespace mneme::sim {
 class KvRest {
  public:
   // All references outlive this object.
-  KvRest(World& world, const KvOracle& oracle, const KvNodes& nodes, const KvCluster& cluster)
-      : world_(world), oracle_(oracle), nodes_(nodes), cluster_(cluster) {}
+  KvRest(World& world, const Options& options, const KvOracle& oracle, const KvNodes& nodes, const KvCluster& cluster)
+      : world_(world), options_(options), oracle_(oracle), nodes_(nodes), cluster_(cluster) {}
 
   // The first counter of the machine's node that is beyond its bound.
   std::optional<Finding> beyond_bound(uint32_t machine) const;
@@ -34,10 +34,12 @@ class KvRest {
   Result<void> check_tables() const;
 
  private:
+  std::optional<Finding> too_much_uncommitted(uint32_t machine) const;
   std::optional<Finding> holds_resources(uint32_t machine) const;
   std::optional<Finding> lags(GroupId group) const;
 
   World& world_;
+  const Options& options_;
   const KvOracle& oracle_;
   const KvNodes& nodes_;
   const KvCluster& cluster_;

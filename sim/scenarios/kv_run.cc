@@ -118,7 +118,7 @@ class KvRun {
   KvGrowth growth_;
   KvTargets targets_;
   KvService service_{world_, options_};
-  const KvRest rest_{world_, oracle_, nodes_, cluster_};
+  const KvRest rest_{world_, options_, oracle_, nodes_, cluster_};
   const KvInspector inspector_{oracle_, nodes_};
   WorldTime growth_due_ = 0;  // world time of the next check
   ClientHistory log_;
@@ -292,6 +292,8 @@ void KvRun::look_for_growth() {
     if (auto grown = growth_.check_log(n, disk.contents("wal").bytes)) return found(std::move(*grown));
     if (auto busy = growth_.check_errors(n, disk.errors(), world_.now())) return found(std::move(*busy));
     if (auto beyond = rest_.beyond_bound(n)) return found(std::move(*beyond));
+    if (const auto usage = stopping_ ? std::nullopt : cluster_.usage(n))
+      if (auto grown = growth_.check_peer_queue(n, usage->peer_queue_bytes)) return found(std::move(*grown));
     for (GroupId group : oracle_.groups()) {
       // A power loss may bring removed files back. The replica removes them again before it hears of a leader.
       const raft::View* seen = nodes_.last_seen(n, group);
