@@ -9,12 +9,15 @@ size_t KvPlayer::draw(size_t count) {
   return Fate::scale(world_.choose(Choice::kClient, self, plays_, 100 + ++draws_), count);
 }
 
-Result<uint64_t> KvPlayer::play(const Transcript& transcript, uint32_t machine, Duration timeout) {
+PlayOptions KvPlayer::draw_way() {
   constexpr size_t kPipelines[] = {1, 4, 12, 40};
+  return {.tag = {}, .pipeline = kPipelines[draw(std::size(kPipelines))], .as_inline = draw(4) == 0};
+}
+
+Result<uint64_t> KvPlayer::play(const Transcript& transcript, uint32_t machine, Duration timeout) {
   const uint32_t self = env_.scheduler.current().actor();
-  const PlayOptions options{.tag = fmt::format("t{}.{}.{}", self, world_.machine(self).boots(), plays_),
-                            .pipeline = kPipelines[draw(std::size(kPipelines))],
-                            .as_inline = draw(4) == 0};
+  PlayOptions options = way_ ? *way_ : draw_way();
+  options.tag = fmt::format("t{}.{}.{}", self, world_.machine(self).boots(), plays_);
   ++plays_;
   draws_ = 0;
   auto connection = RespConnection::open(env_, nodes_.address(machine), timeout);
@@ -65,10 +68,13 @@ Result<void> KvPlayer::repeat(const std::function<Result<void>()>& attempt) {
 }
 
 Result<void> KvPlayer::complete(const Transcript& transcript) {
-  return repeat([&]() -> Result<void> {
+  way_ = draw_way();
+  Result<void> result = repeat([&]() -> Result<void> {
     TRY(play(transcript));
     return {};
   });
+  way_.reset();
+  return result;
 }
 
 }  // namespace mneme::sim

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 
 #include "sim/scenarios/kv_cluster.h"
 #include "sim/scenarios/transcript.h"
@@ -28,7 +29,8 @@ class KvPlayer {
   // Calls `attempt` until it succeeds, fails with kCorrupt, or the time is up: `heal_timeout`, and twice `lost_after`
   // for operations that wait for a dead node. Returns its last result.
   Result<void> repeat(const std::function<Result<void>()>& attempt);
-  // Repeats interrupted plays, so the transcript must complete.
+  // Repeats interrupted plays, so the transcript must complete. All attempts send it in the same way; otherwise a node
+  // that never answers a pipeline would pass with the first attempt that has none.
   Result<void> complete(const Transcript& transcript);
   // A number below `count`.
   size_t draw(size_t count);
@@ -36,12 +38,14 @@ class KvPlayer {
 
  private:
   Result<uint64_t> play(const Transcript& transcript, uint32_t machine, Duration timeout);
+  PlayOptions draw_way();
 
   Env& env_;
   World& world_;
   const Options& options_;
   const KvNodes& nodes_;
   const KvCluster& cluster_;
+  std::optional<PlayOptions> way_;  // to send the transcript of complete(); otherwise each play draws its own
   uint64_t plays_ = 0;
   uint64_t draws_ = 0;  // since the last play began
 };
