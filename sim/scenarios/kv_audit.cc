@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "core/client/client.h"
 #include "core/replica/replica.h"
 #include "core/wal/inspect.h"
 #include "sim/network.h"
@@ -201,7 +202,29 @@ bool KvAudit::check_commands() {
     return {};
   };
   return with_player("views", views) && with_player("replies", transcripts) &&
+         holds("service", run_on(run_.machine, [&](Env& env) { return check_library(env); })) &&
          with_player("resources", [&](KvPlayer& player) { return check_expiry(player); });
+}
+
+// During faults any call of the library may fail, so only here can a run demand that calls succeed. The seeds include
+// nodes that are gone.
+Result<void> KvAudit::check_library(Env& env) const {
+  constexpr int kKeys = 8;
+  client::Options options{
+      .seeds = {}, .sessions = true, .timeout = std::chrono::milliseconds(run_.options[WorldOption::heal_timeout])};
+  for (uint32_t n = 1; n <= run_.nodes.size(); ++n) options.seeds.push_back(run_.nodes.address(n));
+  return client::with_client(env, std::move(options), [&](client::Client& client) -> Result<void> {
+    for (int nth = 0; nth < 2 * kKeys; ++nth) {
+      const std::string key = fmt::format("{{library{}}}", nth % kKeys);
+      const client::Answer answer = client.call({"INCR", key});
+      const int expected = 1 + nth / kKeys;
+      if (answer.raw == fmt::format(":{}\r\n", expected)) continue;
+      return fail(ErrorCode::kUnavailable,
+                  fmt::format("in an idle cluster, the client library gets no reply {} to INCR {}: {}", expected, key,
+                              answer.raw.empty() ? answer.why : shown_reply(answer.raw)));
+    }
+    return {};
+  });
 }
 
 // The key expires when its group is quiescent, so only a timer can remove it.

@@ -11,7 +11,8 @@
 //                     then without one. That node then changes its address.
 //   audit_limits      The limits of sizes, connections and memory hold (kv_limit_audit.h).
 //   audit_commands    All nodes describe the cluster correctly (kv_views.h), and all transcripts complete
-//                     (transcript.h). A key that nobody reads is removed after its expiry. Then the logs stop growing.
+//                     (transcript.h). The client library writes with a session. A key that nobody reads is removed
+//                     after its expiry. Then the logs stop growing.
 //
 // Both methods suspend, and run in a fiber of the world.
 #pragma once
@@ -61,6 +62,7 @@ class KvAudit {
   void restart();
   bool check_limits();
   bool check_commands();
+  Result<void> check_library(Env& env) const;
   Result<void> check_expiry(KvPlayer& player) const;
   void check_silence();
   Result<void> run_on(Machine& machine, Machine::Program program);
