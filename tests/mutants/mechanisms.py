@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures what each mechanism of the simulator adds: hunts all mutants with the mechanism switched off.
+"""Measures what each mechanism of the simulator adds: hunts all mutants with the mechanism switched off, or on.
 
 usage: mechanisms.py [SEEDS]     after script/mutants, whose programs it uses; default: 60 seeds
 
@@ -32,38 +32,56 @@ def real_limits():
         yield name + "=" + re.search(r" to (\d+)", complaint)[1]
 
 
-def seeds_until_caught(mutant, settings, seeds):
-    """None: no seed fails."""
+def settings(*assignments):
+    return [f"--set={assignment}" for assignment in assignments]
+
+
+def search(mutant, flags, seeds):
+    """Returns the first seed that fails, or None, and the CPU seconds spent."""
     with tempfile.TemporaryDirectory() as cases:
         done = printed(mutant.id, "sim", mutant.scenario, "--seeds", f"1..{seeds}", "-j1", "--json", "--out", cases,
-                       *(f"--set={setting}" for setting in settings))
-    return min((failure["seed"] for failure in json.loads(done.stdout)["failures"]), default=None)
+                       *flags)
+    result = json.loads(done.stdout)
+    return min((failure["seed"] for failure in result["failures"]), default=None), result["cpu_s"]
+
+
+def comparison(mutants, ways, seeds):
+    """Returns a table with a row for each way to search. Lost and gained mutants are relative to the first way."""
+    rows, usual = [], None
+    for name, flags in ways.items():
+        with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+            found, cpu_s = zip(*pool.map(lambda mutant: search(mutant, flags, seeds), mutants))
+        caught = {mutant.id for mutant, seed in zip(mutants, found) if seed}
+        usual = usual or caught
+        spent = [seed or seeds for seed in found]
+        rows.append((name, len(caught), sum(spent), statistics.median_low(spent), round(sum(cpu_s)),
+                     " ".join(sorted(usual - caught)), " ".join(sorted(caught - usual))))
+        hunt.say(f"{name}: {len(caught)} of {len(mutants)} caught, {sum(spent)} seeds, {sum(cpu_s):.0f} CPU seconds")
+    return report.markdown_table(("search", "caught", "sum of seeds", "median", "CPU s", "lost", "gained"), rows)
 
 
 def main(seeds):
     mutants = hunt.known_mutants()
     if not all((PROGRAMS / mutant.id).exists() for mutant in mutants):
         sys.exit("some mutants are not built: run script/mutants first")
-    switches = {"nothing": [],
-                "audits after the faults": ["audit=reads", "calm=0"],
-                "small limits": list(real_limits()),
-                "spread sizes": ["keys=8", "value_bytes=8"],
-                "gap and start ambushes, related faults": ["gap_ambushes=0", "start_ambushes=0", "related=0"]}
-    rows, usual = [], None
-    for name, settings in switches.items():
-        with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-            found = list(pool.map(lambda mutant: seeds_until_caught(mutant, settings, seeds), mutants))
-        caught = {mutant.id for mutant, seed in zip(mutants, found) if seed}
-        usual = usual or caught
-        spent = [seed or seeds for seed in found]
-        rows.append((name, len(caught), sum(spent), statistics.median_low(spent), " ".join(sorted(usual - caught)),
-                     " ".join(sorted(caught - usual))))
-        hunt.say(f"{name} switched off: {len(caught)} of {len(mutants)} caught, {sum(spent)} seeds")
+    no_audits = settings("audit=reads", "calm=0")
+    all_oracles = comparison(mutants, {
+        "as usual": [],
+        "without audits after the faults": no_audits,
+        "without small limits": settings(*real_limits()),
+        "without spread sizes": settings("keys=8", "value_bytes=8"),
+        "without gap and start ambushes, related faults": settings("gap_ambushes=0", "start_ambushes=0", "related=0"),
+        "without exact excuses": settings("exact_excuses=0"),
+        "with `--branch 2 --guided`": ["--branch", "2", "--guided"]}, seeds)
+    box_seeds = max(1, seeds // 3)  # most mutants are missed, which takes all seeds
+    black_box = comparison(mutants, {"as usual": ["--black-box-only"],
+                                     "without audits after the faults": ["--black-box-only", *no_audits]}, box_seeds)
     text = f"""`tests/mutants/mechanisms.py {seeds}` hunts each of the {len(mutants)} mutants in seeds 1 to {seeds}, with
-        one mechanism switched off. A miss adds {seeds} seeds to the sum. Any change of the options gives other runs,
-        so a rare mutant may be lost or gained by chance."""
-    table = report.markdown_table(("switched off", "caught", "sum of seeds", "median", "lost", "gained"), rows)
-    (hunt.PATCHES / "mechanisms.md").write_text(f"## What each mechanism adds\n\n{report.wrapped(text)}\n\n{table}")
+        one mechanism switched off or on. A miss adds {seeds} seeds to the sum. Any change of the options gives other
+        runs, so a rare mutant may be lost or gained by chance."""
+    (hunt.PATCHES / "mechanisms.md").write_text(
+        f"## What each mechanism adds\n\n{report.wrapped(text)}\n\n{all_oracles}\n"
+        f"The black box alone, in seeds 1 to {box_seeds}:\n\n{black_box}")
 
 
 if __name__ == "__main__":
