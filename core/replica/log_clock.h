@@ -2,7 +2,7 @@
 //
 // Log time advances as fast as true time, whichever replica leads and however few entries the group has. Every replica
 // has an estimate that advances with its monotonic clock, and sends it with every Raft message. The delay of a message
-// makes the estimate in it too low, never too high, so a replica adopts every estimate that is above its own. A new
+// makes the estimate in it too low, never too high, so as a rule a replica adopts an estimate above its own. A new
 // leader has heard from a majority of the voters, so its estimate continues that of the last leader.
 //
 // After a process start, a replica does not know how long it was down. It estimates log time from its wall clock and
@@ -16,8 +16,12 @@
 //
 // Monotonic clocks drift apart while a group is quiescent or a replica is cut off: at 100 ppm, by 8.6 s a day. If the
 // leader then adopted a follower's higher estimate, the keys that it has just written would expire early. So an
-// estimate is *stale* if, for kFreshFor, its replica has neither led nor received a fresh estimate. A fresh estimate
-// may lower a stale one, and never adopts one. A leader that is elected with a stale estimate begins it anew.
+// estimate is *stale* if, for kFreshFor, its replica has neither led nor received a fresh estimate. Among estimates
+// that began in the same term, a fresh one may lower a stale one, and never adopts one. A leader that is elected with a
+// stale estimate keeps its value, and names its own term in it.
+//
+// A replica that was cut off for hours can still make log time jump by its drift, in two cases: it returns while all
+// other estimates are stale too, or it was cut off right after its election, so its estimate names the latest term.
 //
 //   LogClock clock(LogClock::reckon(log_ms, proposed_ms, wall), now);
 //   clock.hear(theirs, now);         // with every message
