@@ -206,8 +206,8 @@ bool KvAudit::check_commands() {
          with_player("resources", [&](KvPlayer& player) { return check_expiry(player); });
 }
 
-// During faults any call of the library may fail, so only here can a run demand that calls succeed. The seeds include
-// nodes that are gone.
+// During faults any call of the library may fail, so only here can a run demand that calls succeed. The client
+// gets the addresses of all nodes, also of those that are gone.
 Result<void> KvAudit::check_library(Env& env) const {
   constexpr int kKeys = 8;
   client::Options options{

@@ -9,7 +9,8 @@
 // is complete, the log before it and all other checkpoints are removed. So a few spans of the log exist at a time, each
 // of `checkpoint` bytes or of what was applied while a checkpoint was written, which takes long on a slow disk. A
 // leader has at most max_inflight messages of max_append bytes on their way to a follower. A queue to a peer takes
-// one more message while it is below peer_queue_bytes, and the replies to requests that the peer has forwarded.
+// one more message while it is below peer_queue_bytes. That message is an append, or a forwarded batch or its reply,
+// for which the bound allows as much as for the spans of the log.
 //
 // Files of a group of which the node has no replica any more are not counted. They must be gone when the run settles
 // (KvProgress::unsettled()). Checks cause no events, so they do not change a run.

@@ -154,7 +154,7 @@ std::string KvModel::manage_sessions(const Command& args, size_t position, World
     if (const uint64_t id = Reader(args[1]).u64(); !use_session(id)) denied_.try_emplace(id, applied);
     return {};
   }
-  if (args[1] == "OPEN") {
+  if (args.size() < 3) {  // OPEN
     const uint64_t id = (last_.value << 20) + position;
     add_session(id);
     return integer(static_cast<int64_t>(id));

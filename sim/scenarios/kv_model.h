@@ -56,7 +56,7 @@ class KvModel {
   };
   // Call before the first apply(). Without a call, a group keeps any number of sessions.
   void limit_sessions(size_t most) { max_sessions_ = most; }
-  // For the meta group: whether a node has asked for this session when the group did not have it, at `time` or before.
+  // For the meta group: whether, by `time`, it has told a node that it does not know this session.
   bool has_denied_session(SessionId id, WorldTime time) const;
 
   // Applies the entry at last() + 1. Returns one answer for each command, valid until the next apply().

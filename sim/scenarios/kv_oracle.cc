@@ -22,7 +22,7 @@ std::string wire(const std::string& canonical) {
   return out;
 }
 
-// The session that the error "-EXPIRED session N is unknown" names; 0 for any other text.
+// The number in an error that begins with "-EXPIRED session ", which says that the session is unknown; otherwise 0.
 SessionId unknown_session_of(std::string_view refusal) {
   constexpr std::string_view kBefore = "-EXPIRED session ";
   uint64_t id = 0;

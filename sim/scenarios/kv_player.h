@@ -45,7 +45,7 @@ class KvPlayer {
   const Options& options_;
   const KvNodes& nodes_;
   const KvCluster& cluster_;
-  std::optional<PlayOptions> way_;  // to send the transcript of complete(); otherwise each play draws its own
+  std::optional<PlayOptions> way_;  // how complete() sends all its attempts; otherwise each play draws its own
   uint64_t plays_ = 0;
   uint64_t draws_ = 0;  // since the last play began
 };

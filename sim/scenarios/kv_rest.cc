@@ -30,7 +30,8 @@ std::optional<Finding> first_beyond(uint32_t machine, std::string_view when, std
 
 std::optional<Finding> KvRest::beyond_bound(uint32_t n) const {
   const auto usage = cluster_.usage(n);
-  if (!usage) return {};
+  // A crash ends the connections at once, and the fibers a moment later.
+  if (!usage || world_.machine(n).unwinding()) return {};
   const Tuning& tuning = cluster_.tuning();
   const size_t groups = oracle_.groups().size();
   // A group may be writing a checkpoint, and each snapshot that is sent or received has a file.
@@ -48,8 +49,8 @@ std::optional<Finding> KvRest::beyond_bound(uint32_t n) const {
                        {"applied versions of the shard map that it does not use", usage->unused_map_versions}});
 }
 
-// Counts the bytes in the leaders' logs, because a leader's own counter may be wrong. A single proposal may exceed the
-// bound; otherwise a large command could never be executed.
+// For each replica of the node that leads, counts the uncommitted bytes in its log. They must be within the bound,
+// unless they are a single proposal, and the replica's own counter must not be above them.
 std::optional<Finding> KvRest::too_much_uncommitted(uint32_t n) const {
   for (const auto& replica : oracle_.replicas_on(nodes_.id(n))) {
     if (!nodes_.last_seen(n, replica->group())) continue;
