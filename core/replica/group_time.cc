@@ -20,14 +20,18 @@ LogClock GroupTime::after_start(Env& env, const kv::StateMachine& machine, const
   return LogClock(LogClock::reckon(log_ms, wall_ms, env.clock.wall()), env.clock.now());
 }
 
+bool GroupTime::is_leading() const {
+  return raft_.status().role == raft::Role::kLeader && raft_.status().term == led_term_;
+}
+
 // A leader's estimate is fresh however long its group was quiescent.
 void GroupTime::refresh_if_leading() {
-  const raft::Status& status = raft_.status();
-  if (status.role == raft::Role::kLeader && status.term == led_term_) clock_.refresh(env_.clock.now());
+  if (is_leading()) clock_.refresh(env_.clock.now());
 }
 
 void GroupTime::hear(LogTime time) {
   refresh_if_leading();
+  if (is_leading()) return clock_.hear_as_leader(led_term_, time, env_.clock.now());
   clock_.hear(time, env_.clock.now());
 }
 

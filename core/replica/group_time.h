@@ -34,6 +34,7 @@ class GroupTime {
 
  private:
   int64_t wall_ms() const;
+  bool is_leading() const;  // and clock_.lead() was called in this term
   void refresh_if_leading();
 
   Env& env_;

@@ -14,20 +14,24 @@
 // would jump, and keys written since the election would expire early. So an estimate names the term in which such a
 // leader last began it, and replaces every estimate that began in an earlier term.
 //
+// A leader's entries already carry its estimate, so that estimate must neither go back nor jump. If a returning replica
+// has one that began later, or is far higher because the leader's came from a late message, the leader keeps its own
+// and names its present term in it. The other replicas then follow.
+//
 // Monotonic clocks drift apart while a group is quiescent or a replica is cut off: at 100 ppm, by 8.6 s a day. If the
 // leader then adopted a follower's higher estimate, the keys that it has just written would expire early. So an
 // estimate is *stale* if, for kFreshFor, its replica has neither led nor received a fresh estimate. Among estimates
 // that began in the same term, a fresh one may lower a stale one, and never adopts one. A leader that is elected with a
 // stale estimate keeps its value, and names its own term in it.
 //
-// A replica that was cut off for hours can still make log time jump by its drift, in two cases: it returns while all
-// other estimates are stale too, or it was cut off right after its election, so its estimate names the latest term.
+// A replica that returns while the group has no leader can still make log time jump: by its drift, or by the delay of a
+// late message from which the others have their estimates.
 //
 //   LogClock clock(LogClock::reckon(log_ms, proposed_ms, wall), now);
-//   clock.hear(theirs, now);         // with every message
-//   clock.lead(term, at_least, now); // once in each term in which this replica leads
-//   clock.refresh(now);              // before each other call while this replica leads
-//   clock.read(now)                  // the time to stamp on proposals and to compare with the expiry of keys
+//   clock.hear(theirs, now);          // with every message; hear_as_leader() while this replica leads
+//   clock.lead(term, at_least, now);  // once in each term in which this replica leads
+//   clock.refresh(now);               // before each other call while this replica leads
+//   clock.read(now)                   // the time to stamp on proposals and to compare with the expiry of keys
 #pragma once
 
 #include <algorithm>
@@ -81,6 +85,15 @@ class LogClock {
     if (const int64_t ms = std::max(time.ms, read(now) - possible_gain_ms(now)); ms != read(now)) set(ms, now);
     refresh(now);
   }
+  // The same for the leader of `term`.
+  void hear_as_leader(Term term, LogTime time, Instant now) {
+    // Once the estimate names this term, all that name it too come from this leader and differ only by drift.
+    const bool jumps = time.begun == begun_ && begun_ < term && !time.stale && time.ms > read(now) + kMostJumpMs;
+    if (time.begun > begun_ || jumps)
+      begun_ = std::max(begun_, term);
+    else
+      hear(time, now);
+  }
   // Called when this replica is elected in `term`: its estimate becomes the group's time, but is at least `log_ms`, the
   // latest log time in its log.
   void lead(Term term, int64_t log_ms, Instant now) {
@@ -99,6 +112,7 @@ class LogClock {
 
  private:
   static constexpr int64_t kMostGainPercent = 10;  // of one monotonic clock over another
+  static constexpr int64_t kMostJumpMs = 500;      // half of the error that README.md allows a time to live
 
   bool is_stale(Instant now) const { return !refreshed_at_ || now - *refreshed_at_ >= kFreshFor; }
   // By how much a fresh estimate may lower this one. A difference beyond what drift can cause since the last

@@ -205,3 +205,45 @@ TEST_CASE("jumps of the wall clock do not change a leader's log time", "[replica
     }
   });
 }
+
+TEST_CASE("a leader keeps its log time if a returning replica's estimate began later than its own", "[replica]") {
+  for (const int64_t difference : {-kHourMs, kHourMs}) {
+    INFO("the other estimate differs by " << difference << " ms");
+    with_one_of_three(0, [&](sim::Machine&, Env& env, Replica& replica, Others& others) {
+      hear_leader(replica, 2, kLogTimeMs + 2 * kHourMs);
+      CHECK(lead(env, replica, others).has_value());
+      const int64_t before = stamp_now(env, replica);
+      replica.step({.type = raft::MessageType::kHeartbeat, .from = ReplicaId(3), .to = ReplicaId(1), .term = Term(2)},
+                   {.ms = before + difference, .begun = Term(2)});
+      CHECK(stamp_now(env, replica) == before);
+    });
+  }
+}
+
+TEST_CASE("a replica whose estimate began later follows a leader that has heard it", "[replica]") {
+  LogClock leader(1000, after(0s)), returning(9000, after(0s));
+  leader.hear({.ms = 5000, .begun = Term(5)}, after(0s));
+  leader.lead(Term(7), 0, after(0s));
+  returning.lead(Term(6), 0, after(0s));
+  leader.hear_as_leader(Term(7), returning.known(after(1s)), after(1s));
+  returning.hear(leader.known(after(1s)), after(1s));
+  CHECK(leader.read(after(2s)) == 7000);
+  CHECK(returning.read(after(2s)) == 7000);
+}
+
+TEST_CASE("a leader whose estimate came from a late message does not jump to a higher one", "[replica]") {
+  LogClock leader(1, after(0s)), returning(1, after(0s));
+  returning.hear({.ms = 5000, .begun = Term(4)}, after(0s));
+  leader.hear({.ms = 5000, .begun = Term(4)}, after(3s));
+  leader.lead(Term(5), 0, after(3s));
+  SECTION("a small difference is adopted") {
+    leader.hear_as_leader(Term(5), {.ms = 6100, .begun = Term(4)}, after(4s));
+    CHECK(leader.read(after(4s)) == 6100);
+  }
+  SECTION("after a large one, the other replica follows the leader") {
+    leader.hear_as_leader(Term(5), returning.known(after(4s)), after(4s));
+    returning.hear(leader.known(after(4s)), after(4s));
+    CHECK(leader.read(after(4s)) == 6000);
+    CHECK(returning.read(after(4s)) == 6000);
+  }
+}
