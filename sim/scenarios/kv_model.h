@@ -69,6 +69,7 @@ class KvModel {
   // Applies an entry that changes the group's configuration, which raises the epoch.
   void configure(LogIndex index);
   LogIndex last() const { return last_; }
+  int64_t log_time_ms() const { return times_.back(); }
   // Moves out the models of the split children that entries have made since the last call, by group.
   std::vector<std::pair<GroupId, KvModel>> take_children();
 

@@ -346,6 +346,10 @@ std::optional<Finding> KvOracle::replay(Judging& judging, GroupId id, std::vecto
       continue;
     }
     auto reader = kv::BatchReader::open(*entry.payload);
+    if (const int64_t back_ms = model.log_time_ms() - reader->header().log_time_ms; back_ms > 0)
+      return Finding{"time to live", fmt::format("log time goes back by {} ms at index {} of group {}, so keys stay "
+                                                 "beyond their expiry",
+                                                 back_ms, index.value, id.value)};
     const kv::Origin origin = reader->header().origin;
     KvModel::Times times{.applied = entry.at, .called = std::vector<WorldTime>(reader->commands())};
     for (size_t position = 0; position < times.called.size(); ++position)

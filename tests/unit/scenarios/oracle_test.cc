@@ -16,6 +16,7 @@ struct Story {
   KvOracle oracle{[](Finding) {}, 1};
   std::vector<OpRecord> records;
   LogIndex last;
+  int64_t log_time_ms = 1;  // of the next entries
 
   // Adds the record of the nth command on the connection.
   void sent(uint64_t nth, ClientOutcome outcome) {
@@ -35,7 +36,7 @@ struct Story {
   }
   void append(const std::vector<std::string>& words, const kv::Origin& origin) {
     last = last.next();
-    kv::BatchBuilder batch(kv::BatchHeader{.epoch = Epoch(1), .log_time_ms = 1, .origin = origin});
+    kv::BatchBuilder batch(kv::BatchHeader{.epoch = Epoch(1), .log_time_ms = log_time_ms, .origin = origin});
     batch.add({}, std::vector<std::string_view>(words.begin(), words.end()));
     const raft::Entry entry{Term(1), last, raft::EntryKind::kData,
                             std::make_shared<const std::string>(std::move(batch).finish())};
@@ -73,6 +74,17 @@ TEST_CASE("what was answered as unknown may be executed after what was sent late
   story.executed(2);
   story.executed(1);
   CHECK(story.property() == "");
+}
+
+TEST_CASE("log time that goes back is found", "[scenarios]") {
+  Story story;
+  story.log_time_ms = 5000;
+  story.executed(1);
+  story.executed(2);
+  CHECK(story.property() == "");
+  story.log_time_ms = 4999;
+  story.executed(3);
+  CHECK(story.property() == "time to live");
 }
 
 TEST_CASE("an expired session is found where the replicas' order has an answer", "[scenarios]") {
