@@ -61,6 +61,7 @@ void ask_for_pre_votes(Core& c) {
 void decide(Core& c) {
   if (has_won(c)) {
     if (c.role == Role::kPreCandidate) return start_election(c);
+    c.blocks_election = false;
     return start_leading(c);
   }
   // A pre-candidate gets no refusals, so it waits for its election timer.
@@ -109,8 +110,12 @@ void stand_soon(Core& c) {
 
 // A voter that is being removed may stand for election until it knows that the removal is committed: the others may
 // need entries that only its log has (thesis 4.2.2).
+//
+// A learner may stand once it has had to refuse a candidate that counts it as a voter (on_pre_vote()). If it wins, it
+// replicates its log and then hands the lead to a voter, as a removed leader does (membership.cc).
 bool may_campaign(const Core& c) {
   if (c.votes || c.votes_outgoing) return true;
+  if (c.blocks_election) return true;
   return c.members.index() > c.commit && c.members.at(c.members.index().prev()).votes(c.id);
 }
 
@@ -153,6 +158,7 @@ bool follow(Core& c, ReplicaId from) {
   c.leader = c.term_leader = from;
   c.leader_heard = c.now;
   c.election_at = c.now + c.election_timeout;
+  c.blocks_election = false;
   return true;
 }
 
@@ -164,7 +170,12 @@ void on_pre_vote(Core& c, const Message& m) {
   }
   if (c.suspect) return c.probes.reached(Probe::suspect_did_not_vote);
   if (leader_is_fresh(c) || is_bound(c)) return c.probes.reached(Probe::pre_vote_refused);
-  if (!is_at_least_as_recent(m.log, c.log.last_position())) return;
+  if (!is_at_least_as_recent(m.log, c.log.last_position())) {
+    // The candidate may have a promotion of this replica that a later leader has overwritten here. Then it needs a vote
+    // that it cannot get, and refuses the voters with shorter logs in turn: only this replica can win.
+    if (m.log.index > c.commit && c.log.term_at(m.log.index) != m.log.term) c.blocks_election = true;
+    return;
+  }
   reply.term = m.term;
   send(c, std::move(reply));
 }

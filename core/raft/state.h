@@ -117,6 +117,8 @@ struct Core : Status {
   uint64_t attempt = 0;         // elections tried in this term
   std::vector<Ballot> ballots;  // one per voter
   bool transferred = false;     // the old leader requested this election with kTimeoutNow
+  // Since it last knew a leader, this replica has refused a candidate whose log is older and has other entries.
+  bool blocks_election = false;
 
   // Leaders only.
   std::vector<Progress> peers;  // all other members, ascending by id

@@ -119,6 +119,7 @@ class Specification final : public replica::RaftObserver {
     // A pre-vote is about a future term and changes no state (thesis 9.6).
     if (m.type == kPreVote) {
       if (m.term > term_ && !suspect_ && is_up_to_date(m.log)) state_of(m.term).pre_candidates.insert(m.from);
+      if (!is_up_to_date(m.log) && m.log.index > commit_ && !log_.has(m.log)) blocks_election_ = true;
       return;
     }
     if (m.type == kPreVoteReply && !m.reject) return state_of(m.term).pre_votes.add(m.from, 1);
@@ -188,11 +189,12 @@ class Specification final : public replica::RaftObserver {
     due_replies_.push_back({kVoteReply, m.from});
   }
 
-  // A voter stays eligible until it knows that its removal is committed (thesis 4.2.2).
+  // A voter stays eligible until it knows that its removal is committed (thesis 4.2.2). Any other replica becomes
+  // eligible when a candidate with an older, diverged log asks for its vote: perhaps no voter can win then.
   void require_eligible() {
     const LogIndex changed = configurations_.rbegin()->first;
     const bool votes = configuration().votes(id_) || (changed > commit_ && configuration_at(changed.prev()).votes(id_));
-    require(votes && !suspect_, "only a voter that is not suspect campaigns");
+    require((votes || blocks_election_) && !suspect_, "only a voter that is not suspect campaigns");
   }
 
   void campaign() {
@@ -210,6 +212,7 @@ class Specification final : public replica::RaftObserver {
     require(role_ == Role::kCandidate && current_->votes.quorum(configuration(), 1), "a leader has a quorum of votes");
     role_ = Role::kLeader;
     current_->leader = id_;
+    blocks_election_ = false;
   }
 
   // --- The follower (Raft 5.3, 7)
@@ -221,6 +224,7 @@ class Specification final : public replica::RaftObserver {
     current_->round_heard = std::max(current_->round_heard, m.round);
     role_ = Role::kFollower;
     promised_until_ = now_ + config_.election_timeout;
+    blocks_election_ = false;
     return true;
   }
 
@@ -491,6 +495,7 @@ class Specification final : public replica::RaftObserver {
   std::map<Term, TermState> terms_;
   TermState* current_ = nullptr;        // of term_
   std::map<uint64_t, Question> reads_;  // this replica's own unanswered reads, by context
+  bool blocks_election_ = false;        // see require_eligible()
   Instant promised_until_;              // a leader's lease may depend on this replica until then
   std::vector<DueReply> due_replies_;
   bool suspect_ = false;
