@@ -41,7 +41,7 @@ class Peers {
         joining(env, config, identity, map, handshakes, std::move(admit)),
         map_gossip(env, config, identity, map, connections, liveness, replicas, std::move(memory_flags)),
         forwarding(env, config, connections, liveness, replicas),
-        snapshots(env, config, connections, replicas),
+        snapshots(env, config, connections, liveness, replicas),
         raft(connections, snapshots, replicas),
         env_(env),
         identity_(identity),

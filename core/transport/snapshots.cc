@@ -76,6 +76,10 @@ void Snapshots::send(GroupId group, const raft::Message& message, uint64_t check
       fiber::Semaphore& places;
       ~Release() { places.release(); }
     } release{places_};
+    // An attempt to reach a dead node keeps its place until a timeout. Those of many groups, one after the other, would
+    // hold up the snapshots for live nodes, and a group may need one of these to have a majority again.
+    if (sending_.size() > env_.tuning.snapshot_transfers && !liveness_.seems_alive(to))
+      return report_failure(group, message.to);
     env_.trace.reached(Probe::snapshot_sent);
     bool damaged = false;
     auto sent = transfer(group, message, checkpoint_id, damaged);
@@ -86,9 +90,14 @@ void Snapshots::send(GroupId group, const raft::Message& message, uint64_t check
       replica->checkpointer().renew(checkpoint_id);
     // A pause, so that a peer that refuses is not asked again at once.
     env_.clock.sleep_for(env_.scheduler, 100ms);
-    if (replica::Replica* replica = replicas_.find(group))
-      replica->notify_raft([&](raft::Raft& raft, Instant) { raft.snapshot_failed(message.to); });
+    report_failure(group, message.to);
   });
+}
+
+// Raft sends the snapshot again only after the follower has answered a heartbeat.
+void Snapshots::report_failure(GroupId group, ReplicaId to) {
+  if (replica::Replica* replica = replicas_.find(group))
+    replica->notify_raft([&](raft::Raft& raft, Instant) { raft.snapshot_failed(to); });
 }
 
 // Sets `damaged` if the checkpoint file cannot be read here or loaded by the receiver.

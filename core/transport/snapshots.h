@@ -25,10 +25,12 @@ namespace mneme::node {
 class Snapshots {
  public:
   // All references outlive the Snapshots.
-  Snapshots(Env& env, const Config& config, Connections& connections, const replica::ReplicaTable& replicas)
+  Snapshots(Env& env, const Config& config, Connections& connections, const Liveness& liveness,
+            const replica::ReplicaTable& replicas)
       : env_(env),
         config_(config),
         connections_(connections),
+        liveness_(liveness),
         replicas_(replicas),
         places_(env.scheduler, env.tuning.snapshot_transfers) {}
 
@@ -42,10 +44,12 @@ class Snapshots {
 
  private:
   Result<void> transfer(GroupId group, const raft::Message& message, uint64_t checkpoint_id, bool& damaged);
+  void report_failure(GroupId group, ReplicaId to);
 
   Env& env_;
   const Config& config_;
   Connections& connections_;
+  const Liveness& liveness_;
   const replica::ReplicaTable& replicas_;
   fiber::Scope* scope_ = nullptr;
   fiber::Semaphore places_;                       // for snapshots that are being sent
