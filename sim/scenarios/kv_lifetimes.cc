@@ -12,6 +12,7 @@ namespace {
 
 constexpr int64_t kPpm = 1'000'000;
 constexpr WorldTime kSlack = 1000 * kMillisecond;
+constexpr int64_t kSessionSlackMs = 600'000;  // a sixth of the time for which an unused session lasts
 constexpr WorldTime kOpen = INT64_MAX;
 
 // By how much a time of `ttl_ms` differs from true time if a clock with this rate error measures it.
@@ -50,6 +51,17 @@ WorldTime KvLifetimes::slack(GroupId group, const Lifetime& life, WorldTime at) 
   // The wall clocks of two nodes measure the outage: one at its beginning, the other at its end.
   if (interrupted(group, life.begins, at)) slack += 2 * errors_.wall_ms * kMillisecond;
   return slack;
+}
+
+std::optional<std::string> KvLifetimes::ran_ahead(GroupId group, int64_t passed_ms, WorldTime at) const {
+  const int64_t true_ms = at / kMillisecond;
+  int64_t slack_ms = kSessionSlackMs + true_ms * errors_.fastest_ppm / kPpm;
+  // Two wall clocks measure each outage. The first outage lasts until the cluster is founded, and is not measured.
+  if (const auto outages = outages_.find(group); outages != outages_.end())
+    slack_ms += 2 * errors_.wall_ms * std::max<int64_t>(std::ssize(outages->second) - 1, 0);
+  if (passed_ms <= true_ms + slack_ms) return std::nullopt;
+  return fmt::format("the log time of group {} has advanced by {} in {}, so sessions end early", group.value,
+                     format_seconds(passed_ms * kMillisecond), format_seconds(at));
 }
 
 std::optional<std::string> KvLifetimes::gone(GroupId group, std::string_view key, const Lifetime& life,

@@ -31,12 +31,16 @@ struct Lifetime {
 
 class KvLifetimes {
  public:
-  // The largest clock errors of any node during the run. Call before gone() and found().
+  // The largest clock errors of any node during the run. Call before gone(), found() and ran_ahead().
   void set_clock_errors(const ClockErrors& errors) { errors_ = errors; }
   // Reports whether a majority of the group's voters runs and knows the group's time. Call when that may have changed.
   void majority_runs(GroupId group, bool runs, WorldTime now);
   // The child of a split has its keys, and so its outages, from the parent.
   void split_off(GroupId child, GroupId parent);
+
+  // Returns a sentence if the group's log time has gained so much on true time that sessions end while they are in use.
+  // `passed_ms`: the log time from the group's first entry to one that a replica had applied at `at`.
+  std::optional<std::string> ran_ahead(GroupId group, int64_t passed_ms, WorldTime at) const;
 
   // Returns a sentence if the key disappeared too early. `at`: when a replica had applied the entry by which it
   // expired.

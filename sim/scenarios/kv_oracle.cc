@@ -332,6 +332,7 @@ std::optional<Finding> KvOracle::replay(Judging& judging, GroupId id, std::vecto
   const std::vector<Applied>& log = groups_[id].log;
   KvModel& model = judging.models[id];
   model.limit_sessions(max_sessions);
+  int64_t first_ms = 0;  // the log time of the first entry that has one
   for (LogIndex index = model.last().next(); index.value <= log.size(); index = index.next()) {
     const Applied& entry = log[index.value - 1];
     if (!entry.known)
@@ -350,6 +351,12 @@ std::optional<Finding> KvOracle::replay(Judging& judging, GroupId id, std::vecto
       return Finding{"time to live", fmt::format("log time goes back by {} ms at index {} of group {}, so keys stay "
                                                  "beyond their expiry",
                                                  back_ms, index.value, id.value)};
+    // The meta group has no keys whose expiry would show a wrong log time.
+    if (id == shard::kMetaGroup) {
+      if (first_ms == 0) first_ms = reader->header().log_time_ms;
+      if (auto wrong = lifetimes_.ran_ahead(id, reader->header().log_time_ms - first_ms, entry.at))
+        return Finding{"time to live", *wrong};
+    }
     const kv::Origin origin = reader->header().origin;
     KvModel::Times times{.applied = entry.at, .called = std::vector<WorldTime>(reader->commands())};
     for (size_t position = 0; position < times.called.size(); ++position)

@@ -7,7 +7,8 @@
 //   at each index         all replicas have the same digest
 //   at the end of a run   judge() replays the agreed log into KvModel, a split child's after its parent's. Every
 //                         acknowledged write is in a log, every reply is the model's, and the order respects the times
-//                         of calls and returns. Log time never goes back from one entry to the next.
+//                         of calls and returns. Log time never goes back from one entry to the next, and that of the
+//                         meta group does not run ahead of true time.
 // This is independent of the linearizability checker, which knows only the clients' history. kv_shape.h judges slots,
 // epochs and configurations; kv_leases.h judges leases.
 //

@@ -17,6 +17,7 @@ struct Story {
   std::vector<OpRecord> records;
   LogIndex last;
   int64_t log_time_ms = 1;  // of the next entries
+  GroupId group{2};
 
   // Adds the record of the nth command on the connection.
   void sent(uint64_t nth, ClientOutcome outcome) {
@@ -40,7 +41,7 @@ struct Story {
     batch.add({}, std::vector<std::string_view>(words.begin(), words.end()));
     const raft::Entry entry{Term(1), last, raft::EntryKind::kData,
                             std::make_shared<const std::string>(std::move(batch).finish())};
-    oracle.applied(NodeId(1), GroupId(2), entry, last.value);
+    oracle.applied(NodeId(1), group, entry, last.value);
   }
   std::string property() {
     auto found = oracle.judge(records);
@@ -85,6 +86,27 @@ TEST_CASE("log time that goes back is found", "[scenarios]") {
   story.log_time_ms = 4999;
   story.executed(3);
   CHECK(story.property() == "time to live");
+}
+
+TEST_CASE("log time of the meta group that jumps ahead is found, unless wall clocks explain it", "[scenarios]") {
+  constexpr int64_t kHourMs = 3'600'000;
+  Story story;
+  story.group = shard::kMetaGroup;
+  story.append({"SESSION", "OPEN"}, {});
+  story.log_time_ms += 1000;
+  story.append({"SESSION", "OPEN"}, {});
+  CHECK(story.property() == "");
+  story.log_time_ms += kHourMs;
+  story.append({"SESSION", "OPEN"}, {});
+  CHECK(story.property() == "time to live");
+
+  KvLifetimes& lifetimes = story.oracle.lifetimes();
+  lifetimes.set_clock_errors({.wall_ms = kHourMs});
+  lifetimes.majority_runs(story.group, false, 0);
+  lifetimes.majority_runs(story.group, true, 1);
+  CHECK(story.property() == "time to live");  // while a majority runs, no replica uses its wall clock
+  lifetimes.majority_runs(story.group, false, 2);
+  CHECK(story.property() == "");
 }
 
 TEST_CASE("an expired session is found where the replicas' order has an answer", "[scenarios]") {
