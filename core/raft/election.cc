@@ -111,7 +111,7 @@ void stand_soon(Core& c) {
 // A voter that is being removed may stand for election until it knows that the removal is committed: the others may
 // need entries that only its log has (thesis 4.2.2).
 //
-// A learner may stand once it has had to refuse a candidate that counts it as a voter (on_pre_vote()). If it wins, it
+// Any replica, such as a learner, may stand once it has refused a diverged candidate (on_pre_vote()). If it wins, it
 // replicates its log and then hands the lead to a voter, as a removed leader does (membership.cc).
 bool may_campaign(const Core& c) {
   if (c.votes || c.votes_outgoing) return true;
@@ -172,7 +172,7 @@ void on_pre_vote(Core& c, const Message& m) {
   if (leader_is_fresh(c) || is_bound(c)) return c.probes.reached(Probe::pre_vote_refused);
   if (!is_at_least_as_recent(m.log, c.log.last_position())) {
     // The candidate may have a promotion of this replica that a later leader has overwritten here. Then it needs a vote
-    // that it cannot get, and refuses the voters with shorter logs in turn: only this replica can win.
+    // that it cannot get, and refuses the voters with shorter logs in turn: perhaps only this replica can win.
     if (m.log.index > c.commit && c.log.term_at(m.log.index) != m.log.term) c.blocks_election = true;
     return;
   }

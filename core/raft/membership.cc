@@ -6,7 +6,7 @@
 //
 // When a joint configuration is committed, the present leader appends the final one. A leader that is not a voter in
 // the final configuration continues, without counting itself towards majorities, until that is committed. Then it asks
-// the most up-to-date voter to take over, and steps down.
+// the most up-to-date voter to take over, and steps down. A learner that was elected (election.cc) does the same.
 #include <utility>
 
 #include "core/raft/state.h"

@@ -78,8 +78,8 @@ void Snapshots::send(GroupId group, const raft::Message& message, uint64_t check
     } release{places_};
     // An attempt to reach a dead node keeps its place until a timeout. Those of many groups, one after the other, would
     // hold up the snapshots for live nodes, and a group may need one of these to have a majority again.
-    if (sending_.size() > env_.tuning.snapshot_transfers && !liveness_.seems_alive(to))
-      return report_failure(group, message.to);
+    const bool others_wait = sending_.size() > env_.tuning.snapshot_transfers;
+    if (others_wait && !liveness_.seems_alive(to)) return report_failure(group, message.to);
     env_.trace.reached(Probe::snapshot_sent);
     bool damaged = false;
     auto sent = transfer(group, message, checkpoint_id, damaged);

@@ -60,8 +60,8 @@ std::optional<std::string> KvLifetimes::ran_ahead(GroupId group, int64_t passed_
   if (const auto outages = outages_.find(group); outages != outages_.end())
     slack_ms += 2 * errors_.wall_ms * std::max<int64_t>(std::ssize(outages->second) - 1, 0);
   if (passed_ms <= true_ms + slack_ms) return std::nullopt;
-  return fmt::format("the log time of group {} has advanced by {} in {}, so sessions end early", group.value,
-                     format_seconds(passed_ms * kMillisecond), format_seconds(at));
+  return fmt::format("the log time of group {} has advanced by {} s in {}, so sessions end early", group.value,
+                     passed_ms / 1000, format_seconds(at));
 }
 
 std::optional<std::string> KvLifetimes::gone(GroupId group, std::string_view key, const Lifetime& life,

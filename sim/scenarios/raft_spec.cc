@@ -118,8 +118,11 @@ class Specification final : public replica::RaftObserver {
   void receive(const Message& m) {
     // A pre-vote is about a future term and changes no state (thesis 9.6).
     if (m.type == kPreVote) {
-      if (m.term > term_ && !suspect_ && is_up_to_date(m.log)) state_of(m.term).pre_candidates.insert(m.from);
-      if (!is_up_to_date(m.log) && m.log.index > commit_ && !log_.has(m.log)) blocks_election_ = true;
+      if (m.term <= term_ || suspect_) return;
+      if (is_up_to_date(m.log))
+        state_of(m.term).pre_candidates.insert(m.from);
+      else if (m.log.index > commit_ && !log_.has(m.log))
+        blocks_election_ = true;
       return;
     }
     if (m.type == kPreVoteReply && !m.reject) return state_of(m.term).pre_votes.add(m.from, 1);
@@ -194,7 +197,8 @@ class Specification final : public replica::RaftObserver {
   void require_eligible() {
     const LogIndex changed = configurations_.rbegin()->first;
     const bool votes = configuration().votes(id_) || (changed > commit_ && configuration_at(changed.prev()).votes(id_));
-    require((votes || blocks_election_) && !suspect_, "only a voter that is not suspect campaigns");
+    require(!suspect_, "a suspect replica does not campaign");
+    require(votes || blocks_election_, "only a voter campaigns, or a replica that blocks an election");
   }
 
   void campaign() {
