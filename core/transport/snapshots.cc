@@ -76,8 +76,8 @@ void Snapshots::send(GroupId group, const raft::Message& message, uint64_t check
       fiber::Semaphore& places;
       ~Release() { places.release(); }
     } release{places_};
-    // An attempt to reach a dead node keeps its place until a timeout. Those of many groups, one after the other, would
-    // hold up the snapshots for live nodes, and a group may need one of these to have a majority again.
+    // A transfer to a dead node keeps its place until it times out. Many such transfers in a row would delay snapshots
+    // for live nodes, and a group may have no majority until its snapshot arrives.
     const bool others_wait = sending_.size() > env_.tuning.snapshot_transfers;
     if (others_wait && !liveness_.seems_alive(to)) return report_failure(group, message.to);
     env_.trace.reached(Probe::snapshot_sent);
