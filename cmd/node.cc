@@ -67,6 +67,7 @@ struct NodeFlags {
   std::string password;
   std::string password_file;
   bool no_auth = false;
+  std::string keyspace = "all";
   uint64_t segment_mib = limits::kSegmentBytes / limits::kMiB;
   uint64_t checkpoint_mib = 64;
   int64_t slow_turns_ms = 0;  // 0: do not measure
@@ -254,6 +255,7 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   config.process_memory = [](size_t, size_t bound) { return process_memory(bound); };
   config.max_descriptors = raise_descriptor_limit();
   config.max_clients = flags.max_clients;
+  config.led_keyspace = flags.keyspace == "led";
   config.password = TRY(take_password(flags));
   config.segment_bytes = flags.segment_mib * limits::kMiB;
   config.checkpoint_log_bytes = flags.checkpoint_mib * limits::kMiB;
@@ -501,6 +503,11 @@ void add_client_options(CLI::App& app, NodeFlags& flags) {
                  "other users can see the command line");
   app.add_option("--password-file", flags.password_file, "file with that password in its first line");
   app.add_flag("--no-auth", flags.no_auth, "allow clients on other machines without a password");
+  app.add_option("--keyspace", flags.keyspace,
+                 "shards that DBSIZE, KEYS and SCAN cover: all, or those that this node\n"
+                 "leads (led), for cluster clients that add up the replies of all nodes")
+      ->check(one_of({"all", "led"}))
+      ->capture_default_str();
 }
 
 void add_log_options(CLI::App& app, NodeFlags& flags) {

@@ -96,6 +96,10 @@ struct Config {
   size_t max_buffered_bytes = limits::kMaxBufferedBytes;  // for unfinished requests on all connections
   std::string password;                                   // of clients; empty: none is needed
 
+  // DBSIZE, KEYS and SCAN answer for the shards that this node leads, as a master of Redis Cluster does, because
+  // cluster clients add up the replies of all nodes. False: they answer for all shards.
+  bool led_keyspace = false;
+
   size_t* connections = nullptr;            // if not null, the node keeps the number of its client connections here
   std::function<Usage()>* usage = nullptr;  // if not null, set while the node runs
   replica::Observer* observer = nullptr;    // for simulations and tests; may be null
