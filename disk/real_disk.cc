@@ -223,17 +223,27 @@ class RealDisk final : public env::Disk {
   const std::unique_ptr<Engine> engine_;
 };
 
-Result<Descriptor> open_root(const Options& options) {
-  std::string parent = options.root;
-  while (parent.size() > 1 && parent.ends_with('/')) parent.pop_back();
-  if (options.make_root && ::mkdir(options.root.c_str(), 0755) == 0) {
-    size_t slash = parent.rfind('/');
-    parent = slash == std::string::npos ? "." : slash == 0 ? "/" : parent.substr(0, slash);
-    Descriptor above(::open(parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (above.get() < 0 || ::fsync(above.get()) != 0) return system_error("sync directory", parent, errno);
-  } else if (options.make_root && errno != EEXIST) {
-    return system_error("make directory", options.root, errno);
+// Creates the directory and its missing parents, durably.
+Result<void> make_directories(const std::string& path) {
+  std::string parent = path.starts_with('/') ? "/" : ".";
+  for (size_t end = 0; end != std::string::npos;) {
+    end = path.find('/', end + 1);
+    const std::string directory = path.substr(0, end);
+    if (::mkdir(directory.c_str(), 0755) == 0) {
+      Descriptor above(::open(parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+      if (above.get() < 0 || ::fsync(above.get()) != 0) return system_error("sync directory", parent, errno);
+    } else if (errno == ENOTDIR) {
+      return fail(ErrorCode::kInvalid, fmt::format("{} is not a directory", parent));
+    } else if (errno != EEXIST) {
+      return system_error("make directory", directory, errno);
+    }
+    parent = directory;
   }
+  return {};
+}
+
+Result<Descriptor> open_root(const Options& options) {
+  if (options.make_root) TRY(make_directories(options.root));
   Descriptor root(::open(options.root.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (root.get() < 0 && errno == ENOTDIR)
     return fail(ErrorCode::kInvalid, fmt::format("{} is not a directory", options.root));

@@ -61,6 +61,8 @@ class UringEngine final : public Engine, private env::Completions::Source {
     return run([&](io_uring_sqe* entry) {
       ::io_uring_prep_write(entry, descriptor, data.data(), bounded(data.size()), offset);
       entry->rw_flags = RWF_DSYNC;
+      // Otherwise XFS executes the write, and waits for its sync, inside the submitting system call.
+      ::io_uring_sqe_set_flags(entry, IOSQE_ASYNC);
     });
   }
   int64_t sync(int descriptor) override {

@@ -41,6 +41,7 @@ mneme_unit_test(sim LIBRARIES mneme_sim)
 mneme_unit_test(run LIBRARIES mneme_run)
 mneme_unit_test(scenarios LIBRARIES mneme_scenarios)
 mneme_unit_test(contract LIBRARIES mneme_net mneme_disk mneme_sim)
+target_link_options(unit_contract PRIVATE -Wl,--wrap=io_uring_submit)
 
 add_subdirectory(fuzz)
 

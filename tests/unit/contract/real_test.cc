@@ -231,7 +231,8 @@ TEST_CASE("a system error becomes an error code and a message that names operati
   expect(EACCES, ErrorCode::kRefused);
 }
 
-TEST_CASE("open_disk() creates a missing root on request, and refuses a root that is not a directory", "[real]") {
+TEST_CASE("open_disk() creates a missing root and its parents on request, and refuses a root that is not a directory",
+          "[real]") {
   World world;
   const std::string root = world.root() + "/data";
   auto open = [&](const std::string& path, bool make) {
@@ -239,7 +240,8 @@ TEST_CASE("open_disk() creates a missing root on request, and refuses a root tha
                            {.root = path, .make_root = make, .way = disk::Way::kBlocking});
   };
   CHECK(is(open(root, false), ErrorCode::kNotFound));
-  CHECK(is(open(root + "/deeper", true), ErrorCode::kNotFound));
+  CHECK(open(root + "/a//b/c/", true).has_value());
+  CHECK(is(open("/proc/self/exe/below", true), ErrorCode::kInvalid));
   CHECK(open(root, true).has_value());
   CHECK(open(root + "/", true).has_value());
   CHECK(open(root, false).has_value());
