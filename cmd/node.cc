@@ -208,7 +208,7 @@ Result<std::string> take_password(const NodeFlags& flags) {
 
 // Refuses to listen beyond loopback without a password, unless --no-auth allows it.
 Result<void> check_access(const NodeFlags& flags, const node::Config& config) {
-  if (!config.password.empty() || flags.no_auth || net::is_loopback(config.listen)) return {};
+  if (!config.password.empty() || flags.no_auth || net::is_loopback(config.listen).value_or(true)) return {};
   return impossible(
       fmt::format("without a password, anyone who can connect to {} could read and change all data; set one with "
                   "--password-file, listen on 127.0.0.1, or allow this with --no-auth",

@@ -98,10 +98,11 @@ env::Address to_address(const SocketAddress& address) {
   return {text, 0};
 }
 
-bool is_loopback(const env::Address& address) {
+std::optional<bool> is_loopback(const env::Address& address) {
   if (address.host == "localhost") return true;
   const auto found = look_up(address.host, 0);
-  return !found || std::ranges::all_of(*found, [](const SocketAddress& one) {
+  if (!found) return std::nullopt;
+  return std::ranges::all_of(*found, [](const SocketAddress& one) {
     const std::string host = to_address(one).host;
     return host.starts_with("127.") || host == "::1";
   });

@@ -4,6 +4,7 @@
 #include <sys/socket.h>
 
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "core/env/network.h"
@@ -24,9 +25,10 @@ struct SocketAddress {
 // The address as text. An IPv4 address in IPv6 form (::ffff:1.2.3.4) is written as IPv4.
 env::Address to_address(const SocketAddress& address);
 
-// True if only processes on this machine can connect to a listener on `address`. Also true for an unknown name, because
-// listening on it fails. Blocks the thread while the name is looked up.
-bool is_loopback(const env::Address& address);
+// True if only processes on this machine can connect to a listener on `address`. Nothing: the name does not
+// resolve now. Blocks the thread while the name is looked up. A later lookup may differ, so only the address that a
+// listener has bound is certain.
+std::optional<bool> is_loopback(const env::Address& address);
 
 // Resolves host names without blocking the reactor.
 //

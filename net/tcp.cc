@@ -1,12 +1,16 @@
 #include "net/tcp.h"
 
 #include <fmt/format.h>
+#include <linux/tcp.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 
+#include <algorithm>
 #include <cerrno>
+#include <optional>
 #include <system_error>
 
+#include "core/fiber/scope.h"
+#include "net/silence_limit.h"
 #include "net/socket.h"
 
 namespace mneme::net {
@@ -15,6 +19,11 @@ namespace {
 
 constexpr int kBacklog = 4096;
 constexpr size_t kDiscardedAtClose = 1 << 20;  // bytes; see TcpStream::close()
+// Between the attempts to connect to the addresses of one name (RFC 8305, section 5). With many addresses the delay is
+// shorter, so that a caller with a deadline of a second tries all of them.
+constexpr Duration kAttemptDelay = 250ms;
+constexpr Duration kLeastAttemptDelay = 10ms;
+constexpr Duration kAllAttemptsBegun = 500ms;
 
 std::string text_of(int error) { return std::generic_category().message(error); }
 
@@ -80,6 +89,7 @@ class TcpStream final : public env::Stream {
       const ssize_t sent = ::send(socket_.descriptor(), data.data() + accepted, data.size() - accepted, MSG_NOSIGNAL);
       if (sent >= 0) {
         accepted += static_cast<size_t>(sent);
+        if (silence_limit_) silence_limit_->sent();
       } else if (errno == EAGAIN) {
         socket_.full();
         break;
@@ -95,7 +105,12 @@ class TcpStream final : public env::Stream {
     // Discard unread bytes. Otherwise the kernel sends a reset, and the other side may lose the last reply, which can
     // be the error message that explains why the connection is closed.
     ::recv(socket_.descriptor(), nullptr, kDiscardedAtClose, MSG_TRUNC | MSG_DONTWAIT);
+    silence_limit_.reset();
     socket_.close();
+  }
+
+  void limit_silence(Duration limit) override {
+    if (socket_.is_open()) silence_limit_.emplace(loop_, socket_.descriptor(), limit);
   }
 
   const env::Address& peer() const override { return peer_; }
@@ -117,6 +132,7 @@ class TcpStream final : public env::Stream {
   const env::Address peer_;
   const uint64_t id_;
   bool broken_ = false;
+  std::optional<SilenceLimit> silence_limit_;
 };
 
 }  // namespace
@@ -195,13 +211,19 @@ class TcpListener final : public env::Listener {
 Result<std::unique_ptr<env::Listener>> TcpNetwork::listen(const env::Address& address) {
   auto targets = resolver_.resolve(address);
   if (!targets)
-    return fail(ErrorCode::kInvalid,
+    return fail(targets.error().code,
                 fmt::format("cannot listen on {}: {}", env::to_string(address), targets.error().message));
-  const SocketAddress& wanted = targets->front();
+  auto listener = listen_on(targets->front(), address);
+  for (size_t i = 1; i < targets->size() && !listener && listener.error().code == ErrorCode::kInvalid; ++i)
+    listener = listen_on((*targets)[i], address);
+  return listener;
+}
+
+Result<std::unique_ptr<env::Listener>> TcpNetwork::listen_on(const SocketAddress& wanted, const env::Address& named) {
   int descriptor = ::socket(wanted.storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (descriptor < 0) {
     ErrorCode code = errno == EAFNOSUPPORT ? ErrorCode::kInvalid : ErrorCode::kUnavailable;
-    return fail(code, fmt::format("cannot listen on {}: socket: {}", env::to_string(address), text_of(errno)));
+    return fail(code, fmt::format("cannot listen on {}: socket: {}", env::to_string(named), text_of(errno)));
   }
   auto listener = std::make_unique<TcpListener>(*this, descriptor);
   TRY(listener->start(wanted));
@@ -210,15 +232,35 @@ Result<std::unique_ptr<env::Listener>> TcpNetwork::listen(const env::Address& ad
 
 Result<std::unique_ptr<env::Stream>> TcpNetwork::connect(const env::Address& address) {
   loop_.scheduler().throw_if_cancelled();
-  auto targets = TRY(resolver_.resolve(address));
-  Result<std::unique_ptr<env::Stream>> stream = fail(ErrorCode::kUnavailable, "");
-  for (const SocketAddress& target : targets) {
-    auto attempt = connect_to(target, address);
-    if (attempt) return attempt;
-    // Return the most informative of several errors: kRefused shows that the machine is up.
-    if (stream.error().code != ErrorCode::kRefused) stream = std::move(attempt);
-  }
-  return stream;
+  const auto targets = TRY(resolver_.resolve(address));
+  return targets.size() == 1 ? connect_to(targets.front(), address) : connect_to_any(targets, address);
+}
+
+// Begins the next attempt when all earlier ones have failed, or after a delay. The first connection wins.
+Result<std::unique_ptr<env::Stream>> TcpNetwork::connect_to_any(const std::vector<SocketAddress>& targets,
+                                                                const env::Address& named) {
+  const Duration delay = std::clamp(kAllAttemptsBegun / (std::ssize(targets) - 1), kLeastAttemptDelay, kAttemptDelay);
+  Result<std::unique_ptr<env::Stream>> best = fail(ErrorCode::kUnavailable, "");
+  size_t pending = 0;
+  fiber::Condition ended(loop_.scheduler());
+  auto is_decided = [&] { return best || pending == 0; };
+  TRY(fiber::with_scope(loop_.scheduler(), [&](fiber::Scope& scope) {
+    for (const SocketAddress& target : targets) {
+      ++pending;
+      scope.spawn_daemon("connect", [&] {
+        auto attempt = connect_to(target, named);
+        // Of several errors, kRefused is the most informative: it shows that the machine is up.
+        if (!best && (attempt || best.error().code != ErrorCode::kRefused)) best = std::move(attempt);
+        --pending;
+        ended.notify_one();
+      });
+      ended.wait_until(loop_.timers(), loop_.now() + delay, is_decided);
+      if (best) return;
+    }
+    ended.wait_until(is_decided);
+  }));
+  loop_.scheduler().throw_if_cancelled();
+  return best;
 }
 
 Result<std::unique_ptr<env::Stream>> TcpNetwork::connect_to(const SocketAddress& target, const env::Address& named) {

@@ -1,7 +1,8 @@
 // The network of a real node: env::Network over TCP, with IPv4 and IPv6.
 //
-// A listener on "::" accepts IPv4 connections too. Small writes are sent immediately (TCP_NODELAY). A peer that has
-// silently disappeared is noticed within two minutes, by keep-alive probes.
+// A listener on "::" accepts IPv4 connections too. Small writes are sent immediately (TCP_NODELAY). If a name has
+// several addresses, connect() does not wait for a silent one before it tries the next (RFC 8305), and listen() takes
+// the first one that this machine has.
 #pragma once
 
 #include <cstdint>
@@ -23,6 +24,9 @@ class TcpNetwork final : public env::Network {
 
  private:
   friend class TcpListener;
+  Result<std::unique_ptr<env::Listener>> listen_on(const SocketAddress& wanted, const env::Address& named);
+  Result<std::unique_ptr<env::Stream>> connect_to_any(const std::vector<SocketAddress>& targets,
+                                                      const env::Address& named);
   Result<std::unique_ptr<env::Stream>> connect_to(const SocketAddress& target, const env::Address& named);
 
   EventLoop& loop_;

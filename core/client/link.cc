@@ -21,6 +21,8 @@ constexpr size_t kKeptBytes = limits::kMiB;         // capacity that an empty bu
 // Pause after a failed attempt to connect. Doubles with every consecutive failure; a random part of up to half is cut.
 constexpr Duration kFirstReconnectPause = 50ms;
 constexpr uint64_t kMaxReconnectDoublings = 4;
+// A node may take Options::silence to answer, but its machine acknowledges bytes at once.
+constexpr Duration kMachineSilence = 3s;
 
 }  // namespace
 
@@ -165,6 +167,7 @@ Result<void> Link::connect_and_serve() {
   }
   failures_ = 0;
   stream_ = stream->get();
+  stream_->limit_silence(kMachineSilence);
   heard_at_ = env_.clock.now();
   return fiber::with_scope(env_.scheduler, [&](fiber::Scope& scope) -> Result<void> {
     scope.spawn_daemon("client write", [&] { return write_all(**stream); });

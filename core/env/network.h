@@ -8,6 +8,10 @@
 // return a part of what was written at once, or the end of one write() and the beginning of the next. The sender does
 // not learn how much the other side has read.
 //
+// Lost packets are sent again after pauses that double from 0.2 s to two minutes. So a connection stays silent after an
+// outage for up to as long as the outage lasted. It breaks only after about 15 minutes, and possibly never while it has
+// nothing to send, unless the program calls limit_silence().
+//
 // At most one fiber may read from a stream at a time, and at most one may write; these may be two different fibers.
 // "Cancellable" means that the call throws fiber::Cancelled when the calling fiber is cancelled.
 //
@@ -21,6 +25,7 @@
 
 #include "core/base/bytes.h"
 #include "core/base/error.h"
+#include "core/base/time.h"
 
 namespace mneme::env {
 
@@ -55,6 +60,9 @@ class Stream {
   // return kClosed. Data that write() has accepted is still sent if the connection allows. Does not suspend. The
   // destructor closes the stream too, but no read() or write() may be pending then.
   virtual void close() = 0;
+  // Breaks the connection when the other machine has not answered for about `limit`, whether or not this end sends.
+  // A process that only does not read is not silent. `limit` is at least two seconds. Does not suspend.
+  virtual void limit_silence(Duration /*limit*/) {}
   // The address of the other side, for log lines.
   virtual const Address& peer() const = 0;
   // Unique among all streams that this Network has made, for replica::Observer and client::Observer.
@@ -76,11 +84,11 @@ class Network {
   virtual ~Network() = default;
   // Accepts connections at `address` until the Listener is destroyed. Port 0: the system chooses a free port. kBusy:
   // the address is in use. kInvalid: it is not an address of this machine. kRefused: the process may not use the port.
-  // May suspend to look up a host name.
+  // kUnavailable: the host name does not resolve now. May suspend to look it up.
   virtual Result<std::unique_ptr<Listener>> listen(const Address& address) = 0;
   // Suspends until the connection is established. kRefused: the machine answers, but nothing listens on the port.
-  // kUnavailable: no such host, or no route to it. kTimeout: no answer within the system's time limit, which may be
-  // minutes, so use fiber::with_deadline() for a shorter one. Cancellable.
+  // kUnavailable: no such host, or no route to it. kTimeout: no answer within two minutes; lost requests are
+  // repeated after 1, 2, 4... seconds, so use fiber::with_deadline() and call again. Cancellable.
   virtual Result<std::unique_ptr<Stream>> connect(const Address& address) = 0;
 };
 
