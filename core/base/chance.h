@@ -144,6 +144,8 @@ class Chance {
   X(node_known_from_log)             \
   X(stranger_refused)                \
   X(changed_frame_refused)           \
+  X(lost_segment_found)              \
+  X(older_copy_noticed)              \
   X(calm_stretch_judged)             \
   X(service_audited)                 \
   X(transcript_played)               \

@@ -75,6 +75,7 @@ inline constexpr size_t kMaxMapBytes = 256 * kMiB;  // an encoded shard map; far
 
 // Write-ahead log.
 inline constexpr size_t kSectorBytes = 512;  // the unit that a disk writes completely or not at all
+inline constexpr size_t kBlockBytes = 4096;  // the unit in which disks and file systems lose data
 inline constexpr size_t kMaxFrameBytes = 32 * kMiB;
 inline constexpr size_t kSegmentBytes = 64 * kMiB;
 inline constexpr size_t kGroupCommitBytes = 4 * kMiB;        // a batch of this size takes no more records

@@ -45,6 +45,7 @@ struct Tuning {
   Duration wall_check = 5s;          // how often a leader with expiring keys compares its wall clock with the log
   // How often the meta group, which opens the sessions, hears that a session is in use. Far below kv::kSessionIdleMs.
   Duration session_check = 1min;
+  Duration anchor_delay = 1s;  // a log that is idle for so long notes its end in its anchor (core/wal/anchor.h)
 };
 
 }  // namespace mneme

@@ -37,7 +37,7 @@
 //     that it still leads. When the replica's durable log equals the leader's up to there, the replica has every
 //     committed entry that it ever acknowledged, and is no longer suspect.
 //   - A lost vote cannot be restored. So the caller must store each HardState where damage that only makes the replica
-//     suspect cannot destroy it. The write-ahead log stores it twice (core/wal/format.h).
+//     suspect cannot destroy it. The write-ahead log repeats it in its anchor (core/wal/anchor.h).
 //
 // Quiescence, if Config::may_quiesce (after CockroachDB's quiescent ranges and TiKV's hibernating regions)
 //

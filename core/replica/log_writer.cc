@@ -43,9 +43,21 @@ void LogWriter::wait_until_durable() {
   done->wait();
 }
 
+void LogWriter::wait_until_anchored() {
+  begin_frame().anchor = true;
+  wait_until_durable();
+}
+
+void LogWriter::wait_for_frame() {
+  auto has_frame = [this] { return !waiting_.empty(); };
+  if (has_frame() || log_.is_end_anchored()) return work_.wait_until(has_frame);
+  work_.wait_until(env_.clock.timers(), env_.clock.now() + env_.tuning.anchor_delay, has_frame);
+  if (!has_frame()) begin_frame().anchor = true;
+}
+
 Result<void> LogWriter::run() {
   for (;;) {
-    work_.wait_until([this] { return !waiting_.empty(); });
+    wait_for_frame();
     if (env_.random.rarely(Site::kLateFlush, frames_))
       env_.clock.sleep_for(env_.scheduler, env_.random.draw_below(kLatestFlush, Site::kLateFlush, frames_, 0));
     std::unique_ptr<Frame> frame = std::move(waiting_.front());
@@ -64,6 +76,7 @@ Result<void> LogWriter::run() {
       env_.trace.reached(Probe::sync_failed_node_ended);
       return appended;
     }
+    if (std::exchange(frame->anchor, false)) TRY(log_.anchor_end());
     if (!log_.next_prepared()) segment_work_.notify_one();
     if (log_.segments().back().number != segment) segment_begun_.notify_all();
     for (Durable& durable : frame->completions) durable();

@@ -35,6 +35,8 @@ class LogWriter {
 
   // Suspends until all records encoded so far are durable.
   void wait_until_durable();
+  // The same, and until the log's anchor names them. run() does that by itself when the log has been idle for a while.
+  void wait_until_anchored();
 
   // The fiber that appends. Runs until cancelled, or until the log fails; that error must end the node.
   Result<void> run();
@@ -52,8 +54,10 @@ class LogWriter {
     wal::Batch batch;
     std::vector<Durable> completions;
     bool closed = false;  // takes no more records
+    bool anchor = false;  // note the log's end in its anchor before the completions run
   };
   Frame& begin_frame();
+  void wait_for_frame();
 
   Env& env_;
   wal::Log& log_;

@@ -7,7 +7,7 @@
 // A log is a directory of segments: files named wal-NNNNNNNNNNNNNNNN with the segment number in hexadecimal, from 1 on
 // without gaps. A segment is first *created*: the file is filled with zeros, and file and directory are synced. Later
 // it is *begun* by a single write of its header and first frame, once all frames of earlier segments are durable. A
-// segment that was begun is never reused for a later one.
+// segment that was begun is never reused for a later one. The directory also has the log's anchor (anchor.h).
 //
 // TORN OR DAMAGED
 //
@@ -59,7 +59,7 @@
 //   tail       a second copy of the header, in the last 112 bytes of the last sector; absent in a one-sector frame
 //
 // The tail identifies a frame whose first sector is damaged. The copy of the state records has sectors of its own, so
-// damage to a single sector can lose entries, which peers have too, but not a vote, which is recorded nowhere else.
+// damage to a single sector can lose entries, which peers have too, but not a vote, even in a log without an anchor.
 //
 //   offset  type  header and tail
 //        0  u32   magic "MWLF"; in the tail "MWLT"
@@ -93,8 +93,9 @@
 // The position where this ends is the *cut*. Let s be the sequence that the next frame should have there.
 //
 //   1. A later segment was begun, and its header names frame s - 1 as the previous one: the log continues there.
-//   2. A later segment was begun and names a later frame, or a frame behind the cut says that s was synced: frame s was
-//      durable and is damaged, whatever the cut looks like ("damaged middle").
+//   2. A later segment was begun and names a later frame, or the anchor or a frame behind the cut says that s was
+//      synced: frame s was durable and is damaged, whatever the cut looks like ("damaged middle"). A segment that is
+//      lost as a whole counts as such damage, too (chain.h).
 //   3. The first sector at the cut is all zero, or frame s is torn: the log ends here. Recovery overwrites everything
 //      behind the cut with zeros.
 //   4. Otherwise, or if the sector is unreadable: frame s is the last one and damaged. It may have been acknowledged
@@ -111,7 +112,8 @@
 // A repair gives up frame s and everything behind it, but overwrites none of it. It begins a new segment whose header
 // names the cut as void segment and void offset. Once this single write is durable, everything between the cut and the
 // new segment is void: recovery skips it. The new segment's summary has the hard states and checkpoints of all groups,
-// including those found in void frames. If there are peers, it also marks the groups as suspect (core/raft/raft.h).
+// including those found in the anchor and in void frames. If there are peers, it also marks the groups as suspect
+// (core/raft/raft.h).
 //
 // A crash before that write leaves all the evidence, so the next start comes to the same result. Segments that are void
 // completely are removed after it. With peers a repair's summary has at least one record and thus two sectors, so a

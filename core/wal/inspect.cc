@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "core/raft/text.h"
+#include "core/wal/anchor.h"
 #include "core/wal/record.h"
 #include "core/wal/replay.h"
 #include "core/wal/segment_file.h"
@@ -124,11 +125,25 @@ void rows_after_end(const Line& line, const Image& image, uint64_t offset, uint6
   }
 }
 
+Result<void> inspect_anchor(env::Disk& disk, const std::string& path, const Line& line) {
+  const auto anchor = decode_anchor(TRY(env::read_file(disk, path, limits::kSegmentBytes)));
+  if (!anchor) {
+    line(fmt::format("anchor: damaged or torn: {}", anchor.error().message));
+    return {};
+  }
+  line(fmt::format("anchor of node {}: frame {} in segment {} is durable", anchor->identity.node.value,
+                   anchor->last.sequence, anchor->last.segment));
+  records_of(line, anchor->summary);
+  return {};
+}
+
 }  // namespace
 
 Result<void> inspect(env::Disk& disk, const std::string& path, const Line& line) {
   const size_t slash = path.rfind('/');
-  const auto named = segment_of_name(std::string_view(path).substr(slash == std::string::npos ? 0 : slash + 1));
+  const std::string_view name = std::string_view(path).substr(slash == std::string::npos ? 0 : slash + 1);
+  if (is_anchor_name(name)) return inspect_anchor(disk, path, line);
+  const auto named = segment_of_name(name);
   auto loaded = TRY(load_segment(disk, path, named.value_or(0), UINT64_MAX));
   Image& image = loaded.image;
   if (image.bytes.size() < kSegmentHeaderBytes) {

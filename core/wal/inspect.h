@@ -18,7 +18,7 @@ namespace mneme::wal {
 // Calls `line` for the segment header, each frame and each record, then for the position where reading stops, the
 // reason, and the frames behind it. Describes any content; returns only errors of the disk. Never writes. Suspends.
 //
-// Looks at this segment only, so it does not notice missing segments.
+// Looks at this segment only, so it does not notice missing segments. Also describes a file of the anchor.
 Result<void> inspect(env::Disk& disk, const std::string& path, const std::function<void(std::string_view)>& line);
 
 }  // namespace mneme::wal

@@ -20,7 +20,11 @@ uint64_t frame_bound(uint64_t payload_bytes, uint64_t state_bytes) {
 }  // namespace
 
 Log::Log(Env env, Identity identity, Options options)
-    : env_(env), identity_(identity), options_(std::move(options)), changed_(env.scheduler) {
+    : env_(env),
+      identity_(identity),
+      options_(std::move(options)),
+      anchor_files_(env.disk, options_.directory),
+      changed_(env.scheduler) {
   CHECK(options_.segment_bytes % kSector == 0);
   CHECK(options_.segment_bytes >= kSegmentHeaderBytes + 4 * kSector);
   CHECK(options_.segment_bytes <= limits::kSegmentBytes);
@@ -113,8 +117,10 @@ Result<void> Log::append_frame(Bytes& frame, const Bytes& state, uint32_t record
   find_zero_sectors(frame, escapes_);
   const uint64_t total = layout_of(frame.size() - kFrameHeaderBytes, state.size(), escapes_.size()).total;
   if (offset_ + total > segments_.back().bytes ||
-      (prepared_ && env_.random.rarely(Site::kEarlySegment, next_sequence_)))
+      (prepared_ && env_.random.rarely(Site::kEarlySegment, next_sequence_))) {
     TRY(guarded([&] { return begin_segment(total); }));
+    TRY(anchor_end());
+  }
 
   // Apply the records before writing them, because a record that recovery would reject must not get into the log.
   const auto applied = table_.apply(ByteView(frame).subspan(kFrameHeaderBytes), segments_.back().number);
@@ -140,7 +146,22 @@ Result<void> Log::append_frame(Bytes& frame, const Bytes& state, uint32_t record
   offset_ += total;
   previous_hash_ = header.hash;
   ++next_sequence_;
+  return state.empty() ? Result<void>() : anchor_end();
+}
+
+Result<void> Log::write_anchor() {
+  TRY(anchor_files_.write({identity_, log_id_, {segments_.back().number, durable_sequence()}, table_.summary()}));
+  anchored_sequence_ = durable_sequence();
   return {};
+}
+
+Result<void> Log::anchor_end() {
+  return guarded([this]() -> Result<void> {
+    if (is_end_anchored()) return {};
+    // Never kNoSpace, after which the caller would append the same records again.
+    if (auto written = write_anchor(); !written) return fail(ErrorCode::kIo, written.error().message);
+    return {};
+  });
 }
 
 // Every earlier frame is durable, as format.h requires, because append() returns only after its sync.

@@ -22,6 +22,7 @@
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
 #include "core/raft/types.h"
+#include "core/wal/anchor.h"
 #include "core/wal/batch.h"
 #include "core/wal/format.h"
 #include "core/wal/table.h"
@@ -43,6 +44,8 @@ struct Options {
   bool accept_loss = false;
   // A log has existed, so open() fails if it is missing instead of creating an empty one.
   bool must_exist = false;
+  // The log had an anchor, so open() does not assume that a log without one is complete.
+  bool must_have_anchor = false;
 };
 
 // The state of one group in the log when the node starts.
@@ -97,6 +100,11 @@ class Log {
   // and the caller may retry. After success or kIo the caller must clear() the batch before it uses it again.
   Result<void> append(Batch& batch);
 
+  // Notes the last frame in the anchor, so that recovery notices its loss even if it leaves only zeros. For the fiber
+  // that appends. Suspends.
+  Result<void> anchor_end();
+  bool is_end_anchored() const { return anchored_sequence_ == durable_sequence(); }
+
   // Creates the next segment ahead of time, unless it exists. append() does this too if needed, but then has to wait
   // for it. Suspends. kNoSpace: the caller may retry.
   Result<void> prepare_next();
@@ -129,6 +137,7 @@ class Log {
   Result<void> append_in_parts(Batch& batch);
   Result<void> begin_segment(uint64_t frame_bytes);
   Result<void> prepare();
+  Result<void> write_anchor();
   Result<void> remove_segment(uint64_t segment);
   template <class F>
   Result<void> guarded(F&& operation);
@@ -139,6 +148,8 @@ class Log {
   const Identity identity_;
   const Options options_;
   uint64_t log_id_ = 0;
+  AnchorFiles anchor_files_;
+  uint64_t anchored_sequence_ = 0;  // the last frame that the anchor names
   Table table_;
   std::vector<GroupState> recovered_;
 

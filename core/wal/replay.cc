@@ -112,9 +112,16 @@ Result<void> Replay::read(const Image& image, const SegmentHeader& header, uint6
     cut_.rewrite.assign(image.bytes.begin() + static_cast<ptrdiff_t>(unsynced->second),
                         image.bytes.begin() + static_cast<ptrdiff_t>(offset));
   }
+  if (is_anchored({image.segment, sequence_})) TRY(take_anchor());
   const bool damaged = cut_.verdict == Verdict::kDamagedTail || cut_.verdict == Verdict::kDamagedMiddle;
   if (!damaged || !salvage_states_) return {};
   return salvage(image, offset, limit, next);
+}
+
+// The anchor shows that frames behind the cut were durable.
+Result<void> Replay::take_anchor() {
+  cut_.verdict = Verdict::kDamagedMiddle;
+  return anchor_ && salvage_states_ ? table_.salvage(anchor_->summary, true) : Result<void>();
 }
 
 // Takes the state records from frames behind the cut, and finds out whether any may be lost.
@@ -132,12 +139,12 @@ Result<void> Replay::salvage(const Image& image, uint64_t offset, uint64_t limit
   for (size_t i = 0; i < frames.size(); ++i) {
     const FoundFrame& frame = frames[i];
     const FrameHeader& h = frame.header;
-    if (h.sequence - sequence_ != (frame.offset() - offset) / kSector) cut_.hard_state_lost = true;
+    if (h.sequence - sequence_ != (frame.offset() - offset) / kSector) lose_hard_state();
     if (frame.check == FrameCheck::kTorn && h.sequence > declared[i]) return {};  // never acknowledged: the log's end
     cut_.lost_records += h.records;
     if (frame.check != FrameCheck::kIntact && !frame.state_copy_good) {
-      cut_.hard_state_lost = true;
-    } else {
+      lose_hard_state();
+    } else if (!is_anchored({image.segment, h.sequence})) {
       const ByteView records = frame.check == FrameCheck::kIntact ? TRY(payload_of(bytes_of(image, frame), h, scratch_))
                                                                   : state_of(image, frame);
       TRY(table_.salvage(records, h.summary()));
@@ -149,7 +156,7 @@ Result<void> Replay::salvage(const Image& image, uint64_t offset, uint64_t limit
 
   const uint64_t sectors = written_sectors(image, offset, limit);
   if (next ? next->first_sequence != sequence_ && next->first_sequence - sequence_ != sectors : sectors > 1)
-    cut_.hard_state_lost = true;
+    lose_hard_state();
   return {};
 }
 

@@ -1,6 +1,6 @@
 // Replays segments in order into a Table, finds the cut where the log ends, and judges why. Pure.
 //
-//   Replay replay(salvage_states);
+//   Replay replay(salvage_states, anchor);
 //   for (each segment) TRY(replay.add(image, header, limit, next_header));
 //   replay.table(), replay.cut()
 //
@@ -9,6 +9,7 @@
 
 #include <string>
 
+#include "core/wal/anchor.h"
 #include "core/wal/scan.h"
 #include "core/wal/table.h"
 
@@ -43,12 +44,17 @@ struct Cut {
 
 class Replay {
  public:
-  // `salvage_states`: if the cut is damaged, take hard states and checkpoints from the frames behind it.
-  explicit Replay(bool salvage_states) : salvage_states_(salvage_states), table_(Table::Keep::kEntries) {}
+  // `salvage_states`: if the cut is damaged, take hard states and checkpoints from the anchor and from the frames
+  // behind the cut. `anchor` outlives this object; null: the log has none.
+  explicit Replay(bool salvage_states, const Anchor* anchor = nullptr)
+      : salvage_states_(salvage_states), anchor_(anchor), table_(Table::Keep::kEntries) {}
 
   // Adds the next segment of the log. `limit`: where its last frame must end. `next`: the header of the segment after
   // it; null: there is none. An error's message says which frame is wrong, but not in which file.
   Result<void> add(const Image& image, const SegmentHeader& header, uint64_t limit, const SegmentHeader* next);
+
+  // Instead of add(), if no segment is left.
+  Result<void> add_nothing() { return take_anchor(); }
 
   // Valid after the last add().
   Table& table() { return table_; }
@@ -57,8 +63,12 @@ class Replay {
  private:
   Result<void> read(const Image& image, const SegmentHeader& header, uint64_t limit, const SegmentHeader* next);
   Result<void> salvage(const Image& image, uint64_t offset, uint64_t limit, const SegmentHeader* next);
+  bool is_anchored(const Position& frame) const { return anchor_ && frame <= anchor_->last; }
+  Result<void> take_anchor();
+  void lose_hard_state() { cut_.hard_state_lost = !anchor_; }  // the anchor has every vote that was acknowledged
 
   const bool salvage_states_;
+  const Anchor* const anchor_;
   Table table_;
   Cut cut_;
   bool started_ = false;   // add() was called

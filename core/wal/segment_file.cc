@@ -81,7 +81,8 @@ Result<LoadedSegment> load_segment(env::Disk& disk, const std::string& path, uin
 
 Result<void> fill_with_zeros(env::File& file, uint64_t begin, uint64_t end) {
   while (begin < end) {
-    const uint64_t size = std::min<uint64_t>(kZeros.size(), end - begin);
+    // Writes end at block boundaries, because Linux cannot write a part of an unreadable block.
+    const uint64_t size = std::min<uint64_t>(kZeros.size() - begin % kZeros.size(), end - begin);
     TRY(file.write(begin, ByteView(kZeros).first(size)));
     begin += size;
   }

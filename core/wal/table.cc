@@ -291,9 +291,8 @@ void Table::mark_suspect(const std::vector<GroupId>& except) {
 Result<void> Table::check() const {
   for (const auto& [id, group] : groups_)
     if (group.first_held > group.checkpoint.index.next())
-      return fail(ErrorCode::kCorrupt,
-                  fmt::format("group {} lacks its entries {} to {}: segments that are still needed are missing",
-                              id.value, group.checkpoint.index.value + 1, group.first_held.value - 1));
+      return fail(ErrorCode::kCorrupt, fmt::format("group {} lacks its entries {} to {}", id.value,
+                                                   group.checkpoint.index.value + 1, group.first_held.value - 1));
   return {};
 }
 
@@ -376,7 +375,7 @@ void Table::forget_entries() {
   keep_ = Keep::kNothing;
   for (auto& [id, group] : groups_) {
     group.covered = std::max(group.covered, group.checkpoint.index);
-    group.entries = {};
+    group.entries = std::vector<raft::Entry>();
   }
 }
 

@@ -4,6 +4,7 @@
 
 #include "core/client/client.h"
 #include "core/replica/replica.h"
+#include "core/wal/anchor.h"
 #include "core/wal/inspect.h"
 #include "sim/network.h"
 #include "sim/scenarios/kv_limit_audit.h"
@@ -38,7 +39,8 @@ std::set<uint32_t> written_keys(const Plan& plan) {
 // Runs `mneme inspect wal` on the oldest segment of a node's log. If the disk is `intact`, the description must name
 // the node and no damage.
 Result<void> inspect_log(Env& env, NodeId node, bool intact) {
-  const auto names = env.disk.list("wal");
+  auto names = env.disk.list("wal");
+  if (names) std::erase_if(*names, wal::is_anchor_name);
   if (!names || names->empty()) return {};
   std::string text;
   const auto read =
@@ -158,7 +160,6 @@ bool KvAudit::check_operations() {
     run_.cluster.hold_down(n);
     run_.world.sleep_for(3 * run_.options[KvOption::election_timeout] * kMillisecond);
     if (!operate() || !load()) return false;  // after more writes, the node may need snapshots to catch up
-    run_.world.network().reset_half_open();
     run_.cluster.let_go(n);
     if (!settle()) return false;
   }

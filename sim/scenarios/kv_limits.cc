@@ -37,6 +37,7 @@ namespace {
   X(report_repeat, "ms", 50, 500, "until a report is repeated")                                                        \
   X(sweep_delay, "ms", 5, 100, "until an expired key is removed")                                                      \
   X(wall_check, "ms", 100, 2000, "between comparisons of wall clock and log time")                                     \
+  X(anchor_delay, "ms", 10, 500, "until an idle log notes its end")                                                    \
   X(session_check, "ms", 200, 10000, "between signs of life of a session")
 // clang-format on
 

@@ -9,9 +9,9 @@ namespace mneme::sim {
 
 namespace {
 
-constexpr size_t kOwnFiles = 2;      // the current segment of the log and the next one
-constexpr size_t kPassingFiles = 4;  // open for a moment: the map, the identity, older segments
-constexpr size_t kOwnFibers = 22;    // that Node::run() starts, and a few to spare
+constexpr size_t kOwnFiles = 4;      // the current segment of the log, the next one, and the two anchors
+constexpr size_t kPassingFiles = 4;  // open for a moment: the map, the identity, the file of peers, older segments
+constexpr size_t kOwnFibers = 23;    // that Node::run() starts, and a few to spare
 
 struct Amount {
   std::string_view what;
