@@ -83,6 +83,11 @@ void add_node_troubles(const Survey& all, const Json& node, std::vector<std::str
   if (node["state"] == "joining") out.push_back(fmt::format("n{} has joined the cluster and is not ready yet", id));
   if (own.value("full", false))
     out.push_back(fmt::format("n{} has reached --max-memory: its shards refuse all writes except deletions", id));
+  if (own.value("older_copy", false))
+    out.push_back(fmt::format(
+        "n{} was started with an older copy of its data directory, or its disk has lost synced writes: acknowledged "
+        "writes may be lost unless a majority without n{} had them; a restart of n{} clears this line",
+        id, id, id));
   for (const Json& group : own.value("groups", Json::array()))
     if (group["suspect"])
       out.push_back(

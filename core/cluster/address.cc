@@ -36,10 +36,21 @@ std::string configured_address(const Config& config, NodeId self) {
   return env::to_string(config.listen);
 }
 
+std::vector<env::Address> other_addresses(const Config& config, NodeId self) {
+  std::vector<env::Address> addresses = config.join;
+  for (const Member& member : config.cluster)
+    if (member.id != self) addresses.push_back(member.address);
+  return addresses;
+}
+
 std::string wanted_address(const Config& config, const shard::Node& own, bool alone) {
   const auto known = env::parse_address(own.peer_address);
   const bool is_usable = known && !is_unspecified(*known);
-  const bool may_change = !config.advertise.host.empty() || !is_usable || (alone && !is_unspecified(config.listen));
+  const bool is_listed = std::ranges::any_of(config.cluster, [&](const Member& member) {
+    return member.id == own.id && member.address.port == config.listen.port;
+  });
+  const bool may_change =
+      !config.advertise.host.empty() || is_listed || !is_usable || (alone && !is_unspecified(config.listen));
   return may_change ? configured_address(config, own.id) : own.peer_address;
 }
 

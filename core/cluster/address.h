@@ -19,8 +19,12 @@ namespace mneme::node {
 // that it listens on, with 127.0.0.1 in place of an unspecified host.
 [[nodiscard]] std::string configured_address(const Config& config, NodeId self);
 
+// The addresses of other nodes that the configuration has: those of Config::join and Config::cluster.
+[[nodiscard]] std::vector<env::Address> other_addresses(const Config& config, NodeId self);
+
 // The address that the shard map should have for this node. `own`: its present entry. The address in the entry stays
-// unless the operator gives another (Config::advertise), or it is unusable, or the node is `alone` in its cluster.
+// unless the operator gives another (Config::advertise, or Config::cluster with the port that the node listens on), or
+// it is unusable, or the node is `alone` in its cluster.
 [[nodiscard]] std::string wanted_address(const Config& config, const shard::Node& own, bool alone);
 
 }  // namespace mneme::node

@@ -47,7 +47,8 @@ struct Config {
   NodeId id{1};
   env::Address listen;
   env::Address advertise;  // the address that clients and other nodes are told; no host: see configured_address()
-  // To found a cluster: all of its nodes, ascending, the same list on every node. Empty: this node alone.
+  // To found a cluster: all of its nodes, ascending, the same list on every node. Empty: this node alone. At later
+  // starts, the addresses at which the nodes are now.
   std::vector<Member> cluster;
   uint32_t shards = 1;              // of a cluster that is founded
   uint32_t replication_factor = 3;  // of each shard, if the cluster has that many nodes
@@ -62,6 +63,8 @@ struct Config {
   Duration election_timeout{1000ms};
   Duration heartbeat_interval{200ms};
   Duration request_timeout{5s};  // after which a client is told that there is no leader, or that the outcome is unknown
+  // A client whose machine answers nothing for so long is disconnected (env::Stream::limit_silence()). 0: no limit.
+  Duration client_silence{8s};
 
   // The leader lease: so long after a majority has answered, a leader may serve reads without asking again. At most
   // election_timeout, and the same on all nodes; 0: the leader always asks. Safe while the monotonic clocks of any two

@@ -12,6 +12,8 @@ namespace {
 constexpr std::string_view kIdentityMagic{"MNEMEID\0", 8};
 constexpr uint32_t kIdentityVersion = 1;
 constexpr char kIdentityFile[] = "identity";
+constexpr char kIdentityCopy[] = "identity-copy";
+constexpr size_t kMaxIdentityBytes = 64 * limits::kKiB;
 
 std::unexpected<Error> damaged_identity(std::string_view why) {
   return fail(ErrorCode::kCorrupt,
@@ -91,8 +93,8 @@ Result<Identity> decode_identity(ByteView bytes) {
   return identity;
 }
 
-Result<Identity> load_identity(env::Disk& disk) {
-  auto bytes = env::read_file(disk, kIdentityFile, 64 * limits::kKiB);
+static Result<Identity> load_identity_from(env::Disk& disk, const char* file) {
+  auto bytes = env::read_file(disk, file, kMaxIdentityBytes);
   if (bytes) {
     // The process that wrote the file may have been killed before the rename was durable. Other nodes will now rely on
     // it.
@@ -109,9 +111,26 @@ Result<Identity> load_identity(env::Disk& disk) {
   }
 }
 
+Result<Identity> load_identity(env::Disk& disk) {
+  auto first = load_identity_from(disk, kIdentityFile);
+  if (first || (first.error().code != ErrorCode::kNotFound && first.error().code != ErrorCode::kCorrupt)) return first;
+  auto copy = load_identity_from(disk, kIdentityCopy);
+  if (!copy && copy.error().code == ErrorCode::kNotFound) return first;
+  if (copy || copy.error().code != ErrorCode::kCorrupt) return copy;
+  if (first.error().code == ErrorCode::kCorrupt) return first;
+  return damaged_identity(fmt::format("it is missing, and {} is damaged", kIdentityCopy));
+}
+
+bool is_saved(env::Disk& disk, const Identity& identity) {
+  const Bytes bytes = encode(identity);
+  return env::read_file(disk, kIdentityFile, kMaxIdentityBytes) == bytes &&
+         env::read_file(disk, kIdentityCopy, kMaxIdentityBytes) == bytes;
+}
+
 Result<void> save_identity(env::Disk& disk, const Identity& identity) {
-  Bytes bytes = encode(identity);
-  return env::replace_file(disk, "", kIdentityFile, bytes);
+  const Bytes bytes = encode(identity);
+  TRY(env::replace_file(disk, "", kIdentityFile, bytes));
+  return env::replace_file(disk, "", kIdentityCopy, bytes);
 }
 
 }  // namespace mneme::node

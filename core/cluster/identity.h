@@ -6,7 +6,7 @@
 // known incarnations. If a node's disk is wiped and the node starts again with the same flags, it has another
 // incarnation. The members refuse it, so it never votes, and the cluster cannot lose acknowledged writes through it.
 //
-// File `identity`, always replaced as a whole. Version 1, integers little-endian:
+// File `identity`, always replaced as a whole, and then its second copy `identity-copy`. Version 1, little-endian:
 //
 //   offset size
 //        0    8  magic "MNEMEID\0"
@@ -30,7 +30,7 @@
 
 namespace mneme::node {
 
-inline constexpr uint32_t kDataFormat = 2;  // see data_format.h
+inline constexpr uint32_t kDataFormat = 3;  // see data_format.h
 
 struct Identity {
   NodeId node;
@@ -52,9 +52,11 @@ struct Identity {
 // kCorrupt: damaged. kUnsupported: written by a newer release.
 [[nodiscard]] Result<Identity> decode_identity(ByteView bytes);
 
-// Reads the file. kNotFound: there is none. kCorrupt: it is damaged or cannot be read, which only an operator can
-// repair. Suspends.
+// Reads the file, or its copy if the file is missing or damaged. kNotFound: there is neither. kCorrupt: neither is
+// valid, which only an operator can repair. Suspends.
 Result<Identity> load_identity(env::Disk& disk);
+// True if the file and its copy both have this identity. Suspends.
+bool is_saved(env::Disk& disk, const Identity& identity);
 Result<void> save_identity(env::Disk& disk, const Identity& identity);
 
 }  // namespace mneme::node

@@ -6,6 +6,8 @@
 
 #include "core/cluster/address.h"
 #include "core/node/data_format.h"
+#include "core/wal/anchor.h"
+#include "core/wal/segment_file.h"
 
 namespace mneme::node {
 
@@ -18,14 +20,36 @@ Result<void> check_identity(const Config& config, const Identity& identity) {
     return fail(ErrorCode::kInvalid,
                 fmt::format("the data directory belongs to node {}, not to node {}: check --id and --data",
                             identity.node.value, config.id.value));
-  if (!identity.founded() || config.cluster.empty()) return {};
-  const bool same = identity.members.size() == config.cluster.size() &&
-                    std::all_of(config.cluster.begin(), config.cluster.end(),
-                                [&](const Member& m) { return static_cast<bool>(identity.incarnation_of(m.id)); });
-  if (same) return {};
+  return {};
+}
+
+bool names_founders(const Config& config, const Identity& identity) {
+  return identity.members.size() == config.cluster.size() &&
+         std::all_of(config.cluster.begin(), config.cluster.end(),
+                     [&](const Member& m) { return static_cast<bool>(identity.incarnation_of(m.id)); });
+}
+
+// Config::cluster must name the founders or the present nodes. Their addresses may be new.
+Result<void> check_cluster_list(const Config& config, const Identity& identity, const shard::Map& map) {
+  if (config.cluster.empty() || names_founders(config, identity)) return {};
+  std::vector<NodeId> present;
+  for (const auto& [id, node] : map.nodes())
+    if (node.state != shard::NodeState::kRemoved) present.push_back(id);
+  if (std::ranges::equal(present, config.cluster, {}, {}, &Member::id)) return {};
   return fail(ErrorCode::kInvalid,
-              "--cluster differs from the list that the cluster was founded with: give every node the same list, or "
-              "leave it out");
+              "--cluster differs from the list that the cluster was founded with, and from its present nodes: give "
+              "every node the same list, or leave it out");
+}
+
+// A file or directory that only a node with an identity writes; empty: there is none. `wal` alone may be a mount point.
+Result<std::string> find_data(env::Disk& disk) {
+  for (const std::string& name : TRY(disk.list(""))) {
+    if (name == "map" || name.starts_with("group-")) return name;
+    if (name != "wal") continue;
+    for (const std::string& file : TRY(disk.list(name)))
+      if (wal::segment_of_name(file) || wal::is_anchor_name(file)) return "wal/" + file;
+  }
+  return std::string();
 }
 
 }  // namespace
@@ -34,14 +58,19 @@ Result<Identity> open_identity(Env& env, const Config& config) {
   auto loaded = load_identity(env.disk);
   if (loaded) {
     TRY(check_identity(config, *loaded));
+    // A directory of an older format stays as it is until its log has been opened.
+    if (loaded->data_format == kDataFormat && !is_saved(env.disk, *loaded)) {
+      env::log(env.trace, env::Level::kWarn, "node",
+               "the file identity or its copy is missing, damaged or old; writing both again");
+      TRY(save_identity(env.disk, *loaded));
+    }
     return loaded;
   }
   if (loaded.error().code != ErrorCode::kNotFound) return std::unexpected(std::move(loaded).error());
-  for (const std::string& name : TRY(env.disk.list("")))
-    if (name == "wal" || name.starts_with("group-"))
-      return fail(ErrorCode::kCorrupt, fmt::format("the data directory has {} but no file identity, so it is damaged: "
-                                                   "restore it from a backup, or replace this node",
-                                                   name));
+  if (const std::string name = TRY(find_data(env.disk)); !name.empty())
+    return fail(ErrorCode::kCorrupt, fmt::format("the data directory has {} but no file identity, so it is damaged: "
+                                                 "restore it from a backup, or replace this node",
+                                                 name));
   Identity identity;
   if (config.join.empty()) identity.node = config.id ? config.id : NodeId(1);
   uint64_t drawn = env.random.draw(Site::kIncarnation, identity.node.value, 0);
@@ -64,14 +93,21 @@ shard::FoundCluster founding_command(const Config& config, const Identity& ident
 
 Result<void> load_map(Env& env, const Config& config, const Identity& identity, MapCache& map) {
   auto loaded = map.load();
-  if (loaded) return {};
+  if (loaded) return check_cluster_list(config, identity, map.map());
+  if (loaded.error().code == ErrorCode::kUnsupported) return loaded;
   if (identity.data_format == 0 && loaded.error().code == ErrorCode::kNotFound)
     TRY(check_data_format(env, identity, config.segment_bytes));
   env::log(env.trace, env::Level::kWarn, "node", "{}", loaded.error().message);
-  if (identity.members.empty())
-    return fail(ErrorCode::kCorrupt, fmt::format("{}; remove this node with `mneme cluster remove`, and let it join "
-                                                 "again with an empty data directory",
-                                                 loaded.error().message));
+  const bool has_founding_options =
+      (names_founders(config, identity) || (config.cluster.empty() && identity.members.size() == 1)) &&
+      !identity.members.empty() &&
+      identity.cluster == cluster_id_of(identity.members, config.shards, config.replication_factor);
+  if (!has_founding_options && !other_addresses(config, identity.node).empty()) return {};
+  if (!has_founding_options)
+    return fail(ErrorCode::kCorrupt,
+                fmt::format("{}; to restore the file map, start the node with --join and the address of another node, "
+                            "or with the --cluster, --shards and --copies of its first start",
+                            loaded.error().message));
   auto first = std::make_shared<shard::Map>();
   TRY(first->apply(founding_command(config, identity)));
   map.adopt_if_newer(std::move(first));

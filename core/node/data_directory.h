@@ -18,8 +18,8 @@ namespace mneme::node {
 
 // Reads the identity, or makes one for an empty directory.
 Result<Identity> open_identity(Env& env, const Config& config);
-// Loads the copy of the shard map. A founder that has lost it starts with the first map again, and gets a newer one
-// from the other nodes.
+// Loads the copy of the shard map. A founder that has lost it starts with the first map again if it has the options of
+// the founding, and gets a newer one from the other nodes. Otherwise `map` stays empty, for Membership::fetch_map().
 Result<void> load_map(Env& env, const Config& config, const Identity& identity, MapCache& map);
 
 // The command that founds the shard map. Every founder makes the same one, without asking the others.

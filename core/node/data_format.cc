@@ -16,7 +16,7 @@ Result<void> check_data_format(Env& env, const Identity& identity, size_t segmen
   if (std::none_of(groups.begin(), groups.end(), [](const wal::GroupState& group) { return group.generation == 0; }))
     return {};
   return fail(ErrorCode::kUnsupported,
-              "the data directory has format 1, and release 0.1.0 is the last that reads it: start that release, and "
+              "the data directory has format 1, which no release reads: start the build that wrote it, and "
               "copy its keys to a node of this release with an empty directory");
 }
 

@@ -98,6 +98,23 @@ Result<void> Membership::join() {
   }
 }
 
+Result<void> Membership::fetch_map() {
+  const std::vector<env::Address> addresses = other_addresses(config_, identity_.node);
+  for (size_t attempt = 0;; ++attempt) {
+    const env::Address& address = addresses[attempt % addresses.size()];
+    TRY(joining_.check_cluster(address));
+    auto map = joining_.fetch_map(address);
+    if (map && map->cluster() == identity_.cluster) {
+      map_.adopt_whole_if_newer(std::move(*map));
+      return {};
+    }
+    if (!map && map.error().code == ErrorCode::kRefused) return std::unexpected(std::move(map).error());
+    env::log(env_.trace, env::Level::kWarn, "node", "cannot get the shard map from {}: {}", env::to_string(address),
+             map ? "it belongs to another cluster" : map.error().message);
+    env_.clock.sleep_for(env_.scheduler, env_.tuning.join_pause);
+  }
+}
+
 // Checks that a node which has joined a cluster is not started with the --join addresses of another one.
 Result<void> Membership::check_join() {
   for (const env::Address& address : config_.join) TRY(joining_.check_cluster(address));
@@ -117,8 +134,6 @@ Result<void> Membership::end_when_removed() {
   }
 }
 
-// Keeps this node's address in the shard map up to date. The others cannot reach a node under an old address, so this
-// node sends the new one directly to the members of the meta group. They may need its vote to commit the change.
 Result<void> Membership::keep_address() {
   for (;; env_.clock.sleep_for(env_.scheduler, env_.tuning.member_pause)) {
     const auto map = map_.shared();
@@ -128,23 +143,42 @@ Result<void> Membership::keep_address() {
       map_.wait_for_change(map->version());
       continue;
     }
-    auto warn = [&](const Error& error) {
-      env::log(env_.trace, env::Level::kWarn, "node", "cannot change the address from {} to {}: {}", own->peer_address,
-               wanted, error.message);
-    };
-    bool has_others = false;
-    for (const shard::Member& member : map->shard(shard::kMetaGroup)->configuration()) {
-      const shard::Node* other = map->node(member.replica.node);
-      const auto address = other ? env::parse_address(other->peer_address) : env::Address();
-      if (!other || other == own || !address) continue;
-      has_others = true;
-      if (auto told = joining_.join(*address, wanted); !told) warn(told.error());
-    }
-    if (has_others) continue;
-    auto told = reconciler_.tell({shard::SetAddress{own->id, own->revision, wanted, wanted}},
-                                 env_.clock.now() + config_.request_timeout);
-    if (!told || !told->front()) warn(told ? told->front().error() : told.error());
+    if (auto changed = change_address(*map, *own, wanted); !changed)
+      env::log(env_.trace, env::Level::kWarn, "node", "cannot change the address from {} to {} yet: {}",
+               own->peer_address, wanted, changed.error().message);
   }
+}
+
+Result<void> Membership::change_address(const shard::Map& map, const shard::Node& own, const std::string& wanted) {
+  auto tell = [&](const shard::Node& node, const std::string& address) -> Result<void> {
+    auto told = TRY(reconciler_.tell({shard::SetAddress{node.id, node.revision, address, address}},
+                                     env_.clock.now() + config_.request_timeout));
+    TRY(std::move(told.front()));
+    return {};
+  };
+  // No two nodes have the same address in the map. If nodes have exchanged addresses, each first gives its old one up.
+  // An address of a silent node can be taken from it (core/transport/liveness.h).
+  for (const auto& [id, holder] : map.nodes()) {
+    if (holder.peer_address != wanted || holder.state == shard::NodeState::kRemoved) continue;
+    const bool is_wanted_by_other = std::ranges::any_of(
+        config_.cluster, [&](const Member& member) { return env::to_string(member.address) == own.peer_address; });
+    if (is_wanted_by_other) return tell(own, fmt::format("moving-{}", own.id.value));
+    (void)tell(holder, std::string(shard::kNoAddress));
+  }
+  // The others cannot reach this node under its old address, and may need its vote to commit the change. So it sends
+  // the new one to each member of the meta group directly, and to the nodes of --join, in case all have moved.
+  std::vector<env::Address> others;
+  for (const shard::Member& member : map.shard(shard::kMetaGroup)->configuration())
+    if (member.replica.node != own.id)
+      if (auto address = connections_.address_of(member.replica.node)) others.push_back(std::move(*address));
+  if (others.empty()) return tell(own, wanted);
+  Result<NodeId> told;
+  for (const env::Address& address : others)
+    if ((told = joining_.join(address, wanted))) return {};
+  // Only a node of this cluster has a map with this node. Any other would admit it as a new one.
+  for (const env::Address& address : config_.join)
+    if (joining_.fetch_map(address) && joining_.join(address, wanted)) return {};
+  return std::unexpected(std::move(told).error());
 }
 
 // Refuses an address that mixes loopback and other addresses: either all nodes are on one machine, or none may use

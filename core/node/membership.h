@@ -30,6 +30,9 @@ class Membership {
   // Founds a cluster, or joins one, as the configuration says. Afterwards the identity and the map are those of a
   // member. kRefused: the cluster does not accept this node. Suspends.
   Result<void> enter();
+  // For a member that has lost its copy of the shard map: gets one from the nodes of Config::join or Config::cluster.
+  // Suspends until one of them answers.
+  Result<void> fetch_map();
   // For a node that was a member when it started: spawns the fibers that end it if it was removed meanwhile, or if the
   // configuration names another cluster.
   void watch(fiber::Scope& scope);
@@ -45,6 +48,7 @@ class Membership {
   Result<void> join();
   Result<void> check_join();
   Result<void> end_when_removed();
+  Result<void> change_address(const shard::Map& map, const shard::Node& own, const std::string& wanted);
   Result<void> check_reach(const std::string& address) const;
 
   Env& env_;

@@ -1,5 +1,7 @@
 #include "core/node/node.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <memory>
 
@@ -22,6 +24,8 @@ namespace {
 
 // After an orderly end, connections get so long to send their last replies.
 constexpr Duration kLastReplies = 5ms;
+// Between attempts to listen on a name that does not resolve.
+constexpr Duration kLookupPause = 500ms;
 
 class Node {
  public:
@@ -58,9 +62,11 @@ class Node {
   Result<void> run(const Listening& listening, Ending* ending);
 
  private:
+  Result<void> listen();
   Result<void> accept(fiber::Scope& scope);
   void serve(Connection& connection);
   void hand_over();
+  void note_ends();
   Usage usage();
 
   Env& env_;
@@ -97,6 +103,19 @@ Usage Node::usage() {
           .snapshots = peers_.snapshots.transfers(),
           .unsaved_map_versions = map_.version() - map_.saved_version(),
           .unused_map_versions = newest_map - map_.version()};
+}
+
+// Waits for the node's own name: an orchestrator may publish it only after the process has started.
+Result<void> Node::listen() {
+  for (std::string complaint;; env_.clock.sleep_for(env_.scheduler, kLookupPause)) {
+    auto listener = env_.network.listen(config_.listen);
+    if (listener || listener.error().code != ErrorCode::kUnavailable) {
+      listener_ = TRY(std::move(listener));
+      return {};
+    }
+    if (std::exchange(complaint, listener.error().message) != listener.error().message)
+      env::log(env_.trace, env::Level::kWarn, "node", "{}; trying again until it works", complaint);
+  }
 }
 
 Result<void> Node::accept(fiber::Scope& scope) {
@@ -149,27 +168,43 @@ void Node::hand_over() {
   env_.clock.sleep_for(env_.scheduler, kLastReplies);
 }
 
+// Notes where this node's log and those of its peers end, so that later starts notice if one of them is shorter.
+void Node::note_ends() {
+  if (!server_.ready) return;
+  (void)fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + config_.election_timeout,
+                             [this]() -> Result<void> {
+                               manager_.log_writer().wait_until_anchored();
+                               peers_.rollback_watch.wait_until_saved();
+                               return {};
+                             });
+}
+
 Result<void> Node::run(const Listening& listening, Ending* ending) {
   return fiber::with_scope(env_.scheduler, [&](fiber::Scope& scope) -> Result<void> {
     if (ending)
       scope.spawn("ending", [this, ending, &scope] {
         ending->wait();
         hand_over();
+        note_ends();
         scope.cancel();
       });
-    listener_ = TRY(env_.network.listen(config_.listen));
+    TRY(check_descriptors(server_));
+    TRY(listen());
     if (listening) listening(listener_->address());
+    env_.scheduler.throw_if_cancelled();
     scope.spawn("accept", [this, &scope] { return accept(scope); });
     peers_.start(scope);
     const bool is_new = !identity_.founded();
-    if (is_new)
-      TRY(membership_.enter());
-    else
-      membership_.watch(scope);
+    if (is_new) TRY(membership_.enter());
+    if (!map_.map().cluster()) TRY(membership_.fetch_map());
+    if (!is_new) membership_.watch(scope);
     TRY(manager_.open(is_new));
+    if (std::exchange(identity_.data_format, kDataFormat) != kDataFormat) TRY(save_identity(env_.disk, identity_));
+    peers_.rollback_watch.open([&log = manager_.log_writer().log()] {
+      return LogEnd{log.segments().back().number, log.durable_sequence()};
+    });
     peers_.open();
     server_.ready = true;
-    if (std::exchange(identity_.data_format, kDataFormat) != kDataFormat) TRY(save_identity(env_.disk, identity_));
     manager_.start(scope);
     reconciler_.start(scope);
     scope.spawn("memory", [this] { return keep_memory_free(server_); });

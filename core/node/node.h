@@ -12,7 +12,8 @@
 
 namespace mneme::node {
 
-// Called when the node accepts connections, with the address that it listens on.
+// Called when the node accepts connections, with the address that it listens on. May cancel the fiber of run_node();
+// the node then accepts no connection.
 using Listening = std::function<void(const env::Address&)>;
 
 // Asks a node for an orderly end. The node transfers the leadership of its groups to other nodes, waits until its
@@ -39,7 +40,8 @@ class Ending {
 // once. Otherwise an error ends it:
 //
 //   kBusy         the port or the data directory is in use
-//   kInvalid      the data directory belongs to another node or cluster, or contradicts the configuration
+//   kInvalid      the data directory belongs to another node or cluster, or contradicts the configuration; or the
+//                 limit of open files leaves no room for a client
 //   kRefused      the cluster does not accept this node
 //   kUnsupported  a newer build has written the files
 //   kCorrupt      a file that the node needs is damaged, missing or unreadable; the message says what to do

@@ -6,6 +6,7 @@
 
 #include "core/base/tuning.h"
 #include "core/kv/checkpoint.h"
+#include "core/node/data_format.h"
 
 namespace mneme::node {
 
@@ -83,7 +84,8 @@ Result<void> ReplicaManager::open(bool newly_founded) {
                              .has_peers = has_peers(),
                              .unreplicated_groups = unreplicated_groups(),
                              .accept_loss = config_.accept_loss,
-                             .must_exist = !newly_founded}));
+                             .must_exist = !newly_founded,
+                             .must_have_anchor = !newly_founded && identity_.data_format >= kFirstFormatWithAnchor}));
   if (newly_founded) TRY(save_identity(env_.disk, identity_));
   log_writer_ = std::make_unique<replica::LogWriter>(env_, *log_);
   log_truncator_ = std::make_unique<replica::LogTruncator>(env_, *log_writer_,

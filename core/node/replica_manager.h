@@ -49,6 +49,8 @@ class ReplicaManager final : private replica::Host {
   Result<void> open(bool newly_founded);
   // Spawns the fibers. If one returns an error, the node must end.
   void start(fiber::Scope& scope);
+  // After open().
+  replica::LogWriter& log_writer() { return *log_writer_; }
 
  private:
   // A split child whose replica is still to be created.

@@ -41,7 +41,9 @@ enum class FrameType : uint8_t {
   kSnapshotChunk = 5,  // offset in the file u64, bytes
   kSnapshotEnd = 6,    // XXH3 of the file u64; answered by a kSnapshotAck
   kSnapshotAck = 7,    // status u8 (core/transport/snapshots.h), offset from which the receiver needs the file u64
-  kPing = 8,           // number drawn at process start u64, version of the sender's shard map u64, memory flags u8
+  kPing = 8,           // number drawn at process start u64, version of the sender's shard map u64, memory flags u8;
+                       // from version 4 on (core/transport/rollback_watch.h): segment u64 and sequence u64 at which the
+                       // sender's log ends, 1 if it was rolled back u8, the receiver's previous process u64 and its end
   kMap = 9,            // a whole shard map: shard::Map::encode()
   kJoin = 10,          // a new node asks to join: address blob, rack blob
   kJoinReply = 11,     // new node id u64, shard map; or if refused: 0 u64, 1 if a retry may succeed u8, reason

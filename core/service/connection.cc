@@ -1,6 +1,9 @@
 #include "core/service/connection.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <bit>
 
 #include "core/base/tuning.h"
 #include "core/fiber/scope.h"
@@ -13,14 +16,40 @@ constexpr std::string_view kTooMany = "-ERR max number of clients reached\r\n";
 // How long a connection without a place may take to send its first bytes. Another node sends them at once.
 constexpr Duration kFirstBytesTimeout = 1s;
 
+size_t own_descriptors(const Server& server) {
+  const size_t nodes = std::max(server.config.cluster.size(), server.map.map().nodes().size());
+  return limits::kOwnDescriptors + std::max<size_t>(nodes, 1) * limits::kDescriptorsPerNode;
+}
+
 }  // namespace
 
 size_t places_for_clients(const Server& server) {
   const size_t limit = server.config.max_descriptors;
   if (limit == 0) return server.config.max_clients;
-  const size_t nodes = std::max(server.config.cluster.size(), server.map.map().nodes().size());
-  const size_t own = limits::kOwnDescriptors + nodes * limits::kDescriptorsPerNode;
+  const size_t own = own_descriptors(server);
   return std::min(server.config.max_clients, limit > own ? limit - own : 0);
+}
+
+Result<void> check_descriptors(const Server& server) {
+  const size_t places = places_for_clients(server);
+  if (places == server.config.max_clients) return {};
+  std::string sentence = fmt::format(
+      "the limit of {} open files leaves room for {} clients, because the node needs {} itself; for --max-clients {}, "
+      "raise it to {} (ulimit -n, or LimitNOFILE of systemd)",
+      server.config.max_descriptors, places, own_descriptors(server), server.config.max_clients,
+      own_descriptors(server) + server.config.max_clients);
+  if (places == 0) return fail(ErrorCode::kInvalid, std::move(sentence));
+  env::log(server.env.trace, env::Level::kWarn, "node", "{}", sentence);
+  return {};
+}
+
+// Logs the 1st, 2nd, 4th... refusal, because there may be millions.
+void Connection::refuse(Server& server, env::Stream& stream) {
+  if (std::has_single_bit(++server.stats.rejected_connections))
+    env::log(server.env.trace, env::Level::kWarn, "node",
+             "refused the client {}, {} so far: --max-clients and the limit of open files allow {} at a time",
+             env::to_string(stream.peer()), server.stats.rejected_connections, places_for_clients(server));
+  (void)stream.write(as_bytes(kTooMany));
 }
 
 std::shared_ptr<Connection> Connection::accept(Server& server, std::unique_ptr<env::Stream> stream) {
@@ -29,8 +58,7 @@ std::shared_ptr<Connection> Connection::accept(Server& server, std::unique_ptr<e
   if (server.unplaced.size() > server.env.tuning.unplaced_connections) {
     const std::shared_ptr<env::Stream> oldest = server.unplaced.front();
     server.unplaced.erase(server.unplaced.begin());
-    ++server.stats.rejected_connections;
-    (void)oldest->write(as_bytes(kTooMany));
+    refuse(server, *oldest);
     oldest->close();
   }
   return connection;
@@ -39,6 +67,7 @@ std::shared_ptr<Connection> Connection::accept(Server& server, std::unique_ptr<e
 Connection::Connection(Server& server, std::unique_ptr<env::Stream> stream)
     : server_(server), stream_(std::move(stream)), client_{.stream = stream_.get(), .since = server.env.clock.now()} {
   client_.authenticated = server.password.empty();
+  if (server.config.client_silence > Duration(0)) stream_->limit_silence(server.config.client_silence);
   if (!find_place()) server_.unplaced.push_back(stream_);
 }
 
@@ -81,8 +110,7 @@ bool Connection::take_place() {
     std::erase(server_.unplaced, stream_);
     return true;
   }
-  ++server_.stats.rejected_connections;
-  (void)stream_->write(as_bytes(kTooMany));
+  refuse(server_, *stream_);
   return false;
 }
 

@@ -41,6 +41,7 @@ class Connection {
   bool has_place() const { return client_.id != 0; }
   bool find_place();
   void leave_place();
+  static void refuse(Server& server, env::Stream& stream);
 
   Server& server_;
   std::shared_ptr<env::Stream> stream_;
@@ -50,5 +51,7 @@ class Connection {
 // The maximum number of clients: Config::max_clients, or fewer if the process may not have enough file descriptors for
 // them and for the node itself.
 size_t places_for_clients(const Server& server);
+// kInvalid: the limit of descriptors leaves no place for a client. Logs if it leaves fewer than Config::max_clients.
+Result<void> check_descriptors(const Server& server);
 
 }  // namespace mneme::node

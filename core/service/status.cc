@@ -118,8 +118,9 @@ std::string status_json(const Server& server) {
   if (!server.ready) return out + ",\"map_version\":0,\"founders\":" + founders(server) + "}";
   List groups;
   for (const auto& [group, replica] : server.replicas.all()) groups.add(group_json(*replica));
-  return out + fmt::format(",\"map_version\":{},\"full\":{},\"groups\":{}}}", server.map.version(),
-                           (memory_flags(server) & kMemoryFull) != 0, groups.text());
+  return out + fmt::format(",\"map_version\":{},\"full\":{},\"older_copy\":{},\"groups\":{}}}", server.map.version(),
+                           (memory_flags(server) & kMemoryFull) != 0, server.peers.rollback_watch.rolled_back(),
+                           groups.text());
 }
 
 std::string map_json(const Server& server) {

@@ -8,6 +8,8 @@
 //   map_version            version of this node's shard map
 //   founders               only while not ready; of each: node, address, heard (false: not reached yet)
 //   full                   only when ready: memory is full (memory.h)
+//   older_copy             only when ready: a peer has heard of more of this node's log than the process found at its
+//                          start (core/transport/rollback_watch.h)
 //   groups                 only when ready: the replicas on this node; of each:
 //     group, replica (core/raft/text.h), role, term, epoch, slots, bytes
 //     leader, handing_to   the leader's node, and the node that leadership is being transferred to; 0: unknown, none

@@ -122,8 +122,14 @@ Result<void> Connections::keep_links() {
 // --- Outgoing connections
 
 Result<env::Address> Connections::address_of(const Link& link) const {
-  if (link.reported_address && link.attempts % 2 == 0) return *link.reported_address;
-  return directory_.address_of(link.node);
+  if (link.connected) return *link.reached_at;
+  std::vector<env::Address> addresses = directory_.addresses_of(link.node);
+  if (link.reported_address && std::ranges::count(addresses, *link.reported_address) == 0)
+    addresses.push_back(*link.reported_address);
+  if (addresses.empty()) return fail(ErrorCode::kNotFound, fmt::format("node {} has no address", link.node.value));
+  const auto first =
+      static_cast<size_t>(std::find(addresses.begin(), addresses.end(), link.reached_at) - addresses.begin());
+  return addresses[(first + link.failures) % addresses.size()];
 }
 
 void Connections::set_reported_address(NodeId node, const env::Address& address) {
@@ -153,6 +159,8 @@ Result<Handshakes::Connected> Connections::connect(NodeId peer, protocol::Purpos
     return fail(ErrorCode::kUnavailable, fmt::format("node {} has another data directory than the cluster knows; "
                                                      "it was wiped or replaced",
                                                      peer.value));
+  link.reached_at = address;
+  link.failures = 0;
   return made;
 }
 
@@ -163,12 +171,14 @@ Result<void> Connections::keep_connected(Link& link) {
   } leave{link};
   Duration delay = kFirstReconnectDelay;
   while (link.kept) {
+    Instant pause_from = env_.clock.now();  // an attempt that has timed out needs no further pause
     auto made = connect(link.node, protocol::Purpose::kControl);
     if (made) {
       delay = kFirstReconnectDelay;
       link.complaint.clear();
       env::log(env_.trace, env::Level::kInfo, "peers", "connected to n{}", link.node.value);
       link.connected = true;
+      link.version = made->version;
       ++link.made;
       link.came.notify_all();
       link.outbox.begin(made->keys.connecting);
@@ -178,12 +188,13 @@ Result<void> Connections::keep_connected(Link& link) {
       env::log(env_.trace, env::Level::kInfo, "peers", "lost the connection to n{}: {}", link.node.value,
                ended ? "closed" : ended.error().message);
       if (link.kept) replicas_.connection_lost(link.node);
+      pause_from = env_.clock.now();
     } else {
       failed(link, made.error());
     }
     if (!link.kept) break;
     const Duration jitter = env_.random.draw_below(delay, Site::kReconnectDelay, link.node.value, ++link.attempts);
-    env_.clock.sleep_for(env_.scheduler, delay / 2 + jitter);
+    env_.clock.sleep_until(env_.scheduler, pause_from + delay / 2 + jitter);
     delay = std::min(delay * 2, env_.tuning.reconnect_delay);
   }
   return {};
@@ -210,13 +221,16 @@ Result<void> Connections::write_outbox(Link& link, env::Stream& stream) {
 }
 
 void Connections::failed(Link& link, const Error& error) {
+  ++link.failures;
   // The machine answers and nothing listens on the port, so the node's process has ended.
   if (error.code == ErrorCode::kRefused) replicas_.process_ended(link.node);
   if (error.code == ErrorCode::kInvalid && !identity_.founded()) {
     refusal_ = Error{ErrorCode::kRefused, error.message};
     news_.notify_all();
   }
-  const bool new_complaint = error.code == ErrorCode::kUnsupported && link.complaint != error.message;
+  // Another secret or version, or a name that does not resolve.
+  const bool new_complaint = (error.code == ErrorCode::kUnsupported || error.code == ErrorCode::kUnavailable) &&
+                             link.complaint != error.message;
   if (new_complaint) link.complaint = error.message;
   env::log(env_.trace, new_complaint ? env::Level::kWarn : env::Level::kDebug, "peers", "cannot connect to n{}: {}",
            link.node.value, error.message);

@@ -46,9 +46,12 @@ class Connections {
     Instant used_at;        // last message to or from the node, pings excluded
     Outbox outbox;
     uint64_t attempts = 0;                         // number of attempts to connect
-    std::string complaint;                         // why the node refused the last attempt; logged once
+    std::string complaint;                         // why the last attempt failed, if an operator must know; logged once
     std::vector<env::Stream*> inbound;             // control connections from the node, oldest first
     std::optional<env::Address> reported_address;  // reported by the node, if the map has another one
+    std::optional<env::Address> reached_at;        // where the last connection went; tried first
+    uint64_t failures = 0;                         // attempts to connect that have failed since then
+    uint16_t version = 0;                          // of the protocol on the connection
   };
 
   // All references outlive the Connections. Tells `replicas` what happens to other nodes.
@@ -89,9 +92,11 @@ class Connections {
   // Suspends until a node of the cluster refuses a connection of this node, and returns the address of that node. This
   // node may have been removed; Joining::join() with that address tells.
   env::Address wait_for_refusal();
-  // Notes the address that the node itself has reported, because the map has another one. Both are tried in turn: the
+  // Notes the address that the node itself has reported, because the map has another one. All are tried in turn: the
   // map may need the vote of that node before it can change.
   void set_reported_address(NodeId node, const env::Address& address);
+  // The address of the connection to the node, or of the next attempt. kNotFound: the node has none.
+  Result<env::Address> address_of(NodeId node) { return address_of(entry(node)); }
 
  private:
   Link* find(NodeId peer);

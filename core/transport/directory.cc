@@ -1,7 +1,5 @@
 #include "core/transport/directory.h"
 
-#include <fmt/format.h>
-
 namespace mneme::node {
 
 std::optional<shard::Node> Directory::find(NodeId id) const {
@@ -16,11 +14,14 @@ bool Directory::is_member(NodeId id) const {
   return node && node->state != shard::NodeState::kRemoved && id != identity_.node;
 }
 
-Result<env::Address> Directory::address_of(NodeId id) const {
-  if (const auto node = find(id)) return env::parse_address(node->peer_address);
+std::vector<env::Address> Directory::addresses_of(NodeId id) const {
+  std::vector<env::Address> addresses;
+  if (const auto node = find(id))
+    if (auto address = env::parse_address(node->peer_address)) addresses.push_back(std::move(*address));
   for (const Member& member : config_.cluster)
-    if (member.id == id) return member.address;
-  return fail(ErrorCode::kNotFound, fmt::format("node {} is unknown to this node", id.value));
+    if (member.id == id && (addresses.empty() || addresses.front() != member.address))
+      addresses.push_back(member.address);
+  return addresses;
 }
 
 Incarnation Directory::incarnation_of(NodeId id) const {

@@ -32,9 +32,9 @@ class Directory {
   std::optional<shard::Node> find(NodeId node) const;
   // True if there is such a node other than this one, and it was not removed.
   bool is_member(NodeId node) const;
-  // kNotFound: the node is unknown here. Look it up for each attempt to connect: if only the log has the node, its
-  // entry may be replaced, and the id given to another node.
-  Result<env::Address> address_of(NodeId node) const;
+  // Where the node may be: by its entry, and by Config::cluster, which is newer if all nodes have moved. Look it up for
+  // each attempt to connect: if only the log has the node, its entry may be replaced, and the id given to another node.
+  std::vector<env::Address> addresses_of(NodeId node) const;
   // The incarnation that the cluster knows of the node's data directory; 0: the node is unknown.
   Incarnation incarnation_of(NodeId node) const;
 

@@ -43,9 +43,12 @@ std::string Handshakes::greet() {
 
 Result<Handshakes::Connected> Handshakes::connect(const env::Address& address, const protocol::Hello& hello) {
   if (secrets_.empty()) return fail(ErrorCode::kUnsupported, "this node was started without a cluster secret");
+  auto stream = TRY(fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + connect_timeout_,
+                                         [&] { return env_.network.connect(address); }));
+  stream->limit_silence(silence_limit());
   return fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + env_.tuning.handshake_timeout,
                               [&]() -> Result<Connected> {
-                                auto made = prove(TRY(env_.network.connect(address)), hello);
+                                auto made = prove(std::move(stream), hello);
                                 if (made || made.error().code == ErrorCode::kClosed) return made;
                                 return fail(ErrorCode::kUnsupported,
                                             fmt::format("{}: {}", env::to_string(address), made.error().message));
@@ -62,7 +65,8 @@ Result<Handshakes::Connected> Handshakes::prove(std::unique_ptr<env::Stream> str
   if (protocol::is_refusal(as_text(head))) return refused(*stream, as_text(head));
   TRY(env::read_exactly(*stream, rest));
   const protocol::Greeting theirs = TRY(protocol::decode_greeting(text_of(greeting)));
-  if (!protocol::common_version(theirs))
+  const auto version = protocol::common_version(theirs);
+  if (!version)
     return fail(ErrorCode::kUnsupported,
                 fmt::format("the node there speaks peer versions {} to {}, this one {} to {}", theirs.min_version,
                             theirs.max_version, protocol::kMinPeerVersion, protocol::kMaxPeerVersion));
@@ -78,7 +82,7 @@ Result<Handshakes::Connected> Handshakes::prove(std::unique_ptr<env::Stream> str
   answer.resize(TRY(protocol::Handshake::answer_size(answer)));
   TRY(env::read_exactly(*stream, unread(protocol::kAnswerHeadBytes)));
   protocol::Answer said = TRY(handshake.check_answer(answer));
-  return Connected{std::move(stream), std::move(said), handshake.keys()};
+  return Connected{std::move(stream), std::move(said), handshake.keys(), *version};
 }
 
 // --- Accepting
@@ -89,6 +93,7 @@ Result<Handshakes::Accepted> Handshakes::accept(env::Stream& stream, std::string
     unproven_.erase(unproven_.begin());
   }
   unproven_.push_back(&stream);
+  stream.limit_silence(silence_limit());
   struct Leave {
     std::vector<env::Stream*>& unproven;
     env::Stream* stream;

@@ -8,8 +8,13 @@
 // sends a nonce, and closes the connection after five seconds. At most limits::kMaxUnprovenPeers connections may lack a
 // proof at a time. A new one closes the oldest of them; if it were refused instead, strangers could keep other nodes
 // out.
+//
+// TCP alone would leave nodes apart for minutes after an outage (core/env/network.h). So an attempt to connect is given
+// up after an election timeout, at least a second, and a connection breaks when the other machine has been silent for
+// twice as long.
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <memory>
 #include <string>
@@ -23,12 +28,15 @@ namespace mneme::node {
 class Handshakes {
  public:
   // `secrets` outlives this object. Empty: every connection is refused. Two: either is accepted (key rotation).
-  Handshakes(Env& env, const std::vector<std::string>& secrets) : env_(env), secrets_(secrets) {}
+  // `election_timeout` is far above a round trip, so the limits for silent machines follow from it.
+  Handshakes(Env& env, const std::vector<std::string>& secrets, Duration election_timeout = 1s)
+      : env_(env), secrets_(secrets), connect_timeout_(std::max<Duration>(election_timeout, 1s)) {}
 
   struct Connected {
     std::unique_ptr<env::Stream> stream;
     protocol::Answer said;  // the proven answer: accepted, or why not
     protocol::Handshake::Keys keys;
+    uint16_t version = 0;  // of the protocol, the highest that both sides speak
   };
   // kUnsupported: the other side refused without a proof, or proved nothing. Anybody may have sent the message of that
   // error, so it is only for people to read. Other errors are those of the network. Suspends.
@@ -46,6 +54,7 @@ class Handshakes {
 
  private:
   std::string greet();
+  Duration silence_limit() const { return 2 * connect_timeout_; }
   Result<Connected> prove(std::unique_ptr<env::Stream> stream, const protocol::Hello& hello);
   Result<Accepted> check(env::Stream& stream, std::string& first, const Judge& judge);
   std::unexpected<Error> refuse(env::Stream& stream, std::string why);
@@ -53,6 +62,7 @@ class Handshakes {
 
   Env& env_;
   const std::vector<std::string>& secrets_;
+  const Duration connect_timeout_;
   uint64_t greetings_ = 0;              // sent by this process; numbers the nonces
   std::vector<env::Stream*> unproven_;  // connections without a proof, oldest first
   Instant complained_at_;               // when the last refusal was logged

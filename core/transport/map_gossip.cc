@@ -18,12 +18,14 @@ constexpr int64_t kNewsPerSecond = 5000;
 }  // namespace
 
 MapGossip::MapGossip(Env& env, const Config& config, const Identity& identity, MapCache& map, Connections& connections,
-                     const Liveness& liveness, replica::ReplicaTable& replicas, std::function<uint8_t()> memory_flags)
+                     const Liveness& liveness, RollbackWatch& rollback_watch, replica::ReplicaTable& replicas,
+                     std::function<uint8_t()> memory_flags)
     : env_(env),
       config_(config),
       map_(map),
       connections_(connections),
       liveness_(liveness),
+      rollback_watch_(rollback_watch),
       replicas_(replicas),
       memory_flags_(std::move(memory_flags)),
       process_id_(std::max<uint64_t>(1, env.random.draw(Site::kProcessStart, identity.incarnation.value, 0))) {}
@@ -44,6 +46,7 @@ Result<void> MapGossip::run() {
     const bool leads = replicas_.has_leader_of(shard::kMetaGroup);
     const bool news = leads && spread_version_ != version && now >= next_news;
     for (const auto& link : connections_.links()) {
+      if (due && !link->connected) rollback_watch_.peer_left(link->node);
       if (!link->connected) continue;
       if (due && liveness_.silent_for(link->node) >= config_.election_timeout) replicas_.silent(link->node);
       if (due) ping(*link);
@@ -66,6 +69,7 @@ void MapGossip::ping(Connections::Link& link) {
     writer.u64(process_id_);
     writer.u64(wants_whole_map_ ? 0 : map_.version());
     writer.u8(memory_flags_());
+    if (link.version >= protocol::kPeerVersionWithLogEnds) rollback_watch_.put(link.node, writer);
   });
 }
 
@@ -74,6 +78,7 @@ Result<void> MapGossip::take_ping(NodeId from, std::string_view body) {
   const uint64_t process_id = reader.u64();
   const uint64_t version = reader.u64();
   const uint8_t memory_flags = reader.u8();
+  if (!reader.at_end()) rollback_watch_.take(from, process_id, process_id_, reader);
   if (!reader.ok() || !reader.at_end()) return fail(ErrorCode::kCorrupt, "a ping is malformed");
   Connections::Link& link = connections_.link(from);
   Peer& peer = peer_of(link);

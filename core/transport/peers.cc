@@ -8,6 +8,7 @@ void Peers::start(fiber::Scope& scope) {
   snapshots.start(scope);
   connections.start(scope);
   scope.spawn("pings", [this] { return map_gossip.run(); });
+  scope.spawn("log ends", [this] { rollback_watch.run(); });
 }
 
 protocol::Answer Peers::judge(const protocol::Hello& hello) {

@@ -8,7 +8,7 @@
 //   directory     finds other nodes in the shard map
 //   liveness      knows which of them are alive
 //   connections   keeps a connection to each neighbour, over which these parts send:
-//     map_gossip    pings, and the shard map
+//     map_gossip    pings, with the ends of logs for rollback_watch, and the shard map
 //     forwarding    clients' batches, to the leaders of their groups
 //     raft          Raft messages
 //     snapshots     checkpoints, for replicas that lag far behind
@@ -36,10 +36,12 @@ class Peers {
         Admit admit, std::function<uint8_t()> memory_flags)
       : liveness(env, config),
         directory(env, config, identity, map, replicas),
-        handshakes(env, config.secrets),
+        handshakes(env, config.secrets, config.election_timeout),
         connections(env, config, identity, map, directory, handshakes, liveness, replicas),
         joining(env, config, identity, map, handshakes, std::move(admit)),
-        map_gossip(env, config, identity, map, connections, liveness, replicas, std::move(memory_flags)),
+        rollback_watch(env),
+        map_gossip(env, config, identity, map, connections, liveness, rollback_watch, replicas,
+                   std::move(memory_flags)),
         forwarding(env, config, connections, liveness, replicas),
         snapshots(env, config, connections, liveness, replicas),
         raft(connections, snapshots, replicas),
@@ -61,6 +63,7 @@ class Peers {
   Handshakes handshakes;
   Connections connections;
   Joining joining;
+  RollbackWatch rollback_watch;
   MapGossip map_gossip;
   Forwarding forwarding;
   Snapshots snapshots;

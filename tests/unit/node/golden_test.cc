@@ -2,8 +2,8 @@
 // clear error. tests/golden/data/N is a data directory of format N (core/node/data_format.h).
 //
 // After the introduction of a format, MNEME_UPDATE_GOLDEN=1 unit_node "[golden]" writes its directory. An existing
-// directory never changes, because it represents the directories that users have. That of format 1 was written by
-// release 0.1.0, with small segments.
+// directory never changes, because it represents the directories that users have. That of format 1 is from before
+// the first release.
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
@@ -172,7 +172,7 @@ TEST_CASE("every format has a golden data directory", "[node][golden]") {
 TEST_CASE("a data directory of format 2 is opened with its data, with or without a format in its identity",
           "[node][golden]") {
   const Files golden = read_golden(2);
-  for (uint32_t format : {2, 0}) {  // 0: as written by releases before 0.2.0
+  for (uint32_t format : {2, 0}) {  // 0: as written by 3ccb7c5
     INFO("format in the identity: " << format);
     Files files = golden;
     Identity identity = *decode_identity(as_bytes(files["identity"]));
@@ -181,22 +181,48 @@ TEST_CASE("a data directory of format 2 is opened with its data, with or without
     files["identity"] = as_text(encode(identity));
     OneNode node(files);
     CHECK(node.run(check_keys).has_value());
-    CHECK(node.files().at("identity") == golden.at("identity"));  // the node has added a missing format
+    identity.data_format = kDataFormat;
+    CHECK(decode_identity(as_bytes(node.files().at("identity"))).transform(encode) == encode(identity));
+    CHECK(OneNode(node.files()).run(check_keys).has_value());
   }
 }
 
-TEST_CASE("a data directory of format 1 is refused with the name of the last release for it, and keeps its data",
-          "[node][golden]") {
+TEST_CASE("whichever files are missing, a node has all its data or names one of them", "[node][golden]") {
+  const Files golden = read_golden(kDataFormat);
+  const uint64_t all = (uint64_t{1} << golden.size()) - 1;
+  for (uint64_t set = 0; set < all; ++set) {
+    Files files;
+    std::vector<std::string> missing;
+    uint64_t bit = 1;
+    for (const auto& [path, content] : golden) {
+      if (set & std::exchange(bit, 2 * bit))
+        missing.push_back(path);
+      else
+        files[path] = content;
+    }
+    CAPTURE(missing);
+    const auto ended = OneNode(files).run(check_keys);
+    if (ended) continue;
+    const std::string& message = ended.error().message;
+    INFO(message);
+    CHECK(ended.error().code == ErrorCode::kCorrupt);
+    CHECK((message.contains("wal: the log is missing") ||
+           std::ranges::any_of(missing, [&](const std::string& path) { return message.contains(path); })));
+    CHECK((missing.size() > 1 || missing.at(0).contains("wal-") || missing.at(0).contains("checkpoint")));
+  }
+}
+
+TEST_CASE("a data directory of format 1 is refused, and keeps its data", "[node][golden]") {
   const Files golden = read_golden(1);
   OneNode node(golden);
   const auto ended = node.run([](Env& env) { env.clock.sleep_for(env.scheduler, 60s); });
   REQUIRE_FALSE(ended.has_value());
   CHECK(ended.error().code == ErrorCode::kUnsupported);
-  CHECK_THAT(ended.error().message, Catch::Contains("format 1") && Catch::Contains("release 0.1.0 is the last"));
+  CHECK_THAT(ended.error().message, Catch::Contains("format 1") && Catch::Contains("start the build that wrote it"));
   for (const auto& [path, content] : golden) {
     INFO(path);
     // A log segment that was prepared but never used has only zeros, and the node may remove it.
     if (content.find_first_not_of('\0') != content.npos) CHECK(node.files().at(path) == content);
   }
-  CHECK(node.files().size() <= golden.size());
+  for (const auto& [path, content] : node.files()) CHECK((golden.contains(path) || path.contains("anchor")));
 }

@@ -1,0 +1,68 @@
+"""Runs a test in network and mount namespaces of its own, where it may drop packets and define host names.
+
+    def test(binary, arguments):
+        if why := namespace.enter():
+            return why  # skipped
+        namespace.drop("tcp dport 7001")
+
+The namespace has only a loopback interface, so no packet can leave it.
+"""
+
+import os
+import shutil
+import subprocess
+import sys
+
+import harness
+
+INSIDE = "MNEME_TEST_IN_NAMESPACE"
+UNSHARE = ["unshare", "--user", "--map-root-user", "--net", "--mount"]
+
+
+def enter():
+    """Executes this script again inside the namespaces. Returns None there, or why this machine forbids them."""
+    os.environ["PATH"] += ":/usr/sbin:/sbin"
+    if os.environ.get(INSIDE):
+        subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+        return None
+    for tool in "unshare", "ip", "nft":
+        if not shutil.which(tool):
+            return f"{tool} is not installed"
+    trial = harness.run([*UNSHARE, "nft", "add", "table", "inet", "trial"])
+    if trial.returncode != 0:
+        return f"no network namespace with nftables here: {trial.stderr.strip()}"
+    os.environ[INSIDE] = "1"
+    os.execvp(UNSHARE[0], [*UNSHARE, sys.executable, *sys.argv])
+
+
+def drop(*matches):
+    """Drops the arriving packets that one of these nftables expressions matches, and no others."""
+    rules = "".join(f"{match} drop\n" for match in matches)
+    script = f"flush ruleset\ntable inet loss {{\nchain in {{\ntype filter hook input priority 0\n{rules}}}\n}}\n"
+    subprocess.run(["nft", "-f", "-"], input=script, text=True, check=True)
+
+
+def own_file(path, directory, text):
+    """Hides the file `path` behind one with this text. Returns the path under which the test can change it."""
+    own = os.path.join(directory, os.path.basename(path))
+    with open(own, "w") as f:
+        f.write(text)
+    subprocess.run(["mount", "--bind", own, path], check=True)
+    return own
+
+
+def client_ports(server_ports):
+    """The local ports of all established connections to these ports."""
+    ports = []
+    with open("/proc/self/net/tcp") as table:
+        for row in list(table)[1:]:
+            _, local, remote, state = row.split()[:4]
+            if state == "01" and int(remote.split(":")[1], 16) in server_ports:
+                ports.append(int(local.split(":")[1], 16))
+    return ports
+
+
+def ports_match(ports):
+    """nftables expressions for all packets from and to these ports."""
+    listed = ", ".join(map(str, ports))
+    return [f"tcp sport {{ {listed} }}", f"tcp dport {{ {listed} }}"]
