@@ -14,6 +14,10 @@ constexpr size_t kSegmentBytes = 64 * 1024;  // largest segment
 constexpr uint32_t kMostSingles = 64;        // most bytes of a segment that arrive one at a time
 constexpr size_t kKeptBytes = 4096;          // most buffer capacity that an empty pipe keeps
 constexpr WorldTime kLateSegment = 200 * kMillisecond;
+// Linux's TCP_RTO_MIN and TCP_RTO_MAX, and the time that follows from tcp_retries2 = 15 (tcp(7)).
+constexpr WorldTime kLeastBackoff = 200 * kMillisecond;
+constexpr WorldTime kMostBackoff = 120'000 * kMillisecond;
+constexpr WorldTime kGiveUpAfter = 924'600 * kMillisecond;
 }  // namespace
 
 // --- Connection
@@ -60,6 +64,7 @@ void Connection::add_in_flight(std::vector<Network::InFlight>& all) const {
 void Connection::clear(Pipe& pipe) {
   if (window(pipe.from) == 0) wake(pipe.from);
   pipe.segments.clear();
+  pipe.backoff = 0;
   pipe.bytes.resize(pipe.begin + pipe.arrived);
   world_.events().cancel(pipe);
   world_.events().cancel(pipe.unanswered);
@@ -175,8 +180,9 @@ void Connection::arrive(int from) {
   Side& receiver = sides_[1 - from];
   const WorldTime now = world_.now();
 
-  if (swallowed_) return vanish(from);
-  if (now < closed_until(from) || !world_.machine(receiver.actor).powered()) return retransmit(from);
+  if (pipe.backoff != 0 && now >= pipe.lost_since + user_timeout(from)) return give_up(from);
+  if (swallowed_ || now < closed_until(from) || !world_.machine(receiver.actor).powered()) return retransmit(from);
+  pipe.backoff = 0;
   Segment& segment = pipe.segments.front();
   if (now < pipe.link.clogged_until) {
     segment.at = pipe.link.clogged_until;
@@ -201,36 +207,27 @@ void Connection::arrive(int from) {
 }
 
 WorldTime Connection::user_timeout(int from) const {
-  return static_cast<WorldTime>(world_.fate().between(2'000, 15'000, Choice::kGiveUpAfter, cause(from))) * kMillisecond;
+  return sides_[from].user_timeout != 0 ? sides_[from].user_timeout : kGiveUpAfter;
 }
 
-// The first segment is lost: schedules a retransmission, or gives up after the user timeout.
+// The first segment is lost: schedules its retransmission, or the end of the user timeout if that comes first.
 void Connection::retransmit(int from) {
   Pipe& pipe = pipes_[from];
   Segment& segment = pipe.segments.front();
-  const uint64_t retry = TimedCount::window(std::max(closed_until(from), world_.now()), TimedCount::kRarely);
-  const WorldTime delay =
-      static_cast<WorldTime>(world_.fate().between(20, 400, Choice::kRetransmitDelay, cause(from), retry)) *
-      kMillisecond;
-  segment.at = std::max(closed_until(from), world_.now()) + delay;
-  if (segment.at - segment.sent_at > user_timeout(from)) return give_up(from);
-  note(from, "lost, to be sent again");
-  schedule(pipe);
-}
-
-// The connection is swallowed, so the first segment never arrives: gives up after the user timeout.
-void Connection::vanish(int from) {
-  Pipe& pipe = pipes_[from];
-  Segment& segment = pipe.segments.front();
-  const WorldTime end = segment.sent_at + user_timeout(from);
-  if (world_.now() >= end) return give_up(from);
-  note(from, "silently dropped");
-  segment.at = end;
+  if (pipe.backoff == 0) {
+    pipe.lost_since = world_.now();
+    pipe.backoff = kLeastBackoff + 2 * segment.latency;
+  } else {
+    pipe.backoff = std::min(2 * pipe.backoff, kMostBackoff);
+  }
+  note(from, swallowed_ ? "silently dropped" : "lost, to be sent again");
+  segment.at = std::min(next_instant(world_.now() + pipe.backoff), pipe.lost_since + user_timeout(from));
   schedule(pipe);
 }
 
 void Connection::give_up(int from) {
   note(from, "not delivered within the user timeout, so the sender's end breaks");
+  may_fall_silent();
   clear(pipes_[from]);
   break_side(from);
   forget_if_finished();
@@ -238,6 +235,41 @@ void Connection::give_up(int from) {
 
 void Connection::time_out(int from) {
   if (world_.now() < closed_until(1 - from)) give_up(from);
+}
+
+// Whether a keep-alive probe of this end gets no answer, or a reset.
+bool Connection::is_silent_for(int side) const {
+  const Side& other = sides_[1 - side];
+  return swallowed_ || world_.now() < std::max(closed_until(0), closed_until(1)) || other.reset || other.gone ||
+         !world_.machine(other.actor).powered();
+}
+
+void Connection::begin_probes(int side) {
+  if (sides_[side].keep_alive != 0 && !sides_[side].gone)
+    world_.events().schedule(pipes_[side].keep_alive, world_.now() + sides_[side].keep_alive);
+}
+
+void Connection::may_fall_silent() {
+  for (int side : {0, 1})
+    if (!is_silent_for(side) || !pipes_[side].keep_alive.scheduled()) begin_probes(side);
+}
+
+void Connection::set_timeouts(int side, WorldTime user_timeout, WorldTime keep_alive) {
+  sides_[side].user_timeout = user_timeout;
+  sides_[side].keep_alive = keep_alive;
+  world_.events().cancel(pipes_[side].keep_alive);
+  if (is_silent_for(side)) begin_probes(side);
+}
+
+void Connection::end_probes(int side) {
+  const Side& own = sides_[side];
+  if (own.gone || own.reset || !is_silent_for(side)) return;
+  // An end that was closed in order answers probes until the other end closes, too.
+  const bool is_cut = swallowed_ || world_.now() < std::max(closed_until(0), closed_until(1));
+  if (own.ended && !is_cut && world_.machine(sides_[1 - side].actor).powered()) return;
+  note(1 - side, "keep-alive probes find no connection, so the receiver's end breaks");
+  clear(pipes_[side]);
+  break_side(side);
 }
 
 // Hands the first segment, or a part of it, to the receiver.
@@ -281,6 +313,7 @@ void Connection::deliver(int from) {
 }
 
 void Connection::stall(int from, WorldTime until) {
+  may_fall_silent();
   pipes_[from].stalled_until = std::max(pipes_[from].stalled_until, until);
 }
 
@@ -315,6 +348,8 @@ void Connection::reset_both() {
 void Connection::leave(int side, bool silently) {
   Side& own = sides_[side];
   if (own.gone) return;
+  if (silently) may_fall_silent();
+  world_.events().cancel(pipes_[side].keep_alive);
   own.gone = true;
   own.stream = nullptr;
   if (window(1 - side) == 0) wake(1 - side);  // TCP probes a closed window, so a waiting writer learns of the end
@@ -322,6 +357,11 @@ void Connection::leave(int side, bool silently) {
   // An end that was reset sends no FIN.
   if (!silently && !own.reset) push(side, Segment{.kind = Segment::Kind::kFin});
   forget_if_finished();
+}
+
+void Connection::abort(int side) {
+  if (!sides_[side].gone && !sides_[side].reset) push(side, Segment{.kind = Segment::Kind::kReset});
+  leave(side, true);
 }
 
 void Connection::forget_if_finished() {

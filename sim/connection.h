@@ -35,6 +35,8 @@ class Connection {
     bool gone = false;   // closed: the operating system has forgotten the connection and answers bytes with a reset
     bool reset = false;  // broken: reads and writes fail
     bool ended = false;  // FIN received: reads return 0 after the last byte
+    WorldTime user_timeout = 0;  // TCP_USER_TIMEOUT; 0: not set
+    WorldTime keep_alive = 0;    // silence after which keep-alive probes break this end; 0: it sends none
   };
 
   Side& side(int index) { return sides_[index]; }
@@ -48,9 +50,18 @@ class Connection {
   void leave(int side, bool silently);
   // Sends a FIN, and leaves the end open for reading.
   void end_output(int side) { push(side, Segment{.kind = Segment::Kind::kFin}); }
+  // The same with a reset instead of a FIN: the bytes that the other end has not read by then are lost.
+  void abort(int side);
   void reset_both();
+  // Sets the two fields of Side.
+  void set_timeouts(int side, WorldTime user_timeout, WorldTime keep_alive);
+  // Call right before a fault may cut the two ends off from each other.
+  void may_fall_silent();
   // Faults of this connection; see the methods of Network.
-  void reset_end(int side) { break_side(side); }
+  void reset_end(int side) {
+    may_fall_silent();
+    break_side(side);
+  }
   void stall(int from, WorldTime until);
   void tamper(int from, Tampering how, uint64_t choice) {
     pipes_[from].tampering = how;
@@ -62,7 +73,10 @@ class Connection {
       pipe.tampering = Tampering::kNone;
     }
   }
-  void swallow() { swallowed_ = true; }
+  void swallow() {
+    may_fall_silent();
+    swallowed_ = true;
+  }
   bool is_impaired() const;
   bool is_half_open() const;
   void add_in_flight(std::vector<Network::InFlight>& all) const;
@@ -80,7 +94,12 @@ class Connection {
   // One direction. The event is the arrival of the first segment.
   struct Pipe : Event {
     Pipe(Connection& c, int f, uint32_t sender, uint32_t receiver, Link& l)
-        : Event(EventKind::kDelivery, receiver), connection(c), from(f), link(l), unanswered(*this, sender) {}
+        : Event(EventKind::kDelivery, receiver),
+          connection(c),
+          from(f),
+          link(l),
+          unanswered(*this, sender),
+          keep_alive(*this, sender) {}
     void happen() override { connection.arrive(from); }
     uint64_t task() const override { return connection.cause(from); }
     void take(size_t count);
@@ -90,10 +109,20 @@ class Connection {
       void happen() override { pipe.connection.time_out(pipe.from); }
       Pipe& pipe;
     };
+    // The end of the sender's keep-alive probes. Scheduled only when a fault strikes, because answered probes change
+    // nothing.
+    struct KeepAlive : Event {
+      KeepAlive(Pipe& p, uint32_t sender) : Event(EventKind::kConnection, sender), pipe(p) {}
+      void happen() override { pipe.connection.end_probes(pipe.from); }
+      Pipe& pipe;
+    };
     Connection& connection;
     int from;
     Link& link;
     Unanswered unanswered;
+    KeepAlive keep_alive;
+    WorldTime lost_since = 0;  // when the first segment was first lost
+    WorldTime backoff = 0;     // the pause before its last retransmission; 0: it has not been lost
     WorldTime stalled_until = 0;
     Tampering tampering = Tampering::kNone;  // of the next write
     uint64_t tampered_bit = 0;
@@ -116,10 +145,12 @@ class Connection {
   void push(int from, Segment segment);
   void arrive(int from);
   void retransmit(int from);
-  void vanish(int from);
   void deliver(int from);
   void give_up(int from);
   void time_out(int from);
+  bool is_silent_for(int side) const;
+  void begin_probes(int side);
+  void end_probes(int side);
   void break_side(int side);
   void schedule(Pipe& pipe);
   void clear(Pipe& pipe);
@@ -147,9 +178,14 @@ class MachineStream final : public env::Stream {
   Result<void> write(ByteView data) override;
   Result<size_t> write_some(ByteView data) override;
   void close() override;
+  void limit_silence(Duration limit) override { set_timeouts(limit.count(), limit.count()); }
   const env::Address& peer() const override { return peer_; }
   uint64_t id() const override { return id_; }
 
+  // As Connection::set_timeouts(), for programs that set the socket options themselves.
+  void set_timeouts(WorldTime user_timeout, WorldTime keep_alive) {
+    if (connection_) connection_->set_timeouts(side_, user_timeout, keep_alive);
+  }
   // Tells the other side that nothing more is written, as shutdown(SHUT_WR) does.
   void end_output() {
     if (connection_ && !connection_->side(side_).reset) connection_->end_output(side_);

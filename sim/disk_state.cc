@@ -147,6 +147,38 @@ std::string DiskState::make_unreadable(uint64_t cause, std::string_view under) {
   return fmt::format("unreadable: file {} sector {}", inode->number, sector);
 }
 
+std::string DiskState::damage_block(uint64_t cause, uint64_t block_bytes, BlockDamage how) {
+  const auto [path, inode] = pick_file(cause);
+  damaged_path_ = path;
+  if (!inode) return "";
+  FileContent& content = inode->content;
+  const std::vector<uint64_t> written = content.durable().written_sectors();
+  const uint64_t place = Fate::scale(world_.choose(Choice::kDamagePlace, actor_, cause, 2), 3);
+  const uint64_t inside = how == BlockDamage::kZeros || place == 0 ? 0
+                          : place == 1 && !written.empty()         ? written.back()
+                                                                   : pick_sector(*inode, cause);
+  const uint64_t begin = inside * kSector / block_bytes * block_bytes;
+  const uint64_t end = std::min(begin + block_bytes, content.durable().size());
+  const uint64_t drawn = world_.choose(Choice::kDamageBits, actor_, cause, 0);
+  for (uint64_t at = begin; at < end; at += kSector) {
+    if (how == BlockDamage::kUnreadable) content.make_unreadable(at / kSector);
+    if (how == BlockDamage::kZeros) content.overwrite(at / kSector, {});
+    for (uint64_t byte = at; how == BlockDamage::kGarbage && byte < std::min(at + kSector, end); ++byte)
+      content.flip(byte, static_cast<uint8_t>(mix(drawn + byte) | 1));
+  }
+  static constexpr std::string_view kResults[] = {"are garbage", "are zeros", "cannot be read"};
+  return fmt::format("bytes {} to {} of {} {}", begin, end - 1, path, kResults[static_cast<size_t>(how)]);
+}
+
+std::string DiskState::lose_file(uint64_t cause) {
+  damaged_path_ = pick_file(cause).first;
+  if (damaged_path_.empty()) return "";
+  const DiskTree::Place place = tree_.place(damaged_path_);
+  tree_.remove(place);
+  tree_.sync(*place.directory);
+  return damaged_path_ + " is missing";
+}
+
 std::string DiskState::evict() {
   size_t files = 0;
   for (auto& [path, inode] : tree_.cached()) {

@@ -26,6 +26,8 @@
 //     cases, as a drive loses its write cache, and any part otherwise.
 //   - Bit rot: some bits of a durable sector flip, or one bit or byte of the last durable write. Reads show it after
 //     the cache is evicted.
+//   - Damaged block: an aligned block of 512 or 4,096 bytes has random bytes or zeros, or cannot be read.
+//   - Missing file: a file is gone while no process runs, as after a wrong command or a repair of the file system.
 //   - Latent sector error: a sector cannot be read, nor written in part, until it is written as a whole. Reads fail
 //     at once, even if the sector was cached, unless there is an unsynced write of it. A read that reaches the sector
 //     returns the bytes before it.
@@ -102,7 +104,13 @@ class DiskState {
   // Changes one bit or byte of the last durable write, most likely near a sector's beginning, where formats have their
   // headers.
   std::string rot_last_written(uint64_t cause);
-  // The file that the last of the three calls above damaged; "": none, or a file without a directory entry.
+  // Damages a whole block: the first of a file, the last with content, or any other with content. Only the
+  // first block gets zeros: at the end of a log, they would equal a lost write.
+  enum class BlockDamage : uint8_t { kGarbage, kZeros, kUnreadable };
+  std::string damage_block(uint64_t cause, uint64_t block_bytes, BlockDamage how);
+  // Removes a file durably. Only after a power loss, before the next process starts.
+  std::string lose_file(uint64_t cause);
+  // The file that the last of the five calls above damaged; "": none, or a file without a directory entry.
   const std::string& damaged_path() const { return damaged_path_; }
   // Evicts the clean pages of all files. Returns a description, "" if there are no files.
   std::string evict();

@@ -27,8 +27,8 @@ enum class Choice : uint32_t {
   kSegmentSplit,
   kSegmentSplitAt,
   kConnectLatency,
-  kRetransmitDelay,
-  kGiveUpAfter,
+  kRetransmitDelay,  // unused
+  kGiveUpAfter,      // unused
   kSegmentCrumble,
   kSegmentCoalesce,
   kDiskLatency = 30,

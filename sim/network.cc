@@ -20,6 +20,11 @@ std::unexpected<Error> no_descriptor(const char* operation, const env::Address& 
   return fail(ErrorCode::kUnavailable,
               fmt::format("cannot {} {}: too many open files", operation, env::to_string(address)));
 }
+
+std::unexpected<Error> no_name(const char* operation, const env::Address& address) {
+  return fail(ErrorCode::kUnavailable, fmt::format("cannot {} {}: the name '{}' cannot be resolved", operation,
+                                                   env::to_string(address), address.host));
+}
 }  // namespace
 
 // --- Listening and connecting
@@ -79,6 +84,7 @@ class MachineNetwork final : public env::Network {
   Result<std::unique_ptr<env::Listener>> listen(const env::Address& wanted) override {
     machine_.process()->check_alive();
     if (!machine_.process()->has_descriptor()) return no_descriptor("listen on", wanted);
+    if (wanted.host == machine_.name() && !network_.resolves(machine_.actor())) return no_name("listen on", wanted);
     env::Address address = wanted;
     if (address.port == 0) {
       auto& ports = network_.next_port_;
@@ -137,18 +143,18 @@ struct Connecting : Event {
   void happen() override {
     const WorldTime now = world.now();
     if (answered) {
-      if (now < link_back().blocked_until) return retry(link_back().blocked_until);
+      if (now < link_back().blocked_until) return retry();
       world.scheduler().wake(fiber);
       done = true;
       return;
     }
     auto& link = link_there();
-    if (now < link.blocked_until || !world.machine(to).powered()) return retry(std::max(now, link.blocked_until));
+    if (now < link.blocked_until || !world.machine(to).powered()) return retry();
     answered = true;
     if (MachineListener* listener = find()) {
       if (!listener->has_room()) {
         answered = false;
-        return retry(now);
+        return retry();
       }
       Connection& made = network.connect_now(from, to);
       connection = made.id();
@@ -157,10 +163,10 @@ struct Connecting : Event {
     send(from, now);
   }
 
-  void retry(WorldTime not_before) {
-    WorldTime delay =
-        static_cast<WorldTime>(world.fate().between(20, 400, Choice::kRetransmitDelay, cause, ++steps)) * kMillisecond;
-    if (not_before + delay - began > world.options().connect_timeout_ns) {
+  // Linux repeats a SYN after 1, 2, 4... seconds.
+  void retry() {
+    const WorldTime end = began + world.options().connect_timeout_ns;
+    if (world.now() >= end) {
       timed_out = true;
       set_actor(from);
       answered = true;
@@ -168,7 +174,7 @@ struct Connecting : Event {
       world.scheduler().wake(fiber);
       return;
     }
-    world.events().schedule(*this, not_before + delay);
+    world.events().schedule(*this, std::min(world.now() + std::exchange(backoff, 2 * backoff), end));
   }
 
   Link& link_there() { return network.link(from, to); }
@@ -182,6 +188,7 @@ struct Connecting : Event {
   uint16_t port;
   fiber::Fiber& fiber;
   WorldTime began;
+  WorldTime backoff = 1000 * kMillisecond;
   uint64_t cause = 0;     // names this attempt in decisions
   uint64_t steps = 0;     // decisions made so far
   bool answered = false;  // the server has accepted or refused
@@ -199,6 +206,7 @@ Result<std::unique_ptr<env::Stream>> MachineNetwork::connect(const env::Address&
   Machine* target = is_self(address.host) ? &machine_ : world.find_machine(address.host);
   if (!target)
     return fail(ErrorCode::kUnavailable, fmt::format("cannot connect to {}: no such host", env::to_string(address)));
+  if (address.host == target->name() && !network_.resolves(target->actor())) return no_name("connect to", address);
   auto connecting = std::make_unique<Connecting>(network_, world, machine_.actor(), target->actor(), address.port);
   const uint64_t nth = network_.link(machine_.actor(), target->actor()).connects.next(world.now());
   connecting->cause = mix((uint64_t{machine_.actor()} << 48) + (uint64_t{target->actor()} << 32) + nth);
@@ -266,14 +274,30 @@ void Network::process_ended(Machine& machine, CrashKind kind) {
       if (!connections_.contains(id)) break;
       if (connection->side(side).actor != machine.actor()) continue;
       if (MachineStream* stream = connection->side(side).stream) stream->detach();
-      connection->leave(side, silently);
+      if (!silently && connection->unread(side) > 0)
+        connection->abort(side);
+      else
+        connection->leave(side, silently);
     }
   }
+  // Ends that were closed earlier answer no keep-alive probes any more.
+  if (silently)
+    for (auto& [id, connection] : connections_)
+      if (connection->side(0).actor == machine.actor() || connection->side(1).actor == machine.actor())
+        connection->may_fall_silent();
+}
+
+void Network::hide_name(uint32_t actor, int64_t until) { hidden_until_[actor] = std::max(hidden_until_[actor], until); }
+
+bool Network::resolves(uint32_t actor) const {
+  const auto hidden = hidden_until_.find(actor);
+  return hidden == hidden_until_.end() || world_.now() >= hidden->second;
 }
 
 Link& Network::link(uint32_t from, uint32_t to) { return links_[{from, to}]; }
 
 void Network::block(uint32_t from, uint32_t to, int64_t until) {
+  for (Connection* connection : between(from, to)) connection->may_fall_silent();
   Link& l = link(from, to);
   l.blocked_until = std::max(l.blocked_until, until);
 }
@@ -304,6 +328,7 @@ void Network::tamper(uint32_t from, uint32_t to, Tampering how, uint64_t choice)
 }
 
 void Network::heal() {
+  hidden_until_.clear();
   for (auto& [machines, l] : links_) l.blocked_until = l.clogged_until = l.slow_until = l.busy_until = 0;
   for (auto& [id, connection] : connections_) connection->heal();
 }

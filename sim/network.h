@@ -11,28 +11,32 @@
 //   - Bandwidth (WorldOptions::bandwidth): all connections from one machine to another share it. A segment's latency
 //     begins when its last byte has left. Retransmissions do not count.
 //   - Slow: for a while one direction has longer latencies and another bandwidth. Handshakes are slow, too.
-//   - Blocked (a partition, one-way or both ways): segments are lost and retransmitted, and arrive after the block
-//     ends, even if both machines use a newer connection by then. If the user timeout (2 to 15 s, RFC 5482) ends first,
-//     the sender's end breaks and the receiver is not told. The sender's end also breaks if its bytes arrive, but the
-//     direction of the acknowledgements stays blocked for longer than the user timeout.
+//   - Blocked (a partition, one-way or both ways): segments are lost, and retransmitted as Linux does: after 0.2 s, and
+//     then after pauses that double up to two minutes. The first retransmission after the block arrives, even if both
+//     machines use a newer connection by then. After the user timeout the sender's end breaks and the receiver is not
+//     told. That end also breaks if its bytes arrive, but the acknowledgements stay blocked for so long.
+//   - Timeouts: the user timeout is 924.6 s, and an end that sends nothing notices nothing. After
+//     env::Stream::limit_silence(), the end breaks when the other machine has not answered for that time, whether it
+//     sends or not.
 //   - Clogged: segments of one direction are delayed until the clog ends.
 //   - Stalled: a block of only those connections that exist when the stall begins, as if one of several network paths
 //     had failed. New connections work, so bytes in flight on old ones arrive after those of new ones.
 //   - Reset: both ends break at once, and everything in flight is lost.
-//   - Half-open: either a middlebox forgets the connection and drops everything, so that an end that sends breaks after
-//     its user timeout and an end that does not send notices nothing. Or one end breaks, and the other learns it from a
-//     reset when it sends.
-//   - Process exit or kill: the operating system closes the connections in order (FIN) and answers later bytes with a
-//     reset. Power loss: peers get no notice. Bytes to a machine without power are retransmitted, and answered with a
+//   - Half-open: either a middlebox forgets the connection and drops everything, until the timeouts above. Or one end
+//     breaks, and the other learns it from a reset when it sends.
+//   - Process exit or kill: the operating system closes the connections in order (FIN), or with a reset if they
+//     have unread bytes, and answers later bytes with a reset.
+//   - Power loss: peers get no notice. Bytes to a machine without power are retransmitted, and answered with a
 //     reset once it runs again.
 //   - Attacker: reads everything that one machine writes to another (Network::overhear), and flips a bit of a write,
 //     repeats it or omits it (Network::tamper). The attacker fixes checksums and sequence numbers, so neither end
 //     notices.
-//   - Connecting: refused if nobody listens. Retried while the direction is blocked, the machine has no power or the
-//     backlog is full, until WorldOptions::connect_timeout_ns.
+//   - Connecting: refused if nobody listens. Retried after 1, 2, 4... seconds while the direction is blocked, the
+//     machine has no power or the backlog is full, until WorldOptions::connect_timeout_ns.
+//   - Names: for a while a machine's name does not resolve, so listening on it and connecting to it fail at once.
 //   - Flow control: writers wait while WorldOptions::window_bytes are sent and not read.
-// Not modelled: acknowledgements and window updates take no time, and are lost only as described above. There are no
-// keep-alive messages, so processes must detect silence themselves. There is no congestion control.
+// Not modelled: acknowledgements and window updates take no time, and are lost only as described above. There is no
+// congestion control.
 #pragma once
 
 #include <functional>
@@ -75,7 +79,8 @@ class Network {
   void slow(uint32_t from, uint32_t to, int64_t until, uint32_t factor, uint64_t bandwidth);
   // Blocks only the connections that exist now.
   void stall(uint32_t from, uint32_t to, int64_t until);
-  // Ends all blocks, clogs, slow links and stalls, and cancels tampering that has not struck yet.
+  void hide_name(uint32_t actor, int64_t until);
+  // Ends all blocks, clogs, slow links, stalls and hidden names, and cancels tampering that has not struck yet.
   void heal();
   // Breaks both ends of all connections between the two machines.
   void reset(uint32_t a, uint32_t b);
@@ -126,6 +131,7 @@ class Network {
   friend class MachineListener;
   friend struct Connecting;
   Link& link(uint32_t from, uint32_t to);
+  bool resolves(uint32_t actor) const;
   MachineListener* listener_at(uint32_t actor, uint16_t port);
   Connection& connect_now(uint32_t from, uint32_t to);
   std::vector<Connection*> between(uint32_t a, uint32_t b);
@@ -136,6 +142,7 @@ class Network {
   std::map<std::pair<uint32_t, uint32_t>, Link> links_;          // by (from, to); connections keep references to them
   std::map<uint64_t, std::unique_ptr<Connection>> connections_;  // by Connection::id
   std::map<std::pair<uint32_t, uint16_t>, MachineListener*> listeners_;  // by (machine, port)
+  std::map<uint32_t, int64_t> hidden_until_;                             // by machine
   uint64_t connections_made_ = 0;
   std::vector<uint16_t> next_port_;  // by machine: for listen() on port 0
 };

@@ -50,12 +50,12 @@ struct WorldOptions {
   int64_t latency_base_ns = 200'000;
   int64_t latency_tail_ns = 5'000'000;
   uint32_t latency_tail_ppm = 10'000;
-  uint32_t split_ppm = 20'000;       // segments that arrive in two pieces
-  uint32_t crumble_ppm = 0;          // segments whose first bytes arrive one at a time
-  uint32_t coalesce_ppm = 0;         // segments that the previous one waits for, so that both arrive as one
-  uint64_t bandwidth = 0;            // bytes per second from one machine to another; 0: no limit
-  size_t window_bytes = 256 * 1024;  // limit of bytes sent and not yet read, per connection and direction
-  int64_t connect_timeout_ns = 3'000'000'000;
+  uint32_t split_ppm = 20'000;                   // segments that arrive in two pieces
+  uint32_t crumble_ppm = 0;                      // segments whose first bytes arrive one at a time
+  uint32_t coalesce_ppm = 0;                     // segments that the previous one waits for, so that both arrive as one
+  uint64_t bandwidth = 0;                        // bytes per second from one machine to another; 0: no limit
+  size_t window_bytes = 256 * 1024;              // limit of bytes sent and not yet read, per connection and direction
+  int64_t connect_timeout_ns = 127'000'000'000;  // Linux's, with tcp_syn_retries = 6
   ScheduleOptions schedule;
   size_t stack_bytes = fiber::Scheduler::kDefaultStackBytes;  // of each fiber
   // BUGGIFY, see Chance::rarely: parts per million of the sites that this run enables, and of the calls that return

@@ -51,6 +51,65 @@ class TailRot final : public Fault {
   }
 };
 
+// The power loss empties the page cache, which would hide the damage.
+class BadBlock final : public Fault {
+ public:
+  static constexpr bool kDamagesDisk = true;
+  bool draw(const FaultDraws& d) override {
+    duration = d.lasting(1, 4000);
+    how_ = static_cast<DiskState::BlockDamage>(d.between(0, 2, 5));
+    whole_page_ = d.chance(750'000, 6);
+    return d.aim_at_damageable(*this);
+  }
+  void strike(Faults& run) const override {
+    if (!run.host().may_damage(server)) return;
+    run.damaged(server, run.machine(server).disk().damage_block(item, bytes(), how_));
+    run.host().crash_for(server, CrashKind::kPowerLoss, duration);
+  }
+  std::string text() const override {
+    return fmt::format("power loss {} for {}, with a damaged block of {} bytes", name(), format_seconds(duration),
+                       bytes());
+  }
+  void parameters(FaultParameters& p) override {
+    Fault::parameters(p);
+    static constexpr std::string_view kNames[] = {"garbage", "zeros", "unreadable"};
+    p.named("how", how_, kNames);
+    p.add("whole_page", FaultParameters::Type::kFlag, whole_page_);
+  }
+
+ private:
+  uint64_t bytes() const { return whole_page_ ? FileContent::kPage : kSector; }
+
+  DiskState::BlockDamage how_ = DiskState::BlockDamage::kGarbage;
+  bool whole_page_ = false;
+};
+
+class MissingFiles final : public Fault {
+ public:
+  static constexpr bool kDamagesDisk = true;
+  bool draw(const FaultDraws& d) override {
+    duration = d.lasting(1, 4000);
+    files_ = static_cast<uint32_t>(d.between(1, d.between(1, 4, 5), 6));
+    return d.aim_at_damageable(*this);
+  }
+  void strike(Faults& run) const override {
+    if (!run.host().may_damage(server)) return;
+    run.host().crash_for(server, CrashKind::kPowerLoss, duration);
+    for (uint32_t i = 0; i < files_; ++i) run.damaged(server, run.machine(server).disk().lose_file(item));
+  }
+  std::string text() const override {
+    return fmt::format("power loss {} for {}, with {} missing file{}", name(), format_seconds(duration), files_,
+                       files_ == 1 ? "" : "s");
+  }
+  void parameters(FaultParameters& p) override {
+    Fault::parameters(p);
+    p.number("files", files_, 1, 100);
+  }
+
+ private:
+  uint32_t files_ = 1;
+};
+
 class Wipe final : public Fault {
  public:
   static constexpr bool kDamagesDisk = true;
@@ -135,6 +194,10 @@ constexpr FaultKind kDiskFaults[] = {
     fault_kind<Rot>(10, {"faults", "rots", "", 0, 1000, 0, 2, "sectors with bit rot"}),
     fault_kind<ReadError>(11, {"faults", "read_errors", "", 0, 1000, 0, 1, "sectors that cannot be read"}),
     fault_kind<TailRot>(28, {"faults", "tail_rots", "", 0, 1000, 0, 8, "power losses with bit rot in the last write"}),
+    fault_kind<BadBlock>(
+        60, {"faults", "bad_blocks", "", 0, 1000, 0, 0, "power losses with a damaged block of 512 or 4,096 bytes"}),
+    fault_kind<MissingFiles>(
+        61, {"faults", "missing_files", "", 0, 1000, 0, 0, "power losses after which files are missing"}),
     fault_kind<Wipe>(21, {"faults", "wipes", "", 0, 100, 0, 1, "disks wiped, within the limits of the regime"}),
     fault_kind<FullDisk>(12, {"faults", "full_disks", "", 0, 1000, 0, 1, "times that a disk is full for a while"}),
     fault_kind<SlowDisk>(13, {"faults", "slow_disks", "", 0, 1000, 0, 2, "times that a disk is slow for a while"}),

@@ -200,6 +200,18 @@ class Flap final : public MachineFault {
   uint32_t outages_ = 0;
 };
 
+class NameOutage final : public Fault {
+ public:
+  bool draw(const FaultDraws& d) override {
+    duration = d.lasting(100, 6000);
+    return true;
+  }
+  void strike(Faults& run) const override { run.network().hide_name(server, run.until(*this)); }
+  std::string text() const override {
+    return fmt::format("the name {} does not resolve for {}", name(), format_seconds(duration));
+  }
+};
+
 constexpr FaultKind kNetworkFaults[] = {
     fault_kind<Partition>(
         5, {"faults", "partitions", "", 0, 1000, 2, 6, "partitions between a set of machines and the others"}),
@@ -216,6 +228,8 @@ constexpr FaultKind kNetworkFaults[] = {
     fault_kind<Tamper>(50, {"faults", "tamperings", "", 0, 1000, 0, 24,
                             "times that an attacker changes, repeats or omits bytes between two servers"}),
     fault_kind<Flap>(51, {"faults", "flaps", "", 0, 1000, 0, 0, "times that a machine's link fails repeatedly"}),
+    fault_kind<NameOutage>(
+        62, {"faults", "name_outages", "", 0, 1000, 0, 0, "times that a server's name does not resolve"}),
 };
 
 }  // namespace

@@ -153,6 +153,8 @@ void KvCluster::boot(uint32_t n) {
   Machine& machine = world_.machine(n);
   if (stopping_ || nodes_.is_off(n) || server.lost || server.held || machine.running()) return;
   oracle_.stopped(nodes_.id(n));
+  // As an operator would: the nodes of the first list may be gone.
+  if (!server.config.join.empty()) server.config.join = nodes_.others(n);
   server.asked = false;
   server.disk_errors = machine.disk().errors();
   machine.boot(

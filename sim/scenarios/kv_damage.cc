@@ -9,6 +9,12 @@ namespace mneme::sim {
 namespace {
 // Size of the file `identity` while it has no members yet (core/cluster/identity.h).
 constexpr uint64_t kFoundingIdentityBytes = 56;
+
+// A fault may have removed one of the two files, or both.
+bool is_member_on_disk(const DiskState& disk) {
+  if (!disk.contains("identity") && !disk.contains("identity-copy")) return disk.contains("wal");
+  return std::max(disk.size("identity"), disk.size("identity-copy")) > kFoundingIdentityBytes;
+}
 }  // namespace
 
 KvDamage::KvDamage(World& world, const Options& options, KvOracle& oracle, const KvNodes& nodes)
@@ -40,7 +46,7 @@ bool KvDamage::may_damage(uint32_t n) const {
 
 bool KvDamage::founded() const {
   for (uint32_t n = 1; n <= nodes_.founders(); ++n)
-    if (has_first_disk(n) && world_.machine(n).disk().size("identity") <= kFoundingIdentityBytes) return false;
+    if (has_first_disk(n) && !is_member_on_disk(world_.machine(n).disk())) return false;
   return true;
 }
 
@@ -105,16 +111,17 @@ std::optional<Probe> KvDamage::excuse_for_end(uint32_t n, std::string_view messa
     });
   };
   auto is_log = [](const std::string& path) { return path.starts_with("wal/"); };
+  auto has_lost = [&](std::string_view path) { return std::ranges::count(disk.damaged_files, path) > 0; };
+  const bool lost_anchor = has_lost("wal/anchor-1") && has_lost("wal/anchor-2");
+  if (message.contains("file identity") && has_lost("identity") && has_lost("identity-copy"))
+    return Probe::excused_damaged_identity;
+  if (message.contains("the log is missing") && lost_anchor) return Probe::excused_log_damaged_twice;
   for (const std::string& path : disk.damaged_files) {
-    if (path == "map" ? !message.contains("file map") && !message.contains("reading map") : !message.contains(path))
-      continue;
-    if (path == "identity" || (path == "map" && nodes_.id(n) > NodeId(nodes_.founders())))
-      return Probe::excused_damaged_identity;
-    if (path == "map") continue;
+    if (!path.contains('/') || !message.contains(path)) continue;
     if (nodes_.founders() == 1 || (is_log(path) ? std::ranges::any_of(oracle_.groups(), is_only_copy)
                                                 : std::ranges::any_of(disk.damaged_checkpoints, is_only_copy)))
       return Probe::excused_only_copy_damaged;
-    if (is_log(path) && std::ranges::count_if(disk.damaged_files, is_log) > 1) return Probe::excused_log_damaged_twice;
+    if (is_log(path) && lost_anchor) return Probe::excused_log_damaged_twice;
   }
   return disk.stray ? std::optional(Probe::excused_stray_write) : std::nullopt;
 }
@@ -122,7 +129,7 @@ std::optional<Probe> KvDamage::excuse_for_end(uint32_t n, std::string_view messa
 std::optional<std::string> KvDamage::false_alarm() const {
   if (any_damaged_) return {};
   for (const Probe alarm : {Probe::damaged_tail_found, Probe::damaged_middle_found, Probe::checkpoint_renewed,
-                            Probe::split_lost, Probe::acknowledged_entries_missing})
+                            Probe::split_lost, Probe::acknowledged_entries_missing, Probe::older_copy_noticed})
     if (world_.trace().times_reached(alarm) > 0)
       return fmt::format("a node reacts to damage ({}), but no disk was damaged", name_of(alarm));
   return {};

@@ -52,9 +52,9 @@ class KvDamage {
   bool is_intact(uint32_t machine, GroupId group) const;
   // The exception under which the node may end with kCorrupt and this message; nothing: the node must go on. The
   // message must name a file that a fault has damaged, and the node must have no way to repair that file:
-  //   excused_damaged_identity   the file `identity`, or the map of a node that joined and so knows no other node
+  //   excused_damaged_identity   the file `identity`, and its copy is damaged, too
   //   excused_only_copy_damaged  the log or a checkpoint, and the machine has all voters of a group concerned
-  //   excused_log_damaged_twice  the log, which has two copies of each vote and header, in more than one place
+  //   excused_log_damaged_twice  the log, and both copies of its anchor are damaged, too
   //   excused_stray_write        any message, after the disk has silently lost or misplaced writes
   // The option exact_excuses=0 replaces these rules with a lax one, to measure what they add (docs/DETECTION.md).
   std::optional<Probe> excuse_for_end(uint32_t machine, std::string_view message) const;

@@ -80,6 +80,10 @@ std::span<const FaultKind> kv_fault_kinds() {
          {process_faults(), network_faults(), disk_faults(), clock_faults(), std::span<const FaultKind>(kStoreKinds),
           ambush_faults(), kv_ambush_kinds(), kv_rollback_kinds(), kv_operation_kinds()})
       all.insert(all.end(), family.begin(), family.end());
+    // Other systems get these kinds only if their scenario asks for them.
+    for (FaultKind& kind : all)
+      for (const std::string_view name : {"bad_blocks", "missing_files", "name_outages"})
+        if (kind.count.name == name) kind.count.to = 3;
     return all;
   }();
   return kAll;

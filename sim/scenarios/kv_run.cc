@@ -254,8 +254,7 @@ bool KvRun::heal(KvAudit& audit) {
   return audit.read_keys("everything was healed");
 }
 
-// Lets the clients finish their plans. Then ends every process that is no node, and all that is left of their
-// connections.
+// Lets the clients finish their plans. Then ends every process that is no node.
 void KvRun::end_clients() {
   const WorldTime deadline =
       std::max(world_.now(), plan_.last_operation_at()) + options_[KvOption::client_timeout] * kMillisecond;
@@ -264,7 +263,6 @@ void KvRun::end_clients() {
   stopping_ = true;
   for (uint32_t m = nodes_.size() + 1; m <= world_.machine_count(); ++m) world_.machine(m).crash(CrashKind::kKill);
   world_.sleep_for(kMillisecond);  // until their fibers have ended
-  world_.network().reset_half_open();
   world_.calm_down();
 }
 

@@ -4,6 +4,7 @@
 
 #include "tests/contract/clock.h"
 #include "tests/contract/disk.h"
+#include "tests/contract/loss.h"
 #include "tests/contract/network.h"
 #include "tests/unit/contract/real_world.h"
 #include "tests/unit/contract/simulated_world.h"
@@ -44,6 +45,11 @@ TEMPLATE_LIST_TEST_CASE("a clock satisfies the contract of env::Clock", "[contra
 TEMPLATE_LIST_TEST_CASE("a network satisfies the contract of env::Network", "[contract][network]", NetworkWorlds) {
   TestType world;
   if (is_available(world)) network_contract(world);
+}
+
+TEMPLATE_LIST_TEST_CASE("a network that loses packets behaves like Linux", "[contract][network]", NetworkWorlds) {
+  TestType world;
+  if (is_available(world)) loss_contract(world);
 }
 
 TEMPLATE_LIST_TEST_CASE("a disk satisfies the contract of env::Disk", "[contract][disk]", DiskWorlds) {

@@ -15,6 +15,7 @@
 #include "net/tcp.h"
 #include "net/trace.h"
 #include "tests/test.h"
+#include "tests/unit/contract/socket_filter.h"
 
 namespace mneme::contract {
 
@@ -57,6 +58,7 @@ class RealWorld {
   Env& here() { return *env_; }
   Env& there() { return *env_; }
   std::string there_host() const { return "127.0.0.1"; }
+  void lose_packets(uint16_t port, bool lose) { filter_sockets(port, lose); }
   template <class F>
   void run(F&& fn) {
     scheduler_.run(loop_, nullptr, std::forward<F>(fn));

@@ -8,6 +8,7 @@
 
 #include "core/env/env.h"
 #include "sim/machine.h"
+#include "sim/network.h"
 #include "sim/world.h"
 
 namespace mneme::contract {
@@ -20,6 +21,11 @@ class SimulatedWorld {
   Env& here() { return *here_; }
   Env& there() { return *there_; }
   std::string there_host() const { return "there"; }
+  void lose_packets(uint16_t /*port*/, bool lose) {
+    if (!lose) return world_.network().heal();
+    world_.network().block(here_machine_.actor(), there_machine_.actor(), INT64_MAX);
+    world_.network().block(there_machine_.actor(), here_machine_.actor(), INT64_MAX);
+  }
 
   template <class F>
   void run(F&& fn) {

@@ -15,9 +15,9 @@ using namespace mneme::sim::testing;
 namespace {
 
 constexpr WorldTime kLatency = TwoMachines::kLatency;
-// The bounds of the user timeout, after which a sender's end breaks (sim/network.h).
-constexpr WorldTime kMinUserTimeout = 2 * kSecond;
-constexpr WorldTime kMaxUserTimeout = 15 * kSecond;
+// The bounds of Linux's default user timeout, after which a sender's end breaks (sim/network.h).
+constexpr WorldTime kMinUserTimeout = 924 * kSecond;
+constexpr WorldTime kMaxUserTimeout = 925 * kSecond;
 
 bool between(WorldTime low, WorldTime time, WorldTime high) { return low <= time && time <= high; }
 
@@ -141,6 +141,22 @@ TEST_CASE("a writer that waits for the window goes on when the other end drops i
     two.world.sleep_for(kSecond);
     CHECK(written == 2 * two.world.options().window_bytes);
   });
+}
+
+TEST_CASE("a process that ends with unread bytes resets the connection", "[network]") {
+  for (const bool unread : {false, true}) {
+    TwoMachines two;
+    two.run([&] {
+      two.connect();
+      two.server.cpu().pause_until(two.world.now() + kSecond);
+      if (unread) two.write(two.near, 0, "never read");
+      two.world.sleep_for(10 * kMs);
+      two.server.crash(CrashKind::kKill);
+      two.world.sleep_for(2 * kSecond);
+      CHECK(two.near[0].ended != unread);
+      CHECK((two.near[0].broken_at != 0) == unread);
+    });
+  }
 }
 
 TEST_CASE("after reset_end() the other end learns of the reset when it sends", "[network]") {

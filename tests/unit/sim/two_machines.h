@@ -68,7 +68,7 @@ class TwoMachines {
         story();
         client.crash(CrashKind::kKill);
         server.crash(CrashKind::kKill);
-        world.sleep_for(20 * kSecond);
+        world.sleep_for(1000 * kSecond);  // until TCP has given up
       });
       CHECK(done.has_value());
     });
