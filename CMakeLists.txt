@@ -103,6 +103,12 @@ if(EXISTS "${head_log}")
   # Recipes name the build: a build after a commit must not name the one before.
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${head_log}")
 endif()
+# The parsers of what users write: text files, TOML, the values of flags, secrets and passwords.
+set(input_sources cmd/credentials.cc cmd/text_file.cc cmd/toml_file.cc cmd/values.cc)
+list(TRANSFORM input_sources PREPEND ${PROJECT_SOURCE_DIR}/)
+add_library(mneme_input STATIC ${input_sources})
+mneme_use_headers(mneme_input)
+target_link_libraries(mneme_input PUBLIC mneme_env tomlplusplus::tomlplusplus)
 # The main function: sim, replay, shrink, explain, corpus, check and scenarios. The rest of cmd is the store's.
 set(harness_sources cmd/build_id.cc cmd/case_file.cc cmd/check.cc cmd/common.cc cmd/corpus.cc cmd/decision.cc cmd/explain.cc
                     cmd/explain_page.cc cmd/failure.cc cmd/harness.cc cmd/harness_main.cc cmd/merge.cc cmd/process.cc cmd/replay.cc cmd/scenarios.cc
@@ -123,7 +129,7 @@ add_library(mneme::harness ALIAS mneme_harness)
 include(CMakePackageConfigHelpers)
 include(GNUInstallDirs)
 set(package ${CMAKE_INSTALL_LIBDIR}/cmake/mneme)
-set(harness_libraries base fiber env check sim faults run harness)
+set(harness_libraries base fiber env check sim faults run input harness)
 foreach(library ${harness_libraries})
   set_target_properties(mneme_${library} PROPERTIES EXPORT_NAME ${library})
 endforeach()
@@ -166,7 +172,7 @@ mneme_library(mneme_disk disk DEPENDS mneme_env Threads::Threads ${URING})
 
 file(GLOB cmd_sources CONFIGURE_DEPENDS cmd/*.cc)
 list(TRANSFORM harness_sources PREPEND ${PROJECT_SOURCE_DIR}/ OUTPUT_VARIABLE harness_files)
-list(REMOVE_ITEM cmd_sources ${harness_files})
+list(REMOVE_ITEM cmd_sources ${harness_files} ${input_sources})
 file(GLOB scenarios CONFIGURE_DEPENDS sim/scenarios/library/*.toml sim/guest/library/*.toml)
 add_custom_command(OUTPUT built_in_scenarios.cc DEPENDS ${scenarios} cmd/embed_scenarios.cmake
                    COMMAND ${CMAKE_COMMAND} -DLIBRARY=${PROJECT_SOURCE_DIR}/sim/scenarios/library -DOUTPUT=built_in_scenarios.cc
@@ -180,7 +186,7 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   target_link_libraries(mneme PRIVATE mneme_guest)
 endif()
 # The commands wait for nodes or for seeds: compiling them with -O3 takes half as long again and gains nothing.
-foreach(target mneme mneme_harness)
+foreach(target mneme mneme_harness mneme_input)
   target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)
 endforeach()
 install(TARGETS mneme COMPONENT store)

@@ -1,0 +1,226 @@
+// Tests of the parsers of what users write: text files, TOML, secrets, passwords and the values of flags.
+#include <fmt/format.h>
+
+#include "cmd/credentials.h"
+#include "cmd/text_file.h"
+#include "cmd/toml_file.h"
+#include "cmd/values.h"
+#include "tests/test.h"
+#include "tests/unit/input/saving.h"
+
+using namespace mneme;
+using namespace mneme::cmd;
+
+namespace {
+
+using Texts = std::vector<std::string>;
+constexpr std::string_view kHex = "0123456789abcdef";
+constexpr uint64_t kSeeds = 500;
+
+template <class T>
+std::string error_of(const Result<T>& result) {
+  return result ? "no error" : result.error().message;
+}
+
+std::string repeated(std::string_view text, size_t times) {
+  std::string out;
+  while (times-- > 0) out += text;
+  return out;
+}
+
+Texts secrets_of(std::string_view bytes) { return find_secrets(bytes).value_or(FoundSecrets{}).secrets; }
+std::string password_of(std::string_view bytes) { return find_password(bytes).value_or(FoundPassword{}).password; }
+
+// Some lines that are no secret. Most are long enough to be one.
+std::string decoration(Dice& dice) {
+  constexpr std::string_view kLines[] = {"\n",
+                                         " \t\n",
+                                         "# do not edit\n",
+                                         "# do not edit: this file is managed by Ansible\n",
+                                         "   # the secret of the cluster in production\n",
+                                         "#managed-by-ansible-2026-01-01-do-not-edit\n",
+                                         "########################################\n",
+                                         "----------------------------------------\n",
+                                         "; do not edit: this file is managed by Ansible\n",
+                                         "// do not edit: this file is managed by Ansible\n"};
+  std::string out;
+  for (size_t lines = dice.below(4); lines > 0; --lines) out += kLines[dice.below(std::size(kLines))];
+  return out;
+}
+
+}  // namespace
+
+TEST_CASE("text is the same in every encoding and with every line break", "[input]") {
+  for (uint64_t seed = 0; seed < kSeeds; ++seed) {
+    Dice dice(seed);
+    const std::string text = "a=" + dice.word(dice.below(60), "ab #\t\n");
+    INFO("seed " << seed);
+    CHECK(decode_text(saved_somehow(text, dice)) == text);
+  }
+  CHECK(decode_text(std::string("\xff\xfe\xe4\0\x3d\xd8\x00\xde\n\0", 10)) == "ä😀\n");
+}
+
+TEST_CASE("a file that cannot be text gets a sentence with the cause", "[input]") {
+  CHECK(error_of(read_text("/", kMaxConfigBytes)) == "cannot read /: it is a directory, not a file");
+  CHECK(error_of(read_text("/dev/zero", kMaxConfigBytes)).contains("larger than 1 MiB"));
+  CHECK(error_of(read_text("/dev/null/x", kMaxConfigBytes)).contains("Not a directory"));
+}
+
+TEST_CASE("files with different secrets have no secret in common, whatever else they share", "[input]") {
+  for (uint64_t seed = 0; seed < kSeeds; ++seed) {
+    Dice dice(seed);
+    const std::string before = decoration(dice) + (dice.below(2) == 0 ? "#" + dice.word(64, kHex) + "\n" : "");
+    const std::string indentation(dice.below(2), ' ');
+    const std::string after = (dice.below(2) == 0 ? "  # new\n" : "\n") + decoration(dice);
+    const auto secrets_with = [&](const std::string& secret) {
+      Dice same(seed);
+      return secrets_of(saved_somehow(fmt::format("{}{}{}{}", before, indentation, secret, after), same));
+    };
+    const std::string secret = dice.word(64, kHex);
+    const Texts ours = secrets_with(secret);
+    INFO("seed " << seed);
+    REQUIRE(!ours.empty());
+    CHECK(ours.front() == secret);
+    for (const std::string& theirs : secrets_with(dice.word(64, kHex))) CHECK(std::ranges::count(ours, theirs) == 0);
+    CHECK(error_of(find_secrets(decoration(dice))).starts_with("has no secret"));
+  }
+}
+
+TEST_CASE("zero bytes are no secret", "[input]") {
+  CHECK(error_of(find_secrets(std::string(65, '\0'))).contains("zero bytes"));
+  CHECK(error_of(find_secrets("abc" + std::string(40, '\0'))).contains("zero bytes"));
+}
+
+TEST_CASE("a secret of release 764077c stays a secret", "[input]") {
+  const std::string hex = repeated("0a1b2c3d", 8);
+  for (const std::string& line : {"\xef\xbb\xbf" + hex, "  " + hex, hex + " # old", "#" + hex, "\\#" + hex,
+                                  std::string("#q7W!e9R%t2Y&u4I*o6P(a8S)d1F-g3H"), repeated("a", 32),
+                                  std::string("a sentence of several words is a secret")}) {
+    INFO(line);
+    CHECK(std::ranges::count(secrets_of(line + "\r\n"), line) == 1);
+  }
+  CHECK(secrets_of("\\#" + hex + "\n" + hex) == Texts{"#" + hex, hex});
+  std::string all_bytes;
+  for (int byte = 0; byte < 256; ++byte)
+    if (byte != '\n') all_bytes += static_cast<char>(byte);
+  for (uint64_t seed = 0; seed < kSeeds; ++seed) {
+    Dice dice(seed);
+    const std::string binary = dice.word(1, "# \t;x") + dice.word(30, all_bytes) + "\x01\xff";
+    INFO("seed " << seed);
+    if (!binary.substr(1).starts_with('#')) CHECK(secrets_of(binary) == Texts{binary});
+  }
+}
+
+TEST_CASE("two secrets cause a warning that names their lines", "[input]") {
+  const auto found = find_secrets("The secret of the cluster in production\n\n" + repeated("0a", 32));
+  REQUIRE(found);
+  CHECK(found->warnings.at(0).contains("lines 1 and 3"));
+}
+
+TEST_CASE("a password is the same however its file is saved", "[input]") {
+  for (uint64_t seed = 0; seed < kSeeds; ++seed) {
+    Dice dice(seed);
+    const std::string password = dice.word(1, "#a") + "b" + dice.word(dice.below(20), "ab #\"'") + "c";
+    const std::string text = repeated("\n", dice.below(2)) + repeated("# of clients\n", dice.below(2)) + password +
+                             repeated("\n", dice.below(3));
+    const auto found = find_password(saved_somehow(text, dice));
+    INFO("seed " << seed);
+    REQUIRE(found);
+    CHECK(found->password == password);
+    CHECK(found->warning.empty());
+  }
+}
+
+TEST_CASE("a password of release 764077c stays, with a warning if it may be a mistake", "[input]") {
+  for (const std::string line : {"pw ", " pw", "# pw", "gr\xfcn", " ", "a\x01z"}) {
+    CHECK(password_of(line + "\n") == line);
+    CHECK(!find_password(line + "\n")->warning.empty());
+  }
+  CHECK(password_of("pw\nnotes\n") == "pw");
+  CHECK(password_of("#pw\nnotes\n") == "#pw");
+  CHECK(!find_password("#pw\nnotes\n")->warning.empty());
+  CHECK(error_of(find_password("\r\n\n")).starts_with("has no password"));
+}
+
+TEST_CASE("TOML at the limit of nesting is read, and one level more is refused", "[input]") {
+  for (uint64_t seed = 0; seed < kSeeds; ++seed) {
+    Dice dice(seed);
+    const size_t depth = kMaxTomlDepth + seed % 2;
+    const auto key = [&](size_t parts) {
+      return "a" + repeated(dice.below(2) == 0 ? ".a" : " . \"[.\\\"\"", parts - 1);
+    };
+    const size_t header = 1 + dice.below(30);
+    std::string text = fmt::format("s = '''\n[[{{.'''' # [[\"\n[{}]\nb = [1.5, \"]\"]\na = ", key(header));
+    std::string closing;
+    for (size_t left = depth - header - 1; left > 0;) {
+      const size_t parts = dice.below(std::min<size_t>(left, 5) + 1);
+      text += parts == 0 ? "[ {}, [], " : fmt::format("{{ z = 1, {} = ", key(parts));
+      if (parts == 0 && left == 1) text.replace(text.size() - 4, 4, "");
+      closing.insert(0, parts == 0 ? "]" : "}");
+      left -= std::max<size_t>(parts, 1);
+    }
+    text += "1" + closing;
+    INFO(text);
+    CHECK(error_of(parse_toml("f", text)) ==
+          (depth == kMaxTomlDepth ? "no error"
+                                  : "f:5: keys, tables and lists are nested deeper than the limit of 64 levels"));
+  }
+}
+
+TEST_CASE("mistakes in TOML get their line and their cause", "[input]") {
+  CHECK(error_of(parse_toml("f", "# Gr\xf6\xdf\na = 1")) == "no error");
+  CHECK(error_of(parse_toml("f", "\na = \"Gr\xf6\xdf\"")).starts_with("f:2: this line is not UTF-8"));
+  CHECK(error_of(parse_toml("f", "a = “x”")).contains("curly quote"));
+  CHECK(error_of(parse_toml("f", "a = 512mb")).ends_with("need quotes"));
+  CHECK(error_of(parse_toml("f", "a = \"C:\\data\"")).contains("backslash"));
+  CHECK(error_of(parse_toml("f", "[=]")).contains("a name must follow"));
+  CHECK(error_of(parse_toml("f", repeated("[[a]]\n", kMaxTomlKeys + 1))).contains("more keys"));
+  CHECK(error_of(parse_toml("f", "a = [" + repeated("1,", kMaxTomlValues))).contains("more values"));
+  CHECK(error_of(parse_toml("f", repeated("a", kMaxTomlKeyBytes + 1) + " = 1")).contains("a key is longer"));
+}
+
+TEST_CASE("a duration is the sum of its parts", "[input]") {
+  for (uint64_t seed = 0; seed < kSeeds; ++seed) {
+    Dice dice(seed);
+    const size_t hours = dice.below(100), minutes = dice.below(100), ms = dice.below(1000);
+    const std::string gap(dice.below(2), ' ');
+    const std::string text = fmt::format("{1}{0}h{0}{2:03}{0}{3}{0}0.{4:03}{0}{5}\r", gap, hours, minutes,
+                                         dice.below(2) == 0 ? "m" : "minutes", ms, dice.below(2) == 0 ? "s" : "Sec");
+    INFO(text);
+    CHECK(parse_duration(text).value_or(-1) ==
+          static_cast<int64_t>(((hours * 60 + minutes) * 60'000 + ms) * 1'000'000));
+  }
+  for (const char* text : {"", "5", "s", "-5s", "1.s", ".5s", "1,5s", "1s1m", "1m30", "1s1s", "1e3s", "99999999d"})
+    CHECK(!parse_duration(text));
+}
+
+TEST_CASE("a size without a unit counts in the unit of its flag, and is not octal", "[input]") {
+  const SizeRule rule{limits::kMiB, limits::kMiB, 4096 * limits::kMiB};
+  for (const char* text : {"300", "0300", "+300", " 300\r", "0x12c", "300mb", "300Mi", "300 MiB", "314572800b"})
+    CHECK(parse_size_within(text, rule).value_or(0) == 300 * limits::kMiB);
+  CHECK(error_of(parse_size_within("536870912", rule)) ==
+        "536870912 is not from 1 MiB to 4 GiB: a number without a unit counts MiB; write a unit, as in 64mb");
+}
+
+TEST_CASE("a list has the same items however they are separated", "[input]") {
+  constexpr std::string_view kSeparators[] = {",", ", ", " , ", " ", "\n", ",\r\n", ";"};
+  const Texts items = {"1=a:1", "2=[::1]:2", "3=c:3"};
+  for (uint64_t seed = 0; seed < kSeeds; ++seed) {
+    Dice dice(seed);
+    Texts arguments = {""};
+    for (std::string item : items) {
+      if (dice.below(3) == 0) item.replace(1, 1, " = ");
+      arguments.back() += item + std::string(kSeparators[dice.below(std::size(kSeparators))]);
+      if (dice.below(3) == 0) arguments.emplace_back();
+    }
+    CHECK(split_list(arguments) == items);
+  }
+  CHECK(split_list({"[\"1=a:1\", '2=[::1]:2', 3=c:3]"}) == items);
+}
+
+TEST_CASE("an address that the resolver would misread is refused", "[input]") {
+  CHECK(error_of(parse_address_of("--join", "10.0.0.010:1")).contains("octal"));
+  CHECK(error_of(parse_address_of("--join", "redis://a:1")).contains("URL"));
+  CHECK(error_of(parse_address_of("--join", "a\nb:1")).contains("control character"));
+  CHECK(parse_address_of("--join", " 127.0.0.001:01\r") == env::Address{"127.0.0.001", 1});
+}
