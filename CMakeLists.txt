@@ -113,7 +113,8 @@ target_link_libraries(mneme_input PUBLIC mneme_env tomlplusplus::tomlplusplus)
 set(harness_sources cmd/build_id.cc cmd/case_file.cc cmd/check.cc cmd/common.cc cmd/corpus.cc cmd/decision.cc cmd/explain.cc
                     cmd/explain_page.cc cmd/failure.cc cmd/harness.cc cmd/harness_main.cc cmd/merge.cc cmd/process.cc cmd/replay.cc cmd/scenarios.cc
                     cmd/seed_lanes.cc cmd/seed_part.cc cmd/seed_process.cc cmd/shrink.cc cmd/sim.cc
-                    cmd/recorded_run.cc cmd/stopped_run.cc cmd/story.cc cmd/time_travel.cc cmd/trial_pool.cc)
+                    cmd/recorded_run.cc cmd/stopped_run.cc cmd/story.cc cmd/time_travel.cc cmd/trial_pool.cc
+                    cmd/config_file.cc cmd/flags.cc)
 set(page ${PROJECT_SOURCE_DIR}/cmd/page)
 file(GLOB page_sources CONFIGURE_DEPENDS ${page}/*)
 add_custom_command(OUTPUT page_template.cc DEPENDS ${page_sources} ${PROJECT_SOURCE_DIR}/cmd/embed_page.cmake
@@ -121,7 +122,7 @@ add_custom_command(OUTPUT page_template.cc DEPENDS ${page_sources} ${PROJECT_SOU
                            -P ${PROJECT_SOURCE_DIR}/cmd/embed_page.cmake)
 add_library(mneme_harness STATIC ${harness_sources} ${PROJECT_BINARY_DIR}/page_template.cc)
 mneme_use_headers(mneme_harness)
-target_link_libraries(mneme_harness PUBLIC mneme_run $<BUILD_INTERFACE:CLI11::CLI11> tomlplusplus::tomlplusplus)
+target_link_libraries(mneme_harness PUBLIC mneme_run mneme_input $<BUILD_INTERFACE:CLI11::CLI11>)
 set_source_files_properties(cmd/build_id.cc PROPERTIES COMPILE_DEFINITIONS MNEME_REVISION="${MNEME_REVISION}")
 
 # The package for other projects: find_package(mneme), then link with mneme::harness. docs/YOUR-SYSTEM.md uses it.

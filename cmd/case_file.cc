@@ -1,14 +1,15 @@
 #include "cmd/case_file.h"
 
 #include <fmt/format.h>
-#include <toml++/toml.h>
 
 #include <charconv>
 #include <filesystem>
 #include <fstream>
-#include <iterator>
 #include <map>
+#include <new>
 
+#include "cmd/text_file.h"
+#include "cmd/toml_file.h"
 #include "core/base/text.h"
 #include "sim/faults/words.h"
 
@@ -17,6 +18,7 @@ namespace mneme::cmd {
 namespace {
 
 constexpr std::string_view kLastLine = "# end of the case";
+constexpr size_t kMaxPlanLineBytes = 4096;
 
 std::string option_line(const sim::OptionSpec& spec, int64_t value) {
   const std::string text = spec.text(value);
@@ -46,7 +48,7 @@ Result<void> read_options(const toml::node& node, sim::Options& options) {
     auto number = value.value_exact<int64_t>();
     auto text = value.value_exact<std::string>();
     if (!number && !text) return wrong(value, fmt::format("{} must be a whole number or text in quotes", name.str()));
-    if (auto set = options.set(name.str(), text ? *text : std::to_string(*number)); !set)
+    if (auto set = set_option(options, name.str(), text ? *text : std::to_string(*number)); !set)
       return wrong(value, set.error().message, ErrorCode::kUnsupported);
   }
   return {};
@@ -86,6 +88,8 @@ Result<void> read_edits(std::string_view name, const toml::node& node, sim::Plan
       }
       auto line = item.value_exact<std::string>();
       if (!line) return wrong(item, "the lists of [plan] have lines in quotes");
+      if (line->size() > kMaxPlanLineBytes)
+        return wrong(item, fmt::format("a line of [plan] is longer than the limit of {} bytes", kMaxPlanLineBytes));
       sim::WrittenPlan& plan = *edits.written;
       (key == "faults" ? plan.faults : key == "clients" ? plan.clients : plan.operations).insert(*line);
     }
@@ -122,9 +126,10 @@ Result<void> read_key(std::string_view key, const toml::node& node, Case& c) {
     if (!text) return wrong(node, fmt::format("{} must be text in quotes", key));
     (key == "build" ? c.build : key == "scenario" ? c.recipe.scenario : c.property) = *text;
   } else if (key == "seed" || key == "timing") {
-    auto seed = node.value_exact<int64_t>();
-    if (!seed || *seed < 0) return wrong(node, fmt::format("{} must be a whole number", key));
-    (key == "seed" ? c.recipe.seed : c.recipe.timing) = static_cast<uint64_t>(*seed);
+    const auto seed =
+        parse_seeds(node.is_integer() ? std::to_string(**node.as_integer()) : node.value_or(std::string()));
+    if (!seed || seed->count() != 1) return wrong(node, fmt::format("{} must be a whole number", key));
+    (key == "seed" ? c.recipe.seed : c.recipe.timing) = seed->first;
   } else if (key == "trace_hash") {
     auto text = node.value_exact<std::string>();
     if (!text || text->size() != 16 ||
@@ -144,6 +149,19 @@ Result<void> read_key(std::string_view key, const toml::node& node, Case& c) {
     return wrong(node, fmt::format("unknown key '{}'{}", key, suggestion(key, kKeys)), ErrorCode::kUnsupported);
   }
   return {};
+}
+
+// Whole numbers of TOML end at 2^63 - 1, but seeds do not. Puts quotes around a seed that may be larger.
+void quote_long_seed(std::string& text) {
+  constexpr std::string_view kKey = "\nseed = ";
+  constexpr size_t kDigitsOfLargest = 19;
+  const size_t key = text.find(kKey);
+  if (key == std::string::npos) return;
+  const size_t start = key + kKey.size();
+  const size_t end = std::min(text.find_first_not_of("0123456789", start), text.size());
+  if (end - start < kDigitsOfLargest) return;
+  text.insert(end, 1, '"');
+  text.insert(start, 1, '"');
 }
 
 // A branch at an unknown probe would never be taken, so its case would pass.
@@ -172,7 +190,7 @@ std::string text_of(const sim::Recipe& recipe) {
     for (const auto& [name, lines] : lists) {
       if (lines->empty()) continue;
       table += fmt::format("{} = [\n", name);
-      for (const std::string& line : *lines) table += fmt::format("  \"{}\",{}\n", line, meanings[line]);
+      for (const std::string& line : *lines) table += fmt::format("  {},{}\n", toml_string(line), meanings[line]);
       table += "]\n";
     }
     return table;
@@ -191,9 +209,9 @@ std::string text_of(const sim::Recipe& recipe) {
 
 std::string to_text(const Case& c) {
   std::string out = "# mneme case\nformat = 2\n";
-  out += fmt::format(
-      "build = \"{}\"\nsystem = \"{}\"\nscenario = \"{}\"\nseed = {}\nproperty = \"{}\"\ntrace_hash = \"{:016x}\"\n",
-      c.build, c.recipe.system->name, c.recipe.scenario, c.recipe.seed, c.property, c.trace_hash);
+  out += fmt::format("build = {}\nsystem = {}\nscenario = {}\nseed = {}\nproperty = {}\ntrace_hash = \"{:016x}\"\n",
+                     toml_string(c.build), toml_string(c.recipe.system->name), toml_string(c.recipe.scenario),
+                     c.recipe.seed, toml_string(c.property), c.trace_hash);
   if (c.recipe.timing != 0) out += fmt::format("timing = {}\n", c.recipe.timing);
   if (c.shrunk_from) out += fmt::format("shrunk_from = [{}, {}]\n", c.shrunk_from->faults, c.shrunk_from->operations);
   if (!c.recipe.branches.empty()) {
@@ -224,25 +242,19 @@ Result<void> save_case(const std::string& path, const Case& c) {
   return {};
 }
 
-Result<Case> load_case(const Harness& harness, const std::string& path) {
-  if (!std::filesystem::is_regular_file(path))
+Result<Case> load_case(const Harness& harness, const std::string& path) try {
+  std::error_code ignored;
+  if (std::filesystem::status(path, ignored).type() == std::filesystem::file_type::not_found)
     return fail(ErrorCode::kNotFound, fmt::format("there is no case file {}", path));
-  std::ifstream file(path, std::ios::binary);
-  const std::string text{std::istreambuf_iterator<char>(file), {}};
-  if (!file) return fail(ErrorCode::kInvalid, fmt::format("cannot read {}", path));
+  std::string text = TRY(read_text(path, kMaxCaseBytes));
+  quote_long_seed(text);
+  const bool has_last_line = text.contains(kLastLine);
+  const bool ends_in_number = !text.empty() && is_digit(text.back());
+  const auto lines = std::ranges::count(text, '\n') + (text.ends_with('\n') ? 0 : 1);
   auto at_line = [&](auto line, std::string_view sentence, ErrorCode code = ErrorCode::kInvalid) {
     return fail(code, fmt::format("{}:{}: {}", path, line, sentence));
   };
-  // A number that is cut off is another number, so the run would be another one.
-  if (!text.empty() && text.back() != '\n')
-    return at_line(std::ranges::count(text, '\n') + 1,
-                   "the last line has no line break, so the file may be cut off; add one if it is complete");
-  toml::table table;
-  try {
-    table = toml::parse(text);
-  } catch (const toml::parse_error& error) {
-    return at_line(error.source().begin.line, error.description());
-  }
+  const toml::table table = TRY(parse_toml(path, std::move(text)));
   for (const char* needed : {"format", "seed"})
     if (!table.contains(needed))
       return fail(ErrorCode::kInvalid, fmt::format("{} is not a case: it has no {}", path, needed));
@@ -250,9 +262,8 @@ Result<Case> load_case(const Harness& harness, const std::string& path) {
   if (format != 1 && format != 2)
     return at_line(table.get("format")->source().begin.line, "this build reads cases of formats 1 and 2",
                    ErrorCode::kUnsupported);
-  if (format == 2 && !text.contains(kLastLine))
-    return at_line(std::ranges::count(text, '\n'),
-                   fmt::format("the file may be cut off; if it is complete, add the line '{}'", kLastLine));
+  if (format == 2 && !has_last_line)
+    return at_line(lines, fmt::format("the file may be cut off; if it is complete, add the line '{}'", kLastLine));
   const sim::SystemKind* system = &harness.systems.front();
   if (const toml::node* named = table.get("system")) {
     const std::string name = named->value_or(std::string());
@@ -264,7 +275,7 @@ Result<Case> load_case(const Harness& harness, const std::string& path) {
     }
     if (!system)
       return at_line(named->source().begin.line,
-                     fmt::format("this program has no system '{}'{}", name, suggestion(name, harness.system_names())));
+                     fmt::format("this program has no system '{}'{}", name, nearest_of(name, harness.system_names())));
   }
   Case c{.recipe = system->recipe()};
   if (format == 2 && table.contains("plan"))
@@ -281,15 +292,23 @@ Result<Case> load_case(const Harness& harness, const std::string& path) {
                    ErrorCode::kUnsupported);
   if (const auto known = check_branches(c.recipe); !known)
     return at_line(table.get("branches")->source().begin.line, known.error().message);
-  if (!c.recipe.edits.written) return c;
-  const uint32_t line = table["plan"].node()->source().begin.line;
-  if (const auto plan = system->plan(c.recipe, *options); !plan) return at_line(line, plan.error().message);
+  if (c.recipe.edits.written)
+    if (const auto plan = system->plan(c.recipe, *options); !plan)
+      return at_line(table["plan"].node()->source().begin.line, plan.error().message);
+  if (format == 1 && ends_in_number)
+    warn(fmt::format("{}:{}: the file ends in a number without a line break, so the number may be cut off", path,
+                     lines));
   return c;
+} catch (const std::bad_alloc&) {  // the largest plans take most of a GiB
+  return fail(ErrorCode::kInvalid, fmt::format("there is not enough memory to read {}", path));
 }
 
 Result<Case> find_case(const Harness& harness, const std::string& what, const std::string& scenario,
                        const std::vector<std::string>& settings, const std::vector<std::string>& branches) {
-  if (std::filesystem::is_regular_file(what)) {
+  std::error_code ignored;
+  const std::filesystem::file_status status = std::filesystem::status(what, ignored);
+  const auto seed = parse_seeds(what);
+  if (std::filesystem::is_regular_file(status) || (!seed && status.type() != std::filesystem::file_type::not_found)) {
     Case c = TRY(load_case(harness, what));
     if (!scenario.empty() || !branches.empty())
       return fail(ErrorCode::kInvalid,
@@ -299,7 +318,6 @@ Result<Case> find_case(const Harness& harness, const std::string& what, const st
     if (!settings.empty()) forget_result(c);
     return c;
   }
-  auto seed = parse_seeds(what);
   if (!seed || seed->count() != 1)
     return fail(ErrorCode::kInvalid, fmt::format("'{}' is neither a seed nor a case file", what));
   Case c{.recipe = TRY(make_recipe(harness, scenario.empty() ? harness.default_scenario() : scenario, settings))};

@@ -2,19 +2,16 @@
 
 #include <fmt/format.h>
 #include <poll.h>
-#include <toml++/toml.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
-#include <map>
 #include <optional>
-#include <ranges>
 
+#include "core/base/printable.h"
 #include "core/base/text.h"
 
 namespace mneme::cmd {
@@ -22,10 +19,52 @@ namespace mneme::cmd {
 std::string color_mode = "auto";
 std::string program = "mneme";
 
-int complain(int exit, std::string_view sentence) {
+namespace {
+
+std::string with_second_byte_escaped(std::string_view text, std::string_view word) {
+  std::string out;
+  for (size_t at = text.find(word); at != text.npos; at = text.find(word)) {
+    out += fmt::format("{}\\x{:02x}", text.substr(0, at + 1), static_cast<uint8_t>(word[1]));
+    text.remove_prefix(at + 2);
+  }
+  return out.append(text);
+}
+
+// Prints "PREFIX: SENTENCE". A very long sentence loses its middle, because its start names the place of a mistake and
+// its end says what to do.
+void print_sentence(std::string_view prefix, std::string_view sentence) {
+  constexpr size_t kEndBytes = 3000;
+  std::string line = fmt::format("{}: ", prefix);
+  if (sentence.size() > 2 * kEndBytes)
+    line += fmt::format("{} ... {}", sentence.substr(0, kEndBytes), sentence.substr(sentence.size() - kEndBytes));
+  else
+    line += sentence;
   // fputs() ignores a closed stderr; fmt::print() would throw.
-  std::fputs(fmt::format("{}: {}\n", program.substr(program.rfind('/') + 1), sentence).c_str(), stderr);
+  std::fputs((safe_line(line) + "\n").c_str(), stderr);
+}
+
+}  // namespace
+
+std::string safe_line(std::string_view text) {
+  std::string line = printable(text);
+  // GitHub Actions skips blanks before "::", also those of Unicode, so all bytes beyond ASCII count as blanks.
+  const auto first = std::ranges::find_if(line, [](unsigned char c) { return c > ' ' && c < 0x80; });
+  if (std::string_view(first, line.end()).starts_with("::")) line.replace(first, first + 1, "\\x3a");
+  for (const std::string_view command : {"##[", "##vso[", "##teamcity["})
+    if (line.contains(command)) line = with_second_byte_escaped(line, command);
+  return line;
+}
+
+int complain(int exit, std::string_view sentence) {
+  print_sentence(program.substr(program.rfind('/') + 1), sentence);
   return exit;
+}
+
+void warn(std::string_view sentence) { print_sentence("warning", sentence); }
+
+std::string nearest_of(std::string_view word, std::span<const std::string_view> known) {
+  constexpr size_t kLongestWord = 256;
+  return word.size() > kLongestWord ? "" : suggestion(word, known);
 }
 
 bool output_is_lost() {
@@ -34,157 +73,13 @@ bool output_is_lost() {
   return ::poll(&output, 1, 0) != 1 || (output.revents & POLLERR) == 0;  // POLLERR: the pipe has no reader
 }
 
-namespace {
-
-Result<uint64_t> whole_number(std::string_view text, std::string_view what) {
-  uint64_t n = 0;
-  auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), n);
-  if (text.empty() || error != std::errc() || end != text.data() + text.size())
-    return fail(ErrorCode::kInvalid, fmt::format("'{}' is not {}", text, what));
-  return n;
-}
-
-}  // namespace
-
-Result<SeedRange> parse_seeds(std::string_view text) {
-  const size_t dots = text.find("..");
-  if (dots == std::string_view::npos) {
-    uint64_t seed = TRY(whole_number(text, "a seed; write a number, or a range such as 1..200"));
-    return SeedRange{seed, seed};
-  }
-  SeedRange range;
-  range.first = TRY(whole_number(text.substr(0, dots), "a seed; write a range such as 1..200"));
-  range.last = TRY(whole_number(text.substr(dots + 2), "a seed; write a range such as 1..200"));
-  if (range.last < range.first)
-    return fail(ErrorCode::kInvalid, fmt::format("the seed range {} is empty; write the smaller seed first", text));
-  return range;
-}
-
-Result<int64_t> parse_duration(std::string_view text) {
-  constexpr std::pair<std::string_view, int64_t> kUnits[] = {{"us", 1'000},           {"ms", 1'000'000},
-                                                             {"s", 1'000'000'000},    {"m", 60'000'000'000},
-                                                             {"min", 60'000'000'000}, {"h", 3'600'000'000'000}};
-  constexpr int64_t kLongestNs = INT64_MAX / 2;  // leaves room to add the time of a clock
-  for (auto& [unit, ns] : kUnits) {
-    if (!text.ends_with(unit)) continue;
-    std::string_view digits = text.substr(0, text.size() - unit.size());
-    if (digits.ends_with(' ')) digits.remove_suffix(1);
-    const size_t point = digits.find('.');
-    const auto number = whole_number(digits.substr(0, point), "a duration");
-    if (!number || *number > static_cast<uint64_t>(kLongestNs / ns)) continue;
-    if (point == digits.npos) return static_cast<int64_t>(*number) * ns;
-    const std::string_view decimals = digits.substr(point + 1);
-    const auto part = whole_number(decimals, "a duration");
-    if (!part || decimals.size() > 6) continue;
-    int64_t part_ns = static_cast<int64_t>(*part) * ns;
-    for (size_t i = 0; i < decimals.size(); ++i) part_ns /= 10;
-    return static_cast<int64_t>(*number) * ns + part_ns;
-  }
-  return fail(ErrorCode::kInvalid,
-              fmt::format("'{}' is not a duration; write a number and ms, s, m or h, such as 60s", text));
-}
-
-namespace {
-
-// The name of an option in a file: "jobs" for -j,--jobs, and "scenario" for the argument SCENARIO.
-std::string key_of(const CLI::Option& option) {
-  std::string name = option.get_name(false, false);
-  name = name.substr(name.find_first_not_of('-'));
-  std::ranges::transform(name, name.begin(), to_lower);
-  return name;
-}
-
-std::optional<std::string> text_of(const toml::node& value) {
-  if (auto text = value.value_exact<std::string>()) return text;
-  if (auto number = value.value_exact<int64_t>()) return std::to_string(*number);
-  if (auto truth = value.value_exact<bool>()) return *truth ? "true" : "false";
-  return std::nullopt;
-}
-
-// Reads the options that neither the command line nor the environment has set. CLI11 can read files, too, but only for
-// the main command, and it ignores unknown keys.
-void read_config(CLI::App& app, const std::string& path) {
-  auto refuse = [&](const toml::source_region& region, std::string_view what) {
-    throw CLI::ValidationError("--config", fmt::format("{}:{}: {}", path, region.begin.line, what));
-  };
-  std::map<std::string, CLI::Option*, std::less<>> options;
-  for (CLI::App* at = &app; at; at = at->get_parent())
-    for (CLI::Option* option : at->get_options())
-      if (!option->get_envname().empty()) options.emplace(key_of(*option), option);
-  options.erase("config");
-  toml::table table;
-  try {
-    table = toml::parse_file(path);
-  } catch (const toml::parse_error& error) {
-    refuse(error.source(), error.description());
-  }
-  for (auto& [key, value] : table) {
-    const auto found = options.find(key.str());
-    if (found == options.end()) {
-      const auto keys = std::views::keys(options);
-      refuse(key.source(), fmt::format("unknown key '{}'{}", key.str(),
-                                       suggestion(key.str(), std::vector<std::string_view>(keys.begin(), keys.end()))));
-    }
-    CLI::Option* option = found->second;
-    if (option->count() > 0) continue;
-    auto add = [&](const toml::node& one) {
-      const auto text = text_of(one);
-      if (!text) refuse(value.source(), fmt::format("'{}' must be text, a whole number, true or false", key.str()));
-      option->add_result(*text);
-    };
-    if (const toml::array* list = value.as_array(); list && option->get_expected_max() > 1)
-      for (const toml::node& one : *list) add(one);
-    else
-      add(value);
-    option->run_callback();
-  }
-}
-
-}  // namespace
-
-void add_config(CLI::App& app, const std::string& prefix, Configurable which) {
-  app.add_option_function<std::string>(
-         "--config", [&app](const std::string& path) { read_config(app, path); },
-         "TOML file with options: the keys are the names here without --")
-      ->check(CLI::ExistingFile);
-  for (CLI::Option* option : app.get_options()) {
-    if (option == app.get_help_ptr() || !option->get_envname().empty()) continue;
-    if (which == Configurable::kFlagsOnly && option->get_positional()) continue;
-    std::string name = key_of(*option);
-    for (char& c : name) c = c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c == '-' ? '_' : c;
-    option->envname(prefix + name);
-  }
-}
-
-CLI::Validator one_of(std::vector<std::string_view> values) {
-  const std::string all = fmt::format("{}", fmt::join(values, ", "));
-  return CLI::Validator(
-      [=](const std::string& text) {
-        if (std::ranges::find(values, text) != values.end()) return std::string();
-        return fmt::format("'{}' is not one of {}{}", text, all, suggestion(text, values));
-      },
-      fmt::format("{{{}}}", fmt::join(values, ",")));
-}
-
-CLI::Validator as_milliseconds() {
-  return CLI::Validator(
-      [](std::string& text) {
-        if (text.empty() || is_digit(text.back())) return std::string();
-        const auto duration = parse_duration(text);
-        if (!duration) return duration.error().message;
-        text = std::to_string(*duration / 1'000'000);
-        return std::string();
-      },
-      "");
-}
-
 void show_progress(std::string_view text) {
   using Clock = std::chrono::steady_clock;
   static std::optional<Clock::time_point> shown;  // when the line was last written; none: there is no line
   const char* terminal = std::getenv("TERM");
   if (!::isatty(STDERR_FILENO) || (terminal && std::string_view(terminal) == "dumb")) return;
   if (text.empty() ? !shown : shown && Clock::now() - *shown < std::chrono::milliseconds(200)) return;
-  std::fputs(fmt::format("\r\033[K{}", text).c_str(), stderr);
+  std::fputs(fmt::format("\r\033[K{}", printable(text)).c_str(), stderr);
   std::fflush(stderr);
   shown = text.empty() ? std::nullopt : std::optional(Clock::now());
 }
@@ -209,7 +104,9 @@ std::string wrapped(std::string_view text, size_t indent) {
   std::string out;
   size_t room = kColumns;
   while (text.size() > room) {
-    const size_t end = text.rfind(' ', room);
+    size_t end = text.rfind(' ', room);
+    while (end != text.npos && end > 0 && without_blanks(text.substr(end)).starts_with("::"))  // see safe_line()
+      end = text.rfind(' ', end - 1);
     if (end == text.npos || end <= text.find_first_not_of(' ')) break;  // the next word is longer than a line
     out += fmt::format("{}\n{:{}}", text.substr(0, end), "", indent);
     text.remove_prefix(end + 1);

@@ -1,13 +1,16 @@
-// Helpers for all sub-commands: exit codes, registration, seed ranges, durations and terminal output.
+// Helpers for all sub-commands: exit codes, registration and terminal output.
 #pragma once
 
 #include <CLI/CLI.hpp>
 #include <cstdint>
 #include <functional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "cmd/flags.h"
+#include "cmd/values.h"
 #include "core/base/error.h"
 
 namespace mneme::cmd {
@@ -52,16 +55,20 @@ int parse_and_run(CLI::App& app, Run& run, int argc, char** argv);
 enum class Configurable : uint8_t { kAll, kFlagsOnly };
 void add_config(CLI::App& app, const std::string& prefix, Configurable which = Configurable::kAll);
 
-// For CLI::Option::check(): accepts only these values, and suggests the nearest.
-CLI::Validator one_of(std::vector<std::string_view> values);
-// For CLI::Option::transform(): lets an option that counts milliseconds also take durations, such as "2s".
-CLI::Validator as_milliseconds();
-
 // How the program was called: argv[0]. Printed commands begin with it, so that they work when pasted.
 extern std::string program;
 
-// Prints "PROGRAM: SENTENCE" on stderr, without the program's path, and returns `exit`.
+// Returns text that users or other programs have written as one line that is safe to print: printable(), and with an
+// escape in each command of a CI system: "::" at the beginning, and "##[", "##vso[" or "##teamcity[" at any place.
+std::string safe_line(std::string_view text);
+
+// Prints "PROGRAM: SENTENCE" on stderr as a safe_line(), without the program's path, and returns `exit`.
 int complain(int exit, std::string_view sentence);
+// Prints "warning: SENTENCE" in the same way.
+void warn(std::string_view sentence);
+
+// suggestion() for a word of any length. Its cost grows with the word, and no long word is near a known one.
+std::string nearest_of(std::string_view word, std::span<const std::string_view> known);
 
 // True if something that was printed on stdout could not be written, for example to a full disk. False if the reader of
 // the pipe has gone, as `head` does when it has seen enough.
@@ -82,17 +89,6 @@ std::string indented(std::string_view lines);
 
 // True if `text` has `word`, not as a part of a longer word: "GET k1" names k1, "GET k12" does not.
 bool names(std::string_view text, std::string_view word);
-
-// Seeds from `first` to `last`, both included. Written "7" or "1..200".
-struct SeedRange {
-  uint64_t first = 1;
-  uint64_t last = 200;
-  uint64_t count() const { return last - first + 1; }
-};
-Result<SeedRange> parse_seeds(std::string_view text);
-// Parses a number with a unit, such as "500ms", "28.5s", "5m" or "2h". Scenario files write durations in the same way
-// (sim/options.h). Returns nanoseconds.
-Result<int64_t> parse_duration(std::string_view text);
 
 // Escape sequences for colours. All are empty if output to the descriptor has no colour: by default, if it is not a
 // terminal, if NO_COLOR is set or if TERM is "dumb".

@@ -1,12 +1,13 @@
 #include "cmd/guest_scenario.h"
 
 #include <fmt/format.h>
-#include <toml++/toml.h>
 
 #include <algorithm>
 #include <filesystem>
 #include <list>
 
+#include "cmd/toml_file.h"
+#include "core/base/limits.h"
 #include "core/base/text.h"
 
 #ifdef __x86_64__
@@ -19,7 +20,10 @@ namespace {
 
 namespace guest = sim::guest;
 
-constexpr int64_t kMostGuests = 60;  // machines
+constexpr int64_t kMostGuests = 60;      // machines
+constexpr size_t kMostListTexts = 1000;  // mounts, setup commands, or nodes of the clients
+// Each machine has its own copy of its command, variables and files. This limits all copies together.
+constexpr size_t kMostGuestTextBytes = 128 * limits::kMiB;
 
 class GuestParser {
  public:
@@ -93,6 +97,8 @@ class GuestParser {
     const toml::array* list = node->as_array();
     if (!list || !(list->empty() || list->is_homogeneous<std::string>()))
       return wrong(*node, fmt::format("{} must be a list of texts in quotes", key));
+    if (list->size() > kMostListTexts)
+      return wrong(*node, fmt::format("{} has {} entries; the limit is {}", key, list->size(), kMostListTexts));
     for (const toml::node& one : *list) all.push_back(one.value_or(""));
     return all;
   }
@@ -103,28 +109,45 @@ class GuestParser {
     return wrong(node, fmt::format("there is no machine '{}'; the machines are {}", name, fmt::join(servers_, ", ")));
   }
 
+  Result<void> count_text(const toml::node& node, size_t bytes) const {
+    text_bytes_ += bytes;
+    if (text_bytes_ <= kMostGuestTextBytes) return {};
+    return wrong(node, fmt::format("the commands and files of all machines together are larger than the limit of {} "
+                                   "MiB; put large files in a folder, and name it in mounts",
+                                   kMostGuestTextBytes / limits::kMiB));
+  }
+
   // Replaces {r1.ip} and the machine's own placeholders. Other braces, and ${n}, stay.
-  Result<std::string> filled(const toml::node& node, std::string text, const Values& own) const {
+  Result<std::string> filled(const toml::node& node, const std::string& text, const Values& own) const {
+    std::string out;
+    size_t copied = 0;  // bytes of `text`
     for (size_t at = 0; (at = text.find('{', at)) != text.npos; ++at) {
       const size_t end = text.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789.", at + 1);
       if (end == text.npos || text[end] != '}' || (at > 0 && text[at - 1] == '$')) continue;
       const std::string name = text.substr(at + 1, end - at - 1);
-      if (own.contains(name)) text.replace(at, end - at + 1, own.at(name));
-      if (name.ends_with(".ip"))
-        text.replace(at, end - at + 1, guest::address_of(TRY(server_named(node, name.substr(0, name.size() - 3)))));
+      if (!own.contains(name) && !name.ends_with(".ip")) continue;
+      out.append(text, copied, at - copied);
+      out += own.contains(name) ? own.at(name)
+                                : guest::address_of(TRY(server_named(node, name.substr(0, name.size() - 3))));
+      copied = end + 1;
     }
-    return text;
+    out.append(text, copied);
+    TRY(count_text(node, std::max(out.size(), text.size())));
+    return out;
   }
 
   Result<Values> named_texts(const toml::table& table, std::string_view key, const Values& own) const {
     Values all;
     if (const toml::table* given = TRY(section(table, key, {})))
-      for (const auto& [name, node] : *given)
+      for (const auto& [name, node] : *given) {
+        TRY(count_text(node, name.str().size() + sizeof(Values::value_type)));
         all[std::string(name.str())] = TRY(filled(node, TRY(value<std::string>(*given, name.str(), "")), own));
+      }
     return all;
   }
 
   Result<guest::Command> command(const toml::table& table, const std::string& line, const Values& own) const {
+    for (const std::string& mount : mounts_) TRY(count_text(table, mount.size()));
     guest::Command made{.mounts = mounts_};
     made.line = TRY(filled(table.contains("run") ? *table.get("run") : table, line, own));
     made.descriptors = static_cast<uint64_t>(TRY(number(table, "descriptors", 1024, 1 << 20)));
@@ -195,13 +218,14 @@ class GuestParser {
   const std::string& where_;
   std::vector<std::string> mounts_;
   std::vector<std::string> servers_;  // names, from machine 1 on
+  mutable size_t text_bytes_ = 0;     // so far; see kMostGuestTextBytes
 };
 
 }  // namespace
 
 Result<GuestScenario> load_guest_scenario(const std::string& where, std::string_view text) {
   static std::list<sim::SystemKind> systems;  // recipes point to them
-  const toml::table file = toml::parse(text);
+  const toml::table file = TRY(parse_toml(where, std::string(text)));
   const sim::SystemKind& system = systems.emplace_back(guest::system_of(TRY(GuestParser(where).parse(file))));
   sim::Options options(*system.options);
   for (size_t i = 0; i < system.options->size() && file.contains("faults"); ++i)

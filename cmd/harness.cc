@@ -1,15 +1,15 @@
 #include "cmd/harness.h"
 
 #include <fmt/format.h>
-#include <toml++/toml.h>
 
 #include <algorithm>
 #include <filesystem>
-#include <fstream>
 #include <map>
 #include <set>
 
-#include "core/base/text.h"
+#include "cmd/text_file.h"
+#include "cmd/toml_file.h"
+#include "core/base/size.h"
 
 namespace mneme::cmd {
 
@@ -29,6 +29,28 @@ std::string sections(const sim::OptionTable& table) {
   for (size_t i = 0; i < table.size(); ++i)
     if (listed.insert(table[i].section).second) out += fmt::format(", [{}]", table[i].section);
   return out;
+}
+
+// Rewrites a duration or size as flags take it (values.h) in a unit that sim::Options knows. Other text stays.
+std::string in_known_unit(const sim::OptionSpec& spec, std::string_view text) {
+  text = without_blanks(text);
+  if (is_bare_number(text)) return std::string(text);
+  if (spec.unit == "us" || spec.unit == "ms" || spec.unit == "s")
+    if (const auto ns = parse_duration(text); ns && *ns % 1000 == 0) return fmt::format("{} us", *ns / 1000);
+  if (spec.unit == "bytes" || spec.unit == "KiB" || spec.unit == "MiB")
+    if (const auto bytes = parse_size(text)) {
+      // 1M is no whole number of KiB, so it is rounded up.
+      const uint64_t unit = spec.unit == "bytes" ? 1 : spec.unit == "KiB" ? limits::kKiB : limits::kMiB;
+      if (*bytes == 0 || *bytes * 2 > unit) return std::to_string((*bytes + unit - 1) / unit);
+    }
+  return std::string(text);
+}
+
+// True if the file has no value, only comments and empty sections.
+bool has_no_value(const toml::table& file) {
+  for (const auto& [key, node] : file)
+    if (!node.is_table() || !node.as_table()->empty()) return false;
+  return true;
 }
 
 Result<Scenario> load_built_in(const Harness& harness, std::string_view name, int depth);
@@ -105,7 +127,7 @@ class Parser {
       return wrong(
           value,
           fmt::format("{} must be a whole number, text in quotes, or a range of two of these: [from, to]", name));
-    if (auto done = options.set(name, *text); !done) return wrong(value, done.error().message);
+    if (auto done = set_option(options, name, *text); !done) return wrong(value, done.error().message);
     lines_.emplace(name, value.source().begin.line);
     return {};
   }
@@ -129,13 +151,13 @@ class Parser {
 };
 
 Result<Scenario> load(const Harness& harness, const std::string& where, int depth, std::string_view source) {
-  toml::table table;
-  try {
-    table = toml::parse(source);
-  } catch (const toml::parse_error& error) {
-    return fail(ErrorCode::kInvalid, fmt::format("{}:{}: {}", where, error.source().begin.line, error.description()));
-  }
-  return Parser(harness, where, depth).parse(table, source);
+  const toml::table table = TRY(parse_toml(where, std::string(source)));
+  Scenario scenario = TRY(Parser(harness, where, depth).parse(table, source));
+  if (has_no_value(table))
+    return fail(ErrorCode::kInvalid,
+                fmt::format("{} is an empty scenario: it sets nothing; for the defaults, use the scenario {}", where,
+                            harness.default_scenario()));
+  return scenario;
 }
 
 const BuiltInScenario* find_built_in(const Harness& harness, std::string_view name) {
@@ -147,7 +169,7 @@ const BuiltInScenario* find_built_in(const Harness& harness, std::string_view na
 std::string nearest_scenario(const Harness& harness, std::string_view name) {
   std::vector<std::string_view> names = harness.system_names();
   for (const BuiltInScenario& scenario : harness.scenarios) names.push_back(scenario.name);
-  const std::string nearest = suggestion(name, names);
+  const std::string nearest = nearest_of(name, names);
   return nearest.empty() ? fmt::format("; see '{} scenarios'", program) : nearest;
 }
 
@@ -177,14 +199,18 @@ Result<Scenario> load_scenario(const Harness& harness, const std::string& name_o
   if (find_built_in(harness, name_or_path)) return load_built_in(harness, name_or_path, 0);
   if (const sim::SystemKind* system = harness.find(name_or_path))
     return Scenario{system, system->what, sim::Options(*system->options)};
-  if (!std::filesystem::is_regular_file(name_or_path)) {
+  std::error_code error;
+  const std::filesystem::file_status status = std::filesystem::status(name_or_path, error);
+  if (status.type() == std::filesystem::file_type::not_found) {
     const std::string advice =
         name_or_path.contains('=') ? "; write --set in front of an option" : nearest_scenario(harness, name_or_path);
     return fail(ErrorCode::kInvalid, fmt::format("there is no scenario and no file '{}'{}", name_or_path, advice));
   }
-  std::ifstream file(name_or_path);
-  if (!file) return fail(ErrorCode::kInvalid, fmt::format("cannot read {}", name_or_path));
-  return load(harness, name_or_path, 0, std::string(std::istreambuf_iterator<char>(file), {}));
+  // `sim --verify` and the cases of stock programs read the scenario again.
+  if (std::filesystem::is_fifo(status))
+    return fail(ErrorCode::kInvalid,
+                fmt::format("{} is a pipe, but a scenario is read more than once; save it in a file", name_or_path));
+  return load(harness, name_or_path, 0, TRY(read_text(name_or_path, kMaxScenarioBytes)));
 }
 
 std::string name_of(uint64_t seed, const sim::Branches& branches) {
@@ -199,12 +225,28 @@ void add_settings(CLI::App& command, std::vector<std::string>& settings) {
       ->delimiter(',');
 }
 
+Result<void> set_option(sim::Options& options, std::string_view name, std::string_view text) {
+  Result<void> as_written = options.set(name, text);
+  const auto place = options.table().find(name);
+  if (as_written || !place) return as_written;
+  const sim::OptionSpec& spec = options.table()[*place];
+  const size_t dots = text.find("..");
+  std::string rewritten = in_known_unit(spec, text.substr(0, dots));
+  if (dots != std::string_view::npos) rewritten += ".." + in_known_unit(spec, text.substr(dots + 2));
+  Result<void> in_other_unit = options.set(name, rewritten);
+  // If the value is not valid in either form, the sentence must show the form that the user wrote.
+  return in_other_unit || !in_other_unit.error().message.contains("is not valid") ? in_other_unit : as_written;
+}
+
 Result<void> apply_settings(sim::Options& options, const std::vector<std::string>& settings) {
   for (const std::string& setting : settings) {
+    if (without_blanks(setting).empty()) continue;
     const size_t equals = setting.find('=');
     if (equals == std::string::npos)
       return fail(ErrorCode::kInvalid, fmt::format("--set {}: write name=value", setting));
-    auto set = options.set(setting.substr(0, equals), std::string_view(setting).substr(equals + 1));
+    const std::string_view text = setting;
+    auto set = set_option(options, without_blanks(text.substr(0, equals)).substr(0, kMaxTomlKeyBytes),
+                          text.substr(equals + 1));
     if (!set) return fail(ErrorCode::kInvalid, fmt::format("--set {}: {}", setting, set.error().message));
   }
   return {};

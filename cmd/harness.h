@@ -66,8 +66,11 @@ struct Scenario {
 };
 
 // Loads the built-in scenario of that name, the options of a system of that name, or the file. kInvalid: there is none,
-// or it has a mistake; the sentence names file, line and key, and says what is allowed.
+// it is empty, or it has a mistake; the sentence names file, line and key, and says what is allowed.
 Result<Scenario> load_scenario(const Harness& harness, const std::string& name_or_path);
+
+// Like sim::Options::set(), and takes all durations and sizes that flags take, such as "1m30s" and "512mb".
+Result<void> set_option(sim::Options& options, std::string_view name, std::string_view text);
 
 // Adds --set, which overrides options of a scenario or case: "name=value" each.
 void add_settings(CLI::App& command, std::vector<std::string>& settings);

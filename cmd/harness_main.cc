@@ -10,13 +10,25 @@
 
 #include "cmd/harness.h"
 #include "cmd/process.h"
-#include "core/base/text.h"
 #include "core/fiber/stack_overflow.h"
 #include "sim/run/system.h"
 
 namespace mneme::cmd {
 
 namespace {
+
+// CLI11 splits a positional argument such as "[1,2]" into the arguments 1 and 2. With this byte behind the bracket, the
+// argument stays whole. No argument of a process can contain the byte.
+constexpr char kEndMark = '\0';
+
+void remove_end_marks(CLI::App& app) {
+  for (CLI::Option* option : app.get_options())
+    option->transform([](std::string text) {
+      if (text.ends_with(kEndMark)) text.pop_back();
+      return text;
+    });
+  for (CLI::App* command : app.get_subcommands({})) remove_end_marks(*command);
+}
 
 // Returns the sub-command that the command line names.
 const CLI::App& selected(const CLI::App& app) {
@@ -38,7 +50,6 @@ std::string mistake(const CLI::App& app, const CLI::ParseError& error) {
     constexpr std::string_view kNotConverted = "Could not convert: ";
     std::string sentence = error.what();
     if (sentence.starts_with(kNotConverted)) sentence = sentence.substr(kNotConverted.size()) + " is not a valid value";
-    std::ranges::replace(sentence, '\n', ' ');
     return sentence;
   }
   std::vector<std::string> words;
@@ -49,13 +60,13 @@ std::string mistake(const CLI::App& app, const CLI::ParseError& error) {
         for (const std::string& name : option->get_lnames()) words.push_back("--" + name);
   else
     words = commands;
-  const std::string word = unknown.front().substr(0, is_option ? unknown.front().find('=') : std::string::npos);
+  const std::string word = unknown.front().substr(0, unknown.front().find(is_option ? '=' : kEndMark));
   const std::vector<std::string_view> known(words.begin(), words.end());
   return fmt::format("unknown {} '{}'{}",
                      is_option       ? "option"
                      : words.empty() ? "argument"
                                      : "command",
-                     word, suggestion(word, known));
+                     word, nearest_of(word, known));
 }
 
 // Returns the arguments, the last one first. Makes "--set a=1 --set b=2" of "--set a=1 b=2", because for CLI11 the last
@@ -69,6 +80,9 @@ std::vector<std::string> reversed_arguments(int argc, char** argv) {
     settings = first || (settings && argument.contains('=') && !argument.starts_with('-'));
     if (settings && !first) arguments.emplace_back("--set");
     arguments.emplace_back(argument);
+    const std::string_view before = argv[i - 1];
+    const bool follows_option = before.starts_with("--") && before != "--";
+    if (argument.starts_with('[') && argument.ends_with(']') && !follows_option) arguments.back() += kEndMark;
   }
   std::ranges::reverse(arguments);
   return arguments;
@@ -110,6 +124,8 @@ int parse_and_run(CLI::App& app, Run& run, int argc, char** argv) {
   try {
     app.name(program);
     defer_variables(app);
+    read_numbers_as_decimal(app);
+    remove_end_marks(app);
     app.parse(reversed_arguments(argc, argv));
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return finish_output(app.exit(error));

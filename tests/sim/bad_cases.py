@@ -69,7 +69,7 @@ MISTAKES = {
     CASE.replace("nodes = 3", "nodes = 300"): ":16: nodes = 300 is out of bounds",
     CASE.replace("on=n1", "on=n9"): ":29: power_losses cannot have on=n9",
     CASE.replace("nodes = 3", "heartbeat = 500\nelection_timeout = 500"): ":15: heartbeat = 500 ms must",
-    CASE[:CASE.index("operations = 40") + 14]: ":19: the last line has no line break",  # 4 would be a valid number
+    CASE[:CASE.index("operations = 40") + 14]: ":19: the file may be cut off",  # 4 would be a valid number
 }
 VALUES = ["-1", "0", "18446744073709551615", "9223372036854775807", "1e308", "nan", "true", '""', '"x"', "[]", "{}",
           "[[1]]", '"\\u0000"', "1979-05-27", '"99999999999999999999.99999999999"', '"1.4294967295"', '"0.0"',
