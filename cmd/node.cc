@@ -7,10 +7,10 @@
 #include <algorithm>
 #include <csignal>
 #include <filesystem>
-#include <fstream>
 #include <optional>
 
 #include "cmd/common.h"
+#include "cmd/node_flags.h"
 #include "cmd/process.h"
 #include "cmd/secret.h"
 #include "core/base/hash.h"
@@ -33,53 +33,15 @@ namespace {
 constexpr int64_t kPpm = 1'000'000;
 constexpr uint32_t kShardsOfCluster = 16;  // default of --shards with --cluster; splits add more shards later
 
-// The default of --max-memory, in percent of the machine's memory. Less than half, because a node that receives a
-// snapshot loads it before it frees the data that the snapshot replaces.
-constexpr size_t kDefaultMemoryPercent = 45;
-
-// The arguments of the options that add_node() describes.
-struct NodeFlags {
-  uint64_t id = 0;  // 0: not given
-  std::string listen = "127.0.0.1:6399";
-  std::string advertise;
-  std::string data = "./mneme-data";
-  std::string cluster;
-  std::vector<std::string> join;
-  std::string secret_file;
-  uint32_t shards = 0;  // 0: not given
-  uint32_t copies = 0;  // the replication factor; 0: not given
-  std::string rack;
-  bool no_balance = false;
-  bool accept_loss = false;
-  std::string lost_after = "5m";
-  uint64_t split_bytes = node::Config().split_bytes;
-  uint64_t split_writes = node::Config().split_writes_per_second;
-  std::string io = "adaptive";
-  std::string log = "info";
-  std::vector<std::string> log_probes;
-  int64_t election_timeout_ms = 1000;
-  int64_t heartbeat_ms = 200;
-  int64_t request_timeout_ms = 5000;
-  int64_t lease_ms = 0;        // 0: no leases
-  uint32_t max_drift_ppm = 0;  // 0: not given
-  std::optional<uint64_t> max_memory_mib;
-  uint64_t max_clients = limits::kMaxClients;
-  std::string password;
-  std::string password_file;
-  bool no_auth = false;
-  std::string keyspace = "all";
-  uint64_t segment_mib = limits::kSegmentBytes / limits::kMiB;
-  uint64_t checkpoint_mib = 64;
-  int64_t slow_turns_ms = 0;  // 0: do not measure
-};
-
-// Parses "1=HOST:PORT,2=HOST:PORT". Returns the members sorted by id.
-Result<std::vector<node::Member>> parse_cluster(std::string_view text) {
+// Parses the list "1=HOST:PORT,2=HOST:PORT". Returns the members sorted by id.
+Result<std::vector<node::Member>> parse_cluster(const std::vector<std::string>& arguments) {
+  // A gap is the sign of an unset variable, as in $N1,$N2,$N3. The other nodes would found a smaller cluster.
+  std::string all = fmt::format(",{}", fmt::join(arguments, ""));
+  std::erase(all, ' ');
+  if (all.contains(",,")) return fail(ErrorCode::kInvalid, "--cluster has an empty entry before a comma");
   std::vector<node::Member> members;
-  while (!text.empty()) {
-    const size_t comma = std::min(text.find(','), text.size());
-    const std::string_view one = text.substr(0, comma);
-    text.remove_prefix(std::min(comma + 1, text.size()));
+  for (const std::string& item : split_list(arguments)) {
+    const std::string_view one = item;
     const size_t equals = one.find('=');
     uint64_t id = 0;
     for (char c : one.substr(0, std::min(equals, one.size()))) {
@@ -92,9 +54,8 @@ Result<std::vector<node::Member>> parse_cluster(std::string_view text) {
     if (equals == std::string_view::npos || id == 0)
       return fail(ErrorCode::kInvalid,
                   fmt::format("--cluster: '{}' is not ID=HOST:PORT, where ID is a number from 1 on", one));
-    auto address = env::parse_address(one.substr(equals + 1));
-    if (!address) return fail(ErrorCode::kInvalid, fmt::format("--cluster: {}", address.error().message));
-    members.push_back({NodeId(id), std::move(*address)});
+    env::Address address = TRY(parse_address_of("--cluster", one.substr(equals + 1)));
+    members.push_back({NodeId(id), std::move(address)});
   }
   std::sort(members.begin(), members.end(), [](auto& a, auto& b) { return a.id < b.id; });
   for (size_t i = 1; i < members.size(); ++i)
@@ -163,6 +124,24 @@ Result<void> check_reachable(const node::Config& config) {
   return {};
 }
 
+// Returns the limit in bytes for the argument of --max-memory; 0: none.
+Result<uint64_t> memory_limit(const std::string& text) {
+  constexpr uint64_t kLargestMiB = 1'000'000'000;
+  constexpr uint64_t kLooksLikeBytes = 1'000'000;  // Redis counts a number without a unit in bytes
+  const uint64_t machine = memory_of_machine();
+  if (text.empty()) return machine / 100 * kDefaultMemoryPercent;
+  const auto bytes = parse_size_within(text, {limits::kMiB, 0, kLargestMiB * limits::kMiB});
+  if (!bytes) return impossible("--max-memory: " + bytes.error().message);
+  if (machine == 0 || *bytes <= machine) return *bytes;
+  const std::string excess = fmt::format("--max-memory {} is {}, but this machine or container has {}",
+                                         without_blanks(text), format_size(*bytes), format_size(machine));
+  if (is_bare_number(text) && *bytes >= kLooksLikeBytes * limits::kMiB)
+    return impossible(fmt::format("{}: a number without a unit counts MiB; write {}b for bytes, or 0 for no limit",
+                                  excess, *bytes / limits::kMiB));
+  warn(excess + ", so the node may be killed before it refuses writes");
+  return *bytes;
+}
+
 // Checks flags that depend on each other.
 Result<void> check_combinations(const NodeFlags& flags, const node::Config& config) {
   if (!config.join.empty()) {
@@ -189,23 +168,6 @@ Result<void> check_combinations(const NodeFlags& flags, const node::Config& conf
   return check_lease(flags);
 }
 
-// Returns the password that clients must give: from --requirepass, or the first line of --password-file.
-Result<std::string> take_password(const NodeFlags& flags) {
-  std::string password = flags.password;
-  if (!flags.password_file.empty()) {
-    if (!password.empty())
-      return impossible("--requirepass and --password-file both set the password; give only one of them");
-    std::ifstream file(flags.password_file);
-    if (!std::getline(file, password) || password.empty())
-      return impossible(
-          fmt::format("--password-file: cannot read a password from the first line of {}", flags.password_file));
-  }
-  if (password.size() > limits::kMaxUnauthenticatedBytes / 2)
-    return impossible(fmt::format("the password has {} bytes; the limit is {}", password.size(),
-                                  limits::kMaxUnauthenticatedBytes / 2));
-  return password;
-}
-
 // Refuses to listen beyond loopback without a password, unless --no-auth allows it.
 Result<void> check_access(const NodeFlags& flags, const node::Config& config) {
   if (!config.password.empty() || flags.no_auth || net::is_loopback(config.listen).value_or(true)) return {};
@@ -221,16 +183,9 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   node::Config config;
   config.id = NodeId(flags.id);
   config.cluster = TRY(parse_cluster(flags.cluster));
-  for (const std::string& text : flags.join) {
-    auto address = env::parse_address(text);
-    if (!address) return impossible(fmt::format("--join: {}", address.error().message));
-    config.join.push_back(std::move(*address));
-  }
-  if (!flags.advertise.empty()) {
-    auto address = env::parse_address(flags.advertise);
-    if (!address) return impossible(fmt::format("--advertise: {}", address.error().message));
-    config.advertise = std::move(*address);
-  }
+  for (const std::string& text : split_list(flags.join)) config.join.push_back(TRY(parse_address_of("--join", text)));
+  if (config.join.empty() && !flags.join.empty()) return impossible("--join names no node; write HOST:PORT");
+  if (!flags.advertise.empty()) config.advertise = TRY(parse_address_of("--advertise", flags.advertise));
   TRY(check_combinations(flags, config));
   TRY(check_reachable(config));
   auto lost_after = parse_duration(flags.lost_after);
@@ -250,15 +205,14 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   config.accept_loss = flags.accept_loss;
   config.split_bytes = flags.split_bytes;
   config.split_writes_per_second = flags.split_writes;
-  config.max_memory_bytes =
-      flags.max_memory_mib ? *flags.max_memory_mib * limits::kMiB : memory_of_machine() / 100 * kDefaultMemoryPercent;
+  config.max_memory_bytes = TRY(memory_limit(flags.max_memory));
   config.process_memory = [](size_t, size_t bound) { return process_memory(bound); };
   config.max_descriptors = raise_descriptor_limit();
   config.max_clients = flags.max_clients;
   config.led_keyspace = flags.keyspace == "led";
-  config.password = TRY(take_password(flags));
-  config.segment_bytes = flags.segment_mib * limits::kMiB;
-  config.checkpoint_log_bytes = flags.checkpoint_mib * limits::kMiB;
+  config.password = TRY(take_password(flags.password, flags.password_file));
+  config.segment_bytes = (flags.segment_bytes + limits::kMiB - 1) / limits::kMiB * limits::kMiB;
+  config.checkpoint_log_bytes = flags.checkpoint_bytes;
   return config;
 }
 
@@ -279,9 +233,7 @@ Result<void> take_address(const NodeFlags& flags, bool listen_given, node::Confi
     config.listen = self->address;
     return {};
   }
-  auto address = env::parse_address(flags.listen);
-  if (!address) return impossible(fmt::format("--listen: {}", address.error().message));
-  config.listen = std::move(*address);
+  config.listen = TRY(parse_address_of("--listen", flags.listen));
   return {};
 }
 
@@ -308,7 +260,9 @@ Result<node::Config> make_checked_config(const NodeFlags& flags, bool listen_giv
         fmt::format("other nodes cannot connect to {}; add --advertise HOST:PORT with an address that they can reach",
                     to_string(config.listen)));
   TRY(check_access(flags, config));
-  if (!config.id && !config.cluster.empty() && !std::filesystem::exists(flags.data + "/identity"))
+  std::error_code unreadable;  // open_disk() reports it
+  if (!config.id && !config.cluster.empty() && !std::filesystem::exists(flags.data + "/identity", unreadable) &&
+      !unreadable)
     return impossible("--id is needed at the first start; give the id that this node has in --cluster");
   return config;
 }
@@ -358,7 +312,7 @@ int run_node(NodeFlags flags, bool listen_given) {
                                : flags.log == "notice" ? env::Level::kNotice
                                : flags.log == "warn"   ? env::Level::kWarn
                                                        : env::Level::kError);
-  for (const std::string& name : flags.log_probes) {
+  for (const std::string& name : split_list(flags.log_probes)) {
     const auto probe = std::ranges::find(kCoreProbes, name, [](Probe one) { return name_of(one); });
     if (probe == kCoreProbes.end()) return complain(kUsage, fmt::format("--log-probes: there is no probe '{}'", name));
     trace.announce(*probe);
@@ -392,144 +346,12 @@ int run_node(NodeFlags flags, bool listen_given) {
   return exit;
 }
 
-// --help lists the options in the order of these functions.
-
-void add_membership_options(CLI::App& app, NodeFlags& flags) {
-  app.add_option("--id", flags.id, "id of this node in --cluster; needed only at the first start")
-      ->check(CLI::Range(1, 1'000'000));
-  app.add_option("--listen", flags.listen,
-                 "HOST:PORT to listen on; if not given, the address in --cluster or,\n"
-                 "after the first start, the one that the cluster knows")
-      ->capture_default_str();
-  app.add_option("--advertise", flags.advertise,
-                 "HOST:PORT where others reach this node, if it differs from --listen;\n"
-                 "to change it, restart the node with the new one");
-  app.add_option("--data", flags.data, "data directory; created if it is missing")->capture_default_str();
-  app.add_option("--cluster", flags.cluster,
-                 "1=HOST:PORT,2=HOST:PORT,...: found a cluster of these nodes; give the\n"
-                 "same list to each of them");
-  app.add_option("--join", flags.join, "HOST:PORT,...: join a running cluster through any of these nodes")
-      ->delimiter(',');
-  app.add_option("--secret-file", flags.secret_file,
-                 "file with the secret that all nodes of a cluster share, from\n"
-                 "`mneme cluster secret`; or set MNEME_SECRET to the text of the file");
-}
-
-void add_shard_options(CLI::App& app, NodeFlags& flags) {
-  app.add_option("--shards", flags.shards, "number of shards of a new cluster; default: 16 with --cluster, else 1")
-      ->check(CLI::Range(uint32_t{1}, uint32_t{kSlots}));
-  app.add_option("--copies", flags.copies,
-                 "replicas of each shard of a new cluster; default: 3, or the number of\n"
-                 "nodes if that is less")
-      ->check(CLI::Range(size_t{1}, limits::kMaxReplicas - 1));
-  app.add_option("--rack", flags.rack, "rack of a node that joins; nodes of the same rack may fail together");
-  app.add_flag("--no-balance", flags.no_balance,
-               "do not repair, split and balance shards automatically; give this to\n"
-               "all nodes, because any node may be elected to plan these changes");
-  app.add_flag("--accept-loss", flags.accept_loss,
-               "start even if the log is damaged and no other node has the lost data:\n"
-               "drop the damaged part and all that follows it, and log what is lost.\n"
-               "Use this for a single start");
-  app.add_option("--lost-after", flags.lost_after, "replace the replicas of a node that has been silent for this long")
-      ->capture_default_str();
-  app.add_option("--split-bytes", flags.split_bytes, "split a shard that has more bytes")
-      ->check(CLI::Range(uint64_t{limits::kMiB}, uint64_t{1} << 50))
-      ->capture_default_str();
-  app.add_option("--split-writes", flags.split_writes, "split a shard that has more writes per second")
-      ->check(CLI::Range(uint64_t{1}, uint64_t{1'000'000'000}))
-      ->capture_default_str();
-}
-
-void add_process_options(CLI::App& app, NodeFlags& flags) {
-  app.add_option("--io", flags.io,
-                 "how to wait for the disk: on the main thread (blocking), on a helper\n"
-                 "thread (thread), with io_uring (uring), or as fits best (adaptive)")
-      ->check(one_of({"adaptive", "blocking", "thread", "uring"}))
-      ->capture_default_str();
-  app.add_option("--log", flags.log, "least important level to log: debug, info, notice, warn or error")
-      ->check(one_of({"debug", "info", "notice", "warn", "error"}))
-      ->capture_default_str();
-  app.add_option("--log-probes", flags.log_probes, "NAME,...: log each of these events, such as election_won")
-      ->delimiter(',');
-  app.add_option("--slow-turns", flags.slow_turns_ms, "log what blocks the node for this many milliseconds; 0: off")
-      ->transform(as_milliseconds())
-      ->check(CLI::Range(0, 60'000))
-      ->capture_default_str();
-}
-
-void add_raft_options(CLI::App& app, NodeFlags& flags) {
-  app.add_option("--election-timeout", flags.election_timeout_ms,
-                 "milliseconds without a leader until a node stands for election; the\n"
-                 "actual time is drawn from 1 to 2 times this")
-      ->transform(as_milliseconds())
-      ->check(CLI::Range(50, 60'000))
-      ->capture_default_str();
-  app.add_option("--heartbeat", flags.heartbeat_ms, "milliseconds between the heartbeats of a leader")
-      ->transform(as_milliseconds())
-      ->check(CLI::Range(5, 30'000))
-      ->capture_default_str();
-  app.add_option("--request-timeout", flags.request_timeout_ms,
-                 "milliseconds until a request without an outcome gets an error reply")
-      ->transform(as_milliseconds())
-      ->check(CLI::Range(10, 600'000))
-      ->capture_default_str();
-  app.add_option("--lease", flags.lease_ms,
-                 "milliseconds for which a leader may answer reads without asking a\n"
-                 "majority again; 0: ask for every read.\n"
-                 "At most --election-timeout. Both must be the same on all nodes: stop\n"
-                 "all nodes to change them")
-      ->transform(as_milliseconds())
-      ->check(CLI::Range(0, 60'000))
-      ->capture_default_str();
-  app.add_option("--max-drift", flags.max_drift_ppm,
-                 fmt::format("parts per million by which the speed of two nodes' clocks may differ;\n"
-                             "if it differs more, reads under a lease can be stale; default: {}",
-                             node::Config().drift_ppm))
-      ->check(CLI::Range(1, 900'000));
-}
-
-void add_client_options(CLI::App& app, NodeFlags& flags) {
-  app.add_option("--max-memory", flags.max_memory_mib,
-                 fmt::format("MiB that the process may use before it refuses writes; 0: no limit;\n"
-                             "default: {} % of the memory of the machine or container",
-                             kDefaultMemoryPercent))
-      ->check(CLI::Range(uint64_t{0}, uint64_t{1'000'000'000}));
-  app.add_option("--max-clients", flags.max_clients,
-                 "limit of client connections; the limit of open files may lower it")
-      ->check(CLI::Range(1, 1'000'000))
-      ->capture_default_str();
-  app.add_option("--requirepass", flags.password,
-                 "password that clients must give; --password-file is safer, because\n"
-                 "other users can see the command line");
-  app.add_option("--password-file", flags.password_file, "file with that password in its first line");
-  app.add_flag("--no-auth", flags.no_auth, "allow clients on other machines without a password");
-  app.add_option("--keyspace", flags.keyspace,
-                 "shards that DBSIZE, KEYS and SCAN cover: all, or those that this node\n"
-                 "leads (led), for cluster clients that add up the replies of all nodes")
-      ->check(one_of({"all", "led"}))
-      ->capture_default_str();
-}
-
-void add_log_options(CLI::App& app, NodeFlags& flags) {
-  app.add_option("--segment", flags.segment_mib, "size of a segment of the write-ahead log in MiB")
-      ->check(CLI::Range(size_t{1}, limits::kSegmentBytes / limits::kMiB))
-      ->capture_default_str();
-  app.add_option("--checkpoint", flags.checkpoint_mib, "MiB of log that a replica applies before it takes a checkpoint")
-      ->check(CLI::Range(1, 1'000'000))
-      ->capture_default_str();
-}
-
 }  // namespace
 
 void add_node(CLI::App& app, Run& run) {
   auto flags = std::make_shared<NodeFlags>();
   CLI::App* node = app.add_subcommand("node", "Run a node of the key-value store");
-  add_membership_options(*node, *flags);
-  add_shard_options(*node, *flags);
-  add_process_options(*node, *flags);
-  add_raft_options(*node, *flags);
-  add_client_options(*node, *flags);
-  add_log_options(*node, *flags);
+  add_node_options(*node, *flags);
   add_config(*node, "MNEME_");
   node->footer(
       "Examples (the last two need the file from `mneme cluster secret > secret`):\n  mneme node\n"

@@ -5,40 +5,29 @@
 #include <unistd.h>
 
 #include <cstdlib>
-#include <fstream>
-#include <sstream>
 
-#include "core/base/limits.h"
+#include "cmd/credentials.h"
+#include "cmd/text_file.h"
 #include "net/random.h"
 
 namespace mneme::cmd {
 
 namespace {
 
-constexpr size_t kMaxSecrets = 2;
 constexpr uint64_t kSecretWords = 4;  // of 64 random bits each
 
-std::unexpected<Error> wrong(std::string_view source, std::string_view what) {
-  return fail(ErrorCode::kInvalid, fmt::format("{} {}", source, what));
+// `source` names the file or variable.
+Result<std::vector<std::string>> secrets_in(std::string_view source, std::string_view bytes) {
+  auto found = find_secrets(bytes);
+  if (!found) return fail(ErrorCode::kInvalid, fmt::format("{} {}", source, found.error().message));
+  for (const std::string& warning : found->warnings) warn(fmt::format("{} {}", source, warning));
+  return std::move(found->secrets);
 }
 
-Result<std::vector<std::string>> parse(std::string_view source, const std::string& text) {
-  std::vector<std::string> secrets;
-  std::istringstream lines(text);
-  for (std::string line; std::getline(lines, line);) {
-    while (!line.empty() && (line.back() == '\r' || line.back() == ' ' || line.back() == '\t')) line.pop_back();
-    if (line.empty()) continue;
-    if (line.size() < limits::kMinSecretBytes || line.size() > limits::kMaxSecretBytes)
-      return wrong(
-          source, fmt::format("has a secret of {} characters instead of {} to {}; make one with `mneme cluster secret`",
-                              line.size(), limits::kMinSecretBytes, limits::kMaxSecretBytes));
-    secrets.push_back(std::move(line));
-  }
-  if (secrets.empty()) return wrong(source, "has no secret; make one with `mneme cluster secret`");
-  if (secrets.size() > kMaxSecrets)
-    return wrong(source, fmt::format("has {} secrets, one per line; keep at most two, the old one and the new one",
-                                     secrets.size()));
-  return secrets;
+// Returns the content of the file to which `>> FILE` appends; empty: stdout is something else.
+std::string earlier_output(const struct stat& out) {
+  if (!S_ISREG(out.st_mode) || out.st_size == 0) return "";
+  return read_bytes("/proc/self/fd/1", kMaxCredentialFileBytes).value_or("");
 }
 
 int print_secret() {
@@ -46,8 +35,12 @@ int print_secret() {
   struct stat out {};
   if (::fstat(STDOUT_FILENO, &out) == 0 && S_ISREG(out.st_mode) && out.st_size == 0)
     (void)::fchmod(STDOUT_FILENO, S_IRUSR | S_IWUSR);
+  const std::string earlier = earlier_output(out);
+  if (earlier.contains('\0') && !decode_text(earlier).contains('\0'))
+    return complain(kUsage,
+                    "the file for the output is UTF-16 or UTF-32, but a secret is ASCII; save it as UTF-8 first");
   net::SystemRandom random;
-  std::string secret;
+  std::string secret = earlier.empty() || earlier.ends_with('\n') ? "" : "\n";
   for (uint64_t i = 0; i < kSecretWords; ++i) secret += fmt::format("{:016x}", random.draw({}, i, 0));
   const bool written = std::puts(secret.c_str()) >= 0 && std::fflush(stdout) == 0;
   return written ? kOk : complain(kIo, "cannot write the secret to stdout");
@@ -58,16 +51,34 @@ int print_secret() {
 Result<std::vector<std::string>> take_secrets(const std::string& file) {
   if (file.empty()) {
     const char* variable = std::getenv("MNEME_SECRET");
-    return variable ? parse("MNEME_SECRET", variable) : Result<std::vector<std::string>>();
+    return variable ? secrets_in("MNEME_SECRET", variable) : Result<std::vector<std::string>>();
   }
-  std::ifstream in(file);
-  if (!in) return fail(ErrorCode::kInvalid, fmt::format("cannot read --secret-file {}", file));
-  std::stringstream text;
-  text << in.rdbuf();
+  const auto bytes = read_bytes(file, kMaxCredentialFileBytes);
+  if (!bytes) return fail(ErrorCode::kInvalid, "--secret-file: " + bytes.error().message);
   struct stat info {};
   if (::stat(file.c_str(), &info) == 0 && S_ISREG(info.st_mode) && (info.st_mode & S_IROTH) != 0)
-    fmt::print(stderr, "warning: every user of this machine can read the cluster secret; run: chmod 600 {}\n", file);
-  return parse("--secret-file " + file, text.str());
+    warn(fmt::format("every user of this machine can read the cluster secret; run: chmod 600 {}", file));
+  return secrets_in("--secret-file " + file, *bytes);
+}
+
+Result<std::string> take_password(const std::string& given, const std::string& file) {
+  if (!given.empty() && !file.empty())
+    return fail(ErrorCode::kInvalid, "--requirepass and --password-file both set the password; give only one of them");
+  FoundPassword found{given, ""};
+  if (!file.empty()) {
+    const auto bytes = read_bytes(file, kMaxCredentialFileBytes, has_whole_password);
+    if (!bytes) return fail(ErrorCode::kInvalid, "--password-file: " + bytes.error().message);
+    auto in_file = find_password(*bytes);
+    if (!in_file) return fail(ErrorCode::kInvalid, fmt::format("--password-file {} {}", file, in_file.error().message));
+    found = std::move(*in_file);
+  }
+  if (found.password.size() > limits::kMaxUnauthenticatedBytes / 2)
+    return fail(ErrorCode::kInvalid, fmt::format("the password has {} bytes; the limit is {}", found.password.size(),
+                                                 limits::kMaxUnauthenticatedBytes / 2));
+  if (!found.warning.empty()) warn(fmt::format("--password-file {} {}", file, found.warning));
+  if (const std::string_view invisible = invisible_part_of(given); !invisible.empty())
+    warn(fmt::format("the password of --requirepass {}; clients must send exactly these bytes", invisible));
+  return std::move(found.password);
 }
 
 void add_secret(CLI::App& cluster, Run& run) {

@@ -9,6 +9,8 @@
 
 #include <cerrno>
 
+#include "core/base/printable.h"
+
 namespace mneme::net {
 
 namespace {
@@ -77,7 +79,7 @@ void StderrTrace::say(std::string_view text) {
         fmt::format("{} log lines were lost here, because the reader of the output was too slow", lost_);
     if (output_.write(format_line(clock_.wall(), env::Level::kWarn, "log", missing) + "\n")) lost_ = 0;
   }
-  if (lost_ > 0 || !output_.write(std::string(text) + "\n")) ++lost_;
+  if (lost_ > 0 || !output_.write(printable(text) + "\n")) ++lost_;
 }
 
 }  // namespace mneme::net

@@ -38,7 +38,7 @@ class StderrTrace final : public env::Trace {
 
   bool wants(env::Level level) const override { return level >= least_; }
   void line(env::Level level, std::string_view area, std::string_view text) override;
-  // Writes `text` as a line without time, level and area.
+  // Writes `text` as a line without time, level and area. All lines pass through printable() here.
   void say(std::string_view text);
   void reached(Probe probe) override;
   // From now on writes the line "probe NAME" whenever this probe is reached.
