@@ -63,11 +63,8 @@ Result<void> check_flags(BenchFlags& flags, bool requests_given) {
     plan.time = Duration(*time);
   }
   if (flags.nodes.empty()) plan.nodes.push_back({flags.host, flags.port});
-  for (const std::string& node : flags.nodes) {
-    auto address = env::parse_address(node);
-    if (!address) return fail(ErrorCode::kInvalid, "--nodes: " + address.error().message);
-    plan.nodes.push_back(std::move(*address));
-  }
+  for (const std::string& node : split_list(flags.nodes)) plan.nodes.push_back(TRY(parse_address_of("--nodes", node)));
+  if (plan.nodes.empty()) return fail(ErrorCode::kInvalid, "--nodes names no node; write HOST:PORT");
   if (plan.pipeline * plan.value_bytes > limits::kMaxCommandBytes * 4)
     return fail(ErrorCode::kInvalid, fmt::format("--pipeline times --size must be at most {} MiB",
                                                  limits::kMaxCommandBytes * 4 / limits::kMiB));
@@ -169,7 +166,7 @@ void print(const BenchFlags& flags, const LoadReport& report, int64_t cpu_permil
   for (auto& [word, count] : report.errors)
     fmt::print("  {} of these replies were {} errors; the rate does not include them\n", grouped(count), word);
   if (report.lost_connections > 0)
-    fmt::print("  {} connections were lost: {}\n", grouped(report.lost_connections), report.why_lost);
+    fmt::print("  {} connections were lost: {}\n", grouped(report.lost_connections), safe_line(report.why_lost));
   fmt::print("  the load generator used {}.{} % of a CPU core\n", cpu_permille / 10, cpu_permille % 10);
   if (report.latency.count() == 0) return;
   fmt::print("\n  latency in ms ");
@@ -237,12 +234,12 @@ void add_bench(CLI::App& app, Run& run) {
   auto flags = std::make_shared<BenchFlags>();
   CLI::App* bench = app.add_subcommand("bench", "Measure throughput and latency of a node, a cluster or Redis");
   bench->set_help_flag("--help", "print this help");
-  auto* host = bench->add_option("-h,--host", flags->host, "host of the node")->capture_default_str();
+  auto* host =
+      bench->add_option("-h,--host", flags->host, "host of the node")->transform(as_host())->capture_default_str();
   auto* port = bench->add_option("-p,--port", flags->port, "port of the node")
                    ->check(CLI::Range(1, 65535))
                    ->capture_default_str();
   bench->add_option("--nodes", flags->nodes, "HOST:PORT,...: several nodes, to which connections are made in turn")
-      ->delimiter(',')
       ->excludes(host)
       ->excludes(port);
   bench->add_flag("--cluster", flags->plan.cluster, "send each key to the node that CLUSTER SLOTS names as its owner");
@@ -257,9 +254,8 @@ void add_bench(CLI::App& app, Run& run) {
   bench->add_option("--pipeline", flags->plan.pipeline, "requests that a connection sends before it waits for replies")
       ->check(CLI::Range(1, 10'000))
       ->capture_default_str();
-  bench->add_option("--size", flags->plan.value_bytes, "size of a value in bytes")
-      ->check(CLI::Range(size_t{0}, limits::kMaxValueBytes))
-      ->capture_default_str();
+  add_size(*bench, "--size", flags->plan.value_bytes, {1, 0, limits::kMaxValueBytes},
+           "size of a value, such as 4kb; without a unit: bytes");
   bench->add_option("--keys", flags->plan.keys, "number of different keys; each request draws one of them")
       ->check(CLI::Range(1, 100'000'000))
       ->capture_default_str();

@@ -24,6 +24,7 @@ struct ClientFlags {
   uint16_t port = 6399;
   std::vector<std::string> words;  // a list of S-expressions in one word, or one Redis command
   bool session = false;
+  bool raw = false;
   int64_t timeout_ms = 10'000;
 };
 
@@ -56,6 +57,7 @@ Result<std::string> ask(fiber::Scheduler& scheduler, net::EventLoop& loop, const
   net::TcpNetwork network(loop);
   return fiber::with_deadline(scheduler, loop.timers(), loop.now() + std::chrono::milliseconds(flags.timeout_ms),
                               [&]() -> Result<std::string> {
+                                TRY(choose_password(network, {flags.host, flags.port}));
                                 auto stream = TRY(network.connect({flags.host, flags.port}));
                                 std::string frame;
                                 for (int shift : {24, 16, 8, 0})
@@ -81,7 +83,7 @@ int run_list(const ClientFlags& flags) {
       exit = complain(kUnavailable, fmt::format("{}:{}: {}", flags.host, flags.port, answer.error().message));
       return;
     }
-    fmt::print("{}\n", *answer);
+    fmt::print("{}\n", flags.raw ? *answer : safe_line(*answer));
     auto replies = protocol::parse_sexp_replies(*answer);
     if (!replies) {
       exit = complain(kUnavailable, replies.error().message);
@@ -111,17 +113,30 @@ class NoDisk final : public env::Disk {
   static std::unexpected<Error> none() { return fail(ErrorCode::kUnsupported, "`mneme client` has no disk"); }
 };
 
+// Like safe_line(), but keeps tabs and line breaks, LF or CR LF: a value or the reply to INFO may be a document.
+std::string safe_lines(std::string_view text) {
+  std::string out;
+  for (;;) {
+    const size_t end = std::min(text.find_first_of("\t\n"), text.size());
+    const size_t kept = end > 0 && text.substr(end - 1).starts_with("\r\n") ? end - 1 : end;
+    out += safe_line(text.substr(0, kept));
+    if (end == text.size()) return out;
+    out += text.substr(kept, end + 1 - kept);
+    text.remove_prefix(end + 1);
+  }
+}
+
 // Prints a reply like redis-cli without a terminal: one line for each element of a list, and an empty line for null.
-void print(const protocol::Reply& reply) {
+void print(const protocol::Reply& reply, bool raw, bool is_element = false) {
   using Kind = protocol::Reply::Kind;
   if (reply.kind == Kind::kInteger)
     fmt::print("{}\n", reply.integer);
   else if (reply.elements.empty())
-    fmt::print("{}\n", reply.text);
-  for (const protocol::Reply& element : reply.elements) print(element);
+    fmt::print("{}\n", raw ? reply.text : is_element ? safe_line(reply.text) : safe_lines(reply.text));
+  for (const protocol::Reply& element : reply.elements) print(element, raw, true);
 }
 
-int show(const client::Answer& answer) {
+int show(const client::Answer& answer, bool raw) {
   switch (answer.outcome) {
     case client::Outcome::kNotDone:
       return complain(kUnavailable, fmt::format("the command was not executed: {}", answer.why));
@@ -134,7 +149,7 @@ int show(const client::Answer& answer) {
   auto reply = answer.reply();
   if (!reply) return complain(kUnavailable, reply.error().message);
   if (answer.is_error()) return complain(kViolated, reply->text);
-  print(*reply);
+  print(*reply, raw);
   return kOk;
 }
 
@@ -152,11 +167,22 @@ int run_command(const ClientFlags& flags) {
   Env env{scheduler, loop, network, disk, random, trace};
   client::Options options{.seeds = {{flags.host, flags.port}},
                           .sessions = flags.session,
-                          .timeout = std::chrono::milliseconds(flags.timeout_ms),
-                          .password = password()};
+                          .timeout = std::chrono::milliseconds(flags.timeout_ms)};
   scheduler.run(loop, nullptr, [&] {
-    auto ended =
-        client::with_client(env, std::move(options), [&](client::Client& client) { exit = show(client.call(args)); });
+    // The client library retries until its time limit, also after a wrong password. It reports all other errors.
+    if (!password().empty()) {
+      const auto checked = fiber::with_deadline(scheduler, loop.timers(),
+                                                loop.now() + std::min(options.timeout, options.connect_timeout),
+                                                [&] { return connect(network, options.seeds.front()); });
+      if (!checked && checked.error().message.contains("WRONGPASS")) {
+        exit = complain(kUnavailable, fmt::format("the command was not executed: {}: {}",
+                                                  env::to_string(options.seeds.front()), checked.error().message));
+        return;
+      }
+    }
+    options.password = password();
+    auto ended = client::with_client(env, std::move(options),
+                                     [&](client::Client& client) { exit = show(client.call(args), flags.raw); });
     CHECK(ended.has_value());
   });
   return exit;
@@ -175,7 +201,7 @@ void add_client(CLI::App& app, Run& run) {
   auto flags = std::make_shared<ClientFlags>();
   CLI::App* client = app.add_subcommand("client", "Send commands to a node or cluster, and print the replies");
   client->set_help_flag("--help", "print this help");
-  client->add_option("-h,--host", flags->host, "host of the node")->capture_default_str();
+  client->add_option("-h,--host", flags->host, "host of the node")->transform(as_host())->capture_default_str();
   client->add_option("-p,--port", flags->port, "port of the node")->capture_default_str();
   client->add_option("--timeout", flags->timeout_ms, "time limit in milliseconds")
       ->transform(as_milliseconds())
@@ -183,6 +209,7 @@ void add_client(CLI::App& app, Run& run) {
       ->capture_default_str();
   add_password(*client);
   client->add_flag("--session", flags->session, "number the command, so that a retry never executes a write twice");
+  client->add_flag("--raw", flags->raw, "print the exact bytes of replies, without escapes for control characters");
   client->add_option("COMMANDS", flags->words, "a list of S-expressions, or the name and arguments of one command")
       ->required();
   add_config(*client, "MNEME_CLIENT_", Configurable::kFlagsOnly);

@@ -54,7 +54,8 @@ int complain_of(const Asker& asker, const Error& error) {
 
 // The number of a node or shard, which people may write "3" or "n3".
 std::string number_in(std::string_view text) {
-  return std::string(!text.empty() && (text[0] == 'n' || text[0] == 'N') ? text.substr(1) : text);
+  text = without_blanks(text);
+  return safe_line(without_leading_zeros(text.starts_with('n') || text.starts_with('N') ? text.substr(1) : text));
 }
 
 // Names a shard for people, like shard::name_of_shard().
@@ -559,15 +560,15 @@ int set_replication_factor(Context& context) {
 }
 
 int run_with(const ClusterFlags& flags, int (*what)(Context&)) {
-  if (auto address = env::parse_address(flags.node); !address)
-    return complain(kUsage, fmt::format("--node: {}", address.error().message));
+  const auto address = parse_address_of("--node", flags.node);
+  if (!address) return complain(kUsage, address.error().message);
   const auto timeout = parse_duration(flags.wait);
   if (!timeout) return complain(kUsage, fmt::format("--wait: {}", timeout.error().message));
   int exit = kOk;
   fiber::Scheduler scheduler;
   net::EventLoop loop(scheduler);
   scheduler.run(loop, nullptr, [&] {
-    Asker asker(scheduler, loop, flags.node, std::chrono::milliseconds(flags.timeout_ms));
+    Asker asker(scheduler, loop, env::to_string(*address), std::chrono::milliseconds(flags.timeout_ms));
     Context context{asker, flags, Duration(*timeout)};
     exit = what(context);
   });

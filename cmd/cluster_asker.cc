@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "cmd/common.h"
 #include "cmd/connect.h"
 #include "core/fiber/scope.h"
 #include "core/protocol/request.h"
@@ -27,6 +28,41 @@ Error error_of(const std::string& text) {
   return {ErrorCode::kInvalid, text};
 }
 
+// Nodes repeat text that users gave them, such as addresses, and `mneme cluster` prints it. So all text in a reply is
+// made safe here, where it arrives.
+void make_texts_safe(protocol::Reply& reply) {
+  for (protocol::Reply& element : reply.elements) {
+    element.text = safe_line(element.text);
+    make_texts_safe(element);
+  }
+}
+
+void make_texts_safe(Json& json) {
+  if (json.is_string()) json = safe_line(json.get_ref<const std::string&>());
+  if (json.is_structured())
+    for (Json& inner : json) make_texts_safe(inner);
+}
+
+// Returns no object if `text` is not JSON, or is nested too deeply: copying and printing JSON recurse once per level.
+Json parse_safe_json(const std::string& text) {
+  constexpr size_t kMaxDepth = 32;
+  size_t depth = 0;
+  bool in_string = false;
+  for (size_t i = 0; i < text.size(); ++i) {
+    if (text[i] == '"') in_string = !in_string;
+    if (text[i] == '\\') {
+      ++i;
+    } else if (!in_string && (text[i] == '[' || text[i] == '{')) {
+      if (++depth > kMaxDepth) return {};
+    } else if (!in_string && (text[i] == ']' || text[i] == '}') && depth > 0) {
+      --depth;
+    }
+  }
+  Json json = Json::parse(text, nullptr, false);
+  make_texts_safe(json);
+  return json;
+}
+
 }  // namespace
 
 Result<protocol::Reply> Asker::ask(const std::string& address, const std::vector<std::string>& command,
@@ -45,6 +81,7 @@ Result<protocol::Reply> Asker::ask(const std::string& address, const std::vector
       if (step.progress == protocol::Progress::kDone) {
         auto reply = TRY(protocol::parse_reply(std::string_view(buffer).substr(0, step.length)));
         if (reply.kind == protocol::Reply::Kind::kError) return std::unexpected(error_of(reply.text));
+        make_texts_safe(reply);
         return reply;
       }
       uint8_t chunk[16384];
@@ -68,7 +105,7 @@ Result<protocol::Reply> Asker::change(const std::vector<std::string>& command) {
 Result<Json> Asker::status(const std::string& address) {
   auto reply = ask(address, {"MNEME.STATUS"}, timeout_);
   if (!reply && reply.error().code != ErrorCode::kInvalid) return std::unexpected(reply.error());
-  auto status = reply ? Json::parse(reply->text, nullptr, false) : Json();
+  auto status = reply ? parse_safe_json(reply->text) : Json();
   if (!status.is_object() || !status.contains("map_version"))
     return fail(ErrorCode::kUnsupported, "this is not a Mneme node, or its version is not compatible");
   return status;
@@ -84,7 +121,7 @@ Result<Json> Asker::leaders_map() {
 }
 
 Result<Json> Asker::map_of(const std::string& address) {
-  auto map = Json::parse(TRY(ask(address, {"MNEME.MAP"}, timeout_)).text, nullptr, false);
+  auto map = parse_safe_json(TRY(ask(address, {"MNEME.MAP"}, timeout_)).text);
   if (!map.is_object() || !map.contains("shards"))
     return fail(ErrorCode::kUnsupported, "this is not a Mneme node, or its version is not compatible");
   return map;
@@ -143,7 +180,7 @@ Result<Survey> survey(Asker& asker) {
       all.nodes[id] = Json{{"error", fmt::format("a node with another data directory listens on {}",
                                                  node["address"].get<std::string>())}};
     else
-      all.nodes[id] = Json{{"error", status.error().message}};
+      all.nodes[id] = Json{{"error", safe_line(status.error().message)}};
   }
   for (const auto& [id, node] : all.nodes)
     for (const Json& group : node.value("groups", Json::array())) all.groups[group["group"]][id] = group;

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "cmd/credentials.h"
 #include "core/client/link.h"
 
 namespace mneme::cmd {
@@ -24,7 +25,20 @@ void add_password(CLI::App& app) {
 
 const std::string& password() { return given(); }
 
+Result<void> choose_password(env::Network& network, const env::Address& address) {
+  static bool is_chosen = false;
+  const std::string exact = given();
+  if (is_chosen || without_file_marks(exact) == exact) return {};
+  auto stream = TRY(network.connect(address));
+  auto accepted = client::give_password(*stream, exact);
+  if (!accepted && accepted.error().code != ErrorCode::kRefused) return accepted;
+  if (!accepted) given() = without_file_marks(exact);
+  is_chosen = true;
+  return {};
+}
+
 Result<std::unique_ptr<env::Stream>> connect(env::Network& network, const env::Address& address) {
+  TRY(choose_password(network, address));
   auto stream = TRY(network.connect(address));
   if (!given().empty()) TRY(client::give_password(*stream, given()));
   return stream;

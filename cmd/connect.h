@@ -17,6 +17,10 @@ void add_password(CLI::App& app);
 // The password from the option or the variable; empty: none.
 const std::string& password();
 
+// A password from `$(cat FILE)` may have a byte order mark or end with a line break. If it does and the node rejects
+// it, password() is from now on without them. connect() calls this. Fails like env::Network::connect(). Suspends.
+Result<void> choose_password(env::Network& network, const env::Address& address);
+
 // Fails like env::Network::connect(), and with kRefused if the node rejects the password. Suspends.
 Result<std::unique_ptr<env::Stream>> connect(env::Network& network, const env::Address& address);
 

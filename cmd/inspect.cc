@@ -26,6 +26,8 @@ int inspect_wal(const std::string& path) {
       return complain(kUsage, fmt::format("{} has no write-ahead log segments (files named wal-*)", path));
   } else if (fs::is_regular_file(path, error)) {
     files.push_back(path);
+  } else if (fs::exists(path, error)) {
+    return complain(kUsage, fmt::format("{} is a pipe or a device; give a segment file or its directory", path));
   } else {
     return complain(kUsage, fmt::format("there is no file or directory {}", path));
   }
@@ -39,7 +41,7 @@ int inspect_wal(const std::string& path) {
       auto disk =
           disk::open_disk(scheduler, loop, {.root = absolute.parent_path().string(), .way = disk::Way::kBlocking});
       Result<void> done = disk ? wal::inspect(**disk, absolute.filename().string(),
-                                              [](std::string_view line) { fmt::print("{}\n", line); })
+                                              [](std::string_view line) { fmt::print("{}\n", safe_line(line)); })
                                : Result<void>(std::unexpected(disk.error()));
       if (!done) {
         exit = complain(kIo, done.error().message);

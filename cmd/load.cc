@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "cmd/common.h"
 #include "cmd/connect.h"
 #include "core/base/hash.h"
 #include "core/base/limits.h"
@@ -251,7 +252,7 @@ void Load::count_error(std::string_view word) {
   if (known != report_.errors.end())
     ++known->second;
   else
-    ++report_.errors[report_.errors.size() < kMaxErrorWords ? std::string(word) : "other"];
+    ++report_.errors[report_.errors.size() < kMaxErrorWords ? safe_line(word) : "other"];
 }
 
 }  // namespace mneme::cmd

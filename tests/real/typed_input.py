@@ -1,0 +1,212 @@
+#!/usr/bin/python3
+"""Tests real nodes and their tools with passwords, secrets, sizes and lists as people save and type them, and with text
+that has line breaks and terminal escapes.
+
+    tests/real/typed_input.py build/release/mneme
+"""
+
+import json
+import os
+import socket
+import subprocess
+import threading
+
+import harness
+from harness import Connection, Node, require
+
+HOSTILE = "x\n::error::y\x1b[2J\u009b"
+SECRETS = ["0a1b2c3d" * 8, "4e5f6a7b" * 8]
+COMMENT = "# do not edit: this file is managed by Ansible\n"
+
+
+def saved(content):
+    path = harness.temporary_directory() + "/file"
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "wb") as file:
+        file.write(content if isinstance(content, bytes) else content.encode())
+    return path
+
+
+def listening(binary, *flags, environment=None):
+    node = Node(binary, harness.temporary_directory(), flags=flags)
+    node.environment = environment or {}
+    node.start()
+    harness.wait_until(lambda: harness.listens(node.port) or not node.alive(), 20, "the node listens")
+    require(node.alive(), f"the node starts with {flags}: {node.output()}")
+    return node
+
+
+def accepts(node, password):
+    return Connection(node.port).ask("AUTH", password) == b"+OK\r\n"
+
+
+def refused(binary, flags, code, sentence):
+    done = harness.run([binary, "node", "--data", harness.temporary_directory(), "--listen", "127.0.0.1:0", *flags], 20)
+    require(done.returncode == code and sentence in done.stderr, f"{flags} is refused with '{sentence}': {done}")
+
+
+def require_safe(what, text):
+    lines = text.split("\n")
+    require(all(line.isprintable() and not line.lstrip().startswith("::") for line in lines), f"{what} prints {text!r}")
+
+
+def password_files(binary):
+    for content in (b"pw\r\n", b"\xef\xbb\xbfpw", "pw\r\n".encode("utf-16"), b"\n# of clients\npw\n"):
+        node = listening(binary, "--password-file", saved(content))
+        require(accepts(node, "pw"), f"{content!r} has the password pw")
+        node.kill()
+    pipe = harness.temporary_directory() + "/pipe"
+    os.mkfifo(pipe)
+    with open(pipe, "r+b", buffering=0) as writer:
+        writer.write(b"pw\r\n")
+        node = listening(binary, "--password-file", pipe)
+    require(accepts(node, "pw"), "a pipe need not end after the password")
+    node.kill()
+    for flag, code in (("--password-file", 2), ("--secret-file", 78)):
+        refused(binary, [flag, harness.temporary_directory()], code, "it is a directory")
+        refused(binary, [flag, "/dev/zero"], code, "larger than 1 MiB")
+
+
+def passwords_of_tools(binary):
+    """The tools take `$(cat FILE)` of a Windows file, also for a node that has these bytes in its password."""
+    for of_node, of_tool in (("pw", "\ufeffpw\r"), ("pw\n", "pw\n")):
+        node = listening(binary, environment={"MNEME_REQUIREPASS": of_node})
+        require(("ends with a line break" in node.output()) == (of_node != "pw"), f"the warning: {node.output()}")
+        port = str(node.port)
+        for command in (["cluster", "init", "--node", f"127.0.0.1:{port}", "--wait", "20s"],
+                        ["client", "-p", port, "GET", "a"], ["client", "-p", port, "((Get (String a)))"],
+                        ["bench", "-p", port, "--requests", "10", "--clients", "2"]):
+            done = harness.run([binary, *command], env=harness.surroundings({"MNEME_PASSWORD": of_tool}))
+            require(done.returncode == 0, f"{command} with the password {of_tool!r}: {done}")
+        done = harness.run([binary, "client", "-p", port, "-a", "other", "--timeout", "10m", "GET", "a"])
+        require(done.returncode == 69 and "WRONGPASS" in done.stderr, f"a wrong password is reported at once: {done}")
+        node.kill()
+
+
+def different_secrets(binary):
+    directory = harness.temporary_directory()
+    ports = harness.free_ports(2)
+    members = f"1=127.0.0.1:{ports[0]},2=127.0.0.1:{ports[1]}"
+    nodes = [Node(binary, directory, n + 1, ports[n], members, flags=["--secret-file", saved(COMMENT + SECRETS[n])])
+             for n in range(2)]
+    for node in nodes:
+        node.start()
+    harness.wait_until(lambda: any("another cluster secret" in node.output() for node in nodes), 20,
+                       "nodes that share only a comment refuse each other")
+    for node in nodes:
+        node.kill()
+    path = saved(SECRETS[0])
+    with open(path, "ab") as file:
+        subprocess.run([binary, "cluster", "secret"], stdout=file, timeout=20)
+    with open(path) as file:
+        require([len(line) for line in file] == [65, 65], "`cluster secret >> FILE` begins a new line")
+    with open(saved(SECRETS[0].encode("utf-16")), "ab") as file:
+        done = subprocess.run([binary, "cluster", "secret"], stdout=file, stderr=subprocess.PIPE, timeout=20)
+    require(done.returncode == 2 and b"UTF-16" in done.stderr, f"no secret is appended to UTF-16: {done}")
+
+
+def one_cluster_written_in_three_ways(binary):
+    directory = harness.temporary_directory()
+    ports = harness.free_ports(4)
+    members = [f"{n + 1}=127.0.0.1:{ports[n]}" for n in range(3)]
+    ways = (["--config", saved(f"cluster = {json.dumps(members)}\r\n".encode("utf-16")),
+             "--secret-file", saved((COMMENT + SECRETS[0] + "\r\n").encode("utf-16"))],
+            ["--cluster", ", ".join(members), "--secret-file", saved("\ufeff" + SECRETS[0])],
+            ["--cluster", *", ".join(members).split()])
+    nodes = [Node(binary, directory, n + 1, ports[n], flags=["--shards", "1", *ways[n]]) for n in range(3)]
+    nodes.append(Node(binary, directory, 4, ports[3], join=f" 127.0.0.1:{ports[0]}, 127.0.0.1:{ports[1]}\r"))
+    for node in nodes:
+        node.environment = {"MNEME_SECRET": f"{COMMENT}  {SECRETS[0]}\r"}
+        node.start()
+    for node in nodes:
+        node.wait_ready(60)
+    for command in (["cluster", "drain", "n04", "--dry-run", "--node", f"127.0.0.1:{ports[3]}\r"],
+                    ["bench", "--nodes", f"127.0.0.1:{ports[0]}, 127.0.0.1:{ports[1]}", "--requests", "10"]):
+        done = harness.run([binary, *command])
+        require(done.returncode == 0, f"{command} succeeds: {done}")
+    for node in nodes:
+        node.kill()
+
+
+def sizes(binary):
+    for flags, environment, expected in (
+            (["--max-memory", "0300"], {}, 300 << 20),
+            (["--max-memory", "512mb", "--segment", "1M", "--checkpoint", "16Mi"], {}, 512 << 20),
+            (["--config", saved('max-memory = "0.5 GiB"\nsplit-bytes = "1G"')], {}, 512 << 20),
+            (["--log-probes", "election_won, election_lost"], {"MNEME_MAX_MEMORY": "2G\r"}, 2_000_000_000)):
+        node = listening(binary, *flags, environment=environment)
+        node.wait_ready()
+        require(node.info("memory")["maxmemory"] == str(expected), f"{flags} {environment} is {expected} bytes")
+        node.kill()
+    refused(binary, ["--max-memory", "536870912"], 2, "is 512 TiB")
+    for flag in ("--segment", "--checkpoint"):
+        refused(binary, [flag, "67108864"], 2, "a number without a unit counts MiB")
+    refused(binary, ["--split-bytes", "64"], 2, "a number without a unit counts bytes")
+    refused(binary, ["--lease", "01001"], 2, "--lease 1001 is longer")
+
+
+def text_of_a_node(binary):
+    directory = harness.temporary_directory() + "/" + HOSTILE
+    os.mkdir(directory)
+    node = Node(binary, directory).started()
+    require_safe("the node", node.output())
+
+    def client(*words):
+        done = subprocess.run([binary, "client", "-p", str(node.port), *words], capture_output=True, timeout=30)
+        return (done.stdout + done.stderr).decode()
+
+    client("MSET", HOSTILE, HOSTILE, "::error::z", "two\r\nlines\tand ä")
+    for words in (["KEYS", "*"], ["GET", HOSTILE], [HOSTILE], [f'((Get (String "{HOSTILE}")))']):
+        require_safe(f"client {words}", client(*words))
+    require(client("--raw", "GET", HOSTILE) == HOSTILE + "\n", "--raw prints the exact bytes")
+    require(client("GET", "::error::z") == "two\r\nlines\tand ä\n", "a document is printed as it is")
+    client("SET", "list", "[1,2]")
+    require(client("GET", "list") == "[1,2]\n", "an argument in brackets stays one argument")
+    done = harness.run([binary, "bench", "-p", str(node.port), "--requests", "2", "--size", "1kb", "--keys", "010",
+                        "--clients", "1", "--json"])
+    require([json.loads(done.stdout)[key] for key in ("size", "keys")] == [1024, 10], f"bench reads sizes: {done}")
+    node.kill()
+    require_safe("inspect", harness.run([binary, "inspect", "wal", node.data + "/wal"]).stdout)
+
+
+def answered_with(binary, reply, *command):
+    """Runs a tool against a server that gives one reply to everything. `command` ends with the flag of the address."""
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        server.settimeout(20)
+
+        def serve():
+            with server.accept()[0] as connection:
+                while connection.recv(65536):
+                    connection.sendall(reply)
+
+        thread = threading.Thread(target=serve, daemon=True)
+        thread.start()
+        done = harness.run([binary, *command, f"127.0.0.1:{server.getsockname()[1]}"], errors="surrogateescape")
+        thread.join(20)
+    require(done.returncode >= 0, f"{command} does not crash: {done}")
+    require_safe(command, done.stdout + done.stderr)
+    return done.stdout + done.stderr
+
+
+def text_of_other_servers(binary):
+    def bulk(text):
+        return b"$%d\r\n%s\r\n" % (len(text.encode()), text.encode())
+
+    status = {"map_version": 0, "ready": False, "address": HOSTILE, "founders": [
+        {"node": 1, "heard": False, "address": "x" * 68 + " ::error::y" * 20}]}
+    require("error::y" in answered_with(binary, bulk(json.dumps(status)), "cluster", "status", "--node"), "the address")
+    deep = '{"map_version": 0, "ready": false, "a": ' + "[" * 500_000 + "]" * 500_000 + ', "b": 0, "c": 0}'
+    require("not a Mneme node" in answered_with(binary, bulk(deep), "cluster", "status", "--node"), "deep JSON")
+    answered_with(binary, b"*1\r\n" + bulk(HOSTILE), "cluster", "rebalance", "--dry-run", "--node")
+    for flags in ([], ["--json"]):
+        answered_with(binary, b"-\x1b[2J\xff no\r\n", "bench", "--requests", "2", "--clients", "1", *flags, "--nodes")
+
+
+def test(binary, arguments):
+    for part in (password_files, passwords_of_tools, different_secrets, one_cluster_written_in_three_ways, sizes,
+                 text_of_a_node, text_of_other_servers):
+        if not arguments or part.__name__ in arguments:
+            part(binary)
+
+
+if __name__ == "__main__":
+    harness.main(test, 200)
