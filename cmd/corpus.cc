@@ -11,6 +11,7 @@
 #include <set>
 
 #include "cmd/case_file.h"
+#include "cmd/plain_text.h"
 #include "cmd/process.h"
 #include "cmd/seed_lanes.h"
 #include "cmd/shrink.h"
@@ -93,11 +94,12 @@ int list(const CorpusFlags& flags, const Harness& harness) {
   size_t names = 0;
   size_t properties = 0;
   for (const auto& [path, c] : corpus->cases) {
-    names = std::max(names, fs::path(path).stem().string().size());
-    properties = std::max(properties, c.property.size());
+    names = std::max(names, printable(fs::path(path).stem().string()).size());
+    properties = std::max(properties, printable(c.property).size());
   }
   for (const auto& [path, c] : corpus->cases)
-    fmt::print("{:<{}}  {:<{}}  {}\n", fs::path(path).stem().string(), names, c.property, properties, size_of(c));
+    print_plain(stdout, "{:<{}}  {:<{}}  {}\n", printable(fs::path(path).stem().string()), names, printable(c.property),
+                properties, size_of(c));
   for (const Unreadable& one : corpus->unreadable) complain(kUsage, one.error.message);
   return corpus->unreadable.empty() ? kOk : kUsage;
 }
@@ -153,7 +155,7 @@ int add_case(Case c, const std::string& from, bool shrink, const CorpusFlags& fl
   std::string to = name + ".case";
   for (int number = 2; fs::exists(to); ++number) {
     if (const auto other = load_fixed(harness, to); other && identity(*other) == identity(c)) {
-      fmt::print("{} is in the corpus already: {}\n", from, to);
+      print_plain(stdout, "{} is in the corpus already: {}\n", printable(from), printable(to));
       return kOk;
     }
     to = fmt::format("{}-{}.case", name, number);
@@ -161,7 +163,7 @@ int add_case(Case c, const std::string& from, bool shrink, const CorpusFlags& fl
 
   sim::RunHooks hooks;
   hooks.white_box = !c.black_box_only;
-  show_progress(fmt::format("running {}", from));
+  show_progress(fmt::format("running {}", printable(from)));
   const SeedOutcome outcome = run_in_child(c.recipe, hooks);
   show_progress("");
   const bool fails = outcome.result.verdict == sim::RunVerdict::kFailed;
@@ -183,7 +185,8 @@ int add_case(Case c, const std::string& from, bool shrink, const CorpusFlags& fl
   c.faults = outcome.result.faults;
   c.operations = outcome.result.operations;
   if (auto saved = save_case(to, c); !saved) return complain(kIo, saved.error().message);
-  fmt::print("added {}: {} {}, {} ms of CPU time\n", to, fails ? "violates" : "once violated", c.property, c.cpu_ms);
+  print_plain(stdout, "added {}: {} {}, {} ms of CPU time\n", printable(to), fails ? "violates" : "once violated",
+              printable(c.property), c.cpu_ms);
   return kOk;
 }
 
@@ -209,7 +212,7 @@ int prune(const CorpusFlags& flags, const Harness& harness) {
     if (error)
       exit = complain(kIo, fmt::format("cannot remove {}: {}", path, error.message()));
     else
-      fmt::print("{} {}\n", flags.dry_run ? "would remove" : "removed", why);
+      print_plain(stdout, "{} {}\n", flags.dry_run ? "would remove" : "removed", printable(why));
   };
   for (const auto& [path, error] : corpus->unreadable) {
     // A damaged file, or a case of another program, may still be of use.
@@ -252,7 +255,7 @@ Result<CorpusResult> run_corpus(const Harness& harness, const std::string& folde
       ++result.passed;
     } else if (outcome.result.verdict == sim::RunVerdict::kInconclusive) {
       ++result.inconclusive;
-      if (!json) fmt::print("INCONCLUSIVE {}: {}\n", path, outcome.result.summary);
+      if (!json) print_plain(stdout, "INCONCLUSIVE {}: {}\n", printable(path), printable(outcome.result.summary));
     } else {
       result.failures.push_back({.outcome = std::move(outcome),
                                  .name = fs::path(path).stem(),
@@ -274,8 +277,8 @@ Result<CorpusResult> run_corpus(const Harness& harness, const std::string& folde
   const uint64_t done = result.passed + result.failures.size() + result.inconclusive;
   print_verdicts("corpus", result.passed, result.failures.size(), result.inconclusive, count - done);
   if (done > 0)
-    fmt::print("  {} operations checked; {} faults; {:.1f} s of CPU time\n", grouped(result.operations),
-               grouped(result.faults), static_cast<double>(result.cpu_us) / 1e6);
+    print_plain(stdout, "  {} operations checked; {} faults; {:.1f} s of CPU time\n", grouped(result.operations),
+                grouped(result.faults), static_cast<double>(result.cpu_us) / 1e6);
   return result;
 }
 

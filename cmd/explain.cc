@@ -10,6 +10,7 @@
 
 #include "cmd/decision.h"
 #include "cmd/failure.h"
+#include "cmd/plain_text.h"
 #include "cmd/seed_lanes.h"
 #include "cmd/shrink.h"
 #include "cmd/trial_pool.h"
@@ -40,7 +41,8 @@ std::string needs(const Explained& what) {
   return out;
 }
 
-std::string cut(std::string line, size_t width = kLineWidth) {
+std::string cut(std::string_view text, size_t width = kLineWidth) {
+  const std::string line = printable(text);
   return line.size() > width ? line.substr(0, width - 3) + "..." : line;
 }
 
@@ -55,7 +57,8 @@ std::string text_of(const std::vector<Step>& steps, const Colors& c) {
   }
   std::string text;
   for (const Step& step : steps) {
-    const std::string begin = fmt::format("    {:>{}}  {:<{}}  ", format_seconds(step.at), digits, step.machine, width);
+    const std::string begin =
+        fmt::format("    {:>{}}  {:<{}}  ", format_seconds(step.at), digits, printable(step.machine), width);
     std::string line = wrapped(begin + cut(step.text, 2 * kLineWidth), begin.size());
     if (!step.note.empty()) {
       const size_t used = line.size() - (line.rfind('\n') + 1);
@@ -85,7 +88,7 @@ void print_story(const Explained& what, const sim::RunResult& result, const Stor
   const Colors c = colors_for(STDOUT_FILENO);
   std::string where = result.part.empty() ? "" : ", " + result.part;
   if (!story.keys.empty())
-    where = fmt::format(", key{} {}", story.keys.size() > 1 ? "s" : "", fmt::join(story.keys, ", "));
+    where = printable(fmt::format(", key{} {}", story.keys.size() > 1 ? "s" : "", fmt::join(story.keys, ", ")));
   const std::string head =
       fmt::format("{}FAIL{} {}   {}{}{}{}\n{}\n", c.red, c.reset, name_of(what.c.recipe.seed, what.c.recipe.branches),
                   c.bold, result.property, c.reset, where, wrapped("  " + cut(result.summary, kThreeLines), 2));
@@ -103,10 +106,10 @@ void print_story(const Explained& what, const sim::RunResult& result, const Stor
                                 format_seconds(decision->neighbour->at), cut(decision->neighbour->text)),
                     4) +
             "\n";
-  foot += fmt::format("  see   {} replay {} --trace\n", program, what.path);
-  if (!html.empty()) foot += fmt::format("  page  {}\n", html);
+  foot += fmt::format("  see   {} replay {} --trace\n", program, printable(what.path));
+  if (!html.empty()) foot += fmt::format("  page  {}\n", printable(html));
   const size_t used = std::min(count_lines(head + foot), kScreenLines);
-  fmt::print("{}{}{}", head, most_important(story.steps, kScreenLines - used, c), foot);
+  print_plain(stdout, "{}{}{}", head, most_important(story.steps, kScreenLines - used, c), foot);
 }
 
 nlohmann::ordered_json to_json(const Explained& what, const sim::RunResult& result, const Story& story,
@@ -148,7 +151,7 @@ int run_explain(const ExplainFlags& flags, const Harness& harness) {
   }
   const RecordedRun run = record_run(what.c.recipe, !what.c.black_box_only);
   const sim::RunResult& result = run.outcome.result;
-  if (run.outcome.refused()) return complain(kUsage, result.summary);
+  if (run.outcome.refused()) return complain(kUsage, printable(result.summary));
   if (result.verdict != sim::RunVerdict::kFailed)
     return complain(kNotReproduced, fmt::format("{} does not fail, so there is nothing to explain", flags.what));
   const sim::Draft plan(what.c.recipe);
@@ -180,7 +183,7 @@ int run_explain(const ExplainFlags& flags, const Harness& harness) {
   if (flags.json)
     print_object(json);
   else
-    print_story(what, result, story, decision, flags.html);
+    print_story(what, for_display(result), story, decision, flags.html);
   return kViolated;
 }
 

@@ -10,19 +10,22 @@
 #include <nlohmann/json.hpp>
 
 #include "cmd/harness.h"
+#include "cmd/plain_text.h"
 
 namespace mneme::cmd {
 
 namespace {
 
-// XML forbids most control characters, and the output of a crashed process may have any byte.
+// XML forbids most control characters, bytes that are not UTF-8, U+FFFE and U+FFFF. The output of a crashed process may
+// have any of them.
 std::string xml(std::string_view text) {
   std::string out;
-  for (char c : text) {
+  for (char c : plain_lines(text)) {
     if (c == '<' || c == '>' || c == '&' || c == '"')
       out += fmt::format("&#{};", static_cast<int>(c));
     else
-      out += (c >= ' ' && c <= '~') || c == '\n' || c == '\t' ? c : '?';
+      out += c;
+    if (out.ends_with("\xef\xbf\xbe") || out.ends_with("\xef\xbf\xbf")) out.replace(out.size() - 3, 3, "?");
   }
   return out;
 }
@@ -39,32 +42,41 @@ std::string without(std::string_view special, std::string_view text) {
 }
 
 std::string how_to_repeat(const Failure& f) {
-  return fmt::format("replay: {}\ncase: {}", f.replay, f.case_path.empty() ? "not written" : f.case_path);
+  return fmt::format("replay: {}\ncase: {}", printable(f.replay),
+                     f.case_path.empty() ? "not written" : printable(f.case_path));
+}
+
+std::string annotation(std::string_view title, std::string_view lines) {
+  return fmt::format("::error title={}::{}\n", without("%:,", plain_lines(printable(title))),
+                     without("%\n", plain_lines(lines)));
 }
 
 void print_text(const Failure& failure, const sim::Recipe& recipe) {
   const Colors c = colors_for(STDOUT_FILENO);
   const SeedOutcome& o = failure.outcome;
-  fmt::print("{}FAIL{} {}  {}{}{}\n", c.red, c.reset, name_of(o.seed, o.branches), c.bold, o.result.property, c.reset);
-  fmt::print("  {}\n", o.result.summary);
-  fmt::print("{}", indented(o.result.details));
+  const sim::RunResult result = for_display(o.result);
+  print_plain(stdout, "{}FAIL{} {}  {}{}{}\n", c.red, c.reset, name_of(o.seed, o.branches), c.bold, result.property,
+              c.reset);
+  print_plain(stdout, "  {}\n", result.summary);
+  print_plain(stdout, "{}", indented(result.details));
   if (auto options = recipe.options.expand(sim::Fate(o.seed))) {
-    fmt::print("  recipe   build {}, scenario {}, {}\n", build_id(), recipe.scenario, name_of(o.seed, o.branches));
+    print_plain(stdout, "  recipe   build {}, scenario {}, {}\n", build_id(), printable(recipe.scenario),
+                name_of(o.seed, o.branches));
     std::string text = options->text();
     std::string line = "          ";
     for (size_t at = 0; at < text.size();) {
       const size_t end = std::min(text.find(' ', at), text.size());
       if (line.size() + (end - at) + 1 > 100) {
-        fmt::print("{}\n", line);
+        print_plain(stdout, "{}\n", line);
         line = "          ";
       }
       line += " " + text.substr(at, end - at);
       at = end + 1;
     }
-    fmt::print("{}\n", line);
+    print_plain(stdout, "{}\n", line);
   }
-  fmt::print("  replay   {}\n", failure.replay);
-  fmt::print("           {} --trace     what happened, in about a hundred lines\n", failure.replay);
+  print_plain(stdout, "  replay   {}\n", printable(failure.replay));
+  print_plain(stdout, "           {} --trace     what happened, in about a hundred lines\n", printable(failure.replay));
 }
 
 }  // namespace
@@ -75,14 +87,15 @@ std::string run_name(const sim::Recipe& recipe) {
   if (scenario != name) name += "-" + scenario;
   name += fmt::format("-{}", recipe.seed);
   for (const sim::Branch& branch : recipe.branches) name += "-" + sim::to_text({branch});
-  std::ranges::replace(name, ':', '-');  // CI systems refuse file names with colons
+  // CI systems refuse file names with colons or line breaks.
+  std::ranges::replace_if(
+      name, [](unsigned char c) { return c == ':' || c < ' '; }, '-');
   return name;
 }
 
 std::string github_annotation(const Failure& f) {
   const sim::RunResult& result = f.outcome.result;
-  return fmt::format("::error title={}::{}\n", without("%\r\n:,", fmt::format("{} {}", f.name, result.property)),
-                     without("%\r\n", fmt::format("{}\n{}", result.summary, how_to_repeat(f))));
+  return annotation(f.name + " " + result.property, printable(result.summary) + "\n" + how_to_repeat(f));
 }
 
 void report_failure(const Failure& failure, const sim::Recipe& recipe, bool json, bool github) {
@@ -93,9 +106,9 @@ void report_failure(const Failure& failure, const sim::Recipe& recipe, bool json
 
 void print_verdicts(std::string_view title, uint64_t passed, uint64_t failed, uint64_t inconclusive, uint64_t not_run) {
   const Colors c = colors_for(STDOUT_FILENO);
-  fmt::print("{}: {}{} passed{}, {}{} failed{}, {} inconclusive{}\n", title, c.green, passed, c.reset,
-             failed > 0 ? c.red : "", failed, c.reset, inconclusive,
-             not_run > 0 ? fmt::format(", {} not run", not_run) : "");
+  print_plain(stdout, "{}: {}{} passed{}, {}{} failed{}, {} inconclusive{}\n", printable(title), c.green, passed,
+              c.reset, failed > 0 ? c.red : "", failed, c.reset, inconclusive,
+              not_run > 0 ? fmt::format(", {} not run", not_run) : "");
 }
 
 nlohmann::ordered_json to_json(const std::vector<Failure>& failures) {
@@ -113,24 +126,25 @@ nlohmann::ordered_json to_json(const std::vector<Failure>& failures) {
 }
 
 void print_object(const nlohmann::ordered_json& object) {
-  // A crashed process may have printed any bytes.
-  const std::string text = object.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace) + "\n";
+  // A crashed process may have printed any bytes. Characters beyond ASCII are escaped, because some are controls.
+  const std::string text = object.dump(-1, ' ', true, nlohmann::ordered_json::error_handler_t::replace) + "\n";
   std::fputs(text.c_str(), stdout);  // unlike fmt::print(), does not throw if the disk is full
 }
 
 Result<void> write_junit(const std::string& path, const std::string& group, const std::string& passed,
                          const std::vector<Failure>& failures) {
+  const std::string suite = xml(printable(group));
   std::ofstream file(path, std::ios::trunc);
   file << fmt::format("<?xml version=\"1.0\"?>\n<testsuite name=\"mneme sim {}\" tests=\"{}\" failures=\"{}\">\n",
-                      xml(group), failures.size() + 1, failures.size());
+                      suite, failures.size() + 1, failures.size());
   for (const Failure& f : failures) {
-    const sim::RunResult& result = f.outcome.result;
+    const sim::RunResult result = for_display(f.outcome.result);
     file << fmt::format(
-        "  <testcase classname=\"{}\" name=\"{}\"><failure type=\"{}\" message=\"{}\">{}</failure></testcase>\n",
-        xml(group), xml(f.name), xml(result.property), xml(result.summary),
+        "  <testcase classname=\"{}\" name=\"{}\"><failure type=\"{}\" message=\"{}\">{}</failure></testcase>\n", suite,
+        xml(printable(f.name)), xml(result.property), xml(result.summary),
         xml(fmt::format("property: {}\n{}\n\n{}", result.property, how_to_repeat(f), result.details)));
   }
-  file << fmt::format("  <testcase classname=\"{}\" name=\"{}\"/>\n</testsuite>\n", xml(group), xml(passed));
+  file << fmt::format("  <testcase classname=\"{}\" name=\"{}\"/>\n</testsuite>\n", suite, xml(passed));
   file.close();
   if (!file) return fail(ErrorCode::kIo, fmt::format("cannot write {}", path));
   return {};

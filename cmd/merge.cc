@@ -11,6 +11,7 @@
 
 #include "cmd/common.h"
 #include "cmd/failure.h"
+#include "cmd/plain_text.h"
 
 namespace mneme::cmd {
 
@@ -89,17 +90,19 @@ std::vector<Failure> failures_of(const Json& sum) {
   return failures;
 }
 
+std::string shown(const Json& text) { return printable(text.get<std::string>()); }
+
 void print_text(const Json& sum, size_t machines) {
   const Colors c = colors_for(STDOUT_FILENO);
   for (const Json& failure : sum["failures"]) {
-    const std::string branches = failure["branches"];
-    fmt::print("{}FAIL{} seed {}{}  {}\n  {}\n  replay   {}\n", c.red, c.reset, failure["seed"].get<uint64_t>(),
-               branches.empty() ? "" : ", branch " + branches, failure["property"].get<std::string>(),
-               failure["summary"].get<std::string>(), failure["replay"].get<std::string>());
+    const std::string branches = shown(failure["branches"]);
+    print_plain(stdout, "{}FAIL{} seed {}{}  {}\n  {}\n  replay   {}\n", c.red, c.reset,
+                failure["seed"].get<uint64_t>(), branches.empty() ? "" : ", branch " + branches,
+                shown(failure["property"]), shown(failure["summary"]), shown(failure["replay"]));
   }
-  fmt::print("scenario {}: {} passed, {} failed, {} inconclusive, on {} machines\n", sum["scenario"].get<std::string>(),
-             sum["passed"].get<uint64_t>(), sum["failed"].get<uint64_t>(), sum["inconclusive"].get<uint64_t>(),
-             machines);
+  print_plain(stdout, "scenario {}: {} passed, {} failed, {} inconclusive, on {} machines\n", shown(sum["scenario"]),
+              sum["passed"].get<uint64_t>(), sum["failed"].get<uint64_t>(), sum["inconclusive"].get<uint64_t>(),
+              machines);
 }
 
 }  // namespace
@@ -107,7 +110,7 @@ void print_text(const Json& sum, size_t machines) {
 int merge_results(const std::vector<std::string>& folders, bool json, bool github, const std::string& junit) {
   bool complete = true;
   auto wrong = [&](const std::string& sentence) {
-    complain(kUsage, sentence);
+    complain(kUsage, printable(sentence));
     complete = false;
   };
   std::map<uint64_t, Part> parts;  // by index
@@ -150,7 +153,7 @@ int merge_results(const std::vector<std::string>& folders, bool json, bool githu
       add(sum, part.result, "");
   }
   if (json)
-    std::fputs((sum.dump() + "\n").c_str(), stdout);
+    print_object(sum);
   else
     print_text(sum, parts.size());
   int exit = worst(exit_codes);

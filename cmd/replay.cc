@@ -12,6 +12,7 @@
 #include "cmd/case_file.h"
 #include "cmd/failure.h"
 #include "cmd/harness.h"
+#include "cmd/plain_text.h"
 #include "cmd/seed_process.h"
 #include "cmd/time_travel.h"
 #include "core/base/text.h"
@@ -117,15 +118,14 @@ class Printer final : public sim::Recorder {
     if (selection.level == env::Level::kNotice && routine.has(at, actor, area, text)) return;
     if (break_at != 0 && (event + kContext < break_at || event > break_at + kContext)) return;
     print(fmt::format("{:>7} {:>3}.{:06}  {:<8} {:<8} {}\n", event, at / 1'000'000'000, at / 1000 % 1'000'000,
-                      machines_.names.at(actor), area, text));
+                      printable(machines_.names.at(actor)), printable(area), printable(text)));
   }
 
   Selection selection;
   RoutineLines routine;
   std::function<void(std::string line)> print = [](const std::string& line) {
-    // Unlike fmt::print(), fputs() does not throw if the output cannot be written; SeedOutcome::output_lost tells.
-    std::fputs(line.c_str(), stdout);
-    std::fflush(stdout);  // a crash must not lose the last lines
+    print_plain(stdout, "{}", line);  // SeedOutcome::output_lost tells if this fails
+    std::fflush(stdout);              // a crash must not lose the last lines
   };
   uint64_t event = 0;     // the number of the current event; the caller updates it
   uint64_t break_at = 0;  // print only lines of up to kContext events before and after this one; 0: all
@@ -165,19 +165,20 @@ Result<Selection> select_lines(const ReplayFlags& flags, const Case& c) {
   return selection;
 }
 
-void print_result(const sim::Recipe& recipe, const sim::RunResult& result) {
+void print_result(const sim::Recipe& recipe, const sim::RunResult& run) {
+  const sim::RunResult result = for_display(run);
   const Colors colors = colors_for(STDOUT_FILENO);
   const std::string name = name_of(recipe.seed, recipe.branches);
   if (result.verdict == sim::RunVerdict::kPassed) {
-    fmt::print("{}pass{} {}: {} operations, {} faults, {} events, trace hash {:016x}\n", colors.green, colors.reset,
-               name, result.operations, result.faults, result.events, result.trace_hash);
+    print_plain(stdout, "{}pass{} {}: {} operations, {} faults, {} events, trace hash {:016x}\n", colors.green,
+                colors.reset, name, result.operations, result.faults, result.events, result.trace_hash);
     return;
   }
-  fmt::print("{}{}{} {}  {}\n  {}\n{}", colors.red,
-             result.verdict == sim::RunVerdict::kFailed ? "FAIL" : "INCONCLUSIVE", colors.reset, name, result.property,
-             result.summary, indented(result.details));
-  fmt::print("  {} operations, {} faults, {} events, trace hash {:016x}\n", result.operations, result.faults,
-             result.events, result.trace_hash);
+  print_plain(stdout, "{}{}{} {}  {}\n  {}\n{}", colors.red,
+              result.verdict == sim::RunVerdict::kFailed ? "FAIL" : "INCONCLUSIVE", colors.reset, name, result.property,
+              result.summary, indented(result.details));
+  print_plain(stdout, "  {} operations, {} faults, {} events, trace hash {:016x}\n", result.operations, result.faults,
+              result.events, result.trace_hash);
 }
 
 int exit_of(const Case& c, const sim::RunResult& result) {
@@ -187,12 +188,14 @@ int exit_of(const Case& c, const sim::RunResult& result) {
   if (!c.property.empty() && exit == kOk)
     return complain(kNotReproduced,
                     fmt::format("the case no longer fails; at commit {}, it violated the property '{}'",
-                                c.build.empty() ? "(unknown)" : c.build.substr(0, c.build.find(' ')), c.property));
+                                c.build.empty() ? "(unknown)" : printable(c.build.substr(0, c.build.find(' '))),
+                                printable(c.property)));
   if (c.trace_hash == 0 || (c.trace_hash == result.trace_hash && c.property == result.property)) return exit;
-  return complain(exit, fmt::format("{} not exactly as recorded: build '{}' recorded '{}' with trace hash {:016x}, and "
-                                    "this is build '{}'",
-                                    exit == kViolated ? "the case still fails, but" : "the case runs, but", c.build,
-                                    c.property.empty() ? "pass" : c.property, c.trace_hash, build_id()));
+  return complain(
+      exit, fmt::format("{} not exactly as recorded: build '{}' recorded '{}' with trace hash {:016x}, and "
+                        "this is build '{}'",
+                        exit == kViolated ? "the case still fails, but" : "the case runs, but", printable(c.build),
+                        c.property.empty() ? "pass" : printable(c.property), c.trace_hash, build_id()));
 }
 
 int run_replay(const ReplayFlags& flags, const Harness& harness) {
@@ -237,7 +240,7 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
     const auto plan = c.recipe.system->plan(c.recipe, *options);
     if (!plan) return complain(kUsage, plan.error().message);
     for (const sim::FaultPtr& fault : plan->faults)
-      fmt::print("{:>6}  {:>9}  {}\n", fault->item, format_seconds(fault->at), fault->text());
+      print_plain(stdout, "{:>6}  {:>9}  {}\n", fault->item, format_seconds(fault->at), printable(fault->text()));
   }
 
   if (!flags.at.empty()) {
@@ -249,14 +252,14 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
   }
 
   const SeedOutcome outcome = run_in_child(c.recipe, hooks);
-  if (outcome.refused()) return show_progress(""), complain(kUsage, outcome.result.summary);
+  if (outcome.refused()) return show_progress(""), complain(kUsage, printable(outcome.result.summary));
   show_progress("");
   const sim::RunResult& result = outcome.result;
   if (outcome.output_lost) return std::ferror(stdout) ? +kIo : complain(kIo, "cannot write the trace to stdout");
   int exit = kOk;
   if (result.cut) {
-    fmt::print("stopped at {}, before the end of the run, so there is no verdict: {} events, {} operations\n",
-               flags.until, result.events, result.operations);
+    print_plain(stdout, "stopped at {}, before the end of the run, so there is no verdict: {} events, {} operations\n",
+                flags.until, result.events, result.operations);
   } else {
     print_result(c.recipe, result);
     exit = exit_of(c, result);

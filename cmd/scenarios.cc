@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "cmd/harness.h"
+#include "cmd/plain_text.h"
 
 namespace mneme::cmd {
 
@@ -19,17 +20,18 @@ void print_options(const sim::OptionTable& table) {
   for (size_t i = 0; i < table.size(); ++i)
     width = std::max({width, table[i].name.size(), table[i].section.size() + 2});
   for (std::string_view section : sections) {
-    fmt::print("\n{:<{}}  {:>14}\n", fmt::format("[{}]", section), width, "drawn from");
+    print_plain(stdout, "\n{:<{}}  {:>14}\n", fmt::format("[{}]", section), width, "drawn from");
     for (size_t i = 0; i < table.size(); ++i) {
       const sim::OptionSpec& o = table[i];
       if (o.section != section) continue;
       std::string drawn = o.from == o.to ? o.text(o.from) : o.text(o.from) + ".." + o.text(o.to);
       if (o.spread != sim::Spread::kEven) drawn.insert(0, o.spread == sim::Spread::kSeldom ? "?" : "~");
-      fmt::print("{:<{}}  {:>14}  {}{}\n", o.name, width, drawn, o.what,
-                 o.unit.empty() || o.named() ? "" : fmt::format(" ({})", o.unit));
+      print_plain(stdout, "{:<{}}  {:>14}  {}{}\n", o.name, width, drawn, printable(o.what),
+                  o.unit.empty() || o.named() ? "" : fmt::format(" ({})", o.unit));
     }
   }
-  fmt::print(
+  print_plain(
+      stdout,
       "\n~ all orders of magnitude are equally likely\n? the same in some seeds; the others use the real value\n");
 }
 
@@ -48,14 +50,14 @@ void add_scenarios(CLI::App& app, Run& run, const Harness& harness) {
       for (const sim::SystemKind& system : harness.systems) width = std::max(width, system.name.size());
       for (const BuiltInScenario& s : harness.scenarios)
         if (const auto scenario = load_scenario(harness, std::string(s.name)))  // guests need x86-64
-          fmt::print("{:<{}}  {}\n", s.name, width, scenario->what);
+          print_plain(stdout, "{:<{}}  {}\n", s.name, width, printable(scenario->what));
       for (const sim::SystemKind& system : harness.systems)
         if (std::ranges::find(harness.scenarios, system.name, &BuiltInScenario::name) == harness.scenarios.end())
-          fmt::print("{:<{}}  {}\n", system.name, width, system.what);
+          print_plain(stdout, "{:<{}}  {}\n", printable(system.name), width, printable(system.what));
       if (!*options) return +kOk;
       for (const sim::SystemKind& system : harness.systems) {
         if (&system != &harness.systems.front() && system.options == harness.systems.front().options) continue;
-        if (harness.systems.size() > 1) fmt::print("\nOptions of {}:\n", system.name);
+        if (harness.systems.size() > 1) print_plain(stdout, "\nOptions of {}:\n", printable(system.name));
         print_options(*system.options);
       }
       return +kOk;

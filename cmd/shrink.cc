@@ -14,6 +14,7 @@
 #include "cmd/decision.h"
 #include "cmd/failure.h"
 #include "cmd/harness.h"
+#include "cmd/plain_text.h"
 #include "cmd/seed_lanes.h"
 #include "cmd/trial_pool.h"
 #include "core/base/text.h"
@@ -31,9 +32,9 @@ void print_timed(const std::multimap<sim::WorldTime, std::string>& lines) {
   size_t shown = 0;
   for (const auto& [at, text] : lines) {
     if (++shown > kMost) break;
-    fmt::print("{}\n", wrapped(fmt::format("    {:>9}  {}", format_seconds(at), text), 17));
+    print_plain(stdout, "{}\n", wrapped(fmt::format("    {:>9}  {}", format_seconds(at), printable(text)), 17));
   }
-  if (lines.size() > kMost) fmt::print("    and {} more\n", lines.size() - kMost);
+  if (lines.size() > kMost) print_plain(stdout, "    and {} more\n", lines.size() - kMost);
 }
 
 // Prints the operations that show the violation, with their replies. Without such operations: what the run reported.
@@ -51,15 +52,15 @@ void print_evidence(const sim::RunResult& result) {
     lines.emplace(one.called, std::move(line));
   }
   print_timed(lines);
-  if (lines.empty()) fmt::print("{}", indented(result.details));
+  if (lines.empty()) print_plain(stdout, "{}", indented(result.details));
 }
 
 // Prints the faults and operations that the failure needs.
 void print_needed(const sim::Shrunk& shrunk, const sim::Necessity& notes) {
-  fmt::print("  needs {} of {} faults", grouped(shrunk.to.faults), grouped(shrunk.from.faults));
+  print_plain(stdout, "  needs {} of {} faults", grouped(shrunk.to.faults), grouped(shrunk.from.faults));
   if (shrunk.from.operations > 0)
-    fmt::print(" and {} of {} operations", grouped(shrunk.to.operations), grouped(shrunk.from.operations));
-  fmt::print("\n");
+    print_plain(stdout, " and {} of {} operations", grouped(shrunk.to.operations), grouped(shrunk.from.operations));
+  print_plain(stdout, "\n");
   const sim::Draft plan(shrunk.recipe);
   std::multimap<sim::WorldTime, std::string> lines;
   auto add = [&](sim::WorldTime at, const std::string& text, const std::string& note) {
@@ -74,24 +75,26 @@ void print_needed(const sim::Shrunk& shrunk, const sim::Necessity& notes) {
 void print_text(const SmallCase& done, const sim::RunResult& result, const sim::Necessity& notes,
                 const std::optional<Decision>& decision) {
   const sim::Recipe& recipe = done.shrunk.recipe;
+  const std::string path = printable(done.path);
   std::set<std::string> keys;
   for (const sim::Evidence& one : result.evidence) keys.insert(one.key);
   std::string what = result.property;
   if (!keys.empty()) what += fmt::format(", key{} {}", keys.size() > 1 ? "s" : "", fmt::join(keys, ", "));
-  const std::string title = fmt::format("{} {}    ", recipe.scenario, name_of(recipe.seed, {}));
+  const std::string title = fmt::format("{} {}    ", printable(recipe.scenario), name_of(recipe.seed, {}));
   const Colors colors = colors_for(STDOUT_FILENO);
   const size_t used = std::string_view("FAIL ").size() + title.size() + what.size();
-  const bool fits = used + 2 + done.path.size() <= kColumns;
-  fmt::print("{}FAIL{} {}{}{}{}{:>{}}\n", colors.red, colors.reset, title, colors.bold, what, colors.reset,
-             fits ? done.path : "", fits ? kColumns - used : 0);
-  fmt::print("{}\n", wrapped("  " + result.summary, 2));
+  const bool fits = used + 2 + path.size() <= kColumns;
+  print_plain(stdout, "{}FAIL{} {}{}{}{}{:>{}}\n", colors.red, colors.reset, title, colors.bold, what, colors.reset,
+              fits ? path : "", fits ? kColumns - used : 0);
+  print_plain(stdout, "{}\n", wrapped("  " + result.summary, 2));
   print_evidence(result);
-  if (!result.cause.empty()) fmt::print("{}\n", wrapped("  why: " + result.cause, 4));
+  if (!result.cause.empty()) print_plain(stdout, "{}\n", wrapped("  why: " + result.cause, 4));
   print_needed(done.shrunk, notes);
-  if (decision) fmt::print("{}\n", wrapped("  " + in_words(*decision), 4));
-  fmt::print("  found in {} runs, {:.1f} s of CPU time{}\n", done.runs, done.cpu_s,
-             done.shrunk.complete ? "" : "; the search reached its limit, so a smaller case may exist");
-  fmt::print("  replay   {0} replay {1} --trace\n  see      {0} explain {1} --html report.html\n", program, done.path);
+  if (decision) print_plain(stdout, "{}\n", wrapped("  " + printable(in_words(*decision)), 4));
+  print_plain(stdout, "  found in {} runs, {:.1f} s of CPU time{}\n", done.runs, done.cpu_s,
+              done.shrunk.complete ? "" : "; the search reached its limit, so a smaller case may exist");
+  print_plain(stdout, "  replay   {0} replay {1} --trace\n  see      {0} explain {1} --html report.html\n", program,
+              path);
 }
 
 int run_shrink(const ShrinkFlags& flags, const Harness& harness) {
@@ -119,7 +122,8 @@ int run_shrink(const ShrinkFlags& flags, const Harness& harness) {
   TrialPool pool(original->black_box_only, flags.jobs,
                  done->stopped ? TrialPool::Clock::now() : TrialPool::Clock::time_point::max());
   const sim::RunResult& result = run.outcome.result;
-  print_text(*done, result, sim::find_necessity(sim::Draft(shrunk.recipe), result, std::ref(pool)), decision);
+  print_text(*done, for_display(result), sim::find_necessity(sim::Draft(shrunk.recipe), result, std::ref(pool)),
+             decision);
   return interrupted ? kInterrupted : kViolated;
 }
 
@@ -147,7 +151,7 @@ std::expected<SmallCase, int> shrink_case(const Case& c, const ShrinkFlags& flag
   hooks.white_box = !c.black_box_only;
   const SeedOutcome original = run_in_child(c.recipe, hooks);
   const sim::RunResult& failed = original.result;
-  if (original.refused()) return std::unexpected(complain(kUsage, failed.summary));
+  if (original.refused()) return std::unexpected(complain(kUsage, printable(failed.summary)));
   if (failed.verdict != sim::RunVerdict::kFailed && !original.crashed)
     return std::unexpected(
         complain(kNotReproduced,

@@ -22,6 +22,7 @@
 #include "cmd/failure.h"
 #include "cmd/harness.h"
 #include "cmd/merge.h"
+#include "cmd/plain_text.h"
 #include "cmd/process.h"
 #include "cmd/seed_lanes.h"
 #include "cmd/seed_part.h"
@@ -208,25 +209,26 @@ void print_summary(const Tally& t, const sim::Recipe& recipe, double wall_s, uin
                  wanted - std::min(t.done, wanted));
   if (t.done == 0) return;
   const double per_cpu = cpu_s > 0 ? static_cast<double>(t.operations) / cpu_s : 0;
-  fmt::print("  {} operations checked, {:.1f}% of unknown outcome; {} faults; {} events\n", grouped(t.operations),
-             t.operations ? 100.0 * static_cast<double>(t.unknown) / static_cast<double>(t.operations) : 0.0,
-             grouped(t.faults), grouped(t.events));
-  fmt::print("  {:.0f} virtual seconds in {} ({} of CPU): {} operations and {} events per CPU second\n",
-             static_cast<double>(t.virtual_ns) / 1e9, human_seconds(wall_s), human_seconds(cpu_s),
-             grouped(static_cast<uint64_t>(per_cpu)),
-             grouped(static_cast<uint64_t>(cpu_s > 0 ? static_cast<double>(t.events) / cpu_s : 0)));
+  print_plain(stdout, "  {} operations checked, {:.1f}% of unknown outcome; {} faults; {} events\n",
+              grouped(t.operations),
+              t.operations ? 100.0 * static_cast<double>(t.unknown) / static_cast<double>(t.operations) : 0.0,
+              grouped(t.faults), grouped(t.events));
+  print_plain(stdout, "  {:.0f} virtual seconds in {} ({} of CPU): {} operations and {} events per CPU second\n",
+              static_cast<double>(t.virtual_ns) / 1e9, human_seconds(wall_s), human_seconds(cpu_s),
+              grouped(static_cast<uint64_t>(per_cpu)),
+              grouped(static_cast<uint64_t>(cpu_s > 0 ? static_cast<double>(t.events) / cpu_s : 0)));
   if (t.branches > 0)
-    fmt::print("  {} branches, {} of them failed, in {} of CPU time\n", grouped(t.branches), t.failed_branches,
-               human_seconds(static_cast<double>(t.branches_cpu_us) / 1e6));
-  fmt::print("  peak memory of a seed: {:.1f} MiB (seed {})\n", static_cast<double>(t.peak_rss_kib) / 1024,
-             t.peak_seed);
-  if (recipe.system->workload) fmt::print("{}\n", wrapped("  " + recipe.system->workload(recipe.options), 2));
+    print_plain(stdout, "  {} branches, {} of them failed, in {} of CPU time\n", grouped(t.branches), t.failed_branches,
+                human_seconds(static_cast<double>(t.branches_cpu_us) / 1e6));
+  print_plain(stdout, "  peak memory of a seed: {:.1f} MiB (seed {})\n", static_cast<double>(t.peak_rss_kib) / 1024,
+              t.peak_seed);
+  if (recipe.system->workload) print_plain(stdout, "{}\n", wrapped("  " + recipe.system->workload(recipe.options), 2));
   std::string never;
   for (Probe probe : recipe.system->probes)
     if (t.probes[static_cast<size_t>(probe)] == 0)
       never += fmt::format("{}{}", never.empty() ? "never reached: " : ", ", name_of(probe));
-  if (!never.empty()) fmt::print("{}\n", wrapped("  " + never, 2));
-  fmt::print("  trace hash {:016x}\n", hash);
+  if (!never.empty()) print_plain(stdout, "{}\n", wrapped("  " + never, 2));
+  print_plain(stdout, "  trace hash {:016x}\n", hash);
 }
 
 // Returns the full id of a commit. Runs git in the current folder, unless `name` is a full id.
@@ -330,7 +332,8 @@ class SeedReport {
 };
 
 bool SeedReport::take(SeedOutcome outcome) {
-  if (outcome.refused()) return refusal_ = fmt::format("seed {}: {}", outcome.seed, outcome.result.summary), false;
+  if (outcome.refused())
+    return refusal_ = fmt::format("seed {}: {}", outcome.seed, printable(outcome.result.summary)), false;
   compare_second_run(outcome);
   if (outcome.second) return !stop_;
   count(outcome, tally_);
@@ -338,7 +341,8 @@ bool SeedReport::take(SeedOutcome outcome) {
     tally_.inconclusive.insert(outcome.seed);
     show_progress("");
     if (!flags_.json)
-      fmt::print("INCONCLUSIVE {}: {}\n", name_of(outcome.seed, outcome.branches), outcome.result.summary);
+      print_plain(stdout, "INCONCLUSIVE {}: {}\n", name_of(outcome.seed, outcome.branches),
+                  printable(outcome.result.summary));
   } else if (outcome.result.verdict == sim::RunVerdict::kFailed || outcome.crashed) {
     add_failure(std::move(outcome));
   }
@@ -435,8 +439,8 @@ int SeedReport::finish(bool healthy) {
     const std::string where = find_divergence(recipe_, one);
     show_progress("");
     // With --json, nothing but the object goes to stdout.
-    fmt::print(flags_.json ? stderr : stdout, "DIVERGED {}: two runs of this seed differ\n{}",
-               name_of(one.seed, one.branches), where);
+    print_plain(flags_.json ? stderr : stdout, "DIVERGED {}: two runs of this seed differ\n{}",
+                name_of(one.seed, one.branches), where);
   }
   if (exit == kHarness) complain(kHarness, "a worker process failed; this is a bug in the harness");
   const auto written = write_reports();

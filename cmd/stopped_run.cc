@@ -6,6 +6,7 @@
 #include <span>
 
 #include "cmd/common.h"
+#include "core/base/printable.h"
 #include "sim/network.h"
 
 namespace mneme::cmd {
@@ -64,7 +65,7 @@ std::string show_machines(const StoppedRun& run) {
   for (uint32_t n = 1; n <= run.world->machine_count(); ++n) {
     sim::Machine& machine = run.world->machine(n);
     const std::string line = fmt::format(kColumns, machine.name(), state_of(machine), clocks_of(machine),
-                                         n <= run.servers ? run.inspector->role_of(n) : "");
+                                         n <= run.servers ? printable(run.inspector->role_of(n)) : "");
     text += wrapped(line.substr(0, line.find_last_not_of(' ') + 1), kRoleColumn) + "\n";
   }
   return text;
@@ -93,7 +94,7 @@ std::string show_disk(sim::Machine& machine) {
   if (files.empty()) return text + "no files\n";
   text += fmt::format("{:>12}  {:>12}  {}\n", "bytes", "not synced", "file");
   for (const sim::DiskState::File& file : files)
-    text += fmt::format("{:>12}  {:>12}  {}{}\n", file.size, file.unsynced, file.path,
+    text += fmt::format("{:>12}  {:>12}  {}{}\n", file.size, file.unsynced, printable(file.path),
                         file.unsynced_name ? "  (name not synced)" : "");
   return text;
 }

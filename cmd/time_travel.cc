@@ -16,6 +16,7 @@
 #include <new>
 
 #include "cmd/common.h"
+#include "cmd/plain_text.h"
 #include "core/base/check.h"
 #include "core/base/text.h"
 
@@ -30,8 +31,8 @@ constexpr size_t kShownLines = 10;     // of the trace, at each stop
 constexpr int kMostCrashes = 3;        // without a command in between
 constexpr Moment kEnd{.value = UINT64_MAX};
 
-// Unlike fmt::print(), fputs() does not throw if the output cannot be written. An exception would unwind the run.
-void say(const std::string& text) { std::fputs(text.c_str(), stdout); }
+// Unlike fmt::print(), print_plain() does not throw if the output cannot be written. An exception would unwind the run.
+void say(const std::string& text) { print_plain(stdout, "{}", text); }
 
 // Reads a line from stdin byte by byte, so that the rest of the input stays there for other processes. False: the input
 // has ended.
@@ -180,7 +181,7 @@ int TimeTravel::run(const Moment& first, sim::RunHooks hooks, bool gdb) {
   if (!leave_snapshot()) return session_->exit;
 
   const auto result = recipe_.system->run(recipe_, hooks);
-  if (!result) quit(complain(kUsage, result.error().message));
+  if (!result) quit(complain(kUsage, printable(result.error().message)));
   if (session_->goal.value != kEnd.value) say("the run ends before this moment\n");
   print_result_(*result);
   if (session_->ending == Session::Ending::kQuits) quit(kOk);  // under gdb
@@ -379,7 +380,7 @@ bool TimeTravel::log(std::string_view text) {
 bool TimeTravel::probes(std::string_view) {
   for (Probe probe : recipe_.system->probes)
     if (const uint64_t times = run_.world->trace().times_reached(probe); times > 0)
-      say(fmt::format("{:>7}  {}\n", times, name_of(probe)));
+      say(fmt::format("{:>7}  {}\n", times, printable(name_of(probe))));
   return false;
 }
 
