@@ -107,24 +107,30 @@ int list(const CorpusFlags& flags, const Harness& harness) {
 int run_all(const CorpusFlags& flags, const Harness& harness) {
   const auto result = run_corpus(harness, flags.folder, flags.jobs, flags.json, flags.github);
   if (!result) return complain(kUsage, result.error().message);
-  int exit = !result->failures.empty() ? kViolated : result->inconclusive > 0 ? kInconclusive : kOk;
+  int exit = !result->failures.empty() ? kViolated : !result->inconclusive.empty() ? kInconclusive : kOk;
   if (interrupted && exit == kOk) exit = kInterrupted;
-  if (!result->healthy && !interrupted)
-    exit = complain(kHarness, "a worker process failed; this is a bug in the harness");
+  std::vector<Problem> problems = result->inconclusive;
+  if (interrupted) {
+    problems.push_back(Problem::incomplete("the command was interrupted"));
+  } else if (!result->healthy) {
+    problems.push_back(Problem::incomplete("a worker process failed; this is a bug in the harness"));
+    exit = complain(kHarness, problems.back().summary);
+  }
+  if (flags.github) annotate(problems, flags.json);
   if (flags.json)
     print_object({{"build", build_id()},
                   {"exit_code", exit},
-                  {"cases", result->passed + result->failures.size() + result->inconclusive},
+                  {"cases", result->passed + result->failures.size() + result->inconclusive.size()},
                   {"passed", result->passed},
                   {"failed", result->failures.size()},
-                  {"inconclusive", result->inconclusive},
+                  {"inconclusive", result->inconclusive.size()},
                   {"operations", result->operations},
                   {"faults", result->faults},
                   {"cpu_s", static_cast<double>(result->cpu_us) / 1e6},
                   {"failures", to_json(result->failures)}});
   if (flags.junit.empty()) return exit;
   const auto written =
-      write_junit(flags.junit, "corpus", fmt::format("{} cases passed", result->passed), result->failures);
+      write_junit(flags.junit, "corpus", fmt::format("{} cases passed", result->passed), result->failures, problems);
   if (written) return exit;
   complain(kIo, written.error().message);
   return exit == kOk ? +kIo : exit;
@@ -166,6 +172,7 @@ int add_case(Case c, const std::string& from, bool shrink, const CorpusFlags& fl
   show_progress(fmt::format("running {}", printable(from)));
   const SeedOutcome outcome = run_in_child(c.recipe, hooks);
   show_progress("");
+  if (outcome.refused()) return complain(kUsage, printable(fmt::format("{}: {}", from, outcome.result.summary)));
   const bool fails = outcome.result.verdict == sim::RunVerdict::kFailed;
   if (!fails && c.property.empty())
     return complain(kUsage, fmt::format("{} does not fail, and names no property that it violated earlier; a corpus "
@@ -240,21 +247,33 @@ Result<CorpusResult> run_corpus(const Harness& harness, const std::string& folde
     return std::unexpected(error);
   }
   const uint64_t count = corpus.cases.size();
+  if (count == 0) {
+    const std::string sentence =
+        fmt::format("the folder {} has no files *.case, so no case is checked", printable(folder));
+    // A project begins without cases, and its CI runs the default corpus from the first day on.
+    if (folder != kDefaultFolder) return fail(ErrorCode::kNotFound, sentence);
+    complain(kOk, sentence);
+  }
   const LanePlan plan{.run = [&](uint64_t number) { return corpus.cases[number].content; },
                       .first = 0,
                       .last = count - 1,
                       .lanes = static_cast<unsigned>(std::min<uint64_t>(jobs ? jobs : usable_cores(), count))};
   CorpusResult result;
+  std::string refusal;  // see SeedOutcome::refused()
   auto take = [&](SeedOutcome outcome) {
     show_progress("");
     const auto& [path, c] = corpus.cases[outcome.number];
+    if (outcome.refused()) {
+      refusal = printable(fmt::format("{}: {}", path, outcome.result.summary));
+      return false;
+    }
     result.operations += outcome.result.operations;
     result.faults += outcome.result.faults;
     result.cpu_us += outcome.cpu_us;
     if (outcome.result.verdict == sim::RunVerdict::kPassed) {
       ++result.passed;
     } else if (outcome.result.verdict == sim::RunVerdict::kInconclusive) {
-      ++result.inconclusive;
+      result.inconclusive.push_back(Problem::inconclusive(path, outcome.result.summary));
       if (!json) print_plain(stdout, "INCONCLUSIVE {}: {}\n", printable(path), printable(outcome.result.summary));
     } else {
       result.failures.push_back({.outcome = std::move(outcome),
@@ -268,14 +287,20 @@ Result<CorpusResult> run_corpus(const Harness& harness, const std::string& folde
   result.healthy = run_lanes(plan, take, [&] {
     const uint64_t failed = result.failures.size();
     show_progress(
-        fmt::format("{} of {} cases, {} failed", result.passed + result.inconclusive + failed, count, failed));
+        fmt::format("{} of {} cases, {} failed", result.passed + result.inconclusive.size() + failed, count, failed));
     return !interrupted;
   });
   show_progress("");
+  if (!refusal.empty()) return fail(ErrorCode::kInvalid, refusal);
+  std::ranges::sort(result.inconclusive, {}, &Problem::name);
   std::ranges::sort(result.failures, {}, &Failure::case_path);
   if (json) return result;
-  const uint64_t done = result.passed + result.failures.size() + result.inconclusive;
-  print_verdicts("corpus", result.passed, result.failures.size(), result.inconclusive, count - done);
+  const uint64_t done = result.passed + result.failures.size() + result.inconclusive.size();
+  print_plain(stdout, "{}\n",
+              verdicts_in_words("corpus", {.passed = result.passed,
+                                           .failed = result.failures.size(),
+                                           .inconclusive = result.inconclusive.size(),
+                                           .not_run = count - done}));
   if (done > 0)
     print_plain(stdout, "  {} operations checked; {} faults; {:.1f} s of CPU time\n", grouped(result.operations),
                 grouped(result.faults), static_cast<double>(result.cpu_us) / 1e6);

@@ -13,8 +13,8 @@ namespace mneme::cmd {
 
 struct CorpusResult {
   uint64_t passed = 0;
-  uint64_t inconclusive = 0;
-  std::vector<Failure> failures;  // by path of the case
+  std::vector<Problem> inconclusive;  // by path of the case
+  std::vector<Failure> failures;      // by path of the case
   uint64_t operations = 0;
   uint64_t faults = 0;
   int64_t cpu_us = 0;
@@ -24,7 +24,8 @@ struct CorpusResult {
 // Runs all cases of the folder in `jobs` processes (0: one per usable core), the cheapest first, and blocks until they
 // have ended or the user interrupts them. Reports failures as they come. Prints a summary, unless `json` is set.
 //
-// kInvalid, kUnsupported or kNotFound: a case or the folder cannot be read, and nothing has run.
+// kInvalid, kUnsupported or kNotFound: a case or the folder cannot be read, a case cannot run, or a folder other than
+// the default one has no case.
 Result<CorpusResult> run_corpus(const Harness& harness, const std::string& folder, unsigned jobs, bool json,
                                 bool github);
 

@@ -81,6 +81,16 @@ void print_text(const Failure& failure, const sim::Recipe& recipe) {
 
 }  // namespace
 
+Problem Problem::diverged(uint64_t seed) {
+  return {name_of(seed, {}), std::string(kDivergedKind), "two runs of this seed differ"};
+}
+
+Problem Problem::inconclusive(std::string name, std::string summary) {
+  return {std::move(name), "inconclusive", std::move(summary)};
+}
+
+Problem Problem::incomplete(std::string summary) { return {"results", "incomplete", std::move(summary)}; }
+
 std::string run_name(const sim::Recipe& recipe) {
   std::string name = recipe.system->name;
   const std::string scenario = std::filesystem::path(recipe.scenario).stem();  // it may be the path of a file
@@ -98,17 +108,25 @@ std::string github_annotation(const Failure& f) {
   return annotation(f.name + " " + result.property, printable(result.summary) + "\n" + how_to_repeat(f));
 }
 
+void annotate(const std::vector<Problem>& problems, bool json) {
+  for (const Problem& one : problems)
+    std::fputs(annotation(one.name + " " + one.kind, printable(one.summary)).c_str(), json ? stderr : stdout);
+}
+
 void report_failure(const Failure& failure, const sim::Recipe& recipe, bool json, bool github) {
   if (!json) print_text(failure, recipe);
   if (github) fmt::print(json ? stderr : stdout, "{}", github_annotation(failure));
   std::fflush(stdout);
 }
 
-void print_verdicts(std::string_view title, uint64_t passed, uint64_t failed, uint64_t inconclusive, uint64_t not_run) {
+std::string verdicts_in_words(std::string_view title, const VerdictCounts& counts) {
   const Colors c = colors_for(STDOUT_FILENO);
-  print_plain(stdout, "{}: {}{} passed{}, {}{} failed{}, {} inconclusive{}\n", printable(title), c.green, passed,
-              c.reset, failed > 0 ? c.red : "", failed, c.reset, inconclusive,
-              not_run > 0 ? fmt::format(", {} not run", not_run) : "");
+  std::string words =
+      fmt::format("{}: {}{} passed{}, {}{} failed{}, {} inconclusive", printable(title), c.green, counts.passed,
+                  c.reset, counts.failed > 0 ? c.red : "", counts.failed, c.reset, counts.inconclusive);
+  if (counts.diverged > 0) words += fmt::format(", {}{} diverged{}", c.red, counts.diverged, c.reset);
+  if (counts.not_run > 0) words += fmt::format(", {} not run", counts.not_run);
+  return words;
 }
 
 nlohmann::ordered_json to_json(const std::vector<Failure>& failures) {
@@ -132,11 +150,14 @@ void print_object(const nlohmann::ordered_json& object) {
 }
 
 Result<void> write_junit(const std::string& path, const std::string& group, const std::string& passed,
-                         const std::vector<Failure>& failures) {
+                         const std::vector<Failure>& failures, const std::vector<Problem>& problems) {
+  // A divergence is a bug that was found, so it is a <failure>. The other problems leave the verdict open: <error>.
+  const auto diverged = static_cast<size_t>(std::ranges::count(problems, Problem::kDivergedKind, &Problem::kind));
   const std::string suite = xml(printable(group));
   std::ofstream file(path, std::ios::trunc);
-  file << fmt::format("<?xml version=\"1.0\"?>\n<testsuite name=\"mneme sim {}\" tests=\"{}\" failures=\"{}\">\n",
-                      suite, failures.size() + 1, failures.size());
+  file << fmt::format(
+      "<?xml version=\"1.0\"?>\n<testsuite name=\"mneme sim {}\" tests=\"{}\" failures=\"{}\" errors=\"{}\">\n", suite,
+      failures.size() + problems.size() + 1, failures.size() + diverged, problems.size() - diverged);
   for (const Failure& f : failures) {
     const sim::RunResult result = for_display(f.outcome.result);
     file << fmt::format(
@@ -144,6 +165,10 @@ Result<void> write_junit(const std::string& path, const std::string& group, cons
         xml(printable(f.name)), xml(result.property), xml(result.summary),
         xml(fmt::format("property: {}\n{}\n\n{}", result.property, how_to_repeat(f), result.details)));
   }
+  for (const Problem& one : problems)
+    file << fmt::format("  <testcase classname=\"{}\" name=\"{}\"><{} type=\"{}\" message=\"{}\"/></testcase>\n", suite,
+                        xml(printable(one.name)), one.kind == Problem::kDivergedKind ? "failure" : "error", one.kind,
+                        xml(printable(one.summary)));
   file << fmt::format("  <testcase classname=\"{}\" name=\"{}\"/>\n</testsuite>\n", suite, xml(passed));
   file.close();
   if (!file) return fail(ErrorCode::kIo, fmt::format("cannot write {}", path));

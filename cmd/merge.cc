@@ -11,6 +11,7 @@
 
 #include "cmd/common.h"
 #include "cmd/failure.h"
+#include "cmd/harness.h"
 #include "cmd/plain_text.h"
 
 namespace mneme::cmd {
@@ -52,6 +53,11 @@ Result<Part> read_part(const fs::path& file) {
     for (const char* key : {"part", "parts", "exit_code", "passed", "failed", "inconclusive"})
       static_cast<void>(part.result.at(key).get<uint64_t>());
     for (const char* key : {"build", "scenario"}) static_cast<void>(part.result.at(key).get<std::string>());
+    for (const char* key : {"diverged", "inconclusive_seeds"})
+      static_cast<void>(part.result.at(key).get<std::vector<uint64_t>>());
+    if (part.result["part"] >= part.result["parts"])
+      return fail(ErrorCode::kInvalid, fmt::format("{} is part {} of only {}, counted from 0", file.string(),
+                                                   part.result["part"].dump(), part.result["parts"].dump()));
     for (Json& failure : part.result.at("failures")) {
       static_cast<void>(failure.at("seed").get<uint64_t>());
       for (const char* key : {"branches", "property", "summary", "name", "replay"})
@@ -73,7 +79,7 @@ Result<Part> read_part(const fs::path& file) {
 int worst(const std::vector<int>& codes) {
   for (int code : {kHarness, kDiverged, kViolated, kInconclusive, kInterrupted})
     if (std::ranges::find(codes, code) != codes.end()) return code;
-  return kOk;
+  return std::ranges::max(codes);
 }
 
 // Returns the failures with the fields that annotations and JUnit reports need.
@@ -92,7 +98,25 @@ std::vector<Failure> failures_of(const Json& sum) {
 
 std::string shown(const Json& text) { return printable(text.get<std::string>()); }
 
-void print_text(const Json& sum, size_t machines) {
+// Returns the seeds that have neither passed nor failed.
+std::vector<Problem> problems_of(const Json& sum) {
+  std::vector<Problem> problems;
+  for (const Json& seed : sum["diverged"]) problems.push_back(Problem::diverged(seed));
+  for (const Json& seed : sum["inconclusive_seeds"])
+    problems.push_back(Problem::inconclusive(name_of(seed, {}), "the run has no verdict; `replay` says why"));
+  return problems;
+}
+
+// Returns why a part has not passed, if its lists of seeds do not show that. Otherwise returns "".
+std::string unlisted_trouble(const Part& part) {
+  const int exit = part.result["exit_code"];
+  if (exit == kOk) return part.result["passed"] == 0 ? fmt::format("{} has no seed that passed", part.file) : "";
+  const char* list = exit == kViolated ? "failures" : exit == kDiverged ? "diverged" : "inconclusive_seeds";
+  if ((exit == kViolated || exit == kDiverged || exit == kInconclusive) && !part.result[list].empty()) return "";
+  return fmt::format("the machine of {} ended with exit code {}", part.file, exit);
+}
+
+void print_text(const Json& sum, size_t machines, bool complete) {
   const Colors c = colors_for(STDOUT_FILENO);
   for (const Json& failure : sum["failures"]) {
     const std::string branches = shown(failure["branches"]);
@@ -100,20 +124,19 @@ void print_text(const Json& sum, size_t machines) {
                 failure["seed"].get<uint64_t>(), branches.empty() ? "" : ", branch " + branches,
                 shown(failure["property"]), shown(failure["summary"]), shown(failure["replay"]));
   }
-  print_plain(stdout, "scenario {}: {} passed, {} failed, {} inconclusive, on {} machines\n", shown(sum["scenario"]),
-              sum["passed"].get<uint64_t>(), sum["failed"].get<uint64_t>(), sum["inconclusive"].get<uint64_t>(),
-              machines);
+  for (const Problem& one : problems_of(sum))
+    print_plain(stdout, "{} {}: {}\n", one.kind == Problem::kDivergedKind ? "DIVERGED" : "INCONCLUSIVE", one.name,
+                one.summary);
+  const VerdictCounts counts{sum["passed"], sum["failed"], sum["inconclusive"], sum["diverged"].size(),
+                             sum.value("not_run", uint64_t{0})};
+  print_plain(stdout, "{}, on {} machines{}\n", verdicts_in_words("scenario " + shown(sum["scenario"]), counts),
+              machines, complete ? "" : "; the results are incomplete");
 }
 
-}  // namespace
-
-int merge_results(const std::vector<std::string>& folders, bool json, bool github, const std::string& junit) {
-  bool complete = true;
-  auto wrong = [&](const std::string& sentence) {
-    complain(kUsage, printable(sentence));
-    complete = false;
-  };
-  std::map<uint64_t, Part> parts;  // by index
+// Reads the results in `folders`, by the index of their part. Adds a sentence to `mistakes` for each result that is
+// missing, cannot be read, or does not belong to the others.
+std::map<uint64_t, Part> read_parts(const std::vector<std::string>& folders, std::vector<std::string>& mistakes) {
+  std::map<uint64_t, Part> parts;
   for (const std::string& folder : folders) {
     std::error_code error;
     for (const fs::directory_entry& entry : fs::directory_iterator(folder, error)) {
@@ -121,49 +144,68 @@ int merge_results(const std::vector<std::string>& folders, bool json, bool githu
       const std::string file = entry.path();
       auto part = read_part(entry.path());
       if (!part) {
-        wrong(part.error().message);
+        mistakes.push_back(part.error().message);
         continue;
       }
       if (!parts.empty())
-        for (const char* same : {"build", "scenario", "parts"})
-          if (const Part& other = parts.begin()->second; part->result[same] != other.result[same])
-            wrong(fmt::format("{} and {} differ in '{}'", other.file, file, same));
+        for (const char* same : {"build", "scenario", "options", "all_seeds", "parts"})
+          if (const Part& other = parts.begin()->second;
+              part->result.value(same, Json()) != other.result.value(same, Json()))
+            mistakes.push_back(fmt::format("{} and {} differ in '{}'", other.file, file, same));
       const uint64_t index = part->result["part"];
       if (const auto [there, added] = parts.emplace(index, std::move(*part)); !added)
-        wrong(fmt::format("{} and {} are both part {}", there->second.file, file, index));
+        mistakes.push_back(fmt::format("{} and {} are both part {}", there->second.file, file, index));
     }
-    if (error) wrong(fmt::format("cannot read the folder {}: {}", folder, error.message()));
+    if (error) mistakes.push_back(fmt::format("cannot read the folder {}: {}", folder, error.message()));
   }
-  if (parts.empty()) return complain(kUsage, "there are no results: --merge reads files *.json from `sim --json`");
-  const uint64_t count = parts.begin()->second.result["parts"];
-  if (parts.size() < count) {
+  if (parts.empty()) {
+    mistakes.emplace_back("there are no results: --merge reads files *.json from `sim --json`");
+  } else if (const uint64_t count = parts.begin()->second.result["parts"]; parts.size() < count) {
     uint64_t missing = 0;
     while (parts.contains(missing)) ++missing;
-    wrong(fmt::format("{} of {} parts are missing, the first is part {}", count - parts.size(), count, missing));
+    mistakes.push_back(
+        fmt::format("{} of {} parts are missing, the first is part {}", count - parts.size(), count, missing));
   }
+  return parts;
+}
 
+}  // namespace
+
+int merge_results(const std::vector<std::string>& folders, bool json, bool github, const std::string& junit) {
+  std::vector<std::string> mistakes;
+  std::map<uint64_t, Part> parts = read_parts(folders, mistakes);
   Json sum;
   std::vector<int> exit_codes;
   for (auto& [index, part] : parts) {
     exit_codes.push_back(part.result["exit_code"]);
-    for (const char* own : {"part", "parts", "exit_code", "trace_hash", "branches_trace_hash"}) part.result.erase(own);
+    if (std::string trouble = unlisted_trouble(part); !trouble.empty()) mistakes.push_back(std::move(trouble));
+    for (const char* own :
+         {"part", "parts", "part_chosen_by", "part_seeds", "exit_code", "trace_hash", "branches_trace_hash"})
+      part.result.erase(own);
     if (sum.is_null())
       sum = part.result;
     else
       add(sum, part.result, "");
   }
+  for (const std::string& sentence : mistakes) complain(kUsage, printable(sentence));
+  if (parts.empty()) return kUsage;
+  int exit = worst(exit_codes);
+  if (exit == kOk && !mistakes.empty()) exit = kUsage;
+  sum["exit_code"] = exit;
+  sum["complete"] = mistakes.empty();
   if (json)
     print_object(sum);
   else
-    print_text(sum, parts.size());
-  int exit = worst(exit_codes);
-  if (exit == kOk && !complete) exit = kUsage;
+    print_text(sum, parts.size(), mistakes.empty());
+  std::vector<Problem> problems = problems_of(sum);
+  if (!mistakes.empty()) problems.push_back(Problem::incomplete(fmt::format("{}", fmt::join(mistakes, "; "))));
   const std::vector<Failure> failures = failures_of(sum);
   if (github)
     for (const Failure& failure : failures) std::fputs(github_annotation(failure).c_str(), json ? stderr : stdout);
+  if (github) annotate(problems, json);
   if (junit.empty()) return exit;
   const auto written = write_junit(junit, sum["scenario"].get<std::string>(),
-                                   fmt::format("{} seeds passed", sum["passed"].get<uint64_t>()), failures);
+                                   fmt::format("{} seeds passed", sum["passed"].get<uint64_t>()), failures, problems);
   if (written) return exit;
   complain(kIo, written.error().message);
   return exit == kOk ? +kIo : exit;

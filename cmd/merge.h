@@ -12,7 +12,8 @@ namespace mneme::cmd {
 // With `github`, also prints each failure as an annotation. Writes a JUnit report to the file `junit`, if it is given.
 //
 // Returns the most severe exit code of the parts. If all passed, but a part is missing, unreadable, there twice, or of
-// another build or scenario, returns kUsage; if the JUnit report cannot be written, kIo.
+// another build, scenario, options or range of seeds, returns kUsage; if the JUnit report cannot be written, kIo. The
+// text, the object and the JUnit report then say so, too.
 int merge_results(const std::vector<std::string>& folders, bool json, bool github, const std::string& junit);
 
 }  // namespace mneme::cmd

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdlib>
 #include <optional>
+#include <vector>
 
 namespace mneme::cmd {
 
@@ -21,10 +22,33 @@ std::optional<uint64_t> number_in(const char* variable) {
 
 // What a parallel job knows about itself.
 struct Job {
-  std::string_view variable;  // the environment variable with the index of this job
-  uint64_t index;             // from 0
+  const char* variable;  // the environment variable with the index of this job
+  uint64_t index;        // from 0
   std::optional<uint64_t> count;
+  std::vector<const char*> count_variables;  // from which `count` follows, as far as they are set
 };
+
+// Returns "NAME=VALUE" of each variable that describes the job.
+std::vector<std::string> variables_of(const Job& job) {
+  std::vector<const char*> names = {job.variable};
+  names.insert(names.end(), job.count_variables.begin(), job.count_variables.end());
+  std::vector<std::string> variables;
+  for (const char* name : names)
+    if (const auto number = number_in(name)) variables.push_back(fmt::format("{}={}", name, *number));
+  return variables;
+}
+
+// GitLab names the jobs of parallel:matrix like "test: [storm, gcc]", and those of `parallel: 3` like "test 1/3".
+bool is_matrix_job(const Job& job) {
+  const char* name = std::getenv("CI_JOB_NAME");
+  return std::string_view(job.variable) == "CI_NODE_INDEX" && name && std::string_view(name).contains(": [");
+}
+
+// Returns "--shard 1/3", or "MNEME_SIM_SHARD=1/3" if that variable has set the flag.
+std::string source_of(std::string_view flag) {
+  const char* variable = std::getenv("MNEME_SIM_SHARD");
+  return fmt::format("{}{}", variable && variable == flag ? "MNEME_SIM_SHARD=" : "--shard ", flag);
+}
 
 // An array such as 1-19:2 begins at any number and has equal steps. From the list 1,3,4 a task cannot find out how many
 // tasks come before it.
@@ -33,22 +57,28 @@ Result<Job> slurm_job(uint64_t id) {
   const auto last = number_in("SLURM_ARRAY_TASK_MAX");
   const uint64_t step = std::max<uint64_t>(1, number_in("SLURM_ARRAY_TASK_STEP").value_or(1));
   const auto tasks = number_in("SLURM_ARRAY_TASK_COUNT");
-  if (!last) return Job{"SLURM_ARRAY_TASK_ID", id - std::min(first, id), tasks};
+  if (!last)
+    return Job{
+        "SLURM_ARRAY_TASK_ID", id - std::min(first, id), tasks, {"SLURM_ARRAY_TASK_MIN", "SLURM_ARRAY_TASK_COUNT"}};
   const uint64_t count = *last < first ? 0 : (*last - first) / step + 1;
   if (id < first || id > *last || (id - first) % step != 0 || tasks.value_or(count) != count)
     return fail(ErrorCode::kInvalid,
                 "the numbers of this Slurm array have unequal steps; use an array such as 0-9, or give --shard I/N");
-  return Job{"SLURM_ARRAY_TASK_ID", (id - first) / step, count};
+  return Job{"SLURM_ARRAY_TASK_ID",
+             (id - first) / step,
+             count,
+             {"SLURM_ARRAY_TASK_MIN", "SLURM_ARRAY_TASK_MAX", "SLURM_ARRAY_TASK_STEP"}};
 }
 
 Result<std::optional<Job>> find_job() {
   if (const auto index = number_in("JOB_COMPLETION_INDEX"))
-    return Job{"JOB_COMPLETION_INDEX", *index, number_in("JOB_COMPLETIONS")};
+    return Job{"JOB_COMPLETION_INDEX", *index, number_in("JOB_COMPLETIONS"), {"JOB_COMPLETIONS"}};
   if (const auto id = number_in("SLURM_ARRAY_TASK_ID")) return TRY(slurm_job(*id));
   if (const auto index = number_in("CI_NODE_INDEX"); index && *index > 0)
-    return Job{"CI_NODE_INDEX", *index - 1, number_in("CI_NODE_TOTAL")};
+    return Job{"CI_NODE_INDEX", *index - 1, number_in("CI_NODE_TOTAL"), {"CI_NODE_TOTAL"}};
   if (const auto index = number_in("BUILDKITE_PARALLEL_JOB"))
-    return Job{"BUILDKITE_PARALLEL_JOB", *index, number_in("BUILDKITE_PARALLEL_JOB_COUNT")};
+    return Job{
+        "BUILDKITE_PARALLEL_JOB", *index, number_in("BUILDKITE_PARALLEL_JOB_COUNT"), {"BUILDKITE_PARALLEL_JOB_COUNT"}};
   return std::nullopt;
 }
 
@@ -80,7 +110,7 @@ Result<SeedPart> find_seed_part(std::string_view flag) {
     if (slash > 0) {
       const auto index = parse_seeds(flag.substr(0, slash));
       if (!index || index->count() != 1 || index->first >= *count) return wrong();
-      return SeedPart{index->first, *count};
+      return SeedPart{index->first, *count, source_of(flag)};
     }
   }
   const std::optional<Job> job = TRY(find_job());
@@ -98,7 +128,10 @@ Result<SeedPart> find_seed_part(std::string_view flag) {
   if (job->index >= *count || job->count.value_or(*count) != *count)
     return fail(ErrorCode::kInvalid, fmt::format("{} and --shard contradict each other: job {} of {}, from 0",
                                                  job->variable, job->index, *count));
-  return SeedPart{job->index, *count};
+  std::vector<std::string> sources = variables_of(*job);
+  if (!flag.empty()) sources.push_back(source_of(flag));
+  return SeedPart{job->index, *count, fmt::format("{}", fmt::join(sources, " and ")),
+                  flag.empty() && is_matrix_job(*job)};
 }
 
 }  // namespace mneme::cmd

@@ -1,6 +1,7 @@
 // Splits the seeds of `mneme sim` over machines: each machine simulates one part.
 #pragma once
 
+#include <string>
 #include <string_view>
 
 #include "cmd/common.h"
@@ -10,6 +11,9 @@ namespace mneme::cmd {
 struct SeedPart {
   uint64_t index = 0;  // from 0
   uint64_t count = 1;  // of all parts
+  // The flag and the variables that chose the part: "CI_NODE_INDEX=1 and CI_NODE_TOTAL=3". Empty: there are none.
+  std::string chosen_by = {};
+  bool in_matrix = false;  // GitLab's parallel:matrix has set the variables, so the other jobs may do other things
 
   // Returns this part of `seeds`. kInvalid: there are fewer seeds than parts, and none is left for this one.
   Result<SeedRange> of(const SeedRange& seeds) const;

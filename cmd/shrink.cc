@@ -129,6 +129,12 @@ int run_shrink(const ShrinkFlags& flags, const Harness& harness) {
 
 }  // namespace
 
+int complain_of_inconclusive(const std::string& what, const sim::RunResult& result) {
+  return complain(kInconclusive,
+                  printable(fmt::format("{}{} is inconclusive: {}", std::filesystem::exists(what) ? "" : "seed ", what,
+                                        result.summary)));
+}
+
 std::expected<Case, int> find_case_to_shrink(const ShrinkFlags& flags, const Harness& harness) {
   auto found = find_case(harness, flags.what, flags.scenario, flags.settings);
   if (!found) return std::unexpected(complain(kUsage, found.error().message));
@@ -152,6 +158,8 @@ std::expected<SmallCase, int> shrink_case(const Case& c, const ShrinkFlags& flag
   const SeedOutcome original = run_in_child(c.recipe, hooks);
   const sim::RunResult& failed = original.result;
   if (original.refused()) return std::unexpected(complain(kUsage, printable(failed.summary)));
+  if (failed.verdict == sim::RunVerdict::kInconclusive)
+    return std::unexpected(complain_of_inconclusive(flags.what, failed));
   if (failed.verdict != sim::RunVerdict::kFailed && !original.crashed)
     return std::unexpected(
         complain(kNotReproduced,

@@ -32,6 +32,9 @@ struct SmallCase {
   bool stopped = false;  // by --for or a signal
 };
 
+// Says that the run `what` has no verdict, so it neither fails nor passes. Returns the exit code.
+int complain_of_inconclusive(const std::string& what, const sim::RunResult& result);
+
 // On an error, both print it and return the exit code.
 std::expected<Case, int> find_case_to_shrink(const ShrinkFlags& flags, const Harness& harness);
 // Runs the case, shrinks it if it fails, and writes the small case to `flags.folder`. Shows the progress on a terminal.

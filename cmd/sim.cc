@@ -70,11 +70,18 @@ struct RunId {
   auto operator<=>(const RunId&) const = default;
 };
 
+// What both runs of a seed must agree on, with --verify.
+struct Fingerprint {
+  uint64_t trace_hash = 0;  // 0: the run has crashed
+  sim::RunVerdict verdict = sim::RunVerdict::kPassed;
+  bool operator==(const Fingerprint&) const = default;
+};
+
 // Sums over all seeds. Branches count only where a name or comment says so.
 struct Tally {
   uint64_t done = 0;
-  std::set<uint64_t> failed;        // seeds of which the run or a branch failed
-  std::set<uint64_t> inconclusive;  // seeds of which the run or a branch was inconclusive
+  std::set<uint64_t> failed;                     // seeds of which the run or a branch failed
+  std::map<uint64_t, std::string> inconclusive;  // the same for inconclusive runs, with the first summary
   uint64_t branches = 0;
   uint64_t failed_branches = 0;
   int64_t branches_cpu_us = 0;
@@ -85,19 +92,29 @@ struct Tally {
   uint64_t faults = 0;
   int64_t virtual_ns = 0;
   int64_t cpu_us = 0;
-  int64_t peak_rss_kib = 0;                 // of the seed that used most memory
-  uint64_t peak_seed = 0;                   // that seed
-  ProbeCounts probes{};                     // including branches
-  std::map<RunId, uint64_t> hashes;         // trace hashes of the first runs
-  std::map<RunId, uint64_t> second_hashes;  // trace hashes of the second runs, with --verify
+  int64_t peak_rss_kib = 0;                    // of the seed that used most memory
+  uint64_t peak_seed = 0;                      // that seed
+  ProbeCounts probes{};                        // including branches
+  std::map<RunId, Fingerprint> hashes;         // of the first runs
+  std::map<RunId, Fingerprint> second_hashes;  // of the second runs, with --verify
   std::vector<Failure> failures;
   std::optional<CorpusResult> corpus;  // with --corpus
   std::vector<RunId> diverged;         // both runs exist, but have different hashes, or only one exists
 
+  std::set<uint64_t> diverged_seeds() const {
+    std::set<uint64_t> seeds;
+    for (const RunId& run : diverged) seeds.insert(run.seed);
+    return seeds;
+  }
+  std::set<uint64_t> not_passed() const {
+    std::set<uint64_t> seeds = diverged_seeds();
+    seeds.insert(failed.begin(), failed.end());
+    for (const auto& [seed, summary] : inconclusive) seeds.insert(seed);
+    return seeds;
+  }
   uint64_t passed() const {
-    std::set<uint64_t> others = failed;
-    others.insert(inconclusive.begin(), inconclusive.end());
-    return done - others.size();
+    const auto is_done = [&](uint64_t seed) { return hashes.contains({seed, {}}); };  // or only its second run is
+    return done - static_cast<uint64_t>(std::ranges::count_if(not_passed(), is_done));
   }
 };
 
@@ -155,28 +172,66 @@ std::string write_case(const sim::Recipe& recipe, const SeedOutcome& o, const Si
 // event that differs, in lines for the report.
 std::string find_divergence(const sim::Recipe& recipe, const RunId& run);
 
+constexpr uint64_t kLastOfEndlessSeeds = UINT64_MAX / 2;  // with --for alone
+
 // What `sim` was asked to run.
 struct Wanted {
-  SeedRange seeds;
+  SeedRange all;         // of all parts together
+  SeedRange seeds;       // of this part
   SeedPart part;         // that `seeds` are, of all seeds
   int64_t limit_ns = 0;  // of --for; 0: none
+
+  bool is_endless() const { return limit_ns > 0 && all.last == kLastOfEndlessSeeds; }
+  uint64_t not_run(uint64_t done) const { return is_endless() ? 0 : seeds.count() - std::min(done, seeds.count()); }
 };
 
-void print_json(const Tally& t, const sim::Recipe& recipe, const SeedPart& part, double wall_s, uint64_t hash,
+std::string text_of(const SeedRange& seeds) { return fmt::format("{}..{}", seeds.first, seeds.last); }
+
+// Returns "seeds 68..134 of 1..200: part 1 of 3 (from 0), chosen by CI_NODE_INDEX=2 and CI_NODE_TOTAL=3".
+std::string part_in_words(const Wanted& wanted) {
+  const SeedPart& part = wanted.part;
+  std::string words = wanted.is_endless() ? fmt::format("seeds from {} on", wanted.seeds.first)
+                                          : fmt::format("seeds {} of {}", text_of(wanted.seeds), text_of(wanted.all));
+  words += fmt::format(": part {} of {} (from 0), ", part.index, part.count);
+  return words + (part.chosen_by.empty() ? "no flag or variable divides them" : "chosen by " + part.chosen_by);
+}
+
+// Tells on stderr that other machines must simulate the other seeds. The log of a CI job then has this line, even if
+// stdout goes to a file or the job is killed.
+void announce_part(const Wanted& wanted) {
+  if (wanted.part.count == 1) return;
+  print_plain(stderr, "simulating only {}; --shard 0/1 simulates all\n", part_in_words(wanted));
+  if (wanted.part.in_matrix)
+    print_plain(stderr,
+                "this job belongs to a parallel:matrix; unless all its jobs run the same command, nobody simulates the "
+                "other seeds\n");
+}
+
+// Probes that the field "sometimes" also has under the name of an earlier release.
+constexpr std::pair<Probe, std::string_view> kFormerProbeNames[] = {
+    {Probe::leader_quiesced, "leader_rested"},
+    {Probe::follower_quiesced, "follower_rested"},
+    {Probe::quiescence_ended, "rest_ended"},
+    {Probe::lagging_group_rewritten, "laggard_rewritten"}};
+
+void print_json(const Tally& t, const sim::Recipe& recipe, const Wanted& wanted, double wall_s, uint64_t hash,
                 int exit) {
   nlohmann::ordered_json out;
   out["build"] = build_id();
   out["scenario"] = recipe.scenario;
-  out["part"] = part.index;
-  out["parts"] = part.count;
+  out["options"] = recipe.options.text();
+  out["part"] = wanted.part.index;
+  out["parts"] = wanted.part.count;
+  out["part_chosen_by"] = wanted.part.chosen_by;
+  out["part_seeds"] = text_of(wanted.seeds);
+  out["all_seeds"] = text_of(wanted.all);
   out["exit_code"] = exit;
   out["seeds"] = t.done;
   out["passed"] = t.passed();
   out["failed"] = t.failed.size();
   out["inconclusive"] = t.inconclusive.size();
-  std::set<uint64_t> diverged;
-  for (const RunId& run : t.diverged) diverged.insert(run.seed);
-  out["diverged"] = diverged;
+  out["diverged"] = t.diverged_seeds();
+  out["not_run"] = wanted.not_run(t.done);
   out["branches"] = t.branches;
   out["failed_branches"] = t.failed_branches;
   out["events"] = t.events;
@@ -190,23 +245,28 @@ void print_json(const Tally& t, const sim::Recipe& recipe, const SeedPart& part,
   out["peak_rss_mib"] = static_cast<double>(t.peak_rss_kib) / 1024;  // of the seed that used most memory
   out["trace_hash"] = fmt::format("{:016x}", hash);
   out["branches_trace_hash"] = fmt::format("{:016x}", t.branches_hash);
-  out["inconclusive_seeds"] = t.inconclusive;
+  out["inconclusive_seeds"] = nlohmann::ordered_json::array();
+  for (const auto& [seed, summary] : t.inconclusive) out["inconclusive_seeds"].push_back(seed);
   if (t.corpus)
     out["corpus"] = {{"passed", t.corpus->passed},
                      {"failed", t.corpus->failures.size()},
-                     {"inconclusive", t.corpus->inconclusive},
+                     {"inconclusive", t.corpus->inconclusive.size()},
                      {"cpu_s", static_cast<double>(t.corpus->cpu_us) / 1e6}};
   out["failures"] = to_json(t.failures);  // of the corpus and of seeds
   out["sometimes"] = nlohmann::ordered_json::object();
   for (Probe probe : recipe.system->probes)
     out["sometimes"][std::string(name_of(probe))] = t.probes[static_cast<size_t>(probe)];
+  for (const auto& [probe, name] : kFormerProbeNames)
+    if (std::ranges::count(recipe.system->probes, probe) > 0)
+      out["sometimes"][std::string(name)] = t.probes[static_cast<size_t>(probe)];
   print_object(out);
 }
 
-void print_summary(const Tally& t, const sim::Recipe& recipe, double wall_s, uint64_t hash, uint64_t wanted) {
+void print_summary(const Tally& t, const sim::Recipe& recipe, double wall_s, uint64_t hash, const Wanted& wanted) {
   const double cpu_s = static_cast<double>(t.cpu_us) / 1e6;
-  print_verdicts("scenario " + recipe.scenario, t.passed(), t.failed.size(), t.inconclusive.size(),
-                 wanted - std::min(t.done, wanted));
+  const VerdictCounts counts{t.passed(), t.failed.size(), t.inconclusive.size(), t.diverged_seeds().size(),
+                             wanted.not_run(t.done)};
+  print_plain(stdout, "{}\n  {}\n", verdicts_in_words("scenario " + recipe.scenario, counts), part_in_words(wanted));
   if (t.done == 0) return;
   const double per_cpu = cpu_s > 0 ? static_cast<double>(t.operations) / cpu_s : 0;
   print_plain(stdout, "  {} operations checked, {:.1f}% of unknown outcome; {} faults; {} events\n",
@@ -231,9 +291,11 @@ void print_summary(const Tally& t, const sim::Recipe& recipe, double wall_s, uin
   print_plain(stdout, "  trace hash {:016x}\n", hash);
 }
 
-// Returns the full id of a commit. Runs git in the current folder, unless `name` is a full id.
+// Returns the full id of a commit. Runs git in the current folder, unless `name` is a full id. An abbreviated id
+// that git does not find is returned as it is.
 Result<std::string> commit_id(const std::string& name) {
   constexpr std::string_view kHexDigits = "0123456789abcdef";
+  constexpr size_t kShortestId = 7;
   if (name.size() == 40 && name.find_first_not_of(kHexDigits) == name.npos) return name;
   std::string quoted;  // for the shell, between single quotes
   for (char c : name) quoted += c == '\'' ? "'\\''" : std::string(1, c);
@@ -243,6 +305,8 @@ Result<std::string> commit_id(const std::string& name) {
     for (int c; (c = std::fgetc(git)) != EOF && c != '\n';) id += static_cast<char>(c);
     ::pclose(git);
   }
+  // A machine that has only the program cannot complete an abbreviated id, such as GitLab's CI_COMMIT_SHORT_SHA.
+  if (id.empty() && name.size() >= kShortestId && name.find_first_not_of(kHexDigits) == name.npos) return name;
   if (id.size() < 40 || id.find_first_not_of(kHexDigits) != id.npos)
     return fail(ErrorCode::kInvalid, fmt::format("--seeds git:{0}: git finds no commit '{0}' in this folder; write the "
                                                  "full id of the commit, which has 40 digits",
@@ -265,10 +329,11 @@ Result<Wanted> choose_seeds(const SimFlags& flags) {
   if (!flags.for_time.empty()) {
     wanted.limit_ns = TRY(parse_duration(flags.for_time));
     if (wanted.limit_ns == 0) return fail(ErrorCode::kInvalid, "--for 0: write a time above zero, such as 60s");
-    if (text.empty()) seeds.last = UINT64_MAX / 2;
+    if (text.empty()) seeds.last = kLastOfEndlessSeeds;
   }
   // A parallel job that repeats one seed does not divide it.
   if (flags.seed.empty() || !flags.shard.empty()) wanted.part = TRY(find_seed_part(flags.shard));
+  wanted.all = seeds;
   seeds = TRY(wanted.part.of(seeds));
   return wanted;
 }
@@ -315,10 +380,13 @@ class SeedReport {
  private:
   void compare_second_run(const SeedOutcome& outcome);
   void add_failure(SeedOutcome outcome);
+  void add_inconclusive(const SeedOutcome& outcome);
+  void settle_single_runs(bool complete);
+  std::vector<Problem> list_problems(int exit) const;
   std::string progress(double elapsed) const;
   uint64_t hash_of_all();
   int exit_code(bool healthy) const;
-  Result<void> write_reports();
+  Result<void> write_reports(const std::vector<Problem>& problems);
 
   const SimFlags& flags_;
   const sim::Recipe& recipe_;
@@ -335,32 +403,59 @@ bool SeedReport::take(SeedOutcome outcome) {
   if (outcome.refused())
     return refusal_ = fmt::format("seed {}: {}", outcome.seed, printable(outcome.result.summary)), false;
   compare_second_run(outcome);
-  if (outcome.second) return !stop_;
+  if (outcome.second) {
+    // Without a second trace hash the seed is not verified.
+    if (aborted_.contains({outcome.seed, outcome.branches}) && outcome.result.verdict == sim::RunVerdict::kInconclusive)
+      add_inconclusive(outcome);
+    return !stop_;
+  }
   count(outcome, tally_);
   if (outcome.result.verdict == sim::RunVerdict::kInconclusive) {
-    tally_.inconclusive.insert(outcome.seed);
-    show_progress("");
-    if (!flags_.json)
-      print_plain(stdout, "INCONCLUSIVE {}: {}\n", name_of(outcome.seed, outcome.branches),
-                  printable(outcome.result.summary));
+    add_inconclusive(outcome);
   } else if (outcome.result.verdict == sim::RunVerdict::kFailed || outcome.crashed) {
     add_failure(std::move(outcome));
   }
   return !stop_;
 }
 
-// With --verify every seed runs twice, and both runs must have the same trace hash.
+// With --verify every seed runs twice, and both runs must have the same trace hash and verdict.
 void SeedReport::compare_second_run(const SeedOutcome& outcome) {
   const uint64_t hash = outcome.crashed ? 0 : outcome.result.trace_hash;
+  const Fingerprint own{hash, outcome.result.verdict};
   const RunId id{outcome.seed, outcome.branches};
-  (outcome.second ? tally_.second_hashes : tally_.hashes)[id] = hash;
+  (outcome.second ? tally_.second_hashes : tally_.hashes)[id] = own;
   if (hash == 0 && outcome.result.verdict == sim::RunVerdict::kInconclusive) aborted_.insert(id);
   if (aborted_.contains(id)) return;
   const auto& others = outcome.second ? tally_.hashes : tally_.second_hashes;
-  if (auto other = others.find(id); other != others.end() && other->second != hash) {
+  if (auto other = others.find(id); other != others.end() && other->second != own) {
     tally_.diverged.push_back(id);
     stop_ = stop_ || !flags_.keep_going;
   }
+}
+
+void SeedReport::add_inconclusive(const SeedOutcome& outcome) {
+  const bool is_new = tally_.inconclusive.emplace(outcome.seed, outcome.result.summary).second;
+  if (flags_.json || (!is_new && outcome.branches.empty())) return;
+  show_progress("");
+  print_plain(stdout, "INCONCLUSIVE {}: {}\n", name_of(outcome.seed, outcome.branches),
+              printable(outcome.result.summary));
+}
+
+// With --verify: judges the runs that exist only once. If all lanes are `complete`, such a run is a divergence.
+// Otherwise its other run was cut off, so a seed that would count as passed counts as not run.
+void SeedReport::settle_single_runs(bool complete) {
+  std::vector<RunId> single;
+  for (const auto& [run, ignored] : tally_.hashes)
+    if (!tally_.second_hashes.contains(run)) single.push_back(run);
+  if (complete) {
+    for (const auto& [run, ignored] : tally_.second_hashes)
+      if (!tally_.hashes.contains(run)) single.push_back(run);
+    tally_.diverged.insert(tally_.diverged.end(), single.begin(), single.end());
+    return;
+  }
+  const std::set<uint64_t> not_passed = tally_.not_passed();
+  for (const RunId& run : single)
+    if (!not_passed.contains(run.seed)) tally_.done -= tally_.hashes.erase({run.seed, {}});
 }
 
 void SeedReport::add_failure(SeedOutcome outcome) {
@@ -402,12 +497,12 @@ uint64_t SeedReport::hash_of_all() {
   uint64_t hash = 0;
   for (auto& [run, one] : tally_.hashes) {
     if (run.branches.empty()) {
-      hash = fold(fold(hash, run.seed), one);
+      hash = fold(fold(hash, run.seed), one.trace_hash);
       continue;
     }
     tally_.branches_hash = fold(tally_.branches_hash, run.seed);
     tally_.branches_hash = fold(tally_.branches_hash, xxh3(as_bytes(sim::to_text(run.branches))));
-    tally_.branches_hash = fold(tally_.branches_hash, one);
+    tally_.branches_hash = fold(tally_.branches_hash, one.trace_hash);
   }
   return hash;
 }
@@ -416,24 +511,19 @@ int SeedReport::finish(bool healthy) {
   show_progress("");
   if (!refusal_.empty()) return complain(kUsage, refusal_);
   const double wall_s = seconds_since(begin_);
+  if (flags_.verify) settle_single_runs(healthy && !stop_ && !cut_);
   const uint64_t hash = hash_of_all();
   std::sort(tally_.failures.begin(), tally_.failures.end(), [](const Failure& a, const Failure& b) {
     return std::tie(a.outcome.seed, a.outcome.branches) < std::tie(b.outcome.seed, b.outcome.branches);
   });
   if (tally_.corpus)
     tally_.failures.insert(tally_.failures.begin(), tally_.corpus->failures.begin(), tally_.corpus->failures.end());
-  if (flags_.verify && healthy && !stop_ && !cut_) {
-    for (auto& [run, ignored] : tally_.hashes)
-      if (!tally_.second_hashes.contains(run)) tally_.diverged.push_back(run);
-    for (auto& [run, ignored] : tally_.second_hashes)
-      if (!tally_.hashes.contains(run)) tally_.diverged.push_back(run);
-  }
 
   const int exit = exit_code(healthy);
   if (flags_.json)
-    print_json(tally_, recipe_, wanted_.part, wall_s, hash, exit);
+    print_json(tally_, recipe_, wanted_, wall_s, hash, exit);
   else
-    print_summary(tally_, recipe_, wall_s, hash, wanted_.limit_ns ? tally_.done : wanted_.seeds.count());
+    print_summary(tally_, recipe_, wall_s, hash, wanted_);
   for (const RunId& one : tally_.diverged) {
     show_progress("looking for the first event that differs");
     const std::string where = find_divergence(recipe_, one);
@@ -442,21 +532,39 @@ int SeedReport::finish(bool healthy) {
     print_plain(flags_.json ? stderr : stdout, "DIVERGED {}: two runs of this seed differ\n{}",
                 name_of(one.seed, one.branches), where);
   }
-  if (exit == kHarness) complain(kHarness, "a worker process failed; this is a bug in the harness");
-  const auto written = write_reports();
+  const std::vector<Problem> problems = list_problems(exit);
+  if (exit == kHarness || exit == kUsage) complain(exit, problems.back().summary);
+  if (flags_.github) annotate(problems, flags_.json);
+  const auto written = write_reports(problems);
   if (written) return exit;
   complain(kIo, written.error().message);
   return exit == kOk ? +kIo : exit;
 }
 
+// With kHarness and kUsage, the last problem is the reason for that exit code.
+std::vector<Problem> SeedReport::list_problems(int exit) const {
+  std::vector<Problem> problems = tally_.corpus ? tally_.corpus->inconclusive : std::vector<Problem>();
+  for (const uint64_t seed : tally_.diverged_seeds()) problems.push_back(Problem::diverged(seed));
+  for (const auto& [seed, summary] : tally_.inconclusive)
+    problems.push_back(Problem::inconclusive(name_of(seed, {}), summary));
+  if (exit == kInterrupted) problems.push_back(Problem::incomplete("the command was interrupted"));
+  if (exit == kHarness)
+    problems.push_back(Problem::incomplete("a worker process failed; this is a bug in the harness"));
+  if (exit == kUsage)
+    problems.push_back(Problem::incomplete(
+        fmt::format("--for {} is too short for a single seed, so nothing was checked", flags_.for_time)));
+  return problems;
+}
+
 // Writes the files that --junit and --history name.
-Result<void> SeedReport::write_reports() {
+Result<void> SeedReport::write_reports(const std::vector<Problem>& problems) {
   if (!flags_.junit.empty())
-    TRY(write_junit(flags_.junit, recipe_.scenario, fmt::format("{} seeds passed", tally_.passed()), tally_.failures));
+    TRY(write_junit(flags_.junit, recipe_.scenario, fmt::format("{} seeds passed", tally_.passed()), tally_.failures,
+                    problems));
   if (flags_.history.empty()) return {};
   // Only this run is repeated with a history, so the others need not pass theirs on.
   sim::Recipe shown = recipe_;
-  shown.seed = tally_.inconclusive.empty() ? wanted_.seeds.first : *tally_.inconclusive.begin();
+  shown.seed = tally_.inconclusive.empty() ? wanted_.seeds.first : tally_.inconclusive.begin()->first;
   if (!tally_.failures.empty()) {
     shown.seed = tally_.failures.front().outcome.seed;
     shown.branches = tally_.failures.front().outcome.branches;
@@ -468,8 +576,9 @@ int SeedReport::exit_code(bool healthy) const {
   if (!healthy && !interrupted) return kHarness;
   if (!tally_.diverged.empty()) return kDiverged;
   if (!tally_.failures.empty()) return kViolated;
-  if (!tally_.inconclusive.empty() || (tally_.corpus && tally_.corpus->inconclusive > 0)) return kInconclusive;
-  return interrupted ? kInterrupted : kOk;
+  if (!tally_.inconclusive.empty() || (tally_.corpus && !tally_.corpus->inconclusive.empty())) return kInconclusive;
+  if (interrupted) return kInterrupted;
+  return tally_.done == 0 ? kUsage : kOk;
 }
 
 int run_sim(const SimFlags& flags, const Harness& harness) {
@@ -486,6 +595,7 @@ int run_sim(const SimFlags& flags, const Harness& harness) {
   if (auto expanded = recipe->options.expand(sim::Fate(wanted->seeds.first)); !expanded)
     return complain(kUsage, expanded.error().message);
   const LanePlan plan = plan_lanes(flags, *recipe, wanted->seeds);
+  announce_part(*wanted);
 
   std::optional<CorpusResult> corpus;
   bool healthy = true;
@@ -644,7 +754,8 @@ void add_sim(CLI::App& app, Run& run, const Harness& harness) {
   sim->add_option("--shard", flags->shard,
                   "I/N: simulate only part I (from 0) of N of the seeds; /N: read I from\n"
                   "the environment, as in a Kubernetes Indexed Job; default: read both\n"
-                  "from the variables of Slurm, GitLab or Buildkite, or else run all seeds");
+                  "from the variables of Slurm, GitLab or Buildkite, or else run all seeds;\n"
+                  "0/1: all seeds, also in a job of GitLab's parallel:matrix");
   sim->add_option(
       "--merge", flags->merge,
       "DIR...: simulate nothing; join the results of several machines,\nwhich are files *.json from --json");

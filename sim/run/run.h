@@ -80,7 +80,7 @@ struct RunResult {
   uint64_t faults = 0;                   // that struck
   std::vector<std::string> struck = {};  // these faults, see Faults::struck()
   WorldTime found_at = -1;               // when the violation was reported; -1: after the run
-  int64_t virtual_ns = 0;                // length of the run
+  int64_t virtual_ns = 0;  // until the run has ended, without the time in which its machines are shut down
   uint64_t trace_hash = 0;
   ProbeCounts probes{};
   std::vector<Evidence> evidence = {};  // the client operations that show the violation, as far as they are known

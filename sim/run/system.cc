@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <optional>
 
 #include "core/base/check.h"
@@ -150,6 +151,7 @@ class SystemRun final : public Builder, private FaultHost {
   std::optional<Brancher> brancher_;
   std::optional<Verdict> finding_;
   WorldTime found_at_ = -1;
+  WorldTime ended_at_ = 0;  // see RunResult::virtual_ns
 };
 
 void SystemRun::boot(uint32_t server) {
@@ -223,6 +225,7 @@ void SystemRun::main(fiber::Scope& scope, const std::vector<FaultPtr>& faults) {
     wait_for_rest();
   }
   world_.trace().record(0, "world", "the run ends");
+  ended_at_ = world_.now();
   stopping_ = true;
   for (uint32_t m = 1; m <= world_.machine_count(); ++m) world_.machine(m).crash(CrashKind::kKill);
   world_.sleep_for(20'000 * kMillisecond);  // until both ends of all connections have noticed
@@ -243,6 +246,13 @@ RunResult SystemRun::run(const std::vector<FaultPtr>& faults) {
   } else {
     found_at_ = -1;  // the judge has the last word
   }
+  // Every system explains a history without replies. Guests judge that themselves, because they may have no clients.
+  if (verdict.verdict == RunVerdict::kPassed && history && !recipe_.system->has_guests && !cut_ &&
+      std::ranges::count(history->operations, check::Outcome::kOk, &check::Operation::outcome) == 0) {
+    verdict.verdict = RunVerdict::kInconclusive;
+    verdict.property = "clients";
+    verdict.summary = "the history has no operation that succeeded, so nothing was checked";
+  }
   return {.verdict = cut_ ? RunVerdict::kPassed : verdict.verdict,
           .cut = cut_,
           .property = verdict.property,
@@ -254,7 +264,7 @@ RunResult SystemRun::run(const std::vector<FaultPtr>& faults) {
           .faults = faults_->struck().size(),
           .struck = faults_->struck(),
           .found_at = found_at_,
-          .virtual_ns = world_.now(),
+          .virtual_ns = ended_at_,
           .trace_hash = world_.trace().hash(),
           .probes = world_.trace().probes(),
           .evidence = std::move(verdict.evidence),

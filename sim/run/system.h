@@ -58,7 +58,8 @@ struct Verdict {
     return {RunVerdict::kFailed, std::move(property), std::move(summary), std::move(details)};
   }
 };
-// Whether the history is linearizable; its operations are counted.
+// Whether the history is linearizable; its operations are counted. A run whose history has no operation that
+// succeeded is inconclusive.
 Verdict linearizable(const check::History& history);
 
 // Declares the parts of a system, in build(). The programs may keep a reference and use the const methods and
