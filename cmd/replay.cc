@@ -29,6 +29,7 @@ struct ReplayFlags {
   bool trace = false;
   int verbosity = 0;  // how often -v was given
   std::vector<std::string> nodes;
+  std::vector<std::string> logs;  // "node=2:info"
   bool client = false;
   std::vector<std::string> keys;
   std::vector<std::string> groups;
@@ -41,7 +42,7 @@ struct ReplayFlags {
   bool plan = false;
   bool black_box_only = false;
 
-  bool filters() const { return !nodes.empty() || client || !keys.empty() || !groups.empty(); }
+  bool filters() const { return !nodes.empty() || !logs.empty() || client || !keys.empty() || !groups.empty(); }
   bool prints_trace() const { return trace || verbosity > 0 || filters() || !from.empty() || break_at != 0; }
 };
 
@@ -58,6 +59,7 @@ class RunMachines final : public sim::Recorder {
 struct Selection {
   env::Level level = env::Level::kDebug;  // the least one
   std::map<uint32_t, std::string> nodes;  // machines by number; faults count if they name one of them
+  std::map<uint32_t, env::Level> logs;    // more machines, each with its least level, without their faults
   bool client = false;                    // only operations of clients
   std::vector<std::string> keys;          // the line names one of them
   std::vector<std::string> groups;        // the same
@@ -69,7 +71,7 @@ struct Selection {
     auto named = [&](const std::string& word) { return names(text, word); };
     if (at < from || at > until) return false;
     if (at_level < level && !(area == "client" && at_level > env::Level::kDebug && is_evidence(at, text))) return false;
-    if (!nodes.empty() && !nodes.contains(actor) &&
+    if ((!nodes.empty() || !logs.empty()) && !nodes.contains(actor) && !is_logged(actor, at_level) &&
         (actor != 0 || std::ranges::none_of(nodes, [&](const auto& node) { return named(node.second); })))
       return false;
     if (client && area != "client") return false;
@@ -80,6 +82,10 @@ struct Selection {
   }
 
  private:
+  bool is_logged(uint32_t actor, env::Level at_level) const {
+    return logs.contains(actor) && at_level >= logs.at(actor);
+  }
+
   // The operations on the same keys shortly before show which values were possible.
   static constexpr sim::WorldTime kBefore = 1'000'000'000;
   bool is_evidence(sim::WorldTime at, std::string_view text) const {
@@ -154,9 +160,26 @@ Result<std::map<uint32_t, std::string>> find_machines(const std::vector<std::str
   return found;
 }
 
-Result<Selection> select_lines(const ReplayFlags& flags, const Case& c) {
+// Parses an argument of --log, "node=2" or "node=2:info", into the server's number and its least level.
+Result<std::pair<uint32_t, env::Level>> parse_log(std::string_view text, uint32_t servers) {
+  constexpr std::pair<std::string_view, env::Level> kLevels[] = {
+      {"", env::Level::kDebug},         {":debug", env::Level::kDebug}, {":info", env::Level::kInfo},
+      {":notice", env::Level::kNotice}, {":warn", env::Level::kWarn},   {":error", env::Level::kError}};
+  for (uint32_t server = 1; server <= servers; ++server)
+    for (const auto& [suffix, level] : kLevels)
+      if (text == fmt::format("node={}{}", server, suffix)) return std::pair(server, level);
+  return fail(ErrorCode::kInvalid, fmt::format("--log {}: write node=N or node=N:LEVEL, with N from 1 to {} and LEVEL "
+                                               "one of debug, info, notice, warn, error",
+                                               printable(text), servers));
+}
+
+Result<Selection> select_lines(const ReplayFlags& flags, const Case& c, uint32_t servers) {
   Selection selection{.client = flags.client, .keys = flags.keys, .groups = flags.groups};
   selection.nodes = TRY(find_machines(flags.nodes, c));
+  for (const std::string& log : flags.logs) {
+    const auto [server, level] = TRY(parse_log(log, servers));
+    selection.logs[server] = level;
+  }
   if (!flags.from.empty()) selection.from = TRY(parse_duration(flags.from));
   if (!flags.until.empty()) selection.until = TRY(parse_duration(flags.until));
   const bool everything = !flags.at.empty() && !flags.prints_trace();  // the prompt shows only the last lines
@@ -211,7 +234,8 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
   const auto options = c.recipe.options.expand(sim::Fate(c.recipe.seed));
   if (!options) return complain(kUsage, options.error().message);
 
-  auto selection = select_lines(flags, c);
+  const uint32_t servers = c.recipe.system->servers(*options);
+  auto selection = select_lines(flags, c, servers);
   if (!selection) return complain(kUsage, selection.error().message);
   sim::RunHooks hooks{.white_box = !c.black_box_only && !flags.black_box_only};
   show_progress("simulating " + name_of(c.recipe.seed, c.recipe.branches));
@@ -222,7 +246,7 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
   hooks.history = !flags.history.empty();
   Printer printer;
   printer.selection = *selection;
-  printer.routine.servers = c.recipe.system->servers(*options);
+  printer.routine.servers = servers;
   printer.break_at = flags.break_at;
   if (flags.prints_trace() || !flags.at.empty()) {
     hooks.recorder = &printer;
@@ -298,6 +322,7 @@ void add_replay(CLI::App& app, Run& run, const Harness& harness) {
   replay->add_option("--group", flags->groups, "trace all lines that name this Raft group, such as 2")
       ->take_all()
       ->allow_extra_args(false);
+  replay->add_option("--log", flags->logs, "trace only what this server logs, from a level on: node=2 or node=2:info");
   replay->add_option("--from", flags->from, "begin the trace at this virtual time, such as 2s");
   replay->add_option("--until", flags->until,
                      "stop at this virtual time, such as 3s; after the last fault, only the trace stops");

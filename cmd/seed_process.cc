@@ -63,6 +63,7 @@ std::string encode(const SeedOutcome& o) {
     w.blob(branch.machine);
     w.blob(branch.probe);
     w.u64(branch.nth);
+    w.u64(branch.event);
   }
   w.u8(o.second);
   w.u8(o.crashed);
@@ -118,6 +119,7 @@ bool decode(std::string_view frame, SeedOutcome& o) {
     branch.machine = r.blob();
     branch.probe = r.blob();
     branch.nth = r.u64();
+    branch.event = r.u64();
   }
   o.second = r.u8();
   o.crashed = r.u8();

@@ -53,6 +53,8 @@ void Brancher::event_begins(uint64_t number, uint64_t hash) {
     redrawn_ = true;
     faults_.world().redraw(recipe_.redraw.nth);
   }
+  if (taken_ < recipe_.branches.size() && recipe_.branches[taken_].event != 0)
+    due_ = number >= recipe_.branches[taken_].event && faults_.striking();
   if (std::exchange(due_, false)) {
     take(recipe_.branches[taken_++]);
   } else if (!first_.empty()) {

@@ -44,9 +44,12 @@ std::string branch_word(std::string_view name) {
 
 std::string to_text(const Branches& branches) {
   std::string out;
-  for (const Branch& branch : branches)
-    out += fmt::format("{}{}:{}:{}.{}s:{}", out.empty() ? "" : " ", branch.machine, branch.probe, branch.window / 10,
-                       branch.window % 10, branch.nth);
+  for (const Branch& branch : branches) {
+    if (!out.empty()) out += ' ';
+    out += branch.event != 0 ? fmt::format("{}.{}", branch.event, branch.nth)
+                             : fmt::format("{}:{}:{}.{}s:{}", branch.machine, branch.probe, branch.window / 10,
+                                           branch.window % 10, branch.nth);
+  }
   return out;
 }
 
@@ -75,6 +78,18 @@ Result<void> add_branch(Branches& branches, std::string_view text) {
         fmt::format("'{}' is not a branch: write MACHINE:PROBE:TIME:NTH, such as n3:election_won:28.4s:2", text));
   if (!branches.empty() && branch.window < branches.back().window)
     return fail(ErrorCode::kInvalid, fmt::format("branch {} is earlier than {}", text, to_text({branches.back()})));
+  branches.push_back(branch);
+  return {};
+}
+
+Result<void> add_any_branch(Branches& branches, std::string_view text) {
+  Branch branch;
+  const char* end = text.data() + text.size();
+  if (const char* dot = std::from_chars(text.data(), end, branch.event).ptr; dot != end)
+    std::from_chars(dot + 1, end, branch.nth);
+  if (branch.event == 0 || branch.nth == 0 || to_text({branch}) != text) return add_branch(branches, text);
+  if (!branches.empty() && branch.event <= branches.back().event)
+    return fail(ErrorCode::kInvalid, fmt::format("branch {} is not later than {}", text, to_text({branches.back()})));
   branches.push_back(branch);
   return {};
 }

@@ -30,6 +30,9 @@ struct Branch {
   std::string machine;  // both names as branch_word() writes them
   std::string probe;
   uint64_t nth = 0;  // selects one of the branches that leave at this place, from 1
+  // Not 0: the branch leaves at the event with this number instead, and is written "EVENT.NTH", such as "81234.2". Case
+  // files of format 1 have such branches.
+  uint64_t event = 0;
   auto operator<=>(const Branch&) const = default;
 };
 using Branches = std::vector<Branch>;  // in the order in which the run takes them
@@ -40,6 +43,8 @@ std::string branch_word(std::string_view name);
 std::string to_text(const Branches& branches);
 // Appends the branch that `text` names. kInvalid: the text is no branch, or one before the last branch.
 Result<void> add_branch(Branches& branches, std::string_view text);
+// The same, but also takes a branch at an event: "81234.2".
+Result<void> add_any_branch(Branches& branches, std::string_view text);
 
 // Limits how many branches one run gets.
 class Energy {
