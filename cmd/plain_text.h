@@ -34,7 +34,10 @@ inline std::string without_ci_commands(std::string line) {
   return line;
 }
 
-// Applies printable() and without_ci_commands() to each line. Line breaks, tabs and the sequences of `colors` stay.
+// For users' text in a sentence of complain().
+inline std::string plain_line(std::string_view text) { return without_ci_commands(printable(text)); }
+
+// Applies plain_line() to each line. Line breaks, tabs and the sequences of `colors` stay.
 inline std::string plain_lines(std::string_view text, const Colors& colors = {}) {
   std::string lines;
   std::string line;
