@@ -23,6 +23,7 @@ simulate:
   extends: .with_mneme
   stage: simulate
   parallel: 8  # each machine finds its part of the seeds in CI_NODE_INDEX and CI_NODE_TOTAL
+  # parallel:matrix sets these variables, too. If its jobs simulate different things, give them --shard 0/1.
   script:
     - |
       mneme sim --seeds 1..20000 --keep-going --json \

@@ -101,6 +101,44 @@ def traces_have_levels_and_filters(mneme, case):
     require(unknown.returncode == USAGE and "this run has world, n1" in unknown.stderr, "machines are listed", unknown)
 
 
+def log_chooses_servers_and_levels(mneme, case):
+    everything, _ = trace(mneme, case, "-vv")
+    for flags, nodes in ((["--log", "node=2"], ["n2"]), (["--log", "node=2:debug", "--trace"], ["n2"]),
+                         (["--log", "node=1", "--log", "node=3"], ["n1", "n3"])):
+        lines, done = trace(mneme, case, *flags)
+        require(lines == [line for line in everything if line[2] in nodes], f"{flags} has all lines of {nodes}", done)
+    lines, done = trace(mneme, case, "--log", "node=2:info")
+    require(lines == [line for line in trace(mneme, case, "-v")[0] if line[2] == "n2"], "the level counts", done)
+    for wrong in ("2", "node=0", "node=99", "node=2:loud"):
+        done = run(mneme, "replay", case, "--log", wrong)
+        require(done.returncode == USAGE and "write node=N or node=N:LEVEL" in done.stderr, f"{wrong} is refused", done)
+
+
+def former_names_keep_their_meaning(mneme, case):
+    for former, name in (("delusions", "isolations_with_slow_clock"), ("exiles", "isolations_until_checkpoint")):
+        old, new, none = (run(mneme, "replay", case, "--plan", "--set", setting)
+                          for setting in (f"{former}=9", f"{name}=9", f"{name}=0"))
+        require(old.returncode != USAGE and old.stdout == new.stdout != none.stdout, f"{former} is {name}", old)
+
+
+def branches_can_leave_at_an_event(mneme):
+    def events(*flags):
+        done = run(mneme, "replay", "1", "--set", "duration=2000", "operations=100", "-vv", *flags)
+        return [line for line in done.stdout.splitlines() if LINE.fullmatch(line)], done
+
+    whole, _ = events()
+    first, done = events("--branch", "500.1")
+    place = next((at for at, line in enumerate(first) if line.endswith(" branch 500.1")), None)
+    require(place and first[place].split()[0] == "500" and first[:place] == whole[:place], "it leaves there", done)
+    second, _ = events("--branch", "500.2")
+    require(whole[place:] != first[place + 1:] != second[place + 1:], "each branch has its own future", done)
+    _, done = events("--branch", "500.1", "--branch", "400.1")
+    require(done.returncode == USAGE and "is not later than 500.1" in done.stderr, "branches are in order", done)
+    for branch in ("99999999.1", "n1:election_won:900.0s:1"):
+        _, done = events("--branch", branch)
+        require(done.returncode == USAGE and "never reaches the place" in done.stderr, "no branch, no pass", done)
+
+
 def stories_have_about_100_lines(mneme):
     lengths = []
     for seed in "12345678":
@@ -161,6 +199,9 @@ def main():
         settings_override_the_case(sys.argv[1], case)
         until_ends_only_longer_runs(sys.argv[1], case)
         traces_have_levels_and_filters(sys.argv[1], case)
+        log_chooses_servers_and_levels(sys.argv[1], case)
+        former_names_keep_their_meaning(sys.argv[1], case)
+        branches_can_leave_at_an_event(sys.argv[1])
         stories_have_about_100_lines(sys.argv[1])
         plans_are_printed(sys.argv[1])
         traces_end_with_their_output(sys.argv[1], case)

@@ -10,7 +10,7 @@ import sys
 import tempfile
 
 SMALL = ["--set", "duration=2000", "--set", "operations=100", "--out", "/tmp/mneme-test-cases"]
-PREFIXES = ("JOB_COMPLETION", "SLURM_", "CI_NODE_", "BUILDKITE_")
+PREFIXES = ("JOB_COMPLETION", "SLURM_", "CI_NODE_", "BUILDKITE_", "CI_JOB_NAME")
 
 
 def slurm(task, first, last, step=1, count=None):
@@ -35,6 +35,18 @@ PARTS = [
     ([], {"CI_NODE_TOTAL": 1}, "1..10"),
     ([], {"BUILDKITE_PARALLEL_JOB": 1, "BUILDKITE_PARALLEL_JOB_COUNT": 2}, "6..10"),
 ]
+# The flags, the environment, and what chooses the seeds 6..10 as part 1 of 2.
+CHOICES = [
+    (["--shard", "1/2"], {"CI_NODE_INDEX": 1, "CI_NODE_TOTAL": 3}, "--shard 1/2"),
+    ([], {"MNEME_SIM_SHARD": "1/2"}, "MNEME_SIM_SHARD=1/2"),
+    ([], {"CI_NODE_INDEX": 2, "CI_NODE_TOTAL": 2, "CI_JOB_NAME": "sim 2/2"}, "CI_NODE_INDEX=2 and CI_NODE_TOTAL=2"),
+    ([], {"CI_NODE_INDEX": 2, "CI_NODE_TOTAL": 2, "CI_JOB_NAME": "sim: [gcc]"}, "CI_NODE_INDEX=2 and CI_NODE_TOTAL=2"),
+    (["--shard", "/2"], {"JOB_COMPLETION_INDEX": 1}, "JOB_COMPLETION_INDEX=1 and --shard /2"),
+    ([], {"BUILDKITE_PARALLEL_JOB": 1, "BUILDKITE_PARALLEL_JOB_COUNT": 2},
+     "BUILDKITE_PARALLEL_JOB=1 and BUILDKITE_PARALLEL_JOB_COUNT=2"),
+    ([], slurm(2, 1, 2),
+     "SLURM_ARRAY_TASK_ID=2 and SLURM_ARRAY_TASK_MIN=1 and SLURM_ARRAY_TASK_MAX=2 and SLURM_ARRAY_TASK_STEP=1"),
+]
 # The flags, the environment, and a part of the error message.
 MISTAKES = [
     ([], {"JOB_COMPLETION_INDEX": 0}, "--shard /N"),
@@ -49,10 +61,10 @@ MISTAKES = [
 ]
 
 
-def sim(mneme, seeds, flags, variables, folder=None):
+def sim(mneme, seeds, flags, variables, folder=None, output=("--json",)):
     environment = {name: value for name, value in os.environ.items() if not name.startswith(PREFIXES)}
     environment.update({name: str(value) for name, value in variables.items()})
-    return subprocess.run([mneme, "sim", "calm", "--seeds", seeds, "--json", *SMALL, *flags], env=environment,
+    return subprocess.run([mneme, "sim", "calm", "--seeds", seeds, *output, *SMALL, *flags], env=environment,
                           cwd=folder, capture_output=True, text=True, timeout=120)
 
 
@@ -80,6 +92,8 @@ def commits_have_own_seeds(mneme):
         for name in ("HEAD", head[:12]):
             if seeds_of(name, repository) != by_id:
                 wrong.append(f"git:{name} has not the seeds of its commit: {seeds_of(name, repository)}")
+        if len(seeds_of(head[:8], elsewhere)) != 16:
+            wrong.append(f"an abbreviated id needs no repository: {seeds_of(head[:8], elsewhere)}")
         if seeds_of("HEAD~1", repository) == by_id:
             wrong.append("two commits have the same seeds")
         for name, folder in (("HEAD", elsewhere), ("it's", repository), ("", repository)):
@@ -89,9 +103,27 @@ def commits_have_own_seeds(mneme):
     return wrong
 
 
+def parts_are_named(mneme):
+    """Returns what is wrong with the reports of the part, one line each."""
+    wrong = []
+    for flags, variables, chooser in CHOICES:
+        sentence = f"seeds 6..10 of 1..10: part 1 of 2 (from 0), chosen by {chooser}"
+        text, done = sim(mneme, "1..10", flags, variables, output=()), sim(mneme, "1..10", flags, variables)
+        result = json.loads(done.stdout)
+        fields = [result.get(key) for key in ("part_seeds", "all_seeds", "part_chosen_by")]
+        if f"  {sentence}\n" not in text.stdout or sentence not in done.stderr or fields != ["6..10", "1..10", chooser]:
+            wrong.append(f"{flags} {variables}: the part is not named: {text.stdout}{done.stdout}{done.stderr}")
+        if ("parallel:matrix" in done.stderr) != ("[" in variables.get("CI_JOB_NAME", "")):
+            wrong.append(f"{variables}: only a job of a matrix gets a warning: {done.stderr}")
+    whole = sim(mneme, "1..2", [], {}, output=())
+    if "seeds 1..2 of 1..2: part 0 of 1" not in whole.stdout or whole.stderr:
+        wrong.append(f"all seeds are not named: {whole.stdout}{whole.stderr}")
+    return wrong
+
+
 def main():
     mneme = sys.argv[1]
-    wrong = commits_have_own_seeds(mneme)
+    wrong = commits_have_own_seeds(mneme) + parts_are_named(mneme)
     for flags, variables, seeds in PARTS:
         part, same = sim(mneme, "1..10", flags, variables), sim(mneme, seeds, [], {})
         # The trace hash covers the numbers of the seeds.

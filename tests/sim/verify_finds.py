@@ -43,6 +43,7 @@ def main():
             require(differ.returncode == DIVERGED, "the exit code reports that runs differ", differ)
             for seed in range(1, 5):
                 require(f"DIVERGED seed {seed}:" in differ.stdout, f"seed {seed} differs", differ)
+            require("0 passed, 0 failed, 0 inconclusive, 4 diverged" in differ.stdout, "no seed has passed", differ)
             named = re.findall(r"the first event that differs is number (\d+)", differ.stdout)
             require(named == [str(EVENT)] * 4, f"the first event that differs is {EVENT}", differ)
             # The suggested command works, and shows that event.
@@ -59,6 +60,7 @@ def main():
         machine = run([unsteady, "sim", "--seed", "3", "--json"] + small, "changes")
         require(machine.returncode == DIVERGED, "the exit code reports that runs differ", machine)
         require(json.loads(machine.stdout)["diverged"] == [3], "stdout is one JSON object and names the seed", machine)
+        require(json.loads(machine.stdout)["passed"] == 0, "a seed that differs has not passed", machine)
         require(f"number {EVENT};" in machine.stderr, "stderr names the event", machine)
         for path in re.findall(r" replay (\S+) --break", machine.stderr):
             shutil.rmtree(os.path.dirname(path))
