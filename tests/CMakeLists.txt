@@ -92,6 +92,14 @@ add_test(NAME sim_verify_finds
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/verify_finds.py $<TARGET_FILE:mneme> $<TARGET_FILE:unsteady>)
 add_test(NAME sim_branching
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/branching.py $<TARGET_FILE:mneme> $<TARGET_FILE:unsteady>)
+# Reports must be true and harmless whatever a system does. `odd_systems` has systems whose runs are hard to report.
+add_executable(odd_systems sim/odd_systems.cc)
+target_link_libraries(odd_systems PRIVATE mneme_harness)
+target_compile_options(odd_systems PRIVATE $<$<CONFIG:Release>:-O1>)
+foreach(test verdicts users_text)
+  add_test(NAME sim_${test} COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/${test}.py $<TARGET_FILE:mneme>
+                                    $<TARGET_FILE:odd_systems>)
+endforeach()
 foreach(scenario calm single storm)
   add_test(NAME sim_${scenario} COMMAND mneme sim ${scenario} --seeds 1..40 --out /tmp/mneme-test-cases)
 endforeach()
@@ -118,6 +126,17 @@ set_tests_properties(unit_contract sim_page PROPERTIES RUN_SERIAL ON)
 # Tests with real nodes. ctest -L real runs only these tests, and ctest -LE real all others.
 if(NOT MNEME_ASAN)
   add_subdirectory(real)
+endif()
+
+# What was released keeps working: commands, flags, options, JSON fields, headers, and files of every format.
+add_test(NAME released_files COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/released/files.py $<TARGET_FILE:mneme>)
+if(NOT MNEME_ASAN)
+  add_library(shifted_clock MODULE released/shifted_clock.cc)
+  add_test(NAME released_data COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/released/data.py $<TARGET_FILE:mneme>
+                                      $<TARGET_FILE:shifted_clock>)
+  add_test(NAME released_interface
+           COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/released/interface.py $<TARGET_FILE:mneme>)
+  set_tests_properties(released_data released_interface PROPERTIES LABELS real TIMEOUT 600 RUN_SERIAL ON)
 endif()
 
 # Measures how alike runs are if one item of the plan is left out.

@@ -1,0 +1,87 @@
+#!/usr/bin/env python3
+"""Tests that real nodes open the data directories of all releases whole (tests/golden/released/*/*.tar.xz).
+
+usage: data.py MNEME SHIFTED_CLOCK
+
+SHIFTED_CLOCK is the library of shifted_clock.cc. The nodes start on a copy: first a minute after it was written, then
+again a year later, on the files as this release has left them. write_data.py describes the archives.
+"""
+import hashlib
+import json
+import pathlib
+import tarfile
+import time
+
+from nodes import Connection, Nodes, harness, reserve_addresses
+
+GOLDEN = pathlib.Path(__file__).resolve().parents[1] / "golden/released"
+MINUTE, YEAR = 60, 365 * 86400
+require = harness.require
+
+
+def all_keys(connection):
+    connection.send(harness.request("KEYS", "*"))
+    return sorted(harness.bulk(raw).hex() for raw, _ in connection.reply()[1])
+
+
+def compare_keys(node, contents, shift):
+    keys = contents["keys"]
+    connection = Connection(node)
+    if contents["nodes"] > 1:
+        connection.require(b"+OK", "READONLY")  # so that each node answers from its own replicas
+    for name, expected in keys.items():
+        key = bytes.fromhex(name)
+        value = harness.bulk(connection.ask("GET", key))
+        left = expected["expires_at"] - (time.time() + shift) if "expires_at" in expected else None
+        if left is not None and left < 0:
+            require(value is None, f"{key} has expired on node {node}")
+            continue
+        require(value is not None and hashlib.sha256(value).hexdigest() == expected["sha256"],
+                f"node {node} has the value of {key}, not {value!r:.100}")
+        ttl = int(connection.ask("TTL", key)[1:])
+        require(ttl == -1 if left is None else abs(ttl - left) < 30, f"{key} lives for {left} s, not {ttl}")
+    alive = sorted(name for name, one in keys.items() if one.get("expires_at", float("inf")) > time.time() + shift)
+    harness.wait_until(lambda: all_keys(connection) == alive, 10, f"node {node} has no other keys")
+    connection.close()
+
+
+def retries_get_their_first_reply(sessions):
+    for session in sessions:
+        connection = Connection(1)
+        connection.require(b"+OK", "SESSION", "RESUME", session["id"])
+        connection.require(b"+OK", "SESSION", "SEQ", session["sequence"])
+        connection.require(session["reply"].encode(), "INCR", session["key"])
+        connection.close()
+
+
+def opens_whole(binary, library, archive):
+    folder = harness.temporary_directory()
+    with tarfile.open(archive) as tar:
+        tar.extractall(folder)
+    contents = json.loads(pathlib.Path(folder, "contents.json").read_text(encoding="utf-8"))
+    for later in (MINUTE, YEAR):
+        shift = contents["written_at"] + later - round(time.time())
+        nodes = Nodes(binary, folder, contents["nodes"], {"LD_PRELOAD": library, "SHIFT_WALL_CLOCK_S": str(shift)})
+        if later == MINUTE:
+            retries_get_their_first_reply(contents["sessions"])
+        for node in nodes.processes:
+            compare_keys(node, contents, shift)
+        shards = json.loads(nodes.cluster("status", "--json"))["shards"]
+        require(len(shards) == contents["shards"], f"there are {contents['shards']} shards: {shards}")
+        connection, key = Connection(1), b"new after %d s" % later
+        connection.require(b"+OK", "SET", key, "written")
+        contents["keys"][key.hex()] = {"sha256": hashlib.sha256(b"written").hexdigest()}
+        connection.close()
+        nodes.stop()
+
+
+def test(binary, arguments):
+    reserve_addresses()
+    archives = sorted(GOLDEN.glob("*/*.tar.xz"))
+    require(len(archives) >= 4, "the golden directories exist")
+    for archive in archives:
+        print(archive.relative_to(GOLDEN), flush=True)
+        opens_whole(binary, arguments[0], archive)
+
+
+harness.main(test, 220)

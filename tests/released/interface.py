@@ -1,0 +1,178 @@
+#!/usr/bin/env python3
+"""Tests that the program still has all that scripts and other projects could use in any release.
+
+usage: interface.py MNEME                     compares the program and this source tree with the lists COMMIT.txt
+       interface.py MNEME --list SOURCE       prints the list for the program and the source tree of a release
+
+A line of a list is one of:
+
+    command cluster split                     flag cluster split --at         variable cluster split MNEME_NODE
+    argument cluster split 1                  value node --io uring           key node max-clients
+    scenario storm                            option cluster heartbeat 5ms..10000ms
+    json sim failures[].seed number           header mneme/sim/run/system.h
+"""
+import json
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+from typing import Any, Iterator
+
+from nodes import PORT, Nodes, host_of, reserve_addresses
+
+HERE = pathlib.Path(__file__).resolve().parent
+MNEME = os.path.abspath(sys.argv[1])
+# The cluster cannot recover in time, so this seed fails in every build.
+FAILING = ["--set", "latency=500ms", "--set", "heal_timeout=1s", "--set", "duration=2s"]
+# Whether these fields are null depends on the run.
+OPTIONAL = {"decided", "neighbour"}
+# Whether these lists are empty depends on the run.
+MAY_BE_EMPTY = {"plan", "wrong", "probability"}
+FAULT = 'faults = ["0.3s power_losses on=n1 for=0.2s"]'
+
+
+def run(*arguments: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([MNEME, *arguments], capture_output=True, text=True, timeout=200)
+
+
+def takes_key(command: list[str], key: str) -> bool:
+    """Both lines of the file are wrong, so the command does not run. Its error shows whether it knows the key."""
+    pathlib.Path("config.toml").write_text(f"{key} = {{}}\nzzz = 1\n", encoding="utf-8")
+    error = run(*command, "--config", "config.toml").stderr
+    return "config.toml" in error and f"unknown key '{key}'" not in error
+
+
+def commands(command: list[str]) -> Iterator[str]:
+    """Yields the lines for a command and its sub-commands, from --help."""
+    name = " ".join(command) or "mneme"
+    text = run(*command, "--help").stdout
+    sections = dict(re.findall(r"^(\w+):\n((?: .*\n)+)", text, re.MULTILINE))
+    yield f"command {name}"
+    for number, _ in enumerate(re.findall(r"^  \S", sections.get("Positionals", ""), re.MULTILINE), 1):
+        yield f"argument {name} {number}"
+    yield from (f"variable {name} {variable}" for variable in re.findall(r"\(Env:(\w+)\)", text))
+    for flags, rest in re.findall(r"^  (-[-\w,]+)(.*)", sections["Options"], re.MULTILINE):
+        yield from (f"flag {name} {flag}" for flag in flags.split(","))
+        longest = flags.split(",")[-1]
+        for values in re.findall(r"TEXT:\{(.*?)\}", rest):
+            yield from (f"value {name} {longest} {value}" for value in values.split(","))
+        key = longest.lstrip("-")
+        if "--config" in sections["Options"] and key not in ("help", "config") and takes_key(command, key):
+            yield f"key {name} {key}"
+    for below in re.findall(r"^  (\w+)", sections.get("Subcommands", ""), re.MULTILINE):
+        yield from commands([*command, below])
+
+
+def scenarios() -> Iterator[str]:
+    yield from (f"scenario {line.split()[0]}" for line in run("scenarios").stdout.splitlines())
+
+
+def options() -> Iterator[str]:
+    """Yields the options of the store, each with all values that it takes."""
+    listed = re.split(r"\nOptions of (?!kv:)", run("scenarios", "--options").stdout)[0]
+    for section, lines in re.findall(r"^\[(\w+)\].*\n((?:\w.*\n)+)", listed, re.MULTILINE):
+        for name in (line.split()[0] for line in lines.splitlines()):
+            allowed = run("sim", "--set", f"{name}=?").stderr.strip()
+            if numbers := re.search(r"from (\d+) to (\d+)(?:, in (\w+))?", allowed):
+                low, high, unit = numbers.groups("")
+                yield f"option {section} {name} {low}{unit}..{high}{unit}"
+            else:
+                values = re.findall(r"(\w+)(?= or |$)", allowed)
+                yield from (f"option {section} {name} {value}" for value in values)
+
+
+def takes_option(section: str, name: str, value: str) -> bool:
+    """`scenarios --options` does not list former names, so this tries the option. The second key ends the command."""
+    pathlib.Path("scenario.toml").write_text(f'[{section}]\n{name} = "{value}"\nzzz = 1\n', encoding="utf-8")
+    return "scenario.toml:3: unknown option 'zzz'" in run("sim", "scenario.toml").stderr
+
+
+def fields(value: Any, path: str) -> Iterator[str]:
+    kinds = {bool: "boolean", int: "number", float: "number", str: "text", list: "list", dict: "object"}
+    if path in OPTIONAL or value is None:
+        yield f"{path} any"
+        return
+    if path:
+        yield f"{path} {kinds[type(value)]}"
+    if isinstance(value, dict):
+        for key, inner in value.items():
+            yield from fields(inner, f"{path}.{key}" if path else key)
+    elif isinstance(value, list) and path not in MAY_BE_EMPTY:
+        for inner in value:
+            yield from fields(inner, f"{path}[]")
+
+
+def json_of(name: str, *arguments: str) -> Iterator[str]:
+    """Yields nothing if the program lacks the command."""
+    text = run(*arguments, "--json").stdout
+    if text:
+        yield from (f"json {name} {field}" for field in fields(json.loads(text), ""))
+
+
+def json_of_simulator() -> Iterator[str]:
+    yield from json_of("sim", "sim", "--seed", "7", *FAILING, "--out", "corpus")
+    case = str(next(pathlib.Path("corpus").iterdir()))
+    yield from json_of("sim", "sim", "--seed", "7", *FAILING, "--corpus", "corpus")
+    os.mkdir("results")
+    pathlib.Path("results/0.json").write_text(run("sim", "--seed", "7", *FAILING, "--json").stdout, encoding="utf-8")
+    yield from json_of("sim --merge", "sim", "--merge", "results")
+    yield from json_of("corpus run", "corpus", "run")
+    yield from json_of("shrink", "shrink", case, "--out", "small")
+    for small in pathlib.Path().glob("small/*.case"):
+        # The failure needs no fault, but only a run with one has steps to tell.
+        text = small.read_text(encoding="utf-8").partition("[plan]")[0]
+        small.write_text(f"{text}[plan]\n{FAULT}\n# end of the case\n", encoding="utf-8")
+        yield from json_of("explain", "explain", str(small), "--html", "page.html")
+    for history in ("kinds", "violated"):
+        yield from json_of("check", "check", f"{HERE.parent}/golden/released/3ccb7c5/{history}.jsonl")
+
+
+def json_of_nodes() -> Iterator[str]:
+    reserve_addresses()
+    nodes = Nodes(MNEME, os.getcwd(), 3)
+    node = ["--node", f"{host_of(1)}:{PORT}"]
+    # A transfer to the leader is refused, so one of the two succeeds.
+    for command in ("init", "status", "split 2 --dry-run", "split 2", "transfer 2 1", "transfer 2 2", "copies 2",
+                    "remove 3 --shard 2", "move 2 1 3 --dry-run", "move 2 1 3", "add 2 1", "rebalance --dry-run",
+                    "drain 3 --dry-run", "remove 3 --dry-run"):
+        yield from json_of(f"cluster {command.split()[0]}", "cluster", *command.split(), *node)
+    yield from json_of("bench", "bench", "-h", host_of(1), "-p", str(PORT), "--requests", "20", "--clients", "1")
+    nodes.stop()
+
+
+def headers(source: pathlib.Path) -> Iterator[str]:
+    script = source / "cmd/install_headers.cmake"
+    if script.exists():
+        subprocess.run(["cmake", f"-DSOURCE={source}", f"-DCMAKE_INSTALL_PREFIX={os.getcwd()}/package", "-P", script],
+                       check=True, capture_output=True)
+    yield from (f"header {path.relative_to('package/include')}" for path in pathlib.Path("package").rglob("*.h"))
+
+
+def all_but_options(source: pathlib.Path) -> set[str]:
+    return {*commands([]), *scenarios(), *json_of_simulator(), *json_of_nodes(), *headers(source)}
+
+
+def compare() -> int:
+    released = {line: path.stem for path in sorted(HERE.glob("*.txt")) for line in path.read_text().splitlines()}
+    assert released, "the lists exist"
+    present = all_but_options(HERE.parents[1])
+    present |= {line.rsplit(" ", 1)[0] + " any" for line in present if line.startswith("json ")}
+    gone = [f"release {commit} has this, and it is gone: {line}" for line, commit in released.items()
+            if not (takes_option(*line.split()[1:]) if line.startswith("option ") else line in present)]
+    print("\n".join(gone) or f"all {len(released)} released items exist")
+    return 1 if gone else 0
+
+
+def main() -> int:
+    source = pathlib.Path(sys.argv[3]).resolve() if sys.argv[2:3] == ["--list"] else None
+    with tempfile.TemporaryDirectory() as folder:
+        os.chdir(folder)
+        if not source:
+            return compare()
+        print("\n".join(sorted({*all_but_options(source), *options()})))
+    return 0
+
+
+sys.exit(main())
