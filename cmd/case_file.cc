@@ -36,7 +36,7 @@ Result<void> read_branches(const toml::node& node, sim::Branches& branches) {
   for (const toml::node& item : *array) {
     auto text = item.value_exact<std::string>();
     if (!text) return wrong(item, "branches must be a list of names in quotes");
-    if (auto added = sim::add_branch(branches, *text); !added) return wrong(item, added.error().message);
+    if (auto added = sim::add_any_branch(branches, *text); !added) return wrong(item, added.error().message);
   }
   return {};
 }
@@ -167,8 +167,9 @@ void quote_long_seed(std::string& text) {
 // A branch at an unknown probe would never be taken, so its case would pass.
 Result<void> check_branches(const sim::Recipe& recipe) {
   for (const sim::Branch& branch : recipe.branches)
-    if (std::ranges::count(recipe.system->probes, branch.probe,
-                           [](Probe probe) { return sim::branch_word(mneme::name_of(probe)); }) == 0)
+    if (branch.event == 0 && std::ranges::count(recipe.system->probes, branch.probe, [](Probe probe) {
+                               return sim::branch_word(mneme::name_of(probe));
+                             }) == 0)
       return fail(ErrorCode::kInvalid,
                   fmt::format("branch {}: there is no probe '{}'", sim::to_text({branch}), branch.probe));
   return {};
@@ -322,7 +323,7 @@ Result<Case> find_case(const Harness& harness, const std::string& what, const st
     return fail(ErrorCode::kInvalid, fmt::format("'{}' is neither a seed nor a case file", what));
   Case c{.recipe = TRY(make_recipe(harness, scenario.empty() ? harness.default_scenario() : scenario, settings))};
   c.recipe.seed = seed->first;
-  for (const std::string& branch : branches) TRY(sim::add_branch(c.recipe.branches, branch));
+  for (const std::string& branch : branches) TRY(sim::add_any_branch(c.recipe.branches, branch));
   TRY(check_branches(c.recipe));
   return c;
 }

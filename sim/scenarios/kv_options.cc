@@ -175,6 +175,8 @@ const OptionTable& kv_option_table() {
     OptionTable table({specs_of(KvOption{}), kv_limit_specs(), specs_of(WorldOption{})}, reconcile);
     table.replace(kDuration);
     add_options(table, kv_fault_kinds());
+    table.add_former_name("delusions", "isolations_with_slow_clock");
+    table.add_former_name("exiles", "isolations_until_checkpoint");
     return table;
   }();
   return kTable;

@@ -130,6 +130,7 @@ class KvRun {
   bool stopping_ = false;             // no client is started any more
   bool cut_ = false;                  // as in RunResult
   std::optional<Finding> finding_;
+  WorldTime ended_at_ = 0;  // see RunResult::virtual_ns
   WorldTime found_at_ = -1;
 };
 
@@ -337,6 +338,7 @@ void KvRun::main(fiber::Scope& scope) {
   if (!finding_ && !cut_) heal_and_audit();
   if (hooks_.white_box) look_for_growth();
   world_.trace().record(0, "world", "the run ends");
+  ended_at_ = world_.now();
   stopping_ = true;
   cluster_.stop();
   for (uint32_t m = 1; m <= world_.machine_count(); ++m) world_.machine(m).crash(CrashKind::kKill);
@@ -366,7 +368,7 @@ RunResult KvRun::run() {
   result.faults = faults_.struck().size();
   result.struck = faults_.struck();
   result.found_at = found_at_;
-  result.virtual_ns = world_.now();
+  result.virtual_ns = ended_at_;
   result.trace_hash = world_.trace().hash();
   result.probes = world_.trace().probes();
   return result;
