@@ -264,6 +264,7 @@ void Connection::set_timeouts(int side, WorldTime user_timeout, WorldTime keep_a
 void Connection::end_probes(int side) {
   const Side& own = sides_[side];
   if (own.gone || own.reset || !is_silent_for(side)) return;
+  if (own.user_timeout == 0 && !pipes_[side].segments.empty()) return;  // no probes while bytes are unacknowledged
   // An end that was closed in order answers probes until the other end closes, too.
   const bool is_cut = swallowed_ || world_.now() < std::max(closed_until(0), closed_until(1));
   if (own.ended && !is_cut && world_.machine(sides_[1 - side].actor).powered()) return;

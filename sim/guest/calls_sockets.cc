@@ -111,7 +111,11 @@ int64_t socket_option(Call& c) {
   const std::pair option(c.as_int(1), c.as_int(2));
   auto is = [&](int name) { return option == std::pair(SOL_SOCKET, name); };
   if (!socket || is(SO_RCVTIMEO) || is(SO_SNDTIMEO) || is(SO_TYPE)) return kNative;
-  if (c.number == SYS_setsockopt) return socket->options[option] = c.as_int(4) >= 4 ? c.get<int>(c[3]) : 0, 0;
+  if (c.number == SYS_setsockopt) {
+    socket->options[option] = c.as_int(4) >= 4 ? c.get<int>(c[3]) : 0;
+    socket->apply_options();
+    return 0;
+  }
   const int value = is(SO_ERROR)                     ? std::exchange(socket->error, 0)
                     : is(SO_DOMAIN)                  ? AF_INET
                     : is(SO_PROTOCOL)                ? IPPROTO_TCP

@@ -1,6 +1,7 @@
 #include "sim/guest/tcp.h"
 
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #include "sim/connection.h"
@@ -22,6 +23,23 @@ bool is_loopback(uint32_t address) { return address >> 24 == 127; }
 }  // namespace
 
 std::string address_of(uint32_t machine) { return "10.0.0." + std::to_string(machine); }
+
+// The defaults are those of tcp(7).
+void TcpSocket::apply_options() const {
+  auto option = [this](int level, int name, int otherwise) -> WorldTime {
+    const auto found = options.find({level, name});
+    return found == options.end() || found->second <= 0 ? otherwise : found->second;
+  };
+  constexpr WorldTime kSecond = 1000 * kMillisecond;
+  constexpr WorldTime kLongest = 32'767;  // Linux refuses more
+  const WorldTime user_timeout = option(IPPROTO_TCP, TCP_USER_TIMEOUT, 0) * kMillisecond;
+  const WorldTime idle = std::min(option(IPPROTO_TCP, TCP_KEEPIDLE, 7200), kLongest) * kSecond;
+  const WorldTime interval = std::min(option(IPPROTO_TCP, TCP_KEEPINTVL, 75), kLongest) * kSecond;
+  const WorldTime probes = std::min(option(IPPROTO_TCP, TCP_KEEPCNT, 9), kLongest);
+  const WorldTime silence = user_timeout != 0 ? std::max(user_timeout, idle + interval) : idle + probes * interval;
+  if (stream)
+    static_cast<MachineStream*>(stream)->set_timeouts(user_timeout, option(SOL_SOCKET, SO_KEEPALIVE, 0) ? silence : 0);
+}
 
 TcpSocket& Tcp::add(const HostFd& outer, HostFd inner) {
   for (const int fd : {outer.get(), inner.get()})
@@ -102,6 +120,7 @@ void Tcp::accept(fiber::Scope& scope, TcpSocket& listener, const HostFd& outer, 
   const uint32_t client = machine_.world().find_machine(stream->peer().host)->actor();
   const bool own = client == machine_.actor();
   socket.state = TcpSocket::State::kConnected;
+  socket.options = listener.options;
   socket.local = {own ? INADDR_LOOPBACK : kSubnet + machine_.actor(), listener.local.port};
   socket.peer = {own ? INADDR_LOOPBACK : kSubnet + client, stream->peer().port};
   scope.spawn_daemon("accepted", [this, &socket, stream = std::move(stream)] { relay(socket, *stream); });
@@ -130,6 +149,12 @@ int64_t Tcp::connect(fiber::Scope& scope, TcpSocket& socket, const HostFd& outer
 }
 
 void Tcp::relay(TcpSocket& socket, env::Stream& stream) {
+  struct Relaying {
+    TcpSocket& socket;
+    ~Relaying() { socket.stream = nullptr; }
+  } relaying{socket};
+  socket.stream = &stream;
+  socket.apply_options();
   const Result<void> ended = fiber::with_scope(env_.scheduler, [&](fiber::Scope& scope) {
     scope.spawn_daemon("to guest", [&] { return relay_to_guest(socket, stream); });
     return relay_from_guest(socket, stream);

@@ -36,7 +36,11 @@ struct TcpSocket {
   Endpoint peer = {};
   int error = 0;                                          // for the next call, or SO_ERROR
   std::deque<std::unique_ptr<env::Stream>> backlog = {};  // of a listener
-  std::map<std::pair<int, int>, int> options = {};        // by level and name; they have no effect
+  std::map<std::pair<int, int>, int> options = {};        // by level and name
+  env::Stream* stream = nullptr;                          // while it is connected
+
+  // Gives the connection the timeouts that TCP_USER_TIMEOUT and keep-alive ask for. Other options have no effect.
+  void apply_options() const;
 };
 
 class Tcp {
