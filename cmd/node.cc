@@ -168,13 +168,14 @@ Result<void> check_combinations(const NodeFlags& flags, const node::Config& conf
   return check_lease(flags);
 }
 
-// Refuses to listen beyond loopback without a password, unless --no-auth allows it.
-Result<void> check_access(const NodeFlags& flags, const node::Config& config) {
-  if (!config.password.empty() || flags.no_auth || net::is_loopback(config.listen).value_or(true)) return {};
+// Refuses to listen beyond loopback without a password, unless --no-auth allows it. A name may resolve only later, or
+// differently, so the caller repeats the check with the address that was bound.
+Result<void> check_access(const NodeFlags& flags, const node::Config& config, const env::Address& address) {
+  if (!config.password.empty() || flags.no_auth || net::is_loopback(address).value_or(true)) return {};
   return impossible(
       fmt::format("without a password, anyone who can connect to {} could read and change all data; set one with "
                   "--password-file, listen on 127.0.0.1, or allow this with --no-auth",
-                  env::to_string(config.listen)));
+                  env::to_string(address)));
 }
 
 // Makes the configuration from the flags. complete() adds later what depends on the data directory. All errors are
@@ -209,6 +210,9 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   config.process_memory = [](size_t, size_t bound) { return process_memory(bound); };
   config.max_descriptors = raise_descriptor_limit();
   config.max_clients = flags.max_clients;
+  config.client_silence = std::chrono::milliseconds(flags.client_silence_ms);
+  if (config.client_silence > 0s && config.client_silence < 2s)
+    return impossible("--client-silence must be at least 2s, or 0");
   config.led_keyspace = flags.keyspace == "led";
   config.password = TRY(take_password(flags.password, flags.password_file));
   config.segment_bytes = (flags.segment_bytes + limits::kMiB - 1) / limits::kMiB * limits::kMiB;
@@ -259,7 +263,7 @@ Result<node::Config> make_checked_config(const NodeFlags& flags, bool listen_giv
     return impossible(
         fmt::format("other nodes cannot connect to {}; add --advertise HOST:PORT with an address that they can reach",
                     to_string(config.listen)));
-  TRY(check_access(flags, config));
+  TRY(check_access(flags, config, config.listen));
   std::error_code unreadable;  // open_disk() reports it
   if (!config.id && !config.cluster.empty() && !std::filesystem::exists(flags.data + "/identity", unreadable) &&
       !unreadable)
@@ -268,24 +272,34 @@ Result<node::Config> make_checked_config(const NodeFlags& flags, bool listen_giv
 }
 
 // Runs the node until it ends by itself or by signals: the first one asks for an orderly end, and the second one ends
-// the node at once. Suspends.
-Result<void> run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, const node::Config& config,
-                              const std::string& data) {
+// the node at once. Returns the exit code. Suspends.
+int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, const node::Config& config,
+                     const NodeFlags& flags) {
   node::Ending ending(env.scheduler);
   auto say_address = [&](const env::Address& address) {
     const std::string name = config.id             ? fmt::format("node {}", config.id.value)
                              : config.join.empty() ? std::string("node 1")
                                                    : std::string("a new node");
-    trace.say(fmt::format("{} listens on {}, data in {}; try: redis-cli -p {}", name, env::to_string(address), data,
-                          address.port));
+    trace.say(fmt::format("{} listens on {}, data in {}; try: redis-cli -p {}", name, env::to_string(address),
+                          flags.data, address.port));
   };
-  return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+  Result<void> allowed;
+  const auto ended = fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
     loop.on_signals({SIGTERM, SIGINT}, [&](int) {
       if (ending.asked()) scope.cancel();
       ending.ask();
     });
-    scope.spawn("node", [&] { return node::run_node(env, config, say_address, &ending); });
+    auto listening = [&](const env::Address& bound) {
+      allowed = check_access(flags, config, bound);
+      if (allowed)
+        say_address(bound);
+      else
+        scope.cancel();
+    };
+    scope.spawn("node", [&, listening] { return node::run_node(env, config, listening, &ending); });
   });
+  if (!allowed) return complain(kUsage, allowed.error().message);
+  return ended ? kOk : complain(exit_for(ended.error()), ended.error().message);
 }
 
 int run_node(NodeFlags flags, bool listen_given) {
@@ -335,13 +349,12 @@ int run_node(NodeFlags flags, bool listen_given) {
     config.connections = &connections;
     Env env{scheduler, loop, network, **disk, random, trace};
     auto completed = complete(flags, listen_given, env, config);
-    if (completed) completed = check_access(flags, config);
+    if (completed) completed = check_access(flags, config, config.listen);
     if (!completed) {
       exit = complain(kUsage, completed.error().message);
       return;
     }
-    if (auto ended = run_until_signal(env, loop, trace, config, flags.data); !ended)
-      exit = complain(exit_for(ended.error()), ended.error().message);
+    exit = run_until_signal(env, loop, trace, config, flags);
   });
   return exit;
 }

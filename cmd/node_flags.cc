@@ -26,7 +26,7 @@ void add_membership_options(CLI::App& app, NodeFlags& flags) {
   app.add_option("--data", flags.data, "data directory; created if it is missing")->capture_default_str();
   app.add_option("--cluster", flags.cluster,
                  "1=HOST:PORT,2=HOST:PORT,...: found a cluster of these nodes; give the\n"
-                 "same list to each of them");
+                 "same list to each of them, and a new one if their addresses change");
   app.add_option("--join", flags.join, "HOST:PORT,...: join a running cluster through any of these nodes");
   app.add_option("--secret-file", flags.secret_file,
                  "file with the secret that all nodes of a cluster share, from\n"
@@ -114,6 +114,12 @@ void add_client_options(CLI::App& app, NodeFlags& flags) {
   app.add_option("--max-clients", flags.max_clients,
                  "limit of client connections; the limit of open files may lower it")
       ->check(CLI::Range(1, 1'000'000))
+      ->capture_default_str();
+  app.add_option("--client-silence", flags.client_silence_ms,
+                 "milliseconds until a client is disconnected whose machine answers no\n"
+                 "packet; idle and slow clients stay; 0: leave that to the kernel")
+      ->transform(as_milliseconds())
+      ->check(CLI::Range(0, 3'600'000))
       ->capture_default_str();
   app.add_option("--requirepass", flags.password,
                  "password that clients must give; --password-file is safer, because\n"

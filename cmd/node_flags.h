@@ -38,6 +38,7 @@ struct NodeFlags {
   int64_t election_timeout_ms = 1000;
   int64_t heartbeat_ms = 200;
   int64_t request_timeout_ms = 5000;
+  int64_t client_silence_ms = node::Config().client_silence / 1ms;
   int64_t lease_ms = 0;        // 0: no leases
   uint32_t max_drift_ppm = 0;  // 0: not given
   std::string max_memory;      // empty: not given
