@@ -5,6 +5,7 @@
 #include "core/client/client.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include "cmd/common.h"
 #include "cmd/connect.h"
@@ -131,6 +132,8 @@ void print(const protocol::Reply& reply, bool raw, bool is_element = false) {
   using Kind = protocol::Reply::Kind;
   if (reply.kind == Kind::kInteger)
     fmt::print("{}\n", reply.integer);
+  else if (reply.elements.empty() && !is_element && !::isatty(STDOUT_FILENO))
+    fmt::print("{}\n", reply.text);  // a script or a file gets a single value exactly
   else if (reply.elements.empty())
     fmt::print("{}\n", raw ? reply.text : is_element ? safe_line(reply.text) : safe_lines(reply.text));
   for (const protocol::Reply& element : reply.elements) print(element, raw, true);

@@ -45,8 +45,7 @@ void print_sentence(std::string_view prefix, std::string_view sentence) {
 
 }  // namespace
 
-std::string safe_line(std::string_view text) {
-  std::string line = printable(text);
+std::string without_ci_commands(std::string line) {
   // GitHub Actions skips blanks before "::", also those of Unicode, so all bytes beyond ASCII count as blanks.
   const auto first = std::ranges::find_if(line, [](unsigned char c) { return c > ' ' && c < 0x80; });
   if (std::string_view(first, line.end()).starts_with("::")) line.replace(first, first + 1, "\\x3a");
@@ -54,6 +53,8 @@ std::string safe_line(std::string_view text) {
     if (line.contains(command)) line = with_second_byte_escaped(line, command);
   return line;
 }
+
+std::string safe_line(std::string_view text) { return without_ci_commands(printable(text)); }
 
 int complain(int exit, std::string_view sentence) {
   print_sentence(program.substr(program.rfind('/') + 1), sentence);

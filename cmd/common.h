@@ -58,8 +58,10 @@ void add_config(CLI::App& app, const std::string& prefix, Configurable which = C
 // How the program was called: argv[0]. Printed commands begin with it, so that they work when pasted.
 extern std::string program;
 
-// Returns text that users or other programs have written as one line that is safe to print: printable(), and with an
-// escape in each command of a CI system: "::" at the beginning, and "##[", "##vso[" or "##teamcity[" at any place.
+// Escapes one character of each command of a CI system: "::" at the beginning, and "##[", "##vso[" or "##teamcity[" at
+// any place.
+std::string without_ci_commands(std::string line);
+// Returns text that users or other programs have written as one line that is safe to print.
 std::string safe_line(std::string_view text);
 
 // Prints "PROGRAM: SENTENCE" on stderr as a safe_line(), without the program's path, and returns `exit`.

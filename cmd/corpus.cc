@@ -172,7 +172,7 @@ int add_case(Case c, const std::string& from, bool shrink, const CorpusFlags& fl
   show_progress(fmt::format("running {}", printable(from)));
   const SeedOutcome outcome = run_in_child(c.recipe, hooks);
   show_progress("");
-  if (outcome.refused()) return complain(kUsage, plain_line(fmt::format("{}: {}", from, outcome.result.summary)));
+  if (outcome.refused()) return complain(kUsage, safe_line(fmt::format("{}: {}", from, outcome.result.summary)));
   const bool fails = outcome.result.verdict == sim::RunVerdict::kFailed;
   if (!fails && c.property.empty())
     return complain(kUsage, fmt::format("{} does not fail, and names no property that it violated earlier; a corpus "
@@ -264,7 +264,7 @@ Result<CorpusResult> run_corpus(const Harness& harness, const std::string& folde
     show_progress("");
     const auto& [path, c] = corpus.cases[outcome.number];
     if (outcome.refused()) {
-      refusal = plain_line(fmt::format("{}: {}", path, outcome.result.summary));
+      refusal = safe_line(fmt::format("{}: {}", path, outcome.result.summary));
       return false;
     }
     result.operations += outcome.result.operations;

@@ -151,7 +151,7 @@ int run_explain(const ExplainFlags& flags, const Harness& harness) {
   }
   const RecordedRun run = record_run(what.c.recipe, !what.c.black_box_only);
   const sim::RunResult& result = run.outcome.result;
-  if (run.outcome.refused()) return complain(kUsage, plain_line(result.summary));
+  if (run.outcome.refused()) return complain(kUsage, safe_line(result.summary));
   if (result.verdict == sim::RunVerdict::kInconclusive) return complain_of_inconclusive(flags.what, result);
   if (result.verdict != sim::RunVerdict::kFailed)
     return complain(kNotReproduced, fmt::format("{} does not fail, so there is nothing to explain", flags.what));

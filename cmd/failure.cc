@@ -47,7 +47,7 @@ std::string how_to_repeat(const Failure& f) {
 }
 
 std::string annotation(std::string_view title, std::string_view lines) {
-  return fmt::format("::error title={}::{}\n", without("%:,", plain_line(title)), without("%\n", plain_lines(lines)));
+  return fmt::format("::error title={}::{}\n", without("%:,", safe_line(title)), without("%\n", plain_lines(lines)));
 }
 
 void print_text(const Failure& failure, const sim::Recipe& recipe) {

@@ -187,7 +187,7 @@ int merge_results(const std::vector<std::string>& folders, bool json, bool githu
     else
       add(sum, part.result, "");
   }
-  for (const std::string& sentence : mistakes) complain(kUsage, plain_line(sentence));
+  for (const std::string& sentence : mistakes) complain(kUsage, safe_line(sentence));
   if (parts.empty()) return kUsage;
   int exit = worst(exit_codes);
   if (exit == kOk && !mistakes.empty()) exit = kUsage;

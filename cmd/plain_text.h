@@ -21,23 +21,7 @@
 
 namespace mneme::cmd {
 
-// Escapes one character of each CI command in `line`: "::" at the beginning, and "##[", "##vso[" or "##teamcity[" at
-// any place.
-inline std::string without_ci_commands(std::string line) {
-  // GitHub Actions also skips Unicode's blanks, so all bytes beyond ASCII count as blanks.
-  const auto first = std::ranges::find_if(line, [](unsigned char c) { return c > ' ' && c < 0x80; });
-  if (std::string_view(first, line.end()).starts_with("::")) line.replace(first, first + 1, "\\x3a");
-  for (size_t at = line.find("##"); at != line.npos; at = line.find("##", at + 1)) {
-    const size_t end = line.find_first_not_of("abcdefghijklmnopqrstuvwxyz", at + 2);
-    if (end != line.npos && line[end] == '[') line.replace(at + 1, 1, "\\x23");
-  }
-  return line;
-}
-
-// For users' text in a sentence of complain().
-inline std::string plain_line(std::string_view text) { return without_ci_commands(printable(text)); }
-
-// Applies plain_line() to each line. Line breaks, tabs and the sequences of `colors` stay.
+// Applies safe_line() to each line. Line breaks, tabs and the sequences of `colors` stay.
 inline std::string plain_lines(std::string_view text, const Colors& colors = {}) {
   std::string lines;
   std::string line;

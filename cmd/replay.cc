@@ -211,14 +211,14 @@ int exit_of(const Case& c, const sim::RunResult& result) {
   if (!c.property.empty() && exit == kOk)
     return complain(kNotReproduced,
                     fmt::format("the case no longer fails; at commit {}, it violated the property '{}'",
-                                c.build.empty() ? "(unknown)" : plain_line(c.build.substr(0, c.build.find(' '))),
-                                plain_line(c.property)));
+                                c.build.empty() ? "(unknown)" : safe_line(c.build.substr(0, c.build.find(' '))),
+                                safe_line(c.property)));
   if (c.trace_hash == 0 || (c.trace_hash == result.trace_hash && c.property == result.property)) return exit;
   return complain(
       exit, fmt::format("{} not exactly as recorded: build '{}' recorded '{}' with trace hash {:016x}, and "
                         "this is build '{}'",
-                        exit == kViolated ? "the case still fails, but" : "the case runs, but", plain_line(c.build),
-                        c.property.empty() ? "pass" : plain_line(c.property), c.trace_hash, build_id()));
+                        exit == kViolated ? "the case still fails, but" : "the case runs, but", safe_line(c.build),
+                        c.property.empty() ? "pass" : safe_line(c.property), c.trace_hash, build_id()));
 }
 
 // True if the run has not reached the place of its last branch, so it is the run without that branch.
@@ -284,7 +284,7 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
   }
 
   const SeedOutcome outcome = run_in_child(c.recipe, hooks);
-  if (outcome.refused()) return show_progress(""), complain(kUsage, plain_line(outcome.result.summary));
+  if (outcome.refused()) return show_progress(""), complain(kUsage, safe_line(outcome.result.summary));
   show_progress("");
   const sim::RunResult& result = outcome.result;
   if (outcome.output_lost) return std::ferror(stdout) ? +kIo : complain(kIo, "cannot write the trace to stdout");

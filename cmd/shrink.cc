@@ -131,8 +131,8 @@ int run_shrink(const ShrinkFlags& flags, const Harness& harness) {
 
 int complain_of_inconclusive(const std::string& what, const sim::RunResult& result) {
   return complain(kInconclusive,
-                  plain_line(fmt::format("{}{} is inconclusive: {}", std::filesystem::exists(what) ? "" : "seed ", what,
-                                         result.summary)));
+                  safe_line(fmt::format("{}{} is inconclusive: {}", std::filesystem::exists(what) ? "" : "seed ", what,
+                                        result.summary)));
 }
 
 std::expected<Case, int> find_case_to_shrink(const ShrinkFlags& flags, const Harness& harness) {
@@ -157,7 +157,7 @@ std::expected<SmallCase, int> shrink_case(const Case& c, const ShrinkFlags& flag
   hooks.white_box = !c.black_box_only;
   const SeedOutcome original = run_in_child(c.recipe, hooks);
   const sim::RunResult& failed = original.result;
-  if (original.refused()) return std::unexpected(complain(kUsage, plain_line(failed.summary)));
+  if (original.refused()) return std::unexpected(complain(kUsage, safe_line(failed.summary)));
   if (failed.verdict == sim::RunVerdict::kInconclusive)
     return std::unexpected(complain_of_inconclusive(flags.what, failed));
   if (failed.verdict != sim::RunVerdict::kFailed && !original.crashed)

@@ -401,7 +401,7 @@ class SeedReport {
 
 bool SeedReport::take(SeedOutcome outcome) {
   if (outcome.refused())
-    return refusal_ = fmt::format("seed {}: {}", outcome.seed, plain_line(outcome.result.summary)), false;
+    return refusal_ = fmt::format("seed {}: {}", outcome.seed, safe_line(outcome.result.summary)), false;
   compare_second_run(outcome);
   if (outcome.second) {
     // Without a second trace hash the seed is not verified.

@@ -181,7 +181,7 @@ int TimeTravel::run(const Moment& first, sim::RunHooks hooks, bool gdb) {
   if (!leave_snapshot()) return session_->exit;
 
   const auto result = recipe_.system->run(recipe_, hooks);
-  if (!result) quit(complain(kUsage, plain_line(result.error().message)));
+  if (!result) quit(complain(kUsage, safe_line(result.error().message)));
   if (session_->goal.value != kEnd.value) say("the run ends before this moment\n");
   print_result_(*result);
   if (session_->ending == Session::Ending::kQuits) quit(kOk);  // under gdb

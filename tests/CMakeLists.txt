@@ -26,6 +26,7 @@ function(mneme_unit_test folder)
 endfunction()
 
 mneme_unit_test(base LIBRARIES mneme_base)
+mneme_unit_test(input LIBRARIES mneme_input)
 mneme_unit_test(tidy LIBRARIES mneme_base)
 mneme_unit_test(fiber LIBRARIES mneme_fiber)
 mneme_unit_test(raft LIBRARIES mneme_raft)
@@ -75,6 +76,7 @@ add_test(NAME sim_scenario_files
 add_test(NAME sim_seed_parts COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/seed_parts.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_command_line
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/command_line.py $<TARGET_FILE:mneme>)
+add_test(NAME sim_saved_input COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/saved_input.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_bad_cases COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/bad_cases.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_replay COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/replay.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_time_travel COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/time_travel.py $<TARGET_FILE:mneme>)

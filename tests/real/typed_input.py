@@ -155,9 +155,10 @@ def text_of_a_node(binary):
         return (done.stdout + done.stderr).decode()
 
     client("MSET", HOSTILE, HOSTILE, "::error::z", "two\r\nlines\tand ä")
-    for words in (["KEYS", "*"], ["GET", HOSTILE], [HOSTILE], [f'((Get (String "{HOSTILE}")))']):
+    for words in (["KEYS", "*"], ["MGET", HOSTILE], [HOSTILE], [f'((Get (String "{HOSTILE}")))']):
         require_safe(f"client {words}", client(*words))
-    require(client("--raw", "GET", HOSTILE) == HOSTILE + "\n", "--raw prints the exact bytes")
+    require(client("--raw", "MGET", HOSTILE) == HOSTILE + "\n", "--raw prints the exact bytes")
+    require(client("GET", HOSTILE) == HOSTILE + "\n", "a script gets a single value exactly")
     require(client("GET", "::error::z") == "two\r\nlines\tand ä\n", "a document is printed as it is")
     client("SET", "list", "[1,2]")
     require(client("GET", "list") == "[1,2]\n", "an argument in brackets stays one argument")
