@@ -59,6 +59,7 @@ enum CommandFlag : uint32_t {
   kOptionReturnsValue = 1 << 26,  // the same, but only with an option
   kLongReply = 1 << 27,           // its reply may have any length
   kImmediate = 1 << 28,           // executed at once even between MULTI and EXEC
+  kPerMaster = 1 << 29,           // cluster clients combine the replies of all masters; see Config::led_keyspace
 };
 
 // Usual combinations of flags.

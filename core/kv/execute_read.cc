@@ -1,6 +1,7 @@
 #include "core/base/hash.h"
 #include "core/kv/errors.h"
 #include "core/kv/execute.h"
+#include "core/kv/scan_options.h"
 #include "core/kv/table.h"
 
 namespace mneme::kv {
@@ -111,73 +112,90 @@ void list_keys(Args args, Reading& reading, std::string& out) {
   reply.write(out);
 }
 
-struct ScanOptions {
-  std::string_view pattern = "*";
-  bool strings = true;  // TYPE is absent or "string", the only type of values
-  int64_t count = 10;
+// Collects the keys of one page of a scan. `args`: name, start, begin end [COUNT n] [MATCH pattern] [TYPE type].
+class ScanPage {
+ public:
+  explicit ScanPage(Reading& reading) : reading_(reading) {}
+
+  // Returns an error text if the arguments after the start are wrong.
+  std::optional<std::string_view> parse(Args args) {
+    const auto begin = parse_integer(args[2]);
+    const auto end = parse_integer(args[3]);
+    if (!begin || !end || *begin < 0 || *end > kSlots) return "ERR Invalid slot";
+    begin_ = *begin;
+    end_ = *end;
+    return parse_scan_options(args.subspan(4), options_);
+  }
+
+  // Counts the key if its slot is in [begin, end), and adds it to the page if it also matches the options.
+  void look_at(std::string_view key, const Value& value) {
+    ++seen_;
+    const uint16_t slot = slot_of(key);
+    if (slot < begin_ || slot >= end_) return;
+    --options_.count;
+    if (value.expire_at_ms != 0 && value.expire_at_ms <= reading_.now_ms) reading_.expiry_due = true;
+    if (options_.strings && glob_matches(options_.pattern, key)) keys_.add(key);
+  }
+
+  bool full() const { return options_.count <= 0 || seen_ >= kMaxKeys || keys_.bytes() > kEnoughBytes; }
+
+  // Appends an array of two: the start of the next page (null: there is none), and the array of matching keys.
+  void write(const std::optional<std::string>& next, std::string& out) const {
+    if (keys_.too_long()) return put_error(out, kReplyTooLong);
+    put_array(out, 2);
+    next ? put_bulk(out, *next) : put_null(out);
+    keys_.write(out);
+  }
+
+ private:
+  // Bounds on the work and the reply of one call, independent of COUNT.
+  static constexpr size_t kMaxKeys = 16 * limits::kKiB;
+  static constexpr size_t kEnoughBytes = limits::kMiB;
+
+  Reading& reading_;
+  int64_t begin_ = 0;
+  int64_t end_ = 0;
+  ScanOptions options_;  // `count`: keys that the page may still count
+  size_t seen_ = 0;      // keys of all slots
+  ArrayReply keys_;
 };
 
-// Parses [COUNT n] [MATCH pattern] [TYPE type]. Returns an error text if that fails.
-std::optional<std::string_view> parse_scan_options(Args words, ScanOptions& options) {
-  for (size_t i = 0; i < words.size(); i += 2) {
-    if (i + 1 == words.size()) return kSyntaxError;
-    if (equals_ignoring_case(words[i], "count")) {
-      auto number = parse_integer(words[i + 1]);
-      if (!number) return kNotAnInteger;
-      if (*number < 1) return kSyntaxError;
-      options.count = *number;
-    } else if (equals_ignoring_case(words[i], "match")) {
-      options.pattern = words[i + 1];
-    } else if (equals_ignoring_case(words[i], "type")) {
-      options.strings = equals_ignoring_case(words[i + 1], "string");
-    } else {
-      return kSyntaxError;
-    }
-  }
-  return {};
+// mneme.page position begin end [COUNT n] [MATCH pattern] [TYPE type]
+//
+// One page of a scan of the slots [begin, end), from a scan position (store.h) on. The shard keeps no cursor, so any
+// replica can serve the next page (core/service/scan.h).
+void page_by_position(Args args, Reading& reading, std::string& out) {
+  const auto from = parse_integer(args[1]);
+  if (!from || *from < 0 || *from >= kScanPositions) return put_error(out, kNotAnInteger);
+  ScanPage page(reading);
+  if (auto wrong = page.parse(args)) return put_error(out, *wrong);
+  const uint32_t next =
+      reading.store.visit_positions(static_cast<uint32_t>(*from), [&](std::string_view key, const Value& value) {
+        page.look_at(key, value);
+        return !page.full();
+      });
+  page.write(next < kScanPositions ? std::optional(std::to_string(next)) : std::nullopt, out);
 }
 
-// Bounds on the work and the reply of one call, independent of COUNT.
-constexpr size_t kMaxScannedKeys = 16 * 1024;
-constexpr size_t kEnoughScanBytes = limits::kMiB;
-
-// mneme.scan from begin end [COUNT n] [MATCH pattern] [TYPE type]
+// mneme.scan key begin end [COUNT n] [MATCH pattern] [TYPE type]
 //
-// Visits up to COUNT keys of the slots [begin, end), in byte order from the key `from` on. The reply is an array of
-// two: the key at which the next call continues (null: no more keys), and the array of matching keys. The shard keeps
-// no cursor, so a SCAN continues after the shard was split or moved (core/service/scan.h).
-void scan_slots(Args args, Reading& reading, std::string& out) {
-  auto begin = parse_integer(args[2]);
-  auto end = parse_integer(args[3]);
-  if (!begin || !end || *begin < 0 || *end > kSlots) return put_error(out, "ERR Invalid slot");
-  ScanOptions options;
-  if (auto wrong = parse_scan_options(args.subspan(4), options)) return put_error(out, *wrong);
-  ArrayReply reply;
-  std::optional<std::string> goes_on_from;
-  size_t seen = 0;
+// The same in byte order, from a key on. Only nodes of earlier releases send it, during a rolling upgrade.
+void page_by_key(Args args, Reading& reading, std::string& out) {
+  ScanPage page(reading);
+  if (auto wrong = page.parse(args)) return put_error(out, *wrong);
+  std::optional<std::string> next;
   reading.store.visit(args[1], [&](std::string_view key, const Value& value) {
-    if (options.count == 0 || seen == kMaxScannedKeys || reply.bytes() > kEnoughScanBytes) {
-      goes_on_from = key;
+    if (page.full()) {
+      next = key;
       return false;
     }
-    ++seen;
-    const uint16_t slot = slot_of(key);
-    if (slot < *begin || slot >= *end) return true;
-    --options.count;
-    if (value.expire_at_ms != 0 && value.expire_at_ms <= reading.now_ms) reading.expiry_due = true;
-    if (options.strings && glob_matches(options.pattern, key)) reply.add(key);
+    page.look_at(key, value);
     return true;
   });
-  put_array(out, 2);
-  if (goes_on_from) {
-    put_bulk(out, *goes_on_from);
-  } else {
-    put_null(out);
-  }
-  reply.write(out);
+  page.write(next, out);
 }
 
-// Nodes translate SCAN to mneme.scan, so it arrives here only in a transaction.
+// Nodes translate SCAN to mneme.page, so it arrives here only in a transaction.
 void refuse_scan(Args /*args*/, Reading& /*reading*/, std::string& out) { put_error(out, kNotInTransaction); }
 
 // RANGE start end [LIMIT n] [PREFIX]
@@ -295,21 +313,22 @@ std::span<const CommandSpec> read_commands() {
   static constexpr CommandSpec kRows[] = {
     {"cluster|countkeysinslot", 3, kRead | kStale | kNamesSlot, 0, 0, 0, "cluster", "3.0.0", "Counts the keys in a slot", count_keys_in_slot},
     {"cluster|getkeysinslot", 4, kRead | kStale | kNamesSlot, 0, 0, 0, "cluster", "3.0.0", "Lists keys in a slot", list_keys_in_slot},
-    {"dbsize", 1, kReadFast | kAllKeys, 0, 0, 0, "server", "1.0.0", "Counts the keys", count_keys, Gather::kSum},
+    {"dbsize", 1, kReadFast | kAllKeys | kPerMaster, 0, 0, 0, "server", "1.0.0", "Counts the keys", count_keys, Gather::kSum},
     {"exists", -2, kReadFast, 1, -1, 1, "generic", "1.0.0", "Counts how many of the keys exist", count_existing, Gather::kSum},
     {"expiretime", 2, kReadFast, 1, 1, 1, "generic", "7.0.0", "Returns the expiry as a Unix time in seconds", time_to_live<TimeForm::kAtSeconds>},
     {"get", 2, kReadFast | kReturnsValues, 1, 1, 1, "string", "1.0.0", "Returns a value", get},
     {"getrange", 4, kRead | kReturnsValues, 1, 1, 1, "string", "2.4.0", "Returns part of a value", get_range},
-    {"keys", 2, kRead | kDangerous | kLongReply | kAllKeys, 0, 0, 0, "generic", "1.0.0", "Lists all keys that match a pattern", list_keys, Gather::kConcatenated},
+    {"keys", 2, kRead | kDangerous | kLongReply | kAllKeys | kPerMaster, 0, 0, 0, "generic", "1.0.0", "Lists all keys that match a pattern", list_keys, Gather::kConcatenated},
     {"memory|usage", -3, kRead, 2, 2, 1, "server", "4.0.0", "Returns the bytes a key takes", memory_usage},
     {"mget", -2, kReadFast | kReturnsValues, 1, -1, 1, "string", "1.0.0", "Returns several values", get_many, Gather::kInOrder},
     {"mneme.gettyped", 2, kReadFast | kReturnsValues, 1, 1, 1, "mneme", "0.1.0", "Returns a value with its kind", get_typed},
-    {"mneme.scan", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.1.0", "Iterates over the keys of some slots", scan_slots},
+    {"mneme.page", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Iterates over the keys of some slots by scan position", page_by_position},
+    {"mneme.scan", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.1.0", "Iterates over the keys of some slots in byte order", page_by_key},
     {"pexpiretime", 2, kReadFast, 1, 1, 1, "generic", "7.0.0", "Returns the expiry as a Unix time in milliseconds", time_to_live<TimeForm::kAtMs>},
     {"pttl", 2, kReadFast, 1, 1, 1, "generic", "2.6.0", "Returns the time to live in milliseconds", time_to_live<TimeForm::kLeftMs>},
     {"randomkey", 1, kRead | kAllKeys, 0, 0, 0, "generic", "1.0.0", "Returns some key", random_key, Gather::kAny},
     {"range", -3, kRead | kLongReply | kAllKeys, 0, 0, 0, "mneme", "0.1.0", "Lists keys and values in byte order", range, Gather::kByKey},
-    {"scan", -2, kRead | kNoMulti | kLongReply, 0, 0, 0, "generic", "2.8.0", "Iterates over the keys", refuse_scan, Gather::kCursor},
+    {"scan", -2, kRead | kNoMulti | kLongReply | kPerMaster, 0, 0, 0, "generic", "2.8.0", "Iterates over the keys", refuse_scan, Gather::kCursor},
     {"strlen", 2, kReadFast, 1, 1, 1, "string", "2.2.0", "Returns a value's length", length_of},
     {"substr", 4, kRead | kReturnsValues, 1, 1, 1, "string", "1.0.0", "Returns part of a value", get_range},
     {"touch", -2, kReadFast, 1, -1, 1, "generic", "3.2.1", "Counts how many of the keys exist", count_existing, Gather::kSum},

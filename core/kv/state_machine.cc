@@ -35,7 +35,7 @@ const CommandSpec* find_spec(Args args) {
   return store_commands().check(args, ignored, Sender::kNode);
 }
 
-// Whether a group executes the command before it is a shard. Reads need a shard, even the internal mneme.scan.
+// Whether a group executes the command before it is a shard. Reads need a shard, even the internal mneme.page.
 bool needs_no_shard(const CommandSpec& spec) { return spec.is(kMeta) || (spec.is(kInternal) && spec.is(kWrite)); }
 
 bool ends_unit(const CommandMeta& meta) { return !(meta.flags & kInTransaction) || (meta.flags & kLastOfTransaction); }

@@ -8,6 +8,10 @@
 // Wall clock. Commands that name a time of day, such as EXPIREAT, convert it to log time with wall_minus_log_ms(), the
 // wall clock minus log time. Each log entry carries the leader's wall clock. wall_minus_log_ms() changes only if it is
 // wrong by more than kMaxWallDeviationMs, so EXPIRETIME normally returns exactly the time that EXPIREAT has set.
+//
+// Scan position. SCAN visits keys in the order of their scan positions. A position is a hash of the whole key, so hash
+// tags and common prefixes do not crowd keys together, and it is the same in every store. Clients hold positions in
+// their cursors, so all releases must compute the same positions.
 #pragma once
 
 #include <cstdint>
@@ -25,6 +29,9 @@ enum class Kind : uint8_t {
 };
 
 inline constexpr int64_t kMaxWallDeviationMs = 250;
+
+inline constexpr unsigned kScanPositionBits = 26;
+inline constexpr uint32_t kScanPositions = uint32_t{1} << kScanPositionBits;
 
 struct Value {
   Kind kind = Kind::kString;
@@ -52,6 +59,10 @@ class Store {
   // Visits the keys from `from` on, in byte order, until the visitor returns false.
   using Visitor = std::function<bool(std::string_view key, const Value& value)>;
   virtual void visit(std::string_view from, const Visitor& visitor) const = 0;
+  // Visits the keys by scan position, from the position `from` on. Once the visitor has returned false, it gets only
+  // the remaining keys of the same position. May also stop early, to bound the work. Returns the first position that
+  // was not visited, which is greater than `from`; kScanPositions: no keys are left.
+  virtual uint32_t visit_positions(uint32_t from, const Visitor& visitor) const = 0;
 
   // A key chosen by the number `pick`; nothing if the store is empty.
   virtual std::optional<std::string> key_at_random(uint64_t pick) const = 0;

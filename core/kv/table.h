@@ -1,11 +1,12 @@
 // The in-memory table of keys and values of a shard.
 //
-// A hash table of records serves point operations. Two ordered indexes change only when keys are added, removed or get
-// another expiry: by key, for RANGE, SCAN and checkpoints, and by (expiry, key), for the removal of expired records.
+// A hash table of records serves point operations and SCAN. Two ordered indexes change only when keys are added,
+// removed or get another expiry: by key, for RANGE and checkpoints, and by (expiry, key), for the removal of expired
+// records.
 //
 // Determinism. Replicas that make the same calls have the same records, and therefore the same digest() and
-// bytes_used(). This includes expired records that are not removed yet. No result depends on the order of the hash
-// table, which may differ between replicas.
+// bytes_used(). This includes expired records that are not removed yet. The layout of the hash table may differ between
+// replicas. No result depends on it, except for where visit_positions() stops early.
 //
 // Expiry. advance() moves log time forward and removes a bounded number of expired records, those that expired first
 // before others, ties by key. An expired record that is not removed yet is invisible to the functions of Store. It is
@@ -61,6 +62,7 @@ class Table final : public Store {
   bool erase(std::string_view key) override;
   void clear() override;
   void visit(std::string_view from, const Visitor& visitor) const override;
+  uint32_t visit_positions(uint32_t from, const Visitor& visitor) const override;
   std::optional<std::string> key_at_random(uint64_t pick) const override;
   size_t size() const override;
   size_t size_of_slot(uint16_t slot) const override;

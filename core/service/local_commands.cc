@@ -309,7 +309,8 @@ template <class Fn>
 void with_topology(const Server& server, std::string& out, Fn fn) {
   if (!server.clustered()) return put_error(out, "ERR This instance has cluster support disabled");
   if (server.shards() == nullptr) return put_error(out, kStarting);
-  fn(server.topology(true));
+  // redis-py does not ask a node for its keys if the slot map lists that node as a replica of some slot.
+  fn(server.topology(/*replicas=*/!server.config.led_keyspace));
 }
 
 // A client that has asked for the slots gets MOVED instead of having its commands forwarded.

@@ -284,7 +284,12 @@ std::optional<std::string_view> RespSession::refuse_queued(const kv::CommandSpec
   size_t data_shards = 1;
   if (sequence_ == 0)
     data_shards = std::max<size_t>(server_.map.map().shards().size(), 2) - 1;  // all but the meta group
-  return refuse_in_transaction(spec, args, data_shards, slot);
+  if (auto why = refuse_in_transaction(spec, args, data_shards, slot)) return why;
+  // The only data shard executes the transaction, and would count keys that another node answers for.
+  const ShardFilter covers = server_.router.shards_covered_by(spec);
+  const shard::Shard* shard = covers ? server_.map.map().shard(server_.map.map().owner_of(0)) : nullptr;
+  if (shard == nullptr || covers(*shard)) return std::nullopt;
+  return "ERR Command not allowed inside a transaction: with --keyspace led, only the shard's leader accepts it there";
 }
 
 void RespSession::queue(const kv::CommandSpec& spec, Args args) {

@@ -7,6 +7,7 @@
 #include "core/base/hash.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
+#include "core/service/topology.h"
 
 namespace mneme::node {
 
@@ -20,6 +21,11 @@ namespace {
 // old for as long as the meta group has no leader.
 constexpr Duration kFirstPause = 5ms;
 constexpr Duration kLongestPause = 160ms;
+
+// The reason with which nodes of earlier releases refuse a forwarded command that they lack.
+constexpr std::string_view kUnknownToLeader = "this node does not know one of the commands";
+constexpr std::string_view kScanNeedsUpgrade =
+    "ERR SCAN needs a shard whose leader runs an earlier release; repeat the call when all nodes are upgraded";
 
 class Backoff {
  public:
@@ -57,7 +63,6 @@ Router::Router(Env& env, const Config& config, const Identity& identity, const r
       map_(map),
       liveness_(liveness),
       forwarding_(forwarding),
-      cursors_(env.random.draw(Site::kScanCursors, identity.node.value, 0)),
       // Begins at a random number, because the logs may still have batches that this node's previous process sent. If
       // their numbers were used again, the outcome of an old batch could be taken for that of a new one.
       last_request_(env.random.draw(Site::kRequestNumbers, identity.node.value, 0)) {}
@@ -70,6 +75,16 @@ kv::Origin Router::next_origin() {
 Epoch Router::epoch_of(GroupId group) const {
   const shard::Shard* shard = map_.map().shard(group);
   return shard ? shard->epoch() : Epoch();
+}
+
+// Goes by the shard map and not by the roles of the replicas here. The map names one master for each shard also during
+// an election, so the sum over all nodes lacks no shard.
+ShardFilter Router::shards_covered_by(const kv::CommandSpec& spec) const {
+  if (!config_.led_keyspace || !spec.is(kv::kPerMaster) || map_.map().nodes().size() == 1) return {};
+  return [this](const shard::Shard& shard) {
+    const Topology topology{map_.map(), identity_.node, [this](NodeId node) { return liveness_.seems_alive(node); }};
+    return master_of(topology, shard) == identity_.node;
+  };
 }
 
 Router::Work Router::route(std::span<Request* const> requests) const {
@@ -101,8 +116,9 @@ Router::Work Router::route(std::span<Request* const> requests) const {
       case Spread::kScan: work.scans.push_back(&request); break;
       case Spread::kSlots:
       case Spread::kShards:
-        Scatter& scatter = route.spread == Spread::kSlots ? work.scatters.emplace_back(request)
-                                                          : work.scatters.emplace_back(request, map_.map());
+        Scatter& scatter = route.spread == Spread::kSlots
+                               ? work.scatters.emplace_back(request)
+                               : work.scatters.emplace_back(request, map_.map(), shards_covered_by(*request.spec));
         for (Scatter::Part& part : scatter.parts()) work.sent.push_back(&part);
         break;
     }
@@ -180,30 +196,29 @@ void Router::follow_splits(Work& work) {
 }
 
 void Router::scan(Request& request, Instant deadline) {
-  auto scan = Scan::open(request.args(), cursors_);
-  if (!scan) {
+  auto refuse = [&](std::string_view error) {
     request.settle(Outcome::kDone, {});
-    return protocol::put_error(request.text, scan.error().message);
-  }
+    protocol::put_error(request.text, error);
+  };
+  auto scan = Scan::open(request.args());
+  if (!scan) return refuse(scan.error().message);
+  const ShardFilter covers = shards_covered_by(*request.spec);
   Backoff backoff;
-  while (!scan->enough()) {
-    // One attempt for each next(): after a change of the map, next() may name another shard or other slots.
-    const Scan::Ask ask = scan->next(map_.map());
-    Request part(*ask.spec, ask.args);
-    part.slot = ask.slot;
+  // One attempt for each next(): after a change of the map, next() may name another shard or other slots.
+  while (const std::optional<Scan::Ask> ask = scan->next(map_.map(), covers)) {
+    Request part(*ask->spec, ask->args);
+    part.slot = ask->slot;
     std::list<replica::Call> calls = calls_for({&part});
     attempt_all(calls, Reads::kLeader, deadline);
     if (part.outcome != Outcome::kDone) {
+      if (part.text == kUnknownToLeader) return refuse(kScanNeedsUpgrade);
       if (!backoff.sleep(env_, deadline)) return request.settle(Outcome::kNotDone, part.text);
       continue;
     }
-    if (auto taken = scan->take(part.text); !taken) {
-      request.settle(Outcome::kDone, {});
-      return protocol::put_error(request.text, fmt::format("ERR {}", taken.error().message));
-    }
+    if (auto taken = scan->take(part.text); !taken) return refuse(fmt::format("ERR {}", taken.error().message));
   }
   request.settle(Outcome::kDone, {});
-  scan->answer(cursors_, request.text);
+  scan->answer(request.text);
 }
 
 void Router::execute(std::span<Request* const> requests, Reads reads) {

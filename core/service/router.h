@@ -43,6 +43,8 @@ class Router {
   // Executes the requests, of which there is at least one, as one batch in one group. Tries again until `deadline`
   // while the outcome is kNotDone. Returns the outcome that they have in common. Suspends.
   replica::Outcome execute_in(GroupId group, std::vector<replica::Request*> requests, Instant deadline);
+  // The shards that a command over shards covers on this node.
+  ShardFilter shards_covered_by(const kv::CommandSpec& spec) const;
 
  private:
   // What execute() sends: requests that a group executes as they are, and the parts of the others.
@@ -75,7 +77,6 @@ class Router {
   MapCache& map_;
   const Liveness& liveness_;
   Forwarding& forwarding_;
-  kv::ScanCursors cursors_;
   uint64_t last_request_;                       // number of the last batch that was sent
   std::map<GroupId, NodeId> reported_leaders_;  // named in replies of other nodes; used if no replica here knows better
   uint64_t failed_attempts_ = 0;                // selects the next guess of leader_of()

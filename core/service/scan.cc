@@ -2,95 +2,54 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
-
-#include "core/base/bytes.h"
 #include "core/base/check.h"
+#include "core/base/hash.h"
+#include "core/kv/scan_options.h"
+#include "core/kv/store.h"
 #include "core/protocol/reply.h"
 #include "core/service/elements.h"
 
 namespace mneme::node {
 
-using shard::SlotRange;
-
 namespace {
 
-// The slots of the segment, from the first on, that one shard owns without a gap.
-SlotRange run_of(const ScanSegment& segment, const shard::Map& map) {
-  const shard::Shard* owner = map.shard(map.owner_of(segment.slots.begin));
-  CHECK(owner != nullptr);
-  for (SlotRange range : owner->slots.ranges())
-    if (range.begin <= segment.slots.begin && segment.slots.begin < range.end)
-      return {segment.slots.begin, std::min(segment.slots.end, range.end)};
+// The end of the slots that the shard owns without a gap from `slot` on.
+uint16_t end_of_range(const shard::Shard& owner, uint16_t slot) {
+  for (shard::SlotRange range : owner.slots.ranges())
+    if (range.begin <= slot && slot < range.end) return range.end;
   CHECK(!"a slot's owner has it");
-  return {};
+  return kSlots;
 }
 
 }  // namespace
 
-std::string encode(const ScanPosition& position) {
-  std::string bytes;
-  Writer w(bytes);
-  for (const ScanSegment& segment : position) {
-    w.u16(segment.slots.begin);
-    w.u16(segment.slots.end);
-    w.blob(segment.from);
-  }
-  return bytes;
-}
-
-ScanPosition decode_scan_position(std::string_view bytes) {
-  ScanPosition position;
-  Reader in(bytes);
-  while (!in.at_end()) {
-    ScanSegment& segment = position.emplace_back();
-    segment.slots.begin = in.u16();
-    segment.slots.end = in.u16();
-    segment.from = in.blob();
-    CHECK(in.ok());
-  }
-  return position;
-}
-
-void advance(ScanPosition& position, SlotRange range, const std::string_view* next) {
-  CHECK(!position.empty());
-  ScanSegment& first = position.front();
-  CHECK(range.begin == first.slots.begin);
-  CHECK(range.begin < range.end);
-  CHECK(range.end <= first.slots.end);
-  ScanSegment begun{range, next != nullptr ? std::string(*next) : std::string()};
-  first.slots.begin = range.end;
-  if (first.slots.size() == 0) position.erase(position.begin());
-  if (next != nullptr) position.insert(position.begin(), std::move(begun));
-  while (position.size() > kMaxScanSegments) {
-    ScanSegment last = std::move(position.back());
-    position.pop_back();
-    position.back().slots.end = last.slots.end;
-    position.back().from = std::min(position.back().from, last.from);
-  }
-}
-
-Result<Scan> Scan::open(kv::Args args, kv::ScanCursors& cursors) {
-  auto cursor = kv::parse_cursor(args[1]);
-  if (!cursor) return fail(ErrorCode::kInvalid, "ERR invalid cursor");
+Result<Scan> Scan::open(kv::Args args) {
   Scan scan;
-  scan.cursor_ = *cursor;
+  scan.cursor_ = TRY(parse_scan_cursor(args[1]));
   scan.options_ = args.subspan(2);
-  scan.position_ = decode_scan_position(cursors.position(*cursor));
-  if (scan.position_.empty()) scan.position_.push_back({{0, kSlots}, {}});
+  kv::ScanOptions options;
+  if (auto wrong = kv::parse_scan_options(scan.options_, options))
+    return fail(ErrorCode::kInvalid, std::string(*wrong));
   return scan;
 }
 
-Scan::Ask Scan::next(const shard::Map& map) {
-  CHECK(!enough_);
-  asked_ = run_of(position_.front(), map);
-  begin_ = std::to_string(asked_.begin);
-  end_ = std::to_string(asked_.end);
-  const kv::CommandSpec* spec = kv::store_commands().find("mneme.scan");
+std::optional<Scan::Ask> Scan::next(const shard::Map& map, const ShardFilter& covers) {
+  if (enough_) return std::nullopt;
+  for (;; cursor_.slot = asked_end_) {
+    if (cursor_.slot == kSlots) return std::nullopt;
+    const shard::Shard* owner = map.shard(map.owner_of(cursor_.slot));
+    CHECK(owner != nullptr);
+    asked_end_ = end_of_range(*owner, cursor_.slot);
+    if (cursor_.position != 0 || !covers || covers(*owner)) break;
+  }
+  position_ = std::to_string(cursor_.position);
+  begin_ = std::to_string(cursor_.slot);
+  end_ = std::to_string(asked_end_);
+  const kv::CommandSpec* spec = kv::store_commands().find("mneme.page");
   CHECK(spec != nullptr);
-  words_ = {spec->name, position_.front().from, begin_, end_};
+  words_ = {spec->name, position_, begin_, end_};
   words_.insert(words_.end(), options_.begin(), options_.end());
-  return {spec, asked_.begin, words_};
+  return Ask{spec, cursor_.slot, words_};
 }
 
 Result<void> Scan::take(std::string_view reply) {
@@ -101,7 +60,7 @@ Result<void> Scan::take(std::string_view reply) {
   }
   const size_t keys_before = keys_.size();
   const size_t count_before = count_;
-  auto taken = [&]() -> Result<std::optional<std::string_view>> {
+  auto taken = [&]() -> Result<ScanCursor> {
     if (TRY(take_number(reply, '*')) != 2) return fail(ErrorCode::kCorrupt, "it is not a pair");
     const Element next = TRY(take_element(reply));
     Elements keys = TRY(Elements::open(reply));
@@ -109,32 +68,31 @@ Result<void> Scan::take(std::string_view reply) {
       keys_ += TRY(keys.next()).whole;
       ++count_;
     }
-    return next.text;
+    if (!next.text) return ScanCursor{.slot = asked_end_};
+    const auto position = kv::parse_integer(*next.text);
+    if (!position || *position <= cursor_.position || *position >= kv::kScanPositions)
+      return fail(ErrorCode::kCorrupt, "it has no later position");
+    return ScanCursor{.slot = cursor_.slot, .position = static_cast<uint32_t>(*position)};
   }();
   if (!taken) {
     keys_.resize(keys_before);
     count_ = count_before;
     return fail(ErrorCode::kCorrupt, fmt::format("a shard's reply to a scan is malformed: {}", taken.error().message));
   }
-  advance(position_, asked_, *taken ? &**taken : nullptr);
+  cursor_ = *taken;
+  ++asks_;
   // A shard that has more keys has looked at as many as the client wants.
-  enough_ = *taken || position_.empty() || ++asks_ == kMaxScanAsks;
+  enough_ = cursor_.position != 0 || asks_ == kMaxScanAsks;
   return {};
 }
 
-void Scan::answer(kv::ScanCursors& cursors, std::string& out) const {
-  CHECK(enough_);
+void Scan::answer(std::string& out) const {
   if (!error_.empty()) {
     out += error_;
     return;
   }
-  uint64_t next = 0;
-  if (position_.empty())
-    cursors.finish(cursor_);
-  else
-    next = cursors.advance(cursor_, encode(position_));
   protocol::put_array(out, 2);
-  protocol::put_bulk(out, std::to_string(next));
+  protocol::put_bulk(out, std::to_string(number_of(cursor_)));
   protocol::put_array(out, count_);
   out += keys_;
 }

@@ -135,11 +135,11 @@ Scatter::Scatter(Request& whole) : whole_(whole) {
   }
 }
 
-Scatter::Scatter(Request& whole, const shard::Map& map) : whole_(whole) {
+Scatter::Scatter(Request& whole, const shard::Map& map, const ShardFilter& covers) : whole_(whole) {
   CHECK(map.cluster());
   if (whole.spec->gather == Gather::kByKey) limit_ = limit_of_range(whole.args());
   for (const auto& [group, shard] : map.shards()) {
-    if (shard.slots.empty()) continue;
+    if (shard.slots.empty() || (covers && !covers(shard))) continue;
     Part& part = add_part();
     part.words = whole.words;
     part.group = group;

@@ -16,14 +16,15 @@
 //
 // A cluster with a single data shard executes commands over several slots, and transactions, as they are.
 //
-// Each node answers for all shards. A cluster client that asks each master and adds up the replies therefore counts
-// each key once per master. Mneme cannot recognise such clients: they ask for the slot map on one of their connections
-// and for DBSIZE on all of them. If each node answered only for the shards that it leads, redis-py would miss keys,
-// because it does not ask a node that CLUSTER SLOTS lists as a replica of any slot.
+// By default each node answers for all shards. A cluster client that asks each master and adds up the replies then
+// counts each key once per master. Mneme cannot recognise such clients: they ask for the slot map on one of their
+// connections and for DBSIZE on all of them. So the operator decides: with Config::led_keyspace, commands with the flag
+// kPerMaster cover only the shards whose master the node is (topology.h).
 #pragma once
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -68,6 +69,9 @@ struct Route {
 // read was not. Otherwise kUnknown. No part may be kPending.
 [[nodiscard]] replica::Outcome whole_of(std::span<const replica::Outcome> parts, bool writes);
 
+// Selects the shards that a command over shards covers. Empty: all shards.
+using ShardFilter = std::function<bool(const shard::Shard&)>;
+
 // The parts of one request, which must outlive them.
 class Scatter {
  public:
@@ -78,8 +82,8 @@ class Scatter {
 
   // For Spread::kSlots: one part per slot, in ascending order.
   explicit Scatter(replica::Request& whole);
-  // For Spread::kShards: one part per shard, in ascending order of groups. The cluster must be founded.
-  Scatter(replica::Request& whole, const shard::Map& map);
+  // For Spread::kShards: one part per covered shard, in ascending order of groups. The cluster must be founded.
+  Scatter(replica::Request& whole, const shard::Map& map, const ShardFilter& covers = {});
 
   // References stay valid when parts are added.
   std::deque<Part>& parts() { return parts_; }

@@ -161,6 +161,11 @@ std::string cluster_node_id(NodeId node, Incarnation incarnation) {
   return fmt::format("{:016x}{:024x}", incarnation.value, node.value);
 }
 
+NodeId master_of(const Topology& topology, const Shard& shard) {
+  const std::vector<const shard::Node*> nodes = nodes_of(topology, shard);
+  return nodes.empty() ? shard.last_report.leader : nodes.front()->id;
+}
+
 void put_cluster_slots(const Topology& topology, std::string& out) {
   const std::vector<Run> runs = runs_of(topology);
   put_array(out, runs.size());

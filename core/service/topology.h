@@ -36,6 +36,10 @@ struct Topology {
 // beginning.
 [[nodiscard]] std::string cluster_node_id(NodeId node, Incarnation incarnation);
 
+// The node that clients are shown as the master of the shard's slots. If none is shown: the shard's leader, which may
+// be 0.
+[[nodiscard]] NodeId master_of(const Topology& topology, const shard::Shard& shard);
+
 // Each appends one canonical reply.
 void put_cluster_slots(const Topology& topology, std::string& out);
 void put_cluster_shards(const Topology& topology, std::string& out);

@@ -21,13 +21,12 @@ void gather(Fn fn) {
 }
 
 void scan(std::string_view reply, const shard::Map& map) {
-  kv::ScanCursors cursors(1);
   const std::array<std::string_view, 2> args{"SCAN", "0"};
-  Scan scan = *Scan::open(args, cursors);
+  Scan scan = *Scan::open(args);
   (void)scan.next(map);
-  if (reply.starts_with('-') || !scan.take(reply) || !scan.enough()) return;
+  if (reply.starts_with('-') || !scan.take(reply)) return;
   gather([&](std::string& out) {
-    scan.answer(cursors, out);
+    scan.answer(out);
     return true;
   });
 }
@@ -73,6 +72,6 @@ std::vector<std::string> fuzz::corpus() {
           two("*1\r\n$1\r\na\r\n", "*2\r\n_\r\n$3\r\nabc\r\n"),
           two("*2\r\n$1\r\na\r\n$1\r\n1\r\n", "*4\r\n$1\r\nb\r\n$1\r\n2\r\n$1\r\nc\r\n_\r\n"),
           two("*0\r\n", "*0\r\n"),
-          two("", "*2\r\n$1\r\nk\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n"),
+          two("", "*2\r\n$1\r\n7\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n"),
           two("", "*2\r\n_\r\n*0\r\n")};
 }

@@ -1,6 +1,5 @@
 #include <set>
 
-#include "core/kv/scan_cursors.h"
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"
 
@@ -165,21 +164,6 @@ TEST_CASE("MGET and RANGE refuse replies over kMaxReplyBytes") {
   for (char c = 'b'; c < 'm'; ++c) d.run({"COPY", "a", std::string(1, c)});
   CHECK(d.read({"RANGE", "", ""}) == error("ERR reply exceeds maximum allowed size, ask for less at once"));
   CHECK(d.read({"RANGE", "", "", "LIMIT", "1"}).size() > limits::kMaxValueBytes);
-}
-
-TEST_CASE("scan cursors are bounded in number and bytes, and the least recently used one is removed first") {
-  ScanCursors cursors(7);
-  uint64_t kept = cursors.advance(0, "kept");
-  uint64_t forgotten = cursors.advance(0, "forgotten");
-  for (size_t i = 0; i < ScanCursors::kMaxCursors; ++i) {
-    CHECK(cursors.position(kept) == "kept");
-    CHECK(cursors.advance(0, "x") >> 63 == 0);
-  }
-  CHECK(cursors.size() == ScanCursors::kMaxCursors);
-  CHECK(cursors.position(forgotten).empty());
-  for (int i = 0; i < 1000; ++i) cursors.advance(0, std::string(limits::kMaxKeyBytes, 'x'));
-  CHECK(cursors.size() * limits::kMaxKeyBytes <= ScanCursors::kMaxPositionBytes);
-  CHECK(ScanCursors(1).advance(0, "k") != ScanCursors(2).advance(0, "k"));
 }
 
 namespace {

@@ -15,7 +15,6 @@
 
 using namespace mneme;
 using namespace mneme::node;
-using shard::SlotRange;
 
 namespace {
 
@@ -31,6 +30,7 @@ Answer parse(const std::string& reply) {
   REQUIRE(parsed);
   REQUIRE(parsed->elements.size() == 2);
   Answer answer{parsed->elements[0].text, {}};
+  REQUIRE(std::stoull(answer.cursor) < uint64_t{1} << 53);
   for (const protocol::Reply& key : parsed->elements[1].elements) answer.keys.push_back(key.text);
   return answer;
 }
@@ -62,61 +62,82 @@ struct Store {
     words.insert(words.begin(), "SCAN");
     const std::vector<std::string_view> args(words.begin(), words.end());
     std::string out;
-    auto scan = Scan::open(args, cursors);
+    auto scan = Scan::open(args);
     if (!scan) {
       protocol::put_error(out, scan.error().message);
       return out;
     }
     asks = 0;
-    while (!scan->enough()) {
+    while (const std::optional<Scan::Ask> ask = scan->next(map, covers)) {
       ++asks;
-      const Scan::Ask ask = scan->next(map);
       std::string error;
-      REQUIRE(kv::store_commands().check(ask.args, error, kv::Sender::kNode) == ask.spec);
-      kv::Reading reading{.store = tables[map.owner_of(ask.slot)]};
+      REQUIRE(kv::store_commands().check(ask->args, error, kv::Sender::kNode) == ask->spec);
+      kv::Reading reading{.store = tables[map.owner_of(ask->slot)]};
       std::string reply;
-      std::get<kv::ReadFunction>(ask.spec->execute)(ask.args, reading, reply);
+      std::get<kv::ReadFunction>(ask->spec->execute)(ask->args, reading, reply);
       REQUIRE(scan->take(reply));
     }
-    scan->answer(cursors, out);
+    scan->answer(out);
     REQUIRE(protocol::reply_length(out) == out.size());
     return out;
   }
 
   shard::Map map;
   std::map<GroupId, kv::Table> tables;
-  kv::ScanCursors cursors{7};
+  ShardFilter covers;
   size_t asks = 0;  // requests to shards during the last scan()
 };
 
 }  // namespace
 
-TEST_CASE("advance() keeps the rest of a range that was scanned in part, and all ranges after it") {
-  ScanPosition position{{{0, 100}, "k"}, {{100, 16384}, ""}};
-  const std::string_view next = "m";
-  advance(position, {0, 40}, &next);
-  CHECK(position == ScanPosition{{{0, 40}, "m"}, {{40, 100}, "k"}, {{100, 16384}, ""}});
-  advance(position, {0, 40}, nullptr);
-  CHECK(position == ScanPosition{{{40, 100}, "k"}, {{100, 16384}, ""}});
-  CHECK(decode_scan_position(encode(position)) == position);
-  advance(position, {40, 100}, nullptr);
-  advance(position, {100, 16384}, nullptr);
-  CHECK(position.empty());
-  CHECK(decode_scan_position(encode(position)).empty());
+TEST_CASE("a cursor keeps its slot and position, and fits into a double") {
+  for (const ScanCursor cursor : {ScanCursor{0, 1}, ScanCursor{1, 0}, ScanCursor{kSlots - 1, kv::kScanPositions - 1}}) {
+    CHECK(number_of(cursor) != 0);
+    CHECK(number_of(cursor) < uint64_t{1} << 53);
+    CHECK(parse_scan_cursor(std::to_string(number_of(cursor))).value() == cursor);
+  }
+  CHECK(number_of({.slot = kSlots}) == 0);
+  for (const char* zero : {"0", "", "+0", "-0", "00"}) CHECK(parse_scan_cursor(zero).value() == ScanCursor());
 }
 
-TEST_CASE("a position with too many segments merges some, so keys may be scanned again but none is skipped") {
-  ScanPosition position{{{0, 16384}, ""}};
-  for (uint16_t end = 8192; end >= 8192 >> kMaxScanSegments && end > 0; end /= 2) {
-    const std::string key = "k" + std::to_string(end);
-    const std::string_view next = key;
-    advance(position, {0, end}, &next);
-    REQUIRE(position.size() <= kMaxScanSegments);
-    for (size_t i = 1; i < position.size(); ++i) REQUIRE(position[i - 1].slots.end == position[i].slots.begin);
-    REQUIRE(position.front().slots.begin == 0);
-    REQUIRE(position.back().slots.end == 16384);
-    REQUIRE(position.back().from.empty());
+TEST_CASE("the random cursors of earlier releases do not pass as positions") {
+  for (uint64_t nth = 1; nth <= 100'000; ++nth) {
+    const auto cursor = parse_scan_cursor(std::to_string(mix(nth) >> 1));
+    REQUIRE((cursor ? *cursor == ScanCursor() : cursor.error().message.starts_with("ERR invalid cursor: ")));
   }
+}
+
+TEST_CASE("pages are bounded if all keys have one hash tag and a long common prefix") {
+  Store store(3);
+  const std::string prefix = "{tag}" + std::string(20'000, 'p');
+  for (int i = 0; i < 500; ++i) store.set(prefix + std::to_string(i));
+  for (const auto& [count, most] : {std::pair<const char*, size_t>{"7", 7}, {"100000", 53}}) {  // 53 keys: 1 MiB
+    std::multiset<std::string> seen;
+    std::string cursor = "0";
+    do {
+      const Answer answer = parse(store.scan({cursor, "COUNT", count}));
+      REQUIRE(answer.keys.size() <= most);
+      for (const std::string& key : answer.keys) seen.insert(key.substr(prefix.size()));
+      cursor = answer.cursor;
+    } while (cursor != "0");
+    CHECK(seen.size() == 500);
+    CHECK(std::set(seen.begin(), seen.end()).size() == 500);
+  }
+}
+
+TEST_CASE("a scan skips the shards that it does not cover, but finishes one that it has begun") {
+  Store store(20);
+  for (int i = 0; i < 400; ++i) store.set("k" + std::to_string(i));
+  const GroupId group = store.map.owner_of(12'000);
+  store.covers = [&](const shard::Shard& shard) { return shard.group() == group; };
+  const Answer first = parse(store.scan({"0", "COUNT", "2"}));
+  CHECK(store.asks == 1);
+  store.covers = [](const shard::Shard&) { return false; };
+  const Answer rest = parse(store.scan({first.cursor, "COUNT", "400"}));
+  CHECK(rest.cursor == "0");
+  CHECK(first.keys.size() + rest.keys.size() == store.tables[group].size());
+  CHECK(store.scan({"0"}) == "*2\r\n$1\r\n0\r\n*0\r\n");
+  CHECK(store.scan({"0", "COUNT"}) == "-ERR syntax error\r\n");
 }
 
 TEST_CASE("shards are scanned one after the other, and several in one call if they have few keys") {
@@ -129,11 +150,12 @@ TEST_CASE("shards are scanned one after the other, and several in one call if th
   for (const char* key : {"foo", "bar", "baz"}) store.set(key);
   const Answer all = parse(store.scan({"0"}));
   CHECK(all.cursor == "0");
-  CHECK(all.keys == Words{"bar", "baz", "foo"});
+  REQUIRE(std::ranges::is_permutation(all.keys, Words{"bar", "baz", "foo"}));
+  CHECK(all.keys[2] == "foo");
   const Answer first = parse(store.scan({"0", "COUNT", "1"}));
-  CHECK(first.keys == Words{"bar"});
+  CHECK(first.keys == Words{all.keys[0]});
   CHECK(store.asks == 1);
-  CHECK(parse(store.scan({first.cursor, "COUNT", "9"})).keys == Words{"baz", "foo"});
+  CHECK(parse(store.scan({first.cursor, "COUNT", "9"})).keys == Words{all.keys[1], "foo"});
   CHECK(parse(store.scan({"0", "MATCH", "*o*", "TYPE", "string"})).keys == Words{"foo"});
   CHECK(parse(store.scan({"0", "TYPE", "list"})).keys.empty());
 }
@@ -150,7 +172,7 @@ TEST_CASE("one call sends a limited number of requests to shards") {
   CHECK(calls == 3);
 }
 
-TEST_CASE("an unknown cursor starts the scan again, and a known one can be used twice") {
+TEST_CASE("a number that is no cursor starts the scan again, and a cursor can be used twice") {
   Store store(2);
   for (int i = 0; i < 100; ++i) store.set("k" + std::to_string(i));
   const std::string first = store.scan({"0", "COUNT", "10"});
@@ -160,7 +182,7 @@ TEST_CASE("an unknown cursor starts the scan again, and a known one can be used 
   CHECK(store.scan({"x"}) == "-ERR invalid cursor\r\n");
 }
 
-TEST_CASE("an error of a shard is the reply to the client, and the cursor stays valid") {
+TEST_CASE("a wrong option is refused, and the cursor stays valid") {
   Store store(2);
   for (int i = 0; i < 100; ++i) store.set("k" + std::to_string(i));
   const std::string cursor = parse(store.scan({"0", "COUNT", "10"})).cursor;
@@ -172,18 +194,19 @@ TEST_CASE("an error of a shard is the reply to the client, and the cursor stays 
 TEST_CASE("a malformed reply of a shard does not change the scan") {
   Store store(1);
   const std::vector<std::string_view> args{"SCAN", "0"};
-  Scan scan = *Scan::open(args, store.cursors);
-  const std::string from(scan.next(store.map).args[1]);
+  Scan scan = *Scan::open(args);
+  REQUIRE(scan.next(store.map));
   for (const char* bad : {"", "*1\r\n_\r\n", "*2\r\n_\r\n", "*2\r\n_\r\n*1\r\n", "*2\r\n:1\r\n*0\r\n",
-                          "*2\r\n$1\r\na\r\n*2\r\n$1\r\nb\r\n:1\r\n"}) {
+                          "*2\r\n$1\r\n7\r\n*2\r\n$1\r\nb\r\n:1\r\n", "*2\r\n$1\r\na\r\n*0\r\n",
+                          "*2\r\n$1\r\n0\r\n*0\r\n", "*2\r\n$8\r\n67108864\r\n*0\r\n"}) {
     auto taken = scan.take(bad);
     REQUIRE(!taken);
     CHECK(taken.error().code == ErrorCode::kCorrupt);
   }
-  CHECK(!scan.enough());
+  REQUIRE(scan.next(store.map));
   REQUIRE(scan.take("*2\r\n_\r\n*1\r\n$1\r\na\r\n"));
   std::string out;
-  scan.answer(store.cursors, out);
+  scan.answer(out);
   CHECK(out == "*2\r\n$1\r\n0\r\n*1\r\n$1\r\na\r\n");
 }
 
@@ -219,6 +242,5 @@ TEST_CASE("a scan returns every key that exists all the time, despite splits, wr
     } while (cursor != "0");
     INFO("seed " << seed);
     CHECK(std::includes(seen.begin(), seen.end(), stay.begin(), stay.end()));
-    CHECK(store.cursors.size() <= 2);
   }
 }
