@@ -3,12 +3,20 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
 #include <ranges>
 
 #include "sim/scenarios/kv_history.h"
+#include "sim/scenarios/resp_connection.h"
 #include "sim/world.h"
 
 namespace mneme::sim {
+
+namespace {
+
+constexpr int kMaxScanPages = 10'000;
+
+}  // namespace
 
 KvKeyspaceClient::KvKeyspaceClient(World& world, const PlannedClient& plan, uint32_t number,
                                    std::function<client::Options()> options,
@@ -38,7 +46,7 @@ Result<void> KvKeyspaceClient::run(Env& env) {
           case 2: count(client, true); break;
           case 3: list(client, false); break;
           case 4: list(client, true); break;
-          default: scan(client);
+          default: op.nth % 12 == 5 ? scan_nodes_in_turn(env, client) : scan(client);
         }
       }
     }
@@ -61,8 +69,7 @@ std::optional<protocol::Reply> KvKeyspaceClient::ask(client::Client& client, con
   const client::Answer answer = call(client, command);
   if (answer.outcome != client::Outcome::kDone) return {};
   if (!answer.raw.starts_with('-')) return answer.reply().value();
-  // Only the process that has made a cursor knows it.
-  if (!answer.raw.contains("cursor")) wrong(command[0], "is " + shown_reply(answer.raw));
+  wrong(command[0], "is " + shown_reply(answer.raw));
   return {};
 }
 
@@ -147,19 +154,76 @@ void KvKeyspaceClient::list(client::Client& client, bool with_values) {
   check_listed(command[0], std::move(listed));
 }
 
+std::optional<std::string> KvKeyspaceClient::cursor_of(const protocol::Reply& page) {
+  if (page.elements.size() != 2) {
+    wrong("SCAN", "is not a cursor and a list");
+    return {};
+  }
+  const std::string& text = page.elements[0].text;
+  double cursor = 0;
+  std::from_chars(text.data(), text.data() + text.size(), cursor);
+  if (cursor < 0x1p53 && fmt::format("{:.0f}", cursor) == text) return text;
+  wrong("SCAN", fmt::format("has the cursor {}, which does not fit into a double", text));
+  return {};
+}
+
 void KvKeyspaceClient::scan(client::Client& client) {
-  constexpr int kMostPages = 10'000;
   std::set<std::string> listed;
-  std::string cursor = "0";
-  for (int page = 1; page <= kMostPages; ++page) {
-    const auto reply = ask(client, {"SCAN", cursor, "MATCH", prefix_ + "*", "COUNT", std::to_string(page * page)});
+  std::optional<std::string> cursor = "0";
+  for (int page = 1; page <= kMaxScanPages; ++page) {
+    const auto reply = ask(client, {"SCAN", *cursor, "MATCH", prefix_ + "*", "COUNT", std::to_string(page * page)});
     if (!reply) return;
-    if (reply->elements.size() != 2) return wrong("SCAN", "is not a cursor and a list");
+    cursor = cursor_of(*reply);
+    if (!cursor) return;
     for (const protocol::Reply& key : reply->elements[1].elements) listed.insert(key.text);
-    cursor = reply->elements[0].text;
     if (cursor == "0") return check_listed("SCAN", std::move(listed));
   }
   wrong("SCAN", "never has the cursor 0");
+}
+
+std::optional<protocol::Reply> KvKeyspaceClient::ask_next_node(Env& env, const Words& command) {
+  const client::Options options = options_();
+  auto connection = RespConnection::open(env, options.seeds[turn_++ % options.seeds.size()], options.silence);
+  if (!connection) return {};
+  const Result<std::string> reply = connection->ask(command);
+  if (!reply || is_temporary_error(*reply)) return {};
+  if (!reply->starts_with('-')) return protocol::parse_reply(*reply).value();
+  wrong(command[0], "is " + shown_reply(*reply));
+  return {};
+}
+
+// COUNT is a fraction of all keys, so a scan that starts again on each node does not end. If a call fails, the next
+// node gets the same cursor.
+void KvKeyspaceClient::scan_nodes_in_turn(Env& env, client::Client& client) {
+  constexpr int kPagesPerCount = 16;
+  constexpr int kMaxFailures = 4;
+  constexpr int kMaxRepeats = 32;  // of one key; only a split of its shard may repeat a key
+  std::map<std::string, int> returned;
+  std::set<std::string> listed;
+  std::optional<std::string> cursor = "0";
+  int64_t count = 0;
+  int failures = 0;
+  for (int page = 0; page < kMaxScanPages; ++page) {
+    if (page % kPagesPerCount == 0) {
+      const auto keys = ask(client, {"DBSIZE"});
+      if (!keys) return;
+      count = 1 + keys->integer / 8;
+    }
+    const auto reply = ask_next_node(env, {"SCAN", *cursor, "COUNT", std::to_string(count)});
+    if (!reply) {
+      if (++failures == kMaxFailures) return;
+      continue;
+    }
+    cursor = cursor_of(*reply);
+    if (!cursor) return;
+    for (const protocol::Reply& key : reply->elements[1].elements) {
+      if (++returned[key.text] > kMaxRepeats)
+        return wrong("SCAN", fmt::format("has {} again and again when the calls go to the nodes in turn", key.text));
+      if (key.text.starts_with(prefix_)) listed.insert(key.text);
+    }
+    if (cursor == "0") return check_listed("SCAN", std::move(listed));
+  }
+  wrong("SCAN", "never has the cursor 0 when the calls go to the nodes in turn");
 }
 
 void KvKeyspaceClient::check_listed(std::string_view command, std::set<std::string> listed) {

@@ -5,6 +5,9 @@
 // knows which keys exist, except for those whose write had an unknown outcome. MGET, EXISTS, RANGE, KEYS, SCAN and
 // DBSIZE must agree with that, also while shards split and move. These keys are never written again, so a loss is not
 // hidden by the next write. The operations are not in the run's ClientHistory.
+//
+// The client scans as applications do: it keeps the cursor in a double, as node-redis does, and sends the calls of
+// every other scan to the nodes in turn, as a pool or a load balancer does.
 #pragma once
 
 #include <functional>
@@ -44,6 +47,9 @@ class KvKeyspaceClient final : public KvClientProcess {
   void count(client::Client& client, bool all);
   void list(client::Client& client, bool with_values);
   void scan(client::Client& client);
+  void scan_nodes_in_turn(Env& env, client::Client& client);
+  std::optional<protocol::Reply> ask_next_node(Env& env, const Words& command);  // nothing: an error, or no reply
+  std::optional<std::string> cursor_of(const protocol::Reply& page);             // nothing: the page is wrong
   void check_listed(std::string_view command, std::set<std::string> listed);
   void wrong(std::string_view command, const std::string& how);
   Words with_all_keys(std::string command) const;
@@ -54,6 +60,7 @@ class KvKeyspaceClient final : public KvClientProcess {
   std::function<client::Options()> options_;
   std::function<void(std::string)> report_violation_;
   size_t next_ = 0;  // index in plan_.operations
+  size_t turn_ = 0;  // counts the calls of ask_next_node()
   std::map<std::string, Exists> keys_;
 };
 
