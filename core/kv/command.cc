@@ -7,6 +7,7 @@
 #include "core/kv/errors.h"
 #include "core/kv/refusals.h"
 #include "core/kv/state_machine.h"
+#include "core/protocol/size_errors.h"
 
 namespace mneme::kv {
 
@@ -113,7 +114,7 @@ const CommandSpec* CommandTable::find(std::string_view name) const {
 
 const CommandSpec* CommandTable::check(Args args, std::string& error, Sender sender) const {
   if (args.empty() || args.size() > limits::kMaxCommandArgs) {
-    protocol::put_error(error, args.empty() ? "ERR empty command" : kCommandTooLong);
+    protocol::put_error(error, args.empty() ? "ERR empty command" : protocol::kTooManyArguments);
     return nullptr;
   }
   const CommandSpec* spec = find(args[0]);
@@ -141,13 +142,13 @@ const CommandSpec* CommandTable::check(Args args, std::string& error, Sender sen
   size_t total = 0;
   for (std::string_view arg : args) {
     if (arg.size() > limits::kMaxValueBytes) {
-      protocol::put_error(error, kStringTooLong);
+      protocol::put_error(error, protocol::kArgumentTooLong);
       return nullptr;
     }
     total += arg.size();
   }
   if (total > limits::kMaxCommandBytes) {
-    protocol::put_error(error, kCommandTooLong);
+    protocol::put_error(error, protocol::kCommandTooLong);
     return nullptr;
   }
   if (total > limits::kMaxKeyBytes) {

@@ -18,7 +18,6 @@ inline constexpr std::string_view kOutOfMemory = "OOM command not allowed when u
 inline constexpr std::string_view kStringTooLong = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
 inline constexpr std::string_view kKeyTooLong = "ERR key exceeds maximum allowed size of 65535 bytes";
 static_assert(limits::kMaxKeyBytes == 65535);
-inline constexpr std::string_view kCommandTooLong = "ERR command exceeds maximum allowed size";
 inline constexpr std::string_view kReplyTooLong = "ERR reply exceeds maximum allowed size, ask for less at once";
 inline constexpr std::string_view kNotInTransaction = "ERR Command not allowed inside a transaction";
 inline constexpr std::string_view kCrossSlot = "CROSSSLOT Keys in request don't hash to the same slot";

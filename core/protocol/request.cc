@@ -4,9 +4,11 @@
 #include <cstring>
 #include <utility>
 
+#include "core/base/bytes.h"
 #include "core/base/check.h"
 #include "core/base/text.h"
 #include "core/protocol/reply.h"
+#include "core/protocol/size_errors.h"
 
 namespace mneme::protocol {
 
@@ -67,6 +69,12 @@ std::optional<int64_t> parse_integer(std::string_view text) {
 RequestParser::Line RequestParser::bad(std::string_view sentence) {
   error_ = sentence;
   return Line::kBad;
+}
+
+RequestParser::Line RequestParser::oversized(std::string_view refusal) {
+  refusal_ = refusal;
+  reuse(args_, kKeptArgs);
+  return Line::kOversized;
 }
 
 RequestParser::Step RequestParser::failed(size_t consumed) {
@@ -205,14 +213,14 @@ bool RequestParser::split_inline(std::string_view line) {
   } else if (Line line = read_header(bytes, kBigCount, kBadCount, count); line != Line::kRead) {
     return line;
   }
-  if (count > static_cast<int64_t>(limits::kMaxCommandArgs)) return bad(kBadCount);
+  if (count > kMaxSkippedArgs) return bad(kBadCount);
   if (restricted_ && count > static_cast<int64_t>(limits::kMaxUnauthenticatedArgs)) return bad(kUnauthenticatedCount);
   remaining_ = count > 0 ? static_cast<size_t>(count) : 0;
-  return Line::kRead;
+  return remaining_ > limits::kMaxCommandArgs ? oversized(kTooManyArguments) : Line::kRead;
 }
 
 // Reads the header of the argument at `p`, sets bulk_ to its size, and advances `p` to its first byte. at_ is valid
-// only if the result is kPartial.
+// only if the result is kPartial or kOversized.
 [[gnu::always_inline]] inline RequestParser::Line RequestParser::read_length(std::string_view bytes, const char*& p) {
   const char* const end = bytes.data() + bytes.size();
   uint32_t plain = 0;
@@ -227,18 +235,53 @@ bool RequestParser::split_inline(std::string_view line) {
     if (Line line = read_header(bytes, kBigLength, kBadLength, length); line != Line::kRead) return line;
     p = bytes.data() + at_;
   }
-  if (length < 0 || length > static_cast<int64_t>(limits::kMaxCommandBytes - total_)) return bad(kBadLength);
+  if (length < 0 || length > kMaxSkippedArgumentBytes) return bad(kBadLength);
   if (restricted_ && length > static_cast<int64_t>(limits::kMaxUnauthenticatedBytes))
     return bad(kUnauthenticatedLength);
   total_ += static_cast<size_t>(length);
   bulk_ = length;
-  return Line::kRead;
+  if (total_ <= limits::kMaxCommandBytes) [[likely]]
+    return Line::kRead;
+  at_ = static_cast<size_t>(p - bytes.data());
+  return oversized(static_cast<size_t>(length) > limits::kMaxValueBytes ? kArgumentTooLong : kCommandTooLong);
+}
+
+// Consumes the rest of an oversized command from at_ on, as far as it has arrived.
+RequestParser::Step RequestParser::skip(std::string_view bytes) {
+  for (; remaining_ != 0; --remaining_) {
+    if (bulk_ < 0) {
+      int64_t length = 0;
+      Line line = read_header(bytes, kBigLength, kBadLength, length);
+      if (line == Line::kRead && (length < 0 || length > kMaxSkippedArgumentBytes)) line = bad(kBadLength);
+      if (line != Line::kRead) return line == Line::kBad ? failed(at_) : more(bytes, at_);
+      bulk_ = length;
+    }
+    const size_t arrived = std::min(static_cast<size_t>(bulk_), bytes.size() - at_);
+    at_ += arrived;
+    bulk_ -= static_cast<int64_t>(arrived);
+    if (bytes.size() - at_ < 2) return more(bytes, at_);
+    if (bytes.substr(at_, 2) != "\r\n") {
+      bad(kNoBulkEnd);
+      return failed(at_);
+    }
+    at_ += 2;
+    bulk_ = -1;
+  }
+  return {.progress = Progress::kDone, .consumed = std::exchange(at_, 0), .error = std::exchange(refusal_, {})};
+}
+
+// The result of next() if a line of the command at `begin` was not kRead.
+RequestParser::Step RequestParser::stopped(Line line, std::string_view bytes, size_t begin) {
+  if (line == Line::kOversized) return skip(bytes);
+  return line == Line::kBad ? failed(begin) : more(bytes, begin);
 }
 
 RequestParser::Step RequestParser::next(std::string_view bytes) {
   if (!error_.empty()) [[unlikely]]
     return failed(0);
   CHECK(bytes.size() >= at_);
+  if (!refusal_.empty()) [[unlikely]]
+    return skip(bytes);
   if (remaining_ != 0 && !args_.empty() && origin_ != reinterpret_cast<uintptr_t>(bytes.data())) rebase(bytes);
 
   size_t begin = 0;  // of the command; what comes before it is consumed
@@ -249,7 +292,7 @@ RequestParser::Step RequestParser::next(std::string_view bytes) {
       if (at_ == bytes.size()) return more(bytes, begin);
       const bool plain_line = bytes[at_] != '*';
       const Line line = plain_line ? read_inline(bytes) : read_count(bytes);
-      if (line != Line::kRead) return line == Line::kBad ? failed(begin) : more(bytes, begin);
+      if (line != Line::kRead) return stopped(line, bytes, begin);
       if (!plain_line || args_.empty()) continue;
       size_t consumed = std::exchange(at_, 0);
       return {.progress = Progress::kDone, .consumed = consumed, .args = args_, .plain_line = true};
@@ -261,7 +304,7 @@ RequestParser::Step RequestParser::next(std::string_view bytes) {
   for (; remaining_ != 0; --remaining_) {
     if (bulk_ < 0) {
       const Line line = read_length(bytes, p);
-      if (line != Line::kRead) return line == Line::kBad ? failed(begin) : more(bytes, begin);
+      if (line != Line::kRead) return stopped(line, bytes, begin);
     }
     if (end - p < bulk_ + 2) {
       at_ = static_cast<size_t>(p - bytes.data());

@@ -2,10 +2,14 @@
 //
 // The parser follows the RESP2 specification. Where the specification is silent, it does what redis-server 7.0 does,
 // and was checked against it: number formats, splitting of inline commands, ignored input, exact text of protocol
-// errors. Bounds (core/base/limits.h) and their errors:
+// errors.
 //
-//   more than kMaxCommandArgs arguments             ERR Protocol error: invalid multibulk length
-//   arguments exceed kMaxCommandBytes in total      ERR Protocol error: invalid bulk length
+// A command with more than kMaxCommandArgs arguments, or more than kMaxCommandBytes in them (core/base/limits.h), is
+// oversized. The parser skips it without keeping its bytes and then reports an error of size_errors.h. The stream goes
+// on, because many clients read nothing until they have written the whole command. These bounds end the stream:
+//
+//   more than kMaxSkippedArgs arguments             ERR Protocol error: invalid multibulk length
+//   an argument exceeds kMaxSkippedArgumentBytes    ERR Protocol error: invalid bulk length
 //   an inline command exceeds kMaxInlineBytes       ERR Protocol error: too big inline request
 //   an array header exceeds kMaxInlineBytes         ERR Protocol error: too big mbulk count string
 //   a bulk string header exceeds kMaxInlineBytes    ERR Protocol error: too big bulk count string
@@ -29,6 +33,10 @@
 
 namespace mneme::protocol {
 
+// A header that announces more than this is taken for garbage.
+inline constexpr int64_t kMaxSkippedArgs = int64_t{1} << 26;
+inline constexpr int64_t kMaxSkippedArgumentBytes = int64_t{1} << 32;
+
 // Parses a decimal integer as Redis does in commands and headers: an optional '-', no '+', no blanks, no leading zeros,
 // no "-0".
 [[nodiscard]] std::optional<int64_t> parse_integer(std::string_view text);
@@ -36,22 +44,24 @@ namespace mneme::protocol {
 // Decodes commands incrementally, as views into the read buffer of the connection.
 //
 // The connection calls next() with all received bytes that are not consumed yet, and after every call, whatever the
-// progress, drops `consumed` bytes from the front. The bytes of an incomplete command stay in the buffer. The buffer
-// may move between calls; a move costs one pass over the arguments. The parser scans no byte twice, so the cost is
-// linear in the length of a command, however the stream is fragmented. Fragmentation never changes the result.
+// progress, drops `consumed` bytes from the front. The bytes of an incomplete command stay in the buffer, unless it is
+// oversized. The buffer may move between calls; a move costs one pass over the arguments. The parser scans no byte
+// twice, so the cost is linear in the length of a command, however the stream is fragmented. Fragmentation never
+// changes the result.
 class RequestParser {
  public:
   struct Step {
     Progress progress;
     size_t consumed = 0;
-    // kDone: the name of the command and its arguments, never empty. Valid until the buffer moves or next() is called.
+    // kDone: the name of the command and its arguments; empty only if the command was oversized. Valid until the buffer
+    // moves or next() is called.
     std::span<const std::string_view> args;
     bool plain_line = false;  // kDone: the client sent an inline command
     // kMore: minimum number of bytes still missing. Use it only to size the next read. Do not allocate this much memory
     // in advance: a client may announce a large argument and never send it.
     size_t need = 0;
     // kError: the error for the client, with its "ERR ". Valid as long as the parser. Send it and close the connection;
-    // further calls return the same error.
+    // further calls return the same error. kDone without `args`: the reply to the oversized command.
     std::string_view error;
   };
 
@@ -68,7 +78,7 @@ class RequestParser {
   [[nodiscard]] size_t kept_bytes() const { return args_.capacity() * sizeof(std::string_view); }
 
  private:
-  enum class Line : uint8_t { kRead, kPartial, kBad };
+  enum class Line : uint8_t { kRead, kPartial, kBad, kOversized };
 
   Line read_header(std::string_view bytes, std::string_view too_big, std::string_view invalid, int64_t& value);
   Line find_line(std::string_view bytes, char terminator, std::string_view too_big, size_t& found);
@@ -79,6 +89,9 @@ class RequestParser {
   void begin_command();
   void rebase(std::string_view bytes);
   Line bad(std::string_view sentence);
+  Line oversized(std::string_view refusal);
+  Step skip(std::string_view bytes);
+  Step stopped(Line line, std::string_view bytes, size_t begin);
   Step more(std::string_view bytes, size_t consumed);
   Step failed(size_t consumed);
 
@@ -93,6 +106,9 @@ class RequestParser {
   std::vector<std::string_view> args_;  // arguments decoded so far; views into the caller's buffer or unquoted_
   std::string unquoted_;                // arguments of an inline command, without quotes and escapes
   std::string error_;                   // the error that ended the stream; empty: none
+  // The reply to the oversized command that is being skipped; empty: there is none. While it is, bulk_ counts only the
+  // bytes of the argument that are not skipped yet.
+  std::string_view refusal_;
 };
 
 // True if a command is the beginning of an HTTP request. A web page can make a browser send one to this port, with

@@ -36,8 +36,9 @@
 // Errors in frames:
 //   - The body is malformed: the node executes nothing and answers with one reply, ((Error "...")). The next frame is
 //     read as usual, because its beginning is known.
-//   - The first byte of the length is not 0: the same answer, then the node closes the connection. It does the same if
-//     a client that has not given the password sends more than limits::kMaxUnauthenticatedBytes in a frame.
+//   - The first byte of the length is not 0: the same answer, then the node closes the connection when the client has
+//     stopped writing. It does the same if a client that has not given the password sends more than
+//     limits::kMaxUnauthenticatedBytes in a frame.
 //   - The answer would exceed a frame: the node replaces the replies that do not fit. Got, Missing and Error become a
 //     short Error. Deleted becomes an Unknown, because an Error would claim that nothing was changed. Unknown loses its
 //     sentence. (Save Committed) and (Auth Accepted) always fit.

@@ -10,6 +10,7 @@
 #include "core/kv/internal.h"
 #include "core/protocol/resp.h"
 #include "core/service/commands.h"
+#include "core/service/linger.h"
 #include "core/service/topology.h"
 
 namespace mneme::node {
@@ -46,10 +47,16 @@ void RespSession::run() {
 
 void RespSession::serve(fiber::Scope& scope, ReplySender& replies) {
   for (;;) {
-    const bool keep_open = fill_batch();
+    const AfterBatch after = fill_batch();
     execute_batch();
     if (!out_.empty() && !replies.send(scope, out_)) return;
-    if (!keep_open) return;
+    if (after == AfterBatch::kClose) return;
+    if (after == AfterBatch::kLingerAndClose) {
+      reuse(buffer_, 0);
+      drop_queued();
+      report_memory();
+      return linger(server_.env, stream_);
+    }
     if (need_ == 0) continue;  // more commands are in the buffer
     if (consumed_ == buffer_.size()) {
       reuse(buffer_, limits::kKeptClientBufferBytes);
@@ -74,7 +81,7 @@ void RespSession::report_memory() {
   memory_share_.hold(unfinished + queued_bytes_ + queued_.size() * sizeof(ClientRequest));
 }
 
-bool RespSession::fill_batch() {
+RespSession::AfterBatch RespSession::fill_batch() {
   need_ = 0;
   while (requests_.size() < server_.env.tuning.batch_commands && batch_bytes_ < server_.env.tuning.batch_bytes &&
          reply_bytes_ < kFullBatchReplyBytes) {
@@ -83,23 +90,27 @@ bool RespSession::fill_batch() {
     consumed_ += step.consumed;
     if (step.progress == Progress::kMore) {
       need_ = std::max<size_t>(step.need, 1);
-      return true;
+      return AfterBatch::kContinue;
     }
     if (step.progress == Progress::kError) {
       answer_error(step.error);
-      return false;
+      return AfterBatch::kLingerAndClose;
+    }
+    if (step.args.empty()) {
+      refuse_oversized(step.error);
+      continue;
     }
     if (protocol::is_http(step.args, step.plain_line)) {
       env::log(server_.env.trace, env::Level::kWarn, "client",
                "closed the connection of {}: it sent an HTTP request, perhaps on behalf of a web page",
                env::to_string(stream_.peer()));
-      return false;
+      return AfterBatch::kClose;
     }
     handle(step.args);
-    if (closing_) return false;
-    if (checking_session_) return true;  // the next commands depend on whether the session is known
+    if (closing_) return AfterBatch::kClose;
+    if (checking_session_) return AfterBatch::kContinue;  // the next commands depend on whether the session is known
   }
-  return true;
+  return AfterBatch::kContinue;
 }
 
 RespSession::ClientRequest& RespSession::add_request(ClientRequest request) {
@@ -140,11 +151,21 @@ kv::CommandMeta RespSession::take_session_fields() {
   return meta;
 }
 
+void RespSession::drop_queued() {
+  reuse(queued_, kKeptRequests);
+  queued_bytes_ = 0;
+}
+
+// An aborted transaction keeps no commands, so the client can send any number of them before it reads the error.
+void RespSession::abort_transaction() {
+  if (mode_ == Mode::kPlain) return;
+  mode_ = Mode::kAborted;
+  drop_queued();
+}
+
 void RespSession::end_transaction() {
   mode_ = Mode::kPlain;
-  queued_.clear();
-  if (queued_.capacity() > kKeptRequests) std::vector<ClientRequest>().swap(queued_);
-  queued_bytes_ = 0;
+  drop_queued();
   transaction_slot_ = kv::kNoSlot;
 }
 
@@ -155,6 +176,14 @@ void RespSession::handle(Args args) {
   if (sequence_ != 0 && sequence_ == before && !is_session_command_ && mode_ == Mode::kPlain) sequence_ = 0;
   is_session_command_ = false;
   if (client_.killed) closing_ = true;
+}
+
+void RespSession::refuse_oversized(std::string_view error) {
+  ++client_.commands;
+  ++server_.stats.commands;
+  if (mode_ == Mode::kPlain) sequence_ = 0;  // as in handle()
+  abort_transaction();
+  answer_error(error);
 }
 
 void RespSession::dispatch(Args args) {
@@ -170,7 +199,7 @@ void RespSession::dispatch(Args args) {
         (out += "-EXECABORT Transaction discarded because of: ") += std::string_view(error).substr(kPrefix.size());
       });
     }
-    if (mode_ == Mode::kQueueing) mode_ = Mode::kAborted;
+    abort_transaction();
     return answer([&](std::string& out) { out += error; });
   }
   if (server_.must_authenticate(client_) && !spec->is(kv::kNoAuth)) return answer_error(kNotAuthenticated);
@@ -294,7 +323,7 @@ std::optional<std::string_view> RespSession::refuse_queued(const kv::CommandSpec
 
 void RespSession::queue(const kv::CommandSpec& spec, Args args) {
   auto refuse = [&](std::string_view why) {
-    mode_ = Mode::kAborted;
+    abort_transaction();
     answer_error(why);
   };
   if (spec.is(kv::kNoMulti) || std::holds_alternative<kv::SessionFunction>(spec.execute))
@@ -302,15 +331,16 @@ void RespSession::queue(const kv::CommandSpec& spec, Args args) {
   if (!spec.is(kv::kLocal) && refuse_for_memory(server_, spec, args)) return refuse(kv::kOutOfMemory);
   if (!spec.is(kv::kLocal))
     if (auto why = refuse_queued(spec, args, transaction_slot_)) return refuse(*why);
-  ClientRequest item(spec, args);
-  item.keep_args();
-  item.connection = stream_.id();
-  item.number = client_.commands;
-  for (std::string_view arg : args) queued_bytes_ += arg.size() + 4;
-  queued_bytes_ += kv::kBatchCommandBytes;
-  if (queued_.size() >= limits::kMaxTransactionCommands || queued_bytes_ > limits::kMaxCommandBytes)
-    return refuse("ERR transaction exceeds maximum allowed size");
-  queued_.push_back(std::move(item));
+  if (mode_ == Mode::kQueueing) {
+    queued_bytes_ += kv::BatchBuilder::encoded_size(args);
+    if (queued_.size() >= limits::kMaxTransactionCommands || queued_bytes_ > limits::kMaxCommandBytes)
+      return refuse(fmt::format("ERR transaction exceeds maximum allowed size of {} commands or {} bytes",
+                                limits::kMaxTransactionCommands, limits::kMaxCommandBytes));
+    ClientRequest& item = queued_.emplace_back(spec, args);
+    item.keep_args();
+    item.connection = stream_.id();
+    item.number = client_.commands;
+  }
   answer([](std::string& out) { protocol::put_simple(out, "QUEUED"); });
 }
 

@@ -50,12 +50,16 @@ class RespSession {
   // kQueueing: after MULTI. kAborted: after MULTI and a command that was refused, so EXEC must fail.
   enum class Mode : uint8_t { kPlain, kQueueing, kAborted };
 
+  // What follows the replies of a batch. kLingerAndClose: after an error, so the client may still be writing.
+  enum class AfterBatch : uint8_t { kContinue, kClose, kLingerAndClose };
+
   void report_memory();
   void serve(fiber::Scope& scope, ReplySender& replies);
-  bool fill_batch();  // parses commands from `buffer_`; false: close the connection after the replies
+  AfterBatch fill_batch();  // parses commands from `buffer_`
   // Each of these either answers the command or adds it to the batch; queue() keeps it for EXEC.
   void handle(kv::Args args);
   void dispatch(kv::Args args);
+  void refuse_oversized(std::string_view error);
   void add_data_command(const kv::CommandSpec& spec, kv::Args args);  // for commands that a shard executes
   void queue(const kv::CommandSpec& spec, kv::Args args);
   // The functions of commands().
@@ -79,6 +83,8 @@ class RespSession {
   void answer_error(std::string_view text);
   // Returns the session and the sequence number for the next command, and marks the number as used.
   kv::CommandMeta take_session_fields();
+  void drop_queued();
+  void abort_transaction();  // if there is one
   void end_transaction();
   void execute_batch();
   void assemble_replies();  // appends the replies of the executed batch to `out_`

@@ -10,6 +10,7 @@
 #include "core/protocol/reply_reader.h"
 #include "core/protocol/request.h"
 #include "core/protocol/sexp.h"
+#include "core/service/linger.h"
 #include "core/transport/peers.h"
 
 namespace mneme::node {
@@ -21,6 +22,13 @@ using replica::Outcome;
 using replica::Request;
 
 namespace {
+
+constexpr std::string_view kTooLongBeforeAuth =
+    "the frame is too long before (Auth (String password)); the limit is 16384 bytes";
+static_assert(limits::kMaxUnauthenticatedBytes == 16384);
+constexpr std::string_view kFrameCommandsTooLong =
+    "the commands of one frame exceed the maximum allowed size of 12582912 bytes";
+static_assert(limits::kMaxCommandBytes == 12582912);
 
 // The text of an error reply without '-' and line end.
 std::string_view sentence(std::string_view reply) { return reply.substr(1, reply.size() - 3); }
@@ -96,7 +104,7 @@ void execute(Server& server, Client& client, const std::vector<SexpCommand>& com
   }
   std::string_view refusal;
   if (bytes > limits::kMaxCommandBytes)
-    refusal = "the commands of one frame exceed the maximum allowed size";
+    refusal = kFrameCommandsTooLong;
   else if (!server.ready)
     refusal = "the node is starting, or its cluster is being formed";
   if (!refusal.empty())
@@ -118,7 +126,7 @@ void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string
     auto frame = protocol::next_sexp_frame(buffer);
     const size_t frame_bytes = frame.progress == Progress::kMore ? buffer.size() + frame.need : frame.consumed;
     if (server.must_authenticate(client) && frame_bytes > limits::kMaxUnauthenticatedBytes)
-      frame = {.progress = Progress::kError, .error = "the frame is too long before (Auth (String password))"};
+      frame = {.progress = Progress::kError, .error = kTooLongBeforeAuth};
     if (frame.progress == Progress::kMore) {
       held.hold(buffer.empty() ? 0 : buffer.size() + std::min(frame.need, limits::kReadChunkBytes));
       auto got = env::read_more(stream, buffer, frame.need);
@@ -128,7 +136,9 @@ void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string
     out.clear();
     if (frame.progress == Progress::kError) {
       protocol::put_sexp_error_frame(out, frame.error);
-      (void)stream.write(as_bytes(out));
+      reuse(buffer, 0);
+      held.hold(0);
+      if (stream.write(as_bytes(out))) linger(server.env, stream);
       return;
     }
     auto commands = protocol::parse_commands(frame.body);

@@ -33,8 +33,8 @@ Outcome feed(std::string_view stream, size_t piece) {
       step = parser.next(bytes);
       require(step.consumed <= bytes.size(), "no more is consumed than there is");
       if (step.progress == Progress::kDone) {
-        require(!step.args.empty(), "a command has arguments");
-        outcome.commands.emplace_back(step.args.begin(), step.args.end());
+        require(step.args.empty() != step.error.empty(), "a command has arguments, or is refused as oversized");
+        if (!step.args.empty()) outcome.commands.emplace_back(step.args.begin(), step.args.end());
       }
       bytes.remove_prefix(step.consumed);
     } while (step.progress == Progress::kDone);
@@ -102,6 +102,8 @@ std::vector<std::string> fuzz::corpus() {
           "*1\r\n$4\r\nPING\r\n*2\r\n$3\r\nGET\r\n$0\r\n\r\n",
           "PING\r\nSET \"a b\\x41\" 'it\\'s'\r\n\r\n*0\r\n*-1\r\nGET k\n",
           "*2\r\n$3\r\nGET\r\n$10\r\n\r\n*$\r\n$1\r\n\r\n",
+          "*65537\r\n$3\r\nDEL\r\n$1\r\nk\r\n$0\r\n\r\n",
+          "*2\r\n$3\r\nGET\r\n$20971520\r\nabc",
           "+OK\r\n",
           "*3\r\n$3\r\na\r\n\r\n*-1\r\n_\r\n",
           "%2\r\n+a\r\n#t\r\n$1\r\nb\r\n~2\r\n,1.5\r\n(123\r\n",

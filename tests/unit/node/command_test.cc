@@ -131,9 +131,12 @@ TEST_CASE("check refuses keys, values and commands over their size limits") {
   CHECK(check_error({"set", key, value}) == "accepted as set");
   CHECK(check_error({"set", key + "k", "v"}) == "-ERR key exceeds maximum allowed size of 65535 bytes\r\n");
   CHECK(check_error({"mset", "a", "1", key + "k", "v"}) == "-ERR key exceeds maximum allowed size of 65535 bytes\r\n");
-  CHECK(check_error({"set", "k", value + "v"}) == "-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n");
-  CHECK(check_error({"mset", "a", value, "b", value}) == "-ERR command exceeds maximum allowed size\r\n");
-  CHECK(check_error(Words(limits::kMaxCommandArgs + 1, "del")) == "-ERR command exceeds maximum allowed size\r\n");
+  CHECK(check_error({"set", "k", value + "v"}) ==
+        "-ERR string exceeds maximum allowed size (proto-max-bulk-len) of 8388608 bytes\r\n");
+  CHECK(check_error({"mset", "a", value, "b", value}) ==
+        "-ERR command exceeds maximum allowed size of 12582912 bytes\r\n");
+  CHECK(check_error(Words(limits::kMaxCommandArgs + 1, "del")) ==
+        "-ERR command exceeds maximum allowed size of 65536 arguments\r\n");
 }
 
 TEST_CASE("for_each_key finds the keys by first position, last position and step") {

@@ -152,11 +152,11 @@ TEST_CASE("the encoding of frames in version 3 does not change", "[protocol]") {
 }
 
 TEST_CASE("detect identifies the protocol by the first byte", "[protocol]") {
-  CHECK(detect(0x00) == Protocol::kSexp);
+  for (int c : {0x00, 0x01, 0x15, 0x17, 0x1b}) CHECK(detect(static_cast<uint8_t>(c)) == Protocol::kSexp);
   CHECK(detect(0x16) == Protocol::kTls);
   CHECK(detect(0xD7) == Protocol::kPeer);
   for (char c : "*PING ping\"'\r\n\t 0~"s) CHECK(detect(static_cast<uint8_t>(c)) == Protocol::kResp);
-  for (int c : {0x01, 0x15, 0x17, 0x1b, 0x7f, 0x80, 0xc3, 0xff}) {
+  for (int c : {0x7f, 0x80, 0xc3, 0xff}) {
     CHECK(detect(static_cast<uint8_t>(c)) == Protocol::kUnknown);
   }
 }

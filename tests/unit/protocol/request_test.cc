@@ -6,6 +6,7 @@
 
 #include "core/base/hash.h"
 #include "core/protocol/reply.h"
+#include "core/protocol/size_errors.h"
 #include "tests/test.h"
 
 using namespace mneme;
@@ -17,7 +18,7 @@ namespace {
 using Command = std::vector<std::string>;
 
 struct Outcome {
-  std::vector<Command> commands;
+  std::vector<Command> commands;  // for an oversized command: its error as the only word
   std::string error;
   size_t left = 0;  // bytes never consumed
   bool operator==(const Outcome&) const = default;
@@ -32,7 +33,9 @@ Outcome feed(std::string_view stream, std::vector<size_t> pieces) {
   size_t piece = 0;
   while (true) {
     RequestParser::Step step = parser.next(buffer);
-    if (step.progress == Progress::kDone) outcome.commands.emplace_back(step.args.begin(), step.args.end());
+    if (step.progress == Progress::kDone)
+      outcome.commands.push_back(step.args.empty() ? Command{std::string(step.error)}
+                                                   : Command(step.args.begin(), step.args.end()));
     buffer.erase(0, step.consumed);
     if (step.progress == Progress::kError) {
       outcome.error = step.error;
@@ -114,12 +117,12 @@ TEST_CASE("protocol errors have the messages of Redis", "[protocol]") {
   auto count = "ERR Protocol error: invalid multibulk length";
   auto length = "ERR Protocol error: invalid bulk length";
   for (auto bad : {"*abc\r\n", "*\r\n", "*+1\r\n", "*01\r\n", "*-0\r\n", "* 1\r\n", "*1 \r\n", "*99999999999\r\n",
-                   "*9223372036854775808\r\n", "*-9223372036854775809\r\n", "*65537\r\n", "*2147483648\r\n"}) {
+                   "*9223372036854775808\r\n", "*-9223372036854775809\r\n", "*67108865\r\n", "*2147483648\r\n"}) {
     CAPTURE(bad);
     CHECK(error_of(bad) == count);
   }
   for (auto bad : {"*1\r\n$abc\r\n", "*1\r\n$\r\n", "*1\r\n$-1\r\n", "*1\r\n$+3\r\nfoo\r\n", "*1\r\n$03\r\nfoo\r\n",
-                   "*1\r\n$-0\r\n", "*1\r\n$3 \r\n", "*1\r\n$12582913\r\n", "*1\r\n$9223372036854775807\r\n",
+                   "*1\r\n$-0\r\n", "*1\r\n$3 \r\n", "*1\r\n$4294967297\r\n", "*1\r\n$9223372036854775807\r\n",
                    "*1\r\n$18446744073709551617\r\n", "*2\r\n$12582900\r\n"}) {
     CAPTURE(bad);
     if (std::string_view(bad).starts_with("*2")) {
@@ -162,7 +165,7 @@ TEST_CASE("the total size of a command's arguments is bounded", "[protocol]") {
   std::string header = "$" + std::to_string(half.size()) + "\r\n";
   std::string fits = "*2\r\n" + header + half + "\r\n" + header + half + "\r\n";
   CHECK(feed(fits, {1 << 20}).commands.size() == 1);
-  CHECK(feed("*3" + fits.substr(2) + "$1\r\n", {1 << 20}).error == "ERR Protocol error: invalid bulk length");
+  CHECK(feed("*3" + fits.substr(2) + "$1\r\nx\r\n", {1 << 20}) == Outcome{{{std::string(kCommandTooLong)}}, "", 0});
   CHECK(feed("*3" + fits.substr(2) + "$0\r\n\r\n", {1 << 20}).commands.size() == 1);
 }
 
@@ -173,6 +176,38 @@ TEST_CASE("a command may have kMaxCommandArgs arguments, and the next command do
   REQUIRE(outcome.commands.size() == 2);
   CHECK(outcome.commands[0].size() == limits::kMaxCommandArgs);
   CHECK(outcome.commands[1] == Command{"PING"});
+}
+
+TEST_CASE("an oversized command is skipped, and the commands around it are parsed", "[protocol]") {
+  std::string many = "*65537\r\n";
+  for (size_t i = 0; i <= limits::kMaxCommandArgs; ++i) many += i % 2 == 0 ? "$6\r\nPING\r\n\r\n" : "$0\r\n\r\n";
+  const Outcome skipped{{{"A"}, {std::string(kTooManyArguments)}, {"B"}}, "", 0};
+  for (size_t piece : {1, 7, 1 << 24}) CHECK(feed("A\r\n" + many + "B\r\n", {piece}) == skipped);
+
+  std::string large;
+  put_command(large, {"SET", "k", std::string(limits::kMaxCommandBytes, '\n'), "EX", "1"});
+  for (size_t piece : {4099, 1 << 24})
+    CHECK(feed(large + "B\r\n", {piece}) == Outcome{{{std::string(kArgumentTooLong)}, {"B"}}, "", 0});
+}
+
+TEST_CASE("the bytes of an oversized command do not stay in the buffer", "[protocol]") {
+  CHECK(feed_whole("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$20971520\r\n" + std::string(100'000, 'v')) == Outcome{});
+  CHECK(feed_whole("*100000\r\n$3\r\nDEL\r\n$1\r\nk\r\n$1") == Outcome{{}, "", 2});
+}
+
+TEST_CASE("a malformed oversized command ends the stream", "[protocol]") {
+  CHECK(error_of("*65537\r\n$1\r\nab\r\n") == "ERR Protocol error: expected CRLF after bulk string");
+  CHECK(error_of("*65537\r\nPING\r\n") == "ERR Protocol error: expected '$', got 'P'");
+  CHECK(error_of("*65537\r\n$-1\r\n") == "ERR Protocol error: invalid bulk length");
+  CHECK(error_of("*65537\r\n$4294967297\r\n") == "ERR Protocol error: invalid bulk length");
+}
+
+TEST_CASE("a restricted parser skips no oversized command", "[protocol]") {
+  for (const char* header : {"*65537\r\n", "*1\r\n$20971520\r\n"}) {
+    RequestParser parser;
+    parser.restrict(true);
+    CHECK(parser.next(header).error.starts_with("ERR Protocol error: unauthenticated "));
+  }
 }
 
 TEST_CASE("after an error the parser repeats the error and consumes nothing", "[protocol]") {
