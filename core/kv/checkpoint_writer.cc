@@ -174,7 +174,7 @@ void CheckpointWriter::write_map() {
   const std::string_view block = std::string_view(map_).substr(map_written_, block_bytes_);
   if (block.empty()) {
     held_bytes_ -= map_.size();
-    map_ = {};
+    reuse(map_, 0);
     phase_ = Phase::kEnd;
     return;
   }

@@ -55,7 +55,7 @@ class OrderedIndex {
     if (block.size < kBlockItems / 4) shrink(at);
   }
 
-  void clear() { blocks_.clear(); }
+  void clear() { std::vector<Block>().swap(blocks_); }
 
   // Moves the items for which `moves(item)` is true to `to`, which must be empty. Takes linear time.
   template <class Fn>

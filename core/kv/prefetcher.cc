@@ -7,6 +7,8 @@ namespace {
 // Keys that are prefetched at once. More would evict each other from the L1 and L2 caches.
 constexpr size_t kMostPrefetched = 64;
 constexpr size_t kFewRecords = 4096;  // a table of this size is cached anyway, so prefetching is useless
+// Capacity of args_ between turns.
+constexpr size_t kKeptPrefetchArgs = 1024;
 
 }  // namespace
 
@@ -23,6 +25,7 @@ bool Prefetcher::add(const Table& table, std::string_view payload) {
 void Prefetcher::finish(const Table& table) {
   for (uint64_t key_hash : key_hashes_) table.prefetch_record(key_hash);
   key_hashes_.clear();
+  reuse(args_, kKeptPrefetchArgs);
 }
 
 }  // namespace mneme::kv

@@ -16,6 +16,10 @@ namespace {
 constexpr size_t kSweptKeys = 256;
 constexpr size_t kSweptSessions = 64;
 
+// Capacities that a state machine keeps between entries. A node may have thousands of state machines.
+constexpr size_t kKeptReplyBufferBytes = 32 * limits::kKiB;
+constexpr size_t kKeptCommandArgs = 1024;
+
 constexpr uint64_t kStateSeed = 0x6d6e656d652e6d31;
 constexpr uint64_t kShardSeed = 0x6d6e656d652e6431;
 
@@ -104,6 +108,8 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
   sink.begin(reader.header(), reader.commands());
   size_t position = 0;
   while (reader.next(command_.meta, command_.args)) position += apply_unit(reader, position, sink);
+  reuse(reply_, kKeptReplyBufferBytes);
+  reuse(command_.args, kKeptCommandArgs);
   return {};
 }
 
@@ -223,7 +229,6 @@ size_t StateMachine::execute_unit(BatchReader& reader, size_t position, ReplySin
     reply_bytes += reply_.size();
     if (kept != nullptr && kept->size() <= kMaxKeptBytes) Writer(*kept).blob(reply_);
     sink.reply(position + commands, Execution::kExecuted, reply_);
-    if (reply_.capacity() > limits::kMiB) reply_ = {};
     ++commands;
     if (ends_unit(command_.meta)) return commands;
     CHECK(reader.next(command_.meta, command_.args));

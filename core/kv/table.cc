@@ -47,7 +47,7 @@ void delete_record(Record* record) {
 // not keep the memory of a long one.
 void assign(std::string& to, std::string_view value) {
   if (to.capacity() > 2 * value.size() + 64) {
-    to = std::string(value);
+    std::string(value).swap(to);  // assigning a short string would keep the buffer
   } else {
     to.assign(value);
   }
@@ -215,7 +215,7 @@ void Table::clear() {
   buckets_.assign(kInitialBuckets, nullptr);
   buckets_.shrink_to_fit();
   level_ = kInitialBuckets;
-  slot_counts_ = {};
+  reuse(slot_counts_, 0);
   count_ = 0;
   digest_ = 0;
   bytes_used_ = 0;

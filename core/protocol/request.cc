@@ -103,9 +103,8 @@ void RequestParser::rebase(std::string_view bytes) {
 
 void RequestParser::begin_command() {
   total_ = 0;
-  if (args_.capacity() > kKeptArgs) args_ = {};
-  if (unquoted_.capacity() > kKeptInlineBytes) unquoted_ = {};
-  args_.clear();
+  reuse(args_, kKeptArgs);
+  reuse(unquoted_, kKeptInlineBytes);
 }
 
 // Finds the terminator of the line at at_, which must come within kMaxInlineBytes. The result does not depend on how

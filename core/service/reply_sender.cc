@@ -23,7 +23,7 @@ bool ReplySender::send(fiber::Scope& scope, std::string& replies) {
     auto sent = queued ? size_t{0} : stream_.write_some(as_bytes(replies));
     if (!sent) return false;
     if (*sent == replies.size()) {
-      replies.clear();
+      reuse(replies, kPieceBytes);
       return true;
     }
     begin_ = *sent;

@@ -461,8 +461,7 @@ void RespSession::execute_batch() {
     if (!session_failure_.empty()) check.settle(Outcome::kDone, fmt::format("-{}\r\n", session_failure_));
   }
   assemble_replies();
-  requests_.clear();
-  if (requests_.capacity() > kKeptRequests) std::vector<ClientRequest>().swap(requests_);
+  reuse(requests_, kKeptRequests);
   batch_bytes_ = 0;
   reply_bytes_ = 0;
 }

@@ -8,6 +8,7 @@
 #include "core/protocol/reply.h"
 #include "core/protocol/size_errors.h"
 #include "tests/test.h"
+#include "tests/unit/kv/heap.h"
 
 using namespace mneme;
 using namespace mneme::protocol;
@@ -207,6 +208,19 @@ TEST_CASE("a restricted parser skips no oversized command", "[protocol]") {
     RequestParser parser;
     parser.restrict(true);
     CHECK(parser.next(header).error.starts_with("ERR Protocol error: unauthenticated "));
+  }
+}
+
+TEST_CASE("the parser frees the memory of a long command when the next one begins", "[protocol]") {
+  std::string many;
+  put_command(many, std::vector<std::string_view>(60'000, "x"));
+  for (const std::string& command : {many, std::string(60'000, 'x') + "\r\n"}) {
+    RequestParser parser;
+    const int64_t before = kv::testing::heap_bytes();
+    REQUIRE(parser.next(command).progress == Progress::kDone);
+    REQUIRE(parser.next("").progress == Progress::kMore);
+    CHECK(parser.kept_bytes() <= 4096);
+    CHECK(kv::testing::heap_bytes() - before < 30'000);
   }
 }
 

@@ -1,0 +1,40 @@
+// Tests that tables and state machines free the memory of large values, commands and replies.
+#include "tests/test.h"
+#include "tests/unit/kv/heap.h"
+#include "tests/unit/kv/support.h"
+
+using namespace mneme;
+using namespace mneme::kv;
+using namespace mneme::kv::testing;
+
+namespace {
+
+constexpr int64_t kSlackBytes = 48'000;  // the allocator counts its caches as used
+
+}  // namespace
+
+TEST_CASE("a short value does not keep the memory of the long value that it replaces") {
+  Table table;
+  const int64_t before = heap_bytes();
+  table.put("k", {.bytes = std::string(limits::kMiB, 'v')});
+  table.put("k", {.bytes = "v"});
+  CHECK(heap_bytes() - before < kSlackBytes);
+}
+
+TEST_CASE("a cleared table frees its counts by slot") {
+  Table table;
+  const int64_t before = heap_bytes();
+  for (int i = 0; i < 5000; ++i) table.put(std::to_string(i), {});
+  table.clear();
+  CHECK(heap_bytes() - before < kSlackBytes);
+}
+
+TEST_CASE("a state machine does not keep the memory of a long reply or of many arguments") {
+  Driver d;
+  d.run({"SET", "k", std::string(2 * limits::kMiB, 'v')});
+  const int64_t before = heap_bytes();
+  d.run({"GET", "k"});
+  CHECK(heap_bytes() - before < kSlackBytes);
+  d.run(Words(60'000, "DEL"));
+  CHECK(heap_bytes() - before < kSlackBytes);
+}
