@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
+#include "core/base/size.h"
 #include "core/base/text.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
@@ -195,8 +196,8 @@ void config_set(Server& server, Client& /*client*/, Args args, std::string& out)
     if (setting == known.end())
       return put_error(out, fmt::format("ERR Unknown option or number of arguments for CONFIG SET - '{}'", args[i]));
     if (setting->first == "maxmemory") {
-      auto bytes = protocol::parse_integer(args[i + 1]);
-      if (!bytes || *bytes < 0)
+      auto bytes = parse_size(args[i + 1]);
+      if (!bytes)
         return put_error(
             out, "ERR CONFIG SET failed (possibly related to argument 'maxmemory') - argument must be a memory value");
       max_memory = static_cast<size_t>(*bytes);
@@ -212,6 +213,7 @@ void config_set(Server& server, Client& /*client*/, Args args, std::string& out)
     }
   }
   server.max_memory_bytes = max_memory;
+  server.memory.revoke_credit();
   server.password = std::move(password);
   put_ok(out);
 }

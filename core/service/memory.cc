@@ -42,10 +42,11 @@ size_t MemoryUse::bytes(const Server& server) const {
 }
 
 bool MemoryUse::has_plenty(const Server& server, size_t more) const {
-  if (credit_uses_ == 0 || credit_ < more) {
+  if (const Instant now = server.env.clock.now(); credit_uses_ == 0 || credit_ < more || now >= credit_until_) {
     const size_t used = bytes(server) + kReserve;
     credit_ = server.max_memory_bytes > used ? server.max_memory_bytes - used : 0;
     credit_uses_ = kCreditUses;
+    credit_until_ = now + kMeasureInterval;
     if (credit_ < more) return false;
   }
   --credit_uses_;

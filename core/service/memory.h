@@ -28,6 +28,8 @@ class MemoryUse {
   size_t bytes(const Server& server) const;
   // True if `more` bytes certainly fit. Measures only now and then, so it is cheap enough for every command.
   bool has_plenty(const Server& server, size_t more) const;
+  // Makes the next has_plenty() look at the bound and at bytes() again.
+  void revoke_credit() { credit_uses_ = 0; }
 
  private:
   mutable Instant measured_at_{INT64_MIN};
@@ -35,6 +37,7 @@ class MemoryUse {
   mutable size_t data_ = 0;           // bytes of all state machines at `measured_at_`
   mutable size_t credit_ = 0;         // bytes that has_plenty() may still grant without a look at bytes()
   mutable uint32_t credit_uses_ = 0;  // how many times it may do so
+  mutable Instant credit_until_;      // and until when, because other nodes' writes and buffers take memory too
 };
 
 // The MemoryFlags of this node, for its pings.

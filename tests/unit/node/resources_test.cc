@@ -88,6 +88,51 @@ TEST_CASE("idle clients leave a node the descriptors that it needs for its files
   });
 }
 
+TEST_CASE("a node without peers refuses writes and EXEC soon after its process has grown beyond the bound", "[node]") {
+  size_t used = 0;
+  Cluster cluster([&](Config& config) {
+    config.max_memory_bytes = 1 << 30;
+    if (!config.join.empty()) {
+      config.id = NodeId(1);  // node 4 is a cluster by itself
+      config.join.clear();
+      config.process_memory = [&](size_t, size_t) { return used; };
+    }
+  });
+  cluster.run([&] {
+    REQUIRE(cluster.within(10, [&] {
+      const auto reply = cluster.try_to_ask(4, {"SET", "k", "v"});
+      return reply && reply->text == "OK";
+    }));
+    ClientConnection client = cluster.connect(4);
+    REQUIRE(client.ask({"MULTI"})->text == "OK");
+    CHECK(client.ask({"SET", "k", "w"})->text == "QUEUED");
+    used = size_t{1} << 31;
+    cluster.sleep(110ms);
+    CHECK(client.ask({"EXEC"})->text.starts_with("EXECABORT Transaction discarded because of: OOM "));
+    CHECK(client.ask({"SET", "k", "w"})->text.starts_with("OOM "));
+  });
+}
+
+TEST_CASE("CONFIG SET maxmemory accepts units, and a lower bound holds for the next command", "[node]") {
+  Cluster cluster;
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    ClientConnection client = cluster.connect(1);
+    for (const auto& [text, bytes] : {std::pair{"512mb", "536870912"},
+                                      {"2G", "2000000000"},
+                                      {"512Mi", "536870912"},
+                                      {"1GB", "1073741824"},
+                                      {"900000000", "900000000"}}) {
+      CHECK(client.ask({"CONFIG", "SET", "maxmemory", text})->text == "OK");
+      CHECK(client.ask({"CONFIG", "GET", "maxmemory"})->elements.at(1).text == bytes);
+    }
+    CHECK(client.ask({"CONFIG", "SET", "maxmemory", "1x"})->text.ends_with("argument must be a memory value"));
+    CHECK(client.ask({"SET", "k", "v"})->text == "OK");
+    CHECK(client.ask({"CONFIG", "SET", "maxmemory", "1"})->text == "OK");
+    CHECK(client.ask({"SET", "k", "v"})->text.starts_with("OOM "));
+  });
+}
+
 TEST_CASE("writes are refused while a voter of the shard is out of memory, reads and deletions are not", "[node]") {
   size_t used = 0;  // by the process of node 3, in bytes
   Cluster cluster([&](Config& config) {

@@ -104,7 +104,10 @@ TEST_CASE("a numbered transaction that was executed before a split gets the same
 }
 
 TEST_CASE("EXEC is refused if memory has run out since its commands were queued", "[node]") {
-  Cluster cluster(with_one_shard);
+  Cluster cluster([](Config& config) {
+    config.shards = 1;
+    config.max_memory_bytes = size_t{1} << 30;
+  });
   cluster.run([&] {
     REQUIRE(cluster.serves());
     ClientConnection client = cluster.connect(1);
