@@ -103,12 +103,13 @@ Table::Share Table::share_of(const Record& record, uint64_t key_hash) {
   return {hash_record(key_hash, record), bytes_of(record.key_size, record.value.size())};
 }
 
-// Adds the record's share to digest_ and bytes_used_, or subtracts it if `added` is false. To change a record, subtract
-// its share before the change and add the new one afterwards.
+// Adds the record's share to digest_, bytes_used_ and expiry_sum_, or subtracts it if `added` is false. To change a
+// record, subtract its share before the change and add the new one afterwards.
 void Table::account(const Record& record, uint64_t key_hash, bool added) {
   const Share share = share_of(record, key_hash);
   digest_ += added ? share.digest : -share.digest;
   bytes_used_ += added ? share.bytes : -share.bytes;
+  expiry_sum_ += added ? record.expire_at_ms : -record.expire_at_ms;
 }
 
 std::optional<Value> Table::find(std::string_view key) const {
@@ -219,6 +220,7 @@ void Table::clear() {
   count_ = 0;
   digest_ = 0;
   bytes_used_ = 0;
+  expiry_sum_ = 0;
 }
 
 void Table::visit(std::string_view from, const Visitor& visitor) const {
@@ -252,6 +254,16 @@ size_t Table::expired_records(std::optional<uint16_t> slot) const {
 }
 
 size_t Table::size() const { return count_ - expired_records(std::nullopt); }
+
+Table::Expiring Table::expiring() const {
+  Expiring expiring{.keys = by_expiry_.size(), .expiry_sum = expiry_sum_};
+  auto place = by_expiry_.begin();
+  for (const Record* r = by_expiry_.next(place); r != nullptr && expired(*r); r = by_expiry_.next(place)) {
+    --expiring.keys;
+    expiring.expiry_sum -= r->expire_at_ms;
+  }
+  return expiring;
+}
 
 int64_t Table::next_expiry_ms() const {
   auto place = by_expiry_.begin();

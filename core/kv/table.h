@@ -90,6 +90,12 @@ class Table final : public Store {
     }
   }
 
+  struct Expiring {
+    size_t keys = 0;          // that exist and have a time to live
+    __int128 expiry_sum = 0;  // of their expire_at_ms
+  };
+  Expiring expiring() const;
+
   size_t record_count() const { return count_; }  // includes expired records
   // The slot at which a split gives two shards of about equal bytes; nothing if there are fewer than two slots.
   // `slots`: those of this table's shard. Visits all records.
@@ -151,6 +157,7 @@ class Table final : public Store {
   size_t count_ = 0;
   uint64_t digest_ = 0;
   size_t bytes_used_ = 0;
+  __int128 expiry_sum_ = 0;            // of expire_at_ms of all records
   std::vector<uint32_t> slot_counts_;  // number of records by slot; empty while the table is small (table_slots.cc)
   OrderedIndex<Record, ByKey> by_key_;
   OrderedIndex<Record, ByExpiry> by_expiry_;  // records with an expiry only

@@ -148,7 +148,12 @@ void Table::split(uint16_t at, Table& to) {
     return moves;
   });
   move.finish();
-  by_expiry_.split(to.by_expiry_, [at](const Record* record) { return record->slot >= at; });
+  by_expiry_.split(to.by_expiry_, [&](const Record* record) {
+    const bool moves = record->slot >= at;
+    if (moves) to.expiry_sum_ += record->expire_at_ms;
+    return moves;
+  });
+  expiry_sum_ -= to.expiry_sum_;
   count_ -= to.count_;
   digest_ -= to.digest_ = move.digest();
   bytes_used_ -= to.bytes_used_ = move.bytes();

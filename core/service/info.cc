@@ -1,5 +1,8 @@
 #include <fmt/format.h>
 
+#include <algorithm>
+
+#include "core/base/hash.h"
 #include "core/service/connection.h"
 #include "core/service/server.h"
 
@@ -34,10 +37,12 @@ void put_server(const Server& server, Fields field) {
   field("redis_version", "7.2.4");
   field("mneme_version", MNEME_VERSION);
   field("redis_mode", server.clustered() ? "cluster" : "standalone");
-  field("run_id", fmt::format("{:016x}{:016x}{:08x}", server.identity.cluster.value, server.identity.incarnation.value,
-                              server.identity.node.value));
+  const uint64_t process = fold(server.identity.incarnation.value, static_cast<uint64_t>(server.started_wall_ms));
+  field("run_id",
+        fmt::format("{:016x}{:016x}{:08x}", server.identity.cluster.value, process, server.identity.node.value));
   field("tcp_port", server.config.listen.port);
   field("uptime_in_seconds", (server.env.clock.now() - server.started) / 1s);
+  field("uptime_in_days", (server.env.clock.now() - server.started) / 24h);
 }
 
 void put_clients(const Server& server, Fields field) {
@@ -62,17 +67,25 @@ void put_persistence(const Server& server, Fields field) {
   field("aof_enabled", 1);
 }
 
-void put_stats(const Server& server, Fields field) {
+// Of all replicas on this node. Falls when a replica is removed or loads a snapshot.
+uint64_t expired_keys(const Server& server) {
   uint64_t expired = 0;
   for (const auto& [group, replica] : server.replicas.all()) expired += replica->machine().expired_keys();
+  return expired;
+}
+
+void put_stats(const Server& server, Fields field) {
+  const uint64_t expired = expired_keys(server);
   field("total_connections_received", server.stats.connections);
   field("total_commands_processed", server.stats.commands);
-  field("instantaneous_ops_per_sec", 0);
+  field("instantaneous_ops_per_sec", server.stats.command_rate.per_second(server.env.clock.now()));
   field("rejected_connections", server.stats.rejected_connections);
-  field("evicted_clients", server.buffers.closed());
-  field("expired_keys", expired);
+  field("evicted_clients", server.buffers.closed() - server.stats.evicted_clients_at_reset);
+  field("expired_keys", expired - std::min(expired, server.stats.expired_keys_at_reset));
+  field("evicted_keys", 0);  // a full node refuses writes instead
   field("keyspace_hits", server.stats.keyspace_hits);
   field("keyspace_misses", server.stats.keyspace_misses);
+  field("total_error_replies", server.stats.error_replies);
   field("unknown_outcomes", server.stats.unknown_outcomes);
 }
 
@@ -82,8 +95,9 @@ size_t groups_led(const Server& server) {
   return led;
 }
 
-void put_replication(const Server& server, Fields field) {
-  field("role", groups_led(server) > 0 ? "master" : "slave");
+// Every node accepts writes. StackExchange.Redis refuses to send them to a node that calls itself a slave.
+void put_replication(const Server& /*server*/, Fields field) {
+  field("role", "master");
   field("connected_slaves", 0);
 }
 
@@ -117,11 +131,26 @@ void put_errors(const Server& server, Fields field) {
 
 void put_cluster(const Server& server, Fields field) { field("cluster_enabled", server.clustered() ? 1 : 0); }
 
+// Counts the shards that this node leads, so the sum over all nodes has each key once. With
+// Config::led_keyspace, these are the shards that DBSIZE counts.
 void put_keyspace(const Server& server, Fields field) {
   size_t keys = 0;
-  for (const auto& [group, replica] : server.replicas.all())
-    if (server.replicas.has_leader_of(group)) keys += replica->machine().table().size();
-  if (keys > 0) field("db0", fmt::format("keys={},expires=0,avg_ttl=0", keys));
+  size_t expires = 0;
+  unsigned __int128 ttl_sum_ms = 0;
+  const ShardFilter as_dbsize = server.router.shards_covered_by(*kv::store_commands().find("dbsize"));
+  for (const auto& [group, replica] : server.replicas.all()) {
+    const shard::Shard* shard = server.map.map().shard(group);
+    if (as_dbsize ? shard == nullptr || !as_dbsize(*shard) : !server.replicas.has_leader_of(group)) continue;
+    const kv::Table& table = replica->machine().table();
+    const kv::Table::Expiring expiring = table.expiring();
+    // The table's log time stands still while the shard is idle.
+    const int64_t now_ms = std::max(table.log_time_ms(), server.env.clock.wall().ms - table.wall_minus_log_ms());
+    keys += table.size();
+    expires += expiring.keys;
+    ttl_sum_ms += std::max<__int128>(expiring.expiry_sum - static_cast<__int128>(now_ms) * expiring.keys, 0);
+  }
+  const int64_t mean_ttl_ms = expires == 0 ? 0 : static_cast<int64_t>(ttl_sum_ms / expires);
+  if (keys > 0) field("db0", fmt::format("keys={},expires={},avg_ttl={}", keys, expires, mean_ttl_ms));
 }
 
 struct Section {
@@ -144,13 +173,18 @@ constexpr Section kSections[] = {
 
 }  // namespace
 
-std::string info_text(const Server& server, std::string_view section) {
-  std::string lower(section);
-  for (char& c : lower) c = static_cast<char>(c >= 'A' && c <= 'Z' ? c + 32 : c);
-  const bool all = lower.empty() || lower == "all" || lower == "default" || lower == "everything";
+void reset_stats(Server& server) {
+  server.stats = {.expired_keys_at_reset = expired_keys(server), .evicted_clients_at_reset = server.buffers.closed()};
+}
+
+std::string info_text(const Server& server, kv::Args sections) {
+  auto named = [&](std::string_view name) {
+    return std::ranges::any_of(sections, [&](std::string_view word) { return equals_ignoring_case(word, name); });
+  };
+  const bool all = sections.empty() || named("") || named("all") || named("default") || named("everything");
   std::string out;
   for (const Section& one : kSections) {
-    if (!all && lower != one.name) continue;
+    if (!all && !named(one.name)) continue;
     if (!out.empty()) out += "\r\n";
     out += fmt::format("# {}\r\n", one.title);
     one.put(server, Fields(out));

@@ -76,20 +76,27 @@ void hello(Server& server, Client& client, Args args, std::string& out) {
   put_bulk(out, "mode");
   put_bulk(out, server.clustered() ? "cluster" : "standalone");
   put_bulk(out, "role");
-  bool leads = false;
-  for (const auto& [group, replica] : server.replicas.all())
-    leads |= replica->raft().status().role == raft::Role::kLeader;
-  put_bulk(out, leads ? "master" : "replica");
+  put_bulk(out, "master");
   put_bulk(out, "modules");
   put_array(out, 0);
 }
 
+// A master without replicas, as in INFO: replication offset 0, no replicas.
+void role(Server& /*server*/, Client& /*client*/, Args /*args*/, std::string& out) {
+  put_array(out, 3);
+  put_bulk(out, "master");
+  put_integer(out, 0);
+  put_array(out, 0);
+}
+
 std::string describe(const Server& server, const Client& client) {
-  const int64_t age = (server.env.clock.now() - client.since) / 1s;
+  const Instant now = server.env.clock.now();
+  const std::string flags = std::string(client.queued >= 0 ? "x" : "") + (client.readonly ? "r" : "");
   return fmt::format(
-      "id={} addr={} laddr={} fd=0 name={} age={} idle=0 flags=N db=0 sub=0 psub=0 multi=-1 cmd={} user=default "
+      "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} db=0 sub=0 psub=0 multi={} cmd={} user=default "
       "resp={} lib-name={} lib-ver={}",
-      client.id, env::to_string(client.stream->peer()), env::to_string(server.config.listen), client.name, age,
+      client.id, env::to_string(client.stream->peer()), env::to_string(server.config.listen), client.name,
+      (now - client.since) / 1s, (now - client.last_active) / 1s, flags.empty() ? "N" : flags, client.queued,
       client.last_command, client.protocol, client.library, client.library_version);
 }
 
@@ -219,7 +226,7 @@ void config_set(Server& server, Client& /*client*/, Args args, std::string& out)
 }
 
 void config_resetstat(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
-  server.stats = {};
+  reset_stats(server);
   put_ok(out);
 }
 
@@ -294,7 +301,7 @@ void client_list(Server& server, Client& /*client*/, Args /*args*/, std::string&
 void accept(Server& /*server*/, Client& /*client*/, Args /*args*/, std::string& out) { put_ok(out); }
 
 void info(Server& server, Client& /*client*/, Args args, std::string& out) {
-  protocol::put_verbatim(out, "txt", info_text(server, args.size() > 1 ? args[1] : ""));
+  protocol::put_verbatim(out, "txt", info_text(server, args.subspan(1)));
 }
 
 void time(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
@@ -388,6 +395,7 @@ std::span<const kv::CommandSpec> connection_commands() {
     {"ping", -1, kLocal | kFast, 0, 0, 0, "connection", "1.0.0", "Returns PONG or its argument", ping},
     {"readonly", 1, kAnywhere | kFast, 0, 0, 0, "cluster", "3.0.0", "Accepted; every read is linearizable", read_from_replicas<true>},
     {"readwrite", 1, kAnywhere | kFast, 0, 0, 0, "cluster", "3.0.0", "Accepted; every read is linearizable", read_from_replicas<false>},
+    {"role", 1, kAnywhere | kNoScript | kFast | kDangerous, 0, 0, 0, "server", "2.8.12", "Returns the role, which is always master", role},
     {"select", 2, kAnywhere | kFast, 0, 0, 0, "connection", "1.0.0", "Accepts database 0", select},
     {"time", 1, kAnywhere | kFast, 0, 0, 0, "server", "2.6.0", "Returns the node's wall clock", time},
   };

@@ -35,6 +35,11 @@ bool refuses_transaction(std::string_view reply) {
          reply.starts_with("-ERR session ");
 }
 
+// True for local commands that show or reset the effects of data commands, so a pipeline's earlier ones must be done.
+bool needs_earlier_results(const kv::CommandSpec& spec) {
+  return spec.is(kv::kLocal) && (spec.name == "info" || spec.name == "config|resetstat");
+}
+
 }  // namespace
 
 void RespSession::run() {
@@ -47,7 +52,11 @@ void RespSession::run() {
 
 void RespSession::serve(fiber::Scope& scope, ReplySender& replies) {
   for (;;) {
+    client_.last_active = server_.env.clock.now();
+    const uint64_t commands_before = client_.commands;
     const AfterBatch after = fill_batch();
+    server_.stats.command_rate.add(client_.last_active, client_.commands - commands_before);
+    client_.queued = mode_ == Mode::kPlain ? -1 : std::ssize(queued_);
     execute_batch();
     if (!out_.empty() && !replies.send(scope, out_)) return;
     if (after == AfterBatch::kClose) return;
@@ -83,8 +92,9 @@ void RespSession::report_memory() {
 
 RespSession::AfterBatch RespSession::fill_batch() {
   need_ = 0;
+  // `out_` has replies if dispatch() has executed a part of the batch early.
   while (requests_.size() < server_.env.tuning.batch_commands && batch_bytes_ < server_.env.tuning.batch_bytes &&
-         reply_bytes_ < kFullBatchReplyBytes) {
+         reply_bytes_ < kFullBatchReplyBytes && out_.empty()) {
     parser_.restrict(server_.must_authenticate(client_));
     auto step = parser_.next(std::string_view(buffer_).substr(consumed_));
     consumed_ += step.consumed;
@@ -134,6 +144,7 @@ void RespSession::answer_error(std::string_view text) {
 
 void RespSession::count_error(std::string_view reply) {
   std::string_view prefix = reply.substr(1, reply.find_first_of(" \r") - 1);
+  ++server_.stats.error_replies;
   auto& errors = server_.stats.errors;
   if (auto known = errors.find(prefix); known != errors.end())
     ++known->second;
@@ -206,6 +217,7 @@ void RespSession::dispatch(Args args) {
   client_.last_command = spec->name;
   if (mode_ != Mode::kPlain && !spec->is(kv::kImmediate)) return queue(*spec, args);
   if (const auto* function = std::get_if<kv::SessionFunction>(&spec->execute)) return (this->**function)(args);
+  if (batch_bytes_ != 0 && needs_earlier_results(*spec)) execute_batch();
   if (spec->is(kv::kLocal)) return answer([&](std::string& out) { execute_local(server_, client_, *spec, args, out); });
   add_data_command(*spec, args);
 }
@@ -460,6 +472,8 @@ void RespSession::execute_batch() {
       session_failure_ = check.text[0] == '-' ? check.text.substr(1, check.text.find('\r') - 1) : std::string();
     if (!session_failure_.empty()) check.settle(Outcome::kDone, fmt::format("-{}\r\n", session_failure_));
   }
+  for (const replica::Request* request : pending)
+    if (request->outcome == Outcome::kDone) server_.stats.count_lookups(*request->spec, request->args(), request->text);
   assemble_replies();
   reuse(requests_, kKeptRequests);
   batch_bytes_ = 0;

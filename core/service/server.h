@@ -16,6 +16,7 @@
 #include "core/service/buffers.h"
 #include "core/service/memory.h"
 #include "core/service/router.h"
+#include "core/service/stats.h"
 #include "core/service/topology.h"
 #include "core/transport/peers.h"
 
@@ -44,18 +45,9 @@ struct Client {
   bool killed = false;      // by its own CLIENT KILL; the connection closes after the reply
   uint64_t commands = 0;
   std::string_view last_command = "NULL";
-  bool authenticated = false;  // has given the password, or connected while there was none
-};
-
-struct Stats {
-  uint64_t connections = 0;
-  uint64_t rejected_connections = 0;
-  uint64_t commands = 0;
-  uint64_t keyspace_hits = 0;
-  uint64_t keyspace_misses = 0;
-  uint64_t unknown_outcomes = 0;
-  std::map<std::string, uint64_t, std::less<>> errors;  // by prefix, at most kMaxErrorPrefixes
-  static constexpr size_t kMaxErrorPrefixes = 128;
+  bool authenticated = false;   // has given the password, or connected while there was none
+  Instant last_active = since;  // when its last commands arrived
+  int64_t queued = -1;          // commands of its open transaction; -1: there is none
 };
 
 struct Server {
@@ -89,7 +81,8 @@ struct Server {
   // True if the client must give the password first.
   bool must_authenticate(const Client& client) const { return !password.empty() && !client.authenticated; }
   Instant started = env.clock.now();
-  std::map<uint64_t, Client*> clients;  // by id; see connection.h
+  int64_t started_wall_ms = env.clock.wall().ms;  // tells this process from earlier ones, for run_id
+  std::map<uint64_t, Client*> clients;            // by id; see connection.h
   // Connections that were accepted without a place for a client, oldest first (connection.h).
   std::vector<std::shared_ptr<env::Stream>> unplaced;
   uint64_t clients_made = 0;
@@ -102,7 +95,10 @@ struct Server {
 // passwords of one length take the same time.
 bool authenticate(const Server& server, Client& client, std::string_view user, std::string_view password);
 
-// The text of INFO for one section, or for all ("", "all", "default", "everything").
-std::string info_text(const Server& server, std::string_view section);
+// The text of INFO for the named sections, in any case; for all if none is named, or "all", "default" or "everything".
+std::string info_text(const Server& server, kv::Args sections);
+
+// Sets the counters of INFO back to 0.
+void reset_stats(Server& server);
 
 }  // namespace mneme::node

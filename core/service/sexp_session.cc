@@ -83,6 +83,8 @@ void put_reply(protocol::SexpReplyWriter& writer, const SexpCommand& command, co
 }
 
 void execute(Server& server, Client& client, const std::vector<SexpCommand>& commands, std::string& out) {
+  client.last_active = server.env.clock.now();
+  server.stats.command_rate.add(client.last_active, commands.size());
   std::deque<Request> requests;
   std::vector<Request*> pending;
   size_t bytes = 0;
@@ -111,6 +113,8 @@ void execute(Server& server, Client& client, const std::vector<SexpCommand>& com
     for (Request* request : pending) request->settle(Outcome::kNotDone, refusal);
   else if (!pending.empty())
     server.router.execute(pending);
+  for (const Request* request : pending)
+    if (request->outcome == Outcome::kDone) server.stats.count_lookups(*request->spec, request->args(), request->text);
   protocol::SexpReplyWriter writer(out, commands.size());
   for (size_t i = 0; i < commands.size(); ++i) put_reply(writer, commands[i], requests[i]);
   writer.finish();

@@ -47,7 +47,7 @@ def hello_fields(words, ours, theirs):
         lines = raw.split(b"\r\n")
         for name, offset in ((b"version", 2), (b"id", 1), (b"mode", 2), (b"role", 2)):
             at = lines.index(name) + offset
-            if name == b"role" and lines[at] not in (b"master", b"replica"):
+            if name == b"role" and lines[at] != b"master":
                 raise ValueError
             if name == b"mode" and lines[at] not in (b"standalone", b"cluster"):
                 raise ValueError

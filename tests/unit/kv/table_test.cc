@@ -93,3 +93,27 @@ TEST_CASE("put accepts a value that is a view into the same table") {
   for (int i = 0; i < 500; ++i) table.put("b" + std::to_string(i), *table.find("a"));
   CHECK(table.find("b499")->bytes == std::string(20, 'x'));
 }
+
+TEST_CASE("expiring() counts the keys with a time to live through changes, expiry, a split and clear()") {
+  Table table;
+  auto has = [](const Table& one, size_t keys, int64_t sum) {
+    return one.expiring().keys == keys && one.expiring().expiry_sum == sum;
+  };
+  // Slots: bar 5061, baz 4813, foo 12182.
+  table.put("bar", {.expire_at_ms = 10});
+  table.put("baz", {.expire_at_ms = 5});
+  table.put("baz", {});
+  table.put("foo", {});
+  CHECK(has(table, 1, 10));
+  table.set_expiry("foo", 300);
+  table.set_expiry("baz", 200);
+  CHECK(has(table, 3, 510));
+  table.advance(10, 0);  // bar has expired, but is not removed
+  CHECK(has(table, 2, 500));
+  Table upper;
+  table.split(8192, upper);
+  CHECK(has(table, 1, 200));
+  CHECK(has(upper, 1, 300));
+  table.clear();
+  CHECK(has(table, 0, 0));
+}

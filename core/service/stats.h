@@ -1,0 +1,54 @@
+// The counters that INFO shows and CONFIG RESETSTAT sets back.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "core/base/time.h"
+#include "core/kv/command.h"
+
+namespace mneme::node {
+
+// Counts events, and gives their rate over the last 1.6 s, as Redis does for instantaneous_ops_per_sec.
+class RateMeter {
+ public:
+  void add(Instant now, uint64_t events);
+  uint64_t per_second(Instant now) const;
+
+ private:
+  static constexpr Duration kTick = 100ms;
+  static constexpr size_t kTicks = 16;
+
+  struct Tick {
+    uint64_t number = 0;  // ticks since the clock's origin
+    uint64_t events = 0;
+  };
+  static uint64_t tick_at(Instant now) { return static_cast<uint64_t>((now - Instant()) / kTick); }
+
+  std::array<Tick, kTicks> ticks_;  // by number modulo kTicks
+};
+
+struct Stats {
+  // Counts the keys that a client's command has found and missed, by its canonical reply. The reply does not tell an
+  // empty string from a missing key for STRLEN and GETRANGE, so both count as a miss.
+  void count_lookups(const kv::CommandSpec& spec, kv::Args args, std::string_view reply);
+
+  uint64_t connections = 0;
+  uint64_t rejected_connections = 0;
+  uint64_t commands = 0;
+  RateMeter command_rate;
+  uint64_t keyspace_hits = 0;
+  uint64_t keyspace_misses = 0;
+  uint64_t unknown_outcomes = 0;
+  uint64_t error_replies = 0;
+  std::map<std::string, uint64_t, std::less<>> errors;  // by prefix, at most kMaxErrorPrefixes
+  static constexpr size_t kMaxErrorPrefixes = 128;
+  // Counters that other objects keep, as they were at the last CONFIG RESETSTAT.
+  uint64_t expired_keys_at_reset = 0;
+  uint64_t evicted_clients_at_reset = 0;
+};
+
+}  // namespace mneme::node
