@@ -522,7 +522,6 @@ void RespSession::assemble_replies() {
     else
       protocol::downgrade(request.text, out_);
   }
-  if (out_.size() > limits::kMaxReplyBytes) closing_ = true;
 }
 
 std::span<const kv::CommandSpec> RespSession::commands() {

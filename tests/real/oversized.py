@@ -1,0 +1,88 @@
+#!/usr/bin/python3
+"""Tests that clients which write a whole request before they read get an error that names the limit.
+
+    tests/real/oversized.py build/release/mneme
+"""
+
+import os
+import struct
+import sys
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import harness  # noqa: E402
+from harness import Closed, Connection, Node, request, require  # noqa: E402
+
+try:
+    import redis
+except ImportError:
+    redis = None
+
+MIB = 1 << 20
+
+
+def refused(call, text):
+    try:
+        said = call()
+    except redis.RedisError as error:
+        said = error
+    require(isinstance(said, redis.ResponseError) and text in str(said), f"{text!r} is expected, not {said!r:.200}")
+
+
+def connection_stays(node):
+    r = redis.Redis(host="127.0.0.1", port=node.port, socket_timeout=30)
+    connection = r.client_id()
+    before = node.resident_kib()
+    refused(lambda: r.set("k", b"v" * (20 * MIB)), "8388608 bytes")
+    refused(lambda: r.set("k", b"v" * (200 * MIB)), "8388608 bytes")
+    require(node.resident_kib() - before < 8 * 1024, "the node does not buffer an oversized value")
+    refused(lambda: r.set("k", b"v" * (9 * MIB)), "8388608 bytes")
+    refused(lambda: r.delete(*(f"key{i}" for i in range(100_000))), "65536 arguments")
+    refused(lambda: r.mset({f"k{i}": b"v" * MIB for i in range(30)}), "12582912 bytes")
+    refused(r.pipeline().set("k", "v").set("large", b"v" * (20 * MIB)).execute, "8388608 bytes")
+    transaction = r.pipeline()
+    value = b"v" * MIB
+    for _ in range(300):  # more than all connections together may buffer
+        transaction.set("k", value)
+    refused(transaction.execute, "16384 commands or 12582912 bytes")
+    require(r.dbsize() == 0, "nothing was executed")
+    r.set("k", b"v" * (8 * MIB))
+    transaction = r.pipeline()
+    for _ in range(10):
+        transaction.get("k")
+    refused(transaction.execute, "reply exceeds maximum allowed size")
+    require(r.delete("k") == 1, "the node serves the connection after replies of more than 64 MiB")
+    require(r.client_id() == connection, "the connection was never closed")
+
+
+def last_words(node, data, text):
+    connection = Connection(node.port)
+    try:
+        connection.send(data)
+    except Closed:
+        raise harness.Failed(f"the node closes the connection while the client writes {data[:20]!r}")
+    said = connection.rest()
+    require(text in said, f"{text!r} is expected, not {said[:200]!r}")
+
+
+def connection_ends(node):
+    rest = b"v" * (20 * MIB)
+    last_words(node, b"SET k " + rest + b"\r\n", b"too big inline request")
+    last_words(node, b"*1\r\n:1\r\n" + rest, b"expected '$'")
+    last_words(node, struct.pack(">I", len(rest)) + rest, b"below 16 MiB")
+    last_words(node, b"\0\0\0\2()" + struct.pack(">I", len(rest)) + rest, b"below 16 MiB")
+    require(Connection(node.port).ask("CONFIG", "SET", "requirepass", "secret") == b"+OK\r\n", "a password is set")
+    last_words(node, request("SET", "k", rest), b"unauthenticated bulk length")
+    last_words(node, struct.pack(">I", 15 * MIB) + rest[:15 * MIB], b"16384 bytes")
+
+
+def test(binary, arguments):
+    if redis is None:
+        return "python3-redis not found (apt install python3-redis)"
+    node = Node(binary, harness.temporary_directory()).started()
+    connection_stays(node)
+    connection_ends(node)
+    require(node.terminate() == 0, "SIGTERM ends the node")
+
+
+if __name__ == "__main__":
+    harness.main(test, 100)
