@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests that clients which write a whole request before they read get an error that names the limit.
+"""Tests that clients which write a whole request before they read get an error that names the limit, and that
+connections do not keep the memory of large requests and replies.
 
     tests/real/oversized.py build/release/mneme
 """
@@ -54,6 +55,16 @@ def connection_stays(node):
     require(r.client_id() == connection, "the connection was never closed")
 
 
+def idle_connections_are_small(node):
+    connections = [Connection(node.port) for _ in range(200)]
+    require(connections[0].ask("SET", "k", b"v" * (MIB // 2)) == b"+OK\r\n", "SET succeeds")
+    before = node.resident_kib()
+    for connection in connections:
+        require(len(connection.ask("GET", "k")) > MIB // 2, "GET returns the value")
+    grown = (node.resident_kib() - before) // 1024
+    require(grown < 20, f"200 idle connections keep {grown} MiB after a reply of 512 KiB each")
+
+
 def last_words(node, data, text):
     connection = Connection(node.port)
     try:
@@ -79,6 +90,8 @@ def test(binary, arguments):
     if redis is None:
         return "python3-redis not found (apt install python3-redis)"
     node = Node(binary, harness.temporary_directory()).started()
+    idle_connections_are_small(node)
+    require(Connection(node.port).ask("FLUSHALL") == b"+OK\r\n", "FLUSHALL succeeds")
     connection_stays(node)
     connection_ends(node)
     require(node.terminate() == 0, "SIGTERM ends the node")

@@ -1,4 +1,5 @@
 // Tests that tables and state machines free the memory of large values, commands and replies.
+#include "core/kv/prefetcher.h"
 #include "tests/test.h"
 #include "tests/unit/kv/heap.h"
 #include "tests/unit/kv/support.h"
@@ -36,5 +37,16 @@ TEST_CASE("a state machine does not keep the memory of a long reply or of many a
   d.run({"GET", "k"});
   CHECK(heap_bytes() - before < kSlackBytes);
   d.run(Words(60'000, "DEL"));
+  CHECK(heap_bytes() - before < kSlackBytes);
+}
+
+TEST_CASE("a prefetcher does not keep the memory of many arguments") {
+  Table table;
+  for (int i = 0; i < 5000; ++i) table.put(std::to_string(i), {});
+  const std::string payload = Batch().add(Words(60'000, "DEL")).finish();
+  Prefetcher prefetcher;
+  const int64_t before = heap_bytes();
+  prefetcher.add(table, payload);
+  prefetcher.finish(table);
   CHECK(heap_bytes() - before < kSlackBytes);
 }
