@@ -28,7 +28,7 @@ enum class Site : uint32_t {
   kRestoreNonce = 5,     // ties a leader's kRestoreReply to its request; cause: replica; term and time
   kReadRound = 6,        // unused
   kRequestNumbers = 7,   // first request number of a process; cause: node
-  kScanCursors = 8,      // key from which a process makes SCAN cursors; cause: node
+  kScanCursors = 8,      // unused
   kReadRequest = 9,      // first number of a follower's read requests; cause: replica; term and time
   kProcessStart = 10,    // tells peers which start of the process they talk to; cause: incarnation
   kPeerNonce = 11,       // nonce of a peer handshake; cause: number of the handshake in this process, word

@@ -30,9 +30,9 @@ inline constexpr size_t kFullBatchBytes = 512 * kKiB;        // such a batch is 
 inline constexpr size_t kReadChunkBytes = 64 * kKiB;         // read from a stream in one call
 inline constexpr size_t kKeptClientBufferBytes = 32 * kKiB;  // memory that a client's empty read buffer may keep
 inline constexpr size_t kKeptPeerBufferBytes = 16 * kKiB;    // the same for a peer's; a node may have hundreds of peers
-inline constexpr size_t kMaxReplyBytes = 64 * kMiB;       // replies of one batch; if exceeded, the connection is closed
-inline constexpr size_t kMaxUnsentBytes = 64 * kMiB;      // replies that one client has not read yet
-inline constexpr size_t kMaxAllUnsentBytes = 256 * kMiB;  // the same for all clients of a node together
+inline constexpr size_t kMaxReplyBytes = 64 * kMiB;          // replies of one batch; further reads get an error
+inline constexpr size_t kMaxUnsentBytes = 64 * kMiB;         // replies that one client has not read yet
+inline constexpr size_t kMaxAllUnsentBytes = 256 * kMiB;     // the same for all clients of a node together
 inline constexpr size_t kMaxClients = 10'000;
 // Connections above kMaxClients that may send their first bytes at the same time, because a peer must get through.
 inline constexpr size_t kMaxUnplacedConnections = 16;

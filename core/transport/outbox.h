@@ -4,6 +4,7 @@
 #include <optional>
 #include <string>
 
+#include "core/base/limits.h"
 #include "core/fiber/sync.h"
 #include "core/protocol/peer.h"
 
@@ -31,7 +32,7 @@ class Outbox {
     writer_.emplace(key);
     bytes_.clear();
   }
-  void end() { bytes_.clear(); }  // the connection has ended
+  void end() { reuse(bytes_, limits::kKeptPeerBufferBytes); }  // the connection has ended
   // Suspends until there are bytes, or wake() was called and `done` returns true.
   template <class F>
   void wait(F&& done) {
