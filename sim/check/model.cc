@@ -46,6 +46,12 @@ ValueId Values::intern(std::string_view contents) {
   return static_cast<ValueId>(own_.intern(contents) + base_.size() - 1);
 }
 
+ValueId Values::find(std::string_view contents) const {
+  if (ValueId id = base_.find(contents); id != kAbsent) return id;
+  const ValueId own = own_.find(contents);
+  return own == kAbsent ? kAbsent : static_cast<ValueId>(own + base_.size() - 1);
+}
+
 ValueId Values::concat(ValueId head, ValueId tail) {
   if (is_other(head)) return abstraction_->other(length(head) + length(tail));
   auto [at, added] = sums_.try_emplace(uint64_t{head} << 32 | tail, kAbsent);

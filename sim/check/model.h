@@ -46,6 +46,8 @@ class Values {
 
   ValueId abstract(ValueId id) const;
   ValueId intern(std::string_view text);
+  // The id of a value of the history or of a computed one, without abstraction. kAbsent: there is none.
+  ValueId find(std::string_view text) const;
   ValueId concat(ValueId head, ValueId tail);
   uint64_t length(ValueId id) const;
   std::optional<int64_t> integer(ValueId id) const;

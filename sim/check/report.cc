@@ -49,10 +49,15 @@ std::string violation_in_words(const History& history, const Violation& violatio
   } else if (!core.from_start) {
     from = fmt::format(", as before them it can only have held {}", list_values(core.from, history.values));
   }
-  out += fmt::format("\n  {} of {} on the key {} impossible{}{}:\n", core.operations.size(),
-                     std::ranges::count(history.operations, violation.key, &Operation::key),
-                     core.operations.size() == 1 ? "is" : "are", from,
-                     core.confirmed ? " (confirmed by brute force)" : "");
+  const auto on_key = std::ranges::count(history.operations, violation.key, &Operation::key);
+  const bool one = core.operations.size() == 1;
+  if (violation.reason.empty()) {
+    out += fmt::format("\n  {} of {} on the key {} impossible{}{}:\n", core.operations.size(), on_key,
+                       one ? "is" : "are", from, core.confirmed ? " (confirmed by brute force)" : "");
+  } else {
+    out += fmt::format("\n  {}; {} of {} on the key {} it:\n", violation.reason, core.operations.size(), on_key,
+                       one ? "shows" : "show");
+  }
   size_t widest_call = 0;
   size_t widest_span = 0;
   for (OpId id : core.ids) {

@@ -54,7 +54,7 @@ void count(const History& history, bool linearizable, Tally& tally) {
   ++(unknown ? tally.with_unknown : tally.without_unknown);
   const CheckOptions only_revisions{.budget = {.steps = 0}, .linear_path = false, .explain = false};
   tally.by_revision += check::check(history, only_revisions).answer == Answer::kLinearizable;
-  const uint64_t steps = check::check(history, {.by_revision = false, .explain = false}).steps;
+  const uint64_t steps = check::check(history, {.by_revision = false, .explain = false, .refutations = false}).steps;
   ++(steps == 0 ? tally.without_search : tally.searched);
 }
 
@@ -63,9 +63,15 @@ void agrees(const History& history, bool linearizable) {
   const std::vector<CheckOptions> ways = {
       {},
       {.by_revision = false},
+      {.by_revision = false, .refutations = false},
       {.by_revision = false, .linear_path = false, .explain = false},
-      {.by_revision = false, .linear_path = false, .explain = false, .method = Method::kDepthFirst},
-      {.by_revision = false, .linear_path = false, .explain = false, .method = Method::kFrontier},
+      {.by_revision = false, .linear_path = false, .explain = false, .refutations = false},
+      {.by_revision = false,
+       .linear_path = false,
+       .explain = false,
+       .method = Method::kDepthFirst,
+       .refutations = false},
+      {.by_revision = false, .linear_path = false, .explain = false, .method = Method::kFrontier, .refutations = false},
   };
   OpId failing = linearizable ? 0 : first_impossible(history);
   for (size_t i = 0; i < ways.size(); ++i) {
@@ -119,8 +125,12 @@ TEST_CASE("all checking methods agree on longer random histories, and correct hi
   const std::vector<CheckOptions> ways = {
       {.explain = false},
       {.by_revision = false, .explain = false},
-      {.by_revision = false, .linear_path = false, .explain = false, .method = Method::kDepthFirst},
-      {.by_revision = false, .linear_path = false, .explain = false, .method = Method::kFrontier},
+      {.by_revision = false,
+       .linear_path = false,
+       .explain = false,
+       .method = Method::kDepthFirst,
+       .refutations = false},
+      {.by_revision = false, .linear_path = false, .explain = false, .method = Method::kFrontier, .refutations = false},
   };
   std::array<uint64_t, 3> answers{};
   uint64_t total = wished("MNEME_FUZZ_ROUNDS", 6000) / 2;

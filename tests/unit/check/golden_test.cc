@@ -10,7 +10,7 @@ TEST_CASE("every search method gives recorded histories of real systems their kn
   for (const Recorded& file : files) {
     INFO(file.name);
     for (Method method : {Method::kBoth, Method::kDepthFirst, Method::kFrontier}) {
-      Verdict verdict = check::check(file.history, {.method = method});
+      Verdict verdict = check::check(file.history, {.method = method, .refutations = method == Method::kBoth});
       REQUIRE(verdict.answer == (file.linearizable ? Answer::kLinearizable : Answer::kViolation));
       if (file.linearizable) {
         CHECK(replay(file.history, verdict.order));

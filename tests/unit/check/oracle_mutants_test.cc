@@ -113,11 +113,21 @@ TEST_CASE("the comparison with brute force detects every mutant of the checker o
           "[check][fuzz]") {
   const Way ways[] = {
       {"by revision or else", {.explain = false}, true},
-      {"unique writes", {.by_revision = false, .explain = false}, true},
+      {"unique writes", {.by_revision = false, .explain = false, .refutations = false}, true},
       {"depth-first",
-       {.by_revision = false, .linear_path = false, .explain = false, .method = Method::kDepthFirst},
+       {.by_revision = false,
+        .linear_path = false,
+        .explain = false,
+        .method = Method::kDepthFirst,
+        .refutations = false},
        false},
-      {"frontier", {.by_revision = false, .linear_path = false, .explain = false, .method = Method::kFrontier}, false},
+      {"frontier",
+       {.by_revision = false,
+        .linear_path = false,
+        .explain = false,
+        .method = Method::kFrontier,
+        .refutations = false},
+       false},
   };
   constexpr uint64_t kHistories = 2000;
   for (const Way& way : ways) {

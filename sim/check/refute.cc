@@ -1,0 +1,423 @@
+// One sweep goes through the calls and returns. At the return of an operation R that is possible only if the key holds
+// the value v (a read, a cas that swapped, ...), it judges R by the operations that have been called so far.
+//
+// An operation that did not fail and can write a known value is a *source* of that value, and so is the initial state.
+// A source that needs a value itself, as a cas does, counts only when that value has a source. Appends and increments
+// that do not tell their result are *relative*: what they write depends on the order. R is impossible if:
+//
+//  - *No source*: v has no source, and relative operations cannot make v from a value that has one.
+//  - *Stale*: all sources of v returned before an operation X was called, X returned before R was called, and the key
+//    held another value right after X.
+//  - *Used up*: R replaces v, and more operations have replaced v than v has sources.
+//  - *Bounds*: only increments have changed the key, and v is not between the least and the greatest sum of a set of
+//    them that includes all that returned before R was called.
+//  - *Pieces*: there is exactly one way to cut v into a value with a source and appended pieces, and v has a piece more
+//    often than it was appended, or lacks one that was acknowledged before R's call and after all sources had returned,
+//    or begins with a stale value.
+//
+// Where the sweep cannot tell, it assumes that R is possible.
+#include "sim/check/refute.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <unordered_map>
+
+namespace mneme::check {
+namespace {
+
+constexpr uint32_t kNobody = UINT32_MAX;
+constexpr int64_t kBeforeAll = -1;  // the position at which the initial value is written
+
+// What the sweep knows of an operation.
+struct Effect {
+  std::optional<ValueId> needs;   // the operation takes effect only in this state
+  std::optional<ValueId> leaves;  // the state afterwards, if it takes effect
+  bool writes = false;            // it is a source of `leaves`
+  bool certain = false;           // it happened, and `needs` and `leaves` are facts
+  bool relative = false;
+  bool impossible = false;  // the reply contradicts the operation
+};
+
+Effect effect_of(const Operation& op, Values& values) {
+  const Shape shape = shape_of(op, values);
+  const bool ok = op.outcome == Outcome::kOk;
+  if (shape.impossible) return {.impossible = true};
+  if (shape.pre != StateBefore::kAsk) {
+    Effect effect{.writes = !shape.observes(), .certain = ok};
+    if (shape.pre == StateBefore::kIs) effect.needs = effect.leaves = shape.pre_value;
+    if (shape.post == StateAfter::kTo) effect.leaves = shape.to;
+    return effect;
+  }
+  switch (op.kind) {
+    case Kind::kCas: return {.needs = op.a, .leaves = op.b, .writes = true};
+    case Kind::kSetNx: return {.needs = kAbsent, .leaves = op.a, .writes = true};
+    case Kind::kIncr:
+      if (ok && op.reply == ReplyKind::kNumber) {
+        return {.leaves = values.intern(std::to_string(op.reply_number)), .writes = true, .certain = true};
+      }
+      return {.relative = !ok || op.reply == ReplyKind::kNothing};  // an error changes nothing
+    case Kind::kAppend:
+      if (ok && op.reply == ReplyKind::kValue) return {.leaves = op.reply_value, .writes = true, .certain = true};
+      // Appending nothing only creates a key that is absent.
+      if (values.length(op.a) == 0) return {.needs = kAbsent, .leaves = values.intern(""), .writes = true};
+      return {.relative = true};
+    default: return {.leaves = kAbsent, .writes = true};  // an expiry or a delete
+  }
+}
+
+// Of some operations that have returned: the one that was called last and left another value than a given one.
+class LastCalled {
+ public:
+  struct Entry {
+    int64_t call = kBeforeAll;
+    uint32_t index = kNobody;
+    ValueId leaves = kAnyValue;
+  };
+
+  void add(const Entry& entry) {
+    if (entry.call > first_.call) {
+      if (entry.leaves != first_.leaves) second_ = first_;
+      first_ = entry;
+    } else if (entry.call > second_.call && entry.leaves != first_.leaves) {
+      second_ = entry;
+    }
+  }
+  const Entry& other_than(ValueId value) const { return first_.leaves != value ? first_ : second_; }
+
+ private:
+  Entry first_;
+  Entry second_;  // leaves another value than first_
+};
+
+// The sums of the positive and of the negative amounts of some increments.
+struct Amounts {
+  __int128 up = 0;
+  __int128 down = 0;
+
+  void add(int64_t amount) { (amount > 0 ? up : down) += amount; }
+};
+
+// What the operations that have returned prove. Each operation is judged by this state at its call.
+struct Acknowledged {
+  LastCalled any;
+  LastCalled writers;
+  Amounts increments;
+  size_t appends = 0;  // relative ones
+};
+
+// Operations are named by their index into KeyView::ids.
+class Refuter {
+ public:
+  explicit Refuter(const KeyView& key) : key_(key), values_(*key.values), initial_(key.initial.front()) {}
+
+  std::optional<Refutation> run() {
+    std::vector<uint32_t> returns;
+    for (uint32_t i = 0; i < key_.ids.size(); ++i) {
+      if (op(i).outcome == Outcome::kFailed) {
+        effects_.emplace_back();
+        continue;
+      }
+      effects_.push_back(effect_of(op(i), values_));
+      has_relative_ |= effects_.back().relative;
+      if (op(i).outcome == Outcome::kOk) returns.push_back(i);
+    }
+    std::ranges::sort(returns, {}, [&](uint32_t i) { return op(i).ret; });
+    by_value_[initial_].count = 1;
+    source_lengths_.insert(values_.length(initial_));
+    at_call_.reserve(key_.ids.size());
+    for (const uint32_t i : returns) {
+      while (at_call_.size() < key_.ids.size() && op(called()).call < op(i).ret) on_call(called());
+      if (std::optional<Refutation> found = judge(i)) return found;
+      on_return(i);
+    }
+    return std::nullopt;
+  }
+
+ private:
+  struct Sources {
+    uint32_t count = 0;                // with the initial state
+    uint32_t replaced = 0;             // by operations that have returned
+    int64_t last_return = kBeforeAll;  // kForever: a source has an unknown outcome
+    uint32_t last = kNobody;           // the source with that return
+    std::vector<uint32_t> waiting;     // sources of other values that need this one
+  };
+
+  // The ways to cut a value into a base that has a source and the pieces of relative appends.
+  struct Cuts {
+    uint8_t ways = 0;                  // 2: several, or not known
+    std::string_view base;             // with one way
+    std::map<ValueId, uint32_t> uses;  // with one way: how often each piece occurs
+  };
+
+  const Operation& op(uint32_t i) const { return key_.operations[key_.ids[i]]; }
+  uint32_t called() const { return static_cast<uint32_t>(at_call_.size()); }
+  int64_t return_of(uint32_t i) const { return op(i).outcome == Outcome::kOk ? op(i).ret : kForever; }
+  std::string_view contents(ValueId value) const { return value == kAbsent ? "" : values_.text(value); }
+  bool has_source(ValueId value) const {
+    const auto at = by_value_.find(value);
+    return at != by_value_.end() && at->second.count > 0;
+  }
+
+  void on_call(uint32_t i) {
+    at_call_.push_back(acknowledged_);
+    const Effect& effect = effects_[i];
+    if (!effect.relative && !effect.writes) return;
+    if (op(i).kind == Kind::kIncr) {
+      increments_.add(op(i).amount);
+    } else {
+      only_increments_ = false;
+    }
+    if (effect.relative) {
+      last_relative_return_ = std::max(last_relative_return_, return_of(i));
+      any_integer_ |= op(i).kind == Kind::kIncr;
+      if (op(i).kind != Kind::kAppend) return;
+      ++appended_[op(i).a];
+      piece_lengths_.insert(values_.length(op(i).a));
+    } else if (effect.needs && !has_relative_ && !has_source(*effect.needs)) {
+      by_value_[*effect.needs].waiting.push_back(i);
+    } else {
+      add_source(i);
+    }
+  }
+
+  // Also adds the sources that have waited for this one.
+  void add_source(uint32_t first) {
+    for (std::vector<uint32_t> pending{first}; !pending.empty();) {
+      const uint32_t i = pending.back();
+      pending.pop_back();
+      const ValueId value = effects_[i].leaves.value_or(kAbsent);
+      Sources& sources = by_value_[value];
+      if (++sources.count == 1 && has_relative_) source_lengths_.insert(values_.length(value));
+      if (return_of(i) > sources.last_return) {
+        sources.last_return = return_of(i);
+        sources.last = i;
+      }
+      last_source_return_ = std::max(last_source_return_, return_of(i));
+      pending.insert(pending.end(), sources.waiting.begin(), sources.waiting.end());
+      sources.waiting.clear();
+    }
+  }
+
+  void on_return(uint32_t i) {
+    const Effect& effect = effects_[i];
+    if (op(i).kind == Kind::kIncr && (effect.relative || effect.writes)) acknowledged_.increments.add(op(i).amount);
+    if (op(i).kind == Kind::kAppend && effect.relative) acknowledged_appends_.push_back(i);
+    acknowledged_.appends = acknowledged_appends_.size();
+    if (!effect.certain || !effect.leaves) return;
+    const LastCalled::Entry entry{op(i).call, i, *effect.leaves};
+    acknowledged_.any.add(entry);
+    if (effect.writes) acknowledged_.writers.add(entry);
+  }
+
+  std::optional<Refutation> judge(uint32_t i) {
+    const Effect& effect = effects_[i];
+    if (effect.impossible) return refutation(i, {}, "no value of the key gives this reply");
+    if (!effect.certain || !effect.needs) return std::nullopt;
+    const ValueId value = *effect.needs;
+    if (auto found = out_of_bounds(i, value)) return found;
+    Sources& sources = by_value_[value];
+    sources.replaced += effect.writes ? 1 : 0;
+    const bool by_increment = any_integer_ && value != kAbsent && values_.integer(value);
+    const Cuts cuts = appended_.empty() || value == kAbsent ? Cuts() : cut(contents(value));
+    if (!by_increment && cuts.ways == 0) return judge_by_sources(i, value, sources);
+    if (!by_increment && cuts.ways == 1 && sources.count == 0) return judge_by_pieces(i, cuts);
+    return stale(i, value, std::max(sources.last_return, last_relative_return_), at_call_[i].any.other_than(value));
+  }
+
+  // For a value that no relative operation can have made.
+  std::optional<Refutation> judge_by_sources(uint32_t i, ValueId value, const Sources& sources) {
+    if (sources.count == 0) return without_source(i, value);
+    if (auto found = stale(i, value, sources.last_return, at_call_[i].any.other_than(value))) return found;
+    if (sources.replaced > sources.count) return used_up(i, value);
+    if (appended_.empty()) return std::nullopt;
+    return lacks_piece(i, {});
+  }
+
+  std::optional<Refutation> judge_by_pieces(uint32_t i, const Cuts& cuts) {
+    for (const auto& [piece, uses] : cuts.uses) {
+      if (uses <= appended_.at(piece)) continue;
+      return refutation(i, called_where([&, piece = piece](uint32_t j) { return appends(j, piece); }),
+                        fmt::format("the value contains {} more often than it was appended", shown(piece)));
+    }
+    // An empty base may be an absent key or an empty value.
+    const ValueId text = values_.find(cuts.base);
+    const bool from_text = text != kAbsent && has_source(text);
+    if (!any_integer_ && !(from_text && cuts.base.empty() && has_source(kAbsent))) {
+      const ValueId base = from_text ? text : kAbsent;
+      const LastCalled::Entry& writer = at_call_[i].writers.other_than(base);
+      if (auto found = stale(i, base, by_value_[base].last_return, writer)) return found;
+    }
+    return lacks_piece(i, cuts.uses);
+  }
+
+  // Goes from the end of `text` to its start. Counts only cuts with at least one piece.
+  Cuts cut(std::string_view text) const {
+    size_t allowance = 256 * (text.size() + 64);  // bytes to hash, so that the time stays linear
+    std::vector<uint8_t> ways(text.size() + 1, 0);
+    std::vector<ValueId> piece_at(text.size() + 1, kAbsent);
+    ways.back() = 1;
+    Cuts cuts;
+    auto afford = [&](size_t bytes) {
+      allowance -= std::min(allowance, bytes + 16);
+      return allowance > 0;
+    };
+    for (size_t end = text.size() + 1; end-- > 0;) {
+      if (ways[end] == 0) continue;
+      const std::string_view head = text.substr(0, end);
+      if (end < text.size() && any_integer_ && parse_integer(head)) return {.ways = 2};
+      if (end < text.size() && source_lengths_.contains(end)) {
+        if (!afford(end)) return {.ways = 2};
+        if (is_base(head)) {
+          if (cuts.ways + ways[end] > 1) return {.ways = 2};
+          cuts = {.ways = 1, .base = head};
+        }
+      }
+      for (const size_t length : piece_lengths_) {
+        if (length > end) break;
+        if (!afford(length)) return {.ways = 2};
+        const ValueId piece = key_.values->find(head.substr(end - length));
+        if (!appended_.contains(piece)) continue;
+        ways[end - length] = static_cast<uint8_t>(std::min(2, ways[end - length] + ways[end]));
+        piece_at[end - length] = piece;
+      }
+    }
+    for (size_t at = cuts.base.size(); cuts.ways == 1 && at < text.size(); at += values_.length(piece_at[at])) {
+      ++cuts.uses[piece_at[at]];
+    }
+    return cuts;
+  }
+
+  bool is_base(std::string_view text) const {
+    if (text.empty() && has_source(kAbsent)) return true;
+    const ValueId value = values_.find(text);
+    return value != kAbsent && has_source(value);
+  }
+  bool appends(uint32_t j, ValueId piece) const {
+    return effects_[j].relative && op(j).kind == Kind::kAppend && op(j).a == piece;
+  }
+
+  // `uses`: all pieces that were appended since a source wrote the key.
+  std::optional<Refutation> lacks_piece(uint32_t i, std::map<ValueId, uint32_t> uses) const {
+    if (any_integer_) return std::nullopt;  // an increment may have replaced the piece
+    auto must_be_there = [&](uint32_t j) { return op(j).call > last_source_return_ && return_of(j) < op(i).call; };
+    size_t skips_left = 1024;  // of appends that overlap a source, so that the time stays linear
+    for (size_t n = at_call_[i].appends; n > 0 && skips_left > 0; --n) {
+      const uint32_t append = acknowledged_appends_[n - 1];
+      if (return_of(append) <= last_source_return_) break;
+      if (!must_be_there(append)) {
+        --skips_left;
+        continue;
+      }
+      const ValueId piece = op(append).a;
+      if (uses[piece]-- > 0) continue;
+      return refutation(i, called_where([&](uint32_t j) { return appends(j, piece) && must_be_there(j); }),
+                        fmt::format("the value lacks an acknowledged append of {}", shown(piece)));
+    }
+    return std::nullopt;
+  }
+
+  std::optional<Refutation> stale(uint32_t i, ValueId value, int64_t written_until,
+                                  const LastCalled::Entry& later) const {
+    if (later.call <= written_until) return std::nullopt;
+    std::vector<uint32_t> others{later.index};
+    if (const uint32_t source = by_value_.at(value).last; source != kNobody) others.push_back(source);
+    return refutation(
+        i, others,
+        fmt::format("the key held {} after every write of {} had returned", shown(later.leaves), shown(value)));
+  }
+
+  std::optional<Refutation> out_of_bounds(uint32_t i, ValueId value) const {
+    if (!only_increments_ || !any_integer_ || value == kAbsent) return std::nullopt;
+    const std::optional<int64_t> start = initial_ == kAbsent ? 0 : values_.integer(initial_);
+    const std::optional<int64_t> number = values_.integer(value);
+    if (!start || !number) return std::nullopt;
+    const Amounts& certain = at_call_[i].increments;
+    const __int128 least = *start + certain.up + increments_.down;
+    const __int128 most = *start + increments_.up + certain.down;
+    if (least <= *number && *number <= most) return std::nullopt;
+    auto is_certain = [&](uint32_t j) {
+      return (effects_[j].relative || effects_[j].writes) && return_of(j) < op(i).call;
+    };
+    // The operation alone is impossible, unless it has seen the initial value.
+    return refutation(i, *number == *start ? called_where(is_certain) : std::vector<uint32_t>(),
+                      fmt::format("the increments allow only values from {} to {}", least, most));
+  }
+
+  Refutation used_up(uint32_t i, ValueId value) const {
+    auto matters = [&](uint32_t j) {
+      const Effect& effect = effects_[j];
+      const bool replaces = effect.certain && effect.needs == value && op(j).ret < op(i).ret;
+      return effect.writes && (replaces || effect.leaves == value);
+    };
+    return refutation(i, called_where(matters),
+                      fmt::format("{} is replaced more often than it is written", shown(value)));
+  }
+
+  Refutation without_source(uint32_t i, ValueId value) {
+    std::string_view why = has_relative_ ? "no operations can make" : "no operation writes";
+    for (uint32_t j = 0; j < key_.ids.size(); ++j) {
+      Operation attempt = op(j);
+      attempt.outcome = Outcome::kUnknown;
+      const Effect effect = effect_of(attempt, values_);
+      if (effect.writes && effect.leaves == value)
+        why = "only operations that failed, came later or never applied write";
+    }
+    return refutation(i, {}, fmt::format("{} {}", why, shown(value)));
+  }
+
+  template <class Test>
+  std::vector<uint32_t> called_where(const Test& test) const {
+    std::vector<uint32_t> found;
+    for (uint32_t j = 0; j < called(); ++j) {
+      if (test(j)) found.push_back(j);
+    }
+    return found;
+  }
+
+  Refutation refutation(uint32_t i, std::vector<uint32_t> others, std::string reason) const {
+    others.push_back(i);
+    std::ranges::sort(others);
+    others.erase(std::ranges::unique(others).begin(), others.end());
+    for (uint32_t& index : others) index = key_.ids[index];
+    return {key_.ids[i], std::move(others), std::move(reason)};
+  }
+
+  // Also for values that only this sweep has computed.
+  std::string shown(ValueId value) const {
+    Interner one;
+    return describe_value(value == kAbsent ? kAbsent : one.intern(values_.text(value)), one);
+  }
+
+  const KeyView& key_;
+  Values values_;
+  const ValueId initial_;
+  std::vector<Effect> effects_;
+  bool has_relative_ = false;  // anywhere in the history; then sources do not wait, because no event would wake them
+
+  // The state of the sweep: about the operations that have been called.
+  std::unordered_map<ValueId, Sources> by_value_;
+  std::unordered_map<ValueId, uint32_t> appended_;  // how many relative appends have this piece
+  std::set<size_t> piece_lengths_;
+  std::set<size_t> source_lengths_;  // of the values that have a source
+  int64_t last_source_return_ = kBeforeAll;
+  int64_t last_relative_return_ = kBeforeAll;
+  bool any_integer_ = false;  // there is a relative increment
+  bool only_increments_ = true;
+  Amounts increments_;
+
+  // About the operations that have returned.
+  Acknowledged acknowledged_;
+  std::vector<uint32_t> acknowledged_appends_;  // relative ones, in the order of their returns
+  std::vector<Acknowledged> at_call_;           // acknowledged_ at the call of each operation
+};
+
+}  // namespace
+
+std::optional<Refutation> refute(const KeyView& key) {
+  return key.initial.size() == 1 ? Refuter(key).run() : std::nullopt;
+}
+
+}  // namespace mneme::check
