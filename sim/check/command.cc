@@ -2,8 +2,12 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "core/base/printable.h"
+#include "sim/check/events.h"
+#include "sim/check/file_text.h"
 #include "sim/check/formats.h"
 #include "sim/check/report.h"
 
@@ -13,25 +17,77 @@ Result<Model> model_named(std::string_view name) {
   if (name == "register") return Model::kRegister;
   if (name == "kv") return Model::kKv;
   if (name == "txn") return fail(ErrorCode::kUnsupported, "model 'txn' is not supported yet; use register or kv");
-  return fail(ErrorCode::kInvalid, fmt::format("model '{}' is not known; use register or kv", name));
+  return fail(ErrorCode::kInvalid, fmt::format("model {} is not known; use register or kv", in_quotes(name)));
 }
 
 Result<Format> format_named(std::string_view name) {
   if (name == "jepsen") return Format::kJepsen;
   if (name == "kv") return Format::kKv;
   if (name == "jsonl") return Format::kJsonl;
-  return fail(ErrorCode::kInvalid, fmt::format("format '{}' is not known; use jepsen, kv or jsonl", name));
+  return fail(ErrorCode::kInvalid, fmt::format("format {} is not known; use jepsen, kv or jsonl", in_quotes(name)));
+}
+
+Format format_of(std::string_view text) {
+  const Syntax syntax = syntax_of(text);
+  if (syntax == Syntax::kLines) return Format::kJepsen;
+  std::optional<Format> format;
+  const Result<void> read = read_events(text, syntax, [&](const JepsenEvent& event) -> Result<void> {
+    if (event.process && bare_name(*event.process) == "nemesis") return {};
+    const std::string_view f = event.f ? bare_name(*event.f) : "";
+    if (event.key && (f == "get" || f == "put" || f == "append")) {
+      format = Format::kKv;
+    } else {
+      format = syntax == Syntax::kJson && !event.process && !event.type ? Format::kJsonl : Format::kJepsen;
+    }
+    return fail(ErrorCode::kClosed, "the first operation decides");
+  });
+  // Without an operation, the reader of Jepsen's histories finds none or reports the same error.
+  return format.value_or(Format::kJepsen);
 }
 
 namespace {
 
-Result<History> parse(const CheckRequest& request) {
-  switch (request.format) {
-    case Format::kJepsen: return parse_jepsen(request.text);
-    case Format::kKv: return parse_kv(request.text);
-    case Format::kJsonl: break;
+Result<History> parse(std::string_view text, Format format) {
+  if (format == Format::kJepsen) return parse_jepsen(text);
+  return format == Format::kKv ? parse_kv(text) : parse_jsonl(text);
+}
+
+// Returns the history if it fits the model and a verdict on it would say something.
+Result<History> history_to_check(const CheckRequest& request, const std::string& name) {
+  auto refuse = [&](ErrorCode code, std::string_view what) { return fail(code, fmt::format("{}: {}", name, what)); };
+  std::string storage;
+  const Result<std::string_view> text = text_of_file(request.text, storage);
+  if (!text) return refuse(text.error().code, text.error().message);
+  const Format format = request.format == Format::kAuto ? format_of(*text) : request.format;
+  if (format == Format::kKv && request.model == Model::kRegister) {
+    return fail(ErrorCode::kInvalid, "format kv records a map of keys; use --model kv");
   }
-  return parse_jsonl(request.text);
+  Result<History> history = parse(*text, format);
+  if (!history) {
+    if (format == Format::kJsonl && request.format == Format::kAuto && text->starts_with('[')) {
+      return refuse(ErrorCode::kInvalid,
+                    "is a JSON array, but format jsonl has one object per line; convert it with jq -c '.[]'");
+    }
+    const Format likely = format_of(*text);
+    const Result<History> other = likely != format ? parse(*text, likely) : History();
+    const bool misnamed = other && !other->operations.empty();
+    return refuse(history.error().code,
+                  history.error().message + (misnamed ? "; the file has another format: omit --format" : ""));
+  }
+  if (format == Format::kJepsen && request.model == Model::kKv && history->keys.find(kRegisterKey) != kAbsent) {
+    return fail(ErrorCode::kInvalid, "format jepsen records one register; use --model register");
+  }
+  if (format == Format::kJsonl && request.model == Model::kRegister && history->keys.size() > 2) {
+    return refuse(ErrorCode::kInvalid, "has more than one key; use --model kv");
+  }
+  const std::vector<Operation>& operations = history->operations;
+  if (operations.empty()) {
+    return refuse(ErrorCode::kInvalid, "has no operations of clients, so there is nothing to check");
+  }
+  if (std::ranges::all_of(operations, [](const Operation& op) { return op.outcome == Outcome::kUnknown; })) {
+    return refuse(ErrorCode::kInvalid, "no operation has a known outcome, so there is nothing to check");
+  }
+  return history;
 }
 
 std::string json_of(const History& history, const Verdict& verdict) {
@@ -55,22 +111,17 @@ std::string json_of(const History& history, const Verdict& verdict) {
 }  // namespace
 
 Result<CheckReport> run_check(const CheckRequest& request) {
-  if (request.format == Format::kJepsen && request.model != Model::kRegister) {
-    return fail(ErrorCode::kInvalid, "format jepsen records one register; use --model register");
-  }
-  if (request.format == Format::kKv && request.model != Model::kKv) {
-    return fail(ErrorCode::kInvalid, "format kv records a map of keys; use --model kv");
-  }
-  Result<History> history = parse(request);
-  if (!history) return fail(history.error().code, fmt::format("{}: {}", request.name, history.error().message));
-  if (request.model == Model::kRegister && history->keys.size() > 2) {
-    return fail(ErrorCode::kInvalid, fmt::format("{}: has more than one key; use --model kv", request.name));
-  }
+  const std::string name = printable(request.name);
+  const Result<History> history = history_to_check(request, name);
+  if (!history) return std::unexpected(history.error());
   Verdict verdict = check(*history, request.options);
   CheckReport report{.answer = verdict.answer};
   report.text = account(*history, verdict);
+  if (std::ranges::count(history->operations, Outcome::kOk, &Operation::outcome) == 0) {
+    report.text += "  no operation succeeded, so the history says nothing about the store's replies\n";
+  }
   report.json = json_of(*history, verdict);
-  if (request.html) report.html = html_page(*history, verdict, request.name);
+  if (request.html) report.html = html_page(*history, verdict, name);
   if (verdict.answer == Answer::kViolation) report.exit_code = 1;
   if (verdict.answer == Answer::kInconclusive) report.exit_code = 4;
   if (verdict.answer == Answer::kLinearizable && !replay(*history, verdict.order)) {

@@ -1,5 +1,5 @@
-// Runs `mneme check HISTORY --model M --format F [--html FILE]`. The caller reads and writes the files and parses the
-// flags.
+// Runs `mneme check HISTORY [--model M] [--format F] [--html FILE]`. The caller reads and writes the files and parses
+// the flags.
 #pragma once
 
 #include <string>
@@ -10,15 +10,19 @@
 
 namespace mneme::check {
 
-enum class Model : uint8_t { kRegister, kKv };
-enum class Format : uint8_t { kJepsen, kKv, kJsonl };
+// kAuto: the one that fits the file's contents.
+enum class Model : uint8_t { kRegister, kKv, kAuto };
+enum class Format : uint8_t { kJepsen, kKv, kJsonl, kAuto };
 
 // Parse the arguments of --model and --format. An error (kInvalid, kUnsupported) lists the allowed words.
 Result<Model> model_named(std::string_view name);
 Result<Format> format_named(std::string_view name);
 
+// The format of a history, judged by its first operation. Never kAuto.
+Format format_of(std::string_view text);
+
 struct CheckRequest {
-  std::string_view text;  // the file's contents
+  std::string_view text;  // the file's contents, in any encoding that file_text.h knows
   std::string_view name;  // the file's name, for messages
   Model model = Model::kKv;
   Format format = Format::kJsonl;
@@ -35,8 +39,8 @@ struct CheckReport {
   std::string html;  // empty unless asked for
 };
 
-// Fails if the text is malformed or does not fit the model. The error is one sentence with the line number, and the
-// command exits with 2.
+// Fails if the text is malformed, does not fit the model, or has no operation whose outcome is known. The error is one
+// sentence, with the line number if there is one, and the command exits with 2.
 Result<CheckReport> run_check(const CheckRequest& request);
 
 }  // namespace mneme::check

@@ -3,294 +3,295 @@
 #include <fmt/format.h>
 
 #include <charconv>
-#include <map>
 #include <optional>
 #include <unordered_map>
+
+#include "sim/check/events.h"
+#include "sim/check/file_text.h"
 
 namespace mneme::check {
 namespace {
 
-// Adds events to a history, and remembers the open operation of each client.
+enum class EventType : uint8_t { kInvoke, kOk, kFail, kInfo };
+
+// The three operations of a format.
+struct Functions {
+  std::string_view read;
+  std::string_view write;
+  std::string_view third;
+  Kind third_kind;
+
+  std::optional<Kind> kind_of(std::string_view f) const {
+    if (f == read) return Kind::kGet;
+    if (f == write) return Kind::kSet;
+    return f == third ? std::optional(third_kind) : std::nullopt;
+  }
+};
+constexpr Functions kRegisterFunctions{"read", "write", "cas", Kind::kCas};
+constexpr Functions kKvFunctions{"get", "put", "append", Kind::kAppend};
+
+// An event of a client, with the fields that all formats share.
+struct ClientEvent {
+  size_t line = 0;
+  uint32_t client = 0;
+  EventType type = EventType::kInvoke;
+  Kind kind = Kind::kGet;
+  int64_t time_ns = kNoTime;
+};
+
+template <class Number>
+std::optional<Number> number_of(const std::optional<EdnForm>& form) {
+  if (!form) return std::nullopt;
+  const std::string_view text = form->type == EdnType::kString ? bare_name(*form) : form->text;
+  Number number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  return error == std::errc() && end == text.data() + text.size() ? std::optional(number) : std::nullopt;
+}
+
+std::optional<EventType> event_type_of(std::string_view name) {
+  if (name == "invoke") return EventType::kInvoke;
+  if (name == "ok") return EventType::kOk;
+  if (name == "fail") return EventType::kFail;
+  return name == "info" ? std::optional(EventType::kInfo) : std::nullopt;
+}
+
+// The end of an error message, if `f` is an operation of one of Jepsen's other workloads.
+std::string other_workload(std::string_view f) {
+  std::string_view workload;
+  if (f == "acquire" || f == "release") workload = "a mutex";
+  if (f == "add") workload = "a counter or set";
+  if (f == "transfer") workload = "a bank";
+  if (f == "enqueue" || f == "dequeue" || f == "drain") workload = "a queue";
+  if (f == "txn") workload = "transactions";
+  return workload.empty() ? "" : fmt::format("; there is no model for histories of {}", workload);
+}
+
+// Adds the events of clients to a history, and remembers the open operation of each client.
 class Recorder {
  public:
-  explicit Recorder(History& history) : history_(history) {}
+  Recorder(History& history, const Functions& functions) : history_(history), functions_(functions) {}
 
-  // False: the client already has an open operation.
-  bool invoke(uint32_t client, const Operation& what) {
-    auto [at, added] = open_.try_emplace(client, 0);
-    if (!added) return false;
-    at->second = history_.invoke(what);
-    return true;
+  // Nothing: the event is not a client's.
+  Result<std::optional<ClientEvent>> classify(const JepsenEvent& event) {
+    auto wrong = [&](std::string_view what) { return error_in_line(event.line, what); };
+    if (!event.process) return wrong(":process is missing");
+    if (bare_name(*event.process) == "nemesis") return std::nullopt;
+    if (!event.type) return wrong(":type is missing");
+    if (!event.f) {
+      const bool has_steps = event.value && event.value->type == EdnType::kSequence && !edn_pair(*event.value);
+      return wrong(":f is missing" + other_workload(has_steps ? "txn" : ""));
+    }
+    const std::optional<uint32_t> client = number_of<uint32_t>(event.process);
+    const std::optional<EventType> type = event_type_of(bare_name(*event.type));
+    const std::optional<Kind> kind = functions_.kind_of(bare_name(*event.f));
+    if (!client && !kind && type == EventType::kInfo) return std::nullopt;  // a nemesis with another name
+    if (!client || *client == kNoClient) {
+      return wrong(fmt::format("{} is not the number of a process", in_quotes(event.process->text)));
+    }
+    if (!kind) {
+      return wrong(fmt::format("{} is not :{}, :{} or :{}{}", in_quotes(event.f->text), functions_.read,
+                               functions_.write, functions_.third, other_workload(bare_name(*event.f))));
+    }
+    if (!type) return wrong(fmt::format("{} is not :invoke, :ok, :fail or :info", in_quotes(event.type->text)));
+    if (const std::optional<uint64_t> index = number_of<uint64_t>(event.index)) {
+      if (*index < last_index_) {
+        return wrong(fmt::format(":index {} follows :index {}; the events must be those of one test, in their order",
+                                 *index, last_index_));
+      }
+      last_index_ = *index;
+    }
+    return ClientEvent{event.line, *client, *type, *kind,
+                       std::max(number_of<int64_t>(event.time).value_or(-1), kNoTime)};
   }
-  std::optional<OpId> close(uint32_t client) {
-    auto at = open_.find(client);
-    if (at == open_.end()) return std::nullopt;
-    OpId id = at->second;
+
+  Result<void> invoke(const ClientEvent& event, const Operation& what) {
+    const auto [at, added] = open_.try_emplace(event.client, OpenCall{0, event.kind});
+    if (!added) {
+      return error_in_line(event.line, fmt::format("process {} has an unfinished operation already", event.client));
+    }
+    at->second.id = history_.invoke(what, event.time_ns);
+    return {};
+  }
+
+  // Returns the operation that `event` ends, and records the outcome unless it is ok.
+  Result<OpId> close(const ClientEvent& event) {
+    const auto at = open_.find(event.client);
+    if (at == open_.end()) {
+      return error_in_line(event.line, fmt::format("process {} has no unfinished operation", event.client));
+    }
+    const OpenCall call = at->second;
     open_.erase(at);
-    return id;
+    if (call.kind != event.kind) return another_operation(event);
+    if (event.type == EventType::kFail) history_.did_not_happen(call.id, event.time_ns);
+    return call.id;
+  }
+
+  static std::unexpected<Error> another_operation(const ClientEvent& event) {
+    return error_in_line(event.line, fmt::format("process {} invoked another operation", event.client));
   }
 
  private:
+  struct OpenCall {
+    OpId id;
+    Kind kind;  // of the event; a write of nil is a kDelete in the history
+  };
+
   History& history_;
-  std::unordered_map<uint32_t, OpId> open_;
+  const Functions& functions_;
+  std::unordered_map<uint32_t, OpenCall> open_;
+  uint64_t last_index_ = 0;
 };
 
-std::unexpected<Error> wrong(size_t line, const std::string& what) {
-  return fail(ErrorCode::kInvalid, fmt::format("line {}: {}", line, what));
-}
-
-// Quotes input for error messages: at most 40 bytes, without control characters.
-std::string in_quotes(std::string_view text) {
-  std::string out = "'";
-  for (unsigned char c : text.substr(0, 40)) out += c >= ' ' && c < 0x7f ? static_cast<char>(c) : '?';
-  return out + (text.size() > 40 ? "...'" : "'");
-}
-
-std::optional<uint32_t> to_client(std::string_view text) {
-  uint32_t number = 0;
-  auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  bool whole = error == std::errc() && end == text.data() + text.size() && number != kNoClient;
-  return whole ? std::optional(number) : std::nullopt;
-}
-
-std::string_view next_line(std::string_view& rest) {
-  size_t end = rest.find('\n');
-  std::string_view line = rest.substr(0, end);
-  rest.remove_prefix(end == std::string_view::npos ? rest.size() : end + 1);
-  if (line.ends_with('\r')) line.remove_suffix(1);
-  return line;
-}
-
-constexpr std::string_view kBlanks = " \t";
-
-std::string_view next_word(std::string_view& rest) {
-  rest.remove_prefix(std::min(rest.size(), rest.find_first_not_of(kBlanks)));
-  std::string_view word = rest.substr(0, rest.find_first_of(kBlanks));
-  rest.remove_prefix(word.size());
-  return word;
-}
-
-bool is_log_level(std::string_view word) {
-  return word == "INFO" || word == "WARN" || word == "ERROR" || word == "DEBUG" || word == "FATAL";
-}
-
-struct JepsenEvent {
-  std::string_view type;
-  std::string_view f;
-  std::string_view first;   // the value, or the first value of a pair
-  std::string_view second;  // the second value of a pair
-  bool pair = false;
-};
-
-std::optional<JepsenEvent> jepsen_event(std::string_view rest) {
-  JepsenEvent event;
-  event.type = next_word(rest);
-  event.f = next_word(rest);
-  event.first = next_word(rest);
-  if (event.first.starts_with('[')) {
-    event.pair = true;
-    event.second = next_word(rest);
-    if (!event.second.ends_with(']') || event.first.size() < 2 || event.second.size() < 2) return std::nullopt;
-    event.first.remove_prefix(1);
-    event.second.remove_suffix(1);
+// Builds the history of a register test.
+class RegisterBuilder {
+ public:
+  // `keyed_line`: the line that shows that values are `[key value]`; 0: there is one register.
+  explicit RegisterBuilder(size_t keyed_line) : keyed_line_(keyed_line) {
+    if (keyed_line == 0) history.key(kRegisterKey);
   }
-  bool at_end = event.first.empty() || next_word(rest).empty() || event.first.starts_with(':');
-  return at_end ? std::optional(event) : std::nullopt;
+
+  // Fails and sets `found_keyed_line` if the event shows that the history has independent keys after all.
+  Result<void> add(const JepsenEvent& raw) {
+    const std::optional<ClientEvent> event = TRY(recorder_.classify(raw));
+    if (!event) return {};
+    if (event->type == EventType::kFail || event->type == EventType::kInfo) {
+      TRY(recorder_.close(*event));  // the value is often an error, such as :timed-out
+      return {};
+    }
+    const bool invokes = event->type == EventType::kInvoke;
+    const bool reads = event->kind == Kind::kGet;
+    if (!raw.value && (invokes ? !reads : raw.is_line)) return wrong_value(raw);
+    const EdnForm value = raw.value.value_or(EdnForm());
+    if (!invokes) return complete(raw, *event, value);
+    if (keyed_line_ == 0 && shows_key(event->kind, value)) {
+      found_keyed_line = raw.line;
+      return error_in_line(raw.line, "the history has independent keys");
+    }
+    TRY(refuse_second_key_field(raw));
+    return recorder_.invoke(*event, TRY(operation_of(raw, *event, value)));
+  }
+
+  History history;
+  size_t found_keyed_line = 0;
+
+ private:
+  // Whether the value of an invocation is `[key nil]` of a read, or `[key [expected new]]` of a cas.
+  static bool shows_key(Kind kind, const EdnForm& value) {
+    const auto pair = edn_pair(value);
+    if (!pair) return false;
+    if (kind == Kind::kGet) return pair->second.is_nil();
+    const bool may_be_expected = pair->first.is_nil() || pair->first.type == EdnType::kSequence;
+    return kind == Kind::kCas && !may_be_expected && edn_pair(pair->second).has_value();
+  }
+
+  std::unexpected<Error> wrong_value(const JepsenEvent& raw) const {
+    const std::string why =
+        keyed_line_ == 0 ? "" : fmt::format("; line {} has an independent key, so every value needs one", keyed_line_);
+    return error_in_line(
+        raw.line, fmt::format(":{} :{} does not go with this value{}", bare_name(*raw.type), bare_name(*raw.f), why));
+  }
+
+  // A field :key that changes may name the register or something else, and the verdict depends on which.
+  Result<void> refuse_second_key_field(const JepsenEvent& raw) {
+    if (!raw.key || keyed_line_ != 0) return {};
+    const std::string key = EdnReader::canonical(*raw.key);
+    if (key_field_.empty()) key_field_ = key;
+    if (key == key_field_) return {};
+    return error_in_line(raw.line, fmt::format(":key is {} here and {} before; for several registers, write each "
+                                               ":value as [key value]",
+                                               in_quotes(key), in_quotes(key_field_)));
+  }
+
+  ValueId value_id(const EdnForm& form) { return form.is_nil() ? kAbsent : history.value(EdnReader::canonical(form)); }
+
+  // The operation with its arguments. A read has its value in `reply_value`.
+  Result<Operation> operation_of(const JepsenEvent& raw, const ClientEvent& event, EdnForm value) {
+    KeyId key = 1;
+    if (keyed_line_ != 0) {
+      const auto tuple = edn_pair(value);
+      if (!tuple) return wrong_value(raw);
+      key = history.key(EdnReader::canonical(tuple->first));
+      value = tuple->second;
+    }
+    if (event.kind == Kind::kSet)
+      return value.is_nil() ? del(event.client, key) : set(event.client, key, value_id(value));
+    if (event.kind == Kind::kGet) {
+      Operation read = get(event.client, key);
+      if (event.type == EventType::kOk) read.reply_value = value_id(value);
+      return read;
+    }
+    const auto pair = edn_pair(value);
+    if (!pair) return wrong_value(raw);
+    const ValueId expected = value_id(pair->first);
+    return cas(event.client, key, expected, value_id(pair->second));
+  }
+
+  Result<void> complete(const JepsenEvent& raw, const ClientEvent& event, const EdnForm& value) {
+    const OpId id = TRY(recorder_.close(event));
+    Reply reply = event.kind == Kind::kCas ? Reply::yes() : Reply::nothing();
+    if (event.kind == Kind::kGet || !value.is_nil()) {  // a write or cas need not repeat its arguments
+      const Operation told = TRY(operation_of(raw, event, value));
+      const Operation& invoked = history.operations[id];
+      if (told.key != invoked.key || told.a != invoked.a || told.b != invoked.b) {
+        return error_in_line(raw.line, fmt::format("process {} invoked this operation with another value than {}",
+                                                   event.client, in_quotes(value.text)));
+      }
+      if (event.kind == Kind::kGet) reply = Reply::of(told.reply_value);
+    }
+    history.complete(id, reply, event.time_ns);
+    return {};
+  }
+
+  Recorder recorder_{history, kRegisterFunctions};
+  const size_t keyed_line_;
+  std::string key_field_;  // the first :key, in canonical form
+};
+
+Result<void> add_kv_event(const JepsenEvent& raw, Recorder& recorder, History& history) {
+  const std::optional<ClientEvent> event = TRY(recorder.classify(raw));
+  if (!event) return {};
+  if (!raw.key) return error_in_line(raw.line, ":key is missing");
+  if (raw.key->type != EdnType::kString) return error_in_line(raw.line, ":key must be a string");
+  const KeyId key = history.key(edn_string(*raw.key));
+  const bool reads = event->kind == Kind::kGet;
+  ValueId value = kAbsent;
+  if (event->type == (reads ? EventType::kOk : EventType::kInvoke)) {
+    if (!raw.value || raw.value->type != EdnType::kString) {
+      return error_in_line(
+          raw.line, fmt::format("the value of :{} :{} must be a string", bare_name(*raw.type), bare_name(*raw.f)));
+    }
+    value = history.value(edn_string(*raw.value));
+  }
+  if (event->type == EventType::kInvoke) {
+    return recorder.invoke(*event, {.client = event->client, .key = key, .kind = event->kind, .a = value});
+  }
+  const OpId id = TRY(recorder.close(*event));
+  if (history.operations[id].key != key) return Recorder::another_operation(*event);
+  if (event->type == EventType::kOk) history.complete(id, reads ? Reply::of(value) : Reply::nothing(), event->time_ns);
+  return {};
 }
 
 }  // namespace
 
 Result<History> parse_jepsen(std::string_view text) {
-  History history;
-  Recorder recorder(history);
-  KeyId key = history.key("register");
-  auto value = [&](std::string_view word) { return word == "nil" ? kAbsent : history.value(word); };
-  size_t number = 0;
-  while (!text.empty()) {
-    ++number;
-    std::string_view rest = next_line(text);
-    std::string_view level = next_word(rest);
-    if (level.empty()) continue;
-    std::string_view logger = next_word(rest);
-    if (!is_log_level(level)) return wrong(number, fmt::format("{} begins no line of a Jepsen log", in_quotes(level)));
-    std::string_view dash = next_word(rest);
-    std::string_view process = next_word(rest);
-    bool of_process = logger == "jepsen.util" && dash == "-" && !process.starts_with(':');
-    if (!of_process) continue;
-    std::optional<uint32_t> client = to_client(process);
-    if (!client) return wrong(number, fmt::format("{} is not the number of a process", in_quotes(process)));
-    std::optional<JepsenEvent> event = jepsen_event(rest);
-    if (!event) return wrong(number, fmt::format("cannot read the event {}", in_quotes(rest)));
-
-    bool is_cas = event->f == ":cas";
-    if (!is_cas && event->f != ":read" && event->f != ":write") {
-      return wrong(number, fmt::format("{} is not :read, :write or :cas", in_quotes(event->f)));
-    }
-    bool has_value = !event->first.empty() && !event->first.starts_with(':');
-    bool needs_value = event->type == ":invoke" || event->type == ":ok";
-    if (needs_value && (!has_value || event->pair != is_cas)) {
-      return wrong(number, fmt::format("{} {} does not go with this value", event->type, event->f));
-    }
-    if (event->type == ":invoke") {
-      Operation what = get(*client, key);
-      if (is_cas) what = cas(*client, key, value(event->first), value(event->second));
-      if (event->f == ":write") what = set(*client, key, value(event->first));
-      if (!recorder.invoke(*client, what))
-        return wrong(number, fmt::format("process {} has an unfinished operation already", *client));
-      continue;
-    }
-    if (event->type != ":ok" && event->type != ":fail" && event->type != ":info") {
-      return wrong(number, fmt::format("{} is not :invoke, :ok, :fail or :info", in_quotes(event->type)));
-    }
-    std::optional<OpId> id = recorder.close(*client);
-    if (!id) return wrong(number, fmt::format("process {} has no unfinished operation", *client));
-    Kind expected = is_cas ? Kind::kCas : event->f == ":read" ? Kind::kGet : Kind::kSet;
-    if (history.operations[*id].kind != expected) {
-      return wrong(number, fmt::format("process {} invoked another operation", *client));
-    }
-    if (event->type == ":info") continue;
-    bool told_no = event->type == ":fail" && is_cas && event->pair;
-    if (event->type == ":fail" && !told_no) {
-      history.did_not_happen(*id);
-    } else if (is_cas) {
-      history.complete(*id, Reply::yes(!told_no));
-    } else {
-      history.complete(*id, event->f == ":read" ? Reply::of(value(event->first)) : Reply::nothing());
-    }
+  // The first pass assumes one register. If it meets an independent key, a second pass begins at the first line.
+  for (size_t keyed_line = 0;;) {
+    RegisterBuilder builder(keyed_line);
+    Result<void> read =
+        read_events(text, syntax_of(text), [&](const JepsenEvent& event) { return builder.add(event); });
+    keyed_line = builder.found_keyed_line;
+    if (keyed_line != 0) continue;
+    TRY(std::move(read));
+    return std::move(builder.history);
   }
-  return history;
 }
-
-namespace {
-
-// Parses the part of EDN that the kv format uses: a flat map from keywords to keywords, numbers, strings and nil.
-class EdnMap {
- public:
-  struct Item {
-    std::string text;
-    bool is_string = false;
-  };
-
-  // Returns an error message, or nothing on success.
-  std::optional<std::string> parse(std::string_view line) {
-    items_.clear();
-    rest_ = line;
-    blanks();
-    if (!take('{')) return "a line must be a map in braces";
-    blanks();
-    while (!take('}')) {
-      Item key;
-      Item value;
-      if (!item(key) || key.is_string || !key.text.starts_with(':')) return "a map's keys must be keywords";
-      blanks();
-      if (!item(value)) return fmt::format("the value of {} cannot be read", in_quotes(key.text));
-      if (!items_.emplace(key.text, std::move(value)).second)
-        return fmt::format("{} is given twice", in_quotes(key.text));
-      blanks();
-      if (rest_.empty()) return "the map is not closed";
-    }
-    blanks();
-    if (!rest_.empty()) return fmt::format("{} follows the map", in_quotes(rest_));
-    return std::nullopt;
-  }
-  const Item* find(const std::string& key) const {
-    auto at = items_.find(key);
-    return at == items_.end() ? nullptr : &at->second;
-  }
-
- private:
-  bool take(char c) {
-    if (!rest_.starts_with(c)) return false;
-    rest_.remove_prefix(1);
-    return true;
-  }
-  void blanks() { rest_.remove_prefix(std::min(rest_.size(), rest_.find_first_not_of(" \t,"))); }
-  bool item(Item& out) {
-    if (!take('"')) {
-      std::string_view word = rest_.substr(0, rest_.find_first_of(" \t,{}\""));
-      rest_.remove_prefix(word.size());
-      out.text = word;
-      return !word.empty();
-    }
-    out.is_string = true;
-    while (!rest_.empty()) {
-      char c = rest_.front();
-      rest_.remove_prefix(1);
-      if (c == '"') return true;
-      if (c != '\\') {
-        out.text += c;
-        continue;
-      }
-      if (rest_.empty()) return false;
-      char escaped = rest_.front();
-      rest_.remove_prefix(1);
-      switch (escaped) {
-        case 'n': out.text += '\n'; break;
-        case 't': out.text += '\t'; break;
-        case 'r': out.text += '\r'; break;
-        case '"':
-        case '\\': out.text += escaped; break;
-        default: return false;
-      }
-    }
-    return false;
-  }
-
-  std::string_view rest_;
-  std::map<std::string, Item> items_;
-};
-
-}  // namespace
 
 Result<History> parse_kv(std::string_view text) {
   History history;
   history.initial = history.value("");
-  Recorder recorder(history);
-  EdnMap map;
-  size_t number = 0;
-  while (!text.empty()) {
-    ++number;
-    std::string_view line = next_line(text);
-    if (line.find_first_not_of(kBlanks) == std::string_view::npos) continue;
-    if (auto problem = map.parse(line)) return wrong(number, *problem);
-    for (const char* needed : {":process", ":type", ":f", ":key", ":value"}) {
-      if (map.find(needed) == nullptr) return wrong(number, fmt::format("{} is missing", needed));
-    }
-    std::optional<uint32_t> client = to_client(map.find(":process")->text);
-    if (!client)
-      return wrong(number, fmt::format("{} is not the number of a process", in_quotes(map.find(":process")->text)));
-    const std::string& type = map.find(":type")->text;
-    const std::string& f = map.find(":f")->text;
-    const EdnMap::Item& key = *map.find(":key");
-    const EdnMap::Item& value = *map.find(":value");
-    if (!key.is_string) return wrong(number, ":key must be a string");
-    if (f != ":get" && f != ":put" && f != ":append") {
-      return wrong(number, fmt::format("{} is not :get, :put or :append", in_quotes(f)));
-    }
-    bool is_get = f == ":get";
-    Kind kind = is_get ? Kind::kGet : f == ":put" ? Kind::kSet : Kind::kAppend;
-    bool needs_value = (type == ":ok" && is_get) || (type == ":invoke" && !is_get);
-    if (needs_value && !value.is_string)
-      return wrong(number, fmt::format("the value of {} {} must be a string", type, f));
-    if (type == ":invoke") {
-      Operation what{.client = *client, .key = history.key(key.text), .kind = kind};
-      if (!is_get) what.a = history.value(value.text);
-      if (!recorder.invoke(*client, what))
-        return wrong(number, fmt::format("process {} has an unfinished operation already", *client));
-      continue;
-    }
-    if (type != ":ok" && type != ":fail" && type != ":info") {
-      return wrong(number, fmt::format("{} is not :invoke, :ok, :fail or :info", in_quotes(type)));
-    }
-    std::optional<OpId> id = recorder.close(*client);
-    if (!id) return wrong(number, fmt::format("process {} has no unfinished operation", *client));
-    const Operation& op = history.operations[*id];
-    if (op.kind != kind || history.keys.text(op.key) != key.text) {
-      return wrong(number, fmt::format("process {} invoked another operation", *client));
-    }
-    if (type == ":ok") history.complete(*id, is_get ? Reply::of(history.value(value.text)) : Reply::nothing());
-    if (type == ":fail") history.did_not_happen(*id);
-  }
+  Recorder recorder(history, kKvFunctions);
+  const Syntax syntax = syntax_of(text) == Syntax::kJson ? Syntax::kJson : Syntax::kEdn;
+  TRY(read_events(text, syntax, [&](const JepsenEvent& event) { return add_kv_event(event, recorder, history); }));
   return history;
 }
 

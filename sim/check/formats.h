@@ -1,15 +1,17 @@
 // Readers of three history formats, and the writer of our own.
 //
-// **jepsen**: the log of a Jepsen register test. Each event is a line `INFO  jepsen.util - PROCESS :TYPE :F VALUE`.
-//     TYPE   invoke, ok, fail or info
-//     F      read, write or cas
-//     VALUE  nil, a word, or `[expected new]`
-// The order of the lines is the order of events. `:fail :cas [1 4]` means that the value was not 1, any other :fail
-// that the operation did not happen, :info that the outcome is unknown. The register is absent (nil) at first. The
-// parser skips log lines that are not events of a process.
+// **jepsen**: the history of a Jepsen register test as EDN, JSON, history.txt or a log (events.h). An event has:
+//     process  a number; the events of :nemesis are left out
+//     type     invoke; ok; fail: the operation did not happen; info: the outcome is unknown
+//     f        read, write or cas
+//     value    any EDN value; `[expected new]` for cas
+// The order in the file is the order of events. An operation without a second event has an unknown outcome. The
+// register is absent (nil) at first, and a read of nil says that it is absent. If a read is invoked with `[key nil]` or
+// a cas with `[key [expected new]]`, then every value must be `[key value]` (jepsen.independent), and each key is a
+// register.
 //
-// **kv**: one event per line, as an EDN map `{:process 0, :type :invoke, :f :put, :key "4", :value "x"}`; F is get, put
-// or append. Each key holds "" at first.
+// **kv**: events as EDN maps or JSON objects, such as `{:process 0, :type :invoke, :f :put, :key "4", :value "x"}`; f
+// is get, put or append. Each key holds "" at first.
 //
 // **jsonl**: Mneme's own format, one JSON object per line. The first line can name the initial value of all keys, as
 // `{"mneme_history": 1, "initial": TEXT}`; without it, keys are absent at first. Every other line is one operation, in
@@ -18,7 +20,8 @@
 //     "client"   number; left out for operations of the store itself (expire)
 //     "key"      TEXT
 //     "op"       get, set, delete, cas, incr, append, setnx, getset, expire
-//     "value"    TEXT: the value written or appended; for expire the value that expires, left out for any value
+//     "value"    TEXT: the value written or appended; for expire the value that expires, left out for any value; for
+//                cas also null, which removes the key
 //     "expected" TEXT or null: the expected value of cas
 //     "by"       number: the amount of incr
 //     "call", "return"        positions in the order of all events: distinct numbers; no return: outcome unknown
@@ -31,8 +34,8 @@
 //
 // TEXT is a string, or {"hex": "00ff"} for bytes that are not UTF-8; null means absent.
 //
-// Parse errors are kInvalid (kUnsupported for a newer version of jsonl) and name the line. Memory use is proportional
-// to the input.
+// Parse errors are kInvalid (kUnsupported for a newer version of jsonl, kTooLarge for a limit of file_text.h) and name
+// the line. Memory use is proportional to the input. The text is UTF-8; text_of_file() converts other encodings.
 #pragma once
 
 #include <string>
@@ -42,6 +45,9 @@
 #include "sim/check/history.h"
 
 namespace mneme::check {
+
+// The key of a Jepsen history without independent keys.
+inline constexpr std::string_view kRegisterKey = "register";
 
 Result<History> parse_jepsen(std::string_view text);
 Result<History> parse_kv(std::string_view text);

@@ -6,7 +6,10 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "core/base/printable.h"
+#include "sim/check/file_text.h"
 #include "sim/check/formats.h"
+#include "sim/check/json_text.h"
 
 namespace mneme::check {
 namespace {
@@ -92,7 +95,7 @@ Result<void> check_names(const Json& line) {
                                         "return", "call_ns", "return_ns", "failed", "result",   "revision"};
   for (const auto& item : line.items()) {
     if (std::ranges::find(kNames, item.key()) == kNames.end()) {
-      return invalid(fmt::format("\"{}\" is not the name of a field", item.key().substr(0, 40)));
+      return invalid(fmt::format("\"{}\" is not the name of a field", printable(item.key(), 40)));
     }
   }
   return {};
@@ -124,7 +127,8 @@ Result<Place> read_operation(const Json& line, History& history) {
                 op.kind == Kind::kGetSet || op.kind == Kind::kCas;
   ValueId value = kAbsent;
   if (line.contains("value")) value = TRY(value_of(line["value"], "value", history));
-  if (writes && value == kAbsent) return invalid("\"value\" must be there, and not null");
+  const bool removes = op.kind == Kind::kCas && line.contains("value");
+  if (writes && value == kAbsent && !removes) return invalid("\"value\" must be there, and not null");
   if (op.kind == Kind::kCas) {
     if (!line.contains("expected")) return invalid("\"expected\" is missing");
     op.a = TRY(value_of(line["expected"], "expected", history));
@@ -134,10 +138,14 @@ Result<Place> read_operation(const Json& line, History& history) {
   }
   if (op.kind == Kind::kIncr) op.amount = TRY(integer_of(line, "by", INT64_MIN));
   Place place{TRY(integer_of(line, "call", 0)), -1};
+  if (place.call == INT64_MAX) return invalid("\"call\" is too large");
   if (line.contains("return")) place.ret = TRY(integer_of(line, "return", place.call + 1));
   if (line.contains("call_ns")) op.call_ns = TRY(integer_of(line, "call_ns", 0));
   if (line.contains("return_ns")) op.return_ns = TRY(integer_of(line, "return_ns", 0));
   if (line.contains("revision")) op.revision = static_cast<uint64_t>(TRY(integer_of(line, "revision", 1)));
+  if (line.contains("failed") && !line["failed"].is_boolean() && !line["failed"].is_null()) {
+    return invalid("\"failed\" must be true or false");
+  }
   bool failed = line.contains("failed") && line["failed"] == true;
   Reply reply = TRY(reply_of(line, op.kind, history));
   if (failed) {
@@ -178,14 +186,30 @@ Result<void> number_events(History& history, const std::vector<Place>& places, c
   return {};
 }
 
-Json json_of(std::string_view bytes) {
-  Json text = std::string(bytes);
+bool is_utf8(std::string_view bytes) {
+  const Json text = std::string(bytes);
   // The library throws on bytes that are not UTF-8. Without exceptions: dump with replacement characters, and see
   // whether the text has changed.
-  if (Json::parse(text.dump(-1, ' ', false, Json::error_handler_t::replace), nullptr, false) == text) return text;
+  return Json::parse(text.dump(-1, ' ', false, Json::error_handler_t::replace), nullptr, false) == text;
+}
+
+Json json_of(std::string_view bytes) {
+  if (is_utf8(bytes)) return std::string(bytes);
   std::string digits;
   for (unsigned char c : bytes) digits += fmt::format("{:02x}", c);
   return {{"hex", digits}};
+}
+
+// Errors name no line.
+Result<Json> parse_line(std::string_view raw) {
+  if (raw.size() > kMaxEntryBytes) return entry_too_large();
+  const JsonExtent extent = TRY(measure_json(raw));
+  // The library parses and frees without recursion, so deeply nested input cannot overflow the stack.
+  Json line = Json::parse(raw, nullptr, false);
+  if (line.is_discarded() && !is_utf8(raw)) return invalid("not a JSON object: the text is not UTF-8");
+  if (!line.is_object()) return invalid("not a JSON object");
+  if (line.size() != extent.members) return invalid("a field is given twice");
+  return line;
 }
 
 }  // namespace
@@ -202,10 +226,11 @@ Result<History> parse_jsonl(std::string_view text) {
     std::string_view raw = text.substr(0, end);
     text.remove_prefix(end == std::string_view::npos ? text.size() : end + 1);
     if (raw.find_first_not_of(" \t\r") == std::string_view::npos) continue;
-    // The library parses and frees without recursion, so deeply nested input cannot overflow the stack.
-    Json line = Json::parse(raw, nullptr, false);
-    if (line.is_discarded() || !line.is_object()) return invalid(fmt::format("line {}: not a JSON object", number));
+    Result<Json> parsed = parse_line(raw);
+    if (!parsed) return fail(parsed.error().code, fmt::format("line {}: {}", number, parsed.error().message));
+    const Json& line = *parsed;
     if (first && line.contains("mneme_history")) {
+      if (!line["mneme_history"].is_number()) return error_in_line(number, "\"mneme_history\" must be a number");
       if (line["mneme_history"] != 1) {
         return fail(ErrorCode::kUnsupported, fmt::format("line {}: written by a newer version of Mneme", number));
       }

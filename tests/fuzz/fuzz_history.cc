@@ -1,7 +1,10 @@
 // Fuzz target for the readers of history files: no input crashes them, and an accepted history survives writing and
 // reading. The checker, with a small budget, must never contradict brute force.
+#include "core/base/printable.h"
 #include "sim/check/brute_force.h"
 #include "sim/check/checker.h"
+#include "sim/check/command.h"
+#include "sim/check/file_text.h"
 #include "sim/check/formats.h"
 #include "tests/fuzz/target.h"
 
@@ -24,6 +27,7 @@ void judge(const History& history) {
 void one(const Result<History>& parsed) {
   if (!parsed) {
     require(parsed.error().message.starts_with("line "), "an error says where it is");
+    require(printable(parsed.error().message) == parsed.error().message, "an error is one line of text");
     return;
   }
   const std::string written = write_jsonl(*parsed);
@@ -38,6 +42,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   // A block of exactly this size, so that the sanitizer detects a read past its end.
   std::vector<char> block(data, data + size);
   std::string_view text(block.data(), block.size());
+  std::string storage;
+  text = text_of_file(text, storage).value_or(text);
+  require(format_of(text) != Format::kAuto, "every text has a format");
   one(parse_jepsen(text));
   one(parse_kv(text));
   one(parse_jsonl(text));
@@ -45,7 +52,20 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
 }
 
 std::vector<std::string> fuzz::corpus() {
+  std::string utf16 = "\xff\xfe";
+  for (const char c : std::string_view("0\t:invoke\t:write\t1\r\n0\t:info\t:write\t1\ttimed\nout\r\n"))
+    utf16 += {c, '\0'};
   return {
+      utf16,
+      "; a comment\n[#jepsen.history.Op{:index 0, :time 5, :type :invoke, :process 0, :f :cas, :value [1 [nil 2N]]}\n"
+      " #_{:a 1} {:process :nemesis, :type :info, :f :start, :value #{\\] #inst \"x\" ^:m #<A b> ##Inf}}\n"
+      " {:process 0 :type :ok :f :cas :value (1 [nil 2])}\n"
+      " {:process 0 :type :invoke :f :write :value [1 {:b \"\\u00e9\\n\" :a #{2 1}}]}]\n",
+      R"([{"process":0,"type":"invoke","f":"write","value":1.0}, /* a comment */)"
+      R"({"process":0,"type":"ok","f":"write","value":1,"error":{"a":["]"]}}])",
+      R"({"logger_name":"jepsen.util","message":"0\t:invoke\t:read\tnil"})",
+      "2021-02-26 23:39:01,526{GMT}\tINFO\t[jepsen worker 0] jepsen.print: 0\t:invoke\t:read\t[0 nil]\n\tat a.b(c)\n"
+      "\x1b[32mINFO [2018-03-13 15:40:02,787] jepsen worker 0 - jepsen.util 0\t:ok\t:read\t[0 2]\x1b[0m\n",
       "INFO  jepsen.util - 0 :invoke :write 3\nINFO  jepsen.util - 1 :invoke :cas [3 4]\n"
       "INFO  jepsen.util - 0 :ok :write 3\nINFO  jepsen.util - 1 :info :cas :timed-out\n"
       "INFO  jepsen.util - 0 :invoke :read nil\nINFO  jepsen.util - 0 :ok :read 4\n",

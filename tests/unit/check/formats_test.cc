@@ -34,7 +34,7 @@ TEST_CASE("parse_jepsen reads operations that succeeded, failed, or have an unkn
   REQUIRE(ops.size() == 6);
   CHECK(ops[0].reply_value == kAbsent);
   CHECK(ops[1].outcome == Outcome::kUnknown);
-  CHECK(ops[2].reply == ReplyKind::kNo);
+  CHECK(ops[2].outcome == Outcome::kFailed);
   CHECK(ops[3].reply == ReplyKind::kYes);
   CHECK(ops[4].outcome == Outcome::kFailed);
   CHECK(ops[5].outcome == Outcome::kUnknown);
@@ -44,7 +44,7 @@ TEST_CASE("parse_jepsen reads operations that succeeded, failed, or have an unkn
 TEST_CASE("errors of parse_jepsen name the line and the problem", "[check][formats]") {
   const std::string good = "INFO  jepsen.util - 0 :invoke :read nil\n";
   auto told = [&](const std::string& line) { return problem(parse_jepsen(good + line + "\n")); };
-  CHECK(told("hello") == "line 2: 'hello' begins no line of a Jepsen log");
+  CHECK(problem(parse_jepsen("0 :invoke :read nil\nhello\n")).starts_with("line 2: 'hello' is not an event"));
   CHECK(told("INFO jepsen.util - x :invoke :read nil") == "line 2: 'x' is not the number of a process");
   CHECK(told("INFO jepsen.util - 1 :invoke :reed nil") == "line 2: ':reed' is not :read, :write or :cas");
   CHECK(told("INFO jepsen.util - 0 :invoke :read nil") == "line 2: process 0 has an unfinished operation already");
@@ -68,8 +68,8 @@ TEST_CASE("errors of parse_kv name the line and the problem", "[check][formats]"
   CHECK(told("{:process 0") == "line 2: the map is not closed");
   CHECK(told("{process 0}") == "line 2: a map's keys must be keywords");
   CHECK(told("{:process 0 :process 1}") == "line 2: ':process' is given twice");
-  CHECK(told("{:process 0} x") == "line 2: 'x' follows the map");
-  CHECK(told("{:process \"a") == "line 2: the value of ':process' cannot be read");
+  CHECK(told(R"({:process 0, :type :ok, :f :put, :key "4"} x)") == "line 2: 'x' follows the map");
+  CHECK(told("{:process \"a") == "line 2: the value of ':process' cannot be read: a string is not closed");
   CHECK(told("{:process 0}") == "line 2: :type is missing");
   CHECK(told(R"({:process a, :type :ok, :f :put, :key "4", :value "1"})") ==
         "line 2: 'a' is not the number of a process");
@@ -119,6 +119,10 @@ TEST_CASE("errors of parse_jsonl name the line and the problem", "[check][format
   CHECK(op(R"("op":"set","value":{"hex":"000"},"call":5)") == "line 3: \"value\" has an odd number of hex digits");
   CHECK(op(R"("op":"get","call":1)") ==
         "line 3: event 1 is in line 2 as well; \"call\" and \"return\" must all differ");
+  CHECK(op(R"("op":"get","call":9223372036854775807,"return":1)") == "line 3: \"call\" is too large");
+  CHECK(op(R"("op":"set","value":"1","call":5,"failed":"true")") == "line 3: \"failed\" must be true or false");
+  CHECK(op(R"("op":"set","value":"1","value":"2","call":5)") == "line 3: a field is given twice");
+  CHECK(op("\"op\":\"set\",\"value\":\"\xe9\",\"call\":5") == "line 3: not a JSON object: the text is not UTF-8");
   CHECK(problem(parse_jsonl("{\"mneme_history\":2}")) == "line 1: written by a newer version of Mneme");
 }
 

@@ -1,0 +1,47 @@
+// Turns the bytes of a history file into text, and states the limits of all readers of histories.
+//
+//   std::string storage;
+//   const std::string_view text = TRY(text_of_file(bytes, storage));
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <string_view>
+
+#include "core/base/error.h"
+#include "core/base/limits.h"
+
+namespace mneme::check {
+
+inline constexpr size_t kMaxHistoryBytes = 2048 * limits::kMiB;
+// An entry is one EDN map, one JSON object, or one event of a log. The largest value of the store fits twice, in hex.
+inline constexpr size_t kMaxEntryBytes = 64 * limits::kMiB;
+inline constexpr size_t kMaxEntryElements = 1'000'000;  // numbers, strings, collections and so on, at any depth
+inline constexpr size_t kMaxEntryNesting = 256;         // of Jepsen's entries; jsonl is read without recursion
+
+// Fails with kInvalid if a file that begins with `head` is compressed or otherwise not text. The message names the kind
+// of file.
+Result<void> refuse_binary(std::string_view head);
+
+// Returns the text in UTF-8, without a byte order mark, and with lines that end in LF or CR LF. Converts UTF-16, UTF-32
+// and lines that end in CR. The result points into `bytes` or `storage`. Errors are kInvalid and kTooLarge.
+Result<std::string_view> text_of_file(std::string_view bytes, std::string& storage);
+
+void append_utf8(std::string& out, char32_t code);
+
+// Removes the first line from `rest`, and returns it without its line break.
+std::string_view take_line(std::string_view& rest);
+
+// Quotes input for an error message: at most 40 bytes, with escapes for control characters.
+std::string in_quotes(std::string_view text);
+
+// A kInvalid error with the message "line LINE: WHAT".
+std::unexpected<Error> error_in_line(size_t line, std::string_view what);
+
+// The kTooLarge errors for the limits above.
+std::unexpected<Error> history_too_large();
+std::unexpected<Error> entry_too_large();
+std::unexpected<Error> entry_has_too_many_elements();
+std::unexpected<Error> entry_too_deep();
+
+}  // namespace mneme::check
