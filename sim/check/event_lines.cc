@@ -77,7 +77,7 @@ std::optional<std::string_view> event_in_message(std::string_view message) {
   std::string_view rest = message;
   const std::string_view first = take_word(rest);
   if (first.empty()) return std::nullopt;
-  const bool is_map = first.starts_with('{') && message.contains(":process ");
+  const bool is_map = first.starts_with('{') && message.substr(0, 256).contains(":process ");
   return is_digit(first.front()) || is_type_word(take_word(rest)) || is_map ? std::optional(message) : std::nullopt;
 }
 

@@ -82,7 +82,7 @@ Result<EntryFields> read_fields(EdnReader& reader) {
 class EntryReader {
  public:
   EntryReader(std::string_view text, Syntax syntax, const EventSink& sink)
-      : reader_(text), counted_(text.data()), json_(syntax == Syntax::kJson), sink_(sink), log_(sink) {}
+      : reader_(text), uncounted_(text), json_(syntax == Syntax::kJson), sink_(sink), log_(sink) {}
 
   Result<void> run() {
     TRY(skip_to_entry());
@@ -122,8 +122,9 @@ class EntryReader {
   Result<void> skip_to_entry() {
     while (true) {
       reader_.skip(reader_.rest().size() - without_blanks(reader_.rest()).size());
-      line_ += static_cast<size_t>(std::count(counted_, reader_.rest().data(), '\n'));
-      counted_ = reader_.rest().data();
+      line_ += static_cast<size_t>(
+          std::ranges::count(uncounted_.substr(0, uncounted_.size() - reader_.rest().size()), '\n'));
+      uncounted_ = reader_.rest();
       if (!reader_.rest().starts_with("#_")) return {};
       reader_.begin_entry();
       TRY(located(reader_.skip_blanks()));
@@ -165,7 +166,7 @@ class EntryReader {
   }
 
   EdnReader reader_;
-  const char* counted_;  // line_ is the line of this byte
+  std::string_view uncounted_;  // the end of the text; line_ is the line of its first byte
   size_t line_ = 1;
   size_t last_entry_line_ = 0;
   const bool json_;

@@ -55,6 +55,11 @@ std::optional<EventType> event_type_of(std::string_view name) {
   return name == "info" ? std::optional(EventType::kInfo) : std::nullopt;
 }
 
+// For error messages: ":ok :read".
+std::string type_and_f(const JepsenEvent& event) {
+  return fmt::format(":{} :{}", bare_name(event.type.value_or(EdnForm())), bare_name(event.f.value_or(EdnForm())));
+}
+
 // The end of an error message, if `f` is an operation of one of Jepsen's other workloads.
 std::string other_workload(std::string_view f) {
   std::string_view workload;
@@ -187,8 +192,7 @@ class RegisterBuilder {
   std::unexpected<Error> wrong_value(const JepsenEvent& raw) const {
     const std::string why =
         keyed_line_ == 0 ? "" : fmt::format("; line {} has an independent key, so every value needs one", keyed_line_);
-    return error_in_line(
-        raw.line, fmt::format(":{} :{} does not go with this value{}", bare_name(*raw.type), bare_name(*raw.f), why));
+    return error_in_line(raw.line, fmt::format("{} does not go with this value{}", type_and_f(raw), why));
   }
 
   // A field :key that changes may name the register or something else, and the verdict depends on which.
@@ -257,8 +261,7 @@ Result<void> add_kv_event(const JepsenEvent& raw, Recorder& recorder, History& h
   ValueId value = kAbsent;
   if (event->type == (reads ? EventType::kOk : EventType::kInvoke)) {
     if (!raw.value || raw.value->type != EdnType::kString) {
-      return error_in_line(
-          raw.line, fmt::format("the value of :{} :{} must be a string", bare_name(*raw.type), bare_name(*raw.f)));
+      return error_in_line(raw.line, fmt::format("the value of {} must be a string", type_and_f(raw)));
     }
     value = history.value(edn_string(*raw.value));
   }

@@ -217,20 +217,20 @@ class Refuter {
     if (effect.impossible) return refutation(i, {}, "no value of the key gives this reply");
     if (!effect.certain || !effect.needs) return std::nullopt;
     const ValueId value = *effect.needs;
-    if (auto found = out_of_bounds(i, value)) return found;
+    if (auto found = out_of_bounds(i)) return found;
     Sources& sources = by_value_[value];
     sources.replaced += effect.writes ? 1 : 0;
     const bool by_increment = any_integer_ && value != kAbsent && values_.integer(value);
     const Cuts cuts = appended_.empty() || value == kAbsent ? Cuts() : cut(contents(value));
     if (!by_increment && cuts.ways == 0) return judge_by_sources(i, value, sources);
     if (!by_increment && cuts.ways == 1 && sources.count == 0) return judge_by_pieces(i, cuts);
-    return stale(i, value, std::max(sources.last_return, last_relative_return_), at_call_[i].any.other_than(value));
+    return stale(i, at_call_[i].any, value, /*relative=*/true);
   }
 
   // For a value that no relative operation can have made.
   std::optional<Refutation> judge_by_sources(uint32_t i, ValueId value, const Sources& sources) {
     if (sources.count == 0) return without_source(i, value);
-    if (auto found = stale(i, value, sources.last_return, at_call_[i].any.other_than(value))) return found;
+    if (auto found = stale(i, at_call_[i].any, value)) return found;
     if (sources.replaced > sources.count) return used_up(i, value);
     if (appended_.empty()) return std::nullopt;
     return lacks_piece(i, {});
@@ -247,8 +247,7 @@ class Refuter {
     const bool from_text = text != kAbsent && has_source(text);
     if (!any_integer_ && !(from_text && cuts.base.empty() && has_source(kAbsent))) {
       const ValueId base = from_text ? text : kAbsent;
-      const LastCalled::Entry& writer = at_call_[i].writers.other_than(base);
-      if (auto found = stale(i, base, by_value_[base].last_return, writer)) return found;
+      if (auto found = stale(i, at_call_[i].writers, base)) return found;
     }
     return lacks_piece(i, cuts.uses);
   }
@@ -319,17 +318,20 @@ class Refuter {
     return std::nullopt;
   }
 
-  std::optional<Refutation> stale(uint32_t i, ValueId value, int64_t written_until,
-                                  const LastCalled::Entry& later) const {
-    if (later.call <= written_until) return std::nullopt;
+  // `relative`: relative operations may have made the value, too.
+  std::optional<Refutation> stale(uint32_t i, const LastCalled& returned, ValueId value, bool relative = false) const {
+    const Sources& sources = by_value_.at(value);
+    const LastCalled::Entry& later = returned.other_than(value);
+    if (later.call <= std::max(sources.last_return, relative ? last_relative_return_ : kBeforeAll)) return std::nullopt;
     std::vector<uint32_t> others{later.index};
-    if (const uint32_t source = by_value_.at(value).last; source != kNobody) others.push_back(source);
+    if (sources.last != kNobody) others.push_back(sources.last);
     return refutation(
         i, others,
         fmt::format("the key held {} after every write of {} had returned", shown(later.leaves), shown(value)));
   }
 
-  std::optional<Refutation> out_of_bounds(uint32_t i, ValueId value) const {
+  std::optional<Refutation> out_of_bounds(uint32_t i) const {
+    const ValueId value = effects_[i].needs.value_or(kAbsent);
     if (!only_increments_ || !any_integer_ || value == kAbsent) return std::nullopt;
     const std::optional<int64_t> start = initial_ == kAbsent ? 0 : values_.integer(initial_);
     const std::optional<int64_t> number = values_.integer(value);

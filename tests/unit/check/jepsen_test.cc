@@ -120,8 +120,9 @@ std::string replaced(std::string_view text, char from, std::string_view to) {
 // History.txt, EDN, JSON, kv and jsonl, each with a stale read.
 const std::vector<std::string> kStaleReads = {
     log_of("", "nil"), "{:process 0 :type :invoke :f :read} ; a comment\n{:process 0 :type :ok :f :read :value 1}\n",
-    "[{\"process\":0,\"type\":\"invoke\",\"f\":\"read\"},\n{\"process\":0,\"type\":\"ok\",\"f\":\"read\",\"value\":1}]"
-    "\n",
+    R"([{"process":0,"type":"invoke","f":"read"},
+{"process":0,"type":"ok","f":"read","value":1}]
+)",
     "{:process 0 :type :invoke :f :get :key \"k\"}\n{:process 0 :type :ok :f :get :key \"k\" :value \"1\"}\n",
     "{\"mneme_history\":1}\n{\"client\":0,\"key\":\"k\",\"op\":\"get\",\"call\":0,\"return\":1,\"result\":\"1\"}\n"};
 
