@@ -77,6 +77,7 @@ add_test(NAME sim_seed_parts COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/seed_
 add_test(NAME sim_command_line
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/command_line.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_saved_input COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/saved_input.py $<TARGET_FILE:mneme>)
+add_test(NAME sim_check_files COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/check_files.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_bad_cases COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/bad_cases.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_replay COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/replay.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_time_travel COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/time_travel.py $<TARGET_FILE:mneme>)
