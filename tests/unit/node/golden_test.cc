@@ -182,7 +182,7 @@ TEST_CASE("a data directory of format 2 is opened with its data, with or without
     OneNode node(files);
     CHECK(node.run(check_keys).has_value());
     identity.data_format = kDataFormat;
-    CHECK(decode_identity(as_bytes(node.files().at("identity"))).transform(encode) == encode(identity));
+    CHECK(node.files().at("identity") == as_text(encode(identity)));
     CHECK(OneNode(node.files()).run(check_keys).has_value());
   }
 }
