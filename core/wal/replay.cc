@@ -100,6 +100,7 @@ Result<void> Replay::read(const Image& image, const SegmentHeader& header, uint6
     synced = h.synced_sequence;
     offset = frame->end();
     hash_ = h.hash;
+    last_kept_ = {image.segment, h.sequence};
     ++sequence_;
   }
   if (next && next->first_sequence == sequence_ && next->previous_hash == hash_) return {};
@@ -112,7 +113,9 @@ Result<void> Replay::read(const Image& image, const SegmentHeader& header, uint6
     cut_.rewrite.assign(image.bytes.begin() + static_cast<ptrdiff_t>(unsynced->second),
                         image.bytes.begin() + static_cast<ptrdiff_t>(offset));
   }
-  if (is_anchored({image.segment, sequence_})) TRY(take_anchor());
+  // Compared with the last kept frame, not with the cut: the cut may be at the summary of a repair that is newer than
+  // the anchor, and the frames that this summary stood for are void.
+  if (anchor_ && anchor_->last > last_kept_) TRY(take_anchor());
   const bool damaged = cut_.verdict == Verdict::kDamagedTail || cut_.verdict == Verdict::kDamagedMiddle;
   if (!damaged || !salvage_states_) return {};
   return salvage(image, offset, limit, next);

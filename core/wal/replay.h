@@ -75,6 +75,7 @@ class Replay {
   bool ended_ = false;     // the cut was found in an earlier segment or this one
   uint64_t sequence_ = 0;  // of the next frame, also behind the cut
   uint64_t hash_ = 0;      // of the last frame before the cut
+  Position last_kept_;     // that frame
   Bytes scratch_;
 };
 

@@ -101,6 +101,14 @@ bool sound_repair(const std::vector<GroupState>& groups, const std::vector<Group
 
 const std::string kPath = path_of(1);
 
+// Leaves the log as release 764077c wrote it, so that recovery has only the frames to judge by.
+void remove_anchor(World& w) {
+  for (const char* file : {"wal/anchor-1", "wal/anchor-2"}) {
+    w.disk.state.names.erase(file);
+    w.disk.state.durable_names.erase(file);
+  }
+}
+
 // Whether the byte at `at` belongs to one of two copies, so that damage there loses nothing: the segment's header, the
 // last sector of frames 2 and 4 (state records and tail), or the tail of frames 3 and 5.
 bool redundant(const Sample& sample, uint64_t at) {
@@ -123,6 +131,7 @@ TEST_CASE("a torn last frame is dropped, and all frames before it are recovered"
         World w;
         w.disk.state = sample.disk;
         w.options.has_peers = peers;
+        remove_anchor(w);  // it names frames that this crash never lets be written
         Bytes& bytes = w.disk.inode(kPath).cache;
         std::fill(bytes.begin() + static_cast<ptrdiff_t>(sample.end[last]), bytes.end(), uint8_t{0});
         for (size_t s = 0; s < sectors; ++s)
@@ -253,6 +262,7 @@ TEST_CASE("a log is refused if a damaged frame may have held the only record of 
     World w;
     w.disk.state = sample.disk;
     w.options.has_peers = true;
+    remove_anchor(w);
     Bytes& bytes = w.disk.inode(kPath).cache;
     std::fill(bytes.begin() + static_cast<ptrdiff_t>(sample.end[last]), bytes.end(), uint8_t{0});
     w.disk.flip(kPath, sample.end[3] + 8, 0);

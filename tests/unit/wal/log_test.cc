@@ -302,8 +302,8 @@ TEST_CASE("entries that were appended again behind damage are given up, and the 
       append_entry(*log, l.batch, kOne, entry(Lagging::kLast + 2, 1, "shows that all was synced"));
       REQUIRE(log->free_segments().has_value());
     }
-    const auto files = l.w.disk.files();
-    l.w.disk.flip(files.front(), damaged + 200, 1);
+    const auto files = l.w.disk.files();  // two anchors, then the segments
+    l.w.disk.flip(files.at(2), damaged + 200, 1);
     for (int life = 0; life < 2; ++life) {
       auto log = l.w.open();
       INFO((log ? "" : log.error().message));
@@ -437,7 +437,7 @@ TEST_CASE("after a failed sync the log refuses all calls, and the next process r
 
 TEST_CASE("a full disk refuses a new segment, and the log continues when there is space again", "[wal]") {
   World w;
-  w.disk.capacity_bytes = 12 * 1024;
+  w.disk.capacity_bytes = 12 * 1024 + 2 * limits::kBlockBytes;
   w.run([&] {
     auto log = w.opened();
     CHECK(log->prepare_next().error().code == ErrorCode::kNoSpace);
@@ -454,7 +454,7 @@ TEST_CASE("a full disk refuses a new segment, and the log continues when there i
     }
     CHECK(result.error().code == ErrorCode::kNoSpace);
     CHECK_FALSE(log->failed());
-    CHECK(w.disk.files().size() == 1);
+    CHECK(w.disk.files().size() == 3);  // one segment and the anchors
     w.disk.capacity_bytes.reset();
     put(*log, batch);
     append_entry(*log, batch, kOne, entry(next + 1, 1, "more"));
@@ -465,7 +465,7 @@ TEST_CASE("a full disk refuses a new segment, and the log continues when there i
 
 TEST_CASE("a batch that was written in part when the disk was full keeps the remaining records", "[wal]") {
   World w;
-  w.disk.capacity_bytes = 12 * 1024;
+  w.disk.capacity_bytes = 12 * 1024 + 2 * limits::kBlockBytes;
   w.options.max_frame_bytes = 2048;
   w.run([&] {
     auto log = w.opened();

@@ -192,6 +192,19 @@ TEST_CASE("the repair of lost segments survives a crash at any disk operation", 
       }
 }
 
+TEST_CASE("the votes survive if a repair is damaged before the anchor has named it", "[wal]") {
+  const Stopped stopped = stopped_log();
+  Harmed w(stopped, true);
+  w.lose(path_of(2));
+  w.run([&] {
+    REQUIRE(w.start() == Start::kSuspect);
+    for (const std::string& anchor : {stopped.files[0], stopped.files[1]})
+      w.change(anchor, [&](Bytes& bytes) { bytes = stopped.disk.inodes.at(stopped.disk.names.at(anchor)).cache; });
+    w.change(w.disk.files().back(), [](Bytes& bytes) { std::fill_n(&bytes[kSegmentHeaderBytes], 2 * kSector, 0x5a); });
+    CHECK(w.start() == Start::kSuspect);
+  });
+}
+
 TEST_CASE("the decoder of anchors refuses every changed or shortened one", "[wal]") {
   const Anchor anchor{{ClusterId(1), NodeId(2), Incarnation(3)}, 4, {5, 6}, Bytes(72, 7)};
   const Bytes bytes = encode(anchor);
