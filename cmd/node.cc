@@ -255,6 +255,14 @@ Result<void> complete(const NodeFlags& flags, bool listen_given, Env& env, node:
   return {};
 }
 
+// False also if the directory cannot be read, which open_disk() reports.
+bool lacks_identity(const std::string& data) {
+  return std::ranges::all_of(std::array{"/identity", "/identity-copy"}, [&](const char* file) {
+    std::error_code unreadable;
+    return !std::filesystem::exists(data + file, unreadable) && !unreadable;
+  });
+}
+
 // Makes the configuration and checks all that does not depend on the data directory. All errors are usage errors.
 Result<node::Config> make_checked_config(const NodeFlags& flags, bool listen_given) {
   node::Config config = TRY(make_config(flags));
@@ -264,10 +272,10 @@ Result<node::Config> make_checked_config(const NodeFlags& flags, bool listen_giv
         fmt::format("other nodes cannot connect to {}; add --advertise HOST:PORT with an address that they can reach",
                     to_string(config.listen)));
   TRY(check_access(flags, config, config.listen));
-  std::error_code unreadable;  // open_disk() reports it
-  if (!config.id && !config.cluster.empty() && !std::filesystem::exists(flags.data + "/identity", unreadable) &&
-      !unreadable)
-    return impossible("--id is needed at the first start; give the id that this node has in --cluster");
+  if (!config.id && !config.cluster.empty() && lacks_identity(flags.data))
+    return impossible(
+        "--id is needed at the first start, while the data directory has no file identity; give the id that this node "
+        "has in --cluster");
   return config;
 }
 

@@ -93,7 +93,7 @@ class MissingFiles final : public Fault {
     return d.aim_at_damageable(*this);
   }
   void strike(Faults& run) const override {
-    if (!run.host().may_damage(server)) return;
+    if (!run.host().may_wipe(server)) return;  // a new system has so few files that all may be lost
     run.host().crash_for(server, CrashKind::kPowerLoss, duration);
     for (uint32_t i = 0; i < files_; ++i) run.damaged(server, run.machine(server).disk().lose_file(item));
   }

@@ -85,7 +85,7 @@ int64_t Tcp::bind(TcpSocket& socket, Endpoint local) {
 int64_t Tcp::listen(fiber::Scope& scope, TcpSocket& socket) {
   if (socket.state != TcpSocket::State::kNew) return socket.state == TcpSocket::State::kListening ? 0 : -EINVAL;
   if (socket.local.port == 0) bind(socket, {});
-  auto made = env_.network.listen({machine_.name(), socket.local.port});
+  auto made = env_.network.listen({"0.0.0.0", socket.local.port});
   if (!made) return -EADDRINUSE;
   socket.state = TcpSocket::State::kListening;
   listeners_[socket.local.port] = &socket;
@@ -139,7 +139,10 @@ int64_t Tcp::connect(fiber::Scope& scope, TcpSocket& socket, const HostFd& outer
   scope.spawn_daemon("connected", [this, &socket, server, filler = std::move(filler)]() mutable {
     const auto stream = env_.network.connect({machine_.world().machine(server).name(), socket.peer.port});
     socket.state = stream ? TcpSocket::State::kConnected : TcpSocket::State::kFailed;
-    if (!stream) return close(socket, stream.error().code == ErrorCode::kRefused ? ECONNREFUSED : ETIMEDOUT);
+    if (!stream)
+      return close(socket, stream.error().code == ErrorCode::kRefused   ? ECONNREFUSED
+                           : stream.error().code == ErrorCode::kTimeout ? ETIMEDOUT
+                                                                        : EHOSTUNREACH);
     ::recv(socket.inner.get(), filler.data(), filler.size(), MSG_DONTWAIT);
     filler = Bytes();
     readiness_.look();

@@ -78,6 +78,9 @@ void KvDamage::damage(uint32_t n, const std::string& path) {
   } else {
     disk.damaged = true;
   }
+  // A node that has not created its log yet may have lost all its files.
+  auto exists = [&](const char* name) { return world_.machine(n).disk().contains(name); };
+  if (std::ranges::none_of(std::array{"identity", "identity-copy", "map", "wal"}, exists)) wipe(n);
 }
 
 bool KvDamage::has_damaged_checkpoint(uint32_t n, GroupId group) const {
@@ -113,8 +116,8 @@ std::optional<Probe> KvDamage::excuse_for_end(uint32_t n, std::string_view messa
   auto is_log = [](const std::string& path) { return path.starts_with("wal/"); };
   auto has_lost = [&](std::string_view path) { return std::ranges::count(disk.damaged_files, path) > 0; };
   const bool lost_anchor = has_lost("wal/anchor-1") && has_lost("wal/anchor-2");
-  if (message.contains("file identity") && has_lost("identity") && has_lost("identity-copy"))
-    return Probe::excused_damaged_identity;
+  const bool has_copy = !has_lost("identity-copy") && world_.machine(n).disk().contains("identity-copy");
+  if (message.contains("file identity") && has_lost("identity") && !has_copy) return Probe::excused_damaged_identity;
   if (message.contains("the log is missing") && lost_anchor) return Probe::excused_log_damaged_twice;
   for (const std::string& path : disk.damaged_files) {
     if (!path.contains('/') || !message.contains(path)) continue;

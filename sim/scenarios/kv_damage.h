@@ -52,7 +52,7 @@ class KvDamage {
   bool is_intact(uint32_t machine, GroupId group) const;
   // The exception under which the node may end with kCorrupt and this message; nothing: the node must go on. The
   // message must name a file that a fault has damaged, and the node must have no way to repair that file:
-  //   excused_damaged_identity   the file `identity`, and its copy is damaged, too
+  //   excused_damaged_identity   the file `identity`, and its copy is damaged or not written yet
   //   excused_only_copy_damaged  the log or a checkpoint, and the machine has all voters of a group concerned
   //   excused_log_damaged_twice  the log, and both copies of its anchor are damaged, too
   //   excused_stray_write        any message, after the disk has silently lost or misplaced writes

@@ -74,6 +74,9 @@ bool KvProgress::can_progress(uint64_t machines, const shard::Shard& shard) cons
 }
 
 bool KvProgress::must_progress() const {
+  // The founding needs all founders.
+  for (uint32_t n = 1; n <= nodes_.founders(); ++n)
+    if (cluster_.is_lost(n) && oracle_.groups().empty() && !cluster_.external_node) return false;
   for (GroupId group : oracle_.groups())
     if (!oracle_.shape().has_majority(group, [&](ReplicaId replica) {
           const uint32_t n = nodes_.machine_of(replica.node());

@@ -7,7 +7,6 @@ tests/unit/node/outage_test.cc holds the nodes to seconds, in virtual time.
 """
 
 import os
-import subprocess
 import time
 
 import harness
@@ -98,8 +97,6 @@ def names(binary, directory):
     namespace.own_file("/etc/nsswitch.conf", directory, "hosts: files\n")
     hosts = namespace.own_file("/etc/hosts", directory, "")
     namespace.own_file("/etc/host.conf", directory, "multi on\n")
-    # The resolver returns no IPv4 addresses on a machine that has only 127.0.0.1.
-    subprocess.run(["ip", "address", "add", "192.0.2.1/32", "dev", "lo"], check=True)
 
     def define(line):
         with open(hosts, "a") as f:
@@ -115,7 +112,7 @@ def names(binary, directory):
         wait_until(lambda: "the name 'one' cannot be resolved" in node.output(), 20, f"n{node.id} logs the name")
     require(nodes[0].alive(), "a node waits for its own name")
     namespace.drop("ip daddr 127.0.0.2", "ip daddr 127.0.0.3")
-    for line in "127.0.0.1 one", "127.0.0.2 two", "127.0.0.3 two", "192.0.2.1 two":
+    for line in "127.0.0.1 one", "127.0.0.2 two", "127.0.0.3 two", "127.0.0.4 two":
         define(line)
     nodes[1].kill()
     nodes[1].command[-1:] = [f"0.0.0.0:{two}", "--no-auth"]

@@ -138,9 +138,10 @@ def places(binary, directory):
     file = directory + "/file"
     open(file, "w").close()
     refused([binary, "node", "--data", file, "--listen", f"127.0.0.1:{port}"], CONFIGURATION, file)
-    refused([binary, "node", "--data", directory + "/no/such/place", "--listen", f"127.0.0.1:{port}"], CONFIGURATION, "/no/such")
+    refused([binary, "node", "--data", file + "/below/it", "--listen", f"127.0.0.1:{port}"], CONFIGURATION, file)
 
     # Damaged and missing files: the error names the file, and the node changes nothing.
+    os.remove(node.data + "/identity-copy")
     with open(node.data + "/identity", "r+b") as f:
         whole = f.read()
         f.seek(20)
@@ -165,7 +166,7 @@ def formats(binary, directory):
     golden = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "golden", "data")
     old = Node(binary, directory, 1)
     shutil.copytree(golden + "/1", old.data)
-    refused(old.command, CONFIGURATION, "format 1", "release 0.1.0 is the last that reads it")
+    refused(old.command, CONFIGURATION, "format 1", "start the build that wrote it")
     os.mkdir(directory + "/now")
     node = Node(binary, directory + "/now", 1)
     shutil.copytree(golden + "/2", node.data)

@@ -21,16 +21,21 @@ struct Started final : replica::Observer {
 
 }  // namespace
 
-TEST_CASE("an unreadable identity file is reported as damaged, with what to do", "[node]") {
+TEST_CASE("an unreadable identity file is read from its copy; two are reported, with what to do", "[node]") {
   OneMachine one;
   one.run([&] {
-    auto saved = one.process([](Env& env) { return save_identity(env.disk, {NodeId(3), Incarnation(5), {}, {}}); });
-    REQUIRE(saved.has_value());
-    one.machine().disk().make_unreadable(1);
-    auto loaded = one.process([](Env& env) -> Result<void> {
+    auto save = [](Env& env) { return save_identity(env.disk, {NodeId(3), Incarnation(5), {}, {}}); };
+    auto load = [](Env& env) -> Result<void> {
       TRY(load_identity(env.disk));
       return {};
-    });
+    };
+    for (uint64_t cause = 1; one.machine().disk().damaged_path() != "identity"; ++cause) {
+      REQUIRE(one.process(save).has_value());
+      one.machine().disk().make_unreadable(cause);
+    }
+    CHECK(one.process(load).has_value());
+    one.machine().disk().make_unreadable(1, "identity-copy");
+    auto loaded = one.process(load);
     REQUIRE_FALSE(loaded.has_value());
     CHECK(loaded.error().code == ErrorCode::kCorrupt);
     CHECK_THAT(loaded.error().message, Catch::Contains("identity") && Catch::Contains("input/output error") &&
@@ -90,6 +95,6 @@ TEST_CASE("a node with any unreadable sector starts, or names the damaged file a
         if (error.message.find(file) != std::string::npos) named.insert(file);
     });
   }
-  CHECK(named.size() == 3);
+  CHECK(named == std::set<std::string>{"wal/wal-", "group-2/checkpoint-"});  // the identity has a copy
   CHECK(went_on > 0);
 }

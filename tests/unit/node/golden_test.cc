@@ -141,12 +141,14 @@ std::string answer(Env& env, const std::vector<std::string_view>& words) {
   return "no answer";
 }
 
+// Asks outside of CHECK, which would report the cancellation of this fiber when the node ends.
 void check_keys(Env& env) {
   for (int i = 0; i < kKeys; ++i) {
-    const std::string key = fmt::format("k{}", i);
-    CHECK(answer(env, {"GET", key}) == fmt::format("value {}", i));
+    const std::string value = answer(env, {"GET", fmt::format("k{}", i)});
+    CHECK(value == fmt::format("value {}", i));
   }
-  CHECK(answer(env, {"GET", "city"}) == "Oslo");
+  const std::string city = answer(env, {"GET", "city"});
+  CHECK(city == "Oslo");
 }
 
 }  // namespace

@@ -42,5 +42,6 @@ TEST_CASE("a data directory of a newer format is refused, with what to do", "[no
   const auto decoded = decode_identity(encode({.incarnation = Incarnation(7), .data_format = kDataFormat + 1}));
   REQUIRE_FALSE(decoded.has_value());
   CHECK(decoded.error().code == ErrorCode::kUnsupported);
-  CHECK_THAT(decoded.error().message, Catch::Contains("format 3") && Catch::Contains("start the newer release again"));
+  CHECK_THAT(decoded.error().message, Catch::Contains("format " + std::to_string(kDataFormat + 1)) &&
+                                          Catch::Contains("start the newer release again"));
 }

@@ -222,6 +222,8 @@ TEST_CASE("the auditor finds those who are up, however long the others keep it w
                                   {"rots", "0"},
                                   {"read_errors", "0"},
                                   {"tail_rots", "0"},
+                                  {"bad_blocks", "0"},
+                                  {"missing_files", "0"},
                                   {"checkpoint_rots", "0"}},
                                  heard);
     INFO(result.property << ": " << result.summary << "\n" << result.details);

@@ -147,14 +147,17 @@ TEST_CASE("a process that ends with unread bytes resets the connection", "[netwo
   for (const bool unread : {false, true}) {
     TwoMachines two;
     two.run([&] {
-      two.connect();
-      two.server.cpu().pause_until(two.world.now() + kSecond);
-      if (unread) two.write(two.near, 0, "never read");
+      two.at_client([](Env& env) {
+        const auto never_read = env.network.connect({"server", 1});
+        env.clock.sleep_until(env.scheduler, kNever);
+      });
       two.world.sleep_for(10 * kMs);
-      two.server.crash(CrashKind::kKill);
-      two.world.sleep_for(2 * kSecond);
-      CHECK(two.near[0].ended != unread);
-      CHECK((two.near[0].broken_at != 0) == unread);
+      if (unread) two.write(two.far, 0, "unread");
+      two.world.sleep_for(10 * kMs);
+      two.client.crash(CrashKind::kKill);
+      two.world.sleep_for(kSecond);
+      CHECK(two.far[0].ended != unread);
+      CHECK((two.far[0].broken_at != 0) == unread);
     });
   }
 }
