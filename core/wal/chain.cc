@@ -92,10 +92,12 @@ struct ChainSearch {
   }
 
   Result<void> find_last() {
-    for (; !unsorted.empty() && !TRY(is_begun(unsorted.back())); unsorted.pop_back())
-      chain.never_begun.push_back(unsorted.back().number);
-    // A segment is created only after the one before it was begun.
-    const uint64_t before_spare = chain.never_begun.empty() ? 0 : std::max<uint64_t>(chain.never_begun.back(), 1) - 1;
+    // A segment is created only after the one before it was begun, so all files but the last were begun.
+    if (!unsorted.empty() && !TRY(is_begun(unsorted.back()))) {
+      chain.never_begun = unsorted.back().number;
+      unsorted.pop_back();
+    }
+    const uint64_t before_spare = std::max<uint64_t>(chain.never_begun, 1) - 1;
     chain.last_begun =
         std::max({unsorted.empty() ? 0 : unsorted.back().number, anchor ? anchor->last.segment : 0, before_spare});
     return {};

@@ -26,11 +26,11 @@ struct Chain {
     uint64_t limit = 0;  // where the last frame must end: the cut, if a repair names one in this segment
   };
 
-  std::vector<Segment> segments;      // ascending; each has a valid header
-  std::vector<uint64_t> never_begun;  // descending
-  std::vector<uint64_t> void_ones;    // given up by a repair, or to be given up because of the gap
-  uint64_t last_begun = 0;            // the highest number of a segment that was begun, even if it is missing; 0: none
-  uint64_t log_id = 0;                // 0: no file has one
+  std::vector<Segment> segments;    // ascending; each has a valid header
+  uint64_t never_begun = 0;         // the last file, if it was only created; 0: there is none
+  std::vector<uint64_t> void_ones;  // given up by a repair, or to be given up because of the gap
+  uint64_t last_begun = 0;          // the highest number of a segment that was begun, even if it is missing; 0: none
+  uint64_t log_id = 0;              // 0: no file has one
   // Two sentences that begin with a file's path.
   std::string gap;           // why the log does not continue after `segments`; empty: it ends there
   std::string before_first;  // why no segment precedes `segments`; harmless if no group needs its entries

@@ -10,7 +10,7 @@
 //   3. If needed, make a repair by beginning a new segment. Until that write is durable, the next start judges the same
 //      way; afterwards everything behind the cut is void.
 //   4. Write the anchor.
-//   5. Remove the segments that were never begun, and those that are void completely. After a crash the next start does
+//   5. Remove a segment that was never begun, and those that are void completely. After a crash the next start does
 //      it.
 #include <fmt/format.h>
 
@@ -47,7 +47,9 @@ struct Recovery {
   Result<void> run() {
     anchor = TRY(log.anchor_files_.load());
     chain = TRY(find_chain(env.disk, log.options_.directory, log.identity_, anchor, log.options_.has_peers));
-    if (chain.last_begun == 0) return create();
+    // The anchor is the last step of creating a log, so a new log without one has no records yet.
+    const bool is_unfinished = !log.options_.must_exist && !anchor && segments.empty() && chain.last_begun == 1;
+    if (chain.last_begun == 0 || (is_unfinished && chain.never_begun == 0)) return create();
     log.log_id_ = chain.log_id;
     TRY(replay());
     TRY(decide());
@@ -55,8 +57,7 @@ struct Recovery {
     TRY(write_headers());
     if (repairs()) TRY(repair());
     TRY(hand_over());
-    for (uint64_t segment : chain.never_begun)
-      if (segment != segments.back().number) TRY(log.remove_segment(segment));
+    if (chain.never_begun > segments.back().number) TRY(log.remove_segment(chain.never_begun));
     for (uint64_t segment : chain.void_ones) TRY(log.remove_segment(segment));
     return {};
   }
@@ -110,7 +111,7 @@ struct Recovery {
       return chain.gap;
     }
     // A segment that was never begun proves that no later one was, as the anchor does.
-    if (log.options_.must_have_anchor && !anchor && chain.never_begun.empty()) {
+    if (log.options_.must_have_anchor && !anchor && chain.never_begun == 0) {
       cut.hard_state_lost = true;
       return fmt::format("{} and {} are missing or damaged, so a segment from {} on may be missing, too",
                          log.anchor_files_.path(0), log.anchor_files_.path(1), path(chain.last_begun + 1));

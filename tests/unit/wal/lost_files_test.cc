@@ -147,12 +147,27 @@ TEST_CASE("a file that has lost its end is restored or named", "[wal]") {
       }
 }
 
-TEST_CASE("a log from before the anchor notices a missing last segment by the prepared one", "[wal]") {
+TEST_CASE("a log from before the anchor notices a missing or empty last segment by the prepared one", "[wal]") {
   const Stopped stopped = stopped_log();
   Harmed w(stopped, false);
   w.options.must_have_anchor = false;
-  for (const std::string& file : {stopped.files[0], stopped.files[1], stopped.files.end()[-2]}) w.lose(file);
+  for (const std::string& file : {stopped.files[0], stopped.files[1]}) w.lose(file);
+  if (GENERATE(false, true))
+    w.lose(stopped.files.end()[-2]);
+  else
+    w.change(stopped.files.end()[-2], [](Bytes& bytes) { bytes.clear(); });
   CHECK(w.start_twice() == Start::kRefused);
+}
+
+TEST_CASE("a log that is damaged while it is created is created again", "[wal]") {
+  World w;
+  w.options.has_peers = true;
+  w.run([&] {
+    w.opened().reset();
+    for (const char* anchor : {"wal/anchor-1", "wal/anchor-2"}) REQUIRE(w.disk.remove(anchor).has_value());
+    std::fill_n(w.disk.inode(path_of(1)).cache.begin(), 4096, 0x5a);
+    CHECK_FALSE(w.opened()->unknown_groups_suspect());
+  });
 }
 
 TEST_CASE("an accepted loss keeps the entries before the missing segment", "[wal]") {
