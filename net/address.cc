@@ -113,6 +113,7 @@ std::optional<bool> is_loopback(const env::Address& address) {
 struct Resolver::Lookup {
   Lookup(fiber::Scheduler& scheduler, std::string name) : host(std::move(name)), answer(scheduler) {}
   const std::string host;
+  bool taken = false;  // a caller has received the answer
   fiber::Promise<Result<std::vector<SocketAddress>>> answer;
 };
 
@@ -122,7 +123,7 @@ Result<std::vector<SocketAddress>> Resolver::resolve(const env::Address& address
   Result<std::vector<SocketAddress>> found = loopback();
   if (address.host != "localhost") found = look_up(address.host, AI_NUMERICHOST);
   if (!found) {
-    std::erase_if(lookups_, [](const auto& lookup) { return lookup->answer.is_set(); });
+    std::erase_if(lookups_, [](const auto& lookup) { return lookup->taken; });
     auto same = std::ranges::find(lookups_, address.host, [](const auto& lookup) { return lookup->host; });
     std::shared_ptr<Lookup> lookup = same != lookups_.end() ? *same : nullptr;
     if (!lookup) {
@@ -141,6 +142,7 @@ Result<std::vector<SocketAddress>> Resolver::resolve(const env::Address& address
       lookups_.push_back(lookup);
     }
     found = lookup->answer.wait();
+    lookup->taken = true;
   }
   if (found)
     for (SocketAddress& each : *found) set_port(each, address.port);

@@ -35,7 +35,8 @@ std::optional<bool> is_loopback(const env::Address& address);
 // Numeric addresses and "localhost" are resolved immediately. Any other name is looked up on a new helper thread,
 // because getaddrinfo() blocks until the name servers reply. It cannot be cancelled, so the thread of a cancelled
 // caller runs on until then. Callers that ask for the same name at the same time share one lookup, so there is at most
-// one thread per name.
+// one thread per name. If all of them were cancelled, the next caller gets the answer; otherwise a caller whose
+// deadline is shorter than every lookup would never get one.
 class Resolver {
  public:
   explicit Resolver(EventLoop& loop) : loop_(loop) {}

@@ -217,6 +217,29 @@ TEST_CASE("the lookup of a host name does not block the reactor, and can be canc
   });
 }
 
+TEST_CASE("the answer to a lookup that was given up serves the next caller", "[real]") {
+  World world;
+  world.run([&] {
+    Env& env = world.here();
+    net::Resolver resolver(world.loop());
+    // Not a valid name, so no name server is asked. Each call is cancelled before its helper thread can answer.
+    auto resolve_at_once = [&] {
+      Result<std::vector<net::SocketAddress>> found = fail(ErrorCode::kTimeout, "cancelled");
+      (void)fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+        scope.spawn("cancel", [&] { scope.cancel(); });
+        found = resolver.resolve({"no..name", 1});
+      });
+      return found;
+    };
+    auto found = resolve_at_once();
+    for (int i = 0; i < 1000 && is(found, ErrorCode::kTimeout); ++i) {
+      env.clock.sleep_for(env.scheduler, 20ms);
+      found = resolve_at_once();
+    }
+    CHECK(is(found, ErrorCode::kUnavailable));
+  });
+}
+
 TEST_CASE("a system error becomes an error code and a message that names operation and file", "[real]") {
   auto expect = [](int error, ErrorCode code) {
     Error made = disk::system_error("write", "data/log-1", error).error();
