@@ -10,6 +10,7 @@
 #include <new>
 
 #include "cmd/common.h"
+#include "cmd/plain_text.h"
 #include "core/base/printable.h"
 #include "sim/check/command.h"
 #include "sim/check/file_text.h"
@@ -89,7 +90,7 @@ int check_file(const CheckFlags& flags) {
                         .options = {.budget = {.steps = flags.steps, .memory_bytes = search_memory_bytes()}}});
   show_progress("");
   if (!report) return complain(kUsage, report.error().message);
-  fmt::print("{}", flags.json ? report->json : report->text);
+  fmt::print("{}", flags.json ? report->json : plain_lines(report->text));
   if (!flags.html.empty()) {
     std::ofstream out(flags.html, std::ios::trunc);
     out << report->html;
