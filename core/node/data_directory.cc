@@ -29,16 +29,16 @@ bool names_founders(const Config& config, const Identity& identity) {
                      [&](const Member& m) { return static_cast<bool>(identity.incarnation_of(m.id)); });
 }
 
-// Config::cluster must name the founders or the present nodes. Their addresses may be new.
+// After the founding, Config::cluster only tells addresses. It stays valid when nodes join or leave, but an unknown
+// node in it shows that the operator means another cluster.
 Result<void> check_cluster_list(const Config& config, const Identity& identity, const shard::Map& map) {
-  if (config.cluster.empty() || names_founders(config, identity)) return {};
-  std::vector<NodeId> present;
-  for (const auto& [id, node] : map.nodes())
-    if (node.state != shard::NodeState::kRemoved) present.push_back(id);
-  if (std::ranges::equal(present, config.cluster, {}, {}, &Member::id)) return {};
-  return fail(ErrorCode::kInvalid,
-              "--cluster differs from the list that the cluster was founded with, and from its present nodes: give "
-              "every node the same list, or leave it out");
+  for (const Member& member : config.cluster)
+    if (!identity.incarnation_of(member.id) && !map.node(member.id))
+      return fail(ErrorCode::kInvalid,
+                  fmt::format("--cluster differs from the list that the cluster was founded with, and node {} has not "
+                              "joined since: give every node the same list, or leave it out",
+                              member.id.value));
+  return {};
 }
 
 // A file or directory that only a node with an identity writes; empty: there is none. `wal` alone may be a mount point.
@@ -105,7 +105,7 @@ Result<void> load_map(Env& env, const Config& config, const Identity& identity, 
   if (!has_founding_options && !other_addresses(config, identity.node).empty()) return {};
   if (!has_founding_options)
     return fail(ErrorCode::kCorrupt,
-                fmt::format("{}; to restore the file map, start the node with --join and the address of another node, "
+                fmt::format("{}; to restore the file map, start the node with its --listen and with --join, "
                             "or with the --cluster, --shards and --copies of its first start",
                             loaded.error().message));
   auto first = std::make_shared<shard::Map>();

@@ -12,6 +12,8 @@ namespace mneme::node {
 
 namespace {
 
+constexpr int kStaleListingPauses = 5;  // so many of Tuning::member_pause until a listed address is tried again
+
 std::unexpected<Error> removed(NodeId node) {
   return fail(ErrorCode::kRefused, fmt::format("this data directory belonged to node {}, which was removed from the "
                                                "cluster; start the node with an empty one to join again",
@@ -135,6 +137,7 @@ Result<void> Membership::end_when_removed() {
 }
 
 Result<void> Membership::keep_address() {
+  warn_if_unreachable();
   for (;; env_.clock.sleep_for(env_.scheduler, env_.tuning.member_pause)) {
     const auto map = map_.shared();
     const shard::Node* own = map->node(identity_.node);
@@ -143,10 +146,36 @@ Result<void> Membership::keep_address() {
       map_.wait_for_change(map->version());
       continue;
     }
+    if (is_stale_listing(*own, wanted)) {
+      env_.clock.sleep_for(env_.scheduler, kStaleListingPauses * env_.tuning.member_pause);
+      continue;
+    }
     if (auto changed = change_address(*map, *own, wanted); !changed)
       env::log(env_.trace, env::Level::kWarn, "node", "cannot change the address from {} to {} yet: {}",
                own->peer_address, wanted, changed.error().message);
   }
+}
+
+// For a node that was started on another address than the cluster knows, without being told to change it. Suspends.
+void Membership::warn_if_unreachable() {
+  const auto map = map_.shared();
+  const shard::Node* own = map->node(identity_.node);
+  if (!own || map->nodes().size() == 1 || wanted_address(config_, *own, false) != own->peer_address) return;
+  const auto known = env::parse_address(own->peer_address);
+  if (!known || *known == config_.listen || !config_.advertise.host.empty() || joining_.reaches_self(*known)) return;
+  env::log(env_.trace, env::Level::kWarn, "node",
+           "the cluster knows this node at {0}, but it listens on {1} and cannot reach itself at {0}; start it with "
+           "--listen {0}, or with --advertise and its new address",
+           own->peer_address, env::to_string(config_.listen));
+}
+
+// A node that has moved by Config::advertise may still be started with the list of the founding. So an address from
+// that list replaces a usable one only if the node listens there, or reaches itself there. Suspends.
+bool Membership::is_stale_listing(const shard::Node& own, const std::string& wanted) {
+  const auto listed = env::parse_address(wanted);
+  if (!config_.advertise.host.empty() || config_.cluster.empty() || !listed || *listed == config_.listen) return false;
+  const auto known = env::parse_address(own.peer_address);
+  return known && !is_unspecified(*known) && !joining_.reaches_self(*listed);
 }
 
 Result<void> Membership::change_address(const shard::Map& map, const shard::Node& own, const std::string& wanted) {

@@ -48,6 +48,8 @@ class Membership {
   Result<void> join();
   Result<void> check_join();
   Result<void> end_when_removed();
+  void warn_if_unreachable();
+  bool is_stale_listing(const shard::Node& own, const std::string& wanted);
   Result<void> change_address(const shard::Map& map, const shard::Node& own, const std::string& wanted);
   Result<void> check_reach(const std::string& address) const;
 

@@ -70,6 +70,12 @@ Result<void> Joining::check_cluster(const env::Address& address) {
                           identity_.cluster.value, env::to_string(address), made->said.cluster.value));
 }
 
+bool Joining::reaches_self(const env::Address& address) {
+  const auto made =
+      handshakes_.connect(address, {.purpose = protocol::Purpose::kJoin, .incarnation = identity_.incarnation});
+  return made && made->said.incarnation == identity_.incarnation;
+}
+
 Result<void> Joining::serve(env::Stream& stream, const Handshakes::Accepted& peer) {
   FrameStream frames(stream, peer.keys.accepting, peer.keys.connecting);
   const auto [type, request] = TRY(frames.get());

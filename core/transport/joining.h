@@ -36,6 +36,8 @@ class Joining {
   Result<shard::Map> fetch_map(const env::Address& address);
   // kInvalid: the node at that address belongs to another cluster. Succeeds if that node cannot be reached. Suspends.
   Result<void> check_cluster(const env::Address& address);
+  // True if a connection to `address` arrives at this very node. Suspends.
+  bool reaches_self(const env::Address& address);
 
   // Serves the connection of a node that joins. Suspends.
   Result<void> serve(env::Stream& stream, const Handshakes::Accepted& peer);

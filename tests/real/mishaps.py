@@ -120,6 +120,32 @@ def move_all(cluster, ports):
                "the cluster knows the new addresses")
 
 
+def old_lists_stay_harmless(cluster):
+    """A node that has moved keeps its address despite the old list, and a list stays valid when a node joins."""
+    binary, first, moved = cluster.nodes[0].command[0], cluster.nodes[0], cluster.nodes[2]
+    address = f"127.0.0.9:{moved.port}"
+    moved.kill()
+    moved.command += ["--advertise", address]
+    moved.start()
+    wait_until(lambda: status(cluster)["nodes"][2]["address"] == address, 30, "the cluster knows the new address")
+    moved.kill()
+    moved.command[-2] = "--listen"
+    moved.start()
+    joined = [Node(binary, os.path.dirname(first.data), n, join=f"127.0.0.1:{first.port}", flags=SMALL) for n in (4, 5)]
+    joined[0].started()
+    time.sleep(2)  # until n1 has saved its map
+    first.command[first.command.index("--cluster") + 1] += f",4=127.0.0.1:{joined[0].port}"
+    joined[1].started()
+    time.sleep(2)
+    first.kill()
+    first.started()
+    require(status(cluster)["nodes"][2]["address"] == address, "the old list has not moved the node back")
+    joined[1].kill()
+    joined[1].command[joined[1].command.index("--listen") + 1] = f"127.0.0.8:{joined[1].port}"
+    joined[1].start()
+    wait_until(lambda: "with --advertise and its new address" in joined[1].output(), 20, "a moved node says what to do")
+
+
 def new_directories(binary):
     directory = harness.temporary_directory()
     deep = Node(binary, directory)
@@ -152,6 +178,7 @@ def test(binary, arguments):
     ports = harness.free_ports(3)
     move_all(cluster, ports)
     move_all(cluster, ports[1:] + ports[:1])  # each takes the address of another
+    old_lists_stay_harmless(cluster)
 
 
 harness.main(test, 200)
