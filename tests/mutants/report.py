@@ -59,7 +59,7 @@ INTRODUCTION = """# What the simulator detects
 Each mutant is a bug that a real system shipped or nearly shipped, made by the smallest possible patch
 (`tests/mutants`). The figures show how long a scenario of `mneme sim` takes to detect it. This file is written by
 
-    script/mutants --write --seconds {seconds} --black-box-seconds {box_seconds}{ways}
+    script/mutants --write --ranges {ranges} --seconds {seconds} --black-box-seconds {box_seconds}{ways}
 
 which hunts each mutant in {ranges} disjoint ranges of seeds, for at most {seconds} CPU seconds in each. The figures are
 those of the median range. *2 of 5* means that 2 of 5 ranges caught the mutant; otherwise all ranges agree. The
