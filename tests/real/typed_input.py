@@ -119,6 +119,12 @@ def one_cluster_written_in_three_ways(binary):
         node.start()
     for node in nodes:
         node.wait_ready(60)
+
+    def all_are_up(node):
+        known = json.loads(harness.bulk(Connection(node.port).ask("MNEME.MAP")))["nodes"]
+        return [each["state"] for each in known] == ["up"] * len(nodes)
+
+    harness.wait_until(lambda: all(map(all_are_up, nodes)), 60, "node 4 is no longer joining")
     for command in (["cluster", "drain", "n04", "--dry-run", "--node", f"127.0.0.1:{ports[3]}\r"],
                     ["bench", "--nodes", f"127.0.0.1:{ports[0]}, 127.0.0.1:{ports[1]}", "--requests", "10"]):
         done = harness.run([binary, *command])
