@@ -57,14 +57,11 @@ find_package(nlohmann_json REQUIRED)             # --json, and histories in JSON
 find_package(CLI11 REQUIRED)                     # flags and help
 find_package(tomlplusplus REQUIRED)              # scenario, case and configuration files
 
-# Adds a library from all .cc files of a folder. DEPENDS follows the layers in ARCHITECTURE.md; tests/unit/tidy checks
+# Adds a library from all .cc files in and below a folder. DEPENDS follows the layers in ARCHITECTURE.md; tests/unit/tidy checks
 # the includes themselves.
 function(mneme_library name folder)
   cmake_parse_arguments(arg "" "" "DEPENDS" ${ARGN})
-  file(GLOB sources CONFIGURE_DEPENDS ${folder}/*.cc)
-  if(NOT sources)
-    return()
-  endif()
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${folder}/*.cc)
   add_library(${name} STATIC ${sources})
   if(MNEME_SEPARATE_CORE AND folder MATCHES "^core/")
     set_target_properties(${name} PROPERTIES UNITY_BUILD OFF)
@@ -79,10 +76,13 @@ endfunction()
 # Other projects include our headers as "mneme/core/env/env.h", our own files as "core/env/env.h".
 file(MAKE_DIRECTORY ${PROJECT_BINARY_DIR}/include)
 file(CREATE_LINK ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/include/mneme SYMBOLIC)
+include(cmd/cmake/headers.cmake)
+mneme_write_forwarding_headers(${PROJECT_BINARY_DIR}/forwarding)
 function(mneme_use_headers target)
   target_compile_features(${target} PUBLIC cxx_std_23)
   target_include_directories(${target} PUBLIC $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}> $<INSTALL_INTERFACE:include>
-                             INTERFACE $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/include>)
+                             INTERFACE $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/include>
+                                       $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/forwarding>)
 endfunction()
 
 # --- The simulator for any system
@@ -91,7 +91,7 @@ target_include_directories(mneme_base PRIVATE ${XXHASH_INCLUDE})
 mneme_library(mneme_fiber core/fiber DEPENDS mneme_base Boost::context)
 mneme_library(mneme_env core/env DEPENDS mneme_fiber)
 mneme_library(mneme_check sim/check DEPENDS mneme_base nlohmann_json::nlohmann_json)
-mneme_library(mneme_sim sim DEPENDS mneme_env)
+mneme_library(mneme_sim sim/world DEPENDS mneme_env)
 mneme_library(mneme_faults sim/faults DEPENDS mneme_sim)
 mneme_library(mneme_run sim/run DEPENDS mneme_faults mneme_check)
 
@@ -103,27 +103,18 @@ if(EXISTS "${head_log}")
   # Recipes name the build: a build after a commit must not name the one before.
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${head_log}")
 endif()
-# The parsers of what users write: text files, TOML, the values of flags, secrets and passwords.
-set(input_sources cmd/credentials.cc cmd/text_file.cc cmd/toml_file.cc cmd/values.cc)
-list(TRANSFORM input_sources PREPEND ${PROJECT_SOURCE_DIR}/)
-add_library(mneme_input STATIC ${input_sources})
-mneme_use_headers(mneme_input)
-target_link_libraries(mneme_input PUBLIC mneme_env tomlplusplus::tomlplusplus)
-# The main function: sim, replay, shrink, explain, corpus, check and scenarios. The rest of cmd is the store's.
-set(harness_sources cmd/build_id.cc cmd/case_file.cc cmd/check.cc cmd/common.cc cmd/corpus.cc cmd/decision.cc cmd/explain.cc
-                    cmd/explain_page.cc cmd/failure.cc cmd/harness.cc cmd/harness_main.cc cmd/merge.cc cmd/process.cc cmd/replay.cc cmd/scenarios.cc
-                    cmd/seed_lanes.cc cmd/seed_part.cc cmd/seed_process.cc cmd/shrink.cc cmd/sim.cc
-                    cmd/recorded_run.cc cmd/stopped_run.cc cmd/story.cc cmd/time_travel.cc cmd/trial_pool.cc
-                    cmd/config_file.cc cmd/flags.cc)
-set(page ${PROJECT_SOURCE_DIR}/cmd/page)
+mneme_library(mneme_input cmd/input DEPENDS mneme_env tomlplusplus::tomlplusplus)
+# The main function of any simulation: sim, replay, shrink, explain, corpus, check and scenarios.
+file(GLOB harness_sources CONFIGURE_DEPENDS cmd/common/*.cc cmd/explain/*.cc cmd/sim/*.cc)
+set(page ${PROJECT_SOURCE_DIR}/cmd/explain/page)
 file(GLOB page_sources CONFIGURE_DEPENDS ${page}/*)
-add_custom_command(OUTPUT page_template.cc DEPENDS ${page_sources} ${PROJECT_SOURCE_DIR}/cmd/embed_page.cmake
+add_custom_command(OUTPUT page_template.cc DEPENDS ${page_sources} ${PROJECT_SOURCE_DIR}/cmd/cmake/embed_page.cmake
                    COMMAND ${CMAKE_COMMAND} -DPAGE=${page}/explain -DOUTPUT=page_template.cc
-                           -P ${PROJECT_SOURCE_DIR}/cmd/embed_page.cmake)
+                           -P ${PROJECT_SOURCE_DIR}/cmd/cmake/embed_page.cmake)
 add_library(mneme_harness STATIC ${harness_sources} ${PROJECT_BINARY_DIR}/page_template.cc)
 mneme_use_headers(mneme_harness)
 target_link_libraries(mneme_harness PUBLIC mneme_run mneme_input $<BUILD_INTERFACE:CLI11::CLI11>)
-set_source_files_properties(cmd/build_id.cc PROPERTIES COMPILE_DEFINITIONS MNEME_REVISION="${MNEME_REVISION}")
+set_source_files_properties(cmd/common/build_id.cc PROPERTIES COMPILE_DEFINITIONS MNEME_REVISION="${MNEME_REVISION}")
 
 # The package for other projects: find_package(mneme), then link with mneme::harness. docs/YOUR-SYSTEM.md uses it.
 add_library(mneme::harness ALIAS mneme_harness)
@@ -138,10 +129,10 @@ list(TRANSFORM harness_libraries PREPEND mneme_)
 install(TARGETS ${harness_libraries} EXPORT mneme COMPONENT harness)
 install(EXPORT mneme NAMESPACE mneme:: FILE mneme-targets.cmake DESTINATION ${package} COMPONENT harness)
 write_basic_package_version_file(mneme-config-version.cmake COMPATIBILITY SameMinorVersion)
-install(FILES cmd/mneme-config.cmake ${PROJECT_BINARY_DIR}/mneme-config-version.cmake DESTINATION ${package}
+install(FILES cmd/cmake/mneme-config.cmake ${PROJECT_BINARY_DIR}/mneme-config-version.cmake DESTINATION ${package}
         COMPONENT harness)
 install(CODE "set(SOURCE \"${PROJECT_SOURCE_DIR}\")" COMPONENT harness)
-install(SCRIPT cmd/install_headers.cmake COMPONENT harness)
+install(SCRIPT cmd/cmake/install_headers.cmake COMPONENT harness)
 
 if(NOT PROJECT_IS_TOP_LEVEL)
   return()  # another project needs only the simulator
@@ -163,21 +154,19 @@ target_include_directories(mneme_transport PRIVATE ${XXHASH_INCLUDE})
 mneme_library(mneme_service core/service DEPENDS mneme_transport)
 mneme_library(mneme_node core/node DEPENDS mneme_service)
 mneme_library(mneme_client core/client DEPENDS mneme_env mneme_kv mneme_protocol)
-mneme_library(mneme_scenarios sim/scenarios DEPENDS mneme_run mneme_node mneme_client)
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/scenarios/transcripts.txt)
-file(READ sim/scenarios/transcripts.txt transcripts)
+mneme_library(mneme_scenarios sim/store DEPENDS mneme_run mneme_node mneme_client)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/store/audit/transcripts.txt)
+file(READ sim/store/audit/transcripts.txt transcripts)
 file(CONFIGURE OUTPUT generated/transcripts.inc CONTENT [[R"text(@transcripts@)text"]] @ONLY)
 target_include_directories(mneme_scenarios PRIVATE ${PROJECT_BINARY_DIR}/generated)
 mneme_library(mneme_net net DEPENDS mneme_env Threads::Threads)
 mneme_library(mneme_disk disk DEPENDS mneme_env Threads::Threads ${URING})
 
-file(GLOB cmd_sources CONFIGURE_DEPENDS cmd/*.cc)
-list(TRANSFORM harness_sources PREPEND ${PROJECT_SOURCE_DIR}/ OUTPUT_VARIABLE harness_files)
-list(REMOVE_ITEM cmd_sources ${harness_files} ${input_sources})
-file(GLOB scenarios CONFIGURE_DEPENDS sim/scenarios/library/*.toml sim/guest/library/*.toml)
-add_custom_command(OUTPUT built_in_scenarios.cc DEPENDS ${scenarios} cmd/embed_scenarios.cmake
-                   COMMAND ${CMAKE_COMMAND} -DLIBRARY=${PROJECT_SOURCE_DIR}/sim/scenarios/library -DOUTPUT=built_in_scenarios.cc
-                           -P ${PROJECT_SOURCE_DIR}/cmd/embed_scenarios.cmake)
+file(GLOB cmd_sources CONFIGURE_DEPENDS cmd/*.cc cmd/store/*.cc cmd/systems/*.cc)
+file(GLOB scenarios CONFIGURE_DEPENDS sim/store/scenarios/*.toml sim/guest/scenarios/*.toml)
+add_custom_command(OUTPUT built_in_scenarios.cc DEPENDS ${scenarios} cmd/cmake/embed_scenarios.cmake
+                   COMMAND ${CMAKE_COMMAND} -DLIBRARY=${PROJECT_SOURCE_DIR}/sim/store/scenarios -DOUTPUT=built_in_scenarios.cc
+                           -P ${PROJECT_SOURCE_DIR}/cmd/cmake/embed_scenarios.cmake)
 add_executable(mneme ${cmd_sources} ${PROJECT_BINARY_DIR}/built_in_scenarios.cc)
 target_link_libraries(mneme PRIVATE mneme_harness mneme_scenarios mneme_net mneme_disk)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")

@@ -1,10 +1,10 @@
 // The program `mneme`. Each sub-command is defined in its own file.
 #include <csignal>
 
-#include "cmd/guest_scenario.h"
-#include "cmd/harness.h"
-#include "cmd/kv_system.h"
-#include "cmd/real_nodes.h"
+#include "cmd/sim/harness.h"
+#include "cmd/systems/guest_scenario.h"
+#include "cmd/systems/kv_system.h"
+#include "cmd/systems/real_nodes.h"
 #include "core/fiber/stack_overflow.h"
 
 int main(int argc, char** argv) {

@@ -17,8 +17,8 @@
 
 #include "core/base/check.h"
 #include "core/fiber/scope.h"
-#include "sim/machine.h"
-#include "sim/world.h"
+#include "sim/world/machine.h"
+#include "sim/world/world.h"
 
 namespace mneme::testing {
 

@@ -2,7 +2,7 @@
 // have its own, except for max_sessions.
 //
 // Real nodes use the values below. A short simulation would never reach most of them, so it draws smaller ones
-// (sim/scenarios/kv_limits.cc). The store must be safe with any values from 1, or 1 ms. Code reads Env::tuning.
+// (sim/store/plan/limits.cc). The store must be safe with any values from 1, or 1 ms. Code reads Env::tuning.
 #pragma once
 
 #include "core/base/limits.h"

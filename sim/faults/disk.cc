@@ -1,5 +1,5 @@
-// Faults of disks (sim/disk_state.h has the fault model). Kinds that damage a disk for good strike only servers whose
-// disk may be damaged.
+// Faults of disks (sim/world/disk_state.h has the fault model). Kinds that damage a disk for good strike only servers
+// whose disk may be damaged.
 #include <fmt/format.h>
 
 #include "core/base/text.h"

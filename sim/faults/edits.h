@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "sim/event.h"
+#include "sim/world/event.h"
 
 namespace mneme::sim {
 

@@ -29,10 +29,10 @@
 #include <vector>
 
 #include "core/base/chance.h"
-#include "sim/event.h"
-#include "sim/fate.h"
 #include "sim/faults/edits.h"
-#include "sim/options.h"
+#include "sim/world/event.h"
+#include "sim/world/fate.h"
+#include "sim/world/options.h"
 
 namespace mneme::sim {
 

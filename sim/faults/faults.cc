@@ -4,7 +4,7 @@
 
 #include "core/base/check.h"
 #include "sim/faults/words.h"
-#include "sim/network.h"
+#include "sim/world/network.h"
 
 namespace mneme::sim {
 

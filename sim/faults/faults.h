@@ -7,7 +7,7 @@
 
 #include "core/fiber/sync.h"
 #include "sim/faults/fault.h"
-#include "sim/machine.h"
+#include "sim/world/machine.h"
 
 namespace mneme::sim {
 

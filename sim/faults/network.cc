@@ -1,5 +1,5 @@
-// Faults of the network between machines (sim/network.h has the fault model).
-#include "sim/network.h"
+// Faults of the network between machines (sim/world/network.h has the fault model).
+#include "sim/world/network.h"
 
 #include <fmt/format.h>
 

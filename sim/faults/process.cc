@@ -1,4 +1,4 @@
-// Faults of processes and machines: killed, without power, paused, slow (sim/machine.h has the fault model).
+// Faults of processes and machines: killed, without power, paused, slow (sim/world/machine.h has the fault model).
 #include <fmt/format.h>
 
 #include "core/base/text.h"

@@ -14,7 +14,7 @@
 #include <string>
 
 #include "sim/guest/sandbox.h"
-#include "sim/machine.h"
+#include "sim/world/machine.h"
 
 namespace mneme::sim::guest {
 

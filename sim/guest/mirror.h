@@ -1,9 +1,10 @@
 // Keeps a guest's directory /data and the simulated disk of its machine alike.
 //
 // Guests work on real files in a tmpfs, so that mmap and locks need no simulation. Each change is also made on the
-// simulated disk, which answers reads and supplies latency, errors, and what a power loss leaves (sim/disk_state.h). At
-// each start of the machine, the real files are written anew from that disk. So a mapping shows damage of the disk only
-// after a restart, as if its pages were never evicted. Modes, owners and times do not survive a restart.
+// simulated disk, which answers reads and supplies latency, errors, and what a power loss leaves
+// (sim/world/disk_state.h). At each start of the machine, the real files are written anew from that disk. So a mapping
+// shows damage of the disk only after a restart, as if its pages were never evicted. Modes, owners and times do not
+// survive a restart.
 //
 // Paths are those of env::Disk. Results are those of system calls: -errno after an error. Functions that change
 // something suspend, and the caller holds a Lock, except for sync() and mapped().
@@ -14,7 +15,7 @@
 
 #include "core/fiber/sync.h"
 #include "sim/guest/host_fd.h"
-#include "sim/machine.h"
+#include "sim/world/machine.h"
 
 namespace mneme::sim::guest {
 

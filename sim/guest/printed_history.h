@@ -13,7 +13,7 @@
 
 #include "core/base/error.h"
 #include "sim/check/history.h"
-#include "sim/event.h"
+#include "sim/world/event.h"
 
 namespace mneme::sim::guest {
 

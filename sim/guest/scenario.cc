@@ -5,7 +5,7 @@
 #include "sim/guest/guest.h"
 #include "sim/guest/printed_history.h"
 #include "sim/guest/resp_clients.h"
-#include "sim/network.h"
+#include "sim/world/network.h"
 
 namespace mneme::sim::guest {
 

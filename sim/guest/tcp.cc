@@ -4,7 +4,7 @@
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
-#include "sim/connection.h"
+#include "sim/world/connection.h"
 
 namespace mneme::sim::guest {
 

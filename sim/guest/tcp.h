@@ -1,4 +1,4 @@
-// Connects the TCP sockets of a guest to the simulated network (sim/network.h).
+// Connects the TCP sockets of a guest to the simulated network (sim/world/network.h).
 //
 // What a guest takes for a TCP socket is one end of a pair of Unix sockets. The simulator has the other end, and two
 // fibers copy between it and a simulated connection. So Linux itself implements reading, epoll, dup and fork:
@@ -15,7 +15,7 @@
 
 #include "sim/guest/host_fd.h"
 #include "sim/guest/readiness.h"
-#include "sim/machine.h"
+#include "sim/world/machine.h"
 
 namespace mneme::sim::guest {
 

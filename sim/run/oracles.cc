@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "sim/machine.h"
+#include "sim/world/machine.h"
 
 namespace mneme::sim {
 

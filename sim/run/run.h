@@ -12,11 +12,11 @@
 #include "core/base/chance.h"
 #include "sim/faults/edits.h"
 #include "sim/faults/fault.h"
-#include "sim/options.h"
 #include "sim/run/branching.h"
 #include "sim/run/inspector.h"
 #include "sim/run/novelty.h"
-#include "sim/world.h"
+#include "sim/world/options.h"
+#include "sim/world/world.h"
 
 namespace mneme::sim {
 

@@ -11,10 +11,10 @@
 #include "sim/check/formats.h"
 #include "sim/check/report.h"
 #include "sim/faults/faults.h"
-#include "sim/machine.h"
-#include "sim/network.h"
 #include "sim/run/brancher.h"
-#include "sim/world_options.h"
+#include "sim/world/machine.h"
+#include "sim/world/network.h"
+#include "sim/world/world_options.h"
 
 namespace mneme::sim {
 

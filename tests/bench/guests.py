@@ -23,7 +23,7 @@ def alone(line):
 
 
 def built_in(name, folder="guest"):
-    with open(os.path.join(ROOT, "sim", folder, "library", f"{name}.toml")) as file:
+    with open(os.path.join(ROOT, "sim", folder, "scenarios", f"{name}.toml")) as file:
         return file.read()
 
 

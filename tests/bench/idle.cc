@@ -9,8 +9,8 @@
 #include "core/base/check.h"
 #include "core/fiber/scope.h"
 #include "core/node/node.h"
-#include "sim/machine.h"
-#include "sim/world.h"
+#include "sim/world/machine.h"
+#include "sim/world/world.h"
 
 using namespace mneme;
 

@@ -42,9 +42,9 @@
 #include "core/node/node.h"
 #include "core/shard/map.h"
 #include "core/wal/log.h"
-#include "sim/machine.h"
-#include "sim/network.h"
-#include "sim/world.h"
+#include "sim/world/machine.h"
+#include "sim/world/network.h"
+#include "sim/world/world.h"
 
 using namespace mneme;
 

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <string_view>
 
-#include "cmd/credentials.h"
-#include "cmd/text_file.h"
-#include "cmd/toml_file.h"
-#include "cmd/values.h"
+#include "cmd/input/credentials.h"
+#include "cmd/input/text_file.h"
+#include "cmd/input/toml_file.h"
+#include "cmd/input/values.h"
 #include "tests/fuzz/target.h"
 
 using namespace mneme;

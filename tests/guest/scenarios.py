@@ -11,7 +11,7 @@ import tempfile
 
 from common import INCONCLUSIVE, PASSED, USAGE, VIOLATED, require, run, scenario, skip_if_forbidden
 
-LIBRARY = pathlib.Path(__file__).resolve().parents[2] / "sim/guest/library"
+LIBRARY = pathlib.Path(__file__).resolve().parents[2] / "sim/guest/scenarios"
 # What m1 runs, more lines of the scenario, and what the one sentence must say.
 MISTAKES = [
     ("no-such-program", "", "m1 cannot start its program: sh: 1: no-such-program: not found; install it"),

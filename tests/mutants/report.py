@@ -144,7 +144,7 @@ def ways_of(results):
                                 for way in ways)) for result in slow]
     text = f"""The table compares ways to search. With each, every mutant is hunted in {ranges} ranges, for at most
         {seconds} CPU seconds in each. *As drawn* is the default of `mneme sim`: each seed draws its scheduling strategy
-        and all other options. The others change one thing: the same strategy for all seeds (sim/schedule.h), no rare
+        and all other options. The others change one thing: the same strategy for all seeds (sim/world/schedule.h), no rare
         behaviour in core, or no faults that wait for a state. *8 branches* adds up to 8 runs per seed, forked at its
         rare moments (`--branch 8`); their CPU time counts. A miss adds all its seconds to the sum."""
     return ["## Ways to search\n", wrapped(text) + "\n",

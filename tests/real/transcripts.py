@@ -3,7 +3,7 @@
 
     tests/real/transcripts.py build/release/mneme [--record]
 
-sim/scenarios/transcripts.txt specifies the format. With --record, each line that ends in an arrow gets Redis's reply.
+sim/store/audit/transcripts.txt specifies the format. With --record, each line that ends in an arrow gets Redis's reply.
 """
 import re
 import shutil

@@ -143,8 +143,7 @@ def json_of_nodes() -> Iterator[str]:
 
 
 def headers(source: pathlib.Path) -> Iterator[str]:
-    script = source / "cmd/install_headers.cmake"
-    if script.exists():
+    for script in source.glob("cmd/**/install_headers.cmake"):
         subprocess.run(["cmake", f"-DSOURCE={source}", f"-DCMAKE_INSTALL_PREFIX={os.getcwd()}/package", "-P", script],
                        check=True, capture_output=True)
     yield from (f"header {path.relative_to('package/include')}" for path in pathlib.Path("package").rglob("*.h"))

@@ -15,7 +15,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/scenarios/kv_run.h"
+#include "sim/store/run.h"
 
 using namespace mneme;
 using namespace mneme::sim;

@@ -11,8 +11,8 @@
 #include <cstdlib>
 #include <filesystem>
 
-#include "cmd/case_file.h"
-#include "cmd/kv_system.h"
+#include "cmd/sim/case_file.h"
+#include "cmd/systems/kv_system.h"
 #include "core/base/check.h"
 #include "sim/run/shrink.h"
 

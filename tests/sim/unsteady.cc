@@ -5,7 +5,7 @@
 #include <cstdlib>
 #include <string_view>
 
-#include "sim/scenarios/kv_run.h"
+#include "sim/store/run.h"
 
 using namespace mneme;
 using namespace mneme::sim;

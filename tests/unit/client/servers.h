@@ -18,9 +18,9 @@
 
 #include "core/client/client.h"
 #include "core/protocol/request.h"
-#include "sim/machine.h"
-#include "sim/network.h"
-#include "sim/world.h"
+#include "sim/world/machine.h"
+#include "sim/world/network.h"
+#include "sim/world/world.h"
 
 namespace mneme::client::testing {
 

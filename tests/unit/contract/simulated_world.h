@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "core/env/env.h"
-#include "sim/machine.h"
-#include "sim/network.h"
-#include "sim/world.h"
+#include "sim/world/machine.h"
+#include "sim/world/network.h"
+#include "sim/world/world.h"
 
 namespace mneme::contract {
 

@@ -1,10 +1,10 @@
 // Tests of the parsers of what users write: text files, TOML, secrets, passwords and the values of flags.
 #include <fmt/format.h>
 
-#include "cmd/credentials.h"
-#include "cmd/text_file.h"
-#include "cmd/toml_file.h"
-#include "cmd/values.h"
+#include "cmd/input/credentials.h"
+#include "cmd/input/text_file.h"
+#include "cmd/input/toml_file.h"
+#include "cmd/input/values.h"
 #include "tests/test.h"
 #include "tests/unit/input/saving.h"
 

@@ -18,9 +18,9 @@
 #include "core/node/node.h"
 #include "core/protocol/reply_reader.h"
 #include "core/protocol/request.h"
-#include "sim/machine.h"
-#include "sim/network.h"
-#include "sim/world.h"
+#include "sim/world/machine.h"
+#include "sim/world/network.h"
+#include "sim/world/world.h"
 #include "tests/test.h"
 
 namespace mneme::node {

@@ -4,9 +4,9 @@
 
 #include "core/cluster/map_cache.h"
 #include "core/node/node.h"
-#include "sim/machine.h"
-#include "sim/network.h"
-#include "sim/world.h"
+#include "sim/world/machine.h"
+#include "sim/world/network.h"
+#include "sim/world/world.h"
 #include "tests/test.h"
 
 using namespace mneme;

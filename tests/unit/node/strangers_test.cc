@@ -3,7 +3,7 @@
 
 #include "core/protocol/first_byte.h"
 #include "core/protocol/handshake.h"
-#include "sim/network.h"
+#include "sim/world/network.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;

@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include "core/node/node.h"
-#include "sim/machine.h"
-#include "sim/network.h"
-#include "sim/world.h"
+#include "sim/world/machine.h"
+#include "sim/world/network.h"
+#include "sim/world/world.h"
 #include "tests/test.h"
 
 using namespace mneme;

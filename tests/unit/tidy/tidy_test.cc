@@ -30,8 +30,10 @@ std::string text_of(const fs::path& path) {
   return text.str();
 }
 
-// "core/raft/log.h" -> "core/raft"; "sim/world.h" -> "sim".
-std::string folder_of(const std::string& path) { return path.substr(0, path.rfind('/')); }
+// "core/raft/log.h" -> "core/raft"; "sim/store/plan/plan.h" -> "sim/store"; "cmd/main.cc" -> "cmd".
+std::string folder_of(const std::string& path) {
+  return path.substr(0, std::min(path.rfind('/'), path.find('/', path.find('/') + 1)));
+}
 
 }  // namespace
 
@@ -59,18 +61,30 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
       {"core/client", {"core/base", "core/fiber", "core/env", "core/kv", "core/protocol"}},
       {"net", {"core/base", "core/fiber", "core/env"}},
       {"disk", {"core/base", "core/fiber", "core/env"}},
-      {"sim", {"core/base", "core/fiber", "core/env"}},
+      {"sim/world", {"core/base", "core/fiber", "core/env"}},
       {"sim/check", {"core/base"}},
-      {"sim/faults", {"core/base", "core/fiber", "core/env", "sim"}},
-      {"sim/run", {"core/base", "core/fiber", "core/env", "sim", "sim/check", "sim/faults"}},
-      {"sim/guest", {"core/base", "core/fiber", "core/env", "core/protocol", "sim", "sim/check", "sim/run"}},
+      {"sim/faults", {"core/base", "core/fiber", "core/env", "sim/world"}},
+      {"sim/run", {"core/base", "core/fiber", "core/env", "sim/world", "sim/check", "sim/faults"}},
+      {"sim/guest", {"core/base", "core/fiber", "core/env", "core/protocol", "sim/world", "sim/check", "sim/run"}},
       {"sim/examples", {"mneme/core/base", "mneme/core/fiber", "mneme/core/env", "mneme/sim/run"}},
-      {"sim/scenarios",
+      {"sim/store",
        {"core/base", "core/fiber", "core/env", "core/raft", "core/kv", "core/shard", "core/wal", "core/protocol",
-        "core/replica", "core/cluster", "core/node", "core/client", "sim", "sim/check", "sim/faults", "sim/run"}},
+        "core/replica", "core/cluster", "core/node", "core/client", "sim/world", "sim/check", "sim/faults", "sim/run"}},
+      {"cmd/input", {"core/base", "core/env"}},
+      {"cmd/common", {"core/base", "sim/run", "cmd/input"}},
+      {"cmd/sim",
+       {"core/base", "core/fiber", "core/env", "sim/world", "sim/check", "sim/faults", "sim/run", "cmd/input",
+        "cmd/common", "cmd/explain"}},
+      {"cmd/explain", {"core/base", "sim/world", "sim/run", "cmd/common", "cmd/sim"}},
+      {"cmd/store",
+       {"core/base", "core/fiber", "core/env", "core/protocol", "core/shard", "core/kv", "core/wal", "core/cluster",
+        "core/node", "core/client", "net", "disk", "cmd/input", "cmd/common"}},
+      {"cmd/systems",
+       {"core/base", "sim/world", "sim/run", "sim/guest", "sim/store", "cmd/input", "cmd/common", "cmd/sim"}},
+      {"cmd", {"cmd/common", "cmd/sim", "cmd/store", "cmd/systems"}},
   };
   const std::regex include("#include \"([^\"]+)\"");
-  for (const char* top : {"core", "net", "disk", "sim"}) {
+  for (const char* top : {"core", "net", "disk", "sim", "cmd"}) {
     for (const fs::path& path : sources(top)) {
       const std::string name = fs::relative(path, MNEME_SOURCE_DIR).string();
       const std::string folder = folder_of(name);
@@ -82,6 +96,17 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
         CHECK((folder_of(included) == folder || allowed.at(folder).contains(folder_of(included))));
       }
     }
+  }
+}
+
+TEST_CASE("no folder is a heap of files", "[tidy]") {
+  constexpr int kMostFiles = 23;
+  std::map<fs::path, int> files;  // by folder
+  for (const char* top : {"core", "net", "disk", "sim", "cmd"})
+    for (const fs::path& path : sources(top)) files[path.parent_path()] += path.extension() == ".cc";
+  for (const auto& [folder, count] : files) {
+    INFO(folder << " needs sub-folders");
+    CHECK(count <= kMostFiles);
   }
 }
 

@@ -1,0 +1,14 @@
+# Writes the page of `mneme explain --html` into a C++ file, so that the program contains the page.
+# Each {{NAME.css}} and {{NAME.js}} in the HTML file is replaced by that file from the same folder.
+#
+#   cmake -DPAGE=FOLDER/explain -DOUTPUT=FILE.cc -P embed_page.cmake
+file(READ ${PAGE}.html text)
+get_filename_component(folder ${PAGE} DIRECTORY)
+string(REGEX MATCHALL "{{[a-z_]+[.](css|js)}}" marks "${text}")
+foreach(mark ${marks})
+  string(REGEX REPLACE "[{}]" "" name ${mark})
+  file(READ ${folder}/${name} content)
+  string(REPLACE ${mark} "${content}" text "${text}")
+endforeach()
+file(WRITE ${OUTPUT} "#include \"cmd/explain/explain.h\"\n\nnamespace mneme::cmd {\n\n"
+     "const std::string_view kPageTemplate = R\"page(${text})page\";\n\n}  // namespace mneme::cmd\n")

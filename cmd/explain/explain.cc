@@ -1,0 +1,204 @@
+// mneme explain: tells what happened in a failing run, in words and as a page.
+#include "cmd/explain/explain.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <fstream>
+#include <nlohmann/json.hpp>
+
+#include "cmd/common/plain_text.h"
+#include "cmd/explain/decision.h"
+#include "cmd/sim/failure.h"
+#include "cmd/sim/seed_lanes.h"
+#include "cmd/sim/shrink.h"
+#include "cmd/sim/trial_pool.h"
+#include "core/base/text.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+constexpr size_t kScreenLines = 25;
+constexpr size_t kLineWidth = 100;
+
+struct ExplainFlags : ShrinkFlags {
+  std::string html;
+};
+
+// What there is to tell about one failing case.
+struct Explained {
+  Case c;
+  std::string path;  // of the case, or the seed: the argument of `replay`
+  sim::PlanSize needed, planned;
+};
+
+std::string needs(const Explained& what) {
+  std::string out = fmt::format("{} of {} faults", grouped(what.needed.faults), grouped(what.planned.faults));
+  if (what.planned.operations > 0)
+    out += fmt::format(" and {} of {} operations", grouped(what.needed.operations), grouped(what.planned.operations));
+  return out;
+}
+
+std::string cut(std::string_view text, size_t width = kLineWidth) {
+  const std::string line = printable(text);
+  return line.size() > width ? line.substr(0, width - 3) + "..." : line;
+}
+
+size_t count_lines(std::string_view text) { return static_cast<size_t>(std::ranges::count(text, '\n')); }
+
+// A line for each step. A note stands at the right, or on a line of its own if there is no room.
+std::string text_of(const std::vector<Step>& steps, const Colors& c) {
+  size_t width = 0, digits = 0;
+  for (const Step& step : steps) {
+    width = std::max(width, step.machine.size());
+    digits = std::max(digits, format_seconds(step.at).size());
+  }
+  std::string text;
+  for (const Step& step : steps) {
+    const std::string begin =
+        fmt::format("    {:>{}}  {:<{}}  ", format_seconds(step.at), digits, printable(step.machine), width);
+    std::string line = wrapped(begin + cut(step.text, 2 * kLineWidth), begin.size());
+    if (!step.note.empty()) {
+      const size_t used = line.size() - (line.rfind('\n') + 1);
+      const bool fits = used + 2 + step.note.size() <= kLineWidth;
+      line += fmt::format("{}{:>{}}", fits ? "" : "\n", cut(step.note), fits ? kLineWidth - used : kLineWidth);
+    }
+    text += fmt::format("{}{}{}\n", step.kind == Step::Kind::kOperation ? c.bold : "", line, c.reset);
+  }
+  return text;
+}
+
+// Leaves out the least important steps, of these the earliest, until the text has at most `lines` lines.
+std::string most_important(const std::vector<Step>& all, size_t lines, const Colors& c) {
+  std::vector<Step> steps = all;
+  auto text = [&] {
+    return text_of(steps, c) +
+           (steps.size() < all.size() ? fmt::format("    and {} more\n", all.size() - steps.size()) : "");
+  };
+  while (steps.size() > lines || (!steps.empty() && count_lines(text()) > lines))
+    steps.erase(std::ranges::min_element(steps, {}, &Step::kind));
+  return text();
+}
+
+void print_story(const Explained& what, const sim::RunResult& result, const Story& story,
+                 const std::optional<Decision>& decision, const std::string& html) {
+  constexpr size_t kThreeLines = 260;
+  const Colors c = colors_for(STDOUT_FILENO);
+  std::string where = result.part.empty() ? "" : ", " + result.part;
+  if (!story.keys.empty())
+    where = printable(fmt::format(", key{} {}", story.keys.size() > 1 ? "s" : "", fmt::join(story.keys, ", ")));
+  const std::string head =
+      fmt::format("{}FAIL{} {}   {}{}{}{}\n{}\n", c.red, c.reset, name_of(what.c.recipe.seed, what.c.recipe.branches),
+                  c.bold, result.property, c.reset, where, wrapped("  " + cut(result.summary, kThreeLines), 2));
+  std::string foot;
+  if (result.evidence.empty()) {
+    foot = indented(result.details);
+    while (count_lines(foot) > 4) foot.resize(foot.rfind('\n', foot.size() - 2) + 1);
+  }
+  if (!result.cause.empty())
+    foot += fmt::format("{}{}{}\n", c.bold, wrapped("  why: " + cut(result.cause, kThreeLines), 4), c.reset);
+  foot += fmt::format("  needs {}\n", needs(what));
+  if (decision) foot += cut("  " + in_words(*decision)) + "\n";
+  if (decision && decision->neighbour)
+    foot += wrapped(fmt::format("  the nearest run that passes differs first at {}: {}",
+                                format_seconds(decision->neighbour->at), cut(decision->neighbour->text)),
+                    4) +
+            "\n";
+  foot += fmt::format("  see   {} replay {} --trace\n", program, printable(what.path));
+  if (!html.empty()) foot += fmt::format("  page  {}\n", printable(html));
+  const size_t used = std::min(count_lines(head + foot), kScreenLines);
+  print_plain(stdout, "{}{}{}", head, most_important(story.steps, kScreenLines - used, c), foot);
+}
+
+nlohmann::ordered_json to_json(const Explained& what, const sim::RunResult& result, const Story& story,
+                               const std::optional<Decision>& decision) {
+  auto steps = nlohmann::ordered_json::array();
+  for (const Step& step : story.steps)
+    steps.push_back({{"s", static_cast<double>(step.at) / 1e9},
+                     {"kind", name_of(step.kind)},
+                     {"machine", step.machine},
+                     {"text", step.text},
+                     {"note", step.note}});
+  auto probability = nlohmann::ordered_json::array();
+  if (decision)
+    for (const auto& [at, share] : decision->probability) probability.push_back({static_cast<double>(at) / 1e9, share});
+  return {{"case", what.path},
+          {"seed", what.c.recipe.seed},
+          {"property", result.property},
+          {"keys", story.keys},
+          {"summary", result.summary},
+          {"why", result.cause},
+          {"faults", what.needed.faults},
+          {"operations", what.needed.operations},
+          {"from", {{"faults", what.planned.faults}, {"operations", what.planned.operations}}},
+          {"decided", to_json(decision ? decision->at : std::nullopt)},
+          {"neighbour", to_json(decision ? decision->neighbour : std::nullopt)},
+          {"probability", probability},
+          {"steps", steps}};
+}
+
+int run_explain(const ExplainFlags& flags, const Harness& harness) {
+  auto found = find_case_to_shrink(flags, harness);
+  if (!found) return found.error();
+  Explained what{.c = *found, .path = flags.what};
+  if (!found->recipe.edits.written) {
+    const auto shrunk = shrink_case(*found, flags);
+    if (!shrunk) return shrunk.error();
+    if (interrupted) return kInterrupted;
+    what = {.c = shrunk->small, .path = shrunk->path};
+  }
+  const RecordedRun run = record_run(what.c.recipe, !what.c.black_box_only);
+  const sim::RunResult& result = run.outcome.result;
+  if (run.outcome.refused()) return complain(kUsage, safe_line(result.summary));
+  if (result.verdict == sim::RunVerdict::kInconclusive) return complain_of_inconclusive(flags.what, result);
+  if (result.verdict != sim::RunVerdict::kFailed)
+    return complain(kNotReproduced, fmt::format("{} does not fail, so there is nothing to explain", flags.what));
+  const sim::Draft plan(what.c.recipe);
+  what.needed = plan.size();
+  what.planned = what.c.shrunk_from.value_or(plan.size());
+
+  Story story = tell(run);
+  TrialPool pool(what.c.black_box_only, flags.jobs);
+  add_necessity(story, run, plan, sim::find_necessity(plan, result, std::ref(pool)));
+  const std::optional<Decision> decision = find_decision(run, story, what.c, flags.jobs);
+  nlohmann::ordered_json json = to_json(what, result, story, decision);
+  if (!flags.html.empty()) {
+    nlohmann::ordered_json head = json;
+    head["decision"] = decision ? in_words(*decision) : "";
+    head["needs"] = needs(what);
+    head["replay"] = fmt::format("{} replay {} --trace", program, what.path);
+    head["build"] = build_id();
+    auto with_states = [&](const sim::Recipe& recipe) {
+      return record_run(recipe, !what.c.black_box_only, &story.keys);
+    };
+    std::optional<RecordedRun> passing;
+    if (decision && decision->neighbour) passing = with_states(*decision->passing);
+    std::ofstream file(flags.html, std::ios::trunc);
+    file << explain_page(with_states(what.c.recipe), passing ? &*passing : nullptr, story, std::move(head));
+    file.close();
+    if (!file) return complain(kIo, fmt::format("cannot write {}", flags.html));
+    json["html"] = flags.html;
+  }
+  if (flags.json)
+    print_object(json);
+  else
+    print_story(what, for_display(result), story, decision, flags.html);
+  return kViolated;
+}
+
+}  // namespace
+
+void add_explain(CLI::App& app, Run& run, const Harness& harness) {
+  auto flags = std::make_shared<ExplainFlags>();
+  CLI::App* explain = app.add_subcommand("explain", "Tell what happened in a failing run, in words and as a page");
+  add_shrink_flags(*explain, *flags, harness);
+  explain->add_option("--html", flags->html, "also write a page with a diagram of the messages to this file");
+  add_config(*explain, "MNEME_EXPLAIN_");
+  explain->footer(fmt::format("Examples:\n  {0} explain {1}\n  {0} explain cases/{2}-7-small.case --html report.html",
+                              program, harness.failing_seed, harness.default_scenario()));
+  explain->callback([flags, &run, &harness] { run = [flags, &harness] { return run_explain(*flags, harness); }; });
+}
+
+}  // namespace mneme::cmd

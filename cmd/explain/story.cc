@@ -1,0 +1,213 @@
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+#include <set>
+
+#include "cmd/common/common.h"
+#include "cmd/explain/explain.h"
+#include "core/base/text.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+// Lists machines: "n1 to n5", or "n1, n2, n4".
+std::string list(const std::vector<std::string>& machines) {
+  auto number = [](const std::string& name) { return std::atoi(name.c_str() + name.find_first_of("0123456789")); };
+  const bool numbered = std::ranges::all_of(
+      machines, [](const std::string& name) { return name.find_first_of("0123456789") != name.npos; });
+  if (numbered && machines.size() > 2 &&
+      number(machines.back()) - number(machines.front()) + 1 == static_cast<int>(machines.size()))
+    return fmt::format("{} to {}", machines.front(), machines.back());
+  return fmt::format("{}", fmt::join(machines, ", "));
+}
+
+// Writes sets of machines in a fault for people: "{n1,n2,n3}" becomes "n1 to n3".
+std::string fault_in_words(std::string text) {
+  for (size_t begin = text.find('{'); begin != text.npos; begin = text.find('{', begin + 1)) {
+    const size_t end = text.find('}', begin);
+    if (end == text.npos) break;
+    std::vector<std::string> machines(1);
+    for (char c : text.substr(begin + 1, end - begin - 1))
+      if (c == ',')
+        machines.emplace_back();
+      else
+        machines.back() += c;
+    text.replace(begin, end - begin + 1, list(machines));
+  }
+  return text;
+}
+
+// An ambush is not a fault by itself: what it does when it strikes has a line of its own.
+bool is_fault(const LogLine& line) {
+  return line.actor == 0 && line.area == "fault" && !line.text.starts_with("over: ") &&
+         !line.text.starts_with("ambush: ");
+}
+bool is_election(const LogLine& line) { return line.text.starts_with("became leader of "); }
+
+// Adds the operation: its call, its last attempt if there were several, and its return. A short operation is one step,
+// unless one of `others` happened meanwhile.
+void add_operation(const RecordedRun& run, const sim::Evidence& evidence, const std::vector<Step>& others,
+                   std::vector<Step>& steps) {
+  const size_t space = evidence.text.find(' ');
+  const std::string client = evidence.text.substr(0, space);
+  const std::string call = space == evidence.text.npos ? evidence.text : evidence.text.substr(space + 1);
+  const bool open = evidence.returned < evidence.called;
+  std::string returned = open                     ? call + ", which never returned"
+                         : evidence.reply.empty() ? call + " returns"
+                                                  : fmt::format("{} -> {}", call, evidence.reply);
+  std::vector<Step> attempts;
+  for (const LogLine& line : run.lines) {
+    if (line.at < evidence.called || line.area != "client" || run.machines[line.actor] != client) continue;
+    if (line.at == evidence.returned && line.text.starts_with(call + " -> ")) returned = line.text;  // has the server
+    if (line.text.starts_with("sends " + call) && (open || line.at <= evidence.returned))
+      attempts.push_back({line.at, Step::Kind::kOperation, client, line.text});
+  }
+  constexpr sim::WorldTime kShort = 100 * sim::kMillisecond;
+  const bool one_step = open || (evidence.returned - evidence.called < kShort && attempts.size() < 2 &&
+                                 std::ranges::none_of(others, [&](const Step& step) {
+                                   return step.at > evidence.called && step.at < evidence.returned;
+                                 }));
+  if (!one_step) steps.push_back({evidence.called, Step::Kind::kOperation, client, "calls " + call});
+  if (attempts.size() > 1) steps.emplace_back(attempts.back()).text += fmt::format(" (attempt {})", attempts.size());
+  for (const sim::Effect& effect : evidence.effects)
+    steps.push_back(
+        {effect.at, Step::Kind::kEffect, effect.server == 0 ? "" : run.machines[effect.server], effect.text});
+  steps.push_back({open ? evidence.called : evidence.returned, Step::Kind::kOperation, client, returned,
+                   evidence.possible.empty() ? "" : "possible: " + evidence.possible});
+}
+
+// Makes one step of machines that start again one after the other.
+void join_restarts(std::vector<Step>& steps) {
+  for (size_t i = 0; i < steps.size(); ++i) {
+    std::vector<std::string> machines;
+    size_t end = i;
+    for (; end < steps.size() && steps[end].kind == Step::Kind::kRestart; ++end)
+      if (std::ranges::find(machines, steps[end].machine) == machines.end()) machines.push_back(steps[end].machine);
+    if (machines.size() < 2) continue;
+    std::ranges::sort(machines);
+    steps[i].machine.clear();
+    steps[i].text = fmt::format("{} start again", list(machines));
+    if (steps[end - 1].at - steps[i].at >= sim::kMillisecond)
+      steps[i].text += fmt::format(", the last at {}", format_seconds(steps[end - 1].at));
+    steps.erase(steps.begin() + static_cast<ptrdiff_t>(i) + 1, steps.begin() + static_cast<ptrdiff_t>(end));
+  }
+}
+
+}  // namespace
+
+bool Story::concerns(std::string_view text) const {
+  if (parts.empty() || std::ranges::any_of(parts, [&](const std::string& part) { return names(text, part); }))
+    return true;
+  const std::string_view kind = std::string_view(parts.front()).substr(0, parts.front().find(' ') + 1);  // "group "
+  const size_t at = text.find(kind);
+  return at == text.npos || at + kind.size() >= text.size() || !is_digit(text[at + kind.size()]);
+}
+
+Story tell(const RecordedRun& run) {
+  const sim::RunResult& result = run.outcome.result;
+  Story story;
+  story.violated = sim::violated_at(result);
+  if (!result.part.empty()) story.parts.push_back(result.part);
+  story.from = INT64_MAX;
+  for (const sim::Evidence& one : result.evidence) {
+    story.from = std::min(story.from, one.called);
+    auto add = [](std::vector<std::string>& to, const std::string& what) {
+      if (!what.empty() && std::ranges::find(to, what) == to.end()) to.push_back(what);
+    };
+    add(story.keys, one.key);
+    add(story.parts, one.part);
+  }
+  if (story.violated < 0 && !run.lines.empty()) story.violated = run.lines.back().at;
+  for (const LogLine& line : run.lines)
+    if (is_fault(line) && line.at <= story.violated) story.from = std::min(story.from, line.at);
+  story.from = std::min(story.from, story.violated);
+
+  std::set<uint32_t> started;
+  std::map<uint32_t, int> ends;         // by server, since the last fault
+  std::map<std::string, Step> leaders;  // before the story begins, by part
+  std::vector<Step>& steps = story.steps;
+  for (const LogLine& line : run.lines) {
+    if (line.at > story.violated) break;
+    if (is_fault(line)) {
+      steps.push_back({line.at, Step::Kind::kFault, "", fault_in_words(line.text)});
+      ends.clear();
+    }
+    if (line.actor == 0 || line.actor > run.servers || line.level < env::Level::kNotice) continue;
+    const std::string& machine = run.machines[line.actor];
+    if (line.area == "process") {
+      if (ends[line.actor] >= 2) continue;  // the server ends after each start
+      ends[line.actor] += line.text.starts_with("ends: ");
+      if (line.text == "starts" && !started.insert(line.actor).second)
+        steps.push_back({line.at, Step::Kind::kRestart, machine, "starts again"});
+      if (line.text.starts_with("ends: ")) steps.push_back({line.at, Step::Kind::kOther, machine, line.text});
+      continue;
+    }
+    if (!story.concerns(line.text)) continue;
+    Step step{line.at, is_election(line) ? Step::Kind::kElection : Step::Kind::kOther, machine, line.text};
+    if (line.at >= story.from)
+      steps.push_back(std::move(step));
+    else if (is_election(line))
+      leaders[line.text.substr(0, line.text.find(','))] = std::move(step);
+  }
+  for (auto& [part, step] : leaders)
+    if (!story.parts.empty()) steps.push_back(std::move(step));
+  const std::vector<Step> others = steps;
+  for (const sim::Evidence& one : result.evidence) add_operation(run, one, others, steps);
+  std::ranges::stable_sort(steps, {}, &Step::at);
+  auto same = [](const Step& a, const Step& b) { return a.at == b.at && a.machine == b.machine && a.text == b.text; };
+  steps.erase(std::ranges::unique(steps, same).begin(), steps.end());
+  join_restarts(steps);
+  return story;
+}
+
+namespace {
+
+// A client calls an operation later than planned if it has to connect, or to open a session, first.
+sim::WorldTime called_at(const RecordedRun& run, const sim::ClientOperation& op) {
+  const size_t space = op.text.find(' ');
+  for (const LogLine& line : run.lines)
+    if (line.at >= op.at && line.area == "client" && run.machines[line.actor] == op.text.substr(0, space) &&
+        line.text == "calls" + op.text.substr(space))
+      return line.at;
+  return op.at;
+}
+
+}  // namespace
+
+void add_necessity(Story& story, const RecordedRun& run, const sim::Draft& plan, const sim::Necessity& notes) {
+  for (Step& step : story.steps)
+    for (size_t i = 0; i < plan.faults.size(); ++i)
+      if (step.kind == Step::Kind::kFault && step.at == plan.faults[i]->at &&
+          step.text == fault_in_words(plan.faults[i]->text()))
+        step.note = notes.faults[i];
+  const auto end = std::ssize(story.steps);
+  std::vector<sim::Evidence> told = run.outcome.result.evidence;
+  for (size_t i = plan.operations.size(); i-- > 0;) {
+    const sim::ClientOperation& op = plan.operations[i];
+    // The plan's text and the run's may differ after client and command. An operation is never called much too early.
+    const size_t space = op.text.find(' ');
+    const std::string_view begin = std::string_view(op.text).substr(0, op.text.find(' ', space + 1) + 1);
+    const auto same = std::ranges::find_if(told, [&](const sim::Evidence& one) {
+      return one.key == op.key && one.text.starts_with(begin) && one.called + sim::kMillisecond >= op.at &&
+             (one.text == op.text || std::ranges::count(plan.operations, one.text, &sim::ClientOperation::text) == 0);
+    });
+    if (same != told.end())
+      told.erase(same);
+    else if (op.at <= story.violated && !notes.operations[i].empty())
+      story.steps.insert(story.steps.begin() + end, {called_at(run, op), Step::Kind::kContext, op.text.substr(0, space),
+                                                     "calls" + op.text.substr(space), notes.operations[i]});
+  }
+  std::ranges::stable_sort(story.steps, {}, &Step::at);
+  if (const auto first = std::ranges::find(story.steps, Step::Kind::kContext, &Step::kind); first != story.steps.end())
+    story.from = std::min(story.from, first->at);
+}
+
+std::string_view name_of(Step::Kind kind) {
+  static constexpr std::string_view kNames[] = {"other",  "restart", "context",  "election",
+                                                "effect", "fault",   "operation"};
+  return kNames[static_cast<size_t>(kind)];
+}
+
+}  // namespace mneme::cmd

@@ -1,0 +1,189 @@
+#include "cmd/sim/failure.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <filesystem>
+#include <fstream>
+#include <nlohmann/json.hpp>
+
+#include "cmd/common/plain_text.h"
+#include "cmd/sim/harness.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+// XML forbids most control characters, bytes that are not UTF-8, U+FFFE and U+FFFF. The output of a crashed process may
+// have any of them.
+std::string xml(std::string_view text) {
+  std::string out;
+  for (char c : plain_lines(text)) {
+    if (c == '<' || c == '>' || c == '&' || c == '"')
+      out += fmt::format("&#{};", static_cast<int>(c));
+    else
+      out += c;
+    if (out.ends_with("\xef\xbf\xbe") || out.ends_with("\xef\xbf\xbf")) out.replace(out.size() - 3, 3, "?");
+  }
+  return out;
+}
+
+// Replaces the characters of `special` by their codes, as GitHub's workflow commands need it.
+std::string without(std::string_view special, std::string_view text) {
+  std::string out;
+  for (char c : text)
+    if (special.contains(c))
+      out += fmt::format("%{:02X}", static_cast<int>(c));
+    else
+      out += c;
+  return out;
+}
+
+std::string how_to_repeat(const Failure& f) {
+  return fmt::format("replay: {}\ncase: {}", printable(f.replay),
+                     f.case_path.empty() ? "not written" : printable(f.case_path));
+}
+
+std::string annotation(std::string_view title, std::string_view lines) {
+  return fmt::format("::error title={}::{}\n", without("%:,", safe_line(title)), without("%\n", plain_lines(lines)));
+}
+
+void print_text(const Failure& failure, const sim::Recipe& recipe) {
+  const Colors c = colors_for(STDOUT_FILENO);
+  const SeedOutcome& o = failure.outcome;
+  const sim::RunResult result = for_display(o.result);
+  print_plain(stdout, "{}FAIL{} {}  {}{}{}\n", c.red, c.reset, name_of(o.seed, o.branches), c.bold, result.property,
+              c.reset);
+  print_plain(stdout, "  {}\n", result.summary);
+  print_plain(stdout, "{}", indented(result.details));
+  if (auto options = recipe.options.expand(sim::Fate(o.seed))) {
+    print_plain(stdout, "  recipe   build {}, scenario {}, {}\n", build_id(), printable(recipe.scenario),
+                name_of(o.seed, o.branches));
+    std::string text = options->text();
+    std::string line = "          ";
+    for (size_t at = 0; at < text.size();) {
+      const size_t end = std::min(text.find(' ', at), text.size());
+      if (line.size() + (end - at) + 1 > 100) {
+        print_plain(stdout, "{}\n", line);
+        line = "          ";
+      }
+      line += " " + text.substr(at, end - at);
+      at = end + 1;
+    }
+    print_plain(stdout, "{}\n", line);
+  }
+  print_plain(stdout, "  replay   {}\n", printable(failure.replay));
+  print_plain(stdout, "           {} --trace     what happened, in about a hundred lines\n", printable(failure.replay));
+}
+
+}  // namespace
+
+Problem Problem::diverged(uint64_t seed) {
+  return {name_of(seed, {}), std::string(kDivergedKind), "two runs of this seed differ"};
+}
+
+Problem Problem::inconclusive(std::string name, std::string summary) {
+  return {std::move(name), "inconclusive", std::move(summary)};
+}
+
+Problem Problem::incomplete(std::string summary) { return {"results", "incomplete", std::move(summary)}; }
+
+std::string run_name(const sim::Recipe& recipe) {
+  std::string name = recipe.system->name;
+  const std::string scenario = std::filesystem::path(recipe.scenario).stem();  // it may be the path of a file
+  if (scenario != name) name += "-" + scenario;
+  name += fmt::format("-{}", recipe.seed);
+  for (const sim::Branch& branch : recipe.branches) name += "-" + sim::to_text({branch});
+  // CI systems refuse file names with colons or line breaks.
+  std::ranges::replace_if(
+      name, [](unsigned char c) { return c == ':' || c < ' '; }, '-');
+  return name;
+}
+
+std::string github_annotation(const Failure& f) {
+  const sim::RunResult& result = f.outcome.result;
+  return annotation(f.name + " " + result.property, printable(result.summary) + "\n" + how_to_repeat(f));
+}
+
+void annotate(const std::vector<Problem>& problems, bool json) {
+  for (const Problem& one : problems)
+    std::fputs(annotation(one.name + " " + one.kind, printable(one.summary)).c_str(), json ? stderr : stdout);
+}
+
+void report_failure(const Failure& failure, const sim::Recipe& recipe, bool json, bool github) {
+  if (!json) print_text(failure, recipe);
+  if (github) fmt::print(json ? stderr : stdout, "{}", github_annotation(failure));
+  std::fflush(stdout);
+}
+
+std::string verdicts_in_words(std::string_view title, const VerdictCounts& counts) {
+  const Colors c = colors_for(STDOUT_FILENO);
+  std::string words =
+      fmt::format("{}: {}{} passed{}, {}{} failed{}, {} inconclusive", printable(title), c.green, counts.passed,
+                  c.reset, counts.failed > 0 ? c.red : "", counts.failed, c.reset, counts.inconclusive);
+  if (counts.diverged > 0) words += fmt::format(", {}{} diverged{}", c.red, counts.diverged, c.reset);
+  if (counts.not_run > 0) words += fmt::format(", {} not run", counts.not_run);
+  return words;
+}
+
+nlohmann::ordered_json to_json(const std::vector<Failure>& failures) {
+  auto out = nlohmann::ordered_json::array();
+  for (const Failure& f : failures)
+    out.push_back({{"seed", f.outcome.seed},
+                   {"branches", sim::to_text(f.outcome.branches)},
+                   {"property", f.outcome.result.property},
+                   {"summary", f.outcome.result.summary},
+                   {"name", f.name},
+                   {"case", f.case_path},
+                   {"replay", f.replay},
+                   {"cpu_s", static_cast<double>(f.outcome.cpu_us) / 1e6}});
+  return out;
+}
+
+void print_object(const nlohmann::ordered_json& object) {
+  // A crashed process may have printed any bytes. Characters beyond ASCII are escaped, because some are controls.
+  const std::string text = object.dump(-1, ' ', true, nlohmann::ordered_json::error_handler_t::replace) + "\n";
+  std::fputs(text.c_str(), stdout);  // unlike fmt::print(), does not throw if the disk is full
+}
+
+Result<void> write_junit(const std::string& path, const std::string& group, const std::string& passed,
+                         const std::vector<Failure>& failures, const std::vector<Problem>& problems) {
+  // A divergence is a bug that was found, so it is a <failure>. The other problems leave the verdict open: <error>.
+  const auto diverged = static_cast<size_t>(std::ranges::count(problems, Problem::kDivergedKind, &Problem::kind));
+  const std::string suite = xml(printable(group));
+  std::ofstream file(path, std::ios::trunc);
+  file << fmt::format(
+      "<?xml version=\"1.0\"?>\n<testsuite name=\"mneme sim {}\" tests=\"{}\" failures=\"{}\" errors=\"{}\">\n", suite,
+      failures.size() + problems.size() + 1, failures.size() + diverged, problems.size() - diverged);
+  for (const Failure& f : failures) {
+    const sim::RunResult result = for_display(f.outcome.result);
+    file << fmt::format(
+        "  <testcase classname=\"{}\" name=\"{}\"><failure type=\"{}\" message=\"{}\">{}</failure></testcase>\n", suite,
+        xml(printable(f.name)), xml(result.property), xml(result.summary),
+        xml(fmt::format("property: {}\n{}\n\n{}", result.property, how_to_repeat(f), result.details)));
+  }
+  for (const Problem& one : problems)
+    file << fmt::format("  <testcase classname=\"{}\" name=\"{}\"><{} type=\"{}\" message=\"{}\"/></testcase>\n", suite,
+                        xml(printable(one.name)), one.kind == Problem::kDivergedKind ? "failure" : "error", one.kind,
+                        xml(printable(one.summary)));
+  file << fmt::format("  <testcase classname=\"{}\" name=\"{}\"/>\n</testsuite>\n", suite, xml(passed));
+  file.close();
+  if (!file) return fail(ErrorCode::kIo, fmt::format("cannot write {}", path));
+  return {};
+}
+
+Result<void> write_history(const std::string& path, const SeedOutcome& outcome) {
+  if (outcome.result.history.empty())
+    return fail(ErrorCode::kIo, fmt::format("cannot write {}: {}", path,
+                                            outcome.crashed ? "the history was lost when the run crashed"
+                                                            : "this system records no history of its clients"));
+  std::ofstream file(path, std::ios::trunc);
+  file << outcome.result.history;
+  file.close();
+  if (!file) return fail(ErrorCode::kIo, fmt::format("cannot write {}", path));
+  return {};
+}
+
+}  // namespace mneme::cmd

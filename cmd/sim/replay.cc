@@ -1,0 +1,362 @@
+// mneme replay: repeats the run of one seed or case exactly, and can print its trace.
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cctype>
+#include <cstdio>
+#include <filesystem>
+#include <map>
+#include <set>
+
+#include "cmd/common/plain_text.h"
+#include "cmd/sim/case_file.h"
+#include "cmd/sim/failure.h"
+#include "cmd/sim/harness.h"
+#include "cmd/sim/seed_process.h"
+#include "cmd/sim/time_travel.h"
+#include "core/base/text.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+struct ReplayFlags {
+  std::string what;      // a seed, or the path of a case file
+  std::string scenario;  // empty: the default, or that of the case
+  std::vector<std::string> settings;
+  std::vector<std::string> branches;
+  bool trace = false;
+  int verbosity = 0;  // how often -v was given
+  std::vector<std::string> nodes;
+  std::vector<std::string> logs;  // "node=2:info"
+  bool client = false;
+  std::vector<std::string> keys;
+  std::vector<std::string> groups;
+  std::string from;
+  std::string until;
+  uint64_t break_at = 0;
+  std::string at;
+  bool gdb = false;
+  std::string history;
+  bool plan = false;
+  bool black_box_only = false;
+
+  bool filters() const { return !nodes.empty() || !logs.empty() || client || !keys.empty() || !groups.empty(); }
+  bool prints_trace() const { return trace || verbosity > 0 || filters() || !from.empty() || break_at != 0; }
+};
+
+// The machines of a run by number, from 1; 0 is the world, whose lines are those of faults.
+class RunMachines final : public sim::Recorder {
+ public:
+  void machine(uint32_t actor, std::string_view name) override { names[actor] = name; }
+  void line(sim::WorldTime, uint32_t, env::Level, std::string_view, std::string_view) override {}
+
+  std::map<uint32_t, std::string> names{{0, "world"}};
+};
+
+// Chooses lines of the trace. A line must satisfy all conditions; an empty one is satisfied.
+struct Selection {
+  env::Level level = env::Level::kDebug;  // the least one
+  std::map<uint32_t, std::string> nodes;  // machines by number; faults count if they name one of them
+  std::map<uint32_t, env::Level> logs;    // more machines, each with its least level, without their faults
+  bool client = false;                    // only operations of clients
+  std::vector<std::string> keys;          // the line names one of them
+  std::vector<std::string> groups;        // the same
+  sim::WorldTime from = 0;
+  sim::WorldTime until = INT64_MAX;
+  std::vector<sim::Evidence> evidence;  // adds these client operations, whatever their level
+
+  bool has(sim::WorldTime at, uint32_t actor, env::Level at_level, std::string_view area, std::string_view text) const {
+    auto named = [&](const std::string& word) { return names(text, word); };
+    if (at < from || at > until) return false;
+    if (at_level < level && !(area == "client" && at_level > env::Level::kDebug && is_evidence(at, text))) return false;
+    if ((!nodes.empty() || !logs.empty()) && !nodes.contains(actor) && !is_logged(actor, at_level) &&
+        (actor != 0 || std::ranges::none_of(nodes, [&](const auto& node) { return named(node.second); })))
+      return false;
+    if (client && area != "client") return false;
+    if (!keys.empty() && std::ranges::none_of(keys, named)) return false;
+    return groups.empty() || std::ranges::any_of(groups, [&](const std::string& group) {
+             return named("group " + group) || named("group-" + group);  // the second is a folder
+           });
+  }
+
+ private:
+  bool is_logged(uint32_t actor, env::Level at_level) const {
+    return logs.contains(actor) && at_level >= logs.at(actor);
+  }
+
+  // The operations on the same keys shortly before show which values were possible.
+  static constexpr sim::WorldTime kBefore = 1'000'000'000;
+  bool is_evidence(sim::WorldTime at, std::string_view text) const {
+    return std::ranges::any_of(evidence, [&](const sim::Evidence& one) {
+      return at >= one.called - kBefore && at <= std::max(one.called, one.returned) && names(text, one.key);
+    });
+  }
+};
+
+// Finds the notices that only -v shows, because they are routine or follow from another line. Takes lines in order.
+struct RoutineLines {
+  uint32_t servers = 0;            // machines with higher numbers are clients
+  sim::WorldTime last_fault = -1;  // when the last fault struck
+  std::set<uint32_t> warned;       // machines that have reported a problem with a peer connection
+
+  bool has(sim::WorldTime at, uint32_t actor, std::string_view area, std::string_view text) {
+    if (area == "fault" && actor == 0) {
+      last_fault = at;
+      return text.starts_with("ambush: ");  // an ambush that strikes has another line
+    }
+    if (area == "fault") return at == last_fault;            // details of that fault
+    if (area == "world") return text.starts_with("over: ");  // the line of the fault has its duration
+    if (area == "process") return !text.starts_with("ends: ") && (actor > servers || at == 0 || at == last_fault);
+    if (area == "node") return text.ends_with(" founded") || text.starts_with("created a replica");
+    return area == "peers" && !warned.insert(actor).second;
+  }
+};
+
+// Prints the trace in columns: event, virtual time in seconds, machine, area, text.
+class Printer final : public sim::Recorder {
+ public:
+  void machine(uint32_t actor, std::string_view name) override { machines_.machine(actor, name); }
+  void line(sim::WorldTime at, uint32_t actor, env::Level level, std::string_view area,
+            std::string_view text) override {
+    if (std::ferror(stdout) || !selection.has(at, actor, level, area, text)) return;
+    if (selection.level == env::Level::kNotice && routine.has(at, actor, area, text)) return;
+    if (break_at != 0 && (event + kContext < break_at || event > break_at + kContext)) return;
+    print(fmt::format("{:>7} {:>3}.{:06}  {:<8} {:<8} {}\n", event, at / 1'000'000'000, at / 1000 % 1'000'000,
+                      printable(machines_.names.at(actor)), printable(area), printable(text)));
+  }
+
+  Selection selection;
+  RoutineLines routine;
+  std::function<void(std::string line)> print = [](const std::string& line) {
+    print_plain(stdout, "{}", line);  // SeedOutcome::output_lost tells if this fails
+    std::fflush(stdout);              // a crash must not lose the last lines
+  };
+  uint64_t event = 0;     // the number of the current event; the caller updates it
+  uint64_t break_at = 0;  // print only lines of up to kContext events before and after this one; 0: all
+
+ private:
+  static constexpr uint64_t kContext = 200;
+  RunMachines machines_;
+};
+
+// Finds the machines that --node names, by name or number.
+Result<std::map<uint32_t, std::string>> find_machines(const std::vector<std::string>& wanted, const Case& c) {
+  std::map<uint32_t, std::string> found;
+  if (wanted.empty()) return found;
+  RunMachines machines;  // a run has all its machines when it begins
+  TRY(c.recipe.system->run(c.recipe, {.recorder = &machines, .until = 1}));
+  for (const std::string& one : wanted) {
+    const auto machine = std::ranges::find_if(
+        machines.names, [&](const auto& m) { return m.second == one || std::to_string(m.first) == one; });
+    if (machine == machines.names.end()) {
+      std::string known;
+      for (const auto& [number, name] : machines.names) known += (known.empty() ? "" : ", ") + name;
+      return fail(ErrorCode::kInvalid, fmt::format("--node {}: there is no such machine; this run has {}", one, known));
+    }
+    found.insert(*machine);
+  }
+  return found;
+}
+
+// Parses an argument of --log, "node=2" or "node=2:info", into the server's number and its least level.
+Result<std::pair<uint32_t, env::Level>> parse_log(std::string_view text, uint32_t servers) {
+  constexpr std::pair<std::string_view, env::Level> kLevels[] = {
+      {"", env::Level::kDebug},         {":debug", env::Level::kDebug}, {":info", env::Level::kInfo},
+      {":notice", env::Level::kNotice}, {":warn", env::Level::kWarn},   {":error", env::Level::kError}};
+  for (uint32_t server = 1; server <= servers; ++server)
+    for (const auto& [suffix, level] : kLevels)
+      if (text == fmt::format("node={}{}", server, suffix)) return std::pair(server, level);
+  return fail(ErrorCode::kInvalid, fmt::format("--log {}: write node=N or node=N:LEVEL, with N from 1 to {} and LEVEL "
+                                               "one of debug, info, notice, warn, error",
+                                               printable(text), servers));
+}
+
+Result<Selection> select_lines(const ReplayFlags& flags, const Case& c, uint32_t servers) {
+  Selection selection{.client = flags.client, .keys = flags.keys, .groups = flags.groups};
+  selection.nodes = TRY(find_machines(flags.nodes, c));
+  for (const std::string& log : flags.logs) {
+    const auto [server, level] = TRY(parse_log(log, servers));
+    selection.logs[server] = level;
+  }
+  if (!flags.from.empty()) selection.from = TRY(parse_duration(flags.from));
+  if (!flags.until.empty()) selection.until = TRY(parse_duration(flags.until));
+  const bool everything = !flags.at.empty() && !flags.prints_trace();  // the prompt shows only the last lines
+  if (!everything && !flags.filters() && flags.break_at == 0 && flags.verbosity < 2)
+    selection.level = flags.verbosity == 0 ? env::Level::kNotice : env::Level::kInfo;
+  return selection;
+}
+
+void print_result(const sim::Recipe& recipe, const sim::RunResult& run) {
+  const sim::RunResult result = for_display(run);
+  const Colors colors = colors_for(STDOUT_FILENO);
+  const std::string name = name_of(recipe.seed, recipe.branches);
+  if (result.verdict == sim::RunVerdict::kPassed) {
+    print_plain(stdout, "{}pass{} {}: {} operations, {} faults, {} events, trace hash {:016x}\n", colors.green,
+                colors.reset, name, result.operations, result.faults, result.events, result.trace_hash);
+    return;
+  }
+  print_plain(stdout, "{}{}{} {}  {}\n  {}\n{}", colors.red,
+              result.verdict == sim::RunVerdict::kFailed ? "FAIL" : "INCONCLUSIVE", colors.reset, name, result.property,
+              result.summary, indented(result.details));
+  print_plain(stdout, "  {} operations, {} faults, {} events, trace hash {:016x}\n", result.operations, result.faults,
+              result.events, result.trace_hash);
+}
+
+int exit_of(const Case& c, const sim::RunResult& result) {
+  const int exit = result.verdict == sim::RunVerdict::kPassed   ? kOk
+                   : result.verdict == sim::RunVerdict::kFailed ? kViolated
+                                                                : kInconclusive;
+  if (!c.property.empty() && exit == kOk)
+    return complain(kNotReproduced,
+                    fmt::format("the case no longer fails; at commit {}, it violated the property '{}'",
+                                c.build.empty() ? "(unknown)" : safe_line(c.build.substr(0, c.build.find(' '))),
+                                safe_line(c.property)));
+  if (c.trace_hash == 0 || (c.trace_hash == result.trace_hash && c.property == result.property)) return exit;
+  return complain(
+      exit, fmt::format("{} not exactly as recorded: build '{}' recorded '{}' with trace hash {:016x}, and "
+                        "this is build '{}'",
+                        exit == kViolated ? "the case still fails, but" : "the case runs, but", safe_line(c.build),
+                        c.property.empty() ? "pass" : safe_line(c.property), c.trace_hash, build_id()));
+}
+
+// True if the run has not reached the place of its last branch, so it is the run without that branch.
+bool misses_branch(const sim::Recipe& recipe, const sim::RunResult& result, bool white_box) {
+  if (recipe.branches.empty()) return false;
+  sim::Recipe without = recipe;
+  without.branches.pop_back();
+  return run_in_child(without, {.white_box = white_box}).result.trace_hash == result.trace_hash;
+}
+
+int run_replay(const ReplayFlags& flags, const Harness& harness) {
+  if (flags.gdb && flags.at.empty()) return complain(kUsage, "--gdb needs --at, the moment at which gdb starts");
+  if (!flags.at.empty() && (!flags.until.empty() || flags.break_at != 0 || !flags.history.empty()))
+    return complain(kUsage, "--at cannot be combined with --until, --break or --history");
+  auto found = find_case(harness, flags.what, flags.scenario, flags.settings, flags.branches);
+  if (!found) return complain(kUsage, found.error().message);
+  Case& c = *found;
+  if (flags.gdb && c.recipe.system->has_guests)
+    return complain(kUsage, "--gdb does not work with stock programs; use --at alone, or --until and -vv");
+  if (flags.black_box_only && !c.black_box_only) forget_result(c);
+  const auto options = c.recipe.options.expand(sim::Fate(c.recipe.seed));
+  if (!options) return complain(kUsage, options.error().message);
+
+  const uint32_t servers = c.recipe.system->servers(*options);
+  auto selection = select_lines(flags, c, servers);
+  if (!selection) return complain(kUsage, selection.error().message);
+  sim::RunHooks hooks{.white_box = !c.black_box_only && !flags.black_box_only};
+  show_progress("simulating " + name_of(c.recipe.seed, c.recipe.branches));
+  // Only the end of a run tells which operations show the violation, so the trace is printed by a second run.
+  if (flags.prints_trace() && selection->level > env::Level::kInfo && c.property != "hang")
+    selection->evidence = run_in_child(c.recipe, hooks).result.evidence;
+  if (flags.prints_trace() || flags.plan) show_progress("");
+  hooks.history = !flags.history.empty();
+  Printer printer;
+  printer.selection = *selection;
+  printer.routine.servers = servers;
+  printer.break_at = flags.break_at;
+  if (flags.prints_trace() || !flags.at.empty()) {
+    hooks.recorder = &printer;
+    hooks.after_event = [&](uint64_t number, uint64_t hash) {
+      printer.event = number;
+      if (number == flags.break_at)
+        std::fputs(fmt::format("--- event {}, trace hash {:016x}\n", number, hash).c_str(), stdout);
+    };
+  }
+  if (!flags.until.empty()) {
+    hooks.until = selection->until;
+    c.trace_hash = 0;  // a run that failed and then ended early has another hash than the recorded one
+  }
+  if (flags.plan) {
+    const auto plan = c.recipe.system->plan(c.recipe, *options);
+    if (!plan) return complain(kUsage, plan.error().message);
+    for (const sim::FaultPtr& fault : plan->faults)
+      print_plain(stdout, "{:>6}  {:>9}  {}\n", fault->item, format_seconds(fault->at), printable(fault->text()));
+  }
+
+  if (!flags.at.empty()) {
+    const auto moment = parse_moment(flags.at, c.recipe.system->probes);
+    if (!moment) return complain(kUsage, "--at: " + moment.error().message);
+    TimeTravel travel(c.recipe, *options, [&](const sim::RunResult& result) { print_result(c.recipe, result); });
+    printer.print = [&](std::string line) { travel.add_line(std::move(line)); };
+    return travel.run(*moment, hooks, flags.gdb);
+  }
+
+  const SeedOutcome outcome = run_in_child(c.recipe, hooks);
+  if (outcome.refused()) return show_progress(""), complain(kUsage, safe_line(outcome.result.summary));
+  show_progress("");
+  const sim::RunResult& result = outcome.result;
+  if (outcome.output_lost) return std::ferror(stdout) ? +kIo : complain(kIo, "cannot write the trace to stdout");
+  int exit = kOk;
+  if (result.cut) {
+    print_plain(stdout, "stopped at {}, before the end of the run, so there is no verdict: {} events, {} operations\n",
+                flags.until, result.events, result.operations);
+  } else {
+    print_result(c.recipe, result);
+    exit = exit_of(c, result);
+    if (result.verdict == sim::RunVerdict::kPassed && misses_branch(c.recipe, result, hooks.white_box))
+      exit = complain(exit == kOk ? +kUsage : exit,
+                      fmt::format("the run never reaches the place of branch {}, so that branch was not checked",
+                                  sim::to_text({c.recipe.branches.back()})));
+  }
+  if (flags.history.empty()) return exit;
+  const auto written = write_history(flags.history, outcome);
+  if (written) return exit;
+  complain(kIo, written.error().message);
+  return exit == kOk ? +kIo : exit;
+}
+
+}  // namespace
+
+void add_replay(CLI::App& app, Run& run, const Harness& harness) {
+  auto flags = std::make_shared<ReplayFlags>();
+  CLI::App* replay = app.add_subcommand("replay", "Run one seed or case again, exactly");
+  replay->add_option("CASE", flags->what, "a seed, or a case file that sim wrote")->required();
+  replay->add_option("--scenario", flags->scenario, "scenario of the seed")->default_str(harness.default_scenario());
+  add_settings(*replay, flags->settings);
+  replay->add_option("--branch", flags->branches, "replay this branch, as `sim --branch` printed it")
+      ->take_all()
+      ->allow_extra_args(false);
+  replay->add_flag("--trace", flags->trace,
+                   "print what happened: faults, servers that restart, leaders, and the\n"
+                   "operations that show the violation");
+  replay->add_flag("-v", flags->verbosity, "the trace with all operations and connections; -vv: with every message");
+  replay
+      ->add_option(
+          "--node", flags->nodes,
+          "trace everything on this machine, such as n2 or c3, and its faults. This and\nthe next three can be "
+          "combined; all but --client can be repeated")
+      ->take_all()
+      ->allow_extra_args(false);
+  replay->add_flag("--client", flags->client, "trace the operations of clients");
+  replay->add_option("--key", flags->keys, "trace all lines that name this key")->take_all()->allow_extra_args(false);
+  replay->add_option("--group", flags->groups, "trace all lines that name this Raft group, such as 2")
+      ->take_all()
+      ->allow_extra_args(false);
+  replay->add_option("--log", flags->logs, "trace only what this server logs, from a level on: node=2 or node=2:info");
+  replay->add_option("--from", flags->from, "begin the trace at this virtual time, such as 2s");
+  replay->add_option("--until", flags->until,
+                     "stop at this virtual time, such as 3s; after the last fault, only the trace stops");
+  replay->add_option("--break", flags->break_at, "print the events around the event with this number");
+  replay->add_option("--at", flags->at,
+                     "stop at a moment, and read commands that show the state of all\n"
+                     "machines, step forward and back, or go to other moments; the command\n"
+                     "'help' lists them. A moment is a virtual time (28.5s), the number of\n"
+                     "an event (81234), or a probe (election_won, or election_won:3 for the\n"
+                     "third time)");
+  replay->add_flag("--gdb", flags->gdb, "with --at: start gdb at that moment instead of reading commands");
+  replay->add_option("--history", flags->history, "write what the clients did to this file, for `check`");
+  replay->add_flag("--black-box-only", flags->black_box_only,
+                   "check only what clients see, not the state of the servers");
+  replay->add_flag("--plan", flags->plan, "print the planned faults first; branches replace them");
+  add_config(*replay, "MNEME_REPLAY_");
+  replay->footer(
+      fmt::format("Examples:\n  {0} replay 7\n  {0} replay 7 --trace --until 5s\n"
+                  "  {0} replay 7 --node 2 --from 3s --until 3500ms\n"
+                  "  {0} replay 7 --at election_won:3",
+                  program));
+  replay->callback([flags, &run, &harness] { run = [flags, &harness] { return run_replay(*flags, harness); }; });
+}
+
+}  // namespace mneme::cmd

@@ -1,0 +1,310 @@
+#include "cmd/sim/seed_process.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <malloc.h>
+#include <signal.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstring>
+#include <utility>
+
+#include "cmd/common/common.h"
+#include "core/base/bytes.h"
+#include "core/base/check.h"
+#include "sim/run/branching.h"
+
+// Saves the profile of a training build (script/build profiled), which _exit() would drop. Null in other builds.
+extern "C" [[gnu::weak]] void __gcov_dump();
+
+namespace mneme::cmd {
+
+namespace {
+
+constexpr unsigned kSecondsPerRun = 300;  // a run that takes longer counts as hanging
+
+std::string read_all(int fd) {
+  std::string all;
+  char chunk[16384];
+  for (;;) {
+    ssize_t n = ::read(fd, chunk, sizeof chunk);
+    if (n < 0 && errno == EINTR) continue;
+    if (n <= 0) return all;
+    all.append(chunk, static_cast<size_t>(n));
+  }
+}
+
+int64_t microseconds(const timeval& t) { return int64_t{t.tv_sec} * 1'000'000 + t.tv_usec; }
+
+}  // namespace
+
+void write_all(int fd, std::string_view bytes) {
+  while (!bytes.empty()) {
+    ssize_t n = ::write(fd, bytes.data(), bytes.size());
+    if (n < 0 && errno == EINTR) continue;
+    if (n <= 0) _exit(70);  // the reader has closed the pipe
+    bytes.remove_prefix(static_cast<size_t>(n));
+  }
+}
+
+std::string encode(const SeedOutcome& o) {
+  std::string body;
+  Writer w(body);
+  w.u64(o.number);
+  w.u64(o.seed);
+  w.u64(o.branches.size());
+  for (const sim::Branch& branch : o.branches) {
+    w.u64(branch.window);
+    w.blob(branch.machine);
+    w.blob(branch.probe);
+    w.u64(branch.nth);
+    w.u64(branch.event);
+  }
+  w.u8(o.second);
+  w.u8(o.crashed);
+  w.u8(o.output_lost);
+  w.u8(static_cast<uint8_t>(o.result.verdict));
+  w.u8(o.result.cut);
+  w.blob(o.result.property);
+  w.blob(o.result.summary);
+  w.blob(o.result.details);
+  w.blob(o.result.cause);
+  w.blob(o.result.part);
+  w.u64(o.result.events);
+  w.u64(o.result.operations);
+  w.u64(o.result.unknown);
+  w.u64(o.result.faults);
+  w.i64(o.result.virtual_ns);
+  w.u64(o.result.trace_hash);
+  w.i64(o.cpu_us);
+  w.i64(o.peak_rss_kib);
+  for (uint64_t count : o.result.probes) w.u64(count);
+  w.u64(o.result.evidence.size());
+  for (const sim::Evidence& one : o.result.evidence) {
+    w.blob(one.key);
+    w.i64(one.called);
+    w.i64(one.returned);
+    w.blob(one.text);
+    w.blob(one.reply);
+    w.blob(one.possible);
+    w.blob(one.part);
+    w.u64(one.effects.size());
+    for (const sim::Effect& effect : one.effects) {
+      w.i64(effect.at);
+      w.u32(effect.server);
+      w.blob(effect.text);
+    }
+  }
+  w.blob(o.result.history);
+  w.u64(o.result.struck.size());
+  for (const std::string& fault : o.result.struck) w.blob(fault);
+  w.i64(o.result.found_at);
+  std::string frame;
+  Writer(frame).blob(body);
+  return frame;
+}
+
+bool decode(std::string_view frame, SeedOutcome& o) {
+  Reader r(frame);
+  o.number = r.u64();
+  o.seed = r.u64();
+  for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) {
+    sim::Branch& branch = o.branches.emplace_back();
+    branch.window = r.u64();
+    branch.machine = r.blob();
+    branch.probe = r.blob();
+    branch.nth = r.u64();
+    branch.event = r.u64();
+  }
+  o.second = r.u8();
+  o.crashed = r.u8();
+  o.output_lost = r.u8();
+  o.result.verdict = static_cast<sim::RunVerdict>(r.u8());
+  o.result.cut = r.u8();
+  o.result.property = r.blob();
+  o.result.summary = r.blob();
+  o.result.details = r.blob();
+  o.result.cause = r.blob();
+  o.result.part = r.blob();
+  o.result.events = r.u64();
+  o.result.operations = r.u64();
+  o.result.unknown = r.u64();
+  o.result.faults = r.u64();
+  o.result.virtual_ns = r.i64();
+  o.result.trace_hash = r.u64();
+  o.cpu_us = r.i64();
+  o.peak_rss_kib = r.i64();
+  for (uint64_t& count : o.result.probes) count = r.u64();
+  for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) {
+    sim::Evidence& one = o.result.evidence.emplace_back();
+    one.key = r.blob();
+    one.called = r.i64();
+    one.returned = r.i64();
+    one.text = r.blob();
+    one.reply = r.blob();
+    one.possible = r.blob();
+    one.part = r.blob();
+    for (uint64_t effects = r.u64(); effects > 0 && r.ok(); --effects) {
+      sim::Effect& effect = one.effects.emplace_back();
+      effect.at = r.i64();
+      effect.server = r.u32();
+      effect.text = r.blob();
+    }
+  }
+  o.result.history = r.blob();
+  for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) o.result.struck.emplace_back(r.blob());
+  o.result.found_at = r.i64();
+  return r.ok() && r.at_end();
+}
+
+namespace {
+
+// A process that runs one recipe. It reports its own outcome and those of its branches.
+struct Child {
+  pid_t pid;   // 0: this process is the child
+  int out;     // pipe for the outcomes: the parent has the end to read, the child the end to write
+  int errors;  // the parent's descriptor of a memory file with the child's stderr
+};
+
+// Forks. `silent`: the child's stdout goes to the same memory file as its stderr, which is shown only after a crash.
+Child start_child(bool silent) {
+  int out[2];
+  CHECK(::pipe2(out, O_CLOEXEC) == 0);
+  const int errors = ::memfd_create("stderr", MFD_CLOEXEC);
+  const pid_t parent = ::getpid();
+  std::fflush(nullptr);
+  const pid_t pid = ::fork();
+  CHECK(pid >= 0);
+  if (pid == 0) {
+    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (::getppid() != parent) _exit(70);
+    ::close(out[0]);
+    ::dup2(errors, STDERR_FILENO);
+    if (silent) ::dup2(errors, STDOUT_FILENO);  // stdout may be the pipe of a lane (seed_lanes.h)
+    ::close(errors);
+    ::alarm(kSecondsPerRun);
+    // A run is short, so freed memory stays in the heap; otherwise the kernel would clear the same pages many times.
+    ::mallopt(M_MMAP_THRESHOLD, 32 << 20);
+    ::mallopt(M_TRIM_THRESHOLD, 1 << 30);
+    return {0, out[1], -1};
+  }
+  ::close(out[1]);
+  return {pid, out[0], errors};
+}
+
+// Describes in `result` how a process ended that has not reported its own outcome. `said`: what it printed.
+void explain_end(int status, std::string said, sim::RunResult& result) {
+  said.resize(std::min<size_t>(said.size(), 6000));  // a sanitizer prints its finding first
+  const size_t check = said.find("CHECK failed");
+  result.verdict = sim::RunVerdict::kFailed;
+  if (check != said.npos) {
+    result.property = "check";
+    result.summary = said.substr(check, said.find('\n', check) - check);
+  } else if (WIFSIGNALED(status)) {
+    const int signal = WTERMSIG(status);
+    result.property = signal == SIGALRM ? "hang" : "crash";
+    result.summary = fmt::format("the process ended by signal {} ({})", signal, strsignal(signal));
+  } else {
+    result.property = "crash";
+    result.summary = fmt::format("the process ended with exit code {}", WEXITSTATUS(status));
+  }
+  result.details = std::move(said);
+}
+
+// Waits until a child has ended, and returns its own outcome first, then those of its branches.
+std::vector<SeedOutcome> finish(const Child& child, uint64_t seed, const sim::Branches& branches) {
+  const std::string frames = read_all(child.out);
+  ::close(child.out);
+  int status = 0;
+  rusage usage{};
+  while (::wait4(child.pid, &status, 0, &usage) < 0 && errno == EINTR) {
+  }
+  std::vector<SeedOutcome> outcomes(1);
+  bool reported = false;
+  int64_t cpu_us = microseconds(usage.ru_utime) + microseconds(usage.ru_stime);  // including its branches
+  Reader r(frames);
+  for (SeedOutcome outcome; decode(r.blob(), outcome); outcome = {}) {
+    cpu_us -= outcome.cpu_us;
+    const bool own = outcome.branches == branches;
+    reported |= own;
+    (own ? outcomes[0] : outcomes.emplace_back()) = std::move(outcome);
+  }
+  SeedOutcome& own = outcomes[0];
+  own.seed = seed;
+  own.branches = branches;
+  own.cpu_us = cpu_us;
+  own.peak_rss_kib = usage.ru_maxrss;
+  if (!reported) {
+    own.crashed = true;
+    ::lseek(child.errors, 0, SEEK_SET);
+    explain_end(status, read_all(child.errors), own.result);
+  }
+  ::close(child.errors);
+  return outcomes;
+}
+
+// Runs the recipe in a child process, writes the outcomes to `out`, and ends the process.
+[[noreturn]] void run_and_report(int out, const sim::Recipe& recipe, sim::RunHooks hooks, uint64_t energy,
+                                 Branching branching) {
+  SeedOutcome outcome{.seed = recipe.seed, .branches = recipe.branches};
+  sim::Energy left(energy);
+  std::vector<sim::Recipe> postponed;
+  auto fork_here = [&](const sim::Branch& place, std::span<const Probe> first) -> uint64_t {
+    const uint64_t branches = hooks.novelty ? left.spend_one() : left.spend(first);
+    for (uint64_t nth = 1; nth <= branches; ++nth) {
+      sim::Branches branched = outcome.branches;
+      branched.emplace_back(place).nth = nth;
+      if (branching == Branching::kReplay || recipe.system->has_guests) {
+        postponed.push_back(recipe);
+        postponed.back().branches = std::move(branched);
+        continue;
+      }
+      const unsigned remaining = ::alarm(0);
+      const Child child = start_child(hooks.recorder == nullptr);
+      if (child.pid == 0) {
+        ::close(std::exchange(out, child.out));
+        outcome.branches = std::move(branched);
+        left = sim::Energy(0);
+        return nth;
+      }
+      for (const SeedOutcome& one : finish(child, recipe.seed, branched)) write_all(out, encode(one));
+      ::alarm(remaining);
+    }
+    return 0;
+  };
+  const sim::RunHooks plain = hooks;
+  if (energy > 0) hooks.branch = fork_here;
+  auto result = recipe.system->run(recipe, hooks);
+  if (result) {
+    outcome.result = std::move(*result);
+  } else {
+    outcome.crashed = true;
+    outcome.result.summary = result.error().message;
+  }
+  outcome.output_lost = output_is_lost();
+  write_all(out, encode(outcome));
+  ::alarm(0);
+  for (const sim::Recipe& one : postponed) write_all(out, encode(run_in_child(one, plain)));
+  if (__gcov_dump) __gcov_dump();
+  _exit(0);
+}
+
+}  // namespace
+
+std::vector<SeedOutcome> run_in_children(const sim::Recipe& recipe, const sim::RunHooks& hooks, uint64_t energy,
+                                         Branching branching) {
+  const Child child = start_child(hooks.recorder == nullptr);
+  if (child.pid == 0) run_and_report(child.out, recipe, hooks, energy, branching);
+  return finish(child, recipe.seed, recipe.branches);
+}
+
+SeedOutcome run_in_child(const sim::Recipe& recipe, const sim::RunHooks& hooks) {
+  return run_in_children(recipe, hooks, 0, Branching::kFork).front();
+}
+
+}  // namespace mneme::cmd

@@ -1,0 +1,191 @@
+#include "cmd/store/cluster_asker.h"
+
+#include <algorithm>
+
+#include "cmd/common/common.h"
+#include "cmd/store/connect.h"
+#include "core/fiber/scope.h"
+#include "core/protocol/request.h"
+#include "core/shard/types.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+constexpr Duration kChangeTimeout{15s};  // the node itself waits some seconds for a leader of the meta group
+
+// Converts an error reply such as "REFUSED slot 7 ...". The first word determines the code; the rest is the message.
+Error error_of(const std::string& text) {
+  const size_t blank = std::min(text.find(' '), text.size());
+  const std::string_view kind = std::string_view(text).substr(0, blank);
+  std::string sentence = text.substr(std::min(blank + 1, text.size()));
+  if (kind == "NOAUTH")
+    return {ErrorCode::kRefused, "NOAUTH: the node requires a password; set MNEME_PASSWORD, or give --password"};
+  if (kind == "REFUSED") return {ErrorCode::kRefused, std::move(sentence)};
+  if (kind == "CLUSTERDOWN" || kind == "LOADING") return {ErrorCode::kUnavailable, std::move(sentence)};
+  if (kind == "UNCERTAIN") return {ErrorCode::kTimeout, std::move(sentence)};
+  if (kind == "ERR") return {ErrorCode::kInvalid, std::move(sentence)};
+  return {ErrorCode::kInvalid, text};
+}
+
+// Nodes repeat text that users gave them, such as addresses, and `mneme cluster` prints it. So all text in a reply is
+// made safe here, where it arrives.
+void make_texts_safe(protocol::Reply& reply) {
+  for (protocol::Reply& element : reply.elements) {
+    element.text = safe_line(element.text);
+    make_texts_safe(element);
+  }
+}
+
+void make_texts_safe(Json& json) {
+  if (json.is_string()) json = safe_line(json.get_ref<const std::string&>());
+  if (json.is_structured())
+    for (Json& inner : json) make_texts_safe(inner);
+}
+
+// Returns no object if `text` is not JSON, or is nested too deeply: copying and printing JSON recurse once per level.
+Json parse_safe_json(const std::string& text) {
+  constexpr size_t kMaxDepth = 32;
+  size_t depth = 0;
+  bool in_string = false;
+  for (size_t i = 0; i < text.size(); ++i) {
+    if (text[i] == '"') in_string = !in_string;
+    if (text[i] == '\\') {
+      ++i;
+    } else if (!in_string && (text[i] == '[' || text[i] == '{')) {
+      if (++depth > kMaxDepth) return {};
+    } else if (!in_string && (text[i] == ']' || text[i] == '}') && depth > 0) {
+      --depth;
+    }
+  }
+  Json json = Json::parse(text, nullptr, false);
+  make_texts_safe(json);
+  return json;
+}
+
+}  // namespace
+
+Result<protocol::Reply> Asker::ask(const std::string& address, const std::vector<std::string>& command,
+                                   Duration timeout) {
+  return fiber::with_deadline(scheduler_, loop_.timers(), loop_.now() + timeout, [&]() -> Result<protocol::Reply> {
+    auto stream = TRY(connect(network_, TRY(env::parse_address(address))));
+    const std::vector<std::string_view> words(command.begin(), command.end());
+    std::string request;
+    protocol::put_command(request, words);
+    TRY(stream->write(as_bytes(request)));
+    protocol::ReplyParser parser;
+    std::string buffer;
+    for (;;) {
+      auto step = parser.next(buffer);
+      if (step.progress == protocol::Progress::kError) return std::unexpected(std::move(step.error));
+      if (step.progress == protocol::Progress::kDone) {
+        auto reply = TRY(protocol::parse_reply(std::string_view(buffer).substr(0, step.length)));
+        if (reply.kind == protocol::Reply::Kind::kError) return std::unexpected(error_of(reply.text));
+        make_texts_safe(reply);
+        return reply;
+      }
+      uint8_t chunk[16384];
+      const size_t got = TRY(stream->read(chunk));
+      if (got == 0) return fail(ErrorCode::kClosed, "the node closed the connection without a reply");
+      buffer.append(reinterpret_cast<const char*>(chunk), got);
+    }
+  });
+}
+
+Result<protocol::Reply> Asker::ask(const std::vector<std::string>& command) { return ask(node_, command, timeout_); }
+
+Result<protocol::Reply> Asker::change(const std::vector<std::string>& command) {
+  auto reply = ask(node_, command, std::max(timeout_, kChangeTimeout));
+  if (!reply && (reply.error().code == ErrorCode::kClosed || reply.error().code == ErrorCode::kTimeout))
+    return fail(ErrorCode::kTimeout, fmt::format("the outcome is unknown: {}; running the command again is harmless",
+                                                 reply.error().message));
+  return reply;
+}
+
+Result<Json> Asker::status(const std::string& address) {
+  auto reply = ask(address, {"MNEME.STATUS"}, timeout_);
+  if (!reply && reply.error().code != ErrorCode::kInvalid) return std::unexpected(reply.error());
+  auto status = reply ? parse_safe_json(reply->text) : Json();
+  if (!status.is_object() || !status.contains("map_version"))
+    return fail(ErrorCode::kUnsupported, "this is not a Mneme node, or its version is not compatible");
+  return status;
+}
+
+Result<Json> Asker::map() { return map_of(node_); }
+
+Result<Json> Asker::leaders_map() {
+  const Json known = TRY(map());
+  for (const Json& node : known["nodes"])
+    if (node["id"] == known["shards"][0]["leader"]) return map_of(node["address"]);
+  return fail(ErrorCode::kUnavailable, "the leader of the shard map is unknown; try again in a moment");
+}
+
+Result<Json> Asker::map_of(const std::string& address) {
+  auto map = parse_safe_json(TRY(ask(address, {"MNEME.MAP"}, timeout_)).text);
+  if (!map.is_object() || !map.contains("shards"))
+    return fail(ErrorCode::kUnsupported, "this is not a Mneme node, or its version is not compatible");
+  return map;
+}
+
+Result<std::vector<std::string>> Asker::sentences(const std::vector<std::string>& command) {
+  std::vector<std::string> sentences;
+  for (protocol::Reply& one : TRY(change(command)).elements) sentences.push_back(std::move(one.text));
+  return sentences;
+}
+
+const Json* Survey::group_on(uint64_t node, uint64_t group) const {
+  const auto found = groups.find(group);
+  if (found == groups.end()) return nullptr;
+  const auto one = found->second.find(node);
+  return one == found->second.end() ? nullptr : &one->second;
+}
+
+const Json* Survey::leader_of(uint64_t group) const {
+  const auto found = groups.find(group);
+  if (found == groups.end()) return nullptr;
+  const Json* newest = nullptr;
+  for (const auto& [node, one] : found->second)
+    if (one["role"] == "leader" && (!newest || one["term"] > (*newest)["term"])) newest = &one;
+  return newest;
+}
+
+uint64_t Survey::behind(uint64_t node, uint64_t group) const {
+  const Json* leader = leader_of(group);
+  const Json* one = group_on(node, group);
+  if (!leader || !one) return 0;
+  const uint64_t commit = (*leader)["commit"];
+  return commit - std::min<uint64_t>(commit, (*one)["applied"]);
+}
+
+Result<Survey> survey(Asker& asker) {
+  Survey all;
+  all.asked = TRY(asker.status(asker.node()));
+  if (!all.asked["ready"]) return all;
+  all.map = TRY(asker.map());
+  for (const Json& node : all.map["nodes"]) {
+    if (node["state"] == "removed") continue;
+    const uint64_t id = node["id"];
+    if (all.asked["node"] == id) {
+      all.nodes[id] = all.asked;
+      continue;
+    }
+    if (node["address"] == shard::kNoAddress) {
+      all.nodes[id] = Json{{"error", "another node has joined with its address"}};
+      continue;
+    }
+    auto status = asker.status(node["address"]);
+    if (status && (*status)["incarnation"] == node["incarnation"])
+      all.nodes[id] = std::move(*status);
+    else if (status)
+      all.nodes[id] = Json{{"error", fmt::format("a node with another data directory listens on {}",
+                                                 node["address"].get<std::string>())}};
+    else
+      all.nodes[id] = Json{{"error", safe_line(status.error().message)}};
+  }
+  for (const auto& [id, node] : all.nodes)
+    for (const Json& group : node.value("groups", Json::array())) all.groups[group["group"]][id] = group;
+  if (auto plan = asker.sentences({"MNEME.PLAN"})) all.plan = std::move(*plan);
+  return all;
+}
+
+}  // namespace mneme::cmd

@@ -1,0 +1,387 @@
+// mneme node: runs a node on real sockets and files. Its configuration comes from flags, environment variables and a
+// TOML file.
+#include "core/node/node.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <csignal>
+#include <filesystem>
+#include <optional>
+
+#include "cmd/common/common.h"
+#include "cmd/common/process.h"
+#include "cmd/store/node_flags.h"
+#include "cmd/store/secret.h"
+#include "core/base/hash.h"
+#include "core/cluster/address.h"
+#include "core/cluster/identity.h"
+#include "core/cluster/map_cache.h"
+#include "core/fiber/scope.h"
+#include "disk/real_disk.h"
+#include "net/address.h"
+#include "net/event_loop.h"
+#include "net/random.h"
+#include "net/tcp.h"
+#include "net/trace.h"
+#include "net/turn_watch.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+constexpr int64_t kPpm = 1'000'000;
+constexpr uint32_t kShardsOfCluster = 16;  // default of --shards with --cluster; splits add more shards later
+
+// Parses the list "1=HOST:PORT,2=HOST:PORT". Returns the members sorted by id.
+Result<std::vector<node::Member>> parse_cluster(const std::vector<std::string>& arguments) {
+  // A gap is the sign of an unset variable, as in $N1,$N2,$N3. The other nodes would found a smaller cluster.
+  std::string all = fmt::format(",{}", fmt::join(arguments, ""));
+  std::erase(all, ' ');
+  if (all.contains(",,")) return fail(ErrorCode::kInvalid, "--cluster has an empty entry before a comma");
+  std::vector<node::Member> members;
+  for (const std::string& item : split_list(arguments)) {
+    const std::string_view one = item;
+    const size_t equals = one.find('=');
+    uint64_t id = 0;
+    for (char c : one.substr(0, std::min(equals, one.size()))) {
+      if (c < '0' || c > '9' || id > 1'000'000) {
+        id = 0;
+        break;
+      }
+      id = id * 10 + static_cast<uint64_t>(c - '0');
+    }
+    if (equals == std::string_view::npos || id == 0)
+      return fail(ErrorCode::kInvalid,
+                  fmt::format("--cluster: '{}' is not ID=HOST:PORT, where ID is a number from 1 on", one));
+    env::Address address = TRY(parse_address_of("--cluster", one.substr(equals + 1)));
+    members.push_back({NodeId(id), std::move(address)});
+  }
+  std::sort(members.begin(), members.end(), [](auto& a, auto& b) { return a.id < b.id; });
+  for (size_t i = 1; i < members.size(); ++i)
+    if (members[i].id == members[i - 1].id)
+      return fail(ErrorCode::kInvalid, fmt::format("--cluster names node {} twice", members[i].id.value));
+  for (size_t i = 1; i < members.size(); ++i)
+    for (size_t j = 0; j < i; ++j)
+      if (members[i].address == members[j].address)
+        return fail(ErrorCode::kInvalid,
+                    fmt::format("--cluster gives nodes {} and {} the same address {}", members[j].id.value,
+                                members[i].id.value, env::to_string(members[i].address)));
+  if (members.size() > limits::kMaxGroupReplicas)
+    return fail(ErrorCode::kInvalid,
+                fmt::format("--cluster names {} nodes; the limit is {}", members.size(), limits::kMaxGroupReplicas));
+  return members;
+}
+
+int exit_for(const Error& error) {
+  switch (error.code) {
+    case ErrorCode::kBusy:
+    case ErrorCode::kUnavailable:
+    case ErrorCode::kTimeout: return kUnavailable;
+    case ErrorCode::kIo:
+    case ErrorCode::kNoSpace:
+    case ErrorCode::kCorrupt: return kIo;
+    default: return kConfiguration;
+  }
+}
+
+std::unexpected<Error> impossible(std::string sentence) { return fail(ErrorCode::kInvalid, std::move(sentence)); }
+
+// Checks that a lease is safe and useful. Voters elect no other leader for an election timeout after a heartbeat, so a
+// lease must not be longer. Heartbeats must renew it before it ends.
+Result<void> check_lease(const NodeFlags& flags) {
+  if (flags.lease_ms == 0) {
+    if (flags.max_drift_ppm)
+      return impossible("--max-drift applies only to leases; give --lease MS too, or leave it out");
+    return {};
+  }
+  if (flags.lease_ms > flags.election_timeout_ms)
+    return impossible(fmt::format(
+        "--lease {} is longer than --election-timeout {}, after which voters may elect another leader; make it shorter",
+        flags.lease_ms, flags.election_timeout_ms));
+  const int64_t drift = flags.max_drift_ppm ? flags.max_drift_ppm : node::Config().drift_ppm;
+  const int64_t lasts_us = flags.lease_ms * (kPpm - drift) / 1000;
+  if (lasts_us <= flags.heartbeat_ms * 1000)
+    return impossible(fmt::format(
+        "--lease {} lasts {}.{:03} ms if clocks differ by --max-drift {} ppm, so it ends before the next heartbeat "
+        "(--heartbeat {}) renews it; make it longer",
+        flags.lease_ms, lasts_us / 1000, lasts_us % 1000, drift, flags.heartbeat_ms));
+  return {};
+}
+
+// Refuses unspecified addresses such as 0.0.0.0 where other nodes need an address to connect to.
+Result<void> check_reachable(const node::Config& config) {
+  if (!config.advertise.host.empty() && node::is_unspecified(config.advertise))
+    return impossible(fmt::format(
+        "--advertise {} is not an address that others can connect to; give a host name or IP address of this machine",
+        to_string(config.advertise)));
+  for (const node::Member& member : config.cluster)
+    if (node::is_unspecified(member.address))
+      return impossible(fmt::format(
+          "--cluster gives node {} the address {}, to which others cannot connect; give one that they can reach, and "
+          "add --listen {}",
+          member.id.value, to_string(member.address), to_string(member.address)));
+  return {};
+}
+
+// Returns the limit in bytes for the argument of --max-memory; 0: none.
+Result<uint64_t> memory_limit(const std::string& text) {
+  constexpr uint64_t kLargestMiB = 1'000'000'000;
+  constexpr uint64_t kLooksLikeBytes = 1'000'000;  // Redis counts a number without a unit in bytes
+  const uint64_t machine = memory_of_machine();
+  if (text.empty()) return machine / 100 * kDefaultMemoryPercent;
+  const auto bytes = parse_size_within(text, {limits::kMiB, 0, kLargestMiB * limits::kMiB});
+  if (!bytes) return impossible("--max-memory: " + bytes.error().message);
+  if (machine == 0 || *bytes <= machine) return *bytes;
+  const std::string excess = fmt::format("--max-memory {} is {}, but this machine or container has {}",
+                                         without_blanks(text), format_size(*bytes), format_size(machine));
+  if (is_bare_number(text) && *bytes >= kLooksLikeBytes * limits::kMiB)
+    return impossible(fmt::format("{}: a number without a unit counts MiB; write {}b for bytes, or 0 for no limit",
+                                  excess, *bytes / limits::kMiB));
+  warn(excess + ", so the node may be killed before it refuses writes");
+  return *bytes;
+}
+
+// Checks flags that depend on each other.
+Result<void> check_combinations(const NodeFlags& flags, const node::Config& config) {
+  if (!config.join.empty()) {
+    if (!config.cluster.empty())
+      return impossible("--cluster founds a new cluster and --join joins a running one; give only one of them");
+    if (flags.id) return impossible("the cluster assigns the id of a node that joins; leave out --id");
+    if (flags.shards || flags.copies)
+      return impossible("--shards and --copies apply only when a cluster is founded; leave them out with --join");
+  }
+  if (!flags.rack.empty() && config.join.empty())
+    return impossible("--rack works only with --join; the founding nodes of a cluster have no rack");
+  if (std::any_of(flags.rack.begin(), flags.rack.end(), [](char c) { return c <= ' ' || c > '~'; }))
+    return impossible("--rack must consist of printable ASCII characters without spaces");
+  if (flags.rack.size() > limits::kMaxRackBytes)
+    return impossible(fmt::format("--rack has {} bytes; the limit is {}", flags.rack.size(), limits::kMaxRackBytes));
+  const size_t founders = std::max<size_t>(config.cluster.size(), 1);
+  if (flags.copies > founders && config.join.empty())
+    return impossible(
+        fmt::format("{} founding node{} cannot hold {} replicas of each shard; add nodes to --cluster, or give "
+                    "--copies {} and raise it later with `mneme cluster copies`",
+                    founders, founders == 1 ? "" : "s", flags.copies, founders));
+  if (flags.heartbeat_ms * 2 > flags.election_timeout_ms)
+    return impossible("--heartbeat must be at most half of --election-timeout");
+  return check_lease(flags);
+}
+
+// Refuses to listen beyond loopback without a password, unless --no-auth allows it. A name may resolve only later, or
+// differently, so the caller repeats the check with the address that was bound.
+Result<void> check_access(const NodeFlags& flags, const node::Config& config, const env::Address& address) {
+  if (!config.password.empty() || flags.no_auth || net::is_loopback(address).value_or(true)) return {};
+  return impossible(
+      fmt::format("without a password, anyone who can connect to {} could read and change all data; set one with "
+                  "--password-file, listen on 127.0.0.1, or allow this with --no-auth",
+                  env::to_string(address)));
+}
+
+// Makes the configuration from the flags. complete() adds later what depends on the data directory. All errors are
+// usage errors.
+Result<node::Config> make_config(const NodeFlags& flags) {
+  node::Config config;
+  config.id = NodeId(flags.id);
+  config.cluster = TRY(parse_cluster(flags.cluster));
+  for (const std::string& text : split_list(flags.join)) config.join.push_back(TRY(parse_address_of("--join", text)));
+  if (config.join.empty() && !flags.join.empty()) return impossible("--join names no node; write HOST:PORT");
+  if (!flags.advertise.empty()) config.advertise = TRY(parse_address_of("--advertise", flags.advertise));
+  TRY(check_combinations(flags, config));
+  TRY(check_reachable(config));
+  auto lost_after = parse_duration(flags.lost_after);
+  if (!lost_after) return impossible(fmt::format("--lost-after: {}", lost_after.error().message));
+  config.lost_after = Duration(*lost_after);
+  config.election_timeout = std::chrono::milliseconds(flags.election_timeout_ms);
+  config.heartbeat_interval = std::chrono::milliseconds(flags.heartbeat_ms);
+  config.request_timeout = std::chrono::milliseconds(flags.request_timeout_ms);
+  config.lease = std::chrono::milliseconds(flags.lease_ms);
+  if (flags.max_drift_ppm) config.drift_ppm = flags.max_drift_ppm;
+  if (config.lost_after < 5 * config.election_timeout)
+    return impossible("--lost-after must be at least 5 times --election-timeout");
+  config.shards = flags.shards ? flags.shards : config.cluster.empty() ? 1 : kShardsOfCluster;
+  if (flags.copies) config.replication_factor = flags.copies;
+  config.rack = flags.rack;
+  config.balance = !flags.no_balance;
+  config.accept_loss = flags.accept_loss;
+  config.split_bytes = flags.split_bytes;
+  config.split_writes_per_second = flags.split_writes;
+  config.max_memory_bytes = TRY(memory_limit(flags.max_memory));
+  config.process_memory = [](size_t, size_t bound) { return process_memory(bound); };
+  config.max_descriptors = raise_descriptor_limit();
+  config.max_clients = flags.max_clients;
+  config.client_silence = std::chrono::milliseconds(flags.client_silence_ms);
+  if (config.client_silence > 0s && config.client_silence < 2s)
+    return impossible("--client-silence must be at least 2s, or 0");
+  config.led_keyspace = flags.keyspace == "led";
+  config.password = TRY(take_password(flags.password, flags.password_file));
+  config.segment_bytes = (flags.segment_bytes + limits::kMiB - 1) / limits::kMiB * limits::kMiB;
+  config.checkpoint_log_bytes = flags.checkpoint_bytes;
+  return config;
+}
+
+// This node's entry in --cluster; null if there is none.
+const node::Member* named_in(const node::Config& config) {
+  for (const node::Member& member : config.cluster)
+    if (member.id == config.id) return &member;
+  return nullptr;
+}
+
+// Sets the address to listen on: --listen if it was given, else this node's address in --cluster, else the default.
+Result<void> take_address(const NodeFlags& flags, bool listen_given, node::Config& config) {
+  const node::Member* self = named_in(config);
+  if (!config.cluster.empty() && config.id && !self)
+    return impossible(
+        fmt::format("--cluster does not name this node; add {}=HOST:PORT or give another --id", config.id.value));
+  if (self && !listen_given) {
+    config.listen = self->address;
+    return {};
+  }
+  config.listen = TRY(parse_address_of("--listen", flags.listen));
+  return {};
+}
+
+// Takes from the data directory what the flags do not say: the node's id, and the address to listen on, which the copy
+// of the shard map has. Ignores damaged files, because run_node() reports them. Suspends.
+Result<void> complete(const NodeFlags& flags, bool listen_given, Env& env, node::Config& config) {
+  const auto identity = node::load_identity(env.disk);
+  if (!identity) return {};
+  if (!config.id) config.id = identity->node;
+  TRY(take_address(flags, listen_given, config));
+  node::MapCache map(env);
+  if (listen_given || !config.cluster.empty() || !map.load()) return {};
+  if (const shard::Node* own = map.map().node(identity->node))
+    if (auto address = env::parse_address(own->peer_address)) config.listen = std::move(*address);
+  return {};
+}
+
+// False also if the directory cannot be read, which open_disk() reports.
+bool lacks_identity(const std::string& data) {
+  return std::ranges::all_of(std::array{"/identity", "/identity-copy"}, [&](const char* file) {
+    std::error_code unreadable;
+    return !std::filesystem::exists(data + file, unreadable) && !unreadable;
+  });
+}
+
+// Makes the configuration and checks all that does not depend on the data directory. All errors are usage errors.
+Result<node::Config> make_checked_config(const NodeFlags& flags, bool listen_given) {
+  node::Config config = TRY(make_config(flags));
+  TRY(take_address(flags, listen_given, config));
+  if (!config.join.empty() && config.advertise.host.empty() && node::is_unspecified(config.listen))
+    return impossible(
+        fmt::format("other nodes cannot connect to {}; add --advertise HOST:PORT with an address that they can reach",
+                    to_string(config.listen)));
+  TRY(check_access(flags, config, config.listen));
+  if (!config.id && !config.cluster.empty() && lacks_identity(flags.data))
+    return impossible(
+        "--id is needed at the first start, while the data directory has no file identity; give the id that this node "
+        "has in --cluster");
+  return config;
+}
+
+// Runs the node until it ends by itself or by signals: the first one asks for an orderly end, and the second one ends
+// the node at once. Returns the exit code. Suspends.
+int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, const node::Config& config,
+                     const NodeFlags& flags) {
+  node::Ending ending(env.scheduler);
+  auto say_address = [&](const env::Address& address) {
+    const std::string name = config.id             ? fmt::format("node {}", config.id.value)
+                             : config.join.empty() ? std::string("node 1")
+                                                   : std::string("a new node");
+    trace.say(fmt::format("{} listens on {}, data in {}; try: redis-cli -p {}", name, env::to_string(address),
+                          flags.data, address.port));
+  };
+  Result<void> allowed;
+  const auto ended = fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+    loop.on_signals({SIGTERM, SIGINT}, [&](int) {
+      if (ending.asked()) scope.cancel();
+      ending.ask();
+    });
+    auto listening = [&](const env::Address& bound) {
+      allowed = check_access(flags, config, bound);
+      if (allowed)
+        say_address(bound);
+      else
+        scope.cancel();
+    };
+    scope.spawn("node", [&, listening] { return node::run_node(env, config, listening, &ending); });
+  });
+  if (!allowed) return complain(kUsage, allowed.error().message);
+  return ended ? kOk : complain(exit_for(ended.error()), ended.error().message);
+}
+
+int run_node(NodeFlags flags, bool listen_given) {
+  make_robust();
+  if (!listen_given && !flags.advertise.empty()) {
+    flags.listen = flags.advertise;
+    listen_given = true;
+  }
+  auto made = make_checked_config(flags, listen_given);
+  if (!made) return complain(kUsage, made.error().message);
+  node::Config config = std::move(*made);
+  auto secrets = take_secrets(flags.secret_file);
+  if (!secrets) return complain(exit_for(secrets.error()), secrets.error().message);
+  config.secrets = std::move(*secrets);
+  if (config.secrets.empty() && (config.cluster.size() > 1 || !config.join.empty()))
+    return complain(kUsage, node::kSecretNeeded);
+
+  fiber::Scheduler scheduler;
+  net::EventLoop loop(scheduler);
+  net::TcpNetwork network(loop);
+  net::SystemRandom random;
+  net::StderrTrace trace(loop, flags.log == "debug"    ? env::Level::kDebug
+                               : flags.log == "info"   ? env::Level::kInfo
+                               : flags.log == "notice" ? env::Level::kNotice
+                               : flags.log == "warn"   ? env::Level::kWarn
+                                                       : env::Level::kError);
+  for (const std::string& name : split_list(flags.log_probes)) {
+    const auto probe = std::ranges::find(kCoreProbes, name, [](Probe one) { return name_of(one); });
+    if (probe == kCoreProbes.end()) return complain(kUsage, fmt::format("--log-probes: there is no probe '{}'", name));
+    trace.announce(*probe);
+  }
+  net::TurnWatch watch(scheduler, loop, trace, std::chrono::milliseconds(flags.slow_turns_ms));
+  const bool watched = flags.slow_turns_ms > 0;
+  int exit = kOk;
+  scheduler.run(watched ? static_cast<fiber::EventSource&>(watch) : loop, watched ? &watch : nullptr, [&] {
+    size_t connections = 0;
+    disk::Options disk_options{.root = flags.data, .make_root = true, .busy = [&connections] { return connections; }};
+    disk_options.way = flags.io == "blocking" ? disk::Way::kBlocking
+                       : flags.io == "thread" ? disk::Way::kThread
+                       : flags.io == "uring"  ? disk::Way::kUring
+                                              : disk::Way::kAdaptive;
+    auto disk = disk::open_disk(scheduler, loop, disk_options);
+    if (!disk) {
+      exit = complain(exit_for(disk.error()), disk.error().message);
+      return;
+    }
+    config.connections = &connections;
+    Env env{scheduler, loop, network, **disk, random, trace};
+    auto completed = complete(flags, listen_given, env, config);
+    if (completed) completed = check_access(flags, config, config.listen);
+    if (!completed) {
+      exit = complain(kUsage, completed.error().message);
+      return;
+    }
+    exit = run_until_signal(env, loop, trace, config, flags);
+  });
+  return exit;
+}
+
+}  // namespace
+
+void add_node(CLI::App& app, Run& run) {
+  auto flags = std::make_shared<NodeFlags>();
+  CLI::App* node = app.add_subcommand("node", "Run a node of the key-value store");
+  add_node_options(*node, *flags);
+  add_config(*node, "MNEME_");
+  node->footer(
+      "Examples (the last two need the file from `mneme cluster secret > secret`):\n  mneme node\n"
+      "  mneme node --id 1 --data n1 --secret-file secret \\\n"
+      "    --cluster 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003\n"
+      "  mneme node --listen 127.0.0.1:7004 --data n4 --secret-file secret --join 127.0.0.1:7001");
+  node->callback([flags, node, &run] {
+    run = [flags, listen_given = node->count("--listen") > 0] { return run_node(*flags, listen_given); };
+  });
+}
+
+}  // namespace mneme::cmd

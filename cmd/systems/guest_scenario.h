@@ -1,0 +1,11 @@
+// Reads the parts of a scenario file that describe stock programs (docs/ANY-PROGRAM.md).
+#pragma once
+
+#include "cmd/sim/harness.h"
+
+namespace mneme::cmd {
+
+// Implements Harness::load_guests.
+Result<GuestScenario> load_guest_scenario(const std::string& where, std::string_view toml);
+
+}  // namespace mneme::cmd

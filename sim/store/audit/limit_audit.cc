@@ -1,0 +1,116 @@
+#include "sim/store/audit/limit_audit.h"
+
+#include <fmt/format.h>
+
+#include "core/base/limits.h"
+#include "core/replica/replica.h"
+#include "sim/world/network.h"
+
+namespace mneme::sim {
+
+Result<void> KvLimitAudit::run(bool white_box) {
+  // The longest command takes many round trips if the send window is small.
+  client::Options options{.timeout = 60s, .silence = 60s};
+  for (const uint32_t n : cluster_.serving()) options.seeds.push_back(nodes_.address(n));
+  if (options.seeds.empty()) return {};
+  TRY(client::with_client(env_, std::move(options), [&](client::Client& client) {
+    return options_[KvOption::memory] != 0 ? check_memory(client, white_box) : check_sizes(client);
+  }));
+  constexpr size_t kRunsPerFullSession = 8;  // a full session takes a thousand writes
+  if (options_[KvOption::memory] == 0 && player_.draw(kRunsPerFullSession) == 0) TRY(check_session_replies());
+  return check_connections();
+}
+
+// Sends the command until it has a reply, which must begin with `reply`.
+Result<void> KvLimitAudit::expect(client::Client& client, std::string_view what, std::vector<std::string_view> command,
+                                  std::string_view reply) {
+  return player_.repeat([&]() -> Result<void> {
+    const client::Answer answer = client.call(command);
+    if (answer.outcome != client::Outcome::kDone)
+      return fail(ErrorCode::kUnavailable, fmt::format("{} gets no reply: {}", what, answer.why));
+    if (answer.raw.starts_with(reply)) return {};
+    return fail(ErrorCode::kCorrupt,
+                fmt::format("{} gets {:.80} instead of {}", what, answer.raw.substr(0, answer.raw.find('\r')), reply));
+  });
+}
+
+Result<void> KvLimitAudit::check_sizes(client::Client& client) {
+  std::string key(limits::kMaxKeyBytes, '{');
+  TRY(expect(client, "the longest key", {"EXISTS", key}, ":0"));
+  key += '{';
+  TRY(expect(client, "a key that is too long", {"EXISTS", key}, "-ERR key exceeds"));
+
+  std::vector<std::string_view> command(limits::kMaxCommandArgs, "");
+  command[0] = "ECHO";
+  TRY(expect(client, "a command with the most arguments", command, "-ERR wrong number of arguments"));
+  command.push_back("");
+  if (client.call(command).outcome == client::Outcome::kNotDone) return {};
+  return fail(ErrorCode::kCorrupt, "the client library sends a command with too many arguments");
+}
+
+Result<void> KvLimitAudit::check_session_replies() {
+  constexpr size_t kMost = limits::kMaxSessionReplies;
+  std::string lines = "SESSION OPEN -> :=&\nSESSION RESUME & -> +OK\n";
+  auto increment = [&](std::string number, std::string reply) {
+    lines += fmt::format("SESSION SEQ {} -> +OK\nINCR ~a -> {}\n", number, reply);
+  };
+  for (size_t n = 1; n <= kMost; ++n) increment(std::to_string(n), fmt::format(":{}", n));
+  increment(std::to_string(kMost + 1), "-ERR session & holds too many replies...");
+  increment("1", ":1");
+  increment(fmt::format("{} ACK 1", kMost + 1), fmt::format(":{}", kMost + 1));
+  return player_.complete(transcript_of(lines + "SESSION CLOSE & -> :1"));
+}
+
+Result<void> KvLimitAudit::check_connections() {
+  constexpr int kLosses = 4;
+  const std::vector<uint32_t> serving = cluster_.serving();
+  const uint32_t n = serving[player_.draw(serving.size())];
+  for (int loss = 0; loss < kLosses; ++loss) {
+    for (const uint32_t peer : serving)
+      if (peer != n) world_.network().reset_end(peer, n);
+    player_.sleep_for(std::chrono::milliseconds(options_[KvOption::heartbeat]));
+  }
+  const size_t bound = 3 * (oracle_.shape().map().nodes().size() - 1);  // one in each direction, and an old one
+  const Result<void> bounded = player_.repeat([&]() -> Result<void> {
+    // A connection that was lost before its first byte looks like an idle client, until TCP's keep-alive ends it.
+    const size_t streams = world_.network().open_streams(n) - cluster_.usage(n).value_or(node::Usage()).clients;
+    if (streams <= bound) return {};
+    return fail(ErrorCode::kTimeout,
+                fmt::format("n{} keeps {} connections after its peers have reconnected {} times; the bound is {}", n,
+                            streams, kLosses, bound));
+  });
+  world_.network().reset_half_open();
+  return bounded;
+}
+
+Result<void> KvLimitAudit::check_memory(client::Client& client, bool white_box) {
+  constexpr size_t kValuesInLimit = 128;
+  const size_t limit = static_cast<size_t>(options_[KvOption::memory]) * limits::kKiB;
+  if (limit > 64 * limits::kKiB) return {};  // too slow to fill
+  TRY(expect(client, "a value larger than the memory limit", {"SET", "{fill}", std::string(limit + 1, 'v')}, "-OOM"));
+
+  const std::string value(limit / kValuesInLimit, 'v');
+  size_t stored = 0;
+  return player_.repeat([&]() -> Result<void> {
+    client::Answer answer;
+    while ((answer = client.call({"SET", fmt::format("{{fill}}{}", stored), value})).raw.starts_with("+OK"))
+      if (++stored > kValuesInLimit)
+        return fail(ErrorCode::kCorrupt,
+                    fmt::format("a shard stores {} values of {} bytes; the memory limit is {} bytes", stored,
+                                value.size(), limit));
+    if (!answer.raw.starts_with("-OOM"))
+      return fail(ErrorCode::kUnavailable, "a write near the memory limit fails: " + answer.why + answer.raw);
+    if (!white_box || has_complete_checkpoint(oracle_.shape().map().owner_of(slot_of("{fill}")))) return {};
+    return fail(ErrorCode::kTimeout, "writes are refused for lack of memory, but no node takes a checkpoint");
+  });
+}
+
+// Whether a replica of the group has a checkpoint of all that it has applied.
+bool KvLimitAudit::has_complete_checkpoint(GroupId group) const {
+  for (const uint32_t n : cluster_.serving())
+    for (const auto& replica : oracle_.replicas_on(nodes_.id(n)))
+      if (replica->group() == group && replica->checkpointer().index() == replica->machine().applied()) return true;
+  return false;
+}
+
+}  // namespace mneme::sim

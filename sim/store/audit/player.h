@@ -1,0 +1,53 @@
+// Plays transcripts (transcript.h) against the nodes of a kv run. Each play gets a new connection and new keys, and
+// draws whether it pipelines and whether it sends inline commands.
+//
+// All methods but draw() suspend. They run in the process whose Env the constructor got.
+#pragma once
+
+#include <functional>
+#include <optional>
+
+#include "sim/store/audit/transcript.h"
+#include "sim/store/cluster/cluster.h"
+
+namespace mneme::sim {
+
+class KvPlayer {
+ public:
+  // All references outlive the player.
+  KvPlayer(Env& env, World& world, const Options& options, const KvNodes& nodes, const KvCluster& cluster)
+      : env_(env), world_(world), options_(options), nodes_(nodes), cluster_(cluster) {}
+
+  // Plays as many built-in transcripts as the option `transcripts` says, spread over the time of the faults.
+  // Interrupted plays are not repeated. kCorrupt: a reply is wrong.
+  Result<void> play_during_faults();
+
+  // The rest is for a healed cluster.
+
+  // One attempt. `machine`: 0 is any that serves. The result is that of sim::play().
+  Result<uint64_t> play(const Transcript& transcript, uint32_t machine = 0);
+  // Calls `attempt` until it succeeds, fails with kCorrupt, or the time is up: `heal_timeout`, and twice `lost_after`
+  // for operations that wait for a dead node. Returns its last result.
+  Result<void> repeat(const std::function<Result<void>()>& attempt);
+  // Repeats interrupted plays, so the transcript must complete. All attempts send it in the same way; otherwise a node
+  // that never answers a pipeline would pass with the first attempt that has none.
+  Result<void> complete(const Transcript& transcript);
+  // A number below `count`.
+  size_t draw(size_t count);
+  void sleep_for(Duration duration) { env_.clock.sleep_for(env_.scheduler, duration); }
+
+ private:
+  Result<uint64_t> play(const Transcript& transcript, uint32_t machine, Duration timeout);
+  PlayOptions draw_way();
+
+  Env& env_;
+  World& world_;
+  const Options& options_;
+  const KvNodes& nodes_;
+  const KvCluster& cluster_;
+  std::optional<PlayOptions> way_;  // how complete() sends all its attempts; otherwise each play draws its own
+  uint64_t plays_ = 0;
+  uint64_t draws_ = 0;  // since the last play began
+};
+
+}  // namespace mneme::sim

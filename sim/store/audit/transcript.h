@@ -1,0 +1,44 @@
+// Transcripts: requests on one connection, each with the reply that it must get.
+//
+// The planned workload uses ten commands. Transcripts take all others through the same parsers, routers, logs and
+// checkpoints, also during faults. transcripts.txt has the built-in ones and specifies their format.
+//
+//   TRY(play(connection, transcript_of("SET ~a 1 -> +OK\nINCR ~a -> :2"), {.tag = "t7"}));
+#pragma once
+
+#include <span>
+#include <string>
+#include <vector>
+
+#include "sim/store/clients/resp_connection.h"
+
+namespace mneme::sim {
+
+struct Transcript {
+  struct Line {
+    std::string request;  // empty: the line is a further reply to an earlier request
+    std::string reply;    // a pattern; empty: the request has no reply
+  };
+  std::string name;
+  bool alone = false;  // needs a cluster without faults and without other clients
+  std::vector<Line> lines;
+};
+
+std::span<const Transcript> built_in_transcripts();
+// `lines`: as in transcripts.txt, without a heading.
+Transcript transcript_of(std::string_view lines);
+// Whether the text of a reply matches a pattern of a transcript.
+bool reply_matches(std::string_view pattern, std::string_view reply);
+
+struct PlayOptions {
+  std::string tag;         // for ~ and %; no earlier play may have used it, because keys must not exist yet
+  size_t pipeline = 1;     // requests that are sent at once
+  bool as_inline = false;  // sends inline commands instead of arrays
+};
+
+// Plays the transcript up to the first reply that does not match, and returns the number that & stands for at the end.
+// Suspends. kCorrupt: the reply is wrong. Any other error: the play was interrupted in a way that faults may cause.
+// The message names request and reply.
+Result<uint64_t> play(RespConnection& connection, const Transcript& transcript, const PlayOptions& options);
+
+}  // namespace mneme::sim

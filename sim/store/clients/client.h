@@ -1,0 +1,103 @@
+// A client process of a kv run that speaks RESP over the simulated network and records its history.
+//
+// A client has one of three styles:
+//   plain     makes one attempt; a lost reply is an unknown outcome
+//   retrying  behaves like redis-py: sends the same command again, up to three times, after a lost connection, a
+//             timeout or CLUSTERDOWN; each attempt is an operation of its own
+//   session   executes exactly once: sends the command again under the same sequence number until there is a reply
+//
+// Plain and session clients may pipeline: they send several commands at once, and the replies come in order. Such a
+// group of commands can be a transaction; then each command is an operation, and all have the same outcome.
+//
+// A client process may be killed. Its successor continues with the next planned operation.
+#pragma once
+
+#include <functional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "core/env/env.h"
+#include "sim/store/clients/client_process.h"
+#include "sim/store/clients/history_recorder.h"
+#include "sim/store/plan/plan.h"
+
+namespace mneme::sim {
+
+class World;
+
+class KvClient final : public KvClientProcess {
+ public:
+  // `number` is the client's, from 1. The store nodes are machines 1 to `nodes`; `address` says where each listens.
+  using AddressOf = std::function<env::Address(uint32_t)>;
+  KvClient(World& world, ClientHistory& log, const PlannedClient& plan, uint32_t number, uint32_t nodes,
+           AddressOf address, Duration timeout)
+      : world_(world),
+        recorder_(world, log, number),
+        plan_(plan),
+        number_(number),
+        nodes_(nodes),
+        address_(std::move(address)),
+        timeout_(timeout) {}
+
+  Result<void> run(Env& env) override;
+  bool finished() const override { return next_ == plan_.operations.size(); }
+
+  // The auditor's process: reads the keys with GET, again and again until there is a reply. kTimeout: a key has no
+  // reply at its deadline, which is `deadline` for the first key, and for later keys at least `each` after the previous
+  // reply.
+  Result<void> read_all(Env& env, const std::set<uint32_t>& keys, WorldTime deadline, WorldTime each);
+  // Makes one attempt through this node, and returns its record. Errors: those of connecting.
+  Result<OpRecord> perform_at(Env& env, uint32_t node, const PlannedOp& op);
+  // Closes the connection. The process that has called perform_at() does so before it ends.
+  void drop() { stream_.reset(); }
+
+ private:
+  struct Connection;
+  enum class Attempt : uint8_t { kAnswered, kNotSent, kLost };
+
+  Result<void> read_surely(Env& env, const std::string& key, WorldTime deadline);
+  void perform(Env& env, const PlannedOp& op);
+  void perform_together(Env& env, size_t first, size_t count);
+  void perform_transaction(Env& env, size_t first, size_t count);
+  // The commands that share one sequence number of a session: one command, or a whole transaction.
+  struct Numbered {
+    std::vector<size_t> records;
+    uint64_t sequence;
+    bool may_have_happened = false;  // an attempt had an unknown outcome
+    std::string refusal = {};        // the error reply that says that the session has expired
+  };
+  void perform_in_session(Env& env, size_t first, size_t count);
+  bool ask_in_session(Env& env, std::vector<Numbered>& open);
+  ClientOutcome judge(std::string_view reply) const;
+  void put_commands(std::string& out, const std::vector<size_t>& records, SessionNumber number = {});
+  Result<std::string> read_answer(Env& env, const std::vector<size_t>& records, Instant deadline);
+  void finish(const std::vector<size_t>& records, ClientOutcome outcome, std::string reply);
+  Attempt attempt(Env& env, size_t record, const std::vector<std::string>& command, std::string& reply);
+  Result<void> connect(Env& env);
+  Result<void> connect(Env& env, uint32_t node);
+  Result<std::string> read_reply(Env& env, Instant deadline);
+  bool open_session(Env& env);
+
+  World& world_;
+  HistoryRecorder recorder_;
+  const PlannedClient& plan_;
+  uint32_t number_;
+  uint32_t nodes_;
+  AddressOf address_;
+  Duration timeout_;
+  size_t next_ = 0;                               // index of the next planned operation
+  uint64_t connections_ = 0;                      // made so far
+  TimedCount attempts_{TimedCount::kRarely + 3};  // to connect
+  bool all_in_turn_ = false;                      // connects to one node after another, so that none is missed
+
+  std::unique_ptr<env::Stream> stream_;
+  uint32_t node_ = 0;  // to which stream_ leads
+  std::string buffer_;
+  uint64_t sent_on_stream_ = 0;  // commands written on this connection
+  uint64_t session_ = 0;         // id; 0: none is open
+  uint64_t sequence_ = 0;        // the last number used in the session
+  bool session_bound_ = false;   // SESSION RESUME was sent on this connection
+};
+
+}  // namespace mneme::sim

@@ -1,0 +1,127 @@
+// The store nodes of a kv run: starts and stops their processes, and judges why a node's process ended.
+//
+// A node may end by itself only for the reasons below. Every other end is a finding.
+//   kIo, kNoSpace  its disk has given this process such an error. The node is started again.
+//   kCorrupt       KvDamage::excuse_for_end() has a reason. The node is lost for good.
+//   kRefused       its disk was wiped, or the cluster has removed the node. The node is lost for good.
+//
+// Parameters of type uint32_t are machine numbers (nodes.h).
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/fiber/scope.h"
+#include "core/node/node.h"
+#include "sim/faults/faults.h"
+#include "sim/store/cluster/damage.h"
+#include "sim/store/cluster/external_node.h"
+#include "sim/store/cluster/nodes.h"
+#include "sim/store/oracles/oracle.h"
+#include "sim/store/plan/limits.h"
+#include "sim/world/machine.h"
+
+namespace mneme::sim {
+
+class KvCluster final : public FaultHost {
+ public:
+  // All references outlive the cluster. `found` is called for each finding.
+  KvCluster(World& world, const Options& options, KvOracle& oracle, KvNodes& nodes, KvDamage& damage,
+            std::function<void(Finding)> found);
+
+  // Adds the machines of all nodes to the world. `scope` is the world's and outlives the run; later restarts are
+  // spawned in it.
+  void make_machines(fiber::Scope& scope);
+  // Starts the machine's node. Does nothing if the node runs, is lost or is held down, or if the machine is a spare one
+  // that has not joined.
+  void boot(uint32_t machine);
+  // Starts a spare machine, whose node then joins the cluster.
+  void join(uint32_t machine);
+  // Power loss. The machine loses its disk too, and joins as a new node after `down`.
+  void replace(uint32_t machine, WorldTime down, bool same_address);
+  // The cluster has removed the machine's node for good. Kills the process and starts it again, as an operator might by
+  // mistake; the node must then end by itself.
+  void retire(uint32_t machine);
+  // Power loss. The machine starts again after `down`, and its disk is as it was when the copy was taken.
+  void put_back_copy(uint32_t machine, WorldTime down);
+  // Kills the machine's process, and starts it again at once.
+  void restart(uint32_t machine) { crash_for(machine, CrashKind::kKill, kMillisecond); }
+  // Restarts the node of a founder on another port, which the node advertises.
+  void change_address(uint32_t machine);
+  // Crashes the machine and keeps it down until let_go().
+  void hold_down(uint32_t machine);
+  void let_go(uint32_t machine);
+  // After this call no node is started any more.
+  void stop() { stopping_ = true; }
+
+  // Whether the machine's node has ended for good.
+  bool is_lost(uint32_t machine) const { return servers_[machine - 1].lost; }
+  // Whether the cluster has removed the machine's node, see retire(). A wiped machine may have a new node by now.
+  bool is_retired(uint32_t machine) const { return servers_[machine - 1].retired && is_removed(machine); }
+  // Whether the node runs, and if not, why: "down: <the error with which it ended>".
+  std::string state(uint32_t machine) const;
+  // Whether the machine runs a node that belongs to the cluster.
+  bool is_serving(uint32_t machine) const;
+  std::vector<uint32_t> serving() const;  // all such machines
+  // The counters of the machine's node; nothing: it does not run.
+  std::optional<node::Usage> usage(uint32_t machine) const;
+  // Whether every node keeps a connection to every other, however many nodes join.
+  bool is_fully_connected() const { return fully_connected_; }
+  const Tuning& tuning() const { return tuning_; }
+
+  // Starts the process of a client, from 1; set by the run.
+  std::function<void(uint32_t)> start_client;
+  // Runs instead of node::run_node(), unless it is empty; set before make_machines().
+  ExternalNode external_node;
+
+ private:
+  // FaultHost. A power loss that would reveal a hidden loss beyond the limit (damage.h) becomes a kill. stop_for()
+  // kills the process if its shutdown takes too long.
+  void crash(uint32_t machine, CrashKind kind) override;
+  void crash_for(uint32_t machine, CrashKind kind, WorldTime down) override;
+  void stop_for(uint32_t machine, WorldTime down) override;
+  void crash_client_for(uint32_t client, WorldTime down) override;
+  void wipe(uint32_t machine, WorldTime down) override;
+  bool may_damage(uint32_t machine) const override { return damage_.may_damage(machine); }
+  bool may_wipe(uint32_t machine) override { return damage_.founded() && may_damage(machine); }
+  bool may_evict(uint32_t machine) const override { return !damage_.has_hidden_loss(machine); }
+  bool leads(uint32_t machine) const override;
+  uint64_t operation_of(uint32_t machine) const override;
+  void damaged(uint32_t machine, const std::string& path) override { damage_.damage(machine, path); }
+
+  // What a machine runs.
+  struct Server {
+    node::Config config;
+    bool lost = false;               // its node ended for good
+    bool retired = false;            // the cluster has removed its node
+    bool held = false;               // see hold_down()
+    node::Ending* ending = nullptr;  // asks the running process to shut down; null: none runs
+    bool asked = false;              // the running process was asked to shut down
+    WorldTime down = 0;              // from that shutdown to the next start
+    uint64_t disk_errors = 0;        // DiskState::errors() when the process started
+    std::function<node::Usage()> usage;
+    std::string last_end;  // why its node last ended by itself
+  };
+  void make_config(uint32_t machine);
+  void boot_later(uint32_t machine, WorldTime delay);
+  void ended(uint32_t machine, Result<void> result);
+  // Whether the shard map says that the machine's node was removed.
+  bool is_removed(uint32_t machine) const;
+
+  World& world_;
+  const Options& options_;
+  KvOracle& oracle_;
+  KvNodes& nodes_;
+  KvDamage& damage_;
+  std::function<void(Finding)> found_;
+  const Tuning tuning_;
+  const bool fully_connected_;
+  std::vector<Server> servers_;
+  fiber::Scope* scope_ = nullptr;
+  bool stopping_ = false;
+};
+
+}  // namespace mneme::sim

@@ -1,0 +1,208 @@
+#include "sim/store/cluster/damage.h"
+
+#include <algorithm>
+
+#include "sim/world/machine.h"
+
+namespace mneme::sim {
+
+namespace {
+// Size of the file `identity` while it has no members yet (core/cluster/identity.h).
+constexpr uint64_t kFoundingIdentityBytes = 56;
+
+// A fault may have removed one of the two files, or both.
+bool is_member_on_disk(const DiskState& disk) {
+  if (!disk.contains("identity") && !disk.contains("identity-copy")) return disk.contains("wal");
+  return std::max(disk.size("identity"), disk.size("identity-copy")) > kFoundingIdentityBytes;
+}
+}  // namespace
+
+KvDamage::KvDamage(World& world, const Options& options, KvOracle& oracle, const KvNodes& nodes)
+    : world_(world), options_(options), oracle_(oracle), nodes_(nodes), disks_(nodes.size()) {
+  oracle.damaged_logs_found = [&trace = world.trace()] {
+    return trace.times_reached(Probe::damaged_tail_found) + trace.times_reached(Probe::damaged_middle_found);
+  };
+  oracle.has_damaged_checkpoint = [this](NodeId node, GroupId group) {
+    const uint32_t n = nodes_.machine_of(node);
+    return n != 0 && has_damaged_checkpoint(n, group);
+  };
+}
+
+bool KvDamage::may_damage(uint32_t n) const {
+  if (nodes_.is_off(n)) return false;
+  if (options_[KvOption::regime] == static_cast<int64_t>(Regime::kUnrestricted)) return true;
+  if (!founded() && !has_other_member(n)) return false;  // the founding needs all founders
+  // A machine whose disk was replaced or wiped may have joined as a new node, and a group may have both nodes as
+  // members.
+  if (has_first_disk(n)) return true;
+  auto is_here = [&](ReplicaId replica) { return nodes_.machine_of(replica.node()) != 0; };
+  for (GroupId group : oracle_.groups())
+    for (const raft::Configuration& configuration : oracle_.shape().configurations(group)) {
+      const auto members = configuration.members();
+      if (!std::all_of(members.begin(), members.end(), is_here)) return false;
+    }
+  return true;
+}
+
+bool KvDamage::founded() const {
+  for (uint32_t n = 1; n <= nodes_.founders(); ++n)
+    if (has_first_disk(n) && !is_member_on_disk(world_.machine(n).disk())) return false;
+  return true;
+}
+
+// Whether an undamaged founder other than n has durably become a member, so that the others can learn from it.
+bool KvDamage::has_other_member(uint32_t n) const {
+  for (uint32_t other = 1; other <= nodes_.founders(); ++other) {
+    if (other == n || is_damaged(other)) continue;
+    for (const DiskState::File& file : world_.machine(other).disk().files())
+      if (file.path == "identity" && file.size > kFoundingIdentityBytes && !file.unsynced_name) return true;
+  }
+  return false;
+}
+
+void KvDamage::damage(uint32_t n) {
+  disks_[n - 1].damaged = any_damaged_ = true;
+  oracle_.damaged(nodes_.id(n));
+}
+
+void KvDamage::damage(uint32_t n, const std::string& path) {
+  constexpr std::string_view kCheckpoints = "group-";  // directories; see core/node/replica_manager.cc
+  if (path.empty()) return;                            // the file has no name any more
+  any_damaged_ = true;
+  Disk& disk = disks_[n - 1];
+  disk.damaged_files.push_back(path.substr(0, path.find('.')));  // a temporary file loses its suffix later
+  if (path.starts_with("wal/")) {
+    damage(n);
+  } else if (path.starts_with(kCheckpoints)) {
+    disk.damaged_checkpoints.insert(GroupId(std::stoull(path.substr(kCheckpoints.size()))));
+  } else {
+    disk.damaged = true;
+  }
+  // A node that has not created its log yet may have lost all its files.
+  auto exists = [&](const char* name) { return world_.machine(n).disk().contains(name); };
+  if (std::ranges::none_of(std::array{"identity", "identity-copy", "map", "wal"}, exists)) wipe(n);
+}
+
+bool KvDamage::has_damaged_checkpoint(uint32_t n, GroupId group) const {
+  const GroupId last_founded(shard::kMetaGroup.value + static_cast<uint64_t>(options_[KvOption::shards]));
+  const std::set<GroupId>& damaged = disks_[n - 1].damaged_checkpoints;
+  return damaged.contains(group) || (!damaged.empty() && group > last_founded && group > *damaged.begin());
+}
+
+void KvDamage::wipe(uint32_t n) {
+  world_.machine(n).disk().wipe();
+  damage(n);
+  disks_[n - 1].wiped = true;
+}
+
+void KvDamage::replace_disk(uint32_t n) {
+  world_.machine(n).disk().wipe();
+  disks_[n - 1] = {};
+}
+
+bool KvDamage::is_intact(uint32_t n, GroupId group) const {
+  return !is_damaged(n) && !has_damaged_checkpoint(n, group);
+}
+
+std::optional<Probe> KvDamage::excuse_for_end(uint32_t n, std::string_view message) const {
+  if (options_[KvOption::exact_excuses] == 0 && any_damaged_) return Probe::excused_majority_damaged;
+  const Disk& disk = disks_[n - 1];
+  auto is_here = [&](ReplicaId replica) { return nodes_.machine_of(replica.node()) == n; };
+  auto is_only_copy = [&](GroupId group) {
+    return std::ranges::any_of(oracle_.shape().configurations(group), [&](const raft::Configuration& configuration) {
+      return std::ranges::all_of(configuration.voters, is_here);
+    });
+  };
+  auto is_log = [](const std::string& path) { return path.starts_with("wal/"); };
+  auto has_lost = [&](std::string_view path) { return std::ranges::count(disk.damaged_files, path) > 0; };
+  const bool lost_anchor = has_lost("wal/anchor-1") && has_lost("wal/anchor-2");
+  const bool has_copy = !has_lost("identity-copy") && world_.machine(n).disk().contains("identity-copy");
+  if (message.contains("file identity") && has_lost("identity") && !has_copy) return Probe::excused_damaged_identity;
+  if (message.contains("the log is missing") && lost_anchor) return Probe::excused_log_damaged_twice;
+  for (const std::string& path : disk.damaged_files) {
+    if (!path.contains('/') || !message.contains(path)) continue;
+    if (nodes_.founders() == 1 || (is_log(path) ? std::ranges::any_of(oracle_.groups(), is_only_copy)
+                                                : std::ranges::any_of(disk.damaged_checkpoints, is_only_copy)))
+      return Probe::excused_only_copy_damaged;
+    if (is_log(path) && lost_anchor) return Probe::excused_log_damaged_twice;
+  }
+  return disk.stray ? std::optional(Probe::excused_stray_write) : std::nullopt;
+}
+
+std::optional<std::string> KvDamage::false_alarm() const {
+  if (any_damaged_) return {};
+  for (const Probe alarm : {Probe::damaged_tail_found, Probe::damaged_middle_found, Probe::checkpoint_renewed,
+                            Probe::split_lost, Probe::acknowledged_entries_missing, Probe::older_copy_noticed})
+    if (world_.trace().times_reached(alarm) > 0)
+      return fmt::format("a node reacts to damage ({}), but no disk was damaged", name_of(alarm));
+  return {};
+}
+
+// --- Hidden losses
+
+bool KvDamage::may_roll_back(uint32_t n) const {
+  if (options_[KvOption::limit] == static_cast<int64_t>(Limit::kLifted)) return true;
+  return is_dispensable(n) && (!has_hidden_loss(n) || terms(n) == disks_[n - 1].doubted_in);
+}
+
+// Whether the limit of silent rollback holds (faults/rollback.cc): for each group of the node, a majority without the
+// node durably holds all that the node holds, and the last entry is of the node's term. The node's own log must be
+// durable, too: entries that are not may be about to replace entries that the disk still has and no other node has.
+// While a node starts, the oracle has not seen all of its replicas; then the limit does not hold.
+bool KvDamage::is_dispensable(uint32_t n) const {
+  bool has_any = false;
+  for (GroupId group : oracle_.groups()) {
+    const raft::View* own = nodes_.last_seen(n, group);
+    if (!own && is_member(n, group)) return false;
+    if (!own) continue;
+    has_any = true;
+    if (own->suspect || own->last_term != own->term || own->persisted != own->last) return false;
+    auto holds = [&](ReplicaId replica) {
+      const uint32_t m = nodes_.machine_of(replica.node());
+      const raft::View* seen = m == 0 ? nullptr : nodes_.last_seen(m, group);
+      if (m == n || !seen || seen->id != replica || seen->suspect || has_hidden_loss(m)) return false;
+      return seen->term == own->term && seen->last_term == own->term && seen->persisted >= own->last;
+    };
+    if (!oracle_.shape().has_majority(group, holds)) return false;
+  }
+  return has_any;
+}
+
+bool KvDamage::is_member(uint32_t n, GroupId group) const {
+  for (const raft::Configuration& configuration : oracle_.shape().configurations(group))
+    for (ReplicaId member : configuration.members())
+      if (member.node() == nodes_.id(n)) return true;
+  return false;
+}
+
+std::map<GroupId, Term> KvDamage::terms(uint32_t n) const {
+  std::map<GroupId, Term> terms;
+  for (GroupId group : oracle_.groups())
+    if (const raft::View* seen = nodes_.last_seen(n, group)) terms[group] = seen->term;
+  return terms;
+}
+
+void KvDamage::begin_hidden_loss(uint32_t n) {
+  damage(n);
+  disks_[n - 1].has_hidden_loss = disks_[n - 1].stray = true;
+  disks_[n - 1].doubted_in = terms(n);
+}
+
+void KvDamage::end_hidden_loss(uint32_t n) {
+  DiskState& disk = world_.machine(n).disk();
+  disk.failures.lying = false;
+  disk.keep_promises();
+  disks_[n - 1].has_hidden_loss = false;
+}
+
+void KvDamage::roll_back(uint32_t n) {
+  DiskState& disk = world_.machine(n).disk();
+  disk.failures.lying = false;
+  disk.cancel_stray_writes();
+  disks_[n - 1].has_hidden_loss = false;
+  damage(n);
+  oracle_.rolled_back(nodes_.id(n));
+  world_.trace().record(n, "fault", "the disk returns to an earlier state");
+}
+
+}  // namespace mneme::sim

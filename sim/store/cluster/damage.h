@@ -1,0 +1,102 @@
+// Records what faults have done to the disks of a kv run, and says what they may still do.
+//
+// Faults ask first, then do the damage, then report it here. The record tells later which nodes may end with
+// kCorrupt, which replicas count as undamaged, and which disk may be damaged next.
+//
+// A hidden loss is data that a disk reported as durable and does not have, while the page cache still hides that. The
+// next power loss reveals it: the disk silently returns to an earlier state. faults/rollback.cc states the limit within
+// which the cluster keeps its promises nevertheless.
+//
+// Parameters of type uint32_t are machine numbers (nodes.h).
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "sim/store/cluster/nodes.h"
+#include "sim/world/world.h"
+
+namespace mneme::sim {
+
+class KvDamage {
+ public:
+  // All references outlive this object.
+  KvDamage(World& world, const Options& options, KvOracle& oracle, const KvNodes& nodes);
+
+  // Whether a fault may damage the machine's disk. Not if the machine is off. In the recoverable regime, not if the
+  // machine's disk was replaced or wiped and a group still has the former node as a member: the group would lose two
+  // members.
+  bool may_damage(uint32_t machine) const;
+  // Whether all founders have become members of the cluster. Until then, a founder with a wiped disk looks like one
+  // that starts for the first time, so the cluster may accept it.
+  bool founded() const;
+
+  // Notes that the machine's log is, or may be, damaged for good.
+  void damage(uint32_t machine);
+  // The same for the file `path`. If it belongs to a checkpoint, only the replica of that group counts as damaged.
+  void damage(uint32_t machine, const std::string& path);
+  // Empties the disk of a machine that is down. The machine keeps its node's id.
+  void wipe(uint32_t machine);
+  // Gives a machine that is down an empty disk for a new node, so that nothing on it is damaged.
+  void replace_disk(uint32_t machine);
+
+  // Whether anything other than a checkpoint was damaged.
+  bool is_damaged(uint32_t machine) const { return disks_[machine - 1].damaged; }
+  bool is_wiped(uint32_t machine) const { return disks_[machine - 1].wiped; }
+  // Whether the machine's replica of the group has lost nothing: neither its log was damaged nor its checkpoint, nor
+  // that of a group from which it may have been split off.
+  bool is_intact(uint32_t machine, GroupId group) const;
+  // The exception under which the node may end with kCorrupt and this message; nothing: the node must go on. The
+  // message must name a file that a fault has damaged, and the node must have no way to repair that file:
+  //   excused_damaged_identity   the file `identity`, and its copy is damaged or not written yet
+  //   excused_only_copy_damaged  the log or a checkpoint, and the machine has all voters of a group concerned
+  //   excused_log_damaged_twice  the log, and both copies of its anchor are damaged, too
+  //   excused_stray_write        any message, after the disk has silently lost or misplaced writes
+  // The option exact_excuses=0 replaces these rules with a lax one, to measure what they add (docs/DETECTION.md).
+  std::optional<Probe> excuse_for_end(uint32_t machine, std::string_view message) const;
+  // A sentence if a node has begun a repair although no disk was damaged. Repairs hide the bugs that cause them.
+  std::optional<std::string> false_alarm() const;
+
+  // Whether the limit allows the machine's disk to return to an earlier state now. Always true with the option
+  // limit=lifted.
+  bool may_roll_back(uint32_t machine) const;
+  // From now on the disk may have a hidden loss.
+  void begin_hidden_loss(uint32_t machine);
+  bool has_hidden_loss(uint32_t machine) const { return disks_[machine - 1].has_hidden_loss; }
+  // Makes durable what the disk has promised.
+  void end_hidden_loss(uint32_t machine);
+  // Notes that the disk returns to an earlier state now, by a power loss or an old copy.
+  void roll_back(uint32_t machine);
+
+ private:
+  struct Disk {
+    bool damaged = false;                    // see is_damaged()
+    std::set<GroupId> damaged_checkpoints;   // groups whose checkpoint was damaged
+    std::vector<std::string> damaged_files;  // a path for each fault
+    bool stray = false;                      // writes may have been lost or misplaced
+    bool wiped = false;                      // wipe() was called
+    bool has_hidden_loss = false;
+    std::map<GroupId, Term> doubted_in;  // the terms of the node's replicas when the hidden loss began
+  };
+  bool has_first_disk(uint32_t machine) const { return !nodes_.is_replaced(machine) && !is_wiped(machine); }
+  // Also true if a checkpoint was damaged of a group from which this one may have been split off.
+  bool has_damaged_checkpoint(uint32_t machine, GroupId group) const;
+  bool has_other_member(uint32_t n) const;
+  bool is_dispensable(uint32_t machine) const;
+  // Whether a configuration that may be in force has the machine's node as a member.
+  bool is_member(uint32_t machine, GroupId group) const;
+  std::map<GroupId, Term> terms(uint32_t machine) const;  // of its replicas, by group
+
+  World& world_;
+  const Options& options_;
+  KvOracle& oracle_;
+  const KvNodes& nodes_;
+  std::vector<Disk> disks_;
+  bool any_damaged_ = false;  // in this run; replaced disks count, too
+};
+
+}  // namespace mneme::sim

@@ -1,0 +1,215 @@
+// Ambushes that only the store has: they isolate leaders that answer reads, or wait until an operation on a shard makes
+// a step.
+#include <fmt/format.h>
+
+#include "core/base/text.h"
+#include "sim/store/faults/faults.h"
+#include "sim/store/plan/options.h"
+#include "sim/world/network.h"
+
+namespace mneme::sim {
+
+namespace {
+
+// --- Isolated leaders
+
+// Cuts a leader off while its clock is as slow as it may be. It then learns late that its lease, or the time in which
+// it must hear from a majority, is over.
+class IsolateWithSlowClock final : public Fault {
+ public:
+  bool draw(const FaultDraws&) override { return false; }
+  void strike(Faults& run) const override {
+    run.cut_off(uint64_t{1} << server, run.until(*this));
+    run.drift(*this, run.targets().slowest_clock);
+  }
+  std::string text() const override {
+    return fmt::format("isolate n{} for {}, with the slowest clock that the options allow", server,
+                       format_seconds(duration));
+  }
+};
+constexpr FaultKind kIsolateWithSlowClock = fault_kind<IsolateWithSlowClock>(29, {"", "isolated_with_slow_clock", ""});
+
+class EndIsolation final : public Fault {
+ public:
+  bool draw(const FaultDraws&) override { return false; }
+  void strike(Faults& run) const override { run.network().heal(); }
+  std::string text() const override { return "heal the network"; }
+};
+constexpr FaultKind kEndIsolation = fault_kind<EndIsolation>(35, {"", "ended_isolations", ""});
+
+// Waits until another node than the isolated one completes a checkpoint.
+class Reunion final : public Ambush {
+ public:
+  bool draw(const FaultDraws&) override { return false; }
+  bool is_trigger(Probe probe, uint32_t actor) const override { return probe == trigger && actor != server; }
+};
+
+// Cuts a leader off until another node has completed a checkpoint. The successor may then have a checkpoint within the
+// reach of entries that only the isolated leader has in its log.
+class IsolateUntilCheckpoint final : public Fault {
+ public:
+  bool draw(const FaultDraws&) override { return false; }
+  void strike(Faults& run) const override {
+    run.cut_off(uint64_t{1} << server, run.until(*this));
+    if (slow_clock) run.drift(*this, run.targets().slowest_clock);
+    auto reunion = std::make_shared<Reunion>();
+    reunion->item = item;
+    reunion->duration = duration;
+    reunion->server = server;
+    reunion->trigger = Probe::checkpoint_completed;
+    reunion->delay = delay;
+    reunion->attack = {&kEndIsolation, "heal the network"};
+    run.lay(std::move(reunion));
+  }
+  std::string text() const override {
+    return fmt::format("isolate n{} until another node completes a checkpoint, for at most {}", server,
+                       format_seconds(duration));
+  }
+  void parameters(FaultParameters& p) override {
+    Fault::parameters(p);
+    p.add("slow_clock", FaultParameters::Type::kFlag, slow_clock);
+    p.add("delay", FaultParameters::Type::kTime, delay);
+  }
+
+  bool slow_clock = false;
+  WorldTime delay = 0;  // from the checkpoint to the end of the isolation
+};
+constexpr FaultKind kIsolateUntilCheckpoint =
+    fault_kind<IsolateUntilCheckpoint>(34, {"", "isolated_until_checkpoint", ""});
+
+// The least time that a message takes, and more: so that the leader is cut off in the middle of a round.
+WorldTime draw_round(const FaultDraws& d) {
+  return static_cast<WorldTime>(d.between(0, static_cast<uint64_t>(d.options[WorldOption::latency]) * 4000, 9));
+}
+
+class IsolationWithSlowClock final : public Ambush {
+ public:
+  IsolationWithSlowClock() { attack = {&kIsolateWithSlowClock, "isolate that node with the slowest clock"}; }
+  bool draw(const FaultDraws& d) override {
+    static constexpr Probe kTriggers[] = {Probe::read_round_begun, Probe::read_round_begun, Probe::lease_read_answered,
+                                          Probe::leadership_handed_over};
+    trigger = kTriggers[d.options[KvOption::leases] == 0 ? 0 : d.between(0, std::size(kTriggers) - 1, 5)];
+    delay = draw_round(d);
+    duration = d.lasting(500, 6000);
+    return true;
+  }
+};
+
+class IsolationUntilCheckpoint final : public Ambush {
+ public:
+  IsolationUntilCheckpoint() {
+    attack = {&kIsolateUntilCheckpoint, "isolate that node until another node completes a checkpoint, at most"};
+  }
+  bool draw(const FaultDraws& d) override {
+    trigger = Probe::read_round_begun;
+    slow_clock_ = d.between(0, 1, 5) == 1;
+    delay = draw_round(d);
+    duration = d.lasting(1000, 8000);
+    return true;
+  }
+  std::shared_ptr<Fault> attack_on(uint32_t victim, const FaultTargets& targets) const override {
+    auto isolation = std::static_pointer_cast<IsolateUntilCheckpoint>(Ambush::attack_on(victim, targets));
+    isolation->slow_clock = slow_clock_;
+    isolation->delay = delay;
+    return isolation;
+  }
+  void parameters(FaultParameters& p) override {
+    Ambush::parameters(p);
+    p.add("slow_clock", FaultParameters::Type::kFlag, slow_clock_);
+  }
+
+ private:
+  bool slow_clock_ = false;
+};
+
+// --- Ambushes for operations
+
+enum class Victim : uint8_t { kMetaLeader, kLeader, kTarget };
+
+// Waits until an operation on any shard has made `nth` steps, and strikes a node that takes part.
+class Hunt : public Ambush {
+ public:
+  bool is_trigger(Probe, uint32_t) const override { return false; }
+  uint32_t victim_of(const KvNodes& nodes, const shard::Shard& shard) const {
+    if (victim_ == Victim::kMetaLeader) return nodes.leader_of(shard::kMetaGroup);
+    if (victim_ == Victim::kTarget && shard.operation && shard.operation->target)
+      return nodes.machine_of(shard.operation->target.node);
+    return nodes.leader_of(shard.group());
+  }
+  void parameters(FaultParameters& p) override {
+    static constexpr std::string_view kVictims[] = {"meta leader", "leader", "target"};
+    Ambush::parameters(p);
+    p.named("victim", victim_, kVictims);
+    add_attack(p);
+  }
+
+ protected:
+  bool draw_hunt(const FaultDraws& d, Victim victim) {
+    victim_ = victim;
+    nth = static_cast<uint32_t>(d.between(1, 4, 7));
+    return draw_attack(d);
+  }
+  std::string trigger_text() const override {
+    return fmt::format("operations have made {} step{}", nth, nth == 1 ? "" : "s");
+  }
+
+ private:
+  Victim victim_ = Victim::kLeader;
+};
+
+class ShardHunt final : public Hunt {
+ public:
+  bool draw(const FaultDraws& d) override {
+    return draw_hunt(d, d.between(0, 2, 5) == 0 ? Victim::kTarget : Victim::kLeader);
+  }
+};
+
+class MetaHunt final : public Hunt {
+ public:
+  bool draw(const FaultDraws& d) override { return draw_hunt(d, Victim::kMetaLeader); }
+};
+
+constexpr FaultKind kAmbushKinds[] = {
+    fault_kind<IsolationWithSlowClock>(29, {"faults", "isolations_with_slow_clock", "", 0, 1000, 0, 2,
+                                            "leaders isolated while they answer reads, with the slowest clock"}),
+    fault_kind<IsolationUntilCheckpoint>(34, {"faults", "isolations_until_checkpoint", "", 0, 1000, 0, 5,
+                                              "leaders isolated until another node has completed a checkpoint"}),
+    fault_kind<ShardHunt>(
+        37, {"operations", "hunts", "", 0, 1000, 0, 4, "faults on a node of an operation, right after a step of it"}),
+    fault_kind<MetaHunt>(38, {"operations", "meta_hunts", "", 0, 1000, 0, 2,
+                              "faults on the meta group's leader, right after a step of an operation"}),
+    kIsolateWithSlowClock,
+    kEndIsolation,
+    kIsolateUntilCheckpoint,
+};
+
+}  // namespace
+
+std::span<const FaultKind> kv_ambush_kinds() { return kAmbushKinds; }
+
+std::span<const Probe> kv_triggers() {
+  static constexpr Probe kTriggers[] = {Probe::election_won,
+                                        Probe::election_won,
+                                        Probe::vote_given,
+                                        Probe::vote_given,
+                                        Probe::append_rejected,
+                                        Probe::uncommitted_overwritten,
+                                        Probe::snapshot_installed,
+                                        Probe::check_quorum_stepped_down,
+                                        Probe::checkpoint_completed,
+                                        Probe::segment_rotated,
+                                        Probe::checkpoint_written,
+                                        Probe::checkpoint_loaded,
+                                        Probe::sync_failed_node_ended};
+  return kTriggers;
+}
+
+void KvFaults::stepped(const shard::Shard& shard) {
+  spring([&](const Ambush& ambush, uint32_t& left) -> uint32_t {
+    const auto* hunt = dynamic_cast<const Hunt*>(&ambush);
+    if (!hunt || (left > 1 && --left > 0)) return 0;
+    return hunt->victim_of(nodes(), shard);
+  });
+}
+
+}  // namespace mneme::sim

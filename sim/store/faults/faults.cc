@@ -1,0 +1,92 @@
+#include "sim/store/faults/faults.h"
+
+#include <fmt/format.h>
+
+#include <vector>
+
+#include "core/base/text.h"
+
+namespace mneme::sim {
+
+namespace {
+
+class CheckpointRot final : public KvFault<> {
+ public:
+  static constexpr bool kDamagesDisk = true;
+  bool draw(const FaultDraws& d) override {
+    duration = d.lasting(1, 4000);
+    unreadable_ = d.between(0, 1, 5) == 1;
+    return d.aim_at_damageable(*this);
+  }
+  void strike(KvFaults& run) const override {
+    if (!run.host().may_damage(server)) return;
+    DiskState& disk = run.machine(server).disk();
+    run.damaged(server, unreadable_ ? disk.make_unreadable(item, "group-") : disk.rot(item, "group-"));
+    run.host().crash_for(server, CrashKind::kPowerLoss, duration);
+  }
+  std::string text() const override {
+    return fmt::format("power loss n{} for {}, with a checkpoint that {}", server, format_seconds(duration),
+                       unreadable_ ? "cannot be read" : "has bit rot");
+  }
+  void parameters(FaultParameters& p) override {
+    Fault::parameters(p);
+    p.add("unreadable", FaultParameters::Type::kFlag, unreadable_);
+  }
+
+ private:
+  bool unreadable_ = false;
+};
+
+class Intrude final : public KvFault<LinkFault> {
+ public:
+  bool draw(const FaultDraws& d) override {
+    duration = d.lasting(100, 8000);
+    how_ = static_cast<Intrusion>(d.between(0, kIntrusions - 1, 5));
+    choice_ = d.between(0, ~uint64_t{0}, 6);
+    return draw_peer(d) || d.options[KvOption::nodes] == 1;
+  }
+  void strike(KvFaults& run) const override {
+    run.intrude({.how = how_, .target = server, .impersonated = peer, .duration = duration, .choice = choice_});
+  }
+  std::string text() const override {
+    return fmt::format("an attacker {} n{} as n{} for {}", text_of(how_), server, peer, format_seconds(duration));
+  }
+  void parameters(FaultParameters& p) override {
+    LinkFault::parameters(p);
+    static constexpr std::string_view kNames[] = {"forge", "replay", "mangle", "echo", "crowd"};
+    static_assert(std::size(kNames) == kIntrusions);
+    p.named("how", how_, kNames);
+    p.add("choice", FaultParameters::Type::kChoice, choice_);
+  }
+
+ private:
+  Intrusion how_ = Intrusion::kForge;
+  uint64_t choice_ = 0;  // of what is said or changed
+};
+
+constexpr FaultKind kStoreKinds[] = {
+    fault_kind<CheckpointRot>(48, {"faults", "checkpoint_rots", "", 0, 1000, 0, 3,
+                                   "power losses with damage to one of the machine's checkpoints"}),
+    fault_kind<Intrude>(49, {"faults", "intrusions", "", 0, 1000, 0, 8,
+                             "connections of an attacker who forges or replays messages between nodes"}),
+};
+
+}  // namespace
+
+std::span<const FaultKind> kv_fault_kinds() {
+  static const std::vector<FaultKind> kAll = [] {
+    std::vector<FaultKind> all;
+    for (std::span<const FaultKind> family :
+         {process_faults(), network_faults(), disk_faults(), clock_faults(), std::span<const FaultKind>(kStoreKinds),
+          ambush_faults(), kv_ambush_kinds(), kv_rollback_kinds(), kv_operation_kinds()})
+      all.insert(all.end(), family.begin(), family.end());
+    // Other systems get these kinds only if their scenario asks for them.
+    for (FaultKind& kind : all)
+      for (const std::string_view name : {"bad_blocks", "missing_files", "name_outages"})
+        if (kind.count.name == name) kind.count.to = 3;
+    return all;
+  }();
+  return kAll;
+}
+
+}  // namespace mneme::sim

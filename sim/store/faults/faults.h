@@ -1,0 +1,69 @@
+// The faults and operations that only the store has, and what they need from a run.
+//
+// Kinds of fault that fit every system are in sim/faults. The store adds: operations that an operator asks for
+// (operations.cc), more ambushes (ambushes.cc), disks that silently return to an earlier state (rollback.cc),
+// and damaged checkpoints and strangers in the network (faults.cc).
+#pragma once
+
+#include <functional>
+#include <span>
+
+#include "sim/faults/faults.h"
+#include "sim/store/clients/operator.h"
+#include "sim/store/cluster/cluster.h"
+#include "sim/store/faults/hostile.h"
+
+namespace mneme::sim {
+
+// All kinds of fault of the store, those that fit every system included.
+std::span<const FaultKind> kv_fault_kinds();
+
+// Parts of that list.
+std::span<const FaultKind> kv_operation_kinds();
+std::span<const FaultKind> kv_ambush_kinds();
+std::span<const FaultKind> kv_rollback_kinds();
+
+// The store's FaultTargets::triggers.
+std::span<const Probe> kv_triggers();
+
+class KvFaults final : public Faults {
+ public:
+  // All references outlive this object, which sets RunTrace::after_probe.
+  KvFaults(World& world, const FaultTargets& targets, const KvNodes& nodes, KvDamage& damage, KvCluster& cluster,
+           KvOperator& operations, KvHostile& hostile)
+      : Faults(world, cluster, targets),
+        nodes_(nodes),
+        damage_(damage),
+        cluster_(cluster),
+        operations_(operations),
+        hostile_(hostile) {}
+
+  // Springs ambushes that wait for an operation: the shard's operation has begun, made a step or ended. Callable in the
+  // middle of a process's work.
+  void stepped(const shard::Shard& shard);
+
+  const KvNodes& nodes() const { return nodes_; }
+  KvDamage& damage() { return damage_; }
+  KvCluster& cluster() { return cluster_; }
+  void operate(const PlannedOperation& operation) { operations_.begin(operation); }
+  void intrude(const PlannedIntrusion& intrusion) { hostile_.begin(intrusion); }
+
+ private:
+  const KvNodes& nodes_;
+  KvDamage& damage_;
+  KvCluster& cluster_;
+  KvOperator& operations_;
+  KvHostile& hostile_;
+};
+
+// A fault that needs the store's run.
+template <class Base = Fault>
+class KvFault : public Base {
+ public:
+  void strike(Faults& run) const final { strike(static_cast<KvFaults&>(run)); }
+
+ protected:
+  virtual void strike(KvFaults& run) const = 0;
+};
+
+}  // namespace mneme::sim

@@ -1,0 +1,69 @@
+#include "sim/store/plan/limits.h"
+
+namespace mneme::sim {
+
+namespace {
+
+// Columns: member of Tuning, unit, range of the small values, description.
+// clang-format off
+#define MNEME_LIMITS(X)                                                                                                \
+  X(batch_commands, "", 1, 8, "commands of a connection that are executed at once")                                    \
+  X(batch_bytes, "bytes", 16, 4096, "size of such a batch")                                                            \
+  X(unsent_bytes, "bytes", 1, 8192, "replies that one client has not read yet")                                        \
+  X(all_unsent_bytes, "bytes", 1, 16384, "the same for all clients of a node")                                         \
+  X(unplaced_connections, "", 4, 8, "connections above the limit of clients")                                          \
+  X(unproven_peers, "", 4, 32, "connections that have not proven the secret")                                          \
+  X(waiting_reads, "", 1, 8, "unanswered reads of a replica")                                                          \
+  X(peer_queue_bytes, "bytes", 2048, 65536, "queue to another node")                                                   \
+  X(forwards, "", 1, 8, "requests of other nodes that are served at once")                                             \
+  X(forward_piece_bytes, "bytes", 16, 4096, "part of a forwarded reply in one frame")                                  \
+  X(snapshot_transfers, "", 1, 2, "snapshots sent, or received, at once")                                              \
+  X(group_commit_bytes, "bytes", 64, 16384, "records that share a sync")                                               \
+  X(writeback_bytes, "bytes", 4096, 65536, "part of a checkpoint between two syncs")                                   \
+  X(checkpoint_chunk_bytes, "bytes", 64, 4096, "part of a checkpoint in one write")                                    \
+  X(max_sessions, "", 2, 12, "sessions that a group keeps")                                                            \
+  X(join_pause, "ms", 20, 200, "between attempts to join")                                                             \
+  X(member_pause, "ms", 100, 500, "between checks of a node's own membership")                                         \
+  X(handshake_timeout, "ms", 500, 2000, "time to prove the secret")                                                    \
+  X(reconnect_delay, "ms", 40, 400, "longest pause between attempts to connect")                                       \
+  X(neighbour_interval, "ms", 100, 2000, "between choices of neighbours")                                              \
+  X(neighbour_kept, "ms", 500, 5000, "time for which an unused connection stays")                                      \
+  X(snapshot_timeout, "ms", 1000, 4000, "silence that ends a snapshot transfer")                                       \
+  X(map_repeat, "ms", 10, 500, "until a change of the map is sent again")                                              \
+  X(map_save_pause, "ms", 1, 300, "until a changed map is saved")                                                      \
+  X(map_history, "ms", 1, 1000, "time for which earlier maps are kept")                                                \
+  X(plan_interval, "ms", 100, 500, "between plans of the meta group's leader")                                         \
+  X(size_interval, "ms", 500, 4000, "between reports of a shard's size")                                               \
+  X(report_repeat, "ms", 50, 500, "until a report is repeated")                                                        \
+  X(sweep_delay, "ms", 5, 100, "until an expired key is removed")                                                      \
+  X(wall_check, "ms", 100, 2000, "between comparisons of wall clock and log time")                                     \
+  X(anchor_delay, "ms", 10, 500, "until an idle log notes its end")                                                    \
+  X(session_check, "ms", 200, 10000, "between signs of life of a session")
+// clang-format on
+
+constexpr int64_t as_option(size_t value) { return static_cast<int64_t>(value); }
+constexpr int64_t as_option(Duration value) { return value / 1ms; }
+void assign(size_t& member, int64_t option) { member = static_cast<size_t>(option); }
+void assign(Duration& member, int64_t option) { member = std::chrono::milliseconds(option); }
+
+constexpr OptionSpec kLimitSpecs[] = {
+#define X(name, unit, from, to, what) \
+  {"limits", #name, unit, 1, as_option(Tuning().name), from, to, what, Spread::kSeldom, as_option(Tuning().name)},
+    MNEME_LIMITS(X)
+#undef X
+};
+static_assert(std::size(kLimitSpecs) == sizeof(Tuning) / 8, "each member of Tuning needs a line in MNEME_LIMITS");
+
+}  // namespace
+
+std::span<const OptionSpec> kv_limit_specs() { return kLimitSpecs; }
+
+Tuning tuning_of(const Options& options) {
+  Tuning tuning;
+#define X(name, ...) assign(tuning.name, options[#name]);
+  MNEME_LIMITS(X)
+#undef X
+  return tuning;
+}
+
+}  // namespace mneme::sim

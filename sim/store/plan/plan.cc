@@ -1,0 +1,199 @@
+#include "sim/store/plan/plan.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "sim/store/faults/faults.h"
+
+namespace mneme::sim {
+
+namespace {
+
+constexpr uint64_t kKeyspaceOperations = 60;  // of one client, at most: each of its reads covers all of its keys
+
+PlannedOp draw_operation(const Fate& fate, const Options& options, uint64_t client, uint64_t nth) {
+  auto between = [&](uint64_t low, uint64_t high, uint64_t what) {
+    return fate.between(low, high, Choice::kOperation, client, nth, what);
+  };
+  constexpr std::pair<KvOption, OpKind> kMix[] = {
+      {KvOption::mix_get, OpKind::kGet},      {KvOption::mix_set, OpKind::kSet},
+      {KvOption::mix_del, OpKind::kDel},      {KvOption::mix_cas, OpKind::kCas},
+      {KvOption::mix_incr, OpKind::kIncr},    {KvOption::mix_append, OpKind::kAppend},
+      {KvOption::mix_expire, OpKind::kSetPx}, {KvOption::mix_getset, OpKind::kGetSet},
+  };
+  uint64_t total = 0;
+  for (auto& [option, kind] : kMix) total += static_cast<uint64_t>(options[option]);
+  uint64_t at = between(0, total - 1, 0);
+  PlannedOp op{.nth = static_cast<uint32_t>(nth)};
+  for (auto& [option, kind] : kMix) {
+    const auto weight = static_cast<uint64_t>(options[option]);
+    if (at < weight) {
+      op.kind = kind;
+      break;
+    }
+    at -= weight;
+  }
+  if (op.kind == OpKind::kSetPx && between(0, 3, 1) == 0) op.kind = OpKind::kPexpire;
+  if (op.kind == OpKind::kGetSet && between(0, 1, 1) == 0) op.kind = OpKind::kSetNx;
+  op.key = static_cast<uint32_t>(between(0, static_cast<uint64_t>(options[KvOption::keys]) - 1, 2));
+  if (static_cast<int64_t>(between(0, 99, 8)) < options[KvOption::hot_key]) op.key = 0;
+  // A third of the keys can expire. Commands that change a value and keep its time to live are not used on these keys,
+  // so the checker knows exactly which value may expire, and the histories are cheap to check.
+  const bool expiring = op.key % 3 == 2;
+  if (expiring && (op.kind == OpKind::kAppend || op.kind == OpKind::kIncr || op.kind == OpKind::kCas))
+    op.kind = OpKind::kSetPx;
+  if (!expiring && (op.kind == OpKind::kSetPx || op.kind == OpKind::kPexpire)) op.kind = OpKind::kSet;
+  op.amount = op.kind == OpKind::kIncr                                   ? static_cast<int64_t>(between(1, 9, 5))
+              : op.kind == OpKind::kSetPx || op.kind == OpKind::kPexpire ? static_cast<int64_t>(between(100, 5000, 5))
+                                                                         : 0;
+  op.by_wall = op.kind == OpKind::kSetPx && between(0, 3, 10) == 0;
+  const bool large = static_cast<int64_t>(between(0, 999'999, 6)) < options[KvOption::large_values];
+  const auto least = static_cast<uint64_t>(options[KvOption::value_bytes]);
+  op.padding = static_cast<uint32_t>(large ? between(least, 100 * least, 11) : least);
+  op.guess = between(0, 3, 7) == 0;
+  return op;
+}
+
+// Draws the operations of a client, with their times and groups. All are drawn before any is left out, so the others
+// keep their times.
+std::vector<PlannedOp> draw_operations(const Fate& fate, const Options& options, uint32_t client, bool grouped,
+                                       uint64_t count) {
+  constexpr WorldTime kAfterFaults = 1000 * kMillisecond;  // the clients go on while the cluster recovers
+  const uint64_t mean_pause =
+      static_cast<uint64_t>((options[WorldOption::duration] + options[KvOption::calm]) * kMillisecond + kAfterFaults) /
+      count;
+  std::vector<PlannedOp> operations;
+  WorldTime at = 0;
+  for (uint32_t nth = 0; nth < count;) {
+    auto between = [&](uint64_t low, uint64_t high, uint64_t what) {
+      return fate.between(low, high, Choice::kOperation, client, nth, what);
+    };
+    const uint64_t longest = static_cast<uint64_t>(options[KvOption::pipeline]);
+    const auto burst = static_cast<uint32_t>(grouped ? between(1, longest, 9) : 1);
+    // Half of the groups follow the previous one almost at once.
+    at +=
+        static_cast<WorldTime>(between(0, 1, 3) == 0 ? between(0, 200'000, 4) : between(0, 4 * mean_pause * burst, 4));
+    for (const uint32_t group = nth; nth < count && nth < group + burst; ++nth) {
+      operations.push_back(draw_operation(fate, options, client, nth));
+      operations.back().at = at;
+      operations.back().group = group;
+    }
+  }
+  // All clients end at about the same time, however few operations they have.
+  const auto end = static_cast<WorldTime>(mean_pause * count);
+  if (at > end)
+    for (PlannedOp& op : operations) op.at = static_cast<WorldTime>(static_cast<__int128>(op.at) * end / at);
+  return operations;
+}
+
+// Draws the clients, each with all of its operations.
+std::vector<PlannedClient> draw_clients(const Fate& fate, const Options& options) {
+  std::vector<PlannedClient> all;
+  const auto clients = static_cast<uint32_t>(options[KvOption::clients]);
+  const uint64_t each = (static_cast<uint64_t>(options[KvOption::operations]) + clients - 1) / clients;
+  for (uint32_t c = 0; c < clients; ++c) {
+    PlannedClient client;
+    const auto percent = static_cast<int64_t>(fate.between(0, 99, Choice::kClient, c, 0));
+    if (percent < options[KvOption::retrying])
+      client.style = ClientStyle::kRetrying;
+    else if (percent < options[KvOption::retrying] + options[KvOption::sessions])
+      client.style = ClientStyle::kSession;
+    auto drawn = [&](KvOption share, uint64_t what) {
+      return static_cast<int64_t>(fate.between(0, 99, Choice::kClient, c, what)) < options[share];
+    };
+    const bool transfers = drawn(KvOption::transferring, 6);
+    const bool keyspace = c > 0 && drawn(KvOption::keyspace, 8);
+    if (drawn(KvOption::library, 3) || transfers || keyspace) {
+      const bool session = client.style == ClientStyle::kSession;
+      client.style = transfers  ? ClientStyle::kTransfers
+                     : keyspace ? ClientStyle::kKeyspace
+                     : session  ? ClientStyle::kLibrarySession
+                                : ClientStyle::kLibrary;
+      client.timeout_factor = static_cast<uint32_t>(fate.between(1, 8, Choice::kClient, c, 4));
+      constexpr uint32_t kRoom[] = {1, 3, 1024, 1024};
+      client.max_requests = kRoom[fate.between(0, std::size(kRoom) - 1, Choice::kClient, c, 5)];
+    } else {
+      client.readonly = drawn(KvOption::readonly, 9);
+    }
+    const bool grouped = drawn(KvOption::pipelining, 2);
+    client.pipelines = grouped && client.style != ClientStyle::kRetrying;
+    client.transactions = client.pipelines && options[KvOption::shards] == 1 && drawn(KvOption::transactions, 7);
+    client.operations =
+        draw_operations(fate, options, c, grouped, keyspace ? std::min(each, kKeyspaceOperations) : each);
+    all.push_back(std::move(client));
+  }
+  return all;
+}
+
+}  // namespace
+
+std::string text_of(const PlannedOp& op, uint32_t client) {
+  constexpr std::string_view kNames[] = {"GET",    "SET",    "DEL",     "CAS",    "INCRBY",
+                                         "APPEND", "SET PX", "PEXPIRE", "GETSET", "SETNX"};
+  const bool writes = op.kind != OpKind::kGet && op.kind != OpKind::kDel && op.kind != OpKind::kPexpire;
+  constexpr uint32_t kLargeValue = 4096;
+  if (op.kind == OpKind::kSet && op.padding >= kLargeValue)
+    return fmt::format("c{} SET k{} with {} KiB", client, op.key, op.padding / 1024);
+  return fmt::format("c{} {} k{}{}", client, kNames[static_cast<size_t>(op.kind)], op.key,
+                     !writes                    ? ""
+                     : op.kind == OpKind::kIncr ? fmt::format(" {}", op.amount)
+                                                : fmt::format(" c{}.{}", client, op.nth));
+}
+
+size_t PlannedClient::end_of_group(size_t first) const {
+  size_t end = first + 1;
+  while (end < operations.size() && operations[end].group == operations[first].group) ++end;
+  return end;
+}
+
+size_t PlannedClient::skip_overdue(size_t next, WorldTime now) const {
+  constexpr WorldTime kPatience = 100 * kMillisecond;
+  while (next < operations.size() && operations[next].at + kPatience < now) next = end_of_group(next);
+  return next;
+}
+
+uint64_t Plan::largest_value() const {
+  uint32_t largest = 0;
+  for (const PlannedClient& client : clients)
+    for (const PlannedOp& op : client.operations) largest = std::max(largest, op.padding);
+  return largest;
+}
+
+WorldTime Plan::last_operation_at() const {
+  WorldTime last = 0;
+  for (const PlannedClient& client : clients)
+    if (!client.operations.empty()) last = std::max(last, client.operations.back().at);
+  return last;
+}
+
+FaultTargets fault_targets(const Options& options, uint64_t damageable) {
+  return {.servers = static_cast<uint32_t>(options[KvOption::nodes] + options["joins"]),
+          .clients = static_cast<uint32_t>(options[KvOption::clients]),
+          .damageable = damageable,
+          .until = options[WorldOption::duration] * kMillisecond,
+          .slowest_clock = slowest_clock(options),
+          .triggers = kv_triggers()};
+}
+
+Result<Plan> make_plan(const Fate& fate, const Options& options, const PlanEdits& edits) {
+  Plan plan;
+  const auto nodes = static_cast<uint64_t>(options[KvOption::nodes] + options["joins"]);
+  // So few machines that no group can have a majority of its replicas on them.
+  const int64_t copies = std::min(options[KvOption::nodes], options[KvOption::copies]);
+  for (uint64_t i = 0; i < static_cast<uint64_t>(copies - 1) / 2; ++i)
+    plan.damageable |= uint64_t{1} << fate.between(1, nodes, Choice::kPlan, 1, i);
+  if (options[KvOption::regime] == static_cast<int64_t>(Regime::kUnrestricted))
+    plan.damageable = ((uint64_t{1} << nodes) - 1) << 1;
+  plan.faults = TRY(plan_faults(kv_fault_kinds(), fate, options, fault_targets(options, plan.damageable), edits));
+
+  plan.clients = edits.written ? TRY(clients_from(*edits.written, static_cast<uint32_t>(options[KvOption::clients])))
+                               : draw_clients(fate, options);
+  for (uint32_t c = 0; c < plan.clients.size(); ++c)
+    std::erase_if(plan.clients[c].operations, [&](const PlannedOp& op) {
+      return edits.operations.contains({c, op.nth}) || op.at >= edits.end;
+    });
+  return plan;
+}
+
+}  // namespace mneme::sim

@@ -1,0 +1,388 @@
+#include "sim/store/run.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <memory>
+
+#include "sim/check/formats.h"
+#include "sim/run/brancher.h"
+#include "sim/store/audit/audit.h"
+#include "sim/store/clients/client.h"
+#include "sim/store/clients/idle_clients.h"
+#include "sim/store/clients/keyspace_client.h"
+#include "sim/store/clients/library_client.h"
+#include "sim/store/clients/operator.h"
+#include "sim/store/clients/transfer_client.h"
+#include "sim/store/cluster/inspector.h"
+#include "sim/store/faults/faults.h"
+#include "sim/store/faults/hostile.h"
+#include "sim/store/oracles/growth.h"
+#include "sim/store/oracles/progress.h"
+#include "sim/store/oracles/rest.h"
+#include "sim/store/oracles/service.h"
+#include "sim/store/oracles/targets.h"
+#include "sim/store/oracles/verdict.h"
+#include "sim/world/network.h"
+
+namespace mneme::sim {
+
+namespace {
+
+constexpr WorldTime kGrowthInterval = 100 * kMillisecond;
+
+WorldOptions kv_world_options(const Options& options) {
+  WorldOptions world = world_options(options);
+  world.window_bytes = static_cast<size_t>(options[KvOption::send_window]) * limits::kKiB;
+  return world;
+}
+
+// One run: owns the world, its nodes and clients, the faults, and the oracles.
+class KvRun {
+ public:
+  KvRun(const Recipe& recipe, const Options& options, Plan plan, const RunHooks& hooks, const ExternalNode& node)
+      : options_(options),
+        hooks_(hooks),
+        world_(recipe.world_seed(), kv_world_options(options), hooks.recorder),
+        plan_(std::move(plan)),
+        end_(recipe.edits.end),
+        oracle_(
+            hooks.white_box ? [this](Finding finding) { found(std::move(finding)); } : std::function<void(Finding)>(),
+            static_cast<uint32_t>(options[KvOption::shards])),
+        nodes_(options, oracle_),
+        damage_(world_, options, oracle_, nodes_),
+        cluster_(world_, options, oracle_, nodes_, damage_, [this](Finding finding) { found(std::move(finding)); }),
+        progress_(world_, options, oracle_, nodes_, damage_, cluster_),
+        operator_(world_, nodes_, cluster_, oracle_.shape(), options_, nodes_.size() + client_count() + 2),
+        hostile_(world_, nodes_, oracle_.shape()),
+        faults_(world_, fault_targets(options, plan_.damageable), nodes_, damage_, cluster_, operator_, hostile_),
+        brancher_(faults_, kv_fault_kinds(), options, recipe, hooks),
+        growth_(options, plan_.largest_value()),
+        targets_(world_, nodes_, options) {
+    oracle_.judge_proposal = [this](NodeId leader, const raft::Entry& entry) {
+      return targets_.proposed(leader, entry);
+    };
+    oracle_.shape().after_step = [this](const shard::Shard& shard) { faults_.stepped(shard); };
+    cluster_.external_node = node;
+    cluster_.start_client = [this](uint32_t client) { start_client(client); };
+    oracle_.uses_specification = options[KvOption::specification] != 0;
+    oracle_.max_sessions = cluster_.tuning().max_sessions;
+    oracle_.world_time = [this] { return world_.now(); };
+    oracle_.after_apply = [this](GroupId group, const raft::Entry& entry) { growth_.applied(group, entry); };
+    if (options[KvOption::leases] != 0)
+      oracle_.watch_leases([this](NodeId node) {
+        const uint32_t n = nodes_.machine_of(node);
+        return n == 0 ? kNever : world_.machine(n).monotonic();
+      });
+    oracle_.after_step = [this] {
+      if (world_.now() >= growth_due_) look_for_growth();
+    };
+    auditor_plan_.readonly = options[KvOption::readonly] > 30;  // in a third of the seeds
+    if (hooks.begins) hooks.begins(world_, inspector_);
+  }
+
+  RunResult run();
+
+ private:
+  std::unique_ptr<KvClient> speaks_itself(const PlannedClient& plan, uint32_t client);
+  std::unique_ptr<KvClientProcess> make_client(const PlannedClient& plan, uint32_t client);
+  void make_clients();
+  void start_client(uint32_t client);
+  void main(fiber::Scope& scope);
+  void start_other_processes();
+  void heal_and_audit();
+  bool heal(KvAudit& audit);
+  void end_clients();
+  bool has_trouble();
+  void sample();
+  void look_for_growth();
+  void look_for_leaks();
+  void found(Finding finding);
+  uint32_t client_count() const { return static_cast<uint32_t>(options_[KvOption::clients]); }
+  Machine& client_machine(uint32_t client) { return world_.machine(nodes_.size() + client); }
+
+  const Options& options_;
+  const RunHooks& hooks_;
+  World world_;
+  Plan plan_;
+  const WorldTime end_;  // PlanEdits::end
+  KvOracle oracle_;
+  KvNodes nodes_;
+  KvDamage damage_;
+  KvCluster cluster_;
+  KvProgress progress_;
+  KvOperator operator_;
+  KvHostile hostile_;
+  KvFaults faults_;
+  Brancher brancher_;
+  KvGrowth growth_;
+  KvTargets targets_;
+  KvService service_{world_, options_};
+  const KvRest rest_{world_, options_, oracle_, nodes_, cluster_};
+  const KvInspector inspector_{oracle_, nodes_};
+  WorldTime growth_due_ = 0;  // world time of the next check
+  ClientHistory log_;
+  std::vector<std::unique_ptr<KvClientProcess>> clients_;
+  PlannedClient auditor_plan_;
+  std::unique_ptr<KvClient> auditor_;
+  fiber::Scope* scope_ = nullptr;
+  fiber::Scope* striking_ = nullptr;  // the scope in which faults strike; null: none strike
+  bool stopping_ = false;             // no client is started any more
+  bool cut_ = false;                  // as in RunResult
+  std::optional<Finding> finding_;
+  WorldTime ended_at_ = 0;  // see RunResult::virtual_ns
+  WorldTime found_at_ = -1;
+};
+
+void KvRun::found(Finding finding) {
+  if (finding_) return;
+  world_.trace().record(0, "verdict", fmt::format("{}: {}", finding.property, finding.summary));
+  finding_ = std::move(finding);
+  found_at_ = world_.now();
+  brancher_.stop_asking();
+  if (striking_) striking_->cancel();
+}
+
+// A client that speaks RESP itself, without the client library.
+std::unique_ptr<KvClient> KvRun::speaks_itself(const PlannedClient& plan, uint32_t c) {
+  return std::make_unique<KvClient>(
+      world_, log_, plan, c, nodes_.size(), [this](uint32_t node) { return nodes_.address(node); },
+      std::chrono::milliseconds(options_[KvOption::client_timeout]));
+}
+
+std::unique_ptr<KvClientProcess> KvRun::make_client(const PlannedClient& plan, uint32_t c) {
+  const auto timeout = std::chrono::milliseconds(options_[KvOption::client_timeout]);
+  auto nodes = [this] {
+    std::vector<env::Address> addresses;
+    for (uint32_t n = 1; n <= nodes_.size(); ++n) addresses.push_back(nodes_.address(n));
+    return addresses;
+  };
+  auto reporter = [this](const char* property) {
+    return [=, this](std::string wrong) { found({property, std::move(wrong)}); };
+  };
+  switch (plan.style) {
+    case ClientStyle::kPlain:
+    case ClientStyle::kRetrying:
+    case ClientStyle::kSession: break;
+    case ClientStyle::kLibrary:
+    case ClientStyle::kLibrarySession:
+      return std::make_unique<KvLibraryClient>(world_, log_, plan, c, std::move(nodes), timeout, reporter("service"));
+    case ClientStyle::kKeyspace: {
+      auto options = [=, factor = plan.timeout_factor] {
+        return client::Options{.seeds = nodes(),
+                               .sessions = c % 2 == 0,
+                               .timeout = timeout * factor,
+                               .connect_timeout = timeout,
+                               .silence = timeout};
+      };
+      return std::make_unique<KvKeyspaceClient>(world_, plan, c, options, reporter("keyspace"));
+    }
+    case ClientStyle::kTransfers:
+      return std::make_unique<KvTransferClient>(world_, plan, c, std::move(nodes), timeout, reporter("conservation"));
+  }
+  return speaks_itself(plan, c);
+}
+
+void KvRun::make_clients() {
+  // The last client is the auditor.
+  for (uint32_t c = 1; c <= client_count() + 1; ++c) {
+    const bool auditor = c > client_count();
+    world_.add_machine(auditor ? "auditor" : fmt::format("c{}", c), {});
+    if (auditor)
+      auditor_ = speaks_itself(auditor_plan_, c);
+    else
+      clients_.push_back(make_client(plan_.clients[c - 1], c));
+  }
+}
+
+// Starts the processes that are neither nodes nor planned clients, each on a machine of its own.
+void KvRun::start_other_processes() {
+  auto start = [&](std::string name, Machine::Program program) {
+    world_.add_machine(std::move(name), {}).boot(*scope_, std::move(program), [this](Result<void> result) {
+      if (!result && result.error().code == ErrorCode::kCorrupt) found({"replies", result.error().message});
+    });
+  };
+  start("operator", [this](Env& env) { return operator_.run(env); });
+  if (options_["intrusions"] > 0) start("attacker", [this](Env& env) { return hostile_.run(env); });
+  if (options_[KvOption::idle_clients] > 0)
+    start("idle", [this](Env& env) {
+      const auto node = static_cast<uint32_t>(world_.fate().between(1, nodes_.founders(), Choice::kMachine, 0, 0, 3));
+      return run_idle_clients(env, nodes_.address(node), options_[KvOption::idle_clients],
+                              std::chrono::milliseconds(options_[WorldOption::duration]));
+    });
+  if (options_[KvOption::transcripts] > 0)
+    start("player",
+          [this](Env& env) { return KvPlayer(env, world_, options_, nodes_, cluster_).play_during_faults(); });
+}
+
+void KvRun::start_client(uint32_t c) {
+  Machine& m = client_machine(c);
+  if (stopping_ || m.running() || clients_[c - 1]->finished()) return;
+  m.boot(
+      *scope_, [this, c](Env& env) { return clients_[c - 1]->run(env); }, [](Result<void>) {});
+}
+
+void KvRun::heal_and_audit() {
+  KvAudit audit({world_, options_, plan_, oracle_, nodes_, damage_, cluster_, progress_, rest_, service_,
+                 client_machine(client_count() + 1), *auditor_, *scope_, hooks_.white_box, finding_,
+                 [this](Finding finding) { found(std::move(finding)); }});
+  if (!heal(audit) || options_[KvOption::audit] == static_cast<int64_t>(Audit::kReads)) return;
+  end_clients();
+  audit.examine();
+}
+
+// Heals the cluster when faults have ended. The cluster must make progress with the machines of
+// KvProgress::quorum_to_heal() alone, and afterwards take back the others. Returns false if the run is over.
+bool KvRun::heal(KvAudit& audit) {
+  const uint64_t first = progress_.quorum_to_heal();
+  faults_.end();
+  operator_.end();
+  hostile_.end();
+  std::string names;
+  for (uint32_t n = 1; n <= nodes_.size(); ++n) {
+    if ((first >> n & 1) == 0)
+      cluster_.hold_down(n);
+    else
+      names += fmt::format("{}n{}", names.empty() ? "" : ",", n);
+    cluster_.boot(n);
+  }
+  world_.trace().record(0, "world", fmt::format("healed: {}", names));
+  if (first == ~uint64_t{0}) return audit.read_keys("everything was healed");
+  if (!audit.read_keys(names + " were healed", first)) return false;
+  world_.trace().record(0, "world", "healed: everything");
+  for (uint32_t n = 1; n <= nodes_.size(); ++n) cluster_.let_go(n);
+  world_.sleep_for(options_[KvOption::election_timeout] * kMillisecond);
+  return audit.read_keys("everything was healed");
+}
+
+// Lets the clients finish their plans. Then ends every process that is no node.
+void KvRun::end_clients() {
+  const WorldTime deadline =
+      std::max(world_.now(), plan_.last_operation_at()) + options_[KvOption::client_timeout] * kMillisecond;
+  for (uint32_t c = 1; c <= client_count(); ++c)
+    while (!finding_ && client_machine(c).running() && world_.now() < deadline) world_.sleep_for(50 * kMillisecond);
+  stopping_ = true;
+  for (uint32_t m = nodes_.size() + 1; m <= world_.machine_count(); ++m) world_.machine(m).crash(CrashKind::kKill);
+  world_.sleep_for(kMillisecond);  // until their fibers have ended
+  world_.calm_down();
+}
+
+// Whether anything gives the cluster a reason to fail its clients now.
+bool KvRun::has_trouble() {
+  if (world_.now() <= faults_.over_at() + options_[KvOption::heartbeat] * kMillisecond) return true;
+  for (uint32_t n = 1; n <= nodes_.size(); ++n)
+    if (!nodes_.is_off(n) && !cluster_.is_serving(n)) return true;
+  const Machine* idle = world_.find_machine("idle");
+  return (idle && idle->running()) || world_.network().is_impaired() || !progress_.must_progress();
+}
+
+// Runs once in each heartbeat interval, in a fiber of the world.
+void KvRun::sample() {
+  service_.sample(has_trouble());
+  for (uint32_t n = 1; n <= nodes_.size() && hooks_.white_box; ++n)
+    if (auto waits = rest_.waits_in_vain(n)) return found(std::move(*waits));
+}
+
+void KvRun::look_for_growth() {
+  growth_due_ = world_.now() + kGrowthInterval;
+  if (auto alarm = damage_.false_alarm()) return found({"false alarm", std::move(*alarm)});
+  for (uint32_t n = 1; n <= nodes_.size(); ++n) {
+    const DiskState& disk = world_.machine(n).disk();
+    if (auto grown = growth_.check_log(n, disk.contents("wal").bytes)) return found(std::move(*grown));
+    if (auto busy = growth_.check_errors(n, disk.errors(), world_.now())) return found(std::move(*busy));
+    if (auto beyond = rest_.beyond_bound(n)) return found(std::move(*beyond));
+    if (const auto usage = stopping_ ? std::nullopt : cluster_.usage(n))
+      if (auto grown = growth_.check_peer_queue(n, usage->peer_queue_bytes)) return found(std::move(*grown));
+    for (GroupId group : oracle_.groups()) {
+      // A power loss may bring removed files back. The replica removes them again before it hears of a leader.
+      const raft::View* seen = nodes_.last_seen(n, group);
+      const uint64_t files = seen && seen->leader ? disk.contents(fmt::format("group-{}", group.value)).files : 0;
+      if (auto grown = growth_.check(n, group, files, seen)) return found(std::move(*grown));
+    }
+  }
+}
+
+void KvRun::look_for_leaks() {
+  if (finding_) return;
+  for (uint32_t m = 1; m <= world_.machine_count(); ++m) {
+    const Machine& one = world_.machine(m);
+    if (one.refused_files() > 0)
+      return found({"descriptors", fmt::format("{} had no descriptor left for a file", one.name())});
+    if (one.leaked_files() > 0)
+      return found({"leak", fmt::format("{} left {} files open", one.name(), one.leaked_files())});
+    if (size_t streams = world_.network().open_streams(m); streams > 0)
+      return found({"leak", fmt::format("{} left {} connections open", one.name(), streams)});
+    if (size_t listeners = world_.network().open_listeners(m); listeners > 0)
+      return found({"leak", fmt::format("{} left {} listeners open", one.name(), listeners)});
+  }
+}
+
+void KvRun::main(fiber::Scope& scope) {
+  scope_ = &scope;
+  cluster_.make_machines(scope);
+  make_clients();
+  start_other_processes();
+  for (uint32_t n = 1; n <= nodes_.size(); ++n) cluster_.boot(n);
+  for (uint32_t c = 1; c <= client_count(); ++c) start_client(c);
+  scope.spawn("calm", [this] {
+    for (; !stopping_; world_.sleep_for(options_[KvOption::heartbeat] * kMillisecond)) sample();
+  });
+  const WorldTime faults_end = std::min(options_[WorldOption::duration] * kMillisecond, end_);
+  auto faults = fiber::with_scope(world_.scheduler(), [&](fiber::Scope& inner) {
+    striking_ = &inner;
+    faults_.run(scope, plan_.faults, std::min(faults_end, hooks_.until));
+  });
+  striking_ = nullptr;
+  CHECK(faults.has_value());
+  cut_ = hooks_.until < faults_end && !finding_;
+  if (!finding_ && !cut_) heal_and_audit();
+  if (hooks_.white_box) look_for_growth();
+  world_.trace().record(0, "world", "the run ends");
+  ended_at_ = world_.now();
+  stopping_ = true;
+  cluster_.stop();
+  for (uint32_t m = 1; m <= world_.machine_count(); ++m) world_.machine(m).crash(CrashKind::kKill);
+  world_.sleep_for(20'000 * kMillisecond);  // until both ends of all connections have noticed
+  scope.cancel();                           // cancels restarts that are still to come
+}
+
+RunResult KvRun::run() {
+  world_.run([&] {
+    auto ended = fiber::with_scope(world_.scheduler(), [&](fiber::Scope& scope) { main(scope); });
+    CHECK(ended.has_value());
+  });
+  look_for_leaks();
+  if (!finding_) finding_ = service_.judge_calm(log_.records);
+  RunResult result;
+  for (const OpRecord& record : log_.records) {
+    ++result.operations;
+    result.unknown += record.outcome == ClientOutcome::kUnknown || record.outcome == ClientOutcome::kOpen;
+  }
+  ClockErrors errors;
+  for (uint32_t n = 1; n <= nodes_.size(); ++n) errors.add(world_.machine(n).clock_errors());
+  oracle_.lifetimes().set_clock_errors(errors);
+  if (hooks_.history) result.history = check::write_jsonl(to_history(log_.records));
+  result.cut = cut_;
+  if (!cut_) judge(log_, oracle_, nodes_, std::move(finding_), hooks_, result);
+  result.events = world_.trace().event_count();
+  result.faults = faults_.struck().size();
+  result.struck = faults_.struck();
+  result.found_at = found_at_;
+  result.virtual_ns = ended_at_;
+  result.trace_hash = world_.trace().hash();
+  result.probes = world_.trace().probes();
+  return result;
+}
+
+}  // namespace
+
+Result<RunResult> run_kv(const Recipe& recipe, const RunHooks& hooks) { return run_kv_with({}, recipe, hooks); }
+
+Result<RunResult> run_kv_with(const ExternalNode& node, const Recipe& recipe, const RunHooks& hooks) {
+  const Options options = TRY(recipe.options.expand(Fate(recipe.seed)));
+  Plan plan = TRY(make_plan(Fate(recipe.seed), options, recipe.edits));
+  auto run = std::make_unique<KvRun>(recipe, options, std::move(plan), hooks, node);
+  return run->run();
+}
+
+}  // namespace mneme::sim

@@ -1,0 +1,53 @@
+// Tests the player of transcripts, and that the built-in ones leave out no command.
+#include "sim/store/audit/transcript.h"
+
+#include "core/base/text.h"
+#include "core/service/commands.h"
+#include "tests/unit/node/cluster.h"
+
+using namespace mneme;
+using namespace mneme::sim;
+
+TEST_CASE("a pattern matches whole replies only", "[scenarios]") {
+  CHECK(reply_matches(":1?", ":12"));
+  CHECK_FALSE(reply_matches(":1?", ":123"));
+  CHECK(reply_matches("[...'a' ...]", "['b' 'a' 'c']"));
+  CHECK_FALSE(reply_matches("[...'a'...'b'...]", "['b' 'a']"));
+  CHECK_FALSE(reply_matches("'a'...", "['a']"));
+  CHECK_FALSE(reply_matches("ab...ba", "aba"));
+  CHECK(reply_matches("+OK | -ERR ...", "-ERR no"));
+  CHECK_FALSE(reply_matches("+OK | -ERR ...", "nil"));
+}
+
+TEST_CASE("a play tells a wrong reply from an interruption", "[scenarios]") {
+  node::Cluster cluster;
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    auto played = [&](std::string_view lines, const PlayOptions& options) {
+      auto connection = RespConnection::open(cluster.env(), {"n1", 6399}, 10s).value();
+      return play(connection, transcript_of(lines), options);
+    };
+    CHECK(played("INCRBY ~a 7 -> :=&\nAPPEND ~a &<2x> -> :4\nGET ~a -> '77xx'", {"t1", 10, true}).value() == 7);
+
+    const Error wrong = played("SET ~a 1 -> +OK\nINCR ~a -> :3", {"t2"}).error();
+    CHECK(wrong.code == ErrorCode::kCorrupt);
+    CHECK(wrong.message == "INCR {t2}a got :2 instead of :3");
+    CHECK(played("PING -> closed", {}).error().code == ErrorCode::kCorrupt);
+
+    for (const uint64_t node : {2, 3}) cluster.in_world([&] { cluster.machine(node).crash(CrashKind::kKill); });
+    CHECK(played("GET ~a -> nil", {"t3"}).error().code == ErrorCode::kUnavailable);
+  });
+}
+
+TEST_CASE("every command of a node occurs in a transcript", "[scenarios]") {
+  // The replies to these depend on the cluster, so sim/store/audit/views.cc sends them.
+  std::string requests =
+      "\ncluster|info|\ncluster|myid|\ncluster|nodes|\ncluster|shards|\ncluster|slots|\nmneme.map|\nmneme.status|";
+  for (const Transcript& transcript : built_in_transcripts())
+    for (const Transcript::Line& line : transcript.lines)
+      for (const char c : "\n" + line.request + " ") requests += c == ' ' ? '|' : to_lower(c);
+  for (const kv::CommandSpec* spec : node::commands().all()) {
+    INFO("add " << spec->name << " to sim/store/audit/transcripts.txt");
+    CHECK((spec->is(kv::kInternal) || requests.contains(fmt::format("\n{}|", spec->name))));
+  }
+}
