@@ -31,6 +31,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
 else()
   add_compile_options(-Wno-gnu-statement-expression -Wno-deprecated-declarations)  # the latter for libstdc++ 12
 endif()
+add_compile_definitions(MNEME_OWN_BUILD)  # leaves out what headers keep only for other projects
 option(MNEME_SEPARATE_CORE "Compile each file of core on its own, as tests/symbols needs it" OFF)
 option(MNEME_ASAN "Build with AddressSanitizer and UndefinedBehaviorSanitizer" OFF)
 if(MNEME_ASAN)

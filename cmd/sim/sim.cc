@@ -207,13 +207,6 @@ void announce_part(const Wanted& wanted) {
                 "other seeds\n");
 }
 
-// Probes that the field "sometimes" also has under the name of an earlier release.
-constexpr std::pair<Probe, std::string_view> kFormerProbeNames[] = {
-    {Probe::leader_quiesced, "leader_rested"},
-    {Probe::follower_quiesced, "follower_rested"},
-    {Probe::quiescence_ended, "rest_ended"},
-    {Probe::lagging_group_rewritten, "laggard_rewritten"}};
-
 void print_json(const Tally& t, const sim::Recipe& recipe, const Wanted& wanted, double wall_s, uint64_t hash,
                 int exit) {
   nlohmann::ordered_json out;
@@ -256,7 +249,7 @@ void print_json(const Tally& t, const sim::Recipe& recipe, const Wanted& wanted,
   out["sometimes"] = nlohmann::ordered_json::object();
   for (Probe probe : recipe.system->probes)
     out["sometimes"][std::string(name_of(probe))] = t.probes[static_cast<size_t>(probe)];
-  for (const auto& [probe, name] : kFormerProbeNames)
+  for (const auto& [probe, name] : recipe.system->former_probe_names)
     if (std::ranges::count(recipe.system->probes, probe) > 0)
       out["sometimes"][std::string(name)] = t.probes[static_cast<size_t>(probe)];
   print_object(out);

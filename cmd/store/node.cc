@@ -14,6 +14,7 @@
 #include "cmd/store/node_flags.h"
 #include "cmd/store/secret.h"
 #include "core/base/hash.h"
+#include "core/base/store_probes.h"
 #include "core/cluster/address.h"
 #include "core/cluster/identity.h"
 #include "core/cluster/map_cache.h"

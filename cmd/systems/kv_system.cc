@@ -2,12 +2,21 @@
 
 #include <fmt/format.h>
 
+#include "core/base/store_probes.h"
 #include "sim/store/faults/faults.h"
+#include "sim/store/rare_probes.h"
 #include "sim/store/run.h"
 
 namespace mneme::cmd {
 
 namespace {
+
+// Probes that the field "sometimes" also has under the name of an earlier release.
+constexpr std::pair<Probe, std::string_view> kFormerProbeNames[] = {
+    {Probe::leader_quiesced, "leader_rested"},
+    {Probe::follower_quiesced, "follower_rested"},
+    {Probe::quiescence_ended, "rest_ended"},
+    {Probe::lagging_group_rewritten, "laggard_rewritten"}};
 
 // Describes the options on which the number of events and operations depends most: the heartbeat and the mix of
 // operations. Each seed draws from the ranges.
@@ -47,7 +56,9 @@ sim::SystemKind kv_system() {
           .servers = [](const sim::Options& options) { return sim::fault_targets(options, 0).servers; },
           .probes = kCoreProbes,
           .workload = workload,
-          .combine = sim::combine_writes};
+          .combine = sim::combine_writes,
+          .rare_probes = sim::kv_rare_probes(),
+          .former_probe_names = kFormerProbeNames};
 }
 
 }  // namespace mneme::cmd

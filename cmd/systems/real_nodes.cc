@@ -8,6 +8,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/systems/kv_system.h"
+#include "core/base/store_probes.h"
 #include "sim/store/cluster/external_node.h"
 #include "sim/store/faults/faults.h"
 

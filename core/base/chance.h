@@ -14,52 +14,34 @@
 #include <cstdint>
 #include <span>
 #include <string_view>
+#include <vector>
 
 #include "core/base/time.h"
 
 namespace mneme {
 
-// The kinds of random decisions in core. Recorded seeds depend on the values: append new ones, never change old ones.
-enum class Site : uint32_t {
-  kElectionTimeout = 1,  // cause: replica; term and attempt
-  kClusterId = 2,        // unused: the id is a hash of the founding nodes
-  kIncarnation = 3,      // of a data directory, and the log id; cause: node; 0 or 1
-  kReconnectDelay = 4,   // before a node connects to a peer again; cause: peer, attempt
-  kRestoreNonce = 5,     // ties a leader's kRestoreReply to its request; cause: replica; term and time
-  kReadRound = 6,        // unused
-  kRequestNumbers = 7,   // first request number of a process; cause: node
-  kScanCursors = 8,      // unused
-  kReadRequest = 9,      // first number of a follower's read requests; cause: replica; term and time
-  kProcessStart = 10,    // tells peers which start of the process they talk to; cause: incarnation
-  kPeerNonce = 11,       // nonce of a peer handshake; cause: number of the handshake in this process, word
-  // BUGGIFY sites: behaviour that is legal but rare, forced by the simulator (Chance::rarely).
-  kShortBatch = 100,         // LogWriter: begin a new frame although the open one has room
-  kEarlySegment = 101,       // wal::Log: begin a new segment before the current one is full
-  kEarlyCheckpoint = 102,    // replica: take a checkpoint before the log is long enough
-  kSmallAppend = 103,        // raft: send one entry although more would fit
-  kTinyRead = 104,           // node: read at most 4 KiB from a client at a time
-  kTinySnapshotChunk = 105,  // unused
-  kHastyElection = 106,      // raft: use less than an eighth of the election timeout
-  kEarlySnapshot = 107,      // raft: send a snapshot although the log has the entries
-  kLateTimer = 108,          // replica: run a timer up to an election timeout too late
-  kLateFlush = 109,          // LogWriter: wait up to 20 ms before an append
-  kEagerCompact = 110,       // replica: keep no entries that a checkpoint covers
-  kSlowCheckpoint = 111,     // replica: pause in the middle of a checkpoint
-  kSnapshotFirst = 112,      // raft: send a new follower a snapshot before any probe
-  kEagerRewrite = 113,       // LogTruncator: free the oldest segment although the log is short
-  kQueuedReply = 114,        // node: queue replies that the connection would accept at once
-  // Sites of the client library.
-  kClientPause = 200,  // before a retry; cause: call, attempt; or address, failures
-  kClientNode = 201,   // which node to ask if any will do; cause: call, attempt; or 0, round
-};
+// A kind of random decision. A system declares its sites with named_site(), or lists them by completing this enum.
+enum class Site : uint32_t;
 
-// A site of a system outside core, declared where it is used: constexpr Site kThinkTime = named_site("think time").
+// A site that is declared where it is used: constexpr Site kThinkTime = named_site("think time").
 constexpr Site named_site(std::string_view name) {
   uint32_t hash = 2166136261;  // FNV-1a
   for (char c : name) hash = (hash ^ static_cast<uint8_t>(c)) * 16777619;
-  return static_cast<Site>(hash | 0x80000000);  // core's sites are below
+  return static_cast<Site>(hash | 0x80000000);  // listed sites are below
 }
 constexpr bool is_named(Site site) { return static_cast<uint32_t>(site) >= 0x80000000; }
+
+// How the simulator treats a listed site, if not like all others.
+struct SiteHint {
+  Site site;
+  // Multiplies the chance that rarely() is true. 0: each seed draws a factor from 1 to 20.
+  uint32_t weight = 0;
+  // Not empty: only the last of several draws in a row counts, as for a timer that is set again and again, so their
+  // number must not change a run. The text is the trace's line for a draw.
+  std::string_view redraw = {};
+};
+bool register_site_hints(std::span<const SiteHint> hints);  // before main() begins; returns true, for an initialiser
+[[nodiscard]] SiteHint hint_of(Site site);
 
 class Chance {
  public:
@@ -76,107 +58,13 @@ class Chance {
   }
 };
 
-// States of core that the simulations together should reach. The names appear in reports; the order does not matter.
-// From calm_stretch_judged on, they count the runs in which an oracle applied, or accepted an exception.
-#define MNEME_PROBES(X)              \
-  X(joint_configuration_entered)     \
-  X(joint_configuration_left)        \
-  X(configuration_rolled_back)       \
-  X(second_change_refused)           \
-  X(change_before_commit_refused)    \
-  X(removed_leader_left)             \
-  X(leadership_handed_over)          \
-  X(torn_tail_dropped)               \
-  X(damaged_tail_found)              \
-  X(damaged_middle_found)            \
-  X(suspect_restored_by_leader)      \
-  X(suspect_did_not_vote)            \
-  X(unsynced_tail_rewritten)         \
-  X(sync_failed_node_ended)          \
-  X(segment_rotated)                 \
-  X(segments_freed)                  \
-  X(checkpoint_completed)            \
-  X(checkpoint_interrupted)          \
-  X(checkpoint_loaded)               \
-  X(snapshot_sent)                   \
-  X(snapshot_installed)              \
-  X(snapshot_over_diverged_log)      \
-  X(election_won)                    \
-  X(election_lost)                   \
-  X(election_during_recovery)        \
-  X(pre_vote_refused)                \
-  X(check_quorum_stepped_down)       \
-  X(uncommitted_overwritten)         \
-  X(old_term_entry_not_counted)      \
-  X(append_rejected)                 \
-  X(read_index_confirmed)            \
-  X(read_index_retried)              \
-  X(read_deferred_no_commit_in_term) \
-  X(forwarded_to_leader)             \
-  X(outcome_unknown)                 \
-  X(outcome_certain_after_overwrite) \
-  X(session_retry_answered)          \
-  X(session_expired)                 \
-  X(key_expired)                     \
-  X(expiry_committed_for_read)       \
-  X(wiped_node_refused)              \
-  X(old_connection_bytes_late)       \
-  X(out_of_memory_refused)           \
-  X(disk_full_met)                   \
-  X(vote_given)                      \
-  X(checkpoint_renewed)              \
-  X(checkpoint_written)              \
-  X(read_round_begun)                \
-  X(acknowledged_entries_missing)    \
-  X(replica_made)                    \
-  X(replica_removed)                 \
-  X(shard_split)                     \
-  X(stale_epoch_refused)             \
-  X(leader_quiesced)                 \
-  X(follower_quiesced)               \
-  X(quiescence_ended)                \
-  X(follower_read_requested)         \
-  X(follower_read_answered)          \
-  X(lease_read_answered)             \
-  X(lagging_group_rewritten)         \
-  X(split_repeated)                  \
-  X(split_lost)                      \
-  X(node_known_from_log)             \
-  X(stranger_refused)                \
-  X(changed_frame_refused)           \
-  X(lost_segment_found)              \
-  X(older_copy_noticed)              \
-  X(calm_stretch_judged)             \
-  X(service_audited)                 \
-  X(transcript_played)               \
-  X(commands_audited)                \
-  X(operations_audited)              \
-  X(excused_damaged_identity)        \
-  X(excused_only_copy_damaged)       \
-  X(excused_log_damaged_twice)       \
-  X(excused_stray_write)             \
-  X(excused_majority_damaged)        \
-  X(excused_needed_machine_down)
+// A state that simulations should reach. A system declares its probes with named_probe, or lists them: it completes
+// this enum with values from 0, and registers their names before main() begins. Only one system of a program can do so.
+enum class Probe : uint16_t;
+inline constexpr size_t kMaxListedProbes = 128;
+bool register_listed_probes(std::span<const std::string_view> names);  // by value; returns true, for an initialiser
 
-enum class Probe : uint16_t {
-#define X(name) name,
-  MNEME_PROBES(X)
-#undef X
-};
-
-inline constexpr std::array kProbeNames = {
-#define X(name) std::string_view(#name),
-    MNEME_PROBES(X)
-#undef X
-};
-inline constexpr size_t kProbeCount = kProbeNames.size();
-inline constexpr std::array kCoreProbes = {
-#define X(name) Probe::name,
-    MNEME_PROBES(X)
-#undef X
-};
-
-// A probe of a system outside core, declared where it is used:
+// A probe that is declared where it is used:
 //
 //   env.trace.reached(named_probe<"old token refused">);
 //
@@ -195,11 +83,13 @@ inline const Probe named_probe = register_probe(kName.text);
 // The order in which probes are registered depends on the linker, so the values of named probes must not influence a
 // run. This list has the order of the names.
 std::span<const Probe> named_probes();
-constexpr bool is_named(Probe probe) { return static_cast<size_t>(probe) >= kProbeCount; }
+constexpr bool is_named(Probe probe) { return static_cast<size_t>(probe) >= kMaxListedProbes; }
+// The listed probes, then the named ones.
+[[nodiscard]] std::vector<Probe> all_probes();
 [[nodiscard]] std::string_view name_of(Probe probe);
 
 // How often each probe was reached, by its value.
-using ProbeCounts = std::array<uint64_t, kProbeCount + kMaxNamedProbes>;
+using ProbeCounts = std::array<uint64_t, kMaxListedProbes + kMaxNamedProbes>;
 
 class Probes {
  public:
@@ -208,3 +98,9 @@ class Probes {
 };
 
 }  // namespace mneme
+
+// In release 764077c this header also listed the store's sites and probes, so other projects still get them.
+#ifndef MNEME_OWN_BUILD
+#include "core/base/store_probes.h"
+#include "core/base/store_sites.h"
+#endif

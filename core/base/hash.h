@@ -12,7 +12,8 @@ namespace mneme {
 [[nodiscard]] uint64_t xxh3(ByteView bytes, uint64_t seed = 0);
 [[nodiscard]] inline uint64_t xxh3(std::string_view text, uint64_t seed = 0) { return xxh3(as_bytes(text), seed); }
 
-// Combines a running hash with one more word. Uses all 128 bits of a 64x64-bit product. Not for stored data.
+// Combines a running hash with one more word. Uses all 128 bits of a 64x64-bit product. Checkpoints store digests
+// that are made with it, so its result must never change.
 [[nodiscard]] inline uint64_t fold(uint64_t state, uint64_t word) {
   auto product = static_cast<unsigned __int128>(state ^ 0x9e3779b97f4a7c15u) * (word ^ 0xe7037ed1a0b428dbu);
   return static_cast<uint64_t>(product) ^ static_cast<uint64_t>(product >> 64) ^ (word + (state << 1));

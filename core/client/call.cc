@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/base/check.h"
+#include "core/base/store_sites.h"
 #include "core/client/client.h"
 #include "core/kv/command.h"
 #include "core/protocol/request.h"

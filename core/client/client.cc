@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/base/check.h"
+#include "core/base/store_sites.h"
 #include "core/protocol/request.h"
 
 namespace mneme::client {

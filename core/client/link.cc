@@ -8,6 +8,7 @@
 #include "core/base/check.h"
 #include "core/base/hash.h"
 #include "core/base/limits.h"
+#include "core/base/store_sites.h"
 #include "core/client/outcome.h"
 #include "core/protocol/request.h"
 

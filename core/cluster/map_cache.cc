@@ -7,6 +7,7 @@
 #include "core/base/bytes.h"
 #include "core/base/hash.h"
 #include "core/base/limits.h"
+#include "core/base/store_probes.h"
 #include "core/base/tuning.h"
 
 namespace mneme::node {

@@ -1,5 +1,6 @@
 #include <fmt/format.h>
 
+#include "core/base/store_probes.h"
 #include "core/kv/checkpoint.h"
 #include "core/kv/checkpoint_format.h"
 

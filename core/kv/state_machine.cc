@@ -4,6 +4,7 @@
 
 #include "core/base/check.h"
 #include "core/base/hash.h"
+#include "core/base/store_probes.h"
 #include "core/kv/errors.h"
 
 namespace mneme::kv {

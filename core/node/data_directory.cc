@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/base/store_sites.h"
 #include "core/cluster/address.h"
 #include "core/node/data_format.h"
 #include "core/wal/anchor.h"

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/base/store_probes.h"
 #include "core/base/tuning.h"
 #include "core/kv/checkpoint.h"
 #include "core/node/data_format.h"

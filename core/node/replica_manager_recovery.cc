@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "core/base/store_probes.h"
 #include "core/node/replica_manager.h"
 
 namespace mneme::node {

@@ -6,6 +6,8 @@
 //   election timer -> kPreVote to all voters -> majority grants -> new term, kVote -> majority grants -> leader
 #include <utility>
 
+#include "core/base/store_probes.h"
+#include "core/base/store_sites.h"
 #include "core/raft/state.h"
 
 namespace mneme::raft {

@@ -1,6 +1,7 @@
 // The follower's side of replication (Raft 5.3).
 #include <utility>
 
+#include "core/base/store_probes.h"
 #include "core/raft/state.h"
 
 namespace mneme::raft {

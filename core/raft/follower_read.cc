@@ -15,6 +15,8 @@
 #include <utility>
 
 #include "core/base/hash.h"
+#include "core/base/store_probes.h"
+#include "core/base/store_sites.h"
 #include "core/raft/state.h"
 
 namespace mneme::raft {

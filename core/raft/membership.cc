@@ -9,6 +9,7 @@
 // the most up-to-date voter to take over, and steps down. A learner that was elected (election.cc) does the same.
 #include <utility>
 
+#include "core/base/store_probes.h"
 #include "core/raft/state.h"
 
 namespace mneme::raft {

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "core/base/limits.h"
+#include "core/base/store_probes.h"
 #include "core/raft/state.h"
 
 namespace mneme::raft {

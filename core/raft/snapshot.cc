@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/base/store_probes.h"
 #include "core/raft/state.h"
 
 namespace mneme::raft {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/base/limits.h"
+#include "core/base/store_probes.h"
 #include "core/kv/errors.h"
 
 namespace mneme::replica {

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "core/base/store_probes.h"
+#include "core/base/store_sites.h"
 #include "core/replica/replica.h"
 #include "core/wal/record.h"
 

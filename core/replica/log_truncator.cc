@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "core/base/store_sites.h"
+
 namespace mneme::replica {
 
 Result<void> LogTruncator::run() {

@@ -1,5 +1,7 @@
 #include "core/replica/log_writer.h"
 
+#include "core/base/store_probes.h"
+#include "core/base/store_sites.h"
 #include "core/base/tuning.h"
 
 namespace mneme::replica {

@@ -7,6 +7,8 @@
 
 #include "core/base/hash.h"
 #include "core/base/limits.h"
+#include "core/base/store_probes.h"
+#include "core/base/store_sites.h"
 #include "core/base/tuning.h"
 #include "core/kv/errors.h"
 #include "core/raft/text.h"

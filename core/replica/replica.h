@@ -25,6 +25,7 @@
 #include <string>
 #include <vector>
 
+#include "core/base/store_probes.h"
 #include "core/env/env.h"
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"

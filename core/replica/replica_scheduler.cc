@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/base/store_probes.h"
 #include "core/replica/replica.h"
 
 namespace mneme::replica {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/base/store_probes.h"
 #include "core/service/server.h"
 
 namespace mneme::node {

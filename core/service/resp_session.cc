@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/base/store_sites.h"
 #include "core/base/text.h"
 #include "core/base/tuning.h"
 #include "core/kv/errors.h"

@@ -5,6 +5,8 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
+#include "core/base/store_probes.h"
+#include "core/base/store_sites.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
 #include "core/service/topology.h"

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "core/base/store_probes.h"
+#include "core/base/store_sites.h"
 #include "core/base/tuning.h"
 
 namespace mneme::node {

@@ -1,5 +1,7 @@
 #include "core/transport/directory.h"
 
+#include "core/base/store_probes.h"
+
 namespace mneme::node {
 
 std::optional<shard::Node> Directory::find(NodeId id) const {

@@ -2,6 +2,7 @@
 
 #include <deque>
 
+#include "core/base/store_probes.h"
 #include "core/base/tuning.h"
 #include "core/fiber/scope.h"
 #include "core/protocol/reply_reader.h"

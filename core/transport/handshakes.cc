@@ -5,6 +5,8 @@
 #include <algorithm>
 
 #include "core/base/limits.h"
+#include "core/base/store_probes.h"
+#include "core/base/store_sites.h"
 #include "core/base/tuning.h"
 #include "core/fiber/scope.h"
 

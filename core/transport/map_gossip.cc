@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/base/store_sites.h"
 #include "core/base/tuning.h"
 
 namespace mneme::node {

@@ -4,6 +4,7 @@
 
 #include "core/base/hash.h"
 #include "core/base/limits.h"
+#include "core/base/store_probes.h"
 
 namespace mneme::node {
 

@@ -5,6 +5,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "core/base/store_probes.h"
 #include "core/base/tuning.h"
 #include "core/raft/codec.h"
 #include "core/transport/frame_stream.h"

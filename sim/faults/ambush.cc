@@ -119,14 +119,18 @@ std::shared_ptr<Fault> Ambush::attack_on(uint32_t victim, const FaultTargets& ta
 }
 
 void Ambush::parameters(FaultParameters& p) {
-  static const std::vector<std::string_view> kProbes = [] {
+  static const std::vector<Probe> kProbes = all_probes();
+  static const std::vector<std::string_view> kNames = [] {
     std::vector<std::string_view> names;
-    for (size_t probe = 0; probe < kProbeCount + named_probes().size(); ++probe)
-      names.push_back(name_of(static_cast<Probe>(probe)));
+    for (const Probe probe : kProbes) names.push_back(name_of(probe));
     return names;
   }();
   Fault::parameters(p);
-  p.named("trigger", trigger, kProbes);
+  if (!kProbes.empty()) {
+    auto place = static_cast<size_t>(std::ranges::find(kProbes, trigger) - kProbes.begin()) % kProbes.size();
+    p.named("trigger", place, kNames);
+    trigger = kProbes[place];
+  }
   p.number("nth", nth, 1, 1'000'000);
   p.add("delay", FaultParameters::Type::kTime, delay);
 }

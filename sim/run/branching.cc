@@ -10,31 +10,6 @@
 
 namespace mneme::sim {
 
-namespace {
-
-// A probe is rare if at most this many of a thousand runs of `kv` reach it.
-constexpr uint64_t kRare = 200;
-
-// How many of a thousand runs reach a probe, measured with seeds 1 to 500. Probes that are not listed are not rare.
-constexpr std::pair<Probe, uint64_t> kReachedBy[] = {
-    {Probe::session_expired, 0},
-    {Probe::out_of_memory_refused, 0},
-    {Probe::checkpoint_renewed, 0},
-    {Probe::snapshot_over_diverged_log, 2},
-    {Probe::damaged_tail_found, 36},
-    {Probe::suspect_did_not_vote, 68},
-    {Probe::expiry_committed_for_read, 104},
-    {Probe::torn_tail_dropped, 116},
-    {Probe::disk_full_met, 118},
-    {Probe::damaged_middle_found, 124},
-    {Probe::suspect_restored_by_leader, 144},
-    {Probe::old_term_entry_not_counted, 166},
-    {Probe::checkpoint_interrupted, 182},
-    {Probe::election_lost, 182},
-};
-
-}  // namespace
-
 std::string branch_word(std::string_view name) {
   std::string word(name);
   for (char& c : word)
@@ -95,15 +70,17 @@ Result<void> add_any_branch(Branches& branches, std::string_view text) {
 }
 
 // A probe that most runs reach early must not take all branches from the others, hence the shares.
-Energy::Energy(uint64_t branches)
-    : left_(branches), share_(std::max<uint64_t>(branches / std::max<size_t>(named_probes().size(), 1), 1)) {}
+Energy::Energy(uint64_t branches, std::span<const RareProbe> rare)
+    : rare_(rare),
+      left_(branches),
+      share_(std::max<uint64_t>(branches / std::max<size_t>(named_probes().size(), 1), 1)) {}
 
-// The number of branches when a run first reaches the probe; of core's probes, more for rarer ones.
+// The number of branches when a run first reaches the probe; of listed probes, more for rarer ones.
 uint64_t Energy::worth(Probe probe) const {
   constexpr uint64_t kMost = 8;
   if (is_named(probe)) return share_;
-  for (auto& [known, reached_by] : kReachedBy)
-    if (known == probe) return std::min(kMost, kRare / std::max<uint64_t>(reached_by, 1));
+  for (const auto& [known, reached_by] : rare_)
+    if (known == probe) return std::min(kMost, RareProbe::kMostRuns / std::max<uint64_t>(reached_by, 1));
   return 0;
 }
 

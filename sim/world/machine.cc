@@ -16,9 +16,8 @@ class MachineRandom final : public env::Random {
   uint64_t draw(Site site, uint64_t about, uint64_t) override {
     machine_.process()->check_alive();
     World& world = machine_.world();
-    if (site == Site::kElectionTimeout) {
-      world.trace().detail(machine_.actor(), "draw", "draws an election timeout");
-      // Only the last of several draws in a row counts, so their number must not matter.
+    if (const std::string_view redraw = hint_of(site).redraw; !redraw.empty()) {
+      world.trace().record(machine_.actor(), "draw", redraw, env::Level::kDebug);
       return world.choose(Choice::kCore, key(site), TimedCount::window(world.now(), TimedCount::kRarely + 1), about);
     }
     return world.choose(Choice::kCore, key(site), machine_.draws_at(site, about).draws.next(world.now()), about);
@@ -43,19 +42,7 @@ class MachineRandom final : public env::Random {
  private:
   // Multiplies rarely_fires_ppm. In some seeds a rare path is the usual one, so that it meets other rare events.
   uint32_t weight_of(Site site) const {
-    switch (site) {
-      // Frequent elections, pauses or segments would leave the system no time or space to work.
-      case Site::kHastyElection:
-      case Site::kLateTimer:
-      case Site::kLateFlush:
-      case Site::kEarlySegment: return 1;
-      // These are reached only rarely.
-      case Site::kSlowCheckpoint: return 10;
-      case Site::kSnapshotFirst:
-      case Site::kEagerCompact:
-      case Site::kEagerRewrite: return 25;
-      default: break;
-    }
+    if (const uint32_t weight = hint_of(site).weight) return weight;
     if (is_named(site)) return 1;
     return static_cast<uint32_t>(
         machine_.world().fate().magnitude(1, 20, Choice::kCoreRarelyEnabled, static_cast<uint64_t>(site), 1));

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "core/base/store_probes.h"
 #include "core/client/client.h"
 #include "core/replica/replica.h"
 #include "core/wal/anchor.h"

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "core/base/store_probes.h"
+
 namespace mneme::sim {
 
 size_t KvPlayer::draw(size_t count) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/base/store_probes.h"
 #include "sim/world/machine.h"
 
 namespace mneme::sim {

@@ -2,6 +2,7 @@
 // a step.
 #include <fmt/format.h>
 
+#include "core/base/store_probes.h"
 #include "core/base/text.h"
 #include "sim/store/faults/faults.h"
 #include "sim/store/plan/options.h"

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
+#include "core/base/store_probes.h"
 #include "core/base/text.h"
 #include "sim/world/world.h"
 

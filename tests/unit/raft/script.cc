@@ -6,6 +6,8 @@
 #include <stdexcept>
 #include <utility>
 
+#include "core/base/store_probes.h"
+#include "core/base/store_sites.h"
 #include "core/raft/text.h"
 
 namespace mneme::raft {

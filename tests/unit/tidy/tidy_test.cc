@@ -99,6 +99,15 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
   }
 }
 
+TEST_CASE("the generic simulator includes neither the store's probes nor its sites", "[tidy]") {
+  for (const char* folder : {"core/fiber", "core/env", "net", "disk", "sim/world", "sim/faults", "sim/run", "sim/check",
+                             "sim/guest", "cmd/input", "cmd/common", "cmd/sim", "cmd/explain"})
+    for (const fs::path& path : sources(folder)) {
+      INFO(path.string());
+      CHECK_FALSE(text_of(path).contains("#include \"core/base/store_"));
+    }
+}
+
 TEST_CASE("no folder is a heap of files", "[tidy]") {
   constexpr int kMostFiles = 23;
   std::map<fs::path, int> files;  // by folder

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "core/base/store_probes.h"
 #include "core/wal/replay.h"
 #include "core/wal/segment_file.h"
 #include "tests/test.h"

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "core/base/store_probes.h"
 #include "core/fiber/scope.h"
 #include "tests/test.h"
 #include "tests/unit/wal/world.h"

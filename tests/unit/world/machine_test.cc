@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "core/base/store_sites.h"
 #include "core/fiber/sync.h"
 #include "tests/one_machine.h"
 #include "tests/test.h"

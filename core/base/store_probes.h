@@ -1,0 +1,111 @@
+// The store's probes (chance.h). The generic simulator does not include this file: it knows the registered names.
+#pragma once
+
+#include "core/base/chance.h"
+
+namespace mneme {
+
+// States of core that the simulations together should reach. The names appear in reports; the order does not matter.
+// From calm_stretch_judged on, they count the runs in which an oracle applied, or accepted an exception.
+#define MNEME_PROBES(X)              \
+  X(joint_configuration_entered)     \
+  X(joint_configuration_left)        \
+  X(configuration_rolled_back)       \
+  X(second_change_refused)           \
+  X(change_before_commit_refused)    \
+  X(removed_leader_left)             \
+  X(leadership_handed_over)          \
+  X(torn_tail_dropped)               \
+  X(damaged_tail_found)              \
+  X(damaged_middle_found)            \
+  X(suspect_restored_by_leader)      \
+  X(suspect_did_not_vote)            \
+  X(unsynced_tail_rewritten)         \
+  X(sync_failed_node_ended)          \
+  X(segment_rotated)                 \
+  X(segments_freed)                  \
+  X(checkpoint_completed)            \
+  X(checkpoint_interrupted)          \
+  X(checkpoint_loaded)               \
+  X(snapshot_sent)                   \
+  X(snapshot_installed)              \
+  X(snapshot_over_diverged_log)      \
+  X(election_won)                    \
+  X(election_lost)                   \
+  X(election_during_recovery)        \
+  X(pre_vote_refused)                \
+  X(check_quorum_stepped_down)       \
+  X(uncommitted_overwritten)         \
+  X(old_term_entry_not_counted)      \
+  X(append_rejected)                 \
+  X(read_index_confirmed)            \
+  X(read_index_retried)              \
+  X(read_deferred_no_commit_in_term) \
+  X(forwarded_to_leader)             \
+  X(outcome_unknown)                 \
+  X(outcome_certain_after_overwrite) \
+  X(session_retry_answered)          \
+  X(session_expired)                 \
+  X(key_expired)                     \
+  X(expiry_committed_for_read)       \
+  X(wiped_node_refused)              \
+  X(old_connection_bytes_late)       \
+  X(out_of_memory_refused)           \
+  X(disk_full_met)                   \
+  X(vote_given)                      \
+  X(checkpoint_renewed)              \
+  X(checkpoint_written)              \
+  X(read_round_begun)                \
+  X(acknowledged_entries_missing)    \
+  X(replica_made)                    \
+  X(replica_removed)                 \
+  X(shard_split)                     \
+  X(stale_epoch_refused)             \
+  X(leader_quiesced)                 \
+  X(follower_quiesced)               \
+  X(quiescence_ended)                \
+  X(follower_read_requested)         \
+  X(follower_read_answered)          \
+  X(lease_read_answered)             \
+  X(lagging_group_rewritten)         \
+  X(split_repeated)                  \
+  X(split_lost)                      \
+  X(node_known_from_log)             \
+  X(stranger_refused)                \
+  X(changed_frame_refused)           \
+  X(lost_segment_found)              \
+  X(older_copy_noticed)              \
+  X(calm_stretch_judged)             \
+  X(service_audited)                 \
+  X(transcript_played)               \
+  X(commands_audited)                \
+  X(operations_audited)              \
+  X(excused_damaged_identity)        \
+  X(excused_only_copy_damaged)       \
+  X(excused_log_damaged_twice)       \
+  X(excused_stray_write)             \
+  X(excused_majority_damaged)        \
+  X(excused_needed_machine_down)
+
+enum class Probe : uint16_t {
+#define X(name) name,
+  MNEME_PROBES(X)
+#undef X
+};
+
+inline constexpr std::array kProbeNames = {
+#define X(name) std::string_view(#name),
+    MNEME_PROBES(X)
+#undef X
+};
+inline constexpr size_t kProbeCount = kProbeNames.size();
+inline constexpr std::array kCoreProbes = {
+#define X(name) Probe::name,
+    MNEME_PROBES(X)
+#undef X
+};
+
+static_assert(kProbeCount <= kMaxListedProbes);
+inline const bool kProbesAreRegistered = register_listed_probes(kProbeNames);
+
+}  // namespace mneme
