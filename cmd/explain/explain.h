@@ -17,9 +17,13 @@ struct LogLine {
   env::Level level;
   std::string area;
   std::string text;
+  env::TraceEvent event = {};
   // The server's state before and after the event, as places in RecordedRun::states; -1: not recorded.
   int before = -1;
   int after = -1;
+
+  bool is(env::TraceEvent::Kind kind) const { return event.kind == kind; }
+  bool changes_leader() const { return is(env::TraceEvent::kBecameLeader) || is(env::TraceEvent::kLostLeadership); }
 };
 
 struct RecordedRun {

@@ -64,8 +64,13 @@ class PageLines {
     for (size_t i = run_.lines.size(); i-- > 0 && bytes < kMostBytes;) {
       if (!has(i)) continue;
       const LogLine& line = run_.lines[i];
-      count(lines.emplace_back(Json::array({line.at / 1000, line.actor, line.area, line.text.substr(0, 400),
-                                            place_of(line.before), place_of(line.after)})));
+      Json& fields = lines.emplace_back(Json::array({line.at / 1000, line.actor, line.area, line.text.substr(0, 400),
+                                                     place_of(line.before), place_of(line.after)}));
+      if (line.changes_leader())
+        fields.push_back({{"leads", line.is(env::TraceEvent::kBecameLeader)},
+                          {"part", line.event.part.substr(0, 400)},
+                          {"term", line.event.term}});
+      count(fields);
     }
     std::ranges::reverse(lines);
     return lines;
@@ -90,7 +95,7 @@ class PageLines {
     if (line.at > until_ || line.area == "draw" || line.area == "call") return false;
     if (line.at < story_.from - kBefore)  // who runs and who leads when the diagram begins
       return line.actor > 0 && line.actor <= run_.servers &&
-             (line.area == "process" || (line.text.contains(" leader of ") && story_.concerns(line.text)));
+             (line.area == "process" || (line.changes_leader() && story_.concerns(line.text)));
     if (line.actor == 0) return line.area != "verdict";
     if (!has_lane(line.actor)) return false;
     if (line.area == "net") return has_message(i);

@@ -24,6 +24,10 @@ class TraceFile final : public sim::Recorder {
   void machine(uint32_t actor, std::string_view name) override { line(-1, actor, env::Level::kError, "", name); }
   void line(sim::WorldTime at, uint32_t actor, env::Level level, std::string_view area,
             std::string_view text) override {
+    event_line({}, at, actor, level, area, text);
+  }
+  void event_line(const env::TraceEvent& event, sim::WorldTime at, uint32_t actor, env::Level level,
+                  std::string_view area, std::string_view text) override {
     if (++lines_ > kMostLines) return;
     std::string bytes;
     Writer w(bytes);
@@ -32,6 +36,9 @@ class TraceFile final : public sim::Recorder {
     w.u8(static_cast<uint8_t>(level));
     w.blob(area);
     w.blob(text);
+    w.u8(event.kind);
+    w.blob(event.part);
+    w.u64(event.term);
     write_all(file_, bytes);
   }
 
@@ -48,9 +55,10 @@ class TraceFile final : public sim::Recorder {
       const auto level = static_cast<env::Level>(r.u8());
       std::string area(r.blob());
       std::string text(r.blob());
+      env::TraceEvent event{static_cast<env::TraceEvent::Kind>(r.u8()), std::string(r.blob()), r.u64()};
       if (!r.ok()) break;  // the run crashed while it wrote this line
       if (at >= 0) {
-        run.lines.push_back({at, actor, level, std::move(area), std::move(text)});
+        run.lines.push_back({at, actor, level, std::move(area), std::move(text), std::move(event)});
       } else {
         run.machines.resize(std::max<size_t>(run.machines.size(), actor + 1));
         run.machines[actor] = std::move(text);

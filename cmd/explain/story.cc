@@ -41,10 +41,9 @@ std::string fault_in_words(std::string text) {
 
 // An ambush is not a fault by itself: what it does when it strikes has a line of its own.
 bool is_fault(const LogLine& line) {
-  return line.actor == 0 && line.area == "fault" && !line.text.starts_with("over: ") &&
-         !line.text.starts_with("ambush: ");
+  return line.actor == 0 && line.area == "fault" && !line.is(env::TraceEvent::kAmbushLaid);
 }
-bool is_election(const LogLine& line) { return line.text.starts_with("became leader of "); }
+bool is_election(const LogLine& line) { return line.is(env::TraceEvent::kBecameLeader); }
 
 // Adds the operation: its call, its last attempt if there were several, and its return. A short operation is one step,
 // unless one of `others` happened meanwhile.
@@ -138,10 +137,10 @@ Story tell(const RecordedRun& run) {
     const std::string& machine = run.machines[line.actor];
     if (line.area == "process") {
       if (ends[line.actor] >= 2) continue;  // the server ends after each start
-      ends[line.actor] += line.text.starts_with("ends: ");
-      if (line.text == "starts" && !started.insert(line.actor).second)
+      ends[line.actor] += line.is(env::TraceEvent::kProcessFailed);
+      if (line.is(env::TraceEvent::kProcessStarted) && !started.insert(line.actor).second)
         steps.push_back({line.at, Step::Kind::kRestart, machine, "starts again"});
-      if (line.text.starts_with("ends: ")) steps.push_back({line.at, Step::Kind::kOther, machine, line.text});
+      if (line.is(env::TraceEvent::kProcessFailed)) steps.push_back({line.at, Step::Kind::kOther, machine, line.text});
       continue;
     }
     if (!story.concerns(line.text)) continue;
@@ -149,7 +148,7 @@ Story tell(const RecordedRun& run) {
     if (line.at >= story.from)
       steps.push_back(std::move(step));
     else if (is_election(line))
-      leaders[line.text.substr(0, line.text.find(','))] = std::move(step);
+      leaders[line.event.part] = std::move(step);
   }
   for (auto& [part, step] : leaders)
     if (!story.parts.empty()) steps.push_back(std::move(step));

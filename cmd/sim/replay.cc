@@ -101,16 +101,16 @@ struct RoutineLines {
   sim::WorldTime last_fault = -1;  // when the last fault struck
   std::set<uint32_t> warned;       // machines that have reported a problem with a peer connection
 
-  bool has(sim::WorldTime at, uint32_t actor, std::string_view area, std::string_view text) {
+  bool has(env::TraceEvent::Kind kind, sim::WorldTime at, uint32_t actor, std::string_view area) {
+    using enum env::TraceEvent::Kind;
     if (area == "fault" && actor == 0) {
       last_fault = at;
-      return text.starts_with("ambush: ");  // an ambush that strikes has another line
+      return kind == kAmbushLaid;  // an ambush that strikes has another line
     }
-    if (area == "fault") return at == last_fault;            // details of that fault
-    if (area == "world") return text.starts_with("over: ");  // the line of the fault has its duration
-    if (area == "process") return !text.starts_with("ends: ") && (actor > servers || at == 0 || at == last_fault);
-    if (area == "node") return text.ends_with(" founded") || text.starts_with("created a replica");
-    return area == "peers" && !warned.insert(actor).second;
+    if (area == "fault") return at == last_fault;  // details of that fault
+    if (area == "process") return kind != kProcessFailed && (actor > servers || at == 0 || at == last_fault);
+    if (kind == kPeerProblem) return !warned.insert(actor).second;
+    return kind == kRoutine || kind == kFaultOver;  // the line of a fault has its duration
   }
 };
 
@@ -120,8 +120,12 @@ class Printer final : public sim::Recorder {
   void machine(uint32_t actor, std::string_view name) override { machines_.machine(actor, name); }
   void line(sim::WorldTime at, uint32_t actor, env::Level level, std::string_view area,
             std::string_view text) override {
+    event_line({}, at, actor, level, area, text);
+  }
+  void event_line(const env::TraceEvent& reported, sim::WorldTime at, uint32_t actor, env::Level level,
+                  std::string_view area, std::string_view text) override {
     if (std::ferror(stdout) || !selection.has(at, actor, level, area, text)) return;
-    if (selection.level == env::Level::kNotice && routine.has(at, actor, area, text)) return;
+    if (selection.level == env::Level::kNotice && routine.has(reported.kind, at, actor, area)) return;
     if (break_at != 0 && (event + kContext < break_at || event > break_at + kContext)) return;
     print(fmt::format("{:>7} {:>3}.{:06}  {:<8} {:<8} {}\n", event, at / 1'000'000'000, at / 1000 % 1'000'000,
                       printable(machines_.names.at(actor)), printable(area), printable(text)));

@@ -78,7 +78,8 @@ Result<void> Membership::found() {
   auto map = std::make_shared<shard::Map>();
   TRY(map->apply(founding_command(config_, identity_)));
   map_.adopt_if_newer(std::move(map));
-  env::log(env_.trace, env::Level::kNotice, "node", "cluster {:016x} founded", identity_.cluster.value);
+  env::log_event(env_.trace, {env::TraceEvent::kRoutine}, env::Level::kNotice, "node", "cluster {:016x} founded",
+                 identity_.cluster.value);
   return map_.save();
 }
 

@@ -255,8 +255,8 @@ void ReplicaManager::record_beginning(wal::Batch& batch, GroupId group, uint32_t
 
 Result<void> ReplicaManager::make(GroupId group, uint32_t generation) {
   record_beginning(log_writer_->batch(), group, generation);
-  env::log(env_.trace, env::Level::kNotice, "node", "created a replica of group {}, generation {}", group.value,
-           generation);
+  env::log_event(env_.trace, {env::TraceEvent::kRoutine}, env::Level::kNotice, "node",
+                 "created a replica of group {}, generation {}", group.value, generation);
   env_.trace.reached(Probe::replica_made);
   return open_replica({.group = group, .generation = generation});
 }
@@ -341,8 +341,9 @@ Result<void> ReplicaManager::create_child(PendingChild child) {
   batch.split_off(child.group, kChildStart, child.origin);
   log_writer_->wait_until_durable();
   env_.trace.reached(Probe::shard_split);
-  env::log(env_.trace, env::Level::kNotice, "node", "created a replica of group {}, which was split off group {}",
-           child.group.value, child.origin.parent.value);
+  env::log_event(env_.trace, {env::TraceEvent::kRoutine}, env::Level::kNotice, "node",
+                 "created a replica of group {}, which was split off group {}", child.group.value,
+                 child.origin.parent.value);
   const bool leads = child.parent->replica().raft().status().role == raft::Role::kLeader;
   TRY(open_replica(std::move(state),
                    {.machine = std::move(child.machine), .parent = std::move(child.parent), .first_start = !blank}));

@@ -424,12 +424,16 @@ void Replica::note_leader() {
     });
   }
   if (const raft::Status& now = raft_.status(); now.leader != leader_seen_) {
+    const auto event = [&](env::TraceEvent::Kind kind) {
+      return env::TraceEvent{kind, fmt::format("group {}", config_.group.value), now.term.value};
+    };
     if (now.leader == now.id)
-      env::log(env_.trace, env::Level::kNotice, "raft", "became leader of group {}, term {}, last log {}, commit {}",
-               config_.group.value, now.term.value, raft_.log().last().value, now.commit.value);
+      env::log_event(env_.trace, event(env::TraceEvent::kBecameLeader), env::Level::kNotice, "raft",
+                     "became leader of group {}, term {}, last log {}, commit {}", config_.group.value, now.term.value,
+                     raft_.log().last().value, now.commit.value);
     else if (leader_seen_ == now.id)
-      env::log(env_.trace, env::Level::kNotice, "raft", "is no longer leader of group {}, term {}", config_.group.value,
-               now.term.value);
+      env::log_event(env_.trace, event(env::TraceEvent::kLostLeadership), env::Level::kNotice, "raft",
+                     "is no longer leader of group {}, term {}", config_.group.value, now.term.value);
     else if (now.leader)
       env::log(env_.trace, env::Level::kInfo, "raft", "follows n{}, the leader of group {}, term {}",
                now.leader.node().value, config_.group.value, now.term.value);

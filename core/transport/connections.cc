@@ -234,8 +234,8 @@ void Connections::failed(Link& link, const Error& error) {
   const bool new_complaint = (error.code == ErrorCode::kUnsupported || error.code == ErrorCode::kUnavailable) &&
                              link.complaint != error.message;
   if (new_complaint) link.complaint = error.message;
-  env::log(env_.trace, new_complaint ? env::Level::kWarn : env::Level::kDebug, "peers", "cannot connect to n{}: {}",
-           link.node.value, error.message);
+  env::log_event(env_.trace, {env::TraceEvent::kPeerProblem}, new_complaint ? env::Level::kWarn : env::Level::kDebug,
+                 "peers", "cannot connect to n{}: {}", link.node.value, error.message);
 }
 
 // --- Incoming connections

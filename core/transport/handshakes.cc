@@ -155,8 +155,9 @@ void Handshakes::complain(const env::Address& stranger, std::string_view why) {
   }
   complained_at_ = now;
   const uint64_t others = std::exchange(silent_complaints_, 0);
-  env::log(env_.trace, env::Level::kWarn, "peers", "refused a peer connection from {}{}: {}", env::to_string(stranger),
-           others == 0 ? "" : fmt::format(" (and {} others before it)", others), why);
+  env::log_event(env_.trace, {env::TraceEvent::kPeerProblem}, env::Level::kWarn, "peers",
+                 "refused a peer connection from {}{}: {}", env::to_string(stranger),
+                 others == 0 ? "" : fmt::format(" (and {} others before it)", others), why);
 }
 
 }  // namespace mneme::node

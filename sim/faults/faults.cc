@@ -118,7 +118,11 @@ void Faults::apply(const Fault& fault) {
     std::erase_if(lasting_, [this](const auto& one) { return one.first <= world_.now(); });
     lasting_.emplace_back(world_.now() + fault.duration, fault.kind);
   }
-  if (world_.trace().recording()) world_.trace().record(0, "fault", fault.text());
+  if (world_.trace().recording()) {
+    const bool waits = dynamic_cast<const Ambush*>(&fault) != nullptr;
+    world_.trace().record_event({waits ? env::TraceEvent::kAmbushLaid : env::TraceEvent::kNone}, 0, "fault",
+                                fault.text());
+  }
   fault.strike(*this);
 }
 

@@ -58,6 +58,10 @@ class MachineTrace final : public env::Trace {
   void line(env::Level level, std::string_view area, std::string_view text) override {
     machine_.world().trace().record(machine_.actor(), area, text, level);
   }
+  void event_line(const env::TraceEvent& event, env::Level level, std::string_view area,
+                  std::string_view text) override {
+    machine_.world().trace().record_event(event, machine_.actor(), area, text, level);
+  }
   void reached(Probe probe) override { machine_.world().trace().reached(probe, machine_.actor()); }
 
  private:
@@ -101,7 +105,7 @@ void Machine::boot(fiber::Scope& scope, Program program, OnExit on_exit) {
     world_.scheduler().set_actor(actor_);
     auto process = std::make_unique<Process>(*this);
     process_ = process.get();
-    world_.trace().record(actor_, "process", "starts");
+    world_.trace().record_event({env::TraceEvent::kProcessStarted}, actor_, "process", "starts");
     Result<void> result = fiber::with_scope(world_.scheduler(), [&](fiber::Scope& inner) -> Result<void> {
       process->scope = &inner;
       return program(process->env);
@@ -114,8 +118,11 @@ void Machine::boot(fiber::Scope& scope, Program program, OnExit on_exit) {
     process.reset();
     world_.scheduler().set_actor(0);
     if (crashed) return;
-    if (world_.trace().recording())
-      world_.trace().record(actor_, "process", result ? "ends" : fmt::format("ends: {}", result.error().message));
+    if (result)
+      world_.trace().record(actor_, "process", "ends");
+    else
+      world_.trace().record_event({env::TraceEvent::kProcessFailed}, actor_, "process",
+                                  "ends: " + result.error().message);
     on_exit(std::move(result));
   });
 }

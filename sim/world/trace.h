@@ -29,6 +29,11 @@ class Recorder {
   virtual void machine(uint32_t, std::string_view) {}
   // `actor` is the number of the machine, 0 for the world itself. `area` is a short literal, such as "net".
   virtual void line(WorldTime at, uint32_t actor, env::Level level, std::string_view area, std::string_view text) = 0;
+  // Receives each line with the event that it reports, which may be kNone.
+  virtual void event_line(const env::TraceEvent& /*event*/, WorldTime at, uint32_t actor, env::Level level,
+                          std::string_view area, std::string_view text) {
+    line(at, actor, level, area, text);
+  }
 };
 
 class RunTrace {
@@ -66,12 +71,17 @@ class RunTrace {
   }
   bool recording() const { return recorder_ != nullptr; }
   void record(uint32_t actor, std::string_view area, std::string_view text, env::Level level = env::Level::kNotice) {
+    if (recorder_) record_event({}, actor, area, text, level);
+  }
+  void record_event(const env::TraceEvent& event, uint32_t actor, std::string_view area, std::string_view text,
+                    env::Level level = env::Level::kNotice) {
     if (!recorder_) return;
     for (; !later_.empty() && later_.begin()->first <= now_; later_.erase(later_.begin()))
-      recorder_->line(later_.begin()->first, 0, env::Level::kNotice, "world", later_.begin()->second);
-    recorder_->line(now_, actor, level, area, text);
+      recorder_->event_line({env::TraceEvent::kFaultOver}, later_.begin()->first, 0, env::Level::kNotice, "world",
+                            later_.begin()->second);
+    recorder_->event_line(event, now_, actor, level, area, text);
   }
-  // Records a line of the world at a later time, for what ends without an event. The Recorder receives the line
+  // Records a line of the world at a later time, for a fault that ends without an event. The Recorder receives the line
   // together with the first one that is recorded from then on.
   void record_later(WorldTime at, std::string text) {
     if (recorder_) later_.emplace(at, std::move(text));

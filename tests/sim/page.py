@@ -23,18 +23,18 @@ DATA = re.compile(r'(?<=id="run">).*?(?=</script>)', re.S)
 MARKUP = "<img src=x onerror=console.log(1)>"
 
 LINES = [
-    [1000, 1, "raft", "became leader of group 2, term 1", 0, 0],
+    [1000, 1, "raft", "became leader of group 2, term 1", 0, 0, {"leads": True, "part": "group 2", "term": 1}],
     [2000, 3, "raft", "before the send", 0, 0],
     [4000, 3, "raft", "after the send", 0, 0],
     [5000, 2, "net", "n3 -> n2 connection 1: 9 bytes, sent 2000 us ago", 0, 0],
     [7000, 1, "net", "n2 -> n1 connection 2: 9 bytes, sent 1000 us ago", 0, 0],
     [8999, 0, "fault", "partition {n1} | rest for 0.003 s", -1, -1],
-    [10000, 2, "raft", "became leader of group 2, term 2", 0, 0],
+    [10000, 2, "raft", "became leader of group 2, term 2", 0, 0, {"leads": True, "part": "group 2", "term": 2}],
     [11000, 1, "net", "n3 -> n1 connection 3: lost, to be sent again", 0, 0],
     [12000, 0, "world", "over: partition {n1} | rest for 0.003 s", -1, -1],
     [14000, 1, "net", "c1 -> n1 connection 4: 9 bytes, sent 1000 us ago", 0, 0],
     [15000, 1, "kv", "answers GET k", 0, 1],
-    [16000, 1, "raft", "is no longer leader of group 2, term 1", 1, 1],
+    [16000, 1, "raft", "is no longer leader of group 2, term 1", 1, 1, {"leads": False, "part": "group 2", "term": 1}],
     [17000, 4, "net", "n1 -> c1 connection 4: 9 bytes, sent 2000 us ago", -1, -1],
 ]
 HANDWRITTEN = {

@@ -34,8 +34,8 @@ class Timeline {
 
   constructor(lines, end, evidence) {
     this.end = end;
-    this.lines = lines.map(([at, actor, area, text, before, after], line) =>
-      ({at, actor, lane: laneOfActor.get(actor), line, area, text, before, after}));
+    this.lines = lines.map(([at, actor, area, text, before, after, leader], line) =>
+      ({at, actor, lane: laneOfActor.get(actor), line, area, text, before, after, leader}));
     this.operations = evidence.map((one) => {
       const [client, ...words] = one.text.split(" "), returned = one.returned_us >= 0;
       return {...one, lane: laneNamed.get(client), call: words.join(" "), returned,
@@ -149,9 +149,9 @@ class Timeline {
       return;
     }
     // The election of a successor does not end a band: the old leader may not know of that election.
-    const [, change, group, term] = /^(became|is no longer) leader of (.+?), term (\d+)/.exec(text) ?? [];
-    if (change) this.#close(this.leads, at, (lead) => lead.lane === lane && lead.group === group);
-    if (change === "became") this.leads.push({lane, from: at, to: this.end, group, term: Number(term)});
+    const {leads, part: group, term} = line.leader ?? {};
+    if (line.leader) this.#close(this.leads, at, (lead) => lead.lane === lane && lead.group === group);
+    if (leads) this.leads.push({lane, from: at, to: this.end, group, term});
     if (area === "process") {
       if (lanes[lane].client) return;
       for (const bands of [this.leads, this.downs]) this.#close(bands, at, (band) => band.lane === lane);
