@@ -9,6 +9,7 @@
 #include "core/base/text.h"
 #include "sim/check/checker.h"
 #include "sim/check/report.h"
+#include "sim/store/oracles/log_judge.h"
 
 namespace mneme::sim {
 
@@ -67,7 +68,7 @@ void report(const Finding& finding, const KvOracle& oracle, const KvNodes& nodes
   std::vector<std::vector<Execution>> executions;
   for (const OpRecord& record : finding.operations) {
     Evidence& one = result.evidence.emplace_back(evidence(oracle, record));
-    for (const Execution& execution : executions.emplace_back(oracle.executions_of(record)))
+    for (const Execution& execution : executions.emplace_back(oracle.logs().executions_of(record)))
       one.effects.push_back({execution.at, nodes.machine_of(execution.node), text_of(execution, record)});
   }
   result.cause = cause_of(finding.operations, executions);
@@ -93,7 +94,11 @@ void add_possible_values(const ClientHistory& log, const Finding& finding, RunRe
 
 void judge(const ClientHistory& log, KvOracle& oracle, const KvNodes& nodes, std::optional<Finding> finding,
            const RunHooks& hooks, RunResult& result) {
-  if (!finding && hooks.white_box) finding = oracle.judge(log.records);
+  LogVerdict by_logs;
+  if (!finding && hooks.white_box) {
+    by_logs = judge_by_logs(log.records, oracle.logs(), oracle.lifetimes(), oracle.max_sessions);
+    finding = by_logs.finding;
+  }
   if (finding && hooks.white_box) {
     report(*finding, oracle, nodes, result);
     // This takes a search, so it is done only for runs that somebody looks at.
@@ -113,7 +118,7 @@ void judge(const ClientHistory& log, KvOracle& oracle, const KvNodes& nodes, std
     // hold for keys whose values expired. Such keys are easy to check; otherwise the verdict is inconclusive.
     how.budget = {.steps = 64'000'000, .memory_bytes = 256 * limits::kMiB};
     uint64_t revision = 0;
-    for (size_t record : oracle.order())
+    for (size_t record : by_logs.order)
       if (ids[record] != kNoOperation) history.operations[ids[record]].revision = ++revision;
   }
   check::Verdict verdict = check::check(history, how);

@@ -3,6 +3,7 @@
 
 #include "core/kv/batch.h"
 #include "core/kv/internal.h"
+#include "sim/store/oracles/log_judge.h"
 #include "tests/test.h"
 
 using namespace mneme;
@@ -45,7 +46,7 @@ struct Story {
     oracle.applied(NodeId(1), group, entry, last.value);
   }
   std::string property() {
-    auto found = oracle.judge(records);
+    auto found = judge_by_logs(records, oracle.logs(), oracle.lifetimes(), oracle.max_sessions).finding;
     return found ? found->property : "";
   }
   static kv::Origin origin_of(uint64_t nth) { return {NodeId(1), Incarnation(1), 100 + nth}; }
