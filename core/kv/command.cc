@@ -98,8 +98,18 @@ std::span<const CommandSpec> container_commands() {
   return kRows;
 }
 
+std::span<const CommandSpec> data_commands() {
+  static const std::vector<CommandSpec> kRows = [] {
+    std::vector<CommandSpec> rows;
+    for (const auto some : {key_commands(), keyspace_commands(), string_commands()})
+      rows.insert(rows.end(), some.begin(), some.end());
+    return rows;
+  }();
+  return kRows;
+}
+
 const CommandTable& store_commands() {
-  static const CommandTable table({container_commands(), read_commands(), write_commands(), StateMachine::commands()});
+  static const CommandTable table({container_commands(), data_commands(), StateMachine::commands()});
   return table;
 }
 

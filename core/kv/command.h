@@ -2,8 +2,8 @@
 //
 //   {"strlen", 2, kReadFast, 1, 1, 1, "string", "2.2.0", "Returns a value's length", length_of},
 //
-// The rows are in the file that has the functions: execute_read.cc and execute_write.cc for commands on keys,
-// execute_internal.cc for sessions and shards, and core/service for commands that a connection executes itself.
+// The rows are in the file that has the functions: commands/ has one for each data type, and core/service has the
+// commands that a connection executes itself.
 //
 //   std::string error;
 //   const CommandSpec* spec = commands.check(args, error);   // before the command is routed or proposed
@@ -145,8 +145,11 @@ class CommandTable {
 
 // The commands that a state machine executes. Clients may also send those of connections.
 [[nodiscard]] const CommandTable& store_commands();
-[[nodiscard]] std::span<const CommandSpec> read_commands();   // execute_read.cc
-[[nodiscard]] std::span<const CommandSpec> write_commands();  // execute_write.cc
+// The rows of all commands on data. Each file of commands/ has one of the functions below.
+[[nodiscard]] std::span<const CommandSpec> data_commands();
+[[nodiscard]] std::span<const CommandSpec> key_commands();
+[[nodiscard]] std::span<const CommandSpec> keyspace_commands();
+[[nodiscard]] std::span<const CommandSpec> string_commands();
 // Commands that consist of sub-commands, some of which the store executes, such as MEMORY.
 [[nodiscard]] std::span<const CommandSpec> container_commands();
 

@@ -12,8 +12,8 @@
 // These commands write, so they travel in batches through the log. Numbers are encoded in 8 bytes, little-endian. The
 // reply is +OK, an encoded shard::Answer (mneme.alter), or an error (put_failure).
 //
-// The only internal commands that read are mneme.page and mneme.scan (execute_read.cc). A group that is not a shard
-// refuses them.
+// The only internal commands that read are mneme.page and mneme.scan (commands/keyspace.cc). A group that is not a
+// shard refuses them.
 #pragma once
 
 #include <cstdint>

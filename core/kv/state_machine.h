@@ -84,7 +84,7 @@ struct MachineCall {
 
 class StateMachine {
  public:
-  // The rows of the commands about sessions and shards (execute_internal.cc).
+  // The rows of the commands about sessions and shards (commands/internal.cc).
   static std::span<const CommandSpec> commands();
 
   // `probes` only observe and may be null. `shard`: initial shard state, which must be the same on all replicas of the

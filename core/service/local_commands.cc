@@ -404,9 +404,9 @@ std::span<const kv::CommandSpec> connection_commands() {
 }
 
 const kv::CommandTable& commands() {
-  static const kv::CommandTable table({kv::read_commands(), kv::write_commands(), kv::StateMachine::commands(),
-                                       kv::container_commands(), connection_commands(), command_commands(),
-                                       operator_commands(), RespSession::commands()});
+  static const kv::CommandTable table({kv::data_commands(), kv::StateMachine::commands(), kv::container_commands(),
+                                       connection_commands(), command_commands(), operator_commands(),
+                                       RespSession::commands()});
   return table;
 }
 

@@ -82,9 +82,9 @@ class Builder:
                 source.parent.mkdir(parents=True, exist_ok=True)
                 source.write_text(text)
                 objects.append(source.with_suffix(".o"))
-                compiler = self.units_of(source.parent.name)[0][0]
+                compiler = self.units_of(Path(name).parts[1])[0][0]
                 run([*compiler, "-O1", "-include", self.header, "-c", source, "-o", objects[-1]], error=DoesNotCompile)
-            for folder in sorted({Path(name).parent.name for name in texts}):
+            for folder in sorted({Path(name).parts[1] for name in texts}):
                 objects += self.replaceable(folder)
             rest = self.link[1:]
             rest[rest.index("-o") + 1] = output
@@ -96,7 +96,7 @@ def patched(patches):
     names = sorted({name for patch in patches for name in re.findall(r"^\+\+\+ b/(\S+)", patch.read_text(), re.M)})
     with tempfile.TemporaryDirectory() as scratch:
         for name in names:
-            if not re.fullmatch(r"core/\w+/\w+\.cc", name):
+            if not re.fullmatch(r"core/(\w+/)+\w+\.cc", name):
                 raise Broken(f"{name} is no .cc file of core; use script/mutants --patch")
             (Path(scratch) / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / name, Path(scratch) / name)

@@ -1,86 +1,14 @@
+// The commands on all keys of a shard or of a slot: counting, listing, scanning and deleting them.
 #include "core/base/hash.h"
 #include "core/kv/errors.h"
 #include "core/kv/execute.h"
 #include "core/kv/scan_options.h"
-#include "core/kv/table.h"
 
 namespace mneme::kv {
 
 using namespace protocol;
 
-std::optional<Value> Reading::find(std::string_view key) {
-  std::optional<Value> value = store.find(key);
-  if (value && value->expire_at_ms != 0 && value->expire_at_ms <= now_ms) expiry_due = true;
-  return value;
-}
-
 namespace {
-
-// Replaces a reply that begins at `begin` by an error if it is too long. Only needed for replies with several values,
-// whose total size no other limit bounds.
-bool too_long(std::string& out, size_t begin) {
-  if (out.size() - begin <= limits::kMaxReplyBytes) return false;
-  out.resize(begin);
-  put_error(out, kReplyTooLong);
-  return true;
-}
-
-void get(Args args, Reading& reading, std::string& out) { put_value_or_null(out, reading.find(args[1])); }
-
-void get_many(Args args, Reading& reading, std::string& out) {
-  const Args keys = args.subspan(1);
-  size_t begin = out.size();
-  put_array(out, keys.size());
-  for (std::string_view key : keys) {
-    put_value_or_null(out, reading.find(key));
-    if (too_long(out, begin)) return;
-  }
-}
-
-void count_existing(Args args, Reading& reading, std::string& out) {
-  int64_t count = 0;
-  for (std::string_view key : args.subspan(1)) count += reading.find(key).has_value();
-  put_integer(out, count);
-}
-
-void length_of(Args args, Reading& reading, std::string& out) {
-  auto value = reading.find(args[1]);
-  put_integer(out, value ? static_cast<int64_t>(value->bytes.size()) : 0);
-}
-
-void type_of(Args args, Reading& reading, std::string& out) {
-  put_simple(out, reading.find(args[1]) ? "string" : "none");
-}
-
-void get_range(Args args, Reading& reading, std::string& out) {
-  auto first = parse_integer(args[2]);
-  auto last = parse_integer(args[3]);
-  if (!first || !last) return put_error(out, kNotAnInteger);
-  auto value = reading.find(args[1]);
-  int64_t size = value ? static_cast<int64_t>(value->bytes.size()) : 0;
-  int64_t from = *first;
-  int64_t to = *last;
-  if (size == 0 || (from < 0 && to < 0 && from > to)) return put_bulk(out, {});
-  if (from < 0) from = std::max<int64_t>(size + from, 0);
-  if (to < 0) to = std::max<int64_t>(size + to, 0);
-  to = std::min(to, size - 1);
-  if (from > to) return put_bulk(out, {});
-  put_bulk(out, value->bytes.substr(static_cast<size_t>(from), static_cast<size_t>(to - from + 1)));
-}
-
-enum class TimeForm { kLeftSeconds, kLeftMs, kAtSeconds, kAtMs };
-
-template <TimeForm form>
-void time_to_live(Args args, Reading& reading, std::string& out) {
-  auto value = reading.find(args[1]);
-  if (!value) return put_integer(out, -2);
-  if (value->expire_at_ms == 0) return put_integer(out, -1);
-  bool absolute = form == TimeForm::kAtSeconds || form == TimeForm::kAtMs;
-  int64_t ms = absolute ? value->expire_at_ms + reading.store.wall_minus_log_ms()
-                        : std::max<int64_t>(value->expire_at_ms - reading.now_ms, 0);
-  bool whole_ms = form == TimeForm::kLeftMs || form == TimeForm::kAtMs;
-  put_integer(out, whole_ms ? ms : ms / 1000 + (ms % 1000 >= 500));
-}
 
 // Builds an array reply of bulk strings whose number is known only at the end.
 class ArrayReply {
@@ -272,68 +200,30 @@ void list_keys_in_slot(Args args, Reading& reading, std::string& out) {
   reply.write(out);
 }
 
-void get_typed(Args args, Reading& reading, std::string& out) {
-  auto value = reading.find(args[1]);
-  if (!value) return put_null(out);
-  put_array(out, 2);
-  if (value->kind == Kind::kString) {
-    put_bulk(out, "string");
-    put_bulk(out, value->bytes);
-  } else {
-    put_bulk(out, "num");
-    put_integer(out, parse_integer(value->bytes).value_or(0));
-  }
-}
-
-void memory_usage(Args args, Reading& reading, std::string& out) {
-  if (args.size() == 5 && equals_ignoring_case(args[3], "samples")) {
-    auto samples = parse_integer(args[4]);
-    if (!samples) return put_error(out, kNotAnInteger);
-    if (*samples < 0) return put_error(out, kSyntaxError);
-  } else if (args.size() != 3) {
-    return put_error(out, kSyntaxError);
-  }
-  auto value = reading.find(args[2]);
-  if (!value) return put_null(out);
-  put_integer(out, static_cast<int64_t>(Table::bytes_of(args[2].size(), value->bytes.size())));
+void flush(Args args, Store& store, std::string& out) {
+  bool right = args.size() == 1 ||
+               (args.size() == 2 && (equals_ignoring_case(args[1], "async") || equals_ignoring_case(args[1], "sync")));
+  if (!right) return put_error(out, kSyntaxError);
+  store.clear();
+  put_ok(out);
 }
 
 }  // namespace
 
-void put_value_or_null(std::string& out, const std::optional<Value>& value) {
-  if (value) {
-    put_bulk(out, value->bytes);
-  } else {
-    put_null(out);
-  }
-}
-
-std::span<const CommandSpec> read_commands() {
+std::span<const CommandSpec> keyspace_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"cluster|countkeysinslot", 3, kRead | kStale | kNamesSlot, 0, 0, 0, "cluster", "3.0.0", "Counts the keys in a slot", count_keys_in_slot},
     {"cluster|getkeysinslot", 4, kRead | kStale | kNamesSlot, 0, 0, 0, "cluster", "3.0.0", "Lists keys in a slot", list_keys_in_slot},
     {"dbsize", 1, kReadFast | kAllKeys | kPerMaster, 0, 0, 0, "server", "1.0.0", "Counts the keys", count_keys, Gather::kSum},
-    {"exists", -2, kReadFast, 1, -1, 1, "generic", "1.0.0", "Counts how many of the keys exist", count_existing, Gather::kSum},
-    {"expiretime", 2, kReadFast, 1, 1, 1, "generic", "7.0.0", "Returns the expiry as a Unix time in seconds", time_to_live<TimeForm::kAtSeconds>},
-    {"get", 2, kReadFast | kReturnsValues, 1, 1, 1, "string", "1.0.0", "Returns a value", get},
-    {"getrange", 4, kRead | kReturnsValues, 1, 1, 1, "string", "2.4.0", "Returns part of a value", get_range},
+    {"flushall", -1, kWrite | kDangerous | kAllKeys, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush, Gather::kAllOk},
+    {"flushdb", -1, kWrite | kDangerous | kAllKeys, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush, Gather::kAllOk},
     {"keys", 2, kRead | kDangerous | kLongReply | kAllKeys | kPerMaster, 0, 0, 0, "generic", "1.0.0", "Lists all keys that match a pattern", list_keys, Gather::kConcatenated},
-    {"memory|usage", -3, kRead, 2, 2, 1, "server", "4.0.0", "Returns the bytes a key takes", memory_usage},
-    {"mget", -2, kReadFast | kReturnsValues, 1, -1, 1, "string", "1.0.0", "Returns several values", get_many, Gather::kInOrder},
-    {"mneme.gettyped", 2, kReadFast | kReturnsValues, 1, 1, 1, "mneme", "0.1.0", "Returns a value with its kind", get_typed},
     {"mneme.page", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Iterates over the keys of some slots by scan position", page_by_position},
     {"mneme.scan", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.1.0", "Iterates over the keys of some slots in byte order", page_by_key},
-    {"pexpiretime", 2, kReadFast, 1, 1, 1, "generic", "7.0.0", "Returns the expiry as a Unix time in milliseconds", time_to_live<TimeForm::kAtMs>},
-    {"pttl", 2, kReadFast, 1, 1, 1, "generic", "2.6.0", "Returns the time to live in milliseconds", time_to_live<TimeForm::kLeftMs>},
     {"randomkey", 1, kRead | kAllKeys, 0, 0, 0, "generic", "1.0.0", "Returns some key", random_key, Gather::kAny},
     {"range", -3, kRead | kLongReply | kAllKeys, 0, 0, 0, "mneme", "0.1.0", "Lists keys and values in byte order", range, Gather::kByKey},
     {"scan", -2, kRead | kNoMulti | kLongReply | kPerMaster, 0, 0, 0, "generic", "2.8.0", "Iterates over the keys", refuse_scan, Gather::kCursor},
-    {"strlen", 2, kReadFast, 1, 1, 1, "string", "2.2.0", "Returns a value's length", length_of},
-    {"substr", 4, kRead | kReturnsValues, 1, 1, 1, "string", "1.0.0", "Returns part of a value", get_range},
-    {"touch", -2, kReadFast, 1, -1, 1, "generic", "3.2.1", "Counts how many of the keys exist", count_existing, Gather::kSum},
-    {"ttl", 2, kReadFast, 1, 1, 1, "generic", "1.0.0", "Returns the time to live in seconds", time_to_live<TimeForm::kLeftSeconds>},
-    {"type", 2, kReadFast, 1, 1, 1, "generic", "1.0.0", "Returns the type of a value", type_of},
   };
   // clang-format on
   return kRows;

@@ -1,10 +1,10 @@
+// The commands on strings, which are also counters.
 #include <algorithm>
 #include <limits>
 
+#include "core/kv/commands/deadline.h"
 #include "core/kv/errors.h"
 #include "core/kv/execute.h"
-#include "core/kv/session.h"
-#include "core/kv/table.h"
 
 namespace mneme::kv {
 
@@ -12,22 +12,62 @@ using namespace protocol;
 
 namespace {
 
-enum class Unit { kSeconds, kMs };
-
-void put_expire_error(std::string& out, std::string_view command) {
-  out += "-ERR invalid expire time in '";
-  for (char c : command) out += to_lower(c);
-  out += "' command\r\n";
+// Replaces a reply that begins at `begin` by an error if it is too long. Only needed for replies with several values,
+// whose total size no other limit bounds.
+bool too_long(std::string& out, size_t begin) {
+  if (out.size() - begin <= limits::kMaxReplyBytes) return false;
+  out.resize(begin);
+  put_error(out, kReplyTooLong);
+  return true;
 }
 
-// Converts `ms`, a time to live or (if `absolute`) a Unix time, to the log time at which the key expires. False if the
-// result overflows.
-bool to_deadline(int64_t& ms, Unit unit, bool absolute, const Store& store) {
-  return !__builtin_mul_overflow(ms, unit == Unit::kSeconds ? 1000 : 1, &ms) &&
-         !__builtin_add_overflow(ms, absolute ? -store.wall_minus_log_ms() : store.log_time_ms(), &ms);
+void get(Args args, Reading& reading, std::string& out) { put_value_or_null(out, reading.find(args[1])); }
+
+void get_many(Args args, Reading& reading, std::string& out) {
+  const Args keys = args.subspan(1);
+  size_t begin = out.size();
+  put_array(out, keys.size());
+  for (std::string_view key : keys) {
+    put_value_or_null(out, reading.find(key));
+    if (too_long(out, begin)) return;
+  }
 }
 
-// The same for a number in text, which must be positive. On failure appends an error reply and returns nothing.
+void length_of(Args args, Reading& reading, std::string& out) {
+  auto value = reading.find(args[1]);
+  put_integer(out, value ? static_cast<int64_t>(value->bytes.size()) : 0);
+}
+
+void get_range(Args args, Reading& reading, std::string& out) {
+  auto first = parse_integer(args[2]);
+  auto last = parse_integer(args[3]);
+  if (!first || !last) return put_error(out, kNotAnInteger);
+  auto value = reading.find(args[1]);
+  int64_t size = value ? static_cast<int64_t>(value->bytes.size()) : 0;
+  int64_t from = *first;
+  int64_t to = *last;
+  if (size == 0 || (from < 0 && to < 0 && from > to)) return put_bulk(out, {});
+  if (from < 0) from = std::max<int64_t>(size + from, 0);
+  if (to < 0) to = std::max<int64_t>(size + to, 0);
+  to = std::min(to, size - 1);
+  if (from > to) return put_bulk(out, {});
+  put_bulk(out, value->bytes.substr(static_cast<size_t>(from), static_cast<size_t>(to - from + 1)));
+}
+
+void get_typed(Args args, Reading& reading, std::string& out) {
+  auto value = reading.find(args[1]);
+  if (!value) return put_null(out);
+  put_array(out, 2);
+  if (value->kind == Kind::kString) {
+    put_bulk(out, "string");
+    put_bulk(out, value->bytes);
+  } else {
+    put_bulk(out, "num");
+    put_integer(out, parse_integer(value->bytes).value_or(0));
+  }
+}
+
+// to_deadline() for a number in text, which must be positive. On failure appends an error reply and returns nothing.
 std::optional<int64_t> positive_deadline(std::string_view text, Unit unit, bool absolute, const Store& store,
                                          std::string_view command, std::string& out) {
   auto number = parse_integer(text);
@@ -332,183 +372,35 @@ void set_range(Args args, Store& store, std::string& out) {
   put_integer(out, static_cast<int64_t>(bytes.size()));
 }
 
-struct ExpireConditions {
-  bool if_none = false;     // NX: the key has no expiry
-  bool if_some = false;     // XX: the key has an expiry
-  bool if_later = false;    // GT: the new expiry is later
-  bool if_earlier = false;  // LT: the new expiry is earlier
-
-  // Whether the expiry may change from `current` to `wanted`. `current` 0 means never, which is later than any time.
-  bool allow(int64_t current, int64_t wanted) const {
-    if (if_none && current != 0) return false;
-    if (if_some && current == 0) return false;
-    if (if_later && (current == 0 || wanted <= current)) return false;
-    return !(if_earlier && current != 0 && wanted >= current);
-  }
-};
-
-bool parse_conditions(Args words, ExpireConditions& c, std::string& out) {
-  for (std::string_view word : words) {
-    if (equals_ignoring_case(word, "nx")) {
-      c.if_none = true;
-    } else if (equals_ignoring_case(word, "xx")) {
-      c.if_some = true;
-    } else if (equals_ignoring_case(word, "gt")) {
-      c.if_later = true;
-    } else if (equals_ignoring_case(word, "lt")) {
-      c.if_earlier = true;
-    } else {
-      out += "-ERR Unsupported option ";
-      for (char ch : word) {
-        if (ch == '\0') break;
-        out += ch == '\r' || ch == '\n' ? ' ' : ch;
-      }
-      out += "\r\n";
-      return false;
-    }
-  }
-  if (c.if_none && (c.if_some || c.if_later || c.if_earlier)) {
-    put_error(out, "ERR NX and XX, GT or LT options at the same time are not compatible");
-    return false;
-  }
-  if (c.if_later && c.if_earlier) {
-    put_error(out, "ERR GT and LT options at the same time are not compatible");
-    return false;
-  }
-  return true;
-}
-
-// Implements EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT. A time in the past deletes the key.
-template <Unit unit, bool absolute>
-void expire(Args args, Store& store, std::string& out) {
-  ExpireConditions conditions;
-  if (!parse_conditions(args.subspan(3), conditions, out)) return;
-  auto number = parse_integer(args[2]);
-  if (!number) return put_error(out, kNotAnInteger);
-  int64_t deadline = *number;
-  if (!to_deadline(deadline, unit, absolute, store)) return put_expire_error(out, args[0]);
-  auto value = store.find(args[1]);
-  if (!value || !conditions.allow(value->expire_at_ms, deadline)) return put_integer(out, 0);
-  if (deadline <= store.log_time_ms()) {
-    store.erase(args[1]);
-  } else {
-    store.set_expiry(args[1], deadline);
-  }
-  put_integer(out, 1);
-}
-
-void persist(Args args, Store& store, std::string& out) {
-  auto value = store.find(args[1]);
-  bool had_expiry = value && value->expire_at_ms != 0;
-  if (had_expiry) store.set_expiry(args[1], 0);
-  put_integer(out, had_expiry);
-}
-
-void erase_many(Args args, Store& store, std::string& out) {
-  int64_t count = 0;
-  for (std::string_view key : args.subspan(1)) count += store.erase(key);
-  put_integer(out, count);
-}
-
-template <bool only_new>
-void rename(Args args, Store& store, std::string& out) {
-  auto value = store.find(args[1]);
-  if (!value) return put_error(out, "ERR no such key");
-  bool same = args[1] == args[2];
-  if (only_new && (same || store.find(args[2]))) return put_integer(out, 0);
-  if (!same) {
-    store.put(args[2], *value);
-    store.erase(args[1]);
-  }
-  if (only_new) {
-    put_integer(out, 1);
-  } else {
-    put_ok(out);
-  }
-}
-
-size_t bytes_of_source(Args args, const Store& store) {
-  const auto value = store.find(args[1]);
-  return value ? value->bytes.size() : 0;
-}
-
-void copy(Args args, Store& store, std::string& out) {
-  bool replace = false;
-  for (size_t i = 3; i < args.size(); ++i) {
-    if (equals_ignoring_case(args[i], "replace")) {
-      replace = true;
-    } else if (equals_ignoring_case(args[i], "db") && i + 1 < args.size()) {
-      auto database = parse_integer(args[++i]);
-      if (!database) return put_error(out, kNotAnInteger);
-      if (*database < std::numeric_limits<int32_t>::min() || *database > std::numeric_limits<int32_t>::max()) {
-        return put_error(out, "ERR value is out of range, value must between -2147483648 and 2147483647");
-      }
-      if (*database != 0) return put_error(out, "ERR DB index is out of range");
-    } else {
-      return put_error(out, kSyntaxError);
-    }
-  }
-  if (args[1] == args[2]) return put_error(out, "ERR source and destination objects are the same");
-  auto value = store.find(args[1]);
-  if (!value || (!replace && store.find(args[2]))) return put_integer(out, 0);
-  store.put(args[2], *value);
-  put_integer(out, 1);
-}
-
-void flush(Args args, Store& store, std::string& out) {
-  bool right = args.size() == 1 ||
-               (args.size() == 2 && (equals_ignoring_case(args[1], "async") || equals_ignoring_case(args[1], "sync")));
-  if (!right) return put_error(out, kSyntaxError);
-  store.clear();
-  put_ok(out);
-}
-
 }  // namespace
 
-size_t growth_of(const CommandSpec& spec, Args args, const Store& store) {
-  if (!spec.is(kDenyOom)) return 0;
-  if (spec.is(kMeta)) return kSessionBytes;
-  size_t argument_bytes = 0;
-  for (std::string_view arg : args.subspan(1)) argument_bytes += arg.size();
-  size_t keys = 0;
-  for_each_key(spec, args, [&](std::string_view) { ++keys; });
-  constexpr size_t kDigits = 20;  // longest number that INCR writes
-  return Table::bytes_of(0, 0) * keys + argument_bytes + kDigits + (spec.growth ? spec.growth(args, store) : 0);
-}
-
-std::span<const CommandSpec> write_commands() {
+std::span<const CommandSpec> string_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"append", 3, kGrowFast, 1, 1, 1, "string", "2.0.0", "Adds bytes to the end of a value, creating it when missing", append},
     {"cas", 4, kGrowFast, 1, 1, 1, "mneme", "0.1.0", "Replaces a value if it equals the expected one", compare_and_set},
-    {"copy", -3, kGrow | kMayExpire, 1, 2, 1, "generic", "6.2.0", "Copies a value to another key", copy, Gather::kNone, bytes_of_source},
     {"decr", 2, kGrowFast, 1, 1, 1, "string", "1.0.0", "Takes one from a number", add<-1>},
     {"decrby", 3, kGrowFast, 1, 1, 1, "string", "1.0.0", "Takes an amount from a number", add_amount<-1>},
-    {"del", -2, kWrite, 1, -1, 1, "generic", "1.0.0", "Deletes keys", erase_many, Gather::kSum},
-    {"expire", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "1.0.0", "Sets a time to live in seconds", expire<Unit::kSeconds, false>},
-    {"expireat", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "1.2.0", "Sets the expiry to a Unix time in seconds", expire<Unit::kSeconds, true>},
-    {"flushall", -1, kWrite | kDangerous | kAllKeys, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush, Gather::kAllOk},
-    {"flushdb", -1, kWrite | kDangerous | kAllKeys, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush, Gather::kAllOk},
+    {"get", 2, kReadFast | kReturnsValues, 1, 1, 1, "string", "1.0.0", "Returns a value", get},
     {"getdel", 2, kWriteFast | kReturnsValues, 1, 1, 1, "string", "6.2.0", "Returns a value and deletes it", get_and_delete},
     {"getex", -2, kWriteFast | kMayExpire | kReturnsValues, 1, 1, 1, "string", "6.2.0", "Returns a value and changes its time to live", get_and_expire},
+    {"getrange", 4, kRead | kReturnsValues, 1, 1, 1, "string", "2.4.0", "Returns part of a value", get_range},
     {"getset", 3, kGrowFast | kReturnsValues, 1, 1, 1, "string", "1.0.0", "Sets a value and answers the one before", get_and_set},
     {"incr", 2, kGrowFast, 1, 1, 1, "string", "1.0.0", "Adds one to a number", add<1>},
     {"incrby", 3, kGrowFast, 1, 1, 1, "string", "1.0.0", "Adds an amount to a number", add_amount<1>},
     {"incrbyfloat", 3, kGrowFast, 1, 1, 1, "string", "2.6.0", "Adds a decimal number to a number", add_decimal},
+    {"mget", -2, kReadFast | kReturnsValues, 1, -1, 1, "string", "1.0.0", "Returns several values", get_many, Gather::kInOrder},
+    {"mneme.gettyped", 2, kReadFast | kReturnsValues, 1, 1, 1, "mneme", "0.1.0", "Returns a value with its kind", get_typed},
     {"mneme.setnum", 3, kGrowFast, 1, 1, 1, "mneme", "0.1.0", "Sets a 32-bit number that keeps its kind", set_num},
     {"mset", -3, kGrow, 1, -1, 2, "string", "1.0.1", "Sets several values", set_many, Gather::kAllOk},
     {"msetnx", -3, kGrow, 1, -1, 2, "string", "1.0.1", "Sets several values if none of the keys exists", set_many_if_new},
-    {"persist", 2, kWriteFast, 1, 1, 1, "generic", "2.2.0", "Removes a time to live", persist},
-    {"pexpire", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "2.6.0", "Sets a time to live in milliseconds", expire<Unit::kMs, false>},
-    {"pexpireat", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "2.6.0", "Sets the expiry to a Unix time in milliseconds", expire<Unit::kMs, true>},
     {"psetex", 4, kGrow | kMayExpire, 1, 1, 1, "string", "2.6.0", "Sets a value with a time to live in milliseconds", set_for<Unit::kMs>},
-    {"rename", 3, kWrite, 1, 2, 1, "generic", "1.0.0", "Renames a key, replacing the target", rename<false>},
-    {"renamenx", 3, kWriteFast, 1, 2, 1, "generic", "1.0.0", "Renames a key if the target does not exist", rename<true>},
     {"set", -3, kGrow | kMayExpire | kOptionReturnsValue, 1, 1, 1, "string", "1.0.0", "Sets a value", set},
     {"setex", 4, kGrow | kMayExpire, 1, 1, 1, "string", "2.0.0", "Sets a value with a time to live in seconds", set_for<Unit::kSeconds>},
     {"setnx", 3, kGrowFast, 1, 1, 1, "string", "1.0.0", "Sets a value if the key does not exist", set_if_new},
     {"setrange", 4, kGrow, 1, 1, 1, "string", "2.2.0", "Overwrites part of a value", set_range, Gather::kNone, bytes_before_offset},
-    {"unlink", -2, kWriteFast, 1, -1, 1, "generic", "4.0.0", "Deletes keys", erase_many, Gather::kSum},
+    {"strlen", 2, kReadFast, 1, 1, 1, "string", "2.2.0", "Returns a value's length", length_of},
+    {"substr", 4, kRead | kReturnsValues, 1, 1, 1, "string", "1.0.0", "Returns part of a value", get_range},
   };
   // clang-format on
   return kRows;

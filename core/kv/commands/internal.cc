@@ -1,4 +1,4 @@
-// The commands about sessions and shards. internal.h describes those that only nodes send.
+// The commands about sessions and shards. core/kv/internal.h describes those that only nodes send.
 #include <fmt/format.h>
 
 #include "core/base/check.h"

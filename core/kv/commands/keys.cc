@@ -1,0 +1,204 @@
+// The commands on keys of any type: existence, time to live, deleting, renaming and copying.
+#include <algorithm>
+#include <limits>
+
+#include "core/kv/commands/deadline.h"
+#include "core/kv/errors.h"
+#include "core/kv/execute.h"
+#include "core/kv/table.h"
+
+namespace mneme::kv {
+
+using namespace protocol;
+
+namespace {
+
+void count_existing(Args args, Reading& reading, std::string& out) {
+  int64_t count = 0;
+  for (std::string_view key : args.subspan(1)) count += reading.find(key).has_value();
+  put_integer(out, count);
+}
+
+void type_of(Args args, Reading& reading, std::string& out) {
+  put_simple(out, reading.find(args[1]) ? "string" : "none");
+}
+
+enum class TimeForm : uint8_t { kLeftSeconds, kLeftMs, kAtSeconds, kAtMs };
+
+template <TimeForm form>
+void time_to_live(Args args, Reading& reading, std::string& out) {
+  auto value = reading.find(args[1]);
+  if (!value) return put_integer(out, -2);
+  if (value->expire_at_ms == 0) return put_integer(out, -1);
+  bool absolute = form == TimeForm::kAtSeconds || form == TimeForm::kAtMs;
+  int64_t ms = absolute ? value->expire_at_ms + reading.store.wall_minus_log_ms()
+                        : std::max<int64_t>(value->expire_at_ms - reading.now_ms, 0);
+  bool whole_ms = form == TimeForm::kLeftMs || form == TimeForm::kAtMs;
+  put_integer(out, whole_ms ? ms : ms / 1000 + (ms % 1000 >= 500));
+}
+
+void memory_usage(Args args, Reading& reading, std::string& out) {
+  if (args.size() == 5 && equals_ignoring_case(args[3], "samples")) {
+    auto samples = parse_integer(args[4]);
+    if (!samples) return put_error(out, kNotAnInteger);
+    if (*samples < 0) return put_error(out, kSyntaxError);
+  } else if (args.size() != 3) {
+    return put_error(out, kSyntaxError);
+  }
+  auto value = reading.find(args[2]);
+  if (!value) return put_null(out);
+  put_integer(out, static_cast<int64_t>(Table::bytes_of(args[2].size(), value->bytes.size())));
+}
+
+struct ExpireConditions {
+  bool if_none = false;     // NX: the key has no expiry
+  bool if_some = false;     // XX: the key has an expiry
+  bool if_later = false;    // GT: the new expiry is later
+  bool if_earlier = false;  // LT: the new expiry is earlier
+
+  // Whether the expiry may change from `current` to `wanted`. `current` 0 means never, which is later than any time.
+  bool allow(int64_t current, int64_t wanted) const {
+    if (if_none && current != 0) return false;
+    if (if_some && current == 0) return false;
+    if (if_later && (current == 0 || wanted <= current)) return false;
+    return !(if_earlier && current != 0 && wanted >= current);
+  }
+};
+
+bool parse_conditions(Args words, ExpireConditions& c, std::string& out) {
+  for (std::string_view word : words) {
+    if (equals_ignoring_case(word, "nx")) {
+      c.if_none = true;
+    } else if (equals_ignoring_case(word, "xx")) {
+      c.if_some = true;
+    } else if (equals_ignoring_case(word, "gt")) {
+      c.if_later = true;
+    } else if (equals_ignoring_case(word, "lt")) {
+      c.if_earlier = true;
+    } else {
+      out += "-ERR Unsupported option ";
+      for (char ch : word) {
+        if (ch == '\0') break;
+        out += ch == '\r' || ch == '\n' ? ' ' : ch;
+      }
+      out += "\r\n";
+      return false;
+    }
+  }
+  if (c.if_none && (c.if_some || c.if_later || c.if_earlier)) {
+    put_error(out, "ERR NX and XX, GT or LT options at the same time are not compatible");
+    return false;
+  }
+  if (c.if_later && c.if_earlier) {
+    put_error(out, "ERR GT and LT options at the same time are not compatible");
+    return false;
+  }
+  return true;
+}
+
+// Implements EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT. A time in the past deletes the key.
+template <Unit unit, bool absolute>
+void expire(Args args, Store& store, std::string& out) {
+  ExpireConditions conditions;
+  if (!parse_conditions(args.subspan(3), conditions, out)) return;
+  auto number = parse_integer(args[2]);
+  if (!number) return put_error(out, kNotAnInteger);
+  int64_t deadline = *number;
+  if (!to_deadline(deadline, unit, absolute, store)) return put_expire_error(out, args[0]);
+  auto value = store.find(args[1]);
+  if (!value || !conditions.allow(value->expire_at_ms, deadline)) return put_integer(out, 0);
+  if (deadline <= store.log_time_ms()) {
+    store.erase(args[1]);
+  } else {
+    store.set_expiry(args[1], deadline);
+  }
+  put_integer(out, 1);
+}
+
+void persist(Args args, Store& store, std::string& out) {
+  auto value = store.find(args[1]);
+  bool had_expiry = value && value->expire_at_ms != 0;
+  if (had_expiry) store.set_expiry(args[1], 0);
+  put_integer(out, had_expiry);
+}
+
+void erase_many(Args args, Store& store, std::string& out) {
+  int64_t count = 0;
+  for (std::string_view key : args.subspan(1)) count += store.erase(key);
+  put_integer(out, count);
+}
+
+template <bool only_new>
+void rename(Args args, Store& store, std::string& out) {
+  auto value = store.find(args[1]);
+  if (!value) return put_error(out, "ERR no such key");
+  bool same = args[1] == args[2];
+  if (only_new && (same || store.find(args[2]))) return put_integer(out, 0);
+  if (!same) {
+    store.put(args[2], *value);
+    store.erase(args[1]);
+  }
+  if (only_new) {
+    put_integer(out, 1);
+  } else {
+    put_ok(out);
+  }
+}
+
+size_t bytes_of_source(Args args, const Store& store) {
+  const auto value = store.find(args[1]);
+  return value ? value->bytes.size() : 0;
+}
+
+void copy(Args args, Store& store, std::string& out) {
+  bool replace = false;
+  for (size_t i = 3; i < args.size(); ++i) {
+    if (equals_ignoring_case(args[i], "replace")) {
+      replace = true;
+    } else if (equals_ignoring_case(args[i], "db") && i + 1 < args.size()) {
+      auto database = parse_integer(args[++i]);
+      if (!database) return put_error(out, kNotAnInteger);
+      if (*database < std::numeric_limits<int32_t>::min() || *database > std::numeric_limits<int32_t>::max()) {
+        return put_error(out, "ERR value is out of range, value must between -2147483648 and 2147483647");
+      }
+      if (*database != 0) return put_error(out, "ERR DB index is out of range");
+    } else {
+      return put_error(out, kSyntaxError);
+    }
+  }
+  if (args[1] == args[2]) return put_error(out, "ERR source and destination objects are the same");
+  auto value = store.find(args[1]);
+  if (!value || (!replace && store.find(args[2]))) return put_integer(out, 0);
+  store.put(args[2], *value);
+  put_integer(out, 1);
+}
+
+}  // namespace
+
+std::span<const CommandSpec> key_commands() {
+  // clang-format off
+  static constexpr CommandSpec kRows[] = {
+    {"copy", -3, kGrow | kMayExpire, 1, 2, 1, "generic", "6.2.0", "Copies a value to another key", copy, Gather::kNone, bytes_of_source},
+    {"del", -2, kWrite, 1, -1, 1, "generic", "1.0.0", "Deletes keys", erase_many, Gather::kSum},
+    {"exists", -2, kReadFast, 1, -1, 1, "generic", "1.0.0", "Counts how many of the keys exist", count_existing, Gather::kSum},
+    {"expire", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "1.0.0", "Sets a time to live in seconds", expire<Unit::kSeconds, false>},
+    {"expireat", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "1.2.0", "Sets the expiry to a Unix time in seconds", expire<Unit::kSeconds, true>},
+    {"expiretime", 2, kReadFast, 1, 1, 1, "generic", "7.0.0", "Returns the expiry as a Unix time in seconds", time_to_live<TimeForm::kAtSeconds>},
+    {"memory|usage", -3, kRead, 2, 2, 1, "server", "4.0.0", "Returns the bytes a key takes", memory_usage},
+    {"persist", 2, kWriteFast, 1, 1, 1, "generic", "2.2.0", "Removes a time to live", persist},
+    {"pexpire", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "2.6.0", "Sets a time to live in milliseconds", expire<Unit::kMs, false>},
+    {"pexpireat", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "2.6.0", "Sets the expiry to a Unix time in milliseconds", expire<Unit::kMs, true>},
+    {"pexpiretime", 2, kReadFast, 1, 1, 1, "generic", "7.0.0", "Returns the expiry as a Unix time in milliseconds", time_to_live<TimeForm::kAtMs>},
+    {"pttl", 2, kReadFast, 1, 1, 1, "generic", "2.6.0", "Returns the time to live in milliseconds", time_to_live<TimeForm::kLeftMs>},
+    {"rename", 3, kWrite, 1, 2, 1, "generic", "1.0.0", "Renames a key, replacing the target", rename<false>},
+    {"renamenx", 3, kWriteFast, 1, 2, 1, "generic", "1.0.0", "Renames a key if the target does not exist", rename<true>},
+    {"touch", -2, kReadFast, 1, -1, 1, "generic", "3.2.1", "Counts how many of the keys exist", count_existing, Gather::kSum},
+    {"ttl", 2, kReadFast, 1, 1, 1, "generic", "1.0.0", "Returns the time to live in seconds", time_to_live<TimeForm::kLeftSeconds>},
+    {"type", 2, kReadFast, 1, 1, 1, "generic", "1.0.0", "Returns the type of a value", type_of},
+    {"unlink", -2, kWriteFast, 1, -1, 1, "generic", "4.0.0", "Deletes keys", erase_many, Gather::kSum},
+  };
+  // clang-format on
+  return kRows;
+}
+
+}  // namespace mneme::kv
