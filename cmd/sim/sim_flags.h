@@ -1,0 +1,33 @@
+// The options of `mneme sim`; sim.cc has their meanings, as the text of --help.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace mneme::cmd {
+
+struct SimFlags {
+  std::string scenario;
+  std::string seeds;
+  std::string seed;
+  std::string for_time;
+  unsigned jobs = 0;
+  std::string shard;
+  bool keep_going = false;
+  bool verify = false;
+  uint64_t branch = 0;
+  bool guided = false;
+  bool black_box_only = false;
+  std::string out = "cases";
+  std::string junit;
+  std::string history;
+  bool github = false;
+  bool json = false;
+  bool verbose = false;
+  std::vector<std::string> settings;
+  std::vector<std::string> merge;
+  std::string corpus;
+};
+
+}  // namespace mneme::cmd
