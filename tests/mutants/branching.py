@@ -9,7 +9,7 @@ only once, with branches, and gets two results: failures and CPU time of the own
 branches.
 
 A seed counts as one failure even if several of its branches fail, because they often fail for the same reason. All
-mutants run in the scenario kv. --write writes tests/mutants/branching.md, which docs/DETECTION.md includes.
+mutants run in the scenario kv. The result is printed in Markdown.
 """
 import argparse
 import sys
@@ -17,7 +17,7 @@ import sys
 import hunt
 import report
 
-OUTPUT = hunt.PATCHES / "branching.md"
+OUTPUT = hunt.SCRATCH / "branching.md"
 SEEDS_PER_CALL = 50
 HEADS = ("id", "seeds", "failed without branches", "CPU s", "CPU s per failure", "branches", "failed with branches",
          "CPU s", "CPU s per failure", "gain")
@@ -53,7 +53,7 @@ def row(name, seeds, own, with_branches, own_cpu_s, cpu_s, branches):
 
 
 def document(rows, sums, arguments):
-    """Returns the text of branching.md. `sums`: the sums of what measure() returned."""
+    """Returns the result in Markdown. `sums`: the sums of what measure() returned."""
     own, with_branches, own_cpu_s, cpu_s, branches = sums
     comparison = (f"New seeds found {own / own_cpu_s:.2f} failing seeds per CPU second. Branches found "
                   f"{(with_branches - own) / (cpu_s - own_cpu_s):.2f} further ones per CPU second.")
@@ -81,7 +81,7 @@ def main():
     parser.add_argument("--seeds", type=int, default=300, help="number of seeds per mutant (default: %(default)s)")
     parser.add_argument("--first", type=int, default=1, help="the first seed (default: %(default)s)")
     parser.add_argument("--branch", type=int, default=8, help="most branches per seed (default: %(default)s)")
-    parser.add_argument("--write", action="store_true", help="write tests/mutants/branching.md")
+    parser.add_argument("--write", action="store_true", help="also write the result to build/mutants/branching.md")
     arguments = parser.parse_args()
     mutants = hunt.choose(arguments.ids, [])
     lock = hunt.lock()

@@ -5,7 +5,7 @@ A mutant is a patch with a header of `key: value` lines:
     id        the name of the patch file
     mistake   the bug
     expected  the properties that may catch it, separated by "|"
-    source    the system that had the bug
+    source    where the bug is known from: an issue of a real system, a paper, or "first principles"
     scenario  the scenario to run; default: kv
     needs     only if the simulator cannot catch the bug yet: what is missing
 
@@ -36,6 +36,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PATCHES = ROOT / "tests" / "mutants"
 SCRATCH = ROOT / "build" / "mutants"
 TREE = SCRATCH / "tree"
+TABLES = SCRATCH / "known.md"
 OK, MISSED, USAGE, HARNESS, INTERRUPTED = 0, 1, 2, 70, 130
 
 NOT_REPRODUCED = 5  # exit code of `mneme replay` for a case that passes
@@ -47,7 +48,7 @@ LARGEST_BATCH = 128
 RANGE_DISTANCE = 1_000_000
 LEAST_CONTROL = 500
 CASUAL_RANGES, RECORDED_RANGES, WAYS_RANGES = 1, 5, 3
-# Ways to search that docs/DETECTION.md compares: their names, and the flags of mneme sim.
+# Ways to search that --ways-seconds compares: their names, and the flags of mneme sim.
 WAYS = (("as drawn", ()), ("fifo", ("--set", "strategy=fifo")), ("random", ("--set", "strategy=random")),
         ("pct", ("--set", "strategy=pct")), ("delay", ("--set", "strategy=delay")),
         ("no BUGGIFY", ("--set", "rarely=0")),
@@ -442,8 +443,10 @@ def parse(argv):
                         help="a mutant that is not in tests/mutants")
     parser.add_argument("--seconds", type=int, default=600, metavar="CPU",
                         help="CPU seconds after which a mutant counts as missed in a range of seeds (default 600)")
+    parser.add_argument("--black-box", action="store_true",
+                        help="hunt each mutant again, and judge only what clients saw; --write implies it")
     parser.add_argument("--black-box-seconds", type=int, metavar="CPU",
-                        help="the same for the black box alone; 0: skip it (default: as --seconds)")
+                        help="the same, with this limit in place of --seconds; 0: skip it")
     parser.add_argument("--ranges", type=int, metavar="N",
                         help=f"hunt in N ranges of seeds and show the median (default {CASUAL_RANGES}; with "
                              f"--json or --write {RECORDED_RANGES})")
@@ -453,14 +456,16 @@ def parse(argv):
     parser.add_argument("--sample", type=int, metavar="N",
                         help="hunt N mutants, different ones for every commit")
     parser.add_argument("--json", action="store_true", help="print one JSON object on stdout and nothing else")
-    parser.add_argument("--write", action="store_true", help="write docs/DETECTION.md; only with all mutants")
+    parser.add_argument("--write", action="store_true",
+                        help="renew the figures of docs/DETECTION.md, and write the tables per mutant to "
+                             "build/mutants/known.md; only with all mutants")
     parser.add_argument("--from", action="append", default=[], metavar="FILE", dest="earlier",
                         help="output of an earlier --json, whose mutants are not hunted again")
     arguments = parser.parse_intermixed_args(argv)
     recorded = arguments.json or arguments.write
     arguments.ranges = arguments.ranges or (RECORDED_RANGES if recorded else CASUAL_RANGES)
     if arguments.black_box_seconds is None:
-        arguments.black_box_seconds = arguments.seconds
+        arguments.black_box_seconds = arguments.seconds if arguments.black_box or arguments.write else 0
     if arguments.seconds < 1 or arguments.ranges < 1 or min(arguments.black_box_seconds, arguments.ways_seconds) < 0:
         parser.error("--seconds and --ranges must be at least 1, --black-box-seconds and --ways-seconds at least "
                      "0")
@@ -532,8 +537,10 @@ def main(argv):
     results = [dict(by_id[mutant.id], mistake=mutant.mistake, needs=mutant.needs) for mutant in mutants]
     control = joined(controls)
     if arguments.write:
-        (ROOT / "docs").mkdir(exist_ok=True)
-        (ROOT / "docs" / "DETECTION.md").write_text(report.document(results, control, pending))
+        SCRATCH.mkdir(parents=True, exist_ok=True)
+        TABLES.write_text(report.document(results, control, pending))
+        report.renew("known", report.summary(results, control))
+        say(f"renewed the figures of {os.path.relpath(report.PAGE)}; the tables are in {os.path.relpath(TABLES)}")
     if arguments.json:
         print(json.dumps({"mutants": results, "control": control, "pending": pending}, indent=1))
     else:

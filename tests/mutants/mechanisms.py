@@ -3,7 +3,7 @@
 
 usage: mechanisms.py [SEEDS]     after script/mutants, whose programs it uses; default: 60 seeds
 
-Writes mechanisms.md, which script/mutants --write puts in docs/DETECTION.md.
+Prints two tables in Markdown.
 """
 import json
 import os
@@ -79,9 +79,8 @@ def main(seeds):
     text = f"""`tests/mutants/mechanisms.py {seeds}` hunts each of the {len(mutants)} mutants in seeds 1 to {seeds}, with
         one mechanism switched off or on. A miss adds {seeds} seeds to the sum. Any change of the options gives other
         runs, so a rare mutant may be lost or gained by chance."""
-    (hunt.PATCHES / "mechanisms.md").write_text(
-        f"## What each mechanism adds\n\n{report.wrapped(text)}\n\n{all_oracles}\n"
-        f"The black box alone, in seeds 1 to {box_seeds}:\n\n{black_box}")
+    print(f"## What each mechanism adds\n\n{report.wrapped(text)}\n\n{all_oracles}\n"
+          f"The black box alone, in seeds 1 to {box_seeds}:\n\n{black_box}", end="")
 
 
 if __name__ == "__main__":

@@ -1,7 +1,9 @@
-"""Formats the results of script/mutants: as a table for the terminal, and as docs/DETECTION.md."""
+"""Formats the results of script/mutants: for the terminal, as Markdown tables, and for docs/DETECTION.md."""
 import os
 import statistics
 from pathlib import Path
+
+PAGE = Path(__file__).resolve().parents[2] / "docs" / "DETECTION.md"
 
 
 def row(cells):
@@ -52,21 +54,24 @@ def table(results, control, scratch):
     return "\n".join(lines)
 
 
-# --- docs/DETECTION.md
+# --- Markdown
 
-INTRODUCTION = """# What the simulator detects
+INTRODUCTION = """# The known bugs, one by one
 
-Each mutant is a bug that a real system shipped or nearly shipped, made by the smallest possible patch
-(`tests/mutants`). The figures show how long a scenario of `mneme sim` takes to detect it. This file is written by
-
-    script/mutants --write --ranges {ranges} --seconds {seconds} --black-box-seconds {box_seconds}{ways}
-
-which hunts each mutant in {ranges} disjoint ranges of seeds, for at most {seconds} CPU seconds in each. The figures are
-those of the median range. *2 of 5* means that 2 of 5 ranges caught the mutant; otherwise all ranges agree. The
-hunt ends when the median is known to be a miss, and results reused by `--from` may have fewer ranges. *Declared*: only
-properties that the patch declares have caught the mutant. The black box alone judges only what clients saw
-(`mneme sim --black-box-only`){box}.
+docs/DETECTION.md explains the method. The figures are those of the median range. *2 of 5* means that 2 of 5 ranges
+caught the mutant; otherwise all ranges agree. The hunt ends when the median is known to be a miss, and results reused
+by `--from` may have fewer ranges. *Declared*: only properties that the patch declares have caught the mutant.
 """
+
+
+def renew(name, text):
+    """Replaces the part of docs/DETECTION.md between the two markers with this name."""
+    begin, end = f"<!-- figures: {name} -->\n", f"<!-- end of the figures: {name} -->\n"
+    before, _, rest = PAGE.read_text().partition(begin)
+    _, found, after = rest.partition(end)
+    if not found:
+        raise SystemExit(f"{PAGE} needs the lines {begin.strip()} and {end.strip()}")
+    PAGE.write_text(f"{before}{begin}\n{text}\n{end}{after}")
 
 
 def cell(text):
@@ -92,21 +97,39 @@ def how(found):
     return (", ".join(found["properties"]) + part, found["seeds"], f"{found['cpu_s']:.1f}")
 
 
+def that_built(results):
+    return [result for result in results if "build_failed" not in result]
+
+
+def command_of(results):
+    """Returns the command line that measures these results again."""
+    seconds = max((result["seconds"] for result in results), default=0)
+    box_seconds = max((result["black_box_seconds"] for result in results), default=0)
+    ranges = max((len(result["ranges"]) for result in results), default=0)
+    ways = max((result["ways"]["seconds"] for result in results if result.get("ways")), default=0)
+    return (f"script/mutants --write --ranges {ranges} --seconds {seconds} --black-box-seconds {box_seconds}"
+            + (f" --ways-seconds {ways}" if ways else ""))
+
+
 def summary(results, control):
+    """Returns the figures of docs/DETECTION.md about the known bugs, with their command."""
     caught = [result for result in results if result["caught"]]
-    spent = [result["cpu_s"] if result["caught"] else float("inf") for result in results]
-    middle = statistics.median_low(spent)
-    lines = [f"{len(caught)} of {len(results)} mutants are caught. "
-             f"Median over all of them: {middle:.1f} CPU seconds to a caught mutant."]
+    rows = [("mutants caught", f"{len(caught)} of {len(results)}")]
     if caught:
+        middle = statistics.median_low(result["cpu_s"] if result["caught"] else float("inf") for result in results)
         slowest = max(caught, key=lambda result: result["cpu_s"])
-        lines.append(f"The slowest caught mutant is {slowest['id']}, with {slowest['cpu_s']:.1f} CPU seconds.")
-    boxes = [result["black_box"] for result in results if result.get("black_box")]
-    if boxes:
-        lines.append(f"The black box alone catches {sum(box['caught'] for box in boxes)} of {len(boxes)}.")
-    lines.append(f"The control, without a mutant, passed {control['passed']} of {control['seeds']} seeds, including "
-                 f"every seed that caught a mutant.")
-    return " ".join(lines)
+        rows += [("CPU seconds until a mutant is caught, median", f"{middle:.1f}"),
+                 ("the same for the slowest caught mutant", f"{slowest['cpu_s']:.1f} ({slowest['id']})")]
+    if boxes := [result["black_box"] for result in results if result.get("black_box")]:
+        rows.append(("caught by the black box alone", f"{sum(box['caught'] for box in boxes)} of {len(boxes)}"))
+    rows.append(("seeds that the control passes", f"{control['passed']} of {control['seeds']}"))
+    if shrunk := [result["shrunk"] for result in results if result.get("shrunk")]:
+        spent = [small["cpu_s"] for small in shrunk]
+        rows += [("CPU seconds to shrink a case, median and most",
+                  f"{statistics.median_low(spent):.1f} and {max(spent):.1f}"),
+                 ("shrunk cases that pass without the mutant",
+                  f"{sum(small['passes_without'] for small in shrunk)} of {len(shrunk)}")]
+    return f"    {command_of(that_built(results))}\n\n{markdown_table(('figure', 'result'), rows)}"
 
 
 def wrapped(text, width=120):
@@ -144,9 +167,9 @@ def ways_of(results):
                                 for way in ways)) for result in slow]
     text = f"""The table compares ways to search. With each, every mutant is hunted in {ranges} ranges, for at most
         {seconds} CPU seconds in each. *As drawn* is the default of `mneme sim`: each seed draws its scheduling strategy
-        and all other options. The others change one thing: the same strategy for all seeds (sim/world/schedule.h), no rare
-        behaviour in core, or no faults that wait for a state. *8 branches* adds up to 8 runs per seed, forked at its
-        rare moments (`--branch 8`); their CPU time counts. A miss adds all its seconds to the sum."""
+        and all other options. The others change one thing: the same strategy for all seeds (sim/world/schedule.h),
+        no rare behaviour in core, or no faults that wait for a state. *8 branches* adds up to 8 runs per seed,
+        forked at its rare moments (`--branch 8`); their CPU time counts. A miss adds all its seconds to the sum."""
     return ["## Ways to search\n", wrapped(text) + "\n",
             markdown_table(("way", "caught", "CPU s in sum", "median CPU s"), rows),
             "CPU seconds (median of the ranges) of the mutants that took more than one second in some way:\n",
@@ -158,15 +181,12 @@ def shrunk_of(results):
     shrunk = [(result["id"], result["shrunk"]) for result in results if result.get("shrunk")]
     if not shrunk:
         return []
-    spent = [small["cpu_s"] for _, small in shrunk]
-    passing = sum(small["passes_without"] for _, small in shrunk)
-    text = f"""`mneme shrink` looks for the few faults and client operations that the failure of the median range needs, and
-        for the options of network, disk and schedule that may not be switched off (*disturbances*). It takes
-        {statistics.median_low(spent):.1f} CPU seconds in the median, and at most {max(spent):.1f}. {passing} of the
-        {len(shrunk)} small cases pass without the mutant. *Limit*: the search has used up its events. *Optimum*: the
-        faults and operations of the smallest plan that is known. That is 0 if the mutant fails without any; otherwise
-        it comes from a plan written with knowledge of the bug (`tests/mutants/smallest.toml`), unless the shrunk
-        case is smaller. *Ratio*: the size of the shrunk case, divided by the optimum."""
+    text = """`mneme shrink` looks for the few faults and client operations that the failure of the median range needs,
+        and for the options of network, disk and schedule that may not be switched off (*disturbances*). *Limit*: the
+        search has used up its events. *Optimum*: the faults and operations of the smallest plan that is known. That is
+        0 if the mutant fails without any; otherwise it comes from a plan written with knowledge of the bug
+        (`tests/mutants/smallest.toml`), unless the shrunk case is smaller. *Ratio*: the size of the shrunk case,
+        divided by the optimum."""
 
     def optimum(small):
         items, by_hand = small["faults"] + small["operations"], small.get("by_hand")
@@ -184,28 +204,20 @@ def shrunk_of(results):
 
 
 def document(results, control, pending):
-    whole = [result for result in results if "build_failed" not in result]
-    seconds = max((result["seconds"] for result in whole), default=0)
-    box_seconds = max((result["black_box_seconds"] for result in whole), default=0)
-    ranges = max((len(result["ranges"]) for result in whole), default=0)
-    box = f", for at most {box_seconds} CPU seconds" if box_seconds not in (0, seconds) else ""
+    """Returns the tables with a row for each mutant."""
+    whole = that_built(results)
     rows = [(result["id"], result["mistake"], result.get("scenario", "kv"), *how(result),
              "" if not result["caught"] else "yes" if result["declared"] else "**no**",
              *how(result["black_box"])) for result in whole]
-    ways = max((result["ways"]["seconds"] for result in whole if result.get("ways")), default=0)
-    ways = f" --ways-seconds {ways}" if ways else ""
-    parts = [INTRODUCTION.format(ranges=ranges, seconds=seconds, box_seconds=box_seconds, box=box, ways=ways),
-             wrapped(summary(whole, control)) + "\n",
-             markdown_table(("id", "mistake", "scenario", "caught by", "seeds", "CPU s", "declared", "black box alone", "seeds",
-                             "CPU s"), rows)]
+    parts = [INTRODUCTION, summary(results, control),
+             markdown_table(("id", "mistake", "scenario", "caught by", "seeds", "CPU s", "declared", "black box alone",
+                             "seeds", "CPU s"), rows)]
     missed = [(result["id"], result["needs"] or "not known yet") for result in whole if not result["caught"]]
     if missed:
         parts += ["## Missed\n", markdown_table(("id", "what catching it needs"), missed)]
-    parts += [(Path(__file__).parent / name).read_text() for name in ("mechanical.md", "mechanisms.md", "raft_spec.md")]
     parts += shrunk_of(whole)
     parts += ways_of(whole)
     parts += ["## Not planted\n",
               markdown_table(("id", "mistake", "state", "why"),
-                             [(entry["id"], entry["mistake"], entry["state"], entry["reason"]) for entry in pending]),
-              (Path(__file__).parent / "branching.md").read_text()]
+                             [(entry["id"], entry["mistake"], entry["state"], entry["reason"]) for entry in pending])]
     return "\n".join(parts)
