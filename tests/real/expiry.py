@@ -12,7 +12,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
 from harness import Cluster, Connection, Node, require
 
-SLACK = 1.0  # seconds of deviation that the README allows
+SLACK = 1.0  # seconds of deviation that docs/GUARANTEES.md allows
 
 
 def ask(port, *words):
