@@ -1,0 +1,102 @@
+#!/usr/bin/env python3
+"""Runs the commands of README.md and docs/OPERATING.md as they are printed.
+
+usage: commands.py MNEME
+
+All blocks of a page that are fenced as `sh` run in one bash, line by line, in an empty folder where build/release/mneme
+is MNEME. The pages name fixed ports, so the test runs in a network namespace of its own.
+
+  - Each line must end with exit code 0.
+  - A line with the comment `# prints: TEXT` must print TEXT.
+  - A line that begins with `script/` would build or test the project, so it is not run; the script must exist.
+  - At its end, a page must have stopped all processes that it has started.
+"""
+import os
+import re
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(ROOT / "tests" / "real"))
+
+import harness  # noqa: E402
+import namespace  # noqa: E402
+from harness import require  # noqa: E402
+
+PAGES = ("README.md", "docs/OPERATING.md")
+PAGE_SECONDS = 80  # a busy machine needs several times what an idle one does
+BLOCK = re.compile(r"^```sh\n(.*?)^```\n", re.MULTILINE | re.DOTALL)
+MARK = "--- next command ---"
+
+
+def commands_of(page):
+    text = (ROOT / page).read_text()
+    require("build/release/mneme" not in BLOCK.sub("", text), f"{page} has a command outside of a block of sh")
+    commands = []
+    for line in "".join(BLOCK.findall(text)).splitlines():
+        if line.startswith("script/"):
+            require(os.access(ROOT / line.split()[0], os.X_OK), f"{page} names no executable script: {line}")
+            print(f"{page}: not run: {line.split()[0]}")
+        else:
+            commands.append(line)
+    require(commands, f"{page} has no commands")
+    return commands
+
+
+def kill_group(group):
+    """Kills the processes of the group. Returns whether there were any."""
+    try:
+        os.killpg(group, signal.SIGKILL)
+        return True
+    except ProcessLookupError:
+        return False
+
+
+def run_in_bash(commands, folder):
+    """Returns what went wrong or None, and the output of each command that has begun."""
+    script = "set -e -o pipefail\n" + "".join(f"echo '{MARK}'\n{command}\n" for command in commands)
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("MNEME_")}
+    with open(folder / "output", "w+", errors="replace") as output:
+        bash = subprocess.Popen(["bash", "-c", script], cwd=folder, env=environment, stdin=subprocess.DEVNULL,
+                                stdout=output, stderr=output, start_new_session=True)
+        try:
+            problem = f"exit code {bash.returncode}" if bash.wait(PAGE_SECONDS) else None
+        except subprocess.TimeoutExpired:
+            problem = f"no end after {PAGE_SECONDS} s"
+        finally:
+            left_running = kill_group(bash.pid)
+            bash.wait()
+        output.seek(0)
+        if left_running and not problem:
+            problem = "processes are left running"
+        return problem, output.read().split(MARK + "\n")[1:]
+
+
+def check_page(page, binary):
+    folder = Path(harness.temporary_directory())
+    (folder / "build/release").mkdir(parents=True)
+    (folder / "build/release/mneme").symlink_to(binary)
+    commands = commands_of(page)
+    problem, outputs = run_in_bash(commands, folder)
+    for command, output in zip(commands, outputs):
+        expected = command.partition("# prints: ")[2]
+        if expected not in output:
+            raise harness.Failed(f"{page}: {command}\nprinted instead:\n{output}")
+    if problem:
+        logs = "".join(f"\n{log.name} ends with:\n{log.read_text()[-1500:]}" for log in sorted(folder.glob("*.log")))
+        raise harness.Failed(f"{page}: {problem}: {commands[len(outputs) - 1]}\n{outputs[-1]}{logs}")
+    print(f"{page}: {len(commands)} lines work")
+
+
+def test(binary, _arguments):
+    if why := namespace.enter():
+        return why
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # an exception, so that run_in_bash() kills the nodes
+    for page in PAGES:
+        check_page(page, binary)
+
+
+harness.main(test, len(PAGES) * PAGE_SECONDS + 10)
