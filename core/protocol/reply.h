@@ -53,11 +53,6 @@ inline void put_bulk(std::string& out, std::string_view bytes) {
   (out += bytes) += "\r\n";
 }
 inline void put_null(std::string& out) { out += "_\r\n"; }
-inline void put_null_array(std::string& out) { out += "*-1\r\n"; }
-inline void put_boolean(std::string& out, bool value) { out += value ? "#t\r\n" : "#f\r\n"; }
-// `number` is sent as it is: digits, "inf", "-inf" or "nan".
-inline void put_double(std::string& out, std::string_view number) { ((out += ',') += number) += "\r\n"; }
-inline void put_big_number(std::string& out, std::string_view digits) { ((out += '(') += digits) += "\r\n"; }
 // `format` has three letters: "txt" or "mkd".
 inline void put_verbatim(std::string& out, std::string_view format, std::string_view text) {
   put_header(out, '=', static_cast<int64_t>(format.size() + 1 + text.size()));
@@ -65,8 +60,6 @@ inline void put_verbatim(std::string& out, std::string_view format, std::string_
 }
 // The functions below write only a header. The caller then appends `size` elements.
 inline void put_array(std::string& out, size_t size) { put_header(out, '*', static_cast<int64_t>(size)); }
-inline void put_set(std::string& out, size_t size) { put_header(out, '~', static_cast<int64_t>(size)); }
-inline void put_push(std::string& out, size_t size) { put_header(out, '>', static_cast<int64_t>(size)); }
 // The caller then appends `pairs` keys, each followed by its value.
 inline void put_map(std::string& out, size_t pairs) { put_header(out, '%', static_cast<int64_t>(pairs)); }
 

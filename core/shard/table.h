@@ -123,11 +123,6 @@ class Table {
     CHECK(found != nullptr);
     return *found;
   }
-  // The table must not be empty.
-  Id last_id() const {
-    CHECK(!empty());
-    return chunks_.back().last;
-  }
 
   // Adds or replaces an entry.
   void set(Id id, Value value) {

@@ -47,17 +47,17 @@ void put_random(Random& random, std::string& out, size_t depth) {
     case 2: put_integer(out, static_cast<int64_t>(random.next())); break;
     case 3: put_bulk(out, random_bytes(random, random.below(20))); break;
     case 4: put_null(out); break;
-    case 5: put_null_array(out); break;
-    case 6: put_boolean(out, random.below(2) == 0); break;
-    case 7: put_double(out, "-1.5e10"); break;
-    case 8: put_big_number(out, "-123456789012345678901234567890"); break;
+    case 5: out += "*-1\r\n"; break;
+    case 6: out += random.below(2) == 0 ? "#t\r\n" : "#f\r\n"; break;
+    case 7: out += ",-1.5e10\r\n"; break;
+    case 8: out += "(-123456789012345678901234567890\r\n"; break;
     case 9: put_verbatim(out, "txt", random_bytes(random, random.below(20))); break;
     default: {
       size_t size = random.below(4);
       size_t kind = random.below(4);
       if (kind == 0) put_array(out, size);
-      if (kind == 1) put_set(out, size);
-      if (kind == 2) put_push(out, size);
+      if (kind == 1) put_header(out, '~', static_cast<int64_t>(size));
+      if (kind == 2) put_header(out, '>', static_cast<int64_t>(size));
       if (kind == 3) put_map(out, size);
       for (size_t i = 0; i < (kind == 3 ? size * 2 : size); ++i) put_random(random, out, depth - 1);
     }
@@ -107,7 +107,7 @@ TEST_CASE("a null array becomes a null in RESP3 and stays a null array in RESP2,
           "[protocol]") {
   std::string canonical;
   put_array(canonical, 3);
-  put_null_array(canonical);
+  canonical += "*-1\r\n";
   put_bulk(canonical, "*-1\r\n");
   put_null(canonical);
   CHECK(resp3(canonical) == "*3\r\n_\r\n$5\r\n*-1\r\n\r\n_\r\n");

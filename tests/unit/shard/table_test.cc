@@ -56,7 +56,6 @@ TEST_CASE("a table agrees with std::map, and its copies keep their contents", "[
       model[id] = set_since_copy[id] = value;
       table.set(id, std::move(value));
       REQUIRE(*table.find(id) == model[id]);
-      REQUIRE(table.last_id() == model.rbegin()->first);
       if (!random.one_in(100)) continue;
       require_same(table, model);
       require_same(copy, copy_model);
