@@ -37,7 +37,7 @@ def measure(report, flags):
     for what, scenario, duration, target, *settings in (
         ("idle redis-server", alone("redis-server"), 500, 500),
         ("three Redis, three Sentinels", built_in("redis-sentinel"), 40, 25, "partitions=0", "settle=0"),
-        ("three nodes, 100 operations/s", 'system = "real-nodes"\n' + built_in("calm", "scenarios"), 20, 5,
+        ("three nodes, 100 operations/s", 'system = "real-nodes"\n' + built_in("calm", "store"), 20, 5,
          "nodes=3", "operations=2400", "pipelining=0", "idle_clients=0", "disk_blocks=0", "tick=0", "calm=0",
          "audit=reads", "heal=all", "clients=8"),
     ):

@@ -18,7 +18,7 @@ def settings(values):
 
 def drawn():
     """Returns the ranges from which each seed draws some options, such as the heartbeat and the mix of operations."""
-    with open(os.path.join(ROOT, "sim", "scenarios", "sim/store/plan/options.h")) as f:
+    with open(os.path.join(ROOT, "sim/store/plan/options.h")) as f:
         found = re.findall(r'X\(\w+, (\w+), "(\w*)", \d+, \d+, (\d+), (\d+),', f.read())
     return ", ".join(f"{name} {low}..{high}{' ' + unit if unit else ''}" for name, unit, low, high in found
                      if name.startswith("mix_") or name in ("heartbeat", "nodes", "clients"))
