@@ -171,7 +171,8 @@ constexpr uint64_t kAllProcesses = ~uint64_t{0};  // of the namespace, in a call
 std::unexpected<Error> forbidden(std::string_view what) {
   return fail(ErrorCode::kUnsupported,
               fmt::format("{}; stock programs need Linux 5.12 or later with user namespaces, ptrace and seccomp, which "
-                          "containers and chroot may forbid",
+                          "containers and chroot may forbid; Ubuntu 24.04 and later need "
+                          "`sysctl kernel.apparmor_restrict_unprivileged_userns=0`",
                           what));
 }
 

@@ -58,6 +58,7 @@ def containers_get_one_sentence(mneme, folder):
     for call, sentence in FORBIDDEN.items():
         done = run(forbid, call, mneme, "sim", scenario(folder, "sleep 100"), "--seed", "1", cwd=folder)
         said = sentence in done.stderr and "stock programs need" in done.stderr and done.stderr.count("\n") == 1
+        said = said and "kernel.apparmor_restrict_unprivileged_userns" in done.stderr
         require(done.returncode == USAGE and said, f"without {call}, mneme says: {sentence}", done)
 
 
