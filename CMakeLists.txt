@@ -22,16 +22,22 @@ if(MOLD)
   add_link_options(-fuse-ld=mold)
 endif()
 
-add_compile_options(-Wall -Wextra -Werror -Wno-missing-field-initializers -fno-omit-frame-pointer -g1
+add_compile_options(-Wall -Wextra -Wno-missing-field-initializers -fno-omit-frame-pointer -g1
                     -ffile-prefix-map=${PROJECT_SOURCE_DIR}/=)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # False positives of GCC 12: in std containers and variants, and for lists whose elements are on the stack of a fiber.
   add_compile_options(-Wno-stringop-overflow -Wno-array-bounds -Wno-restrict -Wno-maybe-uninitialized
                       -Wno-dangling-pointer)
+  add_compile_options(--param=ggc-min-heapsize=786432)  # KiB; with less, GCC spends 7 % of its time collecting garbage
 else()
   add_compile_options(-Wno-gnu-statement-expression -Wno-deprecated-declarations)  # the latter for libstdc++ 12
 endif()
 add_compile_definitions(MNEME_OWN_BUILD)  # leaves out what headers keep only for other projects
+# For CI. A newer compiler may have new warnings, which must not keep a user from building.
+option(MNEME_WERROR "Make warnings errors" $ENV{MNEME_WERROR})
+if(MNEME_WERROR)
+  add_compile_options(-Werror)
+endif()
 option(MNEME_SEPARATE_CORE "Compile each file of core on its own, as tests/symbols needs it" OFF)
 option(MNEME_ASAN "Build with AddressSanitizer and UndefinedBehaviorSanitizer" OFF)
 if(MNEME_ASAN)
@@ -58,10 +64,14 @@ find_package(nlohmann_json REQUIRED)             # --json, and histories in JSON
 find_package(CLI11 REQUIRED)                     # flags and help
 find_package(tomlplusplus REQUIRED)              # scenario, case and configuration files
 
+include(cmd/cmake/precompiled.cmake)
+mneme_precompile(mneme_precompiled cmd/cmake/precompiled.h fmt::fmt)
+
 # Adds a library from all .cc files in and below a folder. DEPENDS follows the layers in ARCHITECTURE.md; tests/unit/tidy checks
-# the includes themselves.
+# the includes themselves. OPTIMISE replaces -O3 for code in which nodes and seeds spend little time: -O2 saves an eighth
+# of the time to compile it, and -O1 a third.
 function(mneme_library name folder)
-  cmake_parse_arguments(arg "" "" "DEPENDS" ${ARGN})
+  cmake_parse_arguments(arg "" "OPTIMISE" "DEPENDS" ${ARGN})
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${folder}/*.cc)
   add_library(${name} STATIC ${sources})
   if(MNEME_SEPARATE_CORE AND folder MATCHES "^core/")
@@ -70,7 +80,11 @@ function(mneme_library name folder)
   if(folder MATCHES "^(core|sim)" AND NOT folder STREQUAL "sim/guest")
     target_compile_options(${name} PRIVATE ${profile_options})
   endif()
+  if(arg_OPTIMISE)
+    target_compile_options(${name} PRIVATE $<$<CONFIG:Release>:${arg_OPTIMISE}>)
+  endif()
   mneme_use_headers(${name})
+  mneme_use_precompiled(${name} mneme_precompiled)
   target_link_libraries(${name} PUBLIC ${arg_DEPENDS})
 endfunction()
 
@@ -91,10 +105,10 @@ mneme_library(mneme_base core/base DEPENDS fmt::fmt)
 target_include_directories(mneme_base PRIVATE ${XXHASH_INCLUDE})
 mneme_library(mneme_fiber core/fiber DEPENDS mneme_base Boost::context)
 mneme_library(mneme_env core/env DEPENDS mneme_fiber)
-mneme_library(mneme_check sim/check DEPENDS mneme_base nlohmann_json::nlohmann_json)
+mneme_library(mneme_check sim/check OPTIMISE -O2 DEPENDS mneme_base nlohmann_json::nlohmann_json)
 mneme_library(mneme_sim sim/world DEPENDS mneme_env)
-mneme_library(mneme_faults sim/faults DEPENDS mneme_sim)
-mneme_library(mneme_run sim/run DEPENDS mneme_faults mneme_check)
+mneme_library(mneme_faults sim/faults OPTIMISE -O1 DEPENDS mneme_sim)
+mneme_library(mneme_run sim/run OPTIMISE -O1 DEPENDS mneme_faults mneme_check)
 
 execute_process(COMMAND git -C ${PROJECT_SOURCE_DIR} describe --always --dirty OUTPUT_VARIABLE MNEME_REVISION
                 OUTPUT_STRIP_TRAILING_WHITESPACE ERROR_QUIET)
@@ -104,7 +118,7 @@ if(EXISTS "${head_log}")
   # Recipes name the build: a build after a commit must not name the one before.
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${head_log}")
 endif()
-mneme_library(mneme_input cmd/input DEPENDS mneme_env tomlplusplus::tomlplusplus)
+mneme_library(mneme_input cmd/input OPTIMISE -O1 DEPENDS mneme_env tomlplusplus::tomlplusplus)
 # The main function of any simulation: sim, replay, shrink, explain, corpus, check and scenarios.
 file(GLOB harness_sources CONFIGURE_DEPENDS cmd/common/*.cc cmd/explain/*.cc cmd/sim/*.cc)
 set(page ${PROJECT_SOURCE_DIR}/cmd/explain/page)
@@ -145,17 +159,17 @@ find_library(URING uring REQUIRED)                    # file I/O that does not b
 find_package(Threads REQUIRED)                        # helper threads: file I/O without io_uring, and name lookup
 mneme_library(mneme_raft core/raft DEPENDS mneme_base)
 mneme_library(mneme_protocol core/protocol DEPENDS mneme_base OpenSSL::Crypto)
-mneme_library(mneme_shard core/shard DEPENDS mneme_base)
+mneme_library(mneme_shard core/shard OPTIMISE -O2 DEPENDS mneme_base)
 mneme_library(mneme_kv core/kv DEPENDS mneme_shard)  # needs only the header reply.h of core/protocol
 mneme_library(mneme_wal core/wal DEPENDS mneme_env mneme_raft)
 mneme_library(mneme_replica core/replica DEPENDS mneme_wal mneme_raft mneme_kv mneme_protocol)
-mneme_library(mneme_cluster core/cluster DEPENDS mneme_env mneme_shard)
+mneme_library(mneme_cluster core/cluster OPTIMISE -O2 DEPENDS mneme_env mneme_shard)
 mneme_library(mneme_transport core/transport DEPENDS mneme_cluster mneme_replica)
 target_include_directories(mneme_transport PRIVATE ${XXHASH_INCLUDE})
 mneme_library(mneme_service core/service DEPENDS mneme_transport)
-mneme_library(mneme_node core/node DEPENDS mneme_service)
-mneme_library(mneme_client core/client DEPENDS mneme_env mneme_kv mneme_protocol)
-mneme_library(mneme_scenarios sim/store DEPENDS mneme_run mneme_node mneme_client)
+mneme_library(mneme_node core/node OPTIMISE -O2 DEPENDS mneme_service)
+mneme_library(mneme_client core/client OPTIMISE -O2 DEPENDS mneme_env mneme_kv mneme_protocol)
+mneme_library(mneme_scenarios sim/store OPTIMISE -O2 DEPENDS mneme_run mneme_node mneme_client)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/store/audit/transcripts.txt)
 file(READ sim/store/audit/transcripts.txt transcripts)
 file(CONFIGURE OUTPUT generated/transcripts.inc CONTENT [[R"text(@transcripts@)text"]] @ONLY)
@@ -172,13 +186,13 @@ add_executable(mneme ${cmd_sources} ${PROJECT_BINARY_DIR}/built_in_scenarios.cc)
 target_link_libraries(mneme PRIVATE mneme_harness mneme_scenarios mneme_net mneme_disk)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   find_library(SECCOMP seccomp REQUIRED)  # the names of system calls
-  mneme_library(mneme_guest sim/guest DEPENDS mneme_run mneme_protocol ${SECCOMP})
-  target_compile_options(mneme_guest PRIVATE $<$<CONFIG:Release>:-O1>)  # its time is spent in the kernel
+  mneme_library(mneme_guest sim/guest OPTIMISE -O1 DEPENDS mneme_run mneme_protocol ${SECCOMP})
   target_link_libraries(mneme PRIVATE mneme_guest)
 endif()
 # The commands wait for nodes or for seeds: compiling them with -O3 takes half as long again and gains nothing.
-foreach(target mneme mneme_harness mneme_input)
+foreach(target mneme mneme_harness)
   target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)
+  mneme_use_precompiled(${target} mneme_precompiled)
 endforeach()
 install(TARGETS mneme COMPONENT store)
 foreach(target mneme mneme_service)
@@ -187,7 +201,12 @@ endforeach()
 
 add_subdirectory(tests/bench)
 enable_testing()
-find_package(Catch2 2.13 QUIET)  # unit tests
+option(MNEME_REQUIRE_TESTS "Fail if the tests cannot be built" OFF)
+if(MNEME_REQUIRE_TESTS)
+  find_package(Catch2 REQUIRED)  # unit tests; version 2 or 3
+else()
+  find_package(Catch2 QUIET)
+endif()
 if(Catch2_FOUND)
   add_subdirectory(tests)
 endif()

@@ -1,6 +1,17 @@
+# Test code runs only once, so optimising it takes longer than it saves.
+set(unoptimised $<$<CONFIG:Release>:-O0>)
+mneme_precompile(test_precompiled tests/precompiled.h fmt::fmt Catch2::Catch2)
+target_compile_options(test_precompiled PRIVATE ${unoptimised})
+
 # Each folder under tests/unit becomes one test program: tests/unit/raft becomes unit_raft.
-add_library(test_main STATIC unit/main.cc)
-target_link_libraries(test_main PUBLIC Catch2::Catch2)
+if(Catch2_VERSION VERSION_LESS 3)
+  add_library(test_main STATIC unit/main.cc)
+  target_link_libraries(test_main PUBLIC Catch2::Catch2)
+  target_compile_options(test_main PRIVATE ${unoptimised})
+else()
+  add_library(test_main INTERFACE)
+  target_link_libraries(test_main INTERFACE Catch2::Catch2WithMain)
+endif()
 
 # No unity build, because test files define equal names, such as kGroup, and Catch2's CHECK replaces ours.
 set(CMAKE_UNITY_BUILD OFF)
@@ -20,8 +31,8 @@ function(mneme_unit_test folder)
   add_executable(unit_${folder} ${sources})
   target_link_libraries(unit_${folder} PRIVATE test_main ${arg_LIBRARIES})
   target_compile_definitions(unit_${folder} PRIVATE MNEME_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
-  # Test code runs only once, so -O3 would gain nothing and take up to twice as long to compile.
-  target_compile_options(unit_${folder} PRIVATE $<$<CONFIG:Release>:-O1>)
+  target_compile_options(unit_${folder} PRIVATE ${unoptimised})
+  mneme_use_precompiled(unit_${folder} test_precompiled)
   add_test(NAME unit_${folder} COMMAND unit_${folder})
 endfunction()
 
@@ -98,7 +109,7 @@ add_test(NAME sim_branching
 # Reports must be true and harmless whatever a system does. `odd_systems` has systems whose runs are hard to report.
 add_executable(odd_systems sim/odd_systems.cc)
 target_link_libraries(odd_systems PRIVATE mneme_harness)
-target_compile_options(odd_systems PRIVATE $<$<CONFIG:Release>:-O1>)
+target_compile_options(odd_systems PRIVATE ${unoptimised})
 foreach(test verdicts users_text)
   add_test(NAME sim_${test} COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/${test}.py $<TARGET_FILE:mneme>
                                     $<TARGET_FILE:odd_systems>)
@@ -152,3 +163,9 @@ target_link_libraries(saved_cases PRIVATE mneme_harness mneme_scenarios)
 add_test(NAME sim_saved_cases COMMAND saved_cases 250 200 ${CMAKE_SOURCE_DIR}/build/clang/mneme 7)
 # The longest test that uses only one core begins first.
 set_tests_properties(sim_saved_cases PROPERTIES COST 200)
+
+# The manual: generated pages are current, links and paths exist, and printed commands work.
+add_test(NAME docs_reference COMMAND ${CMAKE_SOURCE_DIR}/script/docs --check $<TARGET_FILE:mneme>)
+add_test(NAME docs_pages COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/docs/pages.py)
+add_test(NAME docs_commands COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/docs/commands.py $<TARGET_FILE:mneme>)
+set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 200)

@@ -3,4 +3,5 @@
 
 #include "core/base/check.h"
 #undef CHECK
-#include <catch2/catch.hpp>
+#pragma pop_macro("CHECK")  // see precompiled.h
+#include "tests/catch.h"

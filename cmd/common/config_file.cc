@@ -1,5 +1,6 @@
 // Implements add_config() of common.h: options from a TOML file and from environment variables.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <map>

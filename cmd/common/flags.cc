@@ -1,6 +1,7 @@
 #include "cmd/common/flags.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <charconv>

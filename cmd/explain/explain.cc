@@ -2,6 +2,7 @@
 #include "cmd/explain/explain.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>

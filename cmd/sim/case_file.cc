@@ -1,6 +1,7 @@
 #include "cmd/sim/case_file.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <charconv>
 #include <filesystem>

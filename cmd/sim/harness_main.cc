@@ -1,6 +1,7 @@
 // The main function of programs that simulate their own systems (sim/run/system.h), and parsing of the command line for
 // all programs.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <csignal>

@@ -1,6 +1,7 @@
 #include "cmd/sim/merge.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>

@@ -1,6 +1,7 @@
 #include "cmd/sim/seed_part.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstdlib>

@@ -8,6 +8,7 @@
 // The cluster carries out operations by itself, so they go on if this program is interrupted. Several operators may
 // work at the same time: the shard map refuses a command that is based on an older state.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>

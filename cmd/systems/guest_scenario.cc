@@ -1,6 +1,7 @@
 #include "cmd/systems/guest_scenario.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <filesystem>

@@ -1,6 +1,7 @@
 #include "cmd/systems/real_nodes.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <csignal>
 #include <cstring>

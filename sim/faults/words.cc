@@ -1,6 +1,7 @@
 #include "sim/faults/words.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <charconv>

@@ -1,6 +1,7 @@
 #include "sim/guest/call.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <seccomp.h>
 #include <sys/socket.h>
 

@@ -22,8 +22,6 @@ from hunt import ROOT, SCRATCH, Broken, say
 
 RELEASE = ROOT / "build" / "release"
 QUICK = SCRATCH / "quick"
-SYSTEM_HEADERS = ("algorithm array chrono deque expected functional map memory optional set span string unordered_map "
-                  "variant vector fmt/format.h").split()
 
 
 class DoesNotCompile(Broken):
@@ -49,11 +47,6 @@ class Builder:
         self.units = json.loads((RELEASE / "compile_commands.json").read_text())
         self.link = shlex.split(run(["ninja", "-t", "commands", "-s", "mneme"]).split("&&")[1])
         self.cache = ["ccache"] if shutil.which("ccache") else []
-        self.header = QUICK / "system.h"
-        includes = "".join(f"#include <{name}>\n" for name in SYSTEM_HEADERS)
-        if not self.header.with_suffix(".h.gch").exists() or self.header.read_text() != includes:
-            self.header.write_text(includes)
-            run([*self.units_of("raft")[0][0], "-O1", "-x", "c++-header", self.header])
 
     def units_of(self, folder):
         """Returns for each object of the library in core/`folder`: the compiler with its flags, object, source."""
@@ -83,7 +76,7 @@ class Builder:
                 source.write_text(text)
                 objects.append(source.with_suffix(".o"))
                 compiler = self.units_of(Path(name).parts[1])[0][0]
-                run([*compiler, "-O1", "-include", self.header, "-c", source, "-o", objects[-1]], error=DoesNotCompile)
+                run([*compiler, "-O1", "-c", source, "-o", objects[-1]], error=DoesNotCompile)
             for folder in sorted({Path(name).parts[1] for name in texts}):
                 objects += self.replaceable(folder)
             rest = self.link[1:]

@@ -1,6 +1,7 @@
 #include "sim/store/audit/operation_audit.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

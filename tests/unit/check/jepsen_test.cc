@@ -1,5 +1,6 @@
 // Tests `mneme check` on histories as Jepsen writes them and as people save them.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <filesystem>
 #include <fstream>

@@ -1,5 +1,6 @@
 // Tests how recovery handles torn frames, flipped bits and unreadable sectors, in the last frame and before it.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 
