@@ -13,7 +13,7 @@ else()
   target_link_libraries(test_main INTERFACE Catch2::Catch2WithMain)
 endif()
 
-# No unity build, because test files define equal names, such as kGroup, and Catch2's CHECK replaces ours.
+include(joined.cmake)
 set(CMAKE_UNITY_BUILD OFF)
 
 # Adds unit_FOLDER and links it with LIBRARIES. Does nothing if one of the libraries does not exist.
@@ -28,6 +28,7 @@ function(mneme_unit_test folder)
   if(NOT sources)
     return()
   endif()
+  mneme_join_tests(unit_${folder} sources)
   add_executable(unit_${folder} ${sources})
   target_link_libraries(unit_${folder} PRIVATE test_main ${arg_LIBRARIES})
   target_compile_definitions(unit_${folder} PRIVATE MNEME_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
