@@ -6,7 +6,7 @@ import statistics
 
 from common import BUILD, MNEME, ROOT, Figure, run
 
-FOLDER = os.path.join(ROOT, "tests", "golden", "histories")
+FOLDER = os.path.join(ROOT, "..", "shared", "histories")
 PORCUPINE_MS = 601  # for the twenty Jepsen histories, without parsing; see the README beside them
 
 
@@ -14,11 +14,14 @@ def measure(report, flags):
     out, *_ = run([os.path.join(BUILD, "tests", "bench", "bench_checker"), FOLDER, str(int(501 * flags.scale))], 280)
     result = json.loads(out)
     jepsen = {name: one for name, one in result["recorded"].items() if name.startswith("etcd_")}
-    took = sum(one["us"] for one in jepsen.values()) / 1000
-    slowest = max(jepsen, key=lambda name: jepsen[name]["us"])
-    report.add(Figure("checker", "twenty Jepsen histories", "x porcupine", PORCUPINE_MS / took, 100, details={
-        "ms": took, "explained, ms": sum(one["explained_us"] for one in jepsen.values()) / 1000,
-        f"slowest, us ({slowest})": jepsen[slowest]["us"]}))
+    if jepsen:
+        took = sum(one["us"] for one in jepsen.values()) / 1000
+        slowest = max(jepsen, key=lambda name: jepsen[name]["us"])
+        report.add(Figure("checker", "twenty Jepsen histories", "x porcupine", PORCUPINE_MS / took, 100, details={
+            "ms": took, "explained, ms": sum(one["explained_us"] for one in jepsen.values()) / 1000,
+            f"slowest, us ({slowest})": jepsen[slowest]["us"]}))
+    else:
+        report.skip("checker", "recorded histories: ../shared/histories is missing")
     for one in result["generated"]:
         report.add(Figure("checker", one["name"], "us, mean", one["mean_us"], details={
             "median": one["median_us"], "99%": one["p99_us"], "worst": one["worst_us"], "histories": one["histories"],
@@ -28,7 +31,8 @@ def measure(report, flags):
         "MiB": million["unique"]["peak_kib"] / 1024, "replay, s": million["replay_us"] / 1e6,
         "by search, s": million["search"]["us"] / 1e6, "MiB by search": million["search"]["peak_kib"] / 1024,
         "by frontier, s": million["frontier"]["us"] / 1e6, "MiB by frontier": million["frontier"]["peak_kib"] / 1024}))
-    measure_command(report, flags)
+    if jepsen:
+        measure_command(report, flags)
 
 
 def measure_command(report, flags):

@@ -20,12 +20,14 @@ struct Recorded {
   bool of_jepsen() const { return name.starts_with("etcd_"); }
 };
 
-// Returns all histories of the folder, sorted by file name. The verdicts are copied from the README in that folder.
+// Returns the histories of Porcupine's test data in the folder (../shared/histories), sorted by file name; none if the
+// folder is missing. The verdicts are copied from the README in that folder.
 inline std::vector<Recorded> recorded_histories(const std::filesystem::path& folder) {
   static const std::vector<std::string> good = {"002", "005", "007", "018", "025", "031", "075", "098"};
   std::vector<Recorded> out;
+  if (!std::filesystem::is_directory(folder)) return out;
   for (const auto& entry : std::filesystem::directory_iterator(folder)) {
-    if (entry.path().extension() == ".md") continue;
+    if (entry.path().extension() != ".log" && entry.path().extension() != ".txt") continue;
     std::ifstream in(entry.path());
     std::stringstream text;
     text << in.rdbuf();
