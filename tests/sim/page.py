@@ -18,7 +18,7 @@ from shrink import VIOLATED, require, run
 # Disks ignore syncs beyond what the store tolerates, so about one seed in 50 loses an acknowledged write.
 LOSES_WRITES = ["--black-box-only", "--set", "limit=lifted", "lying_disks=40", "nodes=3", "shards=1", "wipes=0",
                 "rots=0", "read_errors=0", "partitions=6", "duration=10000", "operations=300"]
-HISTORY = pathlib.Path(__file__).resolve().parent.parent / "golden/histories/etcd_000.log"
+HISTORY = pathlib.Path(__file__).resolve().parent.parent / "golden/histories/stale_read.log"
 DATA = re.compile(r'(?<=id="run">).*?(?=</script>)', re.S)
 MARKUP = "<img src=x onerror=console.log(1)>"
 
