@@ -1,7 +1,16 @@
-# One fuzz target per decoder. By default each target is a short test, with standalone_main.cc as driver. With Clang and
-# -DMNEME_LIBFUZZER=ON it is a libFuzzer program: fuzz_resp CORPUS_DIR.
+# One fuzz target per decoder. By default each target is a short test, with standalone_main.cc as driver. With the preset
+# `fuzz`, which also instruments the libraries, it is a libFuzzer program; script/fuzz builds and runs these.
 option(MNEME_LIBFUZZER "Build the fuzz targets with libFuzzer (Clang only)" OFF)
 
+if(MNEME_LIBFUZZER)
+  add_library(fuzz_driver OBJECT write_seeds.cc)
+  target_link_options(fuzz_driver INTERFACE -fsanitize=fuzzer)
+else()
+  add_library(fuzz_driver OBJECT standalone_main.cc)
+endif()
+target_link_libraries(fuzz_driver PUBLIC mneme_base)
+
+# Adds the target of NAME.cc, whose test has RUNS inputs.
 function(mneme_fuzz_target name runs)
   cmake_parse_arguments(arg "" "" "LIBRARIES" ${ARGN})
   foreach(library ${arg_LIBRARIES})
@@ -10,23 +19,16 @@ function(mneme_fuzz_target name runs)
     endif()
   endforeach()
   add_executable(${name} ${name}.cc)
-  target_link_libraries(${name} PRIVATE ${arg_LIBRARIES})
-  if(MNEME_LIBFUZZER AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
-    foreach(library ${arg_LIBRARIES})  # compile the decoder into the target, so that its coverage guides the fuzzer
-      get_target_property(sources ${library} SOURCES)
-      target_sources(${name} PRIVATE ${sources})
-    endforeach()
-    target_compile_options(${name} PRIVATE -fsanitize=fuzzer)
-    target_link_options(${name} PRIVATE -fsanitize=fuzzer)
+  target_link_libraries(${name} PRIVATE fuzz_driver ${arg_LIBRARIES})
+  target_compile_options(${name} PRIVATE $<$<CONFIG:Release>:-O1>)  # the time is spent in the libraries
+  if(MNEME_LIBFUZZER)
     add_test(NAME ${name} COMMAND ${name} -runs=${runs} -seed=1)
   else()
-    target_sources(${name} PRIVATE standalone_main.cc)
-    target_link_libraries(${name} PRIVATE mneme_base)
     add_test(NAME ${name} COMMAND ${name} ${runs})
   endif()
 endfunction()
 
-# The runs of a target take about two seconds in a release build. Debug and sanitizer builds do fewer runs.
+# The runs of a target take one or two seconds in a release build. Debug and sanitizer builds do fewer runs.
 set(scale 1)
 if(MNEME_ASAN OR CMAKE_BUILD_TYPE STREQUAL "Debug")
   set(scale 20)
@@ -39,6 +41,9 @@ math(EXPR checkpoint_runs "400000 / ${scale}")
 math(EXPR gather_runs "1000000 / ${scale}")
 math(EXPR history_runs "120000 / ${scale}")
 math(EXPR input_runs "60000 / ${scale}")
+math(EXPR wal_runs "12000 / ${scale}")
+math(EXPR case_runs "6000 / ${scale}")
+math(EXPR scenario_runs "10000 / ${scale}")
 mneme_fuzz_target(fuzz_input ${input_runs} LIBRARIES mneme_input)
 mneme_fuzz_target(fuzz_resp ${resp_runs} LIBRARIES mneme_protocol)
 mneme_fuzz_target(fuzz_sexp ${sexp_runs} LIBRARIES mneme_protocol)
@@ -47,3 +52,10 @@ mneme_fuzz_target(fuzz_shard ${shard_runs} LIBRARIES mneme_shard)
 mneme_fuzz_target(fuzz_checkpoint ${checkpoint_runs} LIBRARIES mneme_kv)
 mneme_fuzz_target(fuzz_gather ${gather_runs} LIBRARIES mneme_node)
 mneme_fuzz_target(fuzz_history ${history_runs} LIBRARIES mneme_check)
+mneme_fuzz_target(fuzz_wal ${wal_runs} LIBRARIES mneme_wal)
+
+add_library(fuzz_kv_system STATIC ${PROJECT_SOURCE_DIR}/cmd/systems/kv_system.cc)
+target_link_libraries(fuzz_kv_system PUBLIC mneme_harness mneme_scenarios)
+target_compile_options(fuzz_kv_system PRIVATE $<$<CONFIG:Release>:-O1>)
+mneme_fuzz_target(fuzz_case ${case_runs} LIBRARIES fuzz_kv_system)
+mneme_fuzz_target(fuzz_scenario ${scenario_runs} LIBRARIES fuzz_kv_system)

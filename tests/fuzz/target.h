@@ -14,7 +14,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size);
 
 namespace mneme::fuzz {
 
-// Returns well-formed inputs, which the stand-alone driver (standalone_main.cc) mutates.
+// Returns well-formed inputs, which libFuzzer (write_seeds.cc) and the stand-alone driver (standalone_main.cc) mutate.
 std::vector<std::string> corpus();
 
 // Aborts if `promise` is false. `what` is the property that must hold.
