@@ -36,12 +36,26 @@ void one(const Result<History>& parsed) {
   judge(*parsed);
 }
 
+// All of `mneme check`: it chooses the format and the model, and writes the reports.
+void as_command(std::string_view file) {
+  const Result<CheckReport> report = run_check({.text = file,
+                                                .name = "f",
+                                                .model = Model::kAuto,
+                                                .format = Format::kAuto,
+                                                .html = true,
+                                                .options = {.budget = {.steps = 2000, .memory_bytes = 1 << 20}}});
+  if (report) return require(report->exit_code != 70, "the checker's proof holds");
+  require(report.error().message.starts_with("f: "), "an error names the file");
+  require(printable(report.error().message) == report.error().message, "an error is one line of text");
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   // A block of exactly this size, so that the sanitizer detects a read past its end.
   std::vector<char> block(data, data + size);
   std::string_view text(block.data(), block.size());
+  as_command(text);
   std::string storage;
   text = text_of_file(text, storage).value_or(text);
   require(format_of(text) != Format::kAuto, "every text has a format");
