@@ -11,13 +11,13 @@ namespace {
 io_uring_sqe last_submitted;
 }
 
-// NOLINTBEGIN(bugprone-reserved-identifier): the linker chooses these names
+// NOLINTBEGIN(*-reserved-identifier): the linker chooses these names
 extern "C" int __real_io_uring_submit(io_uring* ring);
 extern "C" int __wrap_io_uring_submit(io_uring* ring) {
   last_submitted = ring->sq.sqes[(ring->sq.sqe_tail - 1) & *ring->sq.kring_mask];
   return __real_io_uring_submit(ring);
 }
-// NOLINTEND(bugprone-reserved-identifier)
+// NOLINTEND(*-reserved-identifier)
 
 TEST_CASE("a synced write goes to a kernel thread, because XFS would sync it on the reactor's", "[real]") {
   RealWorld<disk::Way::kUring> world;
