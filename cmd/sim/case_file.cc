@@ -214,7 +214,8 @@ std::string to_text(const Case& c) {
   out += fmt::format("build = {}\nsystem = {}\nscenario = {}\nseed = {}\nproperty = {}\ntrace_hash = \"{:016x}\"\n",
                      toml_string(c.build), toml_string(c.recipe.system->name), toml_string(c.recipe.scenario),
                      c.recipe.seed, toml_string(c.property), c.trace_hash);
-  if (c.recipe.timing != 0) out += fmt::format("timing = {}\n", c.recipe.timing);
+  const char* quote = c.recipe.timing > INT64_MAX ? "\"" : "";  // whole numbers of TOML end at 2^63 - 1
+  if (c.recipe.timing != 0) out += fmt::format("timing = {0}{1}{0}\n", quote, c.recipe.timing);
   if (c.shrunk_from) out += fmt::format("shrunk_from = [{}, {}]\n", c.shrunk_from->faults, c.shrunk_from->operations);
   if (!c.recipe.branches.empty()) {
     out += "branches = [";

@@ -26,6 +26,7 @@ std::vector<std::string> fuzz::corpus() {
   const std::string end = "# end of the case\n";
   std::vector<std::string> inputs = {
       "format = 1\nseed = 18446744073709551615\n[options]\nnodes = 3\nheartbeat = \"100 ms\"\n",
+      head + "timing = \"9223372036854775808\"\n" + end,  // too large for a number of TOML
       head + R"(build = "a \"b\""
 property = "liveness"
 trace_hash = "3e6035e86d6c4620"
