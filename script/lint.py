@@ -1,0 +1,205 @@
+"""Lints the files that were added after release 764077c, including untracked ones.
+
+  C and C++   clang-tidy, see .clang-tidy; a header is linted in the new sources that include it, or else on its own
+  Python      flake8, and outside tests/ also mypy --strict
+  shell       shellcheck
+
+Files of 764077c are exempt wherever they move, if git sees the move: the commit that moves a file must keep at least
+half of its content.
+
+A file that has passed clang-tidy is skipped until the file, a project header that it includes, .clang-tidy, the flags,
+the tool or the distribution changes. The cache is ~/.cache/mneme-lint, and may be deleted at any time.
+
+Exit code: 0 no findings, 1 findings, 2 wrong arguments or missing history.
+"""
+import argparse
+import contextlib
+import functools
+import hashlib
+import os
+import re
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import NoReturn
+
+ROOT = Path(__file__).resolve().parent.parent
+RELEASE = "764077c"
+CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "mneme-lint"
+CACHE_DAYS = 30  # an entry that is not used for so long is removed
+WORK = Path("build/lint")
+CLANG_TIDY = "clang-tidy-19"
+FLAGS = ["-I.", f"-I{WORK}/include", "-Wno-everything", "-Wreserved-identifier",
+         "-DMNEME_OWN_BUILD", '-DMNEME_SOURCE_DIR="."', '-DMNEME_VERSION="0"', '-DMNEME_REVISION="0"']
+LANGUAGE_FLAGS = {".cc": ["-std=c++23"], ".h": ["-xc++-header", "-std=c++23"], ".c": ["-std=gnu17"]}
+INCLUDE = re.compile(r'^\s*#\s*include\s*["<]([^">]+)[">]', re.M)
+
+
+def refuse(sentence: str) -> NoReturn:
+    print(f"lint: {sentence}", file=sys.stderr)
+    sys.exit(2)
+
+
+def git(command: str, *arguments: str) -> list[str]:
+    """Returns the fields of the command's output."""
+    done = subprocess.run(["git", command, "-z", *arguments], stdout=subprocess.PIPE, check=True)
+    return [os.fsdecode(field) for field in done.stdout.split(b"\0") if field]
+
+
+def exempt_files() -> set[str]:
+    """Returns today's paths of the release's files.
+
+    Follows each commit, because one comparison with the release misses a file that has moved and has also changed a
+    lot over time.
+    """
+    if subprocess.run(["git", "merge-base", "--is-ancestor", RELEASE, "HEAD"], capture_output=True).returncode != 0:
+        refuse(f"needs the git history back to {RELEASE}: in a shallow clone, run 'git fetch --unshallow' (GitHub "
+               "Actions: fetch-depth: 0); or name the files to lint")
+    exempt = set(git("ls-tree", "-r", "--name-only", RELEASE))
+    moves = ["--name-status", "--find-renames", "-l0", "--diff-filter=DR"]
+    fields = iter(git("log", "--reverse", "--topo-order", "--format=", *moves, f"{RELEASE}..HEAD")
+                  + git("diff", *moves, "HEAD"))
+    for status in fields:
+        old = next(fields)
+        new = [next(fields)] if status.startswith("R") else []
+        if old in exempt:
+            exempt.remove(old)
+            exempt.update(new)
+    return exempt
+
+
+def new_files() -> list[Path]:
+    exempt = exempt_files()
+    paths = {Path(name) for name in git("ls-files", "--cached", "--others", "--exclude-standard") if name not in exempt}
+    return sorted(path for path in paths if path.is_file())
+
+
+def suffix_of(path: Path) -> str:
+    """Returns the file's suffix. For a file without one, returns ".py" or ".sh" if the shebang says so."""
+    if path.suffix:
+        return path.suffix
+    with path.open("rb") as file:
+        shebang = re.match(rb"#!.*\b(?:(python)[\d.]*|(?:ba|da)?sh)\b", file.readline(200))
+    return "" if not shebang else ".py" if shebang[1] else ".sh"
+
+
+@functools.cache
+def direct_includes(path: Path) -> list[Path]:
+    """Returns the project's files that the file includes. Ignores #if, so there may be too many."""
+    names = INCLUDE.findall(path.read_text(errors="replace"))
+    candidates = [place for name in names for place in (path.parent / name, Path(name.removeprefix("mneme/")))]
+    return [Path(os.path.normpath(place)) for place in candidates if place.is_file()]
+
+
+def inputs_of(path: Path) -> set[Path]:
+    """Returns the file and the project's files that it includes, directly or not."""
+    found, pending = {path}, [path]
+    while pending:
+        more = set(direct_includes(pending.pop())) - found
+        found |= more
+        pending += more
+    return found
+
+
+def passes(*command: str | Path) -> bool:
+    """Runs a linter, and prints its findings in one piece."""
+    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
+    if done.returncode != 0:
+        print(re.sub(r"(?m)^\d+ .* generated\.\n", "", done.stdout), end="", flush=True)
+    return done.returncode == 0
+
+
+@functools.cache
+def toolchain() -> bytes:
+    """Identifies clang-tidy and the system's headers, but not the machine."""
+    version = subprocess.run([CLANG_TIDY, "--version"], stdout=subprocess.PIPE, check=True).stdout
+    distribution = Path("/etc/os-release")
+    return re.sub(rb".*Host CPU.*", b"", version) + (distribution.read_bytes() if distribution.exists() else b"")
+
+
+def cache_entry(command: list[str], inputs: set[Path]) -> Path:
+    """Returns the empty file whose existence says that the command has passed with these inputs."""
+    key = hashlib.sha256(toolchain() + repr(command).encode())
+    for path in [Path(".clang-tidy"), *sorted(inputs)]:
+        key.update(os.fsencode(path) + hashlib.sha256(path.read_bytes()).digest())
+    return CACHE / key.hexdigest()
+
+
+def tidy(path: Path, headers: set[Path]) -> bool:
+    """Runs clang-tidy on the file and on those of `headers` that it includes, unless the cache has the result."""
+    inputs = inputs_of(path)
+    # The filter names only included headers, so that a new header elsewhere does not change the key.
+    names = "|".join(re.escape(str(header)) for header in sorted(inputs & headers))
+    command = [CLANG_TIDY, "--quiet", "--config-file=.clang-tidy",
+               f"--header-filter=(^|/)({names})$" if names else "--header-filter=^$",
+               str(path), "--", *LANGUAGE_FLAGS[path.suffix], *FLAGS]
+    entry = cache_entry(command, inputs)
+    if not entry.exists() and not passes(*command):
+        return False
+    if entry == cache_entry(command, inputs):  # otherwise a file was edited while clang-tidy ran
+        with contextlib.suppress(OSError):  # a cache that cannot be written only costs time
+            CACHE.mkdir(parents=True, exist_ok=True)
+            entry.touch()
+    return True
+
+
+def prune_cache() -> None:
+    with contextlib.suppress(OSError):
+        for entry in CACHE.iterdir():
+            if entry.stat().st_mtime < time.time() - CACHE_DAYS * 24 * 3600:
+                entry.unlink()
+
+
+def lint(files: list[Path], jobs: int) -> bool:
+    def having(*suffixes: str) -> list[Path]:
+        return [path for path in files if suffix_of(path) in suffixes]
+
+    (WORK / "include").mkdir(parents=True, exist_ok=True)
+    with contextlib.suppress(FileExistsError):
+        (WORK / "include/mneme").symlink_to("../../..")  # the examples include "mneme/core/..."
+    headers, sources = set(having(".h")), having(".cc", ".c")
+    sources += sorted(headers.difference(*map(inputs_of, sources)))
+    with ThreadPoolExecutor(jobs) as pool:
+        runs = []
+        if scripts := having(".sh"):
+            runs.append(pool.submit(passes, "shellcheck", *scripts))
+        if python := having(".py"):
+            runs.append(pool.submit(passes, "flake8", "--jobs=1", "--max-line-length=120", *python))
+        # One mypy per file, because files in different folders may have the same module name.
+        runs += [pool.submit(passes, "mypy", "--strict", "--follow-imports=silent", f"--cache-dir={WORK}/mypy", path)
+                 for path in python if path.parts[0] != "tests"]
+        runs += [pool.submit(tidy, path, headers) for path in sources]
+        try:
+            return all([run.result() for run in runs])
+        finally:
+            pool.shutdown(cancel_futures=True)  # after Ctrl-C, no further linter starts
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser("script/lint", description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("files", nargs="*", metavar="FILE", help="lint only these files, even if they are exempt")
+    parser.add_argument("-j", "--jobs", type=int, default=len(os.sched_getaffinity(0)), help="default: one per core")
+    parser.add_argument("--list", action="store_true", help="print the files instead of linting them")
+    flags = parser.parse_args()
+    for name in flags.files:
+        if not os.path.isfile(name):
+            refuse(f"there is no file '{name}'")
+    named = [Path(os.path.relpath(os.path.realpath(name), ROOT)) for name in flags.files]
+    os.chdir(ROOT)
+    files = [path for path in named or new_files() if suffix_of(path) in (".py", ".sh", *LANGUAGE_FLAGS)]
+    if flags.list:
+        print(*files, sep="\n")
+        return 0
+    passed = lint(files, max(flags.jobs, 1))
+    prune_cache()
+    return 0 if passed else 1
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        sys.exit(130)
