@@ -1,5 +1,5 @@
-# One fuzz target per decoder. By default each target is a short test, with standalone_main.cc as driver. With the preset
-# `fuzz`, which also instruments the libraries, it is a libFuzzer program; script/fuzz builds and runs these.
+# One fuzz target per decoder. By default each target is a short test, with standalone_main.cc as driver. With the
+# preset `fuzz`, which also instruments the libraries, it is a libFuzzer program; script/fuzz builds and runs these.
 option(MNEME_LIBFUZZER "Build the fuzz targets with libFuzzer (Clang only)" OFF)
 
 if(MNEME_LIBFUZZER)

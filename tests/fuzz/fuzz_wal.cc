@@ -239,7 +239,8 @@ std::string input_of(uint8_t options, const std::vector<Edit>& edits) {
 Bytes further_records() {
   const raft::LogPosition position{LogIndex(3), Term(3)};
   Bytes records;
-  encode_state(records, {.type = RecordType::kHardState, .group = GroupId(1), .hard_state = {Term(9), ReplicaId{NodeId(3)}}});
+  encode_state(records,
+               {.type = RecordType::kHardState, .group = GroupId(1), .hard_state = {Term(9), ReplicaId{NodeId(3)}}});
   encode_entry(records, GroupId(1), 0, test::entry(4, 9, "replaces an entry"));
   encode_state(records,
                {.type = RecordType::kCheckpoint, .group = GroupId(2), .checkpoint = position, .checkpoint_id = 8});
