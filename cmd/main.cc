@@ -1,6 +1,7 @@
 // The program `mneme`. Each sub-command is defined in its own file.
 #include <csignal>
 
+#include "cmd/common/flags.h"
 #include "cmd/sim/harness.h"
 #include "cmd/systems/guest_scenario.h"
 #include "cmd/systems/kv_system.h"

@@ -56,6 +56,22 @@ mneme_unit_test(store LIBRARIES mneme_scenarios)
 mneme_unit_test(contract LIBRARIES mneme_net mneme_disk mneme_sim)
 target_link_options(unit_contract PRIVATE -Wl,--wrap=io_uring_submit)
 
+add_library(test_kv_system STATIC ${CMAKE_SOURCE_DIR}/cmd/systems/kv_system.cc)
+target_link_libraries(test_kv_system PUBLIC mneme_harness mneme_scenarios)
+target_compile_options(test_kv_system PRIVATE ${unoptimised})
+
+# What script/test --all builds in build/clang, with AddressSanitizer and UndefinedBehaviorSanitizer: the unit tests of
+# the parsers, and all fuzz targets.
+set(sanitized_units base input protocol wal)
+list(TRANSFORM sanitized_units PREPEND unit_)
+add_custom_target(sanitized_tests DEPENDS ${sanitized_units} unit_check)
+list(JOIN sanitized_units "|" sanitized_units)
+add_test(NAME sanitized_parsers
+         COMMAND ${CMAKE_CTEST_COMMAND} --test-dir ${CMAKE_SOURCE_DIR}/build/clang --output-on-failure --no-tests=error
+                 -R "^(${sanitized_units}|fuzz_.*)$")
+add_test(NAME sanitized_history_readers COMMAND ${CMAKE_SOURCE_DIR}/build/clang/tests/unit_check
+         [command],[files],[formats],[jepsen])
+
 add_subdirectory(fuzz)
 
 # The unit tests of the checker and of the client library must detect every mutant of them. One build is enough.
@@ -73,7 +89,8 @@ add_test(NAME core_imports
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/symbols/core_imports.py ${CMAKE_NM}
                  ${CMAKE_SOURCE_DIR}/tests/symbols/core_imports.txt ${core_libraries})
 
-# Builds of different compilers and optimisation levels must give the same trace hashes for the same seeds.
+# Builds of different compilers and optimisation levels must give the same trace hashes for the same seeds. One of the
+# two has the sanitizers.
 add_test(NAME same_everywhere
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/same_everywhere.py 1..50 ${CMAKE_SOURCE_DIR}/build/release/mneme
                  ${CMAKE_SOURCE_DIR}/build/clang/mneme)
@@ -159,8 +176,8 @@ add_executable(alike sim/alike.cc)
 target_link_libraries(alike PRIVATE mneme_scenarios)
 add_test(NAME sim_alike COMMAND alike 1 40)
 
-add_executable(saved_cases sim/saved_cases.cc ${CMAKE_SOURCE_DIR}/cmd/systems/kv_system.cc)
-target_link_libraries(saved_cases PRIVATE mneme_harness mneme_scenarios)
+add_executable(saved_cases sim/saved_cases.cc)
+target_link_libraries(saved_cases PRIVATE test_kv_system)
 add_test(NAME sim_saved_cases COMMAND saved_cases 250 200 ${CMAKE_SOURCE_DIR}/build/clang/mneme 7)
 # The longest test that uses only one core begins first.
 set_tests_properties(sim_saved_cases PROPERTIES COST 200)

@@ -1,7 +1,6 @@
 // Helpers for all sub-commands: exit codes, registration and terminal output.
 #pragma once
 
-#include <CLI/CLI.hpp>
 #include <cstdint>
 #include <functional>
 #include <span>
@@ -9,9 +8,13 @@
 #include <string_view>
 #include <vector>
 
-#include "cmd/common/flags.h"
 #include "cmd/input/values.h"
 #include "core/base/error.h"
+
+// CLI11 takes seconds to compile, so only the files that define flags include it, through flags.h.
+namespace CLI {
+class App;
+}
 
 namespace mneme::cmd {
 

@@ -8,6 +8,7 @@
 #include <ranges>
 
 #include "cmd/common/common.h"
+#include "cmd/common/flags.h"
 #include "cmd/input/text_file.h"
 #include "cmd/input/toml_file.h"
 #include "core/base/text.h"

@@ -9,6 +9,7 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
+#include "cmd/common/flags.h"
 #include "cmd/common/plain_text.h"
 #include "cmd/explain/decision.h"
 #include "cmd/sim/failure.h"

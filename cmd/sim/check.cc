@@ -10,6 +10,7 @@
 #include <new>
 
 #include "cmd/common/common.h"
+#include "cmd/common/flags.h"
 #include "cmd/common/plain_text.h"
 #include "core/base/printable.h"
 #include "sim/check/command.h"

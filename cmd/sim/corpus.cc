@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "cmd/common/flags.h"
 #include "cmd/common/plain_text.h"
 #include "cmd/common/process.h"
 #include "cmd/sim/case_file.h"

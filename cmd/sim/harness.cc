@@ -7,6 +7,7 @@
 #include <map>
 #include <set>
 
+#include "cmd/common/flags.h"
 #include "cmd/input/text_file.h"
 #include "cmd/input/toml_file.h"
 #include "core/base/size.h"

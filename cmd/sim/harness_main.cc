@@ -9,6 +9,7 @@
 #include <system_error>
 #include <utility>
 
+#include "cmd/common/flags.h"
 #include "cmd/common/process.h"
 #include "cmd/sim/harness.h"
 #include "core/fiber/stack_overflow.h"

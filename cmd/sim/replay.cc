@@ -9,6 +9,7 @@
 #include <map>
 #include <set>
 
+#include "cmd/common/flags.h"
 #include "cmd/common/plain_text.h"
 #include "cmd/sim/case_file.h"
 #include "cmd/sim/failure.h"

@@ -5,6 +5,7 @@
 #include <memory>
 #include <vector>
 
+#include "cmd/common/flags.h"
 #include "cmd/common/plain_text.h"
 #include "cmd/sim/harness.h"
 

@@ -12,6 +12,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "cmd/common/flags.h"
 #include "cmd/common/plain_text.h"
 #include "cmd/explain/decision.h"
 #include "cmd/sim/failure.h"

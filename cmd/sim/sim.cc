@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "cmd/common/flags.h"
 #include "cmd/common/process.h"
 #include "cmd/sim/case_file.h"
 #include "cmd/sim/corpus.h"

@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cmd/common/common.h"
+#include "cmd/common/flags.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/load.h"
 #include "core/protocol/request.h"

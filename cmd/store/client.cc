@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "cmd/common/common.h"
+#include "cmd/common/flags.h"
 #include "cmd/store/connect.h"
 #include "core/fiber/scope.h"
 #include "core/protocol/sexp.h"

@@ -14,6 +14,7 @@
 #include <algorithm>
 
 #include "cmd/common/common.h"
+#include "cmd/common/flags.h"
 #include "cmd/store/cluster_asker.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/secret.h"

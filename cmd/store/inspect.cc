@@ -7,6 +7,7 @@
 #include <filesystem>
 
 #include "cmd/common/common.h"
+#include "cmd/common/flags.h"
 #include "disk/real_disk.h"
 #include "net/event_loop.h"
 

@@ -11,6 +11,7 @@
 #include <optional>
 
 #include "cmd/common/common.h"
+#include "cmd/common/flags.h"
 #include "cmd/common/process.h"
 #include "cmd/store/node_flags.h"
 #include "cmd/store/secret.h"

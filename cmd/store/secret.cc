@@ -6,6 +6,7 @@
 
 #include <cstdlib>
 
+#include "cmd/common/flags.h"
 #include "cmd/input/credentials.h"
 #include "cmd/input/text_file.h"
 #include "net/random.h"

@@ -8,11 +8,11 @@ jobs:
     container: debian:bookworm
     steps:
       - run: apt-get update && apt-get install -y git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: git config --global --add safe.directory '*'  # the build is named after its commit
       - run: script/build release
       - run: build/release/mneme corpus run --github  # failures that were found earlier
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: mneme, path: build/release/mneme}
 
   simulate:
@@ -26,7 +26,7 @@ jobs:
     env:
       PART: ${{ matrix.part }}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with: {name: mneme}
       - run: |
           apt-get update
@@ -36,7 +36,7 @@ jobs:
       - run: |
           mneme sim --seeds 1..20000 --shard $PART/8 --keep-going --github --json \
             --junit results/$PART.xml --out results > results/$PART.json
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with: {name: "results-${{ matrix.part }}", path: results}
 
@@ -46,9 +46,9 @@ jobs:
     runs-on: ubuntu-latest
     container: debian:bookworm
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with: {name: mneme}
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with: {pattern: results-*, path: results, merge-multiple: true}
       - run: |
           apt-get update

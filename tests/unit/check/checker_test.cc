@@ -1,8 +1,8 @@
 #include "sim/check/checker.h"
 
 #include "sim/check/brute_force.h"
-#include "support.h"
 #include "tests/test.h"
+#include "tests/unit/check/support.h"
 
 using namespace mneme;
 using namespace mneme::check;

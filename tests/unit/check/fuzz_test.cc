@@ -3,8 +3,8 @@
 #include <set>
 
 #include "sim/check/brute_force.h"
-#include "support.h"
 #include "tests/test.h"
+#include "tests/unit/check/support.h"
 
 using namespace mneme;
 using namespace mneme::check;

@@ -2,8 +2,8 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "recorded.h"
 #include "tests/test.h"
+#include "tests/unit/check/recorded.h"
 
 using namespace mneme;
 using namespace mneme::check;

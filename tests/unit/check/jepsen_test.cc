@@ -10,8 +10,8 @@
 #include "sim/check/command.h"
 #include "sim/check/file_text.h"
 #include "sim/check/formats.h"
-#include "support.h"
 #include "tests/test.h"
+#include "tests/unit/check/support.h"
 
 using namespace mneme;
 using namespace mneme::check;

@@ -1,8 +1,8 @@
 #include "sim/check/model.h"
 
 #include "sim/check/commit_order.h"
-#include "support.h"
 #include "tests/test.h"
+#include "tests/unit/check/support.h"
 
 using namespace mneme;
 using namespace mneme::check;

@@ -1,8 +1,8 @@
 // Tests that the comparison with brute force would detect bugs in the checker. Each mutant imitates a bug: it changes
 // the history that the checker sees, while brute force sees the original.
 #include "sim/check/brute_force.h"
-#include "support.h"
 #include "tests/test.h"
+#include "tests/unit/check/support.h"
 
 using namespace mneme;
 using namespace mneme::check;

@@ -8,7 +8,7 @@
 
 #include "core/base/check.h"
 #include "sim/check/formats.h"
-#include "support.h"
+#include "tests/unit/check/support.h"
 
 namespace mneme::check {
 

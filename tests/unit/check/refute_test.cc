@@ -5,8 +5,8 @@
 
 #include "sim/check/brute_force.h"
 #include "sim/check/report.h"
-#include "support.h"
 #include "tests/test.h"
+#include "tests/unit/check/support.h"
 
 using namespace mneme;
 using namespace mneme::check;

@@ -39,7 +39,7 @@ TEST_CASE("a command that may have been executed is repeated only if a second ex
 }
 
 TEST_CASE("a session acknowledges all numbers before the first one in use", "[client]") {
-  testing::OneMachine one;
+  mneme::testing::OneMachine one;
   one.run([&] {
     Session session(one.world().scheduler(), SessionId(7));
     CHECK(session.acknowledged() == 0);
@@ -61,7 +61,7 @@ TEST_CASE("a session acknowledges all numbers before the first one in use", "[cl
 
 TEST_CASE("take() suspends while nodes would refuse another number, and resumes when the oldest one is released",
           "[client]") {
-  testing::OneMachine one;
+  mneme::testing::OneMachine one;
   one.run([&] {
     Session session(one.world().scheduler(), SessionId(7));
     uint64_t taken = 0;

@@ -11,7 +11,7 @@ TEST_CASE("an identity that was loaded survives a power loss, even if its writer
   // A power loss keeps or loses each unsynced entry at random. In so many worlds, the identity's entry is lost in some.
   for (uint64_t seed = 1; seed <= 40; ++seed) {
     INFO("seed " << seed);
-    testing::OneMachine one(seed);
+    mneme::testing::OneMachine one(seed);
     one.run([&] {
       const Identity identity{.incarnation = Incarnation(7)};
       REQUIRE(one.process([&](Env& env) -> Result<void> {

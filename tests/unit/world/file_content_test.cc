@@ -89,7 +89,7 @@ TEST_CASE("a sync leaves every legal state of the writes that it does not cover,
         all += fmt::format("write {}+{} {}; ", place, count, letter);
       }
       INFO(all);
-      REQUIRE(text(both.content.cached()) == testing::text(both.rules.cached()));
+      REQUIRE(text(both.content.cached()) == mneme::sim::testing::text(both.rules.cached()));
     }
     INFO(all);
     FileContent evicted = both.content;
