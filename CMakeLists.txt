@@ -34,8 +34,8 @@ else()
 endif()
 add_compile_definitions(MNEME_OWN_BUILD)  # leaves out what headers keep only for other projects
 # For CI. A newer compiler may have new warnings, which must not keep a user from building.
-option(MNEME_WERROR "Make warnings errors" $ENV{MNEME_WERROR})
-if(MNEME_WERROR)
+option(MNEME_WERROR "Make warnings errors; so does the environment variable MNEME_WERROR=ON" OFF)
+if(MNEME_WERROR OR "$ENV{MNEME_WERROR}")
   add_compile_options(-Werror)
 endif()
 option(MNEME_SEPARATE_CORE "Compile each file of core on its own, as tests/symbols needs it" OFF)
@@ -65,7 +65,7 @@ find_package(CLI11 REQUIRED)                     # flags and help
 find_package(tomlplusplus REQUIRED)              # scenario, case and configuration files
 
 include(cmd/cmake/precompiled.cmake)
-mneme_precompile(mneme_precompiled cmd/cmake/precompiled.h fmt::fmt)
+mneme_precompile(mneme_precompiled)
 
 # Adds a library from all .cc files in and below a folder. DEPENDS follows the layers in ARCHITECTURE.md; tests/unit/tidy checks
 # the includes themselves. OPTIMISE replaces -O3 for code in which nodes and seeds spend little time: -O2 saves an eighth

@@ -1,13 +1,20 @@
-# Test code runs only once, so optimising it takes longer than it saves.
-set(unoptimised $<$<CONFIG:Release>:-O0>)
-mneme_precompile(test_precompiled tests/precompiled.h fmt::fmt Catch2::Catch2)
-target_compile_options(test_precompiled PRIVATE ${unoptimised})
+# Test code runs only once, so optimising it takes longer than it saves, unless a test has long loops of its own.
+mneme_precompile(test_precompiled -O0)
+function(mneme_test_code target has_loops)
+  if(has_loops)
+    target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)
+    mneme_use_precompiled(${target} mneme_precompiled)
+  else()
+    target_compile_options(${target} PRIVATE -O0)
+    mneme_use_precompiled(${target} test_precompiled)
+  endif()
+endfunction()
 
 # Each folder under tests/unit becomes one test program: tests/unit/raft becomes unit_raft.
 if(Catch2_VERSION VERSION_LESS 3)
   add_library(test_main STATIC unit/main.cc)
   target_link_libraries(test_main PUBLIC Catch2::Catch2)
-  target_compile_options(test_main PRIVATE ${unoptimised})
+  mneme_test_code(test_main FALSE)
 else()
   add_library(test_main INTERFACE)
   target_link_libraries(test_main INTERFACE Catch2::Catch2WithMain)
@@ -18,7 +25,7 @@ set(CMAKE_UNITY_BUILD OFF)
 
 # Adds unit_FOLDER and links it with LIBRARIES. Does nothing if one of the libraries does not exist.
 function(mneme_unit_test folder)
-  cmake_parse_arguments(arg "" "" "LIBRARIES" ${ARGN})
+  cmake_parse_arguments(arg "LOOPS" "" "LIBRARIES" ${ARGN})
   file(GLOB sources CONFIGURE_DEPENDS unit/${folder}/*.cc)
   foreach(library ${arg_LIBRARIES})
     if(NOT TARGET ${library})
@@ -32,25 +39,24 @@ function(mneme_unit_test folder)
   add_executable(unit_${folder} ${sources})
   target_link_libraries(unit_${folder} PRIVATE test_main ${arg_LIBRARIES})
   target_compile_definitions(unit_${folder} PRIVATE MNEME_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
-  target_compile_options(unit_${folder} PRIVATE ${unoptimised})
-  mneme_use_precompiled(unit_${folder} test_precompiled)
+  mneme_test_code(unit_${folder} ${arg_LOOPS})
   add_test(NAME unit_${folder} COMMAND unit_${folder})
 endfunction()
 
 mneme_unit_test(base LIBRARIES mneme_base)
 mneme_unit_test(input LIBRARIES mneme_input)
-mneme_unit_test(tidy LIBRARIES mneme_base)
+mneme_unit_test(tidy LOOPS LIBRARIES mneme_base)
 mneme_unit_test(fiber LIBRARIES mneme_fiber)
-mneme_unit_test(raft LIBRARIES mneme_raft)
+mneme_unit_test(raft LOOPS LIBRARIES mneme_raft)
 mneme_unit_test(kv LIBRARIES mneme_kv)
 mneme_unit_test(protocol LIBRARIES mneme_protocol)
 mneme_unit_test(shard LIBRARIES mneme_shard)
-mneme_unit_test(check LIBRARIES mneme_check)
-mneme_unit_test(wal LIBRARIES mneme_wal)
+mneme_unit_test(check LOOPS LIBRARIES mneme_check)
+mneme_unit_test(wal LOOPS LIBRARIES mneme_wal)
 mneme_unit_test(replica LIBRARIES mneme_replica mneme_sim)
 mneme_unit_test(node LIBRARIES mneme_node mneme_sim)
 mneme_unit_test(client LIBRARIES mneme_client mneme_node mneme_sim)
-mneme_unit_test(world LIBRARIES mneme_sim)
+mneme_unit_test(world LOOPS LIBRARIES mneme_sim)
 mneme_unit_test(run LIBRARIES mneme_run)
 mneme_unit_test(store LIBRARIES mneme_scenarios)
 mneme_unit_test(contract LIBRARIES mneme_net mneme_disk mneme_sim)
@@ -58,7 +64,7 @@ target_link_options(unit_contract PRIVATE -Wl,--wrap=io_uring_submit)
 
 add_library(test_kv_system STATIC ${CMAKE_SOURCE_DIR}/cmd/systems/kv_system.cc)
 target_link_libraries(test_kv_system PUBLIC mneme_harness mneme_scenarios)
-target_compile_options(test_kv_system PRIVATE ${unoptimised})
+mneme_test_code(test_kv_system FALSE)
 
 # What script/test --all builds in build/clang, with AddressSanitizer and UndefinedBehaviorSanitizer: the unit tests of
 # the parsers, and all fuzz targets.
@@ -127,7 +133,7 @@ add_test(NAME sim_branching
 # Reports must be true and harmless whatever a system does. `odd_systems` has systems whose runs are hard to report.
 add_executable(odd_systems sim/odd_systems.cc)
 target_link_libraries(odd_systems PRIVATE mneme_harness)
-target_compile_options(odd_systems PRIVATE ${unoptimised})
+mneme_test_code(odd_systems FALSE)
 foreach(test verdicts users_text)
   add_test(NAME sim_${test} COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/${test}.py $<TARGET_FILE:mneme>
                                     $<TARGET_FILE:odd_systems>)
@@ -166,6 +172,8 @@ if(NOT MNEME_ASAN)
   add_library(shifted_clock MODULE released/shifted_clock.cc)
   add_test(NAME released_data COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/released/data.py $<TARGET_FILE:mneme>
                                       $<TARGET_FILE:shifted_clock>)
+  add_test(NAME released_package COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/released/package.py ${CMAKE_BINARY_DIR}
+                                         ${CMAKE_CXX_COMPILER})
   add_test(NAME released_interface
            COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/released/interface.py $<TARGET_FILE:mneme>)
   set_tests_properties(released_data released_interface PROPERTIES LABELS real TIMEOUT 600 RUN_SERIAL ON)
@@ -174,10 +182,12 @@ endif()
 # Measures how alike runs are if one item of the plan is left out.
 add_executable(alike sim/alike.cc)
 target_link_libraries(alike PRIVATE mneme_scenarios)
+mneme_test_code(alike FALSE)
 add_test(NAME sim_alike COMMAND alike 1 40)
 
 add_executable(saved_cases sim/saved_cases.cc)
 target_link_libraries(saved_cases PRIVATE test_kv_system)
+mneme_test_code(saved_cases FALSE)
 add_test(NAME sim_saved_cases COMMAND saved_cases 250 200 ${CMAKE_SOURCE_DIR}/build/clang/mneme 7)
 # The longest test that uses only one core begins first.
 set_tests_properties(sim_saved_cases PROPERTIES COST 200)
@@ -187,3 +197,14 @@ add_test(NAME docs_reference COMMAND ${CMAKE_SOURCE_DIR}/script/docs --check $<T
 add_test(NAME docs_pages COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/docs/pages.py)
 add_test(NAME docs_commands COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/docs/commands.py $<TARGET_FILE:mneme>)
 set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 200)
+
+# What only script/test --all runs, so that the other tests and their build take less than ten minutes. The slow tests
+# take long, or need build/clang or large packages. real/CMakeLists.txt has more of them.
+foreach(test checker_mutants client_mutants core_imports guest_calls guest_scenarios released_package same_everywhere
+             sanitized_history_readers sanitized_parsers sim_alike sim_branching sim_examples sim_memory sim_page
+             sim_saved_cases sim_sweep)
+  if(TEST ${test})
+    set_property(TEST ${test} APPEND PROPERTY LABELS slow)
+  endif()
+endforeach()
+set_tests_properties(unit_store PROPERTIES COST 100)

@@ -29,3 +29,8 @@ mneme_real_test(packet_loss packet_loss.py)
 mneme_real_test(keyspace keyspace.py)
 mneme_real_test(oversized oversized.py)
 mneme_real_test(bench bench.py)
+
+# These wait for timeouts, or try many cases of one kind.
+set(slow answers exhaustion expiry hostile mishaps outside packet_loss strangers syncs)
+list(TRANSFORM slow PREPEND real_)
+set_property(TEST ${slow} APPEND PROPERTY LABELS slow)

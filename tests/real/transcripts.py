@@ -13,7 +13,7 @@ from pathlib import Path
 sys.path.insert(0, __file__.rsplit("/", 1)[0])
 import harness
 
-FILE = Path(__file__).resolve().parents[2] / "sim" / "scenarios" / "transcripts.txt"
+FILE = Path(__file__).resolve().parents[2] / "sim" / "store", "audit" / "transcripts.txt"
 
 
 def unescaped(text):

@@ -66,7 +66,7 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
       {"sim/faults", {"core/base", "core/fiber", "core/env", "sim/world"}},
       {"sim/run", {"core/base", "core/fiber", "core/env", "sim/world", "sim/check", "sim/faults"}},
       {"sim/guest", {"core/base", "core/fiber", "core/env", "core/protocol", "sim/world", "sim/check", "sim/run"}},
-      {"sim/examples", {"mneme/core/base", "mneme/core/fiber", "mneme/core/env", "mneme/sim/run"}},
+      {"sim/examples", {"core/base", "core/fiber", "core/env", "sim/run"}},
       {"sim/store",
        {"core/base", "core/fiber", "core/env", "core/raft", "core/kv", "core/shard", "core/wal", "core/protocol",
         "core/replica", "core/cluster", "core/node", "core/client", "sim/world", "sim/check", "sim/faults", "sim/run"}},
@@ -83,7 +83,7 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
        {"core/base", "sim/world", "sim/run", "sim/guest", "sim/store", "cmd/input", "cmd/common", "cmd/sim"}},
       {"cmd", {"cmd/common", "cmd/sim", "cmd/store", "cmd/systems"}},
   };
-  const std::regex include("#include \"([^\"]+)\"");
+  const std::regex include("#include \"(?:mneme/)?([^\"]+)\"");
   for (const char* top : {"core", "net", "disk", "sim", "cmd"}) {
     for (const fs::path& path : sources(top)) {
       const std::string name = fs::relative(path, MNEME_SOURCE_DIR).string();
