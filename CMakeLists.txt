@@ -57,7 +57,7 @@ elseif(MNEME_PROFILE STREQUAL "use")
 endif()
 
 # Dependencies of the simulator, each with its purpose.
-find_package(Boost REQUIRED COMPONENTS context)  # fibers: the assembly that switches stacks
+find_package(Boost CONFIG REQUIRED context)      # fibers: the assembly that switches stacks
 find_package(fmt REQUIRED)                       # text formatting that GCC 12 lacks
 find_path(XXHASH_INCLUDE xxhash.h REQUIRED)      # XXH3 checksums and trace hashes (header only)
 find_package(nlohmann_json REQUIRED)             # --json, and histories in JSON lines

@@ -1,6 +1,6 @@
 # find_package(mneme) reads this file.
 include(CMakeFindDependencyMacro)
-find_dependency(Boost COMPONENTS context)
+find_dependency(Boost CONFIG COMPONENTS context)
 find_dependency(fmt)
 find_dependency(nlohmann_json)
 find_dependency(tomlplusplus)

@@ -9,7 +9,7 @@
 namespace mneme::node {
 
 // Escapes each byte that is not printable ASCII, so the result is valid JSON for any text.
-[[nodiscard]] inline std::string quoted(std::string_view text) {
+[[nodiscard]] inline std::string json_string(std::string_view text) {
   std::string out = "\"";
   for (char c : text) {
     const auto byte = static_cast<unsigned char>(c);

@@ -40,7 +40,7 @@ std::string founders(const Server& server) {
   for (const Member& member : server.config.cluster) {
     const bool heard = member.id == server.identity.node || server.peers.connections.known_incarnation(member.id);
     list.add(fmt::format("{{\"node\":{},\"address\":{},\"heard\":{}}}", member.id.value,
-                         quoted(env::to_string(member.address)), heard));
+                         json_string(env::to_string(member.address)), heard));
   }
   return list.text();
 }
@@ -50,8 +50,8 @@ std::string members(const raft::Raft& raft) {
   for (ReplicaId id : raft.memberships().now().members()) {
     std::string match;
     if (raft.status().role == raft::Role::kLeader) match = fmt::format(",\"match\":{}", raft.match_index(id).value);
-    list.add(fmt::format("{{\"node\":{},\"replica\":{},\"role\":{}{}}}", id.node().value, quoted(raft::text_of(id)),
-                         quoted(role_of(raft.memberships().now(), id)), match));
+    list.add(fmt::format("{{\"node\":{},\"replica\":{},\"role\":{}{}}}", id.node().value,
+                         json_string(raft::text_of(id)), json_string(role_of(raft.memberships().now(), id)), match));
   }
   return list.text();
 }
@@ -61,10 +61,11 @@ std::string group_json(const replica::Replica& replica) {
   const kv::StateMachine& machine = replica.machine();
   std::string out = fmt::format(
       "{{\"group\":{},\"replica\":{},\"role\":{},\"term\":{},\"leader\":{},\"suspect\":{},\"handing_to\":{}",
-      replica.group().value, quoted(raft::text_of(raft.status().id)), quoted(raft::name_of(raft.status().role)),
-      raft.status().term.value, raft.status().leader.node().value, raft.status().suspect,
-      raft.status().transfer.to.node().value);
-  out += fmt::format(",\"epoch\":{},\"slots\":{}", machine.shard().epoch.value, quoted(machine.shard().slots.text()));
+      replica.group().value, json_string(raft::text_of(raft.status().id)),
+      json_string(raft::name_of(raft.status().role)), raft.status().term.value, raft.status().leader.node().value,
+      raft.status().suspect, raft.status().transfer.to.node().value);
+  out +=
+      fmt::format(",\"epoch\":{},\"slots\":{}", machine.shard().epoch.value, json_string(machine.shard().slots.text()));
   out += fmt::format(",\"log_first\":{},\"log_last\":{},\"persisted\":{},\"commit\":{},\"applied\":{}",
                      raft.log().first().value, raft.log().last().value, raft.log().persisted().value,
                      raft.status().commit.value, machine.applied().value);
@@ -80,29 +81,29 @@ std::string node_json(const Server& server, const shard::Node& node) {
     silent = fmt::format(",\"silent_ms\":{},\"alive\":{}", silence / 1ms, silence < server.config.election_timeout);
   }
   return fmt::format("{{\"id\":{},\"address\":{},\"rack\":{},\"state\":{},\"incarnation\":\"{:016x}\"{}}}",
-                     node.id.value, quoted(node.client_address), quoted(node.rack), quoted(shard::name_of(node.state)),
-                     node.incarnation.value, silent);
+                     node.id.value, json_string(node.client_address), json_string(node.rack),
+                     json_string(shard::name_of(node.state)), node.incarnation.value, silent);
 }
 
 std::string operation_json(const shard::Operation& operation) {
   std::string child;
   if (operation.child) child = fmt::format(",\"child\":{}", operation.child.value);
   return fmt::format("{{\"id\":{},\"action\":{},\"step\":{},\"outcome\":{}{}}}", operation.id.value,
-                     quoted(shard::text_of(operation.action)), quoted(shard::name_of(operation.step)),
-                     quoted(shard::name_of(operation.outcome)), child);
+                     json_string(shard::text_of(operation.action)), json_string(shard::name_of(operation.step)),
+                     json_string(shard::name_of(operation.outcome)), child);
 }
 
 std::string shard_json(const shard::Shard& shard) {
   List replicas;
   for (const shard::Member& member : shard.configuration())
     replicas.add(fmt::format("{{\"node\":{},\"generation\":{},\"role\":{}}}", member.replica.node.value,
-                             member.replica.generation, quoted(shard::name_of(member.role))));
+                             member.replica.generation, json_string(shard::name_of(member.role))));
   std::string operation;
   if (shard.operation) operation = ",\"operation\":" + operation_json(*shard.operation);
   return fmt::format(
       "{{\"group\":{},\"slots\":{},\"epoch\":{},\"replicas\":{},\"leader\":{},\"term\":{},\"bytes\":{},"
       "\"writes_per_second\":{}{}}}",
-      shard.group().value, quoted(shard.slots.text()), shard.epoch().value, replicas.text(),
+      shard.group().value, json_string(shard.slots.text()), shard.epoch().value, replicas.text(),
       shard.last_report.leader.value, shard.last_report.term.value, shard.last_report.bytes,
       shard.last_report.writes_per_second, operation);
 }
@@ -113,8 +114,8 @@ std::string status_json(const Server& server) {
   const Identity& identity = server.identity;
   std::string out =
       fmt::format("{{\"node\":{},\"address\":{},\"cluster\":\"{:016x}\",\"incarnation\":\"{:016x}\",\"ready\":{}",
-                  identity.node.value, quoted(configured_address(server.config, identity.node)), identity.cluster.value,
-                  identity.incarnation.value, server.ready);
+                  identity.node.value, json_string(configured_address(server.config, identity.node)),
+                  identity.cluster.value, identity.incarnation.value, server.ready);
   if (!server.ready) return out + ",\"map_version\":0,\"founders\":" + founders(server) + "}";
   List groups;
   for (const auto& [group, replica] : server.replicas.all()) groups.add(group_json(*replica));
