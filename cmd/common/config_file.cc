@@ -49,6 +49,7 @@ void read_config(CLI::App& app, const std::string& path) {
   auto refuse = [&](const toml::source_region& region, std::string_view what) {
     throw CLI::ValidationError("--config", fmt::format("{}:{}: {}", path, region.begin.line, what));
   };
+  refuse_wrong_variables(app);
   std::map<std::string, CLI::Option*, std::less<>> options;
   for (CLI::App* at = &app; at; at = at->get_parent())
     for (CLI::Option* option : at->get_options())

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <cstdlib>
 
 #include "cmd/common/common.h"
 #include "core/base/text.h"
@@ -96,6 +97,16 @@ void read_numbers_as_decimal(CLI::App& app) {
           CLI::Validator([is_unsigned](std::string& text) { return make_decimal(text, is_unsigned); }, ""));
   }
   for (CLI::App* command : app.get_subcommands({})) read_numbers_as_decimal(*command);
+}
+
+void refuse_wrong_variables(CLI::App& command) {
+  for (CLI::App* at = &command; at; at = at->get_parent())
+    for (CLI::Option* option : at->get_options()) {
+      const char* value = std::getenv(option->get_envname().c_str());
+      if (option->count() > 0 || !value || *value == '\0') continue;
+      option->add_result(value);
+      option->run_callback();
+    }
 }
 
 }  // namespace mneme::cmd

@@ -26,4 +26,9 @@ CLI::Option* add_size(CLI::App& app, const std::string& name, uint64_t& bytes, c
 // unsigned number of -1 and of each number that overflows. To be called after all options are added.
 void read_numbers_as_decimal(CLI::App& app);
 
+// Throws CLI11's error if an environment variable has a wrong value for an option of `command` or its parents that the
+// command line has not set. From version 2.4 on, CLI11 alone ignores such a variable. To be called after CLI11 has read
+// the variables, and before a file sets options.
+void refuse_wrong_variables(CLI::App& command);
+
 }  // namespace mneme::cmd

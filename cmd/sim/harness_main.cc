@@ -33,14 +33,14 @@ void remove_end_marks(CLI::App& app) {
 }
 
 // Returns the sub-command that the command line names.
-const CLI::App& selected(const CLI::App& app) {
-  const CLI::App* command = &app;
+CLI::App& selected(CLI::App& app) {
+  CLI::App* command = &app;
   while (!command->get_subcommands().empty()) command = command->get_subcommands().front();
   return *command;
 }
 
 // Says in a sentence what is wrong with the command line. If an argument is unknown, names the nearest that is known.
-std::string mistake(const CLI::App& app, const CLI::ParseError& error) {
+std::string mistake(CLI::App& app, const CLI::ParseError& error) {
   const CLI::App& command = selected(app);
   std::vector<std::string> commands;
   for (const CLI::App* one : command.get_subcommands([](const CLI::App* c) { return !c->get_group().empty(); }))
@@ -129,6 +129,7 @@ int parse_and_run(CLI::App& app, Run& run, int argc, char** argv) {
     read_numbers_as_decimal(app);
     remove_end_marks(app);
     app.parse(reversed_arguments(argc, argv));
+    refuse_wrong_variables(selected(app));
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return finish_output(app.exit(error));
     std::string command = program;

@@ -95,6 +95,9 @@ def flags(binary, directory):
         f.write('id = 1\nlisten = "127.0.0.1:0"\nnonsense = 5\n')
     refused(node + ["--config", bad], USAGE, "bad.toml:3", "nonsense")
     with open(bad, "w") as f:
+        f.write("id = 1\n")
+    refused(node + ["--config", bad], USAGE, "--id", environment={"MNEME_ID": "x"})
+    with open(bad, "w") as f:
         f.write("id = [\n")
     refused(node + ["--config", bad], USAGE, "bad.toml")
     with open(bad, "w") as f:
