@@ -138,6 +138,7 @@ ENTRY = re.compile(r"""
     (?P<names>[\w-]+(?:,\ *-[\w-]+)*)
     (?:\ (?!REQUIRED)(?P<type>[A-Z]{3,})(?::\{(?P<choices>[^}]*)\}|:\w+\ in\ \[(?P<range>[^]]*)\])?(?=[\ =]|$)
        (?:=(?P<old_default>\S+)|\ \[(?P<default>\S*)\])?)?
+    (?:\ \[0\])?  # 2.4 shows that a flag which may be repeated counts from 0
     (?P<several>\ +\.\.\.)?
     (?:\ +REQUIRED)?
     (?:\ +\(Env:(?P<variable>\w+)\))?

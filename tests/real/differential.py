@@ -102,6 +102,20 @@ ALLOWED += [
 ALLOWED += dialogues.ALLOWED
 
 
+def without_modules(raw):
+    return raw[:raw.index(b"modules\r\n")] + b"modules\r\n*0\r\n"
+
+
+# Mneme answers as Redis 7.0 does. These differences are allowed only if the installed Redis is newer.
+ALLOWED_IF_NEWER = [
+    ("modules", "Redis 8 has a built-in module", named(b"hello"),
+     lambda words, ours, theirs: hello_fields(words, ours, without_modules(theirs))),
+    ("getkeys", "Redis 7.0 refuses COMMAND GETKEYS for a command without arguments by its arity",
+     lambda words: name_of(words) == b"command|getkeys" and len(words) == 3,
+     lambda words, ours, theirs: ours.startswith(b"-ERR wrong number of arguments") and theirs[:4] == b"-ERR"),
+]
+
+
 class Different(Exception):
     """Ends the comparison, because enough differences were found."""
 
@@ -460,6 +474,8 @@ def test(binary, arguments):
 
     directory = harness.temporary_directory()
     redis, port = harness.start_redis(directory)
+    if " v=7.0." not in harness.run(["redis-server", "--version"]).stdout:
+        ALLOWED.extend(ALLOWED_IF_NEWER)
     if options.follower:
         cluster = harness.Cluster(binary, directory, flags=["--max-memory", "0"])
         cluster.start()

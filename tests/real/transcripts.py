@@ -13,7 +13,7 @@ from pathlib import Path
 sys.path.insert(0, __file__.rsplit("/", 1)[0])
 import harness
 
-FILE = Path(__file__).resolve().parents[2] / "sim" / "store", "audit" / "transcripts.txt"
+FILE = Path(__file__).resolve().parents[2] / "sim" / "store" / "audit" / "transcripts.txt"
 
 
 def unescaped(text):
@@ -52,6 +52,8 @@ def play(connection, lines, tag, record):
                 reply = transcribed(*connection.reply())
             except harness.Closed:
                 reply = "closed"
+            # Redis 8 describes itself differently from the Redis 7 of the transcripts.
+            reply = re.sub(r"('version' ')8(\..* 'modules' )\[.*\](.)$", r"\g<1>7\2[]\3", reply)
             if record and not pattern:
                 line += " " + reply.replace(names["~"], "~").replace(names["%"], "%")
             elif line.endswith(":=&"):

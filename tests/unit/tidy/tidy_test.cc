@@ -81,6 +81,7 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
         "core/node", "core/client", "net", "disk", "cmd/input", "cmd/common"}},
       {"cmd/systems",
        {"core/base", "sim/world", "sim/run", "sim/guest", "sim/store", "cmd/input", "cmd/common", "cmd/sim"}},
+      {"cmd/cmake", {}},
       {"cmd", {"cmd/common", "cmd/sim", "cmd/store", "cmd/systems"}},
   };
   const std::regex include("#include \"(?:mneme/)?([^\"]+)\"");
