@@ -54,6 +54,7 @@ def play(connection, lines, tag, record):
                 reply = "closed"
             # Redis 8 describes itself differently from the Redis 7 of the transcripts.
             reply = re.sub(r"('version' ')8(\..* 'modules' )\[.*\](.)$", r"\g<1>7\2[]\3", reply)
+            reply = reply.replace("redis_version:8.", "redis_version:7.")
             if record and not pattern:
                 line += " " + reply.replace(names["~"], "~").replace(names["%"], "%")
             elif line.endswith(":=&"):
