@@ -41,7 +41,7 @@ std::string write_case(const sim::Recipe& recipe, const SeedOutcome& o, const Si
   auto expanded = recipe.options.expand(sim::Fate(o.seed));
   if (!expanded) return "";
   c.recipe.options = *expanded;
-  const std::string path = fmt::format("{}/{}.case", flags.out, run_name(c.recipe));
+  std::string path = fmt::format("{}/{}.case", flags.out, run_name(c.recipe));
   if (auto saved = save_case(path, c); !saved) {
     complain(kIo, saved.error().message);
     return "";

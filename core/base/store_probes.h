@@ -87,7 +87,7 @@ namespace mneme {
   X(excused_majority_damaged)        \
   X(excused_needed_machine_down)
 
-enum class Probe : uint16_t {
+enum class Probe : uint16_t {  // NOLINT(performance-enum-size): named probes have higher values
 #define X(name) name,
   MNEME_PROBES(X)
 #undef X
