@@ -1,4 +1,4 @@
-// The program `mneme`. Each sub-command is defined in its own file.
+// The program `mneme`: the commands of the harness, for the store and for stock programs, and the store's own commands.
 #include <csignal>
 
 #include "cmd/common/flags.h"
