@@ -119,7 +119,7 @@ void print_summary(const Tally& t, const sim::Recipe& recipe, double wall_s, uin
     print_plain(stdout, "  {} branches, {} of them failed, in {} of CPU time\n", grouped(t.branches), t.failed_branches,
                 human_seconds(static_cast<double>(t.branches_cpu_us) / 1e6));
   if (verbose) print_details(t, recipe);
-  print_plain(stdout, "  trace hash {:016x}\n", hash);
+  print_plain(stdout, "  trace hash {:016x} over all seeds\n", hash);
 }
 
 }  // namespace mneme::cmd
