@@ -67,9 +67,9 @@ find_package(tomlplusplus REQUIRED)              # scenario, case and configurat
 include(cmd/cmake/precompiled.cmake)
 mneme_precompile(mneme_precompiled)
 
-# Adds a library from all .cc files in and below a folder. DEPENDS follows the layers in ARCHITECTURE.md; tests/unit/tidy checks
-# the includes themselves. OPTIMISE replaces -O3 for code in which nodes and seeds spend little time: -O2 saves an eighth
-# of the time to compile it, and -O1 a third.
+# Adds a library from all .cc files in and below a folder. DEPENDS follows the layers in ARCHITECTURE.md;
+# tests/unit/tidy checks the includes themselves. OPTIMISE replaces -O3 for code in which nodes and seeds spend little
+# time: -O2 saves an eighth of the time to compile it, and -O1 a third.
 function(mneme_library name folder)
   cmake_parse_arguments(arg "" "OPTIMISE" "DEPENDS" ${ARGN})
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${folder}/*.cc)
@@ -127,6 +127,9 @@ add_custom_command(OUTPUT page_template.cc DEPENDS ${page_sources} ${PROJECT_SOU
                    COMMAND ${CMAKE_COMMAND} -DPAGE=${page}/explain -DOUTPUT=page_template.cc
                            -P ${PROJECT_SOURCE_DIR}/cmd/cmake/embed_page.cmake)
 add_library(mneme_harness STATIC ${harness_sources} ${PROJECT_BINARY_DIR}/page_template.cc)
+# Without a target of its own, a generated file waits for all libraries of its user, and so does that user's compilation.
+add_custom_target(mneme_page_template DEPENDS page_template.cc)
+add_dependencies(mneme_harness mneme_page_template)
 mneme_use_headers(mneme_harness)
 target_link_libraries(mneme_harness PUBLIC mneme_run mneme_input $<BUILD_INTERFACE:CLI11::CLI11>)
 set_source_files_properties(cmd/common/build_id.cc PROPERTIES COMPILE_DEFINITIONS MNEME_REVISION="${MNEME_REVISION}")
@@ -183,6 +186,8 @@ add_custom_command(OUTPUT built_in_scenarios.cc DEPENDS ${scenarios} cmd/cmake/e
                    COMMAND ${CMAKE_COMMAND} -DLIBRARY=${PROJECT_SOURCE_DIR}/sim/store/scenarios -DOUTPUT=built_in_scenarios.cc
                            -P ${PROJECT_SOURCE_DIR}/cmd/cmake/embed_scenarios.cmake)
 add_executable(mneme ${cmd_sources} ${PROJECT_BINARY_DIR}/built_in_scenarios.cc)
+add_custom_target(mneme_built_in_scenarios DEPENDS built_in_scenarios.cc)
+add_dependencies(mneme mneme_built_in_scenarios)
 target_link_libraries(mneme PRIVATE mneme_harness mneme_scenarios mneme_net mneme_disk)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   find_library(SECCOMP seccomp REQUIRED)  # the names of system calls

@@ -13,7 +13,7 @@ endfunction()
 # Each folder under tests/unit becomes one test program: tests/unit/raft becomes unit_raft.
 if(Catch2_VERSION VERSION_LESS 3)
   add_library(test_main STATIC unit/main.cc)
-  target_link_libraries(test_main PUBLIC Catch2::Catch2)
+  target_link_libraries(test_main PUBLIC Catch2::Catch2 fmt::fmt)
   mneme_test_code(test_main FALSE)
 else()
   add_library(test_main INTERFACE)

@@ -1,8 +1,13 @@
 # Precompiles precompiled.h for GCC, in a way that leaves ccache working for all clones and copies of the tree.
 #
 # With target_precompile_headers(), ccache would hash the precompiled file, which differs in every build folder. Here
-# the compiler finds the folder precompiled.h.gch through the include path, and ccache sees only the header's text. GCC
-# takes the file in that folder that fits the flags; if none does, GCC reads the text, too.
+# the compiler finds precompiled.h.gch through the include path, and ccache sees only the header's text. If the flags of
+# a file do not fit the precompiled header, GCC reads the text, too.
+
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  # Objects then depend on the system headers, too. Not a compile option, because GCC 12 crashes if -MD is missing.
+  string(APPEND CMAKE_DEPFILE_FLAGS_CXX " -fpch-deps")
+endif()
 
 # Adds the target `name`, which precompiles the header with these further flags.
 function(mneme_precompile name)
@@ -12,15 +17,16 @@ function(mneme_precompile name)
   set_target_properties(${name} PROPERTIES UNITY_BUILD OFF CXX_COMPILER_LAUNCHER "")
   target_compile_options(${name} PRIVATE "SHELL:-x c++-header" ${ARGN})
   target_link_libraries(${name} PRIVATE fmt::fmt)
-  set(folder ${PROJECT_BINARY_DIR}/precompiled/cmd/cmake/precompiled.h.gch)
+  set(folder ${PROJECT_BINARY_DIR}/precompiled/${name}/cmd/cmake)
   file(MAKE_DIRECTORY ${folder})
-  file(CREATE_LINK ${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/${name}.dir/${name}.cc.o ${folder}/${name} SYMBOLIC)
+  file(CREATE_LINK ${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/${name}.dir/${name}.cc.o ${folder}/precompiled.h.gch SYMBOLIC)
 endfunction()
 
 function(mneme_use_precompiled target name)
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     add_dependencies(${target} ${name})
-    target_compile_options(${target} PRIVATE "SHELL:-iquote ${PROJECT_BINARY_DIR}/precompiled"
-                                             "SHELL:-include cmd/cmake/precompiled.h" -fpch-deps)
+    target_compile_options(${target} PRIVATE "SHELL:-iquote ${PROJECT_BINARY_DIR}/precompiled/${name}"
+                                             "SHELL:-iquote ${PROJECT_SOURCE_DIR}"
+                                             "SHELL:-include cmd/cmake/precompiled.h")
   endif()
 endfunction()
