@@ -31,6 +31,6 @@ mneme_real_test(oversized oversized.py)
 mneme_real_test(bench bench.py)
 
 # These wait for timeouts, or try many cases of one kind.
-set(slow answers exhaustion expiry hostile mishaps outside packet_loss strangers syncs)
+set(slow answers exhaustion expiry hostile keyspace mishaps outside packet_loss replace strangers syncs typed_input)
 list(TRANSFORM slow PREPEND real_)
 set_property(TEST ${slow} APPEND PROPERTY LABELS slow)
