@@ -82,7 +82,7 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
       {"cmd/systems",
        {"core/base", "sim/world", "sim/run", "sim/guest", "sim/store", "cmd/input", "cmd/common", "cmd/sim"}},
       {"cmd/cmake", {}},
-      {"cmd", {"cmd/common", "cmd/sim", "cmd/store", "cmd/systems"}},
+      {"cmd", {"core/fiber", "cmd/common", "cmd/sim", "cmd/store", "cmd/systems"}},
   };
   const std::regex include("#include \"(?:mneme/)?([^\"]+)\"");
   for (const char* top : {"core", "net", "disk", "sim", "cmd"}) {
