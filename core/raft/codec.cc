@@ -18,16 +18,6 @@ constexpr uint8_t kSuspect = 2;
 constexpr uint8_t kTransfer = 4;
 constexpr uint8_t kQuiesce = 8;
 
-template <class Container>
-void write_entry(const Entry& entry, Container& out) {
-  Writer w(out);
-  w.id(entry.term);
-  w.id(entry.index);
-  w.u8(static_cast<uint8_t>(entry.kind));
-  w.u8(0);
-  w.blob(entry.payload && entry.kind != EntryKind::kNoop ? std::string_view(*entry.payload) : std::string_view());
-}
-
 void write_position(Writer<std::string>& w, LogPosition position) {
   w.id(position.index);
   w.id(position.term);
@@ -52,8 +42,14 @@ Result<void> check_bounds(const Message& m) {
 
 }  // namespace
 
-void encode_entry(const Entry& entry, std::string& out) { write_entry(entry, out); }
-void encode_entry(const Entry& entry, Bytes& out) { write_entry(entry, out); }
+void encode_entry(const Entry& entry, std::string& out) {
+  Writer w(out);
+  w.id(entry.term);
+  w.id(entry.index);
+  w.u8(static_cast<uint8_t>(entry.kind));
+  w.u8(0);
+  w.blob(entry.payload && entry.kind != EntryKind::kNoop ? std::string_view(*entry.payload) : std::string_view());
+}
 
 void encode(const Message& message, std::string& out) {
   size_t size = kMessageHeaderBytes;
@@ -73,7 +69,7 @@ void encode(const Message& message, std::string& out) {
   w.id(message.commit);
   w.u64(message.round);
   w.u32(static_cast<uint32_t>(message.entries.size()));
-  for (const Entry& entry : message.entries) write_entry(entry, out);
+  for (const Entry& entry : message.entries) encode_entry(entry, out);
 }
 
 Result<Entry> decode_entry(Reader& reader) {

@@ -51,7 +51,6 @@ inline size_t encoded_size(const Entry& entry) { return kEntryHeaderBytes + entr
 // Append the encoded form to `out`. The payload of a kNoop entry is left out.
 void encode(const Message& message, std::string& out);
 void encode_entry(const Entry& entry, std::string& out);
-void encode_entry(const Entry& entry, Bytes& out);
 
 // `bytes` must be exactly one message. kUnsupported: a version, type, kind or flag of a newer build. kTooLarge: over
 // limits::kMaxPeerFrameBytes or kMaxEntryBytes. kCorrupt: anything else that is malformed.

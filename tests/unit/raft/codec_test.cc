@@ -168,12 +168,12 @@ TEST_CASE("versions, types and flags of a newer build give kUnsupported, not kCo
   CHECK(with(2, 16) == ErrorCode::kUnsupported);
   CHECK(with(3, 1) == ErrorCode::kUnsupported);
 
-  Bytes entry;
+  std::string entry;
   encode_entry({Term(1), LogIndex(1), EntryKind::kConfig, std::make_shared<const std::string>()}, entry);
   auto entry_with = [&](size_t at, uint8_t value) {
-    Bytes changed = entry;
-    changed[at] = value;
-    Reader reader{ByteView(changed)};
+    std::string changed = entry;
+    changed[at] = static_cast<char>(value);
+    Reader reader{std::string_view(changed)};
     return decode_entry(reader).error().code;
   };
   CHECK(entry_with(16, 3) == ErrorCode::kUnsupported);
