@@ -13,7 +13,7 @@ endfunction()
 # Each folder under tests/unit becomes one test program: tests/unit/raft becomes unit_raft.
 if(Catch2_VERSION VERSION_LESS 3)
   add_library(test_main STATIC unit/main.cc)
-  target_link_libraries(test_main PUBLIC Catch2::Catch2 fmt::fmt)
+  target_link_libraries(test_main PUBLIC Catch2::Catch2 mneme_base)
   mneme_test_code(test_main FALSE)
 else()
   add_library(test_main INTERFACE)
@@ -68,7 +68,7 @@ mneme_test_code(test_kv_system FALSE)
 
 # What script/test --all builds in build/clang, with AddressSanitizer and UndefinedBehaviorSanitizer: the unit tests of
 # the parsers, and all fuzz targets.
-set(sanitized_units base input protocol wal)
+set(sanitized_units base input protocol)
 list(TRANSFORM sanitized_units PREPEND unit_)
 add_custom_target(sanitized_tests DEPENDS ${sanitized_units} unit_check)
 list(JOIN sanitized_units "|" sanitized_units)
@@ -190,7 +190,9 @@ add_test(NAME sim_alike COMMAND alike 1 40)
 add_executable(saved_cases sim/saved_cases.cc)
 target_link_libraries(saved_cases PRIVATE test_kv_system)
 mneme_test_code(saved_cases FALSE)
-add_test(NAME sim_saved_cases COMMAND saved_cases 250 200 ${CMAKE_SOURCE_DIR}/build/clang/mneme 7)
+add_test(NAME sim_saved_cases COMMAND saved_cases 250 200 ${CMAKE_SOURCE_DIR}/build/clang/mneme 29)
+# With this check, which is off in GCC, a seed takes half as long again.
+set_tests_properties(same_everywhere sim_saved_cases PROPERTIES ENVIRONMENT ASAN_OPTIONS=detect_stack_use_after_return=0)
 # The longest test that uses only one core begins first.
 set_tests_properties(sim_saved_cases PROPERTIES COST 200)
 

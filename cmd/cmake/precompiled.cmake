@@ -26,7 +26,6 @@ function(mneme_use_precompiled target name)
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     add_dependencies(${target} ${name})
     target_compile_options(${target} PRIVATE "SHELL:-iquote ${PROJECT_BINARY_DIR}/precompiled/${name}"
-                                             "SHELL:-iquote ${PROJECT_SOURCE_DIR}"
                                              "SHELL:-include cmd/cmake/precompiled.h")
   endif()
 endfunction()
