@@ -22,13 +22,7 @@ int main(int argc, char** argv) {
   app.set_version_flag("--version", "mneme " MNEME_VERSION " (" + build_id() + ")");
   set_up(app);
   Run run;
-  add_sim(app, run, harness);
-  add_replay(app, run, harness);
-  add_shrink(app, run, harness);
-  add_explain(app, run, harness);
-  add_corpus(app, run, harness);
-  add_check(app, run);
-  add_scenarios(app, run, harness);
+  add_harness_commands(app, run, harness);
   add_node(app, run);
   add_client(app, run);
   add_cluster(app, run);

@@ -52,6 +52,7 @@ struct Harness {
 };
 
 // The harness outlives parsing and running.
+void add_harness_commands(CLI::App& app, Run& run, const Harness& harness);  // those below, and `check`
 void add_sim(CLI::App& app, Run& run, const Harness& harness);
 void add_replay(CLI::App& app, Run& run, const Harness& harness);
 void add_shrink(CLI::App& app, Run& run, const Harness& harness);

@@ -119,6 +119,16 @@ void set_up(CLI::App& app) {
   app.fallthrough();
 }
 
+void add_harness_commands(CLI::App& app, Run& run, const Harness& harness) {
+  add_sim(app, run, harness);
+  add_replay(app, run, harness);
+  add_shrink(app, run, harness);
+  add_explain(app, run, harness);
+  add_corpus(app, run, harness);
+  add_check(app, run);
+  add_scenarios(app, run, harness);
+}
+
 int parse_and_run(CLI::App& app, Run& run, int argc, char** argv) {
   // The restart comes before parsing, because a file of options may be a pipe, which can be read only once.
   if (const std::string_view command = argc > 1 ? argv[1] : ""; command == "sim" || command == "shrink")
@@ -161,13 +171,7 @@ int main(int argc, char** argv, std::vector<SystemKind> systems) {
   CLI::App app("Runs the system in a simulated world, from a seed, and injects faults");
   set_up(app);
   Run run;
-  add_sim(app, run, harness);
-  add_replay(app, run, harness);
-  add_shrink(app, run, harness);
-  add_explain(app, run, harness);
-  add_corpus(app, run, harness);
-  add_check(app, run);
-  add_scenarios(app, run, harness);
+  add_harness_commands(app, run, harness);
   return parse_and_run(app, run, argc, argv);
 }
 

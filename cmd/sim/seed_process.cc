@@ -252,7 +252,7 @@ std::vector<SeedOutcome> finish(const Child& child, uint64_t seed, const sim::Br
 [[noreturn]] void run_and_report(int out, const sim::Recipe& recipe, sim::RunHooks hooks, uint64_t energy,
                                  Branching branching) {
   SeedOutcome outcome{.seed = recipe.seed, .branches = recipe.branches};
-  sim::Energy left(energy, recipe.system->rare_probes);
+  sim::Energy left(energy);
   std::vector<sim::Recipe> postponed;
   auto fork_here = [&](const sim::Branch& place, std::span<const Probe> first) -> uint64_t {
     const uint64_t branches = hooks.novelty ? left.spend_one() : left.spend(first);

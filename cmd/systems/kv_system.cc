@@ -4,7 +4,6 @@
 
 #include "core/base/store_probes.h"
 #include "sim/store/faults/faults.h"
-#include "sim/store/rare_probes.h"
 #include "sim/store/run.h"
 
 namespace mneme::cmd {
@@ -57,7 +56,6 @@ sim::SystemKind kv_system() {
           .probes = kCoreProbes,
           .workload = workload,
           .combine = sim::combine_writes,
-          .rare_probes = sim::kv_rare_probes(),
           .former_probe_names = kFormerProbeNames};
 }
 

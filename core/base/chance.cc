@@ -18,6 +18,7 @@ struct NamedProbes {
 constinit NamedProbes named{};
 constinit std::span<const std::string_view> listed_probe_names;
 constinit std::span<const SiteHint> site_hints;
+constinit std::span<const RareProbe> rare_listed_probes;
 
 }  // namespace
 
@@ -41,6 +42,14 @@ bool register_listed_probes(std::span<const std::string_view> names) {
   listed_probe_names = names;
   return true;
 }
+
+bool register_rare_probes(std::span<const RareProbe> rare) {
+  CHECK(rare_listed_probes.empty());
+  rare_listed_probes = rare;
+  return true;
+}
+
+std::span<const RareProbe> rare_probes() { return rare_listed_probes; }
 
 bool register_site_hints(std::span<const SiteHint> hints) {
   CHECK(site_hints.empty());

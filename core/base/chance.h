@@ -64,6 +64,16 @@ enum class Probe : uint16_t;
 inline constexpr size_t kMaxListedProbes = 128;
 bool register_listed_probes(std::span<const std::string_view> names);  // by value; returns true, for an initialiser
 
+// A listed probe that few runs reach, so that a run branches there (sim/run/branching.h).
+struct RareProbe {
+  static constexpr uint64_t kMostRuns = 200;  // a probe that more runs reach gets no branch
+
+  Probe probe;
+  uint64_t reached_by;  // of a thousand runs
+};
+bool register_rare_probes(std::span<const RareProbe> rare);  // before main() begins; returns true, for an initialiser
+[[nodiscard]] std::span<const RareProbe> rare_probes();
+
 // A probe that is declared where it is used:
 //
 //   env.trace.reached(named_probe<"old token refused">);

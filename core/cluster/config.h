@@ -24,8 +24,8 @@ struct Member {
 
 // The error of a node that works with other nodes but has no cluster secret.
 inline constexpr std::string_view kSecretNeeded =
-    "a node of a cluster needs the cluster secret: create it once with `mneme cluster secret > FILE`, and start every "
-    "node with --secret-file FILE";
+    "a node of a cluster needs the cluster secret: start every node with the same --secret-file FILE; for a new "
+    "cluster, create it once with `mneme cluster secret > FILE`";
 
 // The counters by which a node enforces its bounds. All are 0 in a cluster at rest without clients. A counter that
 // leaks makes the node refuse work some day, so simulations check them.

@@ -70,16 +70,14 @@ Result<void> add_any_branch(Branches& branches, std::string_view text) {
 }
 
 // A probe that most runs reach early must not take all branches from the others, hence the shares.
-Energy::Energy(uint64_t branches, std::span<const RareProbe> rare)
-    : rare_(rare),
-      left_(branches),
-      share_(std::max<uint64_t>(branches / std::max<size_t>(named_probes().size(), 1), 1)) {}
+Energy::Energy(uint64_t branches)
+    : left_(branches), share_(std::max<uint64_t>(branches / std::max<size_t>(named_probes().size(), 1), 1)) {}
 
 // The number of branches when a run first reaches the probe; of listed probes, more for rarer ones.
 uint64_t Energy::worth(Probe probe) const {
   constexpr uint64_t kMost = 8;
   if (is_named(probe)) return share_;
-  for (const auto& [known, reached_by] : rare_)
+  for (const auto& [known, reached_by] : rare_probes())
     if (known == probe) return std::min(kMost, RareProbe::kMostRuns / std::max<uint64_t>(reached_by, 1));
   return 0;
 }

@@ -1,7 +1,7 @@
 // Branches of a run: runs that share its events up to a rare moment and differ from there on.
 //
 // A moment is rare if the run reaches a rare probe for the first time. A system says which of its listed probes are
-// rare (SystemKind::rare_probes). Named probes (core/base/chance.h) all count as rare, and share the branches of a run
+// rare (register_rare_probes()). Named probes (core/base/chance.h) all count as rare, and share the branches of a run
 // equally. So a run's branches depend on nothing but the run. With `sim --guided`, earlier runs decide what is rare
 // instead (novelty.h).
 #pragma once
@@ -46,17 +46,10 @@ Result<void> add_branch(Branches& branches, std::string_view text);
 // The same, but also takes a branch at an event: "81234.2".
 Result<void> add_any_branch(Branches& branches, std::string_view text);
 
-struct RareProbe {
-  static constexpr uint64_t kMostRuns = 200;  // a probe that more runs reach gets no branch
-
-  Probe probe;
-  uint64_t reached_by;  // of a thousand runs
-};
-
 // Limits how many branches one run gets.
 class Energy {
  public:
-  explicit Energy(uint64_t branches, std::span<const RareProbe> rare = {});
+  explicit Energy(uint64_t branches);
   // Returns how many branches to make at an event if the run has just reached these probes for the first time, and
   // deducts them from the energy.
   uint64_t spend(std::span<const Probe> reached_first);
@@ -66,7 +59,6 @@ class Energy {
  private:
   uint64_t worth(Probe probe) const;
 
-  std::span<const RareProbe> rare_;
   uint64_t left_;   // branches that may still be made
   uint64_t share_;  // branches at each named probe
 };

@@ -148,7 +148,6 @@ struct SystemKind {
   std::function<ClientOperation(std::span<const ClientOperation>)> combine = {};
   // Runs have real processes (sim/guest), so they cannot be forked, and their events cost far more.
   bool has_guests = false;
-  std::span<const RareProbe> rare_probes = {};  // of its listed probes: those at which runs branch
   // Probes that reports in JSON also have under the name of an earlier release.
   std::span<const std::pair<Probe, std::string_view>> former_probe_names = {};
 

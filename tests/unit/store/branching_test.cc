@@ -9,7 +9,6 @@
 
 #include "core/base/store_probes.h"
 #include "sim/store/faults/faults.h"
-#include "sim/store/rare_probes.h"
 #include "sim/store/run.h"
 #include "tests/test.h"
 #include "tests/unit/store/plans.h"
@@ -206,7 +205,7 @@ TEST_CASE("branches are written and read", "[scenarios]") {
 }
 
 TEST_CASE("energy is spent on rare moments, more on rarer ones, and never more than there is", "[scenarios]") {
-  auto worth = [](std::vector<Probe> first) { return Energy(1000, kv_rare_probes()).spend(first); };
+  auto worth = [](std::vector<Probe> first) { return Energy(1000).spend(first); };
   const uint64_t rare = worth({Probe::suspect_restored_by_leader});
   CHECK(worth({Probe::election_won, Probe::vote_given}) == 0);
   CHECK(worth({}) == 0);
@@ -214,10 +213,10 @@ TEST_CASE("energy is spent on rare moments, more on rarer ones, and never more t
   CHECK(worth({Probe::snapshot_over_diverged_log}) > rare);
   CHECK(worth({Probe::election_won, Probe::suspect_restored_by_leader}) == rare);
 
-  Energy energy(rare + 1, kv_rare_probes());
+  Energy energy(rare + 1);
   const std::vector<Probe> first = {Probe::suspect_restored_by_leader};
   CHECK(energy.spend(first) == rare);
   CHECK(energy.spend(first) == 1);
   CHECK(energy.spend(first) == 0);
-  CHECK(Energy(0, kv_rare_probes()).spend(first) == 0);
+  CHECK(Energy(0).spend(first) == 0);
 }
