@@ -159,16 +159,18 @@ endif()
 # --- The store
 find_package(OpenSSL 3.0 REQUIRED COMPONENTS Crypto)  # libcrypto: the proofs and authentication codes between nodes
 find_library(URING uring REQUIRED)                    # file I/O that does not block the reactor, if the kernel permits it
+find_library(LZ4 lz4 REQUIRED)                        # compresses the blocks of sorted files
 find_package(Threads REQUIRED)                        # helper threads: file I/O without io_uring, and name lookup
 mneme_library(mneme_raft core/raft DEPENDS mneme_base)
 mneme_library(mneme_protocol core/protocol DEPENDS mneme_base OpenSSL::Crypto)
 mneme_library(mneme_shard core/shard OPTIMISE -O2 DEPENDS mneme_base)
-mneme_library(mneme_kv core/kv DEPENDS mneme_shard)  # needs only the header reply.h of core/protocol
+mneme_library(mneme_storage core/storage DEPENDS mneme_env ${LZ4})
+target_include_directories(mneme_storage PRIVATE ${XXHASH_INCLUDE})
+mneme_library(mneme_kv core/kv DEPENDS mneme_shard mneme_storage)  # needs only the header reply.h of core/protocol
 mneme_library(mneme_wal core/wal DEPENDS mneme_env mneme_raft)
 mneme_library(mneme_replica core/replica DEPENDS mneme_wal mneme_raft mneme_kv mneme_protocol)
 mneme_library(mneme_cluster core/cluster OPTIMISE -O2 DEPENDS mneme_env mneme_shard)
 mneme_library(mneme_transport core/transport DEPENDS mneme_cluster mneme_replica)
-target_include_directories(mneme_transport PRIVATE ${XXHASH_INCLUDE})
 mneme_library(mneme_service core/service DEPENDS mneme_transport)
 mneme_library(mneme_node core/node OPTIMISE -O2 DEPENDS mneme_service)
 mneme_library(mneme_client core/client OPTIMISE -O2 DEPENDS mneme_env mneme_kv mneme_protocol)

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -67,6 +68,13 @@ class RealDisk final : public env::Disk {
       return fail(ErrorCode::kInvalid, fmt::format("open {}: it is not a file", name(path)));
     ::fcntl(descriptor, F_SETFL, 0);  // with O_NONBLOCK, io_uring would return EAGAIN
     return file;
+  }
+
+  // Does not need the engine, because local file systems keep the numbers in memory.
+  uint64_t free_bytes() override {
+    struct statvfs status;
+    if (::fstatvfs(descriptor_.get(), &status) != 0 || status.f_blocks == 0) return UINT64_MAX;
+    return uint64_t{status.f_bavail} * status.f_frsize;
   }
 
   Result<std::vector<std::string>> list(const std::string& directory) override {

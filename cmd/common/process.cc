@@ -67,11 +67,11 @@ void make_robust() {
   for (int signal : {SIGHUP, SIGUSR1, SIGUSR2, SIGPIPE, SIGALRM, SIGXFSZ}) std::signal(signal, SIG_IGN);
 }
 
-void restart_with_larger_allocator_caches(char** argv) {
+void restart_with_allocator_settings(const char* tunables, char** argv) {
   std::error_code error;
   const std::filesystem::path self = std::filesystem::read_symlink("/proc/self/exe", error);
   if (error || std::getenv("GLIBC_TUNABLES")) return;
-  ::setenv("GLIBC_TUNABLES", "glibc.malloc.tcache_count=4000", 1);
+  ::setenv("GLIBC_TUNABLES", tunables, 1);
   ::execv(self.c_str(), argv);
 }
 

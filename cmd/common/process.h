@@ -14,10 +14,13 @@ namespace mneme::cmd {
 //   - Ignores SIGHUP, which a closing terminal sends, and SIGUSR1, SIGUSR2, SIGPIPE, SIGALRM and SIGXFSZ.
 void make_robust();
 
-// Executes the program again with larger caches of freed memory in glibc's allocator, which saves a simulation a tenth
-// of its time. glibc reads that setting only when a program starts, from the variable GLIBC_TUNABLES. Returns if the
-// variable is set already, or if the program cannot be executed.
-void restart_with_larger_allocator_caches(char** argv);
+// Larger caches of freed memory save a simulation a tenth of its time.
+inline constexpr const char* kAllocatorOfSimulations = "glibc.malloc.tcache_count=4000";
+// A node reads records all over its heap, and with huge pages most of these reads need no walk of the page tables.
+inline constexpr const char* kAllocatorOfNodes = "glibc.malloc.tcache_count=256:glibc.malloc.hugetlb=1";
+// Executes the program again with these settings of glibc's allocator, which glibc reads only when a program starts,
+// from the variable GLIBC_TUNABLES. Returns if the variable is set already, or if the program cannot be executed.
+void restart_with_allocator_settings(const char* tunables, char** argv);
 
 // Raises the limit of open files to the hard limit, and returns it. 0: the limit is unknown.
 size_t raise_descriptor_limit();

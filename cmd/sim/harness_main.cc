@@ -131,8 +131,9 @@ void add_harness_commands(CLI::App& app, Run& run, const Harness& harness) {
 
 int parse_and_run(CLI::App& app, Run& run, int argc, char** argv) {
   // The restart comes before parsing, because a file of options may be a pipe, which can be read only once.
-  if (const std::string_view command = argc > 1 ? argv[1] : ""; command == "sim" || command == "shrink")
-    restart_with_larger_allocator_caches(argv);
+  const std::string_view first = argc > 1 ? argv[1] : "";
+  if (first == "sim" || first == "shrink") restart_with_allocator_settings(kAllocatorOfSimulations, argv);
+  if (first == "node") restart_with_allocator_settings(kAllocatorOfNodes, argv);
   try {
     app.name(program);
     defer_variables(app);

@@ -177,7 +177,7 @@ void print(const BenchFlags& flags, const LoadReport& report, int64_t cpu_permil
 }
 
 // Prints the current rate on stderr every second, until it is cancelled. Then clears the line.
-void show_progress(fiber::Scheduler& scheduler, net::EventLoop& loop, const Load& load) {
+void show_load(fiber::Scheduler& scheduler, net::EventLoop& loop, const Load& load) {
   struct ClearLine {
     ~ClearLine() { fmt::print(stderr, "\r{:60}\r", ""); }
   } clear_line;
@@ -207,7 +207,7 @@ int run_bench(const BenchFlags& flags) {
         interrupted = true;
         load.stop();
       });
-      if (::isatty(STDERR_FILENO)) scope.spawn_daemon("progress", [&] { show_progress(scheduler, loop, load); });
+      if (::isatty(STDERR_FILENO)) scope.spawn_daemon("progress", [&] { show_load(scheduler, loop, load); });
       return load.run();
     });
     if (!ended) {

@@ -82,7 +82,10 @@ void add_node_troubles(const Survey& all, const Json& node, std::vector<std::str
   }
   if (node["state"] == "joining") out.push_back(fmt::format("n{} has joined the cluster and is not ready yet", id));
   if (own.value("full", false))
-    out.push_back(fmt::format("n{} has reached --max-memory: its shards refuse all writes except deletions", id));
+    out.push_back(
+        fmt::format("sessions take half of --max-memory on n{}: its shards refuse all writes except deletions", id));
+  if (own.value("disk_full", false))
+    out.push_back(fmt::format("the disk of n{} is nearly full: its shards refuse all writes except deletions", id));
   if (own.value("older_copy", false))
     out.push_back(fmt::format(
         "n{} was started with an older copy of its data directory, or its disk has lost synced writes: acknowledged "

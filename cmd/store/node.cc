@@ -141,7 +141,7 @@ Result<uint64_t> memory_limit(const std::string& text) {
   if (is_bare_number(text) && *bytes >= kLooksLikeBytes * limits::kMiB)
     return impossible(fmt::format("{}: a number without a unit counts MiB; write {}b for bytes, or 0 for no limit",
                                   excess, *bytes / limits::kMiB));
-  warn(excess + ", so the node may be killed before it refuses writes");
+  warn(excess + ", so the node may be killed before it evicts keys from memory");
   return *bytes;
 }
 
@@ -209,6 +209,7 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   config.accept_loss = flags.accept_loss;
   config.split_bytes = flags.split_bytes;
   config.split_writes_per_second = flags.split_writes;
+  config.snapshot_bytes_per_second = flags.snapshot_bytes_per_second;
   config.max_memory_bytes = TRY(memory_limit(flags.max_memory));
   config.process_memory = [](size_t, size_t bound) { return process_memory(bound); };
   config.max_descriptors = raise_descriptor_limit();

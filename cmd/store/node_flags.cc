@@ -55,6 +55,9 @@ void add_shard_options(CLI::App& app, NodeFlags& flags) {
   app.add_option("--split-writes", flags.split_writes, "split a shard that has more writes per second")
       ->check(CLI::Range(uint64_t{1}, uint64_t{1'000'000'000}))
       ->capture_default_str();
+  add_size(
+      app, "--snapshot-rate", flags.snapshot_bytes_per_second, {limits::kMiB, kMegabyte, uint64_t{1} << 40},
+      "bytes per second that this node sends to replicas that need a snapshot,\nsuch as 50mb; without a unit: MiB");
 }
 
 void add_process_options(CLI::App& app, NodeFlags& flags) {
@@ -106,9 +109,10 @@ void add_raft_options(CLI::App& app, NodeFlags& flags) {
 
 void add_client_options(CLI::App& app, NodeFlags& flags) {
   app.add_option("--max-memory", flags.max_memory,
-                 fmt::format("memory that the process may use before it refuses writes, such as\n"
-                             "512mb or 2G; without a unit: MiB; 0: no limit; default: {} % of the\n"
-                             "memory of the machine or container",
+                 fmt::format("memory that the node may use, such as 512mb or 2G; below 100mb it may\n"
+                             "need more. Keys that do not fit are read from disk, and one hash\n"
+                             "may take a quarter. Without a unit: MiB; 0: no limit; default: {} % of\n"
+                             "the memory of the machine or container",
                              kDefaultMemoryPercent))
       ->type_name("SIZE");
   app.add_option("--max-clients", flags.max_clients,

@@ -11,8 +11,8 @@
 
 namespace mneme::cmd {
 
-// The default of --max-memory, in percent of the machine's memory. Less than half, because a node that receives a
-// snapshot loads it before it frees the data that the snapshot replaces.
+// The default of --max-memory, in percent of the machine's memory. The rest is for the operating system's cache of the
+// sorted files, and for other programs.
 inline constexpr size_t kDefaultMemoryPercent = 45;
 
 // The arguments of the options that add_node_options() describes.
@@ -32,6 +32,7 @@ struct NodeFlags {
   std::string lost_after = "5m";
   uint64_t split_bytes = node::Config().split_bytes;
   uint64_t split_writes = node::Config().split_writes_per_second;
+  uint64_t snapshot_bytes_per_second = node::Config().snapshot_bytes_per_second;
   std::string io = "adaptive";
   std::string log = "info";
   std::vector<std::string> log_probes;

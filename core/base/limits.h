@@ -44,6 +44,7 @@ inline constexpr size_t kMaxUnauthenticatedBytes = 16 * kKiB;
 // File descriptors that are reserved for the node itself: for its log, checkpoints, snapshots and connections above
 // kMaxClients; and for the connections with each other node.
 inline constexpr size_t kOwnDescriptors = 96;
+inline constexpr size_t kOwnSortedFiles = 24;  // of those, for sorted files; more if clients cannot use them
 inline constexpr size_t kDescriptorsPerNode = 4;
 inline constexpr size_t kMaxSnapshotTransfers = 8;  // that a node sends at the same time, and as many that it receives
 
@@ -79,7 +80,7 @@ inline constexpr size_t kBlockBytes = 4096;  // the unit in which disks and file
 inline constexpr size_t kMaxFrameBytes = 32 * kMiB;
 inline constexpr size_t kSegmentBytes = 64 * kMiB;
 inline constexpr size_t kGroupCommitBytes = 4 * kMiB;        // a batch of this size takes no more records
-inline constexpr size_t kCheckpointChunkBytes = 256 * kKiB;  // of a checkpoint, encoded and written in one step
+inline constexpr size_t kCheckpointChunkBytes = 256 * kKiB;  // of a sorted file, written in one step
 // Long writes, such as checkpoints and new segments, are synced after each part of this size. A single sync at the end
 // would delay the syncs of the write-ahead log.
 inline constexpr size_t kWritebackBytes = 1 * kMiB;
@@ -88,6 +89,7 @@ inline constexpr size_t kWritebackBytes = 1 * kMiB;
 inline constexpr int64_t kMaxTimeMs = int64_t{1} << 48;  // latest time of any clock, since the Unix epoch: year 10889
 
 // State machine.
+inline constexpr size_t kMaxPackedBytes = 2 * kKiB;  // of a collection that lies in its key's record
 inline constexpr size_t kMaxSessions = 100'000;
 inline constexpr size_t kMaxSessionReplies = 1024;  // that a session has not acknowledged
 
@@ -102,7 +104,7 @@ static_assert(kMaxClusterNodes * (2 * kMaxAddressBytes + kMaxRackBytes + 64) <
 static_assert(kForwardPieceBytes + 64 <= kMaxPeerFrameBytes);
 static_assert(kMaxAppendBytes <= kMaxPeerFrameBytes);
 static_assert(4 * kMaxSexpFrameBytes < kMaxBufferedBytes);
-static_assert(4 * kMaxSnapshotTransfers + kMaxUnplacedConnections < kOwnDescriptors);
+static_assert(4 * kMaxSnapshotTransfers + kMaxUnplacedConnections + kOwnSortedFiles < kOwnDescriptors);
 static_assert(kSegmentBytes % kSectorBytes == 0);
 
 }  // namespace mneme::limits

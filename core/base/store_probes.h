@@ -75,6 +75,28 @@ namespace mneme {
   X(changed_frame_refused)           \
   X(lost_segment_found)              \
   X(older_copy_noticed)              \
+  X(key_loaded)                      \
+  X(key_evicted)                     \
+  X(cache_warmed)                    \
+  X(unit_undone)                     \
+  X(entry_waited_for_files)          \
+  X(read_waited_for_files)           \
+  X(applying_waited_for_flush)       \
+  X(append_dropped_for_backlog)      \
+  X(expiries_loaded)                 \
+  X(large_hash_made)                 \
+  X(large_hash_loaded)               \
+  X(merge_continued)                 \
+  X(merge_completed)                 \
+  X(all_runs_merged)                 \
+  X(tombstone_dropped)               \
+  X(manifest_replaced)               \
+  X(sorted_file_removed)             \
+  X(damaged_file_found)              \
+  X(damaged_replica_emptied)         \
+  X(snapshot_resumed)                \
+  X(snapshot_during_merge)           \
+  X(disk_full_refused)               \
   X(calm_stretch_judged)             \
   X(service_audited)                 \
   X(transcript_played)               \

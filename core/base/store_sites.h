@@ -6,6 +6,7 @@
 namespace mneme {
 
 // Recorded seeds depend on the values: append new ones, never change old ones.
+// NOLINTNEXTLINE(performance-enum-size): as chance.h declares it
 enum class Site : uint32_t {
   kElectionTimeout = 1,  // cause: replica; term and attempt
   kClusterId = 2,        // unused: the id is a hash of the founding nodes
@@ -18,6 +19,7 @@ enum class Site : uint32_t {
   kReadRequest = 9,      // first number of a follower's read requests; cause: replica; term and time
   kProcessStart = 10,    // tells peers which start of the process they talk to; cause: incarnation
   kPeerNonce = 11,       // nonce of a peer handshake; cause: number of the handshake in this process, word
+  kFileIdentities = 12,  // from which a process derives the identities of its sorted files; cause: incarnation
   // BUGGIFY sites: behaviour that is legal but rare, forced by the simulator (Chance::rarely).
   kShortBatch = 100,         // LogWriter: begin a new frame although the open one has room
   kEarlySegment = 101,       // wal::Log: begin a new segment before the current one is full

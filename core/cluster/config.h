@@ -31,17 +31,25 @@ inline constexpr std::string_view kSecretNeeded =
 // leaks makes the node refuse work some day, so simulations check them.
 struct Usage {
   size_t clients = 0;
-  size_t buffered_bytes = 0;     // of unfinished requests
-  size_t unsent_bytes = 0;       // of replies
-  size_t unproven_peers = 0;     // connections without a proof of the cluster secret
-  size_t peer_queue_bytes = 0;   // in the longest queue to another node
-  size_t forwards_served = 0;    // batches of other nodes
-  size_t forwards_waiting = 0;   // batches that this node has forwarded
-  size_t forwards_stranded = 0;  // those of them that count on a reply although their connection has ended
-  size_t snapshots = 0;          // being sent or received
+  size_t buffered_bytes = 0;      // of unfinished requests
+  size_t unsent_bytes = 0;        // of replies
+  size_t unproven_peers = 0;      // connections without a proof of the cluster secret
+  size_t peer_queue_bytes = 0;    // in the longest queue to another node
+  size_t forwards_served = 0;     // batches of other nodes
+  size_t forwards_waiting = 0;    // batches that this node has forwarded
+  size_t forwards_stranded = 0;   // those of them that count on a reply although their connection has ended
+  size_t snapshots = 0;           // being sent or received
+  size_t sorted_descriptors = 0;  // open for reading; they stay open at rest
+  size_t loaders = 0;             // fibers
+  size_t pinned_keys = 0;
   size_t unsaved_map_versions = 0;
   size_t unused_map_versions = 0;  // by which the replica of the meta group is ahead of the node's map
 };
+
+// The highest cluster version that this release supports. A release that adds commands or formats which all replicas
+// must know raises it, and uses them only when the shard map has that version. The leader of the meta group raises the
+// map's version when all nodes support a higher one, so a cluster is upgraded node by node.
+inline constexpr uint32_t kClusterVersion = 1;
 
 struct Config {
   NodeId id{1};
@@ -89,9 +97,10 @@ struct Config {
   size_t max_inflight_appends = limits::kMaxInflightAppends;
   size_t max_uncommitted_bytes = limits::kMaxUncommittedBytes;
   size_t snapshot_chunk_bytes = limits::kSnapshotChunkBytes;
-  size_t max_memory_bytes = 0;  // of the process, above which the node refuses writes; 0: no bound
-  // Returns the memory that the process uses, and is called several times a second. `data`: the size of all state
-  // machines. `bound`: max_memory_bytes. Near the bound it first returns unused memory to the system. Empty: `data`
+  uint64_t snapshot_bytes_per_second = 256 * limits::kMiB;  // that the node sends, in all transfers together
+  size_t max_memory_bytes = 0;  // the budget of the process (core/service/memory.h); 0: no bound
+  // Returns the memory that the process uses, and is called several times a second. `data`: the size of the
+  // cache. `bound`: max_memory_bytes. Near the bound it first returns unused memory to the system. Empty: `data`
   // counts.
   std::function<size_t(size_t data, size_t bound)> process_memory;
   size_t max_clients = limits::kMaxClients;
@@ -103,9 +112,10 @@ struct Config {
   // cluster clients add up the replies of all nodes. False: they answer for all shards.
   bool led_keyspace = false;
 
-  size_t* connections = nullptr;            // if not null, the node keeps the number of its client connections here
-  std::function<Usage()>* usage = nullptr;  // if not null, set while the node runs
-  replica::Observer* observer = nullptr;    // for simulations and tests; may be null
+  uint32_t cluster_version = kClusterVersion;  // tests set it to play another release
+  size_t* connections = nullptr;               // if not null, the node keeps the number of its client connections here
+  std::function<Usage()>* usage = nullptr;     // if not null, set while the node runs
+  replica::Observer* observer = nullptr;       // for simulations and tests; may be null
 };
 
 }  // namespace mneme::node

@@ -72,6 +72,8 @@ class Disk {
   virtual Result<void> sync_dir(const std::string& directory) = 0;
   // Locks the directory against other processes and against a second lock() in this process. kBusy: it is locked.
   virtual Result<std::unique_ptr<DirectoryLock>> lock(const std::string& directory) = 0;
+  // The bytes by which files can still grow; UINT64_MAX: unknown. Does not suspend.
+  virtual uint64_t free_bytes() { return UINT64_MAX; }
 };
 
 // kInvalid if `path` breaks the rules above; every implementation calls this first. The empty path is the root.

@@ -80,12 +80,12 @@ CommandTable::CommandTable(std::initializer_list<std::span<const CommandSpec>> r
   for (std::span<const CommandSpec> some : rows)
     for (const CommandSpec& row : some) commands_.push_back(&row);
   std::ranges::sort(commands_, {}, &CommandSpec::name);
-  CHECK(commands_.size() * 2 < kPlaces && commands_.size() < 255);
+  CHECK(commands_.size() * 2 < kPlaces);
   for (size_t i = 0; i < commands_.size(); ++i) {
     CHECK(commands_[i]->name.size() <= kMaxNameBytes && (i == 0 || commands_[i - 1]->name != commands_[i]->name));
     size_t at = name_hash(commands_[i]->name) % kPlaces;
     while (place_of_name_[at] != 0) at = (at + 1) % kPlaces;
-    place_of_name_[at] = static_cast<uint8_t>(i + 1);
+    place_of_name_[at] = static_cast<uint16_t>(i + 1);
   }
 }
 
@@ -101,7 +101,7 @@ std::span<const CommandSpec> container_commands() {
 std::span<const CommandSpec> data_commands() {
   static const std::vector<CommandSpec> kRows = [] {
     std::vector<CommandSpec> rows;
-    for (const auto some : {key_commands(), keyspace_commands(), string_commands()})
+    for (const auto some : {hash_commands(), key_commands(), keyspace_commands(), string_commands()})
       rows.insert(rows.end(), some.begin(), some.end());
     return rows;
   }();

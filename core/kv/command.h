@@ -46,6 +46,7 @@ enum CommandFlag : uint32_t {
   kFast = 1 << 7,
   kNoAuth = 1 << 8,
   // Flags of Mneme. COMMAND reports only kNoMulti.
+  kGrowsCollection = 1 << 15,     // refused if the collection would not fit into memory any more
   kLocal = 1 << 16,               // executed by the connection, never by the state machine
   kContainer = 1 << 17,           // has sub-commands
   kNoMulti = 1 << 18,             // refused between MULTI and EXEC
@@ -60,6 +61,7 @@ enum CommandFlag : uint32_t {
   kLongReply = 1 << 27,           // its reply may have any length
   kImmediate = 1 << 28,           // executed at once even between MULTI and EXEC
   kPerMaster = 1 << 29,           // cluster clients combine the replies of all masters; see Config::led_keyspace
+  kNumKeys = 1 << 30,             // an argument says how many keys follow it; see CommandSpec::last_key
 };
 
 // Usual combinations of flags.
@@ -84,11 +86,13 @@ enum class Gather : uint8_t {
 
 class StateMachine;
 class Store;
+struct Listing;
 struct MachineCall;
 struct Reading;
 
 // The function that executes a command. Each appends one canonical reply (core/protocol/reply.h).
 using ReadFunction = void (*)(Args args, Reading& reading, std::string& out);        // execute.h
+using ListFunction = void (*)(Args args, Listing& listing, std::string& out);        // stored/listing.h
 using WriteFunction = void (*)(Args args, Store& store, std::string& out);           // execute.h
 using MachineFunction = void (StateMachine::*)(Args args, const MachineCall& call);  // state_machine.h
 using LocalFunction = void (*)(node::Server& server, node::Client& client, Args args, std::string& out);
@@ -99,19 +103,21 @@ struct CommandSpec {
   int8_t arity;           // number of arguments, including the name; -n: at least n
   uint32_t flags;
   int8_t first_key;  // position of the first key; 0: the command has no keys
-  int8_t last_key;   // position of the last key; negative: counted from the end
-  int8_t key_step;   // distance between two keys
+  // Position of the last key; negative: counted from the end. With kNumKeys the position of the number of keys, which
+  // follow it; the arguments from first_key up to that number are keys, too.
+  int8_t last_key;
+  int8_t key_step;  // distance between two keys
   std::string_view group;
   std::string_view since;  // version that introduced it, of Redis or (group "mneme") of Mneme
   std::string_view summary;
   // monostate: only its sub-commands can be executed.
-  std::variant<std::monostate, ReadFunction, WriteFunction, MachineFunction, LocalFunction, SessionFunction> execute =
-      {};
+  std::variant<std::monostate, ReadFunction, ListFunction, WriteFunction, MachineFunction, LocalFunction,
+               SessionFunction>
+      execute = {};
   Gather gather = Gather::kNone;
-  // Bytes that the command may add to the store beyond those of its arguments; null: none.
-  size_t (*growth)(Args args, const Store& store) = nullptr;
 
   bool is(CommandFlag flag) const { return (flags & flag) != 0; }
+  bool lists() const { return std::holds_alternative<ListFunction>(execute); }
 };
 
 // The sender of a command. Internal commands are unknown to clients.
@@ -137,16 +143,17 @@ class CommandTable {
 
  private:
   // A hash table with open addressing. It stores indices of `commands_` plus one; 0 is an empty place.
-  static constexpr size_t kPlaces = 512;
+  static constexpr size_t kPlaces = 2048;
 
   std::vector<const CommandSpec*> commands_;
-  std::array<uint8_t, kPlaces> place_of_name_{};
+  std::array<uint16_t, kPlaces> place_of_name_{};
 };
 
 // The commands that a state machine executes. Clients may also send those of connections.
 [[nodiscard]] const CommandTable& store_commands();
 // The rows of all commands on data. Each file of commands/ has one of the functions below.
 [[nodiscard]] std::span<const CommandSpec> data_commands();
+[[nodiscard]] std::span<const CommandSpec> hash_commands();
 [[nodiscard]] std::span<const CommandSpec> key_commands();
 [[nodiscard]] std::span<const CommandSpec> keyspace_commands();
 [[nodiscard]] std::span<const CommandSpec> string_commands();
@@ -157,6 +164,15 @@ class CommandTable {
 template <class Fn>
 void for_each_key(const CommandSpec& spec, Args args, Fn fn) {
   if (spec.first_key == 0) return;
+  if (spec.is(kNumKeys)) {
+    const auto number_at = static_cast<size_t>(spec.last_key);
+    for (auto at = static_cast<size_t>(spec.first_key); at < number_at; ++at) fn(args[at]);
+    // The command replies with an error to a wrong number.
+    const int64_t count = parse_integer(args[number_at]).value_or(0);
+    if (count > 0 && static_cast<size_t>(count) < args.size() - number_at)
+      for (const std::string_view key : args.subspan(number_at + 1, static_cast<size_t>(count))) fn(key);
+    return;
+  }
   auto last = spec.last_key >= 0 ? spec.last_key : static_cast<int>(args.size()) + spec.last_key;
   for (int at = spec.first_key; at <= last && at < static_cast<int>(args.size()); at += spec.key_step) fn(args[at]);
 }

@@ -22,20 +22,23 @@ namespace mneme::kv {
 
 // Input of a read command, and whether the read met a key that is due to expire.
 struct Reading {
-  const Store& store;
+  Store& store;             // only for reading
   int64_t now_ms = 0;       // estimate of the current log time, at or after that of the store
-  uint64_t pick = 0;        // random number from which RANDOMKEY derives its choice
+  uint64_t pick = 0;        // random number from which HRANDFIELD derives its choice
   bool expiry_due = false;  // set if the command met a key that exists in the store but expires at or before now_ms
 
+  // Those of Store, which also set expiry_due.
+  std::optional<Head> head(std::string_view key);
   std::optional<Value> find(std::string_view key);
+  std::optional<HashView> hash(std::string_view key);
+  void note(int64_t expire_at_ms);
 };
 
-// Upper estimate of the bytes that the command adds to StateMachine::bytes_used(), without the reply that a session
-// keeps. Used to refuse commands with kOutOfMemory (errors.h) before they are proposed. 0 for commands without the flag
-// kDenyOom. `store`: the keys of the shard that will execute the command.
-size_t growth_of(const CommandSpec& spec, Args args, const Store& store);
-
-// Appends the value as a bulk string, or a null.
+// Appends the string as a bulk string, or a null, or the error for another type.
 void put_value_or_null(std::string& out, const std::optional<Value>& value);
+
+// Replaces a reply that begins at `begin` by an error if it is too long. Only needed for replies with several values,
+// whose total size no other limit bounds.
+bool too_long(std::string& out, size_t begin);
 
 }  // namespace mneme::kv

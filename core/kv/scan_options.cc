@@ -4,6 +4,17 @@
 
 namespace mneme::kv {
 
+std::optional<uint64_t> parse_cursor(std::string_view text) {
+  text = text.substr(0, text.find('\0'));
+  if (text.empty()) return 0;
+  const bool negative = text.starts_with('-');
+  if (negative || text.starts_with('+')) text.remove_prefix(1);
+  uint64_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return negative ? -number : number;
+}
+
 std::optional<std::string_view> parse_scan_options(Args words, ScanOptions& options) {
   for (size_t i = 0; i < words.size(); i += 2) {
     if (i + 1 == words.size()) return kSyntaxError;
@@ -15,7 +26,7 @@ std::optional<std::string_view> parse_scan_options(Args words, ScanOptions& opti
     } else if (equals_ignoring_case(words[i], "match")) {
       options.pattern = words[i + 1];
     } else if (equals_ignoring_case(words[i], "type")) {
-      options.strings = equals_ignoring_case(words[i + 1], "string");
+      options.type = words[i + 1];
     } else {
       return kSyntaxError;
     }

@@ -5,15 +5,23 @@
 #include <optional>
 #include <string_view>
 
+#include "core/base/limits.h"
 #include "core/kv/text.h"
 
 namespace mneme::kv {
 
+// Bounds on the work and the reply of one call, independent of COUNT.
+inline constexpr size_t kMaxScanItems = 16 * limits::kKiB;
+inline constexpr size_t kEnoughScanBytes = limits::kMiB;
+
 struct ScanOptions {
   std::string_view pattern = "*";
-  bool strings = true;  // TYPE is absent or "string", the only type of values
+  std::optional<std::string_view> type;
   int64_t count = 10;
 };
+
+// Parses a cursor as Redis does, with strtoul().
+[[nodiscard]] std::optional<uint64_t> parse_cursor(std::string_view text);
 
 // Parses [COUNT n] [MATCH pattern] [TYPE type]. Returns an error text if that fails.
 [[nodiscard]] std::optional<std::string_view> parse_scan_options(Args words, ScanOptions& options);

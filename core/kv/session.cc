@@ -10,7 +10,7 @@ namespace mneme::kv {
 
 namespace {
 
-// Seeds of the digest's hashes: part of the checkpoint format, like those in table.cc.
+// Seeds of the digest's hashes: part of the checkpoint format, like those in table/totals.cc.
 constexpr uint64_t kSessionSeed = 0x6d6e656d652e7331;
 constexpr uint64_t kReplySeed = 0x6d6e656d652e7031;
 // Approximate memory of the containers around a reply.
@@ -35,17 +35,13 @@ uint64_t SessionTable::digest_of(uint64_t id, const Session& s) {
                     kSessionSeed);
 }
 
-void SessionTable::before_change(uint64_t id, const Session* session) {
-  if (observer_ != nullptr) observer_->before_change(SessionId(id), session);
-}
-
 size_t SessionTable::open(SessionId id, int64_t now_ms) {
   size_t removed = 0;
   while (sessions_.size() >= capacity_) {
     remove(sessions_.find(by_use_.begin()->second));
     ++removed;
   }
-  before_change(id.value, nullptr);
+  changed_.insert(id.value);
   auto [at, added] = sessions_.try_emplace(id.value);
   CHECK(added);
   at->second.last_used_ms = now_ms;
@@ -57,7 +53,7 @@ size_t SessionTable::open(SessionId id, int64_t now_ms) {
 
 void SessionTable::remove(Sessions::iterator at) {
   const Session& session = at->second;
-  before_change(at->first, &session);
+  changed_.insert(at->first);
   forgotten_ = std::max(forgotten_, SessionId(at->first));
   digest_ -= digest_of(at->first, session);
   bytes_used_ -= kSessionBytes + session.kept_bytes;
@@ -94,7 +90,7 @@ void SessionTable::touch(uint64_t id, Session& session, int64_t now_ms) {
 
 void SessionTable::note_use(SessionId id, Session& session, uint64_t ack, int64_t now_ms) {
   if (session.last_used_ms == now_ms && ack <= session.acknowledged) return;
-  before_change(id.value, &session);
+  changed_.insert(id.value);
   digest_ -= digest_of(id.value, session);
   touch(id.value, session, now_ms);
   acknowledge(session, ack);
@@ -152,7 +148,7 @@ void SessionTable::keep(SessionId id, uint64_t sequence, uint16_t slot, std::str
   auto found = sessions_.find(id.value);
   if (found == sessions_.end()) return;
   Session& session = found->second;
-  before_change(id.value, &session);
+  changed_.insert(id.value);
   digest_ -= digest_of(id.value, session);
   insert_reply(session, place_of(session, sequence, slot), {sequence, slot, std::move(replies)});
   digest_ += digest_of(id.value, session);
@@ -176,6 +172,7 @@ void SessionTable::split(uint16_t at, SessionTable& to) {
   auto moves = [at](const KeptReplies& kept) { return kept.slot >= at && kept.slot != kNoSlot; };
   to.by_use_ = by_use_;
   to.forgotten_ = forgotten_;
+  to.changed_ = changed_;  // the files that both halves share still have the removed sessions
   for (auto& [id, session] : sessions_) {
     Session& copy = to.sessions_.emplace_hint(to.sessions_.end(), id, Session())->second;
     copy.last_used_ms = session.last_used_ms;
@@ -188,7 +185,7 @@ void SessionTable::split(uint16_t at, SessionTable& to) {
     to.digest_ += digest_of(id, copy);
     to.bytes_used_ += kSessionBytes;
     if (!some_move) continue;
-    before_change(id, &session);
+    changed_.insert(id);
     digest_ -= digest_of(id, session);
     for (const KeptReplies& kept : session.kept) {
       if (moves(kept)) drop_reply(session, kept);
@@ -198,12 +195,38 @@ void SessionTable::split(uint16_t at, SessionTable& to) {
   }
 }
 
+std::string SessionTable::encode(const Session& session) {
+  std::string bytes;
+  Writer out(bytes);
+  out.i64(session.last_used_ms);
+  out.u64(session.acknowledged);
+  for (const KeptReplies& kept : session.kept) {
+    out.u64(kept.sequence);
+    out.u16(kept.slot);
+    out.blob(kept.replies);
+  }
+  return bytes;
+}
+
+bool SessionTable::restore(SessionId id, std::string_view encoded) {
+  Reader in(encoded);
+  const int64_t last_used_ms = in.i64();
+  bool valid = restore(id, last_used_ms, in.u64());
+  while (valid && !in.at_end()) {
+    const uint64_t sequence = in.u64();
+    const uint16_t slot = in.u16();
+    valid = restore_reply(sequence, slot, std::string(in.blob()));
+  }
+  return valid && in.ok();
+}
+
 bool SessionTable::restore(SessionId id, int64_t last_used_ms, uint64_t acknowledged) {
   if (sessions_.size() >= capacity_ || !id || last_used_ms < 0) return false;
   if (!sessions_.empty() && id.value <= sessions_.rbegin()->first) return false;
   Session& session = sessions_[id.value];
   session.last_used_ms = last_used_ms;
   session.acknowledged = acknowledged;
+  changed_.insert(id.value);
   by_use_.emplace(last_used_ms, id.value);
   digest_ += digest_of(id.value, session);
   bytes_used_ += kSessionBytes;
@@ -218,6 +241,7 @@ bool SessionTable::restore_reply(uint64_t sequence, uint16_t slot, std::string r
     const KeptReplies& last = session.kept.back();
     if (std::pair(last.sequence, last.slot) >= std::pair(sequence, slot)) return false;
   }
+  changed_.insert(id);
   digest_ -= digest_of(id, session);
   insert_reply(session, session.kept.end(), {sequence, slot, std::move(replies)});
   digest_ += digest_of(id, session);

@@ -62,14 +62,6 @@ struct Session {
   size_t kept_bytes = 0;          // memory of `kept`
 };
 
-// Is called before a session changes. A checkpoint uses it to copy the old value.
-class SessionObserver {
- public:
-  virtual ~SessionObserver() = default;
-  // `session`: the unchanged session; null if the change adds it.
-  virtual void before_change(SessionId id, const Session* session) = 0;
-};
-
 class SessionTable {
  public:
   // `capacity`: at least 1, and the same on all replicas of the group.
@@ -119,19 +111,22 @@ class SessionTable {
 
   // Sorted by id. Includes idle sessions that are not swept yet.
   const std::map<uint64_t, Session>& all() const { return sessions_; }
-  // Used by the checkpoint loader, in ascending order of ids. False if the input is unsorted or exceeds a bound.
+
+  // The ids of the sessions that were added, changed or removed since the last call; for a flush.
+  std::set<uint64_t> take_changed() { return std::exchange(changed_, {}); }
+  // Last use i64, acknowledged u64, and for each kept reply: sequence u64, slot u16, a 4-byte length and the bytes.
+  static std::string encode(const Session& session);
+
+  // For loading, in ascending order of ids. False if the input is unsorted, malformed or exceeds a bound.
+  bool restore(SessionId id, std::string_view encoded);
   bool restore(SessionId id, int64_t last_used_ms, uint64_t acknowledged);
-  void restore_forgotten(SessionId id) { forgotten_ = id; }
   // Adds a reply to the session that was restored last.
   bool restore_reply(uint64_t sequence, uint16_t slot, std::string replies);
-
-  // At most one observer, which the caller owns; null removes it.
-  void observe(SessionObserver* observer) { observer_ = observer; }
+  void restore_forgotten(SessionId id) { forgotten_ = id; }
 
  private:
   using Sessions = std::map<uint64_t, Session>;
   Session* find(SessionId id, int64_t now_ms);
-  void before_change(uint64_t id, const Session* session);
   void note_use(SessionId id, Session& session, uint64_t ack, int64_t now_ms);
   void touch(uint64_t id, Session& session, int64_t now_ms);
   void insert_reply(Session& session, std::vector<KeptReplies>::iterator at, KeptReplies kept);
@@ -146,7 +141,7 @@ class SessionTable {
   SessionId forgotten_;
   uint64_t digest_ = 0;  // sum of digest_of() over all sessions
   size_t bytes_used_ = 0;
-  SessionObserver* observer_ = nullptr;
+  std::set<uint64_t> changed_;
 };
 
 }  // namespace mneme::kv

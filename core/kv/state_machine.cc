@@ -21,6 +21,9 @@ constexpr size_t kSweptSessions = 64;
 constexpr size_t kKeptReplyBufferBytes = 32 * limits::kKiB;
 constexpr size_t kKeptCommandArgs = 1024;
 
+// Commands about all keys that one attempt of a transaction starts. Each holds a snapshot.
+constexpr size_t kListingsAtOnce = 64;
+
 constexpr uint64_t kStateSeed = 0x6d6e656d652e6d31;
 constexpr uint64_t kShardSeed = 0x6d6e656d652e6431;
 
@@ -47,8 +50,8 @@ bool ends_unit(const CommandMeta& meta) { return !(meta.flags & kInTransaction) 
 
 }  // namespace
 
-StateMachine::StateMachine(Probes* probes, ShardState shard, size_t max_sessions)
-    : sessions_(max_sessions), probes_(probes) {
+StateMachine::StateMachine(std::shared_ptr<Cache> cache, ShardState shard)
+    : table_(std::move(cache)), sessions_(table_.cache()->tuning().max_sessions) {
   CHECK(shard.valid());
   set_shard(std::move(shard));
 }
@@ -64,10 +67,12 @@ void StateMachine::set_shard(ShardState shard) {
   shard_digest_ = shard_.begun() ? xxh3(bytes, kShardSeed) : 0;
 }
 
-SessionId StateMachine::id_at(size_t position) const { return SessionId(applied_.value << kPositionBits | position); }
+SessionId StateMachine::id_at(size_t position) const {
+  return SessionId(applied_.next().value << kPositionBits | position);
+}
 
 uint64_t StateMachine::digest() const {
-  uint64_t words[] = {table_.digest(), table_.record_count(), sessions_.digest(), sessions_.size(),
+  uint64_t words[] = {table_.totals().digest, table_.totals().keys, sessions_.digest(), sessions_.size(),
                       static_cast<uint64_t>(log_time_ms())};
   uint64_t digest = xxh3(ByteView(reinterpret_cast<const uint8_t*>(words), sizeof words), kStateSeed);
   if (!configuration_.empty()) digest = fold(digest, configuration_digest_);
@@ -79,7 +84,7 @@ uint64_t StateMachine::digest() const {
 }
 
 void StateMachine::skip(LogIndex index) {
-  CHECK(index == applied_.next());
+  CHECK(index == applied_.next() && !progress_);
   applied_ = index;
 }
 
@@ -99,19 +104,86 @@ void StateMachine::set_configuration(std::string_view configuration) {
 
 Result<void> StateMachine::apply(LogIndex index, std::string_view payload, ReplySink& sink) {
   BatchReader reader = TRY(BatchReader::open(payload));
-  skip(index);
-  move_time(reader.header().log_time_ms, reader.commands());
-  if (reader.header().wall_time_ms > 0) table_.note_wall(reader.header().wall_time_ms);
-  if (is_stale(reader)) {
-    sink.stale(reader.header(), reader.commands());
-    return {};
+  CHECK(index == applied_.next());
+  if (!progress_) {
+    table_.begin_entry(index, reader.header().log_time_ms);
+    progress_ = {.keys_to_sweep = kSweptKeys + 2 * reader.commands()};
   }
-  sink.begin(reader.header(), reader.commands());
-  size_t position = 0;
-  while (reader.next(command_.meta, command_.args)) position += apply_unit(reader, position, sink);
-  reuse(reply_, kKeptReplyBufferBytes);
-  reuse(command_.args, kKeptCommandArgs);
+  if (!progress_->has_begun) {
+    if (!sweep_keys()) return {};
+    progress_->has_begun = true;
+    if (sessions_.sweep(log_time_ms(), kSweptSessions + 2 * reader.commands()) > 0) reached(Probe::session_expired);
+    if (reader.header().wall_time_ms > 0) table_.note_wall(reader.header().wall_time_ms);
+    if (is_stale(reader)) {
+      end_entry();
+      sink.stale(reader.header(), reader.commands());
+      return {};
+    }
+    sink.begin(reader.header(), reader.commands());
+  }
+  for (size_t done = 0; done < progress_->position; ++done) reader.next(command_.meta, command_.args);
+  while (reader.next(command_.meta, command_.args)) {
+    const size_t commands = apply_unit(reader, progress_->position, sink);
+    if (commands == 0) return {};
+    progress_->position += commands;
+    waiting_ = nullptr;
+    if (progress_->position % Prefetcher::kMostKeys < commands) {
+      prefetcher_.add(table_, reader);
+      prefetcher_.finish();
+    }
+  }
+  end_entry();
   return {};
+}
+
+void StateMachine::end_entry() {
+  table_.end_entry();
+  progress_.reset();
+  applied_ = applied_.next();
+  reuse(reply_, kKeptReplyBufferBytes);
+  reuse(reply_ends_, kKeptCommandArgs);
+  reuse(command_.args, kKeptCommandArgs);
+}
+
+Demand& StateMachine::demand_in(std::shared_ptr<Demand>& demand) const {
+  if (!demand) demand = std::make_shared<Demand>(table_.cache());
+  return *demand;
+}
+
+bool StateMachine::take_misses(std::shared_ptr<Demand>& demand) {
+  if (!table_.has_missed()) return false;
+  for (Miss& miss : table_.take_misses()) demand_in(demand).want(std::move(miss));
+  return true;
+}
+
+std::shared_ptr<Demand> StateMachine::look_ahead(std::string_view payload) const {
+  std::shared_ptr<Demand> demand;
+  auto reader = BatchReader::open(payload);
+  for (Command command; reader && reader->next(command.meta, command.args);) {
+    const CommandSpec* spec = find_spec(command.args);
+    if (spec == nullptr) continue;
+    for_each_key(*spec, command.args, [&](std::string_view key) {
+      if (!table_.has(HashedKey(key), Need::kHead)) demand_in(demand).want(Miss{std::string(key), Need::kHead});
+    });
+  }
+  return demand;
+}
+
+void StateMachine::want_listing(const CommandSpec& spec, Args args, const ReadOptions& options, Demand& demand) {
+  uint64_t keys = table_.totals().keys;
+  if (spec.is(kNamesSlot)) {
+    const Slot* slot = table_.slots().find(named_slot(spec, args));
+    keys = slot != nullptr ? slot->totals.keys : 0;
+  }
+  Listing listing{.layers = table_.snapshot(),
+                  .slots = shard_.slots,
+                  .log_time_ms = log_time_ms(),
+                  .now_ms = std::max(options.now_ms, log_time_ms()),
+                  .pick = options.pick,
+                  .first_expiry_ms = table_.first_expiry_ms(),
+                  .keys = keys};
+  demand.want(std::make_unique<Demand::ListCommand>(Demand::ListCommand{
+      options.position, std::get<ListFunction>(spec.execute), {args.begin(), args.end()}, std::move(listing)}));
 }
 
 bool StateMachine::is_stale(BatchReader reader) {
@@ -130,12 +202,20 @@ bool StateMachine::serves(const CommandSpec& spec, Args args) const {
   return served;
 }
 
-void StateMachine::move_time(int64_t ms, size_t commands) {
-  size_t keys = table_.advance(ms, kSweptKeys + 2 * commands);
-  expired_keys_ += keys;
-  if (keys > 0) reached(Probe::key_expired);
-  size_t sessions = sessions_.sweep(log_time_ms(), kSweptSessions + 2 * commands);
-  if (sessions > 0) reached(Probe::session_expired);
+bool StateMachine::sweep_keys() {
+  while (progress_->keys_to_sweep > 0 && table_.first_expiry_ms() <= log_time_ms()) {
+    if (table_.lacks_expiries()) {
+      demand_in(waiting_).want(Demand::Expiries{shard_.slots});
+      return false;
+    }
+    const size_t removed = table_.sweep(progress_->keys_to_sweep);
+    progress_->keys_to_sweep -= removed;
+    expired_keys_ += removed;
+    if (removed > 0) reached(Probe::key_expired);
+    if (take_misses(waiting_)) return false;
+  }
+  waiting_ = nullptr;
+  return true;
 }
 
 void StateMachine::open_session(SessionId id) {
@@ -174,6 +254,7 @@ size_t StateMachine::apply_unit(BatchReader& reader, size_t position, ReplySink&
   }
   std::string replies;
   size_t commands = execute_unit(reader, position, sink, &replies);
+  if (commands == 0) return 0;  // admit() has changed nothing that it would not change again
   if (replies.size() > kMaxKeptBytes) replies = kNoReplies;
   sessions_.keep(meta.session, meta.sequence, slot, std::move(replies));
   return commands;
@@ -220,20 +301,31 @@ std::string_view StateMachine::refusal_of_unit(BatchReader reader) const {
 }
 
 size_t StateMachine::execute_unit(BatchReader& reader, size_t position, ReplySink& sink, std::string* kept) {
-  size_t commands = 0;
-  size_t reply_bytes = 0;
+  const bool is_heard = kept != nullptr || sink.listens();
+  reply_.clear();
+  reply_ends_.clear();
   for (;;) {
-    reply_.clear();
-    bool transaction = (command_.meta.flags & kInTransaction) != 0;
-    bool enough = reply_bytes > limits::kMaxReplyBytes;
-    execute(command_.args, transaction, enough, {id_at(position + commands), sink, reply_});
-    reply_bytes += reply_.size();
-    if (kept != nullptr && kept->size() <= kMaxKeptBytes) Writer(*kept).blob(reply_);
-    sink.reply(position + commands, Execution::kExecuted, reply_);
-    ++commands;
-    if (ends_unit(command_.meta)) return commands;
+    const size_t at = position + reply_ends_.size();
+    const bool transaction = (command_.meta.flags & kInTransaction) != 0;
+    execute(command_.args, at, transaction, !is_heard || reply_.size() > limits::kMaxReplyBytes,
+            {id_at(at), sink, reply_});
+    reply_ends_.push_back(reply_.size());
+    if (ends_unit(command_.meta)) break;
     CHECK(reader.next(command_.meta, command_.args));
   }
+  if (take_misses(waiting_) || (waiting_ && waiting_->wanted() > 0)) {
+    table_.undo();
+    return 0;
+  }
+  table_.commit();
+  size_t begin = 0;
+  for (const size_t end : reply_ends_) {
+    const std::string_view reply = std::string_view(reply_).substr(begin, end - begin);
+    if (kept != nullptr && kept->size() <= kMaxKeptBytes) Writer(*kept).blob(reply);
+    sink.reply(position++, Execution::kExecuted, reply);
+    begin = end;
+  }
+  return reply_ends_.size();
 }
 
 size_t StateMachine::answer_unit(BatchReader& reader, size_t position, ReplySink& sink, Execution outcome,
@@ -250,27 +342,46 @@ size_t StateMachine::answer_unit(BatchReader& reader, size_t position, ReplySink
   }
 }
 
-void StateMachine::execute(Args args, bool transaction, bool only_writes, const MachineCall& call) {
+void StateMachine::execute(Args args, size_t position, bool transaction, bool only_writes, const MachineCall& call) {
   const CommandSpec* spec = store_commands().check(args, call.out, Sender::kNode);
   if (spec == nullptr) return;
   if (transaction && spec->is(kNoMulti)) return put_error(call.out, kNotInTransaction);
+  if (const auto* write = std::get_if<WriteFunction>(&spec->execute)) return (*write)(args, table_, call.out);
+  if (const auto* function = std::get_if<MachineFunction>(&spec->execute)) return (this->**function)(args, call);
+  if (only_writes) return put_error(call.out, kReplyTooLong);
+  const ReadOptions options{.now_ms = log_time_ms(), .pick = mix(call.own_id.value), .position = position};
   if (const auto* read = std::get_if<ReadFunction>(&spec->execute)) {
-    if (only_writes) return put_error(call.out, kReplyTooLong);
-    Reading reading{.store = table_, .now_ms = log_time_ms(), .pick = mix(call.own_id.value)};
+    Reading reading{.store = table_, .now_ms = options.now_ms, .pick = options.pick};
     return (*read)(args, reading, call.out);
   }
-  if (const auto* write = std::get_if<WriteFunction>(&spec->execute)) return (*write)(args, table_, call.out);
-  (this->*std::get<MachineFunction>(spec->execute))(args, call);
+  // Each attempt of the unit makes the same writes before this command, so the reply of an earlier attempt is right.
+  Demand& demand = demand_in(waiting_);
+  if (const auto listed = demand.listed.find(position); listed != demand.listed.end())
+    call.out += listed->second.reply;
+  else if (!table_.has_missed() && demand.wanted() < kListingsAtOnce)
+    want_listing(*spec, args, options, demand);
 }
 
-bool StateMachine::read(const CommandSpec& spec, Args args, const ReadOptions& options, std::string& out) const {
+StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const ReadOptions& options,
+                                      std::shared_ptr<Demand>& demand, std::string& out) {
+  CHECK(!progress_);
   if (!serves(spec, args)) {
     put_error(out, kNotServed);
-    return false;
+    return Read::kDone;
   }
-  Reading reading{.store = table_, .now_ms = std::max(options.now_ms, log_time_ms()), .pick = options.pick};
-  std::get<ReadFunction>(spec.execute)(args, reading, out);
-  return reading.expiry_due;
+  if (const auto* read = std::get_if<ReadFunction>(&spec.execute)) {
+    Reading reading{.store = table_, .now_ms = std::max(options.now_ms, log_time_ms()), .pick = options.pick};
+    (*read)(args, reading, out);
+    if (take_misses(demand)) return Read::kWaiting;
+    return reading.expiry_due ? Read::kExpiryDue : Read::kDone;
+  }
+  const auto listed = demand_in(demand).listed.extract(options.position);
+  if (!listed) {
+    want_listing(spec, args, options, *demand);
+    return Read::kWaiting;
+  }
+  out += listed.mapped().reply;
+  return listed.mapped().expiry_due ? Read::kExpiryDue : Read::kDone;
 }
 
 }  // namespace mneme::kv

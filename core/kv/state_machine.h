@@ -3,11 +3,15 @@
 //   machine.apply(index, payload, sink);     // a batch of commands (batch.h); the sink gets the replies
 //   machine.configure(index, configuration); // a configuration entry
 //   machine.skip(index);                     // a leader's no-op
-//   machine.read(spec, args, options, out);  // a read that bypasses the log
+//   machine.read(spec, args, options, ...);  // a read that bypasses the log
+//
+// Keys that are not in memory. No function suspends. If a unit (a command or a transaction) needs something from the
+// files, apply() undoes the unit and returns; waiting() then says what is lacking (stored/demand.h). The caller has
+// that loaded, and calls apply() with the same entry again, which continues with that unit.
 //
 // Determinism. apply() depends only on the state and the entry, never on clocks, options, randomness or caches.
-// Replicas that have applied the same entries have the same digest, give the same replies and write the same
-// checkpoint. Limits that are constants of the build influence the state too, so changing one requires a new cluster
+// Replicas that have applied the same entries have the same digest, and give the same replies, although their files
+// differ. Limits that are constants of the build influence the state too, so changing one requires a new cluster
 // version.
 //
 // Time. Log time (store.h) is the greatest log time of all applied batches. Each applied batch also removes a bounded
@@ -29,7 +33,7 @@
 //
 // Reads. read() returns the state as applied. The caller makes reads linearizable by a read index (core/replica). If
 // read() meets a key that has expired by the caller's estimate of log time, but not yet by log time itself, it returns
-// true. The caller then commits a batch without commands, which advances log time, and reads again.
+// kExpiryDue. The caller then commits a batch without commands, which advances log time, and reads again.
 #pragma once
 
 #include <memory>
@@ -45,9 +49,11 @@
 #include "core/kv/command.h"
 #include "core/kv/execute.h"
 #include "core/kv/internal.h"
+#include "core/kv/prefetcher.h"
 #include "core/kv/session.h"
 #include "core/kv/shard_state.h"
-#include "core/kv/table.h"
+#include "core/kv/stored/demand.h"
+#include "core/kv/table/table.h"
 #include "core/shard/map.h"
 
 namespace mneme::kv {
@@ -66,6 +72,8 @@ class ReplySink {
  public:
   virtual ~ReplySink() = default;
   virtual void begin(const BatchHeader& /*header*/, size_t /*commands*/) {}
+  // False if nobody waits for the replies. Reads are then not executed, unless a session keeps their replies.
+  virtual bool listens() const { return true; }
   // `position`: number of the command in the batch, from 0. `reply` is canonical and valid during the call.
   virtual void reply(size_t position, Execution outcome, std::string_view reply) = 0;
   // No command of the batch was executed, because the shard's slots have changed since the batch was routed.
@@ -87,15 +95,21 @@ class StateMachine {
   // The rows of the commands about sessions and shards (commands/internal.cc).
   static std::span<const CommandSpec> commands();
 
-  // `probes` only observe and may be null. `shard`: initial shard state, which must be the same on all replicas of the
-  // group; by default the group waits for mneme.begin. `max_sessions`: the capacity of the session table.
-  explicit StateMachine(Probes* probes = nullptr, ShardState shard = {}, size_t max_sessions = limits::kMaxSessions);
+  // `shard`: initial shard state, which must be the same on all replicas of the group; by default the group waits for
+  // mneme.begin. So must be max_sessions and packed_fields in the cache's Tuning.
+  explicit StateMachine(std::shared_ptr<Cache> cache, ShardState shard = {});
   StateMachine(const StateMachine&) = delete;
   StateMachine& operator=(const StateMachine&) = delete;
 
   // Applies the next entry, so `index` is applied() + 1. An error means that this build cannot read the payload. The
   // state is then unchanged, and the replica must stop.
   Result<void> apply(LogIndex index, std::string_view payload, ReplySink& sink);
+  // What the entry that apply() has begun waits for. Null: the machine is between two entries, and only then may any
+  // other function read or change it.
+  const std::shared_ptr<Demand>& waiting() const { return waiting_; }
+  // Wants the keys that a later entry names, so that apply() will not wait for them one after the other. Null: there is
+  // nothing to load.
+  std::shared_ptr<Demand> look_ahead(std::string_view payload) const;
   // The next entry is a leader's no-op.
   void skip(LogIndex index);
   // The next entry changes the group's Raft configuration. The machine only stores the configuration, so that
@@ -108,28 +122,50 @@ class StateMachine {
   const shard::Map& map() const { return map_; }
 
   struct ReadOptions {
-    int64_t now_ms = 0;  // the caller's estimate of log time; ignored if the state's log time is later
-    uint64_t pick = 0;   // random number for RANDOMKEY
+    int64_t now_ms = 0;   // the caller's estimate of log time; ignored if the state's log time is later
+    uint64_t pick = 0;    // random number for RANDOMKEY and HRANDFIELD
+    size_t position = 0;  // of the command among those that share a Demand
   };
-  // Executes a command with the flag kRead and appends its reply, which is an error if the shard lacks the slot of a
-  // key. The caller first asks shard().accepts() whether the read reached the right shard. True if the caller must
-  // advance log time and read again (see above).
-  bool read(const CommandSpec& spec, Args args, const ReadOptions& options, std::string& out) const;
+  enum class Read : uint8_t {
+    kDone,
+    kExpiryDue,  // advance log time, and read again (see above)
+    kWaiting,    // run the jobs of the demand, and read again
+  };
+  // Executes a command with the flag kRead and appends its reply, which counts only with kDone. The reply is an error
+  // if the shard lacks the slot of a key. The caller first asks shard().accepts() whether the read reached the right
+  // shard. `demand` is null at first. A command about all keys replies with the state in which it first returned
+  // kWaiting.
+  Read read(const CommandSpec& spec, Args args, const ReadOptions& options, std::shared_ptr<Demand>& demand,
+            std::string& out);
 
   LogIndex applied() const { return applied_; }
   // A hash of the state: equal states have equal digests. Takes constant time, except after a change of the shard map,
   // whose encoding is then hashed.
   uint64_t digest() const;
-  size_t bytes_used() const { return table_.bytes_used() + sessions_.bytes_used(); }
-  const Table& table() const { return table_; }  // also has the log time
+  size_t bytes_used() const { return table_.totals().bytes + sessions_.bytes_used(); }  // the same on all replicas
+  const Table& table() const { return table_; }                                         // also has the log time
   const SessionTable& sessions() const { return sessions_; }
   // Number of expired keys removed since this object was constructed; for INFO.
   uint64_t expired_keys() const { return expired_keys_; }
 
- private:
-  friend class CheckpointWriter;
-  friend class CheckpointLoader;
+  // For flushes, loading and the jobs of a Demand (stored/).
+  Table& table() { return table_; }
+  SessionTable& sessions() { return sessions_; }
+  // Seals all changes, including those of the sessions and the shard map, and fills in all of `summary` but the term.
+  Frozen freeze(Summary& summary);
+  // Gives a new machine the state of a checkpoint, except for the sessions and the shard map. Call mark_saved() after
+  // these were restored from `files`.
+  void restore(const std::shared_ptr<const Summary>& summary, std::shared_ptr<const storage::Version> files);
+  Result<void> restore_map(std::string_view encoded);  // kCorrupt, kUnsupported
+  void mark_saved();
 
+ private:
+  // How far apply() has come in an entry.
+  struct Progress {
+    size_t keys_to_sweep = 0;
+    bool has_begun = false;  // the sweep is done, and the sink has got begin()
+    size_t position = 0;     // of the next unit
+  };
   struct Command {
     CommandMeta meta;
     std::vector<std::string_view> args;
@@ -139,10 +175,16 @@ class StateMachine {
   void set_configuration(std::string_view configuration);
   void set_shard(ShardState shard);
   bool is_stale(BatchReader reader);
-  void move_time(int64_t ms, size_t commands);
+  bool sweep_keys();  // false: the entry must wait
+  void end_entry();
+  Demand& demand_in(std::shared_ptr<Demand>& demand) const;
+  // Moves the table's misses into the demand. False: there are none.
+  bool take_misses(std::shared_ptr<Demand>& demand);
+  void want_listing(const CommandSpec& spec, Args args, const ReadOptions& options, Demand& demand);
   void open_session(SessionId id);
-  // Executes one command. `only_writes`: refuse reads, because the transaction's replies are too long already.
-  void execute(Args args, bool transaction, bool only_writes, const MachineCall& call);
+  // Executes one command. `only_writes`: refuse reads, because the transaction's replies are too long already or nobody
+  // gets them.
+  void execute(Args args, size_t position, bool transaction, bool only_writes, const MachineCall& call);
   // The functions of commands().
   void session_open(Args args, const MachineCall& call);
   void session_close(Args args, const MachineCall& call);
@@ -156,7 +198,8 @@ class StateMachine {
   void answer(Args args, const MachineCall& call);
   uint64_t map_digest() const;
   // A unit is a whole transaction, or one command outside of transactions. command_ is its first command, and `reader`
-  // has read up to there. The three functions below consume the unit and return the number of its commands.
+  // has read up to there. The three functions below consume the unit and return the number of its commands;
+  // 0: the unit was undone, and must wait.
   size_t apply_unit(BatchReader& reader, size_t position, ReplySink& sink);
   // Executes the unit and passes its replies to the sink. Appends them to `kept` if it is not null.
   size_t execute_unit(BatchReader& reader, size_t position, ReplySink& sink, std::string* kept);
@@ -169,9 +212,7 @@ class StateMachine {
   // The error text if this shard must not execute the unit; otherwise empty.
   std::string_view refusal_of_unit(BatchReader reader) const;
   SessionId id_at(size_t position) const;
-  void reached(Probe probe) const {
-    if (probes_ != nullptr) probes_->reached(probe);
-  }
+  void reached(Probe probe) const { table_.cache()->reached(probe); }
 
   Table table_;
   SessionTable sessions_;
@@ -184,10 +225,17 @@ class StateMachine {
   shard::Map map_;                              // empty outside the meta group
   mutable std::optional<uint64_t> map_digest_;  // cached; nullopt after a change of the map
   uint64_t expired_keys_ = 0;
-  Probes* probes_;
+  std::optional<Progress> progress_;  // nothing: between two entries
+  std::shared_ptr<Demand> waiting_;   // of the current unit
+  // What the runs have of the sessions and the shard map.
+  uint64_t saved_lineage_ = 0;  // Table::lineage() of the runs that have them
+  bool map_changed_ = false;
+  uint64_t saved_map_bytes_ = 0;
   // Kept between calls to avoid allocations:
-  Command command_;    // the command being applied
-  std::string reply_;  // of command_
+  Prefetcher prefetcher_;           // for the rest of a long batch; the caller prefetches its beginning
+  Command command_;                 // the command being applied
+  std::string reply_;               // of its unit
+  std::vector<size_t> reply_ends_;  // in reply_, for each command of the unit
 };
 
 }  // namespace mneme::kv

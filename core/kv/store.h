@@ -1,78 +1,57 @@
-// The interface through which commands read and change the keys of a shard. Table (table.h) implements it in memory.
+// The interface through which commands read and change single keys of a shard. Table (table/table.h) implements it.
+// Commands on all keys use a Listing (stored/listing.h).
+//
+// Keys that are not in memory. No function suspends. If one needs a key that is only in files, it behaves as if the key
+// were absent, and all later writes do nothing. The state machine then undoes the unit, discards its replies, and runs
+// it again when the key is loaded. Commands need no code for that.
 //
 // Log time. Keys expire by log time, a clock in milliseconds that only log entries advance. It started at the wall
 // clock of the first leader and runs at the rate of true time, even when wall clocks are changed
 // (core/replica/log_clock.h). A key exists while its expire_at_ms is 0 or greater than log time. After that no call
-// returns it, even if its memory is not freed yet.
+// returns it, even if it is not removed yet.
 //
 // Wall clock. Commands that name a time of day, such as EXPIREAT, convert it to log time with wall_minus_log_ms(), the
 // wall clock minus log time. Each log entry carries the leader's wall clock. wall_minus_log_ms() changes only if it is
 // wrong by more than kMaxWallDeviationMs, so EXPIRETIME normally returns exactly the time that EXPIREAT has set.
-//
-// Scan position. SCAN visits keys in the order of their scan positions. A position is a hash of the whole key, so hash
-// tags and common prefixes do not crowd keys together, and it is the same in every store. Clients hold positions in
-// their cursors, so all releases must compute the same positions.
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <optional>
-#include <string>
 #include <string_view>
+
+#include "core/kv/hash_view.h"
+#include "core/kv/value.h"
 
 namespace mneme::kv {
 
-// The type of a value. The numbers are part of the checkpoint format.
-enum class Kind : uint8_t {
-  kString = 0,
-  kNum = 1,  // a 32-bit integer that was set as a number (MNEME.SETNUM); stored as decimal text
-};
-
 inline constexpr int64_t kMaxWallDeviationMs = 250;
 
-inline constexpr unsigned kScanPositionBits = 26;
-inline constexpr uint32_t kScanPositions = uint32_t{1} << kScanPositionBits;
-
-struct Value {
-  Kind kind = Kind::kString;
-  std::string_view bytes;
-  int64_t expire_at_ms = 0;  // log time; 0: never
-
-  bool operator==(const Value&) const = default;
-};
-
+// Views of bytes that the store returns stay valid until the unit ends.
 class Store {
  public:
   virtual ~Store() = default;
 
-  // The view of the bytes is valid until the key changes.
-  virtual std::optional<Value> find(std::string_view key) const = 0;
+  // Prefer head() to find(): it loads no long value from a file.
+  virtual std::optional<Head> head(std::string_view key) = 0;
+  virtual std::optional<Value> find(std::string_view key) = 0;
 
-  // Sets value and expiry. `value.bytes` may be a view of another key's value in this store.
+  // Sets a string and its expiry, whatever the key held before.
   virtual void put(std::string_view key, const Value& value) = 0;
-  // The key must exist.
+  // The next three do nothing if the key, or `from`, does not exist. `to` is another key, and is replaced.
   virtual void set_expiry(std::string_view key, int64_t expire_at_ms) = 0;
+  virtual void copy(std::string_view from, std::string_view to) = 0;
+  virtual void rename(std::string_view from, std::string_view to) = 0;
   // False if the key does not exist.
   virtual bool erase(std::string_view key) = 0;
   virtual void clear() = 0;
 
-  // Visits the keys from `from` on, in byte order, until the visitor returns false.
-  using Visitor = std::function<bool(std::string_view key, const Value& value)>;
-  virtual void visit(std::string_view from, const Visitor& visitor) const = 0;
-  // Visits the keys by scan position, from the position `from` on. Once the visitor has returned false, it gets only
-  // the remaining keys of the same position. May also stop early, to bound the work. Returns the first position that
-  // was not visited, which is greater than `from`; kScanPositions: no keys are left.
-  virtual uint32_t visit_positions(uint32_t from, const Visitor& visitor) const = 0;
-
-  // A key chosen by the number `pick`; nothing if the store is empty.
-  virtual std::optional<std::string> key_at_random(uint64_t pick) const = 0;
-
-  virtual size_t size() const = 0;
-  virtual size_t size_of_slot(uint16_t slot) const = 0;
-  // Visits the keys of a hash slot, in byte order, until the visitor returns false. May take as long as visit("").
-  virtual void visit_slot(uint16_t slot, const Visitor& visitor) const = 0;
-  // The log time at which the next key expires; INT64_MAX: no key has an expiry.
-  virtual int64_t next_expiry_ms() const = 0;
+  // The fields of a hash; none if the key does not exist. Nothing: the key has another type. The view is valid until
+  // the hash changes.
+  virtual std::optional<HashView> hash(std::string_view key) = 0;
+  // For a key that hash() accepts. Both return whether the number of fields has changed. A hash exists as long as it
+  // has a field.
+  virtual bool set_field(std::string_view key, std::string_view name, std::string_view value) = 0;
+  virtual bool erase_field(std::string_view key, std::string_view name) = 0;
 
   int64_t log_time_ms() const { return log_time_ms_; }
   int64_t wall_minus_log_ms() const { return wall_minus_log_ms_; }

@@ -7,6 +7,7 @@
 #include "core/base/store_sites.h"
 #include "core/cluster/address.h"
 #include "core/node/data_format.h"
+#include "core/storage/file_store.h"
 #include "core/wal/anchor.h"
 #include "core/wal/segment_file.h"
 
@@ -14,7 +15,7 @@ namespace mneme::node {
 
 namespace {
 
-constexpr uint32_t kClusterVersion = 1;
+constexpr uint32_t kFoundingVersion = 1;  // the same in all releases, so that all founders make the same map
 
 Result<void> check_identity(const Config& config, const Identity& identity) {
   if (config.id && identity.node && identity.node != config.id)
@@ -45,7 +46,7 @@ Result<void> check_cluster_list(const Config& config, const Identity& identity, 
 // A file or directory that only a node with an identity writes; empty: there is none. `wal` alone may be a mount point.
 Result<std::string> find_data(env::Disk& disk) {
   for (const std::string& name : TRY(disk.list(""))) {
-    if (name == "map" || name.starts_with("group-")) return name;
+    if (name == "map" || name == storage::kSortedDirectory || name.starts_with("group-")) return name;
     if (name != "wal") continue;
     for (const std::string& file : TRY(disk.list(name)))
       if (wal::segment_of_name(file) || wal::is_anchor_name(file)) return "wal/" + file;
@@ -80,8 +81,16 @@ Result<Identity> open_identity(Env& env, const Config& config) {
   return identity;
 }
 
+Result<void> check_cluster_version(const Config& config, const shard::Map& map) {
+  if (map.cluster_version() <= config.cluster_version) return {};
+  return fail(ErrorCode::kUnsupported,
+              fmt::format("the cluster has version {}, and this release supports up to {}: start a newer release",
+                          map.cluster_version(), config.cluster_version));
+}
+
 shard::FoundCluster founding_command(const Config& config, const Identity& identity) {
-  shard::FoundCluster command{.cluster = identity.cluster, .cluster_version = kClusterVersion, .shards = config.shards};
+  shard::FoundCluster command{
+      .cluster = identity.cluster, .cluster_version = kFoundingVersion, .shards = config.shards};
   for (auto& [node, incarnation] : identity.members) {
     std::string address = configured_address(config, node);
     for (const Member& member : config.cluster)

@@ -22,6 +22,9 @@ Result<Identity> open_identity(Env& env, const Config& config);
 // the founding, and gets a newer one from the other nodes. Otherwise `map` stays empty, for Membership::fetch_map().
 Result<void> load_map(Env& env, const Config& config, const Identity& identity, MapCache& map);
 
+// kUnsupported: the cluster uses commands or formats that this release does not know.
+Result<void> check_cluster_version(const Config& config, const shard::Map& map);
+
 // The command that founds the shard map. Every founder makes the same one, without asking the others.
 shard::FoundCluster founding_command(const Config& config, const Identity& identity);
 

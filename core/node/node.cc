@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "core/base/store_sites.h"
 #include "core/fiber/scope.h"
 #include "core/node/data_directory.h"
 #include "core/node/membership.h"
@@ -34,9 +35,13 @@ class Node {
         config_(config),
         identity_(identity),
         map_(map),
+        storage_(env, {.identity_seed = env.random.draw(Site::kFileIdentities, identity.incarnation.value, 0),
+                       .open_files = descriptors_for_files(config, env.tuning),
+                       .probes = &env.trace,
+                       .on_damage = [this] { manager_.note_damage(); }}),
         replicas_(env.scheduler),
         peers_(
-            env, config, identity, map, replicas_,
+            env, config, identity, map, replicas_, storage_,
             [this](Incarnation incarnation, const std::string& address, const std::string& rack) {
               return membership_.admit(incarnation, address, rack);
             },
@@ -44,12 +49,13 @@ class Node {
         router_(env, config, identity, replicas_, map, peers_.liveness, peers_.forwarding),
         reconciler_(env, config, identity, replicas_, map, peers_.liveness, router_),
         membership_(env, config, identity, map, peers_.connections, peers_.joining, reconciler_),
-        manager_(env, config, identity, map, replicas_, peers_.raft, peers_.liveness),
+        manager_(env, config, identity, map, replicas_, storage_, peers_.raft, peers_.liveness),
         server_{.env = env,
                 .config = config,
                 .identity = identity,
                 .map = map,
                 .replicas = replicas_,
+                .storage = storage_,
                 .peers = peers_,
                 .router = router_,
                 .reconciler = reconciler_} {
@@ -74,6 +80,7 @@ class Node {
   Identity& identity_;
   MapCache& map_;
   // Each part after those that it uses.
+  replica::Storage storage_;
   replica::ReplicaTable replicas_;
   Peers peers_;
   Router router_;
@@ -101,6 +108,9 @@ Usage Node::usage() {
           .forwards_waiting = replicas_.forwards().size(),
           .forwards_stranded = stranded,
           .snapshots = peers_.snapshots.transfers(),
+          .sorted_descriptors = storage_.files.descriptors(),
+          .loaders = storage_.loader.fibers(),
+          .pinned_keys = storage_.cache->pinned_keys(),
           .unsaved_map_versions = map_.version() - map_.saved_version(),
           .unused_map_versions = newest_map - map_.version()};
 }
@@ -198,6 +208,8 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     if (is_new) TRY(membership_.enter());
     if (!map_.map().cluster()) TRY(membership_.fetch_map());
     if (!is_new) membership_.watch(scope);
+    TRY(check_cluster_version(config_, map_.map()));
+    server_.memory.set_cache_limit(server_);
     TRY(manager_.open(is_new));
     if (std::exchange(identity_.data_format, kDataFormat) != kDataFormat) TRY(save_identity(env_.disk, identity_));
     peers_.rollback_watch.open([&log = manager_.log_writer().log()] {

@@ -6,7 +6,7 @@
 
 #include "core/base/store_probes.h"
 #include "core/base/tuning.h"
-#include "core/kv/checkpoint.h"
+#include "core/node/data_directory.h"
 #include "core/node/data_format.h"
 
 namespace mneme::node {
@@ -26,12 +26,14 @@ constexpr Term kFirstChildTerm{1};
 std::string directory_of(GroupId group) { return fmt::format("group-{}", group.value); }
 
 ReplicaManager::ReplicaManager(Env& env, const Config& config, const Identity& identity, MapCache& map,
-                               replica::ReplicaTable& replicas, replica::Transport& transport, const Liveness& liveness)
+                               replica::ReplicaTable& replicas, replica::Storage& storage,
+                               replica::Transport& transport, const Liveness& liveness)
     : env_(env),
       config_(config),
       identity_(identity),
       map_(map),
       replicas_(replicas),
+      storage_(storage),
       transport_(transport),
       liveness_(liveness),
       replica_scheduler_(env),
@@ -91,6 +93,7 @@ Result<void> ReplicaManager::open(bool newly_founded) {
   log_writer_ = std::make_unique<replica::LogWriter>(env_, *log_);
   log_truncator_ = std::make_unique<replica::LogTruncator>(env_, *log_writer_,
                                                            [this](GroupId group) { return replicas_.hold(group); });
+  TRY(storage_.files.open());
   TRY(open_recovered(log_->take_recovered()));
   TRY(find_left_files());
   // keep_replicas() makes the changes that the map asks for: removing a replica waits for the log writer, which does
@@ -115,7 +118,6 @@ replica::ReplicaConfig ReplicaManager::config_for(GroupId group, uint32_t genera
       .directory = directory_of(group),
       .checkpoint_log_bytes = config_.checkpoint_log_bytes,
       .keep_entries = config_.keep_entries,
-      .checkpoint_chunk_bytes = env_.tuning.checkpoint_chunk_bytes,
   };
   const shard::Shard* shard = map_.map().shard(group);
   if (const Wanted wanted = shard ? this->wanted(*shard) : Wanted(); wanted.founding && wanted.generation == generation)
@@ -126,8 +128,8 @@ replica::ReplicaConfig ReplicaManager::config_for(GroupId group, uint32_t genera
 
 Result<void> ReplicaManager::open_replica(wal::GroupState state, replica::Beginning beginning) {
   const GroupId group = state.group;
-  const replica::Shared shared{env_,  *log_writer_,    replica_scheduler_, transport_, replicas_.forwards(),
-                               *this, config_.observer};
+  const replica::Shared shared{env_,       *log_writer_,         storage_, replica_scheduler_,
+                               transport_, replicas_.forwards(), *this,    config_.observer};
   replica::ReplicaConfig config = config_for(group, state.generation);
   auto replica = TRY(replica::Replica::open(shared, std::move(config), std::move(state), std::move(beginning)));
   // The replica may have a newer shard map than map_, whose file is written only now and then. After a power loss of
@@ -143,12 +145,17 @@ void ReplicaManager::start(fiber::Scope& scope) {
   scope.spawn("replicas", [this] { return replica_scheduler_.run(); });
   for (int i = 0; i < kCheckpointFibers; ++i)
     scope.spawn("checkpoints", [this] { return replica_scheduler_.run_checkpoints(); });
+  scope.spawn("compactions", [this] { return replica_scheduler_.run_compactions(); });
+  scope.spawn("warming", [this] { replica_scheduler_.run_warming(); });
+  scope.spawn("files", [this] { return storage_.files.run(); });
+  storage_.loader.start(scope);
   scope.spawn("log truncator", [this] { return log_truncator_->run(); });
   scope.spawn("groups", [this] { return keep_replicas(); });
   scope.spawn("watch", [this] { return keep_watch(); });
   scope.spawn("map", [this]() -> Result<void> {
     for (;;) {
       map_.wait_for_change(followed_);
+      TRY(check_cluster_version(config_, map_.map()));
       followed_ = map_.version();
       work_.notify_all();
       replicas_.notify_change();
@@ -173,8 +180,11 @@ Result<void> ReplicaManager::keep_replicas() {
     Instant until = unsettled_.empty() ? kNever : env_.clock.now() + config_.heartbeat_interval;
     if (!leaving_.empty()) until = std::min(until, env_.clock.now() + config_.election_timeout);
     if (!children_to_elect_.empty()) until = std::min(until, env_.clock.now() + kChildElectionPoll);
+    const bool had_damage = has_damage_;  // of a replica whose log is pinned
+    if (had_damage) until = std::min(until, env_.clock.now() + config_.heartbeat_interval);
     (void)fiber::with_deadline(env_.scheduler, env_.clock.timers(), until, [&]() -> Result<void> {
-      work_.wait_until([&] { return !pending_children_.empty() || map_.version() != followed; });
+      work_.wait_until(
+          [&] { return !pending_children_.empty() || map_.version() != followed || has_damage_ != had_damage; });
       return {};
     });
     while (!pending_children_.empty()) {
@@ -184,6 +194,7 @@ Result<void> ReplicaManager::keep_replicas() {
       TRY(create_child(std::move(child)));
     }
     elect_children();
+    TRY(empty_damaged_replicas());
     followed = map_.version();
     TRY(follow_map());
     TRY(remove_left_files());
@@ -347,6 +358,7 @@ Result<void> ReplicaManager::create_child(PendingChild child) {
   const bool leads = child.parent->replica().raft().status().role == raft::Role::kLeader;
   TRY(open_replica(std::move(state),
                    {.machine = std::move(child.machine), .parent = std::move(child.parent), .first_start = !blank}));
+  note_damage();  // the child shares the files of its parent
   if (leads) children_to_elect_[child.group] = env_.clock.now() + config_.election_timeout;
   return {};
 }
@@ -379,7 +391,15 @@ Result<void> ReplicaManager::open_recovered(std::vector<wal::GroupState> states)
     // Without entries nothing can be applied: load_checkpoint() or recreate_child() has just emptied the state.
     if (auto known = committed.find(state.group); known != committed.end() && !state.entries.empty())
       beginning.committed = known->second;
-    TRY(open_replica(std::move(state), std::move(beginning)));
+    wal::GroupState left{.group = state.group, .generation = state.generation, .hard_state = state.hard_state};
+    const auto files = beginning.machine ? beginning.machine->table().files() : nullptr;
+    auto opened = open_replica(std::move(state), std::move(beginning));
+    if (opened) continue;
+    // The entries up to a split were applied, and one of them may have met a damaged file.
+    if (!files || !files->damage()) return opened;
+    TRY(announce_restoring(left.group, *files->damage(), states));
+    TRY(begin_empty(left));
+    TRY(open_replica(std::move(left)));
   }
   return {};
 }

@@ -10,9 +10,10 @@
 // map no longer gives it to the node; a map that is too old to know the replica's generation does not count. When a
 // shard splits, the replica of the new group is created from the parent's.
 //
-// A replica with a damaged checkpoint loses all its state except its term and vote. It is suspect until a leader has
-// restored it (core/raft/raft.h). The same happens to its split children that have no checkpoint yet, because their
-// state can only be recreated from its log. If no other node has a replica of the group, the node does not start.
+// A replica with a damaged checkpoint or sorted file, found at the start or later, loses all its state except its term
+// and vote. It is suspect until a leader has restored it (core/raft/raft.h). The same happens to its split children
+// that have no checkpoint yet, because their state can only be recreated from its log. If no other node has a replica
+// of the group, the node ends.
 #pragma once
 
 #include <deque>
@@ -42,13 +43,16 @@ class ReplicaManager final : private replica::Host {
  public:
   // All references outlive the ReplicaManager, whose destructor empties the table.
   ReplicaManager(Env& env, const Config& config, const Identity& identity, MapCache& map,
-                 replica::ReplicaTable& replicas, replica::Transport& transport, const Liveness& liveness);
+                 replica::ReplicaTable& replicas, replica::Storage& storage, replica::Transport& transport,
+                 const Liveness& liveness);
   ~ReplicaManager();
 
   // Recovers the log and opens the replicas in it. Suspends.
   Result<void> open(bool newly_founded);
   // Spawns the fibers. If one returns an error, the node must end.
   void start(fiber::Scope& scope);
+  // A sorted file was found damaged. The replicas that use it will be restored.
+  void note_damage();
   // After open().
   replica::LogWriter& log_writer() { return *log_writer_; }
 
@@ -85,7 +89,10 @@ class ReplicaManager final : private replica::Host {
   bool is_restorable(GroupId group, const std::vector<wal::GroupState>& states) const;
   Result<std::shared_ptr<kv::StateMachine>> load_checkpoint(wal::GroupState& state,
                                                             const std::vector<wal::GroupState>& states);
+  Result<void> announce_restoring(GroupId group, const Error& damage, const std::vector<wal::GroupState>& states);
   Result<void> begin_empty(wal::GroupState& state);
+  Result<void> empty_damaged_replicas();
+  Result<void> empty_replica(GroupId group);
   Result<void> find_left_files();
   Result<void> remove_left_files();
   Result<void> keep_replicas();  // fiber: creates and removes replicas
@@ -106,6 +113,7 @@ class ReplicaManager final : private replica::Host {
   const Identity& identity_;
   MapCache& map_;
   replica::ReplicaTable& replicas_;
+  replica::Storage& storage_;
   replica::Transport& transport_;
   const Liveness& liveness_;
   replica::ReplicaScheduler replica_scheduler_;  // outlives log_writer_, whose callbacks hold replicas
@@ -119,8 +127,9 @@ class ReplicaManager final : private replica::Host {
   std::map<GroupId, Instant> children_to_elect_;  // split children that start elections here, and until when
   // Removed replicas whose files still exist. A pointer expires when no fiber uses the replica any more.
   std::map<GroupId, std::weak_ptr<replica::Replica>> leaving_;
-  uint64_t followed_ = 0;  // version of the map that work_ was last notified of
-  fiber::Condition work_;  // wakes keep_replicas()
+  uint64_t followed_ = 0;    // version of the map that work_ was last notified of
+  bool has_damage_ = false;  // a replica may use a damaged file
+  fiber::Condition work_;    // wakes keep_replicas()
 };
 
 }  // namespace mneme::node

@@ -1,4 +1,4 @@
-// The files of replicas when a node starts: damaged checkpoints, and directories that removed replicas have left.
+// The files of replicas: damaged checkpoints and sorted files, and what removed replicas have left.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -12,6 +12,17 @@ namespace mneme::node {
 namespace {
 
 constexpr std::string_view kDirectory = "group-";
+
+constexpr Duration kRetiredPoll = 10ms;
+
+// Leaves the replica only its term and vote, and makes it suspect.
+void record_as_empty(wal::GroupState& state, wal::Batch& batch) {
+  state = {.group = state.group, .generation = state.generation, .hard_state = state.hard_state, .suspect = true};
+  batch.forget(state.group);
+  batch.begin_replica(state.group, state.generation);
+  batch.hard_state(state.group, state.hard_state);
+  batch.suspect(state.group, true);
+}
 
 // 0: the name is not that of a group's directory.
 GroupId group_of(std::string_view directory) {
@@ -60,44 +71,94 @@ bool ReplicaManager::is_restorable(GroupId group, const std::vector<wal::GroupSt
 // Loads a replica's checkpoint. Null: it is damaged, so the replica begins empty and other nodes must restore it.
 Result<std::shared_ptr<kv::StateMachine>> ReplicaManager::load_checkpoint(wal::GroupState& state,
                                                                           const std::vector<wal::GroupState>& states) {
-  auto loaded = replica::CheckpointStore(env_, directory_of(state.group)).load(state.checkpoint_id, state.checkpoint);
+  auto loaded = replica::CheckpointStore(env_, directory_of(state.group))
+                    .load(state.checkpoint_id, state.checkpoint, storage_, state.group);
   if (loaded) {
     env_.trace.reached(Probe::checkpoint_loaded);
     return std::move(*loaded);
   }
   Error error = std::move(loaded).error();
   if (error.code != ErrorCode::kCorrupt) return std::unexpected(std::move(error));
-  if (!is_restorable(state.group, states))
-    return fail(ErrorCode::kCorrupt,
-                fmt::format("{}; no other node has a copy: restore the file from a backup", error.message));
-  env::log(env_.trace, env::Level::kWarn, "node", "{}; the other replicas of group {} will restore this one",
-           error.message, state.group.value);
+  TRY(announce_restoring(state.group, error, states));
   TRY(begin_empty(state));
   return nullptr;
 }
 
+// Fails if no other node can restore the group.
+Result<void> ReplicaManager::announce_restoring(GroupId group, const Error& damage,
+                                                const std::vector<wal::GroupState>& states) {
+  if (!is_restorable(group, states))
+    return fail(ErrorCode::kCorrupt,
+                fmt::format("{}; no other node has a copy: restore the file from a backup", damage.message));
+  env::log(env_.trace, env::Level::kWarn, "node", "{}; the other replicas of group {} will restore this one",
+           damage.message, group.value);
+  return {};
+}
+
 Result<void> ReplicaManager::begin_empty(wal::GroupState& state) {
-  state = {.group = state.group, .generation = state.generation, .hard_state = state.hard_state, .suspect = true};
   wal::Batch batch;
   batch.keep_whole();
-  batch.forget(state.group);
-  batch.begin_replica(state.group, state.generation);
-  batch.hard_state(state.group, state.hard_state);
-  batch.suspect(state.group, true);
+  record_as_empty(state, batch);
   return log_->append(batch);
+}
+
+void ReplicaManager::note_damage() {
+  has_damage_ = true;
+  work_.notify_all();
+}
+
+Result<void> ReplicaManager::empty_damaged_replicas() {
+  if (!std::exchange(has_damage_, false)) return {};
+  std::vector<GroupId> damaged;
+  for (const auto& [group, replica] : replicas_.all())
+    if (replica->machine().table().files()->damage()) damaged.push_back(group);
+  for (const GroupId group : damaged) {
+    const replica::Replica& replica = *replicas_.find(group);
+    const Error* damage = replica.machine().table().files()->damage();
+    if (damage == nullptr) continue;  // a snapshot has come meanwhile
+    if (replica.checkpointer().is_pinned()) {
+      has_damage_ = true;
+      continue;
+    }
+    TRY(announce_restoring(group, *damage, {}));
+    TRY(empty_replica(group));
+  }
+  return {};
+}
+
+// Replaces a running replica by an empty, suspect one with the same term and vote.
+Result<void> ReplicaManager::empty_replica(GroupId group) {
+  std::shared_ptr<replica::Replica> replica = replicas_.hold(group);
+  const raft::Status& status = replica->raft().status();
+  wal::GroupState state{.group = group, .generation = status.id.generation(), .hard_state = {status.term, status.vote}};
+  replica->retire();
+  replicas_.remove(group);
+  if (config_.observer) config_.observer->replica_removed(identity_.node, group);
+  record_as_empty(state, log_writer_->batch_of_its_own());
+  log_writer_->wait_until_durable();
+  env_.trace.reached(Probe::damaged_replica_emptied);
+  // A fiber may still write into the directory of the old replica.
+  for (const std::weak_ptr<replica::Replica> old = std::exchange(replica, nullptr); !old.expired();)
+    env_.clock.sleep_for(env_.scheduler, kRetiredPoll);
+  return open_replica(std::move(state));
 }
 
 // Finds the directories of replicas that were removed before the node started.
 Result<void> ReplicaManager::find_left_files() {
+  GroupId last_unknown;
   for (const std::string& name : TRY(env_.disk.list(""))) {
     const GroupId group = group_of(name);
     if (!group || replicas_.find(group)) continue;
-    if (log_->removed_generation(group))
+    if (log_->removed_generation(group)) {
       leaving_[group];
-    else
+    } else {
+      last_unknown = std::max(last_unknown, group);
       env::log(env_.trace, env::Level::kWarn, "node",
                "the log has no record of group {}, so the files in {} are ignored and not deleted", group.value, name);
+    }
   }
+  // A split child may use the files of its ancestors, so those stay too if the log has lost the child.
+  storage_.files.remove_unclaimed([&](GroupId group) { return group > last_unknown; });
   return {};
 }
 

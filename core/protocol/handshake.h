@@ -74,9 +74,8 @@
 
 namespace mneme::protocol {
 
-inline constexpr uint16_t kMinPeerVersion = 3;
-inline constexpr uint16_t kMaxPeerVersion = 4;
-inline constexpr uint16_t kPeerVersionWithLogEnds = 4;  // pings have more fields (core/protocol/peer.h)
+inline constexpr uint16_t kMinPeerVersion = 5;
+inline constexpr uint16_t kMaxPeerVersion = 5;
 inline constexpr size_t kGreetingBytes = 64;
 inline constexpr size_t kRefusalBytes = 56;  // without the sentence
 inline constexpr size_t kMaxRefusalBytes = 512;

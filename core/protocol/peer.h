@@ -1,7 +1,7 @@
 // Encodes and decodes the frames that two nodes exchange after the handshake (core/protocol/handshake.h).
 //
 // Each connection has one purpose, so a snapshot never delays a heartbeat. This file treats bodies as opaque bytes. All
-// integers are little-endian. Frame, version 3:
+// integers are little-endian. A frame:
 //
 //   offset  size
 //        0     4  n: length of the body, at most limits::kMaxPeerFrameBytes
@@ -37,17 +37,18 @@ enum class FrameType : uint8_t {
                        // begun u64, with `stale` as its highest bit), Raft message
   kForward = 2,        // a client's batch for the leader: request number u64, group u64, batch (core/kv/batch.h)
   kForwardReply = 3,   // the outcome of a kForward, in one or more frames: core/transport/forwarding.cc
-  kSnapshotBegin = 4,  // group u64, size of the checkpoint file u64, Raft message; answered by a kSnapshotAck
-  kSnapshotChunk = 5,  // offset in the file u64, bytes
-  kSnapshotEnd = 6,    // XXH3 of the file u64; answered by a kSnapshotAck
-  kSnapshotAck = 7,    // status u8 (core/transport/snapshots.h), offset from which the receiver needs the file u64
-  kPing = 8,           // number drawn at process start u64, version of the sender's shard map u64, memory flags u8;
-                       // from version 4 on (core/transport/rollback_watch.h): segment u64 and sequence u64 at which the
-                       // sender's log ends, 1 if it was rolled back u8, the receiver's previous process u64 and its end
-  kMap = 9,            // a whole shard map: shard::Map::encode()
-  kJoin = 10,          // a new node asks to join: address blob, rack blob
-  kJoinReply = 11,     // new node id u64, shard map; or if refused: 0 u64, 1 if a retry may succeed u8, reason
-  kMapChange = 12,     // a change of the shard map: shard::Map::encode_change_since()
+  kSnapshotBegin = 4,  // this and the next three: core/transport/snapshots.h
+  kSnapshotChunk = 5,
+  kSnapshotEnd = 6,
+  kSnapshotAck = 7,
+  // Number drawn at process start u64, version of the sender's shard map u64, memory flags u8, supported cluster
+  // version u32. For core/transport/rollback_watch.h: segment u64 and sequence u64 at which the sender's log ends, 1 if
+  // it was rolled back u8, the receiver's previous process u64 and its end.
+  kPing = 8,
+  kMap = 9,         // a whole shard map: shard::Map::encode()
+  kJoin = 10,       // a new node asks to join: address blob, rack blob
+  kJoinReply = 11,  // new node id u64, shard map; or if refused: 0 u64, 1 if a retry may succeed u8, reason
+  kMapChange = 12,  // a change of the shard map: shard::Map::encode_change_since()
 };
 
 // Encodes and numbers the frames of one direction of one connection. Use one writer for the whole connection.

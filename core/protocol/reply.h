@@ -1,11 +1,12 @@
-// Encodes replies in the canonical form, which is RESP3 with one addition, into a string that the caller owns.
+// Encodes replies in the canonical form, which is RESP3 with two additions, into a string that the caller owns.
 //
 // The state machine, the session table and the frames between nodes use only this form. Each client connection
 // translates it to the protocol of the client (core/protocol/resp.h, sexp.h).
 //
-// The source is the RESP3 specification 1.0 (redis/redis-specifications). The addition is the null array `*-1\r\n` of
+// The source is the RESP3 specification 1.0 (redis/redis-specifications). One addition is the null array `*-1\r\n` of
 // RESP2, which Redis sends for an aborted EXEC and for COMMAND INFO of an unknown command. RESP3 has only one null, so
 // without the addition a RESP2 client would receive `$-1\r\n` instead. A null array may be nested like any reply.
+// The other is the list of pairs of scalars, which Redis sends flat in RESP2 and nested in RESP3.
 //
 //   type         canonical        in RESP2                        in RESP3
 //   simple       +text            same                            same
@@ -19,6 +20,7 @@
 //   double       ,1.5 ,inf ,-inf  bulk                            same
 //   big number   (123             bulk                            same
 //   map          %n pairs         *2n                             same
+//   pairs        &n pairs         *2n                             *n, and *2 before each pair
 //   set, push    ~n >n elements   *n                              same
 //   verbatim     =n txt:bytes     bulk, without "txt:"            same
 //   blob error   !n bytes         error, CR and LF become blanks  same
@@ -62,5 +64,6 @@ inline void put_verbatim(std::string& out, std::string_view format, std::string_
 inline void put_array(std::string& out, size_t size) { put_header(out, '*', static_cast<int64_t>(size)); }
 // The caller then appends `pairs` keys, each followed by its value.
 inline void put_map(std::string& out, size_t pairs) { put_header(out, '%', static_cast<int64_t>(pairs)); }
+inline void put_pairs(std::string& out, size_t pairs) { put_header(out, '&', static_cast<int64_t>(pairs)); }
 
 }  // namespace mneme::protocol

@@ -121,11 +121,16 @@ ReplyParser::Step ReplyParser::read_piece(std::string_view bytes) {
     }
     case '*':
     case '%':
+    case '&':
     case '~':
     case '>': {
       good = type == '*' && number == -1;
       if (good || !number) break;
-      int64_t elements = type == '%' && *number < INT64_MAX / 2 ? *number * 2 : *number;
+      if (in_pairs_) return bad("a list of pairs has an element that is no scalar");
+      in_pairs_ = type == '&';
+      // In RESP3 each pair is an aggregate of its own.
+      if (in_pairs_ && depth_ + 2 > kMaxReplyDepth) return bad(fmt::format("nested deeper than {}", kMaxReplyDepth));
+      int64_t elements = (type == '%' || type == '&') && *number < INT64_MAX / 2 ? *number * 2 : *number;
       --missing_[depth_];
       at_ = after;
       scanned_ = 0;
@@ -144,12 +149,14 @@ ReplyParser::Step ReplyParser::next(std::string_view bytes) {
   CHECK(bytes.size() >= at_);
   if (at_ == 0) {
     depth_ = 0;
+    in_pairs_ = false;
     missing_[0] = 1;
   }
   while (true) {
     if (at_ > limits::kMaxReplyBytes) return bad(fmt::format("longer than {} bytes", limits::kMaxReplyBytes));
     Step step = blob_ != 0 ? read_blob(bytes) : read_piece(bytes);
     if (step.progress != Progress::kDone) return step;
+    if (missing_[depth_] == 0) in_pairs_ = false;
     while (depth_ != 0 && missing_[depth_] == 0) --depth_;
     if (missing_[depth_] == 0) {
       size_t length = std::exchange(at_, 0);
@@ -213,10 +220,24 @@ class TreeBuilder {
       case '!': return scalar(reply, Kind::kError, take(size));
       case '=': return scalar(reply, Kind::kVerbatim, take(size).substr(4));
       case '*': return aggregate(reply, Kind::kArray, size);
+      case '&': return pairs(reply, size);
       case '%': return aggregate(reply, Kind::kMap, size * 2);
       case '~': return aggregate(reply, Kind::kSet, size);
       default: return aggregate(reply, Kind::kPush, size);
     }
+  }
+
+  // As in RESP3, each pair is an array.
+  Result<void> pairs(Reply& reply, size_t size) {
+    Reply flat;
+    TRY(aggregate(flat, Kind::kArray, size * 2));
+    reply.kind = Kind::kArray;
+    reply.elements.resize(size);
+    for (size_t i = 0; i < flat.elements.size(); ++i) {
+      reply.elements[i / 2].kind = Kind::kArray;
+      reply.elements[i / 2].elements.push_back(std::move(flat.elements[i]));
+    }
+    return {};
   }
 
   static Result<void> scalar(Reply& reply, Kind kind, std::string_view text) {

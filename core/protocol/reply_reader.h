@@ -46,10 +46,11 @@ class ReplyParser {
 
   Dialect dialect_;
   // Offsets count from the front of the unconsumed bytes.
-  size_t at_ = 0;       // next byte to decode
-  size_t scanned_ = 0;  // the line at at_ has no CR before this offset
-  size_t blob_ = 0;     // end of the blob that is being received, with its CR LF; 0: none
-  size_t depth_ = 0;    // number of open aggregates
+  size_t at_ = 0;          // next byte to decode
+  size_t scanned_ = 0;     // the line at at_ has no CR before this offset
+  size_t blob_ = 0;        // end of the blob that is being received, with its CR LF; 0: none
+  size_t depth_ = 0;       // number of open aggregates
+  bool in_pairs_ = false;  // the innermost one is a list of pairs, which has only scalars
   std::array<uint64_t, kMaxReplyDepth + 1> missing_{};  // elements still to come at each depth
 };
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <utility>
 
 #include "core/base/check.h"
 
@@ -11,7 +12,7 @@ namespace {
 
 // One scalar reply, or the header of an aggregate; the elements of an aggregate are pieces of their own.
 struct Piece {
-  int64_t number = 0;           // length of $ = !, number of elements or pairs of * % ~ >
+  int64_t number = 0;           // length of $ = !, number of elements or pairs of * % & ~ >
   std::string_view text;        // the bytes of a blob; otherwise the line without its type byte
   const char* after = nullptr;  // where the next piece begins
 };
@@ -37,6 +38,7 @@ Piece read_piece(const char* p, const char* end) {
     }
     case '*':
     case '%':
+    case '&':
     case '~':
     case '>': {
       auto count = parse_integer(piece.text);
@@ -76,6 +78,7 @@ void downgrade(std::string_view canonical, std::string& out) {
       case '#': out += piece.text == "t" ? ":1\r\n" : ":0\r\n"; break;
       case ',':
       case '(': put_bulk(out, piece.text); break;
+      case '&':
       case '%': put_header(out, '*', piece.number * 2); break;
       case '~':
       case '>': put_header(out, '*', piece.number); break;
@@ -88,18 +91,29 @@ void downgrade(std::string_view canonical, std::string& out) {
 }
 
 void to_resp3(std::string_view canonical, std::string& out) {
-  // Without these bytes there is no null array. If they occur, they may also be part of a bulk string, so parse.
-  if (canonical.find("*-1\r\n") == std::string_view::npos) {
+  // Without these bytes there is no null array and no list of pairs. If they occur, they may also be part of a bulk
+  // string, so parse.
+  if (canonical.find("*-1\r\n") == std::string_view::npos && !canonical.contains('&')) {
     out += canonical;
     return;
   }
   const char* p = canonical.data();
   const char* const end = p + canonical.size();
   const char* copied = p;
+  int64_t paired = 0;  // elements that are left of a list of pairs
   while (p != end) {
     char type = *p;
     Piece piece = read_piece(p, end);
-    if (type == '*' && piece.number < 0) {
+    if (paired > 0 && paired-- % 2 == 0) {
+      out.append(std::exchange(copied, p), p);
+      put_array(out, 2);
+    }
+    if (type == '&') {
+      out.append(copied, p);
+      put_header(out, '*', piece.number);
+      copied = piece.after;
+      paired = 2 * piece.number;
+    } else if (type == '*' && piece.number < 0) {
       out.append(copied, p);
       out += "_\r\n";
       copied = piece.after;

@@ -23,18 +23,32 @@ Result<void> apply_entry(kv::StateMachine& machine, const raft::Entry& entry, kv
   return {};
 }
 
-size_t Applier::prefetch(const std::vector<raft::Entry>& entries, size_t first) {
-  bool room = true;
-  for (; first < entries.size() && room; ++first)
-    if (entries[first].kind == raft::EntryKind::kData)
-      room = prefetcher_.add(machine_->table(), *entries[first].payload);
-  prefetcher_.finish(machine_->table());
-  return first;
+size_t Applier::prefetch(const std::deque<raft::Entry>& entries) {
+  constexpr size_t kMostEntries = 64;
+  size_t count = 0;
+  for (bool room = true; count < std::min(entries.size(), kMostEntries) && room; ++count)
+    if (entries[count].kind == raft::EntryKind::kData)
+      room = prefetcher_.add(machine_->table(), *entries[count].payload);
+  prefetcher_.finish();
+  return count;
+}
+
+void Applier::prefetch(std::span<Request* const> reads) {
+  for (const Request* request : reads)
+    if (!prefetcher_.add(machine_->table(), request->args())) break;
+  prefetcher_.finish();
 }
 
 Result<void> Applier::apply(const raft::Entry& entry) {
+  // A call may have gone while the entry waited, so it is looked up again.
   replying_ = calls_.find_proposal({entry.index, entry.term});
+  if (const auto origin = std::exchange(interrupted_, std::nullopt); origin && !replying_)
+    replying_ = forwards_.find(*origin);
   TRY(apply_entry(*machine_, entry, *this));
+  if (machine_->waiting()) {
+    if (const Call* call = std::exchange(replying_, nullptr)) interrupted_ = call->origin;
+    return {};
+  }
   const bool new_term = std::exchange(term_, entry.term) < entry.term;
   ++entries_;
   if (Call* call = std::exchange(replying_, nullptr)) call->settle(Outcome::kDone);
@@ -49,6 +63,7 @@ Result<void> Applier::apply(const raft::Entry& entry) {
 
 void Applier::replace(std::shared_ptr<kv::StateMachine> machine, Term term) {
   machine_ = std::move(machine);
+  interrupted_.reset();
   term_ = term;
 }
 

@@ -4,6 +4,7 @@
 // own replica before the leader's reply arrives (PendingForwards).
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <memory>
 #include <vector>
@@ -37,9 +38,11 @@ class Applier final : private kv::ReplySink {
         forwards_(forwards),
         on_split_(std::move(on_split)) {}
 
-  // Prefetches the records that the entries from `first` on will touch. Returns the first entry that it left out.
-  size_t prefetch(const std::vector<raft::Entry>& entries, size_t first);
-  // Applies the next entry and settles all proposals up to it. kCorrupt: as apply_entry(); ends the node.
+  // Prefetches the records that the first entries will touch. Returns the number of these entries.
+  size_t prefetch(const std::deque<raft::Entry>& entries);
+  void prefetch(std::span<Request* const> reads);
+  // Applies the next entry and settles all proposals up to it, unless the machine is waiting() afterwards; then call it
+  // with the same entry again. kCorrupt: as apply_entry(); ends the node.
   Result<void> apply(const raft::Entry& entry);
   // Replaces the state by that of a snapshot, whose last entry has `term`.
   void replace(std::shared_ptr<kv::StateMachine> machine, Term term);
@@ -52,6 +55,7 @@ class Applier final : private kv::ReplySink {
 
  private:
   void begin(const kv::BatchHeader& header, size_t commands) override;  // kv::ReplySink
+  bool listens() const override { return replying_ != nullptr; }
   void reply(size_t position, kv::Execution outcome, std::string_view reply) override;
   void stale(const kv::BatchHeader& header, size_t commands) override;
   void split(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child) override {
@@ -67,8 +71,9 @@ class Applier final : private kv::ReplySink {
   kv::Prefetcher prefetcher_;
   Term term_;
   uint64_t entries_ = 0;
-  Call* replying_ = nullptr;  // gets the replies of the entry that is being applied
-  size_t reply_bytes_ = 0;    // of these replies so far
+  Call* replying_ = nullptr;               // gets the replies of the entry that is being applied
+  std::optional<kv::Origin> interrupted_;  // of the forwarded call that was replying_ when the entry began to wait
+  size_t reply_bytes_ = 0;                 // of these replies so far
 };
 
 }  // namespace mneme::replica

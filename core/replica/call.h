@@ -15,6 +15,10 @@
 #include "core/kv/batch.h"
 #include "core/replica/request.h"
 
+namespace mneme::kv {
+class Demand;
+}
+
 namespace mneme::replica {
 
 // Lives on the stack of the waiting fiber. Whatever will settle the call keeps a pointer to it in a Register. The
@@ -47,6 +51,7 @@ class Call {
   void settle(Outcome how, std::string_view why = {}) {
     if (outcome != Outcome::kPending) return;
     leave();
+    reads = {};
     outcome = how;
     reason = why;
     for (Request* request : requests) how == Outcome::kDone ? void(request->outcome = how) : request->settle(how, why);
@@ -78,6 +83,15 @@ class Call {
   NodeId leader;       // with kNotDone: the group's leader, as the refusing node knows it; 0: not known
   uint64_t key_a = 0;  // chosen by the Register
   uint64_t key_b = 0;
+
+  // How far a replica has come with a batch of reads.
+  struct Reads {
+    size_t answered = 0;  // requests
+    size_t reply_bytes = 0;
+    int64_t now_ms = 0;        // log time when the batch was first served; 0: not yet
+    bool awaits_time = false;  // a key was due to expire
+    std::shared_ptr<kv::Demand> demand;
+  } reads;
 
  private:
   void leave() {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "core/base/tuning.h"
+#include "core/kv/stored/old_checkpoint.h"
 
 namespace mneme::replica {
 
@@ -14,6 +14,22 @@ namespace {
 constexpr std::string_view kPrefix = "checkpoint-";
 constexpr std::string_view kPartSuffix = ".part";
 constexpr size_t kReadBytes = 256 * limits::kKiB;
+constexpr size_t kMostConvertedBytes = 32 * limits::kMiB;  // in memory, between two flushes of a conversion
+
+// Errors of the checkpoint's file itself count as damage. A missing permission or a reached limit does not.
+Error as_damage(const std::string& path, const Error& error) {
+  const bool damage = error.code == ErrorCode::kIo || error.code == ErrorCode::kNotFound ||
+                      error.code == ErrorCode::kTooLarge || error.code == ErrorCode::kCorrupt;
+  return {damage ? ErrorCode::kCorrupt : error.code, fmt::format("checkpoint {}: {}", path, error.message)};
+}
+
+// Reads a manifest, or the header of an old checkpoint.
+Result<kv::Manifest> read_manifest(env::File& file) {
+  const uint64_t size = TRY(file.size());
+  Bytes bytes(std::min<uint64_t>(size, kv::kMaxManifestBytes));
+  TRY(env::read_exactly(file, 0, bytes));
+  return kv::decode_manifest(as_text(bytes));
+}
 
 // The id in the name of a checkpoint file or part; 0: the name of another file.
 uint64_t id_of(std::string_view name) {
@@ -63,36 +79,51 @@ Result<void> CheckpointStore::remove_all(Env& env, const std::string& directory)
   return {};
 }
 
-Result<std::unique_ptr<kv::StateMachine>> CheckpointStore::load(uint64_t id, const raft::LogPosition& expected) {
-  const std::string name = path(id);
-  auto wrong = [&](const Error& error) {
-    // Errors of the file itself count as damage. A missing permission or a reached limit does not.
-    const bool damage = error.code == ErrorCode::kIo || error.code == ErrorCode::kNotFound ||
-                        error.code == ErrorCode::kTooLarge || error.code == ErrorCode::kCorrupt;
-    return fail(damage ? ErrorCode::kCorrupt : error.code, fmt::format("checkpoint {}: {}", name, error.message));
-  };
-  auto file = env_.disk.open(name, env::OpenMode::kRead);
+Result<std::unique_ptr<kv::StateMachine>> CheckpointStore::load(uint64_t id, const raft::LogPosition& expected,
+                                                                Storage& storage, GroupId group) {
+  auto wrong = [&](const Error& error) { return std::unexpected(as_damage(path(id), error)); };
+  auto file = env_.disk.open(path(id), env::OpenMode::kRead);
   if (!file) return wrong(file.error());
-  kv::CheckpointLoader loader(&env_.trace, env_.tuning.max_sessions);
-  Bytes buffer(kReadBytes);
-  for (uint64_t offset = 0;;) {
-    auto got = env::read_up_to(**file, offset, buffer);
-    if (!got) return wrong(got.error());
-    if (*got == 0) break;
-    offset += *got;
-    if (auto fed = loader.feed(as_text(ByteView(buffer).first(*got))); !fed) return wrong(fed.error());
-  }
-  const raft::LogPosition found{loader.index(), loader.term()};
-  auto machine = std::move(loader).finish();
-  if (!machine) return wrong(machine.error());
-  if (found != expected)
+  auto manifest = read_manifest(**file);
+  if (!manifest) return wrong(manifest.error());
+  if (const raft::LogPosition found{manifest->summary.index, manifest->summary.term}; found != expected)
     return wrong({ErrorCode::kCorrupt,
                   fmt::format("it is at index {} term {}, but the log expects index {} term {}", found.index.value,
                               found.term.value, expected.index.value, expected.term.value)});
-  return std::move(*machine);
+  auto machine = std::make_unique<kv::StateMachine>(storage.cache);
+  if (manifest->version < kv::kManifestVersion) {
+    TRY(convert(**file, id, *machine, storage, group));
+    return machine;
+  }
+  // An earlier process may have been killed right after it replaced the manifest. A power loss must not bring back the
+  // old one, because the files that only it names are removed now.
+  TRY(env_.disk.sync_dir(directory_));
+  if (auto loaded = kv::load(*machine, std::move(*manifest), storage.files); !loaded) return wrong(loaded.error());
+  return machine;
 }
 
-Result<std::unique_ptr<CheckpointStore::Part>> CheckpointStore::create(uint64_t id) {
+Result<void> CheckpointStore::convert(env::File& file, uint64_t id, kv::StateMachine& machine, Storage& storage,
+                                      GroupId group) {
+  auto wrong = [&](const Error& error) { return std::unexpected(as_damage(path(id), error)); };
+  env::log(env_.trace, env::Level::kNotice, "storage", "converting {} ({} MiB) to sorted files", path(id),
+           TRY(file.size()) / limits::kMiB);
+  kv::OldCheckpointReader reader(machine);
+  storage::Pace pace(env_.scheduler);
+  Bytes buffer(kReadBytes);
+  for (uint64_t offset = 0;;) {
+    auto got = env::read_up_to(file, offset, buffer);
+    if (!got) return wrong(got.error());
+    if (*got == 0) break;
+    offset += *got;
+    if (auto fed = reader.feed(as_text(ByteView(buffer).first(*got))); !fed) return wrong(fed.error());
+    if (machine.table().unflushed_bytes() >= std::min(kMostConvertedBytes, storage.cache->limit / 4))
+      TRY(kv::flush(machine, reader.header().term, storage.files, group, pace));
+  }
+  if (auto finished = reader.finish(); !finished) return wrong(finished.error());
+  return write(*keep(id), TRY(kv::flush(machine, reader.header().term, storage.files, group, pace)));
+}
+
+Result<void> CheckpointStore::write(Keep& keep, kv::Checkpoint content) {
   if (!made_) {
     TRY(env_.disk.make_dir(directory_));
     // Also if the directory existed: an earlier process may have been killed before it synced the parent.
@@ -100,26 +131,22 @@ Result<std::unique_ptr<CheckpointStore::Part>> CheckpointStore::create(uint64_t 
     TRY(env_.disk.sync_dir(slash == std::string::npos ? "" : directory_.substr(0, slash)));
     made_ = true;
   }
-  auto file = TRY(env_.disk.open(path(id) + std::string(kPartSuffix), env::OpenMode::kCreate));
-  return std::unique_ptr<Part>(new Part(*this, id, std::move(file)));
-}
-
-Result<void> CheckpointStore::Part::write(std::string_view bytes) {
-  TRY(file_->write(offset_, as_bytes(bytes)));
-  offset_ += bytes.size();
-  if (offset_ - synced_ >= store_.env_.tuning.writeback_bytes) {
-    TRY(file_->sync());
-    synced_ = offset_;
+  const std::string part = path(keep.id()) + std::string(kPartSuffix);
+  auto file = env_.disk.open(part, env::OpenMode::kCreate);
+  if (!file && file.error().code == ErrorCode::kExists) {  // an earlier attempt to replace the manifest has left it
+    TRY(env_.disk.remove(part));
+    file = env_.disk.open(part, env::OpenMode::kCreate);
   }
+  {
+    const std::unique_ptr<env::File> opened = TRY(std::move(file));
+    TRY(opened->write(0, as_bytes(content.manifest())));
+    TRY(opened->sync());
+  }
+  TRY(env_.disk.rename(part, path(keep.id())));
+  // From here on it is unknown which manifest a power loss leaves, so any error must end the node.
+  if (auto synced = env_.disk.sync_dir(directory_); !synced) return fail(ErrorCode::kIo, synced.error().message);
+  keep.content = std::move(content);
   return {};
-}
-
-Result<void> CheckpointStore::Part::finish() {
-  TRY(file_->sync());
-  file_.reset();
-  Env& env = store_.env_;
-  TRY(env.disk.rename(store_.path(id_) + std::string(kPartSuffix), store_.path(id_)));
-  return env.disk.sync_dir(store_.directory_);
 }
 
 }  // namespace mneme::replica

@@ -1,19 +1,16 @@
 // Stores the checkpoint files of one replica.
 //
-// Checkpoint `id` is the file `checkpoint-<16 hex digits>` in the store's directory, in the format of
-// core/kv/checkpoint.h. While the file is written, or received from another node, its name ends in ".part".
-// Part::finish() syncs it, renames it and syncs the directory. Only then may the log, or anything else, refer to the
-// checkpoint.
+// Checkpoint `id` is the file `checkpoint-<16 hex digits>` in the store's directory: a manifest
+// (core/kv/stored/manifest.h), which names sorted files. While the file is written, its name ends in ".part". write()
+// syncs it, renames it and syncs the directory. Only then may the log, or anything else, refer to the checkpoint.
 //
 //   auto keep = store.keep_next();             // allocates an id, and protects its file from removal
-//   auto part = store.create(keep->id());
-//   part->write(bytes);
-//   part->finish();
+//   store.write(*keep, checkpoint);
 //   ...                                        // record the id in the log
 //   store.remove_others();                     // removes every file without a Keep
 //
-// The owner holds a Keep until the record of the next checkpoint is durable, and while it sends the file to another
-// node.
+// The owner holds a Keep until the record of the next checkpoint is durable. After a compaction, write() replaces the
+// manifest under the same id, so the log needs no new record.
 //
 // Ids grow, but a higher id does not mean a higher log index: a replica may receive a snapshot while it writes a
 // checkpoint of its own.
@@ -25,8 +22,9 @@
 #include <vector>
 
 #include "core/env/env.h"
-#include "core/kv/checkpoint.h"
+#include "core/kv/stored/checkpoint.h"
 #include "core/raft/types.h"
+#include "core/replica/storage.h"
 
 namespace mneme::replica {
 
@@ -36,11 +34,13 @@ class CheckpointStore {
 
   // Removes the files of all checkpoints except `current` (0: of all). Suspends.
   Result<void> open(uint64_t current);
-  // Loads a checkpoint and verifies that it is at position `expected`. kCorrupt: the file is missing, unreadable or
-  // damaged; the message names it. Suspends.
-  Result<std::unique_ptr<kv::StateMachine>> load(uint64_t id, const raft::LogPosition& expected);
-  // While a Keep exists, remove_others() does not remove the checkpoint's file. The file need not exist yet. A Keep may
-  // outlive the store.
+  // Loads a checkpoint and verifies that it is at position `expected`. Converts a checkpoint of an earlier format;
+  // after a crash, its file is either the old one or the manifest. kCorrupt: a file is missing, unreadable or damaged;
+  // the message names it. Suspends.
+  Result<std::unique_ptr<kv::StateMachine>> load(uint64_t id, const raft::LogPosition& expected, Storage& storage,
+                                                 GroupId group);
+  // While a Keep exists, remove_others() does not remove the checkpoint's file, and the sorted files that it names
+  // stay. The file need not exist yet. A Keep may outlive the store.
   class Keep {
    public:
     Keep(std::shared_ptr<std::vector<uint64_t>> kept, uint64_t id) : kept_(std::move(kept)), id_(id) {
@@ -50,6 +50,8 @@ class CheckpointStore {
     Keep(const Keep&) = delete;
     Keep& operator=(const Keep&) = delete;
     uint64_t id() const { return id_; }
+
+    kv::Checkpoint content;  // what the durable file says
 
    private:
     std::shared_ptr<std::vector<uint64_t>> kept_;
@@ -65,33 +67,13 @@ class CheckpointStore {
   static Result<void> remove_all(Env& env, const std::string& directory);
   std::string path(uint64_t id) const;
 
-  // A checkpoint file that is being written. If finish() is not called, the part stays until remove_others() removes
-  // it. The writer holds a Keep of its id.
-  class Part {
-   public:
-    // Appends to the file. Suspends.
-    Result<void> write(std::string_view bytes);
-    // Makes the file durable under its final name. Suspends.
-    Result<void> finish();
-    uint64_t id() const { return id_; }
-    uint64_t bytes() const { return offset_; }
-
-   private:
-    friend class CheckpointStore;
-    Part(CheckpointStore& store, uint64_t id, std::unique_ptr<env::File> file)
-        : store_(store), id_(id), file_(std::move(file)) {}
-    CheckpointStore& store_;
-    uint64_t id_;
-    std::unique_ptr<env::File> file_;
-    uint64_t offset_ = 0;  // written so far
-    uint64_t synced_ = 0;  // written and synced so far
-  };
-  // Creates the part file, and the directory if this is the first call: open() does not create it, because a full disk
-  // must not prevent a start. Suspends.
-  Result<std::unique_ptr<Part>> create(uint64_t id);
+  // Makes `content` the durable checkpoint of the Keep. Creates the directory if this is the first call: open() does
+  // not create it, because a full disk must not prevent a start. After kNoSpace the file is as it was. Suspends.
+  Result<void> write(Keep& keep, kv::Checkpoint content);
 
  private:
   Result<std::vector<std::string>> names();
+  Result<void> convert(env::File& file, uint64_t id, kv::StateMachine& machine, Storage& storage, GroupId group);
 
   Env& env_;
   std::string directory_;

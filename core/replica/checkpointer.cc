@@ -4,6 +4,7 @@
 
 #include "core/base/store_probes.h"
 #include "core/base/store_sites.h"
+#include "core/base/tuning.h"
 #include "core/replica/replica.h"
 #include "core/wal/record.h"
 
@@ -11,18 +12,23 @@ namespace mneme::replica {
 
 namespace {
 
+// However small the cache is, a replica may have so much in runs in memory, and so much of covered entries.
+constexpr size_t kLeastShare = 64 * limits::kKiB;
+// Deletions from a smaller checkpoint cause no checkpoint of their own.
+constexpr uint64_t kLeastFreedBytes = 4 * limits::kMiB;
 constexpr Duration kSlowestCheckpoint = 1s;  // upper bound of the pause that Site::kSlowCheckpoint draws
 
 // About the size of the entry's record in the log.
-size_t log_bytes(const raft::Entry& entry) { return entry.payload_bytes() + 64; }
+size_t bytes_in_log(const raft::Entry& entry) { return entry.payload_bytes() + 64; }
 
 // The last entry that may leave memory when a checkpoint covers the log up to `covered`. Before that index, at most
-// `keep` entries stay, of at most `keep_bytes` together.
-LogIndex last_to_forget(const raft::Raft& raft, LogIndex covered, uint64_t keep, size_t keep_bytes) {
+// `keep` entries stay, of at most `keep_bytes` together. Sets `kept` to their bytes.
+LogIndex last_to_forget(const raft::Raft& raft, LogIndex covered, uint64_t keep, size_t keep_bytes, size_t& kept) {
   uint64_t last = covered.value;
-  for (size_t bytes = 0; keep > 0 && last >= raft.log().first().value; --keep, --last) {
-    bytes += log_bytes(raft.log().at(LogIndex(last)));
-    if (bytes > keep_bytes) break;
+  for (kept = 0; keep > 0 && last >= raft.log().first().value; --keep, --last) {
+    const size_t bytes = bytes_in_log(raft.log().at(LogIndex(last)));
+    if (kept + bytes > keep_bytes) break;
+    kept += bytes;
   }
   return LogIndex(last);
 }
@@ -30,21 +36,24 @@ LogIndex last_to_forget(const raft::Raft& raft, LogIndex covered, uint64_t keep,
 }  // namespace
 
 Checkpointer::Checkpointer(Env& env, const ReplicaConfig& config, LogWriter& log, raft::Raft& raft,
-                           const Applier& applier, Requests requests, const raft::LogPosition& start, uint64_t id,
-                           std::unique_ptr<LogPin> parent)
+                           const Applier& applier, Storage& storage, Requests requests, const raft::LogPosition& start,
+                           uint64_t id, kv::Checkpoint content, std::unique_ptr<LogPin> parent)
     : env_(env),
       config_(config),
       log_(log),
       raft_(raft),
       applier_(applier),
+      storage_(storage),
       requests_(std::move(requests)),
+      compactor_(storage.files),
       store_(env_, config_.directory),
       start_(start),
       id_(id),
       parent_(std::move(parent)) {
   if (id_ == 0) return;
   raft_.checkpoint_available(start_);
-  recorded_ = store_.keep(id_);
+  current_ = recorded_ = store_.keep(id_);
+  current_->content = std::move(content);
   // Format version 1 had no configuration. Followers cannot use such a checkpoint, so the next entry is followed by a
   // new one.
   if (applier_.machine().configuration().empty()) doubtful_ = id_;
@@ -58,37 +67,68 @@ void Checkpointer::retire() {
   parent_ = nullptr;
 }
 
-bool Checkpointer::is_due() const { return parent_ || applied_bytes_ >= config_.checkpoint_log_bytes; }
-
-void Checkpointer::applied(const raft::Entry& entry) { applied_bytes_ += log_bytes(entry); }
-
-void Checkpointer::entries_applied(bool any) {
-  if (applied_bytes_ >= config_.checkpoint_log_bytes ||
-      (any && (doubtful_ == id_ || env_.random.rarely(Site::kEarlyCheckpoint, applier_.machine().applied().value))))
-    requests_.checkpoint();
+bool Checkpointer::is_due() const {
+  const kv::Table& table = applier_.machine().table();
+  // Deletions take little log, but free disk space only after a checkpoint.
+  const uint64_t saved = current_ && current_->content.summary ? current_->content.summary->entry_bytes : 0;
+  if (saved >= kLeastFreedBytes && table.totals().entry_bytes < saved / 2) return true;
+  return (parent_ && !taking_) || applied_bytes_ >= config_.checkpoint_log_bytes ||
+         table.cold_keys() >= env_.tuning.cold_keys ||
+         unsaved_bytes() >= std::max(3 * config_.checkpoint_log_bytes, kLeastShare);
 }
 
-void Checkpointer::renew(uint64_t id) {
-  if (id != id_) return;
-  doubtful_ = id;
+size_t Checkpointer::unsaved_bytes() const {
+  const size_t in_runs = applier_.machine().table().unflushed_bytes();
+  return applied_bytes_ + in_runs - std::min(in_runs, frozen_bytes_);
+}
+
+bool Checkpointer::is_behind() const {
+  if (!(taking_ || asked_) || failing_ || is_pinned()) return false;
+  const kv::Cache& cache = *storage_.cache;
+  return *cache.run_bytes() > std::max(std::min(cache.limit / 3, env_.tuning.unsaved_bytes), kLeastShare);
+}
+
+void Checkpointer::ask() {
+  asked_ = true;
+  if (!retired_) requests_.checkpoint();
+}
+
+void Checkpointer::applied(const raft::Entry& entry) {
+  applied_bytes_ += bytes_in_log(entry);
+  storage_.cache->counts.applied_bytes += entry.payload_bytes() / 4;  // the runs count most of it again
+}
+
+void Checkpointer::entries_applied() {
+  if (applier_.machine().waiting()) return;
+  if (asked_ || is_due() || doubtful_ == id_ ||
+      env_.random.rarely(Site::kEarlyCheckpoint, applier_.machine().applied().value))
+    ask();
+}
+
+void Checkpointer::renew(LogIndex index) {
+  if (index != start_.index) return;
+  doubtful_ = id_;
   env_.trace.reached(Probe::checkpoint_renewed);
-  if (applier_.machine().applied() > start_.index) requests_.checkpoint();
+  if (applier_.machine().applied() > start_.index) ask();
 }
 
-void Checkpointer::installed(const raft::LogPosition& position, uint64_t id) {
+void Checkpointer::installed(const raft::LogPosition& position, std::shared_ptr<CheckpointStore::Keep> checkpoint) {
   start_ = position;
-  id_ = id;
-  applied_bytes_ = 0;
+  id_ = checkpoint->id();
+  current_ = std::move(checkpoint);
+  applied_bytes_ = kept_bytes_ = frozen_bytes_ = 0;
+  requests_.compaction();
 }
 
 void Checkpointer::recorded(std::shared_ptr<CheckpointStore::Keep> checkpoint) {
   recorded_ = std::move(checkpoint);
   parent_ = nullptr;
+  if (!retired_ && is_manifest_old()) requests_.checkpoint();
 }
 
 void Checkpointer::unpin() {
   --pins_;
-  if (!retired_ && !is_pinned() && is_due()) requests_.checkpoint();
+  if (!retired_ && !is_pinned() && (asked_ || is_due())) ask();
 }
 
 // --- Old segments of the log
@@ -119,7 +159,7 @@ void Checkpointer::append_again() {
     entries.push_back(raft_.log().at(index));
     bytes += wal::kEntryRecordBytes + entries.back().payload_bytes();
     if (bytes > asked->most_bytes) {
-      if (applier_.machine().applied() > start_.index) requests_.checkpoint();
+      if (applier_.machine().applied() > start_.index) ask();
       return asked->done.set(false);
     }
   }
@@ -135,12 +175,47 @@ bool Checkpointer::is_covered(LogIndex index) const {
   return index < start_.index || (index == start_.index && id_ != 0);
 }
 
+// Only while the table's files hold the state of the checkpoint. After FLUSHALL, for example, they do not.
+bool Checkpointer::is_manifest_old() const {
+  const kv::Table& table = applier_.machine().table();
+  return current_ && current_ == recorded_ && current_->content.summary == table.summary() &&
+         current_->content.files != table.files();
+}
+
 Result<void> Checkpointer::take(std::shared_ptr<void> owner) {
-  if (retired_ || is_pinned()) return {};
+  if (retired_) return {};
+  const kv::StateMachine& machine = applier_.machine();
+  // In the middle of an entry, entries_applied() asks again; with a pinned log, unpin() does.
+  const bool can_take = !is_pinned() && !machine.waiting();
+  if (can_take && is_covered(machine.applied())) asked_ = false;
+  Result<void> taken;
   taking_ = true;
-  auto taken = write(std::move(owner));
+  if (can_take && std::exchange(asked_, false)) {
+    taken = write(std::move(owner));
+    asked_ |= !taken;
+  } else if (is_manifest_old()) {
+    const std::shared_ptr<CheckpointStore::Keep> checkpoint = current_;  // a snapshot may replace it meanwhile
+    taken = store_.write(*checkpoint, {machine.table().summary(), machine.table().files()});
+    if (taken) env_.trace.reached(Probe::manifest_replaced);
+  }
   taking_ = false;
+  failing_ = !taken;
+  frozen_bytes_ = 0;
+  if (retired_) return taken;
+  if (taken && is_manifest_old()) requests_.checkpoint();
+  requests_.turn();  // is_behind() may have changed
   return taken;
+}
+
+Result<void> Checkpointer::compact() {
+  if (retired_) return {};
+  const std::shared_ptr<kv::StateMachine> machine = applier_.shared_machine();  // a snapshot may replace it meanwhile
+  storage::Pace pace = storage_.pace();
+  compactor_.is_short_of_space = storage_.is_short_of_space;
+  if (!TRY(kv::compact(machine->table(), compactor_, storage_.files, config_.group, pace)) || retired_) return {};
+  if (is_manifest_old()) requests_.checkpoint();
+  requests_.compaction();
+  return {};
 }
 
 Result<void> Checkpointer::write(std::shared_ptr<void> owner) {
@@ -154,25 +229,18 @@ Result<void> Checkpointer::write(std::shared_ptr<void> owner) {
   } interrupted{env_};
   const std::shared_ptr<CheckpointStore::Keep> checkpoint = store_.keep_next();
   const uint64_t id = checkpoint->id();
-  applied_bytes_ = 0;
+  kept_bytes_ += std::exchange(applied_bytes_, 0);
+  frozen_bytes_ = machine->table().unflushed_bytes();
   doubtful_ = UINT64_MAX;
-  std::unique_ptr<CheckpointStore::Part> part;
-  raft::LogPosition position;
-  {
-    // The writer preserves the state as it is now. From here on this fiber suspends.
-    kv::CheckpointWriter writer(*machine, applier_.term(), config_.checkpoint_chunk_bytes);
-    position = {writer.index(), writer.term()};
-    part = TRY(store_.create(id));
-    if (env_.random.rarely(Site::kSlowCheckpoint, position.index.value))
-      env_.clock.sleep_for(env_.scheduler,
-                           env_.random.draw_below(kSlowestCheckpoint, Site::kSlowCheckpoint, position.index.value, 0));
-    for (;;) {
-      std::string chunk = writer.next_chunk(config_.checkpoint_chunk_bytes);
-      if (chunk.empty()) break;
-      TRY(part->write(chunk));
-    }
-  }
-  TRY(part->finish());
+  const raft::LogPosition position{machine->applied(), applier_.term()};
+  storage::Pace pace = storage_.pace();
+  kv::Checkpoint content = TRY(kv::flush(*machine, position.term, storage_.files, config_.group, pace));
+  frozen_bytes_ = 0;
+  storage_.tidy();  // the flushed records may be evicted now
+  if (env_.random.rarely(Site::kSlowCheckpoint, position.index.value))
+    env_.clock.sleep_for(env_.scheduler,
+                         env_.random.draw_below(kSlowestCheckpoint, Site::kSlowCheckpoint, position.index.value, 0));
+  TRY(store_.write(*checkpoint, std::move(content)));
   // A newer snapshot was installed meanwhile. The next checkpoint removes this file.
   if (retired_ || is_covered(position.index)) return {};
   env_.trace.reached(Probe::checkpoint_written);
@@ -188,22 +256,27 @@ Result<void> Checkpointer::write(std::shared_ptr<void> owner) {
   if (!is_covered(position.index)) {
     start_ = position;
     id_ = id;
+    current_ = checkpoint;
     forget_covered(position);
+    requests_.compaction();
   }
   TRY(store_.remove_others());
   TRY(log_.log().free_segments());
   interrupted.completed = true;
   env_.trace.reached(Probe::checkpoint_completed);
-  env::log(env_.trace, env::Level::kInfo, "replica", "checkpoint {} of group {} at index {}, {} bytes", id,
-           config_.group.value, position.index.value, part->bytes());
+  env::log(env_.trace, env::Level::kInfo, "replica", "checkpoint {} of group {} at index {}, {} runs", id,
+           config_.group.value, position.index.value, checkpoint->content.files->runs.size());
   return {};
 }
 
 void Checkpointer::forget_covered(const raft::LogPosition& position) {
   log_.log().covered(config_.group, position.index);
   raft_.checkpoint_available(position);
-  const uint64_t keep = env_.random.rarely(Site::kEagerCompact, position.index.value) ? 0 : config_.keep_entries;
-  raft_.compact(last_to_forget(raft_, position.index, keep, config_.checkpoint_log_bytes));
+  const bool is_alone = raft_.memberships().now().members().size() == 1;
+  const uint64_t keep =
+      env_.random.rarely(Site::kEagerCompact, position.index.value) || is_alone ? 0 : config_.keep_entries;
+  const size_t keep_bytes = std::min(config_.checkpoint_log_bytes, std::max(storage_.cache->limit / 32, kLeastShare));
+  raft_.compact(last_to_forget(raft_, position.index, keep, keep_bytes, kept_bytes_));
 }
 
 }  // namespace mneme::replica

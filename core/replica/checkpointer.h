@@ -1,11 +1,13 @@
 // Takes the checkpoints of one replica, and frees the log segments that they make unnecessary.
 //
-// A checkpoint is due when enough entries were applied since the last one, when a follower cannot use the last one, or
-// when a split child has none yet. A fiber of ReplicaScheduler then calls take(), while the replica continues:
+// A checkpoint is due when enough entries were applied since the last one, when their replay would read many keys from
+// files, when a follower cannot use the last one, when a split child has none yet, or when the node needs memory. A
+// fiber of ReplicaScheduler then calls take(), while the replica continues:
 //
-//   write the file  ->  sync and rename it  ->  record it in the log  ->  forget the entries that it covers
+//   flush  ->  write the manifest  ->  record it in the log  ->  forget the entries that it covers
 //
-// A crash at any point leaves the checkpoint that the durable log names.
+// A crash at any point leaves the checkpoint that the durable log names. After a step of compaction, take() replaces
+// the manifest of that checkpoint, which frees the files that were merged.
 #pragma once
 
 #include <functional>
@@ -26,37 +28,52 @@ struct ReplicaConfig;
 
 class Checkpointer {
  public:
-  // Ask ReplicaScheduler for a call of append_again() and of take().
+  // Ask ReplicaScheduler for a call of append_again(), of take() and of compact().
   struct Requests {
     std::function<void()> turn;
     std::function<void()> checkpoint;
+    std::function<void()> compaction;
   };
 
-  // The log begins at `start`, where checkpoint `id` is; 0: a split child's start, without a checkpoint. `parent`: see
-  // Beginning. All references outlive the Checkpointer.
+  // The log begins at `start`, where checkpoint `id` with `content` is; 0: a split child's start, without a checkpoint.
+  // `parent`: see Beginning. All references outlive the Checkpointer.
   Checkpointer(Env& env, const ReplicaConfig& config, LogWriter& log, raft::Raft& raft, const Applier& applier,
-               Requests requests, const raft::LogPosition& start, uint64_t id, std::unique_ptr<LogPin> parent);
+               Storage& storage, Requests requests, const raft::LogPosition& start, uint64_t id, kv::Checkpoint content,
+               std::unique_ptr<LogPin> parent);
   ~Checkpointer();
 
   CheckpointStore& store() { return store_; }
   uint64_t id() const { return id_; }  // of the newest complete checkpoint; 0: none
   LogIndex index() const { return id_ == 0 ? LogIndex() : start_.index; }
+  bool is_merging() const { return compactor_.is_merging(); }
   bool taking() const { return taking_; }
   bool is_due() const;
+  // The content of checkpoint id(); its summary is null if there is none.
+  kv::Checkpoint content() const { return current_ ? current_->content : kv::Checkpoint(); }
+  // Asks for a checkpoint of all that is applied.
+  void ask();
+  // Memory that the next checkpoint will free, and that no checkpoint is about to free.
+  size_t unsaved_bytes() const;
+  // Memory of the applied entries that Raft still has.
+  size_t log_bytes() const { return kept_bytes_ + applied_bytes_; }
+  // True if the runs in memory have outgrown their share, so the replica must not apply entries until its flush is
+  // done.
+  bool is_behind() const;
 
   // To be called for each applied entry, then entries_applied() for the whole batch, which may ask for a checkpoint.
-  // `any`: the batch had entries.
   void applied(const raft::Entry& entry);
-  void entries_applied(bool any);
-  // Writes the state to a file. Suspends. `owner` keeps the replica while the log is written. Any error but kNoSpace
-  // must end the node.
+  void entries_applied();
+  // Takes the checkpoint that was asked for, or replaces the manifest. Suspends. `owner` keeps the replica while the
+  // log is written. Any error but kNoSpace must end the node.
   Result<void> take(std::shared_ptr<void> owner);
-  // Call when the checkpoint cannot be read here or loaded by a follower. The replica takes a new one when it has
-  // applied another entry.
-  void renew(uint64_t id);
+  // Makes a step of compaction, if one is needed. Suspends. Errors: as for take(), and those of reading files.
+  Result<void> compact();
+  // Call when the checkpoint at `index` cannot be read here or loaded by a follower. The replica takes a new one when
+  // it has applied another entry.
+  void renew(LogIndex index);
 
   // A received snapshot replaces the state: it was installed, and then recorded in the durable log.
-  void installed(const raft::LogPosition& position, uint64_t id);
+  void installed(const raft::LogPosition& position, std::shared_ptr<CheckpointStore::Keep> checkpoint);
   void recorded(std::shared_ptr<CheckpointStore::Keep> checkpoint);
 
   // While the log is pinned (LogPin), no checkpoint is taken, and no snapshot may be given to the replica.
@@ -82,6 +99,7 @@ class Checkpointer {
     fiber::Promise<bool> done;
   };
   Result<void> write(std::shared_ptr<void> owner);
+  bool is_manifest_old() const;
   bool is_covered(LogIndex index) const;
   void forget_covered(const raft::LogPosition& position);
 
@@ -90,17 +108,24 @@ class Checkpointer {
   LogWriter& log_;
   raft::Raft& raft_;
   const Applier& applier_;
+  Storage& storage_;
   Requests requests_;
+  storage::Compactor compactor_;
   CheckpointStore store_;
   raft::LogPosition start_;  // where the log begins: the newest checkpoint's position, or a split child's start
   uint64_t id_;
+  std::shared_ptr<CheckpointStore::Keep> current_;   // of id_
   std::shared_ptr<CheckpointStore::Keep> recorded_;  // keeps the checkpoint that the durable log names
-  size_t applied_bytes_ = 0;                         // since the last checkpoint
+  size_t applied_bytes_ = 0;                         // since the last checkpoint began
+  size_t kept_bytes_ = 0;                            // of earlier entries that Raft still has
+  size_t frozen_bytes_ = 0;                          // of the runs that are being flushed
   uint64_t doubtful_ = UINT64_MAX;  // the id of a checkpoint that followers cannot use; UINT64_MAX: none
   int pins_ = 0;
   std::unique_ptr<LogPin> parent_;  // pins the parent's log until this split child has a recorded checkpoint
   std::shared_ptr<Appending> appending_again_;
+  bool asked_ = false;  // for a new checkpoint
   bool taking_ = false;
+  bool failing_ = false;  // the last take() has found no room
   bool retired_ = false;
 };
 

@@ -48,8 +48,9 @@ class Observer {
   virtual void replica_removed(NodeId /*node*/, GroupId /*group*/) {}
   // The node cannot use a frame that is known to come from `peer` unchanged.
   virtual void frame_refused(NodeId /*node*/, NodeId /*peer*/, const Error& /*why*/) {}
-  // The state at index `applied` answered a batch of reads.
-  virtual void read_served(NodeId /*node*/, GroupId /*group*/, const kv::Origin& /*origin*/, LogIndex /*applied*/) {}
+  // The state at index `applied` answered the reads of a batch from position `begin` up to `end`.
+  virtual void read_served(NodeId /*node*/, GroupId /*group*/, const kv::Origin& /*origin*/, LogIndex /*applied*/,
+                           size_t /*begin*/, size_t /*end*/) {}
 };
 
 }  // namespace mneme::replica

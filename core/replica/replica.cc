@@ -5,12 +5,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/base/hash.h"
 #include "core/base/limits.h"
 #include "core/base/store_probes.h"
 #include "core/base/store_sites.h"
 #include "core/base/tuning.h"
-#include "core/kv/errors.h"
 #include "core/raft/text.h"
 #include "core/wal/record.h"
 
@@ -29,6 +27,7 @@ struct Splits final : kv::ReplySink {
     std::unique_ptr<kv::StateMachine> child;
   };
 
+  bool listens() const override { return false; }
   void reply(size_t, kv::Execution, std::string_view) override {}
   void split(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child) override {
     all.push_back({now, request, std::move(child)});
@@ -37,6 +36,17 @@ struct Splits final : kv::ReplySink {
   raft::LogPosition now;
   std::vector<Split> all;
 };
+
+// Applies the entry, and loads in this fiber what it needs. Suspends.
+Result<void> replay(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink) {
+  storage::Pace pace;
+  for (;;) {
+    TRY(apply_entry(machine, entry, sink));
+    const std::shared_ptr<kv::Demand> demand = machine.waiting();
+    if (!demand) return {};
+    for (kv::Demand::Job& job : demand->take_jobs()) TRY(demand->run(job, machine.table(), pace));
+  }
+}
 
 raft::LogPosition last_position(const raft::Durable& durable) {
   if (durable.entries.empty()) return durable.snapshot;
@@ -50,7 +60,8 @@ Result<std::shared_ptr<Replica>> Replica::open(const Shared& shared, ReplicaConf
   Env& env = shared.env;
   std::shared_ptr<kv::StateMachine>& machine = beginning.machine;
   CHECK(machine || recovered.checkpoint_id == 0);
-  if (!machine) machine = std::make_shared<kv::StateMachine>(&env.trace, config.shard, env.tuning.max_sessions);
+  if (!machine) machine = std::make_shared<kv::StateMachine>(shared.storage.cache, config.shard);
+  kv::Checkpoint checkpoint{machine->table().summary(), machine->table().files()};
   for (const raft::Entry& entry : recovered.entries) {
     if (entry.kind != raft::EntryKind::kConfig) continue;
     if (auto read = raft::decode_configuration(entry.payload ? *entry.payload : std::string()); !read)
@@ -70,28 +81,37 @@ Result<std::shared_ptr<Replica>> Replica::open(const Shared& shared, ReplicaConf
   for (const raft::Entry& entry : durable.entries) {
     if (entry.index > beginning.committed) break;
     splits.now = {entry.index, entry.term};
-    TRY(apply_entry(*machine, entry, splits));
+    TRY(replay(*machine, entry, splits));
+    shared.storage.tidy();
     ++applied;
   }
   env::log(env.trace, env::Level::kInfo, "replica", "opened group {}: term {}, checkpoint {}, last log {}{}",
            config.group.value, durable.hard_state.term.value, durable.snapshot.index.value,
            last_position(durable).index.value, durable.suspect ? ", suspect" : "");
-  auto replica = std::shared_ptr<Replica>(
-      new Replica(shared, std::move(config), durable, recovered.checkpoint_id, std::move(beginning)));
+  auto replica = std::shared_ptr<Replica>(new Replica(shared, std::move(config), durable, recovered.checkpoint_id,
+                                                      std::move(checkpoint), std::move(beginning)));
+  replica->wake_if_alive_ = [weak = std::weak_ptr(replica)] {
+    if (const auto alive = weak.lock()) alive->wake();
+  };
   if (shared.observer) shared.observer->opened(replica);
   TRY(replica->checkpointer_.store().open(recovered.checkpoint_id));
   for (size_t i = 0; i < applied; ++i) replica->checkpointer_.applied(durable.entries[i]);
   for (Splits::Split& split : splits.all)
     replica->host_.split(*replica, split.entry, split.request, std::move(split.child));
-  if (replica->checkpointer_.is_due()) replica->want_checkpoint();
+  if (replica->checkpointer_.is_due()) replica->checkpointer_.ask();
+  if (!replica->machine().table().files()->runs.empty()) {
+    shared.replica_scheduler.wants_compaction(*replica);
+    shared.replica_scheduler.wants_warming(*replica);
+  }
   replica->wake();
   return replica;
 }
 
 Replica::Replica(const Shared& shared, ReplicaConfig config, const raft::Durable& durable, uint64_t checkpoint_id,
-                 Beginning beginning)
+                 kv::Checkpoint checkpoint, Beginning beginning)
     : env_(shared.env),
       log_(shared.log),
+      storage_(shared.storage),
       replica_scheduler_(shared.replica_scheduler),
       transport_(shared.transport),
       host_(shared.host),
@@ -107,8 +127,13 @@ Replica::Replica(const Shared& shared, ReplicaConfig config, const raft::Durable
       time_(env_, raft_, applier_,
             beginning.parent ? beginning.parent->replica().time_.clock().for_child()
                              : GroupTime::after_start(env_, machine(), durable.entries)),
-      checkpointer_(env_, config_, log_, raft_, applier_, {[this] { wake(); }, [this] { want_checkpoint(); }},
-                    durable.snapshot, checkpoint_id, std::move(beginning.parent)),
+      checkpointer_(env_, config_, log_, raft_, applier_, storage_,
+                    {[this] { wake(); }, [this] { replica_scheduler_.wants_checkpoint(*this); },
+                     [this] { replica_scheduler_.wants_compaction(*this); }},
+                    durable.snapshot, checkpoint_id, std::move(checkpoint), std::move(beginning.parent)),
+      look_ahead_(storage_.loader),
+      epoch_seen_(machine().shard().epoch),
+      map_seen_(machine().map().version()),
       leader_changed_(env_.scheduler),
       tick_(*this),
       recovered_term_(durable.hard_state.term) {
@@ -164,6 +189,12 @@ void Replica::arm_timer() {
 void Replica::step(raft::Message message, LogTime time) {
   if (retired_) return;
   time_.hear(time);
+  // A follower that applies more slowly than its leader would gather entries without bound. The leader sends them
+  // again.
+  if (message.type == raft::MessageType::kAppend && !message.entries.empty() &&
+      backlog_bytes_ >
+          std::min(env_.tuning.backlog_bytes, std::max(storage_.cache->limit / 8, limits::kMaxAppendBytes)))
+    return env_.trace.reached(Probe::append_dropped_for_backlog);
   if (!heard_leader_ && message.term >= recovered_term_ &&
       (message.type == raft::MessageType::kAppend || message.type == raft::MessageType::kHeartbeat)) {
     heard_leader_ = true;
@@ -261,10 +292,11 @@ void Replica::snapshot_received(raft::Message message, std::shared_ptr<Checkpoin
 Result<void> Replica::process() {
   for (;;) {
     while (raft_.has_ready()) {
-      TRY(handle(raft_.ready()));
+      handle(raft_.ready());
       raft_changed();
     }
-    calls_.serve_reads(machine().applied(), [this](Call& call) { return serve(call); });
+    TRY(apply_backlog());
+    if (!machine().waiting()) calls_.serve_reads(machine().applied(), [this](Call& call) { return serve(call); });
     if (raft_.status().role == raft::Role::kLeader && !time_entry_ &&
         (machine().table().first_expiry_ms() <= time_.now() || time_.wall_has_moved()))
       propose_time();
@@ -275,22 +307,27 @@ Result<void> Replica::process() {
   return {};
 }
 
-Result<void> Replica::handle(raft::Ready ready) {
+void Replica::handle(raft::Ready ready) {
   if (raft_observer_) raft_observer_->ready(ready, env_.clock.now());
   const LogTime time = time_.known();
   for (const raft::Message& message : ready.messages) send(message, time);
+  if (!ready.entries.empty()) look_ahead_.forget_from(ready.entries.front().index);
   if (ready.needs_persisting() || !ready.messages_after_persist.empty()) persist(ready);
   if (ready.snapshot) install(*ready.snapshot);
-  TRY(apply(ready.committed));
+  for (raft::Entry& entry : ready.committed) {
+    // Covered by the snapshot that was just installed.
+    if (entry.index <= machine().applied()) continue;
+    backlog_bytes_ += entry.payload_bytes();
+    backlog_.push_back(std::move(entry));
+  }
   for (const raft::ReadState& read : ready.reads) calls_.confirm_read(read.context, read.index);
   for (uint64_t context : ready.failed_reads) calls_.fail_read(context, "leadership was lost");
-  return {};
 }
 
 void Replica::send(const raft::Message& message, LogTime time) {
   if (raft_observer_) raft_observer_->sending(message);
   if (message.type == raft::MessageType::kSnapshot)
-    transport_.send_snapshot(config_.group, message, checkpointer_.id());
+    transport_.send_snapshot(config_.group, message, checkpointer_.content());
   else
     transport_.send(config_.group, message, time);
 }
@@ -327,7 +364,13 @@ void Replica::install(const raft::LogPosition& position) {
   auto staged = std::find_if(staged_.begin(), staged_.end(), [&](const Staged& s) { return s.position == position; });
   CHECK(staged != staged_.end());
   applier_.replace(staged->machine, position.term);
-  checkpointer_.installed(position, staged->checkpoint->id());
+  checkpointer_.installed(position, staged->checkpoint);
+  backlog_.clear();  // Raft accepts no snapshot below its commit index
+  backlog_bytes_ = 0;
+  look_ahead_.forget_from(LogIndex());
+  epoch_seen_ = machine().shard().epoch;
+  map_seen_ = machine().map().version();
+  replica_scheduler_.wants_warming(*this);
   staged_.clear();
   raft_.applied(position.index);
   raft_.checkpoint_available(position);
@@ -344,66 +387,65 @@ void Replica::install(const raft::LogPosition& position) {
     call->settle(Outcome::kUnknown, "a snapshot replaced the log");
 }
 
-Result<void> Replica::apply(const std::vector<raft::Entry>& entries) {
-  size_t prefetched = 0;
-  for (size_t i = 0; i < entries.size(); ++i) {
-    const raft::Entry& entry = entries[i];
-    if (i == prefetched) prefetched = applier_.prefetch(entries, i);
-    // Covered by the snapshot that was just installed.
-    if (entry.index <= machine().applied()) continue;
-    const Epoch epoch_before = machine().shard().epoch;
-    const uint64_t map_before = machine().map().version();
+bool Replica::can_apply(const raft::Entry& entry) const {
+  if (machine().waiting()) return machine().waiting()->running == 0;
+  if (look_ahead_.is_loading(entry.index)) return false;
+  if (!checkpointer_.is_behind()) return true;
+  env_.trace.reached(Probe::applying_waited_for_flush);
+  return false;
+}
+
+Result<void> Replica::apply_backlog() {
+  look_ahead_.advance(raft_.log(), applier_.shared_machine(), wake_if_alive_);
+  size_t entries = 0;
+  size_t bytes = 0;
+  for (size_t prefetched = 0; !backlog_.empty() && can_apply(backlog_.front());) {
+    const raft::Entry& entry = backlog_.front();
+    const bool has_waited = machine().waiting() != nullptr;
+    if (entries == prefetched) prefetched += applier_.prefetch(backlog_);
     TRY(applier_.apply(entry));
-    checkpointer_.applied(entry);
-    if (time_entry_ && entry.index >= time_entry_) time_entry_ = LogIndex();
-    raft_.applied(entry.index);
-    if (machine().shard().epoch != epoch_before || machine().map().version() != map_before) host_.shard_changed(*this);
-    if (!observer_) continue;
-    observer_->applied(config_.raft.id.node(), config_.group, entry, machine().digest());
-    if (machine().shard().epoch != epoch_before)
-      observer_->shard_changed(config_.raft.id.node(), config_.group, entry.index, machine().shard());
+    if (machine().waiting()) {
+      env_.trace.reached(Probe::entry_waited_for_files);
+      storage_.loader.load(machine().waiting(), applier_.shared_machine(), wake_if_alive_);
+      break;
+    }
+    note_applied(entry);
+    ++entries;
+    bytes += entry.payload_bytes();
+    backlog_bytes_ -= entry.payload_bytes();
+    backlog_.pop_front();
+    // Reads and flushes need a moment between two entries, which the next entry that waits would not leave them.
+    if ((has_waited || bytes >= env_.tuning.turn_bytes) && !backlog_.empty()) {
+      replica_scheduler_.yield_after_turn();
+      wake();
+      break;
+    }
   }
-  checkpointer_.entries_applied(!entries.empty());
+  if (entries == 0) return {};
+  raft_changed();
+  checkpointer_.entries_applied();
+  look_ahead_.advance(raft_.log(), applier_.shared_machine(), wake_if_alive_);
+  storage_.tidy();
+  if (!receiving_snapshot) received_files.clear();  // the log has brought the replica further
   return {};
+}
+
+void Replica::note_applied(const raft::Entry& entry) {
+  checkpointer_.applied(entry);
+  if (time_entry_ && entry.index >= time_entry_) time_entry_ = LogIndex();
+  raft_.applied(entry.index);
+  const bool new_epoch = std::exchange(epoch_seen_, machine().shard().epoch) != machine().shard().epoch;
+  if (std::exchange(map_seen_, machine().map().version()) != machine().map().version() || new_epoch)
+    host_.shard_changed(*this);
+  if (!observer_) return;
+  observer_->applied(config_.raft.id.node(), config_.group, entry, machine().digest());
+  if (new_epoch) observer_->shard_changed(config_.raft.id.node(), config_.group, entry.index, machine().shard());
 }
 
 void Replica::split(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child) {
   raft_.revoke_lease();
-  const LogIndex index = machine().applied();
+  const LogIndex index = machine().applied().next();
   host_.split(*this, {index, raft_.log().term_at(index).value_or(Term())}, request, std::move(child));
-}
-
-// --- Reads
-
-bool Replica::serve(Call& call) {
-  if (!machine().shard().accepts(call.epoch)) {
-    env_.trace.reached(Probe::stale_epoch_refused);
-    call.settle(Outcome::kNotDone, kSlotsChanged);
-    return true;
-  }
-  const kv::StateMachine::ReadOptions options{.now_ms = time_.now(), .pick = mix(calls_.contexts())};
-  bool due = false;
-  size_t reply_bytes = 0;
-  for (Request* request : call.requests) {
-    request->text.clear();
-    if (reply_bytes > limits::kMaxReplyBytes)
-      protocol::put_error(request->text, kv::kReplyTooLong);
-    else
-      due |= machine().read(*request->spec, request->args(), options, request->text);
-    reply_bytes += request->text.size();
-  }
-  if (due) {
-    if (raft_.status().role == raft::Role::kLeader) {
-      env_.trace.reached(Probe::expiry_committed_for_read);
-      if (!time_entry_) propose_time();
-      if (time_entry_) return false;
-    }
-    call.settle(Outcome::kNotDone, "only the leader can expire keys");
-    return true;
-  }
-  if (observer_) observer_->read_served(id().node(), config_.group, call.origin, machine().applied());
-  call.settle(Outcome::kDone);
-  return true;
 }
 
 void Replica::propose_time() {
@@ -419,6 +461,7 @@ void Replica::note_leader() {
     internal_entry_ = LogIndex();
     // Reads that wait for log time to move must go to the new leader.
     calls_.serve_reads(machine().applied(), [](Call& call) {
+      if (!call.reads.awaits_time) return false;
       call.settle(Outcome::kNotDone, "leadership was lost");
       return true;
     });

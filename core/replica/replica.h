@@ -2,7 +2,10 @@
 //
 // Raft and the state machine are pure. Replica moves messages and entries between them, the log and the other replicas.
 // Its parts: Applier gives entries to the state machine, PendingCalls has the calls that wait for them, GroupTime keeps
-// log time, and Checkpointer saves the state.
+// log time, LookAhead has the keys of entries loaded, and Checkpointer saves the state.
+//
+// Committed entries wait in a backlog while the next one needs keys from files. Raft goes on meanwhile, and so do all
+// other replicas.
 //
 //   auto replica = Replica::open(shared, config, recovered);   // `recovered`: from wal::Log::take_recovered()
 //   replica->step(message, time);                              // a message from another replica
@@ -20,7 +23,9 @@
 // a leader reads a key that is due to expire, it first commits an entry that moves log time.
 #pragma once
 
+#include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -36,10 +41,12 @@
 #include "core/replica/checkpointer.h"
 #include "core/replica/group_time.h"
 #include "core/replica/log_writer.h"
+#include "core/replica/look_ahead.h"
 #include "core/replica/observer.h"
 #include "core/replica/pending_calls.h"
 #include "core/replica/pending_forwards.h"
 #include "core/replica/replica_scheduler.h"
+#include "core/storage/file_writer.h"
 
 namespace mneme::replica {
 
@@ -50,7 +57,6 @@ struct ReplicaConfig {
   std::string directory;            // for the group's checkpoints
   size_t checkpoint_log_bytes = 0;  // bytes of applied entries after which a checkpoint is taken
   uint64_t keep_entries = 0;        // kept in memory although a checkpoint covers them, for slow followers
-  size_t checkpoint_chunk_bytes = limits::kCheckpointChunkBytes;
 };
 
 // Sends messages to other replicas. The calls do not suspend, and messages may be lost.
@@ -59,9 +65,9 @@ class Transport {
   virtual ~Transport() = default;
   // `time`: the sender's LogClock::known().
   virtual void send(GroupId group, const raft::Message& message, LogTime time) = 0;
-  // Sends the file of checkpoint `checkpoint_id` to message.to, followed by the message, a kSnapshot. Calls
+  // Sends the files of the checkpoint to message.to, followed by the message, a kSnapshot. Calls
   // raft::Raft::snapshot_failed() if that fails.
-  virtual void send_snapshot(GroupId group, const raft::Message& message, uint64_t checkpoint_id) = 0;
+  virtual void send_snapshot(GroupId group, const raft::Message& message, kv::Checkpoint checkpoint) = 0;
 };
 
 class Replica;
@@ -83,6 +89,7 @@ class Host {
 struct Shared {
   Env& env;
   LogWriter& log;
+  Storage& storage;
   ReplicaScheduler& replica_scheduler;
   Transport& transport;
   PendingForwards& forwarded;
@@ -128,6 +135,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   // Stops the replica while the node goes on: settles all waiting calls and ignores later messages. Its files and its
   // records in the log stay.
   void retire();
+  bool is_retired() const { return retired_; }
 
   // `time`: the sender's log time, which came with the message.
   void step(raft::Message message, LogTime time = {});
@@ -149,7 +157,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   // The same for a batch that only reads. A follower accepts it, too.
   void read(Call& call);
 
-  // Offers a snapshot whose file is durable and loaded. It replaces the state if Raft accepts `message`.
+  // Offers a snapshot whose files are durable and loaded. It replaces the state if Raft accepts `message`.
   void snapshot_received(raft::Message message, std::shared_ptr<CheckpointStore::Keep> checkpoint,
                          std::shared_ptr<kv::StateMachine> machine);
 
@@ -182,7 +190,14 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   void wait_for_leader_change() { leader_changed_.wait(); }
   uint64_t applied_entries() const { return applier_.entries(); }
 
-  bool receiving_snapshot = false;  // set by Snapshots while it receives a snapshot for this replica
+  // For Snapshots: whether it is receiving one for this replica; and by their identity, the files of transfers that
+  // broke off, which a later one continues.
+  bool receiving_snapshot = false;
+  struct ReceivedFile {
+    std::unique_ptr<storage::FileSink> sink;    // null when the file is complete
+    std::shared_ptr<storage::SortedFile> file;  // null until then
+  };
+  std::map<uint64_t, ReceivedFile> received_files;
 
  private:
   // A received snapshot that Raft has not accepted yet.
@@ -196,7 +211,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   friend class LogPin;
 
   Replica(const Shared& shared, ReplicaConfig config, const raft::Durable& durable, uint64_t checkpoint_id,
-          Beginning beginning);
+          kv::Checkpoint checkpoint, Beginning beginning);
 
   // Asks for a turn.
   void wake() {
@@ -212,19 +227,23 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   void arm_timer();
   void refuse(Call& call, std::string_view why);
   Result<void> process();
-  Result<void> handle(raft::Ready ready);
+  void handle(raft::Ready ready);
   void send(const raft::Message& message, LogTime time);
   void persist(raft::Ready& ready);
-  Result<void> apply(const std::vector<raft::Entry>& entries);
+  Result<void> apply_backlog();
+  bool can_apply(const raft::Entry& entry) const;
+  void note_applied(const raft::Entry& entry);
   void install(const raft::LogPosition& position);
   void split(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child);
-  bool serve(Call& call);  // settles the call; false: an entry that moves log time must be applied first
+  // Settles the call. False: it waits for keys from files, or for an entry that moves log time.
+  bool serve(Call& call);
+  kv::StateMachine::Read answer_reads(Call& call);
   void propose_time();
   void note_leader();
-  void want_checkpoint() { replica_scheduler_.wants_checkpoint(*this); }
 
   Env& env_;
   LogWriter& log_;
+  Storage& storage_;
   ReplicaScheduler& replica_scheduler_;
   Transport& transport_;
   Host& host_;
@@ -236,6 +255,12 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   std::unique_ptr<RaftObserver> raft_observer_;  // may be null
   GroupTime time_;
   Checkpointer checkpointer_;
+  LookAhead look_ahead_;
+  std::function<void()> wake_if_alive_;  // for the loader, which may outlive the replica
+  std::deque<raft::Entry> backlog_;      // committed, and not applied yet
+  size_t backlog_bytes_ = 0;
+  Epoch epoch_seen_;  // of the shard, and the version of the map, when host_ last heard of them
+  uint64_t map_seen_ = 0;
   fiber::Condition leader_changed_;
   struct Tick : fiber::Timer {
     explicit Tick(Replica& r) : Timer([](Timer& t) { static_cast<Tick&>(t).replica.wake(); }), replica(r) {}
@@ -252,6 +277,8 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   // The state of this replica in ReplicaScheduler.
   bool listed_for_turn_ = false;
   bool listed_for_checkpoint_ = false;
+  bool listed_for_compaction_ = false;
+  bool listed_for_warming_ = false;
   bool checkpoint_again_ = false;  // asked for while another checkpoint was being taken
 };
 

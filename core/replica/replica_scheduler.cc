@@ -10,56 +10,102 @@ namespace mneme::replica {
 namespace {
 constexpr Duration kNoSpaceRetryPause = 1s;
 
-void add(std::deque<Replica*>& queue, Replica& replica, bool& listed, fiber::Condition& waiting) {
-  if (listed) return;
-  listed = true;
-  queue.push_back(&replica);
-  waiting.notify_one();
+// A file that is damaged right after it was written shows that the disk fails, and not that the node has lost data.
+Result<void> as_disk_error(Result<void> result) {
+  if (result.error().code == ErrorCode::kCorrupt) result.error().code = ErrorCode::kIo;
+  return result;
 }
 }  // namespace
 
-void ReplicaScheduler::wants_turn(Replica& replica) { add(turns_, replica, replica.listed_for_turn_, work_); }
+void ReplicaScheduler::Queue::add(Replica& replica, bool& listed) {
+  if (listed) return;
+  listed = true;
+  replicas.push_back(&replica);
+  filled.notify_one();
+}
+
+Replica& ReplicaScheduler::Queue::take() {
+  filled.wait_until([this] { return !replicas.empty(); });
+  Replica& replica = *replicas.front();
+  replicas.pop_front();
+  return replica;
+}
+
+void ReplicaScheduler::wants_turn(Replica& replica) { turns_.add(replica, replica.listed_for_turn_); }
+void ReplicaScheduler::wants_compaction(Replica& replica) { compactions_.add(replica, replica.listed_for_compaction_); }
+void ReplicaScheduler::wants_warming(Replica& replica) { warmings_.add(replica, replica.listed_for_warming_); }
 
 void ReplicaScheduler::wants_checkpoint(Replica& replica) {
   if (replica.checkpointer_.taking()) {
     replica.checkpoint_again_ = true;
     return;
   }
-  add(checkpoints_, replica, replica.listed_for_checkpoint_, checkpoint_due_);
+  checkpoints_.add(replica, replica.listed_for_checkpoint_);
 }
 
 void ReplicaScheduler::forget(Replica& replica) {
-  if (std::exchange(replica.listed_for_turn_, false)) std::erase(turns_, &replica);
-  if (std::exchange(replica.listed_for_checkpoint_, false)) std::erase(checkpoints_, &replica);
+  if (std::exchange(replica.listed_for_turn_, false)) std::erase(turns_.replicas, &replica);
+  if (std::exchange(replica.listed_for_checkpoint_, false)) std::erase(checkpoints_.replicas, &replica);
+  if (std::exchange(replica.listed_for_compaction_, false)) std::erase(compactions_.replicas, &replica);
+  if (std::exchange(replica.listed_for_warming_, false)) std::erase(warmings_.replicas, &replica);
 }
 
 Result<void> ReplicaScheduler::run() {
   for (;;) {
-    work_.wait_until([this] { return !turns_.empty(); });
-    Replica& replica = *turns_.front();
-    turns_.pop_front();
+    Replica& replica = turns_.take();
     replica.listed_for_turn_ = false;
     TRY(replica.turn());
+    if (std::exchange(yields_, false)) env_.scheduler.yield();
   }
 }
 
 Result<void> ReplicaScheduler::run_checkpoints() {
   for (;;) {
-    checkpoint_due_.wait_until([this] { return !checkpoints_.empty(); });
     // A shared_ptr, because the node may remove the replica meanwhile.
-    const std::shared_ptr<Replica> replica = checkpoints_.front()->shared_from_this();
-    checkpoints_.pop_front();
+    const std::shared_ptr<Replica> replica = checkpoints_.take().shared_from_this();
     replica->listed_for_checkpoint_ = false;
     auto taken = replica->checkpointer_.take(replica);
     if (std::exchange(replica->checkpoint_again_, false) && !replica->retired_) wants_checkpoint(*replica);
     if (taken) continue;
     env::log(env_.trace, env::Level::kWarn, "replica", "taking a checkpoint failed: {}", taken.error().message);
     // A full disk may get room again. After any other error the disk cannot be trusted, so the node ends.
-    if (taken.error().code != ErrorCode::kNoSpace) return taken;
+    if (taken.error().code != ErrorCode::kNoSpace) return as_disk_error(std::move(taken));
     env_.trace.reached(Probe::disk_full_met);
     TRY(replica->checkpointer_.store().remove_others());  // the unfinished file, so that others can use its room
     env_.clock.sleep_for(env_.scheduler, kNoSpaceRetryPause);
     if (!replica->retired_) wants_checkpoint(*replica);
+  }
+}
+
+Result<void> ReplicaScheduler::run_compactions() {
+  for (;;) {
+    std::shared_ptr<Replica> replica = compactions_.take().shared_from_this();
+    replica->listed_for_compaction_ = false;
+    auto compacted = replica->checkpointer_.compact();
+    if (compacted) continue;
+    env::log(env_.trace, env::Level::kWarn, "replica", "compacting the files of group {} failed: {}",
+             replica->group().value, compacted.error().message);
+    // A failed write or sync ends the node. ReplicaManager has a replica with a damaged file restored.
+    if (compacted.error().code == ErrorCode::kIo) return compacted;
+    if (compacted.error().code == ErrorCode::kNoSpace) env_.trace.reached(Probe::disk_full_met);
+    if (!replica->retired_) wants_compaction(*replica);
+    replica = nullptr;
+    env_.clock.sleep_for(env_.scheduler, kNoSpaceRetryPause);
+  }
+}
+
+void ReplicaScheduler::run_warming() {
+  for (;;) {
+    const std::shared_ptr<Replica> replica = warmings_.take().shared_from_this();
+    replica->listed_for_warming_ = false;
+    const std::shared_ptr<kv::StateMachine> machine = replica->applier_.shared_machine();
+    storage::Pace pace(env_.scheduler);
+    auto warmed = kv::warm_up(machine->table(), pace, [&] {
+      env_.scheduler.throw_if_cancelled();
+      replica->storage_.tidy();
+      return !replica->retired_ && replica->applier_.shared_machine() == machine;
+    });
+    if (!warmed) env::log(env_.trace, env::Level::kWarn, "storage", "{}", warmed.error().message);
   }
 }
 

@@ -26,7 +26,10 @@ void Request::keep_args() {
 }
 
 bool writes(std::span<Request* const> requests) {
-  return std::ranges::any_of(requests, [](const Request* r) { return !r->spec->is(kv::kRead) || r->meta.session; });
+  return std::ranges::any_of(requests, [](const Request* r) {
+    // Outside the log, a command about all keys would see an earlier state than the rest of its transaction.
+    return !r->spec->is(kv::kRead) || r->meta.session || ((r->meta.flags & kv::kInTransaction) && r->spec->lists());
+  });
 }
 
 std::string encode(std::span<Request* const> requests, const kv::BatchHeader& header) {

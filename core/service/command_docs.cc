@@ -36,6 +36,7 @@ void put_categories(std::string& out, const CommandSpec& spec) {
   if (spec.is(kWrite)) words[count++] = "@write";
   if (spec.is(kRead)) words[count++] = "@read";
   if (spec.group == "string" || spec.group == "mneme") words[count++] = "@string";
+  if (spec.group == "hash") words[count++] = "@hash";
   if (spec.group == "generic") words[count++] = "@keyspace";
   if (spec.group == "connection") words[count++] = "@connection";
   if (spec.group == "transactions") words[count++] = "@transaction";

@@ -30,6 +30,13 @@ size_t places_for_clients(const Server& server) {
   return std::min(server.config.max_clients, limit > own ? limit - own : 0);
 }
 
+size_t descriptors_for_files(const Config& config, const Tuning& tuning) {
+  const size_t for_others =
+      config.max_clients + limits::kOwnDescriptors + limits::kMaxClusterNodes * limits::kDescriptorsPerNode;
+  const bool has_spare = config.max_descriptors == 0 || config.max_descriptors >= for_others + tuning.open_files;
+  return has_spare ? tuning.open_files : std::min(tuning.open_files, limits::kOwnSortedFiles);
+}
+
 Result<void> check_descriptors(const Server& server) {
   const size_t places = places_for_clients(server);
   if (places == server.config.max_clients) return {};

@@ -67,6 +67,35 @@ void put_persistence(const Server& server, Fields field) {
   field("aof_enabled", 1);
 }
 
+void put_storage(const Server& server, Fields field) {
+  const kv::Cache& cache = *server.storage.cache;
+  const storage::FileStore::Counts& files = server.storage.files.counts();
+  uint64_t keys = 0;
+  uint64_t cached_keys = 0;
+  size_t most_runs = 0;
+  for (const auto& [group, replica] : server.replicas.all()) {
+    const kv::Table& table = replica->machine().table();
+    keys += table.totals().keys;
+    cached_keys += table.resident_keys();
+    most_runs = std::max(most_runs, table.files()->runs.size());
+  }
+  field("stored_keys", keys);
+  field("cached_keys", cached_keys);
+  field("cache_bytes", cache.bytes());
+  field("cache_limit", server.max_memory_bytes == 0 ? 0 : cache.limit);
+  field("cache_unflushed_bytes", *cache.run_bytes());
+  field("cache_index_bytes", cache.page_bytes());
+  field("cache_loads", cache.counts.loaded_keys);
+  field("cache_evictions", cache.counts.evicted_keys);
+  field("log_memory_bytes", MemoryUse::log_bytes(server));
+  field("sorted_files", files.files);
+  field("sorted_bytes", files.bytes);
+  field("sorted_runs_max", most_runs);
+  field("sorted_reads", files.reads);
+  field("sorted_written_bytes", files.written_bytes);
+  field("disk_full", (memory_flags(server) & kDiskFull) != 0 ? 1 : 0);
+}
+
 // Of all replicas on this node. Falls when a replica is removed or loads a snapshot.
 uint64_t expired_keys(const Server& server) {
   uint64_t expired = 0;
@@ -82,7 +111,7 @@ void put_stats(const Server& server, Fields field) {
   field("rejected_connections", server.stats.rejected_connections);
   field("evicted_clients", server.buffers.closed() - server.stats.evicted_clients_at_reset);
   field("expired_keys", expired - std::min(expired, server.stats.expired_keys_at_reset));
-  field("evicted_keys", 0);  // a full node refuses writes instead
+  field("evicted_keys", 0);  // no key is ever deleted for lack of memory
   field("keyspace_hits", server.stats.keyspace_hits);
   field("keyspace_misses", server.stats.keyspace_misses);
   field("total_error_replies", server.stats.error_replies);
@@ -108,6 +137,7 @@ void put_consensus(const Server& server, Fields field) {
   if (server.map.version() != 0) {
     field("map_version", server.map.version());
     field("shards", server.map.map().shards().size() - (server.map.map().cluster() ? 1 : 0));
+    field("cluster_version", server.map.map().cluster_version());
   }
   const replica::Replica* meta = server.replicas.find(shard::kMetaGroup);
   field("groups", server.replicas.all().size());
@@ -142,12 +172,17 @@ void put_keyspace(const Server& server, Fields field) {
     const shard::Shard* shard = server.map.map().shard(group);
     if (as_dbsize ? shard == nullptr || !as_dbsize(*shard) : !server.replicas.has_leader_of(group)) continue;
     const kv::Table& table = replica->machine().table();
-    const kv::Table::Expiring expiring = table.expiring();
+    kv::Totals live = table.totals();
+    // Leaves out the expired keys that are known without reading files.
+    for (const auto& [expire_at_ms, key] : table.expiries().items) {
+      if (expire_at_ms > table.log_time_ms()) break;
+      live -= {.keys = 1, .expiring = 1, .expiry_sum = static_cast<uint64_t>(expire_at_ms)};
+    }
     // The table's log time stands still while the shard is idle.
     const int64_t now_ms = std::max(table.log_time_ms(), server.env.clock.wall().ms - table.wall_minus_log_ms());
-    keys += table.size();
-    expires += expiring.keys;
-    ttl_sum_ms += std::max<__int128>(expiring.expiry_sum - static_cast<__int128>(now_ms) * expiring.keys, 0);
+    keys += live.keys;
+    expires += live.expiring;
+    ttl_sum_ms += live.expiry_sum - std::min(live.expiry_sum, static_cast<unsigned __int128>(now_ms) * live.expiring);
   }
   const int64_t mean_ttl_ms = expires == 0 ? 0 : static_cast<int64_t>(ttl_sum_ms / expires);
   if (keys > 0) field("db0", fmt::format("keys={},expires={},avg_ttl={}", keys, expires, mean_ttl_ms));
@@ -163,6 +198,7 @@ constexpr Section kSections[] = {
     {"clients", "Clients", put_clients},
     {"memory", "Memory", put_memory},
     {"persistence", "Persistence", put_persistence},
+    {"storage", "Storage", put_storage},
     {"stats", "Stats", put_stats},
     {"replication", "Replication", put_replication},
     {"consensus", "Consensus", put_consensus},

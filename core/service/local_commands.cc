@@ -220,7 +220,8 @@ void config_set(Server& server, Client& /*client*/, Args args, std::string& out)
     }
   }
   server.max_memory_bytes = max_memory;
-  server.memory.revoke_credit();
+  server.memory.set_cache_limit(server);
+  server.storage.ask_for_review();
   server.password = std::move(password);
   put_ok(out);
 }

@@ -1,8 +1,11 @@
 #include "core/service/memory.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "core/base/store_probes.h"
+#include "core/kv/errors.h"
 #include "core/service/server.h"
 
 namespace mneme::node {
@@ -10,94 +13,193 @@ namespace mneme::node {
 namespace {
 
 constexpr Duration kMeasureInterval = 100ms;
-// While at least this much memory is free, has_plenty() grants commands without measuring for each.
-constexpr size_t kReserve = 32 * limits::kMiB;
-constexpr uint32_t kCreditUses = 1000;  // commands that has_plenty() grants for each measurement
-// A written value is in memory several times: in the connection's buffer, in the log entry and in the table.
-constexpr size_t kTimesInMemory = 4;
-constexpr Duration kReleaseInterval = 5s;
+constexpr Duration kReviewInterval = 5s;  // of an idle node
+constexpr Duration kShortReviewInterval = 1s;
+// The program's code; buffers of the log, of flushes and of compaction; stacks.
+constexpr size_t kFixedMargin = 32 * limits::kMiB;
+// The measured memory should stay so far below the budget: it lacks the program's code, and peaks between measurements.
+constexpr size_t kUnmeasuredBytes = 16 * limits::kMiB;
+// Less is not worth a flush, however small the budget is.
+constexpr size_t kLeastUnsavedBytes = 2 * limits::kKiB;
+constexpr size_t kWorthResting = 4 * limits::kMiB;  // of unsaved bytes; see rest()
+constexpr size_t kCollectionShare = 4;
 
-bool is_full(const Server& server, size_t more) {
-  return server.max_memory_bytes != 0 && server.memory.bytes(server) + more > server.max_memory_bytes;
+// Begins with OOM, because clients know that prefix to mean that nothing was executed.
+constexpr std::string_view kDiskIsFull =
+    "OOM disk full: a node of this shard is nearly out of space; reads and deletions still work";
+
+size_t measured_target(size_t budget) { return budget - std::min(kUnmeasuredBytes, budget / 6); }
+
+// The room that the log, a flush and a step of compaction need, whose inputs stay until their manifest is replaced.
+uint64_t needed_room(const Server& server) {
+  return 2 * server.config.segment_bytes + *server.storage.cache->run_bytes() +
+         std::min<uint64_t>(server.storage.files.counts().bytes, 4 * server.env.tuning.file_bytes);
 }
 
-bool has_full_voter(const Server& server, const shard::Shard& shard) {
-  return std::ranges::any_of(shard.configuration(), [&](const shard::Member& member) {
-    return member.role != shard::Role::kLearner &&
-           (server.peers.map_gossip.memory_flags_of(member.replica.node) & kMemoryFull) != 0;
-  });
+size_t session_bytes(const Server& server) {
+  size_t bytes = 0;
+  for (const auto& [group, replica] : server.replicas.all()) bytes += replica->machine().sessions().bytes_used();
+  return bytes;
+}
+
+// kMemoryFull and kDiskFull of the shard's voters on other nodes.
+uint8_t flags_of_voters(const Server& server, const shard::Shard& shard) {
+  uint8_t flags = 0;
+  for (const shard::Member& member : shard.configuration())
+    if (member.role != shard::Role::kLearner) flags |= server.peers.map_gossip.memory_flags_of(member.replica.node);
+  return flags & (kMemoryFull | kDiskFull);
+}
+static_assert(kVoterFull == kMemoryFull << 1 && kVoterDiskFull == kDiskFull << 1);
+
+size_t most_unsaved_bytes(const Server& server) {
+  const size_t share = server.max_memory_bytes != 0 ? server.max_memory_bytes / 5 : SIZE_MAX;
+  return std::max(std::min(server.env.tuning.unsaved_bytes, share), kLeastUnsavedBytes);
+}
+
+void flush_early(const Server& server) {
+  size_t all = 0;
+  replica::Checkpointer* largest = nullptr;
+  for (const auto& [group, replica] : server.replicas.all()) {
+    replica::Checkpointer& checkpointer = replica->checkpointer();
+    // Deletions free room only when they have reached the files.
+    if (server.storage.is_short_of_space && checkpointer.unsaved_bytes() > 0) checkpointer.ask();
+    all += checkpointer.unsaved_bytes();
+    if (largest == nullptr || checkpointer.unsaved_bytes() > largest->unsaved_bytes()) largest = &checkpointer;
+  }
+  if (all > most_unsaved_bytes(server)) largest->ask();
+}
+
+// An idle node flushes what it has gathered, so that a restart has nothing to replay, and then gives the memory of the
+// log entries back to the system. False: call it again later.
+bool rest(const Server& server) {
+  bool is_done = true;
+  for (const auto& [group, replica] : server.replicas.all()) {
+    if (replica->checkpointer().unsaved_bytes() >= kWorthResting) replica->checkpointer().ask();
+    is_done &= replica->checkpointer().unsaved_bytes() < kWorthResting && !replica->checkpointer().taking();
+  }
+  if (is_done && server.config.process_memory) server.config.process_memory(0, 1);
+  return is_done;
+}
+
+void note_disk(const Server& server) {
+  const bool is_full = (server.memory.own_flags(server) & kDiskFull) != 0;
+  if (std::exchange(server.storage.is_short_of_space, is_full) == is_full) return;
+  if (!is_full) return env::log(server.env.trace, env::Level::kNotice, "storage", "the disk has room for writes again");
+  env::log(server.env.trace, env::Level::kWarn, "storage",
+           "disk full: {} KiB are free, and the log and compaction need {} KiB; refusing all writes except deletions",
+           server.env.disk.free_bytes() / limits::kKiB, needed_room(server) / limits::kKiB);
+}
+
+// Nothing if this node does not have the collection in memory. The write loads it, so the next one is refused.
+std::optional<std::string> refusal_for_collection(const Server& server, kv::Args args) {
+  const size_t most = server.max_memory_bytes / kCollectionShare;
+  if (most == 0 || server.storage.cache->bytes() < most / 2) return std::nullopt;
+  const replica::Replica* here = server.replicas.find(server.map.map().owner_of(slot_of(args[1])));
+  const std::optional<kv::Head> head = here ? here->machine().table().peek(args[1]) : std::nullopt;
+  if (!head || head->kind != kv::Kind::kLargeHash || head->size < most) return std::nullopt;
+  server.env.trace.reached(Probe::out_of_memory_refused);
+  return fmt::format("OOM the hash has {} bytes; a collection must fit into {} bytes, a quarter of maxmemory",
+                     head->size, most);
 }
 
 }  // namespace
 
 size_t MemoryUse::bytes(const Server& server) const {
-  const size_t data = server.replicas.bytes_used();
+  const size_t data = server.storage.cache->bytes();
   if (!server.config.process_memory) return data;
   if (const Instant now = server.env.clock.now(); now >= measured_at_ + kMeasureInterval) {
-    process_ = server.config.process_memory(data, server.max_memory_bytes);
-    data_ = data;
+    process_ = server.config.process_memory(data, measured_target(server.max_memory_bytes));
     measured_at_ = now;
-    credit_uses_ = 0;
   }
-  return process_ + (data > data_ ? 2 * (data - data_) : 0);  // twice: in the table, and in log entries
+  return process_;
 }
 
-bool MemoryUse::has_plenty(const Server& server, size_t more) const {
-  if (const Instant now = server.env.clock.now(); credit_uses_ == 0 || credit_ < more || now >= credit_until_) {
-    const size_t used = bytes(server) + kReserve;
-    credit_ = server.max_memory_bytes > used ? server.max_memory_bytes - used : 0;
-    credit_uses_ = kCreditUses;
-    credit_until_ = now + kMeasureInterval;
-    if (credit_ < more) return false;
+size_t MemoryUse::log_bytes(const Server& server) {
+  size_t bytes = 0;
+  for (const auto& [group, replica] : server.replicas.all()) bytes += replica->checkpointer().log_bytes();
+  return bytes + bytes / 4;  // the allocations around small entries
+}
+
+uint8_t MemoryUse::own_flags(const Server& server) const {
+  if (const Instant now = server.env.clock.now(); now >= flagged_at_ + kMeasureInterval) {
+    flagged_at_ = now;
+    flags_ = server.env.disk.free_bytes() < needed_room(server) ? kDiskFull : 0;
+    if (server.max_memory_bytes != 0 && session_bytes(server) > server.max_memory_bytes / 2) flags_ |= kMemoryFull;
   }
-  --credit_uses_;
-  credit_ -= more;
-  return true;
+  return flags_;
+}
+
+void MemoryUse::set_cache_limit(const Server& server) {
+  flagged_at_ = Instant{INT64_MIN};
+  server.storage.review_step = most_unsaved_bytes(server) / 16;
+  const size_t budget = server.max_memory_bytes;
+  size_t& limit = server.storage.cache->limit;
+  limit = server.env.tuning.cache_bytes;
+  if (budget == 0) return;
+  if (const size_t process = bytes(server); std::exchange(adjusted_at_, measured_at_) != measured_at_) {
+    const size_t target = measured_target(budget);
+    if (process > target) extra_margin_ = std::min(extra_margin_ + std::min(process - target, budget / 32), budget / 3);
+    if (process < target - target / 16) extra_margin_ -= std::min(extra_margin_, budget / 256 + 1);
+  }
+  // Log entries count with their peak: the allocator keeps their memory from one flush to the next.
+  const size_t logs = std::max(log_bytes(server), most_unsaved_bytes(server) / 2);
+  const size_t others = std::min(kFixedMargin, budget / 3) + budget / 32 + extra_margin_ + logs +
+                        session_bytes(server) + server.buffers.bytes() + server.unsent_bytes;
+  limit = std::min(limit, std::max(budget - std::min(budget, others), budget / 4));
 }
 
 uint8_t memory_flags(const Server& server) {
-  // While the replicas are opened, the use of memory is no measure of the node's data.
   if (!server.ready) return 0;
-  uint8_t flags = is_full(server, 0) ? kMemoryFull : 0;
+  uint8_t flags = server.memory.own_flags(server);
   if (!server.peers.map_gossip.hears_of_full_node()) return flags;
   for (const auto& [group, replica] : server.replicas.all()) {
     const shard::Shard* shard = server.map.map().shard(group);
-    if (replica->raft().status().role == raft::Role::kLeader && shard && has_full_voter(server, *shard))
-      flags |= kVoterFull;
+    if (replica->raft().status().role == raft::Role::kLeader && shard) flags |= flags_of_voters(server, *shard) << 1;
   }
   return flags;
 }
 
-Result<void> keep_memory_free(const Server& server) {
-  for (;;) {
-    server.env.clock.sleep_for(server.env.scheduler, kReleaseInterval);
-    if (!is_full(server, server.max_memory_bytes / 16)) continue;
-    std::vector<std::shared_ptr<replica::Replica>> replicas;  // shared: they may be removed meanwhile
-    for (const auto& [group, replica] : server.replicas.all()) replicas.push_back(replica);
-    for (const auto& replica : replicas) replica->checkpointer().leave_old_segments(0);
+Result<void> keep_memory_free(Server& server) {
+  const uint64_t& applied = server.storage.cache->counts.applied_bytes;
+  for (uint64_t rested_at = applied;;) {
+    server.memory.set_cache_limit(server);
+    note_disk(server);
+    flush_early(server);
+    if (server.storage.cache->tidy()) {
+      server.env.scheduler.yield();
+      server.storage.ask_for_review();
+    }
+    const uint64_t before = applied;
+    const bool needs_rest = applied - rested_at >= kWorthResting;
+    const Instant until = server.env.clock.now() +
+                          (server.storage.is_short_of_space || needs_rest ? kShortReviewInterval : kReviewInterval);
+    server.storage.wait_for_review(until);
+    if (needs_rest && applied == before && server.env.clock.now() >= until && rest(server)) rested_at = applied;
   }
 }
 
-bool refuse_for_memory(const Server& server, const kv::CommandSpec& spec, kv::Args args) {
-  if (!spec.is(kv::kDenyOom) || !server.ready) return false;
+std::optional<std::string> refusal_for_room(const Server& server, const kv::CommandSpec& spec, kv::Args args) {
+  if (!spec.is(kv::kDenyOom) || !server.ready) return std::nullopt;
+  if (spec.is(kv::kGrowsCollection))
+    if (auto refusal = refusal_for_collection(server, args)) return refusal;
+  const uint8_t own = server.memory.own_flags(server);
+  // Without writes, the review that logs the full disk and makes room would come only seconds later.
+  if ((own & kDiskFull) != 0 && !server.storage.is_short_of_space) server.storage.ask_for_review();
   const bool others = server.peers.map_gossip.hears_of_full_node();
-  size_t most = spec.growth ? limits::kMaxValueBytes : 0;  // it may copy a value, or extend one to the greatest length
-  for (std::string_view arg : args) most += arg.size() + limits::kKiB;
-  most *= kTimesInMemory;
-  if (!others && (server.max_memory_bytes == 0 || server.memory.has_plenty(server, most))) return false;
-  auto refused_by = [&](GroupId group) {
-    const replica::Replica* here = server.replicas.find(group);
-    if (here && is_full(server, kv::growth_of(spec, args, here->machine().table()))) return true;
+  if (own == 0 && !others) return std::nullopt;
+  uint8_t flags = 0;
+  auto look_at = [&](GroupId group) {
+    if (server.replicas.find(group)) flags |= own;
     const shard::Shard* shard = others ? server.map.map().shard(group) : nullptr;
-    return shard && (has_full_voter(server, *shard) ||
-                     (server.peers.map_gossip.memory_flags_of(shard->last_report.leader) & kVoterFull) != 0);
+    if (shard == nullptr) return;
+    flags |= flags_of_voters(server, *shard);
+    flags |= (server.peers.map_gossip.memory_flags_of(shard->last_report.leader) & (kVoterFull | kVoterDiskFull)) >> 1;
   };
-  bool refused = spec.first_key == 0 && refused_by(shard::kMetaGroup);
-  kv::for_each_key(spec, args, [&](std::string_view key) {
-    refused = refused || refused_by(server.map.map().owner_of(slot_of(key)));
-  });
-  if (refused) server.env.trace.reached(Probe::out_of_memory_refused);
-  return refused;
+  if (spec.first_key == 0) look_at(shard::kMetaGroup);
+  kv::for_each_key(spec, args, [&](std::string_view key) { look_at(server.map.map().owner_of(slot_of(key))); });
+  if (flags == 0) return std::nullopt;
+  server.env.trace.reached((flags & kDiskFull) != 0 ? Probe::disk_full_refused : Probe::out_of_memory_refused);
+  return std::string((flags & kDiskFull) != 0 ? kDiskIsFull : kv::kOutOfMemory);
 }
 
 }  // namespace mneme::node

@@ -1,12 +1,21 @@
-// Refuses writes while a node that must store them has too little memory.
+// Keeps a node within its budget of memory, and refuses writes for which there is no room in memory or on disk.
 //
-// A node is full if its process uses more memory than Config::max_memory_bytes. A full node must still apply committed
-// entries, so writes are refused before they are proposed. Every ping says whether its sender is full. The node that
-// receives a write refuses it while any voter of the shard is full. Between two pings a voter may exceed its bound by
-// the bytes that are written in that time; the default bound leaves room for them.
+// The budget is Config::max_memory_bytes. The cache (core/kv/table/cache.h) gets what log entries, clients' buffers and
+// a margin leave of it. The margin covers memory that nothing counts, and grows if the process is too large all the
+// same, for example by fragmentation. Dirty records cannot be evicted, so the replica with most of them is flushed
+// early.
+//
+// A node must apply committed entries whatever they cost, so writes are refused before they are proposed:
+//   - while the disk of a voter has only the room left that flushes and compaction need;
+//   - while the sessions of a voter, which always stay in memory, take half of its budget;
+//   - if they would grow a collection beyond a quarter of the budget, because a collection is loaded as a whole.
+// Every ping tells the first two, so the node that receives a write knows them of all voters. Deletions are never
+// refused.
 #pragma once
 
 #include <cstdint>
+#include <optional>
+#include <string>
 
 #include "core/base/error.h"
 #include "core/base/time.h"
@@ -18,36 +27,38 @@ struct Server;
 
 // The flags in a ping.
 enum MemoryFlag : uint8_t {
-  kMemoryFull = 1,  // the sender is full
-  kVoterFull = 2,   // a voter of a shard that the sender leads is full; for nodes that get no pings from that voter
+  kMemoryFull = 1,  // of the sender
+  kVoterFull = 2,   // of a voter of a shard that the sender leads; for nodes that get no pings from that voter
+  kDiskFull = 4,    // the same two for the disk
+  kVoterDiskFull = 8,
 };
 
-// The memory that this process uses: measured at most every 100 ms, plus the growth of the data since.
 class MemoryUse {
  public:
+  // The memory that this process uses, measured at most every 100 ms.
   size_t bytes(const Server& server) const;
-  // True if `more` bytes certainly fit. Measures only now and then, so it is cheap enough for every command.
-  bool has_plenty(const Server& server, size_t more) const;
-  // Makes the next has_plenty() look at the bound and at bytes() again.
-  void revoke_credit() { credit_uses_ = 0; }
+  // Applied log entries that Raft still has.
+  static size_t log_bytes(const Server& server);
+  // kMemoryFull and kDiskFull, determined at most every 100 ms, and after each review.
+  uint8_t own_flags(const Server& server) const;
+  void set_cache_limit(const Server& server);
 
  private:
   mutable Instant measured_at_{INT64_MIN};
-  mutable size_t process_ = 0;        // bytes of the process at `measured_at_`
-  mutable size_t data_ = 0;           // bytes of all state machines at `measured_at_`
-  mutable size_t credit_ = 0;         // bytes that has_plenty() may still grant without a look at bytes()
-  mutable uint32_t credit_uses_ = 0;  // how many times it may do so
-  mutable Instant credit_until_;      // and until when, because other nodes' writes and buffers take memory too
+  mutable size_t process_ = 0;  // bytes of the process at `measured_at_`
+  mutable Instant flagged_at_{INT64_MIN};
+  mutable uint8_t flags_ = 0;
+  Instant adjusted_at_{INT64_MIN};  // the measurement by which extra_margin_ was last changed
+  size_t extra_margin_ = 0;
 };
 
 // The MemoryFlags of this node, for its pings.
 uint8_t memory_flags(const Server& server);
 
-// The fiber that frees memory on a node that is nearly full. Log entries stay in memory until a checkpoint covers them,
-// so it takes checkpoints early. Runs until cancelled.
-Result<void> keep_memory_free(const Server& server);
+// The fiber that sets the cache's limit, goes on evicting, and asks for early flushes. Runs until cancelled.
+Result<void> keep_memory_free(Server& server);
 
-// True if the command must be refused with kOutOfMemory (kv/errors.h). Only for commands with the flag kDenyOom.
-bool refuse_for_memory(const Server& server, const kv::CommandSpec& spec, kv::Args args);
+// The text of an error reply, if the command must be refused. Only commands with the flag kDenyOom are.
+std::optional<std::string> refusal_for_room(const Server& server, const kv::CommandSpec& spec, kv::Args args);
 
 }  // namespace mneme::node

@@ -49,7 +49,7 @@ Result<void> Reconciler::keep_planning() {
     const replica::Replica* meta = replicas_.find(shard::kMetaGroup);
     if (!meta || !meta->leads() || meta->machine().map().version() != map_.version()) continue;
     std::pair seen(meta->machine().applied(), silent_nodes());
-    if (last_without_work == seen) continue;
+    if (raise_cluster_version() || last_without_work == seen) continue;
     shard::Plan plan = this->plan();
     if (!config_.balance) plan.operations.clear();
     last_without_work.reset();
@@ -65,6 +65,20 @@ Result<void> Reconciler::keep_planning() {
     if (!proposals.empty()) tell_and_log(proposals, 2 * config_.election_timeout);
     for (const shard::GiveUp& what : plan.give_up) give_up(what);
   }
+}
+
+// True if it has suspended.
+bool Reconciler::raise_cluster_version() {
+  uint32_t supported = config_.cluster_version;
+  if (supported <= map_.map().cluster_version()) return false;
+  for (const auto& [id, node] : map_.map().nodes())
+    if (id != identity_.node && node.state != shard::NodeState::kRemoved)
+      supported = std::min(supported, liveness_.cluster_version_of(id));
+  if (supported <= map_.map().cluster_version()) return false;
+  env::log(env_.trace, env::Level::kNotice, "shard", "all nodes support cluster version {}; raising it", supported);
+  const std::vector<shard::Command> raise{shard::RaiseClusterVersion{supported}};
+  tell_and_log(raise, 2 * config_.election_timeout);
+  return true;
 }
 
 std::vector<NodeId> Reconciler::silent_nodes() const {

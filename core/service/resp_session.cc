@@ -275,14 +275,22 @@ size_t RespSession::expected_reply_bytes(const kv::CommandSpec& spec, Args args)
   size_t bytes = 0;
   kv::for_each_key(spec, args, [&](std::string_view key) {
     const replica::Replica* here = server_.replicas.find(server_.map.map().owner_of(slot_of(key)));
-    if (auto value = here ? here->machine().table().find(key) : std::nullopt) bytes += value->bytes.size();
+    if (here == nullptr) return;
+    // A lookup costs several cache misses, so it is made only if values may be long.
+    const kv::Table& table = here->machine().table();
+    if (table.longest_value() <= kFullBatchReplyBytes / limits::kMaxBatchCommands)
+      bytes += table.longest_value();
+    else if (const std::optional<kv::Head> head = table.peek(key))
+      bytes += head->size;
+    else if (!table.is_resident())
+      bytes += table.longest_value() / 16;  // unknown; few values are the longest
   });
   return bytes;
 }
 
 void RespSession::add_data_command(const kv::CommandSpec& spec, Args args) {
   if (!server_.ready) return answer_error(kStarting);
-  if (refuse_for_memory(server_, spec, args)) return answer_error(kv::kOutOfMemory);
+  if (const auto refusal = refusal_for_room(server_, spec, args)) return answer_error(*refusal);
   if (auto moved = redirect(spec, args)) return answer_error(*moved);
   if (sequence_ != 0 && !session_failure_.empty()) {
     sequence_ = 0;
@@ -341,7 +349,7 @@ void RespSession::queue(const kv::CommandSpec& spec, Args args) {
   };
   if (spec.is(kv::kNoMulti) || std::holds_alternative<kv::SessionFunction>(spec.execute))
     return refuse(kv::kNotInTransaction);
-  if (!spec.is(kv::kLocal) && refuse_for_memory(server_, spec, args)) return refuse(kv::kOutOfMemory);
+  if (const auto refusal = refusal_for_room(server_, spec, args)) return refuse(*refusal);
   if (!spec.is(kv::kLocal))
     if (auto why = refuse_queued(spec, args, transaction_slot_)) return refuse(*why);
   if (mode_ == Mode::kQueueing) {
@@ -358,12 +366,12 @@ void RespSession::queue(const kv::CommandSpec& spec, Args args) {
 }
 
 // Checks the queued commands again: a shard may have been split since, or memory may have run out.
-std::optional<std::string_view> RespSession::refuse_exec() {
+std::optional<std::string> RespSession::refuse_exec() {
   uint16_t slot = kv::kNoSlot;
   for (const ClientRequest& item : queued_) {
     if (item.spec->is(kv::kLocal)) continue;
-    if (refuse_for_memory(server_, *item.spec, item.args())) return kv::kOutOfMemory;
-    if (auto why = refuse_queued(*item.spec, item.args(), slot)) return why->substr(why->find(' ') + 1);
+    if (auto refusal = refusal_for_room(server_, *item.spec, item.args())) return refusal;
+    if (auto why = refuse_queued(*item.spec, item.args(), slot)) return std::string(why->substr(why->find(' ') + 1));
   }
   return std::nullopt;
 }

@@ -75,7 +75,7 @@ class RespSession {
   ClientRequest& add_request(ClientRequest request);
   size_t expected_reply_bytes(const kv::CommandSpec& spec, kv::Args args) const;
   // These return the error if the command must be refused, otherwise nothing.
-  std::optional<std::string_view> refuse_exec();
+  std::optional<std::string> refuse_exec();
   std::optional<std::string_view> refuse_queued(const kv::CommandSpec& spec, kv::Args args, uint16_t& slot) const;
   std::optional<std::string> redirect(const kv::CommandSpec& spec, kv::Args args) const;
   template <class F>

@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "core/base/hash.h"
-#include "core/kv/store.h"
+#include "core/kv/stored/layout.h"
 
 namespace mneme::node {
 

@@ -2,7 +2,8 @@
 //
 //   bits     content
 //   39..52   slot: the scan has returned the keys of all lower slots
-//   13..38   scan position (core/kv/store.h): in the slot's shard, the scan has returned the keys at lower positions
+//   13..38   scan position (core/kv/stored/layout.h): in the slot's shard, the scan has returned the keys at lower
+//   positions
 //    0..12   check bits, a hash of the other two fields
 //
 // A cursor is below 2^53, because node-redis 4 and other clients keep it in a double. Nodes of earlier releases make

@@ -56,6 +56,7 @@ struct Server {
   const Identity& identity;
   MapCache& map;  // version 0: the node has no shard map yet
   replica::ReplicaTable& replicas;
+  replica::Storage& storage;
   Peers& peers;
   Router& router;
   Reconciler& reconciler;

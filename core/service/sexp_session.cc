@@ -64,7 +64,8 @@ Request request_for(const SexpCommand& command) {
 std::string refusal_of(const Server& server, const Client& client, const Request& request) {
   std::string error;
   const kv::CommandSpec* spec = kv::store_commands().check(request.args(), error);
-  if (spec && refuse_for_memory(server, *spec, request.args())) error = fmt::format("-{}\r\n", kv::kOutOfMemory);
+  if (const auto refusal = spec ? refusal_for_room(server, *spec, request.args()) : std::nullopt)
+    error = fmt::format("-{}\r\n", *refusal);
   if (spec && server.must_authenticate(client)) error = fmt::format("-{}\r\n", kNotAuthenticated);
   return error;
 }

@@ -119,8 +119,9 @@ std::string status_json(const Server& server) {
   if (!server.ready) return out + ",\"map_version\":0,\"founders\":" + founders(server) + "}";
   List groups;
   for (const auto& [group, replica] : server.replicas.all()) groups.add(group_json(*replica));
-  return out + fmt::format(",\"map_version\":{},\"full\":{},\"older_copy\":{},\"groups\":{}}}", server.map.version(),
-                           (memory_flags(server) & kMemoryFull) != 0, server.peers.rollback_watch.rolled_back(),
+  return out + fmt::format(",\"map_version\":{},\"full\":{},\"disk_full\":{},\"older_copy\":{},\"groups\":{}}}",
+                           server.map.version(), (memory_flags(server) & kMemoryFull) != 0,
+                           (memory_flags(server) & kDiskFull) != 0, server.peers.rollback_watch.rolled_back(),
                            groups.text());
 }
 

@@ -18,6 +18,11 @@ void Liveness::heard(NodeId node) {
   neighbour.ever_heard = true;
 }
 
+uint32_t Liveness::cluster_version_of(NodeId node) const {
+  const auto found = neighbours_.find(node);
+  return found == neighbours_.end() ? 0 : found->second.cluster_version;
+}
+
 Duration Liveness::silent_for(NodeId node) const {
   const auto found = neighbours_.find(node);
   return found != neighbours_.end() && found->second.watched ? env_.clock.now() - found->second.heard_at : Duration(0);

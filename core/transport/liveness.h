@@ -31,6 +31,9 @@ class Liveness {
   void ignore(NodeId node) { neighbours_[node].watched = false; }
   // Bytes of the node have arrived.
   void heard(NodeId node);
+  // The cluster version that the node supports, by its last ping; 0: it has sent none to this process.
+  void note_cluster_version(NodeId node, uint32_t version) { neighbours_[node].cluster_version = version; }
+  uint32_t cluster_version_of(NodeId node) const;
 
   // Time since the last bytes from the node, or since it became a neighbour; 0 for nodes that are not neighbours.
   Duration silent_for(NodeId node) const;
@@ -48,7 +51,8 @@ class Liveness {
 
  private:
   struct Neighbour {
-    Instant heard_at;         // last bytes from the node; at first, when it became a neighbour
+    Instant heard_at;  // last bytes from the node; at first, when it became a neighbour
+    uint32_t cluster_version = 0;
     bool ever_heard = false;  // by this process
     bool watched = false;     // the node is a neighbour now
   };

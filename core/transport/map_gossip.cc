@@ -19,7 +19,7 @@ constexpr int64_t kNewsPerSecond = 5000;
 }  // namespace
 
 MapGossip::MapGossip(Env& env, const Config& config, const Identity& identity, MapCache& map, Connections& connections,
-                     const Liveness& liveness, RollbackWatch& rollback_watch, replica::ReplicaTable& replicas,
+                     Liveness& liveness, RollbackWatch& rollback_watch, replica::ReplicaTable& replicas,
                      std::function<uint8_t()> memory_flags)
     : env_(env),
       config_(config),
@@ -70,7 +70,8 @@ void MapGossip::ping(Connections::Link& link) {
     writer.u64(process_id_);
     writer.u64(wants_whole_map_ ? 0 : map_.version());
     writer.u8(memory_flags_());
-    if (link.version >= protocol::kPeerVersionWithLogEnds) rollback_watch_.put(link.node, writer);
+    writer.u32(config_.cluster_version);
+    rollback_watch_.put(link.node, writer);
   });
 }
 
@@ -79,8 +80,10 @@ Result<void> MapGossip::take_ping(NodeId from, std::string_view body) {
   const uint64_t process_id = reader.u64();
   const uint64_t version = reader.u64();
   const uint8_t memory_flags = reader.u8();
+  const uint32_t cluster_version = reader.u32();
   if (!reader.at_end()) rollback_watch_.take(from, process_id, process_id_, reader);
   if (!reader.ok() || !reader.at_end()) return fail(ErrorCode::kCorrupt, "a ping is malformed");
+  liveness_.note_cluster_version(from, cluster_version);
   Connections::Link& link = connections_.link(from);
   Peer& peer = peer_of(link);
   if (std::exchange(peer.memory_flags, memory_flags) != memory_flags) {

@@ -1,7 +1,8 @@
 // Sends a ping to each neighbour in each heartbeat interval, and distributes the shard map.
 //
-// A ping shows that the node is alive, which version of the shard map it has, whether its memory is full, and where
-// its log ends (rollback_watch.h). A peer whose map is older gets the changes, or the whole map.
+// A ping shows that the node is alive, which version of the shard map it has, whether it has room for writes, which
+// cluster version it supports, and where its log ends (rollback_watch.h). A peer whose map is older gets the changes,
+// or the whole map.
 //
 // The leader of the meta group sends each change of the map to all its neighbours. Any other node helps only a peer
 // whose map is still old after a second (MapCache::settled_version()). Otherwise, in a large cluster, all nodes would
@@ -22,7 +23,7 @@ class MapGossip {
  public:
   // All references outlive the MapGossip. `memory_flags` returns those of this node (core/service/memory.h).
   MapGossip(Env& env, const Config& config, const Identity& identity, MapCache& map, Connections& connections,
-            const Liveness& liveness, RollbackWatch& rollback_watch, replica::ReplicaTable& replicas,
+            Liveness& liveness, RollbackWatch& rollback_watch, replica::ReplicaTable& replicas,
             std::function<uint8_t()> memory_flags);
 
   // The fiber that sends. Runs until cancelled.
@@ -58,7 +59,7 @@ class MapGossip {
   const Config& config_;
   MapCache& map_;
   Connections& connections_;
-  const Liveness& liveness_;
+  Liveness& liveness_;
   RollbackWatch& rollback_watch_;
   replica::ReplicaTable& replicas_;
   std::function<uint8_t()> memory_flags_;

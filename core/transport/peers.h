@@ -33,7 +33,7 @@ class Peers {
  public:
   // All references outlive the Peers. `memory_flags`: see MapGossip.
   Peers(Env& env, const Config& config, const Identity& identity, MapCache& map, replica::ReplicaTable& replicas,
-        Admit admit, std::function<uint8_t()> memory_flags)
+        replica::Storage& storage, Admit admit, std::function<uint8_t()> memory_flags)
       : liveness(env, config),
         directory(env, config, identity, map, replicas),
         handshakes(env, config.secrets, config.election_timeout),
@@ -43,7 +43,7 @@ class Peers {
         map_gossip(env, config, identity, map, connections, liveness, rollback_watch, replicas,
                    std::move(memory_flags)),
         forwarding(env, config, connections, liveness, replicas),
-        snapshots(env, config, connections, liveness, replicas),
+        snapshots(env, config, connections, liveness, replicas, storage),
         raft(connections, snapshots, replicas),
         env_(env),
         identity_(identity),

@@ -14,8 +14,8 @@ class RaftTransport final : public replica::Transport {
       : connections_(connections), snapshots_(snapshots), replicas_(replicas) {}
 
   void send(GroupId group, const raft::Message& message, replica::LogTime time) override;
-  void send_snapshot(GroupId group, const raft::Message& message, uint64_t checkpoint_id) override {
-    snapshots_.send(group, message, checkpoint_id);
+  void send_snapshot(GroupId group, const raft::Message& message, kv::Checkpoint checkpoint) override {
+    snapshots_.send(group, message, std::move(checkpoint));
   }
 
   // Gives a message from another node to its replica, if that is here. kCorrupt: the frame is malformed.

@@ -9,6 +9,7 @@
 #include "sim/run/brancher.h"
 #include "sim/store/audit/audit.h"
 #include "sim/store/clients/client.h"
+#include "sim/store/clients/hash_client.h"
 #include "sim/store/clients/idle_clients.h"
 #include "sim/store/clients/keyspace_client.h"
 #include "sim/store/clients/library_client.h"
@@ -118,8 +119,8 @@ class KvRun {
   KvGrowth growth_;
   KvTargets targets_;
   KvService service_{world_, options_};
-  const KvRest rest_{world_, options_, oracle_, nodes_, cluster_};
-  const KvInspector inspector_{oracle_, nodes_};
+  const KvRest rest_{world_, options_, oracle_, nodes_, cluster_, damage_};
+  const KvInspector inspector_{world_, oracle_, nodes_};
   WorldTime growth_due_ = 0;  // world time of the next check
   ClientHistory log_;
   std::vector<std::unique_ptr<KvClientProcess>> clients_;
@@ -167,6 +168,7 @@ std::unique_ptr<KvClientProcess> KvRun::make_client(const PlannedClient& plan, u
     case ClientStyle::kLibrary:
     case ClientStyle::kLibrarySession:
       return std::make_unique<KvLibraryClient>(world_, log_, plan, c, std::move(nodes), timeout, reporter("service"));
+    case ClientStyle::kHashes:
     case ClientStyle::kKeyspace: {
       auto options = [=, factor = plan.timeout_factor] {
         return client::Options{.seeds = nodes(),
@@ -175,6 +177,8 @@ std::unique_ptr<KvClientProcess> KvRun::make_client(const PlannedClient& plan, u
                                .connect_timeout = timeout,
                                .silence = timeout};
       };
+      if (plan.style == ClientStyle::kHashes)
+        return std::make_unique<KvHashClient>(world_, plan, c, options, reporter("hashes"));
       return std::make_unique<KvKeyspaceClient>(world_, plan, c, options, reporter("keyspace"));
     }
     case ClientStyle::kTransfers:

@@ -302,6 +302,12 @@ Result<void> MachineDisk::sync_dir(const std::string& path) {
   return {};
 }
 
+// DiskFailures::full does not show, as a quota does not.
+uint64_t MachineDisk::free_bytes() {
+  const uint64_t space = state_.failures.space;
+  return space == UINT64_MAX ? space : space - std::min(space, state_.bytes_used());
+}
+
 Result<std::unique_ptr<env::DirectoryLock>> MachineDisk::lock(const std::string& path) {
   TRY(env::check_path(path, true));
   take_time(Kind::kMeta, 0, {"lock", path});

@@ -33,6 +33,7 @@ class MachineDisk final : public env::Disk {
   Result<void> remove(const std::string& path) override;
   Result<void> sync_dir(const std::string& directory) override;
   Result<std::unique_ptr<env::DirectoryLock>> lock(const std::string& directory) override;
+  uint64_t free_bytes() override;
 
   // Called when the process crashes: wakes the fibers that wait for operations, which then throw Cancelled.
   void crashed();

@@ -47,6 +47,7 @@ void StateMachine::map_alter(Args args, const MachineCall& call) {
   auto answer = map_.apply(*command);
   if (!answer) return put_failure(call.out, answer.error());
   map_digest_.reset();
+  map_changed_ = true;
   protocol::put_bulk(call.out, encode_answer(*answer));
 }
 
@@ -57,7 +58,7 @@ Result<void> StateMachine::shard_begin(Args args, const MachineCall& /*call*/) {
     return fail(ErrorCode::kExists, fmt::format("the group is a shard already, at epoch {}", shard_.epoch.value));
   if (!epoch || !begun.valid()) return fail(ErrorCode::kInvalid, "a new shard needs an epoch other than 0");
   // Slots may be given only to an empty group. A group with data was not created for this shard.
-  if (!begun.slots.empty() && (table_.record_count() > 0 || sessions_.size() > 0 || sessions_.forgotten()))
+  if (!begun.slots.empty() && (table_.totals().keys > 0 || sessions_.size() > 0 || sessions_.forgotten()))
     return fail(ErrorCode::kRefused, "the group has data already; use a new group for the shard");
   set_shard(std::move(begun));
   return {};
@@ -85,7 +86,7 @@ Result<void> StateMachine::shard_divide(Args args, const MachineCall& call) {
   if (lower.slots.empty() || upper.slots.empty())
     return fail(ErrorCode::kInvalid,
                 fmt::format("slot {} does not divide the slots {} of the shard", request.at, shard_.slots.text()));
-  auto child = std::make_unique<StateMachine>(probes_, std::move(upper), sessions_.capacity());
+  auto child = std::make_unique<StateMachine>(table_.cache(), std::move(upper));
   child->applied_ = LogIndex(1);
   child->set_configuration(request.configuration);
   table_.split(request.at, child->table_);

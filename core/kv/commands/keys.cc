@@ -5,7 +5,6 @@
 #include "core/kv/commands/deadline.h"
 #include "core/kv/errors.h"
 #include "core/kv/execute.h"
-#include "core/kv/table.h"
 
 namespace mneme::kv {
 
@@ -15,19 +14,20 @@ namespace {
 
 void count_existing(Args args, Reading& reading, std::string& out) {
   int64_t count = 0;
-  for (std::string_view key : args.subspan(1)) count += reading.find(key).has_value();
+  for (std::string_view key : args.subspan(1)) count += reading.head(key).has_value();
   put_integer(out, count);
 }
 
 void type_of(Args args, Reading& reading, std::string& out) {
-  put_simple(out, reading.find(args[1]) ? "string" : "none");
+  auto head = reading.head(args[1]);
+  put_simple(out, head ? type_name(head->kind) : "none");
 }
 
 enum class TimeForm : uint8_t { kLeftSeconds, kLeftMs, kAtSeconds, kAtMs };
 
 template <TimeForm form>
 void time_to_live(Args args, Reading& reading, std::string& out) {
-  auto value = reading.find(args[1]);
+  auto value = reading.head(args[1]);
   if (!value) return put_integer(out, -2);
   if (value->expire_at_ms == 0) return put_integer(out, -1);
   bool absolute = form == TimeForm::kAtSeconds || form == TimeForm::kAtMs;
@@ -45,9 +45,9 @@ void memory_usage(Args args, Reading& reading, std::string& out) {
   } else if (args.size() != 3) {
     return put_error(out, kSyntaxError);
   }
-  auto value = reading.find(args[2]);
+  auto value = reading.head(args[2]);
   if (!value) return put_null(out);
-  put_integer(out, static_cast<int64_t>(Table::bytes_of(args[2].size(), value->bytes.size())));
+  put_integer(out, static_cast<int64_t>(bytes_of(args[2].size(), value->size)));
 }
 
 struct ExpireConditions {
@@ -105,7 +105,7 @@ void expire(Args args, Store& store, std::string& out) {
   if (!number) return put_error(out, kNotAnInteger);
   int64_t deadline = *number;
   if (!to_deadline(deadline, unit, absolute, store)) return put_expire_error(out, args[0]);
-  auto value = store.find(args[1]);
+  auto value = store.head(args[1]);
   if (!value || !conditions.allow(value->expire_at_ms, deadline)) return put_integer(out, 0);
   if (deadline <= store.log_time_ms()) {
     store.erase(args[1]);
@@ -116,7 +116,7 @@ void expire(Args args, Store& store, std::string& out) {
 }
 
 void persist(Args args, Store& store, std::string& out) {
-  auto value = store.find(args[1]);
+  auto value = store.head(args[1]);
   bool had_expiry = value && value->expire_at_ms != 0;
   if (had_expiry) store.set_expiry(args[1], 0);
   put_integer(out, had_expiry);
@@ -130,24 +130,16 @@ void erase_many(Args args, Store& store, std::string& out) {
 
 template <bool only_new>
 void rename(Args args, Store& store, std::string& out) {
-  auto value = store.find(args[1]);
+  auto value = store.head(args[1]);
   if (!value) return put_error(out, "ERR no such key");
   bool same = args[1] == args[2];
-  if (only_new && (same || store.find(args[2]))) return put_integer(out, 0);
-  if (!same) {
-    store.put(args[2], *value);
-    store.erase(args[1]);
-  }
+  if (only_new && (same || store.head(args[2]))) return put_integer(out, 0);
+  if (!same) store.rename(args[1], args[2]);
   if (only_new) {
     put_integer(out, 1);
   } else {
     put_ok(out);
   }
-}
-
-size_t bytes_of_source(Args args, const Store& store) {
-  const auto value = store.find(args[1]);
-  return value ? value->bytes.size() : 0;
 }
 
 void copy(Args args, Store& store, std::string& out) {
@@ -167,9 +159,9 @@ void copy(Args args, Store& store, std::string& out) {
     }
   }
   if (args[1] == args[2]) return put_error(out, "ERR source and destination objects are the same");
-  auto value = store.find(args[1]);
-  if (!value || (!replace && store.find(args[2]))) return put_integer(out, 0);
-  store.put(args[2], *value);
+  auto value = store.head(args[1]);
+  if (!value || (!replace && store.head(args[2]))) return put_integer(out, 0);
+  store.copy(args[1], args[2]);
   put_integer(out, 1);
 }
 
@@ -178,7 +170,7 @@ void copy(Args args, Store& store, std::string& out) {
 std::span<const CommandSpec> key_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
-    {"copy", -3, kGrow | kMayExpire, 1, 2, 1, "generic", "6.2.0", "Copies a value to another key", copy, Gather::kNone, bytes_of_source},
+    {"copy", -3, kGrow | kMayExpire, 1, 2, 1, "generic", "6.2.0", "Copies a value to another key", copy},
     {"del", -2, kWrite, 1, -1, 1, "generic", "1.0.0", "Deletes keys", erase_many, Gather::kSum},
     {"exists", -2, kReadFast, 1, -1, 1, "generic", "1.0.0", "Counts how many of the keys exist", count_existing, Gather::kSum},
     {"expire", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "1.0.0", "Sets a time to live in seconds", expire<Unit::kSeconds, false>},

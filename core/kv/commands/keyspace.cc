@@ -3,6 +3,7 @@
 #include "core/kv/errors.h"
 #include "core/kv/execute.h"
 #include "core/kv/scan_options.h"
+#include "core/kv/stored/listing.h"
 
 namespace mneme::kv {
 
@@ -30,11 +31,16 @@ class ArrayReply {
   std::string items_;
 };
 
-void list_keys(Args args, Reading& reading, std::string& out) {
+void list_keys(Args args, Listing& listing, std::string& out) {
   ArrayReply reply;
-  reading.store.visit({}, [&](std::string_view key, const Value& value) {
-    if (value.expire_at_ms != 0 && value.expire_at_ms <= reading.now_ms) reading.expiry_due = true;
-    if (glob_matches(args[1], key)) reply.add(key);
+  // Only the keys that begin as the pattern does can match.
+  const std::string_view prefix = args[1].substr(0, args[1].find_first_of("*?[\\"));
+  listing.visit(prefix, [&](const KeyEntry& entry) {
+    if (!entry.key.starts_with(prefix)) return false;
+    if (glob_matches(args[1], entry.key)) {
+      listing.note(entry);
+      reply.add(entry.key);
+    }
     return !reply.too_long();
   });
   reply.write(out);
@@ -43,7 +49,7 @@ void list_keys(Args args, Reading& reading, std::string& out) {
 // Collects the keys of one page of a scan. `args`: name, start, begin end [COUNT n] [MATCH pattern] [TYPE type].
 class ScanPage {
  public:
-  explicit ScanPage(Reading& reading) : reading_(reading) {}
+  explicit ScanPage(Listing& listing) : listing_(listing) {}
 
   // Returns an error text if the arguments after the start are wrong.
   std::optional<std::string_view> parse(Args args) {
@@ -56,16 +62,17 @@ class ScanPage {
   }
 
   // Counts the key if its slot is in [begin, end), and adds it to the page if it also matches the options.
-  void look_at(std::string_view key, const Value& value) {
+  void look_at(const KeyEntry& entry) {
     ++seen_;
-    const uint16_t slot = slot_of(key);
+    const uint16_t slot = slot_of(entry.key);
     if (slot < begin_ || slot >= end_) return;
     --options_.count;
-    if (value.expire_at_ms != 0 && value.expire_at_ms <= reading_.now_ms) reading_.expiry_due = true;
-    if (options_.strings && glob_matches(options_.pattern, key)) keys_.add(key);
+    listing_.note(entry);
+    if (options_.type && !equals_ignoring_case(*options_.type, type_name(entry.value.kind))) return;
+    if (glob_matches(options_.pattern, entry.key)) keys_.add(entry.key);
   }
 
-  bool full() const { return options_.count <= 0 || seen_ >= kMaxKeys || keys_.bytes() > kEnoughBytes; }
+  bool full() const { return options_.count <= 0 || seen_ >= kMaxScanItems || keys_.bytes() > kEnoughScanBytes; }
 
   // Appends an array of two: the start of the next page (null: there is none), and the array of matching keys.
   void write(const std::optional<std::string>& next, std::string& out) const {
@@ -76,11 +83,7 @@ class ScanPage {
   }
 
  private:
-  // Bounds on the work and the reply of one call, independent of COUNT.
-  static constexpr size_t kMaxKeys = 16 * limits::kKiB;
-  static constexpr size_t kEnoughBytes = limits::kMiB;
-
-  Reading& reading_;
+  Listing& listing_;
   int64_t begin_ = 0;
   int64_t end_ = 0;
   ScanOptions options_;  // `count`: keys that the page may still count
@@ -90,34 +93,40 @@ class ScanPage {
 
 // mneme.page position begin end [COUNT n] [MATCH pattern] [TYPE type]
 //
-// One page of a scan of the slots [begin, end), from a scan position (store.h) on. The shard keeps no cursor, so any
-// replica can serve the next page (core/service/scan.h).
-void page_by_position(Args args, Reading& reading, std::string& out) {
+// One page of a scan of the slots [begin, end), from a scan position (stored/layout.h) on. The shard keeps no cursor,
+// so any replica can serve the next page (core/service/scan.h).
+void page_by_position(Args args, Listing& listing, std::string& out) {
   const auto from = parse_integer(args[1]);
   if (!from || *from < 0 || *from >= kScanPositions) return put_error(out, kNotAnInteger);
-  ScanPage page(reading);
+  ScanPage page(listing);
   if (auto wrong = page.parse(args)) return put_error(out, *wrong);
-  const uint32_t next =
-      reading.store.visit_positions(static_cast<uint32_t>(*from), [&](std::string_view key, const Value& value) {
-        page.look_at(key, value);
-        return !page.full();
-      });
-  page.write(next < kScanPositions ? std::optional(std::to_string(next)) : std::nullopt, out);
+  std::optional<std::string> next;
+  uint32_t last = 0;
+  listing.visit_positions(static_cast<uint32_t>(*from), [&](const KeyEntry& entry) {
+    if (page.full() && entry.position != last) {  // a page has all keys of a position
+      next = std::to_string(entry.position);
+      return false;
+    }
+    last = entry.position;
+    page.look_at(entry);
+    return true;
+  });
+  page.write(next, out);
 }
 
 // mneme.scan key begin end [COUNT n] [MATCH pattern] [TYPE type]
 //
-// The same in byte order, from a key on. Only nodes of earlier releases send it, during a rolling upgrade.
-void page_by_key(Args args, Reading& reading, std::string& out) {
-  ScanPage page(reading);
+// The same in byte order, from a key on. Only logs of earlier releases have it.
+void page_by_key(Args args, Listing& listing, std::string& out) {
+  ScanPage page(listing);
   if (auto wrong = page.parse(args)) return put_error(out, *wrong);
   std::optional<std::string> next;
-  reading.store.visit(args[1], [&](std::string_view key, const Value& value) {
+  listing.visit(args[1], [&](const KeyEntry& entry) {
     if (page.full()) {
-      next = key;
+      next = entry.key;
       return false;
     }
-    page.look_at(key, value);
+    page.look_at(entry);
     return true;
   });
   page.write(next, out);
@@ -128,9 +137,10 @@ void refuse_scan(Args /*args*/, Reading& /*reading*/, std::string& out) { put_er
 
 // RANGE start end [LIMIT n] [PREFIX]
 //
-// The reply lists the keys in [start, end), each followed by its value. An empty `end` means no upper bound. With
-// PREFIX the range also includes the keys that begin with `end`, so RANGE p p PREFIX lists all keys that begin with p.
-void range(Args args, Reading& reading, std::string& out) {
+// The reply lists the strings in [start, end), each key followed by its value. An empty `end` means no upper bound.
+// With PREFIX the range also includes the keys that begin with `end`, so RANGE p p PREFIX lists all keys that begin
+// with p.
+void range(Args args, Listing& listing, std::string& out) {
   std::string_view end = args[2];
   bool prefix = false;
   int64_t limit = INT64_MAX;
@@ -147,27 +157,37 @@ void range(Args args, Reading& reading, std::string& out) {
     }
   }
   ArrayReply reply;
-  reading.store.visit(args[1], [&](std::string_view key, const Value& value) {
-    if (limit-- == 0) return false;
-    if (!end.empty() && !(key < end) && !(prefix && key.starts_with(end))) return false;
-    if (value.expire_at_ms != 0 && value.expire_at_ms <= reading.now_ms) reading.expiry_due = true;
-    reply.add(key);
-    reply.add(value.bytes);
-    return !reply.too_long();
+  listing.visit(args[1], [&](const KeyEntry& entry) {
+    if (limit == 0 || (!end.empty() && !(entry.key < end) && !(prefix && entry.key.starts_with(end)))) return false;
+    if (!is_string(entry.value.kind)) return true;
+    listing.note(entry);
+    reply.add(entry.key);
+    reply.add(entry.value.bytes);
+    return --limit > 0 && !reply.too_long();
   });
   reply.write(out);
 }
 
-void random_key(Args /*args*/, Reading& reading, std::string& out) {
-  auto key = reading.store.key_at_random(reading.pick);
-  if (!key) return put_null(out);
-  reading.find(*key);
-  put_bulk(out, *key);
+// Chooses among the keys that follow a random position. The first of them alone would favour keys behind large gaps.
+void random_key(Args /*args*/, Listing& listing, std::string& out) {
+  constexpr uint64_t kCandidates = 16;
+  const auto start = static_cast<uint32_t>(listing.pick % kScanPositions);
+  std::optional<std::string> chosen;
+  uint64_t seen = 0;
+  auto look_at = [&](const KeyEntry& entry) {
+    listing.note(entry);
+    ++seen;
+    if (mix(listing.pick + seen) % seen == 0) chosen = entry.key;
+    return seen < kCandidates;
+  };
+  listing.visit_positions(start, look_at);
+  if (seen < kCandidates)
+    listing.visit_positions(0, [&](const KeyEntry& entry) { return entry.position < start && look_at(entry); });
+  chosen ? put_bulk(out, *chosen) : put_null(out);
 }
 
-void count_keys(Args /*args*/, Reading& reading, std::string& out) {
-  if (reading.store.next_expiry_ms() <= reading.now_ms) reading.expiry_due = true;
-  put_integer(out, static_cast<int64_t>(reading.store.size()));
+void count_keys(Args /*args*/, Listing& listing, std::string& out) {
+  put_integer(out, static_cast<int64_t>(listing.count(std::nullopt)));
 }
 
 std::optional<uint16_t> parse_slot(std::string_view text) {
@@ -176,25 +196,26 @@ std::optional<uint16_t> parse_slot(std::string_view text) {
   return static_cast<uint16_t>(*number);
 }
 
-void count_keys_in_slot(Args args, Reading& reading, std::string& out) {
+void count_keys_in_slot(Args args, Listing& listing, std::string& out) {
   if (!parse_integer(args[2])) return put_error(out, kNotAnInteger);
   auto slot = parse_slot(args[2]);
   if (!slot) return put_error(out, "ERR Invalid slot");
-  if (reading.store.next_expiry_ms() <= reading.now_ms) reading.expiry_due = true;
-  put_integer(out, static_cast<int64_t>(reading.store.size_of_slot(*slot)));
+  put_integer(out, static_cast<int64_t>(listing.count(slot)));
 }
 
-void list_keys_in_slot(Args args, Reading& reading, std::string& out) {
+// Reads all keys up to the slot's last one. There is no index by slot, because only operators and tools send this.
+void list_keys_in_slot(Args args, Listing& listing, std::string& out) {
   auto count = parse_integer(args[3]);
   if (!parse_integer(args[2]) || !count) return put_error(out, kNotAnInteger);
   auto slot = parse_slot(args[2]);
   if (!slot || *count < 0) return put_error(out, "ERR Invalid slot or number of keys");
   ArrayReply reply;
-  if (*count > 0) {
-    reading.store.visit_slot(*slot, [&](std::string_view key, const Value& value) {
-      if (value.expire_at_ms != 0 && value.expire_at_ms <= reading.now_ms) reading.expiry_due = true;
-      reply.add(key);
-      return --*count > 0 && !reply.too_long();
+  if (uint64_t left = std::min(static_cast<uint64_t>(*count), listing.keys); left > 0) {
+    listing.visit({}, [&](const KeyEntry& entry) {
+      if (slot_of(entry.key) != *slot) return true;
+      listing.note(entry);
+      reply.add(entry.key);
+      return --left > 0 && !reply.too_long();
     });
   }
   reply.write(out);

@@ -3,6 +3,7 @@
 #include <limits>
 
 #include "core/kv/commands/deadline.h"
+#include "core/kv/commands/decimal.h"
 #include "core/kv/errors.h"
 #include "core/kv/execute.h"
 
@@ -12,12 +13,11 @@ using namespace protocol;
 
 namespace {
 
-// Replaces a reply that begins at `begin` by an error if it is too long. Only needed for replies with several values,
-// whose total size no other limit bounds.
-bool too_long(std::string& out, size_t begin) {
-  if (out.size() - begin <= limits::kMaxReplyBytes) return false;
-  out.resize(begin);
-  put_error(out, kReplyTooLong);
+// True, with an error reply, if the key has another type. `found`: its Head or Value.
+template <class Found>
+bool is_no_string(const std::optional<Found>& found, std::string& out) {
+  if (!found || is_string(found->kind)) return false;
+  put_error(out, kWrongType);
   return true;
 }
 
@@ -28,14 +28,15 @@ void get_many(Args args, Reading& reading, std::string& out) {
   size_t begin = out.size();
   put_array(out, keys.size());
   for (std::string_view key : keys) {
-    put_value_or_null(out, reading.find(key));
+    const std::optional<Value> value = reading.find(key);
+    value&& is_string(value->kind) ? put_bulk(out, value->bytes) : put_null(out);
     if (too_long(out, begin)) return;
   }
 }
 
 void length_of(Args args, Reading& reading, std::string& out) {
-  auto value = reading.find(args[1]);
-  put_integer(out, value ? static_cast<int64_t>(value->bytes.size()) : 0);
+  auto head = reading.head(args[1]);
+  if (!is_no_string(head, out)) put_integer(out, head ? static_cast<int64_t>(head->size) : 0);
 }
 
 void get_range(Args args, Reading& reading, std::string& out) {
@@ -43,6 +44,7 @@ void get_range(Args args, Reading& reading, std::string& out) {
   auto last = parse_integer(args[3]);
   if (!first || !last) return put_error(out, kNotAnInteger);
   auto value = reading.find(args[1]);
+  if (is_no_string(value, out)) return;
   int64_t size = value ? static_cast<int64_t>(value->bytes.size()) : 0;
   int64_t from = *first;
   int64_t to = *last;
@@ -57,6 +59,7 @@ void get_range(Args args, Reading& reading, std::string& out) {
 void get_typed(Args args, Reading& reading, std::string& out) {
   auto value = reading.find(args[1]);
   if (!value) return put_null(out);
+  if (is_no_string(value, out)) return;
   put_array(out, 2);
   if (value->kind == Kind::kString) {
     put_bulk(out, "string");
@@ -150,10 +153,11 @@ void set(Args args, Store& store, std::string& out) {
     if (!ms) return;
     deadline = *ms;
   }
-  auto before = store.find(key);
+  auto before = store.head(key);
+  if (o.get && is_no_string(before, out)) return;
   bool done = !(o.only_new && before) && !(o.only_existing && !before);
   if (o.get) {
-    put_value_or_null(out, before);
+    put_value_or_null(out, store.find(key));
   } else if (done) {
     put_ok(out);
   } else {
@@ -177,18 +181,21 @@ void set_for(Args args, Store& store, std::string& out) {
 }
 
 void set_if_new(Args args, Store& store, std::string& out) {
-  bool is_new = !store.find(args[1]);
+  bool is_new = !store.head(args[1]);
   if (is_new) store.put(args[1], {Kind::kString, args[2], 0});
   put_integer(out, is_new);
 }
 
 void get_and_set(Args args, Store& store, std::string& out) {
-  put_value_or_null(out, store.find(args[1]));
+  auto value = store.find(args[1]);
+  if (is_no_string(value, out)) return;
+  put_value_or_null(out, value);
   store.put(args[1], {Kind::kString, args[2], 0});
 }
 
 void get_and_delete(Args args, Store& store, std::string& out) {
   auto value = store.find(args[1]);
+  if (is_no_string(value, out)) return;
   put_value_or_null(out, value);
   if (value) store.erase(args[1]);
 }
@@ -198,6 +205,7 @@ void get_and_expire(Args args, Store& store, std::string& out) {
   if (!parse_options(args.subspan(2), false, o)) return put_error(out, kSyntaxError);
   auto value = store.find(args[1]);
   if (!value) return put_null(out);
+  if (is_no_string(value, out)) return;
   if (o.expiry != Options::Expiry::kNone) {
     auto deadline = positive_deadline(o.time, o.unit(), o.absolute(), store, args[0], out);
     if (!deadline) return;
@@ -222,7 +230,7 @@ void set_many(Args args, Store& store, std::string& out) {
 void set_many_if_new(Args args, Store& store, std::string& out) {
   if (args.size() % 2 == 0) return put_arity_error(out, "msetnx");
   for (size_t i = 1; i < args.size(); i += 2)
-    if (store.find(args[i])) return put_integer(out, 0);
+    if (store.head(args[i])) return put_integer(out, 0);
   for (size_t i = 1; i < args.size(); i += 2) store.put(args[i], {Kind::kString, args[i + 1], 0});
   put_integer(out, 1);
 }
@@ -230,6 +238,7 @@ void set_many_if_new(Args args, Store& store, std::string& out) {
 // CAS key expected new: a missing key never matches. The key keeps its time to live, as with INCR and APPEND.
 void compare_and_set(Args args, Store& store, std::string& out) {
   auto value = store.find(args[1]);
+  if (is_no_string(value, out)) return;
   bool same = value && value->bytes == args[2];
   if (same) store.put(args[1], {Kind::kString, args[3], value->expire_at_ms});
   put_integer(out, same);
@@ -246,12 +255,11 @@ void set_num(Args args, Store& store, std::string& out) {
 
 void add_to(std::string_view key, int64_t amount, Store& store, std::string& out) {
   auto value = store.find(key);
+  if (is_no_string(value, out)) return;
   auto number = value ? parse_integer(value->bytes) : std::optional<int64_t>(0);
   if (!number) return put_error(out, kNotAnInteger);
   int64_t sum = 0;
-  if (__builtin_add_overflow(*number, amount, &sum)) {
-    return put_error(out, "ERR increment or decrement would overflow");
-  }
+  if (__builtin_add_overflow(*number, amount, &sum)) return put_error(out, kOverflow);
   char digits[24];
   auto end = std::to_chars(digits, digits + sizeof digits, sum).ptr;
   store.put(key, {Kind::kString, {digits, end}, value ? value->expire_at_ms : 0});
@@ -273,71 +281,21 @@ void add_amount(Args args, Store& store, std::string& out) {
   add_to(args[1], sign * *amount, store, out);
 }
 
-// A decimal number in units of 10^-17, the last digit that Redis writes. INCRBYFLOAT does not use floating point: its
-// results depend on the CPU, and all replicas must store the same bytes.
-using Decimal = __int128;
-constexpr int kDecimalDigits = 17;
-constexpr Decimal kInfinity = Decimal(1) << 125;  // about 4 * 10^20; the sum of two does not overflow
-
-// Parses "-1.5", "+.5", "2e3", "inf" and the like. Nothing for other text, hexadecimal numbers included.
-std::optional<Decimal> parse_decimal(std::string_view text) {
-  constexpr unsigned __int128 kTenth = kInfinity / 10;
-  const bool negative = text.starts_with('-');
-  if (negative || text.starts_with('+')) text.remove_prefix(1);
-  if (equals_ignoring_case(text, "inf") || equals_ignoring_case(text, "infinity"))
-    return negative ? -kInfinity : kInfinity;
-
-  unsigned __int128 number = 0;
-  int64_t exponent = kDecimalDigits;  // the result is number * 10^exponent
-  bool any_digit = false;
-  bool after_point = false;
-  for (; !text.empty() && (is_digit(text[0]) || (text[0] == '.' && !after_point)); text.remove_prefix(1)) {
-    if (text[0] == '.') {
-      after_point = true;
-      continue;
-    }
-    any_digit = true;
-    const bool kept = number < kTenth;  // later digits are too small to matter
-    if (kept) number = number * 10 + static_cast<unsigned>(text[0] - '0');
-    exponent += int{!kept} - int{after_point};
-  }
-  if (any_digit && (text.starts_with('e') || text.starts_with('E'))) {
-    text.remove_prefix(text.substr(1).starts_with('+') && !text.substr(2).starts_with('-') ? 2 : 1);
-    int32_t power = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), power);
-    if (error != std::errc()) return std::nullopt;
-    text.remove_prefix(static_cast<size_t>(end - text.data()));
-    exponent += power;
-  }
-  if (!any_digit || !text.empty()) return std::nullopt;
-
-  for (; exponent > 0 && number != 0; --exponent) {
-    if (number > kTenth) return negative ? -kInfinity : kInfinity;
-    number *= 10;
-  }
-  for (; exponent < 0 && number != 0; ++exponent) number = (number + (exponent == -1 ? 5 : 0)) / 10;
-  return negative ? -static_cast<Decimal>(number) : static_cast<Decimal>(number);
-}
-
 void add_decimal(Args args, Store& store, std::string& out) {
   auto value = store.find(args[1]);
+  if (is_no_string(value, out)) return;
   auto number = value ? parse_decimal(value->bytes) : Decimal(0);
   auto amount = parse_decimal(args[2]);
-  if (!number || !amount) return put_error(out, "ERR value is not a valid float");
-  const Decimal sum = *number + *amount;
-  for (Decimal part : {*number, *amount, sum})
-    if (part >= kInfinity || part <= -kInfinity) return put_error(out, "ERR increment would produce NaN or Infinity");
-  std::string text = fmt::format("{:018}", static_cast<unsigned __int128>(sum < 0 ? -sum : sum));
-  text.insert(text.size() - kDecimalDigits, 1, '.');
-  text.erase(text.find_last_not_of('0') + 1);
-  if (text.back() == '.') text.pop_back();
-  if (sum < 0) text.insert(0, 1, '-');
-  store.put(args[1], {Kind::kString, text, value ? value->expire_at_ms : 0});
-  put_bulk(out, text);
+  if (!number || !amount) return put_error(out, kNotAFloat);
+  const std::optional<std::string> sum = sum_as_text(*number, *amount);
+  if (!sum) return put_error(out, kNotFinite);
+  store.put(args[1], {Kind::kString, *sum, value ? value->expire_at_ms : 0});
+  put_bulk(out, *sum);
 }
 
 void append(Args args, Store& store, std::string& out) {
   auto value = store.find(args[1]);
+  if (is_no_string(value, out)) return;
   size_t size = (value ? value->bytes.size() : 0) + args[2].size();
   if (size > limits::kMaxValueBytes) return put_error(out, kStringTooLong);
   if (value) {
@@ -351,16 +309,13 @@ void append(Args args, Store& store, std::string& out) {
   put_integer(out, static_cast<int64_t>(size));
 }
 
-size_t bytes_before_offset(Args args, const Store& /*store*/) {
-  return static_cast<size_t>(std::clamp<int64_t>(parse_integer(args[2]).value_or(0), 0, limits::kMaxValueBytes));
-}
-
 void set_range(Args args, Store& store, std::string& out) {
   auto offset = parse_integer(args[2]);
   if (!offset) return put_error(out, kNotAnInteger);
   if (*offset < 0) return put_error(out, "ERR offset is out of range");
   std::string_view part = args[3];
   auto value = store.find(args[1]);
+  if (is_no_string(value, out)) return;
   size_t size = value ? value->bytes.size() : 0;
   if (part.empty()) return put_integer(out, static_cast<int64_t>(size));
   if (static_cast<uint64_t>(*offset) > limits::kMaxValueBytes - part.size()) return put_error(out, kStringTooLong);
@@ -398,7 +353,7 @@ std::span<const CommandSpec> string_commands() {
     {"set", -3, kGrow | kMayExpire | kOptionReturnsValue, 1, 1, 1, "string", "1.0.0", "Sets a value", set},
     {"setex", 4, kGrow | kMayExpire, 1, 1, 1, "string", "2.0.0", "Sets a value with a time to live in seconds", set_for<Unit::kSeconds>},
     {"setnx", 3, kGrowFast, 1, 1, 1, "string", "1.0.0", "Sets a value if the key does not exist", set_if_new},
-    {"setrange", 4, kGrow, 1, 1, 1, "string", "2.2.0", "Overwrites part of a value", set_range, Gather::kNone, bytes_before_offset},
+    {"setrange", 4, kGrow, 1, 1, 1, "string", "2.2.0", "Overwrites part of a value", set_range},
     {"strlen", 2, kReadFast, 1, 1, 1, "string", "2.2.0", "Returns a value's length", length_of},
     {"substr", 4, kRead | kReturnsValues, 1, 1, 1, "string", "1.0.0", "Returns part of a value", get_range},
   };

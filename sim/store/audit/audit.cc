@@ -10,6 +10,7 @@
 #include "sim/store/audit/limit_audit.h"
 #include "sim/store/audit/operation_audit.h"
 #include "sim/store/audit/views.h"
+#include "sim/store/cluster/stored_state.h"
 #include "sim/world/network.h"
 
 namespace mneme::sim {
@@ -65,7 +66,7 @@ void KvAudit::examine() {
     return run_.options[audit] != 0 && !run_.cluster.external_node && run_.options[KvOption::memory] == 0;
   };
   if (settle() && check_service() && (!wanted(KvOption::audit_operations) || check_operations())) settle();
-  if (run_.finding || !holds("resources", run_.white_box ? run_.rest.check_tables() : Result<void>())) return;
+  if (run_.finding || !holds("storage", run_.white_box ? run_.rest.check_tables() : Result<void>())) return;
   keys_.merge(written_keys(run_.plan));
   const bool restarts = run_.options[KvOption::audit] == static_cast<int64_t>(Audit::kRestart);
   if (restarts) restart();
@@ -229,6 +230,15 @@ Result<void> KvAudit::check_library(Env& env) const {
   });
 }
 
+bool KvAudit::has_key(uint32_t machine, const replica::Replica& replica, std::string_view key) const {
+  bool found = false;
+  (void)StoredState(run_.world.machine(machine), replica.machine()).visit(key, [&](const kv::KeyEntry& entry) {
+    found = entry.key == key;
+    return false;
+  });
+  return found;
+}
+
 // The key expires when its group is quiescent, so only a timer can remove it.
 Result<void> KvAudit::check_expiry(KvPlayer& player) const {
   if (!run_.white_box) return {};
@@ -236,7 +246,7 @@ Result<void> KvAudit::check_expiry(KvPlayer& player) const {
   return player.repeat([&]() -> Result<void> {
     for (const uint32_t n : run_.cluster.serving())
       for (const auto& replica : run_.oracle.replicas_on(run_.nodes.id(n)))
-        if (replica->machine().table().find("unread"))
+        if (has_key(n, *replica, "unread"))
           return fail(ErrorCode::kTimeout, fmt::format("n{} does not remove an expired key that nobody reads", n));
     return {};
   });

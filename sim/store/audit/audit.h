@@ -64,6 +64,7 @@ class KvAudit {
   bool check_limits();
   bool check_commands();
   Result<void> check_library(Env& env) const;
+  bool has_key(uint32_t machine, const replica::Replica& replica, std::string_view key) const;
   Result<void> check_expiry(KvPlayer& player) const;
   void check_silence();
   Result<void> run_on(Machine& machine, Machine::Program program);

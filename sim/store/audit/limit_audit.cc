@@ -83,34 +83,36 @@ Result<void> KvLimitAudit::check_connections() {
   return bounded;
 }
 
+// A node holds several times as much as its budget, and only a single collection is limited.
 Result<void> KvLimitAudit::check_memory(client::Client& client, bool white_box) {
-  constexpr size_t kValuesInLimit = 128;
-  const size_t limit = static_cast<size_t>(options_[KvOption::memory]) * limits::kKiB;
-  if (limit > 64 * limits::kKiB) return {};  // too slow to fill
-  TRY(expect(client, "a value larger than the memory limit", {"SET", "{fill}", std::string(limit + 1, 'v')}, "-OOM"));
-
-  const std::string value(limit / kValuesInLimit, 'v');
-  size_t stored = 0;
+  constexpr size_t kValuesInBudget = 16;
+  constexpr size_t kValues = 4 * kValuesInBudget;
+  const size_t budget = static_cast<size_t>(options_[KvOption::memory]) * limits::kKiB;
+  if (budget > 64 * limits::kKiB) return {};  // too slow to fill
+  for (const uint32_t n : cluster_.serving())
+    if (session_bytes(n) > budget / 4) return {};  // sessions are not evicted, so writes may be refused
+  const std::string value(budget / kValuesInBudget, 'v');
+  for (size_t i = 0; i < kValues; ++i)
+    TRY(expect(client, "a write beyond the budget", {"SET", fmt::format("{{fill}}{}", i), value}, "+OK"));
+  for (size_t i = 0; i < kValues; ++i)
+    TRY(expect(client, "a read beyond the budget", {"GET", fmt::format("{{fill}}{}", i)},
+               fmt::format("${}\r", value.size())));
+  if (!white_box) return {};
   return player_.repeat([&]() -> Result<void> {
-    client::Answer answer;
-    while ((answer = client.call({"SET", fmt::format("{{fill}}{}", stored), value})).raw.starts_with("+OK"))
-      if (++stored > kValuesInLimit)
-        return fail(ErrorCode::kCorrupt,
-                    fmt::format("a shard stores {} values of {} bytes; the memory limit is {} bytes", stored,
-                                value.size(), limit));
-    if (!answer.raw.starts_with("-OOM"))
-      return fail(ErrorCode::kUnavailable, "a write near the memory limit fails: " + answer.why + answer.raw);
-    if (!white_box || has_complete_checkpoint(oracle_.shape().map().owner_of(slot_of("{fill}")))) return {};
-    return fail(ErrorCode::kTimeout, "writes are refused for lack of memory, but no node takes a checkpoint");
+    for (const uint32_t n : cluster_.serving())
+      for (const auto& replica : oracle_.replicas_on(nodes_.id(n)))
+        if (const size_t bytes = replica->machine().table().cache()->heap().bytes(); bytes > budget)
+          return fail(ErrorCode::kTimeout,
+                      fmt::format("n{} keeps {} bytes of records; its budget is {}", n, bytes, budget));
+    return {};
   });
 }
 
-// Whether a replica of the group has a checkpoint of all that it has applied.
-bool KvLimitAudit::has_complete_checkpoint(GroupId group) const {
-  for (const uint32_t n : cluster_.serving())
-    for (const auto& replica : oracle_.replicas_on(nodes_.id(n)))
-      if (replica->group() == group && replica->checkpointer().index() == replica->machine().applied()) return true;
-  return false;
+size_t KvLimitAudit::session_bytes(uint32_t machine) const {
+  size_t bytes = 0;
+  for (const auto& replica : oracle_.replicas_on(nodes_.id(machine)))
+    bytes += replica->machine().sessions().bytes_used();
+  return bytes;
 }
 
 }  // namespace mneme::sim

@@ -6,8 +6,8 @@
 //                client acknowledges a reply.
 //   connections  The peers of a node lose their connections to it several times, and the node is not told. The node
 //                keeps at most one old connection of each peer.
-//   memory       With the option `memory`: a value larger than the limit is refused. Small values are refused before
-//                they exceed the limit, and a full node then takes a checkpoint, which frees its log entries.
+//   memory       With the option `memory`: a shard takes four times as much data as a node's budget, returns all of it,
+//                and no node keeps more records than its budget.
 #pragma once
 
 #include "core/client/client.h"
@@ -39,7 +39,7 @@ class KvLimitAudit {
   Result<void> check_memory(client::Client& client, bool white_box);
   Result<void> expect(client::Client& client, std::string_view what, std::vector<std::string_view> command,
                       std::string_view reply);
-  bool has_complete_checkpoint(GroupId group) const;
+  size_t session_bytes(uint32_t machine) const;
 
   Env& env_;
   World& world_;

@@ -61,6 +61,7 @@ void KvCluster::make_config(uint32_t n) {
   config.max_append_bytes = static_cast<size_t>(options_[KvOption::max_append]);
   config.max_inflight_appends = static_cast<size_t>(options_[KvOption::max_inflight]);
   config.snapshot_chunk_bytes = static_cast<size_t>(options_[KvOption::snapshot_chunk]);
+  config.snapshot_bytes_per_second = config.snapshot_chunk_bytes * 2000;  // a pause after every few chunks
   config.max_uncommitted_bytes = static_cast<size_t>(options_[KvOption::uncommitted]);
   config.usage = &servers_[n - 1].usage;
   config.max_memory_bytes = static_cast<size_t>(options_[KvOption::memory]) * limits::kKiB;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/base/store_probes.h"
+#include "core/storage/file_store.h"
 #include "sim/world/machine.h"
 
 namespace mneme::sim {
@@ -76,6 +77,8 @@ void KvDamage::damage(uint32_t n, const std::string& path) {
     damage(n);
   } else if (path.starts_with(kCheckpoints)) {
     disk.damaged_checkpoints.insert(GroupId(std::stoull(path.substr(kCheckpoints.size()))));
+  } else if (path.starts_with(storage::kSortedDirectory)) {
+    disk.damaged_checkpoints.insert(storage::parse_file_name(path.substr(path.find('/') + 1)).group);
   } else {
     disk.damaged = true;
   }
@@ -132,8 +135,9 @@ std::optional<Probe> KvDamage::excuse_for_end(uint32_t n, std::string_view messa
 
 std::optional<std::string> KvDamage::false_alarm() const {
   if (any_damaged_) return {};
-  for (const Probe alarm : {Probe::damaged_tail_found, Probe::damaged_middle_found, Probe::checkpoint_renewed,
-                            Probe::split_lost, Probe::acknowledged_entries_missing, Probe::older_copy_noticed})
+  for (const Probe alarm :
+       {Probe::damaged_tail_found, Probe::damaged_middle_found, Probe::checkpoint_renewed, Probe::damaged_file_found,
+        Probe::split_lost, Probe::acknowledged_entries_missing, Probe::older_copy_noticed})
     if (world_.trace().times_reached(alarm) > 0)
       return fmt::format("a node reacts to damage ({}), but no disk was damaged", name_of(alarm));
   return {};

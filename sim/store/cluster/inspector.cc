@@ -8,6 +8,7 @@
 #include "core/kv/batch.h"
 #include "core/raft/text.h"
 #include "core/replica/replica.h"
+#include "sim/store/cluster/stored_state.h"
 
 namespace mneme::sim {
 
@@ -50,6 +51,11 @@ std::string entry_in_words(const raft::Entry& entry) {
   return text.empty() ? "(advances log time)" : text;
 }
 
+std::string shown_value(const kv::Value& value) {
+  if (kv::is_string(value.kind)) return fmt::format("{:?}", value.bytes.substr(0, kShownBytes));
+  return fmt::format("a {}", kv::type_name(value.kind));
+}
+
 }  // namespace
 
 std::string KvInspector::role_of(uint32_t machine) const {
@@ -79,8 +85,8 @@ std::string KvInspector::state_of(uint32_t machine) const {
     text += fmt::format("  log: last entry {} of term {}; durable up to {}, committed up to {}, applied up to {}\n",
                         log.last().value, log.last_position().term.value, log.persisted().value, status.commit.value,
                         status.applied.value);
-    text += fmt::format("  table: {} keys, {} bytes; slots {}\n", machine_state.table().size(),
-                        machine_state.table().bytes_used(), machine_state.shard().slots.text());
+    text += fmt::format("  table: {} keys, {} bytes; slots {}\n", machine_state.table().totals().keys,
+                        machine_state.table().totals().bytes, machine_state.shard().slots.text());
   }
   return text;
 }
@@ -89,12 +95,17 @@ std::string KvInspector::value_of(uint32_t machine, std::string_view key) const 
   for (const auto& replica : oracle_.replicas_on(nodes_.id(machine))) {
     const kv::StateMachine& state = replica->machine();
     if (!state.shard().slots.contains(slot_of(key))) continue;
-    const auto value = state.table().find(key);
-    if (!value) return fmt::format("absent, in group {}", replica->group().value);
-    const int64_t left = value->expire_at_ms - state.table().log_time_ms();
-    return fmt::format("{:?}{}, in group {}{}", value->bytes.substr(0, kShownBytes),
-                       value->bytes.size() > kShownBytes ? "..." : "", replica->group().value,
-                       value->expire_at_ms == 0 ? "" : fmt::format(", expires in {} ms of log time", left));
+    std::string text = fmt::format("absent, in group {}", replica->group().value);
+    const auto visited = StoredState(world_.machine(machine), state).visit(key, [&](const kv::KeyEntry& entry) {
+      if (entry.key != key) return false;
+      const int64_t left = entry.value.expire_at_ms - state.table().log_time_ms();
+      text = fmt::format("{}{}, in group {}{}", shown_value(entry.value),
+                         kv::is_string(entry.value.kind) && entry.value.bytes.size() > kShownBytes ? "..." : "",
+                         replica->group().value,
+                         entry.value.expire_at_ms == 0 ? "" : fmt::format(", expires in {} ms of log time", left));
+      return false;
+    });
+    return visited ? text : visited.error().message;
   }
   return fmt::format("no replica here has the slot of this key, {}", slot_of(key));
 }
@@ -102,15 +113,18 @@ std::string KvInspector::value_of(uint32_t machine, std::string_view key) const 
 std::string KvInspector::table_of(uint32_t machine) const {
   std::string text;
   for (const auto& replica : oracle_.replicas_on(nodes_.id(machine))) {
-    const kv::Table& table = replica->machine().table();
-    text += fmt::format("group {}: {} keys\n", replica->group().value, table.size());
-    size_t shown = 0;
-    table.visit("", [&](std::string_view key, const auto& value) {
-      text += fmt::format("  {:<12} {}\n", listed_word(key),
-                          abridged(fmt::format("{:?}", value.bytes.substr(0, kShownBytes)), kShownBytes));
-      return ++shown < kShownKeys;
-    });
-    if (shown < table.size()) text += fmt::format("  and {} more\n", table.size() - shown);
+    std::string lines;
+    size_t keys = 0;
+    const auto visited =
+        StoredState(world_.machine(machine), replica->machine()).visit("", [&](const kv::KeyEntry& entry) {
+          if (++keys <= kShownKeys)
+            lines +=
+                fmt::format("  {:<12} {}\n", listed_word(entry.key), abridged(shown_value(entry.value), kShownBytes));
+          return true;
+        });
+    text += fmt::format("group {}: {} keys\n{}", replica->group().value, keys, lines);
+    if (keys > kShownKeys) text += fmt::format("  and {} more\n", keys - kShownKeys);
+    if (!visited) text += fmt::format("  {}\n", visited.error().message);
   }
   return text;
 }

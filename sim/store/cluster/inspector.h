@@ -4,13 +4,15 @@
 #include "sim/run/inspector.h"
 #include "sim/store/cluster/nodes.h"
 #include "sim/store/oracles/oracle.h"
+#include "sim/world/world.h"
 
 namespace mneme::sim {
 
 class KvInspector final : public Inspector {
  public:
-  // Both references outlive this object.
-  KvInspector(const KvOracle& oracle, const KvNodes& nodes) : oracle_(oracle), nodes_(nodes) {}
+  // All references outlive this object.
+  KvInspector(World& world, const KvOracle& oracle, const KvNodes& nodes)
+      : world_(world), oracle_(oracle), nodes_(nodes) {}
 
   std::string role_of(uint32_t machine) const override;
   std::string state_of(uint32_t machine) const override;
@@ -19,6 +21,7 @@ class KvInspector final : public Inspector {
   std::string log_of(uint32_t machine, uint64_t count) const override;
 
  private:
+  World& world_;
   const KvOracle& oracle_;
   const KvNodes& nodes_;
 };

@@ -21,7 +21,10 @@ class CheckpointRot final : public KvFault<> {
   void strike(KvFaults& run) const override {
     if (!run.host().may_damage(server)) return;
     DiskState& disk = run.machine(server).disk();
-    run.damaged(server, unreadable_ ? disk.make_unreadable(item, "group-") : disk.rot(item, "group-"));
+    // Mostly a sorted file, otherwise a manifest.
+    const std::string_view under =
+        duration / kMillisecond % 4 != 0 && disk.contents("sorted").bytes > 0 ? "sorted/" : "group-";
+    run.damaged(server, unreadable_ ? disk.make_unreadable(item, under) : disk.rot(item, under));
     run.host().crash_for(server, CrashKind::kPowerLoss, duration);
   }
   std::string text() const override {

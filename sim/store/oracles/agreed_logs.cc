@@ -18,7 +18,8 @@ std::vector<Execution> AgreedLogs::executions_of(const OpRecord& record) const {
   std::vector<Execution> all;
   for (const auto& [origin, position] : batches)
     if (auto served = reads.find(origin); served != reads.end())
-      all.insert(all.end(), served->second.begin(), served->second.end());
+      for (const Execution& read : served->second)
+        if (read.answers(position)) all.push_back(read);
   for (const auto& [id, log] : groups) {
     std::map<SessionId, uint64_t> highest;  // sequence number so far
     for (size_t i = 0; i < log.size(); ++i) {

@@ -24,6 +24,8 @@ struct Execution {
   bool read = false;
 
   // Reads only.
+  size_t begin = 0;  // the positions in the batch that were answered
+  size_t end = 0;
   bool leads = false;
   bool committed_in_term = false;
   bool lease = false;
@@ -33,6 +35,8 @@ struct Execution {
   kv::Origin origin;
   kv::CommandMeta command;
   uint64_t highest_sequence = 0;  // of the command's session, in the log before this command
+
+  bool answers(size_t position) const { return begin <= position && position < end; }
 };
 
 // What the replica did, without its name: "answers GET k3 from its state at index 5".

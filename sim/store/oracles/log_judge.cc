@@ -129,6 +129,7 @@ std::vector<LogJudge::Executed> LogJudge::executions(size_t record) {
       auto served = logs_.reads.find(origin);
       if (served == logs_.reads.end()) continue;
       for (const Execution& read : served->second) {
+        if (!read.answers(position)) continue;
         const GroupId group = read.group;
         const LogIndex index = read.index;
         all.push_back({group, {index, true, position, record}, models_[group].read(index, op.args)});

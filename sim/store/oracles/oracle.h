@@ -47,7 +47,8 @@ class KvOracle final : public replica::Observer {
   void replica_removed(NodeId node, GroupId group) override;
   void shard_changed(NodeId node, GroupId group, LogIndex applied, const kv::ShardState& shard) override;
   void frame_refused(NodeId node, NodeId peer, const Error& why) override;
-  void read_served(NodeId node, GroupId group, const kv::Origin& origin, LogIndex applied) override;
+  void read_served(NodeId node, GroupId group, const kv::Origin& origin, LogIndex applied, size_t begin,
+                   size_t end) override;
   // Called after each step of a replica without a violation, and for each entry that a replica applies.
   std::function<void()> after_step;
   std::function<void(GroupId, const raft::Entry&)> after_apply;

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "core/replica/replica.h"
+#include "sim/store/cluster/stored_state.h"
 #include "sim/world/network.h"
 
 namespace mneme::sim {
@@ -11,7 +12,7 @@ namespace {
 
 constexpr size_t kOwnFiles = 4;      // the current segment of the log, the next one, and the two anchors
 constexpr size_t kPassingFiles = 4;  // open for a moment: the map, the identity, the file of peers, older segments
-constexpr size_t kOwnFibers = 23;    // that Node::run() starts, and a few to spare
+constexpr size_t kOwnFibers = 26;    // that Node::run() starts, and a few to spare
 
 struct Amount {
   std::string_view what;
@@ -34,16 +35,18 @@ std::optional<Finding> KvRest::beyond_bound(uint32_t n) const {
   if (!usage || world_.machine(n).unwinding()) return {};
   const Tuning& tuning = cluster_.tuning();
   const size_t groups = oracle_.groups().size();
-  // A group may be writing a checkpoint, and each snapshot that is sent or received has a file.
-  const size_t files = kOwnFiles + kPassingFiles + groups + 2 * tuning.snapshot_transfers;
+  // A group may be writing a checkpoint, compaction writes one file, and so does each snapshot that is received.
+  const size_t files = kOwnFiles + kPassingFiles + groups + 1 + tuning.snapshot_transfers + usage->sorted_descriptors;
   // A connection has a fiber that reads, one that writes, and one for each shard that its batch concerns. For each peer
   // there is a link, and each group may have a snapshot waiting for it.
   const size_t fibers = kOwnFibers + world_.network().open_streams(n) * (2 + groups) + nodes_.size() * (1 + groups) +
-                        usage->forwards_served;
+                        usage->forwards_served + usage->loaders;
   if (auto finding = too_much_uncommitted(n)) return finding;
   return first_beyond(n, "",
                       {{"connections without a proof", usage->unproven_peers, tuning.unproven_peers},
                        {"forwarded requests in service", usage->forwards_served, tuning.forwards},
+                       {"descriptors for reading sorted files", usage->sorted_descriptors, tuning.open_files},
+                       {"fibers that read sorted files", usage->loaders, 2 * tuning.loaders},
                        {"open files", world_.machine(n).process()->disk->open_files(), files},
                        {"fibers", world_.scheduler().fibers_of(n), fibers},
                        {"applied versions of the shard map that it does not use", usage->unused_map_versions}});
@@ -79,24 +82,44 @@ std::optional<Finding> KvRest::waits_in_vain(uint32_t n) const {
   return first_beyond(n, "", {{"forwarded requests that wait for a lost connection", usage->forwards_stranded}});
 }
 
+// Not after damage: a node keeps the files of replicas that its log has lost.
+size_t KvRest::unused_files(uint32_t n) const {
+  if (damage_.is_damaged(n)) return 0;
+  std::set<uint64_t> used;
+  auto use = [&](const std::shared_ptr<const storage::Version>& version) {
+    if (version)
+      for (const auto& file : version->files()) used.insert(file->info().number);
+  };
+  for (const auto& replica : oracle_.replicas_on(nodes_.id(n))) {
+    use(replica->machine().table().files());
+    if (!replica->machine().table().summary()) use(replica->checkpointer().content().files);  // after FLUSHALL
+  }
+  const uint64_t files = world_.machine(n).disk().contents(std::string(storage::kSortedDirectory)).files;
+  return files - std::min(files, used.size());
+}
+
 std::optional<Finding> KvRest::holds_resources(uint32_t n) const {
   const auto usage = cluster_.usage(n);
   if (!usage) return {};
   const size_t streams = world_.network().open_streams(n);
   const size_t peers = oracle_.shape().map().nodes().size() - 1;
-  return first_beyond(n, " at rest",
-                      {{"clients", usage->clients},
-                       {"bytes of unfinished requests", usage->buffered_bytes},
-                       {"bytes of unsent replies", usage->unsent_bytes},
-                       {"connections without a proof", usage->unproven_peers},
-                       {"bytes in the queue to a peer", usage->peer_queue_bytes},
-                       {"forwarded requests in service", usage->forwards_served},
-                       {"forwarded requests without an outcome", usage->forwards_waiting},
-                       {"snapshot transfers", usage->snapshots},
-                       {"unsaved versions of the shard map", usage->unsaved_map_versions},
-                       {"open files", world_.machine(n).process()->disk->open_files(), kOwnFiles},
-                       {"connections", streams, 2 * peers},
-                       {"fibers", world_.scheduler().fibers_of(n), kOwnFibers + peers + streams}});
+  return first_beyond(
+      n, " at rest",
+      {{"clients", usage->clients},
+       {"bytes of unfinished requests", usage->buffered_bytes},
+       {"bytes of unsent replies", usage->unsent_bytes},
+       {"connections without a proof", usage->unproven_peers},
+       {"bytes in the queue to a peer", usage->peer_queue_bytes},
+       {"forwarded requests in service", usage->forwards_served},
+       {"forwarded requests without an outcome", usage->forwards_waiting},
+       {"snapshot transfers", usage->snapshots},
+       {"unsaved versions of the shard map", usage->unsaved_map_versions},
+       {"open files", world_.machine(n).process()->disk->open_files(), kOwnFiles + usage->sorted_descriptors},
+       {"fibers that read sorted files", usage->loaders},
+       {"pinned keys", usage->pinned_keys},
+       {"sorted files that no replica uses", unused_files(n)},
+       {"connections", streams, 2 * peers},
+       {"fibers", world_.scheduler().fibers_of(n), kOwnFibers + peers + streams}});
 }
 
 std::optional<Finding> KvRest::lags(GroupId group) const {
@@ -135,22 +158,12 @@ std::optional<Finding> KvRest::lags(GroupId group) const {
 }
 
 Result<void> KvRest::check_tables() const {
-  constexpr uint16_t kStride = 512;  // only some slots, because a small table counts its records for each
   for (const uint32_t n : cluster_.serving())
     for (const auto& replica : oracle_.replicas_on(nodes_.id(n))) {
-      const kv::Table& table = replica->machine().table();
-      size_t records = 0, bytes = 0, sampled = 0;
-      table.for_each_record({}, [&](const kv::Record& record) {
-        records += replica->machine().shard().slots.contains(record.slot);
-        bytes += kv::Table::bytes_of(record.key_size, record.value.size());
-        sampled += record.slot % kStride == 0 && table.find(record.key());
-        return true;
-      });
-      for (uint16_t slot = 0; slot < kSlots; slot += kStride) sampled -= table.size_of_slot(slot);
-      if (records != table.record_count() || bytes != table.bytes_used() || sampled != 0)
+      const Result<void> verified = StoredState(world_.machine(n), replica->machine()).verify();
+      if (!verified && (verified.error().code != ErrorCode::kCorrupt || damage_.is_intact(n, replica->group())))
         return fail(ErrorCode::kCorrupt,
-                    fmt::format("n{} counts other records or bytes in group {} than its slots have", n,
-                                replica->group().value));
+                    fmt::format("in group {} on n{}, {}", replica->group().value, n, verified.error().message));
     }
   return {};
 }

@@ -19,8 +19,9 @@ namespace mneme::sim {
 class KvRest {
  public:
   // All references outlive this object.
-  KvRest(World& world, const Options& options, const KvOracle& oracle, const KvNodes& nodes, const KvCluster& cluster)
-      : world_(world), options_(options), oracle_(oracle), nodes_(nodes), cluster_(cluster) {}
+  KvRest(World& world, const Options& options, const KvOracle& oracle, const KvNodes& nodes, const KvCluster& cluster,
+         const KvDamage& damage)
+      : world_(world), options_(options), oracle_(oracle), nodes_(nodes), cluster_(cluster), damage_(damage) {}
 
   // The first counter of the machine's node that is beyond its bound.
   std::optional<Finding> beyond_bound(uint32_t machine) const;
@@ -30,11 +31,13 @@ class KvRest {
   // The first reason why the cluster is not at rest. Only while no client is connected. `replicas`: look at the
   // replicas, too, and not only at what a node's operator can see.
   std::optional<Finding> restless(bool replicas) const;
-  // Counts the records and bytes of all tables anew. The error names a table whose own counters differ.
+  // Scans the runs of all replicas, which must give the digest and the totals that the replica has kept. The error
+  // names one that differs. A file that a fault has damaged is no error: the node may not have needed it yet.
   Result<void> check_tables() const;
 
  private:
   std::optional<Finding> too_much_uncommitted(uint32_t machine) const;
+  size_t unused_files(uint32_t machine) const;
   std::optional<Finding> holds_resources(uint32_t machine) const;
   std::optional<Finding> lags(GroupId group) const;
 
@@ -43,6 +46,7 @@ class KvRest {
   const KvOracle& oracle_;
   const KvNodes& nodes_;
   const KvCluster& cluster_;
+  const KvDamage& damage_;
 };
 
 }  // namespace mneme::sim

@@ -107,7 +107,7 @@ void judge(const ClientHistory& log, KvOracle& oracle, const KvNodes& nodes, std
   }
   constexpr std::string_view kSeenFromOutside[] = {"liveness", "node ended", "leak",        "conservation",
                                                    "service",  "resources",  "descriptors", "keyspace",
-                                                   "replies",  "operations"};
+                                                   "hashes",   "storage",    "replies",     "operations"};
   if (finding && std::ranges::count(kSeenFromOutside, finding->property) == 0) finding.reset();
   if (!hooks.black_box) return;
   std::vector<check::OpId> ids;

@@ -19,8 +19,8 @@ namespace {
   X(forward_piece_bytes, "bytes", 16, 4096, "part of a forwarded reply in one frame")                                  \
   X(snapshot_transfers, "", 1, 2, "snapshots sent, or received, at once")                                              \
   X(group_commit_bytes, "bytes", 64, 16384, "records that share a sync")                                               \
-  X(writeback_bytes, "bytes", 4096, 65536, "part of a checkpoint between two syncs")                                   \
-  X(checkpoint_chunk_bytes, "bytes", 64, 4096, "part of a checkpoint in one write")                                    \
+  X(writeback_bytes, "bytes", 4096, 65536, "part of a sorted file between two syncs")                                  \
+  X(checkpoint_chunk_bytes, "bytes", 64, 4096, "part of a sorted file in one write")                                   \
   X(max_sessions, "", 2, 12, "sessions that a group keeps")                                                            \
   X(join_pause, "ms", 20, 200, "between attempts to join")                                                             \
   X(member_pause, "ms", 100, 500, "between checks of a node's own membership")                                         \
@@ -38,7 +38,26 @@ namespace {
   X(sweep_delay, "ms", 5, 100, "until an expired key is removed")                                                      \
   X(wall_check, "ms", 100, 2000, "between comparisons of wall clock and log time")                                     \
   X(anchor_delay, "ms", 10, 500, "until an idle log notes its end")                                                    \
-  X(session_check, "ms", 200, 10000, "between signs of life of a session")
+  X(session_check, "ms", 200, 10000, "between signs of life of a session")                          \
+  X(open_files, "", 1, 3, "descriptors for reading sorted files")                                                      \
+  X(loaders, "", 1, 3, "fibers that read keys from files")                                                             \
+  X(cold_keys, "", 4, 200, "keys that a replay may have to read from files")                                           \
+  X(unsaved_bytes, "bytes", 2048, 65536, "log and runs in memory of all replicas")                                     \
+  X(backlog_bytes, "bytes", 1, 4096, "entries that a follower has not applied")                                        \
+  X(turn_bytes, "bytes", 1, 1024, "entries that are applied in one turn")
+
+// The same for limits that are small together, in most seeds: the few kilobytes of a run reach none of the real ones.
+#define MNEME_STORAGE_LIMITS(X)                                                                                        \
+  X(cache_bytes, "bytes", 64, 262144, "records and pages in memory, beyond which they are evicted")                    \
+  X(block_bytes, "bytes", 32, 4096, "block of a sorted file")                                                          \
+  X(file_bytes, "bytes", 512, 65536, "sorted file")                                                                    \
+  X(filter_bits, "", 1, 16, "bits for each key in the filter of a file")                                               \
+  X(merge_runs, "", 2, 4, "runs of similar size that are merged")                                                      \
+  X(look_ahead_keys, "", 1, 64, "keys that are loaded for entries before these are applied")                           \
+  X(sealed_changes, "", 1, 256, "changes that are sorted at once")                                                     \
+  X(short_value_bytes, "bytes", 1, 1024, "longest value that is loaded although a command does not need it")           \
+  X(expiry_window, "", 1, 16, "keys whose expiry is in memory")                                                        \
+  X(packed_fields, "", 1, 16, "fields of a hash that lies in its key's record")
 // clang-format on
 
 constexpr int64_t as_option(size_t value) { return static_cast<int64_t>(value); }
@@ -51,8 +70,12 @@ constexpr OptionSpec kLimitSpecs[] = {
   {"limits", #name, unit, 1, as_option(Tuning().name), from, to, what, Spread::kSeldom, as_option(Tuning().name)},
     MNEME_LIMITS(X)
 #undef X
+#define X(name, unit, from, to, what) \
+  {"storage", #name, unit, 1, as_option(Tuning().name), from, to, what, Spread::kMagnitudes, as_option(Tuning().name)},
+        MNEME_STORAGE_LIMITS(X)
+#undef X
 };
-static_assert(std::size(kLimitSpecs) == sizeof(Tuning) / 8, "each member of Tuning needs a line in MNEME_LIMITS");
+static_assert(std::size(kLimitSpecs) == sizeof(Tuning) / 8, "each member of Tuning needs a line above");
 
 }  // namespace
 
@@ -62,6 +85,7 @@ Tuning tuning_of(const Options& options) {
   Tuning tuning;
 #define X(name, ...) assign(tuning.name, options[#name]);
   MNEME_LIMITS(X)
+  MNEME_STORAGE_LIMITS(X)
 #undef X
   return tuning;
 }

@@ -53,6 +53,7 @@ void leave_out_families(Options& drawn, const Options& asked, const Fate& fate) 
   if (in_percent_of_seeds(8))  // nearly all that ends processes
     for (const std::span<const FaultKind> kinds : {process_faults(), ambush_faults(), disk_faults()})
       leave_out_kinds(kinds);
+  if (in_percent_of_seeds(35)) leave_out_section("storage");
 }
 
 // Keeps the load of a run of up to 40 s between 20 and 300 operations per second. A short run also gets fewer faults;

@@ -27,7 +27,7 @@ namespace mneme::sim {
   X(cluster, keep_entries, "", 0, 1000000, 0, 1000, "entries that stay in memory after a checkpoint", kMagnitudes)     \
   X(cluster, max_append, "bytes", 64, 1048576, 256, 1048576, "maximum size of an append message", kMagnitudes)         \
   X(cluster, max_inflight, "", 1, 1024, 1, 64, "maximum number of appends in flight to a follower", kMagnitudes)       \
-  X(cluster, memory, "KiB", 0, 1048576, 0, 0, "limit of a node's table, beyond which writes are refused; 0: none")     \
+  X(cluster, memory, "KiB", 0, 1048576, 0, 0, "a node's budget of memory, as --max-memory; 0: none")                   \
   X(cluster, leases, "", 0, 1, 0, 1, "1: leaders answer reads under a lease, without asking others")                   \
   X(cluster, lease, "percent", 1, 100, 30, 100, "lease duration, relative to the election timeout")                    \
   X(cluster, max_drift, "ppm", 2000, 900000, 2000, 200000, "clock drift that nodes with leases allow for")             \
@@ -57,6 +57,7 @@ namespace mneme::sim {
   X(workload, sessions, "percent", 0, 100, 0, 60, "clients that use sessions")                                         \
   X(workload, library, "percent", 0, 100, 0, 60, "clients that use the client library")                                \
   X(workload, transferring, "percent", 0, 100, 0, 0, "clients that transfer amounts between keys and check the sum")   \
+  X(workload, hashes, "percent", 0, 100, 0, 20, "clients that use hashes")                                             \
   X(workload, keyspace, "percent", 0, 100, 0, 20, "clients that use MSET, MGET, SCAN, RANGE and the like")             \
   X(workload, pipelining, "percent", 0, 100, 0, 60, "clients that pipeline, except for retrying ones")                 \
   X(workload, pipeline, "", 2, 1000, 2, 16, "maximum number of commands in a pipeline")                                \

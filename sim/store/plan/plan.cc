@@ -104,10 +104,12 @@ std::vector<PlannedClient> draw_clients(const Fate& fate, const Options& options
     };
     const bool transfers = drawn(KvOption::transferring, 6);
     const bool keyspace = c > 0 && drawn(KvOption::keyspace, 8);
-    if (drawn(KvOption::library, 3) || transfers || keyspace) {
+    const bool hashes = c > 0 && drawn(KvOption::hashes, 21);
+    if (drawn(KvOption::library, 3) || transfers || keyspace || hashes) {
       const bool session = client.style == ClientStyle::kSession;
       client.style = transfers  ? ClientStyle::kTransfers
                      : keyspace ? ClientStyle::kKeyspace
+                     : hashes   ? ClientStyle::kHashes
                      : session  ? ClientStyle::kLibrarySession
                                 : ClientStyle::kLibrary;
       client.timeout_factor = static_cast<uint32_t>(fate.between(1, 8, Choice::kClient, c, 4));

@@ -32,14 +32,23 @@ struct PlannedOp {
   bool operator==(const PlannedOp&) const = default;
 };
 
-enum class ClientStyle : uint8_t { kPlain, kRetrying, kSession, kLibrary, kLibrarySession, kTransfers, kKeyspace };
+enum class ClientStyle : uint8_t {
+  kPlain,
+  kRetrying,
+  kSession,
+  kLibrary,
+  kLibrarySession,
+  kTransfers,
+  kKeyspace,
+  kHashes
+};
 
 struct PlannedClient {
   ClientStyle style = ClientStyle::kPlain;
   bool pipelines = false;     // sends the commands of a group at once
   bool transactions = false;  // what it sends at once is one transaction
   bool readonly = false;      // sends READONLY first, so followers answer its reads
-  // For clients that use the client library, kTransfers and kKeyspace included:
+  // For clients that use the client library, kTransfers, kKeyspace and kHashes included:
   uint32_t timeout_factor = 1;  // a call may take this many times KvOption::client_timeout
   uint32_t max_requests = 1;    // client::Options::max_requests
   std::vector<PlannedOp> operations;

@@ -63,7 +63,8 @@ class Bench {
     Args args(words.begin(), words.size());
     const CommandSpec* spec = store_commands().check(args, error_);
     reply_.clear();
-    machine_.read(*spec, args, {.now_ms = 1'000'000}, reply_);
+    std::shared_ptr<Demand> demand;
+    machine_.read(*spec, args, {.now_ms = 1'000'000}, demand, reply_);
   }
   StateMachine& machine() { return machine_; }
   std::string value_ = std::string(100, 'v');
@@ -72,7 +73,7 @@ class Bench {
   size_t keys_;
   std::vector<std::string> names_;
   SplitMix random_{1};
-  StateMachine machine_{nullptr, ShardState::whole()};
+  StateMachine machine_{new_engine(), ShardState::whole()};
   Discard sink_;
   std::string error_;
   std::string reply_;
@@ -128,22 +129,19 @@ TEST_CASE("cost of an operation on 100,000 keys", "[.bench]") {
   });
 }
 
-TEST_CASE("cost of a checkpoint, and of SETs while it is written", "[.bench]") {
+TEST_CASE("cost of a flush, and of verifying its files", "[.bench]") {
   Bench bench(100'000);
-  std::string stream;
-  measure("checkpoint, a record, 100 B", 100'000, [&] { stream = checkpoint_of(bench.machine()); });
-  measure("loading it, a record", 100'000, [&] {
-    if (!load(stream)) std::abort();
+  Saved saved;
+  measure("SET 100 B and its share of a flush", 100'000, [&] {
+    for (size_t i = 0; i < 100'000; ++i) bench.write({"SET", bench.random_key(), bench.value_}, {});
+    saved = checkpoint_of(bench.machine());
   });
-  measure("SET 100 B while a checkpoint holds copies, an entry each", 50'000, [&] {
-    CheckpointWriter writer(bench.machine(), Term(1));
-    for (size_t i = 0; i < 50'000; ++i) bench.write({"SET", bench.random_key(), bench.value_}, {});
-  });
+  measure("loading and verifying, a key", 100'000, [&] { REQUIRE(load(saved)); });
 }
 
 TEST_CASE("memory of a million 100-byte values", "[.bench]") {
   size_t before = mallinfo2().uordblks;
-  StateMachine machine(nullptr, ShardState::whole());
+  StateMachine machine(new_engine(), ShardState::whole());
   Discard sink;
   std::string value(100, 'v');
   SplitMix random(1);
@@ -156,14 +154,14 @@ TEST_CASE("memory of a million 100-byte values", "[.bench]") {
     (void)machine.apply(machine.applied().next(), std::move(builder).finish(), sink);
   }
   double ns = (now_ns() - start) / 1e6;
-  auto keys = static_cast<double>(machine.table().record_count());
+  auto keys = static_cast<double>(machine.table().totals().keys);
   std::printf("a million insertions in random order: %.1f ns each; allocated %.1f, accounted %.1f bytes a key\n", ns,
               static_cast<double>(mallinfo2().uordblks - before) / keys,
               static_cast<double>(machine.bytes_used()) / keys);
 }
 
 TEST_CASE("cost of splitting a million 100-byte values", "[.bench]") {
-  StateMachine machine(nullptr, ShardState::whole());
+  StateMachine machine(new_engine(), ShardState::whole());
   SplitMix random(1);
   std::string value(100, 'v');
   for (size_t i = 0; i < 1'000'000; ++i) {
@@ -177,7 +175,7 @@ TEST_CASE("cost of splitting a million 100-byte values", "[.bench]") {
   std::vector<Collected> sinks(3);  // keep the split children, so that their destruction is not measured
   size_t turn = 0;
   for (uint16_t at : {8192, 4096, 2048}) {
-    const size_t records = machine.table().record_count();
+    const size_t records = machine.table().totals().keys;
     BatchBuilder builder(BatchHeader{.epoch = machine.shard().epoch});
     std::string request = SplitRequest{machine.shard().epoch, at, GroupId(5), shard::OperationId(1), ""}.encode();
     std::string_view words[] = {"mneme.divide", request};

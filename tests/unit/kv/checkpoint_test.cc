@@ -1,12 +1,13 @@
-#include "core/kv/checkpoint.h"
+// Tests checkpoints: manifests with their sorted files, and the checkpoints of versions 1 to 4.
+#include "core/kv/stored/checkpoint.h"
 
 #include <cstdlib>
 #include <fstream>
 #include <iterator>
 
-#include "core/kv/checkpoint_format.h"
 #include "tests/test.h"
-#include "tests/unit/kv/support.h"
+#include "tests/unit/kv/old_checkpoint.h"
+#include "tests/unit/kv/stream.h"
 
 using namespace mneme;
 using namespace mneme::kv;
@@ -14,76 +15,13 @@ using namespace mneme::kv::testing;
 
 namespace {
 
-// Generates random batches over few keys: commands with and without sessions, retries, transactions, and log time that
-// advances.
-class Stream {
- public:
-  explicit Stream(uint64_t seed) : random_(seed) {}
-
-  std::string next() {
-    now_ += static_cast<int64_t>(random_.below(40));
-    if (random_.one_in(300)) now_ += kSessionIdleMs / 2;
-    Batch batch(random_.one_in(10) ? now_ - 100 : now_);
-    for (uint64_t n = random_.below(4); n > 0; --n) {
-      if (random_.one_in(6)) {
-        std::vector<Words> commands(1 + random_.below(3));
-        for (Words& words : commands) words = command();
-        batch.transaction(commands, meta());
-      } else {
-        batch.add(command(), meta());
-      }
-    }
-    return batch.finish();
-  }
-  void opened(uint64_t session) { sessions_.push_back(session); }
-
- private:
-  CommandMeta meta() {
-    if (sessions_.empty() || random_.one_in(2)) return {};
-    uint64_t session = sessions_[random_.below(sessions_.size())];
-    if (random_.one_in(50)) session += 12345;
-    uint64_t& sequence = sequences_[session];
-    uint64_t number = random_.one_in(4) && sequence > 3 ? sequence - random_.below(4) : ++sequence;
-    return {.session = SessionId(session), .sequence = number, .ack = sequence > 5 ? sequence - 5 : 0};
-  }
-  std::string key() { return "k" + std::to_string(random_.below(random_.one_in(3) ? 400 : 10)); }
-  std::string value() {
-    return std::string(random_.below(random_.one_in(20) ? 3000 : 30), static_cast<char>('a' + random_.below(26)));
-  }
-  Words command() {
-    switch (random_.below(16)) {
-      case 0:
-      case 1:
-      case 2: return {"SET", key(), value()};
-      case 3: return {"SET", key(), value(), "PX", std::to_string(1 + random_.below(500))};
-      case 4: return {"DEL", key(), key()};
-      case 5: return {"INCR", key()};
-      case 6: return {"APPEND", key(), value()};
-      case 7: return {"PEXPIRE", key(), std::to_string(random_.below(300))};
-      case 8: return {"PERSIST", key()};
-      case 9: return {"RENAME", key(), key()};
-      case 10: return {"MNEME.SETNUM", key(), std::to_string(random_.below(1000))};
-      case 11: return {"COPY", key(), key(), "REPLACE"};
-      case 12: return {"MSET", key(), value(), key(), value()};
-      case 13: return {"GETSET", key(), value()};
-      case 14: return random_.one_in(15) ? Words{"FLUSHALL"} : Words{"GET", key()};
-      default: return random_.one_in(5) ? Words{"SESSION", "OPEN"} : Words{"CAS", key(), "1", value()};
-    }
-  }
-
-  SplitMix random_;
-  int64_t now_ = 1'000'000;
-  std::vector<uint64_t> sessions_;
-  std::map<uint64_t, uint64_t> sequences_;
-};
-
 std::string sample_stream() {
   Driver d;
   d.run({"SET", "a", "1", "PX", "500"});
   d.run({"MNEME.SETNUM", "n", "7"});
   uint64_t s = d.open_session();
   d.in_session(s, 4, {"INCR", "n"}, 2);
-  return checkpoint_of(d.machine());
+  return old_checkpoint_of(d.machine());
 }
 
 }  // namespace
@@ -98,12 +36,9 @@ TEST_CASE("loading a checkpoint restores log position, digest, keys and sessions
   d.run({"SET", "k", "v", "PX", "500"});
   uint64_t s = d.open_session();
   d.in_session(s, 1, {"INCR", "n"});
-  CheckpointWriter writer(d.machine(), Term(9));
-  CheckpointLoader loader;
-  REQUIRE(loader.feed(write_all(writer)));
-  CHECK(loader.term() == Term(9));
-  CHECK(loader.index() == LogIndex(3));
-  Driver restored(*std::move(loader).finish());
+  Driver restored(load(checkpoint_of(d.machine(), Term(9))).value());
+  CHECK(restored.machine().table().summary()->term == Term(9));
+  CHECK(restored.machine().applied() == LogIndex(3));
   CHECK(restored.machine().digest() == d.machine().digest());
   CHECK(restored.machine().bytes_used() == d.machine().bytes_used());
   CHECK(restored.read({"PTTL", "k"}) == integer(500));
@@ -117,111 +52,68 @@ TEST_CASE("a replica restored from a checkpoint that was written under load agre
     SplitMix random(seed * 77);
     Stream stream(seed);
     std::vector<std::string> log;
-    Driver whole;
+    Tuning tuning = tiny_tuning();
+    tuning.open_files = 1000;  // a job that runs inside another read cannot wait for a descriptor
+    Driver whole(tuning);
     auto step = [&] {
       log.push_back(stream.next());
-      for (const std::string& reply : whole.apply(log.back()).replies) {
-        if (reply[0] == ':' && reply.size() > 8 && reply.size() < 14) stream.opened(std::stoull(reply.substr(1)));
-      }
+      stream.note(whole.apply(log.back()));
     };
     for (uint64_t n = 100 + random.below(300); n > 0; --n) step();
 
     uint64_t digest = whole.machine().digest();
     uint64_t index = whole.machine().applied().value;
-    std::string still = checkpoint_of(whole.machine());
-    std::string under_writes;
-    {
-      CheckpointWriter writer(whole.machine(), Term(3));
-      while (!writer.done()) {
-        under_writes += writer.next_chunk(1 + random.below(random.one_in(2) ? 100 : 20000));
-        if (log.size() < index + 500) step();
-      }
-      CHECK(writer.held_bytes() == 0);
-    }
-    CHECK((under_writes == still));
+    const Words keys = stored_keys(whole.machine());
+    whole.engine().disk.on_io = [&] {
+      for (uint64_t n = 1 + random.below(20); n > 0 && log.size() < index + 500; --n) step();
+    };
+    const Saved under_writes = checkpoint_of(whole.machine());
+    whole.engine().disk.on_io = nullptr;
+    CHECK((log.size() > index || keys.empty()));
 
-    auto loaded = load(under_writes);
+    auto loaded = load(under_writes, tuning);
     REQUIRE(loaded);
     Driver restored(*std::move(loaded));
     CHECK(restored.machine().digest() == digest);
+    CHECK(restored.machine().applied() == LogIndex(index));
+    CHECK((stored_keys(restored.machine()) == keys));
     for (uint64_t n = 100; n > 0; --n) step();
     for (size_t i = index; i < log.size(); ++i) restored.apply(log[i]);
     CHECK(restored.machine().applied() == whole.machine().applied());
     CHECK(restored.machine().digest() == whole.machine().digest());
     CHECK(restored.machine().bytes_used() == whole.machine().bytes_used());
-    CHECK((checkpoint_of(restored.machine()) == checkpoint_of(whole.machine())));
+    CHECK((stored_keys(restored.machine()) == stored_keys(whole.machine())));
 
-    Driver again;
+    Driver again(tuning);
     for (const std::string& entry : log) again.apply(entry);
     CHECK(again.machine().digest() == whole.machine().digest());
   }
 }
 
-TEST_CASE("an abandoned checkpoint does not affect the state machine") {
-  Driver d;
-  for (int i = 0; i < 3000; ++i) d.run({"SET", "k" + std::to_string(i), std::string(100, 'x')});
-  {
-    CheckpointWriter writer(d.machine(), Term(1));
-    writer.next_chunk(1000);
-    d.run({"SET", "k5", "y"});
-    CHECK(!writer.done());
-  }
+TEST_CASE("a failed flush loses nothing, and leaves no file") {
+  Driver d(tiny_tuning());
+  const uint64_t session = d.open_session();
+  for (int i = 0; i < 300; ++i) d.run({"SET", "k" + std::to_string(i), std::string(100, 'x')});
+  int writes = 0;
+  d.engine().disk.on_io = [&] { d.engine().disk.is_full = ++writes == 10; };
+  CHECK(flush(d.machine()).error().code == ErrorCode::kNoSpace);
+  d.engine().remove_unused();
+  CHECK(d.engine().disk.contents.empty());
+
+  d.run({"SET", "k5", "y"});
+  Driver restored(load(checkpoint_of(d.machine())).value());
+  CHECK(restored.read({"DBSIZE"}) == integer(300));
+  CHECK(restored.read({"GET", "k5"}) == bulk("y"));
   d.run({"FLUSHALL"});
-  CHECK(load(checkpoint_of(d.machine())));
+  CHECK(load(checkpoint_of(d.machine())).value()->sessions().all().contains(session));
 }
 
-TEST_CASE("the writer's buffer stays near the chunk size, even with large values") {
+TEST_CASE("an old checkpoint is read in chunks of any size") {
   Driver d;
-  for (int i = 0; i < 200; ++i) d.run({"SET", "k" + std::to_string(i), std::string(200'000, 'v')});
-  constexpr size_t kChunk = 256 * limits::kKiB;
-  CheckpointWriter writer(d.machine(), Term(3));
-  size_t most = 0;
-  size_t written = 0;
-  while (!writer.done()) {
-    written += writer.next_chunk(kChunk).size();
-    most = std::max(most, writer.buffer_bytes());
-  }
-  CHECK(written > 40'000'000);
-  CHECK(most < 4 * kChunk);
-}
-
-TEST_CASE("the writer copies only records that change before they are written") {
-  Driver d;
-  for (int i = 1000; i < 5000; ++i) d.run({"SET", "k" + std::to_string(i), std::string(100, 'x')});
-  CheckpointWriter writer(d.machine(), Term(1));
-  std::string stream = writer.next_chunk(100'000);
-  CHECK(writer.held_bytes() == 0);
-  d.run({"SET", "k1000", "y"});  // written already
-  CHECK(writer.held_bytes() == 0);
-  d.run({"SET", "k4999", "y"});
-  size_t held = writer.held_bytes();
-  CHECK(held > 100);
-  CHECK(held < 1000);
-  d.run({"SET", "k4999", "z"});
-  CHECK(writer.held_bytes() == held);
-  while (!writer.done()) stream += writer.next_chunk(100'000);
-  CHECK(writer.held_bytes() == 0);
-  Driver restored(*load(stream));
-  CHECK(restored.read({"STRLEN", "k4999"}) == integer(100));
-}
-
-TEST_CASE("chunks respect max_bytes, and together they are the stream") {
-  Driver d;
-  for (int i = 0; i < 50; ++i) d.run({"SET", "k" + std::to_string(i), std::string(20'000, 'x')});
-  std::string whole = checkpoint_of(d.machine());
-  for (size_t max : {size_t(1), size_t(999), size_t(65'536), size_t(10'000'000)}) {
-    if (max == 1 && whole.size() > 2'000'000) continue;
-    CheckpointWriter writer(d.machine(), Term(3));
-    std::string stream;
-    while (!writer.done()) {
-      std::string chunk = writer.next_chunk(max);
-      REQUIRE(chunk.size() <= max);
-      REQUIRE(!chunk.empty());
-      stream += chunk;
-    }
-    CHECK((stream == whole));
-    CHECK(writer.next_chunk(max).empty());
-  }
+  for (int i = 0; i < 50; ++i) d.run({"SET", "k" + std::to_string(i), std::string(2000, 'x')});
+  const std::string stream = old_checkpoint_of(d.machine());
+  for (const size_t chunk_bytes : {1, 999, 65'536, 10'000'000})
+    CHECK((stored_keys(*convert(stream, chunk_bytes).value()) == stored_keys(d.machine())));
 }
 
 TEST_CASE("a session whose replies span several blocks is restored") {
@@ -231,34 +123,35 @@ TEST_CASE("a session whose replies span several blocks is restored") {
   for (uint64_t n = 1; n <= 500; ++n) d.in_session(s, n, {"GETSET", "k", std::string(3000, 'y')});
   uint64_t t = d.open_session();
   d.in_session(t, 1, {"INCR", "n"});
-  auto loaded = load(checkpoint_of(d.machine()));
+  const bool is_old = GENERATE(false, true);
+  auto loaded = is_old ? convert(old_checkpoint_of(d.machine())) : load(checkpoint_of(d.machine()));
   REQUIRE(loaded);
   CHECK((*loaded)->digest() == d.machine().digest());
   CHECK((*loaded)->sessions().all().at(s).kept.size() == 500);
 }
 
-TEST_CASE("a checkpoint with a flipped bit, missing bytes or trailing bytes is refused") {
+TEST_CASE("an old checkpoint with a flipped bit, missing bytes or trailing bytes is refused") {
   std::string stream = sample_stream();
-  REQUIRE(load(stream));
+  REQUIRE(convert(stream));
   for (size_t at = 0; at < stream.size(); ++at) {
     for (int bit = 0; bit < 8; ++bit) {
       std::string damaged = stream;
       damaged[at] = static_cast<char>(damaged[at] ^ (1 << bit));
       INFO("byte " << at << " bit " << bit);
-      CHECK(!load(damaged));
+      CHECK(!convert(damaged));
     }
-    CHECK(!load(stream.substr(0, at)));
+    CHECK(!convert(stream.substr(0, at)));
   }
-  CHECK(!load(stream + '\0'));
-  CHECK(!load(stream + stream));
+  CHECK(!convert(stream + '\0'));
+  CHECK(!convert(stream + stream));
 }
 
-TEST_CASE("a block of another checkpoint, or in the wrong place, is refused") {
+TEST_CASE("a block of another old checkpoint, or in the wrong place, is refused") {
   Driver d;
   for (int i = 1000; i < 4000; ++i) d.run({"SET", "k" + std::to_string(i), std::string(100, 'x')});
-  std::string older = checkpoint_of(d.machine());
+  std::string older = old_checkpoint_of(d.machine());
   d.run({"SET", "k3999", std::string(100, 'y')});
-  std::string newer = checkpoint_of(d.machine());
+  std::string newer = old_checkpoint_of(d.machine());
   REQUIRE(older.size() == newer.size());
   auto blocks = [](const std::string& stream) {
     std::vector<std::pair<size_t, size_t>> found;
@@ -274,28 +167,29 @@ TEST_CASE("a block of another checkpoint, or in the wrong place, is refused") {
   for (auto [at, size] : places) {
     std::string mixed = newer;
     mixed.replace(at, size, older, at, size);
-    CHECK(!load(mixed));
+    CHECK(!convert(mixed));
   }
   std::string swapped = newer.substr(0, places[1].first) + newer.substr(places[2].first, places[2].second) +
                         newer.substr(places[1].first, places[1].second) + newer.substr(places[3].first);
-  CHECK(!load(swapped));
+  CHECK(!convert(swapped));
   std::string left_out = newer;
   left_out.erase(places[2].first, places[2].second);
-  CHECK(!load(left_out));
+  CHECK(!convert(left_out));
 }
 
-TEST_CASE("the loader refuses random bytes, and an impossible block length before the block arrives") {
+TEST_CASE(
+    "the reader of old checkpoints refuses random bytes, and an impossible block length before the block arrives") {
   SplitMix random(5);
   std::string good = sample_stream();
   for (int round = 0; round < 3000; ++round) {
     std::string bytes = good.substr(0, random.below(good.size()));
     for (uint64_t n = random.below(300); n > 0; --n) bytes += static_cast<char>(random.next());
-    CHECK(!load(bytes));
+    CHECK(!convert(bytes));
   }
   std::string absurd(16, '\0');
   absurd[3] = '\x7f';
-  CheckpointLoader loader;
-  auto fed = loader.feed(absurd);
+  StateMachine machine(new_engine());
+  auto fed = OldCheckpointReader(machine).feed(absurd);
   REQUIRE(!fed);
   CHECK(fed.error().code == ErrorCode::kCorrupt);
 }
@@ -307,9 +201,17 @@ std::string golden(const std::string& name) {
   return {std::istreambuf_iterator<char>(in), {}};
 }
 
-// Returns a checkpoint that uses every part of format version 4.
-std::string sample_of_version_4() {
-  Driver d(std::make_unique<StateMachine>(nullptr, ShardState{Epoch(4), Epoch(3), shard::SlotSet({3000, 13000})}));
+// The value of a key, which is loaded from the files.
+std::optional<Value> value_of(StateMachine& machine, const std::string& key) {
+  Demand demand(machine.table().cache());
+  demand.want(Miss{key, Need::kValue});
+  run_jobs(demand, machine);
+  return machine.table().find(key);
+}
+
+// A state that uses every part of a checkpoint.
+Driver sample_state() {
+  Driver d(std::make_unique<StateMachine>(new_engine(), ShardState{Epoch(4), Epoch(3), shard::SlotSet({3000, 13000})}));
   d.now = 1'000'000'000'000;
   d.wall_ahead = 7000;
   d.machine().configure(LogIndex(1), "a configuration");
@@ -321,28 +223,65 @@ std::string sample_of_version_4() {
   shard::FoundCluster found{.cluster = ClusterId(77), .replication_factor = 1, .shards = 2};
   found.nodes.push_back({NodeId(1), Incarnation(100), "n1:1", "n1:2", "rack"});
   d.run(map_command(found));
-  return checkpoint_of(d.machine());
+  return d;
 }
 
-// A difference means that the format has changed, which requires a new version. MNEME_UPDATE_GOLDEN=1 rewrites the
-// file.
-TEST_CASE("version 4 of the checkpoint format does not change") {
-  const std::string stream = sample_of_version_4();
-  if (std::getenv("MNEME_UPDATE_GOLDEN")) std::ofstream(kGolden + "v4.bin", std::ios::binary) << stream;
-  CHECK((golden("v4.bin") == stream));
-  CHECK(load(stream).value()->table().wall_minus_log_ms() == 7000);
+// A difference means that the format has changed, which requires a new version. MNEME_UPDATE_GOLDEN=1 writes the
+// file of a new version.
+TEST_CASE("version 5 of the checkpoint format does not change") {
+  Driver d = sample_state();
+  const Summary summary = *flush(d.machine()).value().summary;
+  // Not the files of the flush, because their bytes depend on the version of LZ4.
+  const std::vector<storage::RunInfo> runs = {{"k", {{GroupId(3), 9, 10, 11, 12}}},
+                                              {"", {{GroupId(2), 1, 2, 3, 4}, {GroupId(2), 5, 6, 7, 8}}}};
+  const std::string manifest = encode_manifest(summary, runs);
+  if (std::getenv("MNEME_UPDATE_GOLDEN") && golden("v5.bin").empty())
+    std::ofstream(kGolden + "v5.bin", std::ios::binary) << manifest;
+  CHECK((golden("v5.bin") == manifest));
+  const Manifest decoded = decode_manifest(golden("v5.bin")).value();
+  CHECK((decoded.runs == runs));
+  CHECK((encode_manifest(decoded.summary, decoded.runs) == manifest));
+}
+
+TEST_CASE("the commands behind the checkpoint of version 4 still give its state and digest") {
+  CHECK((old_checkpoint_of(sample_state().machine()) == golden("v4.bin")));
+}
+
+TEST_CASE("a manifest with a flipped bit, missing bytes or trailing bytes is refused") {
+  const std::string manifest = golden("v5.bin");
+  REQUIRE(decode_manifest(manifest));
+  for (size_t at = 0; at < manifest.size(); ++at) {
+    INFO("byte " << at);
+    for (int bit = 0; bit < 8; ++bit) {
+      std::string damaged = manifest;
+      damaged[at] = static_cast<char>(damaged[at] ^ (1 << bit));
+      CHECK(!decode_manifest(damaged));
+    }
+    CHECK(!decode_manifest(manifest.substr(0, at)));
+  }
+  CHECK(!decode_manifest(manifest + '\0'));
+}
+
+TEST_CASE("a checkpoint whose sorted file is missing is refused, and the error names the file") {
+  Saved saved = checkpoint_of(sample_state().machine());
+  const std::string path = saved.files.begin()->first;
+  saved.files.erase(path);
+  const auto loaded = load(saved);
+  REQUIRE(!loaded);
+  CHECK(loaded.error().code == ErrorCode::kCorrupt);
+  CHECK_THAT(loaded.error().message, Catch::Contains(path));
 }
 
 TEST_CASE("versions 3 and 4 of the checkpoint format load the same state, except for the wall clock") {
   const std::string name = GENERATE("v3.bin", "v4.bin");
-  auto loaded = load(golden(name));
+  auto loaded = convert(golden(name));
   REQUIRE(loaded);
-  const StateMachine& machine = **loaded;
+  StateMachine& machine = **loaded;
   CHECK(machine.table().wall_minus_log_ms() == (name == "v3.bin" ? 0 : 7000));
   CHECK(machine.configuration() == "a configuration");
   CHECK(machine.shard() == ShardState{Epoch(5), Epoch(3), shard::SlotSet({3000, 13000})});
-  CHECK(machine.table().find("foo") == Value{Kind::kString, "1", 1'000'000'000'500});
-  CHECK(machine.table().find("n") == Value{Kind::kString, "8", 0});
+  CHECK(value_of(machine, "foo") == Value{Kind::kString, "1", 1'000'000'000'500});
+  CHECK(value_of(machine, "n") == Value{Kind::kString, "8", 0});
   CHECK(machine.sessions().all().size() == 1);
   CHECK(machine.sessions().all().at(800).kept.size() == 1);
   CHECK(machine.sessions().forgotten() == SessionId(700));
@@ -373,10 +312,10 @@ std::string with_header(std::string_view stream, Change change) {
 }
 
 TEST_CASE("a checkpoint with an inconsistent shard state is refused") {
-  const std::string stream = sample_of_version_4();
+  const std::string stream = golden("v4.bin");
   const size_t shard_at = 64 + 4 + std::string_view("a configuration").size();
   auto why = [&](auto change) {
-    auto loaded = load(with_header(stream, change));
+    auto loaded = convert(with_header(stream, change));
     return loaded ? "loaded" : loaded.error().message;
   };
   auto set = [&](size_t at, uint64_t number) {
@@ -407,14 +346,14 @@ TEST_CASE("a checkpoint with an inconsistent shard state is refused") {
 
 TEST_CASE("versions 1 and 2 of the checkpoint format load as shards that have not begun") {
   for (const std::string name : {"v1.bin", "v2.bin"}) {
-    auto loaded = load(golden(name));
+    auto loaded = convert(golden(name));
     INFO(name);
     REQUIRE(loaded);
-    const StateMachine& machine = **loaded;
+    StateMachine& machine = **loaded;
     CHECK(machine.configuration() == (name == "v1.bin" ? "" : "a configuration"));
     CHECK(!machine.shard().begun());
-    CHECK(machine.table().find("a")->bytes == "1");
-    CHECK(machine.table().find("n") == Value{Kind::kString, "8", 0});
+    CHECK(value_of(machine, "a")->bytes == "1");
+    CHECK(value_of(machine, "n") == Value{Kind::kString, "8", 0});
     CHECK(machine.sessions().all().at(3 << 20).kept.size() == 1);
   }
 }

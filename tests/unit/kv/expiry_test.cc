@@ -97,11 +97,11 @@ TEST_CASE("expired keys are invisible before they are removed, and each entry re
   d.now += 100000;
   size_t left = kKeys + 1;
   int entries = 0;
-  while (d.machine().table().record_count() > 1) {
+  while (d.machine().table().totals().keys > 1) {
     d.apply(Batch(d.now).finish());
     CHECK(d.read({"DBSIZE"}) == integer(1));
     CHECK(d.read({"EXISTS", "k1", "stays"}) == integer(1));
-    size_t now_left = d.machine().table().record_count();
+    size_t now_left = d.machine().table().totals().keys;
     CHECK(left - now_left <= 300);
     CHECK(now_left < left);
     left = now_left;

@@ -59,27 +59,31 @@ TEST_CASE("TYPE, RANDOMKEY and MEMORY USAGE answer for present and absent keys")
   d.run({"SET", "k", "v"});
   CHECK(d.read({"TYPE", "k"}) == "+string\r\n");
   CHECK(d.read({"RANDOMKEY"}) == bulk("k"));
-  CHECK(d.read({"MEMORY", "USAGE", "k"}) == integer(static_cast<int64_t>(d.machine().table().bytes_used())));
+  CHECK(d.read({"MEMORY", "USAGE", "k"}) == integer(static_cast<int64_t>(d.machine().table().totals().bytes)));
 }
 
 TEST_CASE("RANDOMKEY reaches every key and never an expired one") {
   Driver d;
   for (int i = 0; i < 10; ++i) d.run({"SET", "k" + std::to_string(i), "v"});
   d.run({"SET", "dead", "v", "PX", "10"});
-  Table copy;
-  for (int i = 0; i < 10; ++i) copy.put("k" + std::to_string(i), {});
-  copy.put("dead", {.expire_at_ms = 5});
-  copy.advance(5, 0);
+  // More expired keys than one entry removes.
+  for (int i = 0; i < 300; ++i) d.run({"SET", "also dead " + std::to_string(i), "v", "PX", "10"});
+  d.now += 10;
+  d.apply(d.batch().finish());
+  REQUIRE(d.machine().table().totals().keys > 11);
   std::set<std::string> seen;
-  for (uint64_t pick = 0; pick < 11; ++pick) seen.insert(*copy.key_at_random(pick));
+  for (uint64_t i = 0; i < 300; ++i) {
+    d.pick = mix(i);
+    seen.insert(d.read({"RANDOMKEY"}));
+  }
   CHECK(seen.size() == 10);
-  CHECK(!seen.contains("dead"));
+  for (int i = 0; i < 10; ++i) CHECK(seen.contains(bulk("k" + std::to_string(i))));
 }
 
 TEST_CASE("FLUSHALL and FLUSHDB empty the table and accept only SYNC or ASYNC") {
   for (const char* command : {"FLUSHALL", "FLUSHDB"}) {
     Driver d;
-    uint64_t empty = d.machine().table().digest();
+    uint64_t empty = d.machine().table().totals().digest;
     d.run({"MSET", "a", "1", "b", "2"});
     d.run({"EXPIRE", "a", "10"});
     CHECK(d.run({command, "NOW"}) == error("ERR syntax error"));
@@ -87,7 +91,7 @@ TEST_CASE("FLUSHALL and FLUSHDB empty the table and accept only SYNC or ASYNC") 
     CHECK(d.read({"DBSIZE"}) == integer(2));
     CHECK(d.run({command, "async"}) == kOk);
     CHECK(d.read({"DBSIZE"}) == integer(0));
-    CHECK(d.machine().table().digest() == empty);
+    CHECK(d.machine().table().totals().digest == empty);
     CHECK(d.machine().bytes_used() == 0);
   }
 }
@@ -171,11 +175,7 @@ namespace {
 // Executes mneme.scan as if a node had sent it.
 std::string scan_slots(Driver& d, Words words) {
   words.insert(words.begin(), "mneme.scan");
-  auto args = views(words);
-  std::string out;
-  const CommandSpec* spec = store_commands().check(args, out, Sender::kNode);
-  if (spec != nullptr) d.due = d.machine().read(*spec, args, {.now_ms = d.now}, out);
-  return out;
+  return d.read(words, d.now, Sender::kNode);
 }
 
 }  // namespace

@@ -15,18 +15,22 @@ constexpr int64_t kSlackBytes = 48'000;  // the allocator counts its caches as u
 }  // namespace
 
 TEST_CASE("a short value does not keep the memory of the long value that it replaces") {
-  Table table;
+  Driver d;
   const int64_t before = heap_bytes();
-  table.put("k", {.bytes = std::string(limits::kMiB, 'v')});
-  table.put("k", {.bytes = "v"});
+  d.run({"SET", "k", std::string(limits::kMiB, 'v')});
+  d.run({"SET", "k", "v"});
+  d.flush();
   CHECK(heap_bytes() - before < kSlackBytes);
 }
 
 TEST_CASE("a cleared table frees its counts by slot") {
-  Table table;
+  Table table(new_engine());
   const int64_t before = heap_bytes();
   for (int i = 0; i < 5000; ++i) table.put(std::to_string(i), {});
+  table.commit();
   table.clear();
+  table.commit();
+  while (table.cache()->tidy()) continue;
   CHECK(heap_bytes() - before < kSlackBytes);
 }
 
@@ -41,12 +45,12 @@ TEST_CASE("a state machine does not keep the memory of a long reply or of many a
 }
 
 TEST_CASE("a prefetcher does not keep the memory of many arguments") {
-  Table table;
+  Table table(new_engine());
   for (int i = 0; i < 5000; ++i) table.put(std::to_string(i), {});
   const std::string payload = Batch().add(Words(60'000, "DEL")).finish();
   Prefetcher prefetcher;
   const int64_t before = heap_bytes();
   prefetcher.add(table, payload);
-  prefetcher.finish(table);
+  prefetcher.finish();
   CHECK(heap_bytes() - before < kSlackBytes);
 }

@@ -24,7 +24,7 @@ AddNode joining(uint64_t incarnation) {
   return {Incarnation(incarnation), name + ":1", name + ":2", ""};
 }
 
-Driver meta() { return Driver(std::make_unique<StateMachine>()); }
+Driver meta() { return Driver(std::make_unique<StateMachine>(new_engine())); }
 
 std::string answer(const shard::Answer& a) { return bulk(encode_answer(a)); }
 
@@ -95,32 +95,35 @@ TEST_CASE("the digest covers the shard map") {
   CHECK(one.machine().digest() != other.machine().digest());
 }
 
-TEST_CASE("a checkpoint contains the shard map as of its beginning, in blocks of the usual size") {
+TEST_CASE("a checkpoint contains the shard map as of its beginning") {
   Driver d = meta();
   d.run(map_command(founding(3000)));
   uint64_t s = d.open_session();
   std::string bytes;
   d.machine().map().encode(bytes);
-  REQUIRE(bytes.size() > 2 * kCheckpointBlockBytes);
+  REQUIRE(bytes.size() > 128 * limits::kKiB);
   uint64_t digest = d.machine().digest();
-  CheckpointWriter writer(d.machine(), Term(3));
-  CHECK(writer.held_bytes() == bytes.size());
-  std::string stream = writer.next_chunk(100);
-  d.run(map_command(joining(9)));
-  stream += write_all(writer);
-  CHECK(writer.held_bytes() == 0);
-  auto loaded = load(stream);
+  d.engine().disk.on_io = [&] { d.run(map_command(joining(9))); };
+  const Saved saved = checkpoint_of(d.machine());
+  CHECK(d.machine().map().nodes().size() == 4);
+
+  auto loaded = load(saved);
   REQUIRE(loaded);
   CHECK((*loaded)->digest() == digest);
   CHECK((*loaded)->map().nodes().size() == 3);
   CHECK((*loaded)->map().shards().size() == 3001);
   CHECK((*loaded)->sessions().all().contains(s));
-  CHECK((checkpoint_of(**loaded) == stream));
-  for (size_t at = 0; at < stream.size(); at += 997) {
-    std::string damaged = stream;
-    damaged[at] = static_cast<char>(damaged[at] ^ 1);
-    CHECK(!load(damaged));
-    CHECK(!load(stream.substr(0, at)));
+  CHECK(load(checkpoint_of(**loaded)).value()->map() == (*loaded)->map());
+
+  REQUIRE(saved.files.size() == 1);
+  std::string& file = *saved.files.begin()->second;
+  const std::string intact = file;
+  for (size_t at = 0; at < intact.size(); at += 997) {
+    file = intact;
+    file[at] = static_cast<char>(file[at] ^ 1);
+    CHECK(!load(saved));
+    file = intact.substr(0, at);
+    CHECK(!load(saved));
   }
 }
 

@@ -9,8 +9,8 @@ using namespace mneme::kv::testing;
 TEST_CASE("prefetching changes neither state nor replies, whatever the payloads") {
   SplitMix chance(7);
   Prefetcher prefetcher;
-  StateMachine prefetched(nullptr, ShardState::whole());
-  StateMachine plain(nullptr, ShardState::whole());
+  Driver prefetched;
+  Driver plain;
   for (uint64_t entry = 1; entry <= 3000; ++entry) {
     Batch batch(static_cast<int64_t>(entry));
     for (uint64_t commands = 1 + chance.below(6); commands > 0; --commands) {
@@ -25,17 +25,13 @@ TEST_CASE("prefetching changes neither state nor replies, whatever the payloads"
     const std::string payload = batch.finish();
     // Add the payload so often that the prefetcher gets full, and add truncated payloads and garbage. Without finish(),
     // the keys of earlier entries stay in the prefetcher.
-    auto add = [&](std::string_view bytes) { prefetcher.add(prefetched.table(), bytes); };
+    auto add = [&](std::string_view bytes) { prefetcher.add(prefetched.machine().table(), bytes); };
     for (uint64_t times = chance.below(40); times > 0; --times) add(payload);
     if (chance.one_in(3)) add(std::string_view(payload).substr(0, chance.below(payload.size())));
     if (chance.one_in(3)) add("no batch");
-    if (!chance.one_in(4)) prefetcher.finish(prefetched.table());
-    Collected one;
-    Collected other;
-    REQUIRE(prefetched.apply(LogIndex(entry), payload, one));
-    REQUIRE(plain.apply(LogIndex(entry), payload, other));
-    REQUIRE(one.replies == other.replies);
-    REQUIRE(prefetched.digest() == plain.digest());
+    if (!chance.one_in(4)) prefetcher.finish();
+    REQUIRE(prefetched.apply(payload).replies == plain.apply(payload).replies);
+    REQUIRE(prefetched.machine().digest() == plain.machine().digest());
   }
-  CHECK(prefetched.table().record_count() > 4096);
+  CHECK(prefetched.machine().table().totals().keys > 4096);
 }

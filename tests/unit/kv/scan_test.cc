@@ -3,6 +3,7 @@
 
 #include <set>
 
+#include "core/protocol/reply_reader.h"
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"
 
@@ -12,38 +13,36 @@ using namespace mneme::kv::testing;
 
 namespace {
 
+std::string page(Driver& d, Words words) {
+  words.insert(words.begin(), "mneme.page");
+  return d.read(words, d.now, Sender::kNode);
+}
+
 // Appends the keys from `from` on to `keys`, until `count` are there. Returns the next position.
-uint32_t walk(const Table& table, uint32_t from, size_t count, Words& keys) {
-  const uint32_t next = table.visit_positions(from, [&, end = keys.size() + count](std::string_view key, const Value&) {
-    keys.emplace_back(key);
-    return keys.size() < end;
-  });
+uint32_t walk(Driver& d, uint32_t from, size_t count, Words& keys) {
+  const protocol::Reply reply =
+      protocol::parse_reply(page(d, {std::to_string(from), "0", "16384", "COUNT", std::to_string(count)})).value();
+  for (const protocol::Reply& key : reply.elements.at(1).elements) keys.push_back(key.text);
+  const std::string& text = reply.elements[0].text;
+  const auto next = text.empty() ? kScanPositions : static_cast<uint32_t>(std::stoul(text));
   REQUIRE(next > from);
   return next;
 }
 
-void fill(Table& table, const std::string& prefix, int count) {
-  for (int i = 0; i < count; ++i) table.put(prefix + std::to_string(i), {});
-}
-
-std::string page(Driver& d, Words words) {
-  words.insert(words.begin(), "mneme.page");
-  const auto args = views(words);
-  std::string out;
-  const CommandSpec* spec = store_commands().check(args, out, Sender::kNode);
-  if (spec != nullptr) d.due = d.machine().read(*spec, args, {.now_ms = d.now}, out);
-  return out;
+void fill(Driver& d, const std::string& prefix, int count) {
+  for (int i = 0; i < count; ++i) d.run({"SET", prefix + std::to_string(i), ""});
 }
 
 }  // namespace
 
 TEST_CASE("a walk gives the same keys in the same order if it alternates between tables of different sizes") {
-  Table tables[3];
+  Driver tables[3];
   for (int nth = 0; nth < 3; ++nth) {
     const int removed = nth * nth * 1700;
     fill(tables[nth], "removed", removed);
     fill(tables[nth], "k", 500);
-    for (int i = 0; i < removed; ++i) tables[nth].erase("removed" + std::to_string(i));
+    if (nth == 2) tables[nth].flush();
+    for (int i = 0; i < removed; ++i) tables[nth].run({"DEL", "removed" + std::to_string(i)});
   }
   Words whole;
   CHECK(walk(tables[0], 0, 1000, whole) == kScanPositions);
@@ -56,8 +55,9 @@ TEST_CASE("a walk gives the same keys in the same order if it alternates between
 
 TEST_CASE("a walk does not stop between keys of the same position") {
   constexpr int kKeys = 60'000;  // about 27 pairs of them share a position
-  Table table;
+  Driver table;
   fill(table, "k", kKeys);
+  table.flush();
   Words keys;
   int calls = 0;
   for (uint32_t from = 0; from < kScanPositions; ++calls) from = walk(table, from, 1, keys);
@@ -66,20 +66,19 @@ TEST_CASE("a walk does not stop between keys of the same position") {
   CHECK(calls < kKeys);
 }
 
-TEST_CASE("a walk looks at a bounded number of empty buckets") {
-  Table table;
-  fill(table, "k", 200'000);
-  for (int i = 1; i < 200'000; ++i) table.erase("k" + std::to_string(i));
+TEST_CASE("a walk passes over deleted keys") {
+  Driver d;
+  fill(d, "k", 20'000);
+  d.flush();
+  for (int i = 1; i < 20'000; ++i) d.run({"DEL", "k" + std::to_string(i)});
   Words keys;
-  int calls = 0;
-  for (uint32_t from = 0; from < kScanPositions; ++calls) from = walk(table, from, 10, keys);
+  CHECK(walk(d, 0, 10, keys) == kScanPositions);
   CHECK(keys == Words{"k0"});
-  CHECK(calls == 4);
 }
 
 TEST_CASE("scan positions never change, because clients hold them across upgrades") {
-  Table table;
-  for (const char* key : {"foo", "bar", "baz"}) table.put(key, {});
+  Driver table;
+  for (const char* key : {"foo", "bar", "baz"}) table.run({"SET", key, ""});
   Words keys;
   const uint32_t second = walk(table, 0, 1, keys);
   const uint32_t third = walk(table, second, 1, keys);

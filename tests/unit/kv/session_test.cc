@@ -218,32 +218,6 @@ TEST_CASE("a transaction whose replies grow too long refuses further reads, but 
   CHECK(replies.back() == integer(1));
 }
 
-TEST_CASE("growth is an upper estimate of the bytes that a command adds") {
-  Driver d;
-  std::string value(1000, 'v');
-  for (const Words& words : std::vector<Words>{{"SET", "a", value},
-                                               {"MSET", "b", value, "c", value},
-                                               {"INCR", "d"},
-                                               {"COPY", "a", "e"},
-                                               {"SETRANGE", "f", "5000", "x"},
-                                               {"APPEND", "a", value},
-                                               {"MNEME.SETNUM", "g", "1"},
-                                               {"SESSION", "OPEN"}}) {
-    INFO(words[0]);
-    auto args = views(words);
-    std::string ignored;
-    size_t growth = growth_of(*store_commands().check(args, ignored), args, d.machine().table());
-    size_t before = d.machine().bytes_used();
-    d.run(words);
-    CHECK(d.machine().bytes_used() > before);
-    CHECK(d.machine().bytes_used() - before <= growth);
-    CHECK(growth < d.machine().bytes_used() - before + 2000);
-  }
-  std::string ignored;
-  Words del = {"DEL", "a"};
-  CHECK(growth_of(*store_commands().check(views(del), ignored), views(del), d.machine().table()) == 0);
-}
-
 TEST_CASE("a shard adds a session that was opened elsewhere when its first command arrives") {
   Driver d;
   CHECK(d.in_session(700, 3, {"INCR", "n"}, 1) == integer(1));
@@ -322,7 +296,7 @@ TEST_CASE("SESSION OPEN refuses an id that a client has already used without ope
 }
 
 TEST_CASE("the meta group adds sessions only by SESSION OPEN, and mneme.touch refuses unknown ones") {
-  Driver registry(std::make_unique<StateMachine>());
+  Driver registry(std::make_unique<StateMachine>(new_engine()));
   uint64_t s = registry.open_session();
   auto touch = [&](uint64_t id) { return registry.run(touch_command(SessionId(id))); };
   CHECK(touch(s) == kOk);

@@ -14,7 +14,7 @@ constexpr uint16_t kHalf = 8192;
 const std::string kNotServedReply = error("CLUSTERDOWN Hash slot not served");
 
 std::unique_ptr<StateMachine> machine_of(ShardState shard) {
-  return std::make_unique<StateMachine>(nullptr, std::move(shard));
+  return std::make_unique<StateMachine>(new_engine(), std::move(shard));
 }
 
 Driver lower_half() { return Driver(machine_of({Epoch(3), Epoch(3), SlotSet({0, kHalf})})); }
@@ -44,7 +44,7 @@ TEST_CASE("a shard that has not begun executes only commands that need no shard"
   CHECK(d.read({"DBSIZE"}) == kNotServedReply);
   CHECK(!d.machine().shard().accepts(Epoch(0)));
   CHECK(d.open_session() > 0);
-  CHECK(d.machine().table().record_count() == 0);
+  CHECK(d.machine().table().totals().keys == 0);
 }
 
 TEST_CASE("the meta group begins without slots, even with open sessions, and refuses commands on keys") {
@@ -87,7 +87,7 @@ TEST_CASE("mneme.raise requires the shard's current epoch, and a Raft configurat
   CHECK(d.machine().shard().accepts(Epoch(3)));
   CHECK(!d.machine().shard().accepts(Epoch(2)));
 
-  StateMachine meta;
+  StateMachine meta(new_engine());
   meta.configure(LogIndex(1), "voters");
   CHECK(!meta.shard().begun());
 }
@@ -115,7 +115,7 @@ TEST_CASE("a batch routed before the slots last changed is refused as a whole, b
     CHECK(collected.stale_commands == 2);
   }
   CHECK(d.machine().table().log_time_ms() == d.now);
-  CHECK(d.machine().table().record_count() == 0);
+  CHECK(d.machine().table().totals().keys == 0);
   CHECK(d.machine().shard().epoch == Epoch(3));
   CHECK(d.machine().digest() != digest);  // log time has advanced
 
@@ -171,8 +171,9 @@ TEST_CASE("a split moves the keys of the upper slots to the child, and each shar
   CHECK(child.machine().table().log_time_ms() == d.now);
   CHECK(child.machine().configuration() == "the child's configuration");
   CHECK(child.machine().bytes_used() + d.machine().bytes_used() == unsplit.machine().bytes_used());
-  CHECK(child.machine().table().digest() + d.machine().table().digest() == unsplit.machine().table().digest());
-  CHECK(child.machine().table().record_count() > 1000);
+  CHECK(child.machine().table().totals().digest + d.machine().table().totals().digest ==
+        unsplit.machine().table().totals().digest);
+  CHECK(child.machine().table().totals().keys > 1000);
   for (const auto& [key, value] : values) {
     Driver& owner = slot_of(key) < kHalf ? d : child;
     Driver& other = slot_of(key) < kHalf ? child : d;
@@ -192,7 +193,8 @@ TEST_CASE("a split moves the keys of the upper slots to the child, and each shar
     machine->run({"DBSIZE"});
     while (machine->sweep_pending()) machine->run({"DBSIZE"});
   }
-  CHECK(child.machine().table().digest() + d.machine().table().digest() == unsplit.machine().table().digest());
+  CHECK(child.machine().table().totals().digest + d.machine().table().totals().digest ==
+        unsplit.machine().table().totals().digest);
   for (Driver* machine : {&d, &child}) {
     auto loaded = load(checkpoint_of(machine->machine()));
     REQUIRE(loaded);
@@ -200,7 +202,7 @@ TEST_CASE("a split moves the keys of the upper slots to the child, and each shar
     CHECK((*loaded)->shard() == machine->machine().shard());
     CHECK((*loaded)->bytes_used() == machine->machine().bytes_used());
     CHECK(machine->run({"FLUSHALL"}) == kOk);
-    CHECK(machine->machine().table().bytes_used() == 0);
+    CHECK(machine->machine().table().totals().bytes == 0);
   }
 }
 
@@ -258,14 +260,14 @@ TEST_CASE("only a shard with all slots executes transactions over several slots,
   for (Driver* half : {&d, &child})
     CHECK(numbered(*half, 3, {{"DBSIZE"}, {"FLUSHDB"}}).replies == std::vector{integer(1), kOk});
   // New transactions over several slots are refused as a whole, with and without a session.
-  const uint64_t before = child.machine().table().digest();
+  const uint64_t before = child.machine().table().totals().digest;
   CHECK(numbered(child, 6, both).replies == std::vector(2, crossed));
   CHECK(child.in_session(s, 7, {"RENAME", "foo", "bar"}) == crossed);
   CHECK(numbered(child, 8, all).replies == std::vector(3, crossed));
   CHECK(child.apply(child.batch().transaction(both).finish()).replies == std::vector(2, crossed));
   CHECK(child.apply(child.batch().transaction({{"SET", "foo", "1"}, {"DBSIZE"}}).finish()).replies ==
         std::vector(2, crossed));
-  CHECK(child.machine().table().digest() == before);
+  CHECK(child.machine().table().totals().digest == before);
   CHECK(numbered(child, 6, {{"SET", "foo", "1"}, {"GET", "{foo}"}}).replies == std::vector{kOk, kNull});
 }
 
@@ -301,7 +303,7 @@ TEST_CASE("a split request that is stale, does not divide the slots, or is malfo
   CHECK(SplitRequest::decode("\2" + bytes.substr(1)).error().code == ErrorCode::kUnsupported);
   CHECK(d.machine().digest() == digest);
 
-  StateMachine unbegun;
+  StateMachine unbegun(new_engine());
   Collected collected;
   SplitRequest none = request;
   none.epoch = Epoch(0);
@@ -330,14 +332,19 @@ TEST_CASE("a checkpoint that is written during a split contains the state before
   uint64_t s = d.open_session();
   for (int i = 1000; i < 9000; ++i) d.run({"SET", "k" + std::to_string(i), std::string(50, 'x')});
   for (uint64_t n = 1; n <= 20; ++n) d.in_session(s, n, {"INCR", "k" + std::to_string(n)});
-  std::string still = checkpoint_of(d.machine());
-  CheckpointWriter writer(d.machine(), Term(3));
-  std::string under_way = writer.next_chunk(200'000);
-  Driver child(split(d, kHalf));
-  CHECK(writer.held_bytes() > 100'000);
-  CHECK(child.run({"FLUSHALL"}) == kOk);
-  while (!writer.done()) under_way += writer.next_chunk(100'000);
-  CHECK((under_way == still));
+  const uint64_t digest = d.machine().digest();
+  const Words keys = stored_keys(d.machine());
+
+  std::optional<Driver> child;
+  d.engine().disk.on_io = [&] {
+    if (child) return;
+    child.emplace(split(d, kHalf));
+    CHECK(child->run({"FLUSHALL"}) == kOk);
+  };
+  const auto loaded = load(checkpoint_of(d.machine())).value();
+  CHECK(child.has_value());
+  CHECK(loaded->digest() == digest);
+  CHECK((stored_keys(*loaded) == keys));
   CHECK(load(checkpoint_of(d.machine())));
 }
 
@@ -366,8 +373,8 @@ TEST_CASE("middle_slot divides a shard by bytes, and an empty shard by slots") {
   uint16_t at = middle(d).value();
   CHECK(at > kHalf);
   Driver child(split(d, at));
-  const size_t lower = d.machine().table().bytes_used();
-  const size_t upper = child.machine().table().bytes_used();
+  const size_t lower = d.machine().table().totals().bytes;
+  const size_t upper = child.machine().table().totals().bytes;
   CHECK(std::max(lower, upper) - std::min(lower, upper) < (lower + upper) / 50);
 
   Driver heavy;  // one slot has nearly all bytes, so the split is right before or after it

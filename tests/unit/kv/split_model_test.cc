@@ -184,7 +184,7 @@ class World {
   void misroute() {
     Request wanted = request();
     Shard& shard = any_shard();
-    const uint64_t records = shard.machine().table().record_count();
+    const uint64_t records = shard.machine().table().totals().keys;
     const Epoch fresh = shard.machine().shard().slots_epoch;
     CommandMeta meta{.session = SessionId(any_client().session), .sequence = UINT64_MAX};
     if (random_.one_in(2)) {
@@ -195,7 +195,7 @@ class World {
       Collected collected = send(shard, wanted, meta);
       REQUIRE(collected.replies == std::vector(wanted.commands.size(), error("CLUSTERDOWN Hash slot not served")));
     }
-    REQUIRE(shard.machine().table().record_count() <= records);  // expired records may have been removed
+    REQUIRE(shard.machine().table().totals().keys <= records);  // expired records may have been removed
   }
 
   void retire(Client& client) {
@@ -238,16 +238,15 @@ class World {
       }
     }
     size_t keys = 0;
-    for (Shard& shard : shards_) keys += shard.machine().table().size();
-    REQUIRE(keys == whole_.machine().table().size());
+    for (Shard& shard : shards_) keys += std::stoull(shard.one.read({"DBSIZE"}).substr(1));
+    REQUIRE(integer(static_cast<int64_t>(keys)) == whole_.read({"DBSIZE"}));
   }
 
   void check_checkpoints() {
     Shard& shard = any_shard();
-    const std::string stream = checkpoint_of(shard.one.machine());
-    REQUIRE((stream == checkpoint_of(shard.other.machine())));
-    auto loaded = load(stream);
+    auto loaded = load(checkpoint_of(shard.one.machine()));
     REQUIRE(loaded);
+    REQUIRE(stored_keys(**loaded) == stored_keys(shard.other.machine()));
     REQUIRE((*loaded)->digest() == shard.machine().digest());
     REQUIRE((*loaded)->bytes_used() == shard.machine().bytes_used());
     REQUIRE((*loaded)->shard() == shard.machine().shard());

@@ -6,6 +6,8 @@
 //   d.now += 1000;                              // log time of the next entries, in milliseconds
 #pragma once
 
+#include <fmt/format.h>
+
 #include <initializer_list>
 #include <map>
 #include <memory>
@@ -15,8 +17,9 @@
 #include <vector>
 
 #include "core/base/hash.h"
-#include "core/kv/checkpoint.h"
 #include "core/kv/state_machine.h"
+#include "core/kv/stored/checkpoint.h"
+#include "tests/unit/storage/support.h"
 
 namespace mneme::kv::testing {
 
@@ -24,17 +27,73 @@ using Words = std::vector<std::string>;
 
 inline std::vector<std::string_view> views(const Words& words) { return {words.begin(), words.end()}; }
 
-// Seeded random numbers.
-class SplitMix {
- public:
-  explicit SplitMix(uint64_t seed) : state_(seed) {}
-  uint64_t next() { return mix(state_ += 0x9e3779b97f4a7c15u); }
-  uint64_t below(uint64_t bound) { return next() % bound; }
-  bool one_in(uint64_t n) { return below(n) == 0; }
+using storage::testing::SplitMix;
 
- private:
-  uint64_t state_;
+// The cache and the sorted files of one node. Each state machine of these tests has an Engine as its cache.
+struct Engine : storage::testing::Files, Cache {
+  explicit Engine(const Tuning& tuning, storage::testing::InstantDisk::Contents contents)
+      : Files(tuning, std::move(contents)), Cache(tuning, &store) {
+    limit = tuning.cache_bytes;
+  }
+
+  // Frees all garbage, and evicts down to the limit.
+  void tidy_fully() {
+    while (tidy()) continue;
+  }
 };
+
+inline std::shared_ptr<Engine> new_engine(const Tuning& tuning = {},
+                                          storage::testing::InstantDisk::Contents contents = {}) {
+  return std::make_shared<Engine>(tuning, std::move(contents));
+}
+
+inline Engine& engine_of(const StateMachine& machine) { return static_cast<Engine&>(*machine.table().cache()); }
+
+// Bounds with which a few keys fill several blocks, files and runs, and no clean key stays in memory.
+inline Tuning tiny_tuning() {
+  return {.cache_bytes = 1,
+          .block_bytes = 64,
+          .file_bytes = 1500,
+          .filter_bits = 4,
+          .merge_runs = 2,
+          .open_files = 2,
+          .sealed_changes = 5,
+          .short_value_bytes = 10,
+          .expiry_window = 2,
+          .packed_fields = 3};
+}
+
+inline void run_jobs(Demand& demand, StateMachine& machine) {
+  Engine& engine = engine_of(machine);
+  for (Demand::Job& job : demand.take_jobs()) demand.run(job, machine.table(), engine.pace).value();
+  engine.tidy_fully();
+}
+
+// Applies the next entry, and loads what it needs from files.
+inline Result<void> apply_fully(StateMachine& machine, std::string_view payload, ReplySink& sink) {
+  for (;; run_jobs(*machine.waiting(), machine)) {
+    TRY(machine.apply(machine.applied().next(), payload, sink));
+    if (!machine.waiting()) break;
+  }
+  engine_of(machine).tidy_fully();
+  return {};
+}
+
+inline Result<Checkpoint> flush(StateMachine& machine, Term term = Term(3)) {
+  Engine& engine = engine_of(machine);
+  return kv::flush(machine, term, engine.store, storage::testing::kWritingGroup, engine.pace);
+}
+
+// Compares the entries of the machine, in memory and in files, with its totals.
+inline Result<void> verify(const StateMachine& machine) {
+  const Slots& slots = machine.table().slots();
+  std::vector<std::pair<uint16_t, Totals>> totals;
+  for (size_t slot = slots.next(0); slot < kSlots; slot = slots.next(slot + 1))
+    totals.emplace_back(static_cast<uint16_t>(slot), slots.find(slot)->totals);
+  storage::Pace pace;
+  return verify_entries(machine.table().observed_snapshot(),
+                        machine.shard().begun() ? machine.shard().slots : shard::SlotSet::all(), totals, pace);
+}
 
 // Records everything that a state machine reports while it applies a batch.
 struct Collected final : ReplySink {
@@ -77,7 +136,9 @@ struct Batch {
 class Driver {
  public:
   // The state machine of a shard with all slots.
-  Driver() : machine_(std::make_unique<StateMachine>(nullptr, ShardState::whole())) {}
+  Driver() : Driver(Tuning()) {}
+  explicit Driver(const Tuning& tuning)
+      : machine_(std::make_unique<StateMachine>(new_engine(tuning), ShardState::whole())) {}
   explicit Driver(std::unique_ptr<StateMachine> machine) : machine_(std::move(machine)) {
     now = machine_->table().log_time_ms();
     wall_ahead = machine_->table().wall_minus_log_ms();
@@ -85,9 +146,9 @@ class Driver {
 
   // An empty batch, routed at the shard's current epoch.
   Batch batch() const { return Batch(now, machine_->shard().epoch, now + wall_ahead); }
-  Collected apply(std::string payload) {
+  Collected apply(std::string_view payload) {
     Collected collected;
-    auto result = machine_->apply(machine_->applied().next(), payload, collected);
+    auto result = apply_fully(*machine_, payload, collected);
     if (!result) collected.replies.push_back("apply failed: " + result.error().message);
     return collected;
   }
@@ -109,15 +170,45 @@ class Driver {
     return id;
   }
   // Executes a read without a log entry. Returns "not a read" for other valid commands.
-  std::string read(const Words& words, int64_t now_ms = 0) {
+  std::string read(const Words& words, int64_t now_ms = 0, Sender sender = Sender::kClient) {
     std::string out;
     auto args = views(words);
-    const CommandSpec* spec = store_commands().check(args, out);
+    const CommandSpec* spec = store_commands().check(args, out, sender);
     if (spec == nullptr) return out;
     if (!spec->is(kRead)) return "not a read";
-    due = machine_->read(*spec, args, {.now_ms = now_ms}, out);
-    return out;
+    for (std::shared_ptr<Demand> demand;; run_jobs(*demand, *machine_)) {
+      out.clear();
+      const StateMachine::Read result = machine_->read(*spec, args, {.now_ms = now_ms, .pick = pick}, demand, out);
+      due = result == StateMachine::Read::kExpiryDue;
+      if (result != StateMachine::Read::kWaiting) return out;
+    }
   }
+
+  // Writes all changes to files, and evicts down to the cache's limit.
+  void flush() {
+    testing::flush(*machine_).value();
+    engine().tidy_fully();
+  }
+  // Makes one step of compaction, and removes the unused files. False: no step is needed.
+  bool compact() {
+    Engine& files = engine();
+    if (!compactor_) compactor_ = std::make_unique<storage::Compactor>(files.store);
+    const bool stepped =
+        kv::compact(machine_->table(), *compactor_, files.store, storage::testing::kWritingGroup, files.pace).value();
+    files.remove_unused();
+    return stepped;
+  }
+  void compact_fully() {
+    while (compact()) continue;
+  }
+
+  // Continues with another state machine.
+  void replace(std::unique_ptr<StateMachine> machine) {
+    compactor_ = nullptr;
+    machine_ = std::move(machine);
+  }
+
+  Engine& engine() { return engine_of(*machine_); }
   StateMachine& machine() { return *machine_; }
   // Whether expired keys or idle sessions are left, which the next entries will remove.
   bool sweep_pending() const {
@@ -127,27 +218,45 @@ class Driver {
 
   int64_t now = 1'000'000'000'000;  // log time of the next entries, in milliseconds
   int64_t wall_ahead = 0;           // the leader's wall clock minus log time
-  bool due = false;                 // result of StateMachine::read() in the last read()
+  uint64_t pick = 0;                // random number of the next reads
+  bool due = false;                 // the last read() has ended with kExpiryDue
 
  private:
   std::unique_ptr<StateMachine> machine_;
+  std::unique_ptr<storage::Compactor> compactor_;
 };
 
-inline std::string write_all(CheckpointWriter& writer, size_t chunk_bytes = 1 << 16) {
-  std::string stream;
-  while (!writer.done()) stream += writer.next_chunk(chunk_bytes);
-  return stream;
+// A manifest and the sorted files of its node.
+struct Saved {
+  std::string manifest;
+  storage::testing::InstantDisk::Contents files;
+};
+
+inline Saved checkpoint_of(StateMachine& machine, Term term = Term(3)) {
+  return {flush(machine, term).value().manifest(), engine_of(machine).disk.contents};
 }
 
-inline std::string checkpoint_of(StateMachine& machine) {
-  CheckpointWriter writer(machine, Term(3));
-  return write_all(writer);
+// Loads the checkpoint on a new node, and verifies all of its entries.
+inline Result<std::unique_ptr<StateMachine>> load(const Saved& saved, const Tuning& tuning = {}) {
+  auto machine = std::make_unique<StateMachine>(new_engine(tuning, saved.files));
+  TRY(kv::load(*machine, TRY(decode_manifest(saved.manifest)), engine_of(*machine).store));
+  TRY(verify(*machine));
+  return machine;
 }
 
-inline Result<std::unique_ptr<StateMachine>> load(std::string_view stream) {
-  CheckpointLoader loader;
-  TRY(loader.feed(stream));
-  return std::move(loader).finish();
+// The keys that the machine stores, expired ones included, each with its kind, expiry and content.
+inline Words stored_keys(const StateMachine& machine) {
+  Words keys;
+  storage::Pace pace;
+  visit_key_entries(machine.table().observed_snapshot(), machine.shard().slots, kHeadEntries, kHeadEntries, pace,
+                    [&](const KeyEntry& entry) {
+                      const Value& value = entry.value;
+                      keys.push_back(fmt::format("{} {} {} {}", entry.key, static_cast<int>(value.kind),
+                                                 value.expire_at_ms, content_of(value.kind, value.bytes).hash));
+                      return true;
+                    })
+      .value();
+  return keys;
 }
 
 inline std::string bulk(std::string_view text) {

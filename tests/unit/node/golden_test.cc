@@ -11,6 +11,7 @@
 #include <map>
 
 #include "core/cluster/identity.h"
+#include "core/kv/stored/manifest.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;
@@ -189,6 +190,19 @@ TEST_CASE("a data directory of format 2 is opened with its data, with or without
   }
 }
 
+TEST_CASE("a data directory of format 3 is opened with its data, and its checkpoints are converted", "[node][golden]") {
+  OneNode node(read_golden(3));
+  CHECK(node.run(check_keys).has_value());
+  size_t manifests = 0;
+  for (const auto& [path, content] : node.files()) {
+    if (!path.contains("checkpoint-") || path.ends_with(".part")) continue;
+    CHECK(kv::decode_manifest(content).value().version == kv::kManifestVersion);
+    ++manifests;
+  }
+  CHECK(manifests >= 2);
+  CHECK(OneNode(node.files()).run(check_keys).has_value());
+}
+
 TEST_CASE("whichever files are missing, a node has all its data or names one of them", "[node][golden]") {
   const Files golden = read_golden(kDataFormat);
   const uint64_t all = (uint64_t{1} << golden.size()) - 1;
@@ -210,7 +224,8 @@ TEST_CASE("whichever files are missing, a node has all its data or names one of 
     CHECK(ended.error().code == ErrorCode::kCorrupt);
     CHECK((message.contains("wal: the log is missing") ||
            std::ranges::any_of(missing, [&](const std::string& path) { return message.contains(path); })));
-    CHECK((missing.size() > 1 || missing.at(0).contains("wal-") || missing.at(0).contains("checkpoint")));
+    CHECK((missing.size() > 1 || missing.at(0).contains("wal-") || missing.at(0).contains("checkpoint") ||
+           missing.at(0).starts_with("sorted/")));
   }
 }
 

@@ -24,8 +24,9 @@ inline void on_server(const shard::Map* map, const std::function<void(const Ask&
       MapCache cache(env);
       if (map) cache.adopt_if_newer(std::make_shared<const shard::Map>(*map));
       replica::ReplicaTable replicas(env.scheduler);
+      replica::Storage storage(env, {});
       Peers peers(
-          env, config, identity, cache, replicas,
+          env, config, identity, cache, replicas, storage,
           [](Incarnation, const std::string&, const std::string&) { return NodeId(); }, [] { return uint8_t{0}; });
       Router router(env, config, identity, replicas, cache, peers.liveness, peers.forwarding);
       Reconciler reconciler(env, config, identity, replicas, cache, peers.liveness, router);
@@ -34,6 +35,7 @@ inline void on_server(const shard::Map* map, const std::function<void(const Ask&
                     .identity = identity,
                     .map = cache,
                     .replicas = replicas,
+                    .storage = storage,
                     .peers = peers,
                     .router = router,
                     .reconciler = reconciler};

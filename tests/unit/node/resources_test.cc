@@ -24,6 +24,18 @@ class FakeStream final : public env::Stream {
 
 std::string value_of(size_t bytes) { return std::string(bytes, 'v'); }
 
+// The log can still grow by one segment.
+void leave_little_space(Cluster& cluster, uint64_t node) {
+  sim::DiskState& disk = cluster.machine(node).disk();
+  cluster.in_world([&] { disk.failures.space = disk.bytes_used() + cluster.config(node).segment_bytes; });
+}
+
+// Sessions cannot be evicted, so from then on nodes 1 to 3 are out of memory with a tiny bound.
+void open_session(Cluster& cluster) {
+  REQUIRE(cluster.ask(1, {"SESSION", "OPEN"}).integer > 0);
+  cluster.sleep(1s);
+}
+
 }  // namespace
 
 TEST_CASE("above the limit for all buffers, the connection that has gone longest without progress is closed",
@@ -88,14 +100,11 @@ TEST_CASE("idle clients leave a node the descriptors that it needs for its files
   });
 }
 
-TEST_CASE("a node without peers refuses writes and EXEC soon after its process has grown beyond the bound", "[node]") {
-  size_t used = 0;
+TEST_CASE("a node without peers refuses writes and EXEC soon after its disk has become nearly full", "[node]") {
   Cluster cluster([&](Config& config) {
-    config.max_memory_bytes = 1 << 30;
     if (!config.join.empty()) {
       config.id = NodeId(1);  // node 4 is a cluster by itself
       config.join.clear();
-      config.process_memory = [&](size_t, size_t) { return used; };
     }
   });
   cluster.run([&] {
@@ -106,10 +115,10 @@ TEST_CASE("a node without peers refuses writes and EXEC soon after its process h
     ClientConnection client = cluster.connect(4);
     REQUIRE(client.ask({"MULTI"})->text == "OK");
     CHECK(client.ask({"SET", "k", "w"})->text == "QUEUED");
-    used = size_t{1} << 31;
+    leave_little_space(cluster, 4);
     cluster.sleep(110ms);
-    CHECK(client.ask({"EXEC"})->text.starts_with("EXECABORT Transaction discarded because of: OOM "));
-    CHECK(client.ask({"SET", "k", "w"})->text.starts_with("OOM "));
+    CHECK(client.ask({"EXEC"})->text.starts_with("EXECABORT Transaction discarded because of: OOM disk full"));
+    CHECK(client.ask({"SET", "k", "w"})->text.starts_with("OOM disk full"));
   });
 }
 
@@ -129,32 +138,46 @@ TEST_CASE("CONFIG SET maxmemory accepts units, and a lower bound holds for the n
     CHECK(client.ask({"CONFIG", "SET", "maxmemory", "1x"})->text.ends_with("argument must be a memory value"));
     CHECK(client.ask({"SET", "k", "v"})->text == "OK");
     CHECK(client.ask({"CONFIG", "SET", "maxmemory", "1"})->text == "OK");
+    CHECK(client.ask({"SET", "k", "v"})->text == "OK");  // keys can be evicted
+    CHECK(client.ask({"CONFIG", "SET", "maxmemory", "1GB"})->text == "OK");
+    open_session(cluster);
+    CHECK(client.ask({"CONFIG", "SET", "maxmemory", "1"})->text == "OK");
     CHECK(client.ask({"SET", "k", "v"})->text.starts_with("OOM "));
   });
 }
 
-TEST_CASE("writes are refused while a voter of the shard is out of memory, reads and deletions are not", "[node]") {
-  size_t used = 0;  // by the process of node 3, in bytes
-  Cluster cluster([&](Config& config) {
-    config.max_memory_bytes = 1 << 30;
-    if (config.id == NodeId(3)) config.process_memory = [&](size_t, size_t) { return used; };
-  });
+TEST_CASE("writes are refused while a voter of the shard lacks memory or disk space, reads and deletions are not",
+          "[node]") {
+  const bool is_disk = GENERATE(false, true);
+  INFO("disk: " << is_disk);
+  Cluster cluster;
+  const auto set_full = [&](bool is_full) {
+    if (!is_disk)
+      CHECK(cluster.ask(3, {"CONFIG", "SET", "maxmemory", is_full ? "1" : "1GB"}).text == "OK");
+    else if (is_full)
+      leave_little_space(cluster, 3);
+    else
+      cluster.in_world([&] { cluster.machine(3).disk().failures.space = UINT64_MAX; });
+  };
   cluster.run([&] {
     REQUIRE(cluster.serves());
     REQUIRE(cluster.ask(1, {"SET", "k", "v"}).text == "OK");
-    used = size_t{1} << 31;
-    const std::string_view refusal = "OOM command not allowed when used memory > 'maxmemory'.";
+    open_session(cluster);
+    set_full(true);
+    const std::string_view refusal =
+        is_disk ? "OOM disk full: a node of this shard is nearly out of space; reads and deletions still work"
+                : "OOM command not allowed when used memory > 'maxmemory'.";
     for (uint64_t node : {1, 2, 3, 4})
       CHECK(cluster.within(5, [&] { return cluster.ask(node, {"SET", "k", "w"}).text == refusal; }));
     CHECK(cluster.ask(1, {"MSET", "k", "w", "other", "w"}).text == refusal);
-    CHECK(cluster.status(3)["full"] == true);
-    CHECK(cluster.status(1)["full"] == false);
+    CHECK(cluster.status(3)[is_disk ? "disk_full" : "full"] == true);
+    CHECK(cluster.status(1)[is_disk ? "disk_full" : "full"] == false);
     CHECK(cluster.ask(1, {"GET", "k"}).kind == Reply::Kind::kBulk);
     CHECK(cluster.ask(1, {"DEL", "k"}).integer == 1);
-    used = 0;
+    set_full(false);
     CHECK(cluster.within(5, [&] { return cluster.ask(1, {"SET", "k", "w"}).text == "OK"; }));
     // A full node that is down does not prevent writes.
-    used = size_t{1} << 31;
+    set_full(true);
     CHECK(cluster.within(5, [&] { return cluster.ask(1, {"SET", "k", "w"}).text == refusal; }));
     cluster.in_world([&] { cluster.machine(3).crash(sim::CrashKind::kPowerLoss); });
     CHECK(cluster.within(20, [&] { return cluster.ask(1, {"SET", "k", "w"}).text == "OK"; }));

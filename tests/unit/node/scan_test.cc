@@ -7,10 +7,9 @@
 #include <vector>
 
 #include "core/base/hash.h"
-#include "core/kv/execute.h"
-#include "core/kv/table.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/reply_reader.h"
+#include "tests/unit/kv/support.h"
 #include "tests/unit/shard/support.h"
 
 using namespace mneme;
@@ -39,21 +38,18 @@ Answer parse(const std::string& reply) {
 struct Store {
   explicit Store(uint32_t shards) : map(shard::founded({.shards = shards})) {}
 
-  kv::Table& table_of(std::string_view key) { return tables[map.owner_of(slot_of(key))]; }
-  void set(const std::string& key) { table_of(key).put(key, {}); }
+  kv::testing::Driver& table_of(std::string_view key) { return tables[map.owner_of(slot_of(key))]; }
+  void set(const std::string& key) { table_of(key).run({"SET", key, ""}); }
 
   void split(GroupId group, uint16_t at) {
     shard::accept(map, shard::begin(map, group, {.kind = shard::ActionKind::kSplit, .at = at}));
     shard::accept(map, shard::advance(map, group));
     const GroupId child(map.next_ids().group.value - 1);
-    std::vector<std::string> gone;
-    tables[group].visit({}, [&](std::string_view key, const kv::Value&) {
-      if (slot_of(key) >= at) gone.emplace_back(key);
-      return true;
-    });
-    for (const std::string& key : gone) {
-      tables[group].erase(key);
-      tables[child].put(key, {});
+    const protocol::Reply keys = protocol::parse_reply(tables[group].read({"KEYS", "*"})).value();
+    for (const protocol::Reply& key : keys.elements) {
+      if (slot_of(key.text) < at) continue;
+      tables[group].run({"DEL", key.text});
+      tables[child].run({"SET", key.text, ""});
     }
   }
 
@@ -72,9 +68,8 @@ struct Store {
       ++asks;
       std::string error;
       REQUIRE(kv::store_commands().check(ask->args, error, kv::Sender::kNode) == ask->spec);
-      kv::Reading reading{.store = tables[map.owner_of(ask->slot)]};
-      std::string reply;
-      std::get<kv::ReadFunction>(ask->spec->execute)(ask->args, reading, reply);
+      const std::string reply =
+          tables[map.owner_of(ask->slot)].read({ask->args.begin(), ask->args.end()}, 0, kv::Sender::kNode);
       REQUIRE(scan->take(reply));
     }
     scan->answer(out);
@@ -83,7 +78,7 @@ struct Store {
   }
 
   shard::Map map;
-  std::map<GroupId, kv::Table> tables;
+  std::map<GroupId, kv::testing::Driver> tables;
   ShardFilter covers;
   size_t asks = 0;  // requests to shards during the last scan()
 };
@@ -135,7 +130,7 @@ TEST_CASE("a scan skips the shards that it does not cover, but finishes one that
   store.covers = [](const shard::Shard&) { return false; };
   const Answer rest = parse(store.scan({first.cursor, "COUNT", "400"}));
   CHECK(rest.cursor == "0");
-  CHECK(first.keys.size() + rest.keys.size() == store.tables[group].size());
+  CHECK(first.keys.size() + rest.keys.size() == store.tables[group].machine().table().totals().keys);
   CHECK(store.scan({"0"}) == "*2\r\n$1\r\n0\r\n*0\r\n");
   CHECK(store.scan({"0", "COUNT"}) == "-ERR syntax error\r\n");
 }
@@ -237,7 +232,7 @@ TEST_CASE("a scan returns every key that exists all the time, despite splits, wr
       if (below(2))
         store.set(other);
       else
-        store.table_of(other).erase(other);
+        store.table_of(other).run({"DEL", other});
       REQUIRE(++calls < 1000);
     } while (cursor != "0");
     INFO("seed " << seed);

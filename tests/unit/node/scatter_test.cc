@@ -8,10 +8,9 @@
 
 #include "core/base/limits.h"
 #include "core/kv/errors.h"
-#include "core/kv/execute.h"
-#include "core/kv/table.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/reply_reader.h"
+#include "tests/unit/kv/support.h"
 #include "tests/unit/shard/support.h"
 
 using namespace mneme;
@@ -71,15 +70,9 @@ struct Divided {
   Scatter scatter;
 };
 
-std::string execute(kv::Table& table, const kv::CommandSpec& spec, kv::Args args) {
-  std::string out;
-  if (const auto* write = std::get_if<kv::WriteFunction>(&spec.execute)) {
-    (*write)(args, table, out);
-  } else {
-    kv::Reading reading{.store = table, .now_ms = 0};
-    std::get<kv::ReadFunction>(spec.execute)(args, reading, out);
-  }
-  return out;
+std::string execute(kv::testing::Driver& table, const kv::CommandSpec& spec, kv::Args args) {
+  const kv::testing::Words words(args.begin(), args.end());
+  return spec.is(kv::kRead) ? table.read(words) : table.run(words);
 }
 
 // Holds the same keys twice: in one table per shard, and in a single table whose replies are the expected ones.
@@ -100,8 +93,8 @@ struct ShardedAndSingle {
   }
 
   shard::Map map;
-  std::map<GroupId, kv::Table> sharded;  // by the group that owns the keys
-  kv::Table single;
+  std::map<GroupId, kv::testing::Driver> sharded;  // by the group that owns the keys
+  kv::testing::Driver single;
 };
 
 std::vector<std::string> sorted_texts(const std::string& reply) {

@@ -103,6 +103,19 @@ TEST_CASE("a numbered transaction that was executed before a split gets the same
   });
 }
 
+TEST_CASE("a forwarded transaction may reply with a list of pairs", "[node]") {
+  Cluster cluster(with_one_shard);
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    ClientConnection client = cluster.connect(4);  // has no replica
+    REQUIRE(client.ask({"MULTI"}));
+    REQUIRE(client.ask({"HSET", "h", "f", "v"}));
+    REQUIRE(client.ask({"HRANDFIELD", "h", "1", "WITHVALUES"}));
+    CHECK(text_of(client.ask({"EXEC"})->elements.at(1)) == "f v");
+    CHECK(text_of(cluster.ask(4, {"HRANDFIELD", "h", "1", "WITHVALUES"})) == "f v");
+  });
+}
+
 TEST_CASE("EXEC is refused if memory has run out since its commands were queued", "[node]") {
   Cluster cluster([](Config& config) {
     config.shards = 1;
@@ -110,6 +123,8 @@ TEST_CASE("EXEC is refused if memory has run out since its commands were queued"
   });
   cluster.run([&] {
     REQUIRE(cluster.serves());
+    REQUIRE(cluster.ask(1, {"SESSION", "OPEN"}).integer > 0);  // sessions cannot be evicted
+    cluster.sleep(1s);
     ClientConnection client = cluster.connect(1);
     REQUIRE(client.ask({"MULTI"})->text == "OK");
     CHECK(client.ask({"SET", "k", "v"})->text == "QUEUED");

@@ -116,6 +116,28 @@ TEST_CASE("a null array becomes a null in RESP3 and stays a null array in RESP2,
   CHECK(resp3("%1\r\n+a\r\n#t\r\n") == "%1\r\n+a\r\n#t\r\n");
 }
 
+TEST_CASE("a list of pairs is flat in RESP2 and nested in RESP3, also inside other replies", "[protocol]") {
+  std::string pairs;
+  put_pairs(pairs, 2);
+  for (const char* text : {"a", "&1", "b", ""}) put_bulk(pairs, text);
+  const std::string flat = "*4\r\n$1\r\na\r\n$2\r\n&1\r\n$1\r\nb\r\n$0\r\n\r\n";
+  const std::string nested = "*2\r\n*2\r\n$1\r\na\r\n$2\r\n&1\r\n*2\r\n$1\r\nb\r\n$0\r\n\r\n";
+  CHECK(reply_length(pairs + "+OK\r\n") == pairs.size());
+  CHECK(parse_reply(pairs).value() == parse_reply(nested).value());
+  CHECK(reply_length("*3\r\n" + pairs + "&0\r\n*1\r\n:1\r\n"));
+  CHECK_FALSE(reply_length("&1\r\n:1\r\n*0\r\n"));
+  CHECK_FALSE(reply_length("&1\r\n:1\r\n"));
+  CHECK(resp2(pairs) == flat);
+  CHECK(resp3(pairs) == nested);
+
+  const auto around = [](const std::string& list, const std::string& empty, const std::string& null) {
+    return "*5\r\n" + list + ":1\r\n" + empty + null + list;
+  };
+  CHECK(resp2(around(pairs, "&0\r\n", "*-1\r\n")) == around(flat, "*0\r\n", "*-1\r\n"));
+  CHECK(resp3(around(pairs, "&0\r\n", "*-1\r\n")) == around(nested, "*0\r\n", "_\r\n"));
+  CHECK(resp3("$4\r\n&1\r\n\r\n") == "$4\r\n&1\r\n\r\n");
+}
+
 TEST_CASE("reply_length is the length of the first of several replies", "[protocol]") {
   for (auto reply :
        {"+OK\r\n"s, ":1\r\n"s, "_\r\n"s, "*-1\r\n"s, "$3\r\n\r\n\r\r\n"s, "*2\r\n*1\r\n_\r\n%1\r\n+a\r\n~0\r\n"s,

@@ -1,7 +1,7 @@
 // Tests checkpoints while entries are applied, and while snapshots arrive.
 //
-// The fiber that writes a checkpoint suspends at every chunk. If the recorded position were read at another moment than
-// the state, a restart would leave out entries or apply them twice.
+// The fiber that writes a checkpoint suspends at every call of the disk. If the recorded position were read at another
+// moment than the state, a restart would leave out entries or apply them twice.
 #include <fmt/format.h>
 
 #include <map>
@@ -85,7 +85,6 @@ class HoldsLog final : public Passing {
 ReplicaConfig config_with_checkpoints() {
   ReplicaConfig config = config_of(3);
   config.checkpoint_log_bytes = 16 * limits::kKiB;
-  config.checkpoint_chunk_bytes = 8;  // small, so that a few keys fill many chunks
   return config;
 }
 
@@ -118,12 +117,15 @@ Result<void> verify(Env& env, const Watched& watched, raft::LogPosition& recorde
   auto groups = log->take_recovered();
   CHECK(groups.size() == 1);
   recorded = groups.at(0).checkpoint;
-  auto machine = TRY(CheckpointStore(env, "group-1").load(groups.at(0).checkpoint_id, recorded));
+  OpenStorage storage(env);
+  auto machine = TRY(checkpoint_of(env, storage, "group-1", groups.at(0)));
   const Watched::State& then = watched.states.at(recorded.index);
   CHECK(machine->applied() == recorded.index);
   CHECK(machine->digest() == then.digest);
   CHECK(recorded.term == then.term);
-  return {};
+  storage::Pace pace;
+  const kv::Table& table = machine->table();
+  return kv::verify_entries(table.observed_snapshot(), machine->shard().slots, table.summary()->slot_totals, pace);
 }
 
 }  // namespace
@@ -167,25 +169,26 @@ TEST_CASE("a damaged checkpoint is replaced once, as soon as another entry is ap
       config.checkpoint_log_bytes = 16 * limits::kKiB;
       return with_replica(env, config, &watched, [&](Replica& replica, Others&) -> Result<void> {
         raft::LogPosition last;
-        // Few entries follow the first checkpoint, so only renew_checkpoint() can cause a second one.
+        // Few entries follow the first checkpoint, so only renew() can cause a second one.
         TRY(feed(env, replica, watched, last, [&] { return completed() == 1; }));
         const uint64_t damaged = replica.checkpointer().id();
+        const LogIndex damaged_at = replica.machine().table().summary()->index;
         auto until = [&](LogIndex index) { return [&, index] { return watched.last >= index; }; };
         auto settle = [&] { env.clock.sleep_for(env.scheduler, 1s); };
         TRY(feed(env, replica, watched, last, until(last.index.next())));
         settle();
         CHECK(completed() == 1);
-        replica.checkpointer().renew(damaged + 100);
+        replica.checkpointer().renew(damaged_at.next());
         settle();
         CHECK(completed() == 1);
-        replica.checkpointer().renew(damaged);
-        replica.checkpointer().renew(damaged);
+        replica.checkpointer().renew(damaged_at);
+        replica.checkpointer().renew(damaged_at);
         settle();
         CHECK(completed() == 2);
         const uint64_t second = replica.checkpointer().id();
         CHECK(second != damaged);
         // The second checkpoint covers the whole log, so there is no other to take until an entry is applied.
-        replica.checkpointer().renew(second);
+        replica.checkpointer().renew(last.index);
         settle();
         CHECK(completed() == 2);
         TRY(feed(env, replica, watched, last, until(last.index.next())));
@@ -203,17 +206,14 @@ TEST_CASE("a damaged checkpoint is replaced once, as soon as another entry is ap
 }
 
 // Stores a snapshot at `index`, as if a leader had sent it, and gives it to the replica.
-Result<void> receive(Env&, Replica& replica, const std::shared_ptr<CheckpointStore::Keep>& keep, Term term,
+Result<void> receive(Storage& storage, Replica& replica, const std::shared_ptr<CheckpointStore::Keep>& keep, Term term,
                      LogIndex index) {
-  auto machine = std::make_shared<kv::StateMachine>();
+  auto machine = std::make_shared<kv::StateMachine>(storage.cache);
   const raft::Configuration configuration{.voters = {ReplicaId(1), ReplicaId(2), ReplicaId(3)}};
   machine->configure(LogIndex(1), raft::encode(configuration));
   for (LogIndex i{2}; i <= index; i = i.next()) machine->skip(i);
-  auto part = TRY(replica.checkpointer().store().create(keep->id()));
-  kv::CheckpointWriter writer(*machine, term);
-  for (std::string chunk = writer.next_chunk(4096); !chunk.empty(); chunk = writer.next_chunk(4096))
-    TRY(part->write(chunk));
-  TRY(part->finish());
+  storage::Pace pace;
+  TRY(replica.checkpointer().store().write(*keep, TRY(kv::flush(*machine, term, storage.files, kGroup, pace))));
   raft::Message message{.type = raft::MessageType::kSnapshot, .from = ReplicaId(2), .to = ReplicaId(1)};
   message.term = term;
   message.log = {index, term};
@@ -229,22 +229,22 @@ TEST_CASE("a snapshot that began before the replica's own checkpoint, and covers
   auto completed = [&] { return one.world().trace().times_reached(Probe::checkpoint_completed); };
   one.run([&] {
     auto ran = one.process([&](Env& env) {
-      return with_replica(env, config_with_checkpoints(), &watched, [&](Replica& replica, Others&) -> Result<void> {
-        raft::LogPosition last;
-        const auto keep = replica.checkpointer().store().keep_next();
-        {
-          auto part = TRY(replica.checkpointer().store().create(keep->id()));
-          TRY(part->write("so far"));
-          TRY(part->finish());
-        }
-        TRY(feed(env, replica, watched, last, [&] { return completed() == 1; }));
-        CHECK(replica.checkpointer().id() > keep->id());
-        CHECK(one.machine().disk().contains(replica.checkpointer().store().path(keep->id())));
-        TRY(receive(env, replica, keep, Term(last.term.value + 1), LogIndex(last.index.value + 100)));
-        env.clock.sleep_for(env.scheduler, 1s);
-        CHECK(replica.checkpointer().id() == keep->id());
-        return replica.checkpointer().store().remove_others();
-      });
+      return with_replica(
+          env, config_with_checkpoints(), &watched, [&](Replica& replica, Others&, Storage& storage) -> Result<void> {
+            raft::LogPosition last;
+            const auto keep = replica.checkpointer().store().keep_next();
+            kv::StateMachine empty(storage.cache);
+            storage::Pace pace;
+            TRY(replica.checkpointer().store().write(*keep,
+                                                     TRY(kv::flush(empty, Term(1), storage.files, kGroup, pace))));
+            TRY(feed(env, replica, watched, last, [&] { return completed() == 1; }));
+            CHECK(replica.checkpointer().id() > keep->id());
+            CHECK(one.machine().disk().contains(replica.checkpointer().store().path(keep->id())));
+            TRY(receive(storage, replica, keep, Term(last.term.value + 1), LogIndex(last.index.value + 100)));
+            env.clock.sleep_for(env.scheduler, 1s);
+            CHECK(replica.checkpointer().id() == keep->id());
+            return replica.checkpointer().store().remove_others();
+          });
     });
     INFO((ran ? "" : ran.error().message));
     REQUIRE(ran.has_value());
@@ -267,15 +267,16 @@ TEST_CASE("a replica does not keep a snapshot whose entries it has already") {
   OneMachine one;
   one.run([&] {
     auto ran = one.process([&](Env& env) {
-      return with_replica(env, config_with_checkpoints(), &watched, [&](Replica& replica, Others&) -> Result<void> {
-        raft::LogPosition last;
-        TRY(feed(env, replica, watched, last, [&] { return last.index >= LogIndex(3); }));
-        const auto keep = replica.checkpointer().store().keep_next();
-        TRY(receive(env, replica, keep, last.term, last.index));
-        env.clock.sleep_for(env.scheduler, 100ms);
-        CHECK(keep.use_count() == 1);
-        return {};
-      });
+      return with_replica(env, config_with_checkpoints(), &watched,
+                          [&](Replica& replica, Others&, Storage& storage) -> Result<void> {
+                            raft::LogPosition last;
+                            TRY(feed(env, replica, watched, last, [&] { return last.index >= LogIndex(3); }));
+                            const auto keep = replica.checkpointer().store().keep_next();
+                            TRY(receive(storage, replica, keep, last.term, last.index));
+                            env.clock.sleep_for(env.scheduler, 100ms);
+                            CHECK(keep.use_count() == 1);
+                            return {};
+                          });
     });
     CHECK(ran.has_value());
   });
@@ -291,16 +292,17 @@ TEST_CASE("the checkpoint that the log refers to stays until the record of a rec
       auto ran = one.process([&](Env& real) {
         HoldsLog disk(real);
         Env env{real.scheduler, real.clock, real.network, disk, real.random, real.trace};
-        return with_replica(env, config_with_checkpoints(), &watched, [&](Replica& replica, Others&) -> Result<void> {
-          raft::LogPosition last;
-          TRY(feed(env, replica, watched, last, [&] { return completed() == 1; }));
-          disk.held = true;
-          const uint64_t own = replica.checkpointer().id();
-          const auto keep = replica.checkpointer().store().keep_next();
-          TRY(receive(env, replica, keep, Term(last.term.value + 1), LogIndex(last.index.value + 100)));
-          while (replica.checkpointer().id() == own) env.clock.sleep_for(env.scheduler, 1us);
-          return replica.checkpointer().store().remove_others();
-        });
+        return with_replica(
+            env, config_with_checkpoints(), &watched, [&](Replica& replica, Others&, Storage& storage) -> Result<void> {
+              raft::LogPosition last;
+              TRY(feed(env, replica, watched, last, [&] { return completed() == 1; }));
+              disk.held = true;
+              const uint64_t own = replica.checkpointer().id();
+              const auto keep = replica.checkpointer().store().keep_next();
+              TRY(receive(storage, replica, keep, Term(last.term.value + 1), LogIndex(last.index.value + 100)));
+              while (replica.checkpointer().id() == own) env.clock.sleep_for(env.scheduler, 1us);
+              return replica.checkpointer().store().remove_others();
+            });
       });
       INFO((ran ? "" : ran.error().message));
       REQUIRE(ran.has_value());

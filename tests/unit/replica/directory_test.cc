@@ -29,11 +29,14 @@ bool there(OneMachine& one, const std::string& directory) {
       .has_value();
 }
 
-Result<void> begin_checkpoint(Env& env, const std::string& directory) {
+kv::Checkpoint empty_checkpoint() {
+  return {std::make_shared<const kv::Summary>(), std::make_shared<const storage::Version>()};
+}
+
+Result<void> write_checkpoint(Env& env, const std::string& directory) {
   CheckpointStore store(env, directory);
   TRY(store.open(0));
-  TRY(store.create(1));
-  return {};
+  return store.write(*store.keep(1), empty_checkpoint());
 }
 
 }  // namespace
@@ -48,7 +51,7 @@ TEST_CASE("a directory may be lost in a power loss if its parent was not synced"
   CHECK(lost > kWorlds / 5);
 }
 
-TEST_CASE("a group's directory survives a power loss once a checkpoint has begun", "[replica]") {
+TEST_CASE("a group's directory survives a power loss once it has a checkpoint", "[replica]") {
   for (const std::string directory : {"group-1", "data/group-1"})
     in_many_worlds([&](OneMachine& one) {
       REQUIRE(one.process([&](Env& env) -> Result<void> {
@@ -56,7 +59,7 @@ TEST_CASE("a group's directory survives a power loss once a checkpoint has begun
                      TRY(env.disk.make_dir("data"));
                      TRY(env.disk.sync_dir(""));
                    }
-                   return begin_checkpoint(env, directory);
+                   return write_checkpoint(env, directory);
                  })
                   .has_value());
       one.crash(sim::CrashKind::kPowerLoss);
@@ -64,11 +67,11 @@ TEST_CASE("a group's directory survives a power loss once a checkpoint has begun
     });
 }
 
-TEST_CASE("a group's directory from a killed process survives a power loss once a checkpoint has begun", "[replica]") {
+TEST_CASE("a group's directory from a killed process survives a power loss once it has a checkpoint", "[replica]") {
   in_many_worlds([&](OneMachine& one) {
     REQUIRE(one.process([](Env& env) { return env.disk.make_dir("group-1"); }).has_value());
     one.crash(sim::CrashKind::kKill);
-    REQUIRE(one.process([](Env& env) { return begin_checkpoint(env, "group-1"); }).has_value());
+    REQUIRE(one.process([](Env& env) { return write_checkpoint(env, "group-1"); }).has_value());
     one.crash(sim::CrashKind::kPowerLoss);
     CHECK(there(one, "group-1"));
   });
@@ -81,15 +84,14 @@ TEST_CASE("a finished checkpoint survives a power loss", "[replica]") {
                  CheckpointStore store(env, "group-1");
                  TRY(store.open(0));
                  path = store.path(3);
-                 auto part = TRY(store.create(3));
-                 TRY(part->write("0123456789"));
-                 return part->finish();
+                 return store.write(*store.keep(3), empty_checkpoint());
                })
                 .has_value());
     one.crash(sim::CrashKind::kPowerLoss);
     CHECK(one.process([&](Env& env) -> Result<void> {
-               const Bytes content = TRY(env::read_file(env.disk, path, 100));
-               return content.size() == 10 ? Result<void>() : fail(ErrorCode::kCorrupt, "it is cut short");
+               const Bytes content = TRY(env::read_file(env.disk, path, 1000));
+               return as_text(content) == empty_checkpoint().manifest() ? Result<void>()
+                                                                        : fail(ErrorCode::kCorrupt, "it is cut short");
              })
               .has_value());
   });

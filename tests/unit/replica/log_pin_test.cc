@@ -33,12 +33,13 @@ struct Keeping final : Host {
 struct Reactor {
   Env& env;
   wal::Log& log;
+  OpenStorage storage{env};
   LogWriter writer{env, log};
   ReplicaScheduler replica_scheduler{env};
   Others others{};
   PendingForwards forwarded{};
   Keeping host{};
-  Shared shared{env, writer, replica_scheduler, others, forwarded, host, nullptr};
+  Shared shared{env, writer, storage, replica_scheduler, others, forwarded, host, nullptr};
 
   Result<std::shared_ptr<Replica>> open(wal::GroupState state, Beginning beginning = {}) {
     ReplicaConfig config = config_of(1);
@@ -46,7 +47,7 @@ struct Reactor {
     config.directory = fmt::format("group-{}", state.group.value);
     config.checkpoint_log_bytes = 2 * limits::kKiB;
     if (state.group == kChild) config.shard = {};
-    if (!beginning.machine) beginning.machine = TRY(checkpoint_of(env, config.directory, state));
+    if (!beginning.machine) beginning.machine = TRY(checkpoint_of(env, storage, config.directory, state));
     return Replica::open(shared, std::move(config), std::move(state), std::move(beginning));
   }
   void sleep() { env.clock.sleep_for(env.scheduler, 1s); }
@@ -70,6 +71,7 @@ Result<void> with_reactor(Env& env, F&& fn) {
     scope.spawn_daemon("segments", [&] { return reactor.writer.run_segments(); });
     scope.spawn_daemon("replicas", [&] { return reactor.replica_scheduler.run(); });
     scope.spawn_daemon("checkpoints", [&] { return reactor.replica_scheduler.run_checkpoints(); });
+    reactor.storage.start(scope);
     return fn(reactor, states);
   });
 }
@@ -161,7 +163,7 @@ TEST_CASE("a split child takes a checkpoint at once, and unpins its parent's log
         std::unique_ptr<LogPin> hold;
         const auto parent = TRY(bearing(reactor, hold));
         const auto child = TRY(open_child(reactor, std::move(hold)));
-        CHECK(child->machine().table().record_count() > 0);
+        CHECK(child->machine().table().totals().keys > 0);
         CHECK(child->checkpointer().id() == 0);
         CHECK(parent->checkpointer().is_pinned());
         for (int i = 0; i < 1000 && child->checkpointer().id() == 0; ++i) env.clock.sleep_for(env.scheduler, 1ms);
@@ -179,7 +181,7 @@ TEST_CASE("a split child takes a checkpoint at once, and unpins its parent's log
         CHECK(states.at(1).checkpoint_id != 0);
         CHECK_FALSE(states.at(1).origin);
         const auto child = TRY(reactor.open(std::move(states.at(1))));
-        CHECK(child->machine().table().record_count() > 0);
+        CHECK(child->machine().table().totals().keys > 0);
         return {};
       });
     }));
@@ -195,11 +197,14 @@ TEST_CASE("a checkpoint that does not fit on the disk leaves no file behind, and
         std::unique_ptr<LogPin> hold;
         const auto parent = TRY(bearing(reactor, hold));
         sim::DiskState& disk = one.machine().disk();
-        disk.failures.space = disk.bytes_used() + limits::kKiB;  // the child's checkpoint has about 2.5 KiB
+        disk.failures.space = disk.bytes_used() + limits::kKiB;  // the child's checkpoint needs more
         const auto child = TRY(open_child(reactor, std::move(hold)));
         for (int i = 0; i < 5; ++i) reactor.sleep();
         CHECK(one.world().trace().times_reached(Probe::disk_full_met) >= 4);
-        CHECK(TRY(env.disk.list("group-2")).size() <= 1);
+        // The attempt that is under way may have one file of each kind.
+        CHECK(env.disk.list("group-2").value_or(std::vector<std::string>()).size() <= 1);
+        const std::vector<std::string> sorted = TRY(env.disk.list("sorted"));
+        CHECK(std::ranges::count_if(sorted, [](const std::string& name) { return name.starts_with("group-2-"); }) <= 1);
         CHECK(parent->checkpointer().is_pinned());
         disk.failures.space = UINT64_MAX;
         for (int i = 0; i < 3; ++i) reactor.sleep();

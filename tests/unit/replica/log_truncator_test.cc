@@ -121,12 +121,13 @@ struct Two {
 template <class F>
 Result<void> with_two(Env& env, Observer& observer, size_t slow_checkpoint, F&& fn) {
   auto log = TRY(open_log(env));
+  OpenStorage storage(env);
   ReplicaScheduler replica_scheduler(env);  // must outlive the writer's callbacks
   LogWriter writer(env, *log);
   Others others;
   PendingForwards forwarded;
   NoHost host;
-  const Shared shared{env, writer, replica_scheduler, others, forwarded, host, &observer};
+  const Shared shared{env, writer, storage, replica_scheduler, others, forwarded, host, &observer};
   std::map<GroupId, wal::GroupState> states{{kBusy, {.group = kBusy}}, {kSlow, {.group = kSlow}}};
   for (wal::GroupState& group : log->take_recovered()) states[group.group] = std::move(group);
   std::map<GroupId, std::shared_ptr<Replica>> replicas;
@@ -135,7 +136,7 @@ Result<void> with_two(Env& env, Observer& observer, size_t slow_checkpoint, F&& 
     config.group = group;
     config.directory = fmt::format("group-{}", group.value);
     config.checkpoint_log_bytes = group == kBusy ? 32 * limits::kKiB : slow_checkpoint;
-    Beginning beginning{.machine = TRY(checkpoint_of(env, config.directory, state))};
+    Beginning beginning{.machine = TRY(checkpoint_of(env, storage, config.directory, state))};
     replicas[group] = TRY(Replica::open(shared, std::move(config), std::move(state), std::move(beginning)));
   }
   LogTruncator laggards(env, writer, [&](GroupId group) { return replicas.at(group); });
@@ -145,6 +146,7 @@ Result<void> with_two(Env& env, Observer& observer, size_t slow_checkpoint, F&& 
     scope.spawn_daemon("replicas", [&] { return replica_scheduler.run(); });
     scope.spawn_daemon("checkpoints", [&] { return replica_scheduler.run_checkpoints(); });
     scope.spawn_daemon("laggards", [&] { return laggards.run(); });
+    storage.start(scope);
     while (!replicas[kBusy]->leads() || !replicas[kSlow]->leads()) env.clock.sleep_for(env.scheduler, 10ms);
     Two two{env, *log, scope, replicas};
     return fn(two);

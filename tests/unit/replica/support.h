@@ -19,7 +19,7 @@ inline const GroupId kGroup{1};
 // Collects the messages to the other replicas. The test decides how to answer them.
 struct Others final : Transport {
   void send(GroupId, const raft::Message& message, LogTime) override { said.push_back(message); }
-  void send_snapshot(GroupId, const raft::Message&, uint64_t) override {}
+  void send_snapshot(GroupId, const raft::Message&, kv::Checkpoint) override {}
   std::deque<raft::Message> said;
 };
 
@@ -62,33 +62,50 @@ inline ReplicaConfig config_of(size_t voters) {
   return config;
 }
 
+// The sorted files and the cache of a process.
+struct OpenStorage : Storage {
+  explicit OpenStorage(Env& env) : Storage(env, {.open_files = env.tuning.open_files}) { files.open().value(); }
+
+  // Starts the fibers that read and remove files.
+  void start(fiber::Scope& scope) {
+    scope.spawn_daemon("files", [this] { return files.run(); });
+    loader.start(scope);
+  }
+};
+
 // Loads the replica's checkpoint; null: it has none.
-inline Result<std::shared_ptr<kv::StateMachine>> checkpoint_of(Env& env, const std::string& directory,
+inline Result<std::shared_ptr<kv::StateMachine>> checkpoint_of(Env& env, Storage& storage, const std::string& directory,
                                                                const wal::GroupState& state) {
   if (state.checkpoint_id == 0) return nullptr;
-  return CheckpointStore(env, directory).load(state.checkpoint_id, state.checkpoint);
+  return CheckpointStore(env, directory).load(state.checkpoint_id, state.checkpoint, storage, state.group);
 }
 
-// Opens log and replica, runs their fibers, and calls fn(Replica&, Others&), which returns Result<void>.
+// Opens log and replica, runs their fibers, and calls fn(Replica&, Others&), which returns Result<void> and may take a
+// Storage& too.
 template <class F>
 Result<void> with_replica(Env& env, ReplicaConfig config, Observer* observer, F&& fn) {
   auto log = TRY(open_log(env));
   wal::GroupState recovered{.group = kGroup};
   for (wal::GroupState& group : log->take_recovered()) recovered = std::move(group);
+  OpenStorage storage(env);
   ReplicaScheduler replica_scheduler(env);  // must outlive the writer's callbacks
   LogWriter writer(env, *log);
   Others others;
   PendingForwards forwarded;
   NoHost host;
-  const Shared shared{env, writer, replica_scheduler, others, forwarded, host, observer};
-  Beginning beginning{.machine = TRY(checkpoint_of(env, config.directory, recovered))};
+  const Shared shared{env, writer, storage, replica_scheduler, others, forwarded, host, observer};
+  Beginning beginning{.machine = TRY(checkpoint_of(env, storage, config.directory, recovered))};
   auto replica = TRY(Replica::open(shared, std::move(config), std::move(recovered), std::move(beginning)));
   return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) -> Result<void> {
     scope.spawn_daemon("log", [&] { return writer.run(); });
     scope.spawn_daemon("segments", [&] { return writer.run_segments(); });
     scope.spawn_daemon("replica", [&] { return replica_scheduler.run(); });
     scope.spawn_daemon("checkpoints", [&] { return replica_scheduler.run_checkpoints(); });
-    return fn(*replica, others);
+    storage.start(scope);
+    if constexpr (std::invocable<F, Replica&, Others&, Storage&>)
+      return fn(*replica, others, storage);
+    else
+      return fn(*replica, others);
   });
 }
 

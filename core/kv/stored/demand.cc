@@ -1,0 +1,140 @@
+#include "core/kv/stored/demand.h"
+
+#include <fmt/format.h>
+
+#include "core/base/store_probes.h"
+
+namespace mneme::kv {
+
+namespace {
+
+// Keys that warm_up() offers before it looks whether it should go on.
+constexpr size_t kWarmedAtOnce = 16 * limits::kKiB;
+
+// The elements of a collection may be in memory runs too: a hash that was written, evicted and renamed is dirty without
+// its fields.
+Result<std::unique_ptr<Fields>> read_fields(Table& table, uint16_t slot, const CollectionHead& head,
+                                            storage::Pace& pace) {
+  auto fields = std::make_unique<Fields>(table.cache()->heap());
+  const std::string prefix = element_prefix(slot, head.generation);
+  CollectionHead found{.generation = head.generation};
+  storage::MergeCursor cursor = table.snapshot().cursor();
+  TRY(cursor.seek(prefix));
+  while (cursor.valid() && cursor.entry().key.starts_with(prefix)) {
+    const storage::Entry& entry = cursor.entry();
+    if (entry.kind == storage::EntryKind::kValue) {
+      const std::string_view name = entry.key.substr(prefix.size());
+      fields->exchange(name, Field::make(table.cache()->heap(), name, entry.value));
+      found.add(name, entry.value);
+    }
+    pace.spend(entry.key.size() + entry.value.size());
+    TRY(cursor.next());
+  }
+  if (found != head)
+    return fail(ErrorCode::kInvalid, fmt::format("the sorted files have {} fields of a hash of {}, or other fields",
+                                                 found.count, head.count));
+  return fields;
+}
+
+Result<void> load_expiries(Table& table, const shard::SlotSet& slots, storage::Pace& pace) {
+  const std::optional<ExpiryWindow::Item> from = table.expiries().horizon;
+  if (!from || !table.lacks_expiries()) return {};
+  ExpiryWindow next;
+  // The table does not change meanwhile, because its next entry waits for this job.
+  TRY(visit_key_entries(table.snapshot(), slots, kExpiryEntries, expiry_key(from->first, from->second), pace,
+                        [&](const KeyEntry& entry) {
+                          next.add(entry.value.expire_at_ms, entry.key);
+                          next.trim(table.cache()->tuning().expiry_window);
+                          return !next.horizon;
+                        }));
+  table.cache()->reached(Probe::expiries_loaded);
+  table.offer(std::move(next));
+  return {};
+}
+
+}  // namespace
+
+Demand::~Demand() {
+  for (const uint64_t hash : pinned_) cache_->unpin(hash);
+}
+
+void Demand::want(Job job) {
+  if (const Miss* miss = std::get_if<Miss>(&job)) {
+    pinned_.push_back(hash_of_key(miss->key));
+    cache_->pin(pinned_.back());
+  }
+  jobs_.push_back(std::move(job));
+}
+
+std::vector<Demand::Job> Demand::take_jobs() {
+  loaded_bytes_ = 0;
+  return std::exchange(jobs_, {});
+}
+
+Result<void> Demand::load_key(const Miss& miss, Table& table, storage::Pace& pace) {
+  const HashedKey key(miss.key);
+  // A reply of so many values is refused, so the unit may not need the rest.
+  if (table.has(key, miss.need) || loaded_bytes_ > limits::kMaxReplyBytes) return {};
+  const uint64_t lineage = table.lineage();
+  if (!table.has(key, std::min(miss.need, Need::kValue))) {
+    const std::shared_ptr<const storage::Version> files = table.files();
+    const HeadKey head_key(miss.key);
+    storage::ReadBuffers buffers;
+    std::optional<KeyEntry> head;
+    if (const std::optional<std::string_view> bytes = TRY(files->find(head_key.view(), buffers))) {
+      head = decode_key_entry({head_key.view(), *bytes});
+      if (!head) return fail(ErrorCode::kInvalid, "a sorted file has a malformed entry");
+      if (miss.need != Need::kHead) loaded_bytes_ += bytes->size();
+    }
+    if (table.lineage() != lineage) return {};
+    cache_->reached(Probe::key_loaded);
+    table.offer(key, head ? std::optional(head->value) : std::nullopt, head ? head->version : 0, miss.need);
+  }
+  const Record* record = table.record_of(key);
+  if (record == nullptr || record->kind() != Kind::kLargeHash || table.has(key, miss.need)) return {};
+  const CollectionHead head = record->collection();
+  std::unique_ptr<Fields> fields = TRY(read_fields(table, key.slot, head, pace));
+  cache_->reached(Probe::large_hash_loaded);
+  table.offer(key, head, std::move(fields));
+  return {};
+}
+
+Result<void> Demand::run(Job& job, Table& table, storage::Pace& pace) {
+  if (const Miss* miss = std::get_if<Miss>(&job)) return load_key(*miss, table, pace);
+  if (const Expiries* expiries = std::get_if<Expiries>(&job)) return load_expiries(table, expiries->slots, pace);
+  ListCommand& command = *std::get<std::unique_ptr<ListCommand>>(job);
+  const std::vector<std::string_view> args(command.words.begin(), command.words.end());
+  command.listing.pace = pace;
+  std::string reply;
+  command.function(args, command.listing, reply);
+  if (command.listing.error) return std::unexpected(std::move(*command.listing.error));
+  listed[command.position] = {std::move(reply), command.listing.expiry_due};
+  return {};
+}
+
+Result<void> warm_up(Table& table, storage::Pace& pace, const std::function<bool()>& is_wanted) {
+  const Cache& cache = *table.cache();
+  auto has_room = [&] { return cache.bytes() < cache.limit - cache.limit / 8; };
+  for (std::optional<std::string> from = std::string(kHeadEntries); from && is_wanted() && has_room();) {
+    // While these are the table's files, a key without a record has the value that they have. After a flush it may
+    // have been written and evicted.
+    const std::shared_ptr<const storage::Version> files = table.files();
+    const std::string start = *std::exchange(from, std::nullopt);
+    if (table.is_resident()) break;
+    size_t left = kWarmedAtOnce;
+    TRY(visit_key_entries({.files = files}, shard::SlotSet::all(), kHeadEntries, start, pace,
+                          [&](const KeyEntry& entry) {
+                            if (!has_room()) return false;
+                            if (table.files() != files || left-- == 0) {
+                              from = HeadKey(entry.key).view();
+                              return false;
+                            }
+                            cache.reached(Probe::cache_warmed);
+                            table.offer(HashedKey(entry.key), entry.value, entry.version, Need::kValue);
+                            return true;
+                          }));
+  }
+  return {};
+}
+
+}  // namespace mneme::kv

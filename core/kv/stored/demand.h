@@ -1,0 +1,76 @@
+// What a unit lacks before it can run without a miss, as jobs for other fibers; and what these jobs have found.
+//
+//   machine.apply(index, payload, sink);                 // or read(), or look_ahead()
+//   while (auto demand = machine.waiting()) {
+//     for (Demand::Job& job : demand->take_jobs()) TRY(demand->run(job, machine.table(), pace));   // in any order
+//     machine.apply(index, payload, sink);
+//   }
+//
+// Wanted keys stay pinned as long as the Demand exists. So each attempt of a unit gets further than the one before,
+// however small the cache is, and a key that is written while a job reads its old value is still in memory when that
+// value arrives.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "core/kv/command.h"
+#include "core/kv/stored/listing.h"
+#include "core/kv/table/table.h"
+
+namespace mneme::kv {
+
+class Demand {
+ public:
+  // The next keys of the expiry window.
+  struct Expiries {
+    shard::SlotSet slots;
+  };
+  // A command about all keys.
+  struct ListCommand {
+    size_t position;  // of the command in its batch
+    ListFunction function;
+    std::vector<std::string> words;
+    Listing listing;
+  };
+  using Job = std::variant<Miss, Expiries, std::unique_ptr<ListCommand>>;
+
+  struct Listed {
+    std::string reply;
+    bool expiry_due = false;
+  };
+
+  explicit Demand(std::shared_ptr<Cache> cache) : cache_(std::move(cache)) {}
+  ~Demand();
+  Demand(const Demand&) = delete;
+  Demand& operator=(const Demand&) = delete;
+
+  void want(Job job);
+  size_t wanted() const { return jobs_.size(); }
+  size_t pinned_keys() const { return pinned_.size(); }
+  std::vector<Job> take_jobs();
+  // Suspends. After an error of a file (core/storage/sorted_file.h) the unit misses again. kInvalid: the files are
+  // intact, but their entries contradict each other.
+  Result<void> run(Job& job, Table& table, storage::Pace& pace);
+
+  // By position: the replies of the ListCommands that have run.
+  std::map<size_t, Listed> listed;
+  size_t running = 0;  // jobs that were taken and have not ended; for the caller of run()
+
+ private:
+  Result<void> load_key(const Miss& miss, Table& table, storage::Pace& pace);
+
+  std::shared_ptr<Cache> cache_;
+  std::vector<Job> jobs_;
+  std::vector<uint64_t> pinned_;  // hashes of keys
+  size_t loaded_bytes_ = 0;       // of long values, since take_jobs()
+};
+
+// Loads the keys of the table in the order of the files, until the cache is nearly full. Much faster than loading each
+// key when it is first used, because each block is read once. Suspends.
+Result<void> warm_up(Table& table, storage::Pace& pace, const std::function<bool()>& is_wanted);
+
+}  // namespace mneme::kv

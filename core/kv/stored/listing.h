@@ -1,0 +1,53 @@
+// All keys of a shard at one moment, for the commands that are about all of them, such as KEYS, SCAN and RANGE.
+//
+// A Listing holds a snapshot of the shard's runs, and merges them while it is read. Its functions suspend, so such a
+// command runs in a fiber of its own (demand.h), and takes neither the reactor nor much memory however large the shard
+// is. The result is the same on all replicas.
+//
+// After a file could not be read, all functions find no more keys, and error() is set. The reply is then discarded.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string_view>
+
+#include "core/kv/stored/layout.h"
+#include "core/shard/slot_set.h"
+#include "core/storage/pace.h"
+#include "core/storage/version.h"
+
+namespace mneme::kv {
+
+struct Listing {
+  storage::Layers layers;
+  shard::SlotSet slots;     // of the shard; the runs may have other keys, too
+  int64_t log_time_ms = 0;  // keys that have expired by then are not listed
+  int64_t now_ms = 0;       // see Reading (core/kv/execute.h), as for the next two
+  uint64_t pick = 0;
+  bool expiry_due = false;
+  int64_t first_expiry_ms = 0;  // no key expires earlier
+  uint64_t keys = 0;            // of the shard, or of the slot that the command names; includes expired ones
+  storage::Pace pace;
+  std::optional<Error> error;
+
+  // Each visitor returns false to stop.
+  using Visitor = std::function<bool(const KeyEntry& entry)>;
+  // Visits the keys from `from` on, in byte order.
+  void visit(std::string_view from, const Visitor& visitor);
+  // Visits the keys by scan position, from the position `from` on, without their bytes.
+  void visit_positions(uint32_t from, const Visitor& visitor);
+  // `keys` without the expired ones. `slot`: the one that `keys` is about, if any.
+  uint64_t count(std::optional<uint16_t> slot);
+  // Sets expiry_due if the key expires by now_ms. For each key that a reply shows.
+  void note(const KeyEntry& entry) {
+    if (entry.value.expire_at_ms != 0 && entry.value.expire_at_ms <= now_ms) expiry_due = true;
+  }
+};
+
+// Visits the head, scan or expiry entries that begin with `prefix`, from the entry key `from` on, except tombstones and
+// keys outside `slots`. Suspends. Errors: those of files; kInvalid if an entry is malformed.
+Result<void> visit_key_entries(const storage::Layers& layers, const shard::SlotSet& slots, std::string_view prefix,
+                               std::string_view from, storage::Pace& pace, const Listing::Visitor& visitor);
+
+}  // namespace mneme::kv

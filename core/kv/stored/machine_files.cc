@@ -1,0 +1,69 @@
+// The functions of the state machine that put its sessions and its shard map into runs, and restore it from a
+// checkpoint.
+#include <fmt/format.h>
+
+#include "core/base/check.h"
+#include "core/kv/state_machine.h"
+#include "core/kv/stored/layout.h"
+
+namespace mneme::kv {
+
+Frozen StateMachine::freeze(Summary& summary) {
+  CHECK(!progress_);
+  std::set<uint64_t> changed = sessions_.take_changed();
+  // FLUSHALL has dropped all runs, or a split has given this machine those of another.
+  if (std::exchange(saved_lineage_, table_.lineage()) != table_.lineage()) {
+    for (const auto& [id, session] : sessions_.all()) changed.insert(id);
+    map_changed_ = true;
+  }
+  for (const uint64_t id : changed) {
+    if (const auto session = sessions_.all().find(id); session != sessions_.all().end())
+      table_.entries().add({session_key(id)}, {SessionTable::encode(session->second)});
+    else
+      table_.entries().add({session_key(id)}, {}, storage::EntryKind::kTombstone);
+  }
+  if (std::exchange(map_changed_, false) && map_.cluster()) {
+    std::string map;
+    map_.encode(map);
+    table_.entries().add({kMapEntry}, {map});
+    saved_map_bytes_ = map.size();
+  }
+  summary = {.index = applied_,
+             .sessions = sessions_.size(),
+             .digest = digest(),
+             .configuration = configuration_,
+             .shard = shard_,
+             .forgotten = sessions_.forgotten(),
+             .map_bytes = saved_map_bytes_};
+  Frozen frozen = table_.freeze(summary);
+  summary.entry_bytes += sessions_.bytes_used() + saved_map_bytes_;
+  return frozen;
+}
+
+void StateMachine::restore(const std::shared_ptr<const Summary>& summary,
+                           std::shared_ptr<const storage::Version> files) {
+  applied_ = summary->index;
+  set_shard(summary->shard);
+  set_configuration(summary->configuration);
+  sessions_.restore_forgotten(summary->forgotten);
+  table_.restore(summary, std::move(files));
+}
+
+Result<void> StateMachine::restore_map(std::string_view encoded) {
+  auto map = shard::Map::decode(encoded);
+  if (!map) return fail(map.error().code, fmt::format("checkpoint's shard map: {}", map.error().message));
+  if (!map->cluster()) return fail(ErrorCode::kCorrupt, "checkpoint is damaged: its shard map has no cluster id");
+  map_ = std::move(*map);
+  map_digest_.reset();
+  map_changed_ = true;
+  saved_map_bytes_ = encoded.size();
+  return {};
+}
+
+void StateMachine::mark_saved() {
+  sessions_.take_changed();
+  map_changed_ = false;
+  saved_lineage_ = table_.lineage();
+}
+
+}  // namespace mneme::kv

@@ -1,0 +1,180 @@
+#include "core/kv/stored/manifest.h"
+
+#include <fmt/format.h>
+
+#include "core/base/hash.h"
+
+namespace mneme::kv {
+
+namespace {
+
+constexpr std::string_view kCheckpointMagic = "MNEMECKP";
+
+std::unexpected<Error> damaged_manifest(std::string_view what) {
+  return fail(ErrorCode::kCorrupt, fmt::format("checkpoint is damaged: {}", what));
+}
+
+void encode_totals(uint16_t slot, const Totals& totals, std::string& payload) {
+  Writer out(payload);
+  out.u8(0);
+  out.u16(slot);
+  out.u64(totals.digest);
+  for (const uint64_t number :
+       {totals.keys, totals.bytes, totals.entry_bytes, totals.expiring, static_cast<uint64_t>(totals.expiry_sum),
+        static_cast<uint64_t>(totals.expiry_sum >> 64)})
+    storage::append_varint(payload, number);
+}
+
+uint64_t read_varint(Reader& in) {
+  uint64_t number = 0;
+  for (unsigned shift = 0; shift < 64; shift += 7) {
+    const uint8_t byte = in.u8();
+    number |= uint64_t{byte & 0x7fu} << shift;
+    if (byte < 0x80) break;
+  }
+  return number;
+}
+
+// The fields that all versions have, as far as they do.
+Result<void> decode_head(Reader& in, uint32_t version, Summary& summary) {
+  summary.index = in.id<LogIndex>();
+  summary.term = in.id<Term>();
+  summary.log_time_ms = in.i64();
+  summary.keys = in.u64();
+  summary.sessions = in.u64();
+  summary.digest = in.u64();
+  if (version >= 2) summary.configuration = in.blob();
+  if (version >= 3) {
+    summary.shard.epoch = in.id<Epoch>();
+    summary.shard.slots_epoch = in.id<Epoch>();
+    summary.forgotten = in.id<SessionId>();
+    if (version >= 4) summary.wall_minus_log_ms = in.i64();
+    summary.map_bytes = in.u64();
+    auto slots = shard::SlotSet::decode(in);
+    if (!slots) return damaged_manifest(slots.error().message);
+    summary.shard.slots = std::move(*slots);
+  }
+  const bool valid = summary.log_time_ms >= 0 && summary.log_time_ms <= limits::kMaxTimeMs &&
+                     summary.wall_minus_log_ms >= -limits::kMaxTimeMs &&
+                     summary.wall_minus_log_ms <= limits::kMaxTimeMs && summary.shard.valid() &&
+                     summary.map_bytes <= limits::kMaxMapBytes;
+  if (!valid) return damaged_manifest("its header is not valid");
+  return {};
+}
+
+Result<void> decode_totals(Reader& in, Summary& summary) {
+  uint64_t keys = 0;
+  for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) {
+    const uint8_t database = in.u8();
+    const uint16_t slot = in.u16();
+    Totals totals{.digest = in.u64()};
+    for (uint64_t* number : {&totals.keys, &totals.bytes, &totals.entry_bytes, &totals.expiring})
+      *number = read_varint(in);
+    totals.expiry_sum = read_varint(in);
+    totals.expiry_sum |= static_cast<unsigned __int128>(read_varint(in)) << 64;
+    const bool ascending = summary.slot_totals.empty() || summary.slot_totals.back().first < slot;
+    if (database != 0 || slot >= kSlots || !ascending) return damaged_manifest("the totals of a slot are not valid");
+    keys += totals.keys;
+    summary.slot_totals.emplace_back(slot, totals);
+  }
+  if (keys != summary.keys) return damaged_manifest("its slots have another number of keys than its header says");
+  return {};
+}
+
+Result<void> decode_runs(Reader& in, std::vector<storage::RunInfo>& runs) {
+  for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) {
+    storage::RunInfo& run = runs.emplace_back();
+    run.from = in.blob();
+    for (uint32_t files = in.u32(); files > 0 && in.ok(); --files)
+      run.files.push_back({in.id<GroupId>(), in.u64(), in.u64(), in.u64(), in.u64()});
+    if (run.files.empty()) return damaged_manifest("a run has no files");
+  }
+  return {};
+}
+
+}  // namespace
+
+uint64_t block_checksum(uint64_t identity, uint64_t number, std::string_view head, std::string_view payload) {
+  std::string words;
+  Writer seed(words);
+  seed.u64(identity);
+  seed.u64(number);
+  seed.raw(head.substr(0, 8));
+  return xxh3(payload, xxh3(words));
+}
+
+std::string encode_manifest(const Summary& summary, const std::vector<storage::RunInfo>& runs) {
+  std::string payload;
+  Writer out(payload);
+  out.raw(kCheckpointMagic);
+  out.u32(kManifestVersion);
+  out.u32(0);
+  out.id(summary.index);
+  out.id(summary.term);
+  out.i64(summary.log_time_ms);
+  for (const uint64_t number : {summary.keys, summary.sessions, summary.digest}) out.u64(number);
+  out.blob(summary.configuration);
+  out.id(summary.shard.epoch);
+  out.id(summary.shard.slots_epoch);
+  out.id(summary.forgotten);
+  out.i64(summary.wall_minus_log_ms);
+  out.u64(summary.map_bytes);
+  summary.shard.slots.encode(payload);
+  out.u64(summary.version_base);
+  out.u64(summary.generations);
+  out.i64(summary.first_expiry_ms);
+  out.u64(summary.entry_bytes);
+  out.u32(static_cast<uint32_t>(summary.slot_totals.size()));
+  for (const auto& [slot, totals] : summary.slot_totals) encode_totals(slot, totals, payload);
+  out.u32(static_cast<uint32_t>(runs.size()));
+  for (const storage::RunInfo& run : runs) {
+    out.blob(run.from);
+    out.u32(static_cast<uint32_t>(run.files.size()));
+    for (const storage::FileInfo& file : run.files)
+      for (const uint64_t number : {file.group.value, file.number, file.identity, file.bytes, file.hash})
+        out.u64(number);
+  }
+
+  std::string bytes;
+  Writer block(bytes);
+  block.u32(static_cast<uint32_t>(payload.size()));
+  block.u32(0);
+  block.u64(block_checksum(0, 0, bytes, payload));
+  block.raw(payload);
+  return bytes;
+}
+
+Result<Manifest> decode_manifest(std::string_view bytes) {
+  Reader block(bytes);
+  const uint32_t size = block.u32();
+  const uint32_t type = block.u32();
+  const uint64_t checksum = block.u64();
+  const std::string_view payload = as_text(block.raw(size));
+  if (!block.ok()) return damaged_manifest("it is not complete");
+  if (checksum != block_checksum(0, 0, bytes, payload)) return damaged_manifest("block 0 does not match its checksum");
+
+  Reader in(payload);
+  const std::string_view magic = as_text(in.raw(kCheckpointMagic.size()));
+  Manifest manifest{.version = in.u32()};
+  const uint32_t reserved = in.u32();
+  if (!in.ok() || type != 0 || magic != kCheckpointMagic) return damaged_manifest("its magic number is wrong");
+  if (manifest.version == 0 || manifest.version > kManifestVersion)
+    return fail(ErrorCode::kUnsupported,
+                fmt::format("checkpoint has format version {}; this build reads up to version {}", manifest.version,
+                            kManifestVersion));
+  Summary& summary = manifest.summary;
+  TRY(decode_head(in, manifest.version, summary));
+  if (manifest.version == kManifestVersion) {
+    summary.version_base = in.u64();
+    summary.generations = in.u64();
+    summary.first_expiry_ms = in.i64();
+    summary.entry_bytes = in.u64();
+    TRY(decode_totals(in, summary));
+    TRY(decode_runs(in, manifest.runs));
+    if (!block.at_end()) return damaged_manifest("it has bytes after its end");
+  }
+  if (!in.ok() || !in.at_end() || reserved != 0) return damaged_manifest("its header is not valid");
+  return manifest;
+}
+
+}  // namespace mneme::kv

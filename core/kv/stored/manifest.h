@@ -1,0 +1,68 @@
+// A manifest: the content of a checkpoint file. It has a Summary, and names the sorted files with everything else.
+//
+// Format, version 5; integers are little-endian. The file is one block:
+//
+//   offset size
+//        0    4  length of the payload
+//        4    4  0
+//        8    8  XXH3 of the payload; its seed is the XXH3 of 16 zero bytes and the block's first 8 bytes
+//       16       the payload:
+//
+//        0    8  magic "MNEMECKP"
+//        8    4  format version
+//       12    4  reserved, 0
+//       16    8  applied index
+//       24    8  term of the entry at that index
+//       32    8  log time, milliseconds
+//       40    8  number of keys
+//       48    8  number of sessions
+//       56    8  digest of the state
+//       64       the Raft configuration: a 4-byte length, then the bytes
+//             8  the shard's epoch; 0: the shard has not begun
+//             8  the epoch at which its slots last changed
+//             8  highest id of a removed session; 0: none
+//             8  wall clock minus log time, milliseconds, signed
+//             8  length of the shard map; 0: none
+//                the shard's slots, as encoded by core/shard/slot_set.h
+//   from here on only in version 5:
+//          4x 8  version base, generations, first expiry, entry bytes (summary.h)
+//             4  number of totals. Each: database u8 (0), slot u16, digest u64; then as varints keys, bytes,
+//                entry bytes, expiring keys, and the lower and upper 64 bits of the sum of their expiries
+//             4  number of runs, newest first. Each: its first key with a 4-byte length, and the number of its
+//                files u32. Each file: group, number, identity, bytes and hash, 8 bytes each
+//
+// Versions 1 to 4 begin with the same block, and have the whole state in further blocks (old_checkpoint.h). So each
+// release sees which version a checkpoint has.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/base/error.h"
+#include "core/base/limits.h"
+#include "core/kv/stored/summary.h"
+#include "core/storage/version.h"
+
+namespace mneme::kv {
+
+inline constexpr uint32_t kManifestVersion = 5;
+inline constexpr size_t kBlockHeadBytes = 16;
+inline constexpr size_t kMaxManifestBytes = 8 * limits::kMiB;  // 100,000 files and all slots
+
+struct Manifest {
+  uint32_t version = kManifestVersion;  // below kManifestVersion: only the first part of the summary is filled in
+  Summary summary;
+  std::vector<storage::RunInfo> runs;
+};
+
+[[nodiscard]] std::string encode_manifest(const Summary& summary, const std::vector<storage::RunInfo>& runs);
+// `bytes`: a checkpoint file, or of an old version at least its first block. kCorrupt; kUnsupported: a later release
+// has written it.
+Result<Manifest> decode_manifest(std::string_view bytes);
+
+// The checksum of a block. `head` begins with the block's first 8 bytes. In a manifest, the two numbers are 0.
+[[nodiscard]] uint64_t block_checksum(uint64_t identity, uint64_t number, std::string_view head,
+                                      std::string_view payload);
+
+}  // namespace mneme::kv

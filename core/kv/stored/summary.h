@@ -1,0 +1,36 @@
+// The part of a state machine's state that is not in its sorted files. A manifest stores it (manifest.h).
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/base/ids.h"
+#include "core/kv/shard_state.h"
+#include "core/kv/table/totals.h"
+
+namespace mneme::kv {
+
+struct Summary {
+  LogIndex index;  // the last applied entry
+  Term term;       // of that entry
+  int64_t log_time_ms = 0;
+  int64_t wall_minus_log_ms = 0;
+  uint64_t keys = 0;  // including expired ones that are not removed yet
+  uint64_t sessions = 0;
+  uint64_t digest = 0;        // StateMachine::digest()
+  std::string configuration;  // as given to StateMachine::configure()
+  ShardState shard;
+  SessionId forgotten;     // SessionTable::forgotten()
+  uint64_t map_bytes = 0;  // of the encoded shard map; 0: there is none
+
+  // The rest may differ between replicas with the same state.
+  uint64_t version_base = 0;    // a key that the entry at index i has written has the version version_base + i
+  uint64_t generations = 0;     // the highest generation of a collection so far
+  int64_t first_expiry_ms = 0;  // no key expires earlier
+  uint64_t entry_bytes = 0;     // about what all entries take in one run; compaction compares the files with it
+  std::vector<std::pair<uint16_t, Totals>> slot_totals;  // of the slots that have keys, ascending
+};
+
+}  // namespace mneme::kv

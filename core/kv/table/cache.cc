@@ -1,0 +1,34 @@
+#include "core/kv/table/cache.h"
+
+#include "core/kv/table/table.h"
+
+namespace mneme::kv {
+
+namespace {
+constexpr ptrdiff_t kRecordsPerTidy = 8192;
+}  // namespace
+
+void Cache::unpin(uint64_t key_hash) {
+  const auto pin = pins_.find(key_hash);
+  if (--pin->second == 0) pins_.erase(pin);
+}
+
+bool Cache::tidy() {
+  heap_.collect(kRecordsPerTidy);
+  if (heap_.has_garbage()) return true;
+  if (bytes() <= limit) return false;
+  // A page saves a read for thousands of keys, so pages go only if they take most of the memory.
+  if (files_ != nullptr) files_->evict_pages(limit / 2);
+  Table::Eviction eviction{.work = kRecordsPerTidy};
+  // The first round may only find that all records were used.
+  for (size_t rounds = 0; bytes() > limit && eviction.work > 0 && rounds <= 2 * tables_.size() && !tables_.empty();) {
+    if (!tables_.front()->evict(eviction)) {
+      tables_.splice(tables_.end(), tables_, tables_.begin());
+      ++rounds;
+    }
+    if (heap_.has_garbage()) return true;  // the fields of an evicted hash still count
+  }
+  return bytes() > limit && eviction.work <= 0 && eviction.progress;
+}
+
+}  // namespace mneme::kv

@@ -1,0 +1,73 @@
+// The memory that all tables of a node share, and the eviction that keeps it within a limit.
+//
+// It counts records, their hash tables, runs in memory, and the index and filter pages of files. Records are evicted by
+// the CLOCK algorithm, over one table after the other. A record stays while it is dirty (newer than the files) or
+// pinned.
+//
+// Nothing here may influence a reply, a digest or the order of expiry: replicas have different limits and different
+// records in memory.
+#pragma once
+
+#include <cstdint>
+#include <list>
+#include <map>
+#include <memory>
+
+#include "core/base/chance.h"
+#include "core/base/tuning.h"
+#include "core/kv/table/heap.h"
+#include "core/storage/file_store.h"
+#include "core/storage/memory_run.h"
+
+namespace mneme::kv {
+
+class Table;
+
+class Cache {
+ public:
+  // `files` and `probes` may be null, and otherwise outlive the cache.
+  explicit Cache(const Tuning& tuning = {}, storage::FileStore* files = nullptr, Probes* probes = nullptr)
+      : tuning_(tuning), files_(files), probes_(probes) {}
+
+  size_t limit = SIZE_MAX;  // for bytes(); the node lowers it by the memory that it needs otherwise
+
+  size_t bytes() const { return heap_.bytes() + *run_bytes_ + page_bytes(); }
+  size_t page_bytes() const { return files_ != nullptr ? files_->page_bytes() : 0; }
+  // Frees garbage and evicts, for at most about a millisecond. True if another call would achieve more. Never call it
+  // while a unit runs.
+  bool tidy();
+
+  // No record whose key has this hash is evicted until each pin() has had its unpin().
+  void pin(uint64_t key_hash) { ++pins_[key_hash]; }
+  void unpin(uint64_t key_hash);
+  size_t pinned_keys() const { return pins_.size(); }
+  bool is_pinned(uint64_t key_hash) const { return pins_.contains(key_hash); }
+
+  // Since the process started.
+  struct Counts {
+    uint64_t applied_bytes = 0;  // of log entries, and of the runs that they have made; paces flushes and compactions
+    uint64_t loaded_keys = 0;
+    uint64_t evicted_keys = 0;
+  } counts;
+
+  Heap& heap() { return heap_; }
+  const storage::Gauge& run_bytes() const { return run_bytes_; }
+  const Tuning& tuning() const { return tuning_; }
+  void reached(Probe probe) const {
+    if (probes_ != nullptr) probes_->reached(probe);
+  }
+
+ private:
+  friend class Table;
+
+  const Tuning tuning_;
+  storage::FileStore* files_;
+  Probes* probes_;
+  Heap heap_;
+  storage::Gauge run_bytes_ = std::make_shared<size_t>(0);
+  std::list<Table*> tables_;  // eviction is at the first one
+  std::map<uint64_t, uint32_t> pins_;
+  uint64_t lineages_ = 0;  // drawn so far; see Table::lineage()
+};
+
+}  // namespace mneme::kv

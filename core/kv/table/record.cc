@@ -1,0 +1,67 @@
+#include "core/kv/table/record.h"
+
+#include <algorithm>
+#include <new>
+
+#include "core/base/check.h"
+#include "core/base/limits.h"
+#include "core/kv/table/fields.h"
+
+namespace mneme::kv {
+
+size_t Record::size_for(size_t key_size, size_t value_size, bool expires, Kind kind) {
+  return sizeof(Record) + key_size + value_size + (expires ? sizeof(int64_t) : 0) +
+         (kind == Kind::kLargeHash ? sizeof(void*) : 0);
+}
+
+Record* Record::make(Heap& heap, std::string_view key, const Value& value, uint64_t version, Fields* fields) {
+  CHECK(key.size() <= limits::kMaxKeyBytes && value.expire_at_ms >= 0);
+  const bool expires = value.expire_at_ms != 0;
+  auto* record = new (heap.allocate(size_for(key.size(), value.bytes.size(), expires, value.kind))) Record;
+  record->kind_ = value.kind;
+  record->expires_ = expires;
+  record->key_size_ = static_cast<uint16_t>(key.size());
+  record->value_size_ = static_cast<uint32_t>(value.bytes.size());
+  record->version_low_ = static_cast<uint32_t>(version);
+  record->version_high_ = static_cast<uint32_t>(version >> 32);
+  char* to = std::copy_n(key.data(), key.size(), reinterpret_cast<char*>(record + 1));
+  to = std::copy_n(value.bytes.data(), value.bytes.size(), to);
+  if (expires) to = std::copy_n(reinterpret_cast<const char*>(&value.expire_at_ms), sizeof(int64_t), to);
+  if (value.kind == Kind::kLargeHash) std::memcpy(to, static_cast<const void*>(&fields), sizeof(void*));
+  if (fields != nullptr) ++fields->records;
+  return record;
+}
+
+Record* Record::make_partial(Heap& heap, std::string_view key, const Value& value, uint64_t version) {
+  const Content content = content_of(value.kind, value.bytes);
+  const std::string_view bytes(reinterpret_cast<const char*>(&content), sizeof content);
+  Record* record = make(heap, key, {value.kind, bytes, value.expire_at_ms}, version);
+  record->partial_ = true;
+  return record;
+}
+
+Record* Record::make_absent(Heap& heap, std::string_view key, uint64_t version) {
+  Record* record = make(heap, key, {}, version);
+  record->absent_ = true;
+  return record;
+}
+
+void Record::destroy(Heap& heap, Record* record) {
+  if (record == nullptr) return;
+  if (Fields* fields = record->fields(); fields != nullptr && --fields->records == 0)
+    heap.discard(std::unique_ptr<Garbage>(fields));
+  heap.release(record, size_for(record->key_size_, record->value_size_, record->expires_, record->kind_));
+}
+
+Content Record::content() const {
+  if (!partial_) return content_of(kind_, bytes());
+  Content content;
+  std::memcpy(&content, bytes().data(), sizeof content);
+  return content;
+}
+
+Head Record::head() const {
+  return {kind_, partial_ || kind_ == Kind::kLargeHash ? content().size : value_size_, expire_at_ms()};
+}
+
+}  // namespace mneme::kv

@@ -1,0 +1,79 @@
+// A key in memory with its value, or the knowledge that a key is absent.
+//
+// One allocation: the struct, the key, the value, the expiry if there is one, and for a large hash a pointer to its
+// Fields. A write makes a new record and leaves the old one unchanged, so undoing the write only puts the old one back.
+#pragma once
+
+#include <cstdint>
+#include <cstring>
+#include <string_view>
+
+#include "core/kv/table/heap.h"
+#include "core/kv/table/totals.h"
+#include "core/kv/value.h"
+
+namespace mneme::kv {
+
+class Fields;
+
+class Record {
+ public:
+  // `fields`: of a large hash; null: they are only in files.
+  static Record* make(Heap& heap, std::string_view key, const Value& value, uint64_t version, Fields* fields = nullptr);
+  // Keeps only the size and hash of the value.
+  static Record* make_partial(Heap& heap, std::string_view key, const Value& value, uint64_t version);
+  static Record* make_absent(Heap& heap, std::string_view key, uint64_t version);
+  static void destroy(Heap& heap, Record* record);  // may be null
+
+  std::string_view key() const { return {data(), key_size_}; }
+  bool is_absent() const { return absent_; }
+  bool is_partial() const { return partial_; }
+  // Rises with each log entry that changes the key (Table::begin_entry()).
+  uint64_t version() const { return uint64_t{version_high_} << 32 | version_low_; }
+
+  // The rest is for records that are not absent.
+  Kind kind() const { return kind_; }
+  int64_t expire_at_ms() const { return expires_ ? behind_value<int64_t>(0) : 0; }
+  Value value() const { return {kind_, bytes(), expire_at_ms()}; }  // not of a partial record
+  Head head() const;
+  Content content() const;
+  CollectionHead collection() const { return CollectionHead::decode(bytes()); }  // of a large hash
+  Fields* fields() const {
+    return kind_ == Kind::kLargeHash ? static_cast<Fields*>(behind_value<void*>(expires_ ? sizeof(int64_t) : 0))
+                                     : nullptr;
+  }
+
+  // Brings a short record into the CPU's caches.
+  void prefetch() const {
+    for (size_t offset = 0; offset < 192; offset += 64)
+      __builtin_prefetch(reinterpret_cast<const char*>(this) + offset);
+  }
+
+  uint32_t change = 0;  // 1 + its place in the list of Changes; 0: not there
+  bool used = false;    // since eviction last looked at it
+
+ private:
+  Record() = default;
+  static size_t size_for(size_t key_size, size_t value_size, bool expires, Kind kind);
+
+  const char* data() const { return reinterpret_cast<const char*>(this + 1); }
+  std::string_view bytes() const { return {data() + key_size_, value_size_}; }
+  template <class T>
+  T behind_value(size_t offset) const {
+    T value;
+    std::memcpy(static_cast<void*>(&value), data() + key_size_ + value_size_ + offset, sizeof(T));
+    return value;
+  }
+
+  Kind kind_ : 4 = Kind::kString;
+  bool absent_ : 1 = false;
+  bool partial_ : 1 = false;  // the value's place has a Content
+  bool expires_ : 1 = false;
+  uint16_t key_size_ = 0;
+  uint32_t value_size_ = 0;
+  uint32_t version_low_ = 0;
+  uint32_t version_high_ = 0;
+};
+static_assert(sizeof(Record) == 20);
+
+}  // namespace mneme::kv

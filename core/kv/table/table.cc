@@ -1,0 +1,271 @@
+// The table's functions for units: reading and writing keys, commit and undo, and the removal of expired keys.
+#include "core/kv/table/table.h"
+
+#include <algorithm>
+
+#include "core/base/check.h"
+#include "core/base/limits.h"
+#include "core/base/store_probes.h"
+#include "core/kv/stored/layout.h"
+
+namespace mneme::kv {
+
+namespace {
+
+constexpr size_t kKeptSteps = 64;  // capacity between units
+constexpr size_t kMostUnsealedBytes = limits::kMiB;
+
+bool is_key(const Record* record) { return record != nullptr && !record->is_absent(); }
+
+// 0: the record has no elements of its own in the runs.
+uint64_t generation_of(const Record* record) {
+  return is_key(record) && record->kind() == Kind::kLargeHash ? record->collection().generation : 0;
+}
+
+}  // namespace
+
+Table::Contents::Contents(Cache& cache)
+    : heap(cache.heap()), lineage(++cache.lineages_), slots(std::make_unique<Slots>(heap)) {}
+
+Table::Contents::~Contents() { heap.discard(std::move(slots)); }
+
+Table::Table(std::shared_ptr<Cache> cache)
+    : cache_(std::move(cache)),
+      heap_(cache_->heap()),
+      in_cache_(cache_->tables_.insert(cache_->tables_.end(), this)),
+      contents_(std::make_unique<Contents>(*cache_)) {}
+
+Table::~Table() {
+  undo();
+  cache_->tables_.erase(in_cache_);
+}
+
+// --- Reading
+
+bool Table::is_live(const Record* record) const {
+  return is_key(record) && (record->expire_at_ms() == 0 || record->expire_at_ms() > log_time_ms_);
+}
+
+Record* Table::look_up(const HashedKey& key, Need need) {
+  const Slot* slot = contents_->slots->find(key.slot);
+  Record* record = slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
+  if (!suffices(key, slot, record, need)) {
+    misses_.push_back({std::string(key.key), need});
+    return nullptr;
+  }
+  if (record == nullptr) return nullptr;
+  if (!record->used) record->used = true;  // a store would make the CPU write the cache line back
+  if (in_entry_ && record->version() <= frozen_version_ && std::exchange(last_cold_hash_, key.hash) != key.hash)
+    ++cold_keys_;
+  return record;
+}
+
+Record* Table::live_record(const HashedKey& key, Need need) {
+  Record* record = look_up(key, need);
+  return is_live(record) ? record : nullptr;
+}
+
+std::optional<Head> Table::head(std::string_view key) {
+  const Record* record = live_record(HashedKey(key), Need::kHead);
+  return record != nullptr ? std::optional(record->head()) : std::nullopt;
+}
+
+std::optional<Value> Table::find(std::string_view key) {
+  const Record* record = live_record(HashedKey(key), Need::kValue);
+  return record != nullptr ? std::optional(record->value()) : std::nullopt;
+}
+
+std::optional<Head> Table::peek(std::string_view key) const {
+  const Record* record = record_of(HashedKey(key));
+  return is_live(record) ? std::optional(record->head()) : std::nullopt;
+}
+
+// --- Writing
+
+// Puts `record` in the place of `old` and updates the totals. One of the two may be null.
+void Table::exchange(uint16_t slot_number, uint64_t hash, const Record* old, Record* record) {
+  Contents& contents = *contents_;
+  Slot& slot = contents.slots->make(slot_number);
+  Totals change;
+  if (is_key(old)) change -= totals_of(old->key().size(), hash, old->content(), old->expire_at_ms());
+  if (is_key(record)) change += totals_of(record->key().size(), hash, record->content(), record->expire_at_ms());
+  slot.totals += change;
+  slot.resident_keys += change.keys;
+  contents.totals += change;
+  contents.resident_keys += change.keys;
+  const int64_t old_expiry = old != nullptr ? old->expire_at_ms() : 0;
+  if (const int64_t expiry = record != nullptr ? record->expire_at_ms() : 0; expiry != old_expiry) {
+    if (old_expiry != 0) contents.expiries.remove(old_expiry, old->key());
+    if (expiry != 0) contents.expiries.add(expiry, record->key());
+  }
+  slot.records.exchange(heap_, hash, old, record);
+}
+
+void Table::replace(const HashedKey& key, Record* old, Record* record, Elements elements) {
+  steps_.push_back({.slot = key.slot, .hash = key.hash, .entries = entries().entries(), .old = old, .record = record});
+  record->used = true;
+  exchange(key.slot, key.hash, old, record);
+  contents_->changes.note(old, *record, key.hash);
+  const uint64_t generation = generation_of(old);
+  if (generation != 0 && generation != generation_of(record) && elements == Elements::kDrop)
+    erase_elements(entries(), key.slot, generation);
+}
+
+void Table::write(const HashedKey& key, Record* old, const Value& value, Fields* fields) {
+  if (!has_missed()) replace(key, old, Record::make(heap_, key.key, value, version_, fields));
+}
+
+void Table::put(std::string_view text, const Value& value) {
+  CHECK(is_string(value.kind));
+  longest_value_ = std::max(longest_value_, value.bytes.size());
+  const HashedKey key(text);
+  write(key, look_up(key, Need::kHead), value);
+}
+
+void Table::set_expiry(std::string_view text, int64_t expire_at_ms) {
+  const HashedKey key(text);
+  Record* record = live_record(key, Need::kValue);
+  if (record == nullptr || record->expire_at_ms() == expire_at_ms) return;
+  write(key, record, {record->kind(), record->value().bytes, expire_at_ms}, record->fields());
+}
+
+void Table::copy(std::string_view from, std::string_view to) {
+  const HashedKey target(to);
+  const Record* source = live_record(HashedKey(from), Need::kElements);
+  Record* old = look_up(target, Need::kHead);
+  if (source == nullptr) return;
+  if (source->kind() != Kind::kLargeHash) return write(target, old, source->value());
+  write_large(target, old, HashView(*source->fields()), source->expire_at_ms());
+}
+
+void Table::rename(std::string_view from, std::string_view to) {
+  const HashedKey source(from);
+  const HashedKey target(to);
+  // The elements of a collection are stored under its slot, so only within a slot can they stay where they are.
+  if (source.slot != target.slot) {
+    copy(from, to);
+    erase(from);
+    return;
+  }
+  Record* record = live_record(source, Need::kValue);
+  Record* old = look_up(target, Need::kHead);
+  if (record == nullptr || has_missed()) return;
+  write(target, old, record->value(), record->fields());
+  replace(source, record, Record::make_absent(heap_, from, version_), Elements::kKeep);
+}
+
+bool Table::erase(std::string_view text) {
+  const HashedKey key(text);
+  Record* record = live_record(key, Need::kHead);
+  if (record == nullptr || has_missed()) return false;
+  replace(key, record, Record::make_absent(heap_, text, version_));
+  return true;
+}
+
+void Table::clear() {
+  if (has_missed()) return;
+  steps_.push_back({.what = Step::What::kClear, .entries = entries().entries()});
+  cleared_.push_back(std::exchange(contents_, std::make_unique<Contents>(*cache_)));
+}
+
+// --- Entries and units
+
+void Table::begin_entry(LogIndex index, int64_t log_time_ms) {
+  log_time_ms_ = std::max(log_time_ms_, log_time_ms);
+  version_ = version_base_ + index.value;
+  in_entry_ = true;
+}
+
+void Table::note_wall(int64_t wall_ms) {
+  // Small deviations are ignored; see kMaxWallDeviationMs in store.h.
+  const int64_t ahead = std::clamp<int64_t>(wall_ms, 0, limits::kMaxTimeMs) - log_time_ms_;
+  if (std::abs(ahead - wall_minus_log_ms_) > kMaxWallDeviationMs) wall_minus_log_ms_ = ahead;
+}
+
+void Table::commit() {
+  if (steps_.empty()) return;
+  Contents& contents = *contents_;
+  const size_t steps = steps_.size();
+  for (const Step& step : steps_) {
+    if (step.record != nullptr && step.record->is_absent()) contents.graves.push_back({step.hash, version_, step.slot});
+    Record::destroy(heap_, step.old);
+    Field::destroy(heap_, step.old_field);
+  }
+  reuse(steps_, kKeptSteps);
+  cleared_.clear();
+  if (contents.totals.expiring == 0) contents.expiries.horizon.reset();
+  contents.expiries.trim(cache_->tuning().expiry_window);
+  if (!contents.graves.empty()) drop_graves(2 * steps);
+  if (contents.changes.size() >= cache_->tuning().sealed_changes || contents.changes.bytes() >= kMostUnsealedBytes)
+    seal();
+}
+
+void Table::undo() {
+  if (!steps_.empty()) cache_->reached(Probe::unit_undone);
+  for (; !steps_.empty(); steps_.pop_back()) {
+    const Step& step = steps_.back();
+    switch (step.what) {
+      case Step::What::kRecord:
+        contents_->changes.take_back(step.old, *step.record);
+        exchange(step.slot, step.hash, step.record, step.old);
+        Record::destroy(heap_, step.record);
+        break;
+      case Step::What::kField:
+        step.fields->exchange((step.field != nullptr ? step.field : step.old_field)->name(), step.old_field);
+        Field::destroy(heap_, step.field);
+        break;
+      case Step::What::kClear:
+        contents_ = std::move(cleared_.back());
+        cleared_.pop_back();
+        break;
+    }
+    entries().truncate(step.entries);
+  }
+}
+
+// --- Expiry
+
+bool Table::lacks_expiries() const {
+  const ExpiryWindow& window = contents_->expiries;
+  return window.items.empty() && window.first_ms() <= log_time_ms_;
+}
+
+size_t Table::sweep(size_t most) {
+  const std::set<ExpiryWindow::Item>& items = contents_->expiries.items;
+  size_t removed = 0;
+  auto next = items.begin();
+  // After a miss this only collects more misses.
+  for (size_t seen = 0; seen < most && next != items.end() && next->first <= log_time_ms_; ++seen) {
+    const HashedKey found((next++)->second);
+    Record* record = look_up(found, Need::kHead);
+    if (has_missed()) continue;
+    CHECK(is_key(record));
+    replace(found, record, Record::make_absent(heap_, found.key, version_));  // erases the item
+    ++removed;
+  }
+  commit();
+  return removed;
+}
+
+std::optional<uint16_t> Table::middle_slot(const shard::SlotSet& slots) const {
+  if (slots.size() < 2) return std::nullopt;
+  // Each slot counts one byte more than it has, so a shard without data is also split in the middle.
+  const uint64_t total = totals().bytes + slots.size();
+  std::optional<uint16_t> middle;
+  uint64_t least = UINT64_MAX;
+  uint64_t below = 0;
+  for (const shard::SlotRange range : slots.ranges()) {
+    for (uint16_t number = range.begin; number < range.end; ++number) {
+      const uint64_t apart = std::max(2 * below, total) - std::min(2 * below, total);
+      if (below > 0 && apart < least) {
+        least = apart;
+        middle = number;
+      }
+      const Slot* slot = contents_->slots->find(number);
+      below += 1 + (slot != nullptr ? slot->totals.bytes : 0);
+    }
+  }
+  return middle;
+}
+
+}  // namespace mneme::kv

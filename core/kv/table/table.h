@@ -1,0 +1,254 @@
+// The keys of a shard: a cache of records over sorted runs (core/storage).
+//
+//   write -> record, noted in Changes -> sealed as a run in memory -> flushed as a run of files -> compacted
+//
+// A key is dirty while the files lack its last write. Dirty keys stay in memory, deleted ones as absent records, so the
+// files are right about every key that has no record. Any other record may be evicted (cache.h).
+//
+// Units. The state machine ends each command or transaction with commit(), or with undo() if has_missed():
+//
+//   table.begin_entry(index, log_time_ms);
+//   table.put(key, value);                        // the functions of Store
+//   if (table.has_missed()) table.undo();         // load take_misses() (core/kv/stored/demand.h), and begin again
+//   else table.commit();
+//
+// No write is blind: the totals need the record that is replaced. A key without a record counts as absent only if all
+// keys of its slot are in memory, or if the filters of the files prove it.
+//
+// Determinism. Replicas that commit the same calls have the same totals, whatever they have in memory and in files.
+//
+// No function suspends.
+#pragma once
+
+#include <deque>
+#include <list>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/base/ids.h"
+#include "core/kv/store.h"
+#include "core/kv/stored/summary.h"
+#include "core/kv/table/cache.h"
+#include "core/kv/table/changes.h"
+#include "core/kv/table/expiry_window.h"
+#include "core/kv/table/fields.h"
+#include "core/kv/table/slots.h"
+#include "core/shard/slot_set.h"
+#include "core/storage/version.h"
+
+namespace mneme::kv {
+
+// How much of a key must be in memory.
+enum class Need : uint8_t {
+  kHead,      // enough to replace or delete it
+  kValue,     // also a long value
+  kElements,  // also the fields of a large hash
+};
+
+// A key with the two numbers by which its record is found.
+struct HashedKey {
+  explicit HashedKey(std::string_view text) : key(text), hash(hash_of_key(text)), slot(slot_of(text)) {}
+
+  std::string_view key;
+  uint64_t hash;
+  uint16_t slot;
+};
+
+struct Miss {
+  std::string key;
+  Need need;
+};
+
+// The state of a table between two entries, on its way into files.
+struct Frozen {
+  storage::Layers layers;
+  uint64_t lineage = 0;
+  uint64_t version = 0;
+};
+
+class Table final : public Store {
+ public:
+  explicit Table(std::shared_ptr<Cache> cache);
+  ~Table() override;
+  Table(const Table&) = delete;
+  Table& operator=(const Table&) = delete;
+
+  // --- Units (table.cc, table_hash.cc)
+
+  std::optional<Head> head(std::string_view key) override;
+  std::optional<Value> find(std::string_view key) override;
+  void put(std::string_view key, const Value& value) override;
+  void set_expiry(std::string_view key, int64_t expire_at_ms) override;
+  void copy(std::string_view from, std::string_view to) override;
+  void rename(std::string_view from, std::string_view to) override;
+  bool erase(std::string_view key) override;
+  void clear() override;
+  std::optional<HashView> hash(std::string_view key) override;
+  bool set_field(std::string_view key, std::string_view name, std::string_view value) override;
+  bool erase_field(std::string_view key, std::string_view name) override;
+
+  // Moves log time forward, never back. Writes until end_entry() get a version that stands for `index`.
+  void begin_entry(LogIndex index, int64_t log_time_ms);
+  void end_entry() { in_entry_ = false; }
+  // Updates wall_minus_log_ms(): a leader's wall clock showed `wall_ms` (greater than 0) at the current log time.
+  void note_wall(int64_t wall_ms);
+  bool has_missed() const { return !misses_.empty(); }
+  std::vector<Miss> take_misses() { return std::exchange(misses_, {}); }
+  void commit();
+  void undo();
+
+  // Removes up to `most` expired keys, those that expired first before others, ties by key, and commits that. Returns
+  // their number. Stops early if has_missed() or lacks_expiries().
+  size_t sweep(size_t most);
+  // The expiry window is used up, and must be given the next keys from the runs.
+  bool lacks_expiries() const;
+
+  // --- What is known without files
+
+  const Totals& totals() const { return contents_->totals; }
+  const Slots& slots() const { return *contents_->slots; }
+  const ExpiryWindow& expiries() const { return contents_->expiries; }
+  // No key expires earlier, including expired ones that are not removed yet. INT64_MAX: no key expires.
+  int64_t first_expiry_ms() const { return contents_->expiries.first_ms(); }
+  // The head of a key that exists and is in memory. For estimates; does not count as a use.
+  std::optional<Head> peek(std::string_view key) const;
+  // The longest string that this object has written or loaded; for estimates.
+  size_t longest_value() const { return longest_value_; }
+  // The slot at which a split gives two shards of about equal bytes; nothing if `slots` has fewer than two.
+  std::optional<uint16_t> middle_slot(const shard::SlotSet& slots) const;
+
+  // --- The cache (table_cache.cc). Never call these while a unit runs.
+
+  const std::shared_ptr<Cache>& cache() const { return cache_; }
+  uint64_t resident_keys() const { return contents_->resident_keys; }
+  bool is_resident() const { return resident_keys() == totals().keys; }
+  // Whether a unit could use the key now without a miss.
+  bool has(const HashedKey& key, Need need) const;
+  const Record* record_of(const HashedKey& key) const;  // null: there is none
+  // Adds what the files say of a key, unless the table knows more. Between the look at has() and this call, lineage()
+  // must be the same and the key must not have been evicted. `value`: nothing if the key is absent.
+  void offer(const HashedKey& key, const std::optional<Value>& value, uint64_t version, Need need);
+  // Adds the fields of a large hash, if the key still has this head.
+  void offer(const HashedKey& key, const CollectionHead& head, std::unique_ptr<Fields> fields);
+  void offer(ExpiryWindow next) { contents_->expiries = std::move(next); }
+
+  struct Eviction {
+    ptrdiff_t work = 0;     // records that may still be looked at
+    bool progress = false;  // a record was evicted, or will be next time
+  };
+  // Evicts from the next few hundred records. False: a round over the table is complete.
+  bool evict(Eviction& eviction);
+
+  // --- The runs (table_runs.cc)
+
+  // Changes when the runs stop being the continuation of earlier ones, as by clear().
+  uint64_t lineage() const { return contents_->lineage; }
+  const std::shared_ptr<const storage::Version>& files() const { return contents_->layers.files; }
+  // The state that files() hold; null: none that a manifest could name.
+  const std::shared_ptr<const Summary>& summary() const { return contents_->summary; }
+  // All entries as they are now, including those of the running unit. The second function changes nothing at all.
+  storage::Layers snapshot();
+  storage::Layers observed_snapshot() const;
+  // For entries that belong to no key. Never while a unit runs.
+  storage::MemoryRunBuilder& entries() { return contents_->changes.entries(); }
+  size_t unflushed_bytes() const { return contents_->run_bytes + contents_->changes.bytes(); }
+  // Keys that entries have used since the last freeze(), and that a replay of these entries would have to load.
+  size_t cold_keys() const { return cold_keys_; }
+
+  // Between two entries. Fills in the table's part of `summary`.
+  Frozen freeze(Summary& summary);
+  // `run` has the frozen runs from memory; nothing: they had no entry to keep. Returns the files of the frozen state.
+  std::shared_ptr<const storage::Version> flushed(const Frozen& frozen, std::optional<storage::Run> run,
+                                                  std::shared_ptr<const Summary> summary);
+  // `files` have the same keys as files().
+  void compacted(std::shared_ptr<const storage::Version> files) { contents_->layers.files = std::move(files); }
+  // Gives a new table the state of a checkpoint.
+  void restore(std::shared_ptr<const Summary> summary, std::shared_ptr<const storage::Version> files);
+  // Adds a key to the runs, but not to the cache. For conversions: flush the table before it is used.
+  void import(std::string_view key, const Value& value);
+  // Moves the slots from `at` on to `to`, which must be new. Both tables share the runs, so both must ignore the keys
+  // of the other's slots in them. The log of `to` begins at index 1.
+  void split(uint16_t at, Table& to);
+
+ private:
+  // An absent record, which is dropped when it is no longer dirty.
+  struct Grave {
+    uint64_t hash;
+    uint64_t version;
+    uint16_t slot;
+  };
+  // Everything that clear() replaces.
+  struct Contents {
+    explicit Contents(Cache& cache);
+    ~Contents();
+
+    Heap& heap;
+    uint64_t lineage;
+    std::unique_ptr<Slots> slots;
+    Totals totals;               // the sum over the slots,
+    uint64_t resident_keys = 0;  // and the same for this
+    ExpiryWindow expiries;
+    std::deque<Grave> graves;
+    Changes changes;
+    storage::Layers layers;
+    size_t run_bytes = 0;          // of layers.recent
+    size_t frozen_runs = 0;        // so many of layers.recent are being flushed
+    uint64_t flushed_version = 0;  // records with a higher version are dirty
+    std::shared_ptr<const Summary> summary;
+  };
+  // One step of the running unit. The step owns what it has replaced.
+  struct Step {
+    enum class What : uint8_t { kRecord, kField, kClear };
+    What what = What::kRecord;
+    uint16_t slot = 0;
+    uint64_t hash = 0;
+    size_t entries = 0;     // in Changes::entries() before the step
+    Record* old = nullptr;  // may be null
+    Record* record = nullptr;
+    Fields* fields = nullptr;
+    Field* old_field = nullptr;  // one of the two may be null
+    Field* field = nullptr;
+  };
+  enum class Elements : uint8_t { kDrop, kKeep };  // what becomes of the old record's elements in the runs
+
+  // Null: the key has no record. Notes a miss unless has(key, need).
+  Record* look_up(const HashedKey& key, Need need);
+  // Null also if the key is absent or expired, or after a miss of this key.
+  Record* live_record(const HashedKey& key, Need need);
+  bool is_live(const Record* record) const;
+  bool suffices(const HashedKey& key, const Slot* slot, const Record* record, Need need) const;
+  void write(const HashedKey& key, Record* old, const Value& value, Fields* fields = nullptr);
+  void replace(const HashedKey& key, Record* old, Record* record, Elements elements = Elements::kDrop);
+  void exchange(uint16_t slot, uint64_t hash, const Record* old, Record* record);
+  void write_packed(const HashedKey& key, Record* old, std::string_view packed, size_t count);
+  void write_large(const HashedKey& key, Record* old, HashView source, int64_t expire_at_ms);
+  bool change_field(const HashedKey& key, Record& record, std::string_view name, std::optional<std::string_view> value);
+  void cache_record(const HashedKey& key, Record* old, Record* record);
+  void drop_graves(size_t most);
+  void seal();
+
+  std::shared_ptr<Cache> cache_;
+  Heap& heap_;
+  std::list<Table*>::iterator in_cache_;
+  std::unique_ptr<Contents> contents_;
+  uint64_t version_base_ = 0;  // version minus log index; a split child continues the versions of its parent
+  uint64_t version_ = 0;       // of the current or last entry
+  uint64_t generations_ = 0;   // given to collections so far
+  size_t longest_value_ = 0;
+  bool in_entry_ = false;
+  // The running unit.
+  std::vector<Step> steps_;
+  std::vector<std::unique_ptr<Contents>> cleared_;  // one for each kClear
+  std::vector<Miss> misses_;
+  // For cold_keys().
+  uint64_t frozen_version_ = 0;
+  size_t cold_keys_ = 0;
+  uint64_t last_cold_hash_ = 0;
+  // The hand of the clock.
+  size_t evicted_slot_ = 0;
+  size_t evicted_part_ = 0;
+};
+
+}  // namespace mneme::kv

@@ -1,0 +1,122 @@
+// The table's functions as a cache: what it has in memory, adding keys from the files, and eviction.
+#include "core/base/store_probes.h"
+#include "core/kv/stored/layout.h"
+#include "core/kv/table/table.h"
+
+namespace mneme::kv {
+
+const Record* Table::record_of(const HashedKey& key) const {
+  const Slot* slot = contents_->slots->find(key.slot);
+  return slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
+}
+
+bool Table::suffices(const HashedKey& key, const Slot* slot, const Record* record, Need need) const {
+  if (record == nullptr) return slot == nullptr || slot->is_resident() || files()->lacks(HeadKey(key.key).view());
+  if (need == Need::kHead || !is_live(record)) return true;
+  if (record->kind() == Kind::kLargeHash) return need == Need::kValue || record->fields() != nullptr;
+  return !record->is_partial();
+}
+
+bool Table::has(const HashedKey& key, Need need) const {
+  return suffices(key, contents_->slots->find(key.slot), record_of(key), need);
+}
+
+// Puts a record in the place of `old`, which has the same value or is null. The totals stay as they are.
+void Table::cache_record(const HashedKey& key, Record* old, Record* record) {
+  Slot& slot = *contents_->slots->find(key.slot);
+  slot.records.exchange(heap_, key.hash, old, record);
+  contents_->slots->mark(key.slot);
+  if (old != nullptr) {
+    record->used = true;
+    contents_->changes.relink(*old, *record);
+    Record::destroy(heap_, old);
+  } else if (record->is_absent()) {
+    contents_->graves.push_back({key.hash, 0, key.slot});
+    drop_graves(2);
+  } else {
+    ++slot.resident_keys;
+    ++contents_->resident_keys;
+  }
+}
+
+void Table::offer(const HashedKey& key, const std::optional<Value>& value, uint64_t version, Need need) {
+  const Slot* slot = contents_->slots->find(key.slot);
+  if (slot == nullptr) return;
+  Record* old = slot->records.find(key.hash, key.key);
+  // A record that came while the files were read is at least as new as they are.
+  if (old != nullptr ? !old->is_partial() || need == Need::kHead : slot->is_resident()) return;
+  ++cache_->counts.loaded_keys;
+  if (!value) return cache_record(key, old, Record::make_absent(heap_, key.key, 0));
+  longest_value_ = std::max(longest_value_, value->bytes.size());
+  const bool partial =
+      need == Need::kHead && is_string(value->kind) && value->bytes.size() > cache_->tuning().short_value_bytes;
+  cache_record(
+      key, old,
+      partial ? Record::make_partial(heap_, key.key, *value, version) : Record::make(heap_, key.key, *value, version));
+}
+
+void Table::offer(const HashedKey& key, const CollectionHead& head, std::unique_ptr<Fields> fields) {
+  const Slot* slot = contents_->slots->find(key.slot);
+  Record* old = slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
+  if (old == nullptr || old->kind() != Kind::kLargeHash || old->collection() != head || old->fields() != nullptr)
+    return heap_.discard(std::move(fields));
+  cache_record(key, old, Record::make(heap_, key.key, old->value(), old->version(), fields.release()));
+}
+
+// Without this, a node with memory to spare would keep a record for every key that was ever deleted.
+void Table::drop_graves(size_t most) {
+  std::deque<Grave>& graves = contents_->graves;
+  for (; most > 0 && !graves.empty() && graves.front().version <= contents_->flushed_version; --most) {
+    const Grave grave = graves.front();
+    graves.pop_front();
+    Slot* slot = contents_->slots->find(grave.slot);
+    if (slot == nullptr) continue;
+    if (cache_->is_pinned(grave.hash)) {
+      graves.push_back(grave);
+      continue;
+    }
+    Record* record = slot->records.find_if(grave.hash, [&](const Record& one) {
+      return one.is_absent() && one.version() <= contents_->flushed_version && hash_of_key(one.key()) == grave.hash;
+    });
+    if (record == nullptr) continue;
+    slot->records.exchange(heap_, grave.hash, record, nullptr);
+    Record::destroy(heap_, record);
+  }
+}
+
+bool Table::evict(Eviction& eviction) {
+  Slots& slots = *contents_->slots;
+  if (const size_t next = slots.next_marked(evicted_slot_); std::exchange(evicted_slot_, next) != next)
+    evicted_part_ = 0;
+  if (evicted_slot_ == kSlots) {
+    evicted_slot_ = 0;
+    return false;
+  }
+  Slot& slot = *slots.find(evicted_slot_);
+  size_t keys = 0;
+  bool keeps_clean = slot.records.parts() > 1;
+  if (evicted_part_ < slot.records.parts())
+    eviction.work -= static_cast<ptrdiff_t>(slot.records.erase_if(heap_, evicted_part_, [&](Record& record) {
+      if (record.version() > contents_->flushed_version) return false;
+      const bool pinned = cache_->pinned_keys() > 0 && cache_->is_pinned(hash_of_key(record.key()));
+      eviction.progress |= !pinned;
+      if (pinned || std::exchange(record.used, false)) {
+        keeps_clean = true;
+        return false;
+      }
+      keys += record.is_absent() ? 0 : 1;
+      return true;
+    }));
+  if (!keeps_clean) slots.unmark(evicted_slot_);
+  if (++evicted_part_ >= slot.records.parts()) {
+    ++evicted_slot_;
+    evicted_part_ = 0;
+  }
+  slot.resident_keys -= keys;
+  contents_->resident_keys -= keys;
+  cache_->counts.evicted_keys += keys;
+  if (keys > 0) cache_->reached(Probe::key_evicted);
+  return true;
+}
+
+}  // namespace mneme::kv

@@ -1,0 +1,143 @@
+// The table's functions for its runs: sealing changes, flushes, checkpoints and splits.
+#include <algorithm>
+
+#include "core/base/check.h"
+#include "core/kv/stored/layout.h"
+#include "core/kv/table/table.h"
+
+namespace mneme::kv {
+
+namespace {
+// Smaller runs in memory are merged, because each listing seals the changes, however few.
+constexpr size_t kSmallRunBytes = 128 * limits::kKiB;
+}  // namespace
+
+void Table::seal() {
+  Contents& contents = *contents_;
+  std::shared_ptr<const storage::MemoryRun> run = contents.changes.seal(cache_->run_bytes());
+  if (!run) return;
+  cache_->counts.applied_bytes += run->bytes();
+  auto& recent = contents.layers.recent;
+  while (recent.size() > contents.frozen_runs && run->bytes() < kSmallRunBytes &&
+         recent.back()->bytes() <= std::min(2 * run->bytes(), kSmallRunBytes)) {
+    storage::MemoryRunBuilder both;
+    both.add(*recent.back());
+    both.add(*run);
+    contents.run_bytes -= recent.back()->bytes();
+    recent.pop_back();
+    run = both.build(cache_->run_bytes());
+  }
+  contents.run_bytes += run->bytes();
+  recent.push_back(std::move(run));
+}
+
+storage::Layers Table::snapshot() {
+  if (steps_.empty()) seal();  // sealed changes cannot be undone
+  return observed_snapshot();
+}
+
+storage::Layers Table::observed_snapshot() const {
+  storage::Layers layers = contents_->layers;
+  if (auto run = contents_->changes.copy(std::make_shared<size_t>(0))) layers.recent.push_back(std::move(run));
+  return layers;
+}
+
+Frozen Table::freeze(Summary& summary) {
+  CHECK(!in_entry_ && steps_.empty());
+  seal();
+  Contents& contents = *contents_;
+  contents.frozen_runs = contents.layers.recent.size();
+  frozen_version_ = version_;
+  cold_keys_ = 0;
+  summary.log_time_ms = log_time_ms_;
+  summary.wall_minus_log_ms = wall_minus_log_ms_;
+  summary.keys = contents.totals.keys;
+  summary.entry_bytes = contents.totals.entry_bytes;
+  summary.version_base = version_base_;
+  summary.generations = generations_;
+  summary.first_expiry_ms = first_expiry_ms();
+  for (size_t slot = slots().next(0); slot < kSlots; slot = slots().next(slot + 1))
+    if (const Totals& totals = slots().find(slot)->totals; totals.keys > 0)
+      summary.slot_totals.emplace_back(static_cast<uint16_t>(slot), totals);
+  return {contents.layers, contents.lineage, version_};
+}
+
+std::shared_ptr<const storage::Version> Table::flushed(const Frozen& frozen, std::optional<storage::Run> run,
+                                                       std::shared_ptr<const Summary> summary) {
+  Contents& contents = *contents_;
+  const bool continues = frozen.lineage == contents.lineage;
+  auto files = std::make_shared<storage::Version>(continues ? *contents.layers.files : *frozen.layers.files);
+  if (run) files->runs.insert(files->runs.begin(), std::move(*run));
+  if (!continues) return files;
+  for (const auto& flushed : frozen.layers.recent) contents.run_bytes -= flushed->bytes();
+  contents.layers.recent.erase(contents.layers.recent.begin(),
+                               contents.layers.recent.begin() + std::ssize(frozen.layers.recent));
+  contents.frozen_runs = 0;
+  contents.layers.files = files;
+  contents.flushed_version = frozen.version;
+  contents.slots->mark_all();
+  contents.summary = std::move(summary);
+  return files;
+}
+
+void Table::restore(std::shared_ptr<const Summary> summary, std::shared_ptr<const storage::Version> files) {
+  Contents& contents = *contents_;
+  log_time_ms_ = summary->log_time_ms;
+  wall_minus_log_ms_ = summary->wall_minus_log_ms;
+  version_base_ = summary->version_base;
+  generations_ = summary->generations;
+  contents.flushed_version = frozen_version_ = version_ = version_base_ + summary->index.value;
+  for (const auto& [slot, totals] : summary->slot_totals) contents.totals += contents.slots->make(slot).totals = totals;
+  if (contents.totals.expiring > 0) contents.expiries.horizon.emplace(summary->first_expiry_ms, "");
+  contents.layers.files = std::move(files);
+  contents.summary = std::move(summary);
+}
+
+void Table::import(std::string_view text, const Value& value) {
+  Contents& contents = *contents_;
+  const HashedKey key(text);
+  const Totals totals = totals_of(text.size(), key.hash, content_of(value.kind, value.bytes), value.expire_at_ms);
+  contents.slots->make(key.slot).totals += totals;
+  contents.totals += totals;
+  put_head_entry(entries(), text, value, version_);
+  put_scan_entry(entries(), text, key.hash, value);
+  if (value.expire_at_ms != 0) {
+    put_expiry_entry(entries(), value.expire_at_ms, text);
+    contents.expiries.add(value.expire_at_ms, text);
+    contents.expiries.trim(cache_->tuning().expiry_window);
+  }
+  if (entries().bytes() >= limits::kMiB) seal();
+}
+
+void Table::split(uint16_t at, Table& to) {
+  CHECK(steps_.empty() && to.totals().keys == 0);
+  seal();
+  Contents& lower = *contents_;
+  Contents& upper = *to.contents_;
+  to.log_time_ms_ = log_time_ms_;
+  to.wall_minus_log_ms_ = wall_minus_log_ms_;
+  to.version_ = version_;
+  to.version_base_ = version_ - 1;
+  to.generations_ = generations_;
+  to.longest_value_ = longest_value_;
+  upper.layers = lower.layers;
+  upper.run_bytes = lower.run_bytes;
+  upper.flushed_version = lower.flushed_version;
+
+  lower.slots->split(at, *upper.slots);
+  for (size_t slot = upper.slots->next(at); slot < kSlots; slot = upper.slots->next(slot + 1)) {
+    upper.totals += upper.slots->find(slot)->totals;
+    upper.resident_keys += upper.slots->find(slot)->resident_keys;
+  }
+  lower.totals -= upper.totals;
+  lower.resident_keys -= upper.resident_keys;
+
+  for (const Grave& grave : std::exchange(lower.graves, {})) (grave.slot >= at ? upper : lower).graves.push_back(grave);
+  upper.expiries.horizon = lower.expiries.horizon;
+  for (auto item = lower.expiries.items.begin(); item != lower.expiries.items.end();) {
+    const auto moving = item++;
+    if (slot_of(moving->second) >= at) upper.expiries.items.insert(lower.expiries.items.extract(moving));
+  }
+}
+
+}  // namespace mneme::kv

@@ -1,0 +1,64 @@
+#include "core/kv/table/totals.h"
+
+#include "core/base/check.h"
+#include "core/base/hash.h"
+
+namespace mneme::kv {
+
+namespace {
+
+// Seeds of the hashes that make up a digest. Checkpoints contain digests, so these numbers never change.
+constexpr uint64_t kKeySeed = 0x6d6e656d652e6b31;
+constexpr uint64_t kContentSeed = 0x6d6e656d652e7631;
+constexpr uint64_t kRecordSeed = 0x6d6e656d652e7231;
+constexpr uint64_t kElementSeed = 0x6d6e656d652e6531;
+
+// Bytes beyond those of keys and values: of an element, of a key's head and scan entry together, of an expiry entry.
+constexpr uint64_t kElementOverhead = 32;
+constexpr uint64_t kHeadOverhead = 32;
+constexpr uint64_t kExpiryOverhead = 24;
+
+uint64_t hash_of_element(std::string_view name, std::string_view value) {
+  return xxh3(value, xxh3(name, kElementSeed));
+}
+
+}  // namespace
+
+void CollectionHead::add(std::string_view name, std::string_view value) {
+  ++count;
+  bytes += kElementOverhead + name.size() + value.size();
+  digest += hash_of_element(name, value);
+}
+
+void CollectionHead::remove(std::string_view name, std::string_view value) {
+  --count;
+  bytes -= kElementOverhead + name.size() + value.size();
+  digest -= hash_of_element(name, value);
+}
+
+CollectionHead CollectionHead::decode(std::string_view bytes) {
+  CHECK(bytes.size() == sizeof(CollectionHead));
+  Reader in(bytes);
+  return {in.u64(), in.u64(), in.u64(), in.u64()};
+}
+
+uint64_t hash_of_key(std::string_view key) { return xxh3(key, kKeySeed); }
+
+Content content_of(Kind kind, std::string_view bytes) {
+  const uint64_t seed = kContentSeed + static_cast<uint64_t>(kind);
+  if (kind != Kind::kLargeHash) return {bytes.size(), xxh3(bytes, seed)};
+  return {CollectionHead::decode(bytes).bytes, xxh3(bytes.substr(sizeof(CollectionHead::generation)), seed)};
+}
+
+Totals totals_of(size_t key_bytes, uint64_t key_hash, Content content, int64_t expire_at_ms) {
+  const uint64_t words[3] = {key_hash, content.hash, static_cast<uint64_t>(expire_at_ms)};
+  const bool expires = expire_at_ms != 0;
+  return {.keys = 1,
+          .bytes = bytes_of(key_bytes, content.size),
+          .entry_bytes = kHeadOverhead + 2 * key_bytes + content.size + (expires ? kExpiryOverhead + key_bytes : 0),
+          .digest = xxh3(ByteView(reinterpret_cast<const uint8_t*>(words), sizeof words), kRecordSeed),
+          .expiring = expires,
+          .expiry_sum = static_cast<uint64_t>(expire_at_ms)};
+}
+
+}  // namespace mneme::kv

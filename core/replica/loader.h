@@ -1,0 +1,60 @@
+// Runs the jobs of Demands (core/kv/stored/demand.h) for all replicas of a node: loads keys from files, and executes
+// the commands about all keys.
+//
+// Jobs run in fibers that exist only while there is work, so that reads from the disk overlap. Commands about all keys
+// have fibers of their own, because they may take minutes and must not delay the loading of keys.
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "core/env/env.h"
+#include "core/fiber/scope.h"
+#include "core/kv/state_machine.h"
+
+namespace mneme::replica {
+
+class Loader {
+ public:
+  // `loaded` is called after each job.
+  Loader(Env& env, std::function<void()> loaded);
+
+  // Jobs run in fibers of `scope`, and none before this call. If files contradict each other, the scope fails.
+  void start(fiber::Scope& scope);
+  // Takes the jobs of the demand, and calls `done` when Demand::running is 0 again. A job whose demand is gone is
+  // skipped. After a job has failed, `done` comes with a pause, and the unit will miss again. Does not suspend.
+  void load(const std::shared_ptr<kv::Demand>& demand, const std::shared_ptr<kv::StateMachine>& machine,
+            const std::function<void()>& done);
+  size_t fibers() const { return keys_.fibers + listings_.fibers; }
+
+ private:
+  struct Task {
+    std::weak_ptr<kv::Demand> demand;
+    std::shared_ptr<kv::StateMachine> machine;
+    kv::Demand::Job job;
+    std::function<void()> done;
+  };
+  struct Queue {
+    size_t most_fibers = 0;
+    size_t fibers = 0;
+    bool has_new_fiber = false;  // which has not run yet
+    std::deque<Task> tasks;
+  };
+
+  void add_fiber(Queue& queue);
+  Result<void> work(Queue& queue);
+  Result<void> run(Task& task, storage::Pace& pace);
+
+  Env& env_;
+  std::function<void()> loaded_;
+  fiber::Scope* scope_ = nullptr;
+  Queue keys_;
+  Queue listings_;
+  // By the hash of a key whose elements are being loaded: other tasks for it. Each would build the collection again.
+  std::map<uint64_t, std::vector<Task>> followers_;
+};
+
+}  // namespace mneme::replica

@@ -1,0 +1,57 @@
+// What the replicas of a node share to store their keys: the sorted files, the cache, and the loader.
+//
+// It outlives all replicas and state machines. core/service/memory.h sets the cache's limit.
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "core/env/env.h"
+#include "core/kv/table/cache.h"
+#include "core/replica/loader.h"
+#include "core/storage/file_store.h"
+
+namespace mneme::replica {
+
+class Storage {
+ public:
+  Storage(Env& env, storage::FileStore::Options options)
+      : files(env.disk, env.scheduler, env.tuning, std::move(options)),
+        cache(std::make_shared<kv::Cache>(env.tuning, &files, &env.trace)),
+        loader(env, [this] { tidy(); }),
+        env_(env),
+        review_(env.scheduler) {}
+
+  // Call after the cache may have grown, while no unit runs. Evicts, and ends wait_for_review() if much has changed.
+  void tidy() {
+    if (cache->tidy() || growth() - reviewed_growth_ > review_step) ask_for_review();
+  }
+  void ask_for_review() {
+    review_due_ = true;
+    review_.notify_one();
+  }
+  // Suspends until the use of memory should be looked at again, but not longer than until `at`.
+  void wait_for_review(Instant at) {
+    review_.wait_until(env_.clock.timers(), at, [this] { return review_due_; });
+    review_due_ = false;
+    reviewed_growth_ = growth();
+  }
+  // For a flush or a compaction.
+  storage::Pace pace() const { return storage::Pace(env_.scheduler, &cache->counts.applied_bytes); }
+
+  storage::FileStore files;
+  const std::shared_ptr<kv::Cache> cache;
+  Loader loader;
+  uint64_t review_step = UINT64_MAX;  // growth that asks for a review
+  bool is_short_of_space = false;     // the disk is nearly full, so compaction is worth more effort
+
+ private:
+  uint64_t growth() const { return cache->counts.applied_bytes + cache->counts.loaded_keys * kv::bytes_of(0, 0); }
+
+  Env& env_;
+  fiber::Condition review_;
+  bool review_due_ = false;
+  uint64_t reviewed_growth_ = 0;
+};
+
+}  // namespace mneme::replica

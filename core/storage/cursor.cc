@@ -1,0 +1,53 @@
+#include "core/storage/cursor.h"
+
+#include "core/base/check.h"
+
+namespace mneme::storage {
+
+Result<void> Cursor::begin_piece(Result<std::string_view> piece) {
+  valid_ = false;
+  rest_ = TRY(std::move(piece));
+  if (rest_.empty()) return {};
+  valid_ = take_entry(rest_, entry_);
+  CHECK(valid_);
+  return {};
+}
+
+Result<void> Cursor::seek(std::string_view key) {
+  TRY(begin_piece(piece_with(key)));
+  while (valid_ && entry_.key < key) TRY(next());
+  return {};
+}
+
+// The cursor with the smaller key; with equal keys, that of the newer run.
+uint32_t MergeCursor::winner(uint32_t a, uint32_t b) const {
+  const Cursor& first = *cursors_[a];
+  const Cursor& second = *cursors_[b];
+  if (!first.valid() || !second.valid()) return first.valid() ? a : b;
+  const int order = first.entry().key.compare(second.entry().key);
+  return order < 0 || (order == 0 && a < b) ? a : b;
+}
+
+Result<void> MergeCursor::seek(std::string_view key) {
+  const size_t count = cursors_.size();
+  tree_.clear();
+  for (const auto& cursor : cursors_) TRY(cursor->seek(key));
+  tree_.resize(2 * count);
+  for (size_t node = 2 * count; node-- > 1;)
+    tree_[node] = node >= count ? static_cast<uint32_t>(node - count) : winner(tree_[2 * node], tree_[2 * node + 1]);
+  return {};
+}
+
+Result<void> MergeCursor::next() {
+  if (cursors_.size() == 1) return cursors_[0]->next();
+  passed_ = entry().key;
+  do {
+    const uint32_t moved = tree_[1];
+    TRY(cursors_[moved]->next());
+    for (size_t node = (cursors_.size() + moved) / 2; node > 0; node /= 2)
+      tree_[node] = winner(tree_[2 * node], tree_[2 * node + 1]);
+  } while (valid() && entry().key == passed_);
+  return {};
+}
+
+}  // namespace mneme::storage

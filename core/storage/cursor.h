@@ -1,0 +1,69 @@
+// Cursors read the entries of one run, or of several runs together, in the order of their keys.
+//
+//   MergeCursor cursor = layers.cursor();
+//   TRY(cursor.seek(from));
+//   while (cursor.valid()) {
+//     use(cursor.entry());        // valid until the cursor moves
+//     TRY(cursor.next());
+//   }
+//
+// A cursor over files suspends while it reads. It keeps its files alive, so it sees the same entries however long it is
+// used. After an error (sorted_file.h), destroy the cursor.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "core/base/error.h"
+#include "core/storage/entry.h"
+
+namespace mneme::storage {
+
+// Reads one run. An implementation supplies the run in pieces of encoded entries.
+class Cursor {
+ public:
+  virtual ~Cursor() = default;
+
+  // Moves to the first entry whose key is not less than `key`.
+  Result<void> seek(std::string_view key);
+  Result<void> next() {
+    if (!rest_.empty() && take_entry(rest_, entry_)) return {};
+    return begin_piece(next_piece());
+  }
+  bool valid() const { return valid_; }  // false: at the end
+  const Entry& entry() const { return entry_; }
+
+ protected:
+  // Both return whole, valid entries, which stay in memory until the next call. Empty: the run has no more.
+  virtual Result<std::string_view> piece_with(std::string_view key) = 0;  // may begin with smaller keys
+  virtual Result<std::string_view> next_piece() = 0;
+
+ private:
+  Result<void> begin_piece(Result<std::string_view> piece);
+
+  std::string_view rest_;  // of the current piece, after entry_
+  Entry entry_;
+  bool valid_ = false;
+};
+
+// Reads several runs as one. For each key it returns the entry of the newest run that has one, tombstones included.
+class MergeCursor {
+ public:
+  explicit MergeCursor(std::vector<std::unique_ptr<Cursor>> newest_first) : cursors_(std::move(newest_first)) {}
+
+  Result<void> seek(std::string_view key);
+  Result<void> next();
+  bool valid() const { return !tree_.empty() && cursors_[tree_[1]]->valid(); }
+  const Entry& entry() const { return cursors_[tree_[1]]->entry(); }
+
+ private:
+  uint32_t winner(uint32_t a, uint32_t b) const;
+
+  std::vector<std::unique_ptr<Cursor>> cursors_;
+  // A tournament of indexes of cursors_. Node i has the winner of the nodes 2i and 2i + 1; the second half are leaves.
+  std::vector<uint32_t> tree_;
+  std::string passed_;  // the key that next() skips in older runs
+};
+
+}  // namespace mneme::storage

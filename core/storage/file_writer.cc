@@ -1,0 +1,108 @@
+#include "core/storage/file_writer.h"
+
+#include <algorithm>
+
+namespace mneme::storage {
+
+Result<std::unique_ptr<FileSink>> FileSink::create(FileStore& store, GroupId group) {
+  std::unique_ptr<FileSink> sink(new FileSink(store, TRY(store.new_file(group))));
+  sink->handle_ = TRY(store.disk().open(sink->file_->info().path(), env::OpenMode::kCreate));
+  return sink;
+}
+
+Result<void> FileSink::reopen() {
+  if (!handle_) handle_ = TRY(store_.disk().open(file_->info().path(), env::OpenMode::kReadWrite));
+  return {};
+}
+
+Result<void> FileSink::write(std::string_view bytes) {
+  TRY(reopen());
+  TRY(handle_->write(offset_, as_bytes(bytes)));
+  hash_.add(bytes);
+  offset_ += bytes.size();
+  if (offset_ - synced_ < store_.tuning().writeback_bytes) return {};
+  synced_ = offset_;
+  return handle_->sync();
+}
+
+Result<std::shared_ptr<SortedFile>> FileSink::finish(uint64_t identity) {
+  TRY(reopen());
+  TRY(handle_->sync());
+  close();
+  FileInfo info = file_->info();
+  info.identity = identity;
+  info.bytes = offset_;
+  info.hash = hash();
+  TRY(file_->complete(info));
+  return file_;
+}
+
+Result<std::unique_ptr<FileWriter>> FileWriter::create(FileStore& store, GroupId group) {
+  std::unique_ptr<FileWriter> writer(new FileWriter(store.tuning(), TRY(FileSink::create(store, group))));
+  writer->footer_.identity = writer->sink_->fresh_identity();
+  return writer;
+}
+
+void FileWriter::put_indexed(std::string_view content, std::string_view key, std::string& index) {
+  const uint64_t at = offset();
+  append_block(out_, content, footer_.identity, at, true);
+  std::string place;
+  append_varint(place, at);
+  append_varint(place, offset() - at);
+  append_entry(index, {key, place});
+}
+
+void FileWriter::end_block(std::string_view key, bool is_last) {
+  footer_.entry_bytes += block_.size();
+  put_indexed(block_, key, index_);
+  if (is_last || index_.size() >= tuning_.block_bytes) {
+    put_indexed(index_, key, top_);
+    index_.clear();
+  }
+  block_.clear();
+}
+
+Result<void> FileWriter::add(const Entry& entry) {
+  // A large entry gets a block of its own, so that reading its neighbours stays cheap.
+  if (!block_.empty() && block_.size() + entry.key.size() + entry.value.size() > tuning_.block_bytes) {
+    const std::string_view last = std::string_view(block_).substr(last_key_at_, last_key_size_);
+    CHECK(last < entry.key);
+    // The shortest key between the two blocks.
+    const auto common = static_cast<size_t>(std::ranges::mismatch(last, entry.key).in1 - last.begin());
+    end_block(common + 1 < entry.key.size() ? entry.key.substr(0, common + 1) : last, false);
+    if (out_.size() >= tuning_.checkpoint_chunk_bytes) {
+      TRY(sink_->write(out_));
+      out_.clear();
+    }
+  }
+  append_entry(block_, entry);
+  last_key_size_ = entry.key.size();
+  last_key_at_ = block_.size() - entry.value.size() - entry.key.size();
+  ++footer_.entries;
+  if (entry.key.starts_with(kFilteredKey)) probes_.emplace_back(entry.key);
+  return {};
+}
+
+void FileWriter::put_filter() {
+  constexpr size_t kLineBits = 8 * kFilterLineBytes;
+  constexpr size_t kPageBytes = kFilterPageLines * kFilterLineBytes;
+  footer_.filter_offset = offset();
+  footer_.filter_lines = (probes_.size() * tuning_.filter_bits + kLineBits - 1) / kLineBits;
+  std::string filter(footer_.filter_lines * kFilterLineBytes, '\0');
+  for (const FilterProbe& probe : probes_) probe.set_in(&filter[probe.line(footer_.filter_lines) * kFilterLineBytes]);
+  for (size_t at = 0; at < filter.size(); at += kPageBytes)
+    append_block(out_, std::string_view(filter).substr(at, kPageBytes), footer_.identity, offset(), false);
+}
+
+Result<std::shared_ptr<SortedFile>> FileWriter::finish() {
+  CHECK(!block_.empty());
+  end_block(std::string_view(block_).substr(last_key_at_, last_key_size_), true);
+  put_filter();
+  footer_.top_offset = offset();
+  append_block(out_, top_, footer_.identity, footer_.top_offset, true);
+  footer_.encode(out_);
+  TRY(sink_->write(out_));
+  return sink_->finish(footer_.identity);
+}
+
+}  // namespace mneme::storage

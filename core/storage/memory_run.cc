@@ -1,0 +1,114 @@
+#include "core/storage/memory_run.h"
+
+#include <algorithm>
+#include <bit>
+
+#include "core/base/bytes.h"
+#include "core/base/check.h"
+
+namespace mneme::storage {
+
+namespace {
+
+constexpr size_t kEntriesPerStart = 16;
+// Capacities that an empty builder keeps. A node may have thousands of builders.
+constexpr size_t kKeptBytes = 4096;
+constexpr size_t kKeptItems = 64;
+
+// The entry at the offset, and its encoding.
+std::pair<Entry, std::string_view> entry_at(std::string_view encoded, size_t at) {
+  std::string_view rest = encoded.substr(at);
+  Entry entry;
+  CHECK(take_entry(rest, entry));
+  return {entry, encoded.substr(at, encoded.size() - at - rest.size())};
+}
+
+class MemoryCursor final : public Cursor {
+ public:
+  explicit MemoryCursor(std::shared_ptr<const MemoryRun> run) : run_(std::move(run)) {}
+
+ private:
+  Result<std::string_view> piece_with(std::string_view key) override { return run_->from(key); }
+  Result<std::string_view> next_piece() override { return std::string_view(); }
+
+  std::shared_ptr<const MemoryRun> run_;
+};
+
+size_t size_of(MemoryRunBuilder::Parts parts) {
+  size_t size = 0;
+  for (const std::string_view part : parts) size += part.size();
+  return size;
+}
+
+}  // namespace
+
+MemoryRun::MemoryRun(std::string encoded, std::vector<size_t> starts, Gauge gauge)
+    : encoded_(std::move(encoded)), starts_(std::move(starts)), gauge_(std::move(gauge)) {
+  *gauge_ += bytes();
+}
+
+std::string_view MemoryRun::from(std::string_view key) const {
+  const auto after = std::partition_point(starts_.begin() + 1, starts_.end(),
+                                          [&](size_t at) { return entry_at(encoded_, at).first.key <= key; });
+  return encoded().substr(*(after - 1));
+}
+
+std::unique_ptr<Cursor> cursor_of(std::shared_ptr<const MemoryRun> run) {
+  return std::make_unique<MemoryCursor>(std::move(run));
+}
+
+void MemoryRunBuilder::add(Parts key, Parts value, EntryKind kind) {
+  const size_t at = bytes_.size();
+  const size_t key_size = size_of(key);
+  const size_t value_size = size_of(value);
+  uint8_t prefix[16] = {};
+  bytes_.resize_and_overwrite(at + 2 * kMaxVarintBytes + key_size + value_size, [&](char* bytes, size_t) {
+    char* const key_begin = write_entry_head(bytes + at, key_size, value_size, kind);
+    char* to = key_begin;
+    for (const Parts parts : {key, value})
+      for (const std::string_view part : parts) to = std::copy_n(part.data(), part.size(), to);
+    std::memcpy(prefix, key_begin, std::min(key_size, sizeof prefix));
+    return static_cast<size_t>(to - bytes);
+  });
+  items_.push_back({std::byteswap(load_le<uint64_t>(prefix)), std::byteswap(load_le<uint64_t>(prefix + 8)), at});
+}
+
+void MemoryRunBuilder::add(const MemoryRun& run) {
+  Entry entry;
+  for (std::string_view rest = run.encoded(); take_entry(rest, entry);) add({entry.key}, {entry.value}, entry.kind);
+}
+
+void MemoryRunBuilder::truncate(size_t entries) {
+  if (entries == items_.size()) return;
+  bytes_.resize(items_[entries].at);
+  items_.resize(entries);
+}
+
+std::shared_ptr<const MemoryRun> MemoryRunBuilder::build(const Gauge& gauge) {
+  if (items_.empty()) return nullptr;
+  auto key_of = [this](const Item& item) { return entry_at(bytes_, item.at).first.key; };
+  std::sort(items_.begin(), items_.end(), [&](const Item& a, const Item& b) {
+    if (a.high != b.high) return a.high < b.high;
+    if (a.low != b.low) return a.low < b.low;
+    const int order = key_of(a).compare(key_of(b));
+    return order != 0 ? order < 0 : a.at > b.at;  // the last entry of a key comes first
+  });
+  std::string encoded;
+  encoded.reserve(bytes_.size());
+  std::vector<size_t> starts;
+  std::string_view last_key;
+  size_t count = 0;
+  for (const Item& item : items_) {
+    const auto [entry, bytes] = entry_at(bytes_, item.at);
+    if (count > 0 && entry.key == last_key) continue;
+    if (count++ % kEntriesPerStart == 0) starts.push_back(encoded.size());
+    encoded += bytes;
+    last_key = entry.key;
+  }
+  if (encoded.size() < bytes_.size() / 8 * 7) encoded.shrink_to_fit();
+  reuse(bytes_, kKeptBytes);
+  reuse(items_, kKeptItems);
+  return std::make_shared<const MemoryRun>(std::move(encoded), std::move(starts), gauge);
+}
+
+}  // namespace mneme::storage

@@ -1,0 +1,69 @@
+// A sorted run in memory, and the builder that gathers its entries in any order.
+//
+//   builder.add({key}, {value});
+//   std::shared_ptr<const MemoryRun> run = builder.build(gauge);
+//
+// A run never changes, so a flush, a scan and both halves of a split can share it.
+#pragma once
+
+#include <initializer_list>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "core/storage/cursor.h"
+
+namespace mneme::storage {
+
+// The bytes that some objects take together. Shared, because the objects may outlive the owner of the number.
+using Gauge = std::shared_ptr<size_t>;
+
+class MemoryRun {
+ public:
+  // `encoded`: entries in order. `starts`: the offsets of some of them, beginning with 0.
+  MemoryRun(std::string encoded, std::vector<size_t> starts, Gauge gauge);
+  ~MemoryRun() { *gauge_ -= bytes(); }
+  MemoryRun(const MemoryRun&) = delete;
+  MemoryRun& operator=(const MemoryRun&) = delete;
+
+  size_t bytes() const { return encoded_.size(); }
+  std::string_view encoded() const { return encoded_; }
+  // The encoded entries from a little before `key` on.
+  std::string_view from(std::string_view key) const;
+
+ private:
+  std::string encoded_;
+  std::vector<size_t> starts_;
+  Gauge gauge_;
+};
+
+[[nodiscard]] std::unique_ptr<Cursor> cursor_of(std::shared_ptr<const MemoryRun> run);
+
+class MemoryRunBuilder {
+ public:
+  using Parts = std::initializer_list<std::string_view>;  // stand for their concatenation
+
+  // Replaces earlier entries of the same key.
+  void add(Parts key, Parts value, EntryKind kind = EntryKind::kValue);
+  void add(const MemoryRun& run);
+
+  size_t entries() const { return items_.size(); }
+  size_t bytes() const { return bytes_.size(); }
+  // Takes back all entries but the first `entries`.
+  void truncate(size_t entries);
+
+  // Empties the builder. Null: it had no entries.
+  std::shared_ptr<const MemoryRun> build(const Gauge& gauge);
+
+ private:
+  struct Item {
+    uint64_t high;  // the first 16 bytes of the key, which decide most comparisons
+    uint64_t low;
+    size_t at;  // in bytes_
+  };
+
+  std::string bytes_;  // the entries in the order of add()
+  std::vector<Item> items_;
+};
+
+}  // namespace mneme::storage

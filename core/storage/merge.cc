@@ -1,0 +1,145 @@
+#include "core/storage/merge.h"
+
+#include <algorithm>
+
+#include "core/base/store_probes.h"
+#include "core/storage/file_writer.h"
+
+namespace mneme::storage {
+
+namespace {
+
+constexpr size_t kMostMergedRuns = 16;  // of similar size; each has a read buffer
+// Runs below this share of a file's size count as equally large. Otherwise a replica with few writes would have many
+// tiers of tiny runs.
+constexpr uint64_t kTinyRunShare = 128;
+// All runs are merged when the files hold more than this, in percent of the live data. Below 200, so that the halves of
+// a split stop sharing files.
+constexpr uint64_t kMostStoredPercent = 180;
+constexpr uint64_t kMostStoredPercentIfShort = 110;
+
+// Writes the cursor's entries into one file, until the file is full or the cursor ends. Null: no entry was left.
+Result<std::shared_ptr<SortedFile>> write_file(MergeCursor& cursor, bool drop_tombstones, const MergeOutput& output) {
+  std::unique_ptr<FileWriter> writer;
+  std::string dropped_prefix;
+  while (cursor.valid()) {
+    const Entry& entry = cursor.entry();
+    bool keep = !(drop_tombstones && entry.kind != EntryKind::kValue);
+    if (!keep) output.store.reached(Probe::tombstone_dropped);
+    if (!dropped_prefix.empty() && entry.key.starts_with(dropped_prefix)) {
+      keep = false;
+    } else if (entry.kind == EntryKind::kPrefixTombstone) {
+      dropped_prefix = entry.key;
+    }
+    if (keep && !(output.is_foreign && output.is_foreign(entry.key))) {
+      // A file ends only before an entry that stays, so never among the keys that a prefix tombstone drops.
+      if (writer && writer->entry_bytes() >= output.store.tuning().file_bytes) break;
+      if (!writer) writer = TRY(FileWriter::create(output.store, output.group));
+      TRY(writer->add(entry));
+    }
+    output.pace.spend(entry.key.size() + entry.value.size());
+    TRY(cursor.next());
+  }
+  if (!writer) return nullptr;
+  return writer->finish();
+}
+
+}  // namespace
+
+Result<std::optional<Run>> flush(const Layers& layers, const MergeOutput& output) {
+  MergeCursor cursor = Layers{.recent = layers.recent}.cursor();
+  TRY(cursor.seek({}));
+  Run run{.id = output.store.next_run_id()};
+  while (cursor.valid())
+    if (auto file = TRY(write_file(cursor, layers.files->runs.empty(), output))) run.files.push_back(std::move(file));
+  if (run.files.empty()) return std::nullopt;
+  TRY(output.store.sync_directory());
+  return run;
+}
+
+Result<MergedStep> run_step(const MergeStep& step, const MergeOutput& output) {
+  std::vector<std::unique_ptr<Cursor>> cursors;
+  cursors.reserve(step.inputs.size());
+  for (const Run& run : step.inputs) cursors.push_back(cursor_of(run));
+  MergeCursor cursor(std::move(cursors));
+  TRY(cursor.seek({}));
+  MergedStep merged{.file = TRY(write_file(cursor, step.is_oldest, output))};
+  if (cursor.valid()) merged.rest = cursor.entry().key;
+  if (merged.file) TRY(output.store.sync_directory());
+  return merged;
+}
+
+std::shared_ptr<const Version> apply_step(const Version& version, const MergeStep& step, const MergedStep& merged) {
+  auto next = std::make_shared<Version>(version);
+  std::vector<Run>& runs = next->runs;
+  const auto first = std::ranges::find(runs, step.inputs.front().id, &Run::id);
+  if (first == runs.end()) return nullptr;
+  const auto after = first + std::ssize(step.inputs);
+  for (auto input = first; input != after; ++input) {
+    const size_t consumed = merged.rest ? input->file_for(*merged.rest) : input->files.size();
+    input->files.erase(input->files.begin(), input->files.begin() + static_cast<ptrdiff_t>(consumed));
+    if (merged.rest) input->from = std::max(input->from, *merged.rest);
+  }
+  if (merged.file) {
+    const bool has_output = after != runs.end() && after->id == step.output_id;
+    (has_output ? after : runs.insert(after, {.id = step.output_id}))->files.push_back(merged.file);
+  }
+  std::erase_if(runs, [](const Run& run) { return run.files.empty(); });
+  return next;
+}
+
+bool Compactor::is_merging(const Run& run) const {
+  return std::ranges::any_of(merges_, [&](const Merge& merge) {
+    return merge.output_id == run.id || std::ranges::count(merge.input_ids, run.id) > 0;
+  });
+}
+
+void Compactor::begin_merge(const Version& version, size_t first, size_t end) {
+  Merge merge{.output_id = store_.next_run_id()};
+  for (size_t run = first; run < end; ++run) merge.input_ids.push_back(version.runs[run].id);
+  merges_.push_back(std::move(merge));
+}
+
+void Compactor::begin_merges(const Version& version, uint64_t live_bytes) {
+  const std::vector<Run>& runs = version.runs;
+  const uint64_t tiny = store_.tuning().file_bytes / kTinyRunShare;
+  const bool is_whole = runs.size() == 1 && runs[0].id == whole_run_id_;
+  const uint64_t percent = is_short_of_space ? kMostStoredPercentIfShort : kMostStoredPercent;
+  if (merges_.empty() && !is_whole && version.entry_bytes() > live_bytes * percent / 100 + tiny) {
+    store_.reached(Probe::all_runs_merged);
+    begin_merge(version, 0, runs.size());
+    whole_run_id_ = merges_.back().output_id;
+    return;
+  }
+  for (size_t first = 0; first < runs.size(); ++first) {
+    size_t end = first;
+    for (uint64_t largest = std::max(tiny, runs[first].entry_bytes());
+         end < runs.size() && end - first < kMostMergedRuns && !is_merging(runs[end]) &&
+         runs[end].entry_bytes() <= 2 * largest;
+         ++end)
+      largest = std::max(largest, runs[end].entry_bytes());
+    if (end - first >= std::max<size_t>(store_.tuning().merge_runs, 2)) begin_merge(version, first, end);
+  }
+}
+
+std::optional<MergeStep> Compactor::plan(const Version& version, uint64_t live_bytes) {
+  const std::vector<Run>& runs = version.runs;
+  auto is_input = [](const Merge& merge, const Run& run) { return std::ranges::count(merge.input_ids, run.id) > 0; };
+  std::erase_if(merges_, [&](const Merge& merge) {
+    return std::ranges::none_of(runs, [&](const Run& run) { return is_input(merge, run); });
+  });
+  begin_merges(version, live_bytes);
+  // The merge of the newest runs comes first: those are the smallest, and each of them slows lookups down.
+  for (auto run = runs.begin(); run != runs.end(); ++run) {
+    const auto merge = std::ranges::find_if(merges_, [&](const Merge& one) { return is_input(one, *run); });
+    if (merge == merges_.end()) continue;
+    MergeStep step{.output_id = merge->output_id};
+    for (; run != runs.end() && is_input(*merge, *run); ++run) step.inputs.push_back(*run);
+    if (run != runs.end() && run->id == step.output_id) ++run;
+    step.is_oldest = run == runs.end();
+    return step;
+  }
+  return std::nullopt;
+}
+
+}  // namespace mneme::storage

@@ -1,0 +1,195 @@
+// The receiving side of Snapshots.
+#include <set>
+
+#include "core/base/store_probes.h"
+#include "core/raft/codec.h"
+#include "core/transport/frame_stream.h"
+#include "core/transport/snapshots.h"
+
+namespace mneme::node {
+
+using protocol::FrameType;
+
+namespace {
+
+std::string ack(SnapshotStatus status) { return {static_cast<char>(status)}; }
+
+// Gathers the files of one snapshot in Replica::received_files.
+class IncomingFiles {
+ public:
+  IncomingFiles(replica::Replica& replica, storage::FileStore& store, const std::vector<storage::RunInfo>& runs)
+      : replica_(replica), store_(store) {
+    std::set<uint64_t> identities;
+    for (const storage::RunInfo& run : runs)
+      for (const storage::FileInfo& file : run.files) {
+        wanted_.push_back(file);
+        identities.insert(file.identity);
+      }
+    for (const auto& file : replica.machine().table().files()->files())
+      replica.received_files[file->info().identity] = {.file = file};
+    std::erase_if(replica.received_files, [&](const auto& received) {
+      const auto& file = received.second.file;
+      return !identities.contains(received.first) || (file && file->damage());
+    });
+  }
+  ~IncomingFiles() {
+    for (auto& [identity, received] : replica_.received_files)
+      if (received.sink) received.sink->close();
+  }
+  IncomingFiles(const IncomingFiles&) = delete;
+  IncomingFiles& operator=(const IncomingFiles&) = delete;
+
+  // Appends the bytes that are here of each file. True if there are any.
+  bool put_offsets(std::string& out) {
+    bool any = false;
+    for (const storage::FileInfo& file : wanted_) {
+      Writer(out).u64(bytes_of(file));
+      any |= bytes_of(file) > 0;
+    }
+    return any;
+  }
+
+  // Takes the body of a kSnapshotChunk. Suspends.
+  Result<void> take(std::string_view body) {
+    Reader in(body);
+    const uint32_t place = in.u32();
+    const uint64_t offset = in.u64();
+    if (!in.ok() || place >= wanted_.size() || in.at_end() || offset != bytes_of(wanted_[place]) ||
+        in.remaining() > wanted_[place].bytes - offset)
+      return fail(ErrorCode::kCorrupt, "a snapshot's chunk has the wrong offset");
+    const storage::FileInfo& info = wanted_[place];
+    // Taken out while it is written, so that a file is never continued after an error.
+    std::unique_ptr<storage::FileSink> sink = std::move(replica_.received_files[info.identity].sink);
+    if (!sink) sink = TRY(storage::FileSink::create(store_, replica_.group()));
+    TRY(sink->write(as_text(in.raw(in.remaining()))));
+    if (sink->bytes() < info.bytes)
+      replica_.received_files[info.identity].sink = std::move(sink);
+    else if (sink->hash() == info.hash)
+      replica_.received_files[info.identity].file = TRY(sink->finish(info.identity));
+    else
+      is_damaged_ = true;
+    return {};
+  }
+  // A file has other bytes than the manifest says. Frames are authenticated, so the sender has read them wrongly.
+  bool is_damaged() const { return is_damaged_; }
+
+  // Gives the files in `runs` their names on this node.
+  Result<void> rename_in(std::vector<storage::RunInfo>& runs) {
+    for (storage::RunInfo& run : runs)
+      for (storage::FileInfo& info : run.files) {
+        const auto& file = replica_.received_files[info.identity].file;
+        if (!file) return fail(ErrorCode::kCorrupt, "a snapshot has ended before its last file");
+        info = file->info();
+      }
+    return {};
+  }
+
+ private:
+  uint64_t bytes_of(const storage::FileInfo& info) {
+    const replica::Replica::ReceivedFile& received = replica_.received_files[info.identity];
+    if (received.file) return info.bytes;
+    return received.sink ? std::min(received.sink->bytes(), info.bytes) : 0;
+  }
+
+  replica::Replica& replica_;
+  storage::FileStore& store_;
+  std::vector<storage::FileInfo> wanted_;  // with the sender's names
+  bool is_damaged_ = false;
+};
+
+// Marks a replica as receiving, and counts the transfer.
+class Receiving {
+ public:
+  Receiving(replica::Replica& replica, size_t& transfers) : replica_(replica), transfers_(transfers) {
+    replica_.receiving_snapshot = true;
+    ++transfers_;
+  }
+  ~Receiving() {
+    replica_.receiving_snapshot = false;
+    --transfers_;
+  }
+  Receiving(const Receiving&) = delete;
+  Receiving& operator=(const Receiving&) = delete;
+
+ private:
+  replica::Replica& replica_;
+  size_t& transfers_;
+};
+
+struct Offer {
+  GroupId group;
+  kv::Manifest manifest;
+  raft::Message message;
+};
+
+Result<Offer> decode_offer(std::string_view body, NodeId from) {
+  Reader reader(body);
+  Offer offer{.group = reader.id<GroupId>()};
+  const std::string_view manifest = reader.blob();
+  if (!reader.ok()) return fail(ErrorCode::kCorrupt, "a snapshot's beginning is malformed");
+  offer.manifest = TRY(kv::decode_manifest(manifest));
+  offer.message = TRY(raft::decode(as_text(reader.raw(reader.remaining()))));
+  const raft::Message& message = offer.message;
+  const kv::Summary& summary = offer.manifest.summary;
+  if (message.type != raft::MessageType::kSnapshot || message.from.node() != from || message.entries.size() != 1)
+    return fail(ErrorCode::kCorrupt, "a snapshot's message is of another kind");
+  const auto& configuration = message.entries.front().payload;
+  if (offer.manifest.version != kv::kManifestVersion || message.log != raft::LogPosition{summary.index, summary.term} ||
+      !configuration || summary.configuration != *configuration)
+    return fail(ErrorCode::kCorrupt, "a snapshot and its message have different positions or configurations");
+  return offer;
+}
+
+}  // namespace
+
+Result<void> Snapshots::serve(env::Stream& stream, const Handshakes::Accepted& peer) {
+  connections_.note(peer.hello);
+  FrameStream bulk(stream, peer.keys.accepting, peer.keys.connecting);
+  auto get = [&] {
+    return fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + env_.tuning.snapshot_timeout,
+                                [&] { return bulk.get(); });
+  };
+  auto answer = [&](SnapshotStatus status) { return bulk.put(FrameType::kSnapshotAck, ack(status)); };
+
+  const auto [type, body] = TRY(get());
+  if (type != FrameType::kSnapshotBegin) return fail(ErrorCode::kCorrupt, "the first frame does not begin a snapshot");
+  auto [group, manifest, message] = TRY(decode_offer(body, peer.hello.sender));
+  // Receives one snapshot of a group at a time, and none that is older than the replica's state. The replica may be
+  // removed during the transfer, so this fiber keeps it alive.
+  const std::shared_ptr<replica::Replica> replica = replicas_.hold(group);
+  if (!replica || replica->id() != message.to || replica->receiving_snapshot || replica->checkpointer().is_pinned() ||
+      message.log.index <= replica->machine().applied() || receiving_ >= env_.tuning.snapshot_transfers)
+    return answer(SnapshotStatus::kRefused);
+  const Receiving receiving(*replica, receiving_);
+
+  replica->wait_until_recorded();
+  IncomingFiles files(*replica, storage_.files, manifest.runs);
+  std::string go_on = ack(SnapshotStatus::kGoOn);
+  if (files.put_offsets(go_on)) env_.trace.reached(Probe::snapshot_resumed);
+  TRY(bulk.put(FrameType::kSnapshotAck, go_on));
+  for (;;) {
+    const auto [next, chunk] = TRY(get());
+    if (next == FrameType::kSnapshotEnd) break;
+    if (next != FrameType::kSnapshotChunk) return fail(ErrorCode::kCorrupt, "a snapshot has a frame of another kind");
+    if (replica->is_retired()) return fail(ErrorCode::kNotFound, "the replica was removed");
+    TRY(files.take(chunk));
+  }
+  if (files.is_damaged()) return answer(SnapshotStatus::kDamaged);
+  TRY(files.rename_in(manifest.runs));
+  if (!manifest.runs.empty()) TRY(storage_.files.sync_directory());
+
+  const auto machine = std::make_shared<kv::StateMachine>(storage_.cache);
+  const Result<void> loaded = kv::load(*machine, std::move(manifest), storage_.files);
+  if (!loaded && loaded.error().code == ErrorCode::kCorrupt) TRY(answer(SnapshotStatus::kDamaged));
+  if (!loaded) return loaded;
+  auto& store = replica->checkpointer().store();
+  TRY(store.remove_others());  // manifests of earlier attempts
+  const auto checkpoint = store.keep_next();
+  TRY(store.write(*checkpoint, {machine->table().summary(), machine->table().files()}));
+  if (replica->checkpointer().is_pinned()) return answer(SnapshotStatus::kRefused);
+  replica->received_files.clear();
+  replica->snapshot_received(std::move(message), checkpoint, machine);
+  return answer(SnapshotStatus::kGoOn);
+}
+
+}  // namespace mneme::node

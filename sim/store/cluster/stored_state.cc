@@ -1,0 +1,108 @@
+#include "sim/store/cluster/stored_state.h"
+
+#include <fmt/format.h>
+
+#include "core/kv/stored/checkpoint.h"
+#include "sim/world/world.h"
+
+namespace mneme::sim {
+
+namespace {
+
+auto only_reads() { return fail(ErrorCode::kInvalid, "an observer only reads files"); }
+
+class ObservedFile final : public env::File {
+ public:
+  explicit ObservedFile(std::shared_ptr<Inode> inode) : inode_(std::move(inode)) {}
+
+  Result<size_t> read(uint64_t offset, std::span<uint8_t> into) override {
+    const SparseBytes& bytes = inode_->content.cached();
+    if (offset >= bytes.size()) return 0;
+    into = into.first(std::min<uint64_t>(into.size(), bytes.size() - offset));
+    bytes.read(offset, into);
+    return into.size();
+  }
+  Result<uint64_t> size() override { return inode_->content.size(); }
+  Result<void> write(uint64_t, ByteView) override { return only_reads(); }
+  Result<void> write_and_sync(uint64_t, ByteView) override { return only_reads(); }
+  Result<void> sync() override { return only_reads(); }
+  Result<void> truncate(uint64_t) override { return only_reads(); }
+
+ private:
+  std::shared_ptr<Inode> inode_;
+};
+
+class ObservedDisk final : public env::Disk {
+ public:
+  explicit ObservedDisk(const DiskState& state) : state_(state) {}
+
+  Result<std::unique_ptr<env::File>> open(const std::string& path, env::OpenMode) override {
+    std::shared_ptr<Inode> inode = state_.tree().find(path);
+    if (!inode) return fail(ErrorCode::kNotFound, path + " does not exist");
+    return std::make_unique<ObservedFile>(std::move(inode));
+  }
+  Result<std::vector<std::string>> list(const std::string&) override { return only_reads(); }
+  Result<void> make_dir(const std::string&) override { return only_reads(); }
+  Result<void> rename(const std::string&, const std::string&) override { return only_reads(); }
+  Result<void> remove(const std::string&) override { return only_reads(); }
+  Result<void> sync_dir(const std::string&) override { return only_reads(); }
+  Result<std::unique_ptr<env::DirectoryLock>> lock(const std::string&) override { return only_reads(); }
+
+ private:
+  const DiskState& state_;
+};
+
+}  // namespace
+
+StoredState::StoredState(Machine& machine, const kv::StateMachine& state)
+    : state_(state),
+      disk_(std::make_unique<ObservedDisk>(machine.disk())),
+      files_(*disk_, machine.world().scheduler(), state.table().cache()->tuning(), {}) {}
+
+StoredState::~StoredState() = default;
+
+Result<storage::Layers> StoredState::layers() {
+  storage::Layers layers = state_.table().observed_snapshot();
+  layers.files = TRY(storage::Version::open(files_, layers.files->info()));
+  return layers;
+}
+
+Result<void> StoredState::visit(std::string_view from, const kv::Listing::Visitor& visitor) {
+  kv::Listing listing{
+      .layers = TRY(layers()), .slots = state_.shard().slots, .log_time_ms = state_.table().log_time_ms()};
+  listing.visit(from, visitor);
+  if (listing.error) return std::unexpected(*listing.error);
+  return {};
+}
+
+Result<void> StoredState::verify() {
+  const kv::Table& table = state_.table();
+  const storage::Layers all = TRY(layers());
+  storage::Pace pace;
+  std::vector<std::pair<uint16_t, kv::Totals>> slot_totals;
+  kv::Totals sum;
+  for (size_t slot = table.slots().next(0); slot < kSlots; slot = table.slots().next(slot + 1)) {
+    slot_totals.emplace_back(static_cast<uint16_t>(slot), table.slots().find(slot)->totals);
+    sum += slot_totals.back().second;
+  }
+  if (sum != table.totals()) return fail(ErrorCode::kInvalid, "the totals of the slots do not add up");
+  TRY(kv::verify_entries(all, state_.shard().slots, slot_totals, pace));
+
+  uint64_t resident = 0;
+  std::optional<std::string> stale;
+  TRY(kv::visit_key_entries(all, state_.shard().slots, kv::kHeadEntries, kv::kHeadEntries, pace,
+                            [&](const kv::KeyEntry& entry) {
+                              const kv::Record* record = table.record_of(kv::HashedKey(entry.key));
+                              if (record == nullptr) return true;
+                              ++resident;
+                              if (record->is_absent() || record->expire_at_ms() != entry.value.expire_at_ms ||
+                                  record->content().hash != kv::content_of(entry.value.kind, entry.value.bytes).hash)
+                                stale = entry.key;
+                              return !stale;
+                            }));
+  if (stale) return fail(ErrorCode::kInvalid, fmt::format("the cache has another value of {:?} than the runs", *stale));
+  if (resident != table.resident_keys()) return fail(ErrorCode::kInvalid, "the cache has keys that the runs lack");
+  return {};
+}
+
+}  // namespace mneme::sim

@@ -1,0 +1,53 @@
+// Tests that the cluster version rises only when all nodes support it, and that it then keeps older releases out.
+#include <optional>
+#include <string>
+
+#include "tests/unit/node/cluster.h"
+
+using namespace mneme;
+using namespace mneme::node;
+
+namespace {
+
+bool shows_version(Cluster& cluster, uint64_t node, uint32_t version) {
+  const auto reply = cluster.try_to_ask(node, {"INFO", "consensus"});
+  return reply && reply->text.contains(fmt::format("cluster_version:{}\r\n", version));
+}
+
+void stop(Cluster& cluster, uint64_t node) {
+  cluster.in_world([&] { cluster.machine(node).crash(sim::CrashKind::kKill); });
+}
+
+}  // namespace
+
+TEST_CASE("the cluster version rises with the last upgraded node, and an older release then ends", "[node]") {
+  constexpr uint32_t kNext = node::kClusterVersion + 1;
+  Cluster cluster;
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    for (uint64_t node = 1; node <= Cluster::kNodes; ++node) {
+      cluster.sleep(5s);
+      CHECK(shows_version(cluster, 1, node::kClusterVersion));
+      stop(cluster, node);
+      cluster.config(node).cluster_version = kNext;
+      cluster.in_world([&] { cluster.boot(node); });
+      REQUIRE(cluster.serves());
+    }
+    for (uint64_t node = 1; node <= Cluster::kNodes; ++node)
+      REQUIRE(cluster.within(10, [&] { return shows_version(cluster, node, kNext); }));
+
+    stop(cluster, 4);
+    cluster.config(4).cluster_version = node::kClusterVersion;
+    std::optional<Result<void>> ended;
+    cluster.in_world([&] {
+      cluster.run_on(4, [&](Env& env) -> Result<void> {
+        ended = run_node(env, cluster.config(4));
+        return {};
+      });
+    });
+    REQUIRE(cluster.within(10, [&] { return ended.has_value(); }));
+    REQUIRE_FALSE(ended->has_value());
+    CHECK(ended->error().code == ErrorCode::kUnsupported);
+    CHECK(ended->error().message.contains("start a newer release"));
+  });
+}
