@@ -215,7 +215,8 @@ def read_help(binary: Path, words: list[str]) -> Help:
     summary = " ".join(done.stdout[:usage.start()].replace("Usage:", "").split())
     options = [parse_option(entry) for heading in ("Positionals", "Options") for entry in entries(done.stdout, heading)]
     return Help(name, usage[0].strip(), summary, [one for one in options if not one.names.endswith("--help")],
-                [read_help(binary, [*words, entry.split()[0]]) for entry in entries(done.stdout, "Subcommands")])
+                [read_help(binary, [*words, entry.split()[0].rstrip(",")])  # aliases follow a comma
+                 for entry in entries(done.stdout, "Subcommands")])
 
 
 def options_table(options: Sequence[Option]) -> str:
