@@ -29,8 +29,12 @@ mneme_real_test(packet_loss packet_loss.py)
 mneme_real_test(keyspace keyspace.py)
 mneme_real_test(oversized oversized.py)
 mneme_real_test(bench bench.py)
+mneme_real_test(beyond_memory beyond_memory.py)
+mneme_real_test(full_disk full_disk.py)
+mneme_real_test(damaged_files damaged_files.py)
 
 # These wait for timeouts, or try many cases of one kind.
-set(slow answers exhaustion expiry hostile keyspace mishaps outside packet_loss replace strangers syncs typed_input)
+set(slow answers beyond_memory exhaustion expiry full_disk hostile keyspace mishaps outside packet_loss replace
+         strangers syncs typed_input)
 list(TRANSFORM slow PREPEND real_)
 set_property(TEST ${slow} APPEND PROPERTY LABELS slow)

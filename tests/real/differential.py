@@ -17,6 +17,7 @@ import time
 sys.path.insert(0, __file__.rsplit("/", 1)[0])
 import dialogues
 import harness
+import hashes
 from harness import Closed, Connection, Failed, request, require
 
 TIMES = {b"ttl": 2, b"pttl": 2000, b"expiretime": 2, b"pexpiretime": 2000}
@@ -99,7 +100,7 @@ ALLOWED += [
         lambda words, ours, theirs: ours.startswith(b"-ERR key exceeds maximum allowed size"),
     ),
 ]
-ALLOWED += dialogues.ALLOWED
+ALLOWED += dialogues.ALLOWED + hashes.ALLOWED
 
 
 def without_modules(raw):
@@ -202,8 +203,10 @@ class Generator:
 
     def key(self):
         r = self.r.random()
-        if r < 0.9:
+        if r < 0.85:
             return b"{t}%d" % self.r.randrange(12)
+        if r < 0.9:
+            return self.r.choice(hashes.KEYS)
         return self.r.choice([b"{t}", b"{t}bin\x00\r\n\xff", b"{t}" + b"long" * 200])
 
     def value(self):
@@ -275,6 +278,7 @@ class Generator:
         r, k = self.r, self.key
         makers = [
             (12, self.set),
+            (40, lambda: hashes.command(self)),
             (10, lambda: [b"GET", k()]),
             (2, lambda: [b"SETNX", k(), self.value()]),
             (2, lambda: [b"SETEX", k(), self.seconds(), self.value()]),
@@ -358,7 +362,7 @@ def scan_all(pair, g):
     if g.r.random() < 0.7:
         options += [b"COUNT", g.r.choice([b"1", b"3", b"100"])]
     if g.r.random() < 0.3:
-        options += [b"TYPE", g.r.choice([b"string", b"list"])]
+        options += [b"TYPE", g.r.choice([b"string", b"hash", b"list"])]
 
     def keys(connection):
         found, cursor = [], b"0"
@@ -428,7 +432,11 @@ def session(pair, g, budget):
         elif r < 0.04:
             pair.one(b"HELLO", *g.r.choice([[b"2"], [b"3"], [], [b"4"], [b"x"], [b"3", b"SETNAME", b"n"], [b"2", b"foo"]]))
             done += 1
-        elif r < 0.10:
+        elif r < 0.06:
+            hashes.compare_contents(pair, g)
+            hashes.compare_small(pair, g)
+            done += 6
+        elif r < 0.12:
             commands = [[b"MULTI"]]
             for _ in range(g.r.randrange(0, 6)):
                 # No spoiled commands here: an inserted word may become a key of another slot.
@@ -442,7 +450,7 @@ def session(pair, g, budget):
             commands.append([b"DISCARD"] if g.r.random() < 0.15 else [b"EXEC"])
             pair.many(commands)
             done += len(commands)
-        elif r < 0.3:
+        elif r < 0.32:
             commands = [words for words in (g.command() for _ in range(g.r.randrange(2, 40))) if not may_expire_soon(words)]
             pair.many(commands)
             done += len(commands)
@@ -460,13 +468,15 @@ def session(pair, g, budget):
     pair.one(b"MGET", *[b"{t}%d" % i for i in range(12)])
     for i in range(12):
         pair.one(b"PTTL", b"{t}%d" % i)
+    for key in hashes.KEYS:
+        pair.one(b"HGETALL", key)
     return done
 
 
 def test(binary, arguments):
     parser = argparse.ArgumentParser()
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--commands", type=int, default=8000)
+    parser.add_argument("--commands", type=int, default=10000)
     parser.add_argument("--follower", action="store_true")
     options = parser.parse_args(arguments)
     if not shutil.which("redis-server"):
@@ -492,6 +502,9 @@ def test(binary, arguments):
     try:
         fixed = dialogues.run(lambda: Pair(node.port, port, counts, differences))
         pair = Pair(node.port, port, counts, differences)
+        for protocol in (b"2", b"3"):
+            pair.one(b"HELLO", protocol)
+            hashes.compare_types(pair)
         pair.one(b"FLUSHALL")
         pair.close()
         while done < options.commands and not differences:

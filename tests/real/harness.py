@@ -120,6 +120,13 @@ def run(command, seconds=60, **options):
     return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=seconds, **options)
 
 
+def require_intact(binary, data):
+    """Requires that `mneme verify` finds no problem in a data directory. Returns its report."""
+    done = run([binary, "verify", data], 600)
+    require(done.returncode == 0 and " is intact" in done.stdout, f"verify {data}: {done.stdout}{done.stderr}")
+    return done.stdout
+
+
 def listens(port):
     try:
         socket.create_connection(("127.0.0.1", port), timeout=1).close()
@@ -196,6 +203,11 @@ class Connection:
         """Sends one command and returns the raw reply."""
         self.send(request(*args))
         return self.reply()[0]
+
+    def ask_all(self, commands):
+        """Sends the commands as one pipeline and returns the raw replies."""
+        self.send(b"".join(request(*words) for words in commands))
+        return [self.reply()[0] for _ in commands]
 
     def rest(self):
         """Returns all bytes until the other end closes the connection."""
@@ -308,10 +320,10 @@ class Node:
             if name.startswith("group") and name[len("group") :].isdigit()
         }
 
-    def resident_kib(self):
+    def resident_kib(self, peak=False):
         with open(f"/proc/{self.process.pid}/status") as f:
             for line in f:
-                if line.startswith("VmRSS:"):
+                if line.startswith("VmHWM:" if peak else "VmRSS:"):
                     return int(line.split()[1])
         return 0
 

@@ -267,34 +267,31 @@ def too_many_clients(binary, directory):
 
 
 def little_memory(binary, directory):
-    """The node stays within --max-memory, with large values and with small ones."""
+    """The node stays within --max-memory and refuses no write, with large values and with small ones."""
     bound = 160
     node = Node(binary, directory, flags=["--max-memory", str(bound), "--checkpoint", "16"]).started()
     connection = Connection(node.port)
 
     def fill(prefix, size, count, together):
-        """Writes up to `count` values until one is refused. Returns how many were accepted."""
         for done in range(0, count, together):
             connection.send(b"".join(request("SET", f"{prefix}{done + i}", "x" * size) for i in range(together)))
-            answers = [connection.reply()[0] for _ in range(together)]
-            taken = answers.count(b"+OK\r\n")
-            require(all(a == b"+OK\r\n" or a.startswith(b"-OOM ") for a in answers),
-                    f"unexpected replies to SET: {set(answers)}")
-            if taken < together:
-                return done + taken
-        return count
+            answers = {connection.reply()[0] for _ in range(together)}
+            require(answers == {b"+OK\r\n"}, f"{prefix}: after {done} values, SET is answered by {answers}")
 
     for prefix, size, count, together in (("large", 200_000, 1000, 20), ("small", 100, 800_000, 1000)):
-        done = fill(prefix, size, count, together)
-        require(0 < done < count, f"{prefix}: some but not all values are accepted: {done} of {count}")
+        evictions = int(node.info("storage")["cache_evictions"])
+        fill(prefix, size, count, together)
         resident = node.resident_kib() // 1024
-        require(resident < bound + 40, f"{prefix}: the process takes {resident} MiB")
-        require(done * size > bound * MIB // 10,
-                f"{prefix}: too little memory holds data: {done} values of {size} bytes")
+        require(resident <= bound, f"{prefix}: the process takes {resident} MiB")
+        storage = node.info("storage")
+        require(int(storage["cache_evictions"]) > evictions, f"{prefix}: the values do not all fit: {storage}")
+        require(int(storage["cached_keys"]) * size > bound * MIB // 10,
+                f"{prefix}: too little memory holds data: {storage}")
         require(len(bulk(connection.ask("GET", f"{prefix}0"))) == size, "reads still succeed")
-        for begin in range(0, done, 1000):
-            connection.ask("DEL", *[f"{prefix}{i}" for i in range(begin, begin + 1000)])
-        harness.wait_until(lambda: fill("after", 200_000, 200, 20) == 200, 25, "40 MB can be written after DEL")
+        for begin in range(0, count, 1000):
+            deleted = connection.ask("DEL", *[f"{prefix}{i}" for i in range(begin, begin + 1000)])
+            require(deleted == b":1000\r\n", f"{prefix}: all values were kept, but DEL replies {deleted!r}")
+        fill("after", 200_000, 200, 20)
         connection.ask("DEL", *[f"after{i}" for i in range(200)])
     require(node.terminate() == 0, "SIGTERM ends the node")
 

@@ -1,4 +1,5 @@
-"""Runs a test in network and mount namespaces of its own, where it may drop packets and define host names.
+"""Runs a test in network and mount namespaces of its own, where it may drop packets, define host names and
+mount small disks.
 
     def test(binary, arguments):
         if why := namespace.enter():
@@ -49,6 +50,11 @@ def own_file(path, directory, text):
         f.write(text)
     subprocess.run(["mount", "--bind", own, path], check=True)
     return own
+
+
+def small_disk(directory, size):
+    """Mounts a tmpfs of `size` bytes on the directory. The caller unmounts it."""
+    subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", directory], check=True)
 
 
 def client_ports(server_ports):

@@ -81,6 +81,7 @@ def flags(binary, directory):
     refused(node + ["--io", "magic"], USAGE, "--io")
     refused(node + ["--heartbeat", "900"], USAGE, "--heartbeat")
     refused(node + ["--election-timeout", "1"], USAGE, "--election-timeout")
+    refused(node + ["--snapshot-rate", "0"], USAGE, "--snapshot-rate")
     refused(node + ["--max-memory", "-5"], USAGE, "--max-memory")
     refused(node + ["--requirepass", "x", "--password-file", "/dev/null"], USAGE, "give only one of them")
     refused(node + ["--password-file", directory + "/missing"], USAGE, "missing")

@@ -4,7 +4,8 @@
 usage: data.py MNEME SHIFTED_CLOCK
 
 SHIFTED_CLOCK is the library of shifted_clock.cc. The nodes start on a copy: first a minute after it was written, then
-again a year later, on the files as this release has left them. write_data.py describes the archives.
+again a year later, on the files as this release has left them. `mneme verify` must pass before and after each start.
+write_data.py describes the archives.
 """
 import hashlib
 import json
@@ -59,6 +60,9 @@ def opens_whole(binary, library, archive):
     with tarfile.open(archive) as tar:
         tar.extractall(folder)
     contents = json.loads(pathlib.Path(folder, "contents.json").read_text(encoding="utf-8"))
+    directories = [f"{folder}/n{node}" for node in range(1, contents["nodes"] + 1)]
+    for directory in directories:
+        harness.require_intact(binary, directory)
     for later in (MINUTE, YEAR):
         shift = contents["written_at"] + later - round(time.time())
         nodes = Nodes(binary, folder, contents["nodes"], {"LD_PRELOAD": library, "SHIFT_WALL_CLOCK_S": str(shift)})
@@ -73,6 +77,9 @@ def opens_whole(binary, library, archive):
         contents["keys"][key.hex()] = {"sha256": hashlib.sha256(b"written").hexdigest()}
         connection.close()
         nodes.stop()
+        for directory in directories:
+            report = harness.require_intact(binary, directory)
+            require(" 0 sorted files" not in report, f"the checkpoints were converted: {report}")
 
 
 def test(binary, arguments):
