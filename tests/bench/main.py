@@ -10,21 +10,22 @@ import hashmap
 import sharding
 import simulator
 import single
+import storage
 from common import Problem, Report
 
 PARTS = {"sim": simulator.measure, "checker": checker.measure, "single": single.measure,
          "cluster": cluster.measure, "sharding": sharding.measure, "hashmap": hashmap.measure,
-         "guests": guests.measure}
+         "storage": storage.measure, "guests": guests.measure}
 
 
 def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # an exception, so that Workspace stops the servers
     parser = argparse.ArgumentParser(prog="script/bench", description="Measures speed and memory against targets.")
     parser.add_argument("parts", nargs="*", metavar="PART",
-                        help="sim, checker, single, cluster, sharding, hashmap, guests (default: all)")
+                        help="sim, checker, single, cluster, sharding, hashmap, storage, guests (default: all)")
     parser.add_argument("--quick", action="store_true", help="three short turns instead of five")
     parser.add_argument("--turns", type=int, help="how many times each system is measured")
-    parser.add_argument("--only", default="", help="of single, cluster and sharding: only figures with this name part")
+    parser.add_argument("--only", default="", help="of loads: only figures with this name part")
     parser.add_argument("--json", action="store_true", help="print only one JSON object, at the end")
     flags = parser.parse_args()
     flags.turns = flags.turns or (3 if flags.quick else 5)
