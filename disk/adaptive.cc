@@ -41,6 +41,10 @@ class AdaptiveEngine final : public Engine {
 
   int64_t read(int descriptor, uint64_t offset, std::span<uint8_t> into) override {
     if (may_block(into.size(), kSmallBytes)) return here([&] { return blocking_read(descriptor, offset, into); });
+    if (into.size() <= kSmallBytes) {  // a busy disk does not delay the page cache
+      scheduler_.yield_if_due();
+      if (read_if_cached(descriptor, offset, into)) return std::ssize(into);
+    }
     return elsewhere([&] { return other_->read(descriptor, offset, into); });
   }
   int64_t write(int descriptor, uint64_t offset, ByteView data) override {

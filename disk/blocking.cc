@@ -1,5 +1,6 @@
 #include "disk/blocking.h"
 
+#include <sys/uio.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -11,6 +12,11 @@ namespace mneme::disk {
 int64_t blocking_read(int descriptor, uint64_t offset, std::span<uint8_t> into) {
   ssize_t got = ::pread(descriptor, into.data(), into.size(), static_cast<off_t>(offset));
   return got >= 0 ? got : -errno;
+}
+
+bool read_if_cached(int descriptor, uint64_t offset, std::span<uint8_t> into) {
+  const iovec all{into.data(), into.size()};
+  return ::preadv2(descriptor, &all, 1, static_cast<off_t>(offset), RWF_NOWAIT) == std::ssize(into);
 }
 
 int64_t blocking_write(int descriptor, uint64_t offset, ByteView data) {
