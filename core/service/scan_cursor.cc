@@ -1,10 +1,10 @@
 #include "core/service/scan_cursor.h"
 
 #include <bit>
-#include <charconv>
 #include <optional>
 
 #include "core/base/hash.h"
+#include "core/kv/scan_options.h"
 #include "core/kv/stored/layout.h"
 
 namespace mneme::node {
@@ -15,18 +15,6 @@ constexpr unsigned kCursorBits = 53;
 constexpr unsigned kCursorCheckBits = 13;
 static_assert(std::countr_zero(kSlots) + kv::kScanPositionBits + kCursorCheckBits == kCursorBits);
 
-// Parses a number as Redis does with strtoul: a minus sign negates modulo 2^64, a NUL ends the text, "" is 0.
-std::optional<uint64_t> parse_like_strtoul(std::string_view text) {
-  text = text.substr(0, text.find('\0'));
-  if (text.empty()) return 0;
-  const bool negative = text.starts_with('-');
-  if (negative || text.starts_with('+')) text.remove_prefix(1);
-  uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return negative ? -number : number;
-}
-
 }  // namespace
 
 uint64_t number_of(ScanCursor cursor) {
@@ -36,7 +24,7 @@ uint64_t number_of(ScanCursor cursor) {
 }
 
 Result<ScanCursor> parse_scan_cursor(std::string_view text) {
-  const std::optional<uint64_t> number = parse_like_strtoul(text);
+  const std::optional<uint64_t> number = kv::parse_cursor(text);
   if (!number) return fail(ErrorCode::kInvalid, "ERR invalid cursor");
   if (*number >> kCursorBits != 0)
     return fail(ErrorCode::kInvalid,
