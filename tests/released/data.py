@@ -70,6 +70,7 @@ def opens_whole(binary, library, archive):
             retries_get_their_first_reply(contents["sessions"])
         for node in nodes.processes:
             compare_keys(node, contents, shift)
+        nodes.cluster("init")  # waits for the leader of the shard map, which no command has needed so far
         shards = json.loads(nodes.cluster("status", "--json"))["shards"]
         require(len(shards) == contents["shards"], f"there are {contents['shards']} shards: {shards}")
         connection, key = Connection(1), b"new after %d s" % later
