@@ -1,5 +1,7 @@
 #include "core/kv/prefetcher.h"
 
+#include "core/kv/command.h"
+
 namespace mneme::kv {
 
 namespace {
@@ -7,32 +9,48 @@ namespace {
 constexpr size_t kFewRecords = 4096;  // a table of this size is cached anyway, so prefetching is useless
 // Capacity of args_ between turns.
 constexpr size_t kKeptPrefetchArgs = 1024;
+constexpr size_t kMostKeysOfCommand = 256;
 
 }  // namespace
 
-// Assumes that the second word of each command is a key. If it is not, one prefetch is wasted.
+void Prefetcher::add_key(const Table& table, std::string_view text) {
+  const HashedKey key(text);
+  const Slot* slot = table.slots().find(key.slot);
+  if (slot == nullptr) return;
+  prefetch_line(slot);
+  prefetch_line(&slot->totals.expiry_sum);
+  keys_.push_back({slot, key.hash});
+}
+
+// Assumes that the second word of a short command is its only key. If it is not, one prefetch is wasted.
 bool Prefetcher::add(const Table& table, Args args) {
-  if (args.size() > 1 && table.totals().keys >= kFewRecords) {
-    const HashedKey key(args[1]);
-    if (const Slot* slot = table.slots().find(key.slot)) {
-      __builtin_prefetch(slot);
-      __builtin_prefetch(&slot->totals.expiry_sum);
-      keys_.push_back({slot, key.hash});
-    }
-  }
+  constexpr size_t kMostWordsOfShortCommand = 5;
+  if (args.size() < 2 || table.totals().keys < kFewRecords) return true;
+  std::string ignored;
+  if (args.size() <= kMostWordsOfShortCommand)
+    add_key(table, args[1]);
+  else if (const CommandSpec* spec = store_commands().check(args, ignored, Sender::kNode))
+    for_each_key(*spec, args, [&](std::string_view key) {
+      if (keys_.size() < kMostKeysOfCommand) add_key(table, key);
+    });
   return keys_.size() < kMostKeys;
 }
 
 bool Prefetcher::add(const Table& table, std::string_view payload) {
   if (table.totals().keys < kFewRecords) return true;
-  const auto reader = BatchReader::open(payload);
-  return !reader || add(table, *reader);
+  auto reader = BatchReader::open(payload);
+  if (!reader) return true;
+  if (is_long(*reader, payload)) return false;
+  while (reader->next(meta_, args_)) add(table, args_);
+  return keys_.size() < kMostKeys;
 }
 
-bool Prefetcher::add(const Table& table, BatchReader commands) {
-  while (table.totals().keys >= kFewRecords && commands.next(meta_, args_))
-    if (!add(table, args_)) return false;
-  return true;
+size_t Prefetcher::fetch_next(const Table& table, BatchReader commands) {
+  if (table.totals().keys < kFewRecords) return kMostKeys;
+  size_t count = 0;
+  for (bool room = true; room && commands.next(meta_, args_); ++count) room = add(table, args_);
+  finish();
+  return count;
 }
 
 void Prefetcher::finish() {

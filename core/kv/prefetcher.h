@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "core/base/limits.h"
 #include "core/kv/batch.h"
 #include "core/kv/table/table.h"
 
@@ -20,18 +21,26 @@ class Prefetcher {
   // Keys that are prefetched at once. More would evict each other from the L1 and L2 caches.
   static constexpr size_t kMostKeys = 64;
 
-  // These take the keys of a batch or of a command. A payload that is no valid batch is ignored.
+  // StateMachine::apply() prefetches the keys of such a batch itself, part by part.
+  static bool is_long(const BatchReader& batch, std::string_view payload) {
+    return batch.commands() > kMostKeys || payload.size() > 8 * limits::kKiB;
+  }
+
+  // These take the keys of a batch or of a command. A payload that is long or no valid batch is ignored.
   bool add(const Table& table, std::string_view payload);
-  bool add(const Table& table, BatchReader commands);
   bool add(const Table& table, Args args);
   // Prefetches the records of all keys that were added since the last call.
   void finish();
+  // Prefetches for the next commands of a batch. Returns after how many of them to call it again.
+  size_t fetch_next(const Table& table, BatchReader commands);
 
  private:
   struct Key {
     const Slot* slot;
     uint64_t hash;
   };
+  void add_key(const Table& table, std::string_view text);
+
   std::vector<Key> keys_;
   // The command that add() reads. Kept between calls to avoid allocations.
   CommandMeta meta_;

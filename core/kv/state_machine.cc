@@ -122,15 +122,13 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
     sink.begin(reader.header(), reader.commands());
   }
   for (size_t done = 0; done < progress_->position; ++done) reader.next(command_.meta, command_.args);
-  while (reader.next(command_.meta, command_.args)) {
+  for (size_t prefetched = Prefetcher::is_long(reader, payload) ? 0 : SIZE_MAX;;) {
+    if (progress_->position >= prefetched) prefetched = progress_->position + prefetcher_.fetch_next(table_, reader);
+    if (!reader.next(command_.meta, command_.args)) break;
     const size_t commands = apply_unit(reader, progress_->position, sink);
     if (commands == 0) return {};
     progress_->position += commands;
     waiting_ = nullptr;
-    if (progress_->position % Prefetcher::kMostKeys < commands) {
-      prefetcher_.add(table_, reader);
-      prefetcher_.finish();
-    }
   }
   end_entry();
   return {};

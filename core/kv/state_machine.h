@@ -232,7 +232,7 @@ class StateMachine {
   bool map_changed_ = false;
   uint64_t saved_map_bytes_ = 0;
   // Kept between calls to avoid allocations:
-  Prefetcher prefetcher_;           // for the rest of a long batch; the caller prefetches its beginning
+  Prefetcher prefetcher_;           // for a long batch; the caller prefetches for short ones
   Command command_;                 // the command being applied
   std::string reply_;               // of its unit
   std::vector<size_t> reply_ends_;  // in reply_, for each command of the unit

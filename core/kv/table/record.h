@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "core/kv/table/heap.h"
+#include "core/kv/table/prefetch.h"
 #include "core/kv/table/totals.h"
 #include "core/kv/value.h"
 
@@ -43,10 +44,11 @@ class Record {
                                      : nullptr;
   }
 
+  void drop_fields(Heap& heap);  // they are then only in the runs
+
   // Brings a short record into the CPU's caches.
   void prefetch() const {
-    for (size_t offset = 0; offset < 192; offset += 64)
-      __builtin_prefetch(reinterpret_cast<const char*>(this) + offset);
+    for (size_t offset = 0; offset < 192; offset += 64) prefetch_line(reinterpret_cast<const char*>(this) + offset);
   }
 
   uint32_t change = 0;  // 1 + its place in the list of Changes; 0: not there

@@ -49,7 +49,7 @@ void RecordMap::Part::erase(size_t at) {
 
 void RecordMap::Part::prefetch_records() const {
   for (size_t at = 0; at < capacity; ++at)
-    if (buckets[at] != 0) __builtin_prefetch(record_in(buckets[at]));
+    if (buckets[at] != 0) prefetch_line(record_in(buckets[at]));
 }
 
 // Linear hashing: with `level` the highest power of two up to parts(), each part i is split in turn into the parts i

@@ -40,7 +40,7 @@ class RecordMap {
 
   // A lookup is a chain of cache misses, which can overlap for many keys (core/kv/prefetcher.h).
   void prefetch_bucket(uint64_t hash) const {
-    if (const Part& part = part_of(hash); part.buckets != nullptr) __builtin_prefetch(&part.buckets[part.home(hash)]);
+    if (const Part& part = part_of(hash); part.buckets != nullptr) prefetch_line(&part.buckets[part.home(hash)]);
   }
   void prefetch_record(uint64_t hash) const;
 
