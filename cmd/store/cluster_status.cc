@@ -98,11 +98,27 @@ void add_node_troubles(const Survey& all, const Json& node, std::vector<std::str
                       name_of_shard(group)));
 }
 
+// True if so many voters of the shard are suspect that the others are no majority.
+bool lacks_intact_majority(const Survey& all, const Json& shard) {
+  size_t voters = 0;
+  size_t suspects = 0;
+  for (const Json& replica : shard["replicas"]) {
+    if (replica["role"] != "voter") continue;
+    ++voters;
+    for (const Json& group : all.nodes.at(replica["node"]).value("groups", Json::array()))
+      suspects += group["group"] == shard["group"] && group["suspect"] ? 1 : 0;
+  }
+  return suspects > 0 && 2 * suspects >= voters;
+}
+
 void add_shard_troubles(const Survey& all, const Json& shard, std::vector<std::string>& out) {
   const std::string name = name_of_shard(shard);
   if (!all.leader_of(shard["group"])) {
-    out.push_back(
-        fmt::format("{} has no leader: a majority of {} must run and be connected", name, replicas_of(shard, ", ")));
+    out.push_back(lacks_intact_majority(all, shard)
+                      ? fmt::format("{} has no leader and cannot elect one: too many of {} have lost data of it", name,
+                                    replicas_of(shard, ", "))
+                      : fmt::format("{} has no leader: a majority of {} must run and be connected", name,
+                                    replicas_of(shard, ", ")));
     return;
   }
   size_t voters = 0;

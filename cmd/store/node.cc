@@ -292,8 +292,10 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
     const std::string name = config.id             ? fmt::format("node {}", config.id.value)
                              : config.join.empty() ? std::string("node 1")
                                                    : std::string("a new node");
-    trace.say(fmt::format("{} listens on {}, data in {}; try: redis-cli -p {}", name, env::to_string(address),
-                          flags.data, address.port));
+    const bool is_default =
+        address.host == "127.0.0.1" || address.host == "localhost" || address.host == "0.0.0.0" || address.host == "::";
+    trace.say(fmt::format("{} listens on {}, data in {}; try: redis-cli {}-p {}", name, env::to_string(address),
+                          flags.data, is_default ? "" : fmt::format("-h {} ", address.host), address.port));
   };
   Result<void> allowed;
   const auto ended = fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {

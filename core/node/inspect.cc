@@ -187,6 +187,9 @@ Result<kv::Manifest> read_checkpoint_head(env::File& file) {
 }
 
 Result<void> inspect_manifest(env::File& file, const InspectedLine& line) {
+  Bytes head(kv::kBlockHeadBytes + kv::kCheckpointMagic.size());
+  if (TRY(env::read_up_to(file, 0, head)) == head.size() && !as_text(head).ends_with(kv::kCheckpointMagic))
+    return fail(ErrorCode::kCorrupt, "it does not begin as a checkpoint does");
   const kv::Manifest manifest = TRY(read_checkpoint_head(file));
   const kv::Summary& summary = manifest.summary;
   const bool is_old = manifest.version < kv::kManifestVersion;
@@ -194,7 +197,8 @@ Result<void> inspect_manifest(env::File& file, const InspectedLine& line) {
   line(fmt::format("index {}, term {}, log time {} ms, digest {:016x}", summary.index.value, summary.term.value,
                    summary.log_time_ms, summary.digest));
   line(fmt::format("shard of {} slots, epoch {}", summary.shard.slots.size(), summary.shard.epoch.value));
-  line(fmt::format("{} keys, {} sessions, a shard map of {} bytes", summary.keys, summary.sessions, summary.map_bytes));
+  line(fmt::format("{} keys, {} sessions", summary.keys, summary.sessions) +
+       (summary.map_bytes > 0 ? fmt::format(", a shard map of {} bytes", summary.map_bytes) : ""));
   if (is_old) return {};
   line(fmt::format("{:>4}  {:>10}  {:16}  {:16}  file", "run", "bytes", "identity", "hash"));
   for (size_t number = 1; const storage::RunInfo& run : manifest.runs) {

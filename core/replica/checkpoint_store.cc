@@ -20,7 +20,7 @@ constexpr size_t kMostConvertedBytes = 32 * limits::kMiB;  // in memory, between
 Error as_damage(const std::string& path, const Error& error) {
   const bool damage = error.code == ErrorCode::kIo || error.code == ErrorCode::kNotFound ||
                       error.code == ErrorCode::kTooLarge || error.code == ErrorCode::kCorrupt;
-  return {damage ? ErrorCode::kCorrupt : error.code, fmt::format("checkpoint {}: {}", path, error.message)};
+  return {damage ? ErrorCode::kCorrupt : error.code, fmt::format("{}: {}", path, error.message)};
 }
 
 // Reads a manifest, or the header of an old checkpoint.

@@ -22,9 +22,11 @@ SortedFile::~SortedFile() {
   store_.forget(info_, remove_when_unused_);
 }
 
+// `what`: empty if the file is missing.
 std::unexpected<Error> SortedFile::damaged(std::string_view what) {
   if (!damage_) {
-    damage_ = Error{ErrorCode::kCorrupt, fmt::format("{} is damaged: {}", info_.path(), what)};
+    damage_ = Error{ErrorCode::kCorrupt, what.empty() ? fmt::format("{} is missing", info_.path())
+                                                      : fmt::format("{} is damaged: {}", info_.path(), what)};
     store_.reached(Probe::damaged_file_found);
     if (store_.options_.on_damage) store_.options_.on_damage();
   }
@@ -38,7 +40,7 @@ Result<void> SortedFile::read(BlockPlace place, std::string& into) {
   auto done = store_.read(info_, place.offset, {reinterpret_cast<uint8_t*>(into.data()), into.size()});
   if (done) return {};
   const Error& error = done.error();
-  if (error.code == ErrorCode::kNotFound) return damaged("the file is missing");
+  if (error.code == ErrorCode::kNotFound) return damaged({});
   if (error.code == ErrorCode::kIo || error.code == ErrorCode::kCorrupt) return damaged(error.message);
   return done;
 }

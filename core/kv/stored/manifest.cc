@@ -8,8 +8,6 @@ namespace mneme::kv {
 
 namespace {
 
-constexpr std::string_view kCheckpointMagic = "MNEMECKP";
-
 std::unexpected<Error> damaged_manifest(std::string_view what) {
   return fail(ErrorCode::kCorrupt, fmt::format("checkpoint is damaged: {}", what));
 }

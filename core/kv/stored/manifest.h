@@ -46,6 +46,7 @@
 
 namespace mneme::kv {
 
+inline constexpr std::string_view kCheckpointMagic = "MNEMECKP";
 inline constexpr uint32_t kManifestVersion = 5;
 inline constexpr size_t kBlockHeadBytes = 16;
 inline constexpr size_t kMaxManifestBytes = 8 * limits::kMiB;  // 100,000 files and all slots
