@@ -13,6 +13,7 @@ constexpr size_t kLogTimeOffset = 16;
 constexpr size_t kWallTimeOffset = 56;
 constexpr size_t kFirstHeaderBytes = 56;  // format version 1
 constexpr size_t kCommandsAt = 48;
+constexpr size_t kCollectionLimitOffset = 52;
 constexpr size_t kLengthBytes = 4;
 constexpr uint8_t kKnownFlags = kInTransaction | kFirstOfTransaction | kLastOfTransaction;
 
@@ -71,7 +72,7 @@ BatchBuilder::BatchBuilder(const BatchHeader& header) {
   out.id(header.origin.incarnation);
   out.u64(header.origin.request);
   out.u32(0);
-  out.u32(0);
+  out.u32(header.collection_limit_kib);
   out.i64(header.wall_time_ms);
   CHECK(payload_.size() == kBatchHeaderBytes);
 }
@@ -108,6 +109,11 @@ void set_times(std::string& payload, int64_t log_time_ms, int64_t wall_time_ms) 
   store_le(reinterpret_cast<uint8_t*>(payload.data()) + kWallTimeOffset, wall_time_ms);
 }
 
+void set_collection_limit(std::string& payload, uint32_t kib) {
+  CHECK(payload.size() >= kBatchHeaderBytes && payload[0] == kBatchVersion);
+  store_le(reinterpret_cast<uint8_t*>(payload.data()) + kCollectionLimitOffset, kib);
+}
+
 std::string BatchBuilder::finish() && {
   store_le(reinterpret_cast<uint8_t*>(payload_.data()) + kCommandsAt, commands_);
   return std::move(payload_);
@@ -134,9 +140,9 @@ Result<BatchReader> BatchReader::open(std::string_view payload) {
   reader.header_.origin.incarnation = in.id<Incarnation>();
   reader.header_.origin.request = in.u64();
   reader.commands_ = in.u32();
-  uint32_t reserved_too = in.u32();
+  reader.header_.collection_limit_kib = in.u32();
   reader.header_.wall_time_ms = version == 1 ? reader.header_.log_time_ms : in.i64();
-  if (!in.ok() || reserved != 0 || reserved_too != 0)
+  if (!in.ok() || reserved != 0 || (version == 1 && reader.header_.collection_limit_kib != 0))
     return fail(ErrorCode::kCorrupt, "log entry's batch header is damaged");
 
   reader.rest_ = payload.substr(version == 1 ? kFirstHeaderBytes : kBatchHeaderBytes);

@@ -4,6 +4,7 @@
 //   builder.add(meta, args);
 //   std::string payload = std::move(builder).finish();
 //   set_times(payload, log_time_ms, wall_time_ms);         // the leader, before it appends the entry
+//   set_collection_limit(payload, kib);
 //
 //   BatchReader reader = TRY(BatchReader::open(payload));  // the state machine
 //   while (reader.next(meta, args)) ...
@@ -21,7 +22,7 @@
 //       32    8  origin: the incarnation of that node
 //       40    8  origin: request number, by which that node finds the call that waits for the replies
 //       48    4  number of commands; 0: the entry only advances log time ("time entry")
-//       52    4  reserved, 0
+//       52    4  size in KiB from which a collection may not grow, by the leader's memory; 0: no limit
 //       56    8  wall clock of the leader, milliseconds since the Unix epoch (store.h); 0: not known
 //       64       the commands
 //
@@ -73,6 +74,7 @@ struct BatchHeader {
   int64_t log_time_ms = 0;
   int64_t wall_time_ms = 0;
   Origin origin;
+  uint32_t collection_limit_kib = 0;
 
   bool operator==(const BatchHeader&) const = default;
 };
@@ -110,8 +112,9 @@ class BatchBuilder {
   uint32_t commands_ = 0;
 };
 
-// Overwrites the two times in the header of an encoded payload of the current version.
+// These overwrite fields in the header of an encoded payload of the current version.
 void set_times(std::string& payload, int64_t log_time_ms, int64_t wall_time_ms);
+void set_collection_limit(std::string& payload, uint32_t kib);
 
 // Reads the commands of a validated payload. Arguments are views into the payload.
 class BatchReader {

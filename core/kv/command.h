@@ -46,7 +46,6 @@ enum CommandFlag : uint32_t {
   kFast = 1 << 7,
   kNoAuth = 1 << 8,
   // Flags of Mneme. COMMAND reports only kNoMulti.
-  kGrowsCollection = 1 << 15,     // refused if the collection would not fit into memory any more
   kLocal = 1 << 16,               // executed by the connection, never by the state machine
   kContainer = 1 << 17,           // has sub-commands
   kNoMulti = 1 << 18,             // refused between MULTI and EXEC
@@ -56,7 +55,7 @@ enum CommandFlag : uint32_t {
   kAllKeys = 1 << 22,             // concerns all keys of the store
   kNamesSlot = 1 << 23,           // its third word is a hash slot
   kMeta = 1 << 24,                // executed by the meta group, because it is about sessions
-  kReturnsValues = 1 << 25,       // its reply has the values of its keys
+  kReturnsValues = 1 << 25,       // its reply has the values of its keys, or of fields
   kOptionReturnsValue = 1 << 26,  // the same, but only with an option
   kLongReply = 1 << 27,           // its reply may have any length
   kImmediate = 1 << 28,           // executed at once even between MULTI and EXEC

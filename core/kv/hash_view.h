@@ -26,6 +26,7 @@ class HashView {
   explicit HashView(const Fields& fields) : fields_(&fields) {}
 
   int64_t expire_at_ms = 0;  // of the key
+  uint64_t bytes = 0;        // about what the fields take
 
   size_t size() const;
   std::optional<std::string_view> find(std::string_view name) const;

@@ -106,8 +106,10 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
   BatchReader reader = TRY(BatchReader::open(payload));
   CHECK(index == applied_.next());
   if (!progress_) {
+    // The digest of a shard map takes long, and its group has no keys for which an entry could wait.
+    progress_ = {.digest = map_.cluster() ? 0 : digest(), .keys_to_sweep = kSweptKeys + 2 * reader.commands()};
     table_.begin_entry(index, reader.header().log_time_ms);
-    progress_ = {.keys_to_sweep = kSweptKeys + 2 * reader.commands()};
+    table_.collection_limit = reader.header().collection_limit_kib * limits::kKiB;
   }
   if (!progress_->has_begun) {
     if (!sweep_keys()) return {};
@@ -180,8 +182,8 @@ void StateMachine::want_listing(const CommandSpec& spec, Args args, const ReadOp
                   .pick = options.pick,
                   .first_expiry_ms = table_.first_expiry_ms(),
                   .keys = keys};
-  demand.want(std::make_unique<Demand::ListCommand>(Demand::ListCommand{
-      options.position, std::get<ListFunction>(spec.execute), {args.begin(), args.end()}, std::move(listing)}));
+  demand.want(Demand::ListCommand{
+      options.position, std::get<ListFunction>(spec.execute), {args.begin(), args.end()}, std::move(listing)});
 }
 
 bool StateMachine::is_stale(BatchReader reader) {

@@ -142,6 +142,8 @@ class StateMachine {
   // A hash of the state: equal states have equal digests. Takes constant time, except after a change of the shard map,
   // whose encoding is then hashed.
   uint64_t digest() const;
+  // The same, but while an entry waits: the digest before that entry.
+  uint64_t applied_digest() const { return progress_ ? progress_->digest : digest(); }
   size_t bytes_used() const { return table_.totals().bytes + sessions_.bytes_used(); }  // the same on all replicas
   const Table& table() const { return table_; }                                         // also has the log time
   const SessionTable& sessions() const { return sessions_; }
@@ -162,6 +164,7 @@ class StateMachine {
  private:
   // How far apply() has come in an entry.
   struct Progress {
+    uint64_t digest = 0;  // before the entry
     size_t keys_to_sweep = 0;
     bool has_begun = false;  // the sweep is done, and the sink has got begin()
     size_t position = 0;     // of the next unit

@@ -26,7 +26,7 @@ namespace mneme::kv {
 
 inline constexpr int64_t kMaxWallDeviationMs = 250;
 
-// Views of bytes that the store returns stay valid until the unit ends.
+// Views of bytes that the store returns stay valid until their key is written.
 class Store {
  public:
   virtual ~Store() = default;
@@ -55,6 +55,9 @@ class Store {
 
   int64_t log_time_ms() const { return log_time_ms_; }
   int64_t wall_minus_log_ms() const { return wall_minus_log_ms_; }
+
+  // Of the entry that is applied: a collection of this many bytes may not grow. 0: no limit.
+  uint64_t collection_limit = 0;
 
  protected:
   int64_t log_time_ms_ = 0;

@@ -235,6 +235,7 @@ Result<VerifiedCounts> DirectoryVerifier::run() {
   if (!identity && identity.error().code == ErrorCode::kUnsupported) return counts_;
   check_map(identity.value_or(Identity()));
   check_peers();
+  if (identity) files_.set_owner(identity->incarnation);
   std::optional<wal::Table> log;
   if (identity && identity->founded()) log = verify_log(env_.disk, *identity, listener_, counts_);
 

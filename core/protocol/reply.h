@@ -51,6 +51,8 @@ inline void put_simple(std::string& out, std::string_view text) { ((out += '+') 
 inline void put_error(std::string& out, std::string_view text) { ((out += '-') += text) += "\r\n"; }
 inline void put_integer(std::string& out, int64_t number) { put_header(out, ':', number); }
 inline void put_bulk(std::string& out, std::string_view bytes) {
+  // A reply with one value needs one allocation.
+  if (out.empty() && bytes.size() > out.capacity()) out.reserve(bytes.size() + 16);
   put_header(out, '$', static_cast<int64_t>(bytes.size()));
   (out += bytes) += "\r\n";
 }

@@ -117,6 +117,7 @@ void Checkpointer::installed(const raft::LogPosition& position, std::shared_ptr<
   id_ = checkpoint->id();
   current_ = std::move(checkpoint);
   applied_bytes_ = kept_bytes_ = frozen_bytes_ = 0;
+  asked_ = false;  // take() may have left it for the end of an entry that the snapshot has replaced
   requests_.compaction();
 }
 

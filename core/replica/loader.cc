@@ -8,13 +8,18 @@ namespace mneme::replica {
 
 namespace {
 constexpr Duration kPauseAfterFailedJob = 100ms;
+// The jobs that run at once may hold a quarter of the cache's limit, or this much.
+constexpr size_t kLeastLoadingBytes = 8 * limits::kMiB;
+
+size_t loading_bytes(const kv::Cache& cache) { return std::max(cache.limit / 4, kLeastLoadingBytes); }
 }  // namespace
 
 Loader::Loader(Env& env, std::function<void()> loaded)
     : env_(env),
       loaded_(std::move(loaded)),
       keys_{.most_fibers = env.tuning.loaders},
-      listings_{.most_fibers = std::max<size_t>(env.tuning.loaders / 4, 1)} {}
+      listings_{.most_fibers = std::max<size_t>(env.tuning.loaders / 4, 1)},
+      large_(env.scheduler, 1) {}
 
 void Loader::start(fiber::Scope& scope) {
   scope_ = &scope;
@@ -25,7 +30,7 @@ void Loader::start(fiber::Scope& scope) {
 void Loader::load(const std::shared_ptr<kv::Demand>& demand, const std::shared_ptr<kv::StateMachine>& machine,
                   const std::function<void()>& done) {
   for (kv::Demand::Job& job : demand->take_jobs()) {
-    Queue& queue = std::holds_alternative<std::unique_ptr<kv::Demand::ListCommand>>(job) ? listings_ : keys_;
+    Queue& queue = std::holds_alternative<kv::Demand::Listings>(job) ? listings_ : keys_;
     queue.tasks.push_back({demand, machine, std::move(job), done});
     ++demand->running;
     add_fiber(queue);
@@ -35,6 +40,8 @@ void Loader::load(const std::shared_ptr<kv::Demand>& demand, const std::shared_p
 // One new fiber at a time is enough: it adds the next one before it may suspend.
 void Loader::add_fiber(Queue& queue) {
   if (scope_ == nullptr || queue.tasks.empty() || queue.has_new_fiber || queue.fibers == queue.most_fibers) return;
+  const kv::Cache& cache = *queue.tasks.front().machine->table().cache();
+  if (queue.fibers * 2 * cache.longest_value() > loading_bytes(cache)) return;  // a block, and the record made of it
   queue.has_new_fiber = true;
   ++queue.fibers;
   scope_->spawn("loader", [this, &queue] { return work(queue); });
@@ -66,10 +73,28 @@ Result<void> Loader::work(Queue& queue) {
   return {};
 }
 
+// Loads one large collection at a time. Its head tells how large it is.
+Result<void> Loader::run_job(kv::Demand& demand, Task& task, storage::Pace& pace) {
+  kv::Table& table = task.machine->table();
+  const kv::Miss* miss = std::get_if<kv::Miss>(&task.job);
+  if (miss == nullptr || miss->need != kv::Need::kElements) return demand.run(task.job, table, pace);
+  kv::Demand::Job for_head = kv::Miss{miss->key, kv::Need::kValue};
+  TRY(demand.run(for_head, table, pace));
+  const std::optional<kv::Head> head = table.peek(miss->key);
+  if (!head || head->size <= loading_bytes(*table.cache()) / keys_.most_fibers)
+    return demand.run(task.job, table, pace);
+  large_.acquire();
+  struct Release {
+    fiber::Semaphore& semaphore;
+    ~Release() { semaphore.release(); }
+  } const release{large_};
+  return demand.run(task.job, table, pace);
+}
+
 Result<void> Loader::run(Task& task, storage::Pace& pace) {
   const std::shared_ptr<kv::Demand> demand = task.demand.lock();
   if (!demand) return {};
-  if (auto done = demand->run(task.job, task.machine->table(), pace); !done) {
+  if (auto done = run_job(*demand, task, pace); !done) {
     if (done.error().code == ErrorCode::kInvalid) return fail(ErrorCode::kCorrupt, std::move(done.error().message));
     env::log(env_.trace, env::Level::kWarn, "storage", "{}", done.error().message);
     env_.clock.sleep_for(env_.scheduler, kPauseAfterFailedJob);

@@ -13,6 +13,7 @@
 
 #include "core/env/env.h"
 #include "core/fiber/scope.h"
+#include "core/fiber/sync.h"
 #include "core/kv/state_machine.h"
 
 namespace mneme::replica {
@@ -47,12 +48,14 @@ class Loader {
   void add_fiber(Queue& queue);
   Result<void> work(Queue& queue);
   Result<void> run(Task& task, storage::Pace& pace);
+  Result<void> run_job(kv::Demand& demand, Task& task, storage::Pace& pace);
 
   Env& env_;
   std::function<void()> loaded_;
   fiber::Scope* scope_ = nullptr;
   Queue keys_;
   Queue listings_;
+  fiber::Semaphore large_;  // held while a large collection is loaded
   // By the hash of a key whose elements are being loaded: other tasks for it. Each would build the collection again.
   std::map<uint64_t, std::vector<Task>> followers_;
 };

@@ -218,6 +218,7 @@ void Replica::propose(Call& call) {
   if (!machine().shard().begun()) return refuse(call, kNotBegun);
   std::string payload =
       call.payload.empty() ? encode(call.requests, {.epoch = call.epoch, .origin = call.origin}) : call.payload;
+  kv::set_collection_limit(payload, storage_.collection_limit_kib);
   auto position = raft_.propose(std::make_shared<const std::string>(time_.stamp(std::move(payload))), env_.clock.now());
   raft_changed();
   if (!position) return refuse(call, position.error().message);

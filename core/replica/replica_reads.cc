@@ -42,6 +42,7 @@ Read Replica::answer_reads(Call& call) {
     if (stop != Read::kDone || continues_transaction(request)) continue;
     reads.answered = position + 1;
     reads.reply_bytes = reply_bytes;
+    reads.demand = nullptr;  // unpins, or a batch would hold all its keys; no key is evicted before this call ends
   }
   return stop;
 }

@@ -3,12 +3,14 @@
 #include <algorithm>
 
 #include "core/base/store_probes.h"
+#include "core/base/tuning.h"
 #include "core/replica/replica.h"
 
 namespace mneme::replica {
 
 namespace {
 constexpr Duration kNoSpaceRetryPause = 1s;
+constexpr Duration kWarmingPause = 200ms;
 
 // A file that is damaged right after it was written shows that the disk fails, and not that the node has lost data.
 Result<void> as_disk_error(Result<void> result) {
@@ -102,6 +104,8 @@ void ReplicaScheduler::run_warming() {
     storage::Pace pace(env_.scheduler);
     auto warmed = kv::warm_up(machine->table(), pace, [&] {
       env_.scheduler.throw_if_cancelled();
+      // Clients wait for the replay of the log, so that comes first.
+      if (replica->backlog_bytes_ > env_.tuning.turn_bytes) env_.clock.sleep_for(env_.scheduler, kWarmingPause);
       replica->storage_.tidy();
       return !replica->retired_ && replica->applier_.shared_machine() == machine;
     });

@@ -43,6 +43,7 @@ class Storage {
   const std::shared_ptr<kv::Cache> cache;
   Loader loader;
   uint64_t review_step = UINT64_MAX;  // growth that asks for a review
+  uint32_t collection_limit_kib = 0;  // for the entries that this node proposes; 0: no limit
   bool is_short_of_space = false;     // the disk is nearly full, so compaction is worth more effort
 
  private:

@@ -151,7 +151,7 @@ void put_consensus(const Server& server, Fields field) {
                       raft::name_of(raft.status().role), raft.status().term.value, raft.status().leader.node().value,
                       raft.status().suspect ? 1 : 0, replica->machine().shard().epoch.value, raft.status().commit.value,
                       replica->machine().applied().value, raft.log().last().value, raft.log().persisted().value,
-                      replica->machine().digest()));
+                      replica->machine().applied_digest()));
   }
 }
 

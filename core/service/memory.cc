@@ -90,18 +90,6 @@ void note_disk(const Server& server) {
            server.env.disk.free_bytes() / limits::kKiB, needed_room(server) / limits::kKiB);
 }
 
-// Nothing if this node does not have the collection in memory. The write loads it, so the next one is refused.
-std::optional<std::string> refusal_for_collection(const Server& server, kv::Args args) {
-  const size_t most = server.max_memory_bytes / kCollectionShare;
-  if (most == 0 || server.storage.cache->bytes() < most / 2) return std::nullopt;
-  const replica::Replica* here = server.replicas.find(server.map.map().owner_of(slot_of(args[1])));
-  const std::optional<kv::Head> head = here ? here->machine().table().peek(args[1]) : std::nullopt;
-  if (!head || head->kind != kv::Kind::kLargeHash || head->size < most) return std::nullopt;
-  server.env.trace.reached(Probe::out_of_memory_refused);
-  return fmt::format("OOM the hash has {} bytes; a collection must fit into {} bytes, a quarter of maxmemory",
-                     head->size, most);
-}
-
 }  // namespace
 
 size_t MemoryUse::bytes(const Server& server) const {
@@ -135,6 +123,8 @@ void MemoryUse::set_cache_limit(const Server& server) {
   const size_t budget = server.max_memory_bytes;
   size_t& limit = server.storage.cache->limit;
   limit = server.env.tuning.cache_bytes;
+  const size_t collection = budget == 0 ? 0 : std::max(budget / kCollectionShare, limits::kMiB);
+  server.storage.collection_limit_kib = static_cast<uint32_t>(std::min<size_t>(collection / limits::kKiB, UINT32_MAX));
   if (budget == 0) return;
   if (const size_t process = bytes(server); std::exchange(adjusted_at_, measured_at_) != measured_at_) {
     const size_t target = measured_target(budget);
@@ -180,8 +170,6 @@ Result<void> keep_memory_free(Server& server) {
 
 std::optional<std::string> refusal_for_room(const Server& server, const kv::CommandSpec& spec, kv::Args args) {
   if (!spec.is(kv::kDenyOom) || !server.ready) return std::nullopt;
-  if (spec.is(kv::kGrowsCollection))
-    if (auto refusal = refusal_for_collection(server, args)) return refusal;
   const uint8_t own = server.memory.own_flags(server);
   // Without writes, the review that logs the full disk and makes room would come only seconds later.
   if ((own & kDiskFull) != 0 && !server.storage.is_short_of_space) server.storage.ask_for_review();

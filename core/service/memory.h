@@ -7,10 +7,11 @@
 //
 // A node must apply committed entries whatever they cost, so writes are refused before they are proposed:
 //   - while the disk of a voter has only the room left that flushes and compaction need;
-//   - while the sessions of a voter, which always stay in memory, take half of its budget;
-//   - if they would grow a collection beyond a quarter of the budget, because a collection is loaded as a whole.
-// Every ping tells the first two, so the node that receives a write knows them of all voters. Deletions are never
-// refused.
+//   - while the sessions of a voter, which always stay in memory, take half of its budget.
+// Every ping tells both, so the node that receives a write knows them of all voters. Deletions are never refused.
+//
+// A collection is loaded as a whole, so it may take a quarter of the budget. The leader writes that limit into each
+// entry (core/kv/batch.h), so all replicas refuse the same writes.
 #pragma once
 
 #include <cstdint>

@@ -272,18 +272,18 @@ size_t RespSession::expected_reply_bytes(const kv::CommandSpec& spec, Args args)
   if (spec.is(kv::kLongReply)) return kFullBatchReplyBytes;
   if (!spec.is(kv::kReturnsValues) && !(spec.is(kv::kOptionReturnsValue) && args.size() > 3)) return 0;
   if (batch_bytes_ == 0 && consumed_ == buffer_.size()) return 0;  // a lone command, as in most batches: no lookup
+  // A lookup costs several cache misses, so it is made only if values may be long.
+  const size_t longest = server_.storage.cache->longest_value();
+  if (longest <= kFullBatchReplyBytes / limits::kMaxBatchCommands) return longest * (args.size() - 1);
   size_t bytes = 0;
   kv::for_each_key(spec, args, [&](std::string_view key) {
     const replica::Replica* here = server_.replicas.find(server_.map.map().owner_of(slot_of(key)));
     if (here == nullptr) return;
-    // A lookup costs several cache misses, so it is made only if values may be long.
     const kv::Table& table = here->machine().table();
-    if (table.longest_value() <= kFullBatchReplyBytes / limits::kMaxBatchCommands)
-      bytes += table.longest_value();
-    else if (const std::optional<kv::Head> head = table.peek(key))
-      bytes += head->size;
+    if (const std::optional<kv::Head> head = table.peek(key))
+      bytes += kv::is_string(head->kind) ? head->size : std::min<size_t>(head->size, longest * (args.size() - 2));
     else if (!table.is_resident())
-      bytes += table.longest_value() / 16;  // unknown; few values are the longest
+      bytes += longest / 16;  // unknown; few values are the longest
   });
   return bytes;
 }

@@ -53,6 +53,7 @@ struct FileInfo {
 class FileStore {
  public:
   struct Options {
+    Incarnation owner;           // of the data directory
     uint64_t identity_seed = 0;  // differs between all processes of all nodes
     size_t open_files = 1;       // descriptors for reading
     Probes* probes = nullptr;
@@ -97,6 +98,8 @@ class FileStore {
   bool has_unused_files() const { return !unused_.empty(); }
 
   env::Disk& disk() const { return disk_; }
+  Incarnation owner() const { return options_.owner; }
+  void set_owner(Incarnation owner) { options_.owner = owner; }
   const Tuning& tuning() const { return tuning_; }
   void reached(Probe probe) const {
     if (options_.probes != nullptr) options_.probes->reached(probe);

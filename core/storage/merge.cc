@@ -103,12 +103,13 @@ void Compactor::begin_merge(const Version& version, size_t first, size_t end) {
 void Compactor::begin_merges(const Version& version, uint64_t live_bytes) {
   const std::vector<Run>& runs = version.runs;
   const uint64_t tiny = store_.tuning().file_bytes / kTinyRunShare;
-  const bool is_whole = runs.size() == 1 && runs[0].id == whole_run_id_;
+  const bool is_whole = runs.size() == 1 && runs[0].id == whole_run_id_ && live_bytes >= whole_live_bytes_;
   const uint64_t percent = is_short_of_space ? kMostStoredPercentIfShort : kMostStoredPercent;
   if (merges_.empty() && !is_whole && version.entry_bytes() > live_bytes * percent / 100 + tiny) {
     store_.reached(Probe::all_runs_merged);
     begin_merge(version, 0, runs.size());
     whole_run_id_ = merges_.back().output_id;
+    whole_live_bytes_ = live_bytes;
     return;
   }
   for (size_t first = 0; first < runs.size(); ++first) {

@@ -81,7 +81,8 @@ class Compactor {
 
   FileStore& store_;
   std::vector<Merge> merges_;
-  uint64_t whole_run_id_ = 0;  // the output of the last merge of all runs
+  uint64_t whole_run_id_ = 0;      // the output of the last merge of all runs,
+  uint64_t whole_live_bytes_ = 0;  // and the live bytes then; a split lowers them without adding a run
 };
 
 }  // namespace mneme::storage

@@ -179,6 +179,7 @@ Result<void> Snapshots::serve(env::Stream& stream, const Handshakes::Accepted& p
   if (!manifest.runs.empty()) TRY(storage_.files.sync_directory());
 
   const auto machine = std::make_shared<kv::StateMachine>(storage_.cache);
+  manifest.summary.owner = storage_.files.owner();
   const Result<void> loaded = kv::load(*machine, std::move(manifest), storage_.files);
   if (!loaded && loaded.error().code == ErrorCode::kCorrupt) TRY(answer(SnapshotStatus::kDamaged));
   if (!loaded) return loaded;

@@ -141,18 +141,38 @@ void scan_fields(Args args, Reading& reading, std::string& out) {
   out += fields;
 }
 
+// For a command whose further arguments are names and values: the same as hash_of(), but also refuses long names, and
+// growth of a hash that has reached its limit.
+std::optional<HashView> hash_to_write(Args args, Store& store, std::string& out) {
+  for (size_t i = 2; i < args.size(); i += 2) {
+    // A name is part of a key of the sorted files, and such keys stand in indexes and manifests.
+    if (args[i].size() <= limits::kMaxKeyBytes) continue;
+    put_error(out, "ERR field name exceeds maximum allowed size of 65535 bytes");
+    return std::nullopt;
+  }
+  std::optional<HashView> hash = hash_of(args, store, out);
+  if (!hash || store.collection_limit == 0 || hash->bytes < store.collection_limit) return hash;
+  for (size_t i = 2; i < args.size(); i += 2) {
+    if (const auto old = hash->find(args[i]); old && args[i + 1].size() <= old->size()) continue;
+    put_error(out, fmt::format("OOM the hash has {} bytes; a collection must fit into {} bytes, a quarter of maxmemory",
+                               hash->bytes, store.collection_limit));
+    return std::nullopt;
+  }
+  return hash;
+}
+
 // HSET replies with the number of new fields, HMSET with OK.
 template <bool counts>
 void set_fields(Args args, Store& store, std::string& out) {
   if (args.size() % 2 != 0) return put_arity_error(out, counts ? "hset" : "hmset");
-  if (!hash_of(args, store, out)) return;
+  if (!hash_to_write(args, store, out)) return;
   int64_t added = 0;
   for (size_t i = 2; i < args.size(); i += 2) added += store.set_field(args[1], args[i], args[i + 1]) ? 1 : 0;
   counts ? put_integer(out, added) : put_ok(out);
 }
 
 void set_field_if_new(Args args, Store& store, std::string& out) {
-  if (const auto hash = hash_of(args, store, out))
+  if (const auto hash = hash_to_write(args, store, out))
     put_integer(out, !hash->find(args[2]) && store.set_field(args[1], args[2], args[3]) ? 1 : 0);
 }
 
@@ -166,7 +186,7 @@ void erase_fields(Args args, Store& store, std::string& out) {
 void add_to_field(Args args, Store& store, std::string& out) {
   const std::optional<int64_t> amount = parse_integer(args[3]);
   if (!amount) return put_error(out, kNotAnInteger);
-  const auto hash = hash_of(args, store, out);
+  const auto hash = hash_to_write(args, store, out);
   if (!hash) return;
   const std::optional<int64_t> number = parse_integer(hash->find(args[2]).value_or("0"));
   if (!number) return put_error(out, "ERR hash value is not an integer");
@@ -180,7 +200,7 @@ void add_decimal_to_field(Args args, Store& store, std::string& out) {
   const std::optional<Decimal> amount = parse_decimal(args[3]);
   if (!amount) return put_error(out, kNotAFloat);
   if (!is_finite(*amount)) return put_error(out, "ERR value is NaN or Infinity");
-  const auto hash = hash_of(args, store, out);
+  const auto hash = hash_to_write(args, store, out);
   if (!hash) return;
   const std::optional<Decimal> number = parse_decimal(hash->find(args[2]).value_or("0"));
   if (!number) return put_error(out, "ERR hash value is not a float");
@@ -194,23 +214,22 @@ void add_decimal_to_field(Args args, Store& store, std::string& out) {
 
 std::span<const CommandSpec> hash_commands() {
   constexpr uint32_t kLists = kRead | kLongReply;
-  constexpr uint32_t kAdds = kGrowFast | kGrowsCollection;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"hdel", -3, kWriteFast, 1, 1, 1, "hash", "2.0.0", "Deletes fields, and the hash with its last field", erase_fields},
     {"hexists", 3, kReadFast, 1, 1, 1, "hash", "2.0.0", "Tells whether a field exists", has_field},
-    {"hget", 3, kReadFast, 1, 1, 1, "hash", "2.0.0", "Returns the value of a field", get_field},
+    {"hget", 3, kReadFast | kReturnsValues, 1, 1, 1, "hash", "2.0.0", "Returns the value of a field", get_field},
     {"hgetall", 2, kLists, 1, 1, 1, "hash", "2.0.0", "Returns all fields with their values", list_fields<true, true>},
-    {"hincrby", 4, kAdds, 1, 1, 1, "hash", "2.0.0", "Adds an amount to the number in a field", add_to_field},
-    {"hincrbyfloat", 4, kAdds, 1, 1, 1, "hash", "2.6.0", "Adds a decimal number to the number in a field", add_decimal_to_field},
+    {"hincrby", 4, kGrowFast, 1, 1, 1, "hash", "2.0.0", "Adds an amount to the number in a field", add_to_field},
+    {"hincrbyfloat", 4, kGrowFast, 1, 1, 1, "hash", "2.6.0", "Adds a decimal number to the number in a field", add_decimal_to_field},
     {"hkeys", 2, kLists, 1, 1, 1, "hash", "2.0.0", "Returns the names of all fields", list_fields<true, false>},
     {"hlen", 2, kReadFast, 1, 1, 1, "hash", "2.0.0", "Counts the fields", count_fields},
-    {"hmget", -3, kReadFast, 1, 1, 1, "hash", "2.0.0", "Returns the values of several fields", get_fields},
-    {"hmset", -4, kAdds, 1, 1, 1, "hash", "2.0.0", "Sets fields", set_fields<false>},
+    {"hmget", -3, kReadFast | kReturnsValues, 1, 1, 1, "hash", "2.0.0", "Returns the values of several fields", get_fields},
+    {"hmset", -4, kGrowFast, 1, 1, 1, "hash", "2.0.0", "Sets fields", set_fields<false>},
     {"hrandfield", -2, kLists, 1, 1, 1, "hash", "6.2.0", "Returns some fields", random_fields},
     {"hscan", -3, kLists, 1, 1, 1, "hash", "2.8.0", "Iterates over the fields", scan_fields},
-    {"hset", -4, kAdds, 1, 1, 1, "hash", "2.0.0", "Sets fields and counts the new ones", set_fields<true>},
-    {"hsetnx", 4, kAdds, 1, 1, 1, "hash", "2.0.0", "Sets a field if it does not exist", set_field_if_new},
+    {"hset", -4, kGrowFast, 1, 1, 1, "hash", "2.0.0", "Sets fields and counts the new ones", set_fields<true>},
+    {"hsetnx", 4, kGrowFast, 1, 1, 1, "hash", "2.0.0", "Sets a field if it does not exist", set_field_if_new},
     {"hstrlen", 3, kReadFast, 1, 1, 1, "hash", "3.2.0", "Returns the length of a field's value", length_of_field},
     {"hvals", 2, kLists, 1, 1, 1, "hash", "2.0.0", "Returns the values of all fields", list_fields<false, true>},
   };

@@ -25,6 +25,7 @@ Result<Checkpoint> flush(StateMachine& machine, Term term, storage::FileStore& s
   const auto summary = std::make_shared<Summary>();
   const Frozen frozen = machine.freeze(*summary);
   summary->term = term;
+  summary->owner = store.owner();
   std::optional<storage::Run> run = TRY(storage::flush(frozen.layers, output_for(*summary, store, group, pace)));
   return Checkpoint{summary, machine.table().flushed(frozen, std::move(run), summary)};
 }
@@ -42,6 +43,8 @@ Result<bool> compact(Table& table, storage::Compactor& compactor, storage::FileS
 }
 
 Result<void> load(StateMachine& machine, Manifest manifest, storage::FileStore& store) {
+  if (store.owner() && manifest.summary.owner != store.owner())
+    return fail(ErrorCode::kCorrupt, "it belongs to another node");
   const storage::Layers layers{.files = TRY(storage::Version::open(store, manifest.runs))};
   const auto summary = std::make_shared<const Summary>(std::move(manifest.summary));
   machine.restore(summary, layers.files);

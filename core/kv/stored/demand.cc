@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "core/base/store_probes.h"
 
 namespace mneme::kv {
@@ -64,19 +66,29 @@ void Demand::want(Job job) {
     cache_->pin(pinned_.back());
   }
   jobs_.push_back(std::move(job));
+  ++wanted_;
+}
+
+void Demand::want(ListCommand command) {
+  if (jobs_.empty() || !std::holds_alternative<Listings>(jobs_.back())) jobs_.emplace_back(Listings());
+  std::get<Listings>(jobs_.back()).push_back(std::move(command));
+  ++wanted_;
 }
 
 std::vector<Demand::Job> Demand::take_jobs() {
-  loaded_bytes_ = 0;
+  wanted_ = loaded_bytes_ = 0;
   return std::exchange(jobs_, {});
 }
 
+// The unit may not need the rest: a batch of reads answers its first requests and frees their keys, and a reply of too
+// many values is refused.
+bool Demand::has_loaded_enough() const { return loaded_bytes_ > std::min(limits::kMaxReplyBytes, cache_->limit / 4); }
+
 Result<void> Demand::load_key(const Miss& miss, Table& table, storage::Pace& pace) {
   const HashedKey key(miss.key);
-  // A reply of so many values is refused, so the unit may not need the rest.
-  if (table.has(key, miss.need) || loaded_bytes_ > limits::kMaxReplyBytes) return {};
+  if (table.has(key, miss.need) || has_loaded_enough()) return {};
   const uint64_t lineage = table.lineage();
-  if (!table.has(key, std::min(miss.need, Need::kValue))) {
+  if (miss.need != Need::kElements || !table.has(key, Need::kValue)) {
     const std::shared_ptr<const storage::Version> files = table.files();
     const HeadKey head_key(miss.key);
     storage::ReadBuffers buffers;
@@ -84,7 +96,7 @@ Result<void> Demand::load_key(const Miss& miss, Table& table, storage::Pace& pac
     if (const std::optional<std::string_view> bytes = TRY(files->find(head_key.view(), buffers))) {
       head = decode_key_entry({head_key.view(), *bytes});
       if (!head) return fail(ErrorCode::kInvalid, "a sorted file has a malformed entry");
-      if (miss.need != Need::kHead) loaded_bytes_ += bytes->size();
+      if (miss.need != Need::kHead && head->value.kind != Kind::kLargeHash) loaded_bytes_ += bytes->size();
     }
     if (table.lineage() != lineage) return {};
     cache_->reached(Probe::key_loaded);
@@ -93,6 +105,7 @@ Result<void> Demand::load_key(const Miss& miss, Table& table, storage::Pace& pac
   const Record* record = table.record_of(key);
   if (record == nullptr || record->kind() != Kind::kLargeHash || table.has(key, miss.need)) return {};
   const CollectionHead head = record->collection();
+  loaded_bytes_ += head.bytes;
   std::unique_ptr<Fields> fields = TRY(read_fields(table, key.slot, head, pace));
   cache_->reached(Probe::large_hash_loaded);
   table.offer(key, head, std::move(fields));
@@ -102,13 +115,22 @@ Result<void> Demand::load_key(const Miss& miss, Table& table, storage::Pace& pac
 Result<void> Demand::run(Job& job, Table& table, storage::Pace& pace) {
   if (const Miss* miss = std::get_if<Miss>(&job)) return load_key(*miss, table, pace);
   if (const Expiries* expiries = std::get_if<Expiries>(&job)) return load_expiries(table, expiries->slots, pace);
-  ListCommand& command = *std::get<std::unique_ptr<ListCommand>>(job);
-  const std::vector<std::string_view> args(command.words.begin(), command.words.end());
-  command.listing.pace = pace;
-  std::string reply;
-  command.function(args, command.listing, reply);
-  if (command.listing.error) return std::unexpected(std::move(*command.listing.error));
-  listed[command.position] = {std::move(reply), command.listing.expiry_due};
+  return list(std::get<Listings>(job), pace);
+}
+
+Result<void> Demand::list(Listings& commands, storage::Pace& pace) {
+  for (ListCommand& command : commands) {
+    size_t earlier_bytes = 0;
+    for (const auto& [position, earlier] : listed)
+      earlier_bytes += position < command.position ? earlier.reply.size() : 0;
+    if (earlier_bytes > limits::kMaxReplyBytes) break;
+    const std::vector<std::string_view> args(command.words.begin(), command.words.end());
+    command.listing.pace = pace;
+    std::string reply;
+    command.function(args, command.listing, reply);
+    if (command.listing.error) return std::unexpected(std::move(*command.listing.error));
+    listed[command.position] = {std::move(reply), command.listing.expiry_due};
+  }
   return {};
 }
 

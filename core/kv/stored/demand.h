@@ -36,7 +36,9 @@ class Demand {
     std::vector<std::string> words;
     Listing listing;
   };
-  using Job = std::variant<Miss, Expiries, std::unique_ptr<ListCommand>>;
+  // They run one after the other, and only until their replies exceed what a unit may answer.
+  using Listings = std::vector<ListCommand>;
+  using Job = std::variant<Miss, Expiries, Listings>;
 
   struct Listed {
     std::string reply;
@@ -49,7 +51,8 @@ class Demand {
   Demand& operator=(const Demand&) = delete;
 
   void want(Job job);
-  size_t wanted() const { return jobs_.size(); }
+  void want(ListCommand command);
+  size_t wanted() const { return wanted_; }  // since take_jobs()
   size_t pinned_keys() const { return pinned_.size(); }
   std::vector<Job> take_jobs();
   // Suspends. After an error of a file (core/storage/sorted_file.h) the unit misses again. kInvalid: the files are
@@ -62,11 +65,14 @@ class Demand {
 
  private:
   Result<void> load_key(const Miss& miss, Table& table, storage::Pace& pace);
+  Result<void> list(Listings& commands, storage::Pace& pace);
+  bool has_loaded_enough() const;
 
   std::shared_ptr<Cache> cache_;
   std::vector<Job> jobs_;
+  size_t wanted_ = 0;
   std::vector<uint64_t> pinned_;  // hashes of keys
-  size_t loaded_bytes_ = 0;       // of long values, since take_jobs()
+  size_t loaded_bytes_ = 0;       // of values and collections, since take_jobs()
 };
 
 // Loads the keys of the table in the order of the files, until the cache is nearly full. Much faster than loading each

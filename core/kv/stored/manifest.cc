@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "core/base/hash.h"
 
 namespace mneme::kv {
@@ -118,10 +120,12 @@ std::string encode_manifest(const Summary& summary, const std::vector<storage::R
   out.i64(summary.wall_minus_log_ms);
   out.u64(summary.map_bytes);
   summary.shard.slots.encode(payload);
+  out.id(summary.owner);
   out.u64(summary.version_base);
   out.u64(summary.generations);
   out.i64(summary.first_expiry_ms);
   out.u64(summary.entry_bytes);
+  out.u64(summary.longest_value);
   out.u32(static_cast<uint32_t>(summary.slot_totals.size()));
   for (const auto& [slot, totals] : summary.slot_totals) encode_totals(slot, totals, payload);
   out.u32(static_cast<uint32_t>(runs.size()));
@@ -163,10 +167,12 @@ Result<Manifest> decode_manifest(std::string_view bytes) {
   Summary& summary = manifest.summary;
   TRY(decode_head(in, manifest.version, summary));
   if (manifest.version == kManifestVersion) {
+    summary.owner = in.id<Incarnation>();
     summary.version_base = in.u64();
     summary.generations = in.u64();
     summary.first_expiry_ms = in.i64();
     summary.entry_bytes = in.u64();
+    summary.longest_value = std::min<uint64_t>(in.u64(), limits::kMaxValueBytes);
     TRY(decode_totals(in, summary));
     TRY(decode_runs(in, manifest.runs));
     if (!block.at_end()) return damaged_manifest("it has bytes after its end");

@@ -25,7 +25,7 @@
 //             8  length of the shard map; 0: none
 //                the shard's slots, as encoded by core/shard/slot_set.h
 //   from here on only in version 5:
-//          4x 8  version base, generations, first expiry, entry bytes (summary.h)
+//          6x 8  owner, version base, generations, first expiry, entry bytes, longest value (summary.h)
 //             4  number of totals. Each: database u8 (0), slot u16, digest u64; then as varints keys, bytes,
 //                entry bytes, expiring keys, and the lower and upper 64 bits of the sum of their expiries
 //             4  number of runs, newest first. Each: its first key with a 4-byte length, and the number of its

@@ -2,7 +2,7 @@
 //
 // It counts records, their hash tables, runs in memory, and the index and filter pages of files. Records are evicted by
 // the CLOCK algorithm, over one table after the other. A record stays while it is dirty (newer than the files) or
-// pinned.
+// pinned; a dirty hash can lose its fields.
 //
 // Nothing here may influence a reply, a digest or the order of expiry: replicas have different limits and different
 // records in memory.
@@ -43,6 +43,9 @@ class Cache {
   size_t pinned_keys() const { return pins_.size(); }
   bool is_pinned(uint64_t key_hash) const { return pins_.contains(key_hash); }
 
+  // No string or value of a field in any table is longer; for estimates.
+  size_t longest_value() const { return longest_value_; }
+
   // Since the process started.
   struct Counts {
     uint64_t applied_bytes = 0;  // of log entries, and of the runs that they have made; paces flushes and compactions
@@ -67,6 +70,7 @@ class Cache {
   storage::Gauge run_bytes_ = std::make_shared<size_t>(0);
   std::list<Table*> tables_;  // eviction is at the first one
   std::map<uint64_t, uint32_t> pins_;
+  size_t longest_value_ = 0;
   uint64_t lineages_ = 0;  // drawn so far; see Table::lineage()
 };
 

@@ -7,16 +7,16 @@ namespace mneme::kv {
 
 namespace {
 constexpr size_t kKeptChanges = 64;  // capacity after seal()
-
-size_t size_of(const Record& record) { return record.key().size() + record.value().bytes.size(); }
 }  // namespace
 
 void Changes::note(const Record* old, Record& record, uint64_t key_hash) {
   if (old != nullptr && old->change != 0) return relink(*old, record);
   const bool existed = old != nullptr && !old->is_absent();
-  changes_.push_back({&record, key_hash, existed ? old->expire_at_ms() : 0, existed ? old->kind() : Kind(), existed});
+  const auto bytes = static_cast<uint32_t>(record.key().size() + record.value().bytes.size());
+  changes_.push_back(
+      {&record, key_hash, bytes, 0, existed ? old->expire_at_ms() : 0, existed ? old->kind() : Kind(), existed});
   record.change = static_cast<uint32_t>(changes_.size());
-  bytes_ += size_of(record);
+  bytes_ += bytes;
 }
 
 void Changes::relink(const Record& old, Record& record) {
@@ -26,8 +26,8 @@ void Changes::relink(const Record& old, Record& record) {
 
 void Changes::take_back(Record* old, const Record& record) {
   if (old != nullptr && old->change != 0) return relink(record, *old);
+  bytes_ -= changes_.back().bytes;
   changes_.pop_back();
-  bytes_ -= size_of(record);
 }
 
 void Changes::encode(storage::MemoryRunBuilder& out) const {

@@ -19,8 +19,10 @@ class Changes {
   // that is not reversed yet.
   void note(const Record* old, Record& record, uint64_t key_hash);
   void take_back(Record* old, const Record& record);
-  // `record` has the same value as `old`.
+  // `record` takes the place of `old`, and take_back() does not reverse that.
   void relink(const Record& old, Record& record);
+  // A number that the table keeps with the change of a key. `record.change` is not 0.
+  uint32_t& step_of(const Record& record) { return changes_[record.change - 1].step; }
 
   // Entries that belong to no record: elements, sessions and the shard map.
   storage::MemoryRunBuilder& entries() { return entries_; }
@@ -36,6 +38,8 @@ class Changes {
   struct Change {
     Record* record;
     uint64_t key_hash;
+    uint32_t bytes;  // its share of bytes_
+    uint32_t step;
     // What the runs say of the key:
     int64_t expired_at_ms;
     Kind kind;

@@ -65,9 +65,10 @@ const Field* Fields::find(std::string_view name) const {
 }
 
 const Field& Fields::nth(size_t rank) const {
-  size_t block = 0;
-  while (rank >= blocks_[block].size()) rank -= blocks_[block++].size();
-  return *blocks_[block][rank].field;
+  for (size_t block = ranks_.size(); block < blocks_.size(); ++block)
+    ranks_.push_back(block == 0 ? 0 : ranks_.back() + blocks_[block - 1].size());
+  const auto block = static_cast<size_t>(std::ranges::upper_bound(ranks_, rank) - ranks_.begin()) - 1;
+  return *blocks_[block][rank - ranks_[block]].field;
 }
 
 uint64_t Fields::visit(uint64_t from, const HashView::Visitor& visitor) const {
@@ -94,6 +95,7 @@ Field* Fields::exchange(std::string_view name, Field* field) {
   const auto place = block.begin() + static_cast<ptrdiff_t>(place_in(block, hash, name));
   Field* const old =
       place != block.end() && place->hash == hash && place->field->name() == name ? place->field : nullptr;
+  if ((old == nullptr) != (field == nullptr)) ranks_.clear();
   if (old != nullptr && field != nullptr) {
     place->field = field;
   } else if (field != nullptr) {

@@ -61,6 +61,7 @@ class Fields final : public Garbage {
   std::vector<uint64_t> lowest_;  // by block: it has the hashes from this one up to that of the next block
   std::vector<Block> blocks_;     // sorted by hash, then name
   size_t size_ = 0;
+  mutable std::vector<size_t> ranks_;  // by block: the rank of its first field; empty: nth() must compute them
 };
 
 }  // namespace mneme::kv

@@ -46,10 +46,17 @@ Record* Record::make_absent(Heap& heap, std::string_view key, uint64_t version) 
   return record;
 }
 
+void Record::drop_fields(Heap& heap) {
+  Fields* const dropped = fields();
+  if (dropped == nullptr) return;
+  if (--dropped->records == 0) heap.discard(std::unique_ptr<Garbage>(dropped));
+  std::memset(reinterpret_cast<char*>(this) + size_for(key_size_, value_size_, expires_, kind_) - sizeof(void*), 0,
+              sizeof(void*));
+}
+
 void Record::destroy(Heap& heap, Record* record) {
   if (record == nullptr) return;
-  if (Fields* fields = record->fields(); fields != nullptr && --fields->records == 0)
-    heap.discard(std::unique_ptr<Garbage>(fields));
+  record->drop_fields(heap);
   heap.release(record, size_for(record->key_size_, record->value_size_, record->expires_, record->kind_));
 }
 

@@ -19,7 +19,7 @@ class Fields;
 
 class Record {
  public:
-  // `fields`: of a large hash; null: they are only in files.
+  // `fields`: of a large hash; null: they are only in the runs.
   static Record* make(Heap& heap, std::string_view key, const Value& value, uint64_t version, Fields* fields = nullptr);
   // Keeps only the size and hash of the value.
   static Record* make_partial(Heap& heap, std::string_view key, const Value& value, uint64_t version);

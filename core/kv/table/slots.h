@@ -40,7 +40,8 @@ class Slots final : public Garbage {
   // Moves the slots from `at` on to `to`, which must be empty.
   void split(size_t at, Slots& to);
 
-  // Slots that may have clean records. Eviction looks only at those, because a small cache has mostly dirty ones.
+  // Slots that may have something to evict. Eviction looks only at those, because a small cache has mostly dirty
+  // records.
   void mark(size_t slot) { marks_[slot / 64] |= uint64_t{1} << slot % 64; }
   void unmark(size_t slot) { marks_[slot / 64] &= ~(uint64_t{1} << slot % 64); }
   void mark_all();

@@ -50,7 +50,8 @@ Record* Table::look_up(const HashedKey& key, Need need) {
   const Slot* slot = contents_->slots->find(key.slot);
   Record* record = slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
   if (!suffices(key, slot, record, need)) {
-    misses_.push_back({std::string(key.key), need});
+    if (misses_.empty() || misses_.back().need != need || misses_.back().key != key.key)
+      misses_.push_back({std::string(key.key), need});
     return nullptr;
   }
   if (record == nullptr) return nullptr;
@@ -102,22 +103,35 @@ void Table::exchange(uint16_t slot_number, uint64_t hash, const Record* old, Rec
 }
 
 void Table::replace(const HashedKey& key, Record* old, Record* record, Elements elements) {
-  steps_.push_back({.slot = key.slot, .hash = key.hash, .entries = entries().entries(), .old = old, .record = record});
+  Changes& changes = contents_->changes;
+  const size_t entries_before = entries().entries();
   record->used = true;
   exchange(key.slot, key.hash, old, record);
-  contents_->changes.note(old, *record, key.hash);
+  changes.note(old, *record, key.hash);
+  if (record->fields() != nullptr) contents_->slots->mark(key.slot);
   const uint64_t generation = generation_of(old);
   if (generation != 0 && generation != generation_of(record) && elements == Elements::kDrop)
     erase_elements(entries(), key.slot, generation);
+  // A unit has one step for a key, however often it writes it. Otherwise it would hold every version of a long value.
+  uint32_t& step = changes.step_of(*record);
+  if (old != nullptr && step < steps_.size() && steps_[step].record == old)
+    return Record::destroy(heap_, std::exchange(steps_[step].record, record));
+  step = static_cast<uint32_t>(steps_.size());
+  steps_.push_back({.slot = key.slot, .hash = key.hash, .entries = entries_before, .old = old, .record = record});
 }
 
 void Table::write(const HashedKey& key, Record* old, const Value& value, Fields* fields) {
   if (!has_missed()) replace(key, old, Record::make(heap_, key.key, value, version_, fields));
 }
 
+void Table::note_value(size_t bytes) {
+  contents_->longest_value = std::max(contents_->longest_value, bytes);
+  cache_->longest_value_ = std::max(cache_->longest_value_, bytes);
+}
+
 void Table::put(std::string_view text, const Value& value) {
   CHECK(is_string(value.kind));
-  longest_value_ = std::max(longest_value_, value.bytes.size());
+  note_value(value.bytes.size());
   const HashedKey key(text);
   write(key, look_up(key, Need::kHead), value);
 }

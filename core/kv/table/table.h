@@ -114,8 +114,6 @@ class Table final : public Store {
   int64_t first_expiry_ms() const { return contents_->expiries.first_ms(); }
   // The head of a key that exists and is in memory. For estimates; does not count as a use.
   std::optional<Head> peek(std::string_view key) const;
-  // The longest string that this object has written or loaded; for estimates.
-  size_t longest_value() const { return longest_value_; }
   // The slot at which a split gives two shards of about equal bytes; nothing if `slots` has fewer than two.
   std::optional<uint16_t> middle_slot(const shard::SlotSet& slots) const;
 
@@ -196,6 +194,7 @@ class Table final : public Store {
     size_t run_bytes = 0;          // of layers.recent
     size_t frozen_runs = 0;        // so many of layers.recent are being flushed
     uint64_t flushed_version = 0;  // records with a higher version are dirty
+    size_t longest_value = 0;
     std::shared_ptr<const Summary> summary;
   };
   // One step of the running unit. The step owns what it has replaced.
@@ -219,6 +218,7 @@ class Table final : public Store {
   Record* live_record(const HashedKey& key, Need need);
   bool is_live(const Record* record) const;
   bool suffices(const HashedKey& key, const Slot* slot, const Record* record, Need need) const;
+  void note_value(size_t bytes);
   void write(const HashedKey& key, Record* old, const Value& value, Fields* fields = nullptr);
   void replace(const HashedKey& key, Record* old, Record* record, Elements elements = Elements::kDrop);
   void exchange(uint16_t slot, uint64_t hash, const Record* old, Record* record);
@@ -236,7 +236,6 @@ class Table final : public Store {
   uint64_t version_base_ = 0;  // version minus log index; a split child continues the versions of its parent
   uint64_t version_ = 0;       // of the current or last entry
   uint64_t generations_ = 0;   // given to collections so far
-  size_t longest_value_ = 0;
   bool in_entry_ = false;
   // The running unit.
   std::vector<Step> steps_;

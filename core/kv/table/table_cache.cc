@@ -30,10 +30,7 @@ void Table::cache_record(const HashedKey& key, Record* old, Record* record) {
     record->used = true;
     contents_->changes.relink(*old, *record);
     Record::destroy(heap_, old);
-  } else if (record->is_absent()) {
-    contents_->graves.push_back({key.hash, 0, key.slot});
-    drop_graves(2);
-  } else {
+  } else if (!record->is_absent()) {
     ++slot.resident_keys;
     ++contents_->resident_keys;
   }
@@ -47,7 +44,6 @@ void Table::offer(const HashedKey& key, const std::optional<Value>& value, uint6
   if (old != nullptr ? !old->is_partial() || need == Need::kHead : slot->is_resident()) return;
   ++cache_->counts.loaded_keys;
   if (!value) return cache_record(key, old, Record::make_absent(heap_, key.key, 0));
-  longest_value_ = std::max(longest_value_, value->bytes.size());
   const bool partial =
       need == Need::kHead && is_string(value->kind) && value->bytes.size() > cache_->tuning().short_value_bytes;
   cache_record(
@@ -97,15 +93,18 @@ bool Table::evict(Eviction& eviction) {
   bool keeps_clean = slot.records.parts() > 1;
   if (evicted_part_ < slot.records.parts())
     eviction.work -= static_cast<ptrdiff_t>(slot.records.erase_if(heap_, evicted_part_, [&](Record& record) {
-      if (record.version() > contents_->flushed_version) return false;
+      const bool is_dirty = record.version() > contents_->flushed_version;
+      if (is_dirty && record.fields() == nullptr) return false;
       const bool pinned = cache_->pinned_keys() > 0 && cache_->is_pinned(hash_of_key(record.key()));
       eviction.progress |= !pinned;
       if (pinned || std::exchange(record.used, false)) {
         keeps_clean = true;
         return false;
       }
-      keys += record.is_absent() ? 0 : 1;
-      return true;
+      // One changed field must not keep a large hash in memory until the next flush. The runs have all its fields.
+      if (is_dirty) record.drop_fields(heap_);
+      keys += is_dirty || record.is_absent() ? 0 : 1;
+      return !is_dirty;
     }));
   if (!keeps_clean) slots.unmark(evicted_slot_);
   if (++evicted_part_ >= slot.records.parts()) {

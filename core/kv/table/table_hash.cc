@@ -38,6 +38,7 @@ std::optional<HashView> Table::hash(std::string_view text) {
   if (is_string(record->kind())) return std::nullopt;
   HashView view = record->kind() == Kind::kLargeHash ? HashView(*record->fields()) : HashView(record->value().bytes);
   view.expire_at_ms = record->expire_at_ms();
+  view.bytes = record->head().size;
   return view;
 }
 
@@ -45,6 +46,7 @@ bool Table::set_field(std::string_view text, std::string_view name, std::string_
   const HashedKey key(text);
   Record* old = look_up(key, Need::kElements);
   if (has_missed()) return false;
+  note_value(value.size());
   if (is_live(old) && old->kind() == Kind::kLargeHash) return change_field(key, *old, name, value);
   std::string packed;
   size_t count = 0;

@@ -53,6 +53,7 @@ Frozen Table::freeze(Summary& summary) {
   summary.wall_minus_log_ms = wall_minus_log_ms_;
   summary.keys = contents.totals.keys;
   summary.entry_bytes = contents.totals.entry_bytes;
+  summary.longest_value = contents.longest_value;
   summary.version_base = version_base_;
   summary.generations = generations_;
   summary.first_expiry_ms = first_expiry_ms();
@@ -86,6 +87,7 @@ void Table::restore(std::shared_ptr<const Summary> summary, std::shared_ptr<cons
   wall_minus_log_ms_ = summary->wall_minus_log_ms;
   version_base_ = summary->version_base;
   generations_ = summary->generations;
+  note_value(summary->longest_value);
   contents.flushed_version = frozen_version_ = version_ = version_base_ + summary->index.value;
   for (const auto& [slot, totals] : summary->slot_totals) contents.totals += contents.slots->make(slot).totals = totals;
   if (contents.totals.expiring > 0) contents.expiries.horizon.emplace(summary->first_expiry_ms, "");
@@ -99,6 +101,7 @@ void Table::import(std::string_view text, const Value& value) {
   const Totals totals = totals_of(text.size(), key.hash, content_of(value.kind, value.bytes), value.expire_at_ms);
   contents.slots->make(key.slot).totals += totals;
   contents.totals += totals;
+  note_value(value.bytes.size());
   put_head_entry(entries(), text, value, version_);
   put_scan_entry(entries(), text, key.hash, value);
   if (value.expire_at_ms != 0) {
@@ -119,7 +122,7 @@ void Table::split(uint16_t at, Table& to) {
   to.version_ = version_;
   to.version_base_ = version_ - 1;
   to.generations_ = generations_;
-  to.longest_value_ = longest_value_;
+  upper.longest_value = lower.longest_value;
   upper.layers = lower.layers;
   upper.run_bytes = lower.run_bytes;
   upper.flushed_version = lower.flushed_version;

@@ -105,7 +105,6 @@ TEST_CASE("unknown versions and flags are kUnsupported; reserved bytes and broke
   CHECK(code(with(0, 3)) == unsupported);
   CHECK(code(with(1, 1)) == unsupported);
   CHECK(code(with(2, 1)) == corrupt);
-  CHECK(code(with(52, 1)) == corrupt);
   CHECK(code(with(kBatchHeaderBytes, 8)) == unsupported);
   CHECK(code(with(kBatchHeaderBytes + 1, 1)) == corrupt);
   CHECK(code(with(kBatchHeaderBytes, kInTransaction)) == corrupt);

@@ -373,3 +373,17 @@ TEST_CASE("a checkpoint contains the Raft configuration, and the digest covers i
   CHECK((*loaded)->digest() == one->digest());
   CHECK(configured("two")->digest() != one->digest());
 }
+
+TEST_CASE("the checkpoint of another node is refused, although all its files are there") {
+  Driver d;
+  d.engine().store.set_owner(Incarnation(1));
+  d.run({"SET", "k", "v"});
+  const Saved saved = checkpoint_of(d.machine());
+  auto load_as = [&](uint64_t owner) {
+    StateMachine machine(new_engine({}, saved.files));
+    engine_of(machine).store.set_owner(Incarnation(owner));
+    return kv::load(machine, decode_manifest(saved.manifest).value(), engine_of(machine).store);
+  };
+  CHECK(load_as(1));
+  CHECK(load_as(2).error().message == "it belongs to another node");
+}

@@ -258,3 +258,53 @@ TEST_CASE("ten changed fields of 100,000 flush less than two kilobytes, and comp
   CHECK(counts.bytes < limits::kKiB);
   CHECK(Driver(load(checkpoint_of(d.machine())).value()).read({"KEYS", "*"}) == "*1\r\n" + bulk("stays"));
 }
+
+TEST_CASE("HRANDFIELD finds fields in all blocks of a large hash, also after it has changed") {
+  Driver d;
+  for (const int fields : {1000, 2000}) {
+    add_fields(d, "h", fields);
+    const Words drawn = texts(d.read({"HRANDFIELD", "h", "-40000"}));
+    const Words all = texts(d.read({"HKEYS", "h"}));
+    CHECK(std::set(drawn.begin(), drawn.end()) == std::set(all.begin(), all.end()));
+  }
+}
+
+TEST_CASE("a command with too long a field name changes nothing") {
+  Hashes run;
+  const std::string longest(limits::kMaxKeyBytes, 'n');
+  for (const char* command : {"HSET", "HMSET", "HSETNX", "HINCRBY", "HINCRBYFLOAT"})
+    CHECK(run({command, "h", longest + "n", "1"}).ends_with("of 65535 bytes\r\n"));
+  CHECK(run({"HSET", "h", "a", "1", longest + "n", "1"}).starts_with("-ERR field name"));
+  CHECK(run({"EXISTS", "h"}) == integer(0));
+  CHECK(run({"HSET", "h", longest, "1"}) == integer(1));
+  CHECK(run({"HGET", "h", longest}) == bulk("1"));
+}
+
+TEST_CASE("a hash at the limit of its entry cannot grow, but can change and shrink") {
+  Hashes hashes;
+  auto run = [&](const Words& words) {
+    if (hashes.is_in_files) hashes.d.flush();
+    std::string payload = hashes.d.batch().add(words).finish();
+    set_collection_limit(payload, 1);
+    return hashes.d.apply(payload).replies.at(0);
+  };
+  CHECK(run({"HSET", "h", "long", std::string(1100, 'v'), "n", "10"}) == integer(2));
+  for (const char* command : {"HSET", "HMSET", "HSETNX", "HINCRBY", "HINCRBYFLOAT"})
+    CHECK(run({command, "h", "new", "1"}).ends_with("must fit into 1024 bytes, a quarter of maxmemory\r\n"));
+  CHECK(run({"HSET", "h", "n", "11", "long", std::string(1101, 'v')}).starts_with("-OOM "));
+  CHECK(run({"HINCRBY", "h", "n", "5"}) == integer(15));
+  CHECK(run({"HSET", "h", "long", "short"}) == integer(0));
+  CHECK(run({"HSET", "h", "new", "1"}) == integer(1));
+}
+
+TEST_CASE("a large hash with unflushed changes does not stay in memory") {
+  Driver d(Tuning{.cache_bytes = 1});
+  add_fields(d, "h", 10'000);
+  d.flush();
+  CHECK(d.run({"HDEL", "h", "f1"}) == integer(1));
+  CHECK(d.run({"HSET", "h", "f2", "changed"}) == integer(0));
+  CHECK(d.engine().bytes() < 50'000);
+  CHECK(d.read({"HMGET", "h", "f1", "f2"}) == "*2\r\n_\r\n" + bulk("changed"));
+  CHECK(d.read({"HLEN", "h"}) == integer(9999));
+  CHECK(load(checkpoint_of(d.machine())));
+}

@@ -54,3 +54,29 @@ TEST_CASE("a prefetcher does not keep the memory of many arguments") {
   prefetcher.finish();
   CHECK(heap_bytes() - before < kSlackBytes);
 }
+
+TEST_CASE("a unit that writes a key many times holds only its first and last value") {
+  Table table(new_engine());
+  const std::string first(100'000, 'a');
+  table.put("k", {Kind::kString, first, 0});
+  table.commit();
+  const size_t before = table.cache()->bytes();
+  for (size_t i = 1; i <= 50; ++i) table.put("k", {Kind::kString, std::string(100'000 + i, 'b'), 0});
+  CHECK(table.cache()->bytes() < before + 101'000);
+  table.undo();
+  CHECK(table.find("k").value().bytes == first);
+  CHECK(table.cache()->bytes() == before);
+}
+
+TEST_CASE("a transaction runs no more listings than its reply can hold") {
+  Driver d;
+  for (int i = 0; i < 5; ++i) d.run({"SET", std::to_string(i), std::string(8 * limits::kMiB, 'v')});
+  const std::string payload = d.batch().transaction(std::vector<Words>(10, {"RANGE", "", ""})).finish();
+  Collected early;
+  REQUIRE(d.machine().apply(d.machine().applied().next(), payload, early));
+  run_jobs(*d.machine().waiting(), d.machine());
+  CHECK(d.machine().waiting()->listed.size() == 2);
+  const Words replies = d.apply(payload).replies;
+  CHECK(replies.at(1).size() > 40 * limits::kMiB);
+  CHECK(replies.at(2).starts_with("-ERR reply exceeds"));
+}
