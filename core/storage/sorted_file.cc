@@ -105,7 +105,7 @@ Result<std::shared_ptr<const Page>> SortedFile::page(size_t slot, bool keep) {
   TRY(read_page(is_index ? top_.blocks[slot - footer_.filter_pages()].place : footer_.filter_page(slot), is_index,
                 *read));
   if (keep && !pages_[slot].page) {  // another fiber may have read the page meanwhile
-    pages_[slot] = {read, true};
+    pages_[slot] = {read, read->content.data(), true};
     store_.page_bytes_ += read->memory();
     store_.pages_.push_back({info_.number, slot});
   }
@@ -118,17 +118,23 @@ Result<std::shared_ptr<const Page>> SortedFile::index_page(size_t number, bool k
 
 bool SortedFile::evict_page(size_t slot) {
   if (std::exchange(pages_[slot].used, false)) return false;
-  store_.page_bytes_ -= std::exchange(pages_[slot].page, nullptr)->memory();
+  store_.page_bytes_ -= std::exchange(pages_[slot], {}).page->memory();
   return true;
 }
 
-bool SortedFile::lacks(const FilterProbe& probe) {
-  if (footer_.filter_lines == 0) return true;
+const char* SortedFile::filter_line(const FilterProbe& probe) {
+  static constexpr char kEmptyLine[kFilterLineBytes] = {};
+  if (footer_.filter_lines == 0) return kEmptyLine;
   const uint64_t line = probe.line(footer_.filter_lines);
   PageSlot& slot = pages_[line / kFilterPageLines];
-  if (!slot.page) return false;
+  if (!slot.page) return nullptr;
   slot.used = true;
-  return !probe.is_set_in(slot.page->content.data() + line % kFilterPageLines * kFilterLineBytes);
+  return slot.content + line % kFilterPageLines * kFilterLineBytes;
+}
+
+bool SortedFile::lacks(const FilterProbe& probe) {
+  const char* line = filter_line(probe);
+  return line != nullptr && !probe.is_set_in(line);
 }
 
 Result<std::string_view> SortedFile::entries_of(std::string_view stored, uint64_t offset, std::string& buffer) {
@@ -141,8 +147,9 @@ Result<std::string_view> SortedFile::entries_of(std::string_view stored, uint64_
 }
 
 Result<std::optional<Entry>> SortedFile::find(std::string_view key, const FilterProbe& probe, ReadBuffers& buffers) {
+  if (lacks(probe)) return std::nullopt;
   const size_t page_number = top_.block_for(key);
-  if (page_number == top_.blocks.size() || lacks(probe)) return std::nullopt;
+  if (page_number == top_.blocks.size()) return std::nullopt;
   const uint64_t line = probe.line(footer_.filter_lines);
   const std::shared_ptr<const Page> filter = TRY(page(line / kFilterPageLines, true));
   if (!probe.is_set_in(filter->content.data() + line % kFilterPageLines * kFilterLineBytes)) return std::nullopt;

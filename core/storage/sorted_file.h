@@ -61,6 +61,8 @@ class SortedFile : public std::enable_shared_from_this<SortedFile> {
 
   // True if a filter page that is in memory proves that the file lacks the key. Does not suspend.
   bool lacks(const FilterProbe& probe);
+  // The key's line in the filter; null: its page is not in memory. Valid until the next suspension or eviction.
+  const char* filter_line(const FilterProbe& probe);
   // The file's entry of a key that begins with kFilteredKey. Its bytes are in `buffers`.
   Result<std::optional<Entry>> find(std::string_view key, const FilterProbe& probe, ReadBuffers& buffers);
 
@@ -79,6 +81,7 @@ class SortedFile : public std::enable_shared_from_this<SortedFile> {
   friend class FileStore;
   struct PageSlot {
     std::shared_ptr<const Page> page;  // null: not in memory
+    const char* content = nullptr;     // of that page; spares a lookup one cache miss
     bool used = false;                 // since evict_page() last looked at it
   };
 

@@ -1,6 +1,7 @@
 #include "core/storage/version.h"
 
 #include <algorithm>
+#include <boost/container/small_vector.hpp>
 
 namespace mneme::storage {
 
@@ -109,10 +110,17 @@ std::vector<RunInfo> Version::info() const {
 
 bool Version::lacks(std::string_view key) const {
   const FilterProbe probe(key);
-  return std::ranges::all_of(runs, [&](const Run& run) {
+  // Each line is a cache miss. They overlap if no line is tested before all are known.
+  boost::container::small_vector<const char*, 16> lines;
+  for (const Run& run : runs) {
     SortedFile* file = file_with(run, key);
-    return file == nullptr || file->lacks(probe);
-  });
+    if (file == nullptr) continue;
+    const char* line = lines.emplace_back(file->filter_line(probe));
+    if (line == nullptr) return false;
+    __builtin_prefetch(line);
+    __builtin_prefetch(line + kFilterLineBytes - 1);
+  }
+  return std::ranges::none_of(lines, [&](const char* line) { return probe.is_set_in(line); });
 }
 
 Result<std::optional<std::string_view>> Version::find(std::string_view key, ReadBuffers& buffers) const {
