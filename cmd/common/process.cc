@@ -117,6 +117,11 @@ unsigned usable_cores() {
   return static_cast<unsigned>(std::max(1L, cores));
 }
 
+void avoid_allocator_pauses() {
+  // glibc merges all chunks of its "fast bins" in one step, which takes 30 ms after 400,000 keys have expired.
+  ::mallopt(M_MXFAST, 0);
+}
+
 size_t process_memory(size_t bound) {
   // The file stays open, because later there may be no free descriptor.
   static const int file = ::open("/proc/self/statm", O_RDONLY | O_CLOEXEC);

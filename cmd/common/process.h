@@ -38,5 +38,7 @@ unsigned usable_cores();
 // Near or above `bound`, the function first returns freed heap memory to the system. That can take milliseconds, so it
 // happens at most every 500 ms. A `bound` of 0 means no bound. Implements node::Config::process_memory.
 size_t process_memory(size_t bound);
+// Sets up the allocator for a server, which must not stall.
+void avoid_allocator_pauses();
 
 }  // namespace mneme::cmd

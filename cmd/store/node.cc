@@ -212,6 +212,7 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   config.snapshot_bytes_per_second = flags.snapshot_bytes_per_second;
   config.max_memory_bytes = TRY(memory_limit(flags.max_memory));
   config.process_memory = [](size_t, size_t bound) { return process_memory(bound); };
+  avoid_allocator_pauses();
   config.max_descriptors = raise_descriptor_limit();
   config.max_clients = flags.max_clients;
   config.client_silence = std::chrono::milliseconds(flags.client_silence_ms);
