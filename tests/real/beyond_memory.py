@@ -132,6 +132,8 @@ def kills_lose_nothing(binary, workload, rounds):
             harness.require_intact(binary, node.data)
         node.started(60)
         workload.check(written + workload.random.sample(workload.keys, 500))
+        if (number + 1) % 20 == 0:
+            print(f"  {number + 1} of {rounds} kills", flush=True)
     workload.check_all()
     workload.check_memory()
     storage = node.info("storage")
