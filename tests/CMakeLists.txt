@@ -117,6 +117,7 @@ add_test(NAME sim_command_line
 add_test(NAME sim_saved_input COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/saved_input.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_check_files COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/check_files.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_bad_cases COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/bad_cases.py $<TARGET_FILE:mneme>)
+add_test(NAME sim_all_files_lost COMMAND mneme replay ${CMAKE_SOURCE_DIR}/tests/sim/all_files_lost.case)
 add_test(NAME sim_replay COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/replay.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_time_travel COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/time_travel.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_shrink COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/shrink.py $<TARGET_FILE:mneme>)

@@ -82,9 +82,11 @@ void KvDamage::damage(uint32_t n, const std::string& path) {
   } else {
     disk.damaged = true;
   }
-  // A node that has not created its log yet may have lost all its files.
-  auto exists = [&](const char* name) { return world_.machine(n).disk().contains(name); };
-  if (std::ranges::none_of(std::array{"identity", "identity-copy", "map", "wal"}, exists)) wipe(n);
+  // A young node may have lost all its files.
+  const DiskState& files = world_.machine(n).disk();
+  auto exists = [&](const char* name) { return files.contains(name); };
+  if (std::ranges::none_of(std::array{"identity", "identity-copy", "map"}, exists) && files.contents("wal").files == 0)
+    wipe(n);
 }
 
 bool KvDamage::has_damaged_checkpoint(uint32_t n, GroupId group) const {
