@@ -105,10 +105,15 @@ Result<void> reconcile(Options& drawn, const Options& asked, const Fate& fate) {
   const int64_t slowest_sync =
       drawn[WorldOption::sync_latency] * (1 + drawn[WorldOption::sync_spread]) / 1000;  // ms, at least
   const int64_t round_trips = 20 * drawn[WorldOption::latency] / 1000;                  // ms
+  // On a disk that blocks its node, a message also waits for the syncs of flushes, compaction and the map.
+  const int64_t syncs = drawn[WorldOption::disk_blocks] != 0 ? 14 : 7;
   for (const char* timeout : {"request_timeout", "election_timeout", "client_timeout", "handshake_timeout"})
     if (!asked.given(timeout))
       drawn.fix(timeout,
-                std::min(std::max(drawn[timeout], 7 * slowest_sync + round_trips), drawn.spec(timeout).highest));
+                std::min(std::max(drawn[timeout], syncs * slowest_sync + round_trips), drawn.spec(timeout).highest));
+  // The syncs of a checkpoint stall a node whose disk blocks it, so not every few commands may cause one.
+  if (drawn[WorldOption::disk_blocks] != 0 && !asked.given("unsaved_bytes"))
+    drawn.fix("unsaved_bytes", std::max<int64_t>(drawn["unsaved_bytes"], 8192));
   if (drawn[KvOption::heartbeat] * 2 > drawn[KvOption::election_timeout]) {
     if (asked.given(KvOption::heartbeat) && asked.given(KvOption::election_timeout))
       return contradiction(fmt::format("heartbeat = {} ms must be at most half of election_timeout = {} ms",

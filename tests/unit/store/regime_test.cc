@@ -230,3 +230,15 @@ TEST_CASE("the auditor finds those who are up, however long the others keep it w
     CHECK(result.verdict == RunVerdict::kPassed);
   }
 }
+
+TEST_CASE("drawn options leave room for the syncs of a disk that blocks its node", "[scenarios]") {
+  for (uint64_t seed = 1; seed <= 200; ++seed) {
+    KvOptions options;
+    options.fix("disk_blocks", 1);
+    options.fix("sync_latency", 10'000);
+    options.fix("sync_spread", 9);
+    const Options drawn = options.expand(Fate(seed)).value();
+    CHECK(drawn["election_timeout"] >= 1400);
+    CHECK(drawn["unsaved_bytes"] >= 8192);
+  }
+}
