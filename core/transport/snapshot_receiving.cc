@@ -100,12 +100,15 @@ class IncomingFiles {
 // Marks a replica as receiving, and counts the transfer.
 class Receiving {
  public:
-  Receiving(replica::Replica& replica, size_t& transfers) : replica_(replica), transfers_(transfers) {
+  Receiving(replica::Replica& replica, size_t& transfers)
+      : replica_(replica), transfers_(transfers), applied_(replica.machine().applied()) {
     replica_.receiving_snapshot = true;
     ++transfers_;
   }
   ~Receiving() {
     replica_.receiving_snapshot = false;
+    // The log has brought the replica further meanwhile, so no transfer may follow that would use or drop the files.
+    if (replica_.machine().applied() > applied_) replica_.received_files.clear();
     --transfers_;
   }
   Receiving(const Receiving&) = delete;
@@ -114,6 +117,7 @@ class Receiving {
  private:
   replica::Replica& replica_;
   size_t& transfers_;
+  const LogIndex applied_;  // when the transfer began
 };
 
 struct Offer {

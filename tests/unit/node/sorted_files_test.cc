@@ -87,6 +87,32 @@ TEST_CASE("a snapshot that breaks off is continued where it ended", "[node]") {
   });
 }
 
+TEST_CASE("the files of a broken snapshot are removed if the log has overtaken it", "[node]") {
+  Cluster cluster([](Config& config) {
+    with_slow_snapshots(config);
+    if (config.id != NodeId(1)) config.checkpoint_log_bytes = 100 * limits::kMiB;  // so it has no files of its own
+  });
+  auto lead = [&](uint64_t node) {
+    REQUIRE(cluster.within(30, [&] {
+      cluster.ask(1, {"MNEME.TRANSFER", "2", std::to_string(node)});
+      return cluster.replica(node, kShard)["role"] == "leader";
+    }));
+  };
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    lead(1);
+    cluster.in_world([&] { cluster.machine(3).crash(sim::CrashKind::kKill); });
+    for (int i = 0; i < kKeys; ++i) REQUIRE(cluster.ask(1, {"SET", fmt::format("k{}", i), value_of(i)}).text == "OK");
+    cluster.in_world([&] { cluster.boot(3); });
+    REQUIRE(cluster.within(30, [&] { return sorted_bytes(cluster, 3) > 10'000; }));
+    lead(2);
+    REQUIRE(cluster.within(30, [&] { return has_caught_up(cluster, 2); }));
+    REQUIRE(times_reached(cluster, Probe::snapshot_installed) == 0);
+    cluster.in_world([&] { cluster.machine(1).crash(sim::CrashKind::kKill); });
+    CHECK(cluster.within(30, [&] { return sorted_bytes(cluster, 3) == 0; }));
+  });
+}
+
 TEST_CASE("a replica that finds a sorted file damaged while it runs is restored by other nodes", "[node]") {
   const bool is_leader = GENERATE(false, true);
   const bool unreadable = GENERATE(false, true);
