@@ -156,8 +156,12 @@ bool KvAudit::check_operations() {
   };
   if (!load() || !settle() || !operate() || !settle()) return false;
   const auto n = static_cast<uint32_t>(run_.world.fate().between(1, run_.nodes.founders(), Choice::kMachine, 0, 0, 4));
+  // The operations read files, so a node with latent damage may lose its replicas while n is down.
+  uint64_t reliable = ~(uint64_t{1} << n);
+  for (uint32_t other = 1; other <= run_.nodes.size(); ++other)
+    if (run_.damage.has_latent_damage(other)) reliable &= ~(uint64_t{1} << other);
   if (map.replication_factor() >= 3 && run_.cluster.serving().size() == map.nodes().size() &&
-      run_.progress.can_progress(~(uint64_t{1} << n))) {
+      run_.progress.can_progress(reliable)) {
     run_.world.trace().record(0, "fault", fmt::format("power loss of n{}, for the audit of operations", n));
     run_.cluster.hold_down(n);
     run_.world.sleep_for(3 * run_.options[KvOption::election_timeout] * kMillisecond);

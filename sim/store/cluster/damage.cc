@@ -110,6 +110,12 @@ bool KvDamage::is_intact(uint32_t n, GroupId group) const {
   return !is_damaged(n) && !has_damaged_checkpoint(n, group);
 }
 
+bool KvDamage::has_latent_damage(uint32_t n) const {
+  return std::ranges::any_of(disks_[n - 1].damaged_files, [&](const std::string& path) {
+    return path.starts_with(storage::kSortedDirectory) && world_.machine(n).disk().contains(path);
+  });
+}
+
 std::optional<Probe> KvDamage::excuse_for_end(uint32_t n, std::string_view message) const {
   if (options_[KvOption::exact_excuses] == 0 && any_damaged_) return Probe::excused_majority_damaged;
   const Disk& disk = disks_[n - 1];

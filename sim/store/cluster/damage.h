@@ -50,6 +50,8 @@ class KvDamage {
   // Whether the machine's replica of the group has lost nothing: neither its log was damaged nor its checkpoint, nor
   // that of a group from which it may have been split off.
   bool is_intact(uint32_t machine, GroupId group) const;
+  // Whether the machine still has a sorted file that was damaged. Its node notices that only when it reads the block.
+  bool has_latent_damage(uint32_t machine) const;
   // The exception under which the node may end with kCorrupt and this message; nothing: the node must go on. The
   // message must name a file that a fault has damaged, and the node must have no way to repair that file:
   //   excused_damaged_identity   the file `identity`, and its copy is damaged or not written yet
