@@ -114,6 +114,8 @@ Result<void> reconcile(Options& drawn, const Options& asked, const Fate& fate) {
   // The syncs of a checkpoint stall a node whose disk blocks it, so not every few commands may cause one.
   if (drawn[WorldOption::disk_blocks] != 0 && !asked.given("unsaved_bytes"))
     drawn.fix("unsaved_bytes", std::max<int64_t>(drawn["unsaved_bytes"], 8192));
+  // Each file of a merge takes four syncs, so a thousand tiny ones would not be done when the cluster must be at rest.
+  if (!asked.given("file_bytes")) drawn.fix("file_bytes", std::max(drawn["file_bytes"], drawn[KvOption::bulk_keys]));
   if (drawn[KvOption::heartbeat] * 2 > drawn[KvOption::election_timeout]) {
     if (asked.given(KvOption::heartbeat) && asked.given(KvOption::election_timeout))
       return contradiction(fmt::format("heartbeat = {} ms must be at most half of election_timeout = {} ms",

@@ -242,3 +242,9 @@ TEST_CASE("drawn options leave room for the syncs of a disk that blocks its node
     CHECK(drawn["unsaved_bytes"] >= 8192);
   }
 }
+
+TEST_CASE("a drawn size of files grows with the keys of a bulk load", "[scenarios]") {
+  KvOptions options;
+  options.fix("bulk_keys", 5000);
+  for (uint64_t seed = 1; seed <= 200; ++seed) CHECK(options.expand(Fate(seed)).value()["file_bytes"] >= 5000);
+}
