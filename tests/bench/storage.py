@@ -15,6 +15,7 @@ from common import (Figure, Load, Problem, Workspace, ask, compare, free_ports, 
 KEYS = 5_000_000
 STRIDE = 1_000_003  # a prime, so that i * STRIDE % keys visits all keys, far from sorted
 KEYS_PER_MSET = 100
+LARGE_KEYS = 1_000_000
 PIPES = 8  # connections of a skewed load
 MIB = 1 << 20
 BYTES_PER_KEY = 172  # of Valkey; the small budget is a fifth of that
@@ -136,7 +137,7 @@ def compare_loads(report, flags, ports, peer, lines):
             compare(report, "storage", name, target, ours, theirs, flags.turns, peer)
 
 
-def restart(report, space, node, port, keys):
+def restart(report, space, node, port, keys, name="first GET after kill -9", target=0.5):
     node.kill()
     node.wait()
     space.servers.remove(node)
@@ -145,7 +146,7 @@ def restart(report, space, node, port, keys):
     while time.monotonic() < begin + 60:
         try:
             if ask(port, "GET", f"key:{keys // 2:012d}").startswith("$100"):
-                report.add(Figure("storage", "first GET after kill -9", "s", time.monotonic() - begin, 0.5, True))
+                report.add(Figure("storage", name, "s", time.monotonic() - begin, target, True))
                 return
         except OSError:
             pass
@@ -197,6 +198,41 @@ def beside_kvrocks(report, flags, keys, path):
         peaks = [field_of(server.pid, "status", "VmHWM") / 1024 for server in servers]
         report.add(Figure("storage", "small: peak memory", "x budget", peaks[0] * MIB / budget, 1.0, True,
                           {"ours MiB": peaks[0], "theirs MiB": peaks[1], "budget MiB": budget / MIB}))
+
+
+def tenfold(report, keys, path):
+    """Loads a tenth of the keys and all keys, each into a new node with the least budget."""
+    seconds = []
+    with Workspace() as space:
+        write_load(tenth := os.path.join(space.path, "tenth"), keys // 10)
+        for name, load, port in zip(("few", "all"), (tenth, path), free_ports(2)):
+            node = start_node(space, name, port, "--max-memory", "100mb")
+            seconds += load_both(space, [node], [port], load)[0]
+        peak = field_of(node.pid, "status", "VmHWM") / 1024
+    report.add(Figure("storage", "ten times the keys: load time", "x", seconds[1] / seconds[0], 10, True,
+                      {"a tenth s": seconds[0], "all s": seconds[1]}))
+    report.add(Figure("storage", "ten times the keys: peak memory", "MiB", peak, 100, True))
+
+
+def large_restart(report):
+    """Restarts a node right after it has got a million values of 10,000 random bytes."""
+    noise = random.Random(3).randbytes(MIB)
+    with Workspace() as space:
+        if shutil.disk_usage(space.path).free < 25_000 * MIB:
+            report.skip("storage", "a restart with 10 GB needs 25 GB of free disk space")
+            return
+        port, = free_ports(1)
+        node = start_node(space, "mneme", port, "--max-memory", "1gb")
+        wait_for(space, port)
+        with subprocess.Popen(["redis-cli", "-p", str(port), "--pipe", "--pipe-timeout", "120"], stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE) as client:
+            for number in range(LARGE_KEYS):
+                at = number * 7919 % (MIB - 10_000)
+                client.stdin.write(b"*3\r\n$3\r\nSET\r\n%s$10000\r\n%s\r\n"
+                                   % (key(number * 7919 % LARGE_KEYS), noise[at:at + 10_000]))
+            if b"errors: 0," not in (out := client.communicate()[0]):
+                raise Problem(f"redis-cli --pipe reports: {out[-300:]}")
+        restart(report, space, node, port, LARGE_KEYS, "first GET after kill -9, with 10 GB", 1.0)
 
 
 def longest_wait(port, work):
@@ -254,3 +290,6 @@ def measure(report, flags):
             else:
                 report.skip("storage", f"{peer} is not on PATH")
         stalls(report, keys, path)
+        tenfold(report, keys, path)
+    if not flags.quick:
+        large_restart(report)
