@@ -162,8 +162,9 @@ TEST_CASE("a node does not start if its damaged checkpoint is the only copy, and
     REQUIRE(cluster.within(30, [&] { return ended; }));
     REQUIRE_FALSE(result.has_value());
     CHECK(result.error().code == ErrorCode::kCorrupt);
-    CHECK_THAT(result.error().message, Catch::Contains("group-3/checkpoint-") &&
-                                           Catch::Contains("no other node has a copy: restore a backup of the data directory"));
+    CHECK_THAT(result.error().message,
+               Catch::Contains("group-3/checkpoint-") &&
+                   Catch::Contains("no other node has a copy: restore a backup of the data directory"));
   });
 }
 
