@@ -57,12 +57,12 @@ Result<void> load_expiries(Table& table, const shard::SlotSet& slots, storage::P
 }  // namespace
 
 Demand::~Demand() {
-  for (const uint64_t hash : pinned_) cache_->unpin(hash);
+  for (const Cache::Pin pin : pinned_) cache_->unpin(pin);
 }
 
 void Demand::want(Job job) {
   if (const Miss* miss = std::get_if<Miss>(&job)) {
-    pinned_.push_back(hash_of_key(miss->key));
+    pinned_.push_back({hash_of_key(miss->key), miss->need == Need::kElements});
     cache_->pin(pinned_.back());
   }
   jobs_.push_back(std::move(job));

@@ -71,8 +71,8 @@ class Demand {
   std::shared_ptr<Cache> cache_;
   std::vector<Job> jobs_;
   size_t wanted_ = 0;
-  std::vector<uint64_t> pinned_;  // hashes of keys
-  size_t loaded_bytes_ = 0;       // of values and collections, since take_jobs()
+  std::vector<Cache::Pin> pinned_;
+  size_t loaded_bytes_ = 0;  // of values and collections, since take_jobs()
 };
 
 // Loads the keys of the table in the order of the files, until the cache is nearly full. Much faster than loading each

@@ -8,9 +8,21 @@ namespace {
 constexpr ptrdiff_t kRecordsPerTidy = 8192;
 }  // namespace
 
-void Cache::unpin(uint64_t key_hash) {
-  const auto pin = pins_.find(key_hash);
-  if (--pin->second == 0) pins_.erase(pin);
+void Cache::pin(Pin pin) {
+  PinCounts& counted = pins_[pin.key_hash];
+  ++counted.all;
+  counted.with_elements += pin.with_elements ? 1 : 0;
+}
+
+void Cache::unpin(Pin pin) {
+  const auto found = pins_.find(pin.key_hash);
+  found->second.with_elements -= pin.with_elements ? 1 : 0;
+  if (--found->second.all == 0) pins_.erase(found);
+}
+
+bool Cache::is_pinned(Pin pin) const {
+  const auto found = pins_.find(pin.key_hash);
+  return found != pins_.end() && (!pin.with_elements || found->second.with_elements > 0);
 }
 
 bool Cache::tidy() {

@@ -2,7 +2,7 @@
 //
 // It counts records, their hash tables, runs in memory, and the index and filter pages of files. Records are evicted by
 // the CLOCK algorithm, over one table after the other. A record stays while it is dirty (newer than the files) or
-// pinned; a dirty hash can lose its fields.
+// pinned; such a record can still lose the fields of its hash, unless those are pinned too.
 //
 // Nothing here may influence a reply, a digest or the order of expiry: replicas have different limits and different
 // records in memory.
@@ -38,10 +38,14 @@ class Cache {
   bool tidy();
 
   // No record whose key has this hash is evicted until each pin() has had its unpin().
-  void pin(uint64_t key_hash) { ++pins_[key_hash]; }
-  void unpin(uint64_t key_hash);
+  struct Pin {
+    uint64_t key_hash;
+    bool with_elements = false;
+  };
+  void pin(Pin pin);
+  void unpin(Pin pin);
   size_t pinned_keys() const { return pins_.size(); }
-  bool is_pinned(uint64_t key_hash) const { return pins_.contains(key_hash); }
+  bool is_pinned(Pin pin) const;
 
   // No string or value of a field in any table is longer; for estimates.
   size_t longest_value() const { return longest_value_; }
@@ -63,13 +67,18 @@ class Cache {
  private:
   friend class Table;
 
+  struct PinCounts {
+    uint32_t all = 0;
+    uint32_t with_elements = 0;
+  };
+
   const Tuning tuning_;
   storage::FileStore* files_;
   Probes* probes_;
   Heap heap_;
   storage::Gauge run_bytes_ = std::make_shared<size_t>(0);
   std::list<Table*> tables_;  // eviction is at the first one
-  std::map<uint64_t, uint32_t> pins_;
+  std::map<uint64_t, PinCounts> pins_;
   size_t longest_value_ = 0;
   uint64_t lineages_ = 0;  // drawn so far; see Table::lineage()
 };

@@ -67,7 +67,7 @@ void Table::drop_graves(size_t most) {
     graves.pop_front();
     Slot* slot = contents_->slots->find(grave.slot);
     if (slot == nullptr) continue;
-    if (cache_->is_pinned(grave.hash)) {
+    if (cache_->is_pinned({grave.hash})) {
       graves.push_back(grave);
       continue;
     }
@@ -95,16 +95,20 @@ bool Table::evict(Eviction& eviction) {
     eviction.work -= static_cast<ptrdiff_t>(slot.records.erase_if(heap_, evicted_part_, [&](Record& record) {
       const bool is_dirty = record.version() > contents_->flushed_version;
       if (is_dirty && record.fields() == nullptr) return false;
-      const bool pinned = cache_->pinned_keys() > 0 && cache_->is_pinned(hash_of_key(record.key()));
-      eviction.progress |= !pinned;
-      if (pinned || std::exchange(record.used, false)) {
-        keeps_clean = true;
+      const uint64_t hash = cache_->pinned_keys() > 0 ? hash_of_key(record.key()) : 0;
+      const bool is_pinned = cache_->is_pinned({hash});
+      const bool is_kept = is_pinned && (record.fields() == nullptr || cache_->is_pinned({hash, true}));
+      eviction.progress |= !is_kept;
+      keeps_clean |= is_pinned || record.used;
+      if (is_kept || std::exchange(record.used, false)) return false;
+      // One changed field must not keep a large hash in memory until the next flush, nor a pipeline of writes all its
+      // hashes. The runs have all fields.
+      if (is_dirty || is_pinned) {
+        record.drop_fields(heap_);
         return false;
       }
-      // One changed field must not keep a large hash in memory until the next flush. The runs have all its fields.
-      if (is_dirty) record.drop_fields(heap_);
-      keys += is_dirty || record.is_absent() ? 0 : 1;
-      return !is_dirty;
+      keys += record.is_absent() ? 0 : 1;
+      return true;
     }));
   if (!keeps_clean) slots.unmark(evicted_slot_);
   if (++evicted_part_ >= slot.records.parts()) {

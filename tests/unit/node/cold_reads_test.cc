@@ -1,4 +1,4 @@
-// Tests pipelines that read much more than a node has in memory.
+// Tests pipelines that use much more than a node has in memory.
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;
@@ -37,21 +37,24 @@ std::string all_replies(env::Stream& stream) {
 
 }  // namespace
 
-TEST_CASE("a pipeline of reads of large hashes keeps only a few of them in memory", "[node]") {
+TEST_CASE("a pipeline on large hashes keeps only a few of them in memory", "[node]") {
+  const bool writes = GENERATE(false, true);
   Cluster cluster(with_small_cache);
   cluster.run([&] {
     REQUIRE(cluster.serves());
     const std::string value(300'000, 'v');
-    std::vector<std::vector<std::string>> reads;
+    std::vector<std::vector<std::string>> commands;
     std::string expected;
     for (int i = 0; i < 50; ++i) {
-      reads.push_back({"HLEN", fmt::format("h{}", i)});
+      const std::string key = fmt::format("h{}", i);
+      commands.push_back(writes ? std::vector<std::string>{"HSET", key, "g", "1"}
+                                : std::vector<std::string>{"HLEN", key});
       expected += ":1\r\n";
-      REQUIRE(cluster.ask(1, {"HSET", reads.back()[1], "f", value}).integer == 1);
+      REQUIRE(cluster.ask(1, {"HSET", key, "f", value}).integer == 1);
     }
     cluster.sleep(5s);
     const uint64_t leader = cluster.shard(1, 2)["leader"];
-    const auto stream = send_together(cluster, leader, reads);
+    const auto stream = send_together(cluster, leader, commands);
     size_t most = 0;
     for (int look = 0; look < 300; ++look) most = std::max(most, cache_bytes(cluster, leader));
     CHECK(all_replies(*stream) == expected + "+OK\r\n");
