@@ -394,6 +394,13 @@ class Disruptions:
             step()
             time.sleep(0.3)
 
+    def change_until(self, is_enough):
+        """Moves replicas and leadership, and stops no node, until is_enough() is true or the time is up."""
+        deadline = time.monotonic() + 2 * TIME_LIMIT
+        while not is_enough() and time.monotonic() < deadline:
+            self.random.choice([self.move, self.transfer])()
+            time.sleep(0.3)
+
 
 def read_all(history, nodes):
     """Reads every key from its leader with a new client, which it returns. The history records these reads, too."""
@@ -532,6 +539,8 @@ def test(binary, arguments):
     for one in (*library_clients, *sessions, benchmark):
         one.start()
     disruptions.run()
+    # On a slow machine, every run of redis-benchmark so far may have met a stopped node.
+    disruptions.change_until(lambda: benchmark.through_changes > 0)
     for one in (*library_clients, *sessions, benchmark):
         one.finish()
     print(f"clients ran for {time.monotonic() - begun:.1f} s", flush=True)
