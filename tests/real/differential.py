@@ -1,11 +1,12 @@
 #!/usr/bin/python3
 """Sends the same commands to a node and to Debian's redis-server, and compares the replies byte by byte.
 
-    tests/real/differential.py build/release/mneme [--seed N] [--commands N] [--follower]
+    tests/real/differential.py build/release/mneme [--seed N] [--commands N] [--follower] [--only MODULE...]
 
 The fixed dialogues of dialogues.py come first. Then commands are drawn from the seed: every command of the store, with
 valid and invalid arguments, one by one, pipelined and in transactions, in RESP2 and RESP3. ALLOWED lists every allowed
 difference with its reason; any other one fails the test. With --follower the node is a follower in a cluster of three.
+Commands on strings and keys are drawn here, all others by the modules of generators/, or --only by some of them.
 """
 
 import argparse
@@ -16,8 +17,8 @@ import time
 
 sys.path.insert(0, __file__.rsplit("/", 1)[0])
 import dialogues
+import generators
 import harness
-import hashes
 from harness import Closed, Connection, Failed, request, require
 
 TIMES = {b"ttl": 2, b"pttl": 2000, b"expiretime": 2, b"pexpiretime": 2000}
@@ -100,7 +101,7 @@ ALLOWED += [
         lambda words, ours, theirs: ours.startswith(b"-ERR key exceeds maximum allowed size"),
     ),
 ]
-ALLOWED += dialogues.ALLOWED + hashes.ALLOWED
+ALLOWED += dialogues.ALLOWED
 
 
 def without_modules(raw):
@@ -198,15 +199,24 @@ class Generator:
     ]  # fmt: skip
     WORDS = [b"nx", b"xx", b"get", b"keepttl", b"ex", b"px", b"exat", b"pxat", b"gt", b"lt", b"persist", b"foo", b"", b"count"]
 
-    def __init__(self, seed):
+    def __init__(self, seed, modules):
         self.r = random.Random(seed)
+        self.modules = modules
+        self.typed_keys = [key for module in modules for key in module.KEYS]
+
+    def hooks(self, name):
+        """The optional function `name` of all modules that have it."""
+        return [getattr(module, name) for module in self.modules if hasattr(module, name)]
+
+    def is_comparable(self, words):
+        return not may_expire_soon(words) and all(hook(words) for hook in self.hooks("is_comparable"))
 
     def key(self):
         r = self.r.random()
         if r < 0.85:
             return b"{t}%d" % self.r.randrange(12)
-        if r < 0.9:
-            return self.r.choice(hashes.KEYS)
+        if r < 0.9 and self.typed_keys:
+            return self.r.choice(self.typed_keys)
         return self.r.choice([b"{t}", b"{t}bin\x00\r\n\xff", b"{t}" + b"long" * 200])
 
     def value(self):
@@ -278,7 +288,7 @@ class Generator:
         r, k = self.r, self.key
         makers = [
             (12, self.set),
-            (40, lambda: hashes.command(self)),
+            *((module.WEIGHT, lambda module=module: module.command(self)) for module in self.modules),
             (10, lambda: [b"GET", k()]),
             (2, lambda: [b"SETNX", k(), self.value()]),
             (2, lambda: [b"SETEX", k(), self.seconds(), self.value()]),
@@ -321,7 +331,7 @@ class Generator:
             (0.2, lambda: [b"FLUSHALL"] + r.choice([[], [b"SYNC"], [b"async"], [b"x"]])),
             (0.5, lambda: [r.choice([b"nonsense", b"", b"GETT", b"get|x", b"\x00\xff", b"a\r\nb"])] + self.keys(4)),
         ]  # fmt: skip
-        words = r.choices([m for _, m in makers], [w for w, _ in makers])[0]()
+        words = generators.draw(r, makers)
         spoil = r.random()
         if not may_spoil:
             return words
@@ -362,7 +372,7 @@ def scan_all(pair, g):
     if g.r.random() < 0.7:
         options += [b"COUNT", g.r.choice([b"1", b"3", b"100"])]
     if g.r.random() < 0.3:
-        options += [b"TYPE", g.r.choice([b"string", b"hash", b"list"])]
+        options += [b"TYPE", g.r.choice([b"string", b"hash", b"list", b"set", b"ZSET", b"stream"])]
 
     def keys(connection):
         found, cursor = [], b"0"
@@ -433,8 +443,8 @@ def session(pair, g, budget):
             pair.one(b"HELLO", *g.r.choice([[b"2"], [b"3"], [], [b"4"], [b"x"], [b"3", b"SETNAME", b"n"], [b"2", b"foo"]]))
             done += 1
         elif r < 0.06:
-            hashes.compare_contents(pair, g)
-            hashes.compare_small(pair, g)
+            if hooks := g.hooks("compare_contents"):
+                g.r.choice(hooks)(pair, g)
             done += 6
         elif r < 0.12:
             commands = [[b"MULTI"]]
@@ -443,7 +453,7 @@ def session(pair, g, budget):
                 words = g.command(may_spoil=False)
                 if g.r.random() < 0.03:
                     words = [words[0]]
-                if not may_expire_soon(words) and words[0].lower() not in dialogues.NOT_IN_MULTI:
+                if g.is_comparable(words) and words[0].lower() not in dialogues.NOT_IN_MULTI:
                     commands.append(words)
             if g.r.random() < 0.05:
                 commands.append([b"MULTI"])
@@ -451,12 +461,12 @@ def session(pair, g, budget):
             pair.many(commands)
             done += len(commands)
         elif r < 0.32:
-            commands = [words for words in (g.command() for _ in range(g.r.randrange(2, 40))) if not may_expire_soon(words)]
+            commands = [words for words in (g.command() for _ in range(g.r.randrange(2, 40))) if g.is_comparable(words)]
             pair.many(commands)
             done += len(commands)
         else:
             words = g.command()
-            if may_expire_soon(words):
+            if not g.is_comparable(words):
                 continue
             if g.r.random() < 0.2 and inline(words):
                 pair.send(b" ".join(words) + g.r.choice([b"\r\n", b"\n"]))
@@ -468,8 +478,8 @@ def session(pair, g, budget):
     pair.one(b"MGET", *[b"{t}%d" % i for i in range(12)])
     for i in range(12):
         pair.one(b"PTTL", b"{t}%d" % i)
-    for key in hashes.KEYS:
-        pair.one(b"HGETALL", key)
+    for compare_contents in g.hooks("compare_contents"):
+        compare_contents(pair, g)
     return done
 
 
@@ -478,6 +488,7 @@ def test(binary, arguments):
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--commands", type=int, default=10000)
     parser.add_argument("--follower", action="store_true")
+    parser.add_argument("--only", nargs="+")
     options = parser.parse_args(arguments)
     if not shutil.which("redis-server"):
         return "redis-server not found (apt install redis-server)"
@@ -497,14 +508,16 @@ def test(binary, arguments):
         nodes = [node]
 
     counts, differences = {}, []
-    generator = Generator(options.seed)
+    generator = Generator(options.seed, generators.load(options.only))
+    ALLOWED.extend(row for module in generator.modules for row in module.ALLOWED)
     done = connections = 0
     try:
-        fixed = dialogues.run(lambda: Pair(node.port, port, counts, differences))
+        fixed = 0 if options.only else dialogues.run(lambda: Pair(node.port, port, counts, differences))
         pair = Pair(node.port, port, counts, differences)
         for protocol in (b"2", b"3"):
             pair.one(b"HELLO", protocol)
-            hashes.compare_types(pair)
+            for compare_fixed in generator.hooks("compare_fixed"):
+                compare_fixed(pair)
         pair.one(b"FLUSHALL")
         pair.close()
         while done < options.commands and not differences:

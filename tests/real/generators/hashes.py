@@ -1,7 +1,8 @@
 """Commands on hashes for differential.py, and the differences that their replies may have."""
 
-from harness import Failed
+from generators import COUNTS, compare_scans, draw, pairs_of, same_shape, strings_of
 
+WEIGHT = 40
 KEYS = [b"{t}h%d" % i for i in range(4)]
 # Stays small enough for both servers to keep its fields in the order in which they were added.
 SMALL = b"{t}small"
@@ -9,36 +10,12 @@ SMALL = b"{t}small"
 # of these, which have fields of their own.
 FLOATS = [b"0.25", b"-0.125", b"1.5", b"10.50", b"5.0e3", b"625e-4", b"3", b"-0", b".5", b"2.", b"-1E9", b"+2", b"inf",
           b"-inf", b"nan", b"", b" 1", b"1 ", b"1,5", b"1e", b".", b"--1"]
-COUNTS = [b"0", b"1", b"3", b"-1", b"-5", b"200", b"-200", b"x", b"", b"9223372036854775807", b"-9223372036854775808"]
-
-
-def strings_of(raw):
-    """Returns the first lines of all aggregates in a reply, and its bulk strings."""
-    shape, strings, at = [], [], 0
-    while at < len(raw):
-        end = raw.index(b"\r\n", at) + 2
-        if raw[at:at + 1] == b"$" and (size := int(raw[at + 1:end])) >= 0:
-            strings.append(raw[end:end + size])
-            end += size + 2
-        else:
-            shape.append(raw[at:end])
-        at = end
-    return shape, strings
-
-
-def pairs_of(strings):
-    return sorted(zip(strings[::2], strings[1::2]))
 
 
 def same_fields(words, ours, theirs):
     (our_shape, a), (their_shape, b) = strings_of(ours), strings_of(theirs)
     order = pairs_of if words[0] == b"hgetall" else sorted
     return our_shape == their_shape and order(a) == order(b)
-
-
-def same_shape(words, ours, theirs):
-    (our_shape, a), (their_shape, b) = strings_of(ours), strings_of(theirs)
-    return our_shape == their_shape and len(a) == len(b)
 
 
 ALLOWED = [
@@ -82,36 +59,20 @@ def command(g):
         (3, lambda: [b"HINCRBYFLOAT", key, r.choice([b"x", b"y"]), r.choice(FLOATS)]),
         (2, lambda: [b"HRANDFIELD", key] + random_options()),
     ]
-    return r.choices([maker for _, maker in makers], [weight for weight, _ in makers])[0]()
-
-
-def scanned(connection, key, options):
-    """The fields and values of a whole iteration, or the error."""
-    found, cursor = set(), b"0"
-    for _ in range(10_000):
-        raw = connection.ask(b"HSCAN", key, cursor, *options)
-        if raw[:1] == b"-":
-            return raw
-        cursor, *strings = strings_of(raw)[1]
-        found.update(pairs_of(strings))
-        if cursor == b"0":
-            return found
-    raise Failed("HSCAN does not end")
+    return draw(r, makers)
 
 
 def compare_contents(pair, g):
     """Compares the commands whose single replies may differ, by what they return altogether."""
     key = g.r.choice(KEYS)
-    options = g.r.choice([[], [b"MATCH", b"f1*"], [b"MATCH", b"nothing"]]) + g.r.choice([[], [b"COUNT", b"3"]])
-    if scanned(pair.ours, key, options) != scanned(pair.theirs, key, options):
-        pair.differ(f"HSCAN {key} {options} returns other fields")
-    for bad in ([b"x"], [b"0", b"COUNT", b"0"], [b"0", b"COUNT", b"x"], [b"0", b"MATCH"], [b"0", b"TYPE", b"hash"], []):
-        pair.one(b"HSCAN", key, *bad)
+    compare_scans(pair, g, b"HSCAN", key)
     content = pairs_of(strings_of(pair.one(b"HGETALL", key)[1])[1])
     count = g.r.choice([1, 5, 150, -20])
     drawn = pairs_of(strings_of(pair.one(b"HRANDFIELD", key, count, b"WITHVALUES")[0])[1])
     if not set(drawn) <= set(content) or (count > 0 and len(set(drawn)) != len(drawn)):
         pair.differ(f"HRANDFIELD {key} {count} returns fields that the hash lacks, or repeats one")
+    compare_small(pair, g)
+    pair.many([[b"HGETALL", key] for key in KEYS])
 
 
 def compare_small(pair, g):
@@ -123,7 +84,7 @@ def compare_small(pair, g):
     pair.one(b"HSCAN", SMALL, b"0", b"COUNT", b"1")
 
 
-def compare_types(pair):
+def compare_fixed(pair):
     """Sends each command on keys to a string, a small hash and a large hash. Most refuse one of the types."""
     lines = """GET K, GETSET K v, GETDEL K, GETEX K, GETEX K PERSIST, SET K v, SET K v GET, SET K v NX, SET K v XX,
         SET K v NX GET, SET K v KEEPTTL, SETNX K v, SETEX K 1000 v, MGET K, MSET K v, MSETNX K v, INCR K, DECR K,

@@ -1,0 +1,75 @@
+"""Random commands for differential.py. Each module of this folder covers one data type or topic, and defines:
+
+    KEYS                        its keys, which commands of other modules meet now and then; all have the tag {t}
+    WEIGHT                      how often its commands are drawn; those on strings and keys have about 100 together
+    ALLOWED                     differences that its replies may have, in the form of ALLOWED in differential.py
+    command(g)                  draws the words of a command; g is the Generator of differential.py
+    compare_contents(pair, g)   optional; called now and then, and at the end of each connection
+    compare_fixed(pair)         optional; called once in RESP2 and once in RESP3
+    is_comparable(words)        optional; false for a command that must not be sent, such as one that would wait
+
+This file has what the modules share.
+"""
+
+import importlib
+import pkgutil
+
+from harness import Failed
+
+COUNTS = [b"0", b"1", b"3", b"-1", b"-5", b"200", b"-200", b"x", b"", b"9223372036854775807", b"-9223372036854775808"]
+
+
+def load(names):
+    """Returns the modules with these names; without names, all."""
+    names = names or sorted(module.name for module in pkgutil.iter_modules(__path__))
+    return [importlib.import_module(f"{__name__}.{name}") for name in names]
+
+
+def draw(r, makers):
+    """Calls one function of a list of (weight, function)."""
+    return r.choices([maker for _, maker in makers], [weight for weight, _ in makers])[0]()
+
+
+def strings_of(raw):
+    """Returns the first lines of all aggregates in a reply, and its bulk strings."""
+    shape, strings, at = [], [], 0
+    while at < len(raw):
+        end = raw.index(b"\r\n", at) + 2
+        if raw[at:at + 1] == b"$" and (size := int(raw[at + 1:end])) >= 0:
+            strings.append(raw[end:end + size])
+            end += size + 2
+        else:
+            shape.append(raw[at:end])
+        at = end
+    return shape, strings
+
+
+def pairs_of(strings):
+    return sorted(zip(strings[::2], strings[1::2]))
+
+
+def same_shape(words, ours, theirs):
+    (our_shape, a), (their_shape, b) = strings_of(ours), strings_of(theirs)
+    return our_shape == their_shape and len(a) == len(b)
+
+
+def scanned(connection, name, key, options):
+    """The elements of a whole iteration with HSCAN, SSCAN or ZSCAN, or the error."""
+    found, cursor = set(), b"0"
+    for _ in range(10_000):
+        raw = connection.ask(name, key, cursor, *options)
+        if raw[:1] == b"-":
+            return raw
+        cursor, *strings = strings_of(raw)[1]
+        found.update(strings if name == b"SSCAN" else pairs_of(strings))
+        if cursor == b"0":
+            return found
+    raise Failed(f"{name} does not end")
+
+
+def compare_scans(pair, g, name, key):
+    options = g.r.choice([[], [b"MATCH", b"?1*"], [b"MATCH", b"nothing"]]) + g.r.choice([[], [b"COUNT", b"3"]])
+    if scanned(pair.ours, name, key, options) != scanned(pair.theirs, name, key, options):
+        pair.differ(f"{name} {key} {options} returns other elements")
+    for bad in ([b"x"], [b"0", b"COUNT", b"0"], [b"0", b"COUNT", b"x"], [b"0", b"MATCH"], [b"0", b"TYPE", b"hash"], []):
+        pair.one(name, key, *bad)
