@@ -204,7 +204,7 @@ bool KvAudit::check_commands() {
     return {};
   };
   auto transcripts = [&](KvPlayer& player) -> Result<void> {
-    for (const Transcript& transcript : built_in_transcripts()) TRY(player.complete(transcript));
+    for (const Transcript* transcript : player.draw_sample()) TRY(player.complete(*transcript));
     run_.world.trace().note(Probe::commands_audited);
     return {};
   };

@@ -11,7 +11,7 @@
 //   audit_operations  The cluster carries out each kind of operation (operation_audit.h), first with all nodes and
 //                     then without one. That node then changes its address.
 //   audit_limits      The limits of sizes, connections and memory hold (limit_audit.h).
-//   audit_commands    All nodes describe the cluster correctly (views.h), and all transcripts complete
+//   audit_commands    All nodes describe the cluster correctly (views.h), and a sample of transcripts completes
 //                     (transcript.h). The client library writes with a session. A key that nobody reads is removed
 //                     after its expiry. Then the logs stop growing.
 //

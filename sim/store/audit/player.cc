@@ -11,6 +11,20 @@ size_t KvPlayer::draw(size_t count) {
   return Fate::scale(world_.choose(Choice::kClient, self, plays_, 100 + ++draws_), count);
 }
 
+std::vector<const Transcript*> KvPlayer::draw_sample() {
+  constexpr size_t kSampleLines = 500;
+  std::vector<const Transcript*> sample, last;
+  for (const Transcript& transcript : built_in_transcripts()) (transcript.last ? last : sample).push_back(&transcript);
+  size_t drawn = 0;
+  for (size_t lines = 0; drawn < sample.size() && lines < kSampleLines; ++drawn) {
+    std::swap(sample[drawn], sample[drawn + draw(sample.size() - drawn)]);
+    lines += sample[drawn]->lines.size();
+  }
+  sample.resize(drawn);
+  sample.insert(sample.end(), last.begin(), last.end());
+  return sample;
+}
+
 PlayOptions KvPlayer::draw_way() {
   constexpr size_t kPipelines[] = {1, 4, 12, 40};
   return {.tag = {}, .pipeline = kPipelines[draw(std::size(kPipelines))], .as_inline = draw(4) == 0};

@@ -1,7 +1,7 @@
 // Plays transcripts (transcript.h) against the nodes of a kv run. Each play gets a new connection and new keys, and
 // draws whether it pipelines and whether it sends inline commands.
 //
-// All methods but draw() suspend. They run in the process whose Env the constructor got.
+// All methods but draw() and draw_sample() suspend. They run in the process whose Env the constructor got.
 #pragma once
 
 #include <functional>
@@ -32,6 +32,8 @@ class KvPlayer {
   // Repeats interrupted plays, so the transcript must complete. All attempts send it in the same way; otherwise a node
   // that never answers a pipeline would pass with the first attempt that has none.
   Result<void> complete(const Transcript& transcript);
+  // Built-in transcripts for an audit. Their length is bounded, so a new transcript does not make runs longer.
+  std::vector<const Transcript*> draw_sample();
   // A number below `count`.
   size_t draw(size_t count);
   void sleep_for(Duration duration) { env_.clock.sleep_for(env_.scheduler, duration); }

@@ -14,7 +14,7 @@ namespace mneme::sim {
 namespace {
 
 constexpr std::string_view kBuiltInTranscripts =
-#include <transcripts.inc>  // transcripts.txt as a string literal; see CMakeLists.txt
+#include <transcripts.inc>  // transcripts/*.txt as one string literal; see CMakeLists.txt
     ;
 constexpr std::string_view kRaw = "raw ";
 constexpr std::string_view kSexp = "sexp ";
@@ -73,14 +73,18 @@ std::string transcribed(const protocol::Reply& reply) {
     case kError: return "-" + escaped(reply.text);
     case kInteger: return fmt::format(":{}", reply.integer);
     case kNull: return "nil";
+    case kDouble: return "," + reply.text;
     case kArray:
+    case kSet:
+    case kPush:
     case kMap: break;
     default: return "'" + escaped(reply.text) + "'";
   }
   std::string elements;
   for (const protocol::Reply& element : reply.elements)
     (elements += elements.empty() ? "" : " ") += transcribed(element);
-  return reply.kind == kMap ? "{" + elements + "}" : "[" + elements + "]";
+  if (reply.kind == kMap) return "{" + elements + "}";
+  return (reply.kind == kSet ? "set[" : reply.kind == kPush ? "push[" : "[") + elements + "]";
 }
 
 bool matches_alternative(std::string_view pattern, std::string_view text) {
@@ -206,6 +210,7 @@ std::span<const Transcript> built_in_transcripts() {
       all.push_back(transcript_of(section.substr(heading.size())));
       all.back().name = heading.substr(0, heading.find(" ["));
       all.back().alone = heading.contains("[alone]");
+      all.back().last = heading.contains("[last]");
     }
     return all;
   }();

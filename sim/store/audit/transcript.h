@@ -1,7 +1,7 @@
 // Transcripts: requests on one connection, each with the reply that it must get.
 //
 // The planned workload uses ten commands. Transcripts take all others through the same parsers, routers, logs and
-// checkpoints, also during faults. transcripts.txt has the built-in ones and specifies their format.
+// checkpoints, also during faults. transcripts/ has the built-in ones, and its README.md specifies their format.
 //
 //   TRY(play(connection, transcript_of("SET ~a 1 -> +OK\nINCR ~a -> :2"), {.tag = "t7"}));
 #pragma once
@@ -21,11 +21,12 @@ struct Transcript {
   };
   std::string name;
   bool alone = false;  // needs a cluster without faults and without other clients
+  bool last = false;   // every audit plays it, after all others
   std::vector<Line> lines;
 };
 
 std::span<const Transcript> built_in_transcripts();
-// `lines`: as in transcripts.txt, without a heading.
+// `lines`: as in transcripts/, without a heading.
 Transcript transcript_of(std::string_view lines);
 // Whether the text of a reply matches a pattern of a transcript.
 bool reply_matches(std::string_view pattern, std::string_view reply);

@@ -67,7 +67,7 @@ namespace mneme::sim {
   X(faults, regime, "recoverable|unrestricted", 0, 1, 0, 0, "disks that faults may damage: of a minority, or any")     \
   X(faults, limit, "kept|lifted", 0, 1, 0, 0, "limit of silent rollback (faults/rollback.cc); lifted: expect violations")  \
   X(properties, audit, "reads|service|restart", 0, 2, 1, 2, "how far the healed cluster is examined", kEven, 0)        \
-  X(properties, audit_commands, "", 0, 1, 1, 1, "1: the audit plays all transcripts", kSeldom, 0)                      \
+  X(properties, audit_commands, "", 0, 1, 1, 1, "1: the audit plays many transcripts", kSeldom, 0)                     \
   X(properties, audit_operations, "", 0, 1, 1, 1, "1: the audit splits, moves and drains", kSeldom, 0)                 \
   X(properties, audit_limits, "", 0, 1, 1, 1, "1: the audit tries the limits of sizes and memory", kSeldom, 0)         \
   X(properties, bulk_keys, "", 10, 100000, 10, 300, "keys that are loaded before those operations", kMagnitudes)       \

@@ -47,7 +47,7 @@ TEST_CASE("every command of a node occurs in a transcript", "[scenarios]") {
     for (const Transcript::Line& line : transcript.lines)
       for (const char c : "\n" + line.request + " ") requests += c == ' ' ? '|' : to_lower(c);
   for (const kv::CommandSpec* spec : node::commands().all()) {
-    INFO("add " << spec->name << " to sim/store/audit/transcripts.txt");
+    INFO("add " << spec->name << " to a file in sim/store/audit/transcripts");
     CHECK((spec->is(kv::kInternal) || requests.contains(fmt::format("\n{}|", spec->name))));
   }
 }
