@@ -1,0 +1,76 @@
+// Runs the Lua scripts of EVAL, with the libraries, conversions and error texts of Redis 7.0.
+//
+//   if (auto traits = interpreter.compile(sha, source, out)) ending = interpreter.run({sha, source, ...}, host, out);
+//
+// Every replica runs a script itself. So the commands, the reply and the ending of a run depend only on the invocation
+// and on the host's replies, never on earlier runs or on the cache of compiled scripts. docs/SCRIPTS.md explains how.
+//
+// No function suspends. Scripts run on a stack of their own, so they need little of the caller's.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+
+namespace mneme::script {
+
+class Host {
+ public:
+  virtual ~Host() = default;
+  // Executes redis.call(args) and appends one canonical reply, which may be an error. `args` is not empty. Returns
+  // false to abandon the script at once; pcall cannot catch that. Must not suspend, throw or use an interpreter.
+  virtual bool call(std::span<const std::string_view> args, std::string& reply) = 0;
+};
+
+struct Invocation {
+  std::string_view sha;  // sha1_hex(source)
+  std::string_view source;
+  std::span<const std::string_view> keys;
+  std::span<const std::string_view> arguments;
+  uint64_t seed = 0;  // of math.random
+};
+
+enum class Ending : uint8_t {
+  kReturned,    // also with an error of the script, whose effects stay, as in Redis
+  kOverBudget,  // the reply is an error, and the caller undoes the effects
+  kAbandoned,   // by the host; there is no reply
+};
+
+// What a first line such as `#!lua flags=no-writes` declares.
+struct Traits {
+  bool no_writes = false;
+  bool has_shebang = false;
+};
+
+// One per node, shared by all its shards. Takes no memory until the first script.
+class Interpreter {
+ public:
+  // For one run, in units of about one Lua instruction (vm/costs.h).
+  static constexpr uint64_t kDefaultWork = 100'000'000;
+
+  Interpreter();
+  explicit Interpreter(uint64_t work);  // all replicas must have the same budget
+  ~Interpreter();
+
+  // Returns nothing, and appends an error reply, if `source` is no valid script. Cheap for a script in the cache.
+  std::optional<Traits> compile(std::string_view sha, std::string_view source, std::string& error_reply);
+  // Compiles the script if necessary, runs it, and appends one canonical reply.
+  Ending run(const Invocation& invocation, Host& host, std::string& out);
+
+  size_t cached_bytes() const;  // of compiled scripts
+
+ private:
+  class Engine;
+  Engine& engine();
+
+  uint64_t work_;
+  std::unique_ptr<Engine> engine_;
+};
+
+// 40 digits in lower case.
+std::string sha1_hex(std::string_view bytes);
+
+}  // namespace mneme::script
