@@ -102,6 +102,14 @@ namespace mneme {
   X(transcript_played)               \
   X(commands_audited)                \
   X(operations_audited)              \
+  X(job_delivered)                   \
+  X(pending_job_claimed)             \
+  X(blocked_client_audited)          \
+  X(script_moved_amount)             \
+  X(watcher_moved_amount)            \
+  X(greedy_script_refused)           \
+  X(subscribers_audited)             \
+  X(flushed_database_checked)        \
   X(excused_damaged_identity)        \
   X(excused_only_copy_damaged)       \
   X(excused_log_damaged_twice)       \
