@@ -122,6 +122,7 @@ ReplyParser::Step ReplyParser::read_piece(std::string_view bytes) {
     case '*':
     case '%':
     case '&':
+    case '@':
     case '~':
     case '>': {
       good = type == '*' && number == -1;
@@ -130,10 +131,13 @@ ReplyParser::Step ReplyParser::read_piece(std::string_view bytes) {
       in_pairs_ = type == '&';
       // In RESP3 each pair is an aggregate of its own.
       if (in_pairs_ && depth_ + 2 > kMaxReplyDepth) return bad(fmt::format("nested deeper than {}", kMaxReplyDepth));
-      int64_t elements = (type == '%' || type == '&') && *number < INT64_MAX / 2 ? *number * 2 : *number;
+      const bool has_pairs = type == '%' || type == '&' || type == '@';
+      int64_t elements = has_pairs && *number > 0 && *number < INT64_MAX / 2 ? *number * 2 : *number;
       --missing_[depth_];
       at_ = after;
       scanned_ = 0;
+      // In RESP2 a nested map is one level deeper.
+      if (type == '@' && depth_ < kMaxReplyDepth) missing_[++depth_] = 0;
       return enter(line, elements);
     }
     default: return bad(fmt::format("a reply cannot begin with {}", shown(type)));
@@ -221,6 +225,7 @@ class TreeBuilder {
       case '=': return scalar(reply, Kind::kVerbatim, take(size).substr(4));
       case '*': return aggregate(reply, Kind::kArray, size);
       case '&': return pairs(reply, size);
+      case '@':
       case '%': return aggregate(reply, Kind::kMap, size * 2);
       case '~': return aggregate(reply, Kind::kSet, size);
       default: return aggregate(reply, Kind::kPush, size);

@@ -12,7 +12,7 @@ namespace {
 
 // One scalar reply, or the header of an aggregate; the elements of an aggregate are pieces of their own.
 struct Piece {
-  int64_t number = 0;           // length of $ = !, number of elements or pairs of * % & ~ >
+  int64_t number = 0;           // length of $ = !, number of elements or pairs of * % & @ ~ >
   std::string_view text;        // the bytes of a blob; otherwise the line without its type byte
   const char* after = nullptr;  // where the next piece begins
 };
@@ -39,6 +39,7 @@ Piece read_piece(const char* p, const char* end) {
     case '*':
     case '%':
     case '&':
+    case '@':
     case '~':
     case '>': {
       auto count = parse_integer(piece.text);
@@ -56,6 +57,23 @@ void put_error_line(std::string& out, std::string_view text) {
   auto from = out.begin() + static_cast<ptrdiff_t>(at);
   std::replace_if(
       from, out.end() - 2, [](char c) { return c == '\r' || c == '\n'; }, ' ');
+}
+
+// Translates the content of a nested map, which begins at `p`, and returns its end.
+const char* downgrade_nested_map(int64_t pairs, const char* p, const char* end, std::string& out) {
+  put_header(out, '*', pairs);
+  for (; pairs > 0; --pairs) {
+    const char* const pair = p;
+    for (int64_t missing = 2; missing > 0; --missing) {
+      const Piece piece = read_piece(p, end);
+      if (*p == '*' || *p == '~' || *p == '>') missing += std::max<int64_t>(piece.number, 0);
+      if (*p == '%' || *p == '&' || *p == '@') missing += 2 * piece.number;
+      p = piece.after;
+    }
+    put_array(out, 2);
+    downgrade({pair, p}, out);
+  }
+  return p;
 }
 
 }  // namespace
@@ -80,6 +98,7 @@ void downgrade(std::string_view canonical, std::string& out) {
       case '(': put_bulk(out, piece.text); break;
       case '&':
       case '%': put_header(out, '*', piece.number * 2); break;
+      case '@': copied = p = downgrade_nested_map(piece.number, p, end, out); break;
       case '~':
       case '>': put_header(out, '*', piece.number); break;
       case '=': put_bulk(out, piece.text.substr(std::min<size_t>(4, piece.text.size()))); break;
@@ -91,9 +110,9 @@ void downgrade(std::string_view canonical, std::string& out) {
 }
 
 void to_resp3(std::string_view canonical, std::string& out) {
-  // Without these bytes there is no null array and no list of pairs. If they occur, they may also be part of a bulk
-  // string, so parse.
-  if (canonical.find("*-1\r\n") == std::string_view::npos && !canonical.contains('&')) {
+  // Without these bytes there is no null array, list of pairs or nested map. If they occur, they may also be part of a
+  // bulk string, so parse.
+  if (canonical.find("*-1\r\n") == std::string_view::npos && !canonical.contains('&') && !canonical.contains('@')) {
     out += canonical;
     return;
   }
@@ -113,6 +132,9 @@ void to_resp3(std::string_view canonical, std::string& out) {
       put_header(out, '*', piece.number);
       copied = piece.after;
       paired = 2 * piece.number;
+    } else if (type == '@') {
+      out.append(copied, p) += '%';
+      copied = p + 1;
     } else if (type == '*' && piece.number < 0) {
       out.append(copied, p);
       out += "_\r\n";

@@ -110,5 +110,6 @@ std::vector<std::string> fuzz::corpus() {
           ">2\r\n=7\r\ntxt:a\r\n\r\n!5\r\nERR x\r\n",
           "*1\r\n*1\r\n*1\r\n*1\r\n:7\r\n",
           "*2\r\n&2\r\n$1\r\na\r\n:1\r\n+b\r\n*-1\r\n&0\r\n",
+          "*2\r\n@2\r\n+a\r\n*1\r\n_\r\n+b\r\n%1\r\n:1\r\n*-1\r\n@0\r\n",
           "$-1\r\n"};
 }

@@ -138,6 +138,15 @@ TEST_CASE("a list of pairs is flat in RESP2 and nested in RESP3, also inside oth
   CHECK(resp3("$4\r\n&1\r\n\r\n") == "$4\r\n&1\r\n\r\n");
 }
 
+TEST_CASE("a nested map is an array of pairs in RESP2 and a map in RESP3", "[protocol]") {
+  const std::string reply = "*2\r\n@2\r\n+a\r\n*2\r\n*-1\r\n$1\r\n@\r\n+b\r\n%1\r\n+c\r\n_\r\n:1\r\n";
+  CHECK(reply_length(reply + "+OK\r\n") == reply.size());
+  CHECK(resp2(reply) == "*2\r\n*2\r\n*2\r\n+a\r\n*2\r\n*-1\r\n$1\r\n@\r\n*2\r\n+b\r\n*2\r\n+c\r\n$-1\r\n:1\r\n");
+  CHECK(resp3(reply) == "*2\r\n%2\r\n+a\r\n*2\r\n_\r\n$1\r\n@\r\n+b\r\n%1\r\n+c\r\n_\r\n:1\r\n");
+  CHECK(parse_reply(reply).value() == parse_reply(resp3(reply)).value());
+  CHECK_FALSE(reply_length("@1\r\n+a\r\n"));
+}
+
 TEST_CASE("reply_length is the length of the first of several replies", "[protocol]") {
   for (auto reply :
        {"+OK\r\n"s, ":1\r\n"s, "_\r\n"s, "*-1\r\n"s, "$3\r\n\r\n\r\r\n"s, "*2\r\n*1\r\n_\r\n%1\r\n+a\r\n~0\r\n"s,
