@@ -90,6 +90,14 @@ inline constexpr int64_t kMaxTimeMs = int64_t{1} << 48;  // latest time of any c
 
 // State machine.
 inline constexpr size_t kMaxPackedBytes = 2 * kKiB;  // of a collection that lies in its key's record
+inline constexpr size_t kDatabases = 16;
+inline constexpr size_t kRememberedCreations = 4096;       // of keys in a shard, for WATCH of a key that does not exist
+inline constexpr size_t kMaxLoadedScriptBytes = 8 * kMiB;  // that a shard keeps for SCRIPT LOAD; then it refuses more
+inline constexpr size_t kMaxEvalScriptBytes = 4 * kMiB;    // that a shard keeps for EVAL; then it forgets the oldest
+inline constexpr uint64_t kMaxScriptWork = 512 * kMiB;     // of the commands that one script calls; see core/kv/work.h
+inline constexpr size_t kMaxScriptListings = 255;  // commands about all keys in one script; each runs the script again
+inline constexpr size_t kMaxScriptOverruns =
+    2;  // scripts of one batch that exceed their budget; later ones are refused
 inline constexpr size_t kMaxSessions = 100'000;
 inline constexpr size_t kMaxSessionReplies = 1024;  // that a session has not acknowledged
 

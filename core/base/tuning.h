@@ -1,5 +1,5 @@
 // The bounds and intervals that a simulation may lower, because no format and no client depends on them. Each node may
-// have its own, except for max_sessions and packed_fields.
+// have its own, except for max_sessions, packed_fields and script_work.
 //
 // Real nodes use the values below. A short simulation would never reach most of them, so it draws smaller ones
 // (sim/store/plan/limits.cc). The store must be safe with any values from 1, or 1 ms. Code reads Env::tuning.
@@ -63,7 +63,8 @@ struct Tuning {
   size_t unsaved_bytes = 192 * limits::kMiB;    // log entries and runs in memory of all replicas; then one is flushed
   size_t backlog_bytes = 64 * limits::kMiB;     // committed and not applied; a follower then takes no more entries
   size_t turn_bytes = 256 * limits::kKiB;       // of entries that a replica applies before other fibers run
-  size_t packed_fields = 128;  // a hash with more is large; decides replies, so all nodes need the same
+  size_t packed_fields = 128;        // a collection with more is large; decides replies, so all nodes need the same
+  size_t script_work = 100'000'000;  // Lua instructions of one script; all nodes need the same
 };
 
 }  // namespace mneme

@@ -21,6 +21,7 @@ CommandMeta load_meta(const char* from) {
   auto* at = reinterpret_cast<const uint8_t*>(from);
   CommandMeta meta;
   meta.flags = at[0];
+  meta.database = at[1];
   meta.session = SessionId(load_le<uint64_t>(at + 8));
   meta.sequence = load_le<uint64_t>(at + 16);
   meta.ack = load_le<uint64_t>(at + 24);
@@ -34,7 +35,7 @@ uint32_t load_u32(std::string_view from, size_t at) {
 // The size of the encoded command at the beginning of `rest`; 0 if it is incomplete or invalid.
 size_t command_size(std::string_view rest) {
   if (rest.size() < kBatchCommandBytes) return 0;
-  if ((load_u32(rest, 0) >> 8) != 0) return 0;
+  if ((load_u32(rest, 0) >> 8) >= limits::kDatabases) return 0;
   uint32_t count = load_u32(rest, 4);
   if (count == 0 || count > limits::kMaxCommandArgs) return 0;
   size_t at = kBatchCommandBytes;
@@ -87,6 +88,7 @@ void BatchBuilder::add(const CommandMeta& meta, Args args) {
   CHECK(!args.empty() && args.size() <= limits::kMaxCommandArgs);
   uint8_t head[kBatchCommandBytes] = {};
   head[0] = meta.flags;
+  head[1] = meta.database;
   store_le(head + 4, static_cast<uint32_t>(args.size()));
   store_le(head + 8, meta.session.value);
   store_le(head + 16, meta.sequence);

@@ -15,7 +15,7 @@
 //        0    1  format version (2)
 //        1    1  flags: none defined, 0
 //        2    2  reserved, 0
-//        4    4  cluster version: the format and behaviour that all nodes of the cluster support; not used yet, 0
+//        4    4  the highest cluster version that the origin supports; 0 in entries of earlier releases
 //        8    8  shard epoch at which the commands were routed
 //       16    8  log time (store.h), milliseconds since the Unix epoch, signed
 //       24    8  origin: the node that received the commands from a client
@@ -30,7 +30,8 @@
 //
 //   A command:
 //        0    1  flags: 1 in a transaction, 2 first command of it, 4 last command of it
-//        1    3  reserved, 0
+//        1    1  database; other than 0 only from cluster version 2 on
+//        2    2  reserved, 0
 //        4    4  number of arguments, including the name; at least 1
 //        8    8  session; 0: none
 //       16    8  sequence number within the session
@@ -55,6 +56,7 @@
 namespace mneme::kv {
 
 inline constexpr uint8_t kBatchVersion = 2;
+inline constexpr uint32_t kVersionWithDatabases = 2;  // a cluster version
 inline constexpr size_t kBatchHeaderBytes = 64;
 inline constexpr size_t kBatchCommandBytes = 32;  // of a command, without its arguments
 
@@ -69,7 +71,7 @@ struct Origin {
 
 // The header fields, as in the format above.
 struct BatchHeader {
-  uint32_t cluster_version = 0;
+  uint32_t cluster_version = kVersionWithDatabases;
   Epoch epoch;
   int64_t log_time_ms = 0;
   int64_t wall_time_ms = 0;
@@ -87,6 +89,7 @@ struct CommandMeta {
   SessionId session;
   uint64_t sequence = 0;
   uint64_t ack = 0;
+  uint8_t database = 0;
 
   bool operator==(const CommandMeta&) const = default;
 };

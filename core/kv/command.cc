@@ -4,6 +4,7 @@
 
 #include "core/base/check.h"
 #include "core/base/hash.h"
+#include "core/kv/commands/rows.h"
 #include "core/kv/errors.h"
 #include "core/kv/refusals.h"
 #include "core/kv/state_machine.h"
@@ -19,15 +20,6 @@ constexpr uint32_t name_hash(std::string_view name) {
   uint32_t hash = static_cast<uint32_t>(name.size());
   for (char c : name) hash = hash * 0x01000193u + static_cast<unsigned char>(to_lower(c));
   return hash ^ (hash >> 15);
-}
-
-// Appends a client's word to an error text like Redis's "%.128s": up to the first NUL, at most `limit` bytes. Replaces
-// line breaks, which would end the reply.
-void append_shown(std::string& out, std::string_view word, size_t limit) {
-  for (char c : word.substr(0, limit)) {
-    if (c == '\0') return;
-    out += c == '\r' || c == '\n' ? ' ' : c;
-  }
 }
 
 constexpr size_t kShownBytes = 128;
@@ -103,13 +95,19 @@ std::span<const CommandSpec> data_commands() {
     std::vector<CommandSpec> rows;
     for (const auto some : {hash_commands(), key_commands(), keyspace_commands(), string_commands()})
       rows.insert(rows.end(), some.begin(), some.end());
+    for (const auto some : {
+             database_commands(),
+             script_commands(),
+             watch_commands(),
+         })
+      for (const CommandSpec& row : some) rows.emplace_back(row).flags |= kVersion2;
     return rows;
   }();
   return kRows;
 }
 
 const CommandTable& store_commands() {
-  static const CommandTable table({container_commands(), data_commands(), StateMachine::commands()});
+  static const CommandTable table({container_commands(), data_commands(), unit_commands(), StateMachine::commands()});
   return table;
 }
 
@@ -173,8 +171,11 @@ const CommandSpec* CommandTable::check(Args args, std::string& error, Sender sen
 }
 
 uint16_t slot_of_command(const CommandSpec& spec, Args args) {
-  return spec.first_key != 0 && spec.first_key < static_cast<int>(args.size()) ? slot_of(args[spec.first_key])
-                                                                               : kNoSlot;
+  uint16_t slot = kNoSlot;
+  for_each_key(spec, args, [&](std::string_view key) {
+    if (slot == kNoSlot) slot = slot_of(key);
+  });
+  return slot;
 }
 
 uint16_t named_slot(const CommandSpec& spec, Args args) {

@@ -34,7 +34,7 @@ class RespSession;
 
 namespace mneme::kv {
 
-enum CommandFlag : uint32_t {
+enum CommandFlag : uint64_t {
   // Redis flags, which COMMAND reports.
   kWrite = 1 << 0,
   kRead = 1 << 1,
@@ -61,14 +61,17 @@ enum CommandFlag : uint32_t {
   kImmediate = 1 << 28,           // executed at once even between MULTI and EXEC
   kPerMaster = 1 << 29,           // cluster clients combine the replies of all masters; see Config::led_keyspace
   kNumKeys = 1 << 30,             // an argument says how many keys follow it; see CommandSpec::last_key
+  kBlocking = uint64_t{1} << 31,  // the node repeats it while its reply is a null (blocking.h)
+  kScript = uint64_t{1} << 32,    // may use any key of its shard; without keys it goes to the shard with slot 0
+  kVersion2 = uint64_t{1} << 33,  // refused until the cluster has version 2
 };
 
 // Usual combinations of flags.
-inline constexpr uint32_t kWriteFast = kWrite | kFast;
-inline constexpr uint32_t kReadFast = kRead | kFast;
-inline constexpr uint32_t kGrow = kWrite | kDenyOom;
-inline constexpr uint32_t kGrowFast = kGrow | kFast;
-inline constexpr uint32_t kAnywhere = kLocal | kLoading | kStale;  // works without data and without a leader
+inline constexpr uint64_t kWriteFast = kWrite | kFast;
+inline constexpr uint64_t kReadFast = kRead | kFast;
+inline constexpr uint64_t kGrow = kWrite | kDenyOom;
+inline constexpr uint64_t kGrowFast = kGrow | kFast;
+inline constexpr uint64_t kAnywhere = kLocal | kLoading | kStale;  // works without data and without a leader
 
 // How a command whose keys are in several shards is executed: each shard gets a part, and this is how their replies
 // become one (core/service/scatter.h).
@@ -76,6 +79,7 @@ enum class Gather : uint8_t {
   kNone,          // never divided: the command must be atomic, or it concerns one slot
   kSum,           // adds up integers
   kAllOk,         // OK if all parts are
+  kAllHave,       // an array of 0 and 1, with 1 where all parts have it
   kInOrder,       // one array, with the elements in the order of the command's keys
   kAny,           // one of the replies that are not null, chosen at random
   kConcatenated,  // one array, in any order
@@ -83,6 +87,7 @@ enum class Gather : uint8_t {
   kCursor,        // asks one shard after the other (core/service/scan.h)
 };
 
+class RunningUnit;
 class StateMachine;
 class Store;
 struct Listing;
@@ -94,13 +99,17 @@ using ReadFunction = void (*)(Args args, Reading& reading, std::string& out);   
 using ListFunction = void (*)(Args args, Listing& listing, std::string& out);        // stored/listing.h
 using WriteFunction = void (*)(Args args, Store& store, std::string& out);           // execute.h
 using MachineFunction = void (StateMachine::*)(Args args, const MachineCall& call);  // state_machine.h
+using UnitFunction = void (*)(Args args, RunningUnit& unit, std::string& out);       // running_unit.h
 using LocalFunction = void (*)(node::Server& server, node::Client& client, Args args, std::string& out);
 using SessionFunction = void (node::RespSession::*)(Args args);  // changes how the connection treats later commands
+
+// The keys of a command, as up to two parts of its arguments.
+using KeyRanges = std::array<Args, 2>;
 
 struct CommandSpec {
   std::string_view name;  // lower case
   int8_t arity;           // number of arguments, including the name; -n: at least n
-  uint32_t flags;
+  uint64_t flags;
   int8_t first_key;  // position of the first key; 0: the command has no keys
   // Position of the last key; negative: counted from the end. With kNumKeys the position of the number of keys, which
   // follow it; the arguments from first_key up to that number are keys, too.
@@ -110,10 +119,14 @@ struct CommandSpec {
   std::string_view since;  // version that introduced it, of Redis or (group "mneme") of Mneme
   std::string_view summary;
   // monostate: only its sub-commands can be executed.
-  std::variant<std::monostate, ReadFunction, ListFunction, WriteFunction, MachineFunction, LocalFunction,
+  std::variant<std::monostate, ReadFunction, ListFunction, WriteFunction, UnitFunction, MachineFunction, LocalFunction,
                SessionFunction>
       execute = {};
   Gather gather = Gather::kNone;
+  // For a command whose options decide where its keys are. Its first_key is 1, and means only that it may have keys.
+  KeyRanges (*find_keys)(Args args) = nullptr;
+  // With kLongReply: the most elements that the reply can have; SIZE_MAX if the arguments do not bound them.
+  size_t (*most_values)(Args args) = nullptr;
 
   bool is(CommandFlag flag) const { return (flags & flag) != 0; }
   bool lists() const { return std::holds_alternative<ListFunction>(execute); }
@@ -150,12 +163,10 @@ class CommandTable {
 
 // The commands that a state machine executes. Clients may also send those of connections.
 [[nodiscard]] const CommandTable& store_commands();
-// The rows of all commands on data. Each file of commands/ has one of the functions below.
+// The rows of all commands on data (commands/rows.h).
 [[nodiscard]] std::span<const CommandSpec> data_commands();
-[[nodiscard]] std::span<const CommandSpec> hash_commands();
-[[nodiscard]] std::span<const CommandSpec> key_commands();
-[[nodiscard]] std::span<const CommandSpec> keyspace_commands();
-[[nodiscard]] std::span<const CommandSpec> string_commands();
+// PUBLISH and SPUBLISH as parts of a transaction or script. Connections have rows of their own for them.
+[[nodiscard]] std::span<const CommandSpec> unit_commands();
 // Commands that consist of sub-commands, some of which the store executes, such as MEMORY.
 [[nodiscard]] std::span<const CommandSpec> container_commands();
 
@@ -163,6 +174,11 @@ class CommandTable {
 template <class Fn>
 void for_each_key(const CommandSpec& spec, Args args, Fn fn) {
   if (spec.first_key == 0) return;
+  if (spec.find_keys != nullptr) {
+    for (const Args keys : spec.find_keys(args))
+      for (const std::string_view key : keys) fn(key);
+    return;
+  }
   if (spec.is(kNumKeys)) {
     const auto number_at = static_cast<size_t>(spec.last_key);
     for (auto at = static_cast<size_t>(spec.first_key); at < number_at; ++at) fn(args[at]);

@@ -22,13 +22,13 @@ std::optional<Value> Reading::find(std::string_view key) {
   return value;
 }
 
-std::optional<HashView> Reading::hash(std::string_view key) {
-  std::optional<HashView> hash = store.hash(key);
-  if (hash)
-    note(hash->expire_at_ms);
+std::optional<CollectionView> Reading::collection(std::string_view key, Type type) {
+  std::optional<CollectionView> view = store.collection(key, type);
+  if (view)
+    note(view->expire_at_ms);
   else
     head(key);
-  return hash;
+  return view;
 }
 
 void put_value_or_null(std::string& out, const std::optional<Value>& value) {

@@ -16,7 +16,9 @@
 #include <string>
 
 #include "core/kv/command.h"
+#include "core/kv/errors.h"
 #include "core/kv/store.h"
+#include "core/protocol/reply.h"
 
 namespace mneme::kv {
 
@@ -30,7 +32,7 @@ struct Reading {
   // Those of Store, which also set expiry_due.
   std::optional<Head> head(std::string_view key);
   std::optional<Value> find(std::string_view key);
-  std::optional<HashView> hash(std::string_view key);
+  std::optional<CollectionView> collection(std::string_view key, Type type);
   void note(int64_t expire_at_ms);
 };
 
@@ -40,5 +42,13 @@ void put_value_or_null(std::string& out, const std::optional<Value>& value);
 // Replaces a reply that begins at `begin` by an error if it is too long. Only needed for replies with several values,
 // whose total size no other limit bounds.
 bool too_long(std::string& out, size_t begin);
+
+// True, with an error reply, if the key has another type. `found`: its Head or Value.
+template <class Found>
+bool is_no_string(const std::optional<Found>& found, std::string& out) {
+  if (!found || is_string(found->kind)) return false;
+  protocol::put_error(out, kWrongType);
+  return true;
+}
 
 }  // namespace mneme::kv

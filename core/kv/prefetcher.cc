@@ -13,9 +13,8 @@ constexpr size_t kMostKeysOfCommand = 256;
 
 }  // namespace
 
-void Prefetcher::add_key(const Table& table, std::string_view text) {
-  const HashedKey key(text);
-  const Slot* slot = table.slots().find(key.slot);
+void Prefetcher::add_key(const Table& table, const HashedKey& key) {
+  const Slot* slot = table.find_slot(key.space, key.slot);
   if (slot == nullptr) return;
   prefetch_line(slot);
   prefetch_line(&slot->totals.expiry_sum);
@@ -23,15 +22,16 @@ void Prefetcher::add_key(const Table& table, std::string_view text) {
 }
 
 // Assumes that the second word of a short command is its only key. If it is not, one prefetch is wasted.
-bool Prefetcher::add(const Table& table, Args args) {
+bool Prefetcher::add(const Table& table, Args args, uint8_t database) {
   constexpr size_t kMostWordsOfShortCommand = 5;
   if (args.size() < 2 || table.totals().keys < kFewRecords) return true;
+  const Space space = table.spaces()[database];
   std::string ignored;
   if (args.size() <= kMostWordsOfShortCommand)
-    add_key(table, args[1]);
+    add_key(table, HashedKey(args[1], space));
   else if (const CommandSpec* spec = store_commands().check(args, ignored, Sender::kNode))
     for_each_key(*spec, args, [&](std::string_view key) {
-      if (keys_.size() < kMostKeysOfCommand) add_key(table, key);
+      if (keys_.size() < kMostKeysOfCommand) add_key(table, HashedKey(key, space));
     });
   return keys_.size() < kMostKeys;
 }
@@ -41,14 +41,14 @@ bool Prefetcher::add(const Table& table, std::string_view payload) {
   auto reader = BatchReader::open(payload);
   if (!reader) return true;
   if (is_long(*reader, payload)) return false;
-  while (reader->next(meta_, args_)) add(table, args_);
+  while (reader->next(meta_, args_)) add(table, args_, meta_.database);
   return keys_.size() < kMostKeys;
 }
 
 size_t Prefetcher::fetch_next(const Table& table, BatchReader commands) {
   if (table.totals().keys < kFewRecords) return kMostKeys;
   size_t count = 0;
-  for (bool room = true; room && commands.next(meta_, args_); ++count) room = add(table, args_);
+  for (bool room = true; room && commands.next(meta_, args_); ++count) room = add(table, args_, meta_.database);
   finish();
   return count;
 }

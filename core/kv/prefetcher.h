@@ -28,7 +28,7 @@ class Prefetcher {
 
   // These take the keys of a batch or of a command. A payload that is long or no valid batch is ignored.
   bool add(const Table& table, std::string_view payload);
-  bool add(const Table& table, Args args);
+  bool add(const Table& table, Args args, uint8_t database);
   // Prefetches the records of all keys that were added since the last call.
   void finish();
   // Prefetches for the next commands of a batch. Returns after how many of them to call it again.
@@ -39,7 +39,7 @@ class Prefetcher {
     const Slot* slot;
     uint64_t hash;
   };
-  void add_key(const Table& table, std::string_view text);
+  void add_key(const Table& table, const HashedKey& key);
 
   std::vector<Key> keys_;
   // The command that add() reads. Kept between calls to avoid allocations.

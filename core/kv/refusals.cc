@@ -24,15 +24,17 @@ std::string_view refusal_of(std::string_view name) {
     return "ERR topology is managed by consensus; use `mneme cluster ...`";
   if (is_one_of(name, {"wait", "waitaof"}))
     return "ERR waiting for replicas is not supported: every acknowledged write is already durable on a majority";
-  if (is_one_of(name, {"eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro", "script", "function|delete",
-                       "function|dump", "function|kill", "function|list", "function|load", "function|restore",
-                       "function|stats"}))
-    return "ERR there are no scripts; use MULTI and EXEC, which are atomic within a slot, or CAS";
-  if (is_one_of(name, {"subscribe", "psubscribe", "ssubscribe", "unsubscribe", "punsubscribe", "sunsubscribe",
-                       "publish", "spublish", "pubsub"}))
-    return "ERR there are no channels; store messages under keys and read them with RANGE";
-  if (is_one_of(name, {"blpop", "brpop", "brpoplpush", "blmove", "blmpop", "bzpopmin", "bzpopmax", "bzmpop"}))
-    return "ERR there are no lists to wait for; find keys with RANGE and take them with GETDEL";
+  if (is_one_of(name, {"fcall", "fcall_ro", "function|delete", "function|dump", "function|kill", "function|list",
+                       "function|load", "function|restore", "function|stats"}))
+    return "ERR there are no functions; use EVAL, or SCRIPT LOAD and EVALSHA";
+  // A script ends by itself before a node reads the next command.
+  if (equals_ignoring_case(name, "script|kill")) return "NOTBUSY No scripts in execution right now.";
+  if (equals_ignoring_case(name, "script|debug")) return "ERR there is no debugger for scripts; try them with EVAL_RO";
+  if (is_one_of(name, {"geoadd", "geodist", "geohash", "geopos", "georadius", "georadius_ro", "georadiusbymember",
+                       "georadiusbymember_ro", "geosearch", "geosearchstore"}))
+    return "ERR there are no geo commands; compute geohashes in the client, and keep them in a sorted set";
+  if (is_one_of(name, {"module", "module|load", "module|loadex", "module|unload"}))
+    return "ERR there are no modules; use Lua scripts";
   if (equals_ignoring_case(name, "debug"))
     return "ERR there is no DEBUG; INFO and MNEME.STATUS show a node's state, and `mneme sim` injects faults";
   return {};

@@ -21,9 +21,6 @@ constexpr size_t kSweptSessions = 64;
 constexpr size_t kKeptReplyBufferBytes = 32 * limits::kKiB;
 constexpr size_t kKeptCommandArgs = 1024;
 
-// Commands about all keys that one attempt of a transaction starts. Each holds a snapshot.
-constexpr size_t kListingsAtOnce = 64;
-
 constexpr uint64_t kStateSeed = 0x6d6e656d652e6d31;
 constexpr uint64_t kShardSeed = 0x6d6e656d652e6431;
 
@@ -53,6 +50,7 @@ bool ends_unit(const CommandMeta& meta) { return !(meta.flags & kInTransaction) 
 StateMachine::StateMachine(std::shared_ptr<Cache> cache, ShardState shard)
     : table_(std::move(cache)), sessions_(table_.cache()->tuning().max_sessions) {
   CHECK(shard.valid());
+  table_.shard = &shard_;
   set_shard(std::move(shard));
 }
 
@@ -72,7 +70,7 @@ SessionId StateMachine::id_at(size_t position) const {
 }
 
 uint64_t StateMachine::digest() const {
-  uint64_t words[] = {table_.totals().digest, table_.totals().keys, sessions_.digest(), sessions_.size(),
+  uint64_t words[] = {table_.digest(), table_.totals().keys, sessions_.digest(), sessions_.size(),
                       static_cast<uint64_t>(log_time_ms())};
   uint64_t digest = xxh3(ByteView(reinterpret_cast<const uint8_t*>(words), sizeof words), kStateSeed);
   if (!configuration_.empty()) digest = fold(digest, configuration_digest_);
@@ -80,6 +78,7 @@ uint64_t StateMachine::digest() const {
   if (map_.cluster()) digest = fold(digest, map_digest());
   if (table_.wall_minus_log_ms() != 0) digest = fold(digest, static_cast<uint64_t>(table_.wall_minus_log_ms()));
   if (sessions_.forgotten()) digest = fold(digest, sessions_.forgotten().value);
+  if (scripts_.digest() != 0) digest = fold(digest, scripts_.digest());
   return digest;
 }
 
@@ -110,6 +109,8 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
     progress_ = {.digest = map_.cluster() ? 0 : digest(), .keys_to_sweep = kSweptKeys + 2 * reader.commands()};
     table_.begin_entry(index, reader.header().log_time_ms);
     table_.collection_limit = reader.header().collection_limit_kib * limits::kKiB;
+    table_.databases = reader.header().cluster_version >= kVersionWithDatabases ? limits::kDatabases : 1;
+    unit_.begin_entry();
   }
   if (!progress_->has_begun) {
     if (!sweep_keys()) return {};
@@ -162,28 +163,13 @@ std::shared_ptr<Demand> StateMachine::look_ahead(std::string_view payload) const
   for (Command command; reader && reader->next(command.meta, command.args);) {
     const CommandSpec* spec = find_spec(command.args);
     if (spec == nullptr) continue;
+    const Space space = table_.spaces()[command.meta.database];
     for_each_key(*spec, command.args, [&](std::string_view key) {
-      if (!table_.has(HashedKey(key), Need::kHead)) demand_in(demand).want(Miss{std::string(key), Need::kHead});
+      if (!table_.has(HashedKey(key, space), Need::kHead))
+        demand_in(demand).want(Miss{std::string(key), Need::kHead, space});
     });
   }
   return demand;
-}
-
-void StateMachine::want_listing(const CommandSpec& spec, Args args, const ReadOptions& options, Demand& demand) {
-  uint64_t keys = table_.totals().keys;
-  if (spec.is(kNamesSlot)) {
-    const Slot* slot = table_.slots().find(named_slot(spec, args));
-    keys = slot != nullptr ? slot->totals.keys : 0;
-  }
-  Listing listing{.layers = table_.snapshot(),
-                  .slots = shard_.slots,
-                  .log_time_ms = log_time_ms(),
-                  .now_ms = std::max(options.now_ms, log_time_ms()),
-                  .pick = options.pick,
-                  .first_expiry_ms = table_.first_expiry_ms(),
-                  .keys = keys};
-  demand.want(Demand::ListCommand{
-      options.position, std::get<ListFunction>(spec.execute), {args.begin(), args.end()}, std::move(listing)});
 }
 
 bool StateMachine::is_stale(BatchReader reader) {
@@ -205,7 +191,7 @@ bool StateMachine::serves(const CommandSpec& spec, Args args) const {
 bool StateMachine::sweep_keys() {
   while (progress_->keys_to_sweep > 0 && table_.first_expiry_ms() <= log_time_ms()) {
     if (table_.lacks_expiries()) {
-      demand_in(waiting_).want(Demand::Expiries{shard_.slots});
+      demand_in(waiting_).want(Demand::Expiries());
       return false;
     }
     const size_t removed = table_.sweep(progress_->keys_to_sweep);
@@ -313,11 +299,20 @@ size_t StateMachine::execute_unit(BatchReader& reader, size_t position, ReplySin
     if (ends_unit(command_.meta)) break;
     CHECK(reader.next(command_.meta, command_.args));
   }
-  if (take_misses(waiting_) || (waiting_ && waiting_->wanted() > 0)) {
-    table_.undo();
+  if (unit_.must_wait()) {
+    take_misses(waiting_);
+    unit_.undo();
     return 0;
   }
-  table_.commit();
+  if (unit_.is_aborted) {
+    reply_.clear();
+    for (size_t& end : reply_ends_) {
+      put_null_array(reply_);
+      end = reply_.size();
+    }
+  }
+  unit_.commit(sink);
+
   size_t begin = 0;
   for (const size_t end : reply_ends_) {
     const std::string_view reply = std::string_view(reply_).substr(begin, end - begin);
@@ -344,22 +339,12 @@ size_t StateMachine::answer_unit(BatchReader& reader, size_t position, ReplySink
 
 void StateMachine::execute(Args args, size_t position, bool transaction, bool only_writes, const MachineCall& call) {
   const CommandSpec* spec = store_commands().check(args, call.out, Sender::kNode);
-  if (spec == nullptr) return;
+  if (spec == nullptr || unit_.is_aborted) return;
   if (transaction && spec->is(kNoMulti)) return put_error(call.out, kNotInTransaction);
-  if (const auto* write = std::get_if<WriteFunction>(&spec->execute)) return (*write)(args, table_, call.out);
   if (const auto* function = std::get_if<MachineFunction>(&spec->execute)) return (this->**function)(args, call);
-  if (only_writes) return put_error(call.out, kReplyTooLong);
-  const ReadOptions options{.now_ms = log_time_ms(), .pick = mix(call.own_id.value), .position = position};
-  if (const auto* read = std::get_if<ReadFunction>(&spec->execute)) {
-    Reading reading{.store = table_, .now_ms = options.now_ms, .pick = options.pick};
-    return (*read)(args, reading, call.out);
-  }
-  // Each attempt of the unit makes the same writes before this command, so the reply of an earlier attempt is right.
-  Demand& demand = demand_in(waiting_);
-  if (const auto listed = demand.listed.find(position); listed != demand.listed.end())
-    call.out += listed->second.reply;
-  else if (!table_.has_missed() && demand.wanted() < kListingsAtOnce)
-    want_listing(*spec, args, options, demand);
+  if (only_writes && spec->is(kRead)) return put_error(call.out, kReplyTooLong);
+  unit_.begin_command(command_.meta.database, position, mix(call.own_id.value));
+  unit_.execute(*spec, args, call.out);
 }
 
 StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const ReadOptions& options,
@@ -369,6 +354,7 @@ StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const 
     put_error(out, kNotServed);
     return Read::kDone;
   }
+  table_.database = options.database;
   if (const auto* read = std::get_if<ReadFunction>(&spec.execute)) {
     Reading reading{.store = table_, .now_ms = std::max(options.now_ms, log_time_ms()), .pick = options.pick};
     (*read)(args, reading, out);
@@ -377,7 +363,7 @@ StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const 
   }
   const auto listed = demand_in(demand).listed.extract(options.position);
   if (!listed) {
-    want_listing(spec, args, options, *demand);
+    demand->want(Demand::ListCommand::of(table_, spec, args, options.position, options.now_ms, options.pick));
     return Read::kWaiting;
   }
   out += listed.mapped().reply;

@@ -1,4 +1,4 @@
-// The state machine of a group: keys, sessions and shard state, which change only by applying log entries.
+// The state machine of a group: keys, sessions, scripts and shard state, which change only by applying log entries.
 //
 //   machine.apply(index, payload, sink);     // a batch of commands (batch.h); the sink gets the replies
 //   machine.configure(index, configuration); // a configuration entry
@@ -50,6 +50,7 @@
 #include "core/kv/execute.h"
 #include "core/kv/internal.h"
 #include "core/kv/prefetcher.h"
+#include "core/kv/running_unit.h"
 #include "core/kv/session.h"
 #include "core/kv/shard_state.h"
 #include "core/kv/stored/demand.h"
@@ -57,31 +58,6 @@
 #include "core/shard/map.h"
 
 namespace mneme::kv {
-
-enum class Execution : uint8_t {
-  kExecuted,  // executed now; the reply may be an error, for example if a value is not a number
-  kRepeated,  // executed by an earlier entry, whose reply is repeated
-  kRefused,   // not executed; all commands of a refused transaction get the same error
-};
-
-class StateMachine;
-
-// Receives the replies while apply() executes a batch: begin(), then reply() for each command; or only stale(). The
-// functions must not call the state machine.
-class ReplySink {
- public:
-  virtual ~ReplySink() = default;
-  virtual void begin(const BatchHeader& /*header*/, size_t /*commands*/) {}
-  // False if nobody waits for the replies. Reads are then not executed, unless a session keeps their replies.
-  virtual bool listens() const { return true; }
-  // `position`: number of the command in the batch, from 0. `reply` is canonical and valid during the call.
-  virtual void reply(size_t position, Execution outcome, std::string_view reply) = 0;
-  // No command of the batch was executed, because the shard's slots have changed since the batch was routed.
-  virtual void stale(const BatchHeader& /*header*/, size_t /*commands*/) {}
-  // The current command has split the shard; its reply follows. `child` is the state of the new group at log index 1.
-  // The log of that group has no entry at index 1 and begins at index 2.
-  virtual void split(const SplitRequest& /*request*/, std::unique_ptr<StateMachine> /*child*/) {}
-};
 
 // What a command gets that needs more than the store of keys.
 struct MachineCall {
@@ -96,7 +72,7 @@ class StateMachine {
   static std::span<const CommandSpec> commands();
 
   // `shard`: initial shard state, which must be the same on all replicas of the group; by default the group waits for
-  // mneme.begin. So must be max_sessions and packed_fields in the cache's Tuning.
+  // mneme.begin. So must be max_sessions, packed_fields and script_work in the cache's Tuning.
   explicit StateMachine(std::shared_ptr<Cache> cache, ShardState shard = {});
   StateMachine(const StateMachine&) = delete;
   StateMachine& operator=(const StateMachine&) = delete;
@@ -125,6 +101,7 @@ class StateMachine {
     int64_t now_ms = 0;   // the caller's estimate of log time; ignored if the state's log time is later
     uint64_t pick = 0;    // random number for RANDOMKEY and HRANDFIELD
     size_t position = 0;  // of the command among those that share a Demand
+    uint8_t database = 0;
   };
   enum class Read : uint8_t {
     kDone,
@@ -147,12 +124,14 @@ class StateMachine {
   size_t bytes_used() const { return table_.totals().bytes + sessions_.bytes_used(); }  // the same on all replicas
   const Table& table() const { return table_; }                                         // also has the log time
   const SessionTable& sessions() const { return sessions_; }
+  const ScriptTable& scripts() const { return scripts_; }
   // Number of expired keys removed since this object was constructed; for INFO.
   uint64_t expired_keys() const { return expired_keys_; }
 
   // For flushes, loading and the jobs of a Demand (stored/).
   Table& table() { return table_; }
   SessionTable& sessions() { return sessions_; }
+  ScriptTable& scripts() { return scripts_; }
   // Seals all changes, including those of the sessions and the shard map, and fills in all of `summary` but the term.
   Frozen freeze(Summary& summary);
   // Gives a new machine the state of a checkpoint, except for the sessions and the shard map. Call mark_saved() after
@@ -183,7 +162,6 @@ class StateMachine {
   Demand& demand_in(std::shared_ptr<Demand>& demand) const;
   // Moves the table's misses into the demand. False: there are none.
   bool take_misses(std::shared_ptr<Demand>& demand);
-  void want_listing(const CommandSpec& spec, Args args, const ReadOptions& options, Demand& demand);
   void open_session(SessionId id);
   // Executes one command. `only_writes`: refuse reads, because the transaction's replies are too long already or nobody
   // gets them.
@@ -219,6 +197,7 @@ class StateMachine {
 
   Table table_;
   SessionTable sessions_;
+  ScriptTable scripts_;
   LogIndex applied_;
   std::string configuration_;
   uint64_t configuration_digest_ = 0;
@@ -230,6 +209,7 @@ class StateMachine {
   uint64_t expired_keys_ = 0;
   std::optional<Progress> progress_;  // nothing: between two entries
   std::shared_ptr<Demand> waiting_;   // of the current unit
+  RunningUnit unit_{table_, scripts_, waiting_};
   // What the runs have of the sessions and the shard map.
   uint64_t saved_lineage_ = 0;  // Table::lineage() of the runs that have them
   bool map_changed_ = false;

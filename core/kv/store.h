@@ -3,7 +3,9 @@
 //
 // Keys that are not in memory. No function suspends. If one needs a key that is only in files, it behaves as if the key
 // were absent, and all later writes do nothing. The state machine then undoes the unit, discards its replies, and runs
-// it again when the key is loaded. Commands need no code for that.
+// it again when the key is loaded. Commands need no code for that, but no loop may wait for the effect of a write.
+//
+// Databases. All functions are about the keys of `database`, unless they take another.
 //
 // Log time. Keys expire by log time, a clock in milliseconds that only log entries advance. It started at the wall
 // clock of the first leader and runs at the rate of true time, even when wall clocks are changed
@@ -17,9 +19,13 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 
-#include "core/kv/hash_view.h"
+#include "core/base/hash.h"
+#include "core/base/limits.h"
+#include "core/kv/collection_view.h"
+#include "core/kv/shard_state.h"
 #include "core/kv/value.h"
 
 namespace mneme::kv {
@@ -39,23 +45,41 @@ class Store {
   virtual void put(std::string_view key, const Value& value) = 0;
   // The next three do nothing if the key, or `from`, does not exist. `to` is another key, and is replaced.
   virtual void set_expiry(std::string_view key, int64_t expire_at_ms) = 0;
-  virtual void copy(std::string_view from, std::string_view to) = 0;
+  virtual void copy(std::string_view from, std::string_view to, uint8_t to_database) = 0;
   virtual void rename(std::string_view from, std::string_view to) = 0;
   // False if the key does not exist.
   virtual bool erase(std::string_view key) = 0;
+  // These three take constant time. clear() deletes the keys of all databases.
   virtual void clear() = 0;
+  virtual void clear_database() = 0;
+  virtual void swap_databases(uint8_t a, uint8_t b) = 0;
 
-  // The fields of a hash; none if the key does not exist. Nothing: the key has another type. The view is valid until
-  // the hash changes.
-  virtual std::optional<HashView> hash(std::string_view key) = 0;
-  // For a key that hash() accepts. Both return whether the number of fields has changed. A hash exists as long as it
-  // has a field.
-  virtual bool set_field(std::string_view key, std::string_view name, std::string_view value) = 0;
+  // The fields of a collection; none if the key does not exist. Nothing: the key has another type. The view is valid
+  // until the key is written.
+  virtual std::optional<CollectionView> collection(std::string_view key, Type type) = 0;
+  // For a key that collection() accepts. Both return whether the number of fields has changed. A collection exists as
+  // long as it has a field.
+  virtual bool set_field(std::string_view key, Type type, std::string_view name, std::string_view value) = 0;
   virtual bool erase_field(std::string_view key, std::string_view name) = 0;
+
+  // For WATCH. The index of the last entry that has ended.
+  virtual LogIndex last_index() const = 0;
+  // Whether an entry after `index` may have written, deleted or expired the key. `existed`: the key did at `index`.
+  virtual bool has_changed(std::string_view key, LogIndex index, bool existed) = 0;
+
+  // For commands that compute the names of keys: they must not use a key of another shard.
+  bool serves(std::string_view key) const { return shard->slots.contains(slot_of(key)); }
 
   int64_t log_time_ms() const { return log_time_ms_; }
   int64_t wall_minus_log_ms() const { return wall_minus_log_ms_; }
 
+  uint64_t work = 0;  // see work.h; a command adds what it computes beyond reading and writing
+
+  // The state machine sets the rest.
+  const ShardState* shard = nullptr;
+  uint8_t database = 0;
+  uint64_t pick = 0;                      // random number of the command, the same on all replicas
+  size_t databases = limits::kDatabases;  // 1 while an entry of an earlier release is applied
   // Of the entry that is applied: a collection of this many bytes may not grow. 0: no limit.
   uint64_t collection_limit = 0;
 

@@ -86,4 +86,11 @@ bool glob_matches(std::string_view pattern, std::string_view text) {
   }
 }
 
+void append_shown(std::string& out, std::string_view word, size_t limit) {
+  for (char c : word.substr(0, limit)) {
+    if (c == '\0') return;
+    out += c == '\r' || c == '\n' ? ' ' : c;
+  }
+}
+
 }  // namespace mneme::kv

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "core/base/text.h"
@@ -20,5 +21,9 @@ using Args = std::span<const std::string_view>;
 // Matches Redis's glob patterns: * ? [abc] [^abc] [a-c], and \ before a literal character. Backtracks to the last star
 // only, so the time is at most proportional to pattern length times text length.
 [[nodiscard]] bool glob_matches(std::string_view pattern, std::string_view text);
+
+// Appends a client's word to an error text like Redis's "%.128s": up to the first NUL, at most `limit` bytes. Replaces
+// line breaks, which would end the reply.
+void append_shown(std::string& out, std::string_view word, size_t limit);
 
 }  // namespace mneme::kv

@@ -7,17 +7,37 @@
 
 namespace mneme::kv {
 
-// The numbers are part of the formats of files.
-enum class Kind : uint8_t {
-  kString = 0,
-  kNum = 1,         // a 32-bit integer that was set as a number (MNEME.SETNUM); stored as decimal text
-  kPackedHash = 2,  // its fields are in the value's bytes
-  kLargeHash = 3,   // its fields are entries of their own, and the value's bytes are a CollectionHead
-};
+// The numbers of both enumerations are part of the formats of files.
+enum class Type : uint8_t { kString, kHash, kList, kSet, kSortedSet, kStream };
 
-constexpr bool is_string(Kind kind) { return kind == Kind::kString || kind == Kind::kNum; }
+// A type and its form. The fields of a packed collection are in the value's bytes. Those of a large one are entries of
+// their own, and the value's bytes are a CollectionHead.
+enum class Kind : uint8_t {
+  kString,
+  kNum,  // a 32-bit integer that was set as a number (MNEME.SETNUM); stored as decimal text
+  kPackedHash,
+  kLargeHash,
+  kPackedList,
+  kLargeList,
+  kPackedSet,
+  kLargeSet,
+  kPackedSortedSet,
+  kLargeSortedSet,
+  kPackedStream,
+  kLargeStream,
+};
+inline constexpr Kind kLastKind = Kind::kLargeStream;
+
+constexpr Type type_of(Kind kind) { return static_cast<Type>(static_cast<int>(kind) / 2); }
+constexpr Kind packed_kind(Type type) { return static_cast<Kind>(2 * static_cast<int>(type)); }
+constexpr Kind large_kind(Type type) { return static_cast<Kind>(2 * static_cast<int>(type) + 1); }
+constexpr bool is_string(Kind kind) { return type_of(kind) == Type::kString; }
+constexpr bool is_large(Kind kind) { return !is_string(kind) && kind == large_kind(type_of(kind)); }
 // As TYPE replies.
-constexpr std::string_view type_name(Kind kind) { return is_string(kind) ? "string" : "hash"; }
+constexpr std::string_view type_name(Kind kind) {
+  constexpr std::string_view kNames[] = {"string", "hash", "list", "set", "zset", "stream"};
+  return kNames[static_cast<size_t>(type_of(kind))];
+}
 
 struct Value {
   Kind kind = Kind::kString;

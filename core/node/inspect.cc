@@ -25,14 +25,15 @@ std::string in_quotes(std::string_view bytes, size_t most = std::string_view::np
 }
 
 std::string described_value(const kv::Value& value) {
-  if (value.kind == kv::Kind::kLargeHash) {
+  if (is_large(value.kind)) {
     const kv::CollectionHead head = kv::CollectionHead::decode(value.bytes);
-    return fmt::format("hash of {} fields, {} bytes, generation {}", head.count, head.bytes, head.generation);
+    return fmt::format("{} of {} fields, {} bytes, generation {}", kv::type_name(value.kind), head.count, head.bytes,
+                       head.generation);
   }
-  if (value.kind != kv::Kind::kPackedHash)
+  if (kv::is_string(value.kind))
     return fmt::format("{} {}", value.kind == kv::Kind::kNum ? "number" : "string",
                        in_quotes(value.bytes, kShownValueBytes));
-  std::string text = "hash";
+  std::string text(kv::type_name(value.kind));
   storage::Entry field;
   for (std::string_view rest = value.bytes; storage::take_entry(rest, field);)
     text += fmt::format(" {}={}", in_quotes(field.key, kShownValueBytes), in_quotes(field.value, kShownValueBytes));
@@ -45,7 +46,8 @@ std::string described_key_entry(const storage::Entry& entry) {
   // A tombstone has no value, so its key is decoded with that of an empty string.
   const auto decoded = kv::decode_key_entry(is_value ? entry : storage::Entry{entry.key, {"\0\0\0", 3}});
   if (!decoded) return {};
-  const std::string key = in_quotes(decoded->key);
+  const std::string key =
+      in_quotes(decoded->key) + (decoded->space != 0 ? fmt::format(" in space {}", decoded->space) : "");
   const kv::Value& value = decoded->value;
   if (entry.key.starts_with(kv::kExpiryEntries)) return fmt::format("expiry {} at {}", key, value.expire_at_ms);
   const bool is_head = entry.key.starts_with(kv::kHeadEntries);
@@ -65,7 +67,7 @@ std::string described_element(const storage::Entry& entry) {
   if (!in.ok()) return {};
   const std::string collection = fmt::format("of generation {} in slot {}", generation, slot);
   if (entry.kind == storage::EntryKind::kPrefixTombstone) return "all elements " + collection;
-  const std::string_view name = entry.key.substr(std::min(kv::element_prefix(0, 0).size(), entry.key.size()));
+  const std::string_view name = kv::decode_element_key(entry.key).value_or(kv::ElementKey()).name;
   const std::string text = fmt::format("element {} {}", in_quotes(name, kShownValueBytes), collection);
   return entry.kind == storage::EntryKind::kValue ? text + ": " + in_quotes(entry.value, kShownValueBytes) : text;
 }
@@ -76,9 +78,10 @@ std::string described_entry(const storage::Entry& entry) {
   const bool is_value = entry.kind == storage::EntryKind::kValue;
   if (text.empty()) {
     const std::optional<uint64_t> session = kv::decode_session_key(entry.key);
-    text = session                      ? fmt::format("session {}", *session)
-           : entry.key == kv::kMapEntry ? std::string("shard map")
-                                        : "unknown entry " + in_quotes(entry.key, kShownValueBytes);
+    text = session                                     ? fmt::format("session {}", *session)
+           : entry.key.starts_with(kv::kScriptEntries) ? "script " + in_quotes(entry.key.substr(1))
+           : entry.key == kv::kMapEntry                ? std::string("shard map")
+                                                       : "unknown entry " + in_quotes(entry.key, kShownValueBytes);
     if (is_value) text += fmt::format(": {} bytes", entry.value.size());
   }
   return is_value ? text : text + ": deleted";

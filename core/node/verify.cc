@@ -172,7 +172,7 @@ Result<void> DirectoryVerifier::check_checkpoint(const std::string& path, const 
   } else {
     TRY(kv::load(machine, manifest, files_));
     storage::Pace pace;
-    TRY(kv::verify_entries({.files = machine.table().files()}, summary.shard.slots, summary.slot_totals, pace));
+    TRY(kv::verify_entries({.files = machine.table().files()}, summary.ownership(), summary.slot_totals, pace));
   }
   ++counts_.checkpoints;
   return {};

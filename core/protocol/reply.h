@@ -1,4 +1,4 @@
-// Encodes replies in the canonical form, which is RESP3 with two additions, into a string that the caller owns.
+// Encodes replies in the canonical form, which is RESP3 with three additions, into a string that the caller owns.
 //
 // The state machine, the session table and the frames between nodes use only this form. Each client connection
 // translates it to the protocol of the client (core/protocol/resp.h, sexp.h).
@@ -6,7 +6,8 @@
 // The source is the RESP3 specification 1.0 (redis/redis-specifications). One addition is the null array `*-1\r\n` of
 // RESP2, which Redis sends for an aborted EXEC and for COMMAND INFO of an unknown command. RESP3 has only one null, so
 // without the addition a RESP2 client would receive `$-1\r\n` instead. A null array may be nested like any reply.
-// The other is the list of pairs of scalars, which Redis sends flat in RESP2 and nested in RESP3.
+// The second is the list of pairs of scalars, which Redis sends flat in RESP2 and nested in RESP3. The third is the
+// map of XREAD, whose pairs are nested in RESP2.
 //
 //   type         canonical        in RESP2                        in RESP3
 //   simple       +text            same                            same
@@ -21,6 +22,7 @@
 //   big number   (123             bulk                            same
 //   map          %n pairs         *2n                             same
 //   pairs        &n pairs         *2n                             *n, and *2 before each pair
+//   nested map   @n pairs         *n, and *2 before each pair     %n
 //   set, push    ~n >n elements   *n                              same
 //   verbatim     =n txt:bytes     bulk, without "txt:"            same
 //   blob error   !n bytes         error, CR and LF become blanks  same
@@ -57,6 +59,9 @@ inline void put_bulk(std::string& out, std::string_view bytes) {
   (out += bytes) += "\r\n";
 }
 inline void put_null(std::string& out) { out += "_\r\n"; }
+inline void put_null_array(std::string& out) { out += "*-1\r\n"; }
+// `text` is the number as it is printed: "1.5", "inf".
+inline void put_double(std::string& out, std::string_view text) { ((out += ',') += text) += "\r\n"; }
 // `format` has three letters: "txt" or "mkd".
 inline void put_verbatim(std::string& out, std::string_view format, std::string_view text) {
   put_header(out, '=', static_cast<int64_t>(format.size() + 1 + text.size()));
@@ -64,8 +69,11 @@ inline void put_verbatim(std::string& out, std::string_view format, std::string_
 }
 // The functions below write only a header. The caller then appends `size` elements.
 inline void put_array(std::string& out, size_t size) { put_header(out, '*', static_cast<int64_t>(size)); }
+inline void put_set(std::string& out, size_t size) { put_header(out, '~', static_cast<int64_t>(size)); }
+inline void put_push(std::string& out, size_t size) { put_header(out, '>', static_cast<int64_t>(size)); }
 // The caller then appends `pairs` keys, each followed by its value.
 inline void put_map(std::string& out, size_t pairs) { put_header(out, '%', static_cast<int64_t>(pairs)); }
+inline void put_nested_map(std::string& out, size_t pairs) { put_header(out, '@', static_cast<int64_t>(pairs)); }
 inline void put_pairs(std::string& out, size_t pairs) { put_header(out, '&', static_cast<int64_t>(pairs)); }
 
 }  // namespace mneme::protocol

@@ -35,7 +35,7 @@ size_t Applier::prefetch(const std::deque<raft::Entry>& entries) {
 
 void Applier::prefetch(std::span<Request* const> reads) {
   for (const Request* request : reads)
-    if (!prefetcher_.add(machine_->table(), request->args())) break;
+    if (!prefetcher_.add(machine_->table(), request->args(), request->meta.database)) break;
   prefetcher_.finish();
 }
 

@@ -78,9 +78,9 @@ Result<void> Loader::run_job(kv::Demand& demand, Task& task, storage::Pace& pace
   kv::Table& table = task.machine->table();
   const kv::Miss* miss = std::get_if<kv::Miss>(&task.job);
   if (miss == nullptr || miss->need != kv::Need::kElements) return demand.run(task.job, table, pace);
-  kv::Demand::Job for_head = kv::Miss{miss->key, kv::Need::kValue};
+  kv::Demand::Job for_head = kv::Miss{miss->key, kv::Need::kValue, miss->space};
   TRY(demand.run(for_head, table, pace));
-  const std::optional<kv::Head> head = table.peek(miss->key);
+  const std::optional<kv::Head> head = table.peek(kv::HashedKey(miss->key, miss->space));
   if (!head || head->size <= loading_bytes(*table.cache()) / keys_.most_fibers)
     return demand.run(task.job, table, pace);
   large_.acquire();

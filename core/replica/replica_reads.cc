@@ -34,7 +34,8 @@ Read Replica::answer_reads(Call& call) {
     if (reply_bytes > limits::kMaxReplyBytes) {
       protocol::put_error(request.text, kv::kReplyTooLong);
     } else {
-      const kv::StateMachine::ReadOptions options{reads.now_ms, mix(mix(calls_.contexts()) + position), position};
+      const kv::StateMachine::ReadOptions options{reads.now_ms, mix(mix(calls_.contexts()) + position), position,
+                                                  request.meta.database};
       read = applier_.machine().read(*request.spec, request.args(), options, reads.demand, request.text);
     }
     reply_bytes += request.text.size();

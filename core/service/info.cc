@@ -174,7 +174,7 @@ void put_keyspace(const Server& server, Fields field) {
     const kv::Table& table = replica->machine().table();
     kv::Totals live = table.totals();
     // Leaves out the expired keys that are known without reading files.
-    for (const auto& [expire_at_ms, key] : table.expiries().items) {
+    for (const auto& [expire_at_ms, space, key] : table.expiries().items) {
       if (expire_at_ms > table.log_time_ms()) break;
       live -= {.keys = 1, .expiring = 1, .expiry_sum = static_cast<uint64_t>(expire_at_ms)};
     }

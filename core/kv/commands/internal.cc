@@ -91,6 +91,7 @@ Result<void> StateMachine::shard_divide(Args args, const MachineCall& call) {
   child->set_configuration(request.configuration);
   table_.split(request.at, child->table_);
   sessions_.split(request.at, child->sessions_);
+  child->scripts_ = scripts_;
   set_shard(std::move(lower));
   call.sink.split(request, std::move(child));
   return {};

@@ -2,7 +2,9 @@
 #include <algorithm>
 #include <limits>
 
+#include "core/kv/commands/databases.h"
 #include "core/kv/commands/deadline.h"
+#include "core/kv/commands/rows.h"
 #include "core/kv/errors.h"
 #include "core/kv/execute.h"
 
@@ -18,7 +20,7 @@ void count_existing(Args args, Reading& reading, std::string& out) {
   put_integer(out, count);
 }
 
-void type_of(Args args, Reading& reading, std::string& out) {
+void type_of_key(Args args, Reading& reading, std::string& out) {
   auto head = reading.head(args[1]);
   put_simple(out, head ? type_name(head->kind) : "none");
 }
@@ -144,24 +146,21 @@ void rename(Args args, Store& store, std::string& out) {
 
 void copy(Args args, Store& store, std::string& out) {
   bool replace = false;
+  std::optional<uint8_t> database = store.database;
   for (size_t i = 3; i < args.size(); ++i) {
     if (equals_ignoring_case(args[i], "replace")) {
       replace = true;
     } else if (equals_ignoring_case(args[i], "db") && i + 1 < args.size()) {
-      auto database = parse_integer(args[++i]);
-      if (!database) return put_error(out, kNotAnInteger);
-      if (*database < std::numeric_limits<int32_t>::min() || *database > std::numeric_limits<int32_t>::max()) {
-        return put_error(out, "ERR value is out of range, value must between -2147483648 and 2147483647");
-      }
-      if (*database != 0) return put_error(out, "ERR DB index is out of range");
+      database = parse_database(args[++i], out, store.databases);
+      if (!database) return;
     } else {
       return put_error(out, kSyntaxError);
     }
   }
-  if (args[1] == args[2]) return put_error(out, "ERR source and destination objects are the same");
+  if (args[1] == args[2] && database == store.database) return put_error(out, kSameObjects);
   auto value = store.head(args[1]);
-  if (!value || (!replace && store.head(args[2]))) return put_integer(out, 0);
-  store.copy(args[1], args[2]);
+  if (!value || (!replace && exists_in(store, *database, args[2]))) return put_integer(out, 0);
+  store.copy(args[1], args[2], *database);
   put_integer(out, 1);
 }
 
@@ -186,7 +185,7 @@ std::span<const CommandSpec> key_commands() {
     {"renamenx", 3, kWriteFast, 1, 2, 1, "generic", "1.0.0", "Renames a key if the target does not exist", rename<true>},
     {"touch", -2, kReadFast, 1, -1, 1, "generic", "3.2.1", "Counts how many of the keys exist", count_existing, Gather::kSum},
     {"ttl", 2, kReadFast, 1, 1, 1, "generic", "1.0.0", "Returns the time to live in seconds", time_to_live<TimeForm::kLeftSeconds>},
-    {"type", 2, kReadFast, 1, 1, 1, "generic", "1.0.0", "Returns the type of a value", type_of},
+    {"type", 2, kReadFast, 1, 1, 1, "generic", "1.0.0", "Returns the type of a value", type_of_key},
     {"unlink", -2, kWriteFast, 1, -1, 1, "generic", "4.0.0", "Deletes keys", erase_many, Gather::kSum},
   };
   // clang-format on

@@ -1,5 +1,6 @@
 // The commands on all keys of a shard or of a slot: counting, listing, scanning and deleting them.
 #include "core/base/hash.h"
+#include "core/kv/commands/rows.h"
 #include "core/kv/errors.h"
 #include "core/kv/execute.h"
 #include "core/kv/scan_options.h"
@@ -221,11 +222,12 @@ void list_keys_in_slot(Args args, Listing& listing, std::string& out) {
   reply.write(out);
 }
 
+template <void (Store::*clear)()>
 void flush(Args args, Store& store, std::string& out) {
   bool right = args.size() == 1 ||
                (args.size() == 2 && (equals_ignoring_case(args[1], "async") || equals_ignoring_case(args[1], "sync")));
   if (!right) return put_error(out, kSyntaxError);
-  store.clear();
+  (store.*clear)();
   put_ok(out);
 }
 
@@ -237,8 +239,8 @@ std::span<const CommandSpec> keyspace_commands() {
     {"cluster|countkeysinslot", 3, kRead | kStale | kNamesSlot, 0, 0, 0, "cluster", "3.0.0", "Counts the keys in a slot", count_keys_in_slot},
     {"cluster|getkeysinslot", 4, kRead | kStale | kNamesSlot, 0, 0, 0, "cluster", "3.0.0", "Lists keys in a slot", list_keys_in_slot},
     {"dbsize", 1, kReadFast | kAllKeys | kPerMaster, 0, 0, 0, "server", "1.0.0", "Counts the keys", count_keys, Gather::kSum},
-    {"flushall", -1, kWrite | kDangerous | kAllKeys, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush, Gather::kAllOk},
-    {"flushdb", -1, kWrite | kDangerous | kAllKeys, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush, Gather::kAllOk},
+    {"flushall", -1, kWrite | kDangerous | kAllKeys, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush<&Store::clear>, Gather::kAllOk},
+    {"flushdb", -1, kWrite | kDangerous | kAllKeys, 0, 0, 0, "server", "1.0.0", "Deletes all keys of the database", flush<&Store::clear_database>, Gather::kAllOk},
     {"keys", 2, kRead | kDangerous | kLongReply | kAllKeys | kPerMaster, 0, 0, 0, "generic", "1.0.0", "Lists all keys that match a pattern", list_keys, Gather::kConcatenated},
     {"mneme.page", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Iterates over the keys of some slots by scan position", page_by_position},
     {"mneme.scan", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.1.0", "Iterates over the keys of some slots in byte order", page_by_key},

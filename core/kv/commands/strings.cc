@@ -4,6 +4,7 @@
 
 #include "core/kv/commands/deadline.h"
 #include "core/kv/commands/decimal.h"
+#include "core/kv/commands/rows.h"
 #include "core/kv/errors.h"
 #include "core/kv/execute.h"
 
@@ -12,14 +13,6 @@ namespace mneme::kv {
 using namespace protocol;
 
 namespace {
-
-// True, with an error reply, if the key has another type. `found`: its Head or Value.
-template <class Found>
-bool is_no_string(const std::optional<Found>& found, std::string& out) {
-  if (!found || is_string(found->kind)) return false;
-  put_error(out, kWrongType);
-  return true;
-}
 
 void get(Args args, Reading& reading, std::string& out) { put_value_or_null(out, reading.find(args[1])); }
 

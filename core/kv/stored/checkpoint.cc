@@ -13,8 +13,8 @@ namespace {
 // checkpoint is recreated from its parent's.
 storage::MergeOutput output_for(const Summary& summary, storage::FileStore& store, GroupId group, storage::Pace& pace) {
   storage::MergeOutput output{store, group, pace};
-  if (summary.shard.begun() && summary.shard.slots.size() < kSlots)
-    output.is_foreign = [&slots = summary.shard.slots](std::string_view key) { return is_foreign(key, slots); };
+  if (!summary.ownership().is_everything())
+    output.is_foreign = [ownership = summary.ownership()](std::string_view key) { return is_foreign(key, ownership); };
   return output;
 }
 
@@ -49,6 +49,14 @@ Result<void> load(StateMachine& machine, Manifest manifest, storage::FileStore& 
   const auto summary = std::make_shared<const Summary>(std::move(manifest.summary));
   machine.restore(summary, layers.files);
   storage::MergeCursor cursor = layers.cursor();
+  if (summary->scripts > 0) {
+    TRY(cursor.seek(kScriptEntries));
+    while (cursor.valid() && cursor.entry().key.starts_with(kScriptEntries)) {
+      if (cursor.entry().kind == storage::EntryKind::kValue)
+        machine.scripts().restore(cursor.entry().key.substr(kScriptEntries.size()), cursor.entry().value);
+      TRY(cursor.next());
+    }
+  }
   if (summary->map_bytes > 0) {
     TRY(cursor.seek(kMapEntry));
     if (cursor.valid() && cursor.entry().key == kMapEntry) TRY(machine.restore_map(cursor.entry().value));

@@ -6,7 +6,7 @@
 //   auto machine = TRY(load(manifest, store, cache, ...));
 //
 // A flush is the state at exactly one log index: it writes the runs that were sealed when it began, and no later one.
-// Loading reads only the sessions and the shard map, so it takes no longer for a large shard.
+// Loading reads only the sessions, the scripts and the shard map, so it takes no longer for a large shard.
 #pragma once
 
 #include <memory>
@@ -44,7 +44,7 @@ Result<void> load(StateMachine& machine, Manifest manifest, storage::FileStore& 
 
 // Reads all entries, and compares them with each other and with the totals. kCorrupt: a file is damaged. kInvalid: the
 // message says what does not fit. `layers` may have runs in memory.
-Result<void> verify_entries(const storage::Layers& layers, const shard::SlotSet& slots,
-                            const std::vector<std::pair<uint16_t, Totals>>& slot_totals, storage::Pace& pace);
+Result<void> verify_entries(const storage::Layers& layers, const Ownership& ownership,
+                            const std::vector<SlotTotals>& slot_totals, storage::Pace& pace);
 
 }  // namespace mneme::kv

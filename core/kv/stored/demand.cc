@@ -15,10 +15,10 @@ constexpr size_t kWarmedAtOnce = 16 * limits::kKiB;
 
 // The elements of a collection may be in memory runs too: a hash that was written, evicted and renamed is dirty without
 // its fields.
-Result<std::unique_ptr<Fields>> read_fields(Table& table, uint16_t slot, const CollectionHead& head,
+Result<std::unique_ptr<Fields>> read_fields(Table& table, const HashedKey& key, Type type, const CollectionHead& head,
                                             storage::Pace& pace) {
-  auto fields = std::make_unique<Fields>(table.cache()->heap());
-  const std::string prefix = element_prefix(slot, head.generation);
+  auto fields = std::make_unique<Fields>(table.cache()->heap(), type);
+  const std::string prefix = element_prefix(key.space, key.slot, head.generation);
   CollectionHead found{.generation = head.generation};
   storage::MergeCursor cursor = table.snapshot().cursor();
   TRY(cursor.seek(prefix));
@@ -33,19 +33,20 @@ Result<std::unique_ptr<Fields>> read_fields(Table& table, uint16_t slot, const C
     TRY(cursor.next());
   }
   if (found != head)
-    return fail(ErrorCode::kInvalid, fmt::format("the sorted files have {} fields of a hash of {}, or other fields",
-                                                 found.count, head.count));
+    return fail(
+        ErrorCode::kInvalid,
+        fmt::format("the sorted files have {} fields of a collection of {}, or other fields", found.count, head.count));
   return fields;
 }
 
-Result<void> load_expiries(Table& table, const shard::SlotSet& slots, storage::Pace& pace) {
+Result<void> load_expiries(Table& table, storage::Pace& pace) {
   const std::optional<ExpiryWindow::Item> from = table.expiries().horizon;
   if (!from || !table.lacks_expiries()) return {};
   ExpiryWindow next;
   // The table does not change meanwhile, because its next entry waits for this job.
-  TRY(visit_key_entries(table.snapshot(), slots, kExpiryEntries, expiry_key(from->first, from->second), pace,
-                        [&](const KeyEntry& entry) {
-                          next.add(entry.value.expire_at_ms, entry.key);
+  TRY(visit_key_entries(table.snapshot(), table.ownership(), kExpiryEntries,
+                        expiry_key(from->space, from->expire_at_ms, from->key), pace, [&](const KeyEntry& entry) {
+                          next.add(entry.value.expire_at_ms, entry.space, entry.key);
                           next.trim(table.cache()->tuning().expiry_window);
                           return !next.horizon;
                         }));
@@ -55,6 +56,25 @@ Result<void> load_expiries(Table& table, const shard::SlotSet& slots, storage::P
 }
 
 }  // namespace
+
+Demand::ListCommand Demand::ListCommand::of(Table& table, const CommandSpec& spec, Args args, size_t position,
+                                            int64_t now_ms, uint64_t pick) {
+  const Space space = table.spaces()[table.database];
+  uint64_t keys = table.totals_of_database(table.database).keys;
+  if (spec.is(kNamesSlot)) {
+    const Slot* slot = table.find_slot(space, named_slot(spec, args));
+    keys = slot != nullptr ? slot->totals.keys : 0;
+  }
+  Listing listing{.layers = table.snapshot(),
+                  .ownership = table.ownership(),
+                  .space = space,
+                  .log_time_ms = table.log_time_ms(),
+                  .now_ms = std::max(now_ms, table.log_time_ms()),
+                  .pick = pick,
+                  .first_expiry_ms = table.first_expiry_ms(),
+                  .keys = keys};
+  return {position, std::get<ListFunction>(spec.execute), {args.begin(), args.end()}, std::move(listing)};
+}
 
 Demand::~Demand() {
   for (const Cache::Pin pin : pinned_) cache_->unpin(pin);
@@ -85,28 +105,28 @@ std::vector<Demand::Job> Demand::take_jobs() {
 bool Demand::has_loaded_enough() const { return loaded_bytes_ > std::min(limits::kMaxReplyBytes, cache_->limit / 4); }
 
 Result<void> Demand::load_key(const Miss& miss, Table& table, storage::Pace& pace) {
-  const HashedKey key(miss.key);
+  const HashedKey key(miss.key, miss.space);
   if (table.has(key, miss.need) || has_loaded_enough()) return {};
   const uint64_t lineage = table.lineage();
   if (miss.need != Need::kElements || !table.has(key, Need::kValue)) {
     const std::shared_ptr<const storage::Version> files = table.files();
-    const HeadKey head_key(miss.key);
+    const HeadKey head_key(miss.space, miss.key);
     storage::ReadBuffers buffers;
     std::optional<KeyEntry> head;
     if (const std::optional<std::string_view> bytes = TRY(files->find(head_key.view(), buffers))) {
       head = decode_key_entry({head_key.view(), *bytes});
       if (!head) return fail(ErrorCode::kInvalid, "a sorted file has a malformed entry");
-      if (miss.need != Need::kHead && head->value.kind != Kind::kLargeHash) loaded_bytes_ += bytes->size();
+      if (miss.need != Need::kHead && !is_large(head->value.kind)) loaded_bytes_ += bytes->size();
     }
     if (table.lineage() != lineage) return {};
     cache_->reached(Probe::key_loaded);
     table.offer(key, head ? std::optional(head->value) : std::nullopt, head ? head->version : 0, miss.need);
   }
   const Record* record = table.record_of(key);
-  if (record == nullptr || record->kind() != Kind::kLargeHash || table.has(key, miss.need)) return {};
+  if (record == nullptr || !is_large(record->kind()) || table.has(key, miss.need)) return {};
   const CollectionHead head = record->collection();
   loaded_bytes_ += head.bytes;
-  std::unique_ptr<Fields> fields = TRY(read_fields(table, key.slot, head, pace));
+  std::unique_ptr<Fields> fields = TRY(read_fields(table, key, type_of(record->kind()), head, pace));
   cache_->reached(Probe::large_hash_loaded);
   table.offer(key, head, std::move(fields));
   return {};
@@ -114,7 +134,7 @@ Result<void> Demand::load_key(const Miss& miss, Table& table, storage::Pace& pac
 
 Result<void> Demand::run(Job& job, Table& table, storage::Pace& pace) {
   if (const Miss* miss = std::get_if<Miss>(&job)) return load_key(*miss, table, pace);
-  if (const Expiries* expiries = std::get_if<Expiries>(&job)) return load_expiries(table, expiries->slots, pace);
+  if (std::holds_alternative<Expiries>(job)) return load_expiries(table, pace);
   return list(std::get<Listings>(job), pace);
 }
 
@@ -123,7 +143,8 @@ Result<void> Demand::list(Listings& commands, storage::Pace& pace) {
     size_t earlier_bytes = 0;
     for (const auto& [position, earlier] : listed)
       earlier_bytes += position < command.position ? earlier.reply.size() : 0;
-    if (earlier_bytes > limits::kMaxReplyBytes) break;
+    // The unit has asked for the first command although it knew the earlier replies.
+    if (earlier_bytes > limits::kMaxReplyBytes && &command != &commands.front()) break;
     const std::vector<std::string_view> args(command.words.begin(), command.words.end());
     command.listing.pace = pace;
     std::string reply;
@@ -144,17 +165,16 @@ Result<void> warm_up(Table& table, storage::Pace& pace, const std::function<bool
     const std::string start = *std::exchange(from, std::nullopt);
     if (table.is_resident()) break;
     size_t left = kWarmedAtOnce;
-    TRY(visit_key_entries({.files = files}, shard::SlotSet::all(), kHeadEntries, start, pace,
-                          [&](const KeyEntry& entry) {
-                            if (!has_room()) return false;
-                            if (table.files() != files || left-- == 0) {
-                              from = HeadKey(entry.key).view();
-                              return false;
-                            }
-                            cache.reached(Probe::cache_warmed);
-                            table.offer(HashedKey(entry.key), entry.value, entry.version, Need::kValue);
-                            return true;
-                          }));
+    TRY(visit_key_entries({.files = files}, Ownership(), kHeadEntries, start, pace, [&](const KeyEntry& entry) {
+      if (!has_room()) return false;
+      if (table.files() != files || left-- == 0) {
+        from = HeadKey(entry.space, entry.key).view();
+        return false;
+      }
+      cache.reached(Probe::cache_warmed);
+      table.offer(HashedKey(entry.key, entry.space), entry.value, entry.version, Need::kValue);
+      return true;
+    }));
   }
   return {};
 }

@@ -26,15 +26,17 @@ namespace mneme::kv {
 class Demand {
  public:
   // The next keys of the expiry window.
-  struct Expiries {
-    shard::SlotSet slots;
-  };
+  struct Expiries {};
   // A command about all keys.
   struct ListCommand {
-    size_t position;  // of the command in its batch
+    size_t position;  // names the command; ascends in the order of execution
     ListFunction function;
     std::vector<std::string> words;
     Listing listing;
+
+    // For the keys of table.database as they are now. `now_ms`, `pick`: see Reading (core/kv/execute.h).
+    static ListCommand of(Table& table, const CommandSpec& spec, Args args, size_t position, int64_t now_ms,
+                          uint64_t pick);
   };
   // They run one after the other, and only until their replies exceed what a unit may answer.
   using Listings = std::vector<ListCommand>;

@@ -11,11 +11,6 @@ namespace {
 
 using storage::EntryKind;
 
-constexpr std::string_view kZeroByte{"\0", 1};
-// Bytes before the user's key.
-constexpr size_t kBeforeScanKey = kScanEntries.size() + 4;
-constexpr size_t kBeforeExpiryKey = kExpiryEntries.size() + 8 + 1;
-
 // A number as part of a key.
 template <class T>
 class BigEndian {
@@ -27,9 +22,23 @@ class BigEndian {
   T swapped_;
 };
 
-template <class T>
-T big_endian_at(std::string_view bytes, size_t at) {
-  return std::byteswap(load_le<T>(as_bytes(bytes).data() + at));
+constexpr uint8_t kLongSpace = 255;
+
+class SpaceBytes {
+ public:
+  explicit SpaceBytes(Space space) {
+    bytes_[0] = static_cast<uint8_t>(std::min<Space>(space, kLongSpace));
+    store_le(bytes_ + 1, std::byteswap(space));
+  }
+  operator std::string_view() const { return as_text({bytes_, bytes_[0] == kLongSpace ? sizeof bytes_ : 1}); }
+
+ private:
+  uint8_t bytes_[1 + sizeof(Space)];
+};
+
+Space read_space(Reader& in) {
+  const uint8_t first = in.u8();
+  return first == kLongSpace ? std::byteswap(in.u64()) : first;
 }
 
 // The numbers with which the value of a head or scan entry begins.
@@ -53,21 +62,31 @@ std::string joined(std::initializer_list<std::string_view> parts) {
   return all;
 }
 
-// The length of what precedes the user's key; 0: the entry has no such key.
-size_t bytes_before_key(std::string_view entry_key) {
-  size_t before = 0;
-  if (entry_key.starts_with(kHeadEntries)) before = kHeadEntries.size();
-  if (entry_key.starts_with(kScanEntries)) before = kBeforeScanKey;
-  if (entry_key.starts_with(kExpiryEntries)) before = kBeforeExpiryKey;
-  return before <= entry_key.size() ? before : 0;
+// What the key of a head, scan or expiry entry says. Nothing for other keys.
+std::optional<KeyEntry> decode_entry_key(std::string_view entry_key) {
+  Reader in(entry_key);
+  const std::string_view type = as_text(in.raw(1));
+  if (type != kHeadEntries && type != kScanEntries && type != kExpiryEntries) return std::nullopt;
+  KeyEntry decoded;
+  if (type == kExpiryEntries) decoded.value.expire_at_ms = std::byteswap(in.i64());
+  decoded.space = read_space(in);
+  if (type == kScanEntries) decoded.position = std::byteswap(in.u32());
+  decoded.key = as_text(in.raw(in.remaining()));
+  return in.ok() && decoded.key.size() <= limits::kMaxKeyBytes ? std::optional(decoded) : std::nullopt;
 }
 
 bool is_valid(const Value& value) {
-  if (value.kind == Kind::kLargeHash) return value.bytes.size() == sizeof(CollectionHead);
+  if (is_large(value.kind)) return value.bytes.size() == sizeof(CollectionHead);
   return value.bytes.size() <= limits::kMaxValueBytes;
 }
 
 }  // namespace
+
+HeadKey::HeadKey(Space space, std::string_view key) {
+  const SpaceBytes space_bytes(space);
+  for (const std::string_view part : {kHeadEntries, std::string_view(space_bytes), key})
+    bytes_.insert(bytes_.end(), part.begin(), part.end());
+}
 
 // The lowest 32 bits of the hash in reverse order, and of those the highest.
 uint32_t scan_position(uint64_t key_hash) {
@@ -78,42 +97,49 @@ uint32_t scan_position(uint64_t key_hash) {
   return bits >> (32 - kScanPositionBits);
 }
 
-std::string scan_key(uint32_t position) { return joined({kScanEntries, BigEndian(position)}); }
+std::string scan_prefix(Space space) { return joined({kScanEntries, SpaceBytes(space)}); }
 
-std::string expiry_key(int64_t expire_at_ms, std::string_view key) {
-  return joined({kExpiryEntries, BigEndian(expire_at_ms), kZeroByte, key});
+std::string scan_key(Space space, uint32_t position) {
+  return joined({kScanEntries, SpaceBytes(space), BigEndian(position)});
 }
 
-std::string element_prefix(uint16_t slot, uint64_t generation) {
-  return joined({kElementEntries, BigEndian(slot), BigEndian(generation), kZeroByte});
+std::string expiry_key(Space space, int64_t expire_at_ms, std::string_view key) {
+  return joined({kExpiryEntries, BigEndian(expire_at_ms), SpaceBytes(space), key});
+}
+
+std::string element_prefix(Space space, uint16_t slot, uint64_t generation) {
+  return joined({kElementEntries, BigEndian(slot), BigEndian(generation), SpaceBytes(space)});
 }
 
 std::string session_key(uint64_t id) { return joined({kSessionEntries, BigEndian(id)}); }
 
-void put_head_entry(storage::MemoryRunBuilder& out, std::string_view key, const Value& value, uint64_t version) {
-  out.add({kHeadEntries, key}, {ValuePrefix(value, version), value.bytes});
+void put_head_entry(storage::MemoryRunBuilder& out, Space space, std::string_view key, const Value& value,
+                    uint64_t version) {
+  out.add({kHeadEntries, SpaceBytes(space), key}, {ValuePrefix(value, version), value.bytes});
 }
 
-void put_scan_entry(storage::MemoryRunBuilder& out, std::string_view key, uint64_t key_hash, const Value& value) {
-  out.add({kScanEntries, BigEndian(scan_position(key_hash)), key}, {ValuePrefix(value, std::nullopt)});
+void put_scan_entry(storage::MemoryRunBuilder& out, Space space, std::string_view key, uint64_t key_hash,
+                    const Value& value) {
+  out.add({kScanEntries, SpaceBytes(space), BigEndian(scan_position(key_hash)), key},
+          {ValuePrefix(value, std::nullopt)});
 }
 
-void erase_key_entries(storage::MemoryRunBuilder& out, std::string_view key, uint64_t key_hash) {
-  out.add({kHeadEntries, key}, {}, EntryKind::kTombstone);
-  out.add({kScanEntries, BigEndian(scan_position(key_hash)), key}, {}, EntryKind::kTombstone);
+void erase_key_entries(storage::MemoryRunBuilder& out, Space space, std::string_view key, uint64_t key_hash) {
+  out.add({kHeadEntries, SpaceBytes(space), key}, {}, EntryKind::kTombstone);
+  out.add({kScanEntries, SpaceBytes(space), BigEndian(scan_position(key_hash)), key}, {}, EntryKind::kTombstone);
 }
 
-void put_expiry_entry(storage::MemoryRunBuilder& out, int64_t expire_at_ms, std::string_view key) {
-  out.add({kExpiryEntries, BigEndian(expire_at_ms), kZeroByte, key}, {});
+void put_expiry_entry(storage::MemoryRunBuilder& out, Space space, int64_t expire_at_ms, std::string_view key) {
+  out.add({kExpiryEntries, BigEndian(expire_at_ms), SpaceBytes(space), key}, {});
 }
 
-void erase_expiry_entry(storage::MemoryRunBuilder& out, int64_t expire_at_ms, std::string_view key) {
-  out.add({kExpiryEntries, BigEndian(expire_at_ms), kZeroByte, key}, {}, EntryKind::kTombstone);
+void erase_expiry_entry(storage::MemoryRunBuilder& out, Space space, int64_t expire_at_ms, std::string_view key) {
+  out.add({kExpiryEntries, BigEndian(expire_at_ms), SpaceBytes(space), key}, {}, EntryKind::kTombstone);
 }
 
-void put_element(storage::MemoryRunBuilder& out, uint16_t slot, uint64_t generation, std::string_view name,
+void put_element(storage::MemoryRunBuilder& out, Space space, uint16_t slot, uint64_t generation, std::string_view name,
                  std::optional<std::string_view> value) {
-  out.add({kElementEntries, BigEndian(slot), BigEndian(generation), kZeroByte, name}, {value.value_or("")},
+  out.add({kElementEntries, BigEndian(slot), BigEndian(generation), SpaceBytes(space), name}, {value.value_or("")},
           value ? EntryKind::kValue : EntryKind::kTombstone);
 }
 
@@ -122,38 +148,46 @@ void erase_elements(storage::MemoryRunBuilder& out, uint16_t slot, uint64_t gene
 }
 
 std::optional<KeyEntry> decode_key_entry(const storage::Entry& entry) {
-  const size_t before = bytes_before_key(entry.key);
-  if (before == 0 || entry.key.size() - before > limits::kMaxKeyBytes) return std::nullopt;
-  KeyEntry decoded{.key = entry.key.substr(before)};
-  if (before == kBeforeExpiryKey) {
-    decoded.value.expire_at_ms = big_endian_at<int64_t>(entry.key, kExpiryEntries.size());
-    return decoded.value.expire_at_ms > 0 ? std::optional(decoded) : std::nullopt;
-  }
+  std::optional<KeyEntry> found = decode_entry_key(entry.key);
+  if (!found) return std::nullopt;
+  KeyEntry& decoded = *found;
+  if (entry.key.starts_with(kExpiryEntries)) return decoded.value.expire_at_ms > 0 ? found : std::nullopt;
   std::string_view rest = entry.value;
   uint64_t kind = 0;
   uint64_t expiry = 0;
   if (!storage::take_varint(rest, kind) || !storage::take_varint(rest, expiry) ||
-      kind > static_cast<uint64_t>(Kind::kLargeHash) || expiry > INT64_MAX)
+      kind > static_cast<uint64_t>(kLastKind) || expiry > INT64_MAX)
     return std::nullopt;
   decoded.value = {.kind = static_cast<Kind>(kind), .expire_at_ms = static_cast<int64_t>(expiry)};
-  if (before == kBeforeScanKey) {
-    decoded.position = big_endian_at<uint32_t>(entry.key, kScanEntries.size());
-    return decoded;
-  }
+  if (entry.key.starts_with(kScanEntries)) return found;
   if (!storage::take_varint(rest, decoded.version)) return std::nullopt;
   decoded.value.bytes = rest;
   return is_valid(decoded.value) ? std::optional(decoded) : std::nullopt;
 }
 
-std::optional<uint64_t> decode_session_key(std::string_view key) {
-  if (!key.starts_with(kSessionEntries) || key.size() != kSessionEntries.size() + 8) return std::nullopt;
-  return big_endian_at<uint64_t>(key, kSessionEntries.size());
+std::optional<ElementKey> decode_element_key(std::string_view key) {
+  Reader in(key);
+  if (as_text(in.raw(1)) != kElementEntries) return std::nullopt;
+  const uint16_t slot = std::byteswap(in.u16());
+  in.u64();  // the generation
+  const Space space = read_space(in);
+  if (!in.ok()) return std::nullopt;
+  const size_t name_at = key.size() - in.remaining();
+  return ElementKey{slot, space, key.substr(0, name_at), key.substr(name_at)};
 }
 
-bool is_foreign(std::string_view entry_key, const shard::SlotSet& slots) {
-  if (const size_t before = bytes_before_key(entry_key)) return !slots.contains(slot_of(entry_key.substr(before)));
-  return entry_key.starts_with(kElementEntries) && entry_key.size() >= kElementEntries.size() + 2 &&
-         !slots.contains(big_endian_at<uint16_t>(entry_key, kElementEntries.size()) % kSlots);
+std::optional<uint64_t> decode_session_key(std::string_view key) {
+  if (!key.starts_with(kSessionEntries) || key.size() != kSessionEntries.size() + 8) return std::nullopt;
+  return std::byteswap(Reader(key.substr(kSessionEntries.size())).u64());
+}
+
+bool is_foreign(std::string_view entry_key, const Ownership& ownership) {
+  auto lacks = [&](Space space, uint16_t slot) {
+    return !ownership.spaces.contains(space) || !ownership.slots.contains(slot % kSlots);
+  };
+  if (const auto entry = decode_entry_key(entry_key)) return lacks(entry->space, slot_of(entry->key));
+  const auto element = decode_element_key(entry_key);
+  return element && lacks(element->space, element->slot);
 }
 
 }  // namespace mneme::kv

@@ -1,13 +1,14 @@
 // The entries (core/storage/entry.h) as which the state of a shard is stored. Numbers in keys are big-endian, so that
-// they sort; `db` is the number of the database, one byte, and always 0.
+// they sort; `space` (core/kv/spaces.h) is one byte below 255, and otherwise 255 and a u64.
 //
-//   entry    key                                      value
-//   element  'e' slot u16, generation u64, 0, name    the value of a field of a large hash
-//   head     'k' db, key                              kind u8, expiry varint, version varint, the bytes of the Value
-//   map      'm'                                      shard::Map::encode()
-//   scan     'p' db, scan position u32, key           kind u8, expiry varint
-//   session  's' id u64                               SessionTable::encode()
-//   expiry   'x' expiry u64, db, key                  empty; only for keys that expire
+//   entry    key                                         value
+//   element  'e' slot u16, generation u64, space, name   the value of a field of a large collection
+//   head     'k' space, key                              kind u8, expiry varint, version varint, the bytes of the Value
+//   script   'l' SHA-1 in hexadecimal                    ScriptTable::encode()
+//   map      'm'                                         shard::Map::encode()
+//   scan     'p' space, scan position u32, key           kind u8, expiry varint
+//   session  's' id u64                                  SessionTable::encode()
+//   expiry   'x' expiry u64, space, key                  empty; only for keys that expire
 //
 // A collection gets a new generation when it is made. Deleting it writes one prefix tombstone, 'e' slot generation, and
 // compaction then drops its elements.
@@ -25,6 +26,7 @@
 #include <string>
 #include <string_view>
 
+#include "core/kv/spaces.h"
 #include "core/kv/value.h"
 #include "core/shard/slot_set.h"
 #include "core/storage/memory_run.h"
@@ -36,9 +38,10 @@ inline constexpr uint32_t kScanPositions = uint32_t{1} << kScanPositionBits;
 
 // The beginnings of the keys.
 inline constexpr std::string_view kElementEntries = "e";
-inline constexpr std::string_view kHeadEntries{"k\0", 2};
+inline constexpr std::string_view kHeadEntries = "k";
+inline constexpr std::string_view kScriptEntries = "l";
 inline constexpr std::string_view kMapEntry = "m";
-inline constexpr std::string_view kScanEntries{"p\0", 2};
+inline constexpr std::string_view kScanEntries = "p";
 inline constexpr std::string_view kSessionEntries = "s";
 inline constexpr std::string_view kExpiryEntries = "x";
 static_assert(kHeadEntries[0] == storage::kFilteredKey);
@@ -46,9 +49,7 @@ static_assert(kHeadEntries[0] == storage::kFilteredKey);
 // The key of a head entry; needs no allocation for usual keys.
 class HeadKey {
  public:
-  explicit HeadKey(std::string_view key) : bytes_(kHeadEntries.begin(), kHeadEntries.end()) {
-    bytes_.insert(bytes_.end(), key.begin(), key.end());
-  }
+  HeadKey(Space space, std::string_view key);
   std::string_view view() const { return {bytes_.data(), bytes_.size()}; }
 
  private:
@@ -57,18 +58,22 @@ class HeadKey {
 
 // `key_hash` is hash_of_key() of the key.
 [[nodiscard]] uint32_t scan_position(uint64_t key_hash);
-[[nodiscard]] std::string scan_key(uint32_t position);  // sorts before the entries of the position
-[[nodiscard]] std::string expiry_key(int64_t expire_at_ms, std::string_view key);
-[[nodiscard]] std::string element_prefix(uint16_t slot, uint64_t generation);  // the name follows
+[[nodiscard]] std::string scan_prefix(Space space);
+[[nodiscard]] std::string scan_key(Space space, uint32_t position);  // sorts before the entries of the position
+[[nodiscard]] std::string expiry_key(Space space, int64_t expire_at_ms, std::string_view key);
+[[nodiscard]] std::string element_prefix(Space space, uint16_t slot, uint64_t generation);  // the name follows
 [[nodiscard]] std::string session_key(uint64_t id);
 
-void put_head_entry(storage::MemoryRunBuilder& out, std::string_view key, const Value& value, uint64_t version);
-void put_scan_entry(storage::MemoryRunBuilder& out, std::string_view key, uint64_t key_hash, const Value& value);
-void erase_key_entries(storage::MemoryRunBuilder& out, std::string_view key, uint64_t key_hash);  // head and scan
-void put_expiry_entry(storage::MemoryRunBuilder& out, int64_t expire_at_ms, std::string_view key);
-void erase_expiry_entry(storage::MemoryRunBuilder& out, int64_t expire_at_ms, std::string_view key);
+void put_head_entry(storage::MemoryRunBuilder& out, Space space, std::string_view key, const Value& value,
+                    uint64_t version);
+void put_scan_entry(storage::MemoryRunBuilder& out, Space space, std::string_view key, uint64_t key_hash,
+                    const Value& value);
+void erase_key_entries(storage::MemoryRunBuilder& out, Space space, std::string_view key,
+                       uint64_t key_hash);  // head and scan
+void put_expiry_entry(storage::MemoryRunBuilder& out, Space space, int64_t expire_at_ms, std::string_view key);
+void erase_expiry_entry(storage::MemoryRunBuilder& out, Space space, int64_t expire_at_ms, std::string_view key);
 // Without a value, removes the element.
-void put_element(storage::MemoryRunBuilder& out, uint16_t slot, uint64_t generation, std::string_view name,
+void put_element(storage::MemoryRunBuilder& out, Space space, uint16_t slot, uint64_t generation, std::string_view name,
                  std::optional<std::string_view> value);
 void erase_elements(storage::MemoryRunBuilder& out, uint16_t slot, uint64_t generation);
 
@@ -78,13 +83,22 @@ struct KeyEntry {
   Value value;            // a scan entry has no bytes, an expiry entry only the expiry
   uint64_t version = 0;   // of a head entry
   uint32_t position = 0;  // of a scan entry
+  Space space = 0;
 };
 // Nothing: the entry is of another type, or malformed.
 [[nodiscard]] std::optional<KeyEntry> decode_key_entry(const storage::Entry& entry);
+struct ElementKey {
+  uint16_t slot = 0;
+  Space space = 0;
+  std::string_view prefix;  // as element_prefix()
+  std::string_view name;
+};
+// Nothing: `key` is not that of an element.
+[[nodiscard]] std::optional<ElementKey> decode_element_key(std::string_view key);
 // Nothing: `key` is not that of a session.
 [[nodiscard]] std::optional<uint64_t> decode_session_key(std::string_view key);
 
-// Whether the entry belongs to a slot that is not among `slots`: a split has given the slot away.
-[[nodiscard]] bool is_foreign(std::string_view entry_key, const shard::SlotSet& slots);
+// Whether the entry belongs to a slot that a split has given away, or to a space that FLUSHDB has left.
+[[nodiscard]] bool is_foreign(std::string_view entry_key, const Ownership& ownership);
 
 }  // namespace mneme::kv

@@ -2,14 +2,14 @@
 
 namespace mneme::kv {
 
-Result<void> visit_key_entries(const storage::Layers& layers, const shard::SlotSet& slots, std::string_view prefix,
+Result<void> visit_key_entries(const storage::Layers& layers, const Ownership& ownership, std::string_view prefix,
                                std::string_view from, storage::Pace& pace, const Listing::Visitor& visitor) {
-  const bool all_slots = slots.size() == kSlots;
+  const bool owns_all = ownership.is_everything();
   storage::MergeCursor cursor = layers.cursor();
   TRY(cursor.seek(from));
   while (cursor.valid() && cursor.entry().key.starts_with(prefix)) {
     const storage::Entry& entry = cursor.entry();
-    if (entry.kind == storage::EntryKind::kValue && (all_slots || !is_foreign(entry.key, slots))) {
+    if (entry.kind == storage::EntryKind::kValue && (owns_all || !is_foreign(entry.key, ownership))) {
       const std::optional<KeyEntry> decoded = decode_key_entry(entry);
       if (!decoded) return fail(ErrorCode::kInvalid, "a sorted file has a malformed entry");
       if (!visitor(*decoded)) return {};
@@ -24,7 +24,7 @@ namespace {
 
 void list_entries(Listing& listing, std::string_view prefix, std::string_view from, const Listing::Visitor& visitor) {
   if (listing.error) return;
-  auto visited = visit_key_entries(listing.layers, listing.slots, prefix, from, listing.pace, visitor);
+  auto visited = visit_key_entries(listing.layers, listing.ownership, prefix, from, listing.pace, visitor);
   if (!visited) listing.error = std::move(visited).error();
 }
 
@@ -37,22 +37,22 @@ Listing::Visitor without_expired(int64_t log_time_ms, const Listing::Visitor& vi
 }  // namespace
 
 void Listing::visit(std::string_view from, const Visitor& visitor) {
-  list_entries(*this, kHeadEntries, HeadKey(from).view(), without_expired(log_time_ms, visitor));
+  list_entries(*this, HeadKey(space, {}).view(), HeadKey(space, from).view(), without_expired(log_time_ms, visitor));
 }
 
 void Listing::visit_positions(uint32_t from, const Visitor& visitor) {
-  list_entries(*this, kScanEntries, scan_key(from), without_expired(log_time_ms, visitor));
+  list_entries(*this, scan_prefix(space), scan_key(space, from), without_expired(log_time_ms, visitor));
 }
 
 uint64_t Listing::count(std::optional<uint16_t> slot) {
   uint64_t expired = 0;
   if (first_expiry_ms > now_ms) return keys;
-  list_entries(*this, kExpiryEntries, expiry_key(first_expiry_ms, {}), [&](const KeyEntry& entry) {
+  list_entries(*this, kExpiryEntries, expiry_key(0, first_expiry_ms, {}), [&](const KeyEntry& entry) {
     if (entry.value.expire_at_ms > log_time_ms) {
       note(entry);
       return false;
     }
-    if (!slot || slot_of(entry.key) == *slot) ++expired;
+    if (entry.space == space && (!slot || slot_of(entry.key) == *slot)) ++expired;
     return true;
   });
   return keys - expired;

@@ -21,13 +21,14 @@ namespace mneme::kv {
 
 struct Listing {
   storage::Layers layers;
-  shard::SlotSet slots;     // of the shard; the runs may have other keys, too
+  Ownership ownership;
+  Space space = 0;          // of the database that is listed
   int64_t log_time_ms = 0;  // keys that have expired by then are not listed
   int64_t now_ms = 0;       // see Reading (core/kv/execute.h), as for the next two
   uint64_t pick = 0;
   bool expiry_due = false;
   int64_t first_expiry_ms = 0;  // no key expires earlier
-  uint64_t keys = 0;            // of the shard, or of the slot that the command names; includes expired ones
+  uint64_t keys = 0;            // of the database, or of the slot that the command names; includes expired ones
   storage::Pace pace;
   std::optional<Error> error;
 
@@ -46,8 +47,8 @@ struct Listing {
 };
 
 // Visits the head, scan or expiry entries that begin with `prefix`, from the entry key `from` on, except tombstones and
-// keys outside `slots`. Suspends. Errors: those of files; kInvalid if an entry is malformed.
-Result<void> visit_key_entries(const storage::Layers& layers, const shard::SlotSet& slots, std::string_view prefix,
+// foreign keys. Suspends. Errors: those of files; kInvalid if an entry is malformed.
+Result<void> visit_key_entries(const storage::Layers& layers, const Ownership& ownership, std::string_view prefix,
                                std::string_view from, storage::Pace& pace, const Listing::Visitor& visitor);
 
 }  // namespace mneme::kv

@@ -1,4 +1,4 @@
-// The functions of the state machine that put its sessions and its shard map into runs, and restore it from a
+// The functions of the state machine that put its sessions, scripts and its shard map into runs, and restore it from a
 // checkpoint.
 #include <fmt/format.h>
 
@@ -11,9 +11,11 @@ namespace mneme::kv {
 Frozen StateMachine::freeze(Summary& summary) {
   CHECK(!progress_);
   std::set<uint64_t> changed = sessions_.take_changed();
+  std::set<std::string> changed_scripts = scripts_.take_changed();
   // FLUSHALL has dropped all runs, or a split has given this machine those of another.
   if (std::exchange(saved_lineage_, table_.lineage()) != table_.lineage()) {
     for (const auto& [id, session] : sessions_.all()) changed.insert(id);
+    for (const auto& [sha, script] : scripts_.all()) changed_scripts.insert(sha);
     map_changed_ = true;
   }
   for (const uint64_t id : changed) {
@@ -21,6 +23,12 @@ Frozen StateMachine::freeze(Summary& summary) {
       table_.entries().add({session_key(id)}, {SessionTable::encode(session->second)});
     else
       table_.entries().add({session_key(id)}, {}, storage::EntryKind::kTombstone);
+  }
+  for (const std::string& sha : changed_scripts) {
+    if (const auto script = scripts_.all().find(sha); script != scripts_.all().end())
+      table_.entries().add({kScriptEntries, sha}, {ScriptTable::encode(script->second)});
+    else
+      table_.entries().add({kScriptEntries, sha}, {}, storage::EntryKind::kTombstone);
   }
   if (std::exchange(map_changed_, false) && map_.cluster()) {
     std::string map;
@@ -34,9 +42,10 @@ Frozen StateMachine::freeze(Summary& summary) {
              .configuration = configuration_,
              .shard = shard_,
              .forgotten = sessions_.forgotten(),
-             .map_bytes = saved_map_bytes_};
+             .map_bytes = saved_map_bytes_,
+             .scripts = scripts_.all().size()};
   Frozen frozen = table_.freeze(summary);
-  summary.entry_bytes += sessions_.bytes_used() + saved_map_bytes_;
+  summary.entry_bytes += sessions_.bytes_used() + scripts_.bytes() + saved_map_bytes_;
   return frozen;
 }
 
@@ -61,6 +70,7 @@ Result<void> StateMachine::restore_map(std::string_view encoded) {
 }
 
 void StateMachine::mark_saved() {
+  scripts_.take_changed();
   sessions_.take_changed();
   map_changed_ = false;
   saved_lineage_ = table_.lineage();

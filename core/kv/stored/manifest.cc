@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <bitset>
 
 #include "core/base/hash.h"
 
@@ -14,9 +15,10 @@ std::unexpected<Error> damaged_manifest(std::string_view what) {
   return fail(ErrorCode::kCorrupt, fmt::format("checkpoint is damaged: {}", what));
 }
 
-void encode_totals(uint16_t slot, const Totals& totals, std::string& payload) {
+void encode_totals(const SlotTotals& of_slot, std::string& payload) {
+  const auto& [database, slot, totals] = of_slot;
   Writer out(payload);
-  out.u8(0);
+  out.u8(database);
   out.u16(slot);
   out.u64(totals.digest);
   for (const uint64_t number :
@@ -72,10 +74,13 @@ Result<void> decode_totals(Reader& in, Summary& summary) {
       *number = read_varint(in);
     totals.expiry_sum = read_varint(in);
     totals.expiry_sum |= static_cast<unsigned __int128>(read_varint(in)) << 64;
-    const bool ascending = summary.slot_totals.empty() || summary.slot_totals.back().first < slot;
-    if (database != 0 || slot >= kSlots || !ascending) return damaged_manifest("the totals of a slot are not valid");
+    const bool ascending =
+        summary.slot_totals.empty() ||
+        std::pair(summary.slot_totals.back().database, summary.slot_totals.back().slot) < std::pair(database, slot);
+    if (database >= limits::kDatabases || slot >= kSlots || !ascending)
+      return damaged_manifest("the totals of a slot are not valid");
     keys += totals.keys;
-    summary.slot_totals.emplace_back(slot, totals);
+    summary.slot_totals.push_back({database, slot, totals});
   }
   if (keys != summary.keys) return damaged_manifest("its slots have another number of keys than its header says");
   return {};
@@ -88,6 +93,35 @@ Result<void> decode_runs(Reader& in, std::vector<storage::RunInfo>& runs) {
     for (uint32_t files = in.u32(); files > 0 && in.ok(); --files)
       run.files.push_back({in.id<GroupId>(), in.u64(), in.u64(), in.u64(), in.u64()});
     if (run.files.empty()) return damaged_manifest("a run has no files");
+  }
+  return {};
+}
+
+void encode_tail(const Summary& summary, std::string& payload) {
+  const WatchHistory& history = summary.watch_history;
+  storage::append_varint(payload, summary.scripts);
+  for (const Space space : summary.spaces) storage::append_varint(payload, space);
+  storage::append_varint(payload, history.swapped.value);
+  storage::append_varint(payload, history.ring.size());
+  for (size_t rank = 0; rank < history.ring.size(); ++rank) {
+    storage::append_varint(payload, history.nth(rank).index.value - (rank > 0 ? history.nth(rank - 1).index.value : 0));
+    Writer(payload).u32(history.nth(rank).hash);
+  }
+}
+
+Result<void> decode_tail(Reader& in, Summary& summary) {
+  summary.scripts = read_varint(in);
+  std::bitset<limits::kDatabases> places;
+  for (Space& space : summary.spaces) {
+    space = read_varint(in);
+    places.set(place_of_space(space));
+  }
+  if (!places.all()) return damaged_manifest("its databases are not valid");
+  summary.watch_history.swapped = LogIndex(read_varint(in));
+  uint64_t index = 0;
+  for (uint64_t left = read_varint(in); left > 0 && in.ok(); --left) {
+    index += read_varint(in);
+    summary.watch_history.note_creation(LogIndex(index), in.u32());
   }
   return {};
 }
@@ -127,7 +161,7 @@ std::string encode_manifest(const Summary& summary, const std::vector<storage::R
   out.u64(summary.entry_bytes);
   out.u64(summary.longest_value);
   out.u32(static_cast<uint32_t>(summary.slot_totals.size()));
-  for (const auto& [slot, totals] : summary.slot_totals) encode_totals(slot, totals, payload);
+  for (const SlotTotals& totals : summary.slot_totals) encode_totals(totals, payload);
   out.u32(static_cast<uint32_t>(runs.size()));
   for (const storage::RunInfo& run : runs) {
     out.blob(run.from);
@@ -136,6 +170,7 @@ std::string encode_manifest(const Summary& summary, const std::vector<storage::R
       for (const uint64_t number : {file.group.value, file.number, file.identity, file.bytes, file.hash})
         out.u64(number);
   }
+  encode_tail(summary, payload);
 
   std::string bytes;
   Writer block(bytes);
@@ -175,6 +210,7 @@ Result<Manifest> decode_manifest(std::string_view bytes) {
     summary.longest_value = std::min<uint64_t>(in.u64(), limits::kMaxValueBytes);
     TRY(decode_totals(in, summary));
     TRY(decode_runs(in, manifest.runs));
+    if (!in.at_end()) TRY(decode_tail(in, summary));
     if (!block.at_end()) return damaged_manifest("it has bytes after its end");
   }
   if (!in.ok() || !in.at_end() || reserved != 0) return damaged_manifest("its header is not valid");

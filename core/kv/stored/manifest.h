@@ -26,10 +26,13 @@
 //                the shard's slots, as encoded by core/shard/slot_set.h
 //   from here on only in version 5:
 //          6x 8  owner, version base, generations, first expiry, entry bytes, longest value (summary.h)
-//             4  number of totals. Each: database u8 (0), slot u16, digest u64; then as varints keys, bytes,
+//             4  number of totals. Each: database u8, slot u16, digest u64; then as varints keys, bytes,
 //                entry bytes, expiring keys, and the lower and upper 64 bits of the sum of their expiries
 //             4  number of runs, newest first. Each: its first key with a 4-byte length, and the number of its
 //                files u32. Each file: group, number, identity, bytes and hash, 8 bytes each
+//   the rest is optional, and in varints:
+//                number of scripts; the spaces of the 16 databases (core/kv/spaces.h); index of the last SWAPDB
+//                number of creations (core/kv/table/watch_history.h). Each: its index minus the one before, hash u32
 //
 // Versions 1 to 4 begin with the same block, and have the whole state in further blocks (old_checkpoint.h). So each
 // release sees which version a checkpoint has.
@@ -49,7 +52,7 @@ namespace mneme::kv {
 inline constexpr std::string_view kCheckpointMagic = "MNEMECKP";
 inline constexpr uint32_t kManifestVersion = 5;
 inline constexpr size_t kBlockHeadBytes = 16;
-inline constexpr size_t kMaxManifestBytes = 8 * limits::kMiB;  // 100,000 files and all slots
+inline constexpr size_t kMaxManifestBytes = 15 * limits::kMiB;  // 100,000 files, and all slots of all databases
 
 struct Manifest {
   uint32_t version = kManifestVersion;  // below kManifestVersion: only the first part of the summary is filled in

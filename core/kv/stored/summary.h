@@ -8,7 +8,9 @@
 
 #include "core/base/ids.h"
 #include "core/kv/shard_state.h"
+#include "core/kv/spaces.h"
 #include "core/kv/table/totals.h"
+#include "core/kv/table/watch_history.h"
 
 namespace mneme::kv {
 
@@ -24,15 +26,20 @@ struct Summary {
   ShardState shard;
   SessionId forgotten;     // SessionTable::forgotten()
   uint64_t map_bytes = 0;  // of the encoded shard map; 0: there is none
+  uint64_t scripts = 0;
+  Spaces spaces;
 
   // The rest may differ between replicas with the same state.
-  Incarnation owner;            // of the data directory that has the manifest
-  uint64_t version_base = 0;    // a key that the entry at index i has written has the version version_base + i
-  uint64_t generations = 0;     // the highest generation of a collection so far
-  int64_t first_expiry_ms = 0;  // no key expires earlier
-  uint64_t entry_bytes = 0;     // about what all entries take in one run; compaction compares the files with it
-  uint64_t longest_value = 0;   // no string or value of a field is longer
-  std::vector<std::pair<uint16_t, Totals>> slot_totals;  // of the slots that have keys, ascending
+  Incarnation owner;                    // of the data directory that has the manifest
+  uint64_t version_base = 0;            // a key that the entry at index i has written has the version version_base + i
+  uint64_t generations = 0;             // the highest generation of a collection so far
+  int64_t first_expiry_ms = 0;          // no key expires earlier
+  uint64_t entry_bytes = 0;             // about what all entries take in one run; compaction compares the files with it
+  uint64_t longest_value = 0;           // no string or value of a field is longer
+  std::vector<SlotTotals> slot_totals;  // of the slots that have keys, by database and slot
+  WatchHistory watch_history;
+
+  Ownership ownership() const { return {shard.begun() ? shard.slots : shard::SlotSet::all(), spaces}; }
 };
 
 }  // namespace mneme::kv

@@ -38,7 +38,7 @@ bool Cache::tidy() {
       tables_.splice(tables_.end(), tables_, tables_.begin());
       ++rounds;
     }
-    if (heap_.has_garbage()) return true;  // the fields of an evicted hash still count
+    if (heap_.has_garbage()) return true;  // the fields of an evicted collection still count
   }
   return bytes() > limit && eviction.work <= 0 && eviction.progress;
 }

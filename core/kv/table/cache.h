@@ -2,7 +2,7 @@
 //
 // It counts records, their hash tables, runs in memory, and the index and filter pages of files. Records are evicted by
 // the CLOCK algorithm, over one table after the other. A record stays while it is dirty (newer than the files) or
-// pinned; such a record can still lose the fields of its hash, unless those are pinned too.
+// pinned; such a record can still lose the fields of its collection, unless those are pinned too.
 //
 // Nothing here may influence a reply, a digest or the order of expiry: replicas have different limits and different
 // records in memory.
@@ -16,6 +16,7 @@
 #include "core/base/chance.h"
 #include "core/base/tuning.h"
 #include "core/kv/table/heap.h"
+#include "core/script/interpreter.h"
 #include "core/storage/file_store.h"
 #include "core/storage/memory_run.h"
 
@@ -57,6 +58,7 @@ class Cache {
     uint64_t evicted_keys = 0;
   } counts;
 
+  script::Interpreter& interpreter() { return interpreter_; }  // has the compiled scripts of all shards
   Heap& heap() { return heap_; }
   const storage::Gauge& run_bytes() const { return run_bytes_; }
   const Tuning& tuning() const { return tuning_; }
@@ -76,6 +78,7 @@ class Cache {
   storage::FileStore* files_;
   Probes* probes_;
   Heap heap_;
+  script::Interpreter interpreter_{tuning_.script_work};
   storage::Gauge run_bytes_ = std::make_shared<size_t>(0);
   std::list<Table*> tables_;  // eviction is at the first one
   std::map<uint64_t, PinCounts> pins_;

@@ -9,12 +9,12 @@ namespace {
 constexpr size_t kKeptChanges = 64;  // capacity after seal()
 }  // namespace
 
-void Changes::note(const Record* old, Record& record, uint64_t key_hash) {
+void Changes::note(const Record* old, Record& record, Space space, uint64_t key_hash) {
   if (old != nullptr && old->change != 0) return relink(*old, record);
   const bool existed = old != nullptr && !old->is_absent();
   const auto bytes = static_cast<uint32_t>(record.key().size() + record.value().bytes.size());
   changes_.push_back(
-      {&record, key_hash, bytes, 0, existed ? old->expire_at_ms() : 0, existed ? old->kind() : Kind(), existed});
+      {&record, space, key_hash, bytes, 0, existed ? old->expire_at_ms() : 0, existed ? old->kind() : Kind(), existed});
   record.change = static_cast<uint32_t>(changes_.size());
   bytes_ += bytes;
 }
@@ -39,16 +39,16 @@ void Changes::encode(storage::MemoryRunBuilder& out) const {
     const std::string_view key = record.key();
     const int64_t expire_at_ms = record.expire_at_ms();
     if (change.expired_at_ms != expire_at_ms) {
-      if (change.expired_at_ms != 0) erase_expiry_entry(out, change.expired_at_ms, key);
-      if (expire_at_ms != 0) put_expiry_entry(out, expire_at_ms, key);
+      if (change.expired_at_ms != 0) erase_expiry_entry(out, change.space, change.expired_at_ms, key);
+      if (expire_at_ms != 0) put_expiry_entry(out, change.space, expire_at_ms, key);
     }
     if (record.is_absent()) {
-      if (change.existed) erase_key_entries(out, key, change.key_hash);
+      if (change.existed) erase_key_entries(out, change.space, key, change.key_hash);
       continue;
     }
-    put_head_entry(out, key, record.value(), record.version());
+    put_head_entry(out, change.space, key, record.value(), record.version());
     if (!change.existed || change.kind != record.kind() || change.expired_at_ms != expire_at_ms)
-      put_scan_entry(out, key, change.key_hash, record.value());
+      put_scan_entry(out, change.space, key, change.key_hash, record.value());
   }
 }
 

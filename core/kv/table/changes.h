@@ -8,6 +8,7 @@
 #include <memory>
 #include <vector>
 
+#include "core/kv/spaces.h"
 #include "core/kv/table/record.h"
 #include "core/storage/memory_run.h"
 
@@ -17,7 +18,7 @@ class Changes {
  public:
   // `record` takes the place of `old`, which is null if the key was absent. take_back() reverses the last such call
   // that is not reversed yet.
-  void note(const Record* old, Record& record, uint64_t key_hash);
+  void note(const Record* old, Record& record, Space space, uint64_t key_hash);
   void take_back(Record* old, const Record& record);
   // `record` takes the place of `old`, and take_back() does not reverse that.
   void relink(const Record& old, Record& record);
@@ -37,6 +38,7 @@ class Changes {
  private:
   struct Change {
     Record* record;
+    Space space;
     uint64_t key_hash;
     uint32_t bytes;  // its share of bytes_
     uint32_t step;

@@ -1,4 +1,4 @@
-// The keys of a table that expire next, ordered by expiry and then by key.
+// The keys of a table that expire next, ordered by expiry, space and key.
 //
 // The window has exactly the keys before its horizon. All later ones are found in the expiry entries of the runs
 // (core/kv/stored/layout.h) when the window is empty and log time reaches the horizon. So its memory is bounded, and
@@ -10,24 +10,41 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
+
+#include "core/kv/spaces.h"
 
 namespace mneme::kv {
 
 struct ExpiryWindow {
-  using Item = std::pair<int64_t, std::string>;  // expiry and key
+  struct Item {
+    int64_t expire_at_ms = 0;
+    Space space = 0;
+    std::string key;
+    auto operator<=>(const Item&) const = default;
+  };
 
   std::set<Item> items;
   std::optional<Item> horizon;  // nothing: the window has all keys that expire
 
-  bool covers(int64_t expire_at_ms, std::string_view key) const {
-    return !horizon || std::pair(expire_at_ms, key) < std::pair(horizon->first, std::string_view(horizon->second));
+  bool covers(int64_t expire_at_ms, Space space, std::string_view key) const {
+    return !horizon ||
+           std::tie(expire_at_ms, space, key) < std::tie(horizon->expire_at_ms, horizon->space, horizon->key);
   }
-  void add(int64_t expire_at_ms, std::string_view key) {
-    if (covers(expire_at_ms, key)) items.emplace(expire_at_ms, key);
+  void add(int64_t expire_at_ms, Space space, std::string_view key) {
+    if (covers(expire_at_ms, space, key)) items.insert({expire_at_ms, space, std::string(key)});
   }
-  void remove(int64_t expire_at_ms, std::string_view key) {
-    if (covers(expire_at_ms, key)) items.erase(Item(expire_at_ms, key));
+  void remove(int64_t expire_at_ms, Space space, std::string_view key) {
+    if (covers(expire_at_ms, space, key)) items.erase({expire_at_ms, space, std::string(key)});
+  }
+  // Removes and returns the items for which takes(item) is true.
+  template <class Fn>
+  std::set<Item> take_if(Fn takes) {
+    std::set<Item> taken;
+    for (auto next = items.begin(); next != items.end();)
+      if (const auto item = next++; takes(*item)) taken.insert(items.extract(item));
+    return taken;
   }
   // Moves the horizon back until at most `size` keys are before it.
   void trim(size_t size) {
@@ -35,8 +52,8 @@ struct ExpiryWindow {
   }
   // No key expires earlier. INT64_MAX: no key expires.
   int64_t first_ms() const {
-    if (!items.empty()) return items.begin()->first;
-    return horizon ? horizon->first : INT64_MAX;
+    if (!items.empty()) return items.begin()->expire_at_ms;
+    return horizon ? horizon->expire_at_ms : INT64_MAX;
   }
 };
 

@@ -11,7 +11,7 @@ namespace mneme::kv {
 
 size_t Record::size_for(size_t key_size, size_t value_size, bool expires, Kind kind) {
   return sizeof(Record) + key_size + value_size + (expires ? sizeof(int64_t) : 0) +
-         (kind == Kind::kLargeHash ? sizeof(void*) : 0);
+         (is_large(kind) ? sizeof(void*) : 0);
 }
 
 Record* Record::make(Heap& heap, std::string_view key, const Value& value, uint64_t version, Fields* fields) {
@@ -27,7 +27,7 @@ Record* Record::make(Heap& heap, std::string_view key, const Value& value, uint6
   char* to = std::copy_n(key.data(), key.size(), reinterpret_cast<char*>(record + 1));
   to = std::copy_n(value.bytes.data(), value.bytes.size(), to);
   if (expires) to = std::copy_n(reinterpret_cast<const char*>(&value.expire_at_ms), sizeof(int64_t), to);
-  if (value.kind == Kind::kLargeHash) std::memcpy(to, static_cast<const void*>(&fields), sizeof(void*));
+  if (is_large(value.kind)) std::memcpy(to, static_cast<const void*>(&fields), sizeof(void*));
   if (fields != nullptr) ++fields->records;
   return record;
 }
@@ -68,7 +68,8 @@ Content Record::content() const {
 }
 
 Head Record::head() const {
-  return {kind_, partial_ || kind_ == Kind::kLargeHash ? content().size : value_size_, expire_at_ms()};
+  if (is_large(kind_)) return {kind_, collection().bytes, expire_at_ms()};
+  return {kind_, partial_ ? content().size : value_size_, expire_at_ms()};
 }
 
 }  // namespace mneme::kv

@@ -1,7 +1,8 @@
 // A key in memory with its value, or the knowledge that a key is absent.
 //
-// One allocation: the struct, the key, the value, the expiry if there is one, and for a large hash a pointer to its
-// Fields. A write makes a new record and leaves the old one unchanged, so undoing the write only puts the old one back.
+// One allocation: the struct, the key, the value, the expiry if there is one, and for a large collection a pointer to
+// its Fields. A write makes a new record and leaves the old one unchanged, so undoing the write only puts the old one
+// back.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +20,7 @@ class Fields;
 
 class Record {
  public:
-  // `fields`: of a large hash; null: they are only in the runs.
+  // `fields`: of a large collection; null: they are only in the runs.
   static Record* make(Heap& heap, std::string_view key, const Value& value, uint64_t version, Fields* fields = nullptr);
   // Keeps only the size and hash of the value.
   static Record* make_partial(Heap& heap, std::string_view key, const Value& value, uint64_t version);
@@ -38,10 +39,9 @@ class Record {
   Value value() const { return {kind_, bytes(), expire_at_ms()}; }  // not of a partial record
   Head head() const;
   Content content() const;
-  CollectionHead collection() const { return CollectionHead::decode(bytes()); }  // of a large hash
+  CollectionHead collection() const { return CollectionHead::decode(bytes()); }  // of a large collection
   Fields* fields() const {
-    return kind_ == Kind::kLargeHash ? static_cast<Fields*>(behind_value<void*>(expires_ ? sizeof(int64_t) : 0))
-                                     : nullptr;
+    return is_large(kind_) ? static_cast<Fields*>(behind_value<void*>(expires_ ? sizeof(int64_t) : 0)) : nullptr;
   }
 
   void drop_fields(Heap& heap);  // they are then only in the runs

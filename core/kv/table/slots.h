@@ -8,6 +8,7 @@
 #include <memory>
 #include <vector>
 
+#include "core/base/hash.h"
 #include "core/kv/table/record_map.h"
 #include "core/kv/table/totals.h"
 
@@ -37,6 +38,11 @@ class Slots final : public Garbage {
   Slot& make(size_t slot);
   // The first slot from `slot` on for which find() is not null; kSlots: none.
   size_t next(size_t slot) const;
+  // Calls fn(number, slot) for those slots.
+  template <class Fn>
+  void for_each(Fn fn) const {
+    for (size_t slot = next(0); slot < kSlots; slot = next(slot + 1)) fn(static_cast<uint16_t>(slot), *find(slot));
+  }
   // Moves the slots from `at` on to `to`, which must be empty.
   void split(size_t at, Slots& to);
 

@@ -7,6 +7,7 @@
 #include "core/base/limits.h"
 #include "core/base/store_probes.h"
 #include "core/kv/stored/layout.h"
+#include "core/kv/work.h"
 
 namespace mneme::kv {
 
@@ -19,15 +20,10 @@ bool is_key(const Record* record) { return record != nullptr && !record->is_abse
 
 // 0: the record has no elements of its own in the runs.
 uint64_t generation_of(const Record* record) {
-  return is_key(record) && record->kind() == Kind::kLargeHash ? record->collection().generation : 0;
+  return is_key(record) && is_large(record->kind()) ? record->collection().generation : 0;
 }
 
 }  // namespace
-
-Table::Contents::Contents(Cache& cache)
-    : heap(cache.heap()), lineage(++cache.lineages_), slots(std::make_unique<Slots>(heap)) {}
-
-Table::Contents::~Contents() { heap.discard(std::move(slots)); }
 
 Table::Table(std::shared_ptr<Cache> cache)
     : cache_(std::move(cache)),
@@ -47,11 +43,12 @@ bool Table::is_live(const Record* record) const {
 }
 
 Record* Table::look_up(const HashedKey& key, Need need) {
-  const Slot* slot = contents_->slots->find(key.slot);
+  const Slot* slot = find_slot(key.space, key.slot);
   Record* record = slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
   if (!suffices(key, slot, record, need)) {
-    if (misses_.empty() || misses_.back().need != need || misses_.back().key != key.key)
-      misses_.push_back({std::string(key.key), need});
+    if (misses_.empty() || misses_.back().need != need || misses_.back().key != key.key ||
+        misses_.back().space != key.space)
+      misses_.push_back({std::string(key.key), need, key.space});
     return nullptr;
   }
   if (record == nullptr) return nullptr;
@@ -67,37 +64,45 @@ Record* Table::live_record(const HashedKey& key, Need need) {
 }
 
 std::optional<Head> Table::head(std::string_view key) {
-  const Record* record = live_record(HashedKey(key), Need::kHead);
+  const Record* record = live_record(hashed(key), Need::kHead);
   return record != nullptr ? std::optional(record->head()) : std::nullopt;
 }
 
 std::optional<Value> Table::find(std::string_view key) {
-  const Record* record = live_record(HashedKey(key), Need::kValue);
-  return record != nullptr ? std::optional(record->value()) : std::nullopt;
+  const Record* record = live_record(hashed(key), Need::kValue);
+  if (record == nullptr) return std::nullopt;
+  work += work_of_reading(record->value().bytes.size());
+  return record->value();
 }
 
-std::optional<Head> Table::peek(std::string_view key) const {
-  const Record* record = record_of(HashedKey(key));
+std::optional<Head> Table::peek(const HashedKey& key) const {
+  const Record* record = record_of(key);
   return is_live(record) ? std::optional(record->head()) : std::nullopt;
+}
+
+bool Table::has_changed(std::string_view text, LogIndex index, bool existed) {
+  const HashedKey key = hashed(text);
+  const Record* record = live_record(key, Need::kHead);
+  if (existed != (record != nullptr)) return true;
+  if (!existed) return watch_history_.may_be_created_after(index, key.hash);
+  return record->version() > version_base_ + index.value || watch_history_.swapped > index;
 }
 
 // --- Writing
 
 // Puts `record` in the place of `old` and updates the totals. One of the two may be null.
-void Table::exchange(uint16_t slot_number, uint64_t hash, const Record* old, Record* record) {
+void Table::exchange(Space space, uint16_t slot_number, uint64_t hash, const Record* old, Record* record) {
   Contents& contents = *contents_;
-  Slot& slot = contents.slots->make(slot_number);
   Totals change;
   if (is_key(old)) change -= totals_of(old->key().size(), hash, old->content(), old->expire_at_ms());
   if (is_key(record)) change += totals_of(record->key().size(), hash, record->content(), record->expire_at_ms());
-  slot.totals += change;
+  Slot& slot = contents.add(space, slot_number, change);
   slot.resident_keys += change.keys;
-  contents.totals += change;
   contents.resident_keys += change.keys;
   const int64_t old_expiry = old != nullptr ? old->expire_at_ms() : 0;
   if (const int64_t expiry = record != nullptr ? record->expire_at_ms() : 0; expiry != old_expiry) {
-    if (old_expiry != 0) contents.expiries.remove(old_expiry, old->key());
-    if (expiry != 0) contents.expiries.add(expiry, record->key());
+    if (old_expiry != 0) contents.expiries.remove(old_expiry, space, old->key());
+    if (expiry != 0) contents.expiries.add(expiry, space, record->key());
   }
   slot.records.exchange(heap_, hash, old, record);
 }
@@ -106,18 +111,27 @@ void Table::replace(const HashedKey& key, Record* old, Record* record, Elements 
   Changes& changes = contents_->changes;
   const size_t entries_before = entries().entries();
   record->used = true;
-  exchange(key.slot, key.hash, old, record);
-  changes.note(old, *record, key.hash);
-  if (record->fields() != nullptr) contents_->slots->mark(key.slot);
+  exchange(key.space, key.slot, key.hash, old, record);
+  changes.note(old, *record, key.space, key.hash);
+  if (record->fields() != nullptr) contents_->find(key.space)->slots->mark(key.slot);
   const uint64_t generation = generation_of(old);
   if (generation != 0 && generation != generation_of(record) && elements == Elements::kDrop)
     erase_elements(entries(), key.slot, generation);
   // A unit has one step for a key, however often it writes it. Otherwise it would hold every version of a long value.
   uint32_t& step = changes.step_of(*record);
-  if (old != nullptr && step < steps_.size() && steps_[step].record == old)
+  const size_t bytes = record->key().size() + record->value().bytes.size();
+  if (old != nullptr && step >= saved_steps_ && step < steps_.size() && steps_[step].record == old) {
+    work += bytes + work_of_growing(old->key().size() + old->value().bytes.size(), bytes);
     return Record::destroy(heap_, std::exchange(steps_[step].record, record));
+  }
+  work += work_of_keeping(bytes);
   step = static_cast<uint32_t>(steps_.size());
-  steps_.push_back({.slot = key.slot, .hash = key.hash, .entries = entries_before, .old = old, .record = record});
+  steps_.push_back({.slot = key.slot,
+                    .space = key.space,
+                    .hash = key.hash,
+                    .entries = entries_before,
+                    .old = old,
+                    .record = record});
 }
 
 void Table::write(const HashedKey& key, Record* old, const Value& value, Fields* fields) {
@@ -132,32 +146,32 @@ void Table::note_value(size_t bytes) {
 void Table::put(std::string_view text, const Value& value) {
   CHECK(is_string(value.kind));
   note_value(value.bytes.size());
-  const HashedKey key(text);
+  const HashedKey key = hashed(text);
   write(key, look_up(key, Need::kHead), value);
 }
 
 void Table::set_expiry(std::string_view text, int64_t expire_at_ms) {
-  const HashedKey key(text);
+  const HashedKey key = hashed(text);
   Record* record = live_record(key, Need::kValue);
   if (record == nullptr || record->expire_at_ms() == expire_at_ms) return;
   write(key, record, {record->kind(), record->value().bytes, expire_at_ms}, record->fields());
 }
 
-void Table::copy(std::string_view from, std::string_view to) {
-  const HashedKey target(to);
-  const Record* source = live_record(HashedKey(from), Need::kElements);
+void Table::copy(std::string_view from, std::string_view to, uint8_t to_database) {
+  const HashedKey target(to, spaces()[to_database]);
+  const Record* source = live_record(hashed(from), Need::kElements);
   Record* old = look_up(target, Need::kHead);
   if (source == nullptr) return;
-  if (source->kind() != Kind::kLargeHash) return write(target, old, source->value());
-  write_large(target, old, HashView(*source->fields()), source->expire_at_ms());
+  if (!is_large(source->kind())) return write(target, old, source->value());
+  write_large(target, old, CollectionView(*source->fields()), source->expire_at_ms());
 }
 
 void Table::rename(std::string_view from, std::string_view to) {
-  const HashedKey source(from);
-  const HashedKey target(to);
+  const HashedKey source = hashed(from);
+  const HashedKey target = hashed(to);
   // The elements of a collection are stored under its slot, so only within a slot can they stay where they are.
   if (source.slot != target.slot) {
-    copy(from, to);
+    copy(from, to, database);
     erase(from);
     return;
   }
@@ -169,17 +183,11 @@ void Table::rename(std::string_view from, std::string_view to) {
 }
 
 bool Table::erase(std::string_view text) {
-  const HashedKey key(text);
+  const HashedKey key = hashed(text);
   Record* record = live_record(key, Need::kHead);
   if (record == nullptr || has_missed()) return false;
   replace(key, record, Record::make_absent(heap_, text, version_));
   return true;
-}
-
-void Table::clear() {
-  if (has_missed()) return;
-  steps_.push_back({.what = Step::What::kClear, .entries = entries().entries()});
-  cleared_.push_back(std::exchange(contents_, std::make_unique<Contents>(*cache_)));
 }
 
 // --- Entries and units
@@ -201,12 +209,15 @@ void Table::commit() {
   Contents& contents = *contents_;
   const size_t steps = steps_.size();
   for (const Step& step : steps_) {
-    if (step.record != nullptr && step.record->is_absent()) contents.graves.push_back({step.hash, version_, step.slot});
+    if (step.record != nullptr && step.record->is_absent())
+      contents.graves.push_back({step.hash, version_, step.space, step.slot});
+    if (is_key(step.record) && !is_live(step.old)) watch_history_.note_creation(entry_index(), step.hash);
     Record::destroy(heap_, step.old);
     Field::destroy(heap_, step.old_field);
   }
   reuse(steps_, kKeptSteps);
-  cleared_.clear();
+  saved_steps_ = 0;
+  if (!replaced_.empty()) commit_replacing();
   if (contents.totals.expiring == 0) contents.expiries.horizon.reset();
   contents.expiries.trim(cache_->tuning().expiry_window);
   if (!contents.graves.empty()) drop_graves(2 * steps);
@@ -214,24 +225,22 @@ void Table::commit() {
     seal();
 }
 
-void Table::undo() {
-  if (!steps_.empty()) cache_->reached(Probe::unit_undone);
-  for (; !steps_.empty(); steps_.pop_back()) {
+void Table::undo(size_t savepoint) {
+  saved_steps_ = savepoint;
+  if (steps_.size() > savepoint) cache_->reached(Probe::unit_undone);
+  for (; steps_.size() > savepoint; steps_.pop_back()) {
     const Step& step = steps_.back();
     switch (step.what) {
       case Step::What::kRecord:
         contents_->changes.take_back(step.old, *step.record);
-        exchange(step.slot, step.hash, step.record, step.old);
+        exchange(step.space, step.slot, step.hash, step.record, step.old);
         Record::destroy(heap_, step.record);
         break;
       case Step::What::kField:
         step.fields->exchange((step.field != nullptr ? step.field : step.old_field)->name(), step.old_field);
         Field::destroy(heap_, step.field);
         break;
-      case Step::What::kClear:
-        contents_ = std::move(cleared_.back());
-        cleared_.pop_back();
-        break;
+      case Step::What::kDatabases: undo_replacing(); break;
     }
     entries().truncate(step.entries);
   }
@@ -249,8 +258,9 @@ size_t Table::sweep(size_t most) {
   size_t removed = 0;
   auto next = items.begin();
   // After a miss this only collects more misses.
-  for (size_t seen = 0; seen < most && next != items.end() && next->first <= log_time_ms_; ++seen) {
-    const HashedKey found((next++)->second);
+  for (size_t seen = 0; seen < most && next != items.end() && next->expire_at_ms <= log_time_ms_; ++seen) {
+    const HashedKey found(next->key, next->space);
+    ++next;
     Record* record = look_up(found, Need::kHead);
     if (has_missed()) continue;
     CHECK(is_key(record));
@@ -275,8 +285,9 @@ std::optional<uint16_t> Table::middle_slot(const shard::SlotSet& slots) const {
         least = apart;
         middle = number;
       }
-      const Slot* slot = contents_->slots->find(number);
-      below += 1 + (slot != nullptr ? slot->totals.bytes : 0);
+      ++below;
+      for (const Keyspace& keyspace : contents_->keyspaces)
+        if (const Slot* slot = keyspace.slots ? keyspace.slots->find(number) : nullptr) below += slot->totals.bytes;
     }
   }
   return middle;

@@ -44,14 +44,16 @@ namespace mneme::kv {
 enum class Need : uint8_t {
   kHead,      // enough to replace or delete it
   kValue,     // also a long value
-  kElements,  // also the fields of a large hash
+  kElements,  // also the fields of a large collection
 };
 
-// A key with the two numbers by which its record is found.
+// A key with the numbers by which its record is found.
 struct HashedKey {
-  explicit HashedKey(std::string_view text) : key(text), hash(hash_of_key(text)), slot(slot_of(text)) {}
+  explicit HashedKey(std::string_view text, Space space = 0)
+      : key(text), space(space), hash(hash_of_key(text)), slot(slot_of(text)) {}
 
   std::string_view key;
+  Space space;
   uint64_t hash;
   uint16_t slot;
 };
@@ -59,6 +61,7 @@ struct HashedKey {
 struct Miss {
   std::string key;
   Need need;
+  Space space = 0;
 };
 
 // The state of a table between two entries, on its way into files.
@@ -75,18 +78,22 @@ class Table final : public Store {
   Table(const Table&) = delete;
   Table& operator=(const Table&) = delete;
 
-  // --- Units (table.cc, table_hash.cc)
+  // --- Units (table.cc, table_collections.cc, table_databases.cc)
 
   std::optional<Head> head(std::string_view key) override;
   std::optional<Value> find(std::string_view key) override;
   void put(std::string_view key, const Value& value) override;
   void set_expiry(std::string_view key, int64_t expire_at_ms) override;
-  void copy(std::string_view from, std::string_view to) override;
+  void copy(std::string_view from, std::string_view to, uint8_t to_database) override;
   void rename(std::string_view from, std::string_view to) override;
   bool erase(std::string_view key) override;
   void clear() override;
-  std::optional<HashView> hash(std::string_view key) override;
-  bool set_field(std::string_view key, std::string_view name, std::string_view value) override;
+  void clear_database() override;
+  void swap_databases(uint8_t a, uint8_t b) override;
+  LogIndex last_index() const override { return LogIndex(version_ - version_base_ - (in_entry_ ? 1 : 0)); }
+  bool has_changed(std::string_view key, LogIndex index, bool existed) override;
+  std::optional<CollectionView> collection(std::string_view key, Type type) override;
+  bool set_field(std::string_view key, Type type, std::string_view name, std::string_view value) override;
   bool erase_field(std::string_view key, std::string_view name) override;
 
   // Moves log time forward, never back. Writes until end_entry() get a version that stands for `index`.
@@ -97,7 +104,17 @@ class Table final : public Store {
   bool has_missed() const { return !misses_.empty(); }
   std::vector<Miss> take_misses() { return std::exchange(misses_, {}); }
   void commit();
-  void undo();
+  void undo(size_t savepoint = 0);
+  // The running unit as it is now, for undo().
+  size_t savepoint() { return saved_steps_ = steps_.size(); }
+  // Calls fn(hash_of_key()) for the keys that the running unit has written. True: it has also replaced a whole
+  // database.
+  template <class Fn>
+  bool for_each_written(Fn fn) const {
+    for (const Step& step : steps_)
+      if (step.what == Step::What::kRecord) fn(step.hash);
+    return !replaced_.empty();
+  }
 
   // Removes up to `most` expired keys, those that expired first before others, ties by key, and commits that. Returns
   // their number. Stops early if has_missed() or lacks_expiries().
@@ -108,12 +125,23 @@ class Table final : public Store {
   // --- What is known without files
 
   const Totals& totals() const { return contents_->totals; }
-  const Slots& slots() const { return *contents_->slots; }
+  Totals totals_of_database(uint8_t number) const;
+  std::vector<SlotTotals> slot_totals() const;  // as in a Summary
+  uint64_t digest() const;                      // of all keys, and of the database of each
+  const Spaces& spaces() const { return contents_->spaces; }
+  Ownership ownership() const {
+    return {shard != nullptr && shard->begun() ? shard->slots : shard::SlotSet::all(), spaces()};
+  }
+  // Null: the slot has no key and no record, or no database has that space any more.
+  const Slot* find_slot(Space space, uint16_t slot) const { return contents_->find_slot(space, slot); }
   const ExpiryWindow& expiries() const { return contents_->expiries; }
   // No key expires earlier, including expired ones that are not removed yet. INT64_MAX: no key expires.
   int64_t first_expiry_ms() const { return contents_->expiries.first_ms(); }
   // The head of a key that exists and is in memory. For estimates; does not count as a use.
-  std::optional<Head> peek(std::string_view key) const;
+  std::optional<Head> peek(const HashedKey& key) const;
+  std::optional<Head> peek(std::string_view key, uint8_t in_database = 0) const {
+    return peek(HashedKey(key, spaces()[in_database]));
+  }
   // The slot at which a split gives two shards of about equal bytes; nothing if `slots` has fewer than two.
   std::optional<uint16_t> middle_slot(const shard::SlotSet& slots) const;
 
@@ -128,7 +156,7 @@ class Table final : public Store {
   // Adds what the files say of a key, unless the table knows more. Between the look at has() and this call, lineage()
   // must be the same and the key must not have been evicted. `value`: nothing if the key is absent.
   void offer(const HashedKey& key, const std::optional<Value>& value, uint64_t version, Need need);
-  // Adds the fields of a large hash, if the key still has this head.
+  // Adds the fields of a large collection, if the key still has this head.
   void offer(const HashedKey& key, const CollectionHead& head, std::unique_ptr<Fields> fields);
   void offer(ExpiryWindow next) { contents_->expiries = std::move(next); }
 
@@ -175,18 +203,40 @@ class Table final : public Store {
   struct Grave {
     uint64_t hash;
     uint64_t version;
+    Space space;
     uint16_t slot;
+  };
+
+  // The keys of one space.
+  struct Keyspace {
+    Space space = 0;
+    std::unique_ptr<Slots> slots;  // null: the space is not used yet
+    Totals totals;                 // the sum over the slots
   };
   // Everything that clear() replaces.
   struct Contents {
     explicit Contents(Cache& cache);
     ~Contents();
 
+    const Keyspace* find(Space space) const {
+      const size_t place = place_of_space(space);
+      return place < keyspaces.size() && keyspaces[place].slots && keyspaces[place].space == space ? &keyspaces[place]
+                                                                                                   : nullptr;
+    }
+    Slot* find_slot(Space space, uint16_t slot) const {
+      const Keyspace* keyspace = find(space);
+      return keyspace != nullptr ? keyspace->slots->find(slot) : nullptr;
+    }
+    Keyspace& make(Space space);  // a database has that space
+    // Adds to the totals of the slot and to the sums.
+    Slot& add(Space space, uint16_t slot, const Totals& change);
+
     Heap& heap;
     uint64_t lineage;
-    std::unique_ptr<Slots> slots;
-    Totals totals;               // the sum over the slots,
-    uint64_t resident_keys = 0;  // and the same for this
+    Spaces spaces;
+    std::vector<Keyspace> keyspaces;  // by place_of_space(), up to the last one in use
+    Totals totals;                    // the sum over all slots,
+    uint64_t resident_keys = 0;       // and the same for this
     ExpiryWindow expiries;
     std::deque<Grave> graves;
     Changes changes;
@@ -197,11 +247,22 @@ class Table final : public Store {
     size_t longest_value = 0;
     std::shared_ptr<const Summary> summary;
   };
+  // What clear(), clear_database() or swap_databases() has replaced.
+  struct Replaced {
+    std::unique_ptr<Contents> contents;  // of clear(), which needs nothing else
+    Spaces spaces;
+    LogIndex swapped;
+    Keyspace keyspace;  // of clear_database(), as are the rest
+    uint64_t resident_keys = 0;
+    std::set<ExpiryWindow::Item> expiries;
+  };
+
   // One step of the running unit. The step owns what it has replaced.
   struct Step {
-    enum class What : uint8_t { kRecord, kField, kClear };
+    enum class What : uint8_t { kRecord, kField, kDatabases };
     What what = What::kRecord;
     uint16_t slot = 0;
+    Space space = 0;
     uint64_t hash = 0;
     size_t entries = 0;     // in Changes::entries() before the step
     Record* old = nullptr;  // may be null
@@ -212,6 +273,8 @@ class Table final : public Store {
   };
   enum class Elements : uint8_t { kDrop, kKeep };  // what becomes of the old record's elements in the runs
 
+  HashedKey hashed(std::string_view key) const { return HashedKey(key, spaces()[database]); }
+  LogIndex entry_index() const { return LogIndex(version_ - version_base_); }
   // Null: the key has no record. Notes a miss unless has(key, need).
   Record* look_up(const HashedKey& key, Need need);
   // Null also if the key is absent or expired, or after a miss of this key.
@@ -221,11 +284,15 @@ class Table final : public Store {
   void note_value(size_t bytes);
   void write(const HashedKey& key, Record* old, const Value& value, Fields* fields = nullptr);
   void replace(const HashedKey& key, Record* old, Record* record, Elements elements = Elements::kDrop);
-  void exchange(uint16_t slot, uint64_t hash, const Record* old, Record* record);
-  void write_packed(const HashedKey& key, Record* old, std::string_view packed, size_t count);
-  void write_large(const HashedKey& key, Record* old, HashView source, int64_t expire_at_ms);
+  void exchange(Space space, uint16_t slot, uint64_t hash, const Record* old, Record* record);
+  bool change_packed(const HashedKey& key, Record* old, Type type, std::string_view name,
+                     std::optional<std::string_view> value);
+  void write_large(const HashedKey& key, Record* old, const CollectionView& source, int64_t expire_at_ms);
   bool change_field(const HashedKey& key, Record& record, std::string_view name, std::optional<std::string_view> value);
   void cache_record(const HashedKey& key, Record* old, Record* record);
+  Replaced& begin_replacing();
+  void undo_replacing();
+  void commit_replacing();
   void drop_graves(size_t most);
   void seal();
 
@@ -237,15 +304,18 @@ class Table final : public Store {
   uint64_t version_ = 0;       // of the current or last entry
   uint64_t generations_ = 0;   // given to collections so far
   bool in_entry_ = false;
+  WatchHistory watch_history_;
   // The running unit.
   std::vector<Step> steps_;
-  std::vector<std::unique_ptr<Contents>> cleared_;  // one for each kClear
+  size_t saved_steps_ = 0;          // at the last savepoint(); these steps must stay as they are
+  std::vector<Replaced> replaced_;  // one for each kDatabases
   std::vector<Miss> misses_;
   // For cold_keys().
   uint64_t frozen_version_ = 0;
   size_t cold_keys_ = 0;
   uint64_t last_cold_hash_ = 0;
   // The hand of the clock.
+  size_t evicted_place_ = 0;
   size_t evicted_slot_ = 0;
   size_t evicted_part_ = 0;
 };

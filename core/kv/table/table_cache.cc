@@ -6,26 +6,27 @@
 namespace mneme::kv {
 
 const Record* Table::record_of(const HashedKey& key) const {
-  const Slot* slot = contents_->slots->find(key.slot);
+  const Slot* slot = contents_->find_slot(key.space, key.slot);
   return slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
 }
 
 bool Table::suffices(const HashedKey& key, const Slot* slot, const Record* record, Need need) const {
-  if (record == nullptr) return slot == nullptr || slot->is_resident() || files()->lacks(HeadKey(key.key).view());
+  if (record == nullptr)
+    return slot == nullptr || slot->is_resident() || files()->lacks(HeadKey(key.space, key.key).view());
   if (need == Need::kHead || !is_live(record)) return true;
-  if (record->kind() == Kind::kLargeHash) return need == Need::kValue || record->fields() != nullptr;
+  if (is_large(record->kind())) return need == Need::kValue || record->fields() != nullptr;
   return !record->is_partial();
 }
 
 bool Table::has(const HashedKey& key, Need need) const {
-  return suffices(key, contents_->slots->find(key.slot), record_of(key), need);
+  return suffices(key, contents_->find_slot(key.space, key.slot), record_of(key), need);
 }
 
 // Puts a record in the place of `old`, which has the same value or is null. The totals stay as they are.
 void Table::cache_record(const HashedKey& key, Record* old, Record* record) {
-  Slot& slot = *contents_->slots->find(key.slot);
+  Slot& slot = *contents_->find_slot(key.space, key.slot);
   slot.records.exchange(heap_, key.hash, old, record);
-  contents_->slots->mark(key.slot);
+  contents_->find(key.space)->slots->mark(key.slot);
   if (old != nullptr) {
     record->used = true;
     contents_->changes.relink(*old, *record);
@@ -37,7 +38,7 @@ void Table::cache_record(const HashedKey& key, Record* old, Record* record) {
 }
 
 void Table::offer(const HashedKey& key, const std::optional<Value>& value, uint64_t version, Need need) {
-  const Slot* slot = contents_->slots->find(key.slot);
+  const Slot* slot = contents_->find_slot(key.space, key.slot);
   if (slot == nullptr) return;
   Record* old = slot->records.find(key.hash, key.key);
   // A record that came while the files were read is at least as new as they are.
@@ -52,9 +53,9 @@ void Table::offer(const HashedKey& key, const std::optional<Value>& value, uint6
 }
 
 void Table::offer(const HashedKey& key, const CollectionHead& head, std::unique_ptr<Fields> fields) {
-  const Slot* slot = contents_->slots->find(key.slot);
+  const Slot* slot = contents_->find_slot(key.space, key.slot);
   Record* old = slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
-  if (old == nullptr || old->kind() != Kind::kLargeHash || old->collection() != head || old->fields() != nullptr)
+  if (old == nullptr || !is_large(old->kind()) || old->collection() != head || old->fields() != nullptr)
     return heap_.discard(std::move(fields));
   cache_record(key, old, Record::make(heap_, key.key, old->value(), old->version(), fields.release()));
 }
@@ -65,7 +66,7 @@ void Table::drop_graves(size_t most) {
   for (; most > 0 && !graves.empty() && graves.front().version <= contents_->flushed_version; --most) {
     const Grave grave = graves.front();
     graves.pop_front();
-    Slot* slot = contents_->slots->find(grave.slot);
+    Slot* slot = contents_->find_slot(grave.space, grave.slot);
     if (slot == nullptr) continue;
     if (cache_->is_pinned({grave.hash})) {
       graves.push_back(grave);
@@ -81,12 +82,19 @@ void Table::drop_graves(size_t most) {
 }
 
 bool Table::evict(Eviction& eviction) {
-  Slots& slots = *contents_->slots;
+  const std::vector<Keyspace>& keyspaces = contents_->keyspaces;
+  while (evicted_place_ < keyspaces.size() && !keyspaces[evicted_place_].slots) ++evicted_place_;
+  if (evicted_place_ >= keyspaces.size()) {
+    evicted_place_ = 0;
+    return false;
+  }
+  Slots& slots = *keyspaces[evicted_place_].slots;
   if (const size_t next = slots.next_marked(evicted_slot_); std::exchange(evicted_slot_, next) != next)
     evicted_part_ = 0;
   if (evicted_slot_ == kSlots) {
     evicted_slot_ = 0;
-    return false;
+    ++evicted_place_;
+    return true;
   }
   Slot& slot = *slots.find(evicted_slot_);
   size_t keys = 0;
@@ -101,8 +109,8 @@ bool Table::evict(Eviction& eviction) {
       eviction.progress |= !is_kept;
       keeps_clean |= is_pinned || record.used;
       if (is_kept || std::exchange(record.used, false)) return false;
-      // One changed field must not keep a large hash in memory until the next flush, nor a pipeline of writes all its
-      // hashes. The runs have all fields.
+      // One changed field must not keep a large collection in memory until the next flush, nor a pipeline of writes all
+      // its hashes. The runs have all fields.
       if (is_dirty || is_pinned) {
         record.drop_fields(heap_);
         return false;

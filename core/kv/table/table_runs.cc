@@ -57,9 +57,9 @@ Frozen Table::freeze(Summary& summary) {
   summary.version_base = version_base_;
   summary.generations = generations_;
   summary.first_expiry_ms = first_expiry_ms();
-  for (size_t slot = slots().next(0); slot < kSlots; slot = slots().next(slot + 1))
-    if (const Totals& totals = slots().find(slot)->totals; totals.keys > 0)
-      summary.slot_totals.emplace_back(static_cast<uint16_t>(slot), totals);
+  summary.spaces = spaces();
+  summary.slot_totals = slot_totals();
+  summary.watch_history = watch_history_;
   return {contents.layers, contents.lineage, version_};
 }
 
@@ -76,7 +76,8 @@ std::shared_ptr<const storage::Version> Table::flushed(const Frozen& frozen, std
   contents.frozen_runs = 0;
   contents.layers.files = files;
   contents.flushed_version = frozen.version;
-  contents.slots->mark_all();
+  for (const Keyspace& keyspace : contents.keyspaces)
+    if (keyspace.slots) keyspace.slots->mark_all();
   contents.summary = std::move(summary);
   return files;
 }
@@ -89,8 +90,10 @@ void Table::restore(std::shared_ptr<const Summary> summary, std::shared_ptr<cons
   generations_ = summary->generations;
   note_value(summary->longest_value);
   contents.flushed_version = frozen_version_ = version_ = version_base_ + summary->index.value;
-  for (const auto& [slot, totals] : summary->slot_totals) contents.totals += contents.slots->make(slot).totals = totals;
-  if (contents.totals.expiring > 0) contents.expiries.horizon.emplace(summary->first_expiry_ms, "");
+  watch_history_ = summary->watch_history;
+  contents.spaces = summary->spaces;
+  for (const SlotTotals& one : summary->slot_totals) contents.add(spaces()[one.database], one.slot, one.totals);
+  if (contents.totals.expiring > 0) contents.expiries.horizon = ExpiryWindow::Item{summary->first_expiry_ms};
   contents.layers.files = std::move(files);
   contents.summary = std::move(summary);
 }
@@ -99,14 +102,13 @@ void Table::import(std::string_view text, const Value& value) {
   Contents& contents = *contents_;
   const HashedKey key(text);
   const Totals totals = totals_of(text.size(), key.hash, content_of(value.kind, value.bytes), value.expire_at_ms);
-  contents.slots->make(key.slot).totals += totals;
-  contents.totals += totals;
+  contents.add(key.space, key.slot, totals);
   note_value(value.bytes.size());
-  put_head_entry(entries(), text, value, version_);
-  put_scan_entry(entries(), text, key.hash, value);
+  put_head_entry(entries(), key.space, text, value, version_);
+  put_scan_entry(entries(), key.space, text, key.hash, value);
   if (value.expire_at_ms != 0) {
-    put_expiry_entry(entries(), value.expire_at_ms, text);
-    contents.expiries.add(value.expire_at_ms, text);
+    put_expiry_entry(entries(), key.space, value.expire_at_ms, text);
+    contents.expiries.add(value.expire_at_ms, key.space, text);
     contents.expiries.trim(cache_->tuning().expiry_window);
   }
   if (entries().bytes() >= limits::kMiB) seal();
@@ -127,20 +129,25 @@ void Table::split(uint16_t at, Table& to) {
   upper.run_bytes = lower.run_bytes;
   upper.flushed_version = lower.flushed_version;
 
-  lower.slots->split(at, *upper.slots);
-  for (size_t slot = upper.slots->next(at); slot < kSlots; slot = upper.slots->next(slot + 1)) {
-    upper.totals += upper.slots->find(slot)->totals;
-    upper.resident_keys += upper.slots->find(slot)->resident_keys;
+  upper.spaces = lower.spaces;
+  for (Keyspace& from : lower.keyspaces) {
+    if (!from.slots) continue;
+    Keyspace& moved = upper.make(from.space);
+    from.slots->split(at, *moved.slots);
+    moved.slots->for_each([&](uint16_t, const Slot& slot) {
+      moved.totals += slot.totals;
+      upper.resident_keys += slot.resident_keys;
+    });
+    from.totals -= moved.totals;
+    upper.totals += moved.totals;
   }
   lower.totals -= upper.totals;
   lower.resident_keys -= upper.resident_keys;
 
   for (const Grave& grave : std::exchange(lower.graves, {})) (grave.slot >= at ? upper : lower).graves.push_back(grave);
   upper.expiries.horizon = lower.expiries.horizon;
-  for (auto item = lower.expiries.items.begin(); item != lower.expiries.items.end();) {
-    const auto moving = item++;
-    if (slot_of(moving->second) >= at) upper.expiries.items.insert(lower.expiries.items.extract(moving));
-  }
+  upper.expiries.items =
+      lower.expiries.take_if([at](const ExpiryWindow::Item& item) { return slot_of(item.key) >= at; });
 }
 
 }  // namespace mneme::kv

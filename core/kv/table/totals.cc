@@ -46,7 +46,7 @@ uint64_t hash_of_key(std::string_view key) { return xxh3(key, kKeySeed); }
 
 Content content_of(Kind kind, std::string_view bytes) {
   const uint64_t seed = kContentSeed + static_cast<uint64_t>(kind);
-  if (kind != Kind::kLargeHash) return {bytes.size(), xxh3(bytes, seed)};
+  if (!is_large(kind)) return {bytes.size(), xxh3(bytes, seed)};
   return {CollectionHead::decode(bytes).bytes, xxh3(bytes.substr(sizeof(CollectionHead::generation)), seed)};
 }
 

@@ -40,6 +40,12 @@ struct Totals {
   }
 };
 
+struct SlotTotals {
+  uint8_t database = 0;
+  uint16_t slot = 0;
+  Totals totals;
+};
+
 // The size and hash of a value. With them a key can be replaced without reading its value.
 struct Content {
   uint64_t size = 0;  // see Head::size

@@ -68,8 +68,10 @@ Result<storage::Layers> StoredState::layers() {
 }
 
 Result<void> StoredState::visit(std::string_view from, const kv::Listing::Visitor& visitor) {
-  kv::Listing listing{
-      .layers = TRY(layers()), .slots = state_.shard().slots, .log_time_ms = state_.table().log_time_ms()};
+  kv::Listing listing{.layers = TRY(layers()),
+                      .ownership = state_.table().ownership(),
+                      .space = state_.table().spaces()[0],
+                      .log_time_ms = state_.table().log_time_ms()};
   listing.visit(from, visitor);
   if (listing.error) return std::unexpected(*listing.error);
   return {};
@@ -79,20 +81,17 @@ Result<void> StoredState::verify() {
   const kv::Table& table = state_.table();
   const storage::Layers all = TRY(layers());
   storage::Pace pace;
-  std::vector<std::pair<uint16_t, kv::Totals>> slot_totals;
+  const std::vector<kv::SlotTotals> slot_totals = table.slot_totals();
   kv::Totals sum;
-  for (size_t slot = table.slots().next(0); slot < kSlots; slot = table.slots().next(slot + 1)) {
-    slot_totals.emplace_back(static_cast<uint16_t>(slot), table.slots().find(slot)->totals);
-    sum += slot_totals.back().second;
-  }
+  for (const kv::SlotTotals& slot : slot_totals) sum += slot.totals;
   if (sum != table.totals()) return fail(ErrorCode::kInvalid, "the totals of the slots do not add up");
-  TRY(kv::verify_entries(all, state_.shard().slots, slot_totals, pace));
+  TRY(kv::verify_entries(all, table.ownership(), slot_totals, pace));
 
   uint64_t resident = 0;
   std::optional<std::string> stale;
-  TRY(kv::visit_key_entries(all, state_.shard().slots, kv::kHeadEntries, kv::kHeadEntries, pace,
+  TRY(kv::visit_key_entries(all, table.ownership(), kv::kHeadEntries, kv::kHeadEntries, pace,
                             [&](const kv::KeyEntry& entry) {
-                              const kv::Record* record = table.record_of(kv::HashedKey(entry.key));
+                              const kv::Record* record = table.record_of(kv::HashedKey(entry.key, entry.space));
                               if (record == nullptr) return true;
                               ++resident;
                               if (record->is_absent() || record->expire_at_ms() != entry.value.expire_at_ms ||

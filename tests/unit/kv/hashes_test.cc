@@ -1,6 +1,7 @@
 // Tests the commands on hashes in each form that a hash can have, and what large hashes cost in files.
 #include <set>
 
+#include "core/kv/commands/rows.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply_reader.h"
 #include "tests/test.h"

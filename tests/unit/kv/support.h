@@ -86,13 +86,9 @@ inline Result<Checkpoint> flush(StateMachine& machine, Term term = Term(3)) {
 
 // Compares the entries of the machine, in memory and in files, with its totals.
 inline Result<void> verify(const StateMachine& machine) {
-  const Slots& slots = machine.table().slots();
-  std::vector<std::pair<uint16_t, Totals>> totals;
-  for (size_t slot = slots.next(0); slot < kSlots; slot = slots.next(slot + 1))
-    totals.emplace_back(static_cast<uint16_t>(slot), slots.find(slot)->totals);
   storage::Pace pace;
-  return verify_entries(machine.table().observed_snapshot(),
-                        machine.shard().begun() ? machine.shard().slots : shard::SlotSet::all(), totals, pace);
+  return verify_entries(machine.table().observed_snapshot(), machine.table().ownership(), machine.table().slot_totals(),
+                        pace);
 }
 
 // Records everything that a state machine reports while it applies a batch.
@@ -105,6 +101,8 @@ struct Collected final : ReplySink {
   void split(const SplitRequest& request, std::unique_ptr<StateMachine> child) override {
     splits.emplace_back(request, std::move(child));
   }
+  void published(const Publication& publication) override { messages.push_back(publication.message); }
+  Words messages;
   size_t stale_commands = 0;
   std::vector<std::pair<SplitRequest, std::unique_ptr<StateMachine>>> splits;
   std::vector<Execution> outcomes;
@@ -248,7 +246,7 @@ inline Result<std::unique_ptr<StateMachine>> load(const Saved& saved, const Tuni
 inline Words stored_keys(const StateMachine& machine) {
   Words keys;
   storage::Pace pace;
-  visit_key_entries(machine.table().observed_snapshot(), machine.shard().slots, kHeadEntries, kHeadEntries, pace,
+  visit_key_entries(machine.table().observed_snapshot(), machine.table().ownership(), kHeadEntries, kHeadEntries, pace,
                     [&](const KeyEntry& entry) {
                       const Value& value = entry.value;
                       keys.push_back(fmt::format("{} {} {} {}", entry.key, static_cast<int>(value.kind),

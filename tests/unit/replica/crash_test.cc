@@ -169,8 +169,7 @@ class Process {
     const auto names = env_.disk.list(std::string(storage::kSortedDirectory));
     if ((names ? names->size() : 0) != checkpoint.files->files().size())
       return fail(ErrorCode::kInvalid, "the directory has other sorted files than the manifest");
-    return kv::verify_entries({.files = checkpoint.files},
-                              machine_->shard().begun() ? machine_->shard().slots : shard::SlotSet::all(),
+    return kv::verify_entries({.files = checkpoint.files}, checkpoint.summary->ownership(),
                               checkpoint.summary->slot_totals, pace_);
   }
 

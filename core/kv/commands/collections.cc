@@ -1,0 +1,99 @@
+#include "core/kv/commands/collections.h"
+
+#include <algorithm>
+
+#include "core/base/hash.h"
+#include "core/kv/scan_options.h"
+
+namespace mneme::kv {
+
+using namespace protocol;
+
+bool may_grow(const Store& store, const CollectionView& view, std::string& out) {
+  if (!is_full(store, view)) return true;
+  put_error(out, fmt::format("OOM the {} has {} bytes; a collection must fit into {} bytes, a quarter of maxmemory",
+                             type_name(packed_kind(view.type())), view.bytes, store.collection_limit));
+  return false;
+}
+
+// A name is part of a key of the sorted files, and such keys stand in indexes and manifests.
+bool is_short_name(std::string_view name, std::string& out) {
+  if (name.size() <= limits::kMaxKeyBytes) return true;
+  put_error(out, "ERR field name exceeds maximum allowed size of 65535 bytes");
+  return false;
+}
+
+// By Floyd's algorithm.
+std::set<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick) {
+  std::set<size_t> ranks;
+  for (size_t bound = size - count; bound < size; ++bound)
+    if (!ranks.insert(mix(pick + bound) % (bound + 1)).second) ranks.insert(bound);
+  return ranks;
+}
+
+void random_fields(Args args, Reading& reading, std::string& out, const FieldForm& form) {
+  constexpr size_t kLeastFieldBytes = 6;  // in a reply
+  if (form.put_value == nullptr && args.size() > 3) return put_error(out, kSyntaxError);
+  const bool with_values = args.size() == 4;
+  const std::optional<int64_t> count = args.size() > 2 ? parse_integer(args[2]) : 1;
+  if (!count) return put_error(out, kNotAnInteger);
+  if (*count == INT64_MIN)
+    return put_error(out, "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807");
+  if (args.size() > 4 || (with_values && !equals_ignoring_case(args[3], form.option)))
+    return put_error(out, kSyntaxError);
+  if (with_values && std::abs(*count) > INT64_MAX / 2) return put_error(out, "ERR value is out of range");
+  const auto view = collection_of(reading, args[1], form.type, out);
+  if (!view) return;
+  const size_t size = view->size();
+  if (args.size() == 2) return size == 0 ? put_null(out) : put_bulk(out, view->nth(mix(reading.pick) % size).name);
+
+  const auto wanted = static_cast<size_t>(std::abs(*count));
+  const size_t returned = *count < 0 && size > 0 ? wanted : std::min(wanted, size);
+  if (returned > limits::kMaxReplyBytes / kLeastFieldBytes) return put_error(out, kReplyTooLong);
+  const size_t begin = out.size();
+  (with_values ? put_pairs : put_array)(out, returned);
+  auto put = [&](FieldView field) {
+    put_bulk(out, field.name);
+    if (with_values) form.put_value(out, field.value);
+    return out.size() - begin <= limits::kMaxReplyBytes;
+  };
+  if (*count < 0) {
+    for (size_t i = 0; i < returned && put(view->nth(mix(reading.pick + i) % size));) ++i;
+  } else if (returned == size) {
+    view->visit(0, put);
+  } else {
+    for (const size_t rank : distinct_ranks(returned, size, reading.pick))
+      if (!put(view->nth(rank))) break;
+  }
+  too_long(out, begin);
+}
+
+void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm& form) {
+  const std::optional<uint64_t> cursor = parse_cursor(args[2]);
+  if (!cursor) return put_error(out, "ERR invalid cursor");
+  const auto view = collection_of(reading, args[1], form.type, out);
+  if (!view) return;
+  ScanOptions options;
+  if (view->size() > 0) {  // Redis does not look at the options for a missing key
+    if (const auto wrong = parse_scan_options(args.subspan(3), options)) return put_error(out, *wrong);
+    if (options.type) return put_error(out, kSyntaxError);
+  }
+  std::string fields;
+  size_t count = 0;
+  size_t left = std::min(static_cast<size_t>(options.count), kMaxScanItems);
+  const uint64_t next = view->visit(*cursor, [&](FieldView field) {
+    if (glob_matches(options.pattern, field.name)) {
+      put_bulk(fields, field.name);
+      if (form.put_value != nullptr) form.put_value(fields, field.value);
+      count += form.put_value != nullptr ? 2 : 1;
+    }
+    left -= left > 0 ? 1 : 0;
+    return left > 0 && fields.size() <= kEnoughScanBytes;
+  });
+  put_array(out, 2);
+  put_bulk(out, std::to_string(next));
+  put_array(out, count);
+  out += fields;
+}
+
+}  // namespace mneme::kv

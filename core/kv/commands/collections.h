@@ -1,0 +1,66 @@
+// What the commands of hashes, lists, sets, sorted sets and streams have in common.
+#pragma once
+
+#include <set>
+
+#include "core/kv/errors.h"
+#include "core/kv/execute.h"
+#include "core/protocol/reply.h"
+
+namespace mneme::kv {
+
+// `source` is a Store or a Reading. Nothing, and an error reply: the key has another type.
+template <class Source>
+std::optional<CollectionView> collection_of(Source& source, std::string_view key, Type type, std::string& out) {
+  std::optional<CollectionView> view = source.collection(key, type);
+  if (!view) protocol::put_error(out, kWrongType);
+  return view;
+}
+
+inline bool is_full(const Store& store, const CollectionView& view) {
+  return store.collection_limit != 0 && view.bytes >= store.collection_limit;
+}
+// Both append an error reply if they return false.
+bool may_grow(const Store& store, const CollectionView& view, std::string& out);
+bool is_short_name(std::string_view name, std::string& out);
+
+// `count` different ranks below `size`.
+std::set<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick);
+
+// COMMAND key
+template <Type type>
+void count_fields(Args args, Reading& reading, std::string& out) {
+  if (const auto view = collection_of(reading, args[1], type, out))
+    protocol::put_integer(out, static_cast<int64_t>(view->size()));
+}
+
+// COMMAND key name
+template <Type type>
+void has_field(Args args, Reading& reading, std::string& out) {
+  if (const auto view = collection_of(reading, args[1], type, out))
+    protocol::put_integer(out, view->find(args[2]) ? 1 : 0);
+}
+
+// COMMAND key name...
+template <Type type>
+void erase_fields(Args args, Store& store, std::string& out) {
+  if (!collection_of(store, args[1], type, out)) return;
+  int64_t erased = 0;
+  for (const std::string_view name : args.subspan(2)) erased += store.erase_field(args[1], name) ? 1 : 0;
+  protocol::put_integer(out, erased);
+}
+
+// How a reply shows the fields of a type.
+struct FieldForm {
+  Type type;
+  std::string_view option;  // that asks random_fields() for the values, such as "withscores"
+  void (*put_value)(std::string& out, std::string_view value) = nullptr;  // null: the type has no values
+};
+
+// COMMAND key [count [OPTION]]. A negative count allows repetitions.
+void random_fields(Args args, Reading& reading, std::string& out, const FieldForm& form);
+// COMMAND key cursor [MATCH pattern] [COUNT n]. The cursor is a position (collection_view.h), so any replica can
+// continue.
+void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm& form);
+
+}  // namespace mneme::kv

@@ -1,0 +1,17 @@
+// The rows of the commands on data. Each file of this folder has one of these functions, and data_commands() joins
+// them.
+#pragma once
+
+#include "core/kv/command.h"
+
+namespace mneme::kv {
+
+[[nodiscard]] std::span<const CommandSpec> database_commands();
+[[nodiscard]] std::span<const CommandSpec> hash_commands();
+[[nodiscard]] std::span<const CommandSpec> key_commands();
+[[nodiscard]] std::span<const CommandSpec> keyspace_commands();
+[[nodiscard]] std::span<const CommandSpec> script_commands();
+[[nodiscard]] std::span<const CommandSpec> string_commands();
+[[nodiscard]] std::span<const CommandSpec> watch_commands();
+
+}  // namespace mneme::kv

@@ -1,0 +1,125 @@
+// The commands that run and keep Lua scripts. core/script has the interpreter.
+#include "core/base/text.h"
+#include "core/kv/commands/rows.h"
+#include "core/kv/execute.h"
+#include "core/kv/script_host.h"
+
+namespace mneme::kv {
+
+using namespace protocol;
+
+namespace {
+
+constexpr std::string_view kUnknownScript = "NOSCRIPT No matching script. Please use EVAL.";
+constexpr size_t kShaDigits = 40;
+
+// `sha` may have any case. Null: the shard does not know the script.
+const ScriptTable::Scripts::value_type* find_script(const ScriptTable& scripts, std::string_view sha) {
+  if (sha.size() != kShaDigits) return nullptr;
+  char lower[kShaDigits];
+  std::ranges::transform(sha, lower, [](char c) { return to_lower(c); });
+  const auto found = scripts.all().find(std::string_view(lower, kShaDigits));
+  return found != scripts.all().end() ? &*found : nullptr;
+}
+
+// Fills in the keys and the arguments. False, and an error reply: the number of keys is wrong.
+bool parse_invocation(Args args, script::Invocation& invocation, std::string& out) {
+  const std::optional<int64_t> keys = parse_integer(args[2]);
+  if (!keys) {
+    put_error(out, kNotAnInteger);
+  } else if (*keys > std::ssize(args) - 3) {
+    put_error(out, "ERR Number of keys can't be greater than number of args");
+  } else if (*keys < 0) {
+    put_error(out, "ERR Number of keys can't be negative");
+  } else {
+    invocation.keys = args.subspan(3, static_cast<size_t>(*keys));
+    invocation.arguments = args.subspan(3 + invocation.keys.size());
+    return true;
+  }
+  return false;
+}
+
+void run_script(const script::Invocation& invocation, script::Traits traits, bool read_only, RunningUnit& unit,
+                std::string& out) {
+  if (read_only && traits.has_shebang && !traits.no_writes)
+    return put_error(out, "ERR Can not execute a script with write flag using *_ro command.");
+  // Otherwise a pipeline of endless scripts would stop the node for minutes.
+  if (unit.overruns >= limits::kMaxScriptOverruns)
+    return put_error(out, "ERR script not executed, because earlier scripts of the pipeline exceeded their budget");
+  const RunningUnit::Savepoint savepoint = unit.savepoint();
+  ScriptHost host(unit, !read_only && !traits.no_writes);
+  const script::Ending ending = unit.table.cache()->interpreter().run(invocation, host, out);
+  unit.lacks_writes = unit.must_wait();
+  if (ending == script::Ending::kReturned) return;
+  unit.undo_to(savepoint);
+  ++unit.overruns;
+  if (ending == script::Ending::kAbandoned)
+    put_error(out, "ERR script exceeded its budget: its commands read, write or list too much; it had no effect");
+}
+
+template <bool read_only>
+void eval_source(Args args, RunningUnit& unit, std::string& out) {
+  const std::string sha = script::sha1_hex(args[1]);
+  script::Invocation invocation{.sha = sha, .source = args[1], .seed = unit.table.pick};
+  if (!parse_invocation(args, invocation, out)) return;
+  const auto traits = unit.table.cache()->interpreter().compile(sha, args[1], out);
+  if (!traits) return;
+  unit.scripts.remember(sha, args[1]);
+  run_script(invocation, *traits, read_only, unit, out);
+}
+
+template <bool read_only>
+void eval_known(Args args, RunningUnit& unit, std::string& out) {
+  script::Invocation invocation{.seed = unit.table.pick};
+  if (args[1].size() == kShaDigits && !parse_invocation(args, invocation, out)) return;
+  const auto* known = find_script(unit.scripts, args[1]);
+  if (known == nullptr) return put_error(out, kUnknownScript);
+  invocation.sha = known->first;
+  invocation.source = *known->second.source;
+  if (const auto traits = unit.table.cache()->interpreter().compile(invocation.sha, invocation.source, out))
+    run_script(invocation, *traits, read_only, unit, out);
+}
+
+void load_script(Args args, RunningUnit& unit, std::string& out) {
+  const std::string sha = script::sha1_hex(args[2]);
+  if (!unit.table.cache()->interpreter().compile(sha, args[2], out)) return;
+  if (unit.scripts.load(sha, args[2])) return put_bulk(out, sha);
+  put_error(out, fmt::format("ERR loaded scripts exceed {} bytes; remove them with SCRIPT FLUSH",
+                             limits::kMaxLoadedScriptBytes));
+}
+
+void has_scripts(Args args, RunningUnit& unit, std::string& out) {
+  put_array(out, args.size() - 2);
+  for (const std::string_view sha : args.subspan(2))
+    put_integer(out, find_script(unit.scripts, sha) != nullptr ? 1 : 0);
+}
+
+void flush_scripts(Args args, RunningUnit& unit, std::string& out) {
+  if (args.size() > 3 ||
+      (args.size() == 3 && !equals_ignoring_case(args[2], "sync") && !equals_ignoring_case(args[2], "async")))
+    return put_error(out, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+  unit.scripts.clear();
+  put_ok(out);
+}
+
+constexpr uint64_t kRunsScript = kScript | kNumKeys | kNoScript;
+
+}  // namespace
+
+std::span<const CommandSpec> script_commands() {
+  // clang-format off
+  static constexpr CommandSpec kRows[] = {
+    {"eval", -3, kRunsScript | kGrow, 2, 2, 1, "scripting", "2.6.0", "Runs a Lua script", eval_source<false>},
+    {"eval_ro", -3, kRunsScript, 2, 2, 1, "scripting", "7.0.0", "Runs a Lua script that only reads", eval_source<true>},
+    {"evalsha", -3, kRunsScript | kGrow, 2, 2, 1, "scripting", "2.6.0", "Runs a known script", eval_known<false>},
+    {"evalsha_ro", -3, kRunsScript, 2, 2, 1, "scripting", "7.0.0", "Runs a known script that only reads", eval_known<true>},
+    {"script", -2, kLocal | kContainer, 0, 0, 0, "scripting", "2.6.0", "Commands about scripts"},
+    {"script|exists", -3, kNoScript | kAllKeys, 0, 0, 0, "scripting", "2.6.0", "Tells which scripts all shards know", has_scripts, Gather::kAllHave},
+    {"script|flush", -2, kWrite | kNoScript | kAllKeys, 0, 0, 0, "scripting", "2.6.0", "Forgets all scripts", flush_scripts, Gather::kAllOk},
+    {"script|load", 3, kGrow | kNoScript | kAllKeys, 0, 0, 0, "scripting", "2.6.0", "Makes a script known on all nodes", load_script, Gather::kAny},
+  };
+  // clang-format on
+  return kRows;
+}
+
+}  // namespace mneme::kv

@@ -1,0 +1,65 @@
+#include "core/kv/running_unit.h"
+
+#include "core/kv/execute.h"
+#include "core/kv/work.h"
+
+namespace mneme::kv {
+
+namespace {
+
+// Commands about all keys that one attempt of a transaction starts. Each holds a snapshot.
+constexpr size_t kListingsAtOnce = 64;
+
+}  // namespace
+
+void RunningUnit::begin_command(uint8_t database, size_t position, uint64_t pick) {
+  table.database = database;
+  table.pick = pick;
+  next_listing_ = position * limits::kMaxScriptListings;
+}
+
+void RunningUnit::execute(const CommandSpec& spec, Args args, std::string& out) {
+  if (const auto* write = std::get_if<WriteFunction>(&spec.execute)) return (*write)(args, table, out);
+  if (const auto* function = std::get_if<UnitFunction>(&spec.execute)) return (*function)(args, *this, out);
+  if (spec.lists()) return list(spec, args, out);
+  Reading reading{.store = table, .now_ms = table.log_time_ms(), .pick = table.pick};
+  std::get<ReadFunction>(spec.execute)(args, reading, out);
+}
+
+// Each attempt of the unit makes the same writes before this command, so the reply of an earlier attempt is right.
+void RunningUnit::list(const CommandSpec& spec, Args args, std::string& out) {
+  const size_t position = next_listing_++;
+  if (!demand_) demand_ = std::make_shared<Demand>(table.cache());
+  if (const auto listed = demand_->listed.find(position); listed != demand_->listed.end())
+    out += listed->second.reply;
+  else if (!table.has_missed() && !lacks_writes && demand_->wanted() < kListingsAtOnce)
+    demand_->want(Demand::ListCommand::of(table, spec, args, position, table.log_time_ms(), table.pick));
+}
+
+void RunningUnit::publish(Publication publication) {
+  table.work += work_of_keeping(publication.channel.size() + publication.message.size());
+  publications_.push_back(std::move(publication));
+}
+
+void RunningUnit::commit(ReplySink& sink) {
+  if (sink.wants_changes() && table.for_each_written([&](uint64_t hash) { sink.changed(hash); })) sink.changed_all();
+  table.commit();
+  scripts.commit();
+  for (const Publication& publication : std::exchange(publications_, {})) sink.published(publication);
+  committed_overruns_ = overruns;
+  is_aborted = false;
+}
+
+void RunningUnit::undo_to(Savepoint savepoint) {
+  table.undo(savepoint.steps);
+  publications_.resize(savepoint.publications);
+}
+
+void RunningUnit::undo() {
+  undo_to({0, 0});
+  scripts.undo();
+  overruns = committed_overruns_;
+  is_aborted = lacks_writes = false;
+}
+
+}  // namespace mneme::kv

@@ -1,0 +1,60 @@
+// One attempt to execute a unit: a command, or the commands of a transaction. Either may be a script.
+//
+//   unit.begin_command(database, position, pick);   // for each command of the unit
+//   unit.execute(spec, args, out);                  // a script calls this again for each of its commands
+//
+//   if (unit.must_wait()) unit.undo();              // something is only in files; a later attempt gets further
+//   else unit.commit(sink);
+//
+// A unit has effects on keys, on the known scripts and on channels. None of them is seen before commit().
+#pragma once
+
+#include "core/kv/reply_sink.h"
+#include "core/kv/script_table.h"
+#include "core/kv/stored/demand.h"
+#include "core/kv/table/table.h"
+
+namespace mneme::kv {
+
+class RunningUnit {
+ public:
+  // `demand`: of the current unit, over all its attempts; made when it is first needed.
+  RunningUnit(Table& table, ScriptTable& scripts, std::shared_ptr<Demand>& demand)
+      : table(table), scripts(scripts), demand_(demand) {}
+
+  void begin_entry() { overruns = committed_overruns_ = 0; }
+  // `position`: in the batch. `pick`: a random number that is the same in each attempt and on all replicas.
+  void begin_command(uint8_t database, size_t position, uint64_t pick);
+  // For all commands but those with a MachineFunction. `args` passed check().
+  void execute(const CommandSpec& spec, Args args, std::string& out);
+  void publish(Publication publication);
+
+  // If true, the replies since the first missing piece are wrong, or absent.
+  bool must_wait() const { return table.has_missed() || (demand_ && demand_->wanted() > 0); }
+  void commit(ReplySink& sink);
+  void undo();
+
+  // For a script, which may have to be undone without the rest of its transaction.
+  struct Savepoint {
+    size_t steps;
+    size_t publications;
+  };
+  Savepoint savepoint() { return {table.savepoint(), publications_.size()}; }
+  void undo_to(Savepoint savepoint);
+
+  Table& table;
+  ScriptTable& scripts;
+  bool is_aborted = false;    // a watched key has changed, so no more commands of the transaction are executed
+  bool lacks_writes = false;  // a script must wait and has not run to its end, so a later listing would be wrong
+  size_t overruns = 0;        // scripts of the entry that have exceeded their budget
+
+ private:
+  void list(const CommandSpec& spec, Args args, std::string& out);
+
+  std::shared_ptr<Demand>& demand_;
+  std::vector<Publication> publications_;
+  size_t next_listing_ = 0;  // its ListCommand::position
+  size_t committed_overruns_ = 0;
+};
+
+}  // namespace mneme::kv

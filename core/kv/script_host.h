@@ -1,0 +1,34 @@
+// Executes the commands that one run of a script calls.
+//
+// If a command needs a key that is only in files, the unit is undone and the script runs again. Until then the script
+// may go on for as many commands as it has called already, with the key absent and without effects. That finds more
+// missing keys, so a script over n cold keys usually runs log n times and not n times.
+#pragma once
+
+#include "core/kv/running_unit.h"
+#include "core/script/interpreter.h"
+
+namespace mneme::kv {
+
+class ScriptHost final : public script::Host {
+ public:
+  ScriptHost(RunningUnit& unit, bool may_write) : unit_(unit), may_write_(may_write), work_before_(unit.table.work) {}
+
+  // Abandons the script if the unit must wait, or if the commands have exceeded their budget.
+  bool call(Args args, std::string& reply) override;
+
+ private:
+  void execute(Args args, std::string& reply);
+  bool execute_local(Args args, std::string& reply);  // false: `args` is none of the connection's commands
+  std::string_view refusal_of(const CommandSpec& spec, Args args) const;  // empty: none
+  void list(const CommandSpec& spec, Args args, std::string& reply);
+  void scan(Args args, std::string& reply);
+
+  RunningUnit& unit_;
+  bool may_write_;
+  uint64_t work_before_;
+  size_t listings_ = 0;
+  size_t calls_after_miss_ = 16;  // that the script may still make
+};
+
+}  // namespace mneme::kv

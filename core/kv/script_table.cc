@@ -1,0 +1,72 @@
+#include "core/kv/script_table.h"
+
+#include "core/base/hash.h"
+#include "core/base/limits.h"
+
+namespace mneme::kv {
+
+namespace {
+
+// With the containers around it.
+size_t bytes_of_script(std::string_view source) { return 512 + source.size(); }
+
+}  // namespace
+
+ScriptTable::Script ScriptTable::exchange(const std::string& sha, Script script) {
+  changed_.insert(sha);
+  Script old;
+  if (auto node = scripts_.extract(sha)) {
+    old = std::move(node.mapped());
+    digest_ -= xxh3(*old.source, old.order);
+    (old.order == 0 ? loaded_bytes_ : evaluated_bytes_) -= bytes_of_script(*old.source);
+    by_order_.erase(old.order);
+  }
+  if (script.source) {
+    digest_ += xxh3(*script.source, script.order);
+    (script.order == 0 ? loaded_bytes_ : evaluated_bytes_) += bytes_of_script(*script.source);
+    if (script.order != 0) by_order_.emplace(script.order, sha);
+    scripts_.emplace(sha, std::move(script));
+  }
+  return old;
+}
+
+void ScriptTable::replace(std::string sha, Script script) {
+  Script old = exchange(sha, std::move(script));
+  replaced_.emplace_back(std::move(sha), std::move(old));
+}
+
+bool ScriptTable::load(const std::string& sha, std::string_view source) {
+  if (const auto known = scripts_.find(sha); known != scripts_.end() && known->second.order == 0) return true;
+  if (loaded_bytes_ + bytes_of_script(source) > limits::kMaxLoadedScriptBytes) return false;
+  replace(sha, {std::make_shared<const std::string>(source)});
+  return true;
+}
+
+void ScriptTable::remember(const std::string& sha, std::string_view source) {
+  if (scripts_.contains(sha)) return;
+  while (!by_order_.empty() && evaluated_bytes_ + bytes_of_script(source) > limits::kMaxEvalScriptBytes)
+    replace(by_order_.begin()->second, {});
+  replace(sha, {std::make_shared<const std::string>(source), by_order_.empty() ? 1 : by_order_.rbegin()->first + 1});
+}
+
+void ScriptTable::clear() {
+  while (!scripts_.empty()) replace(scripts_.begin()->first, {});
+}
+
+void ScriptTable::undo() {
+  for (; !replaced_.empty(); replaced_.pop_back()) exchange(replaced_.back().first, std::move(replaced_.back().second));
+}
+
+std::string ScriptTable::encode(const Script& script) {
+  std::string bytes;
+  Writer(bytes).u64(script.order);
+  return bytes + *script.source;
+}
+
+void ScriptTable::restore(std::string_view sha, std::string_view encoded) {
+  Reader in(encoded);
+  const uint64_t order = in.u64();
+  exchange(std::string(sha), {std::make_shared<const std::string>(as_text(in.raw(in.remaining()))), order});
+}
+
+}  // namespace mneme::kv

@@ -1,0 +1,56 @@
+// The Lua scripts that a shard knows, by their SHA-1. Replicated state, so EVALSHA has one outcome on all replicas.
+//
+// A script of SCRIPT LOAD stays until SCRIPT FLUSH. A script of EVAL stays until later ones need its room; clients then
+// get NOSCRIPT and send it again. limits.h has both bounds. Like a Table, this one is changed by units, each of which
+// ends with commit() or undo().
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace mneme::kv {
+
+class ScriptTable {
+ public:
+  struct Script {
+    std::shared_ptr<const std::string> source;  // shared by both halves of a split
+    uint64_t order = 0;                         // among the scripts of EVAL, from 1; 0: loaded
+  };
+  using Scripts = std::map<std::string, Script, std::less<>>;
+
+  const Scripts& all() const { return scripts_; }
+  uint64_t digest() const { return digest_; }
+  size_t bytes() const { return loaded_bytes_ + evaluated_bytes_; }
+
+  [[nodiscard]] bool load(const std::string& sha, std::string_view source);  // false: there is no room
+  void remember(const std::string& sha, std::string_view source);            // for EVAL
+  void clear();
+  void commit() { replaced_.clear(); }
+  void undo();
+
+  // For flushes: the scripts that were added, changed or removed since the last call.
+  std::set<std::string> take_changed() { return std::exchange(changed_, {}); }
+  static std::string encode(const Script& script);  // order u64, source
+  void restore(std::string_view sha, std::string_view encoded);
+
+ private:
+  // A Script without a source stands for none.
+  Script exchange(const std::string& sha, Script script);
+  void replace(std::string sha, Script script);
+
+  Scripts scripts_;
+  std::map<uint64_t, std::string> by_order_;  // of the scripts of EVAL
+  uint64_t digest_ = 0;
+  size_t loaded_bytes_ = 0;
+  size_t evaluated_bytes_ = 0;
+  std::vector<std::pair<std::string, Script>> replaced_;  // by the running unit
+  std::set<std::string> changed_;
+};
+
+}  // namespace mneme::kv

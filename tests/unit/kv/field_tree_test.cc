@@ -1,0 +1,43 @@
+#include "core/kv/table/field_tree.h"
+
+#include "tests/test.h"
+#include "tests/unit/kv/support.h"
+
+using namespace mneme;
+using namespace mneme::kv;
+using namespace mneme::kv::testing;
+
+TEST_CASE("a tree agrees with a sorted array while it grows to three levels and shrinks to nothing", "[kv][tree]") {
+  constexpr uint64_t kNames = 12'000;
+  Heap heap;
+  FieldTree tree;
+  std::vector<uint64_t> model;
+  auto name_of = [](uint64_t id) { return fmt::format("{:05}", id); };
+  size_t mistakes = 0;
+  auto change = [&](uint64_t id, bool adds) {
+    const std::string name = name_of(id);
+    const FieldTree::Key key{id / 100, name};  // equal numbers span several leaves
+    const auto place = std::ranges::lower_bound(model, id);
+    const auto rank = static_cast<size_t>(place - model.begin());
+    const bool had = place != model.end() && *place == id;
+    mistakes += tree.lower_bound(key) != rank || (tree.find(key) != nullptr) != had;
+    Field* old = tree.exchange(key, adds ? Field::make(heap, name, "") : nullptr);
+    mistakes += (old != nullptr) != had || (adds && tree.nth(rank).name() != name);
+    Field::destroy(heap, old);
+    if (adds && !had) model.insert(place, id);
+    if (!adds && had) model.erase(place);
+  };
+  for (uint64_t step = 0; step < 20'000; ++step) change(mix(step) % kNames, step % 5 != 0);
+  REQUIRE(tree.size() == model.size());
+  size_t rank = 5000;
+  tree.visit(70, 5000, Direction::kBackward,
+             [&](FieldTree::Item item) { return item.field->name() == name_of(model[--rank]); });
+  CHECK(rank == 70);
+  tree.visit(70, SIZE_MAX, Direction::kForward,
+             [&](FieldTree::Item item) { return item.field->name() == name_of(model[rank++]); });
+  CHECK(rank == model.size());
+  for (uint64_t step = 0; !model.empty(); ++step) change(model[step % 3 == 0 ? 0 : mix(step) % model.size()], false);
+  CHECK(mistakes == 0);
+  CHECK(tree.size() == 0);
+  CHECK(heap.bytes() == 0);
+}
