@@ -16,10 +16,12 @@ import argparse
 import contextlib
 import functools
 import hashlib
+import itertools
 import os
 import re
 import subprocess
 import sys
+import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -35,6 +37,8 @@ FLAGS = ["-I.", f"-I{WORK}/include", "-Wno-everything", "-Wreserved-identifier",
          "-DMNEME_OWN_BUILD", '-DMNEME_SOURCE_DIR="."', '-DMNEME_VERSION="0"', '-DMNEME_REVISION="0"']
 LANGUAGE_FLAGS = {".cc": ["-std=c++23"], ".h": ["-xc++-header", "-std=c++23"], ".c": ["-std=gnu17"]}
 INCLUDE = re.compile(r'^\s*#\s*include\s*["<]([^">]+)[">]', re.M)
+TEST_HEADER = Path("tests/test.h")
+NEEDS_GLOBAL_NAMESPACE = re.compile(r"^(namespace [A-Za-z:]+ {|template <>|extern |void\* operator new)", re.M)
 
 
 def refuse(sentence: str) -> NoReturn:
@@ -119,30 +123,79 @@ def toolchain() -> bytes:
     return re.sub(rb".*Host CPU.*", b"", version) + (distribution.read_bytes() if distribution.exists() else b"")
 
 
-def cache_entry(command: list[str], inputs: set[Path]) -> Path:
-    """Returns the empty file whose existence says that the command has passed with these inputs."""
-    key = hashlib.sha256(toolchain() + repr(command).encode())
-    for path in [Path(".clang-tidy"), *sorted(inputs)]:
-        key.update(os.fsencode(path) + hashlib.sha256(path.read_bytes()).digest())
+def tidy_command(path: Path, reported: set[Path]) -> list[str]:
+    """`reported`: the included files whose findings count."""
+    names = "|".join(re.escape(str(name)) for name in sorted(reported))
+    return [CLANG_TIDY, "--quiet", "--config-file=.clang-tidy",
+            f"--header-filter=(^|/)({names})$" if names else "--header-filter=^$",
+            str(path), "--", *LANGUAGE_FLAGS[path.suffix], *FLAGS]
+
+
+def cache_entry(path: Path, headers: set[Path]) -> Path:
+    """Returns the empty file whose existence says that the file has passed clang-tidy as it is now."""
+    inputs = inputs_of(path)
+    # The key has only included headers, so that a new header elsewhere does not change it.
+    key = hashlib.sha256(toolchain() + repr(tidy_command(path, inputs & headers)).encode())
+    for name in [Path(".clang-tidy"), *sorted(inputs)]:
+        key.update(os.fsencode(name) + hashlib.sha256(name.read_bytes()).digest())
     return CACHE / key.hexdigest()
 
 
-def tidy(path: Path, headers: set[Path]) -> bool:
-    """Runs clang-tidy on the file and on those of `headers` that it includes, unless the cache has the result."""
-    inputs = inputs_of(path)
-    # The filter names only included headers, so that a new header elsewhere does not change the key.
-    names = "|".join(re.escape(str(header)) for header in sorted(inputs & headers))
-    command = [CLANG_TIDY, "--quiet", "--config-file=.clang-tidy",
-               f"--header-filter=(^|/)({names})$" if names else "--header-filter=^$",
-               str(path), "--", *LANGUAGE_FLAGS[path.suffix], *FLAGS]
-    entry = cache_entry(command, inputs)
-    if not entry.exists() and not passes(*command):
-        return False
-    if entry == cache_entry(command, inputs):  # otherwise a file was edited while clang-tidy ran
-        with contextlib.suppress(OSError):  # a cache that cannot be written only costs time
-            CACHE.mkdir(parents=True, exist_ok=True)
-            entry.touch()
-    return True
+def group_of(path: Path) -> tuple[str, ...]:
+    """Files of one group can be compiled together: those of a library, and those of a unit test."""
+    if path.suffix != ".cc" or path.parts[0] == "tests" and not is_joinable_test(path):
+        return path.parts
+    return path.parent.parts[:3 if path.parts[0] == "tests" else 2]
+
+
+def is_joinable_test(path: Path) -> bool:
+    return path.name.endswith("_test.cc") and not NEEDS_GLOBAL_NAMESPACE.search(path.read_text(errors="replace"))
+
+
+def joined_text(paths: list[Path]) -> str:
+    """Returns a source that includes all files of a group. Joins tests as tests/joined.cmake explains."""
+    lines = [f'#include "{path}"  // NOLINT(bugprone-suspicious-include)\n' for path in paths]
+    if paths[0].parts[0] != "tests":
+        return "".join(lines)
+    of_tests = {file for path in paths for file in inputs_of(path) if file.parts[0] == "tests" and file != TEST_HEADER}
+    names = {name for file in of_tests for name in INCLUDE.findall(file.read_text(errors="replace"))}
+    ordered = sorted(names, key=lambda name: (Path(name) == TEST_HEADER, name.startswith("tests/"), name))
+    return "".join([*(f'#include "{name}"\n' for name in ordered),
+                    *(f"namespace {path.stem} {{\n{line}}}\n" for path, line in zip(paths, lines))])
+
+
+def suspects_among(paths: list[Path], headers: set[Path]) -> list[Path]:
+    """Runs clang-tidy on the files of a group together. Returns those that may have findings."""
+    with tempfile.NamedTemporaryFile("w", suffix=".cc", dir=WORK) as joined:
+        print(joined_text(paths), file=joined, flush=True)
+        done = subprocess.run(tidy_command(Path(joined.name), headers.union(paths)), capture_output=True, text=True,
+                              errors="replace")
+    if done.returncode == 0:
+        return []
+    places = {Path(os.path.relpath(name)) for name in re.findall(r"(?m)^(\S+):\d+:\d+: error: ", done.stdout)}
+    if not places or "[clang-diagnostic-error]" in done.stdout:
+        print(f"lint: {paths[0]} and its neighbours do not compile together; linting each alone", file=sys.stderr)
+        return paths
+    return [path for path in paths if inputs_of(path) & places]
+
+
+def tidy(paths: list[Path], headers: set[Path]) -> bool:
+    """Runs clang-tidy on the files of a group and on those of `headers` that they include, except for cached results.
+
+    Nearly all of clang-tidy's time goes to included headers, so the files are first linted together. Only the run of a
+    single file reports findings, so they do not depend on which other files the cache has.
+    """
+    entries = {path: cache_entry(path, headers) for path in paths}
+    suspects = [path for path in paths if not entries[path].exists()]
+    if len(suspects) > 1:
+        suspects = suspects_among(suspects, headers)
+    failed = [path for path in suspects if not passes(*tidy_command(path, headers))]
+    for path, entry in entries.items():
+        if path not in failed and entry == cache_entry(path, headers):  # not if edited while clang-tidy ran
+            with contextlib.suppress(OSError):  # a cache that cannot be written only costs time
+                CACHE.mkdir(parents=True, exist_ok=True)
+                entry.touch()
+    return not failed
 
 
 def prune_cache() -> None:
@@ -170,7 +223,8 @@ def lint(files: list[Path], jobs: int) -> bool:
         # One mypy per file, because files in different folders may have the same module name.
         runs += [pool.submit(passes, "mypy", "--strict", "--follow-imports=silent", f"--cache-dir={WORK}/mypy", path)
                  for path in python if path.parts[0] != "tests"]
-        runs += [pool.submit(tidy, path, headers) for path in sources]
+        runs += [pool.submit(tidy, list(group), headers)
+                 for _, group in itertools.groupby(sorted(sources, key=group_of), group_of)]
         try:
             return all([run.result() for run in runs])
         finally:
@@ -193,8 +247,12 @@ def main() -> int:
     if flags.list:
         print(*files, sep="\n")
         return 0
+    begin = time.monotonic()
     passed = lint(files, max(flags.jobs, 1))
     prune_cache()
+    spent = os.times()
+    print(f"lint: {time.monotonic() - begin:.0f} s (CPU: {spent.children_user:.0f} s user, "
+          f"{spent.children_system:.0f} s system)", file=sys.stderr)
     return 0 if passed else 1
 
 
