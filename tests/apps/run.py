@@ -1,0 +1,138 @@
+#!/usr/bin/python3
+"""Runs unchanged Redis applications on one node and on three, and kills the leader under each job queue.
+
+    script/bootstrap apps
+    tests/apps/run.py build/release/mneme                    all applications
+    tests/apps/run.py build/release/mneme rq --on failover
+    tests/apps/run.py build/release/mneme --on redis         shows that the checks themselves are right
+"""
+
+import argparse
+import contextlib
+import pathlib
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "real"))
+import harness  # noqa: E402
+from applications import APPLICATIONS, Deployment  # noqa: E402
+from harness import require, wait_until  # noqa: E402
+
+JOBS = 1000
+WAIT_SECONDS = 120  # reached only by a test that fails
+
+
+@contextlib.contextmanager
+def running_cluster(binary, size):
+    """Yields the nodes, the leader first."""
+    cluster = harness.Cluster(binary, harness.temporary_directory(), size)
+    cluster.start()
+    leader = cluster.leader()
+    try:
+        yield sorted(cluster.nodes, key=lambda node: node is not leader)
+    except harness.Failed:
+        print(*(node.output() for node in cluster.nodes), sep="\n")
+        raise
+    for node in cluster.nodes:
+        node.kill()
+
+
+def check(applications, port, other_port):
+    for application in applications:
+        with Deployment() as deployment:
+            worker = application.worker and deployment.start(application.worker, other_port)
+            program = deployment.start(application.command("check"), port, other_port)
+
+            def has_ended():
+                require(not worker or worker.poll() is None, f"the worker of {application.name} has ended")
+                return program.poll() is not None
+
+            wait_until(has_ended, WAIT_SECONDS, f"the check of {application.name} has ended")
+            require(program.returncode == 0, f"the check of {application.name} has failed")
+        yield f"{application.name} works"
+
+
+def on_redis(_, applications):
+    _, port = harness.start_redis(harness.temporary_directory())
+    yield from check(applications, port, port)
+
+
+def on_one_node(binary, applications):
+    with running_cluster(binary, 1) as (node,):
+        yield from check(applications, node.port, node.port)
+
+
+def on_three_nodes(binary, applications):
+    with running_cluster(binary, 3) as (_, follower, other_follower):
+        yield from check(applications, follower.port, other_follower.port)
+
+
+def feed(producer, jobs):
+    print(*jobs, sep="\n", file=producer.stdin, flush=True)
+
+
+def pass_jobs_and_kill_leader(queue, deployment, leader, follower, other_follower):
+    """One producer uses the leader, so jobs are acknowledged up to its last moment. The other producer and the worker
+    use followers, and must get through the failover without an error."""
+    worker = deployment.start(queue.worker, other_follower.port)
+    at_leader = deployment.start(queue.command("enqueue"), leader.port, output="acknowledged")
+    at_follower = deployment.start(queue.command("enqueue"), follower.port, output="acknowledged")
+
+    def wait_for(count, state):
+        def is_reached():
+            require(worker.poll() is None, f"the worker of {queue.name} has ended")
+            require(at_follower.poll() is None, f"the producer of {queue.name} has ended")
+            return len(set(deployment.numbers_in(state))) >= count
+
+        wait_until(is_reached, WAIT_SECONDS, f"{count} jobs of {queue.name} are {state}")
+
+    feed(at_leader, range(0, 50))
+    feed(at_follower, range(50, 100))
+    wait_for(100, "done")  # so all three processes have started
+    feed(at_leader, range(100, 500))
+    feed(at_follower, range(500, 900))
+    wait_for(300, "acknowledged")
+    leader.kill()
+    done_before = len(deployment.numbers_in("done"))
+    at_leader.kill()
+    at_leader.wait()
+    unacknowledged = sorted(set(range(500)) - set(deployment.numbers_in("acknowledged")))
+    feed(at_follower, [*unacknowledged, *range(900, JOBS)])
+    wait_for(JOBS, "acknowledged")
+    wait_for(JOBS, "done")
+
+    # The job that the leader's producer was sending may have been added by both producers.
+    done = deployment.numbers_in("done")
+    repeated = {job for job in done if done.count(job) > 1}.difference(unacknowledged[:1])
+    require(not repeated, f"{queue.name} has executed these jobs twice: {sorted(repeated)}")
+    return f"{queue.name} has executed all {JOBS} jobs, {done_before} of them before the leader was killed"
+
+
+def in_failover(binary, applications):
+    for queue in applications:
+        if queue.worker:
+            with running_cluster(binary, 3) as nodes, Deployment() as deployment:
+                yield pass_jobs_and_kill_leader(queue, deployment, *nodes)
+
+
+SETUPS = {"redis": on_redis, "one": on_one_node, "three": on_three_nodes, "failover": in_failover}
+
+
+def test(binary, arguments):
+    by_name = {application.name: application for application in APPLICATIONS}
+    parser = argparse.ArgumentParser("tests/apps/run.py MNEME")
+    parser.add_argument("names", nargs="*", metavar="APPLICATION", help=", ".join(by_name))
+    parser.add_argument("--on", nargs="+", choices=SETUPS, default=["one", "three", "failover"])
+    options = parser.parse_args(arguments)
+    for name in options.names:
+        if name not in by_name:
+            parser.error(f"unknown application '{name}': use {', '.join(by_name)}")
+    for setup in options.on:
+        begin = time.monotonic()
+        for result in SETUPS[setup](binary, [by_name[name] for name in options.names or by_name]):
+            print(f"{setup}: {result} ({time.monotonic() - begin:.1f} s)", flush=True)
+            begin = time.monotonic()
+
+
+if __name__ == "__main__":
+    harness.main(test, 600)
