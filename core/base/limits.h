@@ -20,6 +20,11 @@ inline constexpr size_t kMaxCommandBytes = 12 * kMiB;  // all arguments of one c
 inline constexpr size_t kMaxInlineBytes = 64 * kKiB;   // one line of an inline command, as in Redis
 inline constexpr size_t kMaxTransactionCommands = 16 * kKiB;  // queued between MULTI and EXEC
 
+// Commands whose cost their arguments do not bound.
+inline constexpr uint64_t kMaxCommandWork = 512 * kMiB;  // for reading keys in SORT, BITOP, PFCOUNT and PFMERGE
+inline constexpr size_t kMaxLcsCells = 16 * kMiB;        // the product of the two lengths, each plus one
+inline constexpr size_t kFullDeliveryBytes = 16 * kMiB;  // a reply of XREADGROUP or XCLAIM takes no further entry
+
 // S-expressions.
 inline constexpr size_t kMaxSexpFrameBytes = 16 * kMiB - 1;  // so that the first byte of the length is 0
 inline constexpr size_t kMaxSexpDepth = 32;
