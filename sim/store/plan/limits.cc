@@ -44,6 +44,7 @@ namespace {
   X(cold_keys, "", 4, 200, "keys that a replay may have to read from files")                                           \
   X(unsaved_bytes, "bytes", 2048, 65536, "log and runs in memory of all replicas")                                     \
   X(backlog_bytes, "bytes", 1, 4096, "entries that a follower has not applied")                                        \
+  X(script_work, "", 2000000, 10000000, "Lua instructions of one script")                                              \
   X(turn_bytes, "bytes", 1, 1024, "entries that are applied in one turn")
 
 // The same for limits that are small together, in most seeds: the few kilobytes of a run reach none of the real ones.
