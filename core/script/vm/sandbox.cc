@@ -1,0 +1,147 @@
+#include "core/script/vm/sandbox.h"
+
+#include <algorithm>
+#include <boost/context/detail/fcontext.hpp>
+#include <utility>
+
+#include "core/base/check.h"
+#include "core/script/vm/internals.h"
+
+#if MNEME_ADDRESS_SANITIZER
+#include <sanitizer/common_interface_defs.h>
+#endif
+
+namespace mneme::script {
+
+namespace {
+
+namespace context = boost::context::detail;
+
+// Lua nests at most 225 C calls, and the innermost one at most kMaxNesting small frames.
+constexpr size_t kSandboxStackBytes = 4 * limits::kMiB;
+constexpr int kInstructionsPerHook = 64;  // a new coroutine counts from 0, but its memory costs as much
+constexpr size_t kMinGarbageBytes = 512 * limits::kKiB;
+constexpr int kStringBuckets = 512;  // enough that a short run does not enlarge the table of strings
+
+// For each `and`, `or`, `elseif` and `break`, Lua's compiler may walk a list of all earlier ones.
+uint64_t cost_of_compiling(std::string_view source) {
+  uint64_t jumps = 0;
+  for (size_t begin = 0, end = 0; begin < source.size(); begin = ++end) {
+    while (end < source.size() && source[end] >= 'a' && source[end] <= 'z') ++end;
+    const std::string_view word = source.substr(begin, end - begin);
+    jumps += word == "and" || word == "or" || word == "elseif" || word == "break";
+  }
+  return 4 * source.size() + jumps * jumps / 2;
+}
+
+}  // namespace
+
+struct SandboxEntry {
+  void* argument;
+  Sandbox::ErasedBody body;
+
+  static void run(context::transfer_t from) noexcept {
+    Sandbox& sandbox = Sandbox::current();
+#if MNEME_ADDRESS_SANITIZER
+    __sanitizer_finish_switch_fiber(nullptr, &sandbox.caller_stack_, &sandbox.caller_stack_bytes_);
+#endif
+    sandbox.caller_ = from.fctx;
+    if (sandbox.lua_ == nullptr) sandbox.create_state();
+    const auto& entry = *static_cast<SandboxEntry*>(from.data);
+    entry.body(entry.argument, sandbox.lua_);
+    sandbox.stop(Stop::kNone);
+  }
+};
+
+Sandbox::Sandbox() : stacks_(kSandboxStackBytes) {}
+
+Stop Sandbox::enter(uint64_t work, void* argument, ErasedBody body) {
+  CHECK(current_ == nullptr);
+  current_ = this;
+  work_left_ = work;
+  SandboxEntry entry{argument, body};
+  const fiber::Stack stack = stacks_.take();
+#if MNEME_ADDRESS_SANITIZER
+  void* fake_stack = nullptr;
+  __sanitizer_start_switch_fiber(&fake_stack, stack.base, stack.size);
+#endif
+  context::jump_fcontext(context::make_fcontext(stack.top(), stack.size, &SandboxEntry::run), &entry);
+#if MNEME_ADDRESS_SANITIZER
+  __sanitizer_finish_switch_fiber(fake_stack, nullptr, nullptr);
+#endif
+  stacks_.give_back(stack);
+  current_ = nullptr;
+  return stop_;
+}
+
+// Not instrumented, because AddressSanitizer frees the frames of this stack before the jump.
+[[gnu::no_sanitize_address]] void Sandbox::stop(Stop reason) {
+  stop_ = reason;
+#if MNEME_ADDRESS_SANITIZER
+  __sanitizer_start_switch_fiber(nullptr, caller_stack_, caller_stack_bytes_);
+#endif
+  context::jump_fcontext(caller_, nullptr);
+  std::unreachable();
+}
+
+void Sandbox::create_state() {
+  const auto resize = [](void*, void* block, size_t old_size, size_t new_size) {
+    Sandbox& self = current();
+    void* resized = self.heap_.resize(block, old_size, new_size);
+    if (new_size > old_size) {
+      if (resized == nullptr) self.stop(Stop::kOutOfMemory);
+      self.charge(cost::kAllocation + cost::of_copying(new_size));
+    }
+    return resized;
+  };
+  lua_ = lua_newstate(resize, nullptr);
+  lua_atpanic(lua_, [](lua_State*) -> int { check_failed("Lua fails only in lua_pcall", __FILE_NAME__, __LINE__); });
+  const auto count = [](lua_State*, lua_Debug*) { current().charge(kInstructionsPerHook); };
+  lua_sethook(lua_, count, LUA_MASKCOUNT, kInstructionsPerHook);
+  lua_gc(lua_, LUA_GCSETPAUSE, 0);  // Lua then offers a collection wherever one is safe
+}
+
+void Sandbox::freeze() {
+  collect_garbage(lua_);
+  luaS_resize(lua_, kStringBuckets);
+  heap_.freeze();
+}
+
+void Sandbox::restore(std::string_view image) {
+  heap_.restore(image);
+  code_bytes_ = image.size() - heap_.frozen_bytes();
+  sets_global_ = false;
+  schedule_collection();
+}
+
+void Sandbox::set_global(const char* name) {
+  sets_global_ = true;
+  lua_setglobal(lua_, name);
+  sets_global_ = false;
+}
+
+bool Sandbox::load(lua_State* lua, std::string_view source, const char* name) {
+  charge(cost_of_compiling(source));
+  code_bytes_ = std::max(code_bytes_, source.size());
+  if (source.starts_with(LUA_SIGNATURE[0])) source = " \x1b";  // the syntax error that bytecode is when read as text
+  // A collection would free the name while the parser uses it (CVE-2025-49844).
+  const size_t collect_at = std::exchange(collect_at_, SIZE_MAX);
+  const int status = luaL_loadbuffer(lua, source.data(), source.size(), name);
+  collect_at_ = collect_at;
+  return status == 0;
+}
+
+void Sandbox::collect_garbage(lua_State* lua) {
+  lua_gc(lua, LUA_GCCOLLECT, 0);
+  heap_.coalesce();
+  charge(cost::of_collecting(heap_.used_bytes(), image().size()));
+  schedule_collection();
+}
+
+// Lua 5.1 cannot collect when an allocation fails, so collections come more often as the heap fills.
+void Sandbox::schedule_collection() {
+  const size_t live = heap_.used_bytes();
+  collect_at_ = live + std::max(kMinGarbageBytes, std::min(live, (kHeapBytes - live) / 4));
+}
+
+}  // namespace mneme::script

@@ -1,0 +1,82 @@
+// A Lua state with its own heap, its own stack and a budget of work.
+//
+//   sandbox.restore(image);
+//   Stop stop = sandbox.enter(work, [&](lua_State* lua) { ... });
+//
+// Lua may be used only inside enter(). There, stop() ends the call from any depth: it leaves the stack without telling
+// Lua, so pcall and coroutines cannot catch it. The state is then unusable until the next restore().
+//
+// Neither stop() nor Lua's errors run destructors. So code inside enter() has no local variable with a destructor while
+// it calls Lua or charge().
+#pragma once
+
+#include <cstdint>
+#include <lua5.1/lua.hpp>
+#include <string_view>
+
+#include "core/fiber/stack.h"
+#include "core/script/vm/costs.h"
+#include "core/script/vm/heap.h"
+
+namespace mneme::script {
+
+enum class Stop : uint8_t { kNone, kOutOfWork, kOutOfMemory, kResultTooLarge, kAbandoned };
+
+class Sandbox {
+ public:
+  Sandbox();
+
+  // The sandbox that this thread has entered. Calls from Lua to the C library have no other way to find it.
+  static Sandbox& current() { return *current_; }
+
+  template <class Body>
+  Stop enter(uint64_t work, Body body) {
+    return enter(work, &body, [](void* erased, lua_State* lua) { (*static_cast<Body*>(erased))(lua); });
+  }
+  std::string_view image() const { return heap_.image(); }
+  void restore(std::string_view image);
+  void trim() { heap_.trim(); }
+
+  // Only inside enter():
+  [[noreturn]] void stop(Stop reason);
+  void charge(uint64_t work) {
+    if (work > work_left_) stop(Stop::kOutOfWork);
+    work_left_ -= work;
+  }
+  // For the name of a variable in an error message, Lua reads the code of the function from its beginning.
+  void charge_for_error() { charge(cost::kError + code_bytes_ / 16); }
+  // Makes all present tables read-only.
+  void freeze();
+  bool is_read_only(const void* table) const { return heap_.is_frozen(table) && !sets_global_; }
+  // Pops a value into an existing global variable, although the globals are read-only.
+  void set_global(const char* name);
+  // As luaL_loadbuffer, but takes no bytecode. True: pushed the function; false: pushed the error.
+  bool load(lua_State* lua, std::string_view source, const char* name);
+  void collect_garbage(lua_State* lua);
+  bool is_collection_due() const { return heap_.used_bytes() >= collect_at_; }
+
+ private:
+  friend struct SandboxEntry;
+  using ErasedBody = void (*)(void*, lua_State*);
+  Stop enter(uint64_t work, void* argument, ErasedBody body);
+  void create_state();
+  void schedule_collection();
+
+  static constinit inline thread_local Sandbox* current_ = nullptr;
+
+  Heap heap_;
+  fiber::StackPool stacks_;
+  lua_State* lua_ = nullptr;  // the main thread, which lies in the heap
+  uint64_t work_left_ = 0;
+  size_t collect_at_ = SIZE_MAX;  // used bytes of the heap
+  size_t code_bytes_ = 0;         // estimates the size of the largest function
+  bool sets_global_ = false;
+  Stop stop_ = Stop::kNone;
+  void* caller_ = nullptr;                               // the registers of the caller of enter()
+  [[maybe_unused]] const void* caller_stack_ = nullptr;  // for AddressSanitizer
+  [[maybe_unused]] size_t caller_stack_bytes_ = 0;
+};
+
+inline void charge(uint64_t work) { Sandbox::current().charge(work); }
+
+}  // namespace mneme::script
