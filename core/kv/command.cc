@@ -97,7 +97,12 @@ std::span<const CommandSpec> data_commands() {
       rows.insert(rows.end(), some.begin(), some.end());
     for (const auto some : {
              database_commands(),
+             list_commands(),
              script_commands(),
+             set_algebra_commands(),
+             set_commands(),
+             sorted_range_commands(),
+             sorted_set_commands(),
              watch_commands(),
          })
       for (const CommandSpec& row : some) rows.emplace_back(row).flags |= kVersion2;

@@ -10,7 +10,12 @@ namespace mneme::kv {
 [[nodiscard]] std::span<const CommandSpec> hash_commands();
 [[nodiscard]] std::span<const CommandSpec> key_commands();
 [[nodiscard]] std::span<const CommandSpec> keyspace_commands();
+[[nodiscard]] std::span<const CommandSpec> list_commands();
 [[nodiscard]] std::span<const CommandSpec> script_commands();
+[[nodiscard]] std::span<const CommandSpec> set_algebra_commands();
+[[nodiscard]] std::span<const CommandSpec> set_commands();
+[[nodiscard]] std::span<const CommandSpec> sorted_range_commands();
+[[nodiscard]] std::span<const CommandSpec> sorted_set_commands();
 [[nodiscard]] std::span<const CommandSpec> string_commands();
 [[nodiscard]] std::span<const CommandSpec> watch_commands();
 

@@ -1,0 +1,261 @@
+// The commands that combine sets or sorted sets: union, intersection and difference.
+#include <cmath>
+#include <tuple>
+#include <unordered_map>
+#include <vector>
+
+#include "core/base/hash.h"
+#include "core/kv/commands/rows.h"
+#include "core/kv/commands/sets/members.h"
+#include "core/kv/work.h"
+
+namespace mneme::kv {
+
+using namespace protocol;
+
+namespace {
+
+enum class SetOperation : uint8_t { kUnion, kIntersection, kDifference };
+enum class SetResult : uint8_t { kReturned, kStored, kCounted };
+enum class Aggregate : uint8_t { kSum, kMin, kMax };
+
+struct SetOperand {
+  CollectionView view;
+  size_t size = view.size();
+  double weight = 1;
+
+  // The weighted score of a field; members of a set have the score 1.
+  double score(std::string_view value) const {
+    // Volatile, because a product that is fused with a later addition is rounded differently on some processors.
+    const volatile double product = weight * (view.type() == Type::kSet ? 1 : decode_score(value));
+    return product;
+  }
+  void visit(const CollectionView::Visitor& visitor) const { view.visit_ranks(0, size, Direction::kForward, visitor); }
+};
+
+// Infinity times 0, and the sum of both infinities, count as 0.
+double zero_if_nan(double score) { return std::isnan(score) ? 0 : score; }
+
+// One command of this file. The names in its result are valid until one of the operands is written.
+class Combination {
+ public:
+  Combination(Type type, SetOperation operation, SetResult result)
+      : type_(type), operation_(operation), result_(result) {}
+
+  // Reads the arguments and finds the operands. False: appends an error reply.
+  bool prepare(Args args, Reading& reading, std::string& out) {
+    const std::optional<Args> keys = parse_keys(args, out);
+    if (!keys) return false;
+    operands_.resize(keys->size());
+    std::optional<std::string_view> wrong = parse_options({keys->end(), args.end()});
+    // Commands of sorted sets report a wrong type before a wrong option.
+    if ((!wrong || type_ == Type::kSortedSet) && !find_operands(*keys, reading)) wrong = kWrongType;
+    if (!wrong && work_of_repetitions(*keys) > limits::kMaxCommandWork)
+      wrong = "ERR large keys are repeated too often, name each of them once";
+    if (wrong) put_error(out, *wrong);
+    return !wrong;
+  }
+
+  std::vector<ScoredMember> compute() {
+    if (operation_ == SetOperation::kDifference) return subtract();
+    // Redis adds scores in this order, which decides how they are rounded.
+    std::ranges::stable_sort(operands_, {}, &SetOperand::size);
+    return operation_ == SetOperation::kUnion ? unite() : intersect();
+  }
+
+  void reply(std::string& out) {
+    std::vector<ScoredMember> members = compute();
+    if (result_ == SetResult::kCounted) return put_integer(out, std::ssize(members));
+    if (type_ == Type::kSortedSet)
+      std::ranges::sort(members, {}, [](const ScoredMember& member) { return std::tie(member.score, member.name); });
+    const size_t begin = out.size();
+    (type_ == Type::kSet ? put_set : with_scores_ ? put_pairs : put_array)(out, members.size());
+    for (const ScoredMember& member : members) {
+      put_bulk(out, member.name);
+      if (with_scores_) put_double(out, ScoreText(member.score));
+      if (too_long(out, begin)) return;
+    }
+  }
+
+ private:
+  struct NameHash {
+    size_t operator()(std::string_view name) const { return xxh3(name); }
+  };
+  using NameIndex = std::unordered_map<std::string_view, size_t, NameHash>;  // only for lookups; never iterated
+
+  std::optional<Args> parse_keys(Args args, std::string& out) const {
+    const Args rest = args.subspan(result_ == SetResult::kStored ? 2 : 1);
+    if (type_ == Type::kSet && result_ != SetResult::kCounted) return rest;
+    const std::optional<size_t> count = parse_size_from(1, rest[0]);
+    if (count && *count < rest.size()) return rest.subspan(1, *count);
+    if (type_ == Type::kSet)
+      put_error(out, count ? "ERR Number of keys can't be greater than number of args" : kNoKeysCounted);
+    else if (count)
+      put_error(out, kSyntaxError);
+    else if (!parse_integer(rest[0]))
+      put_error(out, kNotAnInteger);
+    else
+      put_error(out, fmt::format("ERR at least 1 input key is needed for '{}' command",
+                                 store_commands().find(args[0])->name));
+    return std::nullopt;
+  }
+
+  // Returns the text of an error.
+  std::optional<std::string_view> parse_options(Args options) {
+    const bool weighs = operation_ != SetOperation::kDifference && result_ != SetResult::kCounted;
+    for (size_t at = 0; at < options.size(); ++at) {
+      const auto is = [&](std::string_view name, size_t values) {
+        return at + values < options.size() && equals_ignoring_case(options[at], name);
+      };
+      if (weighs && is("weights", operands_.size())) {
+        for (SetOperand& operand : operands_) {
+          const std::optional<double> weight = parse_score(options[++at]);
+          if (!weight) return "ERR weight value is not a float";
+          operand.weight = *weight;
+        }
+      } else if (weighs && is("aggregate", 1)) {
+        ++at;
+        aggregate_ = is("min", 0) ? Aggregate::kMin : is("max", 0) ? Aggregate::kMax : Aggregate::kSum;
+        if (aggregate_ == Aggregate::kSum && !is("sum", 0)) return kSyntaxError;
+      } else if (result_ == SetResult::kReturned && is("withscores", 0)) {
+        with_scores_ = true;
+      } else if (result_ == SetResult::kCounted && is("limit", 1)) {
+        const std::optional<size_t> limit = parse_size_from(0, options[++at]);
+        if (!limit) return "ERR LIMIT can't be negative";
+        limit_ = *limit;
+      } else {
+        return kSyntaxError;
+      }
+    }
+    return std::nullopt;
+  }
+
+  // False: a key has another type. The commands of sorted sets take sets too.
+  bool find_operands(Args keys, Reading& reading) {
+    for (size_t i = 0; i < keys.size(); ++i) {
+      std::optional<CollectionView> view = reading.collection(keys[i], type_);
+      if (!view) view = reading.collection(keys[i], Type::kSet);
+      if (!view) return false;
+      operands_[i] = {.view = *view, .weight = operands_[i].weight};
+    }
+    return true;
+  }
+
+  // Memory bounds the work for different keys, but a short command can name one large key thousands of times.
+  uint64_t work_of_repetitions(Args keys) const {
+    NameIndex seen;
+    uint64_t work = 0;
+    for (size_t i = 0; i < keys.size(); ++i)
+      if (!seen.try_emplace(keys[i]).second)
+        work += operands_[i].size * kWorkOfVisit + work_of_reading(operands_[i].view.bytes);
+    return work;
+  }
+
+  // `score` may be NaN, which the minimum and the maximum ignore.
+  double aggregated(double total, double score) const {
+    if (aggregate_ == Aggregate::kSum) return zero_if_nan(total + score);
+    return (aggregate_ == Aggregate::kMin ? score < total : score > total) ? score : total;
+  }
+
+  std::vector<ScoredMember> unite() const {
+    std::vector<ScoredMember> members;
+    NameIndex index(operands_.back().size);
+    for (const SetOperand& operand : operands_) {
+      operand.visit([&](FieldView field) {
+        const double score = zero_if_nan(operand.score(field.value));
+        if (const auto [place, is_new] = index.try_emplace(field.name, members.size()); is_new)
+          members.push_back({field.name, score});
+        else
+          members[place->second].score = aggregated(members[place->second].score, score);
+        return true;
+      });
+    }
+    return members;
+  }
+
+  std::vector<ScoredMember> intersect() const {
+    std::vector<ScoredMember> members;
+    operands_[0].visit([&](FieldView field) {
+      double score = zero_if_nan(operands_[0].score(field.value));
+      for (const SetOperand& other : std::span(operands_).subspan(1)) {
+        const std::optional<std::string_view> value = other.view.find(field.name);
+        if (!value) return true;
+        score = aggregated(score, other.score(*value));
+      }
+      members.push_back({field.name, score});
+      return members.size() != limit_;
+    });
+    return members;
+  }
+
+  // Operands that are smaller than the first are read, and the others are searched. So each costs only as many steps as
+  // the smaller of the two has members.
+  std::vector<ScoredMember> subtract() const {
+    NameIndex excluded;
+    std::vector<const CollectionView*> searched;
+    const auto exclude = [&](FieldView field) {
+      excluded.try_emplace(field.name);
+      return true;
+    };
+    for (const SetOperand& other : std::span(operands_).subspan(1))
+      other.size < operands_[0].size ? other.visit(exclude) : searched.push_back(&other.view);
+    std::vector<ScoredMember> members;
+    operands_[0].visit([&](FieldView field) {
+      const auto has_it = [&](const CollectionView* view) { return view->find(field.name).has_value(); };
+      if (!excluded.contains(field.name) && std::ranges::none_of(searched, has_it))
+        members.push_back({field.name, operands_[0].score(field.value)});
+      return true;
+    });
+    return members;
+  }
+
+  Type type_;
+  SetOperation operation_;
+  SetResult result_;
+  std::vector<SetOperand> operands_;
+  Aggregate aggregate_ = Aggregate::kSum;
+  bool with_scores_ = false;
+  size_t limit_ = 0;  // of the members that are counted; 0: none
+};
+
+template <Type type, SetOperation operation, SetResult result = SetResult::kReturned>
+void get_combination(Args args, Reading& reading, std::string& out) {
+  Combination combination(type, operation, result);
+  if (combination.prepare(args, reading, out)) combination.reply(out);
+}
+
+template <Type type, SetOperation operation>
+void store_combination(Args args, Store& store, std::string& out) {
+  Combination combination(type, operation, SetResult::kStored);
+  Reading reading{store, store.log_time_ms()};
+  if (combination.prepare(args, reading, out)) store_members(store, args[1], type, combination.compute(), out);
+}
+
+}  // namespace
+
+std::span<const CommandSpec> set_algebra_commands() {
+  using enum SetOperation;
+  using enum Type;
+  constexpr uint64_t kLists = kRead | kLongReply;
+  // clang-format off
+  static constexpr CommandSpec kRows[] = {
+    {"sdiff", -2, kLists, 1, -1, 1, "set", "1.0.0", "Returns the members that only the first set has", get_combination<kSet, kDifference>},
+    {"sdiffstore", -3, kGrow, 1, -1, 1, "set", "1.0.0", "Stores the members that only the first set has", store_combination<kSet, kDifference>},
+    {"sinter", -2, kLists, 1, -1, 1, "set", "1.0.0", "Returns the members that all sets have", get_combination<kSet, kIntersection>},
+    {"sintercard", -3, kRead | kNumKeys, 1, 1, 1, "set", "7.0.0", "Counts the members that all sets have", get_combination<kSet, kIntersection, SetResult::kCounted>},
+    {"sinterstore", -3, kGrow, 1, -1, 1, "set", "1.0.0", "Stores the members that all sets have", store_combination<kSet, kIntersection>},
+    {"sunion", -2, kLists, 1, -1, 1, "set", "1.0.0", "Returns the members that any set has", get_combination<kSet, kUnion>},
+    {"sunionstore", -3, kGrow, 1, -1, 1, "set", "1.0.0", "Stores the members that any set has", store_combination<kSet, kUnion>},
+    {"zdiff", -3, kLists | kNumKeys, 1, 1, 1, "sorted-set", "6.2.0", "Returns the members that only the first sorted set has", get_combination<kSortedSet, kDifference>},
+    {"zdiffstore", -4, kGrow | kNumKeys, 1, 2, 1, "sorted-set", "6.2.0", "Stores the members that only the first sorted set has", store_combination<kSortedSet, kDifference>},
+    {"zinter", -3, kLists | kNumKeys, 1, 1, 1, "sorted-set", "6.2.0", "Returns the members that all sorted sets have", get_combination<kSortedSet, kIntersection>},
+    {"zintercard", -3, kRead | kNumKeys, 1, 1, 1, "sorted-set", "7.0.0", "Counts the members that all sorted sets have", get_combination<kSortedSet, kIntersection, SetResult::kCounted>},
+    {"zinterstore", -4, kGrow | kNumKeys, 1, 2, 1, "sorted-set", "2.0.0", "Stores the members that all sorted sets have", store_combination<kSortedSet, kIntersection>},
+    {"zunion", -3, kLists | kNumKeys, 1, 1, 1, "sorted-set", "6.2.0", "Returns the members that any sorted set has", get_combination<kSortedSet, kUnion>},
+    {"zunionstore", -4, kGrow | kNumKeys, 1, 2, 1, "sorted-set", "2.0.0", "Stores the members that any sorted set has", store_combination<kSortedSet, kUnion>},
+  };
+  // clang-format on
+  return kRows;
+}
+
+}  // namespace mneme::kv
