@@ -1,0 +1,194 @@
+// SORT and SORT_RO. The options BY and GET compute the names of keys, which must be in the same shard.
+#include <algorithm>
+#include <bit>
+
+#include "core/kv/commands/lists.h"
+#include "core/kv/commands/ranks.h"
+#include "core/kv/commands/replying.h"
+#include "core/kv/commands/rows.h"
+#include "core/kv/commands/score.h"
+#include "core/kv/work.h"
+
+namespace mneme::kv::sorting {
+
+using namespace protocol;
+
+namespace {
+
+using Found = std::optional<std::string_view>;
+
+struct SortOptions {
+  bool descending = false;
+  bool as_text = false;
+  bool keeps_order = false;  // a pattern of BY has no star
+  size_t offset = 0;
+  size_t count = SIZE_MAX;  // a negative argument becomes a count that no collection has
+  std::string_view by = "#";
+  std::vector<std::string_view> gets;
+  Args destination;  // one key or none
+};
+
+Result<SortOptions> parse_sort_options(Args args, bool may_store) {
+  SortOptions options;
+  for (size_t at = 2; at < args.size(); ++at) {
+    if (has_option(args, at, "asc") || has_option(args, at, "desc")) {
+      options.descending = has_option(args, at, "desc");
+    } else if (has_option(args, at, "alpha")) {
+      options.as_text = true;
+    } else if (has_option(args, at, "limit", 2)) {
+      options.offset = std::max<int64_t>(TRY(checked_integer(args[++at])), 0);
+      options.count = TRY(checked_integer(args[++at]));
+    } else if (has_option(args, at, "by", 1)) {
+      options.by = args[++at];
+      options.keeps_order |= !options.by.contains('*');
+    } else if (has_option(args, at, "get", 1)) {
+      options.gets.push_back(args[++at]);
+    } else if (may_store && has_option(args, at, "store", 1)) {
+      options.destination = args.subspan(++at, 1);
+    } else {
+      return rejected(kSyntaxError);
+    }
+  }
+  if (options.gets.empty()) options.gets.emplace_back("#");
+  return options;
+}
+
+KeyRanges keys_of_sort(Args args) {
+  const Result<SortOptions> options = parse_sort_options(args, true);
+  return {args.subspan(1, 1), options ? options->destination : Args()};
+}
+
+class Sorter {
+ public:
+  Sorter(Reading& reading, SortOptions options)
+      : reading_(reading), options_(std::move(options)), work_(reading.store) {}
+
+  // For each selected element, what each pattern of GET finds. Valid until the next write.
+  Result<std::vector<Found>> run(std::string_view key) {
+    const Type type = type_of(reading_.head(key).value_or(Head{Kind::kPackedList}).kind);
+    if (type != Type::kList && type != Type::kSet && type != Type::kSortedSet) return rejected(kWrongType);
+    if (type == Type::kSet && options_.keeps_order) {
+      // A set has no order to keep. Redis sorts it as text wherever the result must be repeatable.
+      options_.keeps_order = false;
+      options_.as_text = true;
+      options_.by = "#";
+    }
+    const std::vector<Item> items = TRY(select(*reading_.collection(key, type), type));
+    std::vector<Found> results;
+    size_t bytes = 0;
+    for (const Item& item : items) {
+      for (const std::string_view pattern : options_.gets) {
+        results.push_back(TRY(look_up(pattern, item.element)));
+        bytes += sizeof(uint64_t) + results.back().value_or("").size();
+        if (bytes > limits::kMaxReplyBytes) return rejected(kReplyTooLong);
+      }
+    }
+    return results;
+  }
+
+ private:
+  struct Item {
+    std::string_view element;
+    // Items are sorted by these two:
+    double number = 0;
+    Found text;
+  };
+
+  // The elements within LIMIT, in their final order.
+  Result<std::vector<Item>> select(const CollectionView& source, Type type) {
+    const size_t size = source.size();
+    const Direction direction =
+        options_.keeps_order && options_.descending ? Direction::kBackward : Direction::kForward;
+    const Ranks wanted = Ranks{0, size}.part(direction, options_.offset, options_.count);
+    std::vector<Item> items;
+    const auto collect = [&](FieldView field) {
+      items.push_back({type == Type::kList ? field.value : field.name});
+      return true;
+    };
+    if (options_.keeps_order) {
+      source.visit_ranks(wanted.begin, wanted.end, direction, collect);
+      return items;
+    }
+    source.visit_ranks(0, size, Direction::kForward, collect);
+    for (Item& item : items) TRY(weigh(item));
+    TRY(work_.spend(kWorkOfComparison * size * std::bit_width(size)));
+    std::stable_sort(items.begin(), items.end(), [&](const Item& a, const Item& b) {
+      const auto order = std::tie(a.number, a.text) <=> std::tie(b.number, b.text);
+      return options_.descending ? order > 0 : order < 0;
+    });
+    items.erase(items.begin(), items.begin() + static_cast<ptrdiff_t>(wanted.begin));
+    items.resize(wanted.size());
+    return items;
+  }
+
+  Result<void> weigh(Item& item) {
+    const Found weight = TRY(look_up(options_.by, item.element));
+    item.text = options_.as_text ? weight : item.element;
+    if (options_.as_text || !weight) return {};
+    const std::optional<double> number = parse_loose_score(*weight, OutOfRange::kRefuse);
+    if (!number) return rejected("ERR One or more scores can't be converted into double");
+    item.number = *number;
+    return {};
+  }
+
+  // For the element "7", the pattern "#" is "7", "w*" is the string w7, and "w*->f" is the field f of the hash w7.
+  Result<Found> look_up(std::string_view pattern, std::string_view element) {
+    if (pattern == "#") return element;
+    TRY(work_.spend(kWorkOfVisit + pattern.size() + element.size()));
+    const size_t star = pattern.find('*');
+    if (star == std::string_view::npos) return std::nullopt;
+    const size_t arrow = pattern.find("->", star);
+    const bool has_field = arrow != std::string_view::npos && arrow + 2 < pattern.size();
+    key_.assign(has_field ? pattern.substr(0, arrow) : pattern).replace(star, 1, element);
+    if (key_.size() > limits::kMaxKeyBytes) return std::nullopt;
+    if (!reading_.store.serves(key_)) return rejected(kCrossSlot);
+    if (has_field)
+      return reading_.collection(key_, Type::kHash).value_or(CollectionView()).find(pattern.substr(arrow + 2));
+    const std::optional<Value> value = reading_.find(key_);
+    return value && is_string(value->kind) ? Found(value->bytes) : std::nullopt;
+  }
+
+  static constexpr uint64_t kWorkOfComparison = 8;
+
+  Reading& reading_;
+  SortOptions options_;
+  WorkLimit work_;
+  std::string key_;  // kept to avoid allocations
+};
+
+Result<void> sort_and_reply(Args args, Reading& reading, std::string& out) {
+  Sorter sorter(reading, TRY(parse_sort_options(args, false)));
+  const std::vector<Found> results = TRY(sorter.run(args[1]));
+  put_array(out, results.size());
+  for (const Found& found : results) found ? put_bulk(out, *found) : put_null(out);
+  return {};
+}
+
+Result<void> sort_or_store(Args args, Store& store, std::string& out) {
+  Reading reading{store, store.log_time_ms()};
+  const SortOptions options = TRY(parse_sort_options(args, true));
+  if (options.destination.empty()) return sort_and_reply(args, reading, out);
+  const std::vector<Found> results = TRY(Sorter(reading, options).run(args[1]));
+  std::vector<std::string> elements;  // copies, because the destination may be among the keys that were read
+  elements.reserve(results.size());
+  for (const Found& found : results) elements.emplace_back(found.value_or(""));
+  const std::string_view key = options.destination[0];
+  store.erase(key);
+  for (size_t i = 0; i < elements.size(); ++i)
+    store.set_field(key, Type::kList, SortableBytes(kMiddlePosition + i * kPositionGap), elements[i]);
+  put_number(out, elements.size());
+  return {};
+}
+
+// clang-format off
+constexpr CommandSpec kRows[] = {
+  {"sort", -2, kGrow | kDangerous | kLongReply, 1, 1, 1, "generic", "1.0.0", "Sorts a list, set or sorted set, and returns or stores the result", replying<sort_or_store>, Gather::kNone, keys_of_sort},
+  {"sort_ro", -2, kRead | kDangerous | kLongReply, 1, 1, 1, "generic", "7.0.0", "Returns the sorted elements of a list, set or sorted set", replying<sort_and_reply>},
+};
+// clang-format on
+
+}  // namespace
+
+}  // namespace mneme::kv::sorting
+
+std::span<const mneme::kv::CommandSpec> mneme::kv::sort_commands() { return sorting::kRows; }
