@@ -6,16 +6,26 @@
 
 namespace mneme::kv {
 
+[[nodiscard]] std::span<const CommandSpec> bit_commands();
 [[nodiscard]] std::span<const CommandSpec> database_commands();
 [[nodiscard]] std::span<const CommandSpec> hash_commands();
+[[nodiscard]] std::span<const CommandSpec> hyperloglog_commands();
 [[nodiscard]] std::span<const CommandSpec> key_commands();
 [[nodiscard]] std::span<const CommandSpec> keyspace_commands();
+[[nodiscard]] std::span<const CommandSpec> lcs_commands();
 [[nodiscard]] std::span<const CommandSpec> list_commands();
+[[nodiscard]] std::span<const CommandSpec> object_commands();
 [[nodiscard]] std::span<const CommandSpec> script_commands();
 [[nodiscard]] std::span<const CommandSpec> set_algebra_commands();
 [[nodiscard]] std::span<const CommandSpec> set_commands();
+[[nodiscard]] std::span<const CommandSpec> sort_commands();
 [[nodiscard]] std::span<const CommandSpec> sorted_range_commands();
 [[nodiscard]] std::span<const CommandSpec> sorted_set_commands();
+[[nodiscard]] std::span<const CommandSpec> stream_entry_commands();
+[[nodiscard]] std::span<const CommandSpec> stream_group_commands();
+[[nodiscard]] std::span<const CommandSpec> stream_info_commands();
+[[nodiscard]] std::span<const CommandSpec> stream_pending_commands();
+[[nodiscard]] std::span<const CommandSpec> stream_read_commands();
 [[nodiscard]] std::span<const CommandSpec> string_commands();
 [[nodiscard]] std::span<const CommandSpec> watch_commands();
 
