@@ -34,7 +34,9 @@ void add_membership_options(CLI::App& app, NodeFlags& flags) {
 }
 
 void add_shard_options(CLI::App& app, NodeFlags& flags) {
-  app.add_option("--shards", flags.shards, "number of shards of a new cluster; default: 16 with --cluster, else 1")
+  app.add_option("--shards", flags.shards,
+                 "number of shards of a new cluster; default: 16 with --cluster, else 1.\n"
+                 "A single shard takes any keys together, and never splits by itself")
       ->check(CLI::Range(uint32_t{1}, uint32_t{kSlots}));
   app.add_option("--copies", flags.copies,
                  "replicas of each shard of a new cluster; default: 3, or the number of\n"

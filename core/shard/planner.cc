@@ -250,14 +250,14 @@ class Planner {
   // Number of other voters of the shard in the same rack.
   size_t crowd(size_t shard, size_t voter) const { return at_.same_rack(shard, voter, node(voter).rack); }
 
-  // On a single node a split has no advantage, and clients could no longer use transactions over several slots.
+  // On a single node a split has no advantage. The only data shard takes any keys together, which applications rely on.
   void split() {
     if (at_.nodes().size() < 2) return;
     for (size_t i = 0; i < at_.shards().size() && room(Urgency::kOther); ++i) {
       const Shard& shard = *at_.shards()[i].shard;
       const bool large = shard.last_report.bytes > options_.split_bytes;
       const bool busy = shard.last_report.writes_per_second > options_.split_writes_per_second;
-      if ((!large && !busy) || shard.slots.size() < 2 || !may_change(i)) continue;
+      if ((!large && !busy) || shard.slots.size() < 2 || shard.slots.size() == kSlots || !may_change(i)) continue;
       const uint16_t middle = shard.slots.nth(shard.slots.size() / 2);
       propose(i, {ActionKind::kSplit, {}, {}, middle},
               large ? fmt::format("split {} at slot {}: it has {} MiB, the limit is {}", name(i), middle,

@@ -3,7 +3,7 @@
 // Goals, most important first:
 //   1. Repair: replace replicas on lost or draining nodes, add missing replicas, remove surplus ones.
 //   2. Spread: place the replicas of a shard in different racks, as far as there are enough racks.
-//   3. Split shards that are too large or too busy, unless the cluster has a single node.
+//   3. Split shards that are too large or too busy, unless the cluster has a single node or a single data shard.
 //   4. Balance the replicas over the nodes, then the leaders. A replica's weight is a constant plus its size and its
 //      load, each relative to the mean and limited, so nodes do not collect many small shards or several large ones.
 //

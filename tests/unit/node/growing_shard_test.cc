@@ -17,15 +17,16 @@ void grow_in_a_quiet_cluster(Cluster& cluster) {
 
 }  // namespace
 
-TEST_CASE("a shard that grows beyond the limit is split", "[node]") {
-  Cluster cluster([](Config& config) {
-    config.shards = 1;
+TEST_CASE("a shard that grows beyond the limit is split, unless it is the only one", "[node]") {
+  const uint32_t shards = GENERATE(1u, 2u);
+  Cluster cluster([&](Config& config) {
+    config.shards = shards;
     config.balance = true;
-    config.split_bytes = 2 * limits::kMiB;
+    config.split_bytes = limits::kMiB;
   });
   cluster.run([&] {
     grow_in_a_quiet_cluster(cluster);
-    CHECK(cluster.map(1)["shards"].size() > 2);
+    CHECK((cluster.map(1)["shards"].size() > shards + 1) == (shards > 1));
   });
 }
 
@@ -41,7 +42,7 @@ TEST_CASE("the new size of a shard is not reported again and again", "[node]") {
 
 TEST_CASE("a new leader does not report the writes of earlier terms as load", "[node]") {
   Cluster cluster([](Config& config) {
-    config.shards = 1;
+    config.shards = 2;  // the key k is in the first
     config.balance = true;
     config.split_writes_per_second = 120;
   });
@@ -51,6 +52,6 @@ TEST_CASE("a new leader does not report the writes of earlier terms as load", "[
     const uint64_t leader = cluster.shard(1, 2)["leader"];
     cluster.in_world([&] { cluster.machine(leader).crash(sim::CrashKind::kKill); });
     cluster.sleep(40s);
-    CHECK(cluster.map(leader % 4 + 1)["shards"].size() == 2);
+    CHECK(cluster.map(leader % 4 + 1)["shards"].size() == 3);
   });
 }

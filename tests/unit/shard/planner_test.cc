@@ -356,11 +356,17 @@ TEST_CASE("a shard over the limit of size or load is split in the middle, and th
 }
 
 TEST_CASE("shards of a cluster with a single node are not split automatically", "[shard]") {
-  Map map = tidy({.nodes = 1, .shards = 1, .replication_factor = 1});
+  Map map = tidy({.nodes = 1, .shards = 2, .replication_factor = 1});
   set_load(map, GroupId(2), 100ull << 30, 100'000);
   CHECK(count(plan(map, heard(map)), ActionKind::kSplit) == 0);
   add_nodes(map, 1);
   CHECK(count(plan(map, heard(map)), ActionKind::kSplit) == 1);
+}
+
+TEST_CASE("the only data shard is not split automatically", "[shard]") {
+  Map map = tidy({.nodes = 3, .shards = 1});
+  set_load(map, GroupId(2), 100ull << 30, 100'000);
+  CHECK(count(plan(map, heard(map)), ActionKind::kSplit) == 0);
 }
 
 TEST_CASE("a shard of one slot is not split", "[shard]") {
