@@ -53,6 +53,13 @@ inline constexpr size_t kOwnSortedFiles = 24;  // of those, for sorted files; mo
 inline constexpr size_t kDescriptorsPerNode = 4;
 inline constexpr size_t kMaxSnapshotTransfers = 8;  // that a node sends at the same time, and as many that it receives
 
+// Blocking commands and channels.
+inline constexpr size_t kMaxAwaitedBytes = 256 * kKiB;       // keys of one blocking command, each counted with 64 more
+inline constexpr size_t kMaxChannelPatternBytes = kKiB;      // each message is matched against each pattern
+inline constexpr size_t kMaxSubscriptionBytes = 256 * kMiB;  // memory for the subscriptions of a node's clients
+inline constexpr size_t kMaxSubscriberBytes = 32 * kMiB;     // unsent to one subscriber; then it is disconnected
+inline constexpr size_t kMaxPublishedBytes = 64 * kMiB;  // by the scripts of one batch; further messages are dropped
+
 // Entries and peers.
 inline constexpr size_t kMaxEntryBytes = 13 * kMiB;  // an encoded log entry with its header
 inline constexpr size_t kMaxReasonBytes = 512;       // of a reason that one node tells another; more is cut off

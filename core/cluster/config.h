@@ -44,12 +44,17 @@ struct Usage {
   size_t pinned_keys = 0;
   size_t unsaved_map_versions = 0;
   size_t unused_map_versions = 0;  // by which the replica of the meta group is ahead of the node's map
+  size_t waiters = 0;              // blocking commands of this node's clients
+  size_t queued_waiters = 0;       // of all nodes, in the shards that this node leads
+  size_t subscription_bytes = 0;   // of subscriptions, and of messages that no connection has taken yet
 };
 
 // The highest cluster version that this release supports. A release that adds commands or formats which all replicas
 // must know raises it, and uses them only when the shard map has that version. The leader of the meta group raises the
 // map's version when all nodes support a higher one, so a cluster is upgraded node by node.
-inline constexpr uint32_t kClusterVersion = 1;
+//
+// Version 2 has the commands with kv::kVersion2, databases other than 0, and the frames from kForwardInTerm on.
+inline constexpr uint32_t kClusterVersion = 2;
 
 struct Config {
   NodeId id{1};

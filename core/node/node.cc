@@ -50,7 +50,6 @@ class Node {
         router_(env, config, identity, replicas_, map, peers_.liveness, peers_.forwarding),
         reconciler_(env, config, identity, replicas_, map, peers_.liveness, router_),
         membership_(env, config, identity, map, peers_.connections, peers_.joining, reconciler_),
-        manager_(env, config, identity, map, replicas_, storage_, peers_.raft, peers_.liveness),
         server_{.env = env,
                 .config = config,
                 .identity = identity,
@@ -59,7 +58,9 @@ class Node {
                 .storage = storage_,
                 .peers = peers_,
                 .router = router_,
-                .reconciler = reconciler_} {
+                .reconciler = reconciler_},
+        manager_(env, config, identity, map, replicas_, storage_, peers_.raft, peers_.liveness,
+                 server_.waiters.queues()) {
     if (config.usage) *config.usage = [this] { return usage(); };
   }
   ~Node() {
@@ -87,8 +88,11 @@ class Node {
   Router router_;
   Reconciler reconciler_;
   Membership membership_;
-  ReplicaManager manager_;
   Server server_;
+  ReplicaManager manager_;
+  const PeerServices services_{.take_wait = std::bind_front(&Waiters::take_request, &server_.waiters),
+                               .take_wait_notice = std::bind_front(&Waiters::take_notice, &server_.waiters),
+                               .respond = std::bind_front(answer_pubsub, std::ref(server_.subscriptions))};
   std::unique_ptr<env::Listener> listener_;
 };
 
@@ -113,7 +117,10 @@ Usage Node::usage() {
           .loaders = storage_.loader.fibers(),
           .pinned_keys = storage_.cache->pinned_keys(),
           .unsaved_map_versions = map_.version() - map_.saved_version(),
-          .unused_map_versions = newest_map - map_.version()};
+          .unused_map_versions = newest_map - map_.version(),
+          .waiters = server_.waiters.size(),
+          .queued_waiters = server_.waiters.queues().size(),
+          .subscription_bytes = server_.subscriptions.bytes()};
 }
 
 // Waits for the node's own name: an orchestrator may publish it only after the process has started.
@@ -142,7 +149,7 @@ void Node::serve(Connection& connection) {
   const auto protocol = protocol::detect(static_cast<uint8_t>(first[0]));
   switch (protocol) {
     case protocol::Protocol::kPeer:
-      return peers_.serve(connection.stream(), std::move(first), [&] { connection.is_peer(); });
+      return peers_.serve(connection.stream(), std::move(first), services_, [&] { connection.is_peer(); });
     case protocol::Protocol::kTls:
     case protocol::Protocol::kUnknown: return;
     case protocol::Protocol::kResp:
@@ -220,6 +227,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     server_.ready = true;
     manager_.start(scope);
     reconciler_.start(scope);
+    scope.spawn("waiters", [this] { server_.waiters.run(); });
     scope.spawn("memory", [this] { return keep_memory_free(server_); });
     scope.spawn("address", [this] { return membership_.keep_address(); });
     return map_.run(identity_.node);

@@ -27,7 +27,7 @@ std::string directory_of(GroupId group) { return fmt::format("group-{}", group.v
 
 ReplicaManager::ReplicaManager(Env& env, const Config& config, const Identity& identity, MapCache& map,
                                replica::ReplicaTable& replicas, replica::Storage& storage,
-                               replica::Transport& transport, const Liveness& liveness)
+                               replica::Transport& transport, const Liveness& liveness, replica::KeyListener& keys)
     : env_(env),
       config_(config),
       identity_(identity),
@@ -36,6 +36,7 @@ ReplicaManager::ReplicaManager(Env& env, const Config& config, const Identity& i
       storage_(storage),
       transport_(transport),
       liveness_(liveness),
+      keys_(keys),
       replica_scheduler_(env),
       work_(env.scheduler) {}
 
@@ -128,8 +129,8 @@ replica::ReplicaConfig ReplicaManager::config_for(GroupId group, uint32_t genera
 
 Result<void> ReplicaManager::open_replica(wal::GroupState state, replica::Beginning beginning) {
   const GroupId group = state.group;
-  const replica::Shared shared{env_,       *log_writer_,         storage_, replica_scheduler_,
-                               transport_, replicas_.forwards(), *this,    config_.observer};
+  const replica::Shared shared{env_,  *log_writer_,     storage_, replica_scheduler_, transport_, replicas_.forwards(),
+                               *this, config_.observer, &keys_};
   replica::ReplicaConfig config = config_for(group, state.generation);
   auto replica = TRY(replica::Replica::open(shared, std::move(config), std::move(state), std::move(beginning)));
   // The replica may have a newer shard map than map_, whose file is written only now and then. After a power loss of

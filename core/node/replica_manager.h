@@ -44,7 +44,7 @@ class ReplicaManager final : private replica::Host {
   // All references outlive the ReplicaManager, whose destructor empties the table.
   ReplicaManager(Env& env, const Config& config, const Identity& identity, MapCache& map,
                  replica::ReplicaTable& replicas, replica::Storage& storage, replica::Transport& transport,
-                 const Liveness& liveness);
+                 const Liveness& liveness, replica::KeyListener& keys);
   ~ReplicaManager();
 
   // Recovers the log and opens the replicas in it. Suspends.
@@ -116,6 +116,7 @@ class ReplicaManager final : private replica::Host {
   replica::Storage& storage_;
   replica::Transport& transport_;
   const Liveness& liveness_;
+  replica::KeyListener& keys_;
   replica::ReplicaScheduler replica_scheduler_;  // outlives log_writer_, whose callbacks hold replicas
   std::unique_ptr<wal::Log> log_;
   std::unique_ptr<replica::LogWriter> log_writer_;

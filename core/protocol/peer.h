@@ -49,6 +49,12 @@ enum class FrameType : uint8_t {
   kJoin = 10,       // a new node asks to join: address blob, rack blob
   kJoinReply = 11,  // new node id u64, shard map; or if refused: 0 u64, 1 if a retry may succeed u8, reason
   kMapChange = 12,  // a change of the shard map: shard::Map::encode_change_since()
+  // From cluster version 2 on:
+  kForwardInTerm = 13,  // a kForward that the receiver may propose only in one term: core/transport/forwarding.cc
+  kWait = 14,           // this and the next: core/service/blocking/messages.h
+  kWaitNotice = 15,
+  kQuestion = 16,  // this and the next: core/transport/broadcast.h
+  kAnswer = 17,
 };
 
 // Encodes and numbers the frames of one direction of one connection. Use one writer for the whole connection.

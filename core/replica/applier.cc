@@ -51,6 +51,7 @@ Result<void> Applier::apply(const raft::Entry& entry) {
   }
   const bool new_term = std::exchange(term_, entry.term) < entry.term;
   ++entries_;
+  if (wants_changes()) keys_->entry_applied();
   if (Call* call = std::exchange(replying_, nullptr)) call->settle(Outcome::kDone);
   // Entries of other terms took the places of these proposals in the log, so they were not executed and never will be.
   while (Call* call = calls_.first_proposal(entry.index)) {
@@ -64,11 +65,13 @@ Result<void> Applier::apply(const raft::Entry& entry) {
 void Applier::replace(std::shared_ptr<kv::StateMachine> machine, Term term) {
   machine_ = std::move(machine);
   interrupted_.reset();
+  forwards_.entries_skipped(group_);
   term_ = term;
 }
 
 void Applier::begin(const kv::BatchHeader& header, size_t commands) {
   reply_bytes_ = 0;
+  published_bytes_ = 0;
   if (replying_) return;
   replying_ = forwards_.find(header.origin);
   // The origin is another node's claim. A batch of another size is not the one that was forwarded.
@@ -81,9 +84,20 @@ void Applier::stale(const kv::BatchHeader& header, size_t commands) {
   if (Call* call = std::exchange(replying_, nullptr)) call->settle(Outcome::kNotDone, kSlotsChanged);
 }
 
+void Applier::published(const kv::Publication& publication) {
+  if (!replying_ || published_bytes_ > limits::kMaxPublishedBytes) return;
+  published_bytes_ += sizeof(Published) + publication.channel.size() + publication.message.size();
+  if (published_bytes_ > limits::kMaxPublishedBytes)
+    return env::log(env_.trace, env::Level::kWarn, "replica",
+                    "dropped messages: the scripts of one batch published more than {} bytes",
+                    limits::kMaxPublishedBytes);
+  published_.push_back({std::string(publication.channel), std::string(publication.message), publication.is_sharded});
+}
+
 void Applier::reply(size_t position, kv::Execution, std::string_view reply) {
   if (!replying_) return;
   Request& request = *replying_->requests[position];
+  if (!published_.empty()) request.published = std::exchange(published_, {});
   request.text.clear();
   // A read changes nothing, so an error may replace its oversized reply. The reply of a write must be delivered.
   if (reply_bytes_ > limits::kMaxReplyBytes && request.spec->is(kv::kRead))

@@ -13,6 +13,7 @@
 #include "core/kv/prefetcher.h"
 #include "core/kv/state_machine.h"
 #include "core/raft/types.h"
+#include "core/replica/key_listener.h"
 #include "core/replica/pending_calls.h"
 #include "core/replica/pending_forwards.h"
 
@@ -30,12 +31,13 @@ class Applier final : private kv::ReplySink {
   using OnSplit = std::function<void(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child)>;
 
   Applier(Env& env, GroupId group, std::shared_ptr<kv::StateMachine> machine, PendingCalls& calls,
-          PendingForwards& forwards, OnSplit on_split)
+          PendingForwards& forwards, KeyListener* keys, OnSplit on_split)
       : env_(env),
         group_(group),
         machine_(std::move(machine)),
         calls_(calls),
         forwards_(forwards),
+        keys_(keys),
         on_split_(std::move(on_split)) {}
 
   // Prefetches the records that the first entries will touch. Returns the number of these entries.
@@ -57,6 +59,10 @@ class Applier final : private kv::ReplySink {
   void begin(const kv::BatchHeader& header, size_t commands) override;  // kv::ReplySink
   bool listens() const override { return replying_ != nullptr; }
   void reply(size_t position, kv::Execution outcome, std::string_view reply) override;
+  void published(const kv::Publication& publication) override;
+  bool wants_changes() const override { return keys_ != nullptr && keys_->has_waiters(); }
+  void changed(uint64_t key_hash) override { keys_->changed(key_hash); }
+  void changed_all() override { keys_->changed_all(); }
   void stale(const kv::BatchHeader& header, size_t commands) override;
   void split(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child) override {
     on_split_(request, std::move(child));
@@ -67,6 +73,7 @@ class Applier final : private kv::ReplySink {
   std::shared_ptr<kv::StateMachine> machine_;
   PendingCalls& calls_;
   PendingForwards& forwards_;
+  KeyListener* keys_;  // may be null
   OnSplit on_split_;
   kv::Prefetcher prefetcher_;
   Term term_;
@@ -74,6 +81,8 @@ class Applier final : private kv::ReplySink {
   Call* replying_ = nullptr;               // gets the replies of the entry that is being applied
   std::optional<kv::Origin> interrupted_;  // of the forwarded call that was replying_ when the entry began to wait
   size_t reply_bytes_ = 0;                 // of these replies so far
+  std::vector<Published> published_;       // by the unit whose replies come next
+  size_t published_bytes_ = 0;             // by the entry so far
 };
 
 }  // namespace mneme::replica

@@ -59,10 +59,18 @@ void PendingForwards::lost(NodeId node, const std::function<bool(GroupId)>& has_
 void PendingForwards::later_term_applied(GroupId group, Term term) {
   for_each([&](Call& call) {
     if (call.group != group || call.forwarded_at >= term) return;
-    if (call.cut_off)
+    if (call.bound_to_term)
+      call.settle(Outcome::kNotDone, kReplaced);
+    else if (call.cut_off)
       call.settle(Outcome::kUnknown, kReplaced);
     else
       call.later_term_applied = true;
+  });
+}
+
+void PendingForwards::entries_skipped(GroupId group) {
+  for_each([&](Call& call) {
+    if (call.group == group) call.bound_to_term = false;
   });
 }
 

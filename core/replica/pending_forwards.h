@@ -47,7 +47,11 @@ class PendingForwards final : private Call::Register {
   // The replica on this node has applied an entry of `term`. A batch that was forwarded in an earlier term and is not
   // applied yet can now be executed only if the node that was asked proposes it in a later term. So if contact with
   // that node is lost, before or after this call, the batch is settled with kUnknown.
+  // A batch that is bound to its term is settled with kNotDone at once, so its client gets no error in a failover.
   void later_term_applied(GroupId group, Term term);
+  // The replica on this node is a new one or has installed a snapshot, so it may never apply entries that are
+  // committed.
+  void entries_skipped(GroupId group);
 
  private:
   template <class Fn>

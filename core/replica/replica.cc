@@ -118,7 +118,7 @@ Replica::Replica(const Shared& shared, ReplicaConfig config, const raft::Durable
       observer_(shared.observer),
       config_(std::move(config)),
       calls_(env_.scheduler),
-      applier_(env_, config_.group, std::move(beginning.machine), calls_, shared.forwarded,
+      applier_(env_, config_.group, std::move(beginning.machine), calls_, shared.forwarded, shared.keys,
                [this](const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child) {
                  split(request, std::move(child));
                }),

@@ -95,6 +95,7 @@ struct Shared {
   PendingForwards& forwarded;
   Host& host;
   Observer* observer = nullptr;  // may be null
+  KeyListener* keys = nullptr;   // may be null
 };
 
 // Pins a replica's log: while a LogPin exists, the replica takes no checkpoint and keeps its entries where they are in
@@ -156,6 +157,10 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   void propose(Call& call);
   // The same for a batch that only reads. A follower accepts it, too.
   void read(Call& call);
+  // Answers a read of keys at once from the applied state, so the reply is only a hint. Nothing: a key is not in
+  // memory, or is due to expire. Only if can_peek().
+  std::optional<std::string> peek(kv::Args args, uint8_t database);
+  bool can_peek() const { return leads() && !machine().waiting(); }
 
   // Offers a snapshot whose files are durable and loaded. It replaces the state if Raft accepts `message`.
   void snapshot_received(raft::Message message, std::shared_ptr<CheckpointStore::Keep> checkpoint,

@@ -48,6 +48,14 @@ Read Replica::answer_reads(Call& call) {
   return stop;
 }
 
+std::optional<std::string> Replica::peek(kv::Args args, uint8_t database) {
+  std::shared_ptr<kv::Demand> demand;
+  std::string reply;
+  const Read read = applier_.machine().read(*kv::store_commands().find(args[0]), args,
+                                            {.now_ms = time_.now(), .database = database}, demand, reply);
+  return read == Read::kDone ? std::optional(std::move(reply)) : std::nullopt;
+}
+
 bool Replica::serve(Call& call) {
   Call::Reads& reads = call.reads;
   if (reads.demand && reads.demand->running > 0) return false;

@@ -28,7 +28,10 @@ class ReplicaTable {
   // yet. Nothing if there is none, or no replica of the meta group here. Reads all entries that are not applied.
   std::optional<shard::Node> logged_node(NodeId node) const;
 
-  void add(std::shared_ptr<Replica> replica) { replicas_[replica->group()] = std::move(replica); }
+  void add(std::shared_ptr<Replica> replica) {
+    forwards_.entries_skipped(replica->group());
+    replicas_[replica->group()] = std::move(replica);
+  }
   void remove(GroupId group) { replicas_.erase(group); }
   void clear() { replicas_.clear(); }
   PendingForwards& forwards() { return forwards_; }

@@ -6,6 +6,18 @@
 
 namespace mneme::replica {
 
+void Published::encode(std::string& out) const {
+  Writer writer(out);
+  writer.u8(is_sharded ? 1 : 0);
+  writer.blob(channel);
+  writer.blob(message);
+}
+
+Published Published::decode(Reader& reader) {
+  const bool is_sharded = reader.u8() != 0;
+  return {std::string(reader.blob()), std::string(reader.blob()), is_sharded};
+}
+
 Request::Request(const std::vector<std::string>& words)
     : spec(kv::store_commands().find(words.at(0))), words(words.begin(), words.end()) {
   CHECK(spec != nullptr);

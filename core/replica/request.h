@@ -26,6 +26,16 @@ enum class Outcome : uint8_t {
   kUnknown,  // possibly executed, or still to be executed
 };
 
+// A message of PUBLISH or SPUBLISH. Between nodes: 1 if sharded u8, then channel and message, each with a u32 length.
+struct Published {
+  std::string channel;
+  std::string message;
+  bool is_sharded = false;
+
+  void encode(std::string& out) const;
+  static Published decode(Reader& reader);  // check reader.ok() afterwards
+};
+
 struct Request {
   Request() = default;
   // Does not copy the bytes of `args`: their owner keeps them until the request is settled, or calls keep_args().
@@ -40,6 +50,7 @@ struct Request {
     outcome = how;
     text = what;
   }
+  bool succeeded() const { return outcome == Outcome::kDone && !text.starts_with('-'); }
 
   const kv::CommandSpec* spec = nullptr;
   boost::container::small_vector<std::string_view, 4> words;  // most commands need no allocation
@@ -53,6 +64,8 @@ struct Request {
 
   Outcome outcome = Outcome::kPending;
   std::string text;  // kDone: the canonical reply; kNotDone, kUnknown: the reason, for the client
+  // kDone: the messages that the client's node must send. The first request of a transaction has all of them.
+  std::vector<Published> published;
 
   // For Config::observer: the connection, and the number of the command on it, from 1. 0: not a client's command.
   uint64_t connection = 0;

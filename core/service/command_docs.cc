@@ -16,65 +16,112 @@ struct FlagName {
   std::string_view name;
 };
 constexpr FlagName kFlagNames[] = {
-    {kWrite, "write"},     {kRead, "readonly"}, {kDenyOom, "denyoom"}, {kAdmin, "admin"},      {kNoScript, "noscript"},
-    {kLoading, "loading"}, {kStale, "stale"},   {kFast, "fast"},       {kNoMulti, "no_multi"}, {kNoAuth, "no_auth"},
+    {kWrite, "write"},       {kRead, "readonly"},     {kDenyOom, "denyoom"}, {kAdmin, "admin"},
+    {kNoScript, "noscript"}, {kBlocking, "blocking"}, {kLoading, "loading"}, {kStale, "stale"},
+    {kFast, "fast"},         {kNoMulti, "no_multi"},  {kNoAuth, "no_auth"},
 };
 
+// Clients must ask COMMAND GETKEYS for the keys of such a command, or use its key specifications.
+bool has_movable_keys(const CommandSpec& spec) { return spec.is(kNumKeys) || spec.find_keys != nullptr; }
+
+// The keys that every call of a command has at the same positions; all 0: none.
+struct FixedKeys {
+  int64_t first = 0;
+  int64_t last = 0;
+  int64_t step = 0;
+};
+
+FixedKeys fixed_keys(const CommandSpec& spec) {
+  if (!has_movable_keys(spec)) return {spec.first_key, spec.last_key, spec.key_step};
+  const bool begins_with_key = spec.is(kNumKeys) ? spec.first_key < spec.last_key : spec.group != "stream";
+  return begins_with_key ? FixedKeys{1, 1, 1} : FixedKeys{};
+}
+
 // An array, where Redis sends a set. Clients read both in the same way.
+void put_words(std::string& out, const std::vector<std::string_view>& words) {
+  put_array(out, words.size());
+  for (const std::string_view word : words) put_simple(out, word);
+}
+
 void put_flags(std::string& out, const CommandSpec& spec) {
-  size_t count = 0;
-  for (const FlagName& f : kFlagNames) count += spec.is(f.flag);
-  put_array(out, count);
-  for (const FlagName& f : kFlagNames) {
-    if (spec.is(f.flag)) put_simple(out, f.name);
+  std::vector<std::string_view> words;
+  if (spec.group == "pubsub" && !spec.is(kContainer)) words.emplace_back("pubsub");
+  for (const FlagName& f : kFlagNames)
+    if (spec.is(f.flag)) words.push_back(f.name);
+  if (has_movable_keys(spec)) words.emplace_back("movablekeys");
+  put_words(out, words);
+}
+
+constexpr std::pair<std::string_view, std::string_view> kCategoryOfGroup[] = {
+    {"bitmap", "@bitmap"},
+    {"connection", "@connection"},
+    {"generic", "@keyspace"},
+    {"hash", "@hash"},
+    {"hyperloglog", "@hyperloglog"},
+    {"list", "@list"},
+    {"mneme", "@string"},
+    {"pubsub", "@pubsub"},
+    {"scripting", "@scripting"},
+    {"set", "@set"},
+    {"sorted-set", "@sortedset"},
+    {"stream", "@stream"},
+    {"string", "@string"},
+    {"transactions", "@transaction"},
+};
+
+void put_categories(std::string& out, const CommandSpec& spec) {
+  std::vector<std::string_view> words;
+  if (spec.is(kWrite)) words.emplace_back("@write");
+  if (spec.is(kRead)) words.emplace_back("@read");
+  for (const auto& [group, category] : kCategoryOfGroup)
+    if (spec.group == group) words.push_back(category);
+  if (spec.is(kAdmin)) words.emplace_back("@admin");
+  words.emplace_back(spec.is(kFast) ? "@fast" : "@slow");
+  if (spec.is(kBlocking)) words.emplace_back("@blocking");
+  if (spec.is(kAdmin) || spec.is(kDangerous)) words.emplace_back("@dangerous");
+  put_words(out, words);
+}
+
+// One of the two steps of a key specification: where the search for keys begins, and how it finds them from there.
+struct KeySearch {
+  std::string_view type = "unknown";
+  std::vector<std::pair<std::string_view, int64_t>> numbers;
+};
+
+void put_key_search(std::string& out, std::string_view name, const KeySearch& search) {
+  put_bulk(out, name);
+  put_map(out, 2);
+  put_bulk(out, "type");
+  put_bulk(out, search.type);
+  put_bulk(out, "spec");
+  put_map(out, search.numbers.size());
+  for (const auto& [field, number] : search.numbers) {
+    put_bulk(out, field);
+    put_integer(out, number);
   }
 }
 
-void put_categories(std::string& out, const CommandSpec& spec) {
-  std::string_view words[5];
-  size_t count = 0;
-  if (spec.is(kWrite)) words[count++] = "@write";
-  if (spec.is(kRead)) words[count++] = "@read";
-  if (spec.group == "string" || spec.group == "mneme") words[count++] = "@string";
-  if (spec.group == "hash") words[count++] = "@hash";
-  if (spec.group == "generic") words[count++] = "@keyspace";
-  if (spec.group == "connection") words[count++] = "@connection";
-  if (spec.group == "transactions") words[count++] = "@transaction";
-  if (spec.is(kAdmin)) words[count++] = "@admin";
-  words[count++] = spec.is(kFast) ? "@fast" : "@slow";
-  if (spec.is(kAdmin) || spec.is(kDangerous)) words[count++] = "@dangerous";
-  put_array(out, count);
-  for (size_t i = 0; i < count; ++i) put_simple(out, words[i]);
+void put_key_spec(std::string& out, const CommandSpec& spec, const KeySearch& begin, const KeySearch& find) {
+  put_map(out, 3);
+  put_bulk(out, "flags");
+  put_words(out, {spec.is(kWrite) ? "RW" : "RO", spec.is(kWrite) ? "update" : "access"});
+  put_key_search(out, "begin_search", begin);
+  put_key_search(out, "find_keys", find);
 }
 
 void put_key_specs(std::string& out, const CommandSpec& spec) {
-  if (spec.first_key == 0) return put_array(out, 0);
-  put_array(out, 1);
-  put_map(out, 3);
-  put_bulk(out, "flags");
-  put_array(out, 2);
-  put_simple(out, spec.is(kWrite) ? "RW" : "RO");
-  put_simple(out, spec.is(kWrite) ? "update" : "access");
-  put_bulk(out, "begin_search");
-  put_map(out, 2);
-  put_bulk(out, "type");
-  put_bulk(out, "index");
-  put_bulk(out, "spec");
-  put_map(out, 1);
-  put_bulk(out, "index");
-  put_integer(out, spec.first_key);
-  put_bulk(out, "find_keys");
-  put_map(out, 2);
-  put_bulk(out, "type");
-  put_bulk(out, "range");
-  put_bulk(out, "spec");
-  put_map(out, 3);
-  put_bulk(out, "lastkey");  // relative to the first key
-  put_integer(out, spec.last_key < 0 ? spec.last_key : spec.last_key - spec.first_key);
-  put_bulk(out, "keystep");
-  put_integer(out, spec.key_step);
-  put_bulk(out, "limit");
-  put_integer(out, 0);
+  const FixedKeys fixed = fixed_keys(spec);
+  put_array(out, (fixed.first != 0 ? 1 : 0) + (has_movable_keys(spec) ? 1 : 0));
+  if (fixed.first != 0) {
+    const int64_t last = fixed.last < 0 ? fixed.last : fixed.last - fixed.first;  // relative to the first key
+    put_key_spec(out, spec, {"index", {{"index", fixed.first}}},
+                 {"range", {{"lastkey", last}, {"keystep", fixed.step}, {"limit", 0}}});
+  }
+  if (spec.is(kNumKeys))
+    put_key_spec(out, spec, {"index", {{"index", spec.last_key}}},
+                 {"keynum", {{"keynumidx", 0}, {"firstkey", 1}, {"keystep", 1}}});
+  else if (has_movable_keys(spec))
+    put_key_spec(out, spec, {}, {});
 }
 
 bool is_subcommand(const CommandSpec& spec) { return spec.name.find('|') != std::string_view::npos; }
@@ -115,9 +162,10 @@ void put_info(std::string& out, const CommandSpec& spec) {
   put_bulk(out, spec.name);
   put_integer(out, spec.arity);
   put_flags(out, spec);
-  put_integer(out, spec.first_key);
-  put_integer(out, spec.last_key);
-  put_integer(out, spec.key_step);
+  const FixedKeys fixed = fixed_keys(spec);
+  put_integer(out, fixed.first);
+  put_integer(out, fixed.last);
+  put_integer(out, fixed.step);
   put_categories(out, spec);
   put_array(out, 0);  // tips
   put_key_specs(out, spec);
@@ -190,6 +238,7 @@ void command_getkeys(Server& /*server*/, Client& /*client*/, Args args, std::str
   if (spec->first_key == 0) return put_error(out, "ERR The command has no key arguments");
   size_t count = 0;
   for_each_key(*spec, command, [&](std::string_view) { ++count; });
+  if (count == 0 && !spec->is(kScript)) return put_error(out, "ERR Invalid arguments specified for command");
   put_array(out, count);
   for_each_key(*spec, command, [&](std::string_view key) { put_bulk(out, key); });
 }

@@ -39,6 +39,20 @@ Result<void> gather_oks(Replies replies, std::string& out) {
   return {};
 }
 
+Result<void> gather_all_have(Replies replies, std::string& out) {
+  std::vector<std::string_view> rests(replies.begin(), replies.end());
+  int64_t size = 0;
+  for (std::string_view& rest : rests) size = std::max(size, TRY(take_number(rest, '*')));
+  protocol::put_array(out, static_cast<size_t>(size));
+  for (int64_t i = 0; i < size; ++i) {
+    bool all_have = true;
+    for (std::string_view& rest : rests) all_have &= TRY(take_number(rest, ':')) == 1;
+    protocol::put_integer(out, all_have ? 1 : 0);
+  }
+  for (const std::string_view rest : rests) TRY(nothing_left(rest));
+  return {};
+}
+
 Result<void> gather_pick(Replies replies, uint64_t pick, std::string& out) {
   std::vector<std::string_view> strings;
   for (std::string_view reply : replies) {

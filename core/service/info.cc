@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
+#include "core/service/blocking/waiter.h"
 #include "core/service/connection.h"
 #include "core/service/server.h"
 
@@ -48,7 +49,9 @@ void put_server(const Server& server, Fields field) {
 void put_clients(const Server& server, Fields field) {
   field("connected_clients", server.clients.size());
   field("maxclients", places_for_clients(server));
-  field("blocked_clients", 0);
+  field("blocked_clients", std::ranges::count_if(server.clients, [](const auto& client) {
+          return client.second->waiter != nullptr && client.second->waiter->is_blocked();
+        }));
 }
 
 void put_memory(const Server& server, Fields field) {
@@ -114,6 +117,9 @@ void put_stats(const Server& server, Fields field) {
   field("evicted_keys", 0);  // no key is ever deleted for lack of memory
   field("keyspace_hits", server.stats.keyspace_hits);
   field("keyspace_misses", server.stats.keyspace_misses);
+  field("pubsub_channels", server.subscriptions.of(Topic::kChannel).size());
+  field("pubsub_patterns", server.subscriptions.of(Topic::kPattern).size());
+  field("pubsubshard_channels", server.subscriptions.of(Topic::kShardChannel).size());
   field("total_error_replies", server.stats.error_replies);
   field("unknown_outcomes", server.stats.unknown_outcomes);
 }
@@ -163,7 +169,7 @@ void put_cluster(const Server& server, Fields field) { field("cluster_enabled", 
 
 // Counts the shards that this node leads, so the sum over all nodes has each key once. With
 // Config::led_keyspace, these are the shards that DBSIZE counts.
-void put_keyspace(const Server& server, Fields field) {
+void put_database(const Server& server, uint8_t database, Fields field) {
   size_t keys = 0;
   size_t expires = 0;
   unsigned __int128 ttl_sum_ms = 0;
@@ -172,11 +178,13 @@ void put_keyspace(const Server& server, Fields field) {
     const shard::Shard* shard = server.map.map().shard(group);
     if (as_dbsize ? shard == nullptr || !as_dbsize(*shard) : !server.replicas.has_leader_of(group)) continue;
     const kv::Table& table = replica->machine().table();
-    kv::Totals live = table.totals();
+    kv::Totals live = table.totals_of_database(database);
+    if (live.keys == 0) continue;
     // Leaves out the expired keys that are known without reading files.
     for (const auto& [expire_at_ms, space, key] : table.expiries().items) {
       if (expire_at_ms > table.log_time_ms()) break;
-      live -= {.keys = 1, .expiring = 1, .expiry_sum = static_cast<uint64_t>(expire_at_ms)};
+      if (space == table.spaces()[database])
+        live -= {.keys = 1, .expiring = 1, .expiry_sum = static_cast<uint64_t>(expire_at_ms)};
     }
     // The table's log time stands still while the shard is idle.
     const int64_t now_ms = std::max(table.log_time_ms(), server.env.clock.wall().ms - table.wall_minus_log_ms());
@@ -185,7 +193,13 @@ void put_keyspace(const Server& server, Fields field) {
     ttl_sum_ms += live.expiry_sum - std::min(live.expiry_sum, static_cast<unsigned __int128>(now_ms) * live.expiring);
   }
   const int64_t mean_ttl_ms = expires == 0 ? 0 : static_cast<int64_t>(ttl_sum_ms / expires);
-  if (keys > 0) field("db0", fmt::format("keys={},expires={},avg_ttl={}", keys, expires, mean_ttl_ms));
+  if (keys > 0)
+    field(fmt::format("db{}", database), fmt::format("keys={},expires={},avg_ttl={}", keys, expires, mean_ttl_ms));
+}
+
+void put_keyspace(const Server& server, Fields field) {
+  for (size_t database = 0; database < limits::kDatabases; ++database)
+    put_database(server, static_cast<uint8_t>(database), field);
 }
 
 struct Section {

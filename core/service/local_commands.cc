@@ -5,6 +5,7 @@
 #include "core/base/hash.h"
 #include "core/base/size.h"
 #include "core/base/text.h"
+#include "core/kv/commands/databases.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/request.h"
@@ -89,57 +90,6 @@ void role(Server& /*server*/, Client& /*client*/, Args /*args*/, std::string& ou
   put_array(out, 0);
 }
 
-std::string describe(const Server& server, const Client& client) {
-  const Instant now = server.env.clock.now();
-  const std::string flags = std::string(client.queued >= 0 ? "x" : "") + (client.readonly ? "r" : "");
-  return fmt::format(
-      "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} db=0 sub=0 psub=0 multi={} cmd={} user=default "
-      "resp={} lib-name={} lib-ver={}",
-      client.id, env::to_string(client.stream->peer()), env::to_string(server.config.listen), client.name,
-      (now - client.since) / 1s, (now - client.last_active) / 1s, flags.empty() ? "N" : flags, client.queued,
-      client.last_command, client.protocol, client.library, client.library_version);
-}
-
-void client_kill(Server& server, Client& self, Args args, std::string& out) {
-  // CLIENT KILL addr:port, or filters ID n, ADDR a, SKIPME yes|no in pairs.
-  std::string_view address;
-  std::optional<int64_t> id;
-  bool skip_me = true;
-  const bool old_form = args.size() == 3;
-  if (old_form) {
-    address = args[2];
-    skip_me = false;
-  } else {
-    for (size_t i = 2; i + 1 < args.size(); i += 2) {
-      if (equals_ignoring_case(args[i], "id")) {
-        id = protocol::parse_integer(args[i + 1]);
-        if (!id) return put_error(out, "ERR client-id should be greater than 0");
-      } else if (equals_ignoring_case(args[i], "addr")) {
-        address = args[i + 1];
-      } else if (equals_ignoring_case(args[i], "skipme")) {
-        skip_me = equals_ignoring_case(args[i + 1], "yes");
-      } else {
-        return put_error(out, kv::kSyntaxError);
-      }
-    }
-    if (args.size() % 2 != 0) return put_error(out, kv::kSyntaxError);
-  }
-  int64_t killed = 0;
-  for (auto& [number, other] : server.clients) {
-    if (id && static_cast<int64_t>(number) != *id) continue;
-    if (!address.empty() && env::to_string(other->stream->peer()) != address) continue;
-    if (other == &self && skip_me) continue;
-    if (other == &self)
-      self.killed = true;
-    else
-      other->stream->close();
-    ++killed;
-  }
-  if (!old_form) return put_integer(out, killed);
-  if (killed > 0) return put_ok(out);
-  put_error(out, "ERR No such client");
-}
-
 // Matches a pattern with * and ?, in lower or upper case, as CONFIG GET does. `text` is in lower case.
 bool matches(std::string_view pattern, std::string_view text) {
   while (!pattern.empty()) {
@@ -163,7 +113,7 @@ std::vector<std::pair<std::string, std::string>> settings(const Server& server) 
   return {{"appendfsync", "always"},
           {"appendonly", "yes"},
           {"bind", server.config.listen.host},
-          {"databases", "1"},
+          {"databases", std::to_string(limits::kDatabases)},
           {"dir", "."},
           {"hz", "10"},
           {"maxclients", std::to_string(places_for_clients(server))},
@@ -231,22 +181,23 @@ void config_resetstat(Server& server, Client& /*client*/, Args /*args*/, std::st
   put_ok(out);
 }
 
-void ping(Server& server, Client& /*client*/, Args args, std::string& out) {
+void ping(Server& server, Client& client, Args args, std::string& out) {
   if (args.size() > 2) return kv::put_arity_error(out, "ping");
+  if (client.only_listens()) {
+    put_array(out, 2);
+    put_bulk(out, "pong");
+    return put_bulk(out, args.size() == 2 ? args[1] : "");
+  }
   if (!server.ready) return put_error(out, kStarting);  // load balancers send it to learn whether data is served
   args.size() == 2 ? put_bulk(out, args[1]) : put_simple(out, "PONG");
 }
 
 void echo(Server& /*server*/, Client& /*client*/, Args args, std::string& out) { put_bulk(out, args[1]); }
 
-void select(Server& server, Client& /*client*/, Args args, std::string& out) {
-  auto index = protocol::parse_integer(args[1]);
-  if (!index) return put_error(out, kv::kNotAnInteger);
-  if (*index < INT32_MIN || *index > INT32_MAX)
-    return put_error(out, "ERR value is out of range, value must between -2147483648 and 2147483647");
-  if (*index != 0)
-    return put_error(out,
-                     server.clustered() ? "ERR SELECT is not allowed in cluster mode" : "ERR DB index is out of range");
+void select(Server& /*server*/, Client& client, Args args, std::string& out) {
+  const auto database = kv::parse_database(args[1], out);
+  if (!database) return;
+  client.database = *database;
   put_ok(out);
 }
 
@@ -286,16 +237,6 @@ void client_setinfo(Server& /*server*/, Client& client, Args args, std::string& 
   else
     return put_error(out, fmt::format("ERR Unrecognized option '{}'", args[2]));
   put_ok(out);
-}
-
-void client_info(Server& server, Client& client, Args /*args*/, std::string& out) {
-  protocol::put_verbatim(out, "txt", describe(server, client) + "\n");
-}
-
-void client_list(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
-  std::string list;
-  for (auto& [id, other] : server.clients) list += describe(server, *other) + "\n";
-  protocol::put_verbatim(out, "txt", list);
 }
 
 // For commands that clients send out of habit and that have no effect here.
@@ -370,9 +311,6 @@ std::span<const kv::CommandSpec> connection_commands() {
     {"client", -2, kLocal | kContainer, 0, 0, 0, "connection", "2.4.0", "Commands about connections"},
     {"client|getname", 2, kAnywhere | kNoScript, 0, 0, 0, "connection", "2.6.9", "Returns the connection's name", client_getname},
     {"client|id", 2, kAnywhere | kNoScript, 0, 0, 0, "connection", "5.0.0", "Returns the connection's number", client_id},
-    {"client|info", 2, kAnywhere | kNoScript, 0, 0, 0, "connection", "6.2.0", "Describes this connection", client_info},
-    {"client|kill", -3, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "2.4.0", "Closes connections", client_kill},
-    {"client|list", -2, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "2.4.0", "Describes all connections", client_list},
     {"client|no-evict", 3, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "7.0.0", "Accepted; connections are not evicted", accept},
     {"client|no-touch", 3, kAnywhere | kNoScript, 0, 0, 0, "connection", "7.2.0", "Accepted; reads never touch", accept},
     {"client|setinfo", 4, kAnywhere | kNoScript, 0, 0, 0, "connection", "7.2.0", "Notes the client library's name or version", client_setinfo},
@@ -397,7 +335,7 @@ std::span<const kv::CommandSpec> connection_commands() {
     {"readonly", 1, kAnywhere | kFast, 0, 0, 0, "cluster", "3.0.0", "Lets this node answer reads itself; they stay linearizable", read_from_replicas<true>},
     {"readwrite", 1, kAnywhere | kFast, 0, 0, 0, "cluster", "3.0.0", "Lets leaders answer reads again", read_from_replicas<false>},
     {"role", 1, kAnywhere | kNoScript | kFast | kDangerous, 0, 0, 0, "server", "2.8.12", "Returns the role, which is always master", role},
-    {"select", 2, kAnywhere | kFast, 0, 0, 0, "connection", "1.0.0", "Accepts database 0", select},
+    {"select", 2, kAnywhere | kFast, 0, 0, 0, "connection", "1.0.0", "Chooses one of the 16 databases", select},
     {"time", 1, kAnywhere | kFast, 0, 0, 0, "server", "2.6.0", "Returns the node's wall clock", time},
   };
   // clang-format on
@@ -407,7 +345,7 @@ std::span<const kv::CommandSpec> connection_commands() {
 const kv::CommandTable& commands() {
   static const kv::CommandTable table({kv::data_commands(), kv::StateMachine::commands(), kv::container_commands(),
                                        connection_commands(), command_commands(), operator_commands(),
-                                       RespSession::commands()});
+                                       client_commands(), pubsub_commands(), RespSession::commands()});
   return table;
 }
 

@@ -183,7 +183,8 @@ std::optional<std::string> refusal_for_room(const Server& server, const kv::Comm
     flags |= flags_of_voters(server, *shard);
     flags |= (server.peers.map_gossip.memory_flags_of(shard->last_report.leader) & (kVoterFull | kVoterDiskFull)) >> 1;
   };
-  if (spec.first_key == 0) look_at(shard::kMetaGroup);
+  if (kv::slot_of_command(spec, args) == kv::kNoSlot)
+    look_at(spec.is(kv::kMeta) ? shard::kMetaGroup : server.map.map().owner_of(0));
   kv::for_each_key(spec, args, [&](std::string_view key) { look_at(server.map.map().owner_of(slot_of(key))); });
   if (flags == 0) return std::nullopt;
   server.env.trace.reached((flags & kDiskFull) != 0 ? Probe::disk_full_refused : Probe::out_of_memory_refused);

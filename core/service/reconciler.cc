@@ -22,6 +22,7 @@ void Reconciler::start(fiber::Scope& scope) {
   scope.spawn("reconciler", [this] { return keep_carrying_out(); });
   scope.spawn("reports", [this] { return keep_telling(); });
   scope.spawn("plans", [this] { return keep_planning(); });
+  scope.spawn("cluster version", [this] { keep_raising_version(); });
 }
 
 // True if work is pending that no event will announce, so the caller must poll.
@@ -49,7 +50,7 @@ Result<void> Reconciler::keep_planning() {
     const replica::Replica* meta = replicas_.find(shard::kMetaGroup);
     if (!meta || !meta->leads() || meta->machine().map().version() != map_.version()) continue;
     std::pair seen(meta->machine().applied(), silent_nodes());
-    if (raise_cluster_version() || last_without_work == seen) continue;
+    if (last_without_work == seen) continue;
     shard::Plan plan = this->plan();
     if (!config_.balance) plan.operations.clear();
     last_without_work.reset();
@@ -67,18 +68,25 @@ Result<void> Reconciler::keep_planning() {
   }
 }
 
-// True if it has suspended.
-bool Reconciler::raise_cluster_version() {
+// Clients of a new cluster wait for its version (session/version_gate.h), so this does not wait for the next plan.
+void Reconciler::keep_raising_version() {
+  while (map_.map().cluster_version() < config_.cluster_version) {
+    const uint64_t version = map_.version();
+    const replica::Replica* meta = replicas_.find(shard::kMetaGroup);
+    if (meta && meta->leads() && meta->machine().map().version() == version) raise_cluster_version();
+    wait(/*busy=*/true, version);
+  }
+}
+
+void Reconciler::raise_cluster_version() {
   uint32_t supported = config_.cluster_version;
-  if (supported <= map_.map().cluster_version()) return false;
   for (const auto& [id, node] : map_.map().nodes())
     if (id != identity_.node && node.state != shard::NodeState::kRemoved)
       supported = std::min(supported, liveness_.cluster_version_of(id));
-  if (supported <= map_.map().cluster_version()) return false;
+  if (supported <= map_.map().cluster_version()) return;
   env::log(env_.trace, env::Level::kNotice, "shard", "all nodes support cluster version {}; raising it", supported);
   const std::vector<shard::Command> raise{shard::RaiseClusterVersion{supported}};
   tell_and_log(raise, 2 * config_.election_timeout);
-  return true;
 }
 
 std::vector<NodeId> Reconciler::silent_nodes() const {

@@ -66,7 +66,8 @@ class Reconciler {
   static bool is_busy(const replica::Replica& replica, const shard::Shard& shard);
   void wait(bool busy, uint64_t version);
   Result<void> keep_planning();
-  bool raise_cluster_version();
+  void keep_raising_version();
+  void raise_cluster_version();
   std::vector<NodeId> silent_nodes() const;
   void give_up(const shard::GiveUp& what);
   Result<void> keep_carrying_out();

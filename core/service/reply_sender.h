@@ -36,6 +36,7 @@ class ReplySender {
   bool send(fiber::Scope& scope, std::string& replies);
   // Suspends until everything is sent or the connection is closed.
   void finish();
+  const size_t& unsent_bytes() const { return unsent_; }
 
  private:
   bool fits() const;

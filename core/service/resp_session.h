@@ -20,6 +20,7 @@
 #include "core/replica/request.h"
 #include "core/service/reply_sender.h"
 #include "core/service/server.h"
+#include "core/service/session/transaction.h"
 
 namespace mneme::node {
 
@@ -31,7 +32,10 @@ class RespSession {
         client_(client),
         stream_(stream),
         buffer_(std::move(first)),
-        memory_share_(server.buffers, stream) {}
+        memory_share_(server.buffers, stream) {
+    client_.subscriber = &subscriber_;
+  }
+  ~RespSession() { client_.subscriber = nullptr; }
 
   // The rows of the commands that change how the session treats later ones.
   static std::span<const kv::CommandSpec> commands();
@@ -40,58 +44,72 @@ class RespSession {
   void run();
 
  private:
-  struct ClientRequest : replica::Request {
-    using Request::Request;
-    int protocol = 2;     // RESP version of the reply
-    bool silent = false;  // the reply is not sent, because of CLIENT REPLY
-    // Only of EXEC: its reply is an array of the replies to this number of requests, which follow it.
-    std::optional<size_t> transaction;
-  };
-  // kQueueing: after MULTI. kAborted: after MULTI and a command that was refused, so EXEC must fail.
-  enum class Mode : uint8_t { kPlain, kQueueing, kAborted };
-
   // What follows the replies of a batch. kLingerAndClose: after an error, so the client may still be writing.
   enum class AfterBatch : uint8_t { kContinue, kClose, kLingerAndClose };
 
+  // Functions that take only `args` are those of commands(). refuse_*() and others with an optional text return the
+  // error if the command must be refused.
+
+  // resp_session.cc
   void report_memory();
-  void serve(fiber::Scope& scope, ReplySender& replies);
+  void serve();
   AfterBatch fill_batch();  // parses commands from `buffer_`
-  // Each of these either answers the command or adds it to the batch; queue() keeps it for EXEC.
+  // Each of these either answers the command or adds it to the batch.
   void handle(kv::Args args);
   void dispatch(kv::Args args);
   void refuse_oversized(std::string_view error);
   void add_data_command(const kv::CommandSpec& spec, kv::Args args);  // for commands that a shard executes
-  void queue(const kv::CommandSpec& spec, kv::Args args);
-  // The functions of commands().
-  void multi(kv::Args args);
-  void exec(kv::Args args);
-  void discard(kv::Args args);
   void quit(kv::Args args);
   void reset(kv::Args args);
   void client_reply(kv::Args args);
-  void session_resume(kv::Args args);
-  void session_seq(kv::Args args);
-  void check_session();
+  ClientRequest request_for(const kv::CommandSpec& spec, kv::Args args);
   ClientRequest& add_request(ClientRequest request);
-  size_t expected_reply_bytes(const kv::CommandSpec& spec, kv::Args args) const;
-  // These return the error if the command must be refused, otherwise nothing.
-  std::optional<std::string> refuse_exec();
-  std::optional<std::string_view> refuse_queued(const kv::CommandSpec& spec, kv::Args args, uint16_t& slot) const;
+  std::optional<std::string> refuse_command(const kv::CommandSpec& spec, kv::Args args);
   std::optional<std::string> redirect(const kv::CommandSpec& spec, kv::Args args) const;
   template <class F>
   void answer(F&& fn);  // fn(std::string&) appends one canonical reply (core/protocol/reply.h)
   void answer_error(std::string_view text);
   // Returns the session and the sequence number for the next command, and marks the number as used.
   kv::CommandMeta take_session_fields();
-  void drop_queued();
-  void abort_transaction();  // if there is one
-  void end_transaction();
   void execute_batch();
+  bool send_replies();  // false: the connection is closed
+
+  // session/replies.cc
   void assemble_replies();  // appends the replies of the executed batch to `out_`
+  void append_reply(std::string_view canonical, int version);
   // The reply to a request, as the client gets it: an error if it was not executed, or if that is unknown.
   std::string_view reply_to(ClientRequest& request);
-  std::string reply_to_transaction(std::span<ClientRequest> requests);
   void count_error(std::string_view reply);
+  void explain_cross_slot();
+
+  // session/transaction.cc
+  void watch(kv::Args args);
+  void unwatch(kv::Args args);
+  void multi(kv::Args args);
+  void exec(kv::Args args);
+  void discard(kv::Args args);
+  std::optional<std::string> add_guards(kv::Args keys);
+  void queue(const kv::CommandSpec& spec, kv::Args args);  // keeps the command for EXEC
+  std::optional<std::string_view> refuse_queued(const kv::CommandSpec& spec, kv::Args args, uint16_t& slot) const;
+  std::optional<std::string> refuse_exec();
+  void add_transaction();  // to the batch
+  std::string finish_transaction(std::span<ClientRequest> requests);
+
+  // session/numbering.cc
+  void session_resume(kv::Args args);
+  void session_seq(kv::Args args);
+  void check_session();
+  void take_session_check(ClientRequest& check);
+
+  // session/blocking.cc
+  void block(const kv::CommandSpec& spec, kv::Args args);
+  void read_until_closed();
+
+  // session/messages.cc
+  void publish(kv::Args args);
+  void publish_batch();
+  void append_messages();  // of the client's subscriptions, to `out_`
+  void keep_sending_messages();
 
   Server& server_;
   Client& client_;
@@ -112,10 +130,11 @@ class RespSession {
   bool silent_ = false;     // CLIENT REPLY OFF
   bool skip_next_ = false;  // CLIENT REPLY SKIP
 
-  Mode mode_ = Mode::kPlain;
-  std::vector<ClientRequest> queued_;
-  size_t queued_bytes_ = 0;                  // of `queued_`, when it is encoded
-  uint16_t transaction_slot_ = kv::kNoSlot;  // hash slot of the transaction's first key
+  ReplySender replies_{server_, client_, stream_};
+  fiber::Scope* scope_ = nullptr;  // of run()
+  Subscriber subscriber_{server_.subscriptions, client_.id, stream_, replies_.unsent_bytes()};
+  bool sends_messages_ = false;  // the fiber of keep_sending_messages() was started
+  Transaction transaction_;
 
   SessionId session_;                // of SESSION RESUME; 0: none
   std::string session_failure_;      // why the session cannot be used; empty: it can
@@ -125,5 +144,14 @@ class RespSession {
   uint64_t ack_ = 0;                 // the client has the replies up to this sequence number
   bool is_session_command_ = false;  // the current command is SESSION RESUME or SESSION SEQ
 };
+
+template <class F>
+void RespSession::answer(F&& fn) {
+  ClientRequest request;
+  request.outcome = replica::Outcome::kDone;
+  fn(request.text);
+  if (request.text[0] == '-') count_error(request.text);
+  add_request(std::move(request));  // after fn(): the reply to HELLO has the version that HELLO selects
+}
 
 }  // namespace mneme::node

@@ -106,7 +106,7 @@ Router::Work Router::route(std::span<Request* const> requests) const {
     // A single shard executes commands over several slots as they are, except those of a session: after a split, a
     // retry is cut into parts, which would not find their replies.
     if (one_data_shard && route.spread == Spread::kSlots && !request.meta.session) route.spread = Spread::kSlot;
-    request.slot = route.slot;
+    request.slot = route.slot == kv::kNoSlot ? uint16_t{0} : route.slot;
     request.atomic_over_slots = route.spread == Spread::kAtomicOverSlots;
     switch (route.spread) {
       case Spread::kSlot:
@@ -115,7 +115,7 @@ Router::Work Router::route(std::span<Request* const> requests) const {
         request.group = shard::kMetaGroup;
         work.sent.push_back(&request);
         break;
-      case Spread::kScan: work.scans.push_back(&request); break;
+      case Spread::kScan: CHECK(!"execute() takes these out"); break;
       case Spread::kSlots:
       case Spread::kShards:
         Scatter& scatter = route.spread == Spread::kSlots
@@ -169,31 +169,27 @@ void Router::run(Work& work, Instant deadline) {
     remove_finished();
     if (unfinished.empty()) return;
     std::list<replica::Call> calls = calls_for(unfinished);
-    if (config_.observer)
-      for (const replica::Call& call : calls)
-        for (size_t i = 0; i < call.requests.size(); ++i)
-          if (const Request& request = *call.requests[i]; request.number != 0)
-            config_.observer->sending(request.connection, request.number, call.origin, i);
     attempt_all(calls, work.reads, deadline);
     // Retries go to the leader, because a follower cannot answer every read, such as that of an expired key.
     work.reads = Reads::kLeader;
     remove_finished();
     if (unfinished.empty() || !backoff.sleep(env_, deadline)) return;
-    if (std::exchange(version, map_.version()) == map_.version()) continue;
-    const size_t sent = work.sent.size();
-    follow_splits(work);
-    unfinished.insert(unfinished.end(), work.sent.begin() + static_cast<std::ptrdiff_t>(sent), work.sent.end());
+    if (std::exchange(version, map_.version()) != map_.version()) follow_splits(work, unfinished);
   }
 }
 
-// For commands over all shards: if a shard was split since a part was sent to it, adds a part for each new shard.
-void Router::follow_splits(Work& work) {
+// For commands over all shards: if a shard was split since a part was sent to it, adds a part for each new shard. The
+// new parts take the place of the old one, so they precede the client's later commands.
+void Router::follow_splits(Work& work, std::vector<Request*>& unfinished) {
   for (Scatter& scatter : work.scatters) {
-    const size_t before = scatter.parts().size();
-    for (size_t part = 0; part < before; ++part)
-      if (scatter.parts()[part].group && scatter.parts()[part].outcome == Outcome::kNotDone)
-        scatter.follow_split(part, map_.map());
-    for (size_t part = before; part < scatter.parts().size(); ++part) work.sent.push_back(&scatter.parts()[part]);
+    std::deque<Scatter::Part>& parts = scatter.parts();
+    for (size_t part = 0, before = parts.size(); part < before; ++part) {
+      if (!parts[part].group || parts[part].outcome != Outcome::kNotDone) continue;
+      size_t added = parts.size();
+      scatter.follow_split(part, map_.map());
+      for (; added < parts.size(); ++added)
+        unfinished.insert(std::ranges::find(unfinished, &parts[part]), &parts[added]);
+    }
   }
 }
 
@@ -208,7 +204,7 @@ void Router::scan(Request& request, Instant deadline) {
   Backoff backoff;
   // One attempt for each next(): after a change of the map, next() may name another shard or other slots.
   while (const std::optional<Scan::Ask> ask = scan->next(map_.map(), covers)) {
-    Request part(*ask->spec, ask->args);
+    Request part(*ask->spec, ask->args, {.database = request.meta.database});
     part.slot = ask->slot;
     std::list<replica::Call> calls = calls_for({&part});
     attempt_all(calls, Reads::kLeader, deadline);
@@ -225,11 +221,42 @@ void Router::scan(Request& request, Instant deadline) {
 
 void Router::execute(std::span<Request* const> requests, Reads reads) {
   const Instant deadline = env_.clock.now() + config_.request_timeout;
-  Work work = route(requests);
-  work.reads = reads;
-  run(work, deadline);
-  for (Scatter& scatter : work.scatters) scatter.finish(mix(last_request_));
-  for (Request* request : work.scans) scan(*request, deadline);
+  // SCAN takes several round trips, so the requests behind it wait for its end.
+  const auto is_scan = [](const Request* request) { return request->spec->gather == kv::Gather::kCursor; };
+  auto next = requests.begin();
+  while (next != requests.end()) {
+    if (is_scan(*next)) {
+      scan(**next++, deadline);
+    } else {
+      const auto end = std::find_if(next, requests.end(), is_scan);
+      Work work = route({std::exchange(next, end), end});
+      work.reads = reads;
+      run(work, deadline);
+      for (Scatter& scatter : work.scatters) scatter.finish(mix(last_request_));
+    }
+    if (next != requests.end() && env_.clock.now() + kFirstPause >= deadline) break;
+  }
+  for (; next != requests.end(); ++next) (*next)->settle(Outcome::kNotDone, "earlier commands took too long");
+}
+
+void Router::read(std::span<Request> reads, uint8_t database) {
+  std::vector<Request*> requests;
+  for (Request& request : reads) {
+    request.meta.database = database;
+    requests.push_back(&request);
+  }
+  execute(requests);
+}
+
+void Router::try_once(Request& request, uint16_t slot) {
+  request.slot = slot;
+  std::list<replica::Call> calls = calls_for({&request});
+  attempt_all(calls, Reads::kLeader, env_.clock.now() + config_.request_timeout);
+}
+
+Router::Destination Router::destination_of(uint16_t slot) {
+  const GroupId group = map_.map().owner_of(slot);
+  return {group, epoch_of(group), leader_of(group, replicas_.find(group))};
 }
 
 Outcome Router::execute_in(GroupId group, std::vector<Request*> requests, Instant deadline) {
@@ -243,6 +270,11 @@ Outcome Router::execute_in(GroupId group, std::vector<Request*> requests, Instan
 }
 
 void Router::attempt_all(std::list<replica::Call>& calls, Reads reads, Instant deadline) {
+  if (config_.observer)
+    for (const replica::Call& call : calls)
+      for (size_t i = 0; i < call.requests.size(); ++i)
+        if (const Request& request = *call.requests[i]; request.number != 0)
+          config_.observer->sending(request.connection, request.number, call.origin, i);
   if (calls.size() == 1) return attempt(calls.front(), reads, deadline);
   auto ended = fiber::with_scope(env_.scheduler, [&](fiber::Scope& scope) {
     for (replica::Call& call : calls)
@@ -291,9 +323,8 @@ void Router::attempt(replica::Call& call, Reads reads, Instant deadline) {
     // hold() keeps the replica in existence while this fiber waits.
     if (const auto held = replicas_.hold(group)) (void)wait_until([&] { held->wait_for_leader_change(); });
     return;
-  } else if (leader == identity_.node || !forwarding_.send(leader, call)) {
-    reported_leaders_.erase(group);
-    ++failed_attempts_;
+  } else if (leader == identity_.node || !forwarding_.send(leader, call, map_.map().cluster_version())) {
+    note_failure(group, leader, {});
     return call.settle(Outcome::kNotDone, "the leader cannot be reached");
   }
   if (!wait_until([&] { call.wait(); })) {
@@ -304,9 +335,12 @@ void Router::attempt(replica::Call& call, Reads reads, Instant deadline) {
   }
   if (call.outcome == Outcome::kDone) return;
   if (call.outcome == Outcome::kUnknown) env_.trace.reached(Probe::outcome_unknown);
-  // The next attempt goes to the leader that the reply names.
-  if (call.leader && call.leader != leader) {
-    reported_leaders_[group] = call.leader;
+  note_failure(group, leader, call.leader);
+}
+
+void Router::note_failure(GroupId group, NodeId asked, NodeId named) {
+  if (named && named != asked) {
+    reported_leaders_[group] = named;
   } else {
     reported_leaders_.erase(group);
     ++failed_attempts_;

@@ -40,18 +40,32 @@ class Router {
 
   // Suspends until the outcome of every request is known or config.request_timeout has passed.
   void execute(std::span<replica::Request* const> requests, Reads reads = Reads::kLeader);
+  // The same for reads that the node itself needs of one database.
+  void read(std::span<replica::Request> reads, uint8_t database);
+  // Sends the request to the owner of the slot, and does not try again. Suspends.
+  void try_once(replica::Request& request, uint16_t slot);
   // Executes the requests, of which there is at least one, as one batch in one group. Tries again until `deadline`
   // while the outcome is kNotDone. Returns the outcome that they have in common. Suspends.
   replica::Outcome execute_in(GroupId group, std::vector<replica::Request*> requests, Instant deadline);
   // The shards that a command over shards covers on this node.
   ShardFilter shards_covered_by(const kv::CommandSpec& spec) const;
 
+  // Where the next request for a slot would go.
+  struct Destination {
+    GroupId group;
+    Epoch epoch;
+    NodeId leader;  // may be a guess; 0: an election is under way
+  };
+  Destination destination_of(uint16_t slot);
+  // The node `asked` has not served a request for the group. The next one goes to the leader that it has `named`, or to
+  // another guess if that is 0.
+  void note_failure(GroupId group, NodeId asked, NodeId named);
+
  private:
   // What execute() sends: requests that a group executes as they are, and the parts of the others.
   struct Work {
-    std::vector<replica::Request*> sent;   // in the order in which each group executes them
-    std::deque<Scatter> scatters;          // requests that are cut into parts, which are in `sent`
-    std::vector<replica::Request*> scans;  // SCAN commands, which are not in `sent`
+    std::vector<replica::Request*> sent;  // in the order in which each group executes them
+    std::deque<Scatter> scatters;         // requests that are cut into parts, which are in `sent`
     Reads reads = Reads::kLeader;
   };
 
@@ -62,7 +76,7 @@ class Router {
   void refuse_crossing(const std::vector<replica::Request*>& requests) const;
   // One call per group, in the order in which the groups first occur.
   std::list<replica::Call> calls_for(const std::vector<replica::Request*>& requests);
-  void follow_splits(Work& work);
+  void follow_splits(Work& work, std::vector<replica::Request*>& unfinished);
 
   // These functions suspend. run() and scan() try again until `deadline`; the others make one attempt.
   void run(Work& work, Instant deadline);

@@ -31,7 +31,6 @@ Route route_without_keys(const CommandSpec& spec, Args args) {
   if (spec.gather == Gather::kCursor) return {.spread = Spread::kScan};
   if (spec.is(kv::kAllKeys)) return {.spread = Spread::kShards};
   if (spec.is(kv::kMeta)) return {.spread = Spread::kMeta};
-  CHECK(spec.is(kv::kNamesSlot));
   return {.spread = Spread::kSlot, .slot = kv::named_slot(spec, args)};
 }
 
@@ -68,6 +67,7 @@ std::optional<std::string_view> refuse_in_transaction(const CommandSpec& spec, A
   const Route route = route_of(spec, args);
   switch (route.spread) {
     case Spread::kSlot:
+      if (route.slot == kv::kNoSlot) return {};
       if (shards > 1 && slot != kv::kNoSlot && slot != route.slot) return kv::kCrossSlot;
       slot = route.slot;
       return {};
@@ -146,7 +146,7 @@ Scatter::Scatter(Request& whole, const shard::Map& map, const ShardFilter& cover
     part.slots = shard.slots;
     // A read over all shards does not use the session. Otherwise both halves of a split shard would repeat its old
     // reply, and DBSIZE would count keys twice. A retry reads again.
-    if (whole.spec->is(kv::kRead)) part.meta = {};
+    if (whole.spec->is(kv::kRead)) part.meta = {.database = whole.meta.database};
   }
 }
 
@@ -212,6 +212,7 @@ Result<void> Scatter::gather(std::span<const std::string_view> replies, uint64_t
     switch (whole_.spec->gather) {
       case Gather::kSum: return gather_sum(replies, out);
       case Gather::kAllOk: return gather_oks(replies, out);
+      case Gather::kAllHave: return gather_all_have(replies, out);
       case Gather::kInOrder: return gather_in_order(replies, part_of_key_, out);
       case Gather::kAny: return gather_pick(replies, pick, out);
       case Gather::kConcatenated: return gather_concatenated(replies, out);

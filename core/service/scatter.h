@@ -4,7 +4,7 @@
 // executes them as they are. A Scatter cuts the others:
 //
 //   over slots    MGET, MSET, DEL, UNLINK, EXISTS, TOUCH: one part per slot
-//   over shards   DBSIZE, KEYS, RANDOMKEY, RANGE, FLUSHALL, FLUSHDB: one part per shard
+//   over shards   DBSIZE, KEYS, RANDOMKEY, RANGE, FLUSHALL, FLUSHDB, SWAPDB, SCRIPT: one part per shard
 //
 // Parts are per slot, not per shard, because a session finds its replies by (session, sequence, slot). A retry after a
 // split therefore finds the reply of each part, whichever shard has the slot by then. Each part carries the session and
@@ -40,7 +40,7 @@
 namespace mneme::node {
 
 enum class Spread : uint8_t {
-  kSlot,             // the shard that owns Route::slot executes the command as it is
+  kSlot,             // the shard that owns Route::slot executes the command as it is; without a slot, the owner of 0
   kSlots,            // a Scatter cuts the command into one part per slot
   kShards,           // a Scatter cuts the command into one part per shard
   kScan,             // core/service/scan.h

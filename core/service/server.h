@@ -13,8 +13,10 @@
 #include "core/cluster/map_cache.h"
 #include "core/env/env.h"
 #include "core/kv/command.h"
+#include "core/service/blocking/waiters.h"
 #include "core/service/buffers.h"
 #include "core/service/memory.h"
+#include "core/service/pubsub/pubsub.h"
 #include "core/service/router.h"
 #include "core/service/stats.h"
 #include "core/service/topology.h"
@@ -23,6 +25,7 @@
 namespace mneme::node {
 
 class Reconciler;
+class Waiter;
 
 // The error for a command that a node cannot execute while it starts.
 inline constexpr std::string_view kStarting = "LOADING the node is starting, or its cluster is being formed";
@@ -42,12 +45,18 @@ struct Client {
   int protocol = 2;         // RESP version
   bool redirected = false;  // has asked for the slot map, so the node answers MOVED instead of forwarding commands
   bool readonly = false;    // READONLY: a follower on this node may answer reads
-  bool killed = false;      // by its own CLIENT KILL; the connection closes after the reply
+  bool killed = false;      // by CLIENT KILL, or gone while blocked; the connection closes after the reply
   uint64_t commands = 0;
   std::string_view last_command = "NULL";
   bool authenticated = false;   // has given the password, or connected while there was none
   Instant last_active = since;  // when its last commands arrived
   int64_t queued = -1;          // commands of its open transaction; -1: there is none
+  uint8_t database = 0;
+  Waiter* waiter = nullptr;          // during a blocking command
+  Subscriber* subscriber = nullptr;  // of each Redis client
+
+  bool is_subscribed() const { return subscriber != nullptr && subscriber->is_subscribed(); }
+  bool only_listens() const { return is_subscribed() && protocol == 2; }
 };
 
 struct Server {
@@ -66,6 +75,7 @@ struct Server {
   const shard::Map* shards() const {
     return map.map().nodes().size() > 1 || map.map().shards().size() > 2 ? &map.map() : nullptr;
   }
+  size_t data_shards() const { return std::max<size_t>(map.map().shards().size(), 2) - 1; }  // all but the meta group
   // Whether to tell clients that this is a cluster. A node that starts for the first time has no map yet, but must not
   // deny the cluster: clients would believe it and give up.
   bool clustered() const {
@@ -90,6 +100,10 @@ struct Server {
   Buffers buffers{config.max_buffered_bytes};
   size_t unsent_bytes = 0;  // replies that wait for slow clients, on all connections (reply_sender.h)
   Stats stats;
+  std::optional<Instant> cross_slot_logged_at;
+  Waiters waiters{env, config, identity, replicas, peers};
+  Subscriptions subscriptions{env, unsent_bytes};
+  PubSub pubsub{subscriptions, peers.broadcast};
 };
 
 // Authenticates the client if the user is `default` and the password is right, or the node has none. All wrong

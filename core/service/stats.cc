@@ -40,7 +40,8 @@ uint64_t RateMeter::per_second(Instant now) const {
 
 void Stats::count_lookups(const kv::CommandSpec& spec, kv::Args args, std::string_view reply) {
   if (spec.first_key != 1 || !(spec.is(kv::kRead) || spec.is(kv::kReturnsValues)) || reply.starts_with('-')) return;
-  const uint64_t keys = spec.last_key < 0 ? args.size() - 1 : 1;
+  if (spec.is(kv::kBlocking)) return;
+  const uint64_t keys = spec.gather != kv::Gather::kNone ? args.size() - 1 : 1;
   uint64_t found = 0;
   if (spec.gather == kv::Gather::kInOrder)
     found = strings_in(reply);

@@ -18,13 +18,15 @@ namespace {
 // Bodies of the frames that carry requests to a leader and their outcomes back. `blob`: a 4-byte length and the bytes.
 //
 //   kForward       request number u64, group u64, batch (core/kv/batch.h) whose origin is the sender
+//   kForwardInTerm the same, with a term u64 before the batch; in any other term the receiver refuses it
 //   kForwardReply  request number u64, outcome u8, 1 if the next frame continues this reply u8, content
 //
-//   content        of kDone: number of replies u32, a blob for each reply
+//   content        of kDone: number of replies u32, a blob for each reply; then for each published message
+//                  the position of its request u32, and the message (replica::Published)
 //                  otherwise: node id of the leader u64 (0: unknown), the reason as a blob
 //
 // Long content goes into several kForwardReply frames in a row, because a frame has a bound.
-constexpr size_t kMaxForwardReplyBytes = 3 * limits::kMaxReplyBytes;
+constexpr size_t kMaxForwardReplyBytes = 3 * limits::kMaxReplyBytes + limits::kMaxPublishedBytes;
 constexpr size_t kMaxReplies = limits::kMaxEntryBytes / kv::kBatchCommandBytes;  // no batch has more commands
 
 void put_reply(Outbox& outbox, uint64_t request, const replica::Call& call, size_t piece_bytes) {
@@ -33,6 +35,12 @@ void put_reply(Outbox& outbox, uint64_t request, const replica::Call& call, size
   if (call.outcome == Outcome::kDone) {
     content_writer.u32(static_cast<uint32_t>(call.requests.size()));
     for (const Request* request : call.requests) content_writer.blob(request->text);
+    for (size_t position = 0; position < call.requests.size(); ++position) {
+      for (const replica::Published& message : call.requests[position]->published) {
+        content_writer.u32(static_cast<uint32_t>(position));
+        message.encode(content);
+      }
+    }
   } else {
     content_writer.id(call.leader);
     content_writer.blob(std::string_view(call.reason).substr(0, limits::kMaxReasonBytes));
@@ -49,6 +57,23 @@ void put_reply(Outbox& outbox, uint64_t request, const replica::Call& call, size
       writer.raw(piece);
     });
   } while (!rest.empty());
+}
+
+// Reads the messages at the end of a reply into the requests of `call`, which may be null. False: they are malformed.
+bool take_published(Reader& reader, const replica::Call* call) {
+  // The replica here may have applied a part of the entry, and so have added some of the same messages.
+  if (call && !reader.at_end())
+    for (Request* request : call->requests) request->published.clear();
+  while (!reader.at_end()) {
+    const uint32_t position = reader.u32();
+    replica::Published message = replica::Published::decode(reader);
+    if (!call) continue;
+    if (!reader.ok() || position >= call->requests.size() ||
+        message.channel.size() + message.message.size() > limits::kMaxCommandBytes)
+      return false;
+    call->requests[position]->published.push_back(std::move(message));
+  }
+  return true;
 }
 
 // A batch of another node. Owns the payload, because the requests refer to it and the connection's buffer changes.
@@ -82,18 +107,20 @@ std::string decode(Served& served) {
 
 }  // namespace
 
-bool Forwarding::send(NodeId to, replica::Call& call) {
+bool Forwarding::send(NodeId to, replica::Call& call, uint32_t cluster_version) {
   Outbox* outbox = connections_.outbox(to);
   if (!outbox) return false;
-  outbox->put(FrameType::kForward, [&](std::string& out) {
-    Writer writer(out);
-    writer.u64(call.origin.request);
-    writer.id(call.group);
-    writer.raw(replica::encode(call.requests, {.epoch = call.epoch, .origin = call.origin}));
-  });
   call.forwarded_to = to;
   const replica::Replica* here = replicas_.find(call.group);
   call.forwarded_at = here ? here->raft().status().term : Term();
+  call.bound_to_term = cluster_version >= 2 && call.writes && here && here->raft().status().leader.node() == to;
+  outbox->put(call.bound_to_term ? FrameType::kForwardInTerm : FrameType::kForward, [&](std::string& out) {
+    Writer writer(out);
+    writer.u64(call.origin.request);
+    writer.id(call.group);
+    if (call.bound_to_term) writer.id(call.forwarded_at);
+    writer.raw(replica::encode(call.requests, {.epoch = call.epoch, .origin = call.origin}));
+  });
   replicas_.forwards().watch(call);
   env_.trace.reached(Probe::forwarded_to_leader);
   return true;
@@ -125,6 +152,8 @@ Result<void> Forwarding::take_reply(std::string_view body, std::string& pieces) 
       if (!length || *length != reply.size()) return fail(ErrorCode::kCorrupt, "a forwarded reply is malformed");
       replies.push_back(reply);
     }
+    if (!take_published(reader, replicas_.forwards().find(request)))
+      return fail(ErrorCode::kCorrupt, "a forwarded reply is malformed");
   } else if (outcome == Outcome::kNotDone || outcome == Outcome::kUnknown) {
     leader = reader.id<NodeId>();
     reason = reader.blob().substr(0, limits::kMaxReasonBytes);  // each request gets a copy
@@ -140,10 +169,11 @@ Result<void> Forwarding::take_reply(std::string_view body, std::string& pieces) 
   return {};
 }
 
-void Forwarding::take_request(fiber::Scope& scope, NodeId from, std::string_view body) {
+void Forwarding::take_request(fiber::Scope& scope, NodeId from, FrameType type, std::string_view body) {
   Reader reader(body);
   const uint64_t request = reader.u64();
   const GroupId group = reader.id<GroupId>();
+  const Term term = type == FrameType::kForwardInTerm ? reader.id<Term>() : Term();
   env::log(env_.trace, env::Level::kDebug, "peers", "group {}: n{}->here forward", group.value, from.value);
   auto answer = [this, from, request](const replica::Call& call) {
     if (Outbox* outbox = connections_.outbox(from)) put_reply(*outbox, request, call, env_.tuning.forward_piece_bytes);
@@ -158,7 +188,7 @@ void Forwarding::take_request(fiber::Scope& scope, NodeId from, std::string_view
     refused.settle(Outcome::kNotDone, why);
     return answer(refused);
   }
-  scope.spawn("forward", [this, group, served, answer, from] {
+  scope.spawn("forward", [this, group, term, served, answer, from] {
     std::vector<Request*> requests;
     for (Request& one : served->requests) requests.push_back(&one);
     replica::Call call(env_.scheduler, group, served->header.origin, std::move(requests));
@@ -166,6 +196,9 @@ void Forwarding::take_request(fiber::Scope& scope, NodeId from, std::string_view
     replica::Replica* replica = replicas_.find(group);
     if (!replica) {
       call.settle(Outcome::kNotDone, "this node has no replica of the shard");
+    } else if (term && term != replica->raft().status().term) {
+      call.leader = replica->raft().status().leader.node();
+      call.settle(Outcome::kNotDone, "the shard has had an election");
     } else if (call.writes) {
       call.payload = served->payload;
       if (!liveness_.refuse(*replica, call)) replica->propose(call);

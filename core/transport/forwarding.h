@@ -1,7 +1,7 @@
 // Sends a client's batch to the node that leads its group, and serves the batches that other nodes send here.
 //
-//   if (!forwarding.send(leader, call)) ...   // not sent: no connection, or too much is waiting for it
-//   call.wait();                              // PendingForwards settles the call with the outcome
+//   if (!forwarding.send(leader, call, v)) ...   // not sent: no connection, or too much is waiting for it
+//   call.wait();                                 // PendingForwards settles the call with the outcome
 #pragma once
 
 #include <string>
@@ -19,10 +19,10 @@ class Forwarding {
       : env_(env), config_(config), connections_(connections), liveness_(liveness), replicas_(replicas) {}
 
   // Sends the call to the node `to`, which should lead the call's group. False: not sent. Does not suspend.
-  bool send(NodeId to, replica::Call& call);
+  bool send(NodeId to, replica::Call& call, uint32_t cluster_version);
 
   // Serves a batch that the node `from` has forwarded, in a fiber of `scope`, and sends back its outcome.
-  void take_request(fiber::Scope& scope, NodeId from, std::string_view body);
+  void take_request(fiber::Scope& scope, NodeId from, protocol::FrameType type, std::string_view body);
   // Takes the outcome of a batch that was sent by send(), or a piece of it. `pieces` collects an outcome that arrives
   // in several frames; one string per connection. kCorrupt, kTooLarge: the frame is malformed.
   Result<void> take_reply(std::string_view body, std::string& pieces);

@@ -19,7 +19,8 @@ protocol::Answer Peers::judge(const protocol::Hello& hello) {
   return answer;
 }
 
-void Peers::serve(env::Stream& stream, std::string first, const std::function<void()>& proven) {
+void Peers::serve(env::Stream& stream, std::string first, const PeerServices& services,
+                  const std::function<void()>& proven) {
   const auto peer =
       handshakes.accept(stream, std::move(first), [this](const protocol::Hello& hello) { return judge(hello); });
   if (!peer) return;
@@ -27,7 +28,7 @@ void Peers::serve(env::Stream& stream, std::string first, const std::function<vo
   Result<void> ended;
   switch (peer->hello.purpose) {
     case protocol::Purpose::kJoin: ended = joining.serve(stream, *peer); break;
-    case protocol::Purpose::kControl: ended = serve_control(stream, *peer); break;
+    case protocol::Purpose::kControl: ended = serve_control(stream, *peer, services); break;
     case protocol::Purpose::kBulk: ended = open_ ? snapshots.serve(stream, *peer) : Result<void>(); break;
   }
   if (!ended)
@@ -35,20 +36,25 @@ void Peers::serve(env::Stream& stream, std::string first, const std::function<vo
              ended.error().message);
 }
 
-Result<void> Peers::serve_control(env::Stream& stream, const Handshakes::Accepted& peer) {
+Result<void> Peers::serve_control(env::Stream& stream, const Handshakes::Accepted& peer, const PeerServices& services) {
   const NodeId from = peer.hello.sender;
   std::string pieces;  // of a forwarded reply
   return fiber::with_scope(env_.scheduler, [&](fiber::Scope& scope) {
     auto take = [&](FrameType type, std::string_view body) -> Result<void> {
-      if (!open_) return {};
+      if (!open_ && type != FrameType::kQuestion) return {};
       if (type != FrameType::kPing) (void)connections.use(from);
       switch (type) {
         case FrameType::kRaft: return raft.take(from, body);
-        case FrameType::kForward: forwarding.take_request(scope, from, body); return {};
+        case FrameType::kForward:
+        case FrameType::kForwardInTerm: forwarding.take_request(scope, from, type, body); return {};
         case FrameType::kForwardReply: return forwarding.take_reply(body, pieces);
         case FrameType::kPing: return map_gossip.take_ping(from, body);
         case FrameType::kMap: return map_gossip.take_map(body);
         case FrameType::kMapChange: return map_gossip.take_change(body);
+        case FrameType::kWait: return services.take_wait(from, body);
+        case FrameType::kWaitNotice: return services.take_wait_notice(from, body);
+        case FrameType::kQuestion: return broadcast.take_question(scope, from, body, services.respond);
+        case FrameType::kAnswer: return broadcast.take_answer(body);
         default: return fail(ErrorCode::kCorrupt, "a frame that does not belong on a control connection");
       }
     };

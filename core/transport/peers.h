@@ -10,6 +10,7 @@
 //   connections   keeps a connection to each neighbour, over which these parts send:
 //     map_gossip    pings, with the ends of logs for rollback_watch, and the shard map
 //     forwarding    clients' batches, to the leaders of their groups
+//     broadcast     questions to all nodes
 //     raft          Raft messages
 //     snapshots     checkpoints, for replicas that lag far behind
 #pragma once
@@ -17,6 +18,7 @@
 #include <functional>
 #include <string>
 
+#include "core/transport/broadcast.h"
 #include "core/transport/connections.h"
 #include "core/transport/directory.h"
 #include "core/transport/forwarding.h"
@@ -28,6 +30,14 @@
 #include "core/transport/snapshots.h"
 
 namespace mneme::node {
+
+// Takes what other nodes send to this node's service for clients. No function suspends; an error ends the connection.
+struct PeerServices {
+  using Take = std::function<Result<void>(NodeId from, std::string_view body)>;
+  Take take_wait;
+  Take take_wait_notice;
+  Broadcast::Respond respond;
+};
 
 class Peers {
  public:
@@ -43,6 +53,7 @@ class Peers {
         map_gossip(env, config, identity, map, connections, liveness, rollback_watch, replicas,
                    std::move(memory_flags)),
         forwarding(env, config, connections, liveness, replicas),
+        broadcast(env, config, identity, map, connections, liveness),
         snapshots(env, config, connections, liveness, replicas, storage),
         raft(connections, snapshots, replicas),
         env_(env),
@@ -51,11 +62,11 @@ class Peers {
 
   // Starts the fibers. `scope` must be the one in which serve() runs.
   void start(fiber::Scope& scope);
-  // The node has opened its replicas. Before, it drops all frames and admits no nodes.
+  // The node has opened its replicas. Before, it drops all frames but questions, and admits no nodes.
   void open() { open_ = true; }
   // Serves an incoming connection of another node until it ends. `first`: the bytes already read from it. Calls
   // `proven` when the other node has proven the cluster secret. Suspends.
-  void serve(env::Stream& stream, std::string first, const std::function<void()>& proven);
+  void serve(env::Stream& stream, std::string first, const PeerServices& services, const std::function<void()>& proven);
 
   // The parts, each after those that it uses.
   Liveness liveness;
@@ -66,12 +77,13 @@ class Peers {
   RollbackWatch rollback_watch;
   MapGossip map_gossip;
   Forwarding forwarding;
+  Broadcast broadcast;
   Snapshots snapshots;
   RaftTransport raft;
 
  private:
   protocol::Answer judge(const protocol::Hello& hello);
-  Result<void> serve_control(env::Stream& stream, const Handshakes::Accepted& peer);
+  Result<void> serve_control(env::Stream& stream, const Handshakes::Accepted& peer, const PeerServices& services);
 
   Env& env_;
   const Identity& identity_;

@@ -38,7 +38,7 @@ TEST_CASE("with a shard map a node replies like a node of Redis Cluster", "[node
     CHECK(ask({"CLUSTER", "SHARDS"}).starts_with("*2\r\n%2\r\n"));
     CHECK(ask({"CLUSTER", "KEYSLOT", "foo"}) == ":12182\r\n");
     CHECK(ask({"SELECT", "0"}) == "+OK\r\n");
-    CHECK(ask({"SELECT", "1"}) == "-ERR SELECT is not allowed in cluster mode\r\n");
+    CHECK(ask({"SELECT", "1"}) == "+OK\r\n");
     CHECK(contains(ask({"HELLO", "3"}), "$4\r\nmode\r\n$7\r\ncluster\r\n"));
     CHECK(contains(ask({"INFO"}), "redis_mode:cluster\r\n"));
     CHECK(contains(ask({"INFO", "cluster"}), "cluster_enabled:1\r\n"));
@@ -52,7 +52,7 @@ TEST_CASE("without a shard map a node replies like a Redis server that is not in
     for (const char* word : {"MYID", "NODES", "INFO", "SLOTS", "SHARDS"}) CHECK(ask({"CLUSTER", word}) == disabled);
     for (const char* command : {"READONLY", "READWRITE", "ASKING"}) CHECK(ask({command}) == disabled);
     CHECK(ask({"CLUSTER", "KEYSLOT", "foo"}) == ":12182\r\n");
-    CHECK(ask({"SELECT", "1"}) == "-ERR DB index is out of range\r\n");
+    CHECK(ask({"SELECT", "1"}) == "+OK\r\n");
     CHECK(contains(ask({"HELLO", "3"}), "$4\r\nmode\r\n$10\r\nstandalone\r\n"));
     CHECK(contains(ask({"INFO"}), "redis_mode:standalone\r\n"));
     CHECK(contains(ask({"INFO", "cluster"}), "cluster_enabled:0\r\n"));
@@ -72,7 +72,7 @@ TEST_CASE("a node that is configured for a cluster replies LOADING until it has 
             CHECK(ask({"CLUSTER", word}).starts_with("-LOADING "));
           for (const char* command : {"READONLY", "READWRITE", "ASKING"})
             CHECK(ask({command}).starts_with("-LOADING "));
-          CHECK(ask({"SELECT", "1"}) == "-ERR SELECT is not allowed in cluster mode\r\n");
+          CHECK(ask({"SELECT", "1"}) == "+OK\r\n");
           CHECK(contains(ask({"HELLO", "3"}), "$4\r\nmode\r\n$7\r\ncluster\r\n"));
           CHECK(contains(ask({"INFO"}), "redis_mode:cluster\r\n"));
           CHECK(contains(ask({"INFO", "cluster"}), "cluster_enabled:1\r\n"));

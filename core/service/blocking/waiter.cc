@@ -1,0 +1,219 @@
+#include "core/service/blocking/waiter.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/kv/errors.h"
+#include "core/protocol/reply.h"
+#include "core/service/elements.h"
+
+namespace mneme::node {
+
+using replica::Outcome;
+using replica::Request;
+
+namespace {
+
+constexpr Duration kShortestWaiterPause = 5ms;
+
+}  // namespace
+
+Waiter::Waiter(Server& server, Client& client, Request& request, const BlockingCommand& command)
+    : server_(server),
+      client_(client),
+      request_(request),
+      command_(command),
+      route_(route_of(*request.spec, request.args())),
+      deadline_(now() + command.timeout),
+      time_out_at_(deadline_),
+      place_{.waiter = server.waiters.add(*this),
+             .database = request.meta.database,
+             .source = command.source,
+             .count = command.count},
+      renew_at_(now()),
+      woken_(server.env.scheduler) {
+  client_.waiter = this;
+}
+
+Waiter::~Waiter() {
+  client_.waiter = nullptr;
+  server_.waiters.remove(place_.waiter);
+}
+
+void Waiter::run() {
+  for (bool is_settled = prepare(); !is_settled;) is_settled = step();
+  leave_place();
+  end_turn();
+}
+
+bool Waiter::prepare() {
+  if (command_.exceeds_limit())
+    return finish_with_error(
+        fmt::format("ERR the keys of a blocking command exceed the maximum of {} bytes", limits::kMaxAwaitedBytes));
+  if (!command_.reads_streams()) {
+    request_.settle(Outcome::kDone, server_.waiters.reply_without_keys(request_));
+    if (!is_null_reply(request_.text)) return true;
+  }
+  if (command_.source == WaitSource::kStream && resolve_last_ids()) return true;
+  for (size_t i = 0; i < command_.keys.size(); ++i)
+    place_.keys.push_back({std::string(command_.keys[i]), std::string(command_.detail(i))});
+  return false;
+}
+
+// Replaces each `$` by the id of the stream's last entry, so that all attempts ask for the same entries.
+bool Waiter::resolve_last_ids() {
+  std::vector<Request> reads;
+  for (size_t i = 0; i < command_.keys.size(); ++i)
+    if (command_.ids[i] == "$")
+      reads.emplace_back(std::vector<std::string>{"mneme.lastid", std::string(command_.keys[i])});
+  server_.router.read(reads, place_.database);
+  const auto failed = std::ranges::find_if_not(reads, &Request::succeeded);
+  if (failed != reads.end()) {
+    request_.settle(failed->outcome, failed->text);
+    return true;
+  }
+  auto read = reads.begin();
+  for (std::string_view& id : std::span(request_.words.data(), request_.words.size()).last(command_.ids.size())) {
+    if (id != "$") continue;
+    std::string_view reply = (read++)->text;
+    id = take_element(reply).value_or(Element{}).text.value_or("");
+  }
+  request_.keep_args();
+  return false;
+}
+
+bool Waiter::step() {
+  if (unblocked_ == Unblock::kError) return finish_with_error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+  if (unblocked_ || client_.killed) return finish_with_null();
+  if (route_.spread != Spread::kSlot && server_.data_shards() > 1) return finish_with_error(kv::kCrossSlot);
+  if (has_turn_) return attempt();
+  if (now() >= renew_at_) {
+    if (command_.reads_streams() && !has_found_nothing_) return attempt();
+    renew_place();
+    if (has_turn_) return attempt();
+  }
+  if (now() >= time_out_at_) return time_out();
+  const Instant until = std::min(renew_at_, time_out_at_);
+  woken_.wait_until(server_.env.clock.timers(), until, [&] { return has_turn_ || unblocked_ || renew_at_ < until; });
+  return false;
+}
+
+bool Waiter::attempt() {
+  is_attempting_ = true;
+  server_.router.try_once(request_, route_.slot);
+  is_attempting_ = false;
+  end_turn();
+  if (request_.outcome == Outcome::kNotDone) {
+    leave_place();
+    retry_soon();
+    return false;
+  }
+  if (request_.outcome == Outcome::kUnknown || !is_null_reply(request_.text)) return true;
+  has_found_nothing_ = true;
+  renew_at_ = now();
+  return now() >= deadline_ && finish_with_null();
+}
+
+// A null says that the keys were empty. The silence of a leader does not prove that, because it may have been deposed.
+// So a waiter that has made no attempt reads the keys.
+bool Waiter::time_out() {
+  if (has_found_nothing_) return finish_with_null();
+  if (now() >= deadline_ + server_.config.request_timeout && time_out_at_ != deadline_) {
+    request_.settle(Outcome::kNotDone, "no leader has served the command in time");
+    return true;
+  }
+  if (!command_.reads_streams()) {
+    std::vector<Request> reads;
+    for (const AwaitedKey& awaited : place_.keys) {
+      const std::vector<std::string_view> words = counting_read(place_.source, awaited);
+      reads.emplace_back(*kv::store_commands().find(words[0]), words);
+    }
+    server_.router.read(reads, place_.database);
+    const auto is_empty = [this](const Request& read) {
+      return read.text == ":0\r\n" || (is_blocked() && read.text.starts_with("-WRONGTYPE"));
+    };
+    if (std::ranges::all_of(reads, is_empty)) return finish_with_null();
+  }
+  time_out_at_ = now() + std::max(pause_, kShortestWaiterPause);
+  return false;
+}
+
+bool Waiter::finish_with_error(std::string_view text) {
+  request_.settle(Outcome::kDone, {});
+  protocol::put_error(request_.text, text);
+  return true;
+}
+
+bool Waiter::finish_with_null() {
+  request_.settle(Outcome::kDone, {});
+  protocol::put_null_array(request_.text);
+  return true;
+}
+
+bool Waiter::unblock(Unblock how) {
+  if (is_attempting_) return false;
+  unblocked_ = how;
+  woken_.notify_one();
+  return true;
+}
+
+void Waiter::renew_place() {
+  if (leader_ && !is_answered_) server_.router.note_failure(place_.group, leader_, {});
+  const Router::Destination to = server_.router.destination_of(route_.slot);
+  if (to.leader != leader_) leave_place();
+  leader_ = to.leader;
+  place_.group = to.group;
+  place_.epoch = to.epoch;
+  is_answered_ = false;
+  renew_at_ = now() + server_.config.heartbeat_interval;
+  if (leader_ && !server_.waiters.send(leader_, place_)) retry_soon();
+}
+
+void Waiter::leave_place() {
+  if (const NodeId leader = std::exchange(leader_, {})) server_.waiters.send(leader, {.waiter = place_.waiter});
+}
+
+void Waiter::retry_soon() {
+  pause_ = std::min(std::max(2 * pause_, kShortestWaiterPause), server_.config.heartbeat_interval);
+  renew_at_ = now() + pause_;
+}
+
+void Waiter::end_turn() {
+  has_turn_ = false;
+  if (std::exchange(has_claim_, false)) server_.waiters.release(request_);
+}
+
+void Waiter::take(NodeId from, const WaitNotice& notice) {
+  if (from != leader_) return;
+  is_answered_ = true;
+  if (place_.arrival == 0) place_.arrival = notice.arrival;
+  switch (notice.kind) {
+    case WaitNotice::Kind::kQueued:
+      place_.is_blocked = true;
+      pause_ = Duration(0);
+      renew_at_ = now() + server_.config.election_timeout;
+      return;
+    case WaitNotice::Kind::kTurn:
+      if (has_turn_ || notice.turn == place_.used_turn) return;
+      place_.used_turn = notice.turn;
+      has_turn_ = true;
+      has_claim_ = is_blocked() && place_.count != 0;
+      if (has_claim_) server_.waiters.claim(request_);
+      break;
+    case WaitNotice::Kind::kRefused:
+      server_.router.note_failure(place_.group, from, notice.leader);
+      retry_soon();
+      break;
+  }
+  woken_.notify_one();
+}
+
+void Waiter::follow_leader() {
+  const Router::Destination to = server_.router.destination_of(route_.slot);
+  if (to.leader == leader_ && to.group == place_.group && to.epoch == place_.epoch) return;
+  renew_at_ = now();
+  woken_.notify_one();
+}
+
+}  // namespace mneme::node

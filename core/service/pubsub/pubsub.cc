@@ -1,0 +1,91 @@
+#include "core/service/pubsub/pubsub.h"
+
+#include "core/base/limits.h"
+
+namespace mneme::node {
+
+namespace {
+
+enum class Question : uint8_t { kPublish, kCount, kList };
+
+std::string question_about(Question kind, Topic topic) { return {static_cast<char>(kind), static_cast<char>(topic)}; }
+
+void answer_publish(Subscriptions& subscriptions, Reader& question, Writer<std::string>& answer) {
+  while (!question.at_end())
+    if (const auto published = replica::Published::decode(question); question.ok())
+      answer.u64(subscriptions.deliver(published));
+}
+
+void answer_count(const Subscriptions::ByName& subscribers, Reader& question, Writer<std::string>& answer) {
+  for (size_t names = 0; names < limits::kMaxCommandArgs && !question.at_end(); ++names) {
+    const auto found = subscribers.find(question.blob());
+    answer.u64(found == subscribers.end() ? 0 : found->second.size());
+  }
+}
+
+void answer_list(const Subscriptions::ByName& subscribers, Reader& question, Writer<std::string>& answer) {
+  const std::string_view pattern = as_text(question.raw(question.remaining()));
+  for (const auto& [name, clients] : subscribers)
+    if (answer.size() + name.size() < limits::kMaxCommandBytes && kv::glob_matches(pattern, name)) answer.blob(name);
+}
+
+}  // namespace
+
+Result<std::string> answer_pubsub(Subscriptions& subscriptions, std::string_view question) {
+  const auto malformed = [] { return fail(ErrorCode::kCorrupt, "a question about channels is malformed"); };
+  Reader reader(question);
+  const auto kind = static_cast<Question>(reader.u8());
+  const auto topic = kind == Question::kPublish ? Topic::kChannel : static_cast<Topic>(reader.u8());
+  if (kind > Question::kList || topic > Topic::kShardChannel) return malformed();
+  std::string answer;
+  Writer writer(answer);
+  switch (kind) {
+    case Question::kPublish: answer_publish(subscriptions, reader, writer); break;
+    case Question::kCount: answer_count(subscriptions.of(topic), reader, writer); break;
+    case Question::kList: answer_list(subscriptions.of(topic), reader, writer); break;
+  }
+  if (!reader.ok() || !reader.at_end()) return malformed();
+  return answer;
+}
+
+std::vector<std::string> PubSub::ask_all(std::string_view question) {
+  Result<std::string> own = answer_pubsub(subscriptions_, question);
+  CHECK(own.has_value());
+  std::vector<std::string> answers = broadcast_.ask(question);
+  answers.push_back(std::move(*own));
+  return answers;
+}
+
+void PubSub::add_up(std::string_view question, std::span<uint64_t> sums) {
+  for (const std::string& answer : ask_all(question)) {
+    Reader reader(answer);
+    for (uint64_t& sum : sums) sum += reader.u64();
+  }
+}
+
+std::vector<uint64_t> PubSub::publish(std::span<const replica::Published* const> messages) {
+  std::vector<uint64_t> receivers(messages.size());
+  for (size_t begin = 0, end = 0; begin < messages.size(); begin = end) {
+    std::string question(1, static_cast<char>(Question::kPublish));
+    while (end < messages.size() && question.size() < limits::kFullBatchBytes) messages[end++]->encode(question);
+    add_up(question, std::span(receivers).subspan(begin, end - begin));
+  }
+  return receivers;
+}
+
+std::vector<uint64_t> PubSub::count_subscribers(Topic topic, kv::Args names) {
+  std::string question = question_about(Question::kCount, topic);
+  for (const std::string_view name : names) Writer(question).blob(name);
+  std::vector<uint64_t> subscribers(names.size());
+  add_up(question, subscribers);
+  return subscribers;
+}
+
+Subscriber::Names PubSub::list(Topic topic, std::string_view pattern) {
+  Subscriber::Names names;
+  for (const std::string& answer : ask_all(question_about(Question::kList, topic).append(pattern)))
+    for (Reader reader(answer); !reader.at_end();) names.emplace(reader.blob());
+  return names;
+}
+
+}  // namespace mneme::node

@@ -1,0 +1,102 @@
+#include "core/service/pubsub/subscriptions.h"
+
+#include <fmt/format.h>
+
+#include "core/base/limits.h"
+#include "core/protocol/reply.h"
+
+namespace mneme::node {
+
+namespace {
+
+// Two copies of the name, and three nodes of trees.
+size_t bytes_of_subscription(std::string_view name) { return 2 * name.size() + 256; }
+
+size_t push_to_all(const std::map<uint64_t, Subscriber*>& subscribers, std::initializer_list<std::string_view> words) {
+  std::string message;
+  protocol::put_push(message, words.size());
+  for (const std::string_view word : words) protocol::put_bulk(message, word);
+  for (const auto& [id, subscriber] : subscribers) subscriber->push(message);
+  return subscribers.size();
+}
+
+}  // namespace
+
+uint64_t Subscriptions::deliver(const replica::Published& published) {
+  const std::string_view channel = published.channel;
+  uint64_t receivers = 0;
+  const ByName& channels = of(published.is_sharded ? Topic::kShardChannel : Topic::kChannel);
+  if (const auto found = channels.find(channel); found != channels.end())
+    receivers +=
+        push_to_all(found->second, {published.is_sharded ? "smessage" : "message", channel, published.message});
+  if (published.is_sharded || channel.size() > limits::kMaxKeyBytes) return receivers;
+  for (const auto& [pattern, subscribers] : of(Topic::kPattern))
+    if (kv::glob_matches(pattern, channel))
+      receivers += push_to_all(subscribers, {"pmessage", pattern, channel, published.message});
+  return receivers;
+}
+
+bool Subscriptions::has_room_for(kv::Args names) const {
+  size_t bytes = name_bytes_;
+  for (const std::string_view name : names) bytes += bytes_of_subscription(name);
+  return bytes <= limits::kMaxSubscriptionBytes;
+}
+
+Subscriber::~Subscriber() {
+  remove_all();
+  all_.message_bytes_ -= messages_.size();
+}
+
+void Subscriber::add(Topic topic, std::string_view name) {
+  const auto [own, is_new] = names_[static_cast<size_t>(topic)].emplace(name);
+  if (!is_new) return;
+  all_.by_topic_[static_cast<size_t>(topic)][*own][client_] = this;
+  all_.name_bytes_ += bytes_of_subscription(name);
+  ++count_;
+}
+
+void Subscriber::remove(Topic topic, std::string_view name) {
+  const auto own = names(topic).find(name);
+  if (own == names(topic).end()) return;
+  Subscriptions::ByName& by_name = all_.by_topic_[static_cast<size_t>(topic)];
+  const auto shared = by_name.find(name);
+  shared->second.erase(client_);
+  if (shared->second.empty()) by_name.erase(shared);
+  all_.name_bytes_ -= bytes_of_subscription(name);
+  --count_;
+  names_[static_cast<size_t>(topic)].erase(own);  // last, because `name` may refer to it
+}
+
+void Subscriber::remove_all() {
+  for (const Topic topic : kTopics)
+    while (!names(topic).empty()) remove(topic, *names(topic).begin());
+}
+
+// When the node's bound is reached, the subscribers that lag are disconnected before those that keep up.
+bool Subscriber::has_room_for(size_t bytes) const {
+  const size_t bound_of_node = (unsent_bytes_ == 0 ? 2 : 1) * limits::kMaxAllUnsentBytes;
+  return unsent_bytes_ + messages_.size() + bytes <= limits::kMaxSubscriberBytes &&
+         all_.unsent_bytes_ + all_.message_bytes_ + bytes <= bound_of_node;
+}
+
+void Subscriber::push(std::string_view message) {
+  if (is_cut_off_) return;
+  if (has_room_for(message.size())) {
+    messages_ += message;
+    all_.message_bytes_ += message.size();
+    return arrived_.notify_one();
+  }
+  const size_t waiting = unsent_bytes_ + take_messages().size();
+  env::log(all_.env_.trace, env::Level::kWarn, "client",
+           "closed connection {} from {}: the subscriber reads too slowly, and {} bytes of messages are waiting",
+           client_, env::to_string(stream_.peer()), waiting);
+  is_cut_off_ = true;
+  stream_.close();
+}
+
+std::string Subscriber::take_messages() {
+  all_.message_bytes_ -= messages_.size();
+  return std::exchange(messages_, {});
+}
+
+}  // namespace mneme::node

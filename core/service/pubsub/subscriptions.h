@@ -1,0 +1,94 @@
+// The subscriptions of a node's clients, and the messages that wait for these clients.
+//
+//   Subscriber subscriber(subscriptions, stream, ...);   // one for each connection
+//   subscriber.add(Topic::kChannel, "news");
+//   subscriptions.deliver({"news", "text"});             // pubsub.h calls this for the messages of all nodes
+//   subscriber.take_messages();                          // the connection sends them between two replies
+//
+// A publisher never waits for a subscriber. A subscriber with more than limits::kMaxSubscriberBytes of unsent messages
+// is disconnected, so it never misses a message unawares because it was slow.
+#pragma once
+
+#include <array>
+#include <functional>
+#include <map>
+#include <set>
+#include <string>
+
+#include "core/env/env.h"
+#include "core/fiber/sync.h"
+#include "core/replica/request.h"
+
+namespace mneme::node {
+
+// The three separate kinds of names: of SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE. The values are part of the wire format.
+enum class Topic : uint8_t { kChannel, kPattern, kShardChannel };
+inline constexpr std::array kTopics{Topic::kChannel, Topic::kPattern, Topic::kShardChannel};
+
+class Subscriber;
+
+class Subscriptions {
+ public:
+  using ByName = std::map<std::string, std::map<uint64_t, Subscriber*>, std::less<>>;  // then by the client's id
+
+  // `unsent_bytes`: Server::unsent_bytes.
+  Subscriptions(Env& env, const size_t& unsent_bytes) : env_(env), unsent_bytes_(unsent_bytes) {}
+
+  // Returns the number of subscriptions that match. Does not suspend.
+  uint64_t deliver(const replica::Published& published);
+  const ByName& of(Topic topic) const { return by_topic_[static_cast<size_t>(topic)]; }
+  bool has_room_for(kv::Args names) const;  // within limits::kMaxSubscriptionBytes
+  size_t bytes() const { return name_bytes_ + message_bytes_; }
+
+ private:
+  friend class Subscriber;
+
+  Env& env_;
+  const size_t& unsent_bytes_;
+  std::array<ByName, kTopics.size()> by_topic_;
+  size_t name_bytes_ = 0;     // estimated memory of all subscriptions
+  size_t message_bytes_ = 0;  // that no connection has taken yet
+};
+
+class Subscriber {
+ public:
+  using Names = std::set<std::string, std::less<>>;
+
+  // `unsent_bytes`: what the connection has taken and not sent yet. All references outlive the Subscriber.
+  Subscriber(Subscriptions& all, uint64_t client, env::Stream& stream, const size_t& unsent_bytes)
+      : all_(all), client_(client), stream_(stream), unsent_bytes_(unsent_bytes), arrived_(all.env_.scheduler) {}
+  ~Subscriber();
+  Subscriber(const Subscriber&) = delete;
+  Subscriber& operator=(const Subscriber&) = delete;
+
+  void add(Topic topic, std::string_view name);
+  void remove(Topic topic, std::string_view name);
+  void remove_all();
+  const Names& names(Topic topic) const { return names_[static_cast<size_t>(topic)]; }
+  bool is_subscribed() const { return count_ != 0; }
+
+  // Adds a canonical push, or closes the connection if that exceeds a bound.
+  void push(std::string_view message);
+  bool has_messages() const { return !messages_.empty(); }
+  std::string take_messages();
+  // Suspends until there are messages, and can_send() is true when one of them arrives.
+  template <class Condition>
+  void wait_for_messages(Condition can_send) {
+    arrived_.wait_until([&] { return has_messages() && can_send(); });
+  }
+
+ private:
+  bool has_room_for(size_t bytes) const;
+
+  Subscriptions& all_;
+  const uint64_t client_;
+  env::Stream& stream_;
+  const size_t& unsent_bytes_;
+  std::array<Names, kTopics.size()> names_;
+  size_t count_ = 0;  // of all names
+  std::string messages_;
+  bool is_cut_off_ = false;
+  fiber::Condition arrived_;
+};
+
+}  // namespace mneme::node

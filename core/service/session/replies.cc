@@ -1,0 +1,68 @@
+// The part of RespSession that turns the outcomes of a batch into the client's replies.
+#include <fmt/format.h>
+
+#include "core/protocol/resp.h"
+#include "core/service/resp_session.h"
+
+namespace mneme::node {
+
+using protocol::put_error;
+using replica::Outcome;
+
+std::string_view RespSession::reply_to(ClientRequest& request) {
+  if (request.outcome == Outcome::kNotDone) {
+    request.settle(Outcome::kDone, {});
+    put_error(request.text, "CLUSTERDOWN Hash slot not served");
+  } else if (request.outcome == Outcome::kUnknown) {
+    ++server_.stats.unknown_outcomes;
+    const std::string why = std::exchange(request.text, {});
+    put_error(request.text, fmt::format("UNCERTAIN {}; it may or may not have been executed", why));
+  }
+  return request.text;
+}
+
+void RespSession::assemble_replies() {
+  for (size_t i = 0; i < requests_.size(); ++i) {
+    ClientRequest& request = requests_[i];
+    if (request.spec) {
+      if (std::string_view reply = reply_to(request); reply[0] == '-') count_error(reply);
+    } else if (request.transaction) {
+      request.text = finish_transaction(std::span(requests_).subspan(i + 1, *request.transaction));
+      if (request.text[0] == '-') count_error(request.text);
+      i += *request.transaction;
+    }
+    if (!request.silent) append_reply(request.text, request.protocol);
+  }
+}
+
+void RespSession::append_reply(std::string_view canonical, int version) {
+  if (version == 3)
+    protocol::to_resp3(canonical, out_);
+  else
+    protocol::downgrade(canonical, out_);
+}
+
+void RespSession::count_error(std::string_view reply) {
+  std::string_view prefix = reply.substr(1, reply.find_first_of(" \r") - 1);
+  if (prefix == "CROSSSLOT") explain_cross_slot();
+  ++server_.stats.error_replies;
+  auto& errors = server_.stats.errors;
+  if (auto known = errors.find(prefix); known != errors.end())
+    ++known->second;
+  else if (errors.size() < Stats::kMaxErrorPrefixes)
+    errors.emplace(prefix, 1);
+}
+
+// Libraries often hide this error, and its text, which is Redis's, names no remedy.
+void RespSession::explain_cross_slot() {
+  constexpr Duration kInterval = 1min;
+  const Instant now = server_.env.clock.now();
+  if (server_.cross_slot_logged_at && now < *server_.cross_slot_logged_at + kInterval) return;
+  server_.cross_slot_logged_at = now;
+  env::log(server_.env.trace, env::Level::kWarn, "client",
+           "answered CROSSSLOT to {}: with several shards, keys that are used together need the same hash tag, as in "
+           "{{jobs}}:waiting and {{jobs}}:active; a cluster that is founded with --shards 1 takes any keys together",
+           env::to_string(stream_.peer()));
+}
+
+}  // namespace mneme::node

@@ -1,0 +1,17 @@
+// Estimates the size of a reply before its command is executed, so that a batch ends before its replies are too long.
+//
+// The estimate uses the values on this node. The leader may have other values: limits::kMaxReplyBytes bounds the batch
+// in any case.
+#pragma once
+
+#include "core/service/server.h"
+
+namespace mneme::node {
+
+// A batch whose replies have this estimated size is executed before more is parsed.
+inline constexpr size_t kFullBatchReplyBytes = limits::kMiB;
+
+[[nodiscard]] size_t expected_reply_bytes(const Server& server, const kv::CommandSpec& spec, kv::Args args,
+                                          uint8_t database);
+
+}  // namespace mneme::node

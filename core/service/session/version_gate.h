@@ -1,0 +1,19 @@
+// Keeps commands that nodes of an earlier release cannot execute out of a cluster that still has such nodes.
+//
+// Every cluster is founded with version 1, because its founders may run different releases. The version rises as soon
+// as the meta group's leader has heard from all nodes. Commands wait for that, so a new cluster takes them at once.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "core/service/server.h"
+
+namespace mneme::node {
+
+// Call while the cluster's version is 1. Returns the text of an error if the command must be refused. May suspend
+// until `deadline`.
+std::optional<std::string> refusal_for_version(Server& server, const kv::CommandSpec& spec, kv::Args args,
+                                               uint8_t database, Instant deadline);
+
+}  // namespace mneme::node

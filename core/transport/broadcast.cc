@@ -1,0 +1,106 @@
+#include "core/transport/broadcast.h"
+
+#include "core/base/store_sites.h"
+
+namespace mneme::node {
+
+namespace {
+
+// How often a round looks at the connections of nodes that have not answered. An answer wakes it at once.
+constexpr Duration kRecipientCheck = 10ms;
+// A question whose number is less far behind the latest one is from the same process, and late.
+constexpr uint64_t kLateQuestions = uint64_t{1} << 32;
+
+}  // namespace
+
+// One call of ask().
+struct Broadcast::Round {
+  ~Round() {
+    for (const Recipient& recipient : recipients) broadcast.unanswered_.erase(recipient.number);
+  }
+
+  Broadcast& broadcast;
+  fiber::Condition answered;
+  std::vector<Recipient> recipients;
+  std::vector<std::string> answers;
+};
+
+Broadcast::Broadcast(Env& env, const Config& config, const Identity& identity, const MapCache& map,
+                     Connections& connections, const Liveness& liveness)
+    : env_(env),
+      config_(config),
+      identity_(identity),
+      map_(map),
+      connections_(connections),
+      liveness_(liveness),
+      last_number_(env.random.draw(Site::kRequestNumbers, identity.node.value, 2) / 2) {}
+
+std::vector<std::string> Broadcast::ask(std::string_view question) {
+  Round round{*this, fiber::Condition(env_.scheduler)};
+  for (const auto& [id, node] : map_.map().nodes())
+    if (id != identity_.node && node.state != shard::NodeState::kRemoved) round.recipients.push_back({id});
+  const Instant deadline = env_.clock.now() + 2 * config_.election_timeout;
+  for (;;) {
+    size_t expected = round.answers.size();
+    for (Recipient& recipient : round.recipients) expected += advance(round, recipient, question) ? 1 : 0;
+    if (expected == round.answers.size() || env_.clock.now() >= deadline) return std::move(round.answers);
+    round.answered.wait_until(env_.clock.timers(), env_.clock.now() + kRecipientCheck,
+                              [&] { return round.answers.size() >= expected; });
+  }
+}
+
+// Sends the question if it is not sent yet and can be. Returns whether an answer is still expected.
+bool Broadcast::advance(Round& round, Recipient& recipient, std::string_view question) {
+  const Connections::Link* link = connections_.use(recipient.node);
+  // Questions to a silent node would only fill its outbox.
+  if (link == nullptr || liveness_.silent_for(recipient.node) >= config_.election_timeout) return false;
+  if (recipient.number != 0)
+    return unanswered_.contains(recipient.number) && link->connected && link->made == recipient.connection;
+  if (!send(recipient.node, protocol::FrameType::kQuestion, last_number_ + 1, question))
+    return link->failures == 0 || !link->inbound.empty();  // the connection will soon be there, or have room
+  recipient.number = ++last_number_;
+  recipient.connection = link->made;
+  unanswered_[recipient.number] = &round;
+  return true;
+}
+
+bool Broadcast::send(NodeId to, protocol::FrameType type, uint64_t number, std::string_view content) {
+  Outbox* outbox = connections_.outbox(to);
+  if (outbox == nullptr) return false;
+  outbox->put(type, [&](std::string& out) {
+    Writer(out).u64(number);
+    out += content;
+  });
+  return true;
+}
+
+Result<void> Broadcast::take_question(fiber::Scope& scope, NodeId from, std::string_view body, const Respond& respond) {
+  Reader reader(body);
+  const uint64_t number = reader.u64();
+  if (!reader.ok()) return fail(ErrorCode::kCorrupt, "a question has no number");
+  // The bytes of a broken connection may arrive after those of the next one.
+  if (last_taken_[from] - number < kLateQuestions) return {};
+  last_taken_[from] = number;
+  std::string answer = TRY(respond(body.substr(sizeof number)));
+  if (send(from, protocol::FrameType::kAnswer, number, answer)) return {};
+  scope.spawn("answer", [this, from, number, answer = std::move(answer)] {
+    Connections::Link& link = connections_.link(from);
+    link.came.wait_until(env_.clock.timers(), env_.clock.now() + config_.election_timeout,
+                         [&] { return link.connected; });
+    send(from, protocol::FrameType::kAnswer, number, answer);
+  });
+  return {};
+}
+
+Result<void> Broadcast::take_answer(std::string_view body) {
+  Reader reader(body);
+  const uint64_t number = reader.u64();
+  if (!reader.ok()) return fail(ErrorCode::kCorrupt, "an answer has no number");
+  if (const auto asked = unanswered_.extract(number)) {
+    asked.mapped()->answers.emplace_back(body.substr(sizeof number));
+    asked.mapped()->answered.notify_one();
+  }
+  return {};
+}
+
+}  // namespace mneme::node

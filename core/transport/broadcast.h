@@ -1,0 +1,57 @@
+// Sends a question to all other nodes of the cluster, and collects their answers. Both are opaque bytes.
+//
+// A node gets a question at most once, and never after a later one of the same process. Bodies of the frames:
+//
+//   kQuestion  number u64, the question
+//   kAnswer    the question's number u64, the answer
+#pragma once
+
+#include <functional>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "core/fiber/scope.h"
+#include "core/transport/connections.h"
+
+namespace mneme::node {
+
+class Broadcast {
+ public:
+  // All references outlive the Broadcast.
+  Broadcast(Env& env, const Config& config, const Identity& identity, const MapCache& map, Connections& connections,
+            const Liveness& liveness);
+
+  // Suspends until each node has answered, has lost its connection or is silent; at most for two election timeouts.
+  // Needs cluster version 2. Questions and answers have at most limits::kMaxEntryBytes.
+  std::vector<std::string> ask(std::string_view question);
+
+  // Computes the answer to a question, without suspending.
+  using Respond = std::function<Result<std::string>(std::string_view question)>;
+  // Take the two frames. kCorrupt: the frame is malformed. A fiber in `scope` may wait for the connection to `from`.
+  Result<void> take_question(fiber::Scope& scope, NodeId from, std::string_view body, const Respond& respond);
+  Result<void> take_answer(std::string_view body);
+
+ private:
+  struct Round;
+  struct Recipient {
+    NodeId node;
+    uint64_t number = 0;      // of the question to this node; 0: not sent yet
+    uint64_t connection = 0;  // Link::made when it was sent
+  };
+
+  bool advance(Round& round, Recipient& recipient, std::string_view question);
+  bool send(NodeId to, protocol::FrameType type, uint64_t number, std::string_view content);
+
+  Env& env_;
+  const Config& config_;
+  const Identity& identity_;
+  const MapCache& map_;
+  Connections& connections_;
+  const Liveness& liveness_;
+  uint64_t last_number_;                   // begins at random, far from the numbers of an earlier process
+  std::map<uint64_t, Round*> unanswered_;  // by number
+  std::map<NodeId, uint64_t> last_taken_;  // the number of each node's latest question
+};
+
+}  // namespace mneme::node
