@@ -106,7 +106,8 @@ TEST_CASE("unknown versions and flags are kUnsupported; reserved bytes and broke
   CHECK(code(with(1, 1)) == unsupported);
   CHECK(code(with(2, 1)) == corrupt);
   CHECK(code(with(kBatchHeaderBytes, 8)) == unsupported);
-  CHECK(code(with(kBatchHeaderBytes + 1, 1)) == corrupt);
+  CHECK(code(with(kBatchHeaderBytes + 1, limits::kDatabases)) == corrupt);
+  CHECK(code(with(kBatchHeaderBytes + 2, 1)) == corrupt);
   CHECK(code(with(kBatchHeaderBytes, kInTransaction)) == corrupt);
   CHECK(code(with(kBatchHeaderBytes, kFirstOfTransaction)) == corrupt);
   CHECK(code(with(kBatchHeaderBytes, kInTransaction | kFirstOfTransaction)) ==

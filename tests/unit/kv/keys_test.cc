@@ -33,7 +33,7 @@ TEST_CASE("RENAME and RENAMENX move value and expiry, and only RENAME overwrites
   CHECK(d.run({"RENAMENX", "b", "c"}) == integer(1));
 }
 
-TEST_CASE("COPY copies value and expiry, overwrites only with REPLACE, and accepts only database 0") {
+TEST_CASE("COPY copies value and expiry, overwrites only with REPLACE, and accepts only existing databases") {
   Driver d;
   d.run({"SET", "a", "1", "PX", "900"});
   CHECK(d.run({"COPY", "a", "b"}) == integer(1));
@@ -46,7 +46,7 @@ TEST_CASE("COPY copies value and expiry, overwrites only with REPLACE, and accep
   CHECK(d.run({"COPY", "none", "c"}) == integer(0));
   CHECK(d.run({"COPY", "a", "a"}) == error("ERR source and destination objects are the same"));
   CHECK(d.run({"COPY", "a", "c", "DB", "0"}) == integer(1));
-  CHECK(d.run({"COPY", "a", "c", "DB", "1"}) == error("ERR DB index is out of range"));
+  CHECK(d.run({"COPY", "a", "c", "DB", "16"}) == error("ERR DB index is out of range"));
   CHECK(d.run({"COPY", "a", "c", "DB", "x"}) == error("ERR value is not an integer or out of range"));
   CHECK(d.run({"COPY", "a", "c", "DB"}) == error("ERR syntax error"));
 }

@@ -25,6 +25,12 @@ TEST_CASE("a short value does not keep the memory of the long value that it repl
 
 TEST_CASE("a cleared table frees its counts by slot") {
   Table table(new_engine());
+  // Fills the history for WATCH, which has a fixed size, with keys of one slot.
+  for (size_t i = 0; i < limits::kRememberedCreations; ++i) table.put(fmt::format("{{a}}{}", i), {});
+  table.clear();
+  table.commit();
+  while (table.cache()->tidy()) continue;
+
   const int64_t before = heap_bytes();
   for (int i = 0; i < 5000; ++i) table.put(std::to_string(i), {});
   table.commit();
