@@ -49,9 +49,10 @@ def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 # --- docs/COMMANDS.md
 
 # Headings, by the group that COMMAND DOCS names. A group that is not listed follows under its own name.
-GROUPS = {"string": "Strings", "generic": "Keys and expiry", "transactions": "Transactions",
-          "module": "Mneme's own commands", "connection": "Connections", "server": "Server", "cluster": "Cluster",
-          "scripting": "Scripting"}
+GROUPS = {"string": "Strings", "bitmap": "Bits", "hyperloglog": "HyperLogLog", "hash": "Hashes", "list": "Lists",
+          "set": "Sets", "sorted-set": "Sorted sets", "stream": "Streams", "generic": "Keys and expiry",
+          "transactions": "Transactions", "scripting": "Scripting", "pubsub": "Publish and subscribe",
+          "module": "Mneme's own commands", "connection": "Connections", "server": "Server", "cluster": "Cluster"}
 NOTES = {"readonly": "reads", "write": "writes", "admin": "administration", "no_multi": "not in MULTI"}
 
 

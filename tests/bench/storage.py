@@ -62,10 +62,10 @@ def pipe(port, paths):
     return time.monotonic() - begin
 
 
-def benchmark(port, keys, requests, *command):
+def benchmark(port, keys, requests, *command, pipeline=16):
     out, wall, cpu, _ = run(["redis-benchmark", "-p", str(port), "-n", str(requests), "-r", str(keys), "-c", "50",
-                             "-P", "16", "--csv", *command], 120)
-    row = out.splitlines()[-1].replace('"', "").split(",")
+                             "-P", str(pipeline), "--csv", *command], 120)
+    row = out.splitlines()[-1].strip('"').split('","')
     return Load(float(row[1]), float(row[4]) * 1000, float(row[6]) * 1000, cpu / wall)
 
 
