@@ -38,10 +38,6 @@ def same_kind(words, ours, theirs):
     return ours[:1] == theirs[:1] and ours[:1] != b"-"
 
 
-def refused_in_cluster(words, ours, theirs):
-    return ours == b"-ERR SELECT is not allowed in cluster mode\r\n" and theirs == b"-ERR DB index is out of range\r\n"
-
-
 def hello_fields(words, ours, theirs):
     """Whether all fields are equal except version, connection id, mode and role."""
 
@@ -82,7 +78,6 @@ def named(*names):
 ALLOWED = [
     ("times", "the two clocks are read at different moments", named(*TIMES), about_equal),
     ("content", "it describes the server, not the data; the types are equal", named(*CONTENT), same_kind),
-    ("select", "in cluster mode the error for other databases has another text", named(b"select"), refused_in_cluster),
     ("hello", "version, connection id, mode and role may differ; the rest is equal", named(b"hello"), hello_fields),
     ("key order", "KEYS guarantees no order: only Mneme sorts the keys", named(b"keys"), same_elements),
     ("random key", "any key is a correct reply", named(b"randomkey"), same_kind),
@@ -205,7 +200,7 @@ class Generator:
         self.typed_keys = [key for module in modules for key in module.KEYS]
 
     def hooks(self, name):
-        """The optional function `name` of all modules that have it."""
+        """The optional definition `name` of all modules that have it."""
         return [getattr(module, name) for module in self.modules if hasattr(module, name)]
 
     def is_comparable(self, words):
@@ -320,7 +315,6 @@ class Generator:
             (0.3, lambda: [b"RANDOMKEY"]),
             (1, lambda: [b"PING"] + r.choice([[], [self.value()], [b"a", b"b"]])),
             (1, lambda: [b"ECHO", self.value()]),
-            (1, lambda: [b"SELECT", r.choice([b"0", b"1", b"-1", b"x", b""])]),
             (0.5, lambda: [b"AUTH", b"x"]),
             (0.5, lambda: [b"CLIENT", r.choice([b"ID", b"GETNAME", b"INFO", b"LIST"])]),
             (0.5, lambda: [b"CLIENT", b"SETNAME", r.choice([b"x", b"", b"a b", b"a\nb"])]),
@@ -495,8 +489,10 @@ def test(binary, arguments):
 
     directory = harness.temporary_directory()
     redis, port = harness.start_redis(directory)
+    generator = Generator(options.seed, generators.load(options.only))
+    ALLOWED.extend(row for module in generator.modules for row in module.ALLOWED)
     if " v=7.0." not in harness.run(["redis-server", "--version"]).stdout:
-        ALLOWED.extend(ALLOWED_IF_NEWER)
+        ALLOWED.extend(sum(generator.hooks("ALLOWED_IF_NEWER"), ALLOWED_IF_NEWER))
     if options.follower:
         cluster = harness.Cluster(binary, directory, flags=["--max-memory", "0"])
         cluster.start()
@@ -508,8 +504,6 @@ def test(binary, arguments):
         nodes = [node]
 
     counts, differences = {}, []
-    generator = Generator(options.seed, generators.load(options.only))
-    ALLOWED.extend(row for module in generator.modules for row in module.ALLOWED)
     done = connections = 0
     try:
         fixed = 0 if options.only else dialogues.run(lambda: Pair(node.port, port, counts, differences))

@@ -3,6 +3,7 @@
     KEYS                        its keys, which commands of other modules meet now and then; all have the tag {t}
     WEIGHT                      how often its commands are drawn; those on strings and keys have about 100 together
     ALLOWED                     differences that its replies may have, in the form of ALLOWED in differential.py
+    ALLOWED_IF_NEWER            optional; further ones, if the installed Redis is newer than 7.0
     command(g)                  draws the words of a command; g is the Generator of differential.py
     compare_contents(pair, g)   optional; called now and then, and at the end of each connection
     compare_fixed(pair)         optional; called once in RESP2 and once in RESP3
@@ -17,6 +18,8 @@ import pkgutil
 from harness import Failed
 
 COUNTS = [b"0", b"1", b"3", b"-1", b"-5", b"200", b"-200", b"x", b"", b"9223372036854775807", b"-9223372036854775808"]
+# Short or invalid, so that no command waits for long.
+TIMEOUTS = [b"0.002"] * 12 + [b"2e-3", b"-1", b"x", b"", b"nan"]
 
 
 def load(names):
@@ -28,6 +31,33 @@ def load(names):
 def draw(r, makers):
     """Calls one function of a list of (weight, function)."""
     return r.choices([maker for _, maker in makers], [weight for weight, _ in makers])[0]()
+
+
+def key_of(g, keys):
+    """Mostly one of `keys`, sometimes a key of any type."""
+    return g.r.choice(keys) if g.r.random() < 0.93 else g.key()
+
+
+def keys_of(g, keys):
+    return [key_of(g, keys) for _ in range(g.r.randrange(1, 4))]
+
+
+def counted(g, keys):
+    """The keys after their number, which is sometimes wrong."""
+    return [b"%d" % len(keys) if g.r.random() < 0.9 else g.r.choice(COUNTS), *keys]
+
+
+def index(g):
+    return b"%d" % g.r.randrange(-8, 9) if g.r.random() < 0.8 else g.integer()
+
+
+def maybe(g, *words):
+    return list(words) if g.r.random() < 0.4 else []
+
+
+def many(g):
+    """A number of elements: mostly a few, sometimes so many that a collection becomes large."""
+    return g.r.randrange(1, 6) if g.r.random() < 0.9 else g.r.choice([60, 128, 129, 600])
 
 
 def strings_of(raw):
@@ -48,6 +78,11 @@ def pairs_of(strings):
     return sorted(zip(strings[::2], strings[1::2]))
 
 
+def same_strings(words, ours, theirs):
+    (our_shape, a), (their_shape, b) = strings_of(ours), strings_of(theirs)
+    return our_shape == their_shape and sorted(a) == sorted(b)
+
+
 def same_shape(words, ours, theirs):
     (our_shape, a), (their_shape, b) = strings_of(ours), strings_of(theirs)
     return our_shape == their_shape and len(a) == len(b)
@@ -61,6 +96,8 @@ def scanned(connection, name, key, options):
         if raw[:1] == b"-":
             return raw
         cursor, *strings = strings_of(raw)[1]
+        if name == b"ZSCAN":  # here Redis prints a score as it happens to be stored: 1e17 with or without an exponent
+            strings[1::2] = map(float, strings[1::2])
         found.update(strings if name == b"SSCAN" else pairs_of(strings))
         if cursor == b"0":
             return found
