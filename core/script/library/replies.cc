@@ -15,6 +15,8 @@ constexpr int kSlotsPerLevel = 8;                                 // of Lua's st
 constexpr size_t kMaxResultDepth = protocol::kMaxReplyDepth - 1;  // EXEC adds a level
 constexpr size_t kMaxLineText = limits::kMaxInlineBytes - 1;
 
+std::string_view without_line_end(std::string_view text) { return text.substr(0, text.find_last_not_of("\r\n") + 1); }
+
 void append_as_line(std::string& out, std::string_view text) {
   for (const char byte : text) out += byte == '\r' || byte == '\n' ? ' ' : byte;
   out += "\r\n";
@@ -220,7 +222,7 @@ void push_reply(lua_State* lua, std::string_view reply, Resp resp, std::string& 
 void push_error_table(lua_State* lua, std::string_view text) {
   charge(cost::of_scanning(text.size()));
   push_text(lua, text.contains(' ') ? "" : "ERR ");
-  push_text(lua, text.substr(0, text.find_last_not_of("\r\n") + 1));
+  push_text(lua, without_line_end(text));
   lua_concat(lua, 2);
   wrap_in_table(lua, "err");
 }
@@ -229,7 +231,8 @@ void pop_reply(lua_State* lua, Resp resp, std::string& out) { LuaToReply{lua, re
 
 void put_line(std::string& out, char type, std::string_view text) {
   out += type;
-  append_as_line(out, text.substr(0, kMaxLineText));
+  text = text.substr(0, kMaxLineText);
+  append_as_line(out, type == '-' ? without_line_end(text) : text);
 }
 
 }  // namespace mneme::script

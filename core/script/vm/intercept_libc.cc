@@ -4,6 +4,7 @@
 // its functions has only one possible result.
 #include <cstdarg>
 #include <cstdio>
+#include <cstring>
 
 #define MPFR_USE_NO_MACRO
 #include <mpfr.h>
@@ -14,6 +15,7 @@
 namespace mneme::script::intercept {
 
 int compare(const char*, const char*) INTERCEPTS(strcoll);
+const char* find_byte(const char*, int) INTERCEPTS(strchr);
 int print(char*, const char*, ...) INTERCEPTS(sprintf);
 int print_fortified(char*, int, size_t, const char*, ...) INTERCEPTS(__sprintf_chk);
 double pow(double, double) INTERCEPTS(pow);
@@ -82,6 +84,14 @@ int compare(const char* a, const char* b) {
   while (a[same] == b[same] && a[same] != '\0') ++same;
   charge(cost::of_scanning(same));
   return static_cast<uint8_t>(a[same]) - static_cast<uint8_t>(b[same]);
+}
+
+// The collector searches the __mode of every table. Lua's own strings, for which a compiler may leave out the call, are
+// free.
+const char* find_byte(const char* text, int byte) {
+  constexpr size_t kFreeBytes = 256;
+  if (const size_t size = std::strlen(text); size > kFreeBytes) charge(cost::of_copying(size));
+  return std::strchr(text, byte);
 }
 
 int print(char* out, const char* format, ...) {

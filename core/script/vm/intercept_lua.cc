@@ -27,6 +27,7 @@ int next(lua_State*, Table*, Value*) INTERCEPTS(luaH_next);
 void call_from_c(lua_State*, Value*, int) INTERCEPTS(luaD_call);
 int call_from_lua(lua_State*, Value*, int) INTERCEPTS(luaD_precall);
 int return_from_lua(lua_State*, Value*) INTERCEPTS(luaD_poscall);
+void* find_upvalue(lua_State*, Value*) INTERCEPTS(luaF_findupval);
 int reserve_stack(lua_State*, int) INTERCEPTS(lua_checkstack);
 void throw_error(lua_State*, int) INTERCEPTS(luaD_throw);
 int find_frame(lua_State*, int, lua_Debug*) INTERCEPTS(lua_getstack);
@@ -151,6 +152,11 @@ int call_from_lua(lua_State* lua, Value* function, int results) {
 int return_from_lua(lua_State* lua, Value* first_result) {
   charge_values_from(lua, first_result, 0);
   return luaD_poscall(lua, first_result);
+}
+
+void* find_upvalue(lua_State* lua, Value* variable) {
+  charge_values_from(lua, variable, 0);
+  return luaF_findupval(lua, variable);
 }
 
 int reserve_stack(lua_State* lua, int values) {

@@ -77,6 +77,7 @@ void luaD_call(lua_State*, abi::Value* function, int results);
 int luaD_precall(lua_State*, abi::Value* function, int results);
 int luaD_poscall(lua_State*, abi::Value* first_result);
 void luaD_throw(lua_State*, int status);
+void* luaF_findupval(lua_State*, abi::Value* variable);
 void luaG_runerror(lua_State*, const char* format, ...);
 const abi::Value* luaH_get(abi::Table*, const abi::Value* key);
 const abi::Value* luaH_getnum(abi::Table*, int key);

@@ -122,7 +122,8 @@ void Sandbox::set_global(const char* name) {
 
 bool Sandbox::load(lua_State* lua, std::string_view source, const char* name) {
   charge(cost_of_compiling(source));
-  code_bytes_ = std::max(code_bytes_, source.size());
+  if (is_collection_due()) collect_garbage(lua);
+  code_bytes_ = std::max({code_bytes_, source.size(), std::string_view(name).size()});
   if (source.starts_with(LUA_SIGNATURE[0])) source = " \x1b";  // the syntax error that bytecode is when read as text
   // A collection would free the name while the parser uses it (CVE-2025-49844).
   const size_t collect_at = std::exchange(collect_at_, SIZE_MAX);

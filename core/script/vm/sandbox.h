@@ -69,7 +69,7 @@ class Sandbox {
   lua_State* lua_ = nullptr;  // the main thread, which lies in the heap
   uint64_t work_left_ = 0;
   size_t collect_at_ = SIZE_MAX;  // used bytes of the heap
-  size_t code_bytes_ = 0;         // estimates the size of the largest function
+  size_t code_bytes_ = 0;         // estimates the size of the largest function, or of its name
   bool sets_global_ = false;
   Stop stop_ = Stop::kNone;
   void* caller_ = nullptr;                               // the registers of the caller of enter()
