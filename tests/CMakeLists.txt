@@ -51,6 +51,7 @@ mneme_unit_test(raft LOOPS LIBRARIES mneme_raft)
 mneme_unit_test(storage LIBRARIES mneme_storage)
 mneme_unit_test(kv LIBRARIES mneme_kv mneme_protocol)
 mneme_unit_test(protocol LIBRARIES mneme_protocol)
+mneme_unit_test(script LIBRARIES mneme_script)
 mneme_unit_test(shard LIBRARIES mneme_shard)
 mneme_unit_test(check LOOPS LIBRARIES mneme_check)
 mneme_unit_test(wal LOOPS LIBRARIES mneme_wal)
@@ -69,7 +70,7 @@ mneme_test_code(test_kv_system FALSE)
 
 # What script/test --all builds in build/clang, with AddressSanitizer and UndefinedBehaviorSanitizer: the unit tests of
 # the parsers, and all fuzz targets.
-set(sanitized_units base input protocol)
+set(sanitized_units base input protocol script)
 list(TRANSFORM sanitized_units PREPEND unit_)
 add_custom_target(sanitized_tests DEPENDS ${sanitized_units} unit_check)
 list(JOIN sanitized_units "|" sanitized_units)
