@@ -24,6 +24,7 @@
 #include "sim/store/oracles/service.h"
 #include "sim/store/oracles/targets.h"
 #include "sim/store/oracles/verdict.h"
+#include "sim/store/workloads/workload_client.h"
 #include "sim/world/network.h"
 
 namespace mneme::sim {
@@ -93,7 +94,7 @@ class KvRun {
   void start_other_processes();
   void heal_and_audit();
   bool heal(KvAudit& audit);
-  void end_clients();
+  void end_clients(KvAudit& audit);
   bool has_trouble();
   void sample();
   void look_for_growth();
@@ -123,6 +124,7 @@ class KvRun {
   const KvInspector inspector_{world_, oracle_, nodes_};
   WorldTime growth_due_ = 0;  // world time of the next check
   ClientHistory log_;
+  Workloads workloads_;  // those that have a client
   std::vector<std::unique_ptr<KvClientProcess>> clients_;
   PlannedClient auditor_plan_;
   std::unique_ptr<KvClient> auditor_;
@@ -161,6 +163,11 @@ std::unique_ptr<KvClientProcess> KvRun::make_client(const PlannedClient& plan, u
   auto reporter = [this](const char* property) {
     return [=, this](std::string wrong) { found({property, std::move(wrong)}); };
   };
+  auto client_of = [&](std::unique_ptr<Workload> unless_shared) {
+    Workload& workload = *workloads_.try_emplace(plan.style, std::move(unless_shared)).first->second;
+    return std::make_unique<KvWorkloadClient>(world_, nodes_, workload, plan, c, timeout,
+                                              reporter(workload.property()));
+  };
   switch (plan.style) {
     case ClientStyle::kPlain:
     case ClientStyle::kRetrying:
@@ -183,6 +190,11 @@ std::unique_ptr<KvClientProcess> KvRun::make_client(const PlannedClient& plan, u
     }
     case ClientStyle::kTransfers:
       return std::make_unique<KvTransferClient>(world_, plan, c, std::move(nodes), timeout, reporter("conservation"));
+    case ClientStyle::kCollections: return client_of(make_collections(log_));
+    case ClientStyle::kWorkQueue: return client_of(make_work_queue());
+    case ClientStyle::kBank: return client_of(make_bank());
+    case ClientStyle::kConsumerGroup: return client_of(make_consumer_group());
+    case ClientStyle::kSubscribers: return client_of(make_subscribers());
   }
   return speaks_itself(plan, c);
 }
@@ -228,10 +240,10 @@ void KvRun::start_client(uint32_t c) {
 
 void KvRun::heal_and_audit() {
   KvAudit audit({world_, options_, plan_, oracle_, nodes_, damage_, cluster_, progress_, rest_, service_,
-                 client_machine(client_count() + 1), *auditor_, *scope_, hooks_.white_box, finding_,
+                 client_machine(client_count() + 1), *auditor_, workloads_, *scope_, hooks_.white_box, finding_,
                  [this](Finding finding) { found(std::move(finding)); }});
   if (!heal(audit) || options_[KvOption::audit] == static_cast<int64_t>(Audit::kReads)) return;
-  end_clients();
+  end_clients(audit);
   audit.examine();
 }
 
@@ -260,11 +272,12 @@ bool KvRun::heal(KvAudit& audit) {
 }
 
 // Lets the clients finish their plans. Then ends every process that is no node.
-void KvRun::end_clients() {
+void KvRun::end_clients(KvAudit& audit) {
   const WorldTime deadline =
       std::max(world_.now(), plan_.last_operation_at()) + options_[KvOption::client_timeout] * kMillisecond;
   for (uint32_t c = 1; c <= client_count(); ++c)
     while (!finding_ && client_machine(c).running() && world_.now() < deadline) world_.sleep_for(50 * kMillisecond);
+  audit.release_clients();
   stopping_ = true;
   for (uint32_t m = nodes_.size() + 1; m <= world_.machine_count(); ++m) world_.machine(m).crash(CrashKind::kKill);
   world_.sleep_for(kMillisecond);  // until their fibers have ended

@@ -71,6 +71,7 @@ void KvAudit::examine() {
   const bool restarts = run_.options[KvOption::audit] == static_cast<int64_t>(Audit::kRestart);
   if (restarts) restart();
   if (!read_keys(restarts ? "all nodes were restarted" : "the cluster came to rest")) return;
+  if (!run_.workloads.empty() && settle() && !check_workloads(&Workload::audit)) return;
   if (run_.options[KvOption::audit_limits] != 0 && !run_.cluster.external_node && settle() && !check_limits()) return;
   // Last, because a transcript deletes all keys.
   if (wanted(KvOption::audit_commands) && settle() && check_commands() && settle()) check_silence();
@@ -188,6 +189,31 @@ void KvAudit::restart() {
     holds("views", run_on(run_.world.machine(n), inspect));
   }
   for (uint32_t n = 1; n <= run_.nodes.size(); ++n) run_.cluster.let_go(n);
+}
+
+// A wrong reply is always a violation; no success in time is one only if the cluster must make progress.
+bool KvAudit::check_workloads(Result<void> (Workload::*check)(Turn&, Workload::Machines)) {
+  const auto auditor = static_cast<uint32_t>(run_.plan.clients.size() + 1);
+  const Duration timeout = std::chrono::milliseconds(run_.options[KvOption::request_timeout]) + 2s;
+  for (const auto& entry : run_.workloads) {
+    if (run_.finding) break;
+    Workload& workload = *entry.second;
+    auto attempt = [&](Env& env) -> Result<void> {
+      const std::vector<uint32_t> serving = run_.cluster.serving();
+      if (serving.empty()) return fail(ErrorCode::kUnavailable, "no node runs");
+      ++turns_;
+      Turn turn{env, run_.world, run_.nodes, timeout, auditor, turns_, turns_};
+      return (workload.*check)(turn, serving);
+    };
+    const Result<void> result = run_on(run_.machine, [&](Env& env) {
+      return KvPlayer(env, run_.world, run_.options, run_.nodes, run_.cluster).repeat([&] { return attempt(env); });
+    });
+    if (result || result.error().code == ErrorCode::kCorrupt || run_.progress.must_progress())
+      holds(workload.property(), result);
+    else
+      run_.world.trace().note(Probe::excused_majority_damaged);
+  }
+  return !run_.finding;
 }
 
 bool KvAudit::check_limits() {

@@ -3,8 +3,7 @@
 // The option `audit` says how far; each step includes those before it:
 //   reads    A majority, and then the whole cluster, answers reads of a few keys.
 //   service  The cluster comes to rest without clients (oracles/rest.h), serves a lone client (oracles/service.h), and
-//   comes to
-//            rest again. Finally every key that was written is read.
+//            comes to rest again. Finally every written key is read, and each workload audits its data.
 //   restart  Before those reads all machines lose power, so that what is on their disks is judged, too.
 //
 // Three options add to `service`:
@@ -15,7 +14,7 @@
 //                     (transcript.h). The client library writes with a session. A key that nobody reads is removed
 //                     after its expiry. Then the logs stop growing.
 //
-// Both methods suspend, and run in a fiber of the world.
+// All methods suspend, and run in a fiber of the world.
 #pragma once
 
 #include <set>
@@ -24,6 +23,7 @@
 #include "sim/store/oracles/progress.h"
 #include "sim/store/oracles/rest.h"
 #include "sim/store/oracles/service.h"
+#include "sim/store/workloads/workload.h"
 
 namespace mneme::sim {
 
@@ -41,8 +41,9 @@ class KvAudit {
     const KvProgress& progress;
     const KvRest& rest;
     KvService& service;
-    Machine& machine;     // the auditor's
-    KvClient& auditor;    // its operations are part of the history
+    Machine& machine;   // the auditor's
+    KvClient& auditor;  // its operations are part of the history
+    const Workloads& workloads;
     fiber::Scope& scope;  // of the world
     bool white_box;
     const std::optional<Finding>& finding;  // the run's first; the audit stops when there is one
@@ -53,6 +54,8 @@ class KvAudit {
   // The step `reads`, while only `machines` (bit n: machine n) are up. `after`: for messages, such as "everything was
   // healed". Returns false if the run is over, because the cluster cannot answer.
   bool read_keys(std::string_view after, uint64_t machines = ~uint64_t{0});
+  // Demands that blocked clients wake when they get work. The clients have finished their plans, and still run.
+  void release_clients() { check_workloads(&Workload::release); }
   // The other steps. All clients must have ended.
   void examine();
 
@@ -61,6 +64,7 @@ class KvAudit {
   bool check_service();
   bool check_operations();
   void restart();
+  bool check_workloads(Result<void> (Workload::*check)(Turn&, Workload::Machines));
   bool check_limits();
   bool check_commands();
   Result<void> check_library(Env& env) const;
@@ -73,6 +77,7 @@ class KvAudit {
 
   const Parts run_;
   std::set<uint32_t> keys_;  // that read_keys() reads
+  uint32_t turns_ = 0;       // of the auditor in workloads
 };
 
 }  // namespace mneme::sim

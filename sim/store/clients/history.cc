@@ -98,6 +98,7 @@ check::History to_history(const std::vector<OpRecord>& records, std::vector<chec
       keeps_expiry.insert(record.args[1]);
   for (size_t i = 0; i < records.size(); ++i) {
     const OpRecord& record = records[i];
+    if (record.on_collection) continue;
     // PEXPIRE enters the history only as an expiry that may happen.
     if (record.kind != OpKind::kPexpire) {
       events.push_back({record.called, record.call_order, Event::What::kCall, i});

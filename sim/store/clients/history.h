@@ -22,7 +22,9 @@ struct OpRecord {
   uint32_t nth = 0;     // number in the client's plan
   OpKind kind = OpKind::kGet;
   std::vector<std::string> args;  // the command with its arguments
-  int64_t ttl_ms = 0;             // time to live that the command gives its key; 0: none
+  bool on_collection = false;     // then `kind` means nothing, and only the model judges the operation
+  uint8_t database = 0;
+  int64_t ttl_ms = 0;  // time to live that the command gives its key; 0: none
   WorldTime called = 0;
   WorldTime returned = -1;  // -1: not yet
   uint64_t call_order = 0;  // place among all events of all clients

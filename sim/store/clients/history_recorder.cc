@@ -75,6 +75,16 @@ size_t HistoryRecorder::begin_read(const std::string& key) {
   return log_.records.size() - 1;
 }
 
+size_t HistoryRecorder::begin_on_collection(uint32_t nth, uint8_t database, std::vector<std::string> command) {
+  OpRecord& record = call();
+  record.nth = nth;
+  record.args = std::move(command);
+  record.on_collection = true;
+  record.database = database;
+  called(record);
+  return log_.records.size() - 1;
+}
+
 void HistoryRecorder::sent(size_t at, uint64_t stream, uint64_t nth, SessionNumber number) {
   OpRecord& record = log_.records[at];
   if (record.attempts.empty()) record.sent_order = ++log_.events;

@@ -33,9 +33,9 @@ std::string RespConnection::take(size_t bytes) {
   return taken;
 }
 
-Result<std::string> RespConnection::receive() {
+Result<std::string> RespConnection::receive(Duration wait) {
   protocol::ReplyParser parser;
-  for (const Instant deadline = env_.clock.now() + timeout_;;) {
+  for (const Instant deadline = env_.clock.now() + timeout_ + wait;;) {
     const auto step = parser.next(buffer_);
     if (step.progress == protocol::Progress::kDone) return take(step.length);
     if (step.progress == protocol::Progress::kError) return fail(ErrorCode::kCorrupt, step.error.message);

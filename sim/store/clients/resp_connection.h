@@ -21,11 +21,12 @@ class RespConnection {
   static Result<RespConnection> open(Env& env, const env::Address& address, Duration timeout);
 
   Result<void> send(std::string_view bytes);
-  // The next reply, in RESP.
-  Result<std::string> receive();
+  // The next reply, in RESP. `wait` adds to the timeout.
+  Result<std::string> receive(Duration wait = {});
   // The body of the next frame of the S-expression protocol.
   Result<std::string> receive_frame();
   Result<std::string> ask(const std::vector<std::string>& command);
+  uint64_t id() const { return stream_->id(); }
 
  private:
   RespConnection(Env& env, std::unique_ptr<env::Stream> stream, Duration timeout)

@@ -132,7 +132,7 @@ std::vector<LogJudge::Executed> LogJudge::executions(size_t record) {
         if (!read.answers(position)) continue;
         const GroupId group = read.group;
         const LogIndex index = read.index;
-        all.push_back({group, {index, true, position, record}, models_[group].read(index, op.args)});
+        all.push_back({group, {index, true, position, record}, models_[group].read(index, op.database, op.args)});
         const Lifetime life = models_[group].lifetime(index, op.args[1]);
         if (auto wrong = lifetimes_.found(group, op.args[1], life, op.called); wrong && !expiry_)
           expiry_ = Finding{"time to live", *wrong, {op}};
@@ -188,6 +188,9 @@ std::optional<Finding> LogJudge::replay(GroupId id, std::vector<Place>& places) 
       lifetimes_.split_off(child, id);
     }
     for (size_t position = 0; position < given.size(); ++position) {
+      if (given[position].reply == KvModel::kUnknownCommand)
+        return Finding{"model", fmt::format("the model does not know command {} of the entry at index {} of group {}",
+                                            position + 1, index.value, id.value)};
       auto found = asked_.find({origin.request, position});
       if (found == asked_.end()) continue;
       const size_t record = found->second;

@@ -35,6 +35,10 @@ std::optional<int64_t> number(std::string_view text) {
   return n;
 }
 
+bool is_planned_key(std::string_view key) {
+  return key.starts_with('k') && key.find_first_not_of("0123456789", 1) == std::string_view::npos;
+}
+
 }  // namespace
 
 std::optional<KvModel::Value> KvModel::get(std::string_view key, LogIndex at) const {
@@ -88,18 +92,22 @@ const std::vector<KvModel::Answer>& KvModel::apply(LogIndex index, std::string_v
   if (is_stale(*reader)) return answers_;
   kv::CommandMeta meta;
   std::vector<Command> unit(1);
+  std::vector<uint8_t> databases;
   while (reader->next(meta, unit.back())) {
+    databases.push_back(meta.database);
     if ((meta.flags & kv::kInTransaction) && !(meta.flags & kv::kLastOfTransaction)) {
       unit.emplace_back();
       continue;
     }
-    apply_unit(unit, meta, times);
+    apply_unit(unit, databases, meta, times);
+    databases.clear();
     unit.assign(1, {});
   }
   return answers_;
 }
 
-void KvModel::apply_unit(const std::vector<Command>& commands, const kv::CommandMeta& meta, const Times& times) {
+void KvModel::apply_unit(const std::vector<Command>& commands, const std::vector<uint8_t>& databases,
+                         const kv::CommandMeta& meta, const Times& times) {
   auto refuse = [&](const char* why) { answers_.insert(answers_.end(), commands.size(), {why, false}); };
   const bool spread = std::any_of(commands.begin(), commands.end(), [&](const Command& command) {
     return command.size() > 1 && commands[0].size() > 1 && slot_of(command[1]) != slot_of(commands[0][1]);
@@ -118,8 +126,8 @@ void KvModel::apply_unit(const std::vector<Command>& commands, const kv::Command
     }
   if (crosses) return refuse("-CROSSSLOT\r\n");
   std::vector<std::string> replies;
-  for (const Command& command : commands) {
-    replies.push_back(execute(command, answers_.size(), times));
+  for (size_t i = 0; i < commands.size(); ++i) {
+    replies.push_back(execute(commands[i], databases[i], answers_.size(), times));
     answers_.push_back({replies.back(), true});
   }
   if (session) session->replies[meta.sequence] = std::move(replies);
@@ -206,6 +214,7 @@ KvModel KvModel::child_of(std::string_view bytes) {
   child.wall_ahead_ = wall_ahead_;
   child.forgotten_ = forgotten_;
   child.sessions_ = sessions_;
+  child.collections_ = collections_.child();
   for (const auto& [key, versions] : keys_) {
     if (!child.slots_.contains(slot_of(key)) || !versions.back().value) continue;
     const Version& last = versions.back();
@@ -233,11 +242,19 @@ std::string KvModel::change_shard(const std::vector<std::string_view>& args) {
   return {};
 }
 
-std::string KvModel::execute(const std::vector<std::string_view>& args, size_t position, const Times& times) {
+std::string KvModel::execute(const Command& args, uint8_t database, size_t position, const Times& times) {
   const std::string_view name = args[0];
   if (name == "SESSION" || name == "mneme.touch") return manage_sessions(args, position, times.applied);
   if (name.starts_with("mneme.")) return change_shard(args);
-  if (args.size() < 2 || args[1].starts_with('{')) return "?";  // of a client that judges its replies itself
+  if (name == "FLUSHDB") collections_.flush(last_, database);
+  if (args.size() < 2) return kOtherKey;
+  if (args[1].starts_with(CollectionModel::kPrefix))
+    return collections_.execute(last_, database, args).value_or(kUnknownCommand);
+  return database == 0 && is_planned_key(args[1]) ? execute_on_string(args, position, times) : kOtherKey;
+}
+
+std::string KvModel::execute_on_string(const Command& args, size_t position, const Times& times) {
+  const std::string_view name = args[0];
   const std::string_view key = args[1];
   const auto now = get(key, last_);
   const std::optional<std::string> held = now ? std::optional(now->bytes) : std::nullopt;
@@ -299,11 +316,13 @@ std::string KvModel::execute(const std::vector<std::string_view>& args, size_t p
     put(key, held, times_.back() + *number(args[2]), living(*number(args[2])));
     return integer(1);
   }
-  return "?";
+  return kUnknownCommand;
 }
 
-std::string KvModel::read(LogIndex at, const std::vector<std::string>& args) const {
-  CHECK(args[0] == "GET");
+std::string KvModel::read(LogIndex at, uint8_t database, const std::vector<std::string>& args) const {
+  if (args[1].starts_with(CollectionModel::kPrefix))
+    return collections_.read(at, database, Command(args.begin(), args.end())).value_or(kUnknownCommand);
+  if (args[0] != "GET") return kUnknownCommand;
   const auto value = get(args[1], at);
   return bulk_or_null(value ? std::optional(value->bytes) : std::nullopt);
 }

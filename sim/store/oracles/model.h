@@ -5,7 +5,11 @@
 // index:
 //
 //   for each entry: model.apply(index, payload, times);  // or skip(), configure(); returns the replies
-//   model.read(index, {"GET", "k1"});                    // the reply to a read served at that index
+//   model.read(index, 0, {"GET", "k1"});                 // the reply to a read served at that index
+//
+// Keys: the model follows the strings k0, k1, ... of database 0, and the keys of collection_model.h. A command on one
+// of them that the model does not know gets the reply kUnknownCommand, which fails the run. Other keys belong to
+// clients that judge their replies themselves. Only the last transcripts of a run flush database 0 or swap databases.
 //
 // Shard: the group's log alone decides which slots the group has, and since which epoch. A batch that was routed before
 // the slots last changed is not executed, nor is a command on a slot of another group. A split child begins with the
@@ -32,12 +36,16 @@
 #include "core/base/ids.h"
 #include "core/kv/batch.h"
 #include "core/shard/slot_set.h"
+#include "sim/store/oracles/collection_model.h"
 #include "sim/store/oracles/lifetimes.h"
 
 namespace mneme::sim {
 
 class KvModel {
  public:
+  static constexpr const char* kUnknownCommand = "-the model does not know the command\r\n";
+  static constexpr const char* kOtherKey = "-the model does not follow the key\r\n";
+
   struct Answer {
     std::string reply;      // canonical; see core/protocol/reply.h
     bool executed = false;  // by this entry; false: refused, or repeated from the session
@@ -74,7 +82,7 @@ class KvModel {
   std::vector<std::pair<GroupId, KvModel>> take_children();
 
   // The reply that a read command must get at that index.
-  std::string read(LogIndex at, const std::vector<std::string>& args) const;
+  std::string read(LogIndex at, uint8_t database, const std::vector<std::string>& args) const;
   // The command that gave the key the time to live that it has at that index, as far as it is known.
   Lifetime lifetime(LogIndex at, std::string_view key) const;
 
@@ -95,8 +103,9 @@ class KvModel {
   // Corrects wall_ahead_ by an entry's wall clock.
   void follow_wall_clock(int64_t wall_ms);
   using Command = std::vector<std::string_view>;  // the name and its arguments
-  // Applies a command, or all commands of a transaction, which share one session number.
-  void apply_unit(const std::vector<Command>& commands, const kv::CommandMeta& meta, const Times& times);
+  // Applies a command, or all commands of a transaction, which share one session number. Each has its database.
+  void apply_unit(const std::vector<Command>& commands, const std::vector<uint8_t>& databases,
+                  const kv::CommandMeta& meta, const Times& times);
   // Whether the slots have changed since the batch was routed.
   bool is_stale(kv::BatchReader reader) const;
   // Splits this model, as a SplitRequest says, and returns the child's.
@@ -107,12 +116,14 @@ class KvModel {
   void put(std::string_view key, std::optional<std::string> value, int64_t expire_at_ms = 0, Lifetime life = {});
   // Collects in expired_ the keys whose time has come.
   void pass_deadlines(WorldTime applied);
-  std::string execute(const std::vector<std::string_view>& args, size_t position, const Times& times);
+  std::string execute(const Command& args, uint8_t database, size_t position, const Times& times);
+  std::string execute_on_string(const Command& args, size_t position, const Times& times);
 
   LogIndex last_;
   std::vector<int64_t> times_{0};  // by index: log time after the entry
   int64_t wall_ahead_ = 0;         // the wall clock's lead over log time, in milliseconds
   std::map<std::string, std::vector<Version>, std::less<>> keys_;
+  CollectionModel collections_;
   struct Session {
     int64_t used_ms = 0;                                   // log time of the last use
     uint64_t acknowledged = 0;                             // the client has all replies up to this sequence number

@@ -140,9 +140,10 @@ std::optional<std::string> KvProgress::unsettled(const shard::Shard& shard, bool
   if (!balanced) return {};
   // Leaders report sizes only roughly, hence the margin.
   const auto too_large = static_cast<uint64_t>(options_[KvOption::split_above]) * limits::kKiB * 5 / 4;
+  const bool is_only_shard = shard.slots.size() == kSlots;  // which never splits by itself
   for (const auto& replica : oracle_.replicas_on(shard.last_report.leader))
     if (replica->group() == shard.group() && replica->machine().bytes_used() > too_large && shard.slots.size() > 1 &&
-        cluster_.serving().size() > 1)
+        !is_only_shard && cluster_.serving().size() > 1)
       return fmt::format("shard {} has {} KiB and is not split", group, replica->machine().bytes_used() / limits::kKiB);
   const size_t wanted = oracle_.shape().map().replication_factor();
   size_t alive = 0;

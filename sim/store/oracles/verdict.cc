@@ -105,9 +105,10 @@ void judge(const ClientHistory& log, KvOracle& oracle, const KvNodes& nodes, std
     if (hooks.recorder && !finding->operations.empty()) add_possible_values(log, *finding, result);
     return;
   }
-  constexpr std::string_view kSeenFromOutside[] = {"liveness", "node ended", "leak",        "conservation",
-                                                   "service",  "resources",  "descriptors", "keyspace",
-                                                   "hashes",   "storage",    "replies",     "operations"};
+  constexpr std::string_view kSeenFromOutside[] = {
+      "liveness",    "node ended", "leak",   "conservation",   "service",    "resources",
+      "descriptors", "keyspace",   "hashes", "storage",        "replies",    "operations",
+      "collections", "work queue", "bank",   "consumer group", "subscribers"};
   if (finding && std::ranges::count(kSeenFromOutside, finding->property) == 0) finding.reset();
   if (!hooks.black_box) return;
   std::vector<check::OpId> ids;

@@ -140,6 +140,11 @@ Result<void> reconcile(Options& drawn, const Options& asked, const Fate& fate) {
     else
       drawn.fix(KvOption::retrying, 100 - drawn[KvOption::sessions]);
   }
+  // With little memory a node may refuse any command of a transaction or script, which those oracles do not allow for.
+  if (drawn[KvOption::memory] != 0 && drawn[KvOption::applications] != 0) {
+    if (asked.asked(KvOption::applications)) return contradiction("applications need memory = 0");
+    drawn.fix(KvOption::applications, 0);
+  }
   // A slower link could hardly carry the heartbeats, or a large value would take longer than the client's timeout. The
   // value passes two links and shares them with other traffic.
   if (!asked.given(WorldOption::bandwidth) && drawn[WorldOption::bandwidth] > 0) {

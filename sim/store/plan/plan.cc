@@ -87,6 +87,18 @@ std::vector<PlannedOp> draw_operations(const Fate& fate, const Options& options,
   return operations;
 }
 
+// `operations`: of a plain client. An operation of an application has several commands, so there are fewer of them.
+PlannedClient draw_application(const Fate& fate, const Options& options, uint32_t client, uint64_t operations) {
+  constexpr uint64_t kCommandsPerOperation = 3;
+  constexpr uint64_t kMaxOperations = 200;
+  constexpr auto kFirst = static_cast<uint64_t>(ClientStyle::kCollections);
+  constexpr auto kLast = static_cast<uint64_t>(ClientStyle::kSubscribers);
+  const auto named = static_cast<uint64_t>(options[KvOption::application]);
+  const uint64_t style = named == 0 ? fate.between(kFirst, kLast, Choice::kClient, client, 23) : kFirst + named - 1;
+  const uint64_t count = std::min(1 + operations / kCommandsPerOperation, kMaxOperations);
+  return {.style = static_cast<ClientStyle>(style), .operations = draw_operations(fate, options, client, false, count)};
+}
+
 // Draws the clients, each with all of its operations.
 std::vector<PlannedClient> draw_clients(const Fate& fate, const Options& options) {
   std::vector<PlannedClient> all;
@@ -102,6 +114,10 @@ std::vector<PlannedClient> draw_clients(const Fate& fate, const Options& options
     auto drawn = [&](KvOption share, uint64_t what) {
       return static_cast<int64_t>(fate.between(0, 99, Choice::kClient, c, what)) < options[share];
     };
+    if (c > 0 && drawn(KvOption::applications, 22)) {
+      all.push_back(draw_application(fate, options, c, each));
+      continue;
+    }
     const bool transfers = drawn(KvOption::transferring, 6);
     const bool keyspace = c > 0 && drawn(KvOption::keyspace, 8);
     const bool hashes = c > 0 && drawn(KvOption::hashes, 21);

@@ -40,7 +40,13 @@ enum class ClientStyle : uint8_t {
   kLibrarySession,
   kTransfers,
   kKeyspace,
-  kHashes
+  kHashes,
+  // Those of workloads/workload.h, in the order of the option `application`:
+  kCollections,
+  kWorkQueue,
+  kBank,
+  kConsumerGroup,
+  kSubscribers
 };
 
 struct PlannedClient {

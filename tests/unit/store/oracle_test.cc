@@ -79,6 +79,30 @@ TEST_CASE("what was answered as unknown may be executed after what was sent late
   CHECK(story.property() == "");
 }
 
+TEST_CASE("a reply about a collection that differs from the model's is found", "[scenarios]") {
+  Story story;
+  story.executed(1);
+  story.append({"RPUSH", "model:list", "a", "b"}, {});
+  story.sent(2, ClientOutcome::kOk);
+  story.records[0].args = {"LPOP", "model:list"};
+  story.append(story.records[0].args, Story::origin_of(2));
+  story.records[0].reply = "$1\r\na\r\n";
+  CHECK(story.property() == "");
+  story.records[0].reply = "$1\r\nb\r\n";
+  CHECK(story.property() == "commit order");
+}
+
+TEST_CASE("a command that the model does not know fails the run, if the model follows its key", "[scenarios]") {
+  for (const char* key : {"k7", "model:list"}) {
+    Story story;
+    story.executed(1);
+    story.append({"UNLINK", "another key"}, {});
+    CHECK(story.property() == "");
+    story.append({"UNLINK", key}, {});
+    CHECK(story.property() == "model");
+  }
+}
+
 TEST_CASE("log time that goes back is found", "[scenarios]") {
   Story story;
   story.log_time_ms = 5000;

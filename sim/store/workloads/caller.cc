@@ -1,0 +1,104 @@
+#include "sim/store/workloads/caller.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+
+#include "core/protocol/request.h"
+#include "sim/world/world.h"
+
+namespace mneme::sim {
+
+namespace {
+
+std::string in_one_line(std::string text) {
+  constexpr size_t kShownBytes = 160;
+  std::erase(text, '\r');
+  std::ranges::replace(text, '\n', ' ');
+  return text.size() <= kShownBytes ? text : text.substr(0, kShownBytes) + "...";
+}
+
+bool is_error_reply(const protocol::Reply& reply) { return reply.kind == protocol::Reply::Kind::kError; }
+
+}  // namespace
+
+Result<Caller> Caller::open(Env& env, World& world, const env::Address& node, Duration timeout) {
+  auto connection = RespConnection::open(env, node, timeout);
+  if (!connection) return fail(ErrorCode::kUnavailable, connection.error().message);
+  return Caller(world, std::move(*connection));
+}
+
+Result<void> Caller::send(const std::vector<Words>& commands) {
+  std::string bytes;
+  for (const Words& command : commands) {
+    protocol::put_command(bytes, std::vector<std::string_view>(command.begin(), command.end()));
+    if (world_.trace().recording())
+      world_.trace().record(world_.scheduler().current().actor(), "workload",
+                            in_one_line(fmt::format("#{} sends {}", id(), fmt::join(command, " "))), env::Level::kInfo);
+  }
+  sent_ += commands.size();
+  last_reply_.clear();
+  if (auto sent = connection_.send(bytes); !sent) return fail(ErrorCode::kTimeout, sent.error().message);
+  return {};
+}
+
+Result<protocol::Reply> Caller::receive(std::string_view request, const Expected& expected) {
+  const Result<std::string> bytes = connection_.receive(expected.wait);
+  last_reply_ = bytes.value_or("");
+  auto told = [&] { return in_one_line(fmt::format("{} -> {}", request, bytes ? *bytes : bytes.error().message)); };
+  if (world_.trace().recording())
+    world_.trace().record(world_.scheduler().current().actor(), "workload", fmt::format("#{} {}", id(), told()),
+                          env::Level::kInfo);
+  if (!bytes && bytes.error().code == ErrorCode::kCorrupt) return fail(ErrorCode::kCorrupt, told());
+  if (!bytes || bytes->starts_with("-UNCERTAIN")) return fail(ErrorCode::kTimeout, told());
+  if (is_temporary_error(*bytes)) return fail(ErrorCode::kUnavailable, told());
+  protocol::Reply reply = protocol::parse_reply(*bytes).value();
+  const bool has_error = is_error_reply(reply) || std::ranges::any_of(reply.elements, is_error_reply);
+  if (has_error && !(expected.error && bytes->contains(*expected.error)))
+    return fail(ErrorCode::kCorrupt, "no fault explains " + told());
+  return reply;
+}
+
+Result<protocol::Reply> Caller::call(const Words& command, const Expected& expected) {
+  TRY(send({command}));
+  return receive(command[0], expected);
+}
+
+Result<void> Caller::queue(const std::vector<Words>& commands) {
+  TRY(call({"MULTI"}));
+  TRY(send(commands));
+  for (const Words& command : commands) TRY(receive(command[0], {}));
+  return {};
+}
+
+Result<protocol::Reply> Caller::transact(const std::vector<Words>& commands) {
+  TRY(queue(commands));
+  protocol::Reply reply = TRY(call({"EXEC"}));
+  if (is_null(reply) || reply.elements.size() == commands.size()) return reply;
+  return fail(ErrorCode::kCorrupt, fmt::format("EXEC of {} commands -> {}", commands.size(), in_one_line(last_reply_)));
+}
+
+ClientOutcome outcome_of(const Result<protocol::Reply>& reply) {
+  if (reply) return ClientOutcome::kOk;
+  return reply.error().code == ErrorCode::kUnavailable ? ClientOutcome::kFailed : ClientOutcome::kUnknown;
+}
+
+Result<void> error_of(const Result<protocol::Reply>& reply) {
+  if (!reply) return std::unexpected(reply.error());
+  return {};
+}
+
+Caller::Expected blocking_for(uint64_t timeout_ms) {
+  constexpr Duration kLongerThanAnyRun = std::chrono::hours(100);
+  return {.wait = timeout_ms == 0 ? kLongerThanAnyRun : std::chrono::milliseconds(timeout_ms)};
+}
+
+std::vector<std::string> texts_of(const protocol::Reply& reply) {
+  if (reply.kind == protocol::Reply::Kind::kBulk) return {reply.text};
+  std::vector<std::string> texts;
+  for (const protocol::Reply& element : reply.elements) std::ranges::move(texts_of(element), std::back_inserter(texts));
+  return texts;
+}
+
+}  // namespace mneme::sim

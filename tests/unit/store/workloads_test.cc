@@ -1,0 +1,116 @@
+// The oracles of the workloads reject wrong histories, and accept what unknown outcomes explain.
+#include "sim/store/oracles/collection_model.h"
+#include "sim/store/workloads/job_ledger.h"
+#include "sim/store/workloads/message_ledger.h"
+#include "tests/test.h"
+
+using namespace mneme;
+using namespace mneme::sim;
+using enum ClientOutcome;
+
+namespace {
+
+std::string violation(const Result<void>& result) { return result ? "" : result.error().message; }
+
+// Has the acknowledged jobs a and b.
+JobLedger two_jobs() {
+  JobLedger ledger;
+  for (const char* job : {"a", "b"}) REQUIRE(ledger.submitted(job, kOk).has_value());
+  return ledger;
+}
+
+// Connection 1 has published a and then b, and connection 2 has published c in a transaction.
+MessageLedger three_messages() {
+  MessageLedger ledger;
+  ledger.publishing("a", 1, false);
+  ledger.publishing("b", 1, false);
+  ledger.publishing("c", 2, true);
+  return ledger;
+}
+
+}  // namespace
+
+TEST_CASE("a job that is delivered, removed or stored twice is found", "[workloads]") {
+  JobLedger ledger = two_jobs();
+  CHECK(violation(ledger.delivered("a")).empty());
+  CHECK(violation(ledger.delivered("a")) == "job a was delivered twice");
+  CHECK(violation(ledger.removed("a")).empty());
+  CHECK(violation(ledger.removed("a")) == "job a was removed twice");
+  CHECK(violation(ledger.check_stored({"b"})).empty());
+  CHECK(violation(ledger.check_stored({"a", "b"})) == "job a was removed, and is still stored");
+  CHECK(violation(ledger.check_stored({"b", "b"})) == "job b is stored twice");
+}
+
+TEST_CASE("only a removal with an unknown outcome excuses a lost job, and only one", "[workloads]") {
+  for (const char* named : {JobLedger::kAnyJob, "a"})
+    for (const ClientOutcome outcome : {kOk, kFailed, kUnknown}) {
+      JobLedger ledger = two_jobs();
+      ledger.begin_removal(named);
+      CHECK(ledger.check_stored({"b"}).has_value());  // the client may be killed here
+      ledger.end_removal(named, outcome);
+      CHECK(ledger.check_stored({"a", "b"}).has_value());
+      CHECK(ledger.check_stored({"b"}).has_value() == (outcome == kUnknown));
+      CHECK(violation(ledger.check_stored({})).starts_with("jobs are lost"));
+    }
+}
+
+TEST_CASE("a job with an unknown outcome may exist or not, and a refused one may not", "[workloads]") {
+  JobLedger ledger;
+  CHECK(violation(ledger.delivered("a")) == "job a was never submitted");
+  REQUIRE(ledger.submitted("a", ClientOutcome::kOpen).has_value());
+  CHECK(ledger.check_stored({}).has_value());
+  CHECK(ledger.check_stored({"a"}).has_value());
+  CHECK(ledger.delivered("a").has_value());
+  CHECK(violation(ledger.check_stored({})).starts_with("jobs are lost"));
+  CHECK(violation(ledger.submitted("a", kFailed)) == "job a was refused, and yet stored");
+}
+
+TEST_CASE("a message that arrives twice, or after a later one of its publisher, is found", "[workloads]") {
+  MessageLedger ledger = three_messages();
+  CHECK(ledger.received(7, "c").has_value());
+  CHECK(ledger.received(7, "b").has_value());
+  CHECK(ledger.received(8, "a").has_value());
+  CHECK(violation(ledger.received(7, "c")).ends_with("c twice"));
+  CHECK(violation(ledger.received(7, "a")).contains("a after b"));
+}
+
+TEST_CASE("a message whose publication was not executed is found", "[workloads]") {
+  MessageLedger ledger = three_messages();
+  CHECK_FALSE(ledger.received(7, "never published").has_value());
+  CHECK(ledger.refused("a").has_value());
+  CHECK_FALSE(ledger.received(7, "a").has_value());
+  CHECK(ledger.received(7, "b").has_value());
+  CHECK_FALSE(ledger.refused("b").has_value());
+
+  CHECK(ledger.check_committed({}).has_value());
+  CHECK(ledger.received(7, "c").has_value());
+  CHECK(ledger.check_committed({"c"}).has_value());
+  CHECK_FALSE(ledger.check_committed({}).has_value());
+}
+
+TEST_CASE("the model keeps a collection by index and database, through MOVE, a split and FLUSHDB", "[workloads]") {
+  using Words = std::vector<std::string_view>;
+  CollectionModel model;
+  CHECK(model.execute(LogIndex(1), 0, Words{"SADD", "s", "a", "b", "a"}) == ":2\r\n");
+  CHECK(model.execute(LogIndex(2), 0, Words{"MOVE", "s", "3"}) == ":1\r\n");
+  CHECK(model.execute(LogIndex(3), 0, Words{"SADD", "s", "c"}) == ":1\r\n");
+  CHECK(model.execute(LogIndex(3), 0, Words{"MOVE", "s", "3"}) == ":0\r\n");
+  const CollectionModel child = model.child();
+  model.flush(LogIndex(4), 3);
+  const Words size{"SCARD", "s"};
+  CHECK(model.read(LogIndex(2), 0, size) == ":0\r\n");
+  CHECK(model.read(LogIndex(3), 3, size) == ":2\r\n");
+  CHECK(model.read(LogIndex(4), 3, size) == ":0\r\n");
+  CHECK(model.read(LogIndex(4), 0, size) == ":1\r\n");
+  CHECK(child.read(LogIndex(1), 3, size) == ":2\r\n");
+}
+
+TEST_CASE("the seeds that tests/sim/same_everywhere.py compares between compilers run scripts", "[workloads]") {
+  size_t operations = 0;
+  for (uint64_t seed = 1; seed <= 12; ++seed) {
+    const Plan plan = make_plan(Fate(seed), KvOptions().expand(Fate(seed)).value(), {}).value();
+    for (const PlannedClient& client : plan.clients)
+      if (client.style == ClientStyle::kBank) operations += client.operations.size();
+  }
+  CHECK(operations >= 20);
+}
