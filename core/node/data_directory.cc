@@ -6,6 +6,7 @@
 
 #include "core/base/store_sites.h"
 #include "core/cluster/address.h"
+#include "core/cluster/incarnation.h"
 #include "core/node/data_format.h"
 #include "core/storage/file_store.h"
 #include "core/wal/anchor.h"
@@ -76,7 +77,7 @@ Result<Identity> open_identity(Env& env, const Config& config) {
   Identity identity;
   if (config.join.empty()) identity.node = config.id ? config.id : NodeId(1);
   uint64_t drawn = env.random.draw(Site::kIncarnation, identity.node.value, 0);
-  identity.incarnation = Incarnation(drawn == 0 ? 1 : drawn);
+  identity.incarnation = make_incarnation(config.cluster_version, drawn);
   TRY(save_identity(env.disk, identity));
   return identity;
 }

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/tuning.h"
+#include "core/cluster/incarnation.h"
 #include "core/kv/internal.h"
 
 namespace mneme::node {
@@ -80,9 +81,12 @@ void Reconciler::keep_raising_version() {
 
 void Reconciler::raise_cluster_version() {
   uint32_t supported = config_.cluster_version;
-  for (const auto& [id, node] : map_.map().nodes())
-    if (id != identity_.node && node.state != shard::NodeState::kRemoved)
-      supported = std::min(supported, liveness_.cluster_version_of(id));
+  for (const auto& [id, node] : map_.map().nodes()) {
+    if (id == identity_.node || node.state == shard::NodeState::kRemoved) continue;
+    const uint32_t told = liveness_.cluster_version_of(id);  // 0: the node has not been heard
+    if (told != 0 || !was_created_with(node.incarnation, config_.cluster_version))
+      supported = std::min(supported, told);
+  }
   if (supported <= map_.map().cluster_version()) return;
   env::log(env_.trace, env::Level::kNotice, "shard", "all nodes support cluster version {}; raising it", supported);
   const std::vector<shard::Command> raise{shard::RaiseClusterVersion{supported}};

@@ -1,0 +1,30 @@
+// An incarnation (identity.h) also tells the cluster version of the release that created the data directory:
+//
+//   bits 63..48  a fixed mark
+//        47..40  the cluster version
+//        39..0   random
+//
+// Older releases refuse that directory, so its node supports at least this version. The shard map has all incarnations,
+// so a new cluster reaches its version even if a founder is lost before its first ping.
+//
+// Releases of version 1 drew all 64 bits. One of 2^24 such incarnations seems to have a given version, so a node's ping
+// takes precedence.
+#pragma once
+
+#include <cstdint>
+
+#include "core/base/ids.h"
+
+namespace mneme::node {
+
+inline Incarnation make_incarnation(uint32_t cluster_version, uint64_t random) {
+  constexpr uint64_t kMark = 0x6d6e;
+  constexpr uint64_t kRandomBits = (uint64_t{1} << 40) - 1;
+  return Incarnation(kMark << 48 | uint64_t{cluster_version} << 40 | (random & kRandomBits));
+}
+
+inline bool was_created_with(Incarnation incarnation, uint32_t cluster_version) {
+  return incarnation == make_incarnation(cluster_version, incarnation.value);
+}
+
+}  // namespace mneme::node
