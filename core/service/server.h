@@ -102,7 +102,7 @@ struct Server {
   Stats stats;
   std::optional<Instant> cross_slot_logged_at;
   Waiters waiters{env, config, identity, replicas, peers};
-  Subscriptions subscriptions{env, unsent_bytes};
+  Subscriptions subscriptions{env.scheduler, env.trace, unsent_bytes};
   PubSub pubsub{subscriptions, peers.broadcast};
 };
 

@@ -87,7 +87,7 @@ void Subscriber::push(std::string_view message) {
     return arrived_.notify_one();
   }
   const size_t waiting = unsent_bytes_ + take_messages().size();
-  env::log(all_.env_.trace, env::Level::kWarn, "client",
+  env::log(all_.trace_, env::Level::kWarn, "client",
            "closed connection {} from {}: the subscriber reads too slowly, and {} bytes of messages are waiting",
            client_, env::to_string(stream_.peer()), waiting);
   is_cut_off_ = true;

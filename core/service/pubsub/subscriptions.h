@@ -32,7 +32,8 @@ class Subscriptions {
   using ByName = std::map<std::string, std::map<uint64_t, Subscriber*>, std::less<>>;  // then by the client's id
 
   // `unsent_bytes`: Server::unsent_bytes.
-  Subscriptions(Env& env, const size_t& unsent_bytes) : env_(env), unsent_bytes_(unsent_bytes) {}
+  Subscriptions(fiber::Scheduler& scheduler, env::Trace& trace, const size_t& unsent_bytes)
+      : scheduler_(scheduler), trace_(trace), unsent_bytes_(unsent_bytes) {}
 
   // Returns the number of subscriptions that match. Does not suspend.
   uint64_t deliver(const replica::Published& published);
@@ -43,7 +44,8 @@ class Subscriptions {
  private:
   friend class Subscriber;
 
-  Env& env_;
+  fiber::Scheduler& scheduler_;
+  env::Trace& trace_;
   const size_t& unsent_bytes_;
   std::array<ByName, kTopics.size()> by_topic_;
   size_t name_bytes_ = 0;     // estimated memory of all subscriptions
@@ -56,7 +58,7 @@ class Subscriber {
 
   // `unsent_bytes`: what the connection has taken and not sent yet. All references outlive the Subscriber.
   Subscriber(Subscriptions& all, uint64_t client, env::Stream& stream, const size_t& unsent_bytes)
-      : all_(all), client_(client), stream_(stream), unsent_bytes_(unsent_bytes), arrived_(all.env_.scheduler) {}
+      : all_(all), client_(client), stream_(stream), unsent_bytes_(unsent_bytes), arrived_(all.scheduler_) {}
   ~Subscriber();
   Subscriber(const Subscriber&) = delete;
   Subscriber& operator=(const Subscriber&) = delete;

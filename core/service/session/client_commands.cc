@@ -53,6 +53,7 @@ void client_list(Server& server, Client& /*client*/, Args args, std::string& out
   if (by_type && !is_client_type(args[3], out)) return;
   std::set<std::string_view> ids;
   if (args.size() > 3 && equals_ignoring_case(args[2], "id")) ids.insert(args.begin() + 3, args.end());
+  if (args.size() > 2 && !by_type && ids.empty()) return put_error(out, kv::kSyntaxError);
   std::string list;
   for (const auto& [id, other] : server.clients)
     if (by_type ? is_of_type(*other, args[3]) : ids.empty() || ids.contains(std::to_string(id)))

@@ -42,7 +42,9 @@ void RespSession::publish_batch() {
 }
 
 void RespSession::append_messages() {
-  if (subscriber_.has_messages()) append_reply(subscriber_.take_messages(), client_.protocol);
+  if (!subscriber_.has_messages()) return;
+  append_reply(subscriber_.take_messages(), client_.protocol);
+  out_.shrink_to_fit();  // unused capacity would count against limits::kMaxSubscriberBytes
 }
 
 // While the session has replies to send, it sends the messages behind them. So no message overtakes the confirmation of
