@@ -57,6 +57,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   gather([&](std::string& out) { return gather_concatenated(replies, out).has_value(); });
   gather([&](std::string& out) { return gather_in_order(replies, order, out).has_value(); });
   gather([&](std::string& out) { return gather_by_key(replies, data[0] % 4, out).has_value(); });
+  gather([&](std::string& out) { return gather_all_have(replies, out).has_value(); });
   static const shard::Map map = one_shard();
   scan(bytes, map);
   return 0;
@@ -71,6 +72,7 @@ std::vector<std::string> fuzz::corpus() {
           two("$1\r\na\r\n", "_\r\n"),
           two("*1\r\n$1\r\na\r\n", "*2\r\n_\r\n$3\r\nabc\r\n"),
           two("*2\r\n$1\r\na\r\n$1\r\n1\r\n", "*4\r\n$1\r\nb\r\n$1\r\n2\r\n$1\r\nc\r\n_\r\n"),
+          two("*2\r\n:1\r\n:0\r\n", "*2\r\n:1\r\n:1\r\n"),
           two("*0\r\n", "*0\r\n"),
           two("", "*2\r\n$1\r\n7\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n"),
           two("", "*2\r\n_\r\n*0\r\n")};

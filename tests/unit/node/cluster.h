@@ -39,8 +39,9 @@ class ClientConnection {
   Result<void> send(const std::vector<std::string_view>& words) {
     std::string request;
     protocol::put_command(request, words);
-    return stream_->write(as_bytes(request));
+    return send_bytes(request);
   }
+  Result<void> send_bytes(std::string_view bytes) { return stream_->write(as_bytes(bytes)); }
   Result<Reply> reply() {
     protocol::ReplyParser parser;
     for (;;) {

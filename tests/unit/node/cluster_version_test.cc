@@ -2,7 +2,7 @@
 #include <optional>
 #include <string>
 
-#include "tests/unit/node/cluster.h"
+#include "tests/unit/node/dialogue.h"
 
 using namespace mneme;
 using namespace mneme::node;
@@ -49,5 +49,28 @@ TEST_CASE("the cluster version rises with the last upgraded node, and an older r
     REQUIRE_FALSE(ended->has_value());
     CHECK(ended->error().code == ErrorCode::kUnsupported);
     CHECK(ended->error().message.contains("start a newer release"));
+  });
+}
+
+TEST_CASE("commands of version 2 are refused until the last node is upgraded", "[node]") {
+  const auto with_old_node = [](Config& config) { config.cluster_version = config.id == NodeId(3) ? 1 : 2; };
+  with_cluster(with_old_node, [](Cluster& cluster) {
+    for (const char* commands : {"RPUSH q a", "BLPOP q 1", "WATCH k", "PUBLISH c m", "PUBSUB NUMPAT", "COPY k k DB 1",
+                                 "SELECT 1; GET k", "MULTI; SELECT 1; SET k v"})
+      CHECK(Talker(cluster, 1).ask(commands).ends_with("needs cluster version 2; upgrade node 3"));
+    CHECK(Talker(cluster, 1).ask("SET k v; COPY k {k}2 DB 0") == "OK; 1");
+    stop(cluster, 3);
+    cluster.config(3).cluster_version = 2;
+    cluster.in_world([&] { cluster.boot(3); });
+    CHECK(cluster.within(10, [&] { return Talker(cluster, 1).ask("RPUSH q a") == "1"; }));
+  });
+}
+
+TEST_CASE("the first command of a new cluster may be one of version 2", "[node]") {
+  Cluster cluster;
+  cluster.run([&] {
+    while (cluster.try_to_ask(1, {"PING"}).value_or(Reply()).text != "PONG") cluster.sleep(1ms);
+    REQUIRE(shows_version(cluster, 1, 1));
+    CHECK(Talker(cluster, 1).ask("RPUSH q a") == "1");
   });
 }

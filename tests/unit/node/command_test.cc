@@ -39,7 +39,7 @@ TEST_CASE("the table finds every command by its name in any case, and nothing el
     for (char& c : upper) c = static_cast<char>(c >= 'a' && c <= 'z' ? c - 32 : c);
     CHECK(commands().find(spec.name) == &spec);
     CHECK(commands().find(upper) == &spec);
-    CHECK(commands().find(upper + "x") == nullptr);
+    CHECK(commands().find(upper + "q") == nullptr);
   }
   CHECK(commands().find("") == nullptr);
   CHECK(commands().find(std::string(1000, 'g')) == nullptr);
@@ -49,8 +49,10 @@ TEST_CASE("every command is a read, a write or local, and its other flags fit") 
   for (const CommandSpec* row : commands().all()) {
     const CommandSpec& spec = *row;
     INFO(spec.name);
-    CHECK(int(spec.is(kRead)) + int(spec.is(kWrite)) + int(spec.is(kLocal)) == 1);
-    CHECK((!spec.is(kInternal) || (!spec.is(kLocal) && spec.is(kNoMulti) && spec.first_key == 0)));
+    // These only read, but through the log.
+    const bool is_logged_read = spec.name == "eval_ro" || spec.name == "evalsha_ro" || spec.name == "script|exists";
+    CHECK(int(spec.is(kRead)) + int(spec.is(kWrite)) + int(spec.is(kLocal)) + int(is_logged_read) == 1);
+    CHECK((!spec.is(kInternal) || (!spec.is(kLocal) && spec.is(kNoMulti) == (spec.first_key == 0))));
     CHECK((spec.first_key == 0) == (spec.key_step == 0));
     CHECK((!spec.is(kDenyOom) || spec.is(kWrite)));
   }
@@ -84,13 +86,12 @@ TEST_CASE("deliberately unsupported commands reply with the reason or an alterna
                              Words{"REPLICAOF", "h", "1"}, Words{"MIGRATE"}, Words{"CLUSTER", "SET-CONFIG-EPOCH", "1"}})
     CHECK(check_error(words) == kTopology);
   CHECK(contains(check_error({"WAIT", "1", "0"}), "durable on a majority"));
-  CHECK(contains(check_error({"eval", "return 1", "0"}), "no scripts"));
-  CHECK(contains(check_error({"FUNCTION", "LOAD", "x"}), "no scripts"));
+  CHECK(contains(check_error({"FUNCTION", "LOAD", "x"}), "no functions"));
   CHECK(check_error({"FUNCTION", "FLUSH"}) == "accepted as function|flush");
-  CHECK(contains(check_error({"SUBSCRIBE", "c"}), "no channels"));
-  CHECK(contains(check_error({"BLPOP", "l", "0"}), "no lists"));
+  CHECK(contains(check_error({"GEOADD", "g"}), "no geo"));
+  CHECK(contains(check_error({"MODULE", "LOAD", "m"}), "no modules"));
   CHECK(contains(check_error({"DEBUG", "SLEEP", "1"}), "no DEBUG"));
-  for (const char* name : {"wait", "eval", "migrate", "subscribe"}) {
+  for (const char* name : {"wait", "fcall", "migrate", "geoadd"}) {
     CHECK(commands().find(name) == nullptr);
     CHECK(command_reply({"COMMAND", "INFO", name}) == "*1\r\n_\r\n");
   }
@@ -183,4 +184,12 @@ TEST_CASE("COMMAND and its sub-commands count, list and document commands, and e
   CHECK(command_reply({"COMMAND", "GETKEYS", "get", "x", "y"}) ==
         "-ERR Invalid number of arguments specified for command\r\n");
   CHECK(command_reply({"COMMAND", "NOPE"}) == "-ERR unknown subcommand 'NOPE'. Try COMMAND HELP.\r\n");
+}
+
+TEST_CASE("COMMAND tells cluster clients which keys have no fixed positions") {
+  CHECK(contains(command_reply({"COMMAND", "INFO", "eval"}), "+movablekeys\r\n:0\r\n:0\r\n:0\r\n"));
+  CHECK(contains(command_reply({"COMMAND", "INFO", "xread"}), "+blocking\r\n+movablekeys\r\n:0\r\n:0\r\n:0\r\n"));
+  CHECK(contains(command_reply({"COMMAND", "INFO", "zunionstore"}), "+movablekeys\r\n:1\r\n:1\r\n:1\r\n"));
+  CHECK(command_reply({"COMMAND", "GETKEYS", "xread", "streams", "s", "0"}) == "*1\r\n$1\r\ns\r\n");
+  CHECK(command_reply({"COMMAND", "GETKEYS", "eval", "return", "0"}) == "*0\r\n");
 }

@@ -18,15 +18,17 @@ TEST_CASE("a command that was sent to a paused leader is answered as soon as the
     REQUIRE(write.ask({"SET", "k", "1"})->text == "OK");
     cluster.in_world([&] { cluster.machine(leader).cpu().pause_until(cluster.world().now() + kFrozen); });
     const Instant frozen = cluster.now();
-    REQUIRE(write.send({"SET", "k", "2"}));
+    REQUIRE(write.send({"INCR", "n"}));
     REQUIRE(read.send({"GET", "k"}));
-    const std::string written = write.reply()->text;
+    const Reply written = *write.reply();
     const std::string value = read.reply()->text;
     const Duration waited = cluster.now() - frozen;
-    INFO(written << " after " << waited / 1ms << " ms");
-    CHECK(written.starts_with("UNCERTAIN "));
+    INFO(written.text << " after " << waited / 1ms << " ms");
+    CHECK(written.integer == 1);
     CHECK(value == "1");
     CHECK(waited < 3s);
+    cluster.sleep(25s);  // the old leader goes on, and finds the forwarded write
+    CHECK(read.ask({"GET", "n"})->text == "1");
   });
 }
 

@@ -76,3 +76,18 @@ TEST_CASE("the reply of another node settles a forwarded call only if each reque
 }
 
 }  // namespace
+
+TEST_CASE("a write that is bound to its term was not executed if the replica has seen all of that term", "[replica]") {
+  PendingForwards forwarded;
+  Sent seen({"SET", "k", "v"}, 1, NodeId(2), GroupId(2));
+  Sent skipped({"SET", "k", "v"}, 2, NodeId(2), GroupId(3));
+  for (Sent* sent : {&seen, &skipped}) {
+    sent->call->bound_to_term = true;
+    forwarded.watch(*sent->call);
+  }
+  forwarded.lost(NodeId(2), [](GroupId) { return true; });
+  forwarded.entries_skipped(GroupId(3));
+  for (const GroupId group : {GroupId(2), GroupId(3)}) forwarded.later_term_applied(group, Term(5));
+  CHECK(seen.call->outcome == Outcome::kNotDone);
+  CHECK(skipped.call->outcome == Outcome::kUnknown);
+}

@@ -1,0 +1,60 @@
+// Tests that published messages reach the subscribers of all nodes once and in order.
+#include "tests/unit/node/dialogue.h"
+
+using namespace mneme;
+using namespace mneme::node;
+
+TEST_CASE("messages reach the subscribers of all nodes, which PUBSUB counts", "[node][pubsub]") {
+  with_cluster([](Config&) {},
+               [](Cluster& cluster) {
+                 Talker plain(cluster, 1), pattern(cluster, 4), sharded(cluster, 3), publisher(cluster, 2);
+                 CHECK(plain.ask("SUBSCRIBE news") == "[subscribe news 1]");
+                 CHECK(pattern.ask("HELLO 3; PSUBSCRIBE n*").ends_with("; push[psubscribe n* 1]"));
+                 CHECK(sharded.ask("SSUBSCRIBE news") == "[ssubscribe news 1]");
+                 pattern.send("BLPOP q 0");
+                 CHECK(publisher.ask("PUBLISH news a; SPUBLISH news b; PUBLISH other c") == "2; 1; 0");
+                 CHECK(plain.read() == "[message news a]");
+                 CHECK(pattern.read() == "push[pmessage n* news a]");
+                 CHECK(sharded.read() == "[smessage news b]");
+                 CHECK(sharded.ask("SUBSCRIBE news") == "[subscribe news 1]");
+                 CHECK(publisher.ask("PUBSUB NUMSUB news; PUBSUB CHANNELS; PUBSUB NUMPAT") == "[news 2]; [news]; 1");
+
+                 crash_node(cluster, 4, sim::CrashKind::kPowerLoss);
+                 CHECK(publisher.ask("PUBLISH news d") == "2");
+                 const Instant before = cluster.now();
+                 CHECK(publisher.ask("PUBLISH news e") == "2");
+                 CHECK(cluster.now() - before < 100ms);  // the silent node is not waited for again
+               });
+}
+
+TEST_CASE("transactions and scripts publish once, in the publisher's order, and only if they commit",
+          "[node][pubsub]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    Talker subscriber(cluster, 4);
+    CHECK(subscriber.ask("SUBSCRIBE c") == "[subscribe c 1]");
+    for (uint64_t node = 1; node <= Cluster::kNodes; ++node) {
+      Talker publisher(cluster, node);
+      CHECK(publisher.ask("WATCH k; SET k v; MULTI; PUBLISH c never; EXEC").ends_with("nil"));
+      CHECK(
+          publisher.ask("PUBLISH c 1; MULTI; PUBLISH c 2; EXEC; EVAL \"redis.call('publish','c',3)\" 0; PUBLISH c 4") ==
+          "1; OK; QUEUED; [1]; nil; 1");
+      CHECK(subscriber.read(4) == "[message c 1]; [message c 2]; [message c 3]; [message c 4]");
+    }
+    for (uint64_t node = 1; node <= 3; ++node) {
+      crash_node(cluster, node);
+      cluster.in_world([&] { cluster.boot(node); });
+    }
+    CHECK(subscriber.read() == "silent");
+  });
+}
+
+TEST_CASE("a subscriber that does not read is disconnected at its bound", "[node][pubsub]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    Talker slow(cluster, 1);
+    constexpr int kPatterns = 8;
+    for (int stars = 1; stars <= kPatterns; ++stars) slow.ask("PSUBSCRIBE " + std::string(stars, '*'));
+    const std::string message(limits::kMaxSubscriberBytes / kPatterns * 2 / 5, 'm');
+    for (int sent = 0; sent < 3; ++sent) CHECK(cluster.ask(1, {"PUBLISH", "c", message}).integer == kPatterns);
+    CHECK(cluster.ask(1, {"PUBLISH", "c", "m"}).integer == 0);
+  });
+}

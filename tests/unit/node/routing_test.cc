@@ -1,0 +1,77 @@
+// Tests that a connection's commands keep their order, database and outcome on their way to the shards.
+#include "tests/unit/node/dialogue.h"
+
+using namespace mneme;
+using namespace mneme::node;
+
+TEST_CASE("FLUSHALL during a split does not delete the next write of its pipeline", "[node][routing]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    Talker client(cluster, 4), admin(cluster, 1);
+    CHECK(client.ask("SET foo v") == "OK");
+    admin.send("MNEME.SPLIT 2 AT 8192");
+    for (const Instant end = cluster.now() + 1s; cluster.now() < end;)
+      REQUIRE(client.ask("GET foo; FLUSHALL; SET foo v") == "v; OK; OK");
+    CHECK(cluster.map(4)["shards"].size() == 3);
+  });
+}
+
+TEST_CASE("commands over all shards keep their place in a pipeline, and their database", "[node][routing]") {
+  with_cluster(
+      [](Config&) {},
+      [](Cluster& cluster) {
+        Talker client(cluster, 4);
+        CHECK(client.ask("SET zero v; SELECT 5; SET a v; SCAN 0; DEL a; SCAN 0") == "OK; OK; OK; [0 [a]]; 1; [0 []]");
+        CHECK(client.ask("MSET foo 1 bar 2; DBSIZE; MGET foo zero; KEYS b*") == "OK; 2; [1 nil]; [bar]");
+        CHECK(client.ask("CLIENT INFO").contains(" db=5 "));
+        std::string keyspaces;
+        for (uint64_t node = 1; node <= 3; ++node) keyspaces += cluster.ask(node, {"INFO", "keyspace"}).text;
+        CHECK((keyspaces.contains("db0:keys=1,") && keyspaces.contains("db5:keys=")));
+        CHECK(client.ask("FLUSHDB; DBSIZE; SELECT 0; DBSIZE") == "OK; 0; OK; 1");
+      });
+}
+
+TEST_CASE("a script exists if all shards have it, and one without keys fits any transaction", "[node][routing]") {
+  with_cluster([](Config&) {},
+               [](Cluster& cluster) {
+                 Talker client(cluster, 4);
+                 const std::string sha = client.ask("SCRIPT LOAD return(1)");
+                 CHECK(client.ask(fmt::format("SCRIPT EXISTS {0} x; EVALSHA {0} 1 foo", sha)) == "[1 0]; 1");
+                 CHECK(client.ask("SCRIPT FLUSH; EVAL return(1) 0; SCRIPT EXISTS " + sha) == "OK; 1; [0]");
+                 CHECK(client.ask("MULTI; EVAL return(1) 0; INCR foo; PUBLISH c m; EXEC").ends_with("[1 1 0]"));
+               });
+}
+
+TEST_CASE("pipelined pops, ranges and scripts share log entries", "[node][routing]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    const uint64_t leader = leader_of_data(cluster);
+    std::string pipeline = "ZADD z 1 a";
+    for (int i = 0; i < 16; ++i) pipeline += "; RPOP q; ZRANGE z 0 -1; EVAL return(1) 0";
+    const uint64_t before = cluster.replica(leader, 2)["log_last"];
+    CHECK(Talker(cluster, leader).ask(pipeline).ends_with("nil; [a]; 1"));
+    CHECK(cluster.replica(leader, 2)["log_last"] <= before + 2);
+  });
+}
+
+TEST_CASE("a write that a follower has sent to a dead leader is executed once, and WATCH goes on", "[node][routing]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    const uint64_t leader = leader_of_data(cluster);
+    Talker writer(cluster, leader % 3 + 1), loser(cluster, leader % 3 + 1);
+    CHECK(writer.ask("WATCH other") == "OK");
+    CHECK(loser.ask("WATCH n") == "OK");
+    crash_node(cluster, leader, sim::CrashKind::kPowerLoss);
+    CHECK(writer.ask("MULTI; INCR n; EXEC") == "OK; QUEUED; [1]");
+    CHECK(loser.ask("MULTI; INCR n; EXEC") == "OK; QUEUED; nil");
+  });
+}
+
+TEST_CASE("EXEC executes nothing after a WATCH that has failed", "[node][routing]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    Talker client(cluster, 4);
+    cluster.in_world([&] {
+      for (uint64_t node = 1; node <= 3; ++node) cluster.cut(4, node);
+    });
+    CHECK(client.ask("WATCH k").starts_with("CLUSTERDOWN"));
+    cluster.in_world([&] { cluster.world().network().heal(); });
+    CHECK(client.ask("MULTI; SET k v; EXEC") == "OK; QUEUED; nil");
+  });
+}
