@@ -11,6 +11,8 @@ namespace mneme::storage {
 namespace {
 
 constexpr size_t kEntriesPerStart = 16;
+constexpr size_t kDigitBytes = 16;      // of an Item
+constexpr size_t kMostEqualBytes = 48;  // keys that are equal so far are compared whole
 // Capacities that an empty builder keeps. A node may have thousands of builders.
 constexpr size_t kKeptBytes = 4096;
 constexpr size_t kKeptItems = 64;
@@ -57,20 +59,30 @@ std::unique_ptr<Cursor> cursor_of(std::shared_ptr<const MemoryRun> run) {
   return std::make_unique<MemoryCursor>(std::move(run));
 }
 
+void MemoryRunBuilder::Item::take_digits(std::string_view key) {
+  uint8_t digits[kDigitBytes] = {};
+  if (key.size() >= kDigitBytes)
+    std::memcpy(digits, key.data(), kDigitBytes);
+  else
+    std::ranges::copy(key, digits);
+  high = std::byteswap(load_le<uint64_t>(digits));
+  low = std::byteswap(load_le<uint64_t>(digits + 8));
+}
+
 void MemoryRunBuilder::add(Parts key, Parts value, EntryKind kind) {
   const size_t at = bytes_.size();
   const size_t key_size = size_of(key);
   const size_t value_size = size_of(value);
-  uint8_t prefix[16] = {};
+  Item item{.at = at};
   bytes_.resize_and_overwrite(at + 2 * kMaxVarintBytes + key_size + value_size, [&](char* bytes, size_t) {
     char* const key_begin = write_entry_head(bytes + at, key_size, value_size, kind);
     char* to = key_begin;
     for (const Parts parts : {key, value})
       for (const std::string_view part : parts) to = std::copy_n(part.data(), part.size(), to);
-    std::memcpy(prefix, key_begin, std::min(key_size, sizeof prefix));
+    item.take_digits({key_begin, key_size});
     return static_cast<size_t>(to - bytes);
   });
-  items_.push_back({std::byteswap(load_le<uint64_t>(prefix)), std::byteswap(load_le<uint64_t>(prefix + 8)), at});
+  items_.push_back(item);
 }
 
 void MemoryRunBuilder::add(const MemoryRun& run) {
@@ -84,15 +96,36 @@ void MemoryRunBuilder::truncate(size_t entries) {
   items_.resize(entries);
 }
 
+// Sorts by 16 bytes at a time, because the elements of a collection have a long prefix in common. The digits of the
+// items begin after `equal_bytes`. The last entry of a key comes first.
+void MemoryRunBuilder::sort(std::span<Item> items, size_t equal_bytes) const {
+  auto key_of = [this](const Item& item) { return entry_at(bytes_, item.at).first.key; };
+  auto digits_of = [](const Item& item) { return static_cast<unsigned __int128>(item.high) << 64 | item.low; };
+  std::sort(items.begin(), items.end(), [&](const Item& a, const Item& b) { return digits_of(a) < digits_of(b); });
+  equal_bytes += kDigitBytes;
+  while (!items.empty()) {
+    size_t count = 1;
+    while (count < items.size() && digits_of(items[count]) == digits_of(items[0])) ++count;
+    const std::span<Item> equal = items.first(count);
+    items = items.subspan(count);
+    if (count > 2 && equal_bytes < kMostEqualBytes) {
+      for (Item& item : equal) {
+        const std::string_view key = key_of(item);
+        item.take_digits(key.substr(std::min(equal_bytes, key.size())));
+      }
+      sort(equal, equal_bytes);
+    } else if (count > 1) {
+      std::sort(equal.begin(), equal.end(), [&](const Item& a, const Item& b) {
+        const int order = key_of(a).compare(key_of(b));
+        return order != 0 ? order < 0 : a.at > b.at;
+      });
+    }
+  }
+}
+
 std::shared_ptr<const MemoryRun> MemoryRunBuilder::build(const Gauge& gauge) {
   if (items_.empty()) return nullptr;
-  auto key_of = [this](const Item& item) { return entry_at(bytes_, item.at).first.key; };
-  std::sort(items_.begin(), items_.end(), [&](const Item& a, const Item& b) {
-    if (a.high != b.high) return a.high < b.high;
-    if (a.low != b.low) return a.low < b.low;
-    const int order = key_of(a).compare(key_of(b));
-    return order != 0 ? order < 0 : a.at > b.at;  // the last entry of a key comes first
-  });
+  sort(items_, 0);
   std::string encoded;
   encoded.reserve(bytes_.size());
   std::vector<size_t> starts;

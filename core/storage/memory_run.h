@@ -8,6 +8,7 @@
 
 #include <initializer_list>
 #include <memory>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -57,10 +58,14 @@ class MemoryRunBuilder {
 
  private:
   struct Item {
-    uint64_t high;  // the first 16 bytes of the key, which decide most comparisons
+    uint64_t high;  // 16 bytes of the key, at first its beginning; they decide most comparisons
     uint64_t low;
     size_t at;  // in bytes_
+
+    void take_digits(std::string_view key);
   };
+
+  void sort(std::span<Item> items, size_t equal_bytes) const;
 
   std::string bytes_;  // the entries in the order of add()
   std::vector<Item> items_;
