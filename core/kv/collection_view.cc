@@ -49,6 +49,7 @@ std::optional<std::string_view> CollectionView::find(std::string_view name) cons
 
 FieldView CollectionView::nth(size_t rank) const {
   if (fields_ != nullptr) return counted(fields_->ranked().nth(rank).view());
+  if (work != nullptr) *work += kWorkOfVisit + 4 * rank;
   storage::Entry entry;
   for (std::string_view rest = packed_; take_entry(rest, entry) && rank > 0;) --rank;
   return {entry.key, entry.value};

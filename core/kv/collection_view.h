@@ -42,7 +42,7 @@ class CollectionView {
 
   int64_t expire_at_ms = 0;  // of the key
   uint64_t bytes = 0;        // about what the fields take
-  uint64_t* work = nullptr;  // if not null, reading a large collection adds to it (work.h)
+  uint64_t* work = nullptr;  // if not null, reading adds to it (work.h)
 
   Type type() const { return type_; }
   size_t size() const;

@@ -22,11 +22,22 @@ constexpr std::string_view kOfConnections[] = {
 
 }  // namespace
 
+// All collections that the script uses must be in memory at once. They may take three quarters of it.
+bool ScriptHost::is_over_budget() const {
+  const Table& table = unit_.table;
+  return table.work - work_before_ > limits::kMaxScriptWork ||
+         (table.collection_limit != 0 && footprint_.bytes > 3 * table.collection_limit);
+}
+
 bool ScriptHost::call(Args args, std::string& reply) {
   const size_t begin = reply.size();
   unit_.table.pick = mix(unit_.table.pick + 1);
   execute(args, reply);
-  if (reply.size() == begin || unit_.table.work - work_before_ > limits::kMaxScriptWork) return false;
+  if (reply.size() == begin) return false;
+  // The command has built a long reply and discarded it.
+  if (std::string_view(reply).substr(begin + 1).starts_with(kReplyTooLong))
+    unit_.table.work += 2 * limits::kMaxReplyBytes;
+  if (is_over_budget()) return false;
   return (unit_.must_wait() ? --calls_after_miss_ : ++calls_after_miss_) > 0;
 }
 
@@ -75,7 +86,7 @@ bool ScriptHost::execute_local(Args args, std::string& reply) {
 }
 
 std::string_view ScriptHost::refusal_of(const CommandSpec& spec, Args args) const {
-  if (spec.is(kNoScript) || spec.is(kMeta)) return kNotFromScript;
+  if (spec.is(kNoScript) || spec.is(kMeta) || spec.is(kLocal)) return kNotFromScript;
   if (!may_write_ && spec.is(kWrite)) return "ERR Write commands are not allowed from read-only scripts.";
   if (unit_.table.shard->slots.size() == kSlots) return {};
   bool is_served = !spec.is(kAllKeys) && !spec.is(kNamesSlot) && spec.gather != Gather::kCursor;

@@ -12,12 +12,18 @@ namespace mneme::kv {
 
 class ScriptHost final : public script::Host {
  public:
-  ScriptHost(RunningUnit& unit, bool may_write) : unit_(unit), may_write_(may_write), work_before_(unit.table.work) {}
+  ScriptHost(RunningUnit& unit, bool may_write) : unit_(unit), may_write_(may_write), work_before_(unit.table.work) {
+    unit.table.footprint = &footprint_;
+  }
+  ~ScriptHost() override { unit_.table.footprint = nullptr; }
+  ScriptHost(const ScriptHost&) = delete;
+  ScriptHost& operator=(const ScriptHost&) = delete;
 
   // Abandons the script if the unit must wait, or if the commands have exceeded their budget.
   bool call(Args args, std::string& reply) override;
 
  private:
+  bool is_over_budget() const;
   void execute(Args args, std::string& reply);
   bool execute_local(Args args, std::string& reply);  // false: `args` is none of the connection's commands
   std::string_view refusal_of(const CommandSpec& spec, Args args) const;  // empty: none
@@ -27,6 +33,7 @@ class ScriptHost final : public script::Host {
   RunningUnit& unit_;
   bool may_write_;
   uint64_t work_before_;
+  Table::Footprint footprint_;
   size_t listings_ = 0;
   size_t calls_after_miss_ = 16;  // that the script may still make
 };

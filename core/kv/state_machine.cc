@@ -344,7 +344,11 @@ void StateMachine::execute(Args args, size_t position, bool transaction, bool on
   if (const auto* function = std::get_if<MachineFunction>(&spec->execute)) return (this->**function)(args, call);
   if (only_writes && spec->is(kRead)) return put_error(call.out, kReplyTooLong);
   unit_.begin_command(command_.meta.database, position, mix(call.own_id.value));
+  const size_t begin = call.out.size();
   unit_.execute(*spec, args, call.out);
+  if (!drops_reply(begin, call.out.size() - begin)) return;
+  call.out.resize(begin);
+  put_error(call.out, kReplyDropped);
 }
 
 StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const ReadOptions& options,

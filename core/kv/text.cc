@@ -50,13 +50,18 @@ bool class_matches(std::string_view pattern, size_t& at, char c) {
 
 }  // namespace
 
-bool glob_matches(std::string_view pattern, std::string_view text) {
+bool glob_matches(std::string_view pattern, std::string_view text, GlobBudget* budget) {
+  GlobBudget unbounded{.most_steps = UINT64_MAX / 2};
+  GlobBudget& spent = budget != nullptr ? *budget : unbounded;
+  if (spent.is_spent()) return false;
+  spent.most_steps += GlobBudget::kStepsPerByte * text.size();
   if (text.empty()) return pattern.empty() || pattern == "*";  // as in Redis, "**" does not match ""
   size_t p = 0;
   size_t t = 0;
   size_t after_star = std::string_view::npos;  // position in the pattern behind the last star
   size_t star_text = 0;                        // end of the text that this star matches so far
-  for (;;) {
+  for (;; ++spent.steps) {
+    if (spent.is_spent()) return false;
     if (p < pattern.size() && pattern[p] == '*') {
       after_star = ++p;
       star_text = t;
@@ -70,6 +75,7 @@ bool glob_matches(std::string_view pattern, std::string_view text) {
       if (pattern[p] == '[') {
         ++next;
         same = class_matches(pattern, next, text[t]);
+        spent.steps += next - p;
       } else if (pattern[p] != '?') {
         if (pattern[p] == '\\' && p + 1 < pattern.size()) ++next;
         same = pattern[next] == text[t];

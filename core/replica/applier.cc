@@ -99,9 +99,12 @@ void Applier::reply(size_t position, kv::Execution, std::string_view reply) {
   Request& request = *replying_->requests[position];
   if (!published_.empty()) request.published = std::exchange(published_, {});
   request.text.clear();
-  // A read changes nothing, so an error may replace its oversized reply. The reply of a write must be delivered.
+  // A read changes nothing, so an error may replace its oversized reply. The reply of a write must be delivered,
+  // but scripts can make up replies of any size.
   if (reply_bytes_ > limits::kMaxReplyBytes && request.spec->is(kv::kRead))
     protocol::put_error(request.text, kv::kReplyTooLong);
+  else if (request.spec->is(kv::kScript) && kv::drops_reply(reply_bytes_, reply.size()))
+    protocol::put_error(request.text, kv::kReplyDropped);
   else
     request.text = reply;
   reply_bytes_ += request.text.size();

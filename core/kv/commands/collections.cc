@@ -4,6 +4,7 @@
 
 #include "core/base/hash.h"
 #include "core/kv/scan_options.h"
+#include "core/kv/table/totals.h"
 
 namespace mneme::kv {
 
@@ -21,6 +22,15 @@ bool is_short_name(std::string_view name, std::string& out) {
   if (name.size() <= limits::kMaxKeyBytes) return true;
   put_error(out, "ERR field name exceeds maximum allowed size of 65535 bytes");
   return false;
+}
+
+void count_fields_of(Type type, Args args, Reading& reading, std::string& out) {
+  const std::optional<Value> value = reading.find(args[1]);
+  if (!value) return put_integer(out, 0);
+  if (type_of(value->kind) != type) return put_error(out, kWrongType);
+  const uint64_t count =
+      is_large(value->kind) ? CollectionHead::decode(value->bytes).count : CollectionView(type, value->bytes).size();
+  put_integer(out, static_cast<int64_t>(count));
 }
 
 // By Floyd's algorithm.
@@ -78,11 +88,12 @@ void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm&
     if (const auto wrong = parse_scan_options(args.subspan(3), options)) return put_error(out, *wrong);
     if (options.type) return put_error(out, kSyntaxError);
   }
+  GlobBudget glob;
   std::string fields;
   size_t count = 0;
   size_t left = std::min(static_cast<size_t>(options.count), kMaxScanItems);
   const uint64_t next = view->visit(*cursor, [&](FieldView field) {
-    if (glob_matches(options.pattern, field.name)) {
+    if (glob_matches(options.pattern, field.name, &glob)) {
       put_bulk(fields, field.name);
       if (form.put_value != nullptr) form.put_value(fields, field.value);
       count += form.put_value != nullptr ? 2 : 1;
@@ -90,6 +101,8 @@ void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm&
     left -= left > 0 ? 1 : 0;
     return left > 0 && fields.size() <= kEnoughScanBytes;
   });
+  reading.store.work += 4 * glob.steps;
+  if (glob.is_spent()) return put_error(out, kPatternTooSlow);
   put_array(out, 2);
   put_bulk(out, std::to_string(next));
   put_array(out, count);

@@ -27,11 +27,11 @@ bool is_short_name(std::string_view name, std::string& out);
 // `count` different ranks below `size`.
 std::set<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick);
 
-// COMMAND key
+// COMMAND key. Loads no large collection.
+void count_fields_of(Type type, Args args, Reading& reading, std::string& out);
 template <Type type>
 void count_fields(Args args, Reading& reading, std::string& out) {
-  if (const auto view = collection_of(reading, args[1], type, out))
-    protocol::put_integer(out, static_cast<int64_t>(view->size()));
+  count_fields_of(type, args, reading, out);
 }
 
 // COMMAND key name

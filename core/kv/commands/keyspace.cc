@@ -34,17 +34,18 @@ class ArrayReply {
 
 void list_keys(Args args, Listing& listing, std::string& out) {
   ArrayReply reply;
+  GlobBudget glob;
   // Only the keys that begin as the pattern does can match.
   const std::string_view prefix = args[1].substr(0, args[1].find_first_of("*?[\\"));
   listing.visit(prefix, [&](const KeyEntry& entry) {
     if (!entry.key.starts_with(prefix)) return false;
-    if (glob_matches(args[1], entry.key)) {
+    if (glob_matches(args[1], entry.key, &glob)) {
       listing.note(entry);
       reply.add(entry.key);
     }
-    return !reply.too_long();
+    return !reply.too_long() && !glob.is_spent();
   });
-  reply.write(out);
+  glob.is_spent() ? put_error(out, kPatternTooSlow) : reply.write(out);
 }
 
 // Collects the keys of one page of a scan. `args`: name, start, begin end [COUNT n] [MATCH pattern] [TYPE type].
@@ -70,13 +71,14 @@ class ScanPage {
     --options_.count;
     listing_.note(entry);
     if (options_.type && !equals_ignoring_case(*options_.type, type_name(entry.value.kind))) return;
-    if (glob_matches(options_.pattern, entry.key)) keys_.add(entry.key);
+    if (glob_matches(options_.pattern, entry.key, &glob_)) keys_.add(entry.key);
   }
 
   bool full() const { return options_.count <= 0 || seen_ >= kMaxScanItems || keys_.bytes() > kEnoughScanBytes; }
 
   // Appends an array of two: the start of the next page (null: there is none), and the array of matching keys.
   void write(const std::optional<std::string>& next, std::string& out) const {
+    if (glob_.is_spent()) return put_error(out, kPatternTooSlow);
     if (keys_.too_long()) return put_error(out, kReplyTooLong);
     put_array(out, 2);
     next ? put_bulk(out, *next) : put_null(out);
@@ -90,6 +92,7 @@ class ScanPage {
   ScanOptions options_;  // `count`: keys that the page may still count
   size_t seen_ = 0;      // keys of all slots
   ArrayReply keys_;
+  GlobBudget glob_;
 };
 
 // mneme.page position begin end [COUNT n] [MATCH pattern] [TYPE type]

@@ -105,7 +105,13 @@ class Table final : public Store {
   std::vector<Miss> take_misses() { return std::exchange(misses_, {}); }
   void commit();
   void undo(size_t savepoint = 0);
-  // The running unit as it is now, for undo().
+  // The large collections that collection() has returned, whether or not they had to be loaded.
+  struct Footprint {
+    std::set<uint64_t> keys;  // hash plus space
+    uint64_t bytes = 0;
+  };
+  Footprint* footprint = nullptr;  // null: they are not noted
+                                   // The running unit as it is now, for undo().
   size_t savepoint() { return saved_steps_ = steps_.size(); }
   // Calls fn(hash_of_key()) for the keys that the running unit has written. True: it has also replaced a whole
   // database.

@@ -57,6 +57,8 @@ std::optional<CollectionView> Table::collection(std::string_view text, Type type
   view.expire_at_ms = record->expire_at_ms();
   view.bytes = record->head().size;
   view.work = &work;
+  if (footprint != nullptr && is_large(record->kind()) && footprint->keys.insert(key.hash + key.space).second)
+    footprint->bytes += view.bytes;
   work += record->value().bytes.size();
   return view;
 }

@@ -104,7 +104,8 @@ void Table::import(std::string_view text, const Value& value) {
   const Totals totals = totals_of(text.size(), key.hash, content_of(value.kind, value.bytes), value.expire_at_ms);
   contents.add(key.space, key.slot, totals);
   note_value(value.bytes.size());
-  put_head_entry(entries(), key.space, text, value, version_);
+  // Replicas convert checkpoints of different indexes. With version 0, WATCH has the same outcome on all of them.
+  put_head_entry(entries(), key.space, text, value, 0);
   put_scan_entry(entries(), key.space, text, key.hash, value);
   if (value.expire_at_ms != 0) {
     put_expiry_entry(entries(), key.space, value.expire_at_ms, text);

@@ -1,5 +1,6 @@
 // Databases, and the commands behind WATCH.
 #include "tests/test.h"
+#include "tests/unit/kv/old_checkpoint.h"
 #include "tests/unit/kv/support.h"
 
 using namespace mneme;
@@ -117,4 +118,14 @@ TEST_CASE("a watched key that came and went counts as changed, however long ago"
   restart(d);
   CHECK(!executes(d, "k", token));
   CHECK(executes(d, "k", watch(d, "k")));
+}
+
+TEST_CASE("a replica that has converted a later checkpoint agrees on a watched key", "[kv][watch]") {
+  Driver leader;
+  leader.run({"SET", "k", "v"});
+  leader.machine().skip(leader.machine().applied().next());
+  Driver follower(convert(old_checkpoint_of(leader.machine())).value());
+  const std::string token = watch(leader, "k");
+  CHECK(executes(leader, "k", token));
+  CHECK(executes(follower, "k", token));
 }

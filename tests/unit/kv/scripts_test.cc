@@ -78,3 +78,45 @@ TEST_CASE("a loaded script outlasts FLUSHALL, other scripts, a split and a resta
     CHECK(restarted.run(eval("return redis.call('mget', 'a', 'b')")).contains("non local key"));
   }
 }
+
+TEST_CASE("a script may try every command", "[kv][scripts]") {
+  Driver d;
+  for (const CommandSpec* spec : store_commands().all()) {
+    Words words = eval("redis.pcall(unpack(ARGV)) return 1");
+    const size_t bar = spec->name.find('|');
+    words.emplace_back(spec->name.substr(0, bar));
+    if (bar != std::string_view::npos) words.emplace_back(spec->name.substr(bar + 1));
+    words.resize(3 + static_cast<size_t>(std::abs(spec->arity)), "1");
+    CHECK(d.run(words) == integer(1));
+  }
+}
+
+TEST_CASE("a script pays for commands that work long and reply with an error", "[kv][scripts]") {
+  Driver d;
+  d.run({"SADD", "s", std::string(60'000, 'a')});
+  CHECK(d.read({"SSCAN", "s", "0", "MATCH", "*" + std::string(30'000, 'a') + "b"}) == error(kPatternTooSlow));
+  for (const std::string call :
+       {"'srandmember', 's', -100000", "'sscan', 's', 0, 'match', '*' .. ('a'):rep(9999) .. 'b'"})
+    CHECK(d.run(eval("for i = 1, 20 do redis.pcall(" + call + ") end")).contains("budget"));
+}
+
+TEST_CASE("a script may count more collections than fit into memory, but not use them", "[kv][scripts]") {
+  Driver d;
+  for (int i = 1; i <= 20; ++i) d.run({"RPUSH", std::to_string(i), std::string(5000, 'v')});
+  auto for_all = [&](const std::string& call) {
+    std::string payload = d.batch().add(eval("for i = 1, 20 do redis.call(" + call + ") end")).finish();
+    set_collection_limit(payload, 10);
+    return d.apply(payload).replies.at(0);
+  };
+  CHECK(for_all("'llen', i") == kNull);
+  CHECK(for_all("'lindex', 1, 0") == kNull);
+  CHECK(for_all("'lindex', i, 0").contains("budget"));
+}
+
+TEST_CASE("the replies of a transaction of scripts are bounded", "[kv][scripts]") {
+  Driver d;
+  d.run({"SETRANGE", "long", "8000000", "x"});
+  const std::vector<Words> scripts(20, eval("redis.call('incr', 'n') return redis.call('get', 'long')"));
+  CHECK((d.apply(d.batch().transaction(scripts).finish()).replies.back() == error(kReplyDropped)));
+  CHECK(d.read({"GET", "n"}) == bulk("20"));
+}

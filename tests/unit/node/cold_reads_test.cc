@@ -48,7 +48,7 @@ TEST_CASE("a pipeline on large hashes keeps only a few of them in memory", "[nod
     for (int i = 0; i < 50; ++i) {
       const std::string key = fmt::format("h{}", i);
       commands.push_back(writes ? std::vector<std::string>{"HSET", key, "g", "1"}
-                                : std::vector<std::string>{"HLEN", key});
+                                : std::vector<std::string>{"HEXISTS", key, "f"});
       expected += ":1\r\n";
       REQUIRE(cluster.ask(1, {"HSET", key, "f", value}).integer == 1);
     }
