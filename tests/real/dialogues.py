@@ -9,16 +9,13 @@ def words(text):
 
 
 # Commands that Mneme and Redis treat differently between MULTI and EXEC. Only DIALOGUES has them in transactions.
-NOT_IN_MULTI = {b"scan", b"hello", b"client", b"select", b"auth"}
+NOT_IN_MULTI = {b"scan", b"hello", b"client", b"auth"}
 
 # Sets of commands for ALLOWED.
 NEWER = {b"client|setinfo", b"client|no-touch"}
 OURS_ONLY = {b"cas", b"range", b"session|open", b"session|resume", b"session|seq", b"mneme.setnum", b"mneme.gettyped",
              b"mneme.status", b"mneme.map", b"mneme.split", b"mneme.transfer"}
-NOT_HERE = {
-    b"lpush", b"sadd", b"zadd", b"setbit", b"getbit", b"publish", b"subscribe", b"eval", b"watch",
-    b"unwatch", b"wait", b"object", b"dump", b"lastsave", b"save", b"bgsave", b"debug", b"move", b"swapdb",
-}  # fmt: skip
+NOT_HERE = {b"wait", b"dump", b"lastsave", b"save", b"bgsave", b"debug"}
 
 
 def _name(command):

@@ -1,10 +1,19 @@
 """Commands that choose a database or go between databases, and WATCH."""
 
 from generators import draw, maybe
+from harness import request
 
 WEIGHT = 10
 KEYS = []
-ALLOWED = []
+ON_GROUPS = (b"XACK", b"XAUTOCLAIM", b"XCLAIM", b"XGROUP", b"XREADGROUP", b"XSETID")
+ALLOWED = [
+    ("watched group", "WATCH also sees changes of a stream's groups and last id; in Redis only those of its entries",
+     lambda words: words[0] == b"exec after watch" and words[2].upper() in ON_GROUPS,
+     lambda words, ours, theirs: ours in (b"_\r\n", b"*-1\r\n")),
+    ("watched no-op", "in Redis, PFCOUNT and an LTRIM that removes nothing count as changes",
+     lambda words: words[0] == b"exec after watch" and words[2] in (b"PFCOUNT", b"LTRIM"),
+     lambda words, ours, theirs: ours == b"*0\r\n"),
+]
 
 
 def command(g):
@@ -32,8 +41,6 @@ def compare_contents(pair, g):
         key = g.r.choice([word for word in words if word.startswith(b"{t}")] or [g.key()])
         if not g.is_comparable(words):
             continue
-        pair.many([[b"WATCH", key], words] + [[b"UNWATCH"]] * (g.r.random() < 0.1))
-        ours, theirs = ([server.ask(name) for name in (b"MULTI", b"PING", b"EXEC")]
-                        for server in (pair.ours, pair.theirs))
-        if ours != theirs:
-            pair.differ(f"EXEC after WATCH {key} and {words!r:.200}\n  ours   {ours}\n  theirs {theirs}")
+        pair.many([[b"WATCH", key], words] + [[b"UNWATCH"]] * (g.r.random() < 0.1) + [[b"MULTI"]])
+        pair.send(request(b"EXEC"))
+        pair.compare([b"exec after watch", key, *words])
