@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "core/base/hash.h"
+#include "core/kv/commands/replying.h"
 #include "core/kv/commands/rows.h"
 #include "core/kv/commands/sets/members.h"
 #include "core/kv/work.h"
@@ -104,9 +105,7 @@ class Combination {
   std::optional<std::string_view> parse_options(Args options) {
     const bool weighs = operation_ != SetOperation::kDifference && result_ != SetResult::kCounted;
     for (size_t at = 0; at < options.size(); ++at) {
-      const auto is = [&](std::string_view name, size_t values) {
-        return at + values < options.size() && equals_ignoring_case(options[at], name);
-      };
+      const auto is = [&](std::string_view name, size_t values) { return has_option(options, at, name, values); };
       if (weighs && is("weights", operands_.size())) {
         for (SetOperand& operand : operands_) {
           const std::optional<double> weight = parse_score(options[++at]);
