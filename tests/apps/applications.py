@@ -29,6 +29,7 @@ class Application:
     name: str
     program: str
     worker: tuple = ()  # only queues: the command that executes jobs
+    for_many_jobs: tuple = ()  # further flags of that command
 
     def command(self, mode):
         path = PROGRAMS / self.program
@@ -37,7 +38,8 @@ class Application:
 
 APPLICATIONS = [
     Application("sidekiq", "use_sidekiq.rb", ("/usr/bin/sidekiq", "--require", PROGRAMS / "use_sidekiq.rb")),
-    Application("rq", "use_rq.py", ("/usr/bin/rq", "worker", "--config", "use_rq", "--with-scheduler")),
+    Application("rq", "use_rq.py", ("/usr/bin/rq", "worker", "--config", "use_rq", "--with-scheduler"),
+                for_many_jobs=("--worker-class", "rq.SimpleWorker")),  # the default forks for each job
     Application("celery", "use_celery.py", (PYTHON, "-m", "celery", "--app", "use_celery", "worker", "-c", "2")),
     Application("bullmq", "use_bullmq.js", ("node", PROGRAMS / "use_bullmq.js", "work")),
     Application("flask-limiter", "use_flask_limiter.py"),

@@ -72,15 +72,15 @@ def feed(producer, jobs):
 
 
 def pass_jobs_and_kill_leader(queue, deployment, leader, follower, other_follower):
-    """One producer uses the leader, so jobs are acknowledged up to its last moment. The other producer and the worker
+    """One producer uses the leader, so jobs are acknowledged up to its last moment. The other producer and two workers
     use followers, and must get through the failover without an error."""
-    worker = deployment.start(queue.worker, other_follower.port)
+    workers = [deployment.start(queue.worker + queue.for_many_jobs, node.port) for node in (follower, other_follower)]
     at_leader = deployment.start(queue.command("enqueue"), leader.port, output="acknowledged")
     at_follower = deployment.start(queue.command("enqueue"), follower.port, output="acknowledged")
 
     def wait_for(count, state):
         def is_reached():
-            require(worker.poll() is None, f"the worker of {queue.name} has ended")
+            require(all(worker.poll() is None for worker in workers), f"a worker of {queue.name} has ended")
             require(at_follower.poll() is None, f"the producer of {queue.name} has ended")
             return len(set(deployment.numbers_in(state))) >= count
 
@@ -88,7 +88,7 @@ def pass_jobs_and_kill_leader(queue, deployment, leader, follower, other_followe
 
     feed(at_leader, range(0, 50))
     feed(at_follower, range(50, 100))
-    wait_for(100, "done")  # so all three processes have started
+    wait_for(100, "done")  # so the producers and a worker have started
     feed(at_leader, range(100, 500))
     feed(at_follower, range(500, 900))
     wait_for(300, "acknowledged")

@@ -33,9 +33,12 @@ mneme_real_test(bench bench.py)
 mneme_real_test(beyond_memory beyond_memory.py)
 mneme_real_test(full_disk full_disk.py)
 mneme_real_test(damaged_files damaged_files.py)
+mneme_real_test(apps ../apps/run.py --on three)
+mneme_real_test(apps_failover ../apps/run.py --on failover)
 
 # These wait for timeouts, or try many cases of one kind.
 set(slow answers beyond_memory exhaustion expiry full_disk hostile keyspace mishaps outside packet_loss replace
          strangers syncs typed_input)
+list(APPEND slow apps apps_failover)  # these need large packages
 list(TRANSFORM slow PREPEND real_)
 set_property(TEST ${slow} APPEND PROPERTY LABELS slow)
