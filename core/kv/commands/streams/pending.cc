@@ -114,8 +114,8 @@ struct Claim {
     only_ids ? put_id(replies, pending.id) : put_entry(replies, *entry);
     pending.delivered_ms = delivered_ms;
     pending.deliveries = deliveries >= 0 ? deliveries : pending.deliveries + (only_ids ? 0 : 1);
-    const Consumer owner = TRY(stream.meet_consumer(group, consumer));
-    stream.put_pending(group, pending, owner);
+    if (!owner) owner = TRY(stream.meet_consumer(group, consumer));
+    stream.put_pending(group, pending, *owner);
     return {};
   }
   bool is_full() const { return replies.size() + dropped.size() * kMaxIdReplyBytes >= limits::kFullDeliveryBytes; }
@@ -125,6 +125,7 @@ struct Claim {
   }
 
   std::string_view consumer;
+  std::optional<Consumer> owner;  // that consumer, which is created only if it gets an entry
   int64_t now_ms;
   // Options:
   int64_t delivered_ms;
