@@ -131,9 +131,10 @@ def compare_contents(pair, g):
 
 
 def compare_fixed(pair):
-    """Approximate trimming removes as much as in Redis, if entries are small and nothing else removes any."""
+    """Approximate trimming removes as much as in Redis, if entries are small and XDEL removes none."""
     key = KEYS[0]
     pair.one(b"DEL", key)
     pair.many([[b"XADD", key, b"MAXLEN", b"~", b"420", b"%d" % i, b"f", b"v"] for i in range(1, 550)])
-    for trimming in (b"MAXLEN ~ 400", b"MAXLEN ~ 1 LIMIT 99", b"MAXLEN ~ 1 LIMIT 150", b"MINID ~ 350", b"MAXLEN ~ 0"):
+    for trimming in (b"MAXLEN ~ 400", b"MAXLEN ~ 1 LIMIT 99", b"MAXLEN ~ 1 LIMIT 150", b"MINID ~ 350", b"MINID 380",
+                     b"MINID ~ 420", b"MAXLEN ~ 0"):
         pair.many([[b"XTRIM", key, *trimming.split()], [b"XINFO", b"STREAM", key]])

@@ -9,7 +9,7 @@ using namespace protocol;
 namespace {
 
 // With the option ~, entries are removed in batches, so most calls of XADD write nothing but their entry. A batch is
-// about as large as the nodes that Redis removes.
+// about as large as the nodes that Redis removes, and like them counts from the first entry that was ever added.
 constexpr size_t kTrimBatchEntries = 100;
 constexpr size_t kTrimBatchBytes = 4096;
 constexpr size_t kDefaultTrimLimit = 100 * kTrimBatchEntries;
@@ -61,7 +61,8 @@ class Trimming {
     if (approximate_ && count > 0) {
       if (const size_t limit = limit_.value_or(kDefaultTrimLimit); limit != 0) count = std::min(count, limit);
       const size_t entry_bytes = stream.entry_at(all.begin).content.size();
-      if (count < all.size()) count -= count % std::clamp<size_t>(kTrimBatchBytes / entry_bytes, 1, kTrimBatchEntries);
+      const size_t batch = std::clamp<size_t>(kTrimBatchBytes / entry_bytes, 1, kTrimBatchEntries);
+      if (count < all.size()) count -= std::min<size_t>(count, (stream.removed_entries() + count) % batch);
     }
     stream.erase_oldest(count);
     return count;

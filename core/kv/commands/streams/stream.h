@@ -70,6 +70,7 @@ class Stream {
 
   bool exists() const { return fields_.size() > 0; }
   EntryId last_id() const;
+  uint64_t removed_entries() const { return header().removed_entries; }
   Extent extent() const;
 
   Ranks entry_ranks(const Interval& ids = {}) const;
