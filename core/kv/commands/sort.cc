@@ -75,12 +75,10 @@ class Sorter {
     }
     const std::vector<Item> items = TRY(select(*reading_.collection(key, type), type));
     std::vector<Found> results;
-    size_t bytes = 0;
     for (const Item& item : items) {
       for (const std::string_view pattern : options_.gets) {
         results.push_back(TRY(look_up(pattern, item.element)));
-        bytes += sizeof(uint64_t) + results.back().value_or("").size();
-        if (bytes > limits::kMaxReplyBytes) return rejected(kReplyTooLong);
+        TRY(count_result(results.back().value_or("").size()));
       }
     }
     return results;
@@ -121,6 +119,20 @@ class Sorter {
     return items;
   }
 
+  // Options can multiply the elements, so the reply or the stored list is bounded before any of it is made.
+  Result<void> count_result(size_t bytes) {
+    constexpr size_t kOverhead = 32;  // about what an element takes beyond its bytes
+    if (options_.destination.empty()) {
+      if (result_bytes_ + bytes > limits::kMaxReplyBytes) return rejected(kReplyTooLong);
+    } else {
+      CollectionView list;
+      list.bytes = result_bytes_;
+      if (std::string reply; !may_grow(reading_.store, list, reply)) return rejected_as(reply);
+    }
+    result_bytes_ += kOverhead + bytes;
+    return work_.spend(options_.destination.empty() ? kWorkOfVisit : work_of_keeping(bytes));
+  }
+
   Result<void> weigh(Item& item) {
     const Found weight = TRY(look_up(options_.by, item.element));
     item.text = options_.as_text ? weight : item.element;
@@ -153,6 +165,7 @@ class Sorter {
   Reading& reading_;
   SortOptions options_;
   WorkLimit work_;
+  size_t result_bytes_ = 0;
   std::string key_;  // kept to avoid allocations
 };
 

@@ -30,7 +30,10 @@ TEST_CASE("a command that reads one large value again and again meets a limit", 
   d.run(push);
   CHECK(d.run(bitop).starts_with("-ERR command exceeds maximum allowed work"));
   CHECK(d.run({"SORT", "list", "BY", "v*", "ALPHA"}).starts_with("-ERR command exceeds maximum allowed work"));
-  CHECK(d.run({"SORT", "list", "GET", "v*", "STORE", "result"}) == error(kReplyTooLong));
+  CHECK(d.run({"SORT", "list", "GET", "v*"}) == error(kReplyTooLong));
+  Words multiplied{"SORT", "list", "STORE", "result"};
+  for (int i = 0; i < 500; ++i) multiplied.insert(multiplied.end(), {"GET", "#"});
+  CHECK(d.run(multiplied).starts_with("-ERR command exceeds maximum allowed work"));
   CHECK(d.read({"EXISTS", "result"}) == integer(0));
 }
 
