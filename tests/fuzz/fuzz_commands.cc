@@ -72,6 +72,12 @@ Words variant_of(Words words, const Words& other, SplitMix& random) {
   return words;
 }
 
+// The same command, called by a script that declares no keys.
+Words in_script(Words words) {
+  words.insert(words.begin(), {"EVAL", "return redis.pcall(unpack(ARGV))", "0"});
+  return words;
+}
+
 class TwoReplicas {
  public:
   explicit TwoReplicas(size_t packed_fields)
@@ -127,7 +133,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   TwoReplicas replicas(random.one_in(2) ? 2 : 16);
   for (const Words& words : commands) {
     const Words variant = variant_of(words, commands[random.below(commands.size())], random);
-    replicas.execute({words, variant}, random.one_in(2));
+    replicas.execute({random.one_in(8) ? in_script(words) : words, random.one_in(8) ? in_script(variant) : variant},
+                     random.one_in(2));
     if (random.one_in(3)) replicas.evict();
   }
   replicas.verify_files();
@@ -144,7 +151,7 @@ std::vector<std::string> fuzz::corpus() {
     for (std::string line; std::getline(file, line);) {
       if (line.starts_with("==") && !inputs.back().empty()) inputs.emplace_back();
       const std::string request = line.substr(0, line.find(" ->"));
-      if (spec_of(parse_commands(request)[0]) != nullptr) inputs.back() += request + '\n';
+      if (store_commands().find(request.substr(0, request.find(' '))) != nullptr) inputs.back() += request + '\n';
     }
   }
   return inputs;
