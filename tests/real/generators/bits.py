@@ -4,11 +4,17 @@ from generators import draw
 
 WEIGHT = 30
 KEYS = [b"{t}b%d" % i for i in range(3)]
+BAD_TYPES = [b"", b"i", b"I8", b"i0", b"i65", b"u-1"]
 BAD_OFFSETS = [b"-1", b"67108864", b"9223372036854775807", b"x", b"", b"#", b"#-1", b"#67108864"]
 ALLOWED = [
     ("long LCS", "Mneme allows longer strings than a Redis with the same limit on values",
      lambda words: words[0] == b"lcs",
      lambda words, ours, theirs: theirs.endswith(b"exceeds proto-max-bulk-len\r\n") and ours[:1] != b"-"),
+]
+ALLOWED_IF_NEWER = [
+    ("bit ranges", "Redis 7.0 checks the range only if the key is a string",
+     lambda words: words[0] in (b"bitcount", b"bitpos"),
+     lambda words, ours, theirs: theirs[:4] == b"-ERR" and ours.startswith((b":0\r", b":-1\r", b"-WRONGTYPE"))),
 ]
 
 
@@ -28,7 +34,7 @@ def index_range(g):
 
 def field_access(r):
     width = r.choice([1, 2, 5, 8, 13, 32, 63, 64])
-    kind = r.choice([b"i%d", b"u%d"]) % width if r.random() < 0.97 else r.choice([b"", b"i", b"I8", b"i0", b"i65", b"u-1"])
+    kind = r.choice([b"i%d", b"u%d"]) % width if r.random() < 0.97 else r.choice(BAD_TYPES)
     field = [kind, r.choice([offset(r), b"#%d" % r.randrange(4)])]
     number = b"%d" % (r.choice([-1, 1]) * (2 ** min(r.choice([0, width - 1, width]), 62) - r.randrange(2)))
     overflow = r.choice([[], [b"OVERFLOW", r.choice([b"WRAP", b"SAT", b"sat", b"FAIL"])]])
@@ -42,7 +48,7 @@ def command(g):
         return r.choice(KEYS) if r.random() < 0.8 else g.key()
 
     def runs():
-        return b"".join(r.choice([b"\x00", b"\xff", b"a", b"b"]) * r.choice([1, 1, 2, 17]) for _ in range(r.randrange(8)))
+        return b"".join(bytes([r.choice(b"\x00\xffab")]) * r.choice([1, 1, 2, 17]) for _ in range(r.randrange(8)))
 
     def lcs_options():
         options = [[b"LEN"], [b"IDX"], [b"idx"], [b"WITHMATCHLEN"], [b"MINMATCHLEN", r.choice([b"-1", b"2", b"x"])]]

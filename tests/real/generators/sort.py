@@ -3,6 +3,7 @@
 from generators import draw
 
 WEIGHT = 5
+NEEDS_REDIS_7_0 = True  # later versions have other encodings, and accept fewer numbers
 KEYS = []  # other commands would cause ties
 ALLOWED = []
 LIST, SET, SORTED_SET, STORED = b"{t}olist", b"{t}oset", b"{t}ozset", b"{t}ostored"
@@ -22,7 +23,7 @@ def options(r, key):
     if key != SET:
         orders.append([b"BY", b"nosort"])
     limit = [b"LIMIT", b"%d" % r.randrange(-2, 12), b"%d" % r.randrange(-2, 12)]
-    others = [[b"ASC"], [b"DESC"], limit, [b"GET", r.choice(PATTERNS)], [b"GET", r.choice(PATTERNS)], [b"STORE", STORED]]
+    others = [[b"ASC"], [b"DESC"], limit, [b"STORE", STORED], *([b"GET", one] for one in r.sample(PATTERNS, 2))]
     return sum(r.sample(others, r.randrange(5)), r.choice(orders))
 
 
@@ -33,9 +34,11 @@ def compare_contents(pair, g):
     commands = [[b"RPUSH", LIST, *elements], [b"SADD", SET, *elements],
                 [b"ZADD", SORTED_SET, *(word for e in distinct for word in (b"%d" % r.randrange(5), e))]]
     for element, weight in zip(distinct, r.sample(range(-50, 50), len(distinct))):
-        commands += [[b"SET", b"{t}ow" + element, b"%d" % weight], [b"HSET", b"{t}oh" + element, b"f", b"%d" % (weight % 3)]]
+        commands += [[b"SET", b"{t}ow" + element, b"%d" % weight],
+                     [b"HSET", b"{t}oh" + element, b"f", b"%d" % (weight % 3)]]
     made = [words[1] for words in commands]
     commands += [[b"OBJECT", b"ENCODING", key] for key in made[:5]]
     for key in r.choices([LIST, SET, SORTED_SET], k=12):
-        commands += [[r.choice([b"SORT", b"SORT", b"SORT_RO"]), key, *options(r, key)], [b"LRANGE", STORED, b"0", b"-1"]]
+        commands += [[r.choice([b"SORT", b"SORT", b"SORT_RO"]), key, *options(r, key)],
+                     [b"LRANGE", STORED, b"0", b"-1"]]
     pair.many(commands + [[b"DEL", STORED, *made]])

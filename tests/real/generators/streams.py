@@ -5,6 +5,7 @@ import re
 from generators import COUNTS, draw
 
 WEIGHT = 100
+NEEDS_REDIS_7_0 = True  # later versions create consumers earlier, and count read entries differently
 KEYS = [b"{t}x%d" % i for i in range(3)]
 HOUR = 3_600_000
 LARGEST = b"%d" % (2**64 - 1)
@@ -106,7 +107,8 @@ def command(g):
         (2, lambda: [b"XTRIM", key, *w.trimming()]),
         (3, lambda: [b"XDEL", key, *w.ids()]),
         (1, lambda: [b"XLEN", key]),
-        (2, lambda: [b"XSETID", key, w.id(), *w.some([b"ENTRIESADDED", r.choice(COUNTS[:8])], [b"MAXDELETEDID", w.id()])]),
+        (2, lambda: [b"XSETID", key, w.id(),
+                     *w.some([b"ENTRIESADDED", r.choice(COUNTS[:8])], [b"MAXDELETEDID", w.id()])]),
         (3, lambda: [b"XRANGE", key, w.bound(b"-"), w.bound(b"+"), *w.some(w.count())]),
         (3, lambda: [b"XREVRANGE", key, w.bound(b"+"), w.bound(b"-"), *w.some(w.count())]),
         (3, lambda: [b"XREAD", *w.some(w.count(), w.count(), [b"NOACK"], [b"GROUP", b"g", b"a"]), *w.streams(b"$")]),
