@@ -1,7 +1,7 @@
 // Keeps commands that nodes of an earlier release cannot execute out of a cluster that still has such nodes.
 //
 // Every cluster is founded with version 1, because its founders may run different releases. The version rises as soon
-// as the meta group's leader has heard from all nodes. Commands wait for that, so a new cluster takes them at once.
+// as the meta group's leader knows that all nodes support more. Commands wait for that, so a new cluster takes them.
 #pragma once
 
 #include <optional>
