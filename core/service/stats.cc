@@ -10,7 +10,9 @@ namespace {
 std::string_view reply_without_key(std::string_view command) {
   if (command.ends_with("ttl") || command.ends_with("expiretime")) return ":-2\r\n";
   if (command == "type") return "+none\r\n";
-  if (command == "strlen") return ":0\r\n";
+  if (command.ends_with("len") || command.ends_with("card")) return ":0\r\n";
+  if (command == "hgetall") return "%0\r\n";
+  if (command == "smembers") return "~0\r\n";
   if (command == "getrange" || command == "substr") return "$0\r\n\r\n";
   return {};
 }
