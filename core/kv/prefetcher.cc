@@ -1,5 +1,6 @@
 #include "core/kv/prefetcher.h"
 
+#include "core/base/text.h"
 #include "core/kv/command.h"
 
 namespace mneme::kv {
@@ -21,13 +22,14 @@ void Prefetcher::add_key(const Table& table, const HashedKey& key) {
   keys_.push_back({slot, key.hash});
 }
 
-// Assumes that the second word of a short command is its only key. If it is not, one prefetch is wasted.
+// Assumes that the second word of a short command is its only key, except in a script. If it is not, one prefetch is
+// wasted.
 bool Prefetcher::add(const Table& table, Args args, uint8_t database) {
   constexpr size_t kMostWordsOfShortCommand = 5;
   if (args.size() < 2 || table.totals().keys < kFewRecords) return true;
   const Space space = table.spaces()[database];
   std::string ignored;
-  if (args.size() <= kMostWordsOfShortCommand)
+  if (args.size() <= kMostWordsOfShortCommand && !equals_ignoring_case(args[0], "evalsha"))
     add_key(table, HashedKey(args[1], space));
   else if (const CommandSpec* spec = store_commands().check(args, ignored, Sender::kNode))
     for_each_key(*spec, args, [&](std::string_view key) {

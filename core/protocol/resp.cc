@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/base/check.h"
+#include "core/base/text.h"
 
 namespace mneme::protocol {
 
@@ -51,6 +52,17 @@ Piece read_piece(const char* p, const char* end) {
   }
 }
 
+// Skips bulk strings of less than 100 bytes, of which most long replies consist.
+const char* after_short_bulks(const char* p, const char* end) {
+  while (end - p >= 6 && p[0] == '$' && is_digit(p[1])) {
+    const bool has_two_digits = is_digit(p[2]);
+    const int size = has_two_digits ? 7 + (p[1] - '0') * 10 + (p[2] - '0') : 6 + (p[1] - '0');
+    if (p[has_two_digits ? 3 : 2] != '\r' || size > end - p) break;
+    p += size;
+  }
+  return p;
+}
+
 void put_error_line(std::string& out, std::string_view text) {
   size_t at = out.size();
   put_error(out, text);
@@ -82,7 +94,7 @@ void downgrade(std::string_view canonical, std::string& out) {
   const char* p = canonical.data();
   const char* const end = p + canonical.size();
   const char* copied = p;
-  while (p != end) {
+  while ((p = after_short_bulks(p, end)) != end) {
     char type = *p;
     Piece piece = read_piece(p, end);
     if (type == '$' || type == '+' || type == '-' || type == ':' || type == '*') {

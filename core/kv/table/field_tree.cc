@@ -44,7 +44,7 @@ void Field::destroy(Heap& heap, Field* field) {
 // The first item that is not less than the key.
 size_t FieldTree::Node::place_of(Key key) const {
   // Counting has no branch to mispredict, and its cache misses overlap.
-  constexpr size_t kStride = 8;
+  constexpr size_t kStride = 4;  // items of a cache line
   size_t place = 0;
   for (size_t i = kStride - 1; i < items.size(); i += kStride) place += items[i].number < key.number ? kStride : 0;
   for (size_t i = place, end = std::min(place + kStride, items.size()); i < end; ++i)
@@ -75,6 +75,7 @@ size_t FieldTree::lower_bound(Key key) const {
   size_t rank = 0;
   const Node* node = &root_;
   while (!node->is_leaf()) {
+    prefetch_line(node->counts.data());
     const size_t child = node->child_for(key);
     rank = std::accumulate(node->counts.data(), node->counts.data() + child, rank);
     node = &node->children[child];

@@ -176,6 +176,7 @@ Result<WritableStream> WritableStream::open(Store& store, std::string_view key) 
 Result<void> WritableStream::append(EntryId id, Args words) {
   TRY(check_growth());
   std::string content = encoded(words.size());
+  content.reserve(128);  // most entries then need one allocation
   for (const std::string_view word : words) {
     append_part(content, word.size());
     content += word;
