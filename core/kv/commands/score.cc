@@ -4,6 +4,7 @@
 #include <charconv>
 #include <cmath>
 #include <limits>
+#include <memory>
 
 #include "core/base/text.h"
 
@@ -41,9 +42,9 @@ std::optional<double> parse_c_double(std::string_view text, OutOfRange out_of_ra
   }
   if (text.empty() || text[0] == '-') return std::nullopt;
   double number = 0;
-  const char* end = text.data() + text.size();
-  const auto parsed =
-      std::from_chars(text.data(), end, number, is_hex ? std::chars_format::hex : std::chars_format::general);
+  const char* end = std::to_address(text.end());
+  const auto parsed = std::from_chars(std::to_address(text.begin()), end, number,
+                                      is_hex ? std::chars_format::hex : std::chars_format::general);
   if (parsed.ptr != end || std::isnan(number)) return std::nullopt;
   if (parsed.ec != std::errc{}) {
     if (out_of_range == OutOfRange::kRefuse) return std::nullopt;

@@ -13,7 +13,7 @@ using namespace mneme::kv;
 using namespace mneme::kv::testing;
 
 TEST_CASE("scores keep their value as text and as bytes, and the bytes sort as the scores do", "[kv][sets]") {
-  double previous = -INFINITY;
+  double previous = -HUGE_VAL;
   for (uint64_t i = 1; i < 3000; ++i) {
     const double score =
         i % 2 == 0 ? std::bit_cast<double>(mix(i)) : static_cast<double>(static_cast<int64_t>(mix(i)) >> (i % 64));
@@ -135,6 +135,9 @@ TEST_CASE("a command that meets a limit of a list or set changes nothing", "[kv]
   CHECK(run({"SADD", "new", "a", long_name}).contains("maximum allowed size"));
   CHECK(run({"ZADD", "new", "1", "a", "1", long_name}).contains("maximum allowed size"));
   CHECK(stored_keys(d.machine()) == before);
+
+  for (int i = 0; i < 200; ++i) d.run({"SADD", "short", std::to_string(i)});
+  CHECK(run({"SUNIONSTORE", "new", "short"}).starts_with("-OOM "));  // members take more than their bytes
 
   CHECK(run({"RPOPLPUSH", "l", "l"}) == bulk(filler));
   CHECK(run({"SADD", "s", "a"}) == integer(0));

@@ -1,5 +1,7 @@
 #include "core/kv/commands/sets/members.h"
 
+#include "core/kv/table/totals.h"
+
 namespace mneme::kv {
 
 bool may_hold_member(const Store& store, const CollectionView& view, std::string_view name, std::string& out) {
@@ -8,17 +10,18 @@ bool may_hold_member(const Store& store, const CollectionView& view, std::string
 
 void store_members(Store& store, std::string_view key, Type type, std::span<const ScoredMember> members,
                    std::string& out) {
-  const bool has_scores = type == Type::kSortedSet;
+  const auto value_of = [type](std::string_view score) { return type == Type::kSortedSet ? score : ""; };
+  CollectionHead head;
+  for (const ScoredMember& member : members) head.add(member.name, value_of(encode_score(member.score)));
   CollectionView result(type, {});
-  for (const ScoredMember& member : members) result.bytes += member.name.size() + (has_scores ? sizeof(double) : 0);
+  result.bytes = head.bytes;
   if (!may_grow(store, result, out)) return;
   std::string names;
   for (const ScoredMember& member : members) names += member.name;
   store.erase(key);
   std::string_view left = names;
   for (const ScoredMember& member : members) {
-    store.set_field(key, type, left.substr(0, member.name.size()),
-                    has_scores ? encode_score(member.score) : std::string_view(""));
+    store.set_field(key, type, left.substr(0, member.name.size()), value_of(encode_score(member.score)));
     left.remove_prefix(member.name.size());
   }
   protocol::put_integer(out, std::ssize(members));
