@@ -135,8 +135,11 @@ class Pair:
         self.theirs.send(data)
 
     def compare(self, words):
-        ours, our_parts = self.ours.reply()
-        theirs, their_parts = self.theirs.reply()
+        try:
+            ours, our_parts = self.ours.reply()
+            theirs, their_parts = self.theirs.reply()
+        except TimeoutError:
+            raise Failed("\n".join([*self.differences, f"a server does not reply to {shown(words)}"]))
         lower = [words[0].lower()] + words[1:]
         if lower[0] == b"exec" and self.queued is not None and our_parts is not None and their_parts is not None:
             require(len(our_parts) == len(their_parts) == len(self.queued),
@@ -489,9 +492,10 @@ def test(binary, arguments):
 
     directory = harness.temporary_directory()
     redis, port = harness.start_redis(directory)
-    generator = Generator(options.seed, generators.load(options.only))
+    is_newer = " v=7.0." not in harness.run(["redis-server", "--version"]).stdout
+    generator = Generator(options.seed, list(generators.load(options.only, is_newer)))
     ALLOWED.extend(row for module in generator.modules for row in module.ALLOWED)
-    if " v=7.0." not in harness.run(["redis-server", "--version"]).stdout:
+    if is_newer:
         ALLOWED.extend(sum(generator.hooks("ALLOWED_IF_NEWER"), ALLOWED_IF_NEWER))
     if options.follower:
         cluster = harness.Cluster(binary, directory, flags=["--max-memory", "0"])

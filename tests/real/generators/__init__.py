@@ -4,6 +4,7 @@
     WEIGHT                      how often its commands are drawn; those on strings and keys have about 100 together
     ALLOWED                     differences that its replies may have, in the form of ALLOWED in differential.py
     ALLOWED_IF_NEWER            optional; further ones, if the installed Redis is newer than 7.0
+    NEEDS_REDIS_7_0             optional; true if the commands leave a newer Redis in another state
     command(g)                  draws the words of a command; g is the Generator of differential.py
     compare_contents(pair, g)   optional; called now and then, and at the end of each connection
     compare_fixed(pair)         optional; called once in RESP2 and once in RESP3
@@ -22,10 +23,14 @@ COUNTS = [b"0", b"1", b"3", b"-1", b"-5", b"200", b"-200", b"x", b"", b"92233720
 TIMEOUTS = [b"0.002"] * 12 + [b"2e-3", b"-1", b"x", b"", b"nan"]
 
 
-def load(names):
-    """Returns the modules with these names; without names, all."""
-    names = names or sorted(module.name for module in pkgutil.iter_modules(__path__))
-    return [importlib.import_module(f"{__name__}.{name}") for name in names]
+def load(names, redis_is_newer):
+    """Yields the modules with these names; without names, all."""
+    for name in names or sorted(module.name for module in pkgutil.iter_modules(__path__)):
+        module = importlib.import_module(f"{__name__}.{name}")
+        if redis_is_newer and getattr(module, "NEEDS_REDIS_7_0", False):
+            print(f"not compared, because the installed Redis is newer than 7.0: {name}")
+        else:
+            yield module
 
 
 def draw(r, makers):
