@@ -81,7 +81,7 @@ Words in_script(Words words) {
 class TwoReplicas {
  public:
   explicit TwoReplicas(size_t packed_fields)
-      : resident_(with_packing({}, packed_fields)), evicting_(with_packing(tiny_tuning(), packed_fields)) {}
+      : resident_(with_shared_limits({}, packed_fields)), evicting_(with_shared_limits(tiny_tuning(), packed_fields)) {}
 
   // As a transaction, a key that is not in memory undoes earlier commands, too.
   void execute(std::vector<Words> commands, bool as_transaction) {
@@ -109,9 +109,10 @@ class TwoReplicas {
   void verify_files() { require(verify(evicting_.machine()).has_value(), "the files agree with the digest"); }
 
  private:
-  // The only limit that must be the same on all replicas.
-  static Tuning with_packing(Tuning tuning, size_t packed_fields) {
+  // Sets the limits that must be the same on all replicas.
+  static Tuning with_shared_limits(Tuning tuning, size_t packed_fields) {
     tuning.packed_fields = packed_fields;
+    tuning.script_work = 100'000;
     return tuning;
   }
 
