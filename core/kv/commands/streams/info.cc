@@ -42,9 +42,10 @@ void put_progress(std::string& out, const Group& group, const Extent& extent) {
 constexpr size_t kExtentPairs = 7;
 void put_extent_pairs(std::string& out, const Extent& extent) {
   put_number(under(out, "length"), extent.length);
-  // There is no radix tree, but clients expect these two.
-  put_number(under(out, "radix-tree-keys"), 0);
-  put_number(under(out, "radix-tree-nodes"), 0);
+  // There is no radix tree, but clients expect these two. Redis has a key for each 100 small entries.
+  const uint64_t keys = (extent.length + 99) / 100;
+  put_number(under(out, "radix-tree-keys"), keys);
+  put_number(under(out, "radix-tree-nodes"), keys + 1);
   put_id(under(out, "last-generated-id"), extent.last_id);
   put_id(under(out, "max-deleted-entry-id"), extent.max_deleted_id);
   put_number(under(out, "entries-added"), extent.entries_added);
