@@ -23,6 +23,7 @@ constexpr size_t place_of_space(Space space) { return space % limits::kDatabases
 struct Spaces : std::array<Space, limits::kDatabases> {
   constexpr Spaces() : array() { std::iota(begin(), end(), Space{0}); }
   bool contains(Space space) const { return std::ranges::find(*this, space) != end(); }
+  uint8_t database_of(Space space) const { return static_cast<uint8_t>(std::ranges::find(*this, space) - begin()); }
 };
 
 // Which keys of its runs belong to a shard. The runs may have others, from before a split or FLUSHDB.

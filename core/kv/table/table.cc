@@ -84,7 +84,7 @@ bool Table::has_changed(std::string_view text, LogIndex index, bool existed) {
   const HashedKey key = hashed(text);
   const Record* record = live_record(key, Need::kHead);
   if (existed != (record != nullptr)) return true;
-  if (!existed) return watch_history_.may_be_created_after(index, key.hash);
+  if (!existed) return watch_history_.may_be_created_after(index, key.hash + database);
   return record->version() > version_base_ + index.value || watch_history_.swapped > index;
 }
 
@@ -126,7 +126,8 @@ void Table::replace(const HashedKey& key, Record* old, Record* record, Elements 
   }
   work += work_of_keeping(bytes);
   step = static_cast<uint32_t>(steps_.size());
-  steps_.push_back({.slot = key.slot,
+  steps_.push_back({.database = spaces().database_of(key.space),
+                    .slot = key.slot,
                     .space = key.space,
                     .hash = key.hash,
                     .entries = entries_before,
@@ -211,7 +212,8 @@ void Table::commit() {
   for (const Step& step : steps_) {
     if (step.record != nullptr && step.record->is_absent())
       contents.graves.push_back({step.hash, version_, step.space, step.slot});
-    if (is_key(step.record) && !is_live(step.old)) watch_history_.note_creation(entry_index(), step.hash);
+    if (is_key(step.record) && !is_live(step.old))
+      watch_history_.note_creation(entry_index(), step.hash + step.database);
     Record::destroy(heap_, step.old);
     Field::destroy(heap_, step.old_field);
   }

@@ -267,6 +267,7 @@ class Table final : public Store {
   struct Step {
     enum class What : uint8_t { kRecord, kField, kDatabases };
     What what = What::kRecord;
+    uint8_t database = 0;
     uint16_t slot = 0;
     Space space = 0;
     uint64_t hash = 0;

@@ -46,7 +46,7 @@ std::vector<SlotTotals> Table::slot_totals() const {
 uint64_t Table::digest() const {
   uint64_t sum = 0;
   for (const Keyspace& keyspace : contents_->keyspaces) {
-    const auto number = static_cast<uint64_t>(std::ranges::find(spaces(), keyspace.space) - spaces().begin());
+    const uint64_t number = spaces().database_of(keyspace.space);
     sum += (2 * number + 1) * keyspace.totals.digest;
   }
   return sum;

@@ -15,7 +15,7 @@ namespace mneme::kv {
 struct WatchHistory {
   struct Creation {
     LogIndex index;
-    uint32_t hash;  // the lower half of hash_of_key()
+    uint32_t hash;  // the lower half of hash_of_key() plus the database
   };
 
   std::vector<Creation> ring;
