@@ -25,8 +25,10 @@ void answer_count(const Subscriptions::ByName& subscribers, Reader& question, Wr
 
 void answer_list(const Subscriptions::ByName& subscribers, Reader& question, Writer<std::string>& answer) {
   const std::string_view pattern = as_text(question.raw(question.remaining()));
+  kv::GlobBudget budget;
   for (const auto& [name, clients] : subscribers)
-    if (answer.size() + name.size() < limits::kMaxCommandBytes && kv::glob_matches(pattern, name)) answer.blob(name);
+    if (answer.size() + name.size() < limits::kMaxCommandBytes && kv::glob_matches(pattern, name, &budget))
+      answer.blob(name);
 }
 
 }  // namespace

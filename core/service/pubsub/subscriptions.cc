@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "core/base/limits.h"
 #include "core/protocol/reply.h"
 
@@ -20,6 +22,20 @@ size_t push_to_all(const std::map<uint64_t, Subscriber*>& subscribers, std::init
   return subscribers.size();
 }
 
+// A pattern that backtracks would stall the node at every message, so its subscribers are disconnected.
+bool pattern_matches(std::string_view pattern, std::string_view channel,
+                     const std::map<uint64_t, Subscriber*>& subscribers) {
+  constexpr uint64_t kFreeSteps = 65'536;
+  constexpr uint64_t kStepsPerChannelByte = 16;
+  if (std::ranges::all_of(subscribers, [](const auto& one) { return one.second->is_cut_off(); })) return false;
+  kv::GlobBudget budget{.most_steps = kFreeSteps};
+  const bool is_match = kv::glob_matches(pattern, channel, &budget);
+  if (budget.steps <= kFreeSteps + kStepsPerChannelByte * channel.size()) return is_match;
+  for (const auto& [id, subscriber] : subscribers)
+    subscriber->cut_off("a pattern of the subscriber backtracks too much");
+  return false;
+}
+
 }  // namespace
 
 uint64_t Subscriptions::deliver(const replica::Published& published) {
@@ -31,7 +47,7 @@ uint64_t Subscriptions::deliver(const replica::Published& published) {
         push_to_all(found->second, {published.is_sharded ? "smessage" : "message", channel, published.message});
   if (published.is_sharded || channel.size() > limits::kMaxKeyBytes) return receivers;
   for (const auto& [pattern, subscribers] : of(Topic::kPattern))
-    if (kv::glob_matches(pattern, channel))
+    if (pattern_matches(pattern, channel, subscribers))
       receivers += push_to_all(subscribers, {"pmessage", pattern, channel, published.message});
   return receivers;
 }
@@ -87,10 +103,13 @@ void Subscriber::push(std::string_view message) {
     return arrived_.notify_one();
   }
   const size_t waiting = unsent_bytes_ + take_messages().size();
-  env::log(all_.trace_, env::Level::kWarn, "client",
-           "closed connection {} from {}: the subscriber reads too slowly, and {} bytes of messages are waiting",
-           client_, env::to_string(stream_.peer()), waiting);
-  is_cut_off_ = true;
+  cut_off(fmt::format("the subscriber reads too slowly, and {} bytes of messages are waiting", waiting));
+}
+
+void Subscriber::cut_off(std::string_view why) {
+  if (std::exchange(is_cut_off_, true)) return;
+  env::log(all_.trace_, env::Level::kWarn, "client", "closed connection {} from {}: {}", client_,
+           env::to_string(stream_.peer()), why);
   stream_.close();
 }
 

@@ -71,6 +71,8 @@ class Subscriber {
 
   // Adds a canonical push, or closes the connection if that exceeds a bound.
   void push(std::string_view message);
+  void cut_off(std::string_view why);  // closes the connection, and logs why
+  bool is_cut_off() const { return is_cut_off_; }
   bool has_messages() const { return !messages_.empty(); }
   std::string take_messages();
   // Suspends until there are messages, and can_send() is true when one of them arrives.

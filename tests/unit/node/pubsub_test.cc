@@ -54,7 +54,19 @@ TEST_CASE("a subscriber that does not read is disconnected at its bound", "[node
     constexpr int kPatterns = 8;
     for (int stars = 1; stars <= kPatterns; ++stars) slow.ask("PSUBSCRIBE " + std::string(stars, '*'));
     const std::string message(limits::kMaxSubscriberBytes / kPatterns * 2 / 5, 'm');
-    for (int sent = 0; sent < 3; ++sent) CHECK(cluster.ask(1, {"PUBLISH", "c", message}).integer == kPatterns);
+    for (int sent = 0; sent < 2; ++sent) CHECK(cluster.ask(1, {"PUBLISH", "c", message}).integer == kPatterns);
+    CHECK(cluster.ask(1, {"PUBLISH", "c", message}).integer == kPatterns / 2);  // the bound is at two and a half
     CHECK(cluster.ask(1, {"PUBLISH", "c", "m"}).integer == 0);
+  });
+}
+
+TEST_CASE("a subscriber whose pattern backtracks is disconnected, and others get the message", "[node][pubsub]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    Talker costly(cluster, 1), plain(cluster, 1);
+    costly.ask("PSUBSCRIBE *" + std::string(500, 'a') + "b*");
+    plain.ask("PSUBSCRIBE *a");
+    CHECK(cluster.ask(2, {"PUBLISH", std::string(2000, 'a'), "m"}).integer == 1);
+    CHECK(costly.read() == "closed");
+    CHECK(plain.read().ends_with("a m]"));
   });
 }
