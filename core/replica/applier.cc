@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "core/base/limits.h"
@@ -9,6 +10,21 @@
 #include "core/kv/errors.h"
 
 namespace mneme::replica {
+
+namespace {
+
+// True if an executed script has ended with an error by which nodes say that a command was not executed. Clients would
+// repeat the script's writes.
+bool imitates_refusal(kv::Execution execution, std::string_view reply) {
+  constexpr std::string_view kCodes[] = {"-ASK",   "-CLUSTERDOWN", "-CROSSSLOT", "-EXPIRED",  "-LOADING",
+                                         "-MOVED", "-OOM",         "-TRYAGAIN",  "-UNCERTAIN"};
+  if (!reply.starts_with('-') || execution == kv::Execution::kRefused) return false;
+  if (execution == kv::Execution::kRepeated && reply.starts_with("-EXPIRED the reply was too long")) return false;
+  return std::ranges::count(kCodes, reply.substr(0, reply.find_first_of(" \r"))) != 0 ||
+         reply.starts_with("-ERR session ") || reply.starts_with("-ERR max number of clients");
+}
+
+}  // namespace
 
 Result<void> apply_entry(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink) {
   switch (entry.kind) {
@@ -94,7 +110,7 @@ void Applier::published(const kv::Publication& publication) {
   published_.push_back({std::string(publication.channel), std::string(publication.message), publication.is_sharded});
 }
 
-void Applier::reply(size_t position, kv::Execution, std::string_view reply) {
+void Applier::reply(size_t position, kv::Execution outcome, std::string_view reply) {
   if (!replying_) return;
   Request& request = *replying_->requests[position];
   if (!published_.empty()) request.published = std::exchange(published_, {});
@@ -107,6 +123,7 @@ void Applier::reply(size_t position, kv::Execution, std::string_view reply) {
     protocol::put_error(request.text, kv::kReplyDropped);
   else
     request.text = reply;
+  if (request.spec->is(kv::kScript) && imitates_refusal(outcome, reply)) request.text.insert(1, "ERR script: ");
   reply_bytes_ += request.text.size();
 }
 

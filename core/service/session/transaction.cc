@@ -22,7 +22,7 @@ namespace {
 bool is_for_shard(const ClientRequest& request) { return !request.spec->is(kv::kLocal); }
 bool is_guard(const ClientRequest& request) { return request.spec->is(kv::kInternal); }
 
-// True if the shard has refused the request's whole transaction. Only a script can have such a reply otherwise.
+// True if the shard has refused the request's whole transaction. Only SORT can have such a reply otherwise.
 bool is_refused(const ClientRequest& request) {
   const std::string_view reply = request.text;
   return reply.starts_with("-CROSSSLOT ") || reply.starts_with("-CLUSTERDOWN ") || reply.starts_with("-EXPIRED ") ||

@@ -75,3 +75,14 @@ TEST_CASE("EXEC executes nothing after a WATCH that has failed", "[node][routing
     CHECK(client.ask("MULTI; SET k v; EXEC") == "OK; QUEUED; nil");
   });
 }
+
+TEST_CASE("the error of an executed script never looks like a refusal", "[node][routing]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    Talker client(cluster, 4);
+    const std::string eval = "EVAL \"return {err='EXPIRED '..redis.call('incr','n')}\" 0";
+    CHECK(client.ask("MULTI;" + eval + "; EXEC") == "OK; QUEUED; [ERR script: EXPIRED 1]");
+    CHECK(client.ask("SESSION RESUME " + client.ask("SESSION OPEN")) == "OK");
+    for (int attempt = 0; attempt < 2; ++attempt)
+      CHECK(client.ask("SESSION SEQ 1;" + eval) == "OK; ERR script: EXPIRED 2");
+  });
+}
