@@ -21,6 +21,7 @@
 #include "core/cluster/identity.h"
 #include "core/cluster/map_cache.h"
 #include "core/fiber/scope.h"
+#include "core/kv/events.h"
 #include "disk/real_disk.h"
 #include "net/address.h"
 #include "net/event_loop.h"
@@ -219,6 +220,9 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   if (config.client_silence > 0s && config.client_silence < 2s)
     return impossible("--client-silence must be at least 2s, or 0");
   config.led_keyspace = flags.keyspace == "led";
+  if (!kv::EventFilter::parse(flags.events))
+    return impossible(fmt::format("--notify-keyspace-events has an invalid letter. {}", kv::EventFilter::kHint));
+  config.notify_keyspace_events = flags.events;
   config.password = TRY(take_password(flags.password, flags.password_file));
   config.segment_bytes = (flags.segment_bytes + limits::kMiB - 1) / limits::kMiB * limits::kMiB;
   config.checkpoint_log_bytes = flags.checkpoint_bytes;

@@ -48,6 +48,7 @@ struct NodeFlags {
   std::string password_file;
   bool no_auth = false;
   std::string keyspace = "all";
+  std::string events;
   uint64_t segment_bytes = 16 * limits::kMiB;  // a start reads a whole segment into memory
   uint64_t checkpoint_bytes = 64 * limits::kMiB;
   int64_t slow_turns_ms = 0;  // 0: do not measure

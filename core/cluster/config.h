@@ -116,6 +116,7 @@ struct Config {
   // DBSIZE, KEYS and SCAN answer for the shards that this node leads, as a master of Redis Cluster does, because
   // cluster clients add up the replies of all nodes. False: they answer for all shards.
   bool led_keyspace = false;
+  std::string notify_keyspace_events;  // the letters of a kv::EventFilter, until CONFIG SET replaces them
 
   uint32_t cluster_version = kClusterVersion;  // tests set it to play another release
   size_t* connections = nullptr;               // if not null, the node keeps the number of its client connections here

@@ -53,10 +53,11 @@ void RunningUnit::commit(ReplySink& sink) {
 void RunningUnit::undo_to(Savepoint savepoint) {
   table.undo(savepoint.steps);
   publications_.resize(savepoint.publications);
+  if (table.events != nullptr) table.events->undo(savepoint.events);
 }
 
 void RunningUnit::undo() {
-  undo_to({0, 0});
+  undo_to({});
   scripts.undo();
   overruns = committed_overruns_;
   is_aborted = lacks_writes = false;

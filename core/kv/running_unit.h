@@ -38,8 +38,11 @@ class RunningUnit {
   struct Savepoint {
     size_t steps;
     size_t publications;
+    size_t events;
   };
-  Savepoint savepoint() { return {table.savepoint(), publications_.size()}; }
+  Savepoint savepoint() {
+    return {table.savepoint(), publications_.size(), table.events != nullptr ? table.events->savepoint() : 0};
+  }
   void undo_to(Savepoint savepoint);
 
   Table& table;

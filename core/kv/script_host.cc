@@ -2,6 +2,7 @@
 
 #include "core/base/text.h"
 #include "core/kv/commands/databases.h"
+#include "core/kv/commands/streams/read_arguments.h"
 #include "core/kv/scan_options.h"
 #include "core/kv/work.h"
 
@@ -53,6 +54,8 @@ void ScriptHost::execute(Args args, std::string& reply) {
     return;
   }
   if (const std::string_view refusal = refusal_of(*spec, args); !refusal.empty()) return put_error(reply, refusal);
+  if (spec->name.starts_with("xread") && locate_stream_read(args).timeout_at != 0)
+    return put_error(reply, fmt::format("ERR {} command is not allowed with BLOCK option from scripts", args[0]));
   if (spec->gather == Gather::kCursor) return scan(args, reply);
   if (spec->lists()) return list(*spec, args, reply);
   unit_.execute(*spec, args, reply);

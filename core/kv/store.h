@@ -25,6 +25,7 @@
 #include "core/base/hash.h"
 #include "core/base/limits.h"
 #include "core/kv/collection_view.h"
+#include "core/kv/events.h"
 #include "core/kv/shard_state.h"
 #include "core/kv/value.h"
 
@@ -70,10 +71,35 @@ class Store {
   // For commands that compute the names of keys: they must not use a key of another shard.
   bool serves(std::string_view key) const { return shard->slots.contains(slot_of(key)); }
 
+  // Keyspace notifications, after the write. `name` has static storage. The store itself adds `new` and `expired`.
+  void notify(EventClass type, std::string_view name, std::string_view key) { notify(type, name, key, database); }
+  void notify(EventClass type, std::string_view name, std::string_view key, uint8_t in_database) {
+    if (events != nullptr) events->add(type, name, key, in_database);
+  }
+  // After fields were removed. `del` follows if they were the last.
+  void notify_removal(EventClass type, std::string_view name, std::string_view key) {
+    notify(type, name, key);
+    if (events != nullptr && !head(key)) notify(EventClass::kGeneric, "del", key);
+  }
+  // After a key was erased, and filled with a result that may be empty. If it `existed`, it does not count as new.
+  void notify_stored(EventClass type, std::string_view name, std::string_view key, bool existed) {
+    if (events == nullptr) return;
+    if (existed) events->retract("new", key);
+    if (head(key)) return notify(type, name, key);
+    if (existed) notify(EventClass::kGeneric, "del", key);
+  }
+  bool erase_and_notify(std::string_view key) {
+    const bool existed = erase(key);
+    if (existed) notify(EventClass::kGeneric, "del", key);
+    return existed;
+  }
+
   int64_t log_time_ms() const { return log_time_ms_; }
   int64_t wall_minus_log_ms() const { return wall_minus_log_ms_; }
 
   uint64_t work = 0;  // see work.h; a command adds what it computes beyond reading and writing
+
+  EventQueue* events = nullptr;  // null: nobody wants the events of this entry
 
   // The state machine sets the rest.
   const ShardState* shard = nullptr;

@@ -73,6 +73,7 @@ class Node {
   Result<void> listen();
   Result<void> accept(fiber::Scope& scope);
   void serve(Connection& connection);
+  Result<std::string> answer(std::string_view question);
   void hand_over();
   void note_ends();
   Usage usage();
@@ -92,7 +93,7 @@ class Node {
   ReplicaManager manager_;
   const PeerServices services_{.take_wait = std::bind_front(&Waiters::take_request, &server_.waiters),
                                .take_wait_notice = std::bind_front(&Waiters::take_notice, &server_.waiters),
-                               .respond = std::bind_front(answer_pubsub, std::ref(server_.subscriptions))};
+                               .respond = std::bind_front(&Node::answer, this)};
   std::unique_ptr<env::Listener> listener_;
 };
 
@@ -159,6 +160,11 @@ void Node::serve(Connection& connection) {
   if (protocol == protocol::Protocol::kSexp)
     return serve_sexp(server_, connection.client(), connection.stream(), std::move(first));
   RespSession(server_, connection.client(), connection.stream(), std::move(first)).run();
+}
+
+Result<std::string> Node::answer(std::string_view question) {
+  if (question.starts_with(Notifier::kFilterQuestion)) return server_.notifier.answer(question);
+  return answer_pubsub(server_.subscriptions, question);
 }
 
 // Transfers leadership and waits for this node's proposals. The new leaders decide what becomes of entries that are not
@@ -228,6 +234,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     manager_.start(scope);
     reconciler_.start(scope);
     scope.spawn("waiters", [this] { server_.waiters.run(); });
+    scope.spawn("events", [this] { server_.notifier.run(); });
     scope.spawn("memory", [this] { return keep_memory_free(server_); });
     scope.spawn("address", [this] { return membership_.keep_address(); });
     return map_.run(identity_.node);

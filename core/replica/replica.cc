@@ -404,6 +404,9 @@ Result<void> Replica::apply_backlog() {
     const raft::Entry& entry = backlog_.front();
     const bool has_waited = machine().waiting() != nullptr;
     if (entries == prefetched) prefetched += applier_.prefetch(backlog_);
+    // Only the leader that appended an entry collects its events, so neither a failover nor a replay repeats them.
+    kv::EventQueue& events = storage_.cache->events;
+    applier_.machine().table().events = events.filter.is_on() && leads() ? &events : nullptr;
     TRY(applier_.apply(entry));
     if (machine().waiting()) {
       env_.trace.reached(Probe::entry_waited_for_files);

@@ -63,6 +63,10 @@ void put_memory(const Server& server, Fields field) {
   field("maxmemory", server.max_memory_bytes);
   field("maxmemory_human", human(server.max_memory_bytes));
   field("maxmemory_policy", "noeviction");
+  size_t scripts = 0;  // of the shard here that knows most
+  for (const auto& [group, replica] : server.replicas.all())
+    scripts = std::max(scripts, replica->machine().scripts().all().size());
+  field("number_of_cached_scripts", scripts);
 }
 
 void put_persistence(const Server& server, Fields field) {

@@ -12,6 +12,7 @@
 #include "core/service/commands.h"
 #include "core/service/connection.h"
 #include "core/service/resp_session.h"
+#include "core/service/session/version_gate.h"
 #include "core/service/status.h"
 #include "core/service/topology.h"
 
@@ -119,6 +120,7 @@ std::vector<std::pair<std::string, std::string>> settings(const Server& server) 
           {"maxclients", std::to_string(places_for_clients(server))},
           {"maxmemory", std::to_string(server.max_memory_bytes)},
           {"maxmemory-policy", "noeviction"},
+          {"notify-keyspace-events", server.notifier.filter().text()},
           {"port", std::to_string(server.config.listen.port)},
           {"proto-max-bulk-len", std::to_string(limits::kMaxValueBytes)},
           {"requirepass", server.password},
@@ -142,10 +144,26 @@ void config_get(Server& server, Client& /*client*/, Args args, std::string& out)
   }
 }
 
+// Nothing, and an error reply: the letters are invalid, or the cluster cannot publish yet.
+std::optional<kv::EventFilter> checked_filter(Server& server, std::string_view letters, std::string& out) {
+  auto filter = kv::EventFilter::parse(letters);
+  const std::optional<std::string> refusal =
+      filter ? refusal_for_version(server, *commands().find("publish"), {}, 0,
+                                   server.env.clock.now() + 2 * server.config.election_timeout)
+             : fmt::format(
+                   "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - Invalid event "
+                   "class character. {}",
+                   kv::EventFilter::kHint);
+  if (!refusal) return filter;
+  put_error(out, *refusal);
+  return std::nullopt;
+}
+
 void config_set(Server& server, Client& /*client*/, Args args, std::string& out) {
   if (args.size() % 2 != 0) return kv::put_arity_error(out, "config|set");
   size_t max_memory = server.max_memory_bytes;
   std::string password = server.password;
+  std::optional<kv::EventFilter> filter;
   for (size_t i = 2; i < args.size(); i += 2) {
     auto known = settings(server);
     auto setting =
@@ -163,6 +181,9 @@ void config_set(Server& server, Client& /*client*/, Args args, std::string& out)
         return put_error(
             out, "ERR CONFIG SET failed (possibly related to argument 'requirepass') - the password is too long");
       password = args[i + 1];
+    } else if (setting->first == "notify-keyspace-events") {
+      filter = checked_filter(server, args[i + 1], out);
+      if (!filter) return;
     } else if (setting->second != args[i + 1]) {
       return put_error(
           out, fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - can't set immutable config",
@@ -173,6 +194,7 @@ void config_set(Server& server, Client& /*client*/, Args args, std::string& out)
   server.memory.set_cache_limit(server);
   server.storage.ask_for_review();
   server.password = std::move(password);
+  if (filter) server.notifier.set_filter(*filter);
   put_ok(out);
 }
 

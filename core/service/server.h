@@ -16,6 +16,7 @@
 #include "core/service/blocking/waiters.h"
 #include "core/service/buffers.h"
 #include "core/service/memory.h"
+#include "core/service/pubsub/notifier.h"
 #include "core/service/pubsub/pubsub.h"
 #include "core/service/router.h"
 #include "core/service/stats.h"
@@ -104,6 +105,7 @@ struct Server {
   Waiters waiters{env, config, identity, replicas, peers};
   Subscriptions subscriptions{env.scheduler, env.trace, unsent_bytes};
   PubSub pubsub{subscriptions, peers.broadcast};
+  Notifier notifier{env, config, map, storage.cache->events, pubsub, peers.broadcast};
 };
 
 // Authenticates the client if the user is `default` and the password is right, or the node has none. All wrong

@@ -57,6 +57,7 @@ Result<void> set_bit(Args args, Store& store, std::string& out) {
   std::string bytes = padded(old.bytes, at + 1);
   assign_bit(bytes, at, bit);
   store.put(args[1], {Kind::kString, bytes, old.expire_at_ms});
+  store.notify(EventClass::kString, "setbit", args[1]);
   return {};
 }
 
@@ -162,9 +163,10 @@ Result<void> combine_bits(Args args, Store& store, std::string& out) {
     fold_with(std::bit_xor<char>());
   }
   if (result.empty()) {
-    store.erase(args[2]);
+    store.erase_and_notify(args[2]);
   } else {
     store.put(args[2], {Kind::kString, result, 0});
+    store.notify(EventClass::kString, "set", args[2]);
   }
   put_number(out, result.size());
   return {};
@@ -293,7 +295,9 @@ Result<void> access_bit_fields(Args args, Store& store, std::string& out) {
     const std::optional<int64_t> reply = access.apply(bytes);
     reply ? put_integer(out, *reply) : put_null(out);
   }
-  if (bytes != old.bytes) store.put(args[1], {Kind::kString, bytes, old.expire_at_ms});
+  if (bytes == old.bytes) return {};
+  store.put(args[1], {Kind::kString, bytes, old.expire_at_ms});
+  store.notify(EventClass::kString, "setbit", args[1]);
   return {};
 }
 

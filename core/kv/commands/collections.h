@@ -47,6 +47,9 @@ void erase_fields(Args args, Store& store, std::string& out) {
   if (!collection_of(store, args[1], type, out)) return;
   int64_t erased = 0;
   for (const std::string_view name : args.subspan(2)) erased += store.erase_field(args[1], name) ? 1 : 0;
+  if (erased > 0 && type == Type::kHash) store.notify_removal(EventClass::kHash, "hdel", args[1]);
+  if (erased > 0 && type == Type::kSet) store.notify_removal(EventClass::kSet, "srem", args[1]);
+  if (erased > 0 && type == Type::kSortedSet) store.notify_removal(EventClass::kSortedSet, "zrem", args[1]);
   protocol::put_integer(out, erased);
 }
 

@@ -38,6 +38,8 @@ void move_to_database(Args args, Store& store, std::string& out) {
   if (!store.head(args[1]) || exists_in(store, *database, args[1])) return put_integer(out, 0);
   store.copy(args[1], args[1], *database);
   store.erase(args[1]);
+  store.notify(EventClass::kGeneric, "move_from", args[1]);
+  store.notify(EventClass::kGeneric, "move_to", args[1], *database);
   put_integer(out, 1);
 }
 

@@ -79,12 +79,17 @@ void set_fields(Args args, Store& store, std::string& out) {
   int64_t added = 0;
   for (size_t i = 2; i < args.size(); i += 2)
     added += store.set_field(args[1], Type::kHash, args[i], args[i + 1]) ? 1 : 0;
+  store.notify(EventClass::kHash, "hset", args[1]);
   counts ? put_integer(out, added) : put_ok(out);
 }
 
 void set_field_if_new(Args args, Store& store, std::string& out) {
-  if (const auto hash = hash_to_write(args, store, out))
-    put_integer(out, !hash->find(args[2]) && store.set_field(args[1], Type::kHash, args[2], args[3]) ? 1 : 0);
+  const auto hash = hash_to_write(args, store, out);
+  if (!hash) return;
+  if (hash->find(args[2])) return put_integer(out, 0);
+  store.set_field(args[1], Type::kHash, args[2], args[3]);
+  store.notify(EventClass::kHash, "hset", args[1]);
+  put_integer(out, 1);
 }
 
 void add_to_field(Args args, Store& store, std::string& out) {
@@ -97,6 +102,7 @@ void add_to_field(Args args, Store& store, std::string& out) {
   int64_t sum = 0;
   if (__builtin_add_overflow(*number, *amount, &sum)) return put_error(out, kOverflow);
   store.set_field(args[1], Type::kHash, args[2], std::to_string(sum));
+  store.notify(EventClass::kHash, "hincrby", args[1]);
   put_integer(out, sum);
 }
 
@@ -111,6 +117,7 @@ void add_decimal_to_field(Args args, Store& store, std::string& out) {
   const std::optional<std::string> sum = sum_as_text(*number, *amount);
   if (!sum) return put_error(out, kNotFinite);
   store.set_field(args[1], Type::kHash, args[2], *sum);
+  store.notify(EventClass::kHash, "hincrbyfloat", args[1]);
   put_bulk(out, *sum);
 }
 

@@ -110,9 +110,10 @@ void expire(Args args, Store& store, std::string& out) {
   auto value = store.head(args[1]);
   if (!value || !conditions.allow(value->expire_at_ms, deadline)) return put_integer(out, 0);
   if (deadline <= store.log_time_ms()) {
-    store.erase(args[1]);
+    store.erase_and_notify(args[1]);
   } else {
     store.set_expiry(args[1], deadline);
+    store.notify(EventClass::kGeneric, "expire", args[1]);
   }
   put_integer(out, 1);
 }
@@ -120,13 +121,16 @@ void expire(Args args, Store& store, std::string& out) {
 void persist(Args args, Store& store, std::string& out) {
   auto value = store.head(args[1]);
   bool had_expiry = value && value->expire_at_ms != 0;
-  if (had_expiry) store.set_expiry(args[1], 0);
+  if (had_expiry) {
+    store.set_expiry(args[1], 0);
+    store.notify(EventClass::kGeneric, "persist", args[1]);
+  }
   put_integer(out, had_expiry);
 }
 
 void erase_many(Args args, Store& store, std::string& out) {
   int64_t count = 0;
-  for (std::string_view key : args.subspan(1)) count += store.erase(key);
+  for (std::string_view key : args.subspan(1)) count += store.erase_and_notify(key);
   put_integer(out, count);
 }
 
@@ -136,7 +140,11 @@ void rename(Args args, Store& store, std::string& out) {
   if (!value) return put_error(out, "ERR no such key");
   bool same = args[1] == args[2];
   if (only_new && (same || store.head(args[2]))) return put_integer(out, 0);
-  if (!same) store.rename(args[1], args[2]);
+  if (!same) {
+    store.rename(args[1], args[2]);
+    store.notify(EventClass::kGeneric, "rename_from", args[1]);
+    store.notify(EventClass::kGeneric, "rename_to", args[2]);
+  }
   if (only_new) {
     put_integer(out, 1);
   } else {
@@ -161,6 +169,7 @@ void copy(Args args, Store& store, std::string& out) {
   auto value = store.head(args[1]);
   if (!value || (!replace && exists_in(store, *database, args[2]))) return put_integer(out, 0);
   store.copy(args[1], args[2], *database);
+  store.notify(EventClass::kGeneric, "copy_to", args[2], *database);
   put_integer(out, 1);
 }
 

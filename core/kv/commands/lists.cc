@@ -138,6 +138,7 @@ void push_elements(Args args, Store& store, std::string& out) {
     set_element(store, args[1], position, element);
     position = position_beyond(position, end);
   }
+  store.notify(EventClass::kList, end == kLeftEnd ? "lpush" : "rpush", args[1]);
   put_integer(out, static_cast<int64_t>(size + args.size() - 2));
 }
 
@@ -157,6 +158,7 @@ void pop_elements(Args args, Store& store, std::string& out) {
   if (!field) return put_null(out);
   put_bulk(out, field->value);
   store.erase_field(args[1], field->name);
+  notify_pop(store, args[1], Type::kList, end);
 }
 
 // BLPOP and BRPOP: key... timeout
@@ -194,6 +196,8 @@ void move_element(Args args, Store& store, std::string& out) {
   // The push comes first; otherwise a rotated list of one element would lose its time to live.
   set_element(store, args[2], position_to_push(*target, target->size(), *to), field->value);
   store.erase_field(args[1], SortableBytes(old_position));
+  store.notify(EventClass::kList, *to == kLeftEnd ? "lpush" : "rpush", args[2]);
+  notify_pop(store, args[1], Type::kList, *from);
 }
 
 // New positions, at equal distances, for a window of elements and for one that is inserted among them.
@@ -256,6 +260,7 @@ void insert_element(Args args, Store& store, std::string& out) {
   });
   if (!pivot) return put_integer(out, size == 0 ? 0 : -1);
   insert_at_rank(store, args[1], *list, after ? *pivot + 1 : *pivot, args[4]);
+  store.notify(EventClass::kList, "linsert", args[1]);
   put_integer(out, static_cast<int64_t>(size + 1));
 }
 
@@ -270,6 +275,7 @@ void replace_element(Args args, Store& store, std::string& out) {
   if (!field) return put_error(out, "ERR index out of range");
   if (args[3].size() > field->value.size() && !may_grow(store, *list, out)) return;
   store.set_field(args[1], Type::kList, field->name, args[3]);
+  store.notify(EventClass::kList, "lset", args[1]);
   put_ok(out);
 }
 
@@ -286,6 +292,7 @@ void remove_elements(Args args, Store& store, std::string& out) {
     return positions.size() != count;
   });
   for (const uint64_t position : positions) store.erase_field(args[1], SortableBytes(position));
+  if (!positions.empty()) store.notify_removal(EventClass::kList, "lrem", args[1]);
   put_integer(out, std::ssize(positions));
 }
 
@@ -298,6 +305,7 @@ void trim_list(Args args, Store& store, std::string& out) {
   const Ranks kept = range->ranks(size);
   erase_ranks(store, args[1], *list, {kept.end, size});
   if (kept.begin > 0) erase_ranks(store, args[1], *store.collection(args[1], Type::kList), {0, kept.begin});
+  if (size > 0) store.notify_removal(EventClass::kList, "ltrim", args[1]);
   put_ok(out);
 }
 

@@ -56,12 +56,22 @@ void erase_ranks(Store& store, std::string_view key, CollectionView view, Ranks 
   }
 }
 
+void notify_pop(Store& store, std::string_view key, Type type, Direction direction) {
+  const bool first = direction == Direction::kForward;
+  if (type == Type::kList) return store.notify_removal(EventClass::kList, first ? "lpop" : "rpop", key);
+  if (type == Type::kSet) return store.notify_removal(EventClass::kSet, "spop", key);
+  store.notify_removal(EventClass::kSortedSet, first ? "zpopmin" : "zpopmax", key);
+}
+
 void pop_ranks(Store& store, std::string_view key, const CollectionView& view, Direction direction, size_t count,
                PopForm form, std::string& out) {
   const Ranks ranks = Ranks{0, view.size()}.part(direction, 0, count);
   const size_t begin = out.size();
   form.put_header(out, key, ranks.size());
-  if (put_ranks(out, begin, view, ranks, direction, form.put_field)) erase_ranks(store, key, view, ranks);
+  if (!put_ranks(out, begin, view, ranks, direction, form.put_field) || ranks.size() == 0) return;
+  const Type type = view.type();
+  erase_ranks(store, key, view, ranks);
+  notify_pop(store, key, type, direction);
 }
 
 void pop_first_key(Store& store, Args keys, Type type, Direction direction, size_t count, PopForm form,

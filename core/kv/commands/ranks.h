@@ -72,4 +72,7 @@ bool is_timeout(std::string_view text, std::string& out);
 // COMMAND [timeout] numkeys key... end [COUNT count]: LMPOP, ZMPOP and their blocking forms.
 void pop_counted_keys(Args args, Store& store, std::string& out, Type type, bool has_timeout, PutField put);
 
+// The keyspace event of a pop from a list, set or sorted set.
+void notify_pop(Store& store, std::string_view key, Type type, Direction direction);
+
 }  // namespace mneme::kv

@@ -14,6 +14,11 @@ using namespace protocol;
 
 namespace {
 
+void set_and_notify(Store& store, std::string_view key, const Value& value) {
+  store.put(key, value);
+  store.notify(EventClass::kString, "set", key);
+}
+
 void get(Args args, Reading& reading, std::string& out) { put_value_or_null(out, reading.find(args[1])); }
 
 void get_many(Args args, Reading& reading, std::string& out) {
@@ -82,9 +87,10 @@ std::optional<int64_t> positive_deadline(std::string_view text, Unit unit, bool 
 // Sets a value that expires at `deadline_ms`. If that time has passed already, the key is deleted instead.
 void put_until(Store& store, std::string_view key, std::string_view bytes, int64_t deadline_ms) {
   if (deadline_ms <= store.log_time_ms()) {
-    store.erase(key);
+    store.erase_and_notify(key);
   } else {
-    store.put(key, {Kind::kString, bytes, deadline_ms});
+    set_and_notify(store, key, {Kind::kString, bytes, deadline_ms});
+    store.notify(EventClass::kGeneric, "expire", key);
   }
 }
 
@@ -135,7 +141,7 @@ void set(Args args, Store& store, std::string& out) {
   std::string_view key = args[1];
   std::string_view bytes = args[2];
   if (args.size() == 3) {
-    store.put(key, {Kind::kString, bytes, 0});
+    set_and_notify(store, key, {Kind::kString, bytes, 0});
     return put_ok(out);
   }
   Options o;
@@ -157,11 +163,10 @@ void set(Args args, Store& store, std::string& out) {
     put_null(out);
   }
   if (!done) return;
-  if (o.keep_ttl && before) deadline = before->expire_at_ms;
   if (deadline != 0) {
     put_until(store, key, bytes, deadline);
   } else {
-    store.put(key, {Kind::kString, bytes, 0});
+    set_and_notify(store, key, {Kind::kString, bytes, o.keep_ttl && before ? before->expire_at_ms : 0});
   }
 }
 
@@ -175,7 +180,7 @@ void set_for(Args args, Store& store, std::string& out) {
 
 void set_if_new(Args args, Store& store, std::string& out) {
   bool is_new = !store.head(args[1]);
-  if (is_new) store.put(args[1], {Kind::kString, args[2], 0});
+  if (is_new) set_and_notify(store, args[1], {Kind::kString, args[2], 0});
   put_integer(out, is_new);
 }
 
@@ -183,14 +188,14 @@ void get_and_set(Args args, Store& store, std::string& out) {
   auto value = store.find(args[1]);
   if (is_no_string(value, out)) return;
   put_value_or_null(out, value);
-  store.put(args[1], {Kind::kString, args[2], 0});
+  set_and_notify(store, args[1], {Kind::kString, args[2], 0});
 }
 
 void get_and_delete(Args args, Store& store, std::string& out) {
   auto value = store.find(args[1]);
   if (is_no_string(value, out)) return;
   put_value_or_null(out, value);
-  if (value) store.erase(args[1]);
+  if (value) store.erase_and_notify(args[1]);
 }
 
 void get_and_expire(Args args, Store& store, std::string& out) {
@@ -204,19 +209,22 @@ void get_and_expire(Args args, Store& store, std::string& out) {
     if (!deadline) return;
     put_bulk(out, value->bytes);
     if (*deadline <= store.log_time_ms()) {
-      store.erase(args[1]);
+      store.erase_and_notify(args[1]);
     } else {
       store.set_expiry(args[1], *deadline);
+      store.notify(EventClass::kGeneric, "expire", args[1]);
     }
     return;
   }
   put_bulk(out, value->bytes);
-  if (o.persist) store.set_expiry(args[1], 0);
+  if (!o.persist || value->expire_at_ms == 0) return;
+  store.set_expiry(args[1], 0);
+  store.notify(EventClass::kGeneric, "persist", args[1]);
 }
 
 void set_many(Args args, Store& store, std::string& out) {
   if (args.size() % 2 == 0) return put_arity_error(out, "mset");
-  for (size_t i = 1; i < args.size(); i += 2) store.put(args[i], {Kind::kString, args[i + 1], 0});
+  for (size_t i = 1; i < args.size(); i += 2) set_and_notify(store, args[i], {Kind::kString, args[i + 1], 0});
   put_ok(out);
 }
 
@@ -224,7 +232,7 @@ void set_many_if_new(Args args, Store& store, std::string& out) {
   if (args.size() % 2 == 0) return put_arity_error(out, "msetnx");
   for (size_t i = 1; i < args.size(); i += 2)
     if (store.head(args[i])) return put_integer(out, 0);
-  for (size_t i = 1; i < args.size(); i += 2) store.put(args[i], {Kind::kString, args[i + 1], 0});
+  for (size_t i = 1; i < args.size(); i += 2) set_and_notify(store, args[i], {Kind::kString, args[i + 1], 0});
   put_integer(out, 1);
 }
 
@@ -233,7 +241,7 @@ void compare_and_set(Args args, Store& store, std::string& out) {
   auto value = store.find(args[1]);
   if (is_no_string(value, out)) return;
   bool same = value && value->bytes == args[2];
-  if (same) store.put(args[1], {Kind::kString, args[3], value->expire_at_ms});
+  if (same) set_and_notify(store, args[1], {Kind::kString, args[3], value->expire_at_ms});
   put_integer(out, same);
 }
 
@@ -242,7 +250,7 @@ void set_num(Args args, Store& store, std::string& out) {
   if (!number || *number < std::numeric_limits<int32_t>::min() || *number > std::numeric_limits<int32_t>::max()) {
     return put_error(out, kNotAnInteger);
   }
-  store.put(args[1], {Kind::kNum, args[2], 0});
+  set_and_notify(store, args[1], {Kind::kNum, args[2], 0});
   put_ok(out);
 }
 
@@ -256,6 +264,7 @@ void add_to(std::string_view key, int64_t amount, Store& store, std::string& out
   char digits[24];
   auto end = std::to_chars(digits, digits + sizeof digits, sum).ptr;
   store.put(key, {Kind::kString, {digits, end}, value ? value->expire_at_ms : 0});
+  store.notify(EventClass::kString, "incrby", key);
   put_integer(out, sum);
 }
 
@@ -283,6 +292,7 @@ void add_decimal(Args args, Store& store, std::string& out) {
   const std::optional<std::string> sum = sum_as_text(*number, *amount);
   if (!sum) return put_error(out, kNotFinite);
   store.put(args[1], {Kind::kString, *sum, value ? value->expire_at_ms : 0});
+  store.notify(EventClass::kString, "incrbyfloat", args[1]);
   put_bulk(out, *sum);
 }
 
@@ -299,6 +309,7 @@ void append(Args args, Store& store, std::string& out) {
   } else {
     store.put(args[1], {Kind::kString, args[2], 0});
   }
+  store.notify(EventClass::kString, "append", args[1]);
   put_integer(out, static_cast<int64_t>(size));
 }
 
@@ -317,6 +328,7 @@ void set_range(Args args, Store& store, std::string& out) {
   bytes.resize(std::max(size, from + part.size()), '\0');
   part.copy(bytes.data() + from, part.size());
   store.put(args[1], {Kind::kString, bytes, value ? value->expire_at_ms : 0});
+  store.notify(EventClass::kString, "setrange", args[1]);
   put_integer(out, static_cast<int64_t>(bytes.size()));
 }
 

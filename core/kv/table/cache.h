@@ -15,6 +15,7 @@
 
 #include "core/base/chance.h"
 #include "core/base/tuning.h"
+#include "core/kv/events.h"
 #include "core/kv/table/heap.h"
 #include "core/script/interpreter.h"
 #include "core/storage/file_store.h"
@@ -32,7 +33,7 @@ class Cache {
 
   size_t limit = SIZE_MAX;  // for bytes(); the node lowers it by the memory that it needs otherwise
 
-  size_t bytes() const { return heap_.bytes() + *run_bytes_ + page_bytes(); }
+  size_t bytes() const { return heap_.bytes() + *run_bytes_ + page_bytes() + events.bytes(); }
   size_t page_bytes() const { return files_ != nullptr ? files_->page_bytes() : 0; }
   // Frees garbage and evicts, for at most about a millisecond. True if another call would achieve more. Never call it
   // while a unit runs.
@@ -57,6 +58,8 @@ class Cache {
     uint64_t loaded_keys = 0;
     uint64_t evicted_keys = 0;
   } counts;
+
+  EventQueue events;  // of all shards
 
   script::Interpreter& interpreter() { return interpreter_; }  // has the compiled scripts of all shards
   Heap& heap() { return heap_; }

@@ -107,7 +107,16 @@ void Table::exchange(Space space, uint16_t slot_number, uint64_t hash, const Rec
   slot.records.exchange(heap_, hash, old, record);
 }
 
+// An expired key may be overwritten before the sweep reaches it.
+void Table::notify_replacement(const HashedKey& key, const Record* old, const Record* record) {
+  if (is_live(old)) return;
+  const auto number = static_cast<uint8_t>(std::ranges::find(spaces(), key.space) - spaces().begin());
+  if (is_key(old)) notify(EventClass::kExpired, "expired", key.key, number);
+  if (is_key(record)) notify(EventClass::kNew, "new", key.key, number);
+}
+
 void Table::replace(const HashedKey& key, Record* old, Record* record, Elements elements) {
+  if (events != nullptr) notify_replacement(key, old, record);
   Changes& changes = contents_->changes;
   const size_t entries_before = entries().entries();
   record->used = true;
@@ -163,6 +172,7 @@ void Table::copy(std::string_view from, std::string_view to, uint8_t to_database
   const Record* source = live_record(hashed(from), Need::kElements);
   Record* old = look_up(target, Need::kHead);
   if (source == nullptr) return;
+  if (is_live(old)) notify(EventClass::kNew, "new", to, to_database);  // as in Redis, which deletes the target first
   if (!is_large(source->kind())) return write(target, old, source->value());
   write_large(target, old, CollectionView(*source->fields()), source->expire_at_ms());
 }
@@ -179,6 +189,7 @@ void Table::rename(std::string_view from, std::string_view to) {
   Record* record = live_record(source, Need::kValue);
   Record* old = look_up(target, Need::kHead);
   if (record == nullptr || has_missed()) return;
+  if (is_live(old)) notify(EventClass::kNew, "new", to);  // as in copy()
   write(target, old, record->value(), record->fields());
   replace(source, record, Record::make_absent(heap_, from, version_), Elements::kKeep);
 }
@@ -206,6 +217,7 @@ void Table::note_wall(int64_t wall_ms) {
 }
 
 void Table::commit() {
+  if (events != nullptr) events->commit();
   if (steps_.empty()) return;
   Contents& contents = *contents_;
   const size_t steps = steps_.size();

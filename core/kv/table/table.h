@@ -280,6 +280,7 @@ class Table final : public Store {
   };
   enum class Elements : uint8_t { kDrop, kKeep };  // what becomes of the old record's elements in the runs
 
+  void notify_replacement(const HashedKey& key, const Record* old, const Record* record);
   HashedKey hashed(std::string_view key) const { return HashedKey(key, spaces()[database]); }
   LogIndex entry_index() const { return LogIndex(version_ - version_base_); }
   // Null: the key has no record. Notes a miss unless has(key, need).

@@ -12,6 +12,7 @@
 //   0 publish  messages, as replica::Published encodes them  receivers u64, for each message
 //   1 count    topic u8, a blob for each name                subscribers u64, for each name
 //   2 list     topic u8, a pattern                           a blob for each matching name that has subscribers
+//   3 filter   see notifier.h
 #pragma once
 
 #include <span>

@@ -31,6 +31,7 @@ Result<Sketch> union_of(Args keys, Reading& reading) {
 // The key keeps its time to live.
 void put_sketch(Store& store, std::string_view key, const Sketch& sketch) {
   store.put(key, {Kind::kString, sketch.encode(), store.head(key).value_or(Head()).expire_at_ms});
+  store.notify(EventClass::kString, "pfadd", key);
 }
 
 Result<void> add_elements(Args args, Store& store, std::string& out) {

@@ -225,9 +225,12 @@ void get_combination(Args args, Reading& reading, std::string& out) {
 
 template <Type type, SetOperation operation>
 void store_combination(Args args, Store& store, std::string& out) {
+  constexpr std::string_view kEvents[][2] = {
+      {"sunionstore", "zunionstore"}, {"sinterstore", "zinterstore"}, {"sdiffstore", "zdiffstore"}};
+  const std::string_view event = kEvents[static_cast<size_t>(operation)][type == Type::kSet ? 0 : 1];
   Combination combination(type, operation, SetResult::kStored);
   Reading reading{store, store.log_time_ms()};
-  if (combination.prepare(args, reading, out)) store_members(store, args[1], type, combination.compute(), out);
+  if (combination.prepare(args, reading, out)) store_members(store, args[1], type, combination.compute(), event, out);
 }
 
 }  // namespace

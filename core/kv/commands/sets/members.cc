@@ -9,7 +9,7 @@ bool may_hold_member(const Store& store, const CollectionView& view, std::string
 }
 
 void store_members(Store& store, std::string_view key, Type type, std::span<const ScoredMember> members,
-                   std::string& out) {
+                   std::string_view event, std::string& out) {
   const auto value_of = [type](std::string_view score) { return type == Type::kSortedSet ? score : ""; };
   CollectionHead head;
   for (const ScoredMember& member : members) head.add(member.name, value_of(encode_score(member.score)));
@@ -18,12 +18,13 @@ void store_members(Store& store, std::string_view key, Type type, std::span<cons
   if (!may_grow(store, result, out)) return;
   std::string names;
   for (const ScoredMember& member : members) names += member.name;
-  store.erase(key);
+  const bool existed = store.erase(key);
   std::string_view left = names;
   for (const ScoredMember& member : members) {
     store.set_field(key, type, left.substr(0, member.name.size()), value_of(encode_score(member.score)));
     left.remove_prefix(member.name.size());
   }
+  store.notify_stored(type == Type::kSortedSet ? EventClass::kSortedSet : EventClass::kSet, event, key, existed);
   protocol::put_integer(out, std::ssize(members));
 }
 

@@ -27,6 +27,6 @@ bool may_hold_member(const Store& store, const CollectionView& view, std::string
 
 // Replaces `key` by a set or sorted set, and replies with its size. The names may be bytes of the old value.
 void store_members(Store& store, std::string_view key, Type type, std::span<const ScoredMember> members,
-                   std::string& out);
+                   std::string_view event, std::string& out);
 
 }  // namespace mneme::kv

@@ -42,6 +42,7 @@ void add_set_members(Args args, Store& store, std::string& out) {
   auto name = std::ranges::find_if(names, [&](std::string_view one) { return !set->find(one); });
   int64_t added = 0;
   for (; name != names.end(); ++name) added += store.set_field(args[1], Type::kSet, *name, "") ? 1 : 0;
+  if (added > 0) store.notify(EventClass::kSet, "sadd", args[1]);
   put_integer(out, added);
 }
 
@@ -53,11 +54,11 @@ void move_set_member(Args args, Store& store, std::string& out) {
   const auto target = collection_of(store, args[2], Type::kSet, out);
   if (!target) return;
   if (!source->find(args[3])) return put_integer(out, 0);
-  if (!target->find(args[3])) {
-    if (!may_grow(store, *target, out)) return;
-    store.set_field(args[2], Type::kSet, args[3], "");
-  }
-  if (args[1] != args[2]) store.erase_field(args[1], args[3]);
+  const bool is_new = !target->find(args[3]);
+  if (is_new && !may_grow(store, *target, out)) return;
+  if (args[1] != args[2] && store.erase_field(args[1], args[3]))
+    store.notify_removal(EventClass::kSet, "srem", args[1]);
+  if (is_new && store.set_field(args[2], Type::kSet, args[3], "")) store.notify(EventClass::kSet, "sadd", args[2]);
   put_integer(out, 1);
 }
 
@@ -67,6 +68,7 @@ void pop_set_member(Store& store, std::string_view key, const CollectionView& se
   const std::string_view name = set.nth(mix(store.pick) % size).name;
   put_bulk(out, name);
   store.erase_field(key, name);
+  store.notify_removal(EventClass::kSet, "spop", key);
 }
 
 // SPOP key [count]
@@ -89,6 +91,7 @@ void pop_set_members(Args args, Store& store, std::string& out) {
     if (too_long(out, begin)) return;
   }
   for (const std::string& name : names) store.erase_field(args[1], name);
+  if (!names.empty()) store.notify(EventClass::kSet, "spop", args[1]);
 }
 
 }  // namespace

@@ -143,6 +143,8 @@ void erase_sorted_range(Args args, Store& store, std::string& out) {
   const auto range = RangeQuery{by}.select(args.subspan(1), store);
   if (!range) return put_error(out, range.error());
   erase_ranks(store, args[1], range->set, range->ranks);
+  constexpr std::string_view kEvents[] = {"zremrangebyrank", "zremrangebyscore", "zremrangebylex"};
+  if (range->ranks.size() > 0) store.notify_removal(EventClass::kSortedSet, kEvents[static_cast<size_t>(by)], args[1]);
   put_integer(out, static_cast<int64_t>(range->ranks.size()));
 }
 
@@ -155,7 +157,7 @@ void store_sorted_range(Args args, Store& store, std::string& out) {
     members.push_back({field.name, decode_score(field.value)});
     return true;
   });
-  store_members(store, args[1], Type::kSortedSet, members, out);
+  store_members(store, args[1], Type::kSortedSet, members, "zrangestore", out);
 }
 
 }  // namespace

@@ -101,6 +101,7 @@ void update_scores(Args args, Store& store, std::string& out) {
   for (const ScoredMember& member : update.members)
     if (!update.only_existing && !may_hold_member(store, *set, member.name, out)) return;
   int64_t counted = 0;
+  bool has_written = false;
   std::optional<double> score;
   for (const ScoredMember& member : update.members) {
     if (!set) set = store.collection(args[1], Type::kSortedSet);
@@ -110,8 +111,10 @@ void update_scores(Args args, Store& store, std::string& out) {
     if (std::isnan(*score)) return put_error(out, "ERR resulting score is not a number (NaN)");
     store.set_field(args[1], Type::kSortedSet, member.name, encode_score(*score));
     set.reset();
+    has_written = true;
     if (!old || update.counts_changes) ++counted;
   }
+  if (has_written) store.notify(EventClass::kSortedSet, update.increments ? "zincr" : "zadd", args[1]);
   if (!update.increments) return put_integer(out, counted);
   score ? put_double(out, ScoreText(*score)) : put_null(out);
 }

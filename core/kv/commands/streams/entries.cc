@@ -122,7 +122,8 @@ Result<void> add_entry(Args args, Store& store, std::string& out) {
   if (id > allowed->last)
     return rejected("ERR The ID specified in XADD is equal or smaller than the target stream top item");
   TRY(stream.append(id, words));
-  trimming.apply(stream);
+  store.notify(EventClass::kStream, "xadd", args[1]);
+  if (trimming.apply(stream) > 0) store.notify(EventClass::kStream, "xtrim", args[1]);
   put_id(out, id);
   return {};
 }
@@ -133,7 +134,9 @@ Result<void> trim_entries(Args args, Store& store, std::string& out) {
     if (!TRY(trimming.take_option(words))) return rejected(kSyntaxError);
   TRY(trimming.check(true));
   WritableStream stream = TRY(WritableStream::open(store, args[1]));
-  put_number(out, trimming.apply(stream));
+  const size_t trimmed = trimming.apply(stream);
+  if (trimmed > 0) store.notify(EventClass::kStream, "xtrim", args[1]);
+  put_number(out, trimmed);
   return {};
 }
 
@@ -144,6 +147,7 @@ Result<void> delete_entries(Args args, Store& store, std::string& out) {
     const std::vector<EntryId> ids = TRY(parse_ids(args.subspan(2)));
     for (const EntryId id : ids) deleted += stream.erase_entry(id) ? 1 : 0;
   }
+  if (deleted > 0) store.notify(EventClass::kStream, "xdel", args[1]);
   put_integer(out, deleted);
   return {};
 }
@@ -175,6 +179,7 @@ Result<void> set_last_id(Args args, Store& store, std::string& out) {
   if (extent.entries_added < extent.length)
     return rejected("ERR The entries_added specified in XSETID is smaller than the target stream length");
   stream.put_extent(extent);
+  store.notify(EventClass::kStream, "xsetid", args[1]);
   put_ok(out);
   return {};
 }

@@ -44,6 +44,7 @@ Result<void> create_group(Args args, Store& store, std::string& out) {
   const EntryId id = args[4] == "$" ? stream.last_id() : TRY(parse_id(args[4]));
   if (stream.group(args[3])) return rejected("BUSYGROUP Consumer Group name already exists");
   TRY(stream.add_group({.name = std::string(args[3]), .last_delivered = id, .entries_read = options.entries_read}));
+  store.notify(EventClass::kStream, "xgroup-create", args[2]);
   put_ok(out);
   return {};
 }
@@ -57,6 +58,7 @@ Result<void> set_group_id(Args args, Store& store, std::string& out) {
   group->last_delivered = args[4] == "$" ? stream.last_id() : TRY(parse_bound(args[4]));
   group->entries_read = options.entries_read;
   stream.put_group(*group);
+  store.notify(EventClass::kStream, "xgroup-setid", args[2]);
   put_ok(out);
   return {};
 }
@@ -65,6 +67,7 @@ Result<void> destroy_group(Args args, Store& store, std::string& out) {
   WritableStream stream = TRY(open_for_xgroup(args, store));
   const std::optional<Group> group = stream.group(args[3]);
   if (group) stream.erase_group(*group);
+  if (group) store.notify(EventClass::kStream, "xgroup-destroy", args[2]);
   put_integer(out, group ? 1 : 0);
   return {};
 }
@@ -85,6 +88,7 @@ Result<void> delete_consumer(Args args, Store& store, std::string& out) {
   if (!group) return no_such_group(args[2], args[3]);
   const std::optional<Consumer> consumer = stream.consumer(*group, args[4]);
   put_number(out, consumer ? stream.erase_consumer(*group, *consumer) : 0);
+  if (consumer) store.notify(EventClass::kStream, "xgroup-delconsumer", args[2]);
   return {};
 }
 

@@ -234,6 +234,7 @@ Result<Consumer> WritableStream::meet_consumer(const Group& group, std::string_v
     const uint64_t serial = TRY(serial_for(name));
     met = Consumer{std::string(name), serial};
     set(encoded(Section::kConsumerNames, serial), name);
+    store_.notify(EventClass::kStream, "xgroup-createconsumer", key_);
   }
   met->seen_ms = store_.log_time_ms();
   set(encoded(Section::kConsumers, group.serial, name), encoded(met->serial, met->seen_ms));

@@ -1,0 +1,85 @@
+// Keyspace notifications: which events are wanted, and those that wait to be published.
+//
+// A node has one queue, because only one unit runs at a time. Commands add to it with Store::notify(), and
+// core/service/pubsub/notifier.h empties it. Events are no replicated state: only a leader collects them, so nothing
+// here may influence a reply, the work of a script or a digest.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace mneme::kv {
+
+// Each is its letter in notify-keyspace-events.
+enum class EventClass : char {
+  kGeneric = 'g',
+  kString = '$',
+  kList = 'l',
+  kSet = 's',
+  kHash = 'h',
+  kSortedSet = 'z',
+  kExpired = 'x',
+  kStream = 't',
+  kNew = 'n',
+};
+
+// A value of notify-keyspace-events.
+class EventFilter {
+ public:
+  static constexpr std::string_view kHint = "Use 'Ag$lshzxeKEtdn'; 'm' (keymiss) is not supported.";
+  static std::optional<EventFilter> parse(std::string_view letters);
+
+  const std::string& text() const { return text_; }  // as CONFIG GET shows it
+  bool is_on() const { return text_.ends_with('K') || by_event(); }
+  bool by_key() const { return text_.contains('K'); }
+  bool by_event() const { return text_.ends_with('E'); }
+  bool wants(EventClass type) const {
+    return text_.contains(static_cast<char>(type)) || (text_.starts_with('A') && type != EventClass::kNew);
+  }
+
+ private:
+  std::string text_;
+};
+
+struct Event {
+  std::string_view name;  // of static storage
+  std::string key;
+  uint8_t database = 0;
+  bool by_key = false;  // as the filter was when the event happened
+  bool by_event = false;
+
+  size_t bytes() const { return sizeof(Event) + key.size(); }
+};
+
+class EventQueue {
+ public:
+  static constexpr size_t kMaxBytes = size_t{16} << 20;  // further events are dropped
+
+  EventFilter filter;
+  std::function<void()> on_commit;  // there are events to take; must not suspend
+
+  // For the running unit.
+  void add(EventClass type, std::string_view name, std::string_view key, uint8_t database);
+  void retract(std::string_view name, std::string_view key);  // if that is the unit's last event
+  size_t savepoint() const { return events_.size() - committed_; }
+  void undo(size_t savepoint);
+  void commit();
+
+  bool can_take() const { return committed_ > 0; }
+  Event take();
+  uint64_t take_dropped() { return std::exchange(dropped_, 0); }
+  size_t bytes() const { return bytes_; }
+
+ private:
+  std::deque<Event> events_;
+  size_t committed_ = 0;  // the first of events_
+  size_t bytes_ = 0;
+  uint64_t dropped_ = 0;
+};
+
+}  // namespace mneme::kv
