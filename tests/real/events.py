@@ -48,7 +48,7 @@ def compare_with_redis(binary, options):
     node = harness.Node(binary, directory, flags=[f"--{SETTING}", "AEn"]).started()
     _, port = harness.start_redis(directory)
     Connection(port).ask("CONFIG", "SET", SETTING, "AEn")
-    g = Generator(options.seed, generators.load(None))
+    g = Generator(options.seed, generators.load(None, redis_is_newer=False))
     drawn = (g.command(may_spoil=False) for _ in range(options.commands))
     commands = [words for words in drawn if g.is_comparable(words) and not sets_expired_key(words)]
 
