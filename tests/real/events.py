@@ -48,7 +48,7 @@ def compare_with_redis(binary, options):
     node = harness.Node(binary, directory, flags=[f"--{SETTING}", "AEn"]).started()
     _, port = harness.start_redis(directory)
     Connection(port).ask("CONFIG", "SET", SETTING, "AEn")
-    g = Generator(options.seed, generators.load(None, redis_is_newer=False))
+    g = Generator(options.seed, list(generators.load(None, redis_is_newer=False)))
     drawn = (g.command(may_spoil=False) for _ in range(options.commands))
     commands = [words for words in drawn if g.is_comparable(words) and not sets_expired_key(words)]
 
@@ -65,6 +65,7 @@ def compare_with_redis(binary, options):
         if ours != theirs:
             differences.append(f"{shown(words[:12])}\n  ours   {shown(ours)}\n  theirs {shown(theirs)}")
     require(not differences, f"seed {options.seed}: other events than Redis's\n" + "\n".join(differences[:12]))
+    require({b"set", b"hset", b"lpush", b"sadd", b"zadd", b"xadd"} <= names, "all data types are compared")
     print(f"{len(commands)} commands, {len(names)} kinds of events; seed {options.seed}")
 
 
@@ -85,7 +86,7 @@ def in_cluster(binary):
     client.ask("PSETEX", "a", 1, "x")
     require([next_event(subscriber) for _ in range(3)] == [b"0:set a", b"0:expire a", b"0:expired a"], "a key expires")
     expect([b"3:incrby b"], "EVAL", "redis.call('select', 3) redis.call('incr', 'b')", 0)
-    expect([], "EVAL", "redis.call('incr', 'b') while true do end", 0)
+    expect([], "EVAL", "redis.call('incr', 'b') while true do redis.call('keys', 'x') end", 0)  # undone
     leader.kill()
     cluster.leader()
     expect([b"0:sadd c"], "SADD", "c", "x")
