@@ -123,6 +123,7 @@ bool Waiter::time_out() {
     request_.settle(Outcome::kNotDone, "no leader has served the command in time");
     return true;
   }
+  bool has_wrong_type = false;
   if (!command_.reads_streams()) {
     std::vector<Request> reads;
     for (const AwaitedKey& awaited : place_.keys) {
@@ -130,13 +131,14 @@ bool Waiter::time_out() {
       reads.emplace_back(*kv::store_commands().find(words[0]), words);
     }
     server_.router.read(reads, place_.database);
-    const auto is_empty = [this](const Request& read) {
-      return read.text == ":0\r\n" || (is_blocked() && read.text.starts_with("-WRONGTYPE"));
-    };
-    if (std::ranges::all_of(reads, is_empty)) return finish_with_null();
+    if (std::ranges::all_of(reads, [](const Request& read) { return read.text == ":0\r\n"; }))
+      return finish_with_null();
+    has_wrong_type =
+        std::ranges::any_of(reads, [](const Request& read) { return read.text.starts_with("-WRONGTYPE"); });
   }
   time_out_at_ = now() + std::max(pause_, kShortestWaiterPause);
-  return false;
+  // Such a key gives a blocked client no turn, but may have had its type all the time.
+  return has_wrong_type && attempt();
 }
 
 bool Waiter::finish_with_error(std::string_view text) {

@@ -125,3 +125,14 @@ TEST_CASE("a numbered blocking command does not wait, and its retry pops nothing
     for (int attempt = 0; attempt < 2; ++attempt) CHECK(client.ask("SESSION SEQ 2; BLPOP q 0") == "OK; [q a]");
   });
 }
+
+// A deposed leader can queue a waiter although the key has had another type all the time.
+TEST_CASE("a timeout does not take a key of another type for an empty one", "[node][blocking]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    Talker writer(cluster, 1);
+    CHECK(writer.ask("LLEN q") == "0");
+    Talker waiter = blocked(cluster, 2, "BLPOP q 1");
+    CHECK(writer.ask("SET q text") == "OK");
+    CHECK(waiter.read().starts_with("WRONGTYPE"));
+  });
+}
