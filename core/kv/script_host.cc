@@ -39,7 +39,8 @@ bool ScriptHost::call(Args args, std::string& reply) {
   if (std::string_view(reply).substr(begin + 1).starts_with(kReplyTooLong))
     unit_.table.work += 2 * limits::kMaxReplyBytes;
   if (is_over_budget()) return false;
-  return (unit_.must_wait() ? --calls_after_miss_ : ++calls_after_miss_) > 0;
+  calls_after_miss_ = unit_.must_wait() ? calls_after_miss_ - 1 : calls_after_miss_ + 1;
+  return calls_after_miss_ > 0;
 }
 
 // Appends no reply if a listing must be made first.

@@ -6,9 +6,7 @@
 
 import argparse
 import shutil
-import sys
 
-sys.path.insert(0, __file__.rsplit("/", 1)[0])
 import generators
 import harness
 from differential import Generator, shown

@@ -9,6 +9,7 @@ namespace mneme::node {
 
 inline constexpr size_t kKeptRequests = 16;  // memory for more is freed after each batch and transaction
 
+// NOLINTNEXTLINE(bugprone-exception-escape): moving a small_vector never allocates
 struct ClientRequest : replica::Request {
   using Request::Request;
   int protocol = 2;     // RESP version of the reply

@@ -83,7 +83,8 @@ TEST_CASE("COPY to another database stays an error in the log of an earlier rele
   d.run({"SET", "k", "v"});
   BatchBuilder old({.cluster_version = 0, .epoch = Epoch(1)});
   old.add({}, views({"COPY", "k", "k", "DB", "1"}));
-  CHECK(d.apply(std::move(old).finish()).replies == Words{error("ERR DB index is out of range")});
+  const std::string payload = std::move(old).finish();
+  CHECK(d.apply(payload).replies == Words{error("ERR DB index is out of range")});
   CHECK(d.run({"COPY", "k", "k", "DB", "1"}) == integer(1));
 }
 
