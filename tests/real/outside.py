@@ -169,7 +169,8 @@ class CliSession(Background):
 
     def __init__(self, number, port):
         super().__init__()
-        self.key = f"cli:{number}"
+        # The sessions begin on different nodes and use one slot, so one is redirected whichever node leads.
+        self.key = f"{{cli}}:{number}"
         self.process = subprocess.Popen(
             ["redis-cli", "-c", "-p", str(port)],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
