@@ -26,7 +26,8 @@ bool Cache::is_pinned(Pin pin) const {
 }
 
 bool Cache::tidy() {
-  heap_.collect(kRecordsPerTidy);
+  // While there is room, short steps matter more than free memory.
+  heap_.collect(bytes() <= limit ? kRecordsPerTidy / 8 : kRecordsPerTidy);
   if (heap_.has_garbage()) return true;
   if (bytes() <= limit) return false;
   // A page saves a read for thousands of keys, so pages go only if they take most of the memory.

@@ -43,6 +43,9 @@ void Field::destroy(Heap& heap, Field* field) {
 
 // The first item that is not less than the key.
 size_t FieldTree::Node::place_of(Key key) const {
+  // Lists and streams are mostly used at their ends.
+  if (items.empty() || key.number < items.front().number) return 0;
+  if (items.back().number < key.number) return items.size();
   // Counting has no branch to mispredict, and its cache misses overlap.
   constexpr size_t kStride = 4;  // items of a cache line
   size_t place = 0;
@@ -95,6 +98,11 @@ std::span<const FieldTree::Item> FieldTree::leaf_with(size_t& rank) const {
 
 const Field& FieldTree::nth(size_t rank) const {
   CHECK(rank < size_);
+  if (rank == size_ - 1) {  // saves adding up all counts
+    const Node* node = &root_;
+    while (!node->is_leaf()) node = &node->children.back();
+    return *node->items.back().field;
+  }
   const std::span<const Item> leaf = leaf_with(rank);
   return *leaf[rank].field;
 }
