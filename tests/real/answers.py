@@ -9,8 +9,8 @@ One node:
   - a client that sends a long pipeline before it reads the first reply
   - the latency of reads during large writes
 
-Three nodes:
-  - commands that a follower has forwarded to a leader that hangs
+Four nodes, of which three have a replica of the shard:
+  - commands that were forwarded to a leader that hangs
   - CLUSTER INFO without a majority
 """
 
@@ -105,24 +105,28 @@ def reads_during_large_writes(node):
 
 
 def frozen_leader(cluster):
-    """The leader hangs after a follower has accepted a write and a read, which need the leader. The follower must
-    reply soon after the next election: to the write that its outcome is unknown, to the read with the value."""
+    """The leader hangs, and other nodes forward commands to it. They must reply soon after the next election. A
+    follower repeats its commands at the next leader; a node without a replica cannot know the outcome of a write."""
     leader = cluster.leader()
-    follower = next(n for n in cluster.nodes if n is not leader)
-    write, read = Connection(follower.port, 30), Connection(follower.port, 30)
-    require(write.ask("SET", "k", "1") == b"+OK\r\n", "a follower forwards a write")
+    follower = next(n for n in cluster.nodes if n is not leader and harness.FIRST_SHARD in n.groups())
+    outsider = next(n for n in cluster.nodes if harness.FIRST_SHARD not in n.groups())
+    write, read, outside = (Connection(n.port, 30) for n in (follower, follower, outsider))
+    for connection in write, outside:
+        require(connection.ask("SET", "k", "1") == b"+OK\r\n", "a node forwards a write")
     leader.process.send_signal(signal.SIGSTOP)
     try:
+        os.waitpid(leader.process.pid, os.WUNTRACED)
         begun = time.monotonic()
-        write.send(request("SET", "k", "2"))
+        write.send(request("INCR", "counter"))
+        outside.send(request("SET", "other", "2"))
         read.send(request("GET", "k"))
-        written = write.reply()[0]
+        counted, written = write.reply()[0], outside.reply()[0]
         value = bulk(read.reply()[0])
         waited = time.monotonic() - begun
     finally:
         leader.process.send_signal(signal.SIGCONT)
-    print(f"  reply to a write that was forwarded to a frozen leader, after {waited:.1f} s: {written.decode().strip()}",
-          flush=True)
+    print(f"  replies to commands that were forwarded to a frozen leader after {waited:.1f} s", flush=True)
+    require(counted == b":1\r\n", f"the next leader executes the follower's INCR, but the reply is {counted!r}")
     require(written.startswith(b"-UNCERTAIN "), f"the outcome of the write is unknown, but the reply is {written!r}")
     require(value == b"1", f"the next leader answers the GET, but the value is {value!r}")
     require(waited < 3.5, f"commands that were forwarded to a frozen leader wait {waited:.1f} s for a reply")
@@ -154,10 +158,10 @@ def test(binary, arguments):
     for part in (default_pipeline, long_pipeline, reads_during_large_writes):
         part(node)
     require(node.terminate() == 0, "SIGTERM ends the node")
-    os.mkdir(directory + "/three")
-    cluster = Cluster(binary, directory + "/three")
+    os.mkdir(directory + "/four")
+    cluster = Cluster(binary, directory + "/four", 4)
     cluster.start()
-    print("three nodes", flush=True)
+    print("four nodes", flush=True)
     frozen_leader(cluster)
     no_majority(cluster)
 

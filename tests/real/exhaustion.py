@@ -39,14 +39,17 @@ def descriptors(binary, directory):
     node = Node(binary, directory, flags=["--segment", "1"], wrapper=limited(256, 512)).started()
     writer = Connection(node.port)
     idle = [socket.create_connection(("127.0.0.1", node.port)) for _ in range(700)]
+    idle[-1].settimeout(20)
+    idle[-1].recv(1, socket.MSG_PEEK)  # the node refuses clients in the order of their arrival
+    require(writer.ask("PING") == b"+PONG\r\n", "an earlier client is served")
     refused = 0
     for s in idle:
-        s.settimeout(0.01)
+        s.setblocking(False)
         try:
             got = s.recv(100)
             require(got == FULL, f"a refused client gets the error of Redis, not {got!r}")
             refused += 1
-        except socket.timeout:
+        except BlockingIOError:
             pass
     require(refused > 150, f"clients beyond the limit are refused ({refused} of 700)")
     require(700 - refused > 256, f"the node raises its soft limit: {700 - refused} clients stay")

@@ -43,9 +43,9 @@ def expires_on_time(port, key, written, seconds):
 
 def restart(binary, directory):
     node = Node(binary, directory, flags=["--shards", "1"]).started()
-    written = time.monotonic()
+    written, date = time.monotonic(), int(time.time() * 1000) + 3000
     require(ask(node.port, "SET", "restarted", "v", "EX", "5") == b"+OK\r\n", "SET failed")
-    require(ask(node.port, "SET", "by-date", "v", "PXAT", str(int(time.time() * 1000) + 3000)) == b"+OK\r\n", "SET failed")
+    require(ask(node.port, "SET", "by-date", "v", "PXAT", date) == b"+OK\r\n", "SET failed")
     time.sleep(1)
     node.kill()
     time.sleep(1)  # no node runs, so only the wall clock measures this second

@@ -23,6 +23,7 @@ import time
 
 SKIPPED = 77  # ctest: SKIP_RETURN_CODE
 FIRST_SHARD = 2  # group 1 holds the shard map
+CLUSTER_VERSION = 2  # kClusterVersion of core/cluster/config.h
 
 # The cluster secret of all nodes that a test starts without --secret-file.
 os.environ["MNEME_SECRET"] = "what the nodes of these tests know"
@@ -341,11 +342,17 @@ class Cluster:
             for i, port in enumerate(ports)
         ]
 
-    def start(self):
+    def start(self, version=CLUSTER_VERSION):
         for node in self.nodes:
             node.start()
         for node in self.nodes:
             node.wait_ready(30)
+        self.wait_for_version(version)
+
+    def wait_for_version(self, version=CLUSTER_VERSION):
+        """A new cluster serves keys before the shard map has a leader, which raises the cluster version from 1."""
+        wait_until(lambda: all(int(node.info().get("cluster_version", 1)) >= version for node in self.nodes), 30,
+                   f"all nodes have cluster version {version}")
 
     def leader(self, seconds=30, group=FIRST_SHARD):
         """Waits until a node reports that it leads the group and a majority agrees. Returns that node."""

@@ -12,6 +12,7 @@ import socket
 import struct
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
@@ -72,9 +73,10 @@ def malformed_resp(guard):
         b"*1\r\n$" + b"9" * 100_000, b"*" + b"9" * 100_000, b"a" * 100_000, b'"' + b"x" * 100, b"*2147483648\r\n",
         b"*65536\r\n" + b"$1\r\na\r\n" * 10 + b"nonsense\r\n", b"*2\r\n$3\r\nGET\r\n$-1\r\n",
     ]  # fmt: skip
-    for data in must_close:
-        data = data if data.startswith(b"*") or len(data) > 1000 else data + b"\r\n"
-        said = answer_to(port, data, end=False)
+    must_close = [data if data.startswith(b"*") or len(data) > 1000 else data + b"\r\n" for data in must_close]
+    with ThreadPoolExecutor(len(must_close)) as pool:  # the node lingers for half a second before it closes
+        answers = list(pool.map(lambda data: answer_to(port, data, end=False), must_close))
+    for data, said in zip(must_close, answers):
         require(said is not None, f"the node closes the connection after {data[:60]!r}")
         require(said.startswith(b"-ERR "),
                 f"the node replies with an error before it closes, after {data[:60]!r}: {said[:80]!r}")
@@ -349,4 +351,4 @@ def test(binary, arguments):
 
 
 if __name__ == "__main__":
-    harness.main(test, 150)
+    harness.main(test, 220)

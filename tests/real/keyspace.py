@@ -27,8 +27,8 @@ def client(node):
     return redis.Redis(host="127.0.0.1", port=node.port, decode_responses=True, socket_timeout=20)
 
 
-def filled(cluster):
-    cluster.start()
+def filled(cluster, version=harness.CLUSTER_VERSION):
+    cluster.start(version)
     first = client(cluster.nodes[0])
 
     def write():
@@ -103,7 +103,7 @@ def led_keyspace(binary, directory):
 
 def rolling_upgrade(binary, earlier, directory):
     """Each scan returns all keys or fails with an error that names the cause."""
-    cluster = filled(Cluster(earlier, directory, shards=4))
+    cluster = filled(Cluster(earlier, directory, shards=4), version=1)
     for upgraded, node in enumerate(cluster.nodes, 1):
         node.terminate()
         node.command[0] = binary

@@ -162,8 +162,9 @@ def few_descriptors(binary):
     require(ended.returncode == 78 and "limit of 64 open files" in ended.stderr, ended.stderr)
     node = Node(binary, directory, wrapper=["prlimit", "--nofile=102"]).started()
     require("leaves room for 2 clients" in node.output(), node.output())
-    clients = [Connection(node.port) for _ in range(3)]
-    require(b"max number of clients" in clients[2].ask("PING"), "the third client is refused")
+    clients = [Connection(node.port) for _ in range(2)]
+    require(all(client.ask("PING") == b"+PONG\r\n" for client in clients), "two clients are served")
+    require(b"max number of clients" in Connection(node.port).ask("PING"), "the third client is refused")
     require("refused the client" in node.output(), node.output())
 
 

@@ -141,8 +141,9 @@ def replace(cluster, operator, node):
     cluster.nodes[0].kill()
     done = operator.json("remove", "n1")
     require(done["replicas"] > 10, f"the node held more than 10 replicas: {done}")
+    # The leader of the shard map has confirmed the removal, but the operator's node may learn of it later.
+    harness.wait_until(lambda: operator.status()["nodes"][0]["state"] == "removed", 10, "the node is removed")
     status = operator.status()
-    require(status["nodes"][0]["state"] == "removed", f"the node is removed: {status['nodes']}")
     require(all({2, 3, 4} == {r["node"] for r in s["replicas"]} for s in status["shards"]),
             "the other nodes hold every shard")
     require(status["wrong"] == [], f"status reports no problem: {status['wrong']}")
@@ -179,6 +180,7 @@ def test(binary, arguments):
     made = operator.json("init", "--wait", "30s")
     require((made["nodes"], made["shards"], made["copies"]) == (3, SHARDS, 3),
             f"the cluster has the requested shape: {made}")
+    cluster.wait_for_version()
     writers = [Writer(i, [n.port for n in cluster.nodes[1:]]) for i in range(4)]
     for writer in writers:
         writer.start()

@@ -190,7 +190,8 @@ def joining(binary, directory, cluster, operator):
     require(len(operator.status()["nodes"]) == 3, "a node with a wrong secret does not join")
     stranger.kill()
     friend = Node(binary, directory, 5, join=join, flags=["--secret-file", cluster.secret]).started()
-    require(len(operator.status()["nodes"]) == 4, "a node with the right secret joins")
+    harness.wait_until(lambda: [node["state"] for node in operator.status()["nodes"]] == ["up"] * 4, 20,
+                       "a node with the right secret joins")
     require(friend.terminate() == 0, "SIGTERM ends the node")
     operator.json("remove", "4")
 

@@ -80,7 +80,8 @@ def test(binary, arguments):
         calls = "pwrite64,pwritev,pwritev2,write,writev,fdatasync,fsync,sendto,sendmsg,recvfrom"
         return [strace, "-D", "-f", "-ttt", "-T", "-s", "100000", "-e", "trace=" + calls, "-o", f"{directory}/trace{id}"]
 
-    cluster = Cluster(binary, directory, flags=["--io", "blocking"], wrapper=wrapper)
+    # With blocking I/O, a leader sends no heartbeats while it fills and syncs a new segment, so these are small.
+    cluster = Cluster(binary, directory, flags=["--io", "blocking", "--segment", "4"], wrapper=wrapper)
     cluster.start()
     leader = cluster.leader()
     connection = Connection(leader.port)

@@ -20,7 +20,7 @@ import sys
 import tempfile
 from typing import Any, Iterator
 
-from nodes import PORT, Nodes, host_of, reserve_addresses
+from nodes import PORT, Nodes, harness, host_of, reserve_addresses
 
 HERE = pathlib.Path(__file__).resolve().parent
 MNEME = os.path.abspath(sys.argv[1])
@@ -133,6 +133,10 @@ def json_of_nodes() -> Iterator[str]:
     reserve_addresses()
     nodes = Nodes(MNEME, os.getcwd(), 3)
     node = ["--node", f"{host_of(1)}:{PORT}"]
+    # The shard map takes no changes in the first moments of its leader. A term shows that it has taken a report.
+    nodes.cluster("init")
+    harness.wait_until(lambda: all(shard["term"] for shard in json.loads(nodes.cluster("status", "--json"))["shards"]),
+                       30, "all shards have reported their leaders")
     # A transfer to the leader is refused, so one of the two succeeds.
     for command in ("init", "status", "split 2 --dry-run", "split 2", "transfer 2 1", "transfer 2 2", "copies 2",
                     "remove 3 --shard 2", "move 2 1 3 --dry-run", "move 2 1 3", "add 2 1", "rebalance --dry-run",
