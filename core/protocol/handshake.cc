@@ -143,7 +143,8 @@ std::string Handshake::hello(const Hello& hello) {
   std::string out;
   Writer w(out);
   w.u8(static_cast<uint8_t>(hello.purpose));
-  w.raw(std::string_view("\0\0\0\0\0\0\0", 7));
+  w.raw(std::string_view("\0\0\0", 3));
+  w.u32(hello.founding_settings);
   w.id(hello.cluster);
   w.id(hello.sender);
   w.id(hello.incarnation);
@@ -168,10 +169,11 @@ Result<Hello> Handshake::check_hello(std::string_view bytes) {
   sent_ += bytes;
   Reader r(fields);
   const uint8_t purpose = r.u8();
-  r.raw(7);
+  r.raw(3);
   if (purpose < static_cast<uint8_t>(Purpose::kControl) || purpose > static_cast<uint8_t>(Purpose::kJoin))
     return bad(ErrorCode::kUnsupported, fmt::format("unknown purpose {}", purpose));
   Hello hello{.purpose = static_cast<Purpose>(purpose)};
+  hello.founding_settings = r.u32();
   hello.cluster = r.id<ClusterId>();
   hello.sender = r.id<NodeId>();
   hello.incarnation = r.id<Incarnation>();

@@ -39,7 +39,8 @@
 // Hello, 104 bytes, version 3 (in versions 1 and 2 the greeting was called hello, and there were no proofs):
 //
 //        0     1  purpose: 1 control, 2 bulk, 3 join
-//        1     7  0, reserved
+//        1     3  0, reserved
+//        4     4  hash of the settings with which the sender is about to found a cluster; 0: it has a cluster
 //        8     8  cluster id of the sender; 0: none yet, or purpose join
 //       16     8  node id of the sender; 0 for purpose join
 //       24     8  incarnation of the sender
@@ -108,6 +109,7 @@ struct Hello {
   NodeId sender;
   Incarnation incarnation;
   NodeId receiver;
+  uint32_t founding_settings = 0;
 
   bool operator==(const Hello&) const = default;
 };

@@ -16,6 +16,14 @@ namespace {
 
 constexpr Duration kFirstReconnectDelay = 20ms;
 
+// A hash of all that decides the cluster id, except for the incarnations.
+uint32_t founding_settings_of(const Config& config) {
+  std::vector<std::pair<NodeId, Incarnation>> founders;
+  founders.reserve(config.cluster.size());
+  for (const Member& member : config.cluster) founders.emplace_back(member.id, Incarnation());
+  return static_cast<uint32_t>(cluster_id_of(founders, config.shards, config.replication_factor).value);
+}
+
 }  // namespace
 
 Connections::Connections(Env& env, const Config& config, const Identity& identity, MapCache& map,
@@ -23,6 +31,7 @@ Connections::Connections(Env& env, const Config& config, const Identity& identit
                          replica::ReplicaTable& replicas)
     : env_(env),
       identity_(identity),
+      founding_settings_(founding_settings_of(config)),
       map_(map),
       directory_(directory),
       handshakes_(handshakes),
@@ -145,7 +154,8 @@ Result<Handshakes::Connected> Connections::connect(NodeId peer, protocol::Purpos
                                                 .cluster = identity_.cluster,
                                                 .sender = identity_.node,
                                                 .incarnation = identity_.incarnation,
-                                                .receiver = peer}));
+                                                .receiver = peer,
+                                                .founding_settings = identity_.founded() ? 0 : founding_settings_}));
   if (!made.said.accepted) {
     if (made.said.sender == peer) {
       refused_at_ = address;
@@ -174,7 +184,13 @@ Result<void> Connections::keep_connected(Link& link) {
   Duration delay = kFirstReconnectDelay;
   while (link.kept) {
     Instant pause_from = env_.clock.now();  // an attempt that has timed out needs no further pause
+    const bool names_cluster = identity_.founded();
     auto made = connect(link.node, protocol::Purpose::kControl);
+    if (made && !names_cluster) {
+      made->stream.reset();
+      while (!identity_.founded()) map_.wait_for_change(map_.version());
+      continue;
+    }
     if (made) {
       delay = kFirstReconnectDelay;
       link.complaint.clear();
@@ -264,6 +280,10 @@ protocol::Answer Connections::judge(const protocol::Hello& hello) {
   }
   if (identity_.founded() && hello.cluster && hello.cluster != identity_.cluster)
     return refuse(fmt::format("node {} belongs to another cluster", identity_.node.value));
+  if (!identity_.founded() && !hello.cluster && hello.founding_settings != founding_settings_)
+    return refuse(
+        fmt::format("node {} was started with another --cluster, --shards or --copies: give all nodes the same",
+                    identity_.node.value));
   answer.accepted = true;
   return answer;
 }
@@ -297,6 +317,9 @@ Result<void> Connections::serve(env::Stream& stream, const Handshakes::Accepted&
       return std::unexpected(step.error);
     }
     if (step.progress == Progress::kDone) {
+      // This node may have founded since judge() accepted the connection.
+      if (identity_.founded() && peer.hello.cluster != identity_.cluster)
+        return fail(ErrorCode::kRefused, "the node belongs to another cluster");
       if (!is_newest()) env_.trace.reached(Probe::old_connection_bytes_late);
       TRY(receive(step.type, step.body));
       used += step.consumed;

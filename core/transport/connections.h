@@ -6,7 +6,8 @@
 //
 //   if (Outbox* outbox = connections.outbox(node)) outbox->put(FrameType::kRaft, [&](std::string& out) { ... });
 //
-// Without a connection, or with a full outbox, the message is lost, which senders expect.
+// Without a connection, or with a full outbox, the message is lost, which senders expect. Messages travel only on
+// connections whose handshake has named the receiver's cluster, so a founder connects again when it has founded.
 //
 // A message to or from a node makes it a neighbour, too. In a large cluster, a node that directory.h does not name as
 // one stops being a neighbour a minute after its last message. What is known of a node stays for the lifetime of the
@@ -115,6 +116,7 @@ class Connections {
 
   Env& env_;
   const Identity& identity_;
+  const uint32_t founding_settings_;  // see protocol::Hello
   MapCache& map_;
   const Directory& directory_;
   Handshakes& handshakes_;

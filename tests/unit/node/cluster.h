@@ -98,6 +98,9 @@ class Cluster {
  public:
   static constexpr uint32_t kNodes = 4;
 
+  bool expects_errors = false;      // a node that ends with an error then does not fail the test
+  std::vector<std::string> errors;  // of such nodes
+
   Cluster() : Cluster([](Config&) {}) {}
   // `adjust` changes the options of each node.
   explicit Cluster(const std::function<void(Config&)>& adjust, const sim::MachineOptions& machines = {})
@@ -254,7 +257,10 @@ class Cluster {
         *scope_, [this, node](Env& env) { return run_node(env, configs_[node - 1]); },
         [this, node](Result<void> result) {
           INFO("node " << node << ": " << (result ? "" : result.error().message));
-          CHECK(ended_);  // otherwise the node must not end
+          if (expects_errors && !result)
+            errors.push_back(result.error().message);
+          else
+            CHECK(ended_);  // otherwise the node must not end
         });
   }
   // Runs another program on the node's machine, while the node does not run. It must succeed.

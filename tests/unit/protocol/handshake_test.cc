@@ -72,6 +72,12 @@ TEST_CASE("two nodes with the same secret learn each other's identity and derive
   }
 }
 
+TEST_CASE("a founder's settings reach the other side", "[protocol]") {
+  const Hello hello{.sender = NodeId(2), .founding_settings = 0x11223344};
+  Pair pair(kSecrets, kSecrets);
+  CHECK(pair.back.check_hello(pair.there.hello(hello)).value() == hello);
+}
+
 TEST_CASE("while a secret is replaced, nodes with any common secret accept each other", "[protocol]") {
   const std::string old_one = "old", new_one = "new";
   const std::vector<std::vector<std::string>> steps{{old_one}, {old_one, new_one}, {new_one, old_one}, {new_one}};
