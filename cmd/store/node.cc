@@ -204,6 +204,7 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   if (config.lost_after < 5 * config.election_timeout)
     return impossible("--lost-after must be at least 5 times --election-timeout");
   config.shards = flags.shards ? flags.shards : config.cluster.empty() ? 1 : kShardsOfCluster;
+  config.wants_one_shard = flags.shards == 1;
   if (flags.copies) config.replication_factor = flags.copies;
   config.rack = flags.rack;
   config.balance = !flags.no_balance;

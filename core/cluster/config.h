@@ -64,6 +64,7 @@ struct Config {
   // starts, the addresses at which the nodes are now.
   std::vector<Member> cluster;
   uint32_t shards = 1;              // of a cluster that is founded
+  bool wants_one_shard = false;     // the operator has chosen that, so a cluster with more is worth a warning
   uint32_t replication_factor = 3;  // of each shard, if the cluster has that many nodes
   // To join a running cluster: the addresses of some of its nodes, tried in turn. `id` and `cluster` mean nothing then.
   std::vector<env::Address> join;

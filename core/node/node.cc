@@ -223,6 +223,11 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     if (!map_.map().cluster()) TRY(membership_.fetch_map());
     if (!is_new) membership_.watch(scope);
     TRY(check_cluster_version(config_, map_.map()));
+    if (config_.wants_one_shard && server_.data_shards() > 1)
+      env::log(env_.trace, env::Level::kWarn, "node",
+               "--shards 1 has no effect: the cluster has {} shards, which never merge; for one shard, start a new "
+               "cluster with empty directories",
+               server_.data_shards());
     server_.memory.set_cache_limit(server_);
     TRY(manager_.open(is_new));
     if (std::exchange(identity_.data_format, kDataFormat) != kDataFormat) TRY(save_identity(env_.disk, identity_));
