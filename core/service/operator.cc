@@ -85,7 +85,11 @@ class Operator {
   }
   Result<void> forget(Args args) {
     TRY(expect(args.size() == 2, "MNEME.FORGET node"));
-    return tell_and_confirm(shard::RemoveNode{TRY(known_node(args[1]))->id});
+    const NodeId id = TRY(known_node(args[1]))->id;
+    // A removed node may get no further map.
+    return tell_and_confirm(shard::RemoveNode{id}, [&] {
+      return id == server_.identity.node || !map().node(id) || map().node(id)->state == shard::NodeState::kRemoved;
+    });
   }
   Result<void> describe_map(Args /*args*/) {
     protocol::put_bulk(out_, map_json(server_));
@@ -118,7 +122,9 @@ class Operator {
     const bool stop = args.size() == 3 && equals_ignoring_case(args[2], "stop");
     TRY(expect(args.size() == 2 || stop, "MNEME.DRAIN node, or MNEME.DRAIN node STOP"));
     const shard::Node& node = *TRY(known_node(args[1]));
-    return tell_and_confirm(shard::DrainNode{node.id, node.revision, !stop});
+    return tell_and_confirm(shard::DrainNode{node.id, node.revision, !stop}, [this, id = node.id, stop] {
+      return !map().node(id) || (map().node(id)->state == shard::NodeState::kUp) == stop;
+    });
   }
 
   Result<void> set_replication_factor(Args args) {
@@ -127,7 +133,8 @@ class Operator {
     if (copies >= limits::kMaxReplicas)
       return fail(ErrorCode::kInvalid,
                   fmt::format("the replication factor must be from 1 to {}, not {}", limits::kMaxReplicas - 1, copies));
-    return tell_and_confirm(shard::SetReplicationFactor{map().replication_factor(), static_cast<uint32_t>(copies)});
+    return tell_and_confirm(shard::SetReplicationFactor{map().replication_factor(), static_cast<uint32_t>(copies)},
+                            [&] { return map().replication_factor() == copies; });
   }
 
   Result<void> show_operation(Args args) {
@@ -249,8 +256,9 @@ class Operator {
     return TRY(std::move(told.front()));
   }
 
-  Result<void> tell_and_confirm(shard::Command command) {
-    TRY(tell(std::move(command)));
+  template <class Condition>
+  Result<void> tell_and_confirm(shard::Command command, Condition is_in_map) {
+    if (TRY(tell(std::move(command)))) wait_for_map(is_in_map);
     protocol::put_ok(out_);
     return {};
   }

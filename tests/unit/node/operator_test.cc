@@ -223,3 +223,17 @@ TEST_CASE("a removal that would leave too few running voters is abandoned, and a
     CHECK(cluster.holders(1, 2).size() == 2);
   });
 }
+
+TEST_CASE("a node that has confirmed a change of nodes or copies has it in its map", "[node]") {
+  Cluster cluster;
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    REQUIRE(cluster.ask(4, {"MNEME.COPIES", "2"}).text == "OK");
+    CHECK(cluster.map(4)["copies"] == 2);
+    REQUIRE(cluster.ask(4, {"MNEME.DRAIN", "4"}).text == "OK");
+    CHECK(cluster.map(4)["nodes"][3]["state"] == "draining");
+    const uint64_t follower = cluster.shard(1, 1)["leader"] == 1 ? 2 : 1;
+    REQUIRE(cluster.ask(follower, {"MNEME.FORGET", "4"}).text == "OK");
+    CHECK(cluster.map(follower)["nodes"][3]["state"] == "removed");
+  });
+}
