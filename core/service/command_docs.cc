@@ -1,4 +1,5 @@
 // COMMAND and its sub-commands, which describe all commands in the reply formats of Redis 7.0.
+#include "core/kv/commands/replying.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
 #include "core/service/commands.h"
@@ -265,12 +266,25 @@ void command_count(Server& /*server*/, Client& /*client*/, Args /*args*/, std::s
   put_integer(out, static_cast<int64_t>(top_level_count()));
 }
 
+void help_of_container(Server&, Client&, kv::Args args, std::string& out) {
+  kv::put_subcommands(out, commands(), args[0]);
+}
+
 }  // namespace
 
 std::span<const CommandSpec> command_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"command", -1, kAnywhere | kContainer, 0, 0, 0, "server", "2.8.13", "Describes all commands", command},
+    {"client|help", 2, kAnywhere, 0, 0, 0, "connection", "5.0.0", "Lists the sub-commands", help_of_container},
+    {"cluster|help", 2, kAnywhere, 0, 0, 0, "cluster", "5.0.0", "Lists the sub-commands", help_of_container},
+    {"command|help", 2, kAnywhere, 0, 0, 0, "server", "5.0.0", "Lists the sub-commands", help_of_container},
+    {"config|help", 2, kAnywhere, 0, 0, 0, "server", "5.0.0", "Lists the sub-commands", help_of_container},
+    {"function|help", 2, kAnywhere, 0, 0, 0, "scripting", "7.0.0", "Lists the sub-commands", help_of_container},
+    {"memory|help", 2, kAnywhere, 0, 0, 0, "server", "4.0.0", "Lists the sub-commands", help_of_container},
+    {"pubsub|help", 2, kAnywhere, 0, 0, 0, "pubsub", "6.2.0", "Lists the sub-commands", help_of_container},
+    {"script|help", 2, kAnywhere, 0, 0, 0, "scripting", "5.0.0", "Lists the sub-commands", help_of_container},
+    {"session|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.2.0", "Lists the sub-commands", help_of_container},
     {"command|count", 2, kAnywhere, 0, 0, 0, "server", "2.8.13", "Counts the commands", command_count},
     {"command|docs", -2, kAnywhere, 0, 0, 0, "server", "7.0.0", "Says what commands are for", command_docs},
     {"command|getkeys", -4, kAnywhere, 0, 0, 0, "server", "2.8.13", "Picks the keys out of a command", command_getkeys},

@@ -49,15 +49,19 @@ void insert_header(std::string& out, size_t begin, void (*put)(std::string&, siz
 }
 
 void list_subcommands(node::Server& /*server*/, node::Client& /*client*/, Args args, std::string& out) {
+  put_subcommands(out, store_commands(), args[0]);
+}
+
+void put_subcommands(std::string& out, const CommandTable& table, std::string_view container) {
   const auto in_upper_case = [](std::string_view name) {
     std::string upper;
     for (const char c : name) upper += c >= 'a' && c <= 'z' ? static_cast<char>(c - ('a' - 'A')) : c;
     return upper;
   };
-  std::vector<std::string> lines{in_upper_case(args[0]) + " <subcommand> [<arg> ...]. Subcommands are:"};
-  for (const CommandSpec* spec : store_commands().all()) {
+  std::vector<std::string> lines{in_upper_case(container) + " <subcommand> [<arg> ...]. Subcommands are:"};
+  for (const CommandSpec* spec : table.all()) {
     const size_t bar = spec->name.find('|');
-    if (bar == std::string_view::npos || !equals_ignoring_case(args[0], spec->name.substr(0, bar))) continue;
+    if (bar == std::string_view::npos || !equals_ignoring_case(container, spec->name.substr(0, bar))) continue;
     lines.push_back(in_upper_case(spec->name.substr(bar + 1)));
     lines.push_back(fmt::format("    {}.", spec->summary));
   }

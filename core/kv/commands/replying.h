@@ -66,5 +66,6 @@ inline constexpr auto replying =
 
 // The sub-command HELP: lists the sub-commands of args[0] with the summaries of their rows.
 void list_subcommands(node::Server& server, node::Client& client, Args args, std::string& out);
+void put_subcommands(std::string& out, const CommandTable& table, std::string_view container);
 
 }  // namespace mneme::kv

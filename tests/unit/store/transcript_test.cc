@@ -51,3 +51,10 @@ TEST_CASE("every command of a node occurs in a transcript", "[scenarios]") {
     CHECK((spec->is(kv::kInternal) || requests.contains(fmt::format("\n{}|", spec->name))));
   }
 }
+
+TEST_CASE("every command with sub-commands has the HELP that its errors suggest", "[scenarios]") {
+  for (const kv::CommandSpec* spec : node::commands().all()) {
+    INFO(spec->name);
+    if (spec->is(kv::kContainer)) CHECK(node::commands().find(fmt::format("{}|help", spec->name)) != nullptr);
+  }
+}
