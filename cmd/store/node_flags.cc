@@ -112,7 +112,7 @@ void add_raft_options(CLI::App& app, NodeFlags& flags) {
 void add_client_options(CLI::App& app, NodeFlags& flags) {
   app.add_option("--max-memory", flags.max_memory,
                  fmt::format("memory that the node may use, such as 512mb or 2G; below 100mb it may\n"
-                             "need more. Keys that do not fit are read from disk, and one hash\n"
+                             "need more. Keys that do not fit are read from disk, and a collection\n"
                              "may take a quarter. Without a unit: MiB; 0: no limit; default: {} % of\n"
                              "the memory of the machine or container",
                              kDefaultMemoryPercent))
