@@ -113,6 +113,11 @@ ALLOWED_IF_NEWER = [
 ]
 
 
+def differs_if_newer(words):
+    """In a pipeline, Redis 8.0 sends no reply to a wrong user name."""
+    return words[0] == b"AUTH" and len(words) == 3
+
+
 class Different(Exception):
     """Ends the comparison, because enough differences were found."""
 
@@ -197,7 +202,8 @@ class Generator:
     ]  # fmt: skip
     WORDS = [b"nx", b"xx", b"get", b"keepttl", b"ex", b"px", b"exat", b"pxat", b"gt", b"lt", b"persist", b"foo", b"", b"count"]
 
-    def __init__(self, seed, modules):
+    def __init__(self, seed, modules, redis_is_newer=False):
+        self.redis_is_newer = redis_is_newer
         self.r = random.Random(seed)
         self.modules = modules
         self.typed_keys = [key for module in modules for key in module.KEYS]
@@ -207,6 +213,8 @@ class Generator:
         return [getattr(module, name) for module in self.modules if hasattr(module, name)]
 
     def is_comparable(self, words):
+        if self.redis_is_newer and any(hook(words) for hook in [differs_if_newer, *self.hooks("differs_if_newer")]):
+            return False
         return not may_expire_soon(words) and all(hook(words) for hook in self.hooks("is_comparable"))
 
     def key(self):
@@ -493,7 +501,7 @@ def test(binary, arguments):
     directory = harness.temporary_directory()
     redis, port = harness.start_redis(directory)
     is_newer = " v=7.0." not in harness.run(["redis-server", "--version"]).stdout
-    generator = Generator(options.seed, list(generators.load(options.only, is_newer)))
+    generator = Generator(options.seed, list(generators.load(options.only, is_newer)), is_newer)
     ALLOWED.extend(row for module in generator.modules for row in module.ALLOWED)
     if is_newer:
         ALLOWED.extend(sum(generator.hooks("ALLOWED_IF_NEWER"), ALLOWED_IF_NEWER))

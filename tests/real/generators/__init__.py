@@ -9,6 +9,7 @@
     compare_contents(pair, g)   optional; called now and then, and at the end of each connection
     compare_fixed(pair)         optional; called once in RESP2 and once in RESP3
     is_comparable(words)        optional; false for a command that must not be sent, such as one that would wait
+    differs_if_newer(words)     optional; true for a command that must not be sent to a Redis newer than 7.0
 
 This file has what the modules share.
 """

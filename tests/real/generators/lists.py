@@ -14,6 +14,11 @@ def is_comparable(words):
     return words[0] not in TIMEOUT_AT or len(words) == 1 or words[TIMEOUT_AT[words[0]]] in TIMEOUTS
 
 
+def differs_if_newer(words):
+    """Redis 8 refuses the count -2^63, and truncates the index of LSET."""
+    return words[0] in (b"LREM", b"LSET") and any(b"922337203685477580" in word for word in words)
+
+
 def command(g):
     r = g.r
     key, other, timeout = key_of(g, KEYS), key_of(g, KEYS), r.choice(TIMEOUTS)

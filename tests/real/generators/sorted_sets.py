@@ -46,6 +46,13 @@ def is_comparable(words):
     return words[0] not in TIMEOUT_AT or len(words) == 1 or words[TIMEOUT_AT[words[0]]] in TIMEOUTS
 
 
+def differs_if_newer(words):
+    """Redis 8 has another parser for scores, and returns members after a negative offset."""
+    return words[0].startswith(b"Z") and any(
+        word.lstrip(b"(") in (b"", b" 1", b"0x1.8p1", b"1e400", b"-1e-400") or before == b"LIMIT" and word[:1] == b"-"
+        for before, word in zip(words, words[1:]))
+
+
 def valid_score(g):
     return b"%d" % g.r.randrange(-5, 6) if g.r.random() < 0.7 else b"%r" % g.r.uniform(-9, 9)
 
