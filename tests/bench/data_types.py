@@ -58,6 +58,7 @@ def compare_commands(report, flags, ports, peer, commands, pipeline, prefix=""):
         requests = [flags.scale * (400_000 if pipeline > 1 else 50_000)] * 2
         if peer == "kvrocks":  # it syncs the writes of one key one by one, and walks to a rank
             requests[1] = 800
+            command = [word for word in command if word != "~"]  # it trims streams only exactly
         names = 10 ** 9 if command[0] == "SADD" else MEMBERS  # no store writes anything for a member that exists
         ours, theirs = [lambda part, port=port, count=count: benchmark(port, names, int(count * part), *command,
                                                                        pipeline=pipeline)
