@@ -23,8 +23,7 @@ def explain(command, case):
                           text=True)
 
 
-def built(name):
-    command, complaint = hunt.built(name)
+def succeeded(name, command, complaint):
     return command or sys.exit(f"{name} does not build:\n{complaint}")
 
 
@@ -32,12 +31,11 @@ def main(update):
     files = hunt.tracked_files()
     hunt.TREE.mkdir(parents=True, exist_ok=True)
     hunt.restore(files)
-    built("control")
+    succeeded("control", *hunt.built("control"))
     wrong = 0
     for case in sorted(GOLDEN.glob("*.case")):
         mutant = hunt.Mutant(hunt.PATCHES / f"{case.stem}.patch")
-        hunt.plant(mutant, files)
-        command, text = built(mutant.id), case.with_suffix(".txt")
+        command, text = succeeded(mutant.id, *hunt.built_with(mutant, files)), case.with_suffix(".txt")
         if update and explain(command, case).returncode != hunt.VIOLATED:
             shutil.copy(hunt.shrink(mutant, command, hunt.hunt(mutant, command, 1, 600)["case"])["case"], case)
         begin = time.monotonic()

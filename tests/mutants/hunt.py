@@ -10,8 +10,8 @@ A mutant is a patch with a header of `key: value` lines:
     needs     only if the simulator cannot catch the bug yet: what is missing
 
 The patch is applied to a copy of the tracked files in build/mutants/tree. All mutants share the build directory there,
-so only files that a mutant changes are compiled again. Seeds run in growing batches, each to its end, so that the
-lowest failing seed does not depend on timing.
+so only files that a mutant changes are compiled again. quick_build.py builds the known mutants that change no header.
+Seeds run in growing batches, each to its end, so that the lowest failing seed does not depend on timing.
 
 pending.txt lists known bugs that are no mutants, with the reason.
 """
@@ -244,6 +244,18 @@ def built(name):
     return kept, ""
 
 
+def built_with(mutant, files):
+    """Builds the mutant as bin/ID. Returns the same as build()."""
+    changed = re.findall(r"^\+\+\+ b/(\S+)", read_text(mutant.path), re.M)
+    if not mutant.planted or not all(re.fullmatch(r"core/.*\.cc", name) for name in changed):
+        plant(mutant, files)
+        return built(mutant.id)
+    kept = SCRATCH / "bin" / mutant.id
+    run = subprocess.run([sys.executable, "-B", PATCHES / "quick_build.py", kept, mutant.path], capture_output=True,
+                         text=True)
+    return (kept, "") if run.returncode == 0 else (None, run.stderr)
+
+
 # --- Seeds
 
 
@@ -382,14 +394,14 @@ def compare_ways(mutant, command, arguments):
     return {"seconds": arguments.ways_seconds, "spent": spent}
 
 
-def run_control(command, caught_at):
+def run_control(command, caught_at, first_seeds):
     """Runs the tree without a mutant, for the first seeds and for every seed that caught a mutant."""
     cases = SCRATCH / "cases" / "control"
     total = {"id": "control", "seeds": 0, "passed": 0, "failed": 0, "inconclusive": 0, "cpu_s": 0.0, "failures": []}
-    spans = [("kv", first, min(first + LARGEST_BATCH - 1, LEAST_CONTROL))
-             for first in range(1, LEAST_CONTROL + 1, LARGEST_BATCH)]
+    spans = [("kv", first, min(first + LARGEST_BATCH - 1, first_seeds))
+             for first in range(1, first_seeds + 1, LARGEST_BATCH)]
     spans += [(scenario, seed, seed) for scenario, seed in sorted(set(caught_at))
-              if scenario != "kv" or seed > LEAST_CONTROL]
+              if scenario != "kv" or seed > first_seeds]
     for scenario, first, last in spans:
         result = simulate(command, scenario, first, last, cases)
         for key in ("seeds", "passed", "failed", "inconclusive", "cpu_s", "failures"):
@@ -502,9 +514,8 @@ def hunt_all(mutants, arguments):
         raise Broken(f"the tree does not build without a mutant:\n{complaint}")
     results = {}
     for mutant in mutants:
-        plant(mutant, files)
         begin = time.monotonic()
-        command, complaint = built(mutant.id)
+        command, complaint = built_with(mutant, files)
         if command is None:
             say(f"{mutant.id}: does not build")
             results[mutant.id] = {"id": mutant.id, "mistake": mutant.mistake, "needs": mutant.needs, "caught": False,
@@ -518,7 +529,9 @@ def hunt_all(mutants, arguments):
         shrunk = pool.map(lambda one: shrink(one, SCRATCH / "bin" / one.id, results[one.id]["case"]), caught)
         for mutant, small in zip(caught, shrunk):
             results[mutant.id]["shrunk"] = small
-    control = run_control(control_command, [seed for result in results.values() for seed in seeds_that_caught(result)])
+    caught_at = [seed for result in results.values() for seed in seeds_that_caught(result)]
+    # A sample is for CI, whose sweep runs many seeds without a mutant anyway.
+    control = run_control(control_command, caught_at, 0 if arguments.sample else LEAST_CONTROL)
     held.close()
     return results, control
 
