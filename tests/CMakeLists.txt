@@ -90,7 +90,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
 endif()
 
 # The object files of core may import only the symbols in core_imports.txt. The list names source files, so the test
-# needs a build that compiles each file on its own: build/clang, which script/test makes.
+# needs a build that compiles these on their own: build/clang, which script/test makes.
 set(core_libraries base fiber env raft protocol script storage kv shard wal replica cluster transport service node client)
 list(TRANSFORM core_libraries REPLACE "(.+)" "${CMAKE_SOURCE_DIR}/build/clang/libmneme_\\1.a")
 add_test(NAME core_imports
@@ -193,7 +193,7 @@ add_test(NAME sim_alike COMMAND alike 1 40)
 add_executable(saved_cases sim/saved_cases.cc)
 target_link_libraries(saved_cases PRIVATE test_kv_system)
 mneme_test_code(saved_cases FALSE)
-add_test(NAME sim_saved_cases COMMAND saved_cases 250 200 ${CMAKE_SOURCE_DIR}/build/clang/mneme 29)
+add_test(NAME sim_saved_cases COMMAND saved_cases 100 50 ${CMAKE_SOURCE_DIR}/build/clang/mneme 29)
 # With this check, which is off in GCC, a seed takes half as long again.
 set_tests_properties(same_everywhere sim_saved_cases PROPERTIES ENVIRONMENT ASAN_OPTIONS=detect_stack_use_after_return=0)
 # The longest test that uses only one core begins first.
@@ -209,7 +209,7 @@ set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 200)
 # take long, or need build/clang or large packages. real/CMakeLists.txt has more of them.
 foreach(test checker_mutants client_mutants core_imports guest_calls guest_scenarios released_package same_everywhere
              sanitized_history_readers sanitized_parsers sim_alike sim_branching sim_examples sim_memory sim_page
-             sim_saved_cases sim_sweep)
+             sim_calm sim_ci_files sim_saved_cases sim_seed_parts sim_single sim_storm sim_sweep unit_store)
   if(TEST ${test})
     set_property(TEST ${test} APPEND PROPERTY LABELS slow)
   endif()

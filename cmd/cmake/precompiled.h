@@ -1,6 +1,6 @@
 // System headers that most files include. GCC parses them once for the whole build (precompiled.cmake).
 //
-// Files still include what they use; the build with Clang has no precompiled header, and fails if one does not.
+// Files still include what they use, because the build with Clang has no precompiled header.
 #pragma once
 
 #include <fmt/format.h>
