@@ -22,7 +22,8 @@ void Scope::body_ended(bool cancelled) {
   joining_ = true;
   while (children_ > 0) scheduler_.park(false);
   if (daemons_ > 0) context_.cancel();
-  while (daemons_ > 0) scheduler_.park(false);
+  // A cancelled daemon runs until its next wait, and may spawn further fibers until then.
+  while (daemons_ + children_ > 0) scheduler_.park(false);
   joining_ = false;
 }
 

@@ -148,6 +148,25 @@ TEST_CASE_METHOD(Fixture, "daemons are cancelled after the other fibers, then re
   });
 }
 
+TEST_CASE_METHOD(Fixture, "a scope waits for a fiber that a cancelled daemon has spawned", "[fiber]") {
+  struct NewestFirst : SchedulingPolicy {
+    size_t choose(const std::deque<Fiber*>& ready) override { return ready.size() - 1; }
+  } policy;
+  scheduler.run(time, &policy, [&] {
+    const auto held = std::make_shared<int>();
+    auto result = with_scope(scheduler, [&](Scope& scope) {
+      scope.spawn_daemon("daemon", [&] {
+        Shield shield(scheduler);
+        sleep(2s);
+        scope.spawn("late", [held] {});
+      });
+      sleep(1s);
+    });
+    CHECK(result.has_value());
+    CHECK(held.use_count() == 1);
+  });
+}
+
 TEST_CASE_METHOD(Fixture, "a deadline cancels only the call that it was set for", "[fiber]") {
   run([&] {
     auto late = with_deadline(scheduler, time.timers, time.now + 1s, [&]() -> Result<int> {
