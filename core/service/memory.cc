@@ -16,9 +16,9 @@ constexpr Duration kMeasureInterval = 100ms;
 constexpr Duration kReviewInterval = 5s;  // of an idle node
 constexpr Duration kShortReviewInterval = 1s;
 // The program's code; buffers of the log, of flushes and of compaction; stacks.
-constexpr size_t kFixedMargin = 32 * limits::kMiB;
+constexpr size_t kFixedMargin = 36 * limits::kMiB;
 // The measured memory should stay so far below the budget: it lacks the program's code, and peaks between measurements.
-constexpr size_t kUnmeasuredBytes = 16 * limits::kMiB;
+constexpr size_t kUnmeasuredBytes = 20 * limits::kMiB;
 // Less is not worth a flush, however small the budget is.
 constexpr size_t kLeastUnsavedBytes = 2 * limits::kKiB;
 constexpr size_t kWorthResting = 4 * limits::kMiB;  // of unsaved bytes; see rest()
@@ -28,7 +28,7 @@ constexpr size_t kCollectionShare = 4;
 constexpr std::string_view kDiskIsFull =
     "OOM disk full: a node of this shard is nearly out of space; reads and deletions still work";
 
-size_t measured_target(size_t budget) { return budget - std::min(kUnmeasuredBytes, budget / 6); }
+size_t measured_target(size_t budget) { return budget - std::min(kUnmeasuredBytes, budget / 5); }
 
 // The room that the log, a flush and a step of compaction need, whose inputs stay until their manifest is replaced.
 uint64_t needed_room(const Server& server) {
@@ -133,7 +133,7 @@ void MemoryUse::set_cache_limit(const Server& server) {
   }
   // Log entries count with their peak: the allocator keeps their memory from one flush to the next.
   const size_t logs = std::max(log_bytes(server), most_unsaved_bytes(server) / 2);
-  const size_t others = std::min(kFixedMargin, budget / 3) + budget / 32 + extra_margin_ + logs +
+  const size_t others = std::min(kFixedMargin, budget / 8 * 3) + budget / 32 + extra_margin_ + logs +
                         session_bytes(server) + server.buffers.bytes() + server.unsent_bytes;
   limit = std::min(limit, std::max(budget - std::min(budget, others), budget / 4));
 }
