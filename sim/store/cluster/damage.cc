@@ -4,6 +4,7 @@
 
 #include "core/base/store_probes.h"
 #include "core/storage/file_store.h"
+#include "core/wal/anchor.h"
 #include "sim/world/machine.h"
 
 namespace mneme::sim {
@@ -16,6 +17,14 @@ constexpr uint64_t kFoundingIdentityBytes = 56;
 bool is_member_on_disk(const DiskState& disk) {
   if (!disk.contains("identity") && !disk.contains("identity-copy")) return disk.contains("wal");
   return std::max(disk.size("identity"), disk.size("identity-copy")) > kFoundingIdentityBytes;
+}
+
+bool is_torn_anchor(const DiskState& disk, const std::string& path) {
+  const auto file = disk.tree().find(path);
+  if (!file) return false;
+  Bytes bytes(file->content.size());
+  file->content.cached().read(0, bytes);
+  return !wal::decode_anchor(bytes);
 }
 }  // namespace
 
@@ -75,6 +84,10 @@ void KvDamage::damage(uint32_t n, const std::string& path) {
   disk.damaged_files.push_back(path.substr(0, path.find('.')));  // a temporary file loses its suffix later
   if (path.starts_with("wal/")) {
     damage(n);
+    // A power loss may tear one copy of the anchor. A fault that takes the other one then leaves none.
+    const std::string other = path == "wal/anchor-1" ? "wal/anchor-2" : "wal/anchor-1";
+    if (path.starts_with("wal/anchor-") && is_torn_anchor(world_.machine(n).disk(), other))
+      disk.damaged_files.push_back(other);
   } else if (path.starts_with(kCheckpoints)) {
     disk.damaged_checkpoints.insert(GroupId(std::stoull(path.substr(kCheckpoints.size()))));
   } else if (path.starts_with(storage::kSortedDirectory)) {
