@@ -60,11 +60,15 @@ TEST_CASE("founders that have met different directories of a third one do not fo
     cluster.in_world([&] {
       cluster.cut(1, 4);
       cluster.cut(2, 3);
+      for (const uint64_t node : {3, 4}) cluster.machine(node).crash(sim::CrashKind::kKill);
     });
-    REQUIRE(cluster.within(10, [&] { return !cluster.replica(1, 2).is_null() && !cluster.replica(2, 2).is_null(); }));
-    REQUIRE(cluster.map(1)["cluster"] != cluster.map(2)["cluster"]);
+    cluster.sleep(2500ms);  // nodes 1 and 2 connect to each other meanwhile
+    for (const uint64_t node : {3, 4}) cluster.in_world([&] { cluster.boot(node); });
+    // A node that hears of the other's cluster in time ends instead of founding its own.
+    REQUIRE(cluster.within(10, [&] { return !cluster.replica(1, 2).is_null() || !cluster.replica(2, 2).is_null(); }));
     for (const uint64_t node : {3, 4}) cluster.in_world([&] { cluster.machine(node).crash(sim::CrashKind::kKill); });
     cluster.sleep(10s);
-    for (const uint64_t node : {1, 2}) CHECK(cluster.ask(node, {"SET", "k", "v"}).text != "OK");
+    for (const uint64_t node : {1, 2})
+      CHECK(cluster.try_to_ask(node, {"SET", "k", "v"}).value_or(Reply()).text != "OK");
   });
 }
