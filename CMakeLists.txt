@@ -197,7 +197,7 @@ target_include_directories(mneme_scenarios PRIVATE ${PROJECT_BINARY_DIR}/generat
 mneme_library(mneme_net net DEPENDS mneme_env Threads::Threads)
 mneme_library(mneme_disk disk DEPENDS mneme_env Threads::Threads ${URING})
 
-file(GLOB cmd_sources CONFIGURE_DEPENDS cmd/*.cc cmd/store/*.cc cmd/systems/*.cc)
+file(GLOB cmd_sources CONFIGURE_DEPENDS cmd/*.cc cmd/store/*.cc cmd/store/*/*.cc cmd/systems/*.cc)
 file(GLOB scenarios CONFIGURE_DEPENDS sim/store/scenarios/*.toml sim/guest/scenarios/*.toml)
 add_custom_command(OUTPUT built_in_scenarios.cc DEPENDS ${scenarios} cmd/cmake/embed_scenarios.cmake
                    COMMAND ${CMAKE_COMMAND} -DLIBRARY=${PROJECT_SOURCE_DIR}/sim/store/scenarios -DOUTPUT=built_in_scenarios.cc

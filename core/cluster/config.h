@@ -17,6 +17,8 @@ class Observer;
 
 namespace mneme::node {
 
+struct Server;
+
 struct Member {
   NodeId id;
   env::Address address;
@@ -54,7 +56,8 @@ struct Usage {
 // map's version when all nodes support a higher one, so a cluster is upgraded node by node.
 //
 // Version 2 has the commands with kv::kVersion2, databases other than 0, and the frames from kForwardInTerm on.
-inline constexpr uint32_t kClusterVersion = 2;
+// Version 3 has the commands with kv::kVersion3, and users.
+inline constexpr uint32_t kClusterVersion = 3;
 
 struct Config {
   NodeId id{1};
@@ -122,6 +125,7 @@ struct Config {
   uint32_t cluster_version = kClusterVersion;  // tests set it to play another release
   size_t* connections = nullptr;               // if not null, the node keeps the number of its client connections here
   std::function<Usage()>* usage = nullptr;     // if not null, set while the node runs
+  Server** server = nullptr;                   // the same; null before and after
   replica::Observer* observer = nullptr;       // for simulations and tests; may be null
 };
 

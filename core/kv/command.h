@@ -64,6 +64,7 @@ enum CommandFlag : uint64_t {
   kBlocking = uint64_t{1} << 31,  // the node repeats it while its reply is a null (blocking.h)
   kScript = uint64_t{1} << 32,    // may use any key of its shard; without keys it goes to the shard with slot 0
   kVersion2 = uint64_t{1} << 33,  // refused until the cluster has version 2
+  kVersion3 = uint64_t{1} << 34,  // the same for version 3
 };
 
 // Usual combinations of flags.

@@ -62,9 +62,11 @@ class Node {
         manager_(env, config, identity, map, replicas_, storage_, peers_.raft, peers_.liveness,
                  server_.waiters.queues()) {
     if (config.usage) *config.usage = [this] { return usage(); };
+    if (config.server) *config.server = &server_;
   }
   ~Node() {
     if (config_.usage) *config_.usage = nullptr;
+    if (config_.server) *config_.server = nullptr;
   }
 
   Result<void> run(const Listening& listening, Ending* ending);

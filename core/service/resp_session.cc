@@ -204,7 +204,7 @@ std::optional<std::string> RespSession::refuse_command(const kv::CommandSpec& sp
         "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this "
         "context",
         spec.name);
-  if (server_.map.map().cluster_version() >= 2) return std::nullopt;
+  if (server_.map.map().cluster_version() >= kClusterVersion) return std::nullopt;
   const uint8_t database = transaction_.is_open() ? transaction_.database : client_.database;
   return refusal_for_version(server_, spec, args, database, client_.last_active + server_.config.request_timeout);
 }

@@ -14,12 +14,12 @@ bool needs_version_2(const kv::CommandSpec& spec, kv::Args args, uint8_t databas
   return false;
 }
 
-// A node that is known to support only version 1; 0: none.
-NodeId older_node(const Server& server) {
+// A node that is known to support only versions below `needed`; 0: none.
+NodeId older_node(const Server& server, uint32_t needed) {
   for (const auto& [id, node] : server.map.map().nodes()) {
     const uint32_t version =
         id == server.identity.node ? server.config.cluster_version : server.peers.liveness.cluster_version_of(id);
-    if (version == 1 && node.state != shard::NodeState::kRemoved) return id;
+    if (version != 0 && version < needed && node.state != shard::NodeState::kRemoved) return id;
   }
   return {};
 }
@@ -28,13 +28,16 @@ NodeId older_node(const Server& server) {
 
 std::optional<std::string> refusal_for_version(Server& server, const kv::CommandSpec& spec, kv::Args args,
                                                uint8_t database, Instant deadline) {
-  if (!needs_version_2(spec, args, database)) return std::nullopt;
+  if (!spec.is(kv::kVersion3) && !needs_version_2(spec, args, database)) return std::nullopt;
+  const uint32_t needed = spec.is(kv::kVersion3) ? 3 : 2;
   if (!server.ready) return std::string(kStarting);
-  while (server.map.map().cluster_version() < 2) {
-    if (const NodeId older = older_node(server))
-      return fmt::format("ERR this command or database needs cluster version 2; upgrade node {}", older.value);
+  while (server.map.map().cluster_version() < needed) {
+    if (const NodeId older = older_node(server, needed))
+      return fmt::format("ERR this command or database needs cluster version {}; upgrade node {}", needed, older.value);
     if (server.env.clock.now() >= deadline)
-      return "CLUSTERDOWN this command or database needs cluster version 2, which not all nodes have confirmed yet";
+      return fmt::format(
+          "CLUSTERDOWN this command or database needs cluster version {}, which not all nodes have confirmed yet",
+          needed);
     server.map.wait_for_change(server.map.version(), deadline);
   }
   return std::nullopt;

@@ -11,8 +11,7 @@
 
 namespace mneme::node {
 
-// Call while the cluster's version is 1. Returns the text of an error if the command must be refused. May suspend
-// until `deadline`.
+// Returns the text of an error if the command must be refused. May suspend until `deadline`.
 std::optional<std::string> refusal_for_version(Server& server, const kv::CommandSpec& spec, kv::Args args,
                                                uint8_t database, Instant deadline);
 
