@@ -163,7 +163,7 @@ if(NOT PROJECT_IS_TOP_LEVEL)
 endif()
 
 # --- The store
-find_package(OpenSSL 3.0 REQUIRED COMPONENTS Crypto)  # libcrypto: the proofs and authentication codes between nodes
+find_package(OpenSSL 3.0 REQUIRED)                    # TLS, and the proofs and authentication codes between nodes
 find_library(URING uring REQUIRED)                    # file I/O that does not block the reactor, if the kernel permits it
 find_library(LZ4 lz4 REQUIRED)                        # compresses the blocks of sorted files
 find_package(Threads REQUIRED)                        # helper threads: file I/O without io_uring, and name lookup
@@ -194,7 +194,7 @@ foreach(file ${transcript_files})
 endforeach()
 file(CONFIGURE OUTPUT generated/transcripts.inc CONTENT [[R"text(@transcripts@)text"]] @ONLY)
 target_include_directories(mneme_scenarios PRIVATE ${PROJECT_BINARY_DIR}/generated)
-mneme_library(mneme_net net DEPENDS mneme_env Threads::Threads)
+mneme_library(mneme_net net DEPENDS mneme_env OpenSSL::SSL Threads::Threads)
 mneme_library(mneme_disk disk DEPENDS mneme_env Threads::Threads ${URING})
 
 file(GLOB cmd_sources CONFIGURE_DEPENDS cmd/*.cc cmd/store/*.cc cmd/store/*/*.cc cmd/systems/*.cc)

@@ -11,10 +11,10 @@
 #include "cmd/common/flags.h"
 #include "cmd/store/connect.h"
 #include "core/fiber/scope.h"
+#include "core/protocol/first_byte.h"
 #include "core/protocol/sexp.h"
 #include "net/event_loop.h"
 #include "net/random.h"
-#include "net/tcp.h"
 #include "net/trace.h"
 
 namespace mneme::cmd {
@@ -33,6 +33,7 @@ struct ClientFlags {
 Result<std::string> read_frame(env::Stream& stream) {
   std::string buffer;
   for (;;) {
+    if (buffer == protocol::kTlsNeeded) return fail(ErrorCode::kRefused, "the node accepts only TLS; give --tls");
     auto answer = protocol::next_sexp_frame(buffer);
     if (answer.progress == protocol::Progress::kError) return fail(ErrorCode::kCorrupt, std::string(answer.error));
     if (answer.progress == protocol::Progress::kDone) return std::string(answer.body);
@@ -56,7 +57,7 @@ Result<void> authenticate(env::Stream& stream) {
 
 Result<std::string> ask(fiber::Scheduler& scheduler, net::EventLoop& loop, const ClientFlags& flags) {
   const std::string& commands = flags.words[0];
-  net::TcpNetwork network(loop);
+  ToolNetwork network(loop);
   return fiber::with_deadline(scheduler, loop.timers(), loop.now() + std::chrono::milliseconds(flags.timeout_ms),
                               [&]() -> Result<std::string> {
                                 TRY(choose_password(network, {flags.host, flags.port}));
@@ -164,7 +165,7 @@ int run_command(const ClientFlags& flags) {
   int exit = kOk;
   fiber::Scheduler scheduler;
   net::EventLoop loop(scheduler);
-  net::TcpNetwork network(loop);
+  ToolNetwork network(loop);
   net::SystemRandom random;
   net::StderrTrace trace(loop, env::Level::kError);
   NoDisk disk;
@@ -173,12 +174,13 @@ int run_command(const ClientFlags& flags) {
                           .sessions = flags.session,
                           .timeout = std::chrono::milliseconds(flags.timeout_ms)};
   scheduler.run(loop, nullptr, [&] {
-    // The client library retries until its time limit, also after a wrong password. It reports all other errors.
-    if (!password().empty()) {
+    // The client library retries until its time limit, also after a wrong password or certificate.
+    if (!password().empty() || uses_tls()) {
       const auto checked = fiber::with_deadline(scheduler, loop.timers(),
                                                 loop.now() + std::min(options.timeout, options.connect_timeout),
                                                 [&] { return connect(network, options.seeds.front()); });
-      if (!checked && checked.error().message.contains("WRONGPASS")) {
+      if (!checked &&
+          (checked.error().code == ErrorCode::kUnsupported || checked.error().message.contains("WRONGPASS"))) {
         exit = complain(kUnavailable, fmt::format("the command was not executed: {}: {}",
                                                   env::to_string(options.seeds.front()), checked.error().message));
         return;

@@ -21,7 +21,7 @@ Error error_of(const std::string& text) {
   std::string sentence = text.substr(std::min(blank + 1, text.size()));
   if (kind == "NOAUTH")
     return {ErrorCode::kRefused, "NOAUTH: the node requires a password; set MNEME_PASSWORD, or give --password"};
-  if (kind == "REFUSED") return {ErrorCode::kRefused, std::move(sentence)};
+  if (kind == "REFUSED" || kind == "DENIED" || kind == "NOPERM") return {ErrorCode::kRefused, std::move(sentence)};
   if (kind == "CLUSTERDOWN" || kind == "LOADING") return {ErrorCode::kUnavailable, std::move(sentence)};
   if (kind == "UNCERTAIN") return {ErrorCode::kTimeout, std::move(sentence)};
   if (kind == "ERR") return {ErrorCode::kInvalid, std::move(sentence)};

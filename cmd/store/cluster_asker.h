@@ -13,10 +13,10 @@
 #include <string>
 #include <vector>
 
+#include "cmd/store/connect.h"
 #include "core/fiber/fiber.h"
 #include "core/protocol/reply_reader.h"
 #include "net/event_loop.h"
-#include "net/tcp.h"
 
 namespace mneme::cmd {
 
@@ -57,7 +57,7 @@ class Asker {
 
   fiber::Scheduler& scheduler_;
   net::EventLoop& loop_;
-  net::TcpNetwork network_;
+  ToolNetwork network_;
   std::string node_;
   Duration timeout_;
 };

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "cmd/input/credentials.h"
+#include "cmd/store/tls/files.h"
 #include "core/client/link.h"
 
 namespace mneme::cmd {
@@ -14,6 +15,17 @@ std::string& given() {
   return password;
 }
 
+struct AccessFlags {
+  std::string user;
+  bool tls = false;
+  net::TlsFiles files;
+};
+
+AccessFlags& access_flags() {
+  static AccessFlags flags;
+  return flags;
+}
+
 }  // namespace
 
 void add_password(CLI::App& app) {
@@ -21,6 +33,30 @@ void add_password(CLI::App& app) {
                  "password of the nodes; MNEME_PASSWORD is safer, because other users\n"
                  "can see the command line")
       ->envname("MNEME_PASSWORD");
+  AccessFlags& flags = access_flags();
+  app.add_option("--user", flags.user, "user whose password that is")->envname("MNEME_USER");
+  app.add_flag("--tls", flags.tls, "connect with TLS; each of the next options implies it")->envname("MNEME_TLS");
+  app.add_option("--tls-ca", flags.files.authority, "PEM file with the nodes' authorities; default: the system's")
+      ->envname("MNEME_TLS_CA");
+  app.add_option("--tls-cert", flags.files.certificate, "PEM file with a client certificate")
+      ->envname("MNEME_TLS_CERT");
+  app.add_option("--tls-key", flags.files.key, "PEM file with its key, unless that is in --tls-cert")
+      ->envname("MNEME_TLS_KEY");
+}
+
+const std::string& user() { return access_flags().user; }
+
+bool uses_tls() {
+  const net::TlsFiles& files = access_flags().files;
+  return access_flags().tls || !(files.authority + files.certificate + files.key).empty();
+}
+
+Result<std::unique_ptr<env::Stream>> ToolNetwork::connect(const env::Address& address) {
+  if (!uses_tls()) return tcp_.connect(address);
+  static const auto context = load_tls(access_flags().files);
+  if (!context) return fail(ErrorCode::kUnsupported, context.error().message);
+  if (!tls_) tls_.emplace(tcp_, *context);
+  return tls_->connect(address);
 }
 
 const std::string& password() { return given(); }

@@ -18,11 +18,11 @@
 #include <string_view>
 #include <vector>
 
+#include "cmd/store/connect.h"
 #include "core/base/histogram.h"
 #include "core/env/network.h"
 #include "core/fiber/scope.h"
 #include "net/event_loop.h"
-#include "net/tcp.h"
 
 namespace mneme::cmd {
 
@@ -105,7 +105,7 @@ class Load {
   void count_error(std::string_view word);
 
   net::EventLoop& loop_;
-  net::TcpNetwork network_;
+  ToolNetwork network_;
   const LoadPlan& plan_;
   std::vector<env::Address> nodes_;
   std::vector<std::vector<uint32_t>> keys_of_;  // with LoadPlan::cluster: the keys that each of nodes_ owns

@@ -169,13 +169,16 @@ Result<void> check_combinations(const NodeFlags& flags, const node::Config& conf
                     founders, founders == 1 ? "" : "s", flags.copies, founders));
   if (flags.heartbeat_ms * 2 > flags.election_timeout_ms)
     return impossible("--heartbeat must be at most half of --election-timeout");
+  TRY(check_tls_flags(flags.tls));
   return check_lease(flags);
 }
 
 // Refuses to listen beyond loopback without a password, unless --no-auth allows it. A name may resolve only later, or
 // differently, so the caller repeats the check with the address that was bound.
 Result<void> check_access(const NodeFlags& flags, const node::Config& config, const env::Address& address) {
-  if (!config.password.empty() || flags.no_auth || net::is_loopback(address).value_or(true)) return {};
+  if (!config.password.empty() || flags.no_auth || flags.tls.keeps_strangers_out() ||
+      net::is_loopback(address).value_or(true))
+    return {};
   return impossible(
       fmt::format("without a password, anyone who can connect to {} could read and change all data; set one with "
                   "--password-file, listen on 127.0.0.1, or allow this with --no-auth",
@@ -292,7 +295,7 @@ Result<node::Config> make_checked_config(const NodeFlags& flags, bool listen_giv
 // Runs the node until it ends by itself or by signals: the first one asks for an orderly end, and the second one ends
 // the node at once. Returns the exit code. Suspends.
 int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, const node::Config& config,
-                     const NodeFlags& flags) {
+                     const NodeFlags& flags, NodeTls& tls) {
   node::Ending ending(env.scheduler);
   auto say_address = [&](const env::Address& address) {
     const std::string name = config.id             ? fmt::format("node {}", config.id.value)
@@ -300,12 +303,14 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
                                                    : std::string("a new node");
     const bool is_default =
         address.host == "127.0.0.1" || address.host == "localhost" || address.host == "0.0.0.0" || address.host == "::";
-    trace.say(fmt::format("{} listens on {}, data in {}; try: redis-cli {}-p {}", name, env::to_string(address),
-                          flags.data, is_default ? "" : fmt::format("-h {} ", address.host), address.port));
+    trace.say(fmt::format("{} listens on {}, data in {}; try: redis-cli {}-p {}{}", name, env::to_string(address),
+                          flags.data, is_default ? "" : fmt::format("-h {} ", address.host), address.port,
+                          flags.tls.is_on() ? " --tls" : ""));
   };
   Result<void> allowed;
   const auto ended = fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
-    loop.on_signals({SIGTERM, SIGINT}, [&](int) {
+    loop.on_signals({SIGTERM, SIGINT, SIGHUP}, [&](int signal) {
+      if (signal == SIGHUP) return tls.ask_to_reload();
       if (ending.asked()) scope.cancel();
       ending.ask();
     });
@@ -316,6 +321,7 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
       else
         scope.cancel();
     };
+    scope.spawn_daemon("tls", [&] { tls.watch(); });
     scope.spawn("node", [&, listening] { return node::run_node(env, config, listening, &ending); });
   });
   if (!allowed) return complain(kUsage, allowed.error().message);
@@ -351,6 +357,8 @@ int run_node(NodeFlags flags, bool listen_given) {
     if (probe == kCoreProbes.end()) return complain(kUsage, fmt::format("--log-probes: there is no probe '{}'", name));
     trace.announce(*probe);
   }
+  NodeTls tls(flags.tls, loop, trace, network);
+  if (auto opened = tls.open(config); !opened) return complain(kConfiguration, opened.error().message);
   net::TurnWatch watch(scheduler, loop, trace, std::chrono::milliseconds(flags.slow_turns_ms));
   const bool watched = flags.slow_turns_ms > 0;
   int exit = kOk;
@@ -367,14 +375,14 @@ int run_node(NodeFlags flags, bool listen_given) {
       return;
     }
     config.connections = &connections;
-    Env env{scheduler, loop, network, **disk, random, trace};
+    Env env{scheduler, loop, tls.network(), **disk, random, trace};
     auto completed = complete(flags, listen_given, env, config);
     if (completed) completed = check_access(flags, config, config.listen);
     if (!completed) {
       exit = complain(kUsage, completed.error().message);
       return;
     }
-    exit = run_until_signal(env, loop, trace, config, flags);
+    exit = run_until_signal(env, loop, trace, config, flags, tls);
   });
   return exit;
 }

@@ -132,6 +132,7 @@ void add_client_options(CLI::App& app, NodeFlags& flags) {
                  "other users can see the command line");
   app.add_option("--password-file", flags.password_file, "file with that password in its first line");
   app.add_flag("--no-auth", flags.no_auth, "allow clients on other machines without a password");
+  add_tls_options(app, flags.tls);
   app.add_option("--notify-keyspace-events", flags.events,
                  "keyspace events to publish, in Redis's letters, such as Ex");
   app.add_option("--keyspace", flags.keyspace,

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "cmd/store/tls/node_tls.h"
 #include "core/base/limits.h"
 #include "core/cluster/config.h"
 
@@ -47,6 +48,7 @@ struct NodeFlags {
   std::string password;
   std::string password_file;
   bool no_auth = false;
+  NodeTlsFlags tls;
   std::string keyspace = "all";
   std::string events;
   uint64_t segment_bytes = 16 * limits::kMiB;  // a start reads a whole segment into memory

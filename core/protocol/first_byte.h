@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 
 namespace mneme::protocol {
 
@@ -15,6 +16,9 @@ enum class Protocol : uint8_t {
 
 inline constexpr uint8_t kPeerFirstByte = 0xD7;  // not ASCII, not 0, not TLS
 inline constexpr uint8_t kTlsFirstByte = 0x16;   // ContentType handshake, RFC 8446 section 5.1
+
+// What a node that requires TLS answers to all other protocols.
+inline constexpr std::string_view kTlsNeeded = "-DENIED this node accepts only TLS; use --tls or rediss://\r\n";
 
 // An inline command, which may be an empty line, can begin with any printable character or blank, so all of these mean
 // RESP. An S-expression frame is shorter than 16 MiB, so the first byte of its big-endian length is 0. The other

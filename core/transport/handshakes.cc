@@ -9,6 +9,7 @@
 #include "core/base/store_sites.h"
 #include "core/base/tuning.h"
 #include "core/fiber/scope.h"
+#include "core/protocol/first_byte.h"
 
 namespace mneme::node {
 
@@ -65,6 +66,8 @@ Result<Handshakes::Connected> Handshakes::prove(std::unique_ptr<env::Stream> str
                                       std::span(greeting).subspan<protocol::kAnswerHeadBytes>());
   TRY(env::read_exactly(*stream, head));
   if (protocol::is_refusal(as_text(head))) return refused(*stream, as_text(head));
+  if (protocol::kTlsNeeded.starts_with(as_text(head)))
+    return fail(ErrorCode::kUnsupported, "the node there accepts only TLS; give this one --tls-cert, too");
   TRY(env::read_exactly(*stream, rest));
   const protocol::Greeting theirs = TRY(protocol::decode_greeting(text_of(greeting)));
   const auto version = protocol::common_version(theirs);

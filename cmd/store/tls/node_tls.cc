@@ -1,0 +1,133 @@
+#include "cmd/store/tls/node_tls.h"
+
+#include <fmt/format.h>
+
+#include "cmd/common/flags.h"
+#include "cmd/store/tls/files.h"
+#include "core/cluster/address.h"
+#include "core/protocol/first_byte.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+constexpr Duration kCertificatePoll = 5s;
+constexpr Duration kTlsRefusalPause = 10s;  // between log lines: there may be thousands of refusals
+constexpr std::chrono::seconds kExpiryNotice = std::chrono::days(14);
+
+}  // namespace
+
+void add_tls_options(CLI::App& node, NodeTlsFlags& flags) {
+  node.add_option("--tls-cert", flags.files.certificate,
+                  "PEM file with this node's certificate; turns on TLS for clients and\n"
+                  "peers. Loaded again when it changes, and on SIGHUP");
+  node.add_option("--tls-key", flags.files.key, "PEM file with its key, unless that is in --tls-cert");
+  node.add_option("--tls-ca", flags.files.authority,
+                  "PEM file with the authorities that vouch for peers and clients;\n"
+                  "default: those of the system");
+  node.add_flag("--tls-client-certs", flags.client_certs, "accept only clients with a certificate from --tls-ca");
+  node.add_option("--tls-mode", flags.mode,
+                  "to turn TLS on node by node: allow (accept plain connections, too, and\n"
+                  "make plain ones), then prefer (accept both), then require")
+      ->check(one_of({"allow", "prefer", "require"}))
+      ->capture_default_str();
+}
+
+Result<void> check_tls_flags(const NodeTlsFlags& flags) {
+  if (!flags.is_on() &&
+      (!flags.files.key.empty() || !flags.files.authority.empty() || flags.client_certs || flags.mode != "require"))
+    return fail(ErrorCode::kInvalid, "TLS needs this node's certificate; give --tls-cert, or no other --tls option");
+  if (flags.client_certs && flags.files.authority.empty())
+    return fail(ErrorCode::kInvalid,
+                "--tls-client-certs needs --tls-ca, because anyone gets a certificate from the system's authorities");
+  return {};
+}
+
+Result<void> NodeTls::open(node::Config& config) {
+  if (!flags_.is_on()) return {};
+  if (!config.secrets.empty()) {
+    host_for_peers_ = config.join.empty() || node::is_unspecified(config.listen) ? "" : config.listen.host;
+    for (const node::Member& member : config.cluster)
+      if (member.id == config.id) host_for_peers_ = member.address.host;
+    if (!config.advertise.host.empty()) host_for_peers_ = config.advertise.host;
+  }
+  auto context = TRY(load());
+  network_.emplace(tcp_, std::move(context),
+                   net::TlsPolicy{.needs_client_certificate = flags_.client_certs,
+                                  .accepts_plain = flags_.mode != "require",
+                                  .connects_plain = flags_.mode == "allow",
+                                  .plain_refusal = std::string(protocol::kTlsNeeded),
+                                  .on_refusal = std::bind_front(&NodeTls::log_refusal, this)});
+  return {};
+}
+
+// A pipe cannot be read twice, so it never counts as changed.
+NodeTls::FileTimes NodeTls::file_times() const {
+  auto time_of = [](const std::string& path) {
+    std::error_code missing;
+    return std::filesystem::is_regular_file(path, missing) ? std::filesystem::last_write_time(path, missing)
+                                                           : std::filesystem::file_time_type();
+  };
+  return {time_of(flags_.files.certificate), time_of(flags_.files.key), time_of(flags_.files.authority)};
+}
+
+Result<std::shared_ptr<net::TlsContext>> NodeTls::load() {
+  const FileTimes times = file_times();
+  auto context = TRY(load_tls(flags_.files));
+  if (host_for_peers_) {
+    auto accepted = context->check_as_server(*host_for_peers_);
+    if (accepted && flags_.client_certs) accepted = context->check_as_client();
+    if (!accepted)
+      return fail(ErrorCode::kInvalid, accepted.error().message + ", so other nodes would refuse this one");
+  }
+  loaded_ = times;
+  return context;
+}
+
+void NodeTls::ask_to_reload() {
+  is_asked_ = true;
+  complaint_.clear();
+  asked_.notify_all();
+}
+
+void NodeTls::watch() {
+  while (network_) {
+    warn_of_expiry();
+    asked_.wait_until(loop_.timers(), loop_.now() + kCertificatePoll, [this] { return is_asked_; });
+    if (std::exchange(is_asked_, false) || file_times() != loaded_) reload();
+  }
+}
+
+void NodeTls::reload() {
+  auto context = load();
+  if (!context) {
+    if (std::exchange(complaint_, context.error().message) != context.error().message)
+      env::log(trace_, env::Level::kError, "tls", "keeps the old certificates: {}", complaint_);
+    return;
+  }
+  complaint_.clear();
+  network_->replace(std::move(*context));
+  env::log(trace_, env::Level::kNotice, "tls", "loaded {}, valid until {}", flags_.files.certificate,
+           net::format_date(network_->context().expiry()));
+}
+
+void NodeTls::warn_of_expiry() {
+  const int64_t expiry = network_->context().expiry();
+  if (loop_.now() < next_warning_ || expiry - loop_.wall().ms / 1000 > kExpiryNotice.count()) return;
+  next_warning_ = loop_.now() + std::chrono::days(1);
+  env::log(trace_, env::Level::kWarn, "tls", "{} is valid only until {}; replace the file", flags_.files.certificate,
+           net::format_date(expiry));
+}
+
+void NodeTls::log_refusal(const env::Address& client, std::string_view why) {
+  if (loop_.now() < next_refusal_line_) {
+    ++unlogged_refusals_;
+    return;
+  }
+  next_refusal_line_ = loop_.now() + kTlsRefusalPause;
+  const uint64_t others = std::exchange(unlogged_refusals_, 0);
+  env::log(trace_, env::Level::kWarn, "tls", "no connection with {}{}: {}", env::to_string(client),
+           others == 0 ? "" : fmt::format(" (and {} others before it)", others), why);
+}
+
+}  // namespace mneme::cmd

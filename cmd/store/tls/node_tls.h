@@ -1,0 +1,73 @@
+// TLS of `mneme node`: its options, and the renewal of its certificates while it runs.
+//
+//   NodeTls tls(flags, loop, trace, tcp);
+//   TRY(tls.open(config));                 // then give network() to the node
+//   scope.spawn_daemon("tls", [&] { tls.watch(); });
+#pragma once
+
+#include <CLI/CLI.hpp>
+#include <array>
+#include <filesystem>
+#include <optional>
+#include <string>
+
+#include "core/cluster/config.h"
+#include "core/env/trace.h"
+#include "core/fiber/sync.h"
+#include "net/event_loop.h"
+#include "net/tls.h"
+
+namespace mneme::cmd {
+
+struct NodeTlsFlags {
+  net::TlsFiles files;
+  bool client_certs = false;
+  std::string mode = "require";
+
+  bool is_on() const { return !files.certificate.empty(); }
+  bool keeps_strangers_out() const { return client_certs && mode == "require"; }
+};
+
+void add_tls_options(CLI::App& node, NodeTlsFlags& flags);
+// kInvalid: the flags do not fit together.
+Result<void> check_tls_flags(const NodeTlsFlags& flags);
+
+class NodeTls {
+ public:
+  // All references outlive this object.
+  NodeTls(const NodeTlsFlags& flags, net::EventLoop& loop, env::Trace& trace, env::Network& tcp)
+      : flags_(flags), loop_(loop), trace_(trace), tcp_(tcp), asked_(loop.scheduler()) {}
+
+  // kInvalid: the files are unusable, or the node's peers would refuse them.
+  Result<void> open(node::Config& config);
+  env::Network& network() { return network_ ? *network_ : tcp_; }
+
+  // Loads the files again when they change, or after ask_to_reload(). Keeps the old certificates if the new ones are
+  // unusable. Warns before the certificate expires. Suspends until it is cancelled.
+  void watch();
+  void ask_to_reload();
+
+ private:
+  using FileTimes = std::array<std::filesystem::file_time_type, 3>;
+  FileTimes file_times() const;
+  Result<std::shared_ptr<net::TlsContext>> load();
+  void reload();
+  void warn_of_expiry();
+  void log_refusal(const env::Address& client, std::string_view why);
+
+  const NodeTlsFlags& flags_;
+  net::EventLoop& loop_;
+  env::Trace& trace_;
+  env::Network& tcp_;
+  std::optional<net::TlsNetwork> network_;
+  std::optional<std::string> host_for_peers_;  // nothing: the node takes no peers; empty: the flags do not say
+  FileTimes loaded_{};                         // of the files in use
+  std::string complaint_;                      // about newer files
+  fiber::Condition asked_;
+  bool is_asked_ = false;
+  Instant next_warning_;
+  Instant next_refusal_line_;
+  uint64_t unlogged_refusals_ = 0;
+};
+
+}  // namespace mneme::cmd

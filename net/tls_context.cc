@@ -1,0 +1,173 @@
+#include "net/tls_context.h"
+
+#include <fmt/format.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/ssl.h>
+
+#include <algorithm>
+#include <array>
+#include <ctime>
+#include <sstream>
+#include <vector>
+
+#include "core/base/check.h"
+
+namespace mneme::net {
+
+namespace {
+
+using Certificate = std::shared_ptr<X509>;
+
+std::unexpected<Error> unusable(const std::string& path, std::string_view why) {
+  ERR_clear_error();
+  return fail(ErrorCode::kInvalid, fmt::format("{} {}", path, why));
+}
+
+// Leaves out indentation and empty lines, which copying from a page or from YAML adds, and OpenSSL refuses. Ends each
+// block's last line, which `cat` has joined with the next block if a file lacked its last line break.
+std::shared_ptr<BIO> open_pem(std::string text) {
+  for (size_t at = 0; (at = text.find("-----BEGIN ", at)) != std::string::npos; at += 2) text.insert(at, "\n");
+  std::shared_ptr<BIO> pem(BIO_new(BIO_s_mem()), BIO_free);
+  CHECK(pem != nullptr);
+  std::istringstream lines(text);
+  for (std::string line; std::getline(lines >> std::ws, line);) BIO_puts(pem.get(), (line + '\n').c_str());
+  return pem;
+}
+
+int give_no_passphrase(char* /*into*/, int /*size*/, int /*is_writing*/, void* /*user*/) { return -1; }
+
+std::unexpected<Error> lacks_pem(const std::string& path, const std::string& text, std::string_view what) {
+  if (text.starts_with("\x30\x82") || text.starts_with("\x30\x81"))
+    return unusable(path, "is binary (DER or PKCS #12); convert it to PEM with openssl");
+  return unusable(path, fmt::format("has no intact block from -----BEGIN {0}----- to -----END {0}-----", what));
+}
+
+Result<std::vector<Certificate>> parse_certificates(const std::string& text, const std::string& path) {
+  const auto pem = open_pem(text);
+  std::vector<Certificate> all;
+  while (X509* one = PEM_read_bio_X509_AUX(pem.get(), nullptr, give_no_passphrase, nullptr))
+    all.emplace_back(one, X509_free);
+  if (all.empty()) return lacks_pem(path, text, "CERTIFICATE");
+  if (ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE)
+    return unusable(path, fmt::format("is damaged or cut off after its certificate {}", all.size()));
+  ERR_clear_error();
+  return all;
+}
+
+int64_t seconds_of(const ASN1_TIME* time) {
+  std::tm parts{};
+  return ASN1_TIME_to_tm(time, &parts) == 1 ? ::timegm(&parts) : 0;
+}
+
+}  // namespace
+
+Result<std::shared_ptr<TlsContext>> TlsContext::load(const TlsFiles& files, const ReadText& read) {
+  auto made = std::make_shared<TlsContext>();
+  made->files_ = files;
+  made->context_.reset(SSL_CTX_new(TLS_method()), SSL_CTX_free);
+  SSL_CTX* context = made->get();
+  if (context == nullptr) return fail(ErrorCode::kInvalid, "OpenSSL cannot start: " + take_tls_error());
+  if (SSL_CTX_get_min_proto_version(context) < TLS1_2_VERSION) SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
+  SSL_CTX_set_cipher_list(context, "ECDHE+AESGCM:ECDHE+CHACHA20");  // of TLS 1.2
+  SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET);
+  SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+  SSL_CTX_set_num_tickets(context, 0);
+  SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
+
+  if (files.authority.empty()) {
+    SSL_CTX_set_default_verify_paths(context);
+  } else {
+    const std::string text = TRY(read(files.authority));
+    const auto authorities = TRY(parse_certificates(text, files.authority));
+    for (const Certificate& one : authorities) X509_STORE_add_cert(SSL_CTX_get_cert_store(context), one.get());
+    X509_STORE_set_flags(SSL_CTX_get_cert_store(context), X509_V_FLAG_PARTIAL_CHAIN);  // need not be a root
+  }
+  if (files.certificate.empty()) return made;
+  std::string text = TRY(read(files.certificate));
+  TRY(made->take_certificate(text));
+  if (!files.key.empty()) text = TRY(read(files.key));
+  TRY(made->take_key(text, files.key.empty() ? files.certificate : files.key));
+  return made;
+}
+
+Result<void> TlsContext::take_certificate(const std::string& text) {
+  const std::string& path = files_.certificate;
+  const auto chain = TRY(parse_certificates(text, path));
+  const int64_t now = std::time(nullptr);
+  for (const Certificate& one : chain) {
+    expiry_ = std::min(expiry_, seconds_of(X509_get0_notAfter(one.get())));
+    if (expiry_ < now)
+      return unusable(path, fmt::format("has a certificate that expired on {}; renew it", format_date(expiry_)));
+    if (const int64_t begin = seconds_of(X509_get0_notBefore(one.get())); begin > now)
+      return unusable(path,
+                      fmt::format("has a certificate that is valid only from {}; check the clock", format_date(begin)));
+    const long taken =
+        one == chain.front() ? SSL_CTX_use_certificate(get(), one.get()) : SSL_CTX_add1_chain_cert(get(), one.get());
+    if (taken != 1) return unusable(path, "has a certificate that OpenSSL refuses: " + take_tls_error());
+  }
+  return {};
+}
+
+Result<void> TlsContext::take_key(const std::string& text, const std::string& path) {
+  const std::shared_ptr<EVP_PKEY> key(
+      PEM_read_bio_PrivateKey(open_pem(text).get(), nullptr, give_no_passphrase, nullptr), EVP_PKEY_free);
+  if (!key && text.contains("ENCRYPTED"))
+    return unusable(path, "has a key with a passphrase; remove that with `openssl pkey -in FILE -out NEW`");
+  if (!key) return lacks_pem(path, text, "PRIVATE KEY");
+  if (X509_check_private_key(SSL_CTX_get0_certificate(get()), key.get()) != 1 ||
+      SSL_CTX_use_PrivateKey(get(), key.get()) != 1)
+    return unusable(path, "has a key that does not belong to the first certificate in " + files_.certificate);
+  return {};
+}
+
+Result<void> TlsContext::check_as_server(const std::string& host) const { return check("ssl_server", host); }
+Result<void> TlsContext::check_as_client() const { return check("ssl_client", ""); }
+
+Result<void> TlsContext::check(const char* role, const std::string& host) const {
+  const std::shared_ptr<X509_STORE_CTX> trial(X509_STORE_CTX_new(), X509_STORE_CTX_free);
+  STACK_OF(X509)* chain = nullptr;
+  SSL_CTX_get0_chain_certs(get(), static_cast<void*>(&chain));
+  CHECK(trial &&
+        X509_STORE_CTX_init(trial.get(), SSL_CTX_get_cert_store(get()), SSL_CTX_get0_certificate(get()), chain) == 1);
+  X509_STORE_CTX_set_default(trial.get(), role);
+  if (!host.empty()) expect_host(X509_STORE_CTX_get0_param(trial.get()), host);
+  if (X509_verify_cert(trial.get()) == 1) return {};
+  switch (const int error = X509_STORE_CTX_get_error(trial.get())) {
+    case X509_V_ERR_HOSTNAME_MISMATCH:
+    case X509_V_ERR_IP_ADDRESS_MISMATCH:
+      return unusable(files_.certificate, fmt::format("lacks {} in its subjectAltName", host));
+    case X509_V_ERR_INVALID_PURPOSE:
+      return unusable(files_.certificate, "lacks serverAuth or clientAuth in its extendedKeyUsage");
+    default:
+      return unusable(files_.certificate,
+                      fmt::format("is not vouched for by {} ({})",
+                                  files_.authority.empty() ? "the system's authorities" : files_.authority,
+                                  X509_verify_cert_error_string(error)));
+  }
+}
+
+bool expect_host(X509_VERIFY_PARAM* parameters, const std::string& host) {
+  if (X509_VERIFY_PARAM_set1_ip_asc(parameters, host.c_str()) == 1) return false;
+  std::string name = host.substr(0, host.find('\0'));  // as the resolver reads it
+  if (name.ends_with('.')) name.pop_back();
+  if (name.empty()) name = "invalid";  // no name would turn the check off
+  CHECK(X509_VERIFY_PARAM_set1_host(parameters, name.data(), name.size()) == 1);
+  return true;
+}
+
+std::string take_tls_error() {
+  const char* reason = ERR_reason_error_string(ERR_peek_error());
+  ERR_clear_error();
+  return reason ? reason : "unknown error";
+}
+
+std::string format_date(int64_t seconds_since_1970) {
+  const std::time_t time = seconds_since_1970;
+  std::tm parts{};
+  ::gmtime_r(&time, &parts);
+  std::array<char, 32> text{};
+  return {text.data(), std::strftime(text.data(), text.size(), "%F %R UTC", &parts)};
+}
+
+}  // namespace mneme::net

@@ -1,0 +1,58 @@
+// The certificates with which a process speaks TLS 1.2 or 1.3, as a server and as a client.
+//
+// load() finds what would otherwise fail in every handshake: a key of another certificate, a certificate that has
+// expired. A context never changes; to renew a certificate, load another context and give it to the TlsNetwork.
+// Sessions are never resumed, so each connection is judged by the certificates of its time.
+#pragma once
+
+#include <openssl/types.h>
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "core/base/error.h"
+
+namespace mneme::net {
+
+// Paths of files in PEM format; empty: none.
+struct TlsFiles {
+  std::string certificate;  // of this process, followed by those of intermediate authorities
+  std::string key;          // without a passphrase; none: it is in the certificate's file
+  std::string authority;    // certificates that vouch for the other side; none: those of the system
+};
+
+class TlsContext {
+ public:
+  using ReadText = std::function<Result<std::string>(const std::string& path)>;
+
+  // kInvalid: the sentence names the file and the cause.
+  static Result<std::shared_ptr<TlsContext>> load(const TlsFiles& files, const ReadText& read);
+
+  // kInvalid: a process with the same authority would refuse this certificate of the server `host` (empty: of any
+  // name), or of a client. The context must have a certificate.
+  Result<void> check_as_server(const std::string& host) const;
+  Result<void> check_as_client() const;
+
+  int64_t expiry() const { return expiry_; }  // of the certificate or its chain, in seconds since 1970
+  SSL_CTX* get() const { return context_.get(); }
+
+ private:
+  Result<void> take_certificate(const std::string& text);
+  Result<void> take_key(const std::string& text, const std::string& path);
+  Result<void> check(const char* role, const std::string& host) const;
+
+  TlsFiles files_;
+  std::shared_ptr<SSL_CTX> context_;
+  int64_t expiry_ = INT64_MAX;
+};
+
+// Makes a verification expect this name or IP address. Returns whether `host` is a name.
+bool expect_host(X509_VERIFY_PARAM* parameters, const std::string& host);
+// The cause of OpenSSL's last failure on this thread, which is then forgotten.
+std::string take_tls_error();
+// "2027-03-01 12:00 UTC"
+std::string format_date(int64_t seconds_since_1970);
+
+}  // namespace mneme::net

@@ -1,0 +1,184 @@
+"""TLS with real clients and between real nodes: certificates that are wrong, renewed, or demanded of clients."""
+
+import os
+import random
+import shutil
+import signal
+import socket
+import ssl
+import struct
+from pathlib import Path
+
+import harness
+import redis
+from certificates import Authority, openssl
+from harness import Cluster, Connection, Node, bulk, request, require, run, wait_until
+
+EXPIRED = ("-startdate", "20200101000000Z", "-enddate", "20200201000000Z")
+
+
+def secure(port, authority, own=None, version=ssl.TLSVersion.TLSv1_3):
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(authority.certificate)
+    context.maximum_version = version
+    if own:
+        context.load_cert_chain(*own)
+    connection = Connection(port)
+    connection.socket = context.wrap_socket(connection.socket, server_hostname="127.0.0.1")
+    return connection
+
+
+def serves(*how):
+    try:
+        return secure(*how).ask("DBSIZE").startswith(b":")
+    except (OSError, harness.Closed):
+        return False
+
+
+def secure_node(binary, authority, own, *flags):
+    node = Node(binary, harness.temporary_directory(), flags=[*authority.flags(own), *flags])
+    node.start()
+    wait_until(lambda: serves(node.port, authority, own), 20, "the node serves with TLS")
+    return node
+
+
+def saved(authority, name, content):
+    Path(authority.directory, name).write_bytes(content)
+    return os.path.join(authority.directory, name)
+
+
+def stock_clients_work(binary, node, authority):
+    done = run(["redis-cli", "-p", str(node.port), "--tls", "--cacert", authority.certificate, "SET", "k", "v"])
+    require(done.stdout == "OK\n", f"redis-cli --tls: {done}")
+    client = redis.from_url(f"rediss://127.0.0.1:{node.port}", ssl_ca_certs=authority.certificate)
+    require(client.get("k") == b"v", "rediss:// works")
+    require(serves(node.port, authority, None, ssl.TLSVersion.TLSv1_2), "TLS 1.2 works")
+    require(Connection(node.port).ask("DEL", "k").startswith(b"-DENIED"), "a plain client is told why it is refused")
+    for words in (["GET", "k"], ["((Get (String k)))"]):
+        tool = [binary, "client", "-p", str(node.port)]
+        done = run([*tool, "--tls-ca", authority.certificate, *words])
+        require(done.returncode == 0 and "v" in done.stdout, f"mneme client: {done}")
+        for flags, cause in ((["--tls"], "certificate is not accepted"),
+                             (["--tls-ca", authority.certificate, "-h", "localhost"], "mismatch"),
+                             (["--timeout", "1s"], "only TLS")):
+            done = run([*tool, *flags, *words])
+            require(done.returncode != 0 and cause in done.stdout + done.stderr, f"names the cause: {done}")
+
+
+def a_late_reader_gets_every_byte(node, authority):
+    """The replies overfill the connection, so the node's writes end in the middle of records."""
+    chance = random.Random(1)
+    values = [chance.randbytes(size) for size in (1, 16383, 16384, 65537, 300_001, 3_000_000)]
+    connection = secure(node.port, authority)
+    connection.ask_all([("SET", key, value) for key, value in enumerate(values)])
+    keys = [chance.randrange(len(values)) for _ in range(60)]
+    connection.send(b"".join(request("GET", key) for key in keys))
+    require(serves(node.port, authority), "other clients are served meanwhile")
+    require(all(bulk(connection.reply()[0]) == values[key] for key in keys), "the replies are intact")
+
+
+def broken_handshakes_harm_nobody(node, authority):
+    chance = random.Random(2)
+    stalled = Connection(node.port)
+    stalled.send(b"\x16\x03")
+    for _ in range(100):
+        with socket.create_connection(("127.0.0.1", node.port)) as garbage:
+            garbage.sendall(b"\x16\x03\x01" + struct.pack(">H", chance.randrange(200)) + chance.randbytes(100))
+    require(serves(node.port, authority), "the node serves beside a stalled handshake")
+    require(0 < Path(node.log).read_text().count("no connection with") < 20, "some refusals are logged, not all")
+
+
+def files_work_as_people_save_them(binary, node, authority):
+    text = Path(authority.certificate).read_text()
+    other = Path(Authority(authority.directory, "second").certificate).read_text()
+    for content in (text.replace("\n", "\r\n").encode("utf-8-sig"), text.encode("utf-16"),
+                    ("# ours\n  " + text.replace("\n", " \n\n  ")).encode(), (other.strip() + text.strip()).encode()):
+        done = run([binary, "client", "-p", str(node.port), "--tls-ca", saved(authority, "as saved", content), "PING"])
+        require("PONG" in done.stdout, f"{content[:50]}: {done}")
+
+
+def certificates_are_renewed(node, authority, own):
+    def name():
+        return secure(node.port, authority).socket.getpeercert()["subject"][0][0][1]
+
+    def install(issued):
+        for source, target in zip(issued, own):
+            shutil.copy(source, target)
+
+    old = secure(node.port, authority)
+    install(authority.issue("expired", validity=EXPIRED))
+    node.process.send_signal(signal.SIGHUP)
+    wait_until(lambda: "expired on 2020-02-01" in node.output(), 20, "the node names the cause")
+    require(name() == "node", "the node keeps its certificate")
+    install(authority.issue("renewed"))
+    wait_until(lambda: name() == "renewed", 20, "the node notices new files by itself")
+    require(old.ask("PING") == b"+PONG\r\n", "connections stay")
+
+
+def wrong_files_are_refused(binary, authority, foreign):
+    certificate, key = authority.issue("good")
+    openssl("x509", "-in", certificate, "-outform", "DER", "-out", certificate + ".der")
+    openssl("pkey", "-in", key, "-aes128", "-passout", "pass:word", "-out", key + ".locked")
+    text = Path(certificate).read_bytes()
+    data = os.path.join(authority.directory, "never")
+    for issued, cause in (
+        (authority.issue("expired", validity=EXPIRED), "expired on"),
+        (authority.issue("early", validity=("-startdate", "20990101000000Z", "-days", "40000")), "only from"),
+        (authority.issue("elsewhere", hosts="DNS:elsewhere.invalid"), "lacks 127.0.0.1"),
+        (authority.issue("server", usage="serverAuth"), "clientAuth"),
+        (foreign, "not vouched for"),
+        ((certificate, foreign[1]), "does not belong"),
+        ((key, certificate), "BEGIN CERTIFICATE"),
+        ((certificate + ".der", key), "DER"),
+        ((certificate, key + ".locked"), "passphrase"),
+        ((saved(authority, "cut", text + text[:200]), key), "cut off"),
+        ((certificate + ".missing", key), ".missing"),
+    ):
+        done = run([binary, "node", "--data", data, "--advertise", f"127.0.0.1:{harness.free_ports(1)[0]}",
+                    "--tls-client-certs", *authority.flags(issued)], 20)
+        require(done.returncode == 78 and cause in done.stderr and done.stderr.count("\n") == 1, f"{cause}: {done}")
+        require(not os.path.exists(data), "nothing has changed")
+
+
+def a_cluster_turns_tls_on_while_it_serves(binary, authority, foreign):
+    own = authority.issue("member")
+    cluster = Cluster(binary, harness.temporary_directory())
+    cluster.start()
+    count = 0
+    for mode in ("allow", "prefer", "require"):
+        for node in cluster.nodes:
+            require(node.terminate() == 0, "a node ends in order")
+            if mode == "allow":
+                node.command += [*authority.flags(own), "--tls-client-certs"]
+            node.environment = {"MNEME_TLS_MODE": mode}
+            node.start()
+            wait_until(lambda: serves(node.port, authority, own), 30, f"node {node.id} serves with {mode}")
+            count += 1
+            wait_until(lambda: secure(node.port, authority, own).ask("SET", count, 1) == b"+OK\r\n", 30, "it writes")
+    port = cluster.nodes[0].port
+    require(secure(port, authority, own).ask("DBSIZE") == b":9\r\n", "all writes are there")
+    for stranger in (None, foreign, authority.issue("expired", validity=EXPIRED)):
+        require(not serves(port, authority, stranger), f"a client with the certificate {stranger} is refused")
+    done = run([binary, "cluster", "init", "--node", f"127.0.0.1:{port}", *authority.flags(own)])
+    require("3 nodes" in done.stdout, f"mneme cluster: {done}")
+    plain = Node(binary, harness.temporary_directory(), join=f"127.0.0.1:{port}")
+    plain.start()
+    wait_until(lambda: "accepts only TLS" in plain.output(), 20, "a node without TLS learns why it cannot join")
+
+
+def test(binary, _arguments):
+    authority = Authority(harness.temporary_directory())
+    foreign = Authority(authority.directory, "another").issue("foreign")
+    own = authority.issue("node")
+    node = secure_node(binary, authority, own)
+    stock_clients_work(binary, node, authority)
+    a_late_reader_gets_every_byte(node, authority)
+    broken_handshakes_harm_nobody(node, authority)
+    files_work_as_people_save_them(binary, node, authority)
+    wrong_files_are_refused(binary, authority, foreign)
+    certificates_are_renewed(node, authority, own)
+    require(node.terminate() == 0, "the node ends in order")
+    a_cluster_turns_tls_on_while_it_serves(binary, authority, foreign)
+
+
+harness.main(test, 200)
