@@ -282,6 +282,8 @@ std::span<const CommandSpec> command_commands() {
     {"config|help", 2, kAnywhere, 0, 0, 0, "server", "5.0.0", "Lists the sub-commands", help_of_container},
     {"function|help", 2, kAnywhere, 0, 0, 0, "scripting", "7.0.0", "Lists the sub-commands", help_of_container},
     {"memory|help", 2, kAnywhere, 0, 0, 0, "server", "4.0.0", "Lists the sub-commands", help_of_container},
+    {"mneme.backup|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.2.0", "Lists the sub-commands", help_of_container},
+    {"mneme.restore|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.2.0", "Lists the sub-commands", help_of_container},
     {"pubsub|help", 2, kAnywhere, 0, 0, 0, "pubsub", "6.2.0", "Lists the sub-commands", help_of_container},
     {"script|help", 2, kAnywhere, 0, 0, 0, "scripting", "5.0.0", "Lists the sub-commands", help_of_container},
     {"session|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.2.0", "Lists the sub-commands", help_of_container},

@@ -17,6 +17,7 @@ namespace mneme::node {
 [[nodiscard]] std::span<const kv::CommandSpec> operator_commands();    // operator.cc
 [[nodiscard]] std::span<const kv::CommandSpec> client_commands();  // session/client_commands.cc: about other clients
 [[nodiscard]] std::span<const kv::CommandSpec> pubsub_commands();  // pubsub/commands.cc
+[[nodiscard]] std::span<const kv::CommandSpec> backup_commands();  // backup/commands.cc
 
 // Executes a command that has a kv::LocalFunction, and appends one canonical reply.
 void execute_local(Server& server, Client& client, const kv::CommandSpec& spec, kv::Args args, std::string& out);

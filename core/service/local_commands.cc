@@ -367,7 +367,8 @@ std::span<const kv::CommandSpec> connection_commands() {
 const kv::CommandTable& commands() {
   static const kv::CommandTable table({kv::data_commands(), kv::StateMachine::commands(), kv::container_commands(),
                                        connection_commands(), command_commands(), operator_commands(),
-                                       client_commands(), pubsub_commands(), RespSession::commands()});
+                                       client_commands(), pubsub_commands(), backup_commands(),
+                                       RespSession::commands()});
   return table;
 }
 

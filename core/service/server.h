@@ -25,6 +25,7 @@
 
 namespace mneme::node {
 
+struct BackupPin;
 class Reconciler;
 class Waiter;
 
@@ -53,8 +54,9 @@ struct Client {
   Instant last_active = since;  // when its last commands arrived
   int64_t queued = -1;          // commands of its open transaction; -1: there is none
   uint8_t database = 0;
-  Waiter* waiter = nullptr;          // during a blocking command
-  Subscriber* subscriber = nullptr;  // of each Redis client
+  Waiter* waiter = nullptr;               // during a blocking command
+  Subscriber* subscriber = nullptr;       // of each Redis client
+  std::shared_ptr<BackupPin> backup_pin;  // of MNEME.BACKUP PIN
 
   bool is_subscribed() const { return subscriber != nullptr && subscriber->is_subscribed(); }
   bool only_listens() const { return is_subscribed() && protocol == 2; }

@@ -15,6 +15,7 @@ namespace mneme::kv {
 [[nodiscard]] std::span<const CommandSpec> lcs_commands();
 [[nodiscard]] std::span<const CommandSpec> list_commands();
 [[nodiscard]] std::span<const CommandSpec> object_commands();
+[[nodiscard]] std::span<const CommandSpec> restore_commands();
 [[nodiscard]] std::span<const CommandSpec> script_commands();
 [[nodiscard]] std::span<const CommandSpec> set_algebra_commands();
 [[nodiscard]] std::span<const CommandSpec> set_commands();

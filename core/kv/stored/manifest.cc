@@ -107,6 +107,7 @@ void encode_tail(const Summary& summary, std::string& payload) {
     storage::append_varint(payload, history.nth(rank).index.value - (rank > 0 ? history.nth(rank - 1).index.value : 0));
     Writer(payload).u32(history.nth(rank).hash);
   }
+  if (summary.restore_mark.attempt != 0) summary.restore_mark.encode(payload);
 }
 
 Result<void> decode_tail(Reader& in, Summary& summary) {
@@ -123,6 +124,10 @@ Result<void> decode_tail(Reader& in, Summary& summary) {
     index += read_varint(in);
     summary.watch_history.note_creation(LogIndex(index), in.u32());
   }
+  if (in.at_end()) return {};
+  const RestoreMark& mark = summary.restore_mark = RestoreMark::decode(in);
+  if (mark.attempt == 0 || mark.wall_minus_log_ms < -limits::kMaxTimeMs || mark.wall_minus_log_ms > limits::kMaxTimeMs)
+    return damaged_manifest("its mark of a restore is not valid");
   return {};
 }
 

@@ -9,6 +9,7 @@
 #include "core/base/ids.h"
 #include "core/kv/shard_state.h"
 #include "core/kv/spaces.h"
+#include "core/kv/table/restore_mark.h"
 #include "core/kv/table/totals.h"
 #include "core/kv/table/watch_history.h"
 
@@ -28,6 +29,7 @@ struct Summary {
   uint64_t map_bytes = 0;  // of the encoded shard map; 0: there is none
   uint64_t scripts = 0;
   Spaces spaces;
+  RestoreMark restore_mark;
 
   // The rest may differ between replicas with the same state.
   Incarnation owner;                    // of the data directory that has the manifest

@@ -128,6 +128,8 @@ class Table final : public Store {
   // The expiry window is used up, and must be given the next keys from the runs.
   bool lacks_expiries() const;
 
+  RestoreMark restore_mark;  // part of digest(); neither clear() nor undo() changes it
+
   // --- What is known without files
 
   const Totals& totals() const { return contents_->totals; }

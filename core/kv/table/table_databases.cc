@@ -44,7 +44,7 @@ std::vector<SlotTotals> Table::slot_totals() const {
 
 // Odd factors lose no bits, and that of database 0 is 1, as in the checkpoints of earlier releases.
 uint64_t Table::digest() const {
-  uint64_t sum = 0;
+  uint64_t sum = restore_mark.digest();
   for (const Keyspace& keyspace : contents_->keyspaces) {
     const uint64_t number = spaces().database_of(keyspace.space);
     sum += (2 * number + 1) * keyspace.totals.digest;

@@ -58,6 +58,7 @@ Frozen Table::freeze(Summary& summary) {
   summary.generations = generations_;
   summary.first_expiry_ms = first_expiry_ms();
   summary.spaces = spaces();
+  summary.restore_mark = restore_mark;
   summary.slot_totals = slot_totals();
   summary.watch_history = watch_history_;
   return {contents.layers, contents.lineage, version_};
@@ -91,6 +92,7 @@ void Table::restore(std::shared_ptr<const Summary> summary, std::shared_ptr<cons
   note_value(summary->longest_value);
   contents.flushed_version = frozen_version_ = version_ = version_base_ + summary->index.value;
   watch_history_ = summary->watch_history;
+  restore_mark = summary->restore_mark;
   contents.spaces = summary->spaces;
   for (const SlotTotals& one : summary->slot_totals) contents.add(spaces()[one.database], one.slot, one.totals);
   if (contents.totals.expiring > 0) contents.expiries.horizon = ExpiryWindow::Item{summary->first_expiry_ms};
@@ -125,6 +127,7 @@ void Table::split(uint16_t at, Table& to) {
   to.version_ = version_;
   to.version_base_ = version_ - 1;
   to.generations_ = generations_;
+  to.restore_mark = restore_mark;
   upper.longest_value = lower.longest_value;
   upper.layers = lower.layers;
   upper.run_bytes = lower.run_bytes;

@@ -1,0 +1,76 @@
+#include "core/kv/commands/restore/stored_form.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+#include "core/base/limits.h"
+#include "core/kv/commands/score.h"
+#include "core/kv/commands/streams/layout.h"
+#include "core/kv/text.h"
+
+namespace mneme::kv {
+
+namespace {
+
+// A section and a serial precede the name of a consumer.
+constexpr size_t kMaxStreamFieldNameBytes = limits::kMaxKeyBytes + 10;
+// Log time differs from Unix time by up to kMaxTimeMs.
+constexpr int64_t kMaxStreamTimeMs = 2 * limits::kMaxTimeMs;
+
+int64_t clamped_sum(int64_t a, int64_t b, int64_t lowest, int64_t highest) {
+  return static_cast<int64_t>(std::clamp<__int128>(__int128{a} + b, lowest, highest));
+}
+
+bool is_stream_field(FieldView field) {
+  using streams::Section;
+  if (field.name.empty() || field.name.size() > kMaxStreamFieldNameBytes) return false;
+  const auto section = static_cast<Section>(field.name[0]);
+  if (section < Section::kPending) return true;
+  if (section <= Section::kOwnership) {
+    streams::Decoder name(field.name.substr(1));
+    const uint64_t serial = name.number();
+    return field.name == streams::encoded(section, serial, name.id());
+  }
+  const uint64_t words = streams::Decoder(field.value).number();
+  return field.name == streams::encoded(streams::Decoder(field.name).id()) && words > 0 && words % 2 == 0 &&
+         words < field.value.size();
+}
+
+}  // namespace
+
+bool is_well_formed(Kind kind, std::string_view string) {
+  return kind == Kind::kString || std::in_range<int32_t>(parse_integer(string).value_or(INT64_MAX));
+}
+
+bool is_well_formed(Type type, FieldView field) {
+  const bool is_short = field.name.size() <= limits::kMaxKeyBytes;
+  switch (type) {
+    case Type::kString: break;
+    case Type::kHash: return is_short;
+    case Type::kList: return field.name.size() == sizeof(uint64_t);
+    case Type::kSet: return is_short && field.value.empty();
+    case Type::kSortedSet:
+      return is_short && field.value.size() == sizeof(double) && !std::isnan(decode_score(field.value));
+    case Type::kStream: return is_stream_field(field);
+  }
+  return false;
+}
+
+int64_t shifted_expiry(int64_t expire_at_ms, int64_t by_ms) {
+  return expire_at_ms == 0 ? 0 : clamped_sum(expire_at_ms, by_ms, 1, INT64_MAX);
+}
+
+std::string_view shifted_value(Type type, FieldView field, int64_t by_ms, std::string& buffer) {
+  if (type != Type::kStream || field.name.empty()) return field.value;
+  const auto section = static_cast<streams::Section>(field.name[0]);
+  if (section != streams::Section::kConsumers && section != streams::Section::kPending) return field.value;
+  streams::Decoder value(field.value);
+  const uint64_t serial = value.number();
+  const int64_t time_ms = clamped_sum(value.time_ms(), by_ms, -kMaxStreamTimeMs, kMaxStreamTimeMs);
+  buffer = streams::encoded(serial, time_ms);
+  if (section == streams::Section::kPending) streams::append_part(buffer, value.number());
+  return buffer;
+}
+
+}  // namespace mneme::kv

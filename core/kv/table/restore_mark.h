@@ -1,0 +1,38 @@
+// What a shard remembers of the last restore of a backup into it. Replicated state; a split child gets a copy.
+//
+// With the mark, an interrupted restore can be repeated although the shard has keys, and a delayed command of a restore
+// that has ended changes nothing (core/kv/commands/restore/commands.cc).
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "core/base/bytes.h"
+#include "core/base/hash.h"
+
+namespace mneme::kv {
+
+struct RestoreMark {
+  uint64_t attempt = 0;  // higher for each run of `mneme restore`; 0: there was none, and all other fields are 0
+  uint64_t backup = 0;   // the id of the backup
+  // Store::wall_minus_log_ms() when the attempt began, so all parts of a collection get the same expiry.
+  int64_t wall_minus_log_ms = 0;
+  bool is_open = false;  // the attempt has not ended
+
+  void encode(std::string& bytes) const {
+    Writer out(bytes);
+    out.u64(attempt);
+    out.u64(backup);
+    out.i64(wall_minus_log_ms);
+    out.u8(is_open ? 1 : 0);
+  }
+  // Check in.ok() afterwards.
+  static RestoreMark decode(Reader& in) { return {in.u64(), in.u64(), in.i64(), in.u8() != 0}; }
+
+  uint64_t digest() const {
+    if (attempt == 0) return 0;
+    return fold(fold(fold(attempt, backup), static_cast<uint64_t>(wall_minus_log_ms)), is_open ? 1 : 0);
+  }
+};
+
+}  // namespace mneme::kv
