@@ -8,13 +8,9 @@
 #include "sim/check/formats.h"
 #include "sim/run/brancher.h"
 #include "sim/store/audit/audit.h"
-#include "sim/store/clients/client.h"
-#include "sim/store/clients/hash_client.h"
+#include "sim/store/clients/client_factory.h"
 #include "sim/store/clients/idle_clients.h"
-#include "sim/store/clients/keyspace_client.h"
-#include "sim/store/clients/library_client.h"
 #include "sim/store/clients/operator.h"
-#include "sim/store/clients/transfer_client.h"
 #include "sim/store/cluster/inspector.h"
 #include "sim/store/faults/faults.h"
 #include "sim/store/faults/hostile.h"
@@ -24,7 +20,6 @@
 #include "sim/store/oracles/service.h"
 #include "sim/store/oracles/targets.h"
 #include "sim/store/oracles/verdict.h"
-#include "sim/store/workloads/workload_client.h"
 #include "sim/world/network.h"
 
 namespace mneme::sim {
@@ -86,8 +81,6 @@ class KvRun {
   RunResult run();
 
  private:
-  std::unique_ptr<KvClient> speaks_itself(const PlannedClient& plan, uint32_t client);
-  std::unique_ptr<KvClientProcess> make_client(const PlannedClient& plan, uint32_t client);
   void make_clients();
   void start_client(uint32_t client);
   void main(fiber::Scope& scope);
@@ -124,7 +117,8 @@ class KvRun {
   const KvInspector inspector_{world_, oracle_, nodes_};
   WorldTime growth_due_ = 0;  // world time of the next check
   ClientHistory log_;
-  Workloads workloads_;  // those that have a client
+  KvClientFactory factory_{world_, nodes_, log_, std::chrono::milliseconds(options_[KvOption::client_timeout]),
+                           [this](Finding finding) { found(std::move(finding)); }};
   std::vector<std::unique_ptr<KvClientProcess>> clients_;
   PlannedClient auditor_plan_;
   std::unique_ptr<KvClient> auditor_;
@@ -146,68 +140,15 @@ void KvRun::found(Finding finding) {
   if (striking_) striking_->cancel();
 }
 
-// A client that speaks RESP itself, without the client library.
-std::unique_ptr<KvClient> KvRun::speaks_itself(const PlannedClient& plan, uint32_t c) {
-  return std::make_unique<KvClient>(
-      world_, log_, plan, c, nodes_.size(), [this](uint32_t node) { return nodes_.address(node); },
-      std::chrono::milliseconds(options_[KvOption::client_timeout]));
-}
-
-std::unique_ptr<KvClientProcess> KvRun::make_client(const PlannedClient& plan, uint32_t c) {
-  const auto timeout = std::chrono::milliseconds(options_[KvOption::client_timeout]);
-  auto nodes = [this] {
-    std::vector<env::Address> addresses;
-    for (uint32_t n = 1; n <= nodes_.size(); ++n) addresses.push_back(nodes_.address(n));
-    return addresses;
-  };
-  auto reporter = [this](const char* property) {
-    return [=, this](std::string wrong) { found({property, std::move(wrong)}); };
-  };
-  auto client_of = [&](std::unique_ptr<Workload> unless_shared) {
-    Workload& workload = *workloads_.try_emplace(plan.style, std::move(unless_shared)).first->second;
-    return std::make_unique<KvWorkloadClient>(world_, nodes_, workload, plan, c, timeout,
-                                              reporter(workload.property()));
-  };
-  switch (plan.style) {
-    case ClientStyle::kPlain:
-    case ClientStyle::kRetrying:
-    case ClientStyle::kSession: break;
-    case ClientStyle::kLibrary:
-    case ClientStyle::kLibrarySession:
-      return std::make_unique<KvLibraryClient>(world_, log_, plan, c, std::move(nodes), timeout, reporter("service"));
-    case ClientStyle::kHashes:
-    case ClientStyle::kKeyspace: {
-      auto options = [=, factor = plan.timeout_factor] {
-        return client::Options{.seeds = nodes(),
-                               .sessions = c % 2 == 0,
-                               .timeout = timeout * factor,
-                               .connect_timeout = timeout,
-                               .silence = timeout};
-      };
-      if (plan.style == ClientStyle::kHashes)
-        return std::make_unique<KvHashClient>(world_, plan, c, options, reporter("hashes"));
-      return std::make_unique<KvKeyspaceClient>(world_, plan, c, options, reporter("keyspace"));
-    }
-    case ClientStyle::kTransfers:
-      return std::make_unique<KvTransferClient>(world_, plan, c, std::move(nodes), timeout, reporter("conservation"));
-    case ClientStyle::kCollections: return client_of(make_collections(log_));
-    case ClientStyle::kWorkQueue: return client_of(make_work_queue());
-    case ClientStyle::kBank: return client_of(make_bank());
-    case ClientStyle::kConsumerGroup: return client_of(make_consumer_group());
-    case ClientStyle::kSubscribers: return client_of(make_subscribers());
-  }
-  return speaks_itself(plan, c);
-}
-
 void KvRun::make_clients() {
   // The last client is the auditor.
   for (uint32_t c = 1; c <= client_count() + 1; ++c) {
     const bool auditor = c > client_count();
     world_.add_machine(auditor ? "auditor" : fmt::format("c{}", c), {});
     if (auditor)
-      auditor_ = speaks_itself(auditor_plan_, c);
+      auditor_ = factory_.make_plain(auditor_plan_, c);
     else
-      clients_.push_back(make_client(plan_.clients[c - 1], c));
+      clients_.push_back(factory_.make(plan_.clients[c - 1], c));
   }
 }
 
@@ -240,8 +181,8 @@ void KvRun::start_client(uint32_t c) {
 
 void KvRun::heal_and_audit() {
   KvAudit audit({world_, options_, plan_, oracle_, nodes_, damage_, cluster_, progress_, rest_, service_,
-                 client_machine(client_count() + 1), *auditor_, workloads_, *scope_, hooks_.white_box, finding_,
-                 [this](Finding finding) { found(std::move(finding)); }});
+                 client_machine(client_count() + 1), *auditor_, factory_.workloads(), *scope_, hooks_.white_box,
+                 finding_, [this](Finding finding) { found(std::move(finding)); }});
   if (!heal(audit) || options_[KvOption::audit] == static_cast<int64_t>(Audit::kReads)) return;
   end_clients(audit);
   audit.examine();

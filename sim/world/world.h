@@ -110,6 +110,8 @@ class World final : private fiber::EventSource, private fiber::SchedulingPolicy 
   void redraw(uint64_t nth) { fate_.redraw(nth); }
   // Ends BUGGIFY and the long tail of network latencies, so that a healed system can be held to a latency.
   void calm_down() { options_.rarely_enabled_ppm = options_.latency_tail_ppm = 0; }
+  // Only for a world without machines whose fibers run on a real event loop, in place of run(): sets the time.
+  void follow_real_time(WorldTime now) { now_ = now; }
 
   // Only for fibers of the world itself. Suspends; cancellable.
   void sleep_until(WorldTime at);

@@ -40,6 +40,8 @@ class KvNodes {
   void replace(uint32_t machine, bool same_address);
   // Gives the machine another address. Only for a founder that was not replaced, whose id does not depend on it.
   void change_port(uint32_t machine) { ++places_[machine - 1].address.port; }
+  // For a node outside the simulator.
+  void set_address(uint32_t machine, env::Address address) { places_[machine - 1].address = std::move(address); }
   // Whether replace() was called for the machine.
   bool is_replaced(uint32_t machine) const { return places_[machine - 1].replaced; }
 
