@@ -108,6 +108,8 @@ namespace mneme {
   X(script_moved_amount)             \
   X(watcher_moved_amount)            \
   X(greedy_script_refused)           \
+  X(command_waited_for_upgrade)      \
+  X(command_followed_upgrade)        \
   X(subscribers_audited)             \
   X(flushed_database_checked)        \
   X(excused_damaged_identity)        \
