@@ -18,6 +18,7 @@ namespace mneme::cmd {
 
 std::string color_mode = "auto";
 std::string program = "mneme";
+void (*log_sentence)(bool, std::string_view) = nullptr;
 
 namespace {
 
@@ -57,11 +58,16 @@ std::string without_ci_commands(std::string line) {
 std::string safe_line(std::string_view text) { return without_ci_commands(printable(text)); }
 
 int complain(int exit, std::string_view sentence) {
-  print_sentence(program.substr(program.rfind('/') + 1), sentence);
+  if (log_sentence)
+    log_sentence(true, sentence);
+  else
+    print_sentence(program.substr(program.rfind('/') + 1), sentence);
   return exit;
 }
 
-void warn(std::string_view sentence) { print_sentence("warning", sentence); }
+void warn(std::string_view sentence) {
+  log_sentence ? log_sentence(false, sentence) : print_sentence("warning", sentence);
+}
 
 std::string nearest_of(std::string_view word, std::span<const std::string_view> known) {
   constexpr size_t kLongestWord = 256;

@@ -73,6 +73,8 @@ std::string safe_line(std::string_view text);
 int complain(int exit, std::string_view sentence);
 // Prints "warning: SENTENCE" in the same way.
 void warn(std::string_view sentence);
+// If not null, complain() and warn() pass their sentence to this function instead of printing it.
+extern void (*log_sentence)(bool is_error, std::string_view sentence);
 
 // suggestion() for a word of any length. Its cost grows with the word, and no long word is near a known one.
 std::string nearest_of(std::string_view word, std::span<const std::string_view> known);
