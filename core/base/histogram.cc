@@ -49,10 +49,10 @@ Duration Histogram::quantile(uint64_t millionths) const {
 
 uint64_t Histogram::count_between(Duration from, Duration to) const {
   uint64_t count = 0;
-  for (size_t bucket = 0; bucket < kBuckets; ++bucket) {
-    const auto begin = static_cast<int64_t>(begin_of(bucket));
-    if (begin >= from.count() && begin < to.count()) count += counts_[bucket];
-  }
+  const auto first_from = [](Duration value) {
+    return value <= 0ns ? 0 : bucket_of(std::min(static_cast<uint64_t>(value.count()) - 1, kMost)) + 1;
+  };
+  for (size_t bucket = first_from(from), end = first_from(to); bucket < end; ++bucket) count += counts_[bucket];
   return count;
 }
 

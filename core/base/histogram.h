@@ -27,6 +27,7 @@ class Histogram {
 
   uint64_t count() const { return count_; }
   Duration max() const { return Duration(static_cast<int64_t>(max_)); }
+  int64_t sum_us() const { return static_cast<int64_t>(sum_ / 1000); }  // a Duration could overflow
   Duration mean() const { return Duration(count_ == 0 ? 0 : static_cast<int64_t>(sum_ / count_)); }
   // The smallest duration that at least `millionths` of a million values do not exceed, rounded up to the end of its
   // bucket: quantile(500'000) is the median. 0 if the histogram is empty.

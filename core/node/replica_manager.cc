@@ -91,7 +91,8 @@ Result<void> ReplicaManager::open(bool newly_founded) {
                              .must_exist = !newly_founded,
                              .must_have_anchor = !newly_founded && identity_.data_format >= kFirstFormatWithAnchor}));
   if (newly_founded) TRY(save_identity(env_.disk, identity_));
-  log_writer_ = std::make_unique<replica::LogWriter>(env_, *log_);
+  log_writer_ = std::make_unique<replica::LogWriter>(env_, *log_, &storage_.activity.syncs);
+  storage_.activity.wal_bytes = [this] { return log_->bytes(); };
   log_truncator_ = std::make_unique<replica::LogTruncator>(env_, *log_writer_,
                                                            [this](GroupId group) { return replicas_.hold(group); });
   TRY(storage_.files.open());

@@ -192,7 +192,9 @@ Result<void> Checkpointer::take(std::shared_ptr<void> owner) {
   Result<void> taken;
   taking_ = true;
   if (can_take && std::exchange(asked_, false)) {
+    const Instant begun = env_.clock.now();
     taken = write(std::move(owner));
+    if (taken) storage_.activity.checkpoints.add(env_.clock.now() - begun);
     asked_ |= !taken;
   } else if (is_manifest_old()) {
     const std::shared_ptr<CheckpointStore::Keep> checkpoint = current_;  // a snapshot may replace it meanwhile
@@ -213,7 +215,9 @@ Result<void> Checkpointer::compact() {
   const std::shared_ptr<kv::StateMachine> machine = applier_.shared_machine();  // a snapshot may replace it meanwhile
   storage::Pace pace = storage_.pace();
   compactor_.is_short_of_space = storage_.is_short_of_space;
+  const Instant begun = env_.clock.now();
   if (!TRY(kv::compact(machine->table(), compactor_, storage_.files, config_.group, pace)) || retired_) return {};
+  storage_.activity.compaction_steps.add(env_.clock.now() - begun);
   if (is_manifest_old()) requests_.checkpoint();
   requests_.compaction();
   return {};

@@ -9,6 +9,13 @@ namespace mneme::replica {
 namespace {
 constexpr Duration kAppendRetryPause = 200ms;
 constexpr Duration kLatestFlush = 20ms;  // upper bound of the pause that Site::kLateFlush draws
+
+Result<void> watched(SyncWatch* watch, size_t bytes, auto sync) {
+  if (watch) watch->begin();
+  Result<void> result = sync();
+  if (watch) watch->end(result, bytes);
+  return result;
+}
 }  // namespace
 
 wal::Batch& LogWriter::batch() {
@@ -66,19 +73,19 @@ Result<void> LogWriter::run() {
     waiting_.pop_front();
     const uint64_t segment = log_.segments().back().number;
     while (!frame->batch.empty()) {
-      auto appended = log_.append(frame->batch);
+      auto appended = watched(watch_, frame->batch.bytes(), [&] { return log_.append(frame->batch); });
       if (appended) break;
-      env::log(env_.trace, env::Level::kError, "wal", "{}", appended.error().message);
       if (appended.error().code == ErrorCode::kNoSpace) {
         // Wait: nothing is acknowledged meanwhile, and the disk may get room again.
         env_.trace.reached(Probe::disk_full_met);
         env_.clock.sleep_for(env_.scheduler, kAppendRetryPause);
         continue;
       }
+      env::log(env_.trace, env::Level::kError, "wal", "{}", appended.error().message);
       env_.trace.reached(Probe::sync_failed_node_ended);
       return appended;
     }
-    if (std::exchange(frame->anchor, false)) TRY(log_.anchor_end());
+    if (std::exchange(frame->anchor, false)) TRY(watched(watch_, 0, [&] { return log_.anchor_end(); }));
     if (!log_.next_prepared()) segment_work_.notify_one();
     if (log_.segments().back().number != segment) segment_begun_.notify_all();
     for (Durable& durable : frame->completions) durable();

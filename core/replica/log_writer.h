@@ -13,6 +13,7 @@
 
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
+#include "core/replica/sync_watch.h"
 #include "core/wal/log.h"
 
 namespace mneme::replica {
@@ -21,8 +22,14 @@ class LogWriter {
  public:
   using Durable = std::move_only_function<void()>;  // must not suspend
 
-  LogWriter(Env& env, wal::Log& log)
-      : env_(env), log_(log), work_(env.scheduler), segment_work_(env.scheduler), segment_begun_(env.scheduler) {}
+  // `watch` may be null, and otherwise outlives the writer.
+  LogWriter(Env& env, wal::Log& log, SyncWatch* watch = nullptr)
+      : env_(env),
+        log_(log),
+        watch_(watch),
+        work_(env.scheduler),
+        segment_work_(env.scheduler),
+        segment_begun_(env.scheduler) {}
 
   // The open batch, to encode records into. Call when_durable() afterwards, because only that call wakes the writer. If
   // the open batch is large, this begins a new one.
@@ -61,6 +68,7 @@ class LogWriter {
 
   Env& env_;
   wal::Log& log_;
+  SyncWatch* watch_;
   fiber::Condition work_;
   fiber::Condition segment_work_;
   fiber::Condition segment_begun_;

@@ -315,6 +315,7 @@ void Replica::handle(raft::Ready ready) {
   if (!ready.entries.empty()) look_ahead_.forget_from(ready.entries.front().index);
   if (ready.needs_persisting() || !ready.messages_after_persist.empty()) persist(ready);
   if (ready.snapshot) install(*ready.snapshot);
+  storage_.activity.committed_entries += ready.committed.size();
   for (raft::Entry& entry : ready.committed) {
     // Covered by the snapshot that was just installed.
     if (entry.index <= machine().applied()) continue;
@@ -376,6 +377,7 @@ void Replica::install(const raft::LogPosition& position) {
   raft_.applied(position.index);
   raft_.checkpoint_available(position);
   host_.shard_changed(*this);
+  ++storage_.activity.installed_snapshots;
   env_.trace.reached(Probe::snapshot_installed);
   env::log(env_.trace, env::Level::kInfo, "replica", "installed a snapshot of group {} at index {}",
            config_.group.value, position.index.value);
@@ -484,6 +486,8 @@ void Replica::note_leader() {
     else if (now.leader)
       env::log(env_.trace, env::Level::kInfo, "raft", "follows n{}, the leader of group {}, term {}",
                now.leader.node().value, config_.group.value, now.term.value);
+    if (now.leader) ++storage_.activity.leader_changes;
+    if (now.leader == now.id) ++storage_.activity.elections_won;
     leader_seen_ = now.leader;
     leader_changed_.notify_all();
     host_.leader_changed(*this);

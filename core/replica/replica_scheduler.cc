@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/base/alarm.h"
 #include "core/base/store_probes.h"
 #include "core/base/tuning.h"
 #include "core/replica/replica.h"
@@ -62,14 +63,15 @@ Result<void> ReplicaScheduler::run() {
 }
 
 Result<void> ReplicaScheduler::run_checkpoints() {
-  for (;;) {
+  for (Alarm no_space;;) {
     // A shared_ptr, because the node may remove the replica meanwhile.
     const std::shared_ptr<Replica> replica = checkpoints_.take().shared_from_this();
     replica->listed_for_checkpoint_ = false;
     auto taken = replica->checkpointer_.take(replica);
     if (std::exchange(replica->checkpoint_again_, false) && !replica->retired_) wants_checkpoint(*replica);
     if (taken) continue;
-    env::log(env_.trace, env::Level::kWarn, "replica", "taking a checkpoint failed: {}", taken.error().message);
+    if (taken.error().code != ErrorCode::kNoSpace || no_space.raise(env_.clock.now()))
+      env::log(env_.trace, env::Level::kWarn, "replica", "taking a checkpoint failed: {}", taken.error().message);
     // A full disk may get room again. After any other error the disk cannot be trusted, so the node ends.
     if (taken.error().code != ErrorCode::kNoSpace) return as_disk_error(std::move(taken));
     env_.trace.reached(Probe::disk_full_met);
@@ -80,13 +82,14 @@ Result<void> ReplicaScheduler::run_checkpoints() {
 }
 
 Result<void> ReplicaScheduler::run_compactions() {
-  for (;;) {
+  for (Alarm no_space;;) {
     std::shared_ptr<Replica> replica = compactions_.take().shared_from_this();
     replica->listed_for_compaction_ = false;
     auto compacted = replica->checkpointer_.compact();
     if (compacted) continue;
-    env::log(env_.trace, env::Level::kWarn, "replica", "compacting the files of group {} failed: {}",
-             replica->group().value, compacted.error().message);
+    if (compacted.error().code != ErrorCode::kNoSpace || no_space.raise(env_.clock.now()))
+      env::log(env_.trace, env::Level::kWarn, "replica", "compacting the files of group {} failed: {}",
+               replica->group().value, compacted.error().message);
     // A failed write or sync ends the node. ReplicaManager has a replica with a damaged file restored.
     if (compacted.error().code == ErrorCode::kIo) return compacted;
     if (compacted.error().code == ErrorCode::kNoSpace) env_.trace.reached(Probe::disk_full_met);

@@ -8,6 +8,7 @@
 
 #include "core/env/env.h"
 #include "core/kv/table/cache.h"
+#include "core/replica/activity.h"
 #include "core/replica/loader.h"
 #include "core/storage/file_store.h"
 
@@ -19,6 +20,7 @@ class Storage {
       : files(env.disk, env.scheduler, env.tuning, std::move(options)),
         cache(std::make_shared<kv::Cache>(env.tuning, &files, &env.trace)),
         loader(env, [this] { tidy(); }),
+        activity(env),
         env_(env),
         review_(env.scheduler) {}
 
@@ -42,6 +44,7 @@ class Storage {
   storage::FileStore files;
   const std::shared_ptr<kv::Cache> cache;
   Loader loader;
+  Activity activity;
   uint64_t review_step = UINT64_MAX;  // growth that asks for a review
   uint32_t collection_limit_kib = 0;  // for the entries that this node proposes; 0: no limit
   bool is_short_of_space = false;     // the disk is nearly full, so compaction is worth more effort

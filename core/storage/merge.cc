@@ -94,6 +94,14 @@ bool Compactor::is_merging(const Run& run) const {
   });
 }
 
+uint64_t Compactor::debt_bytes(const Version& version) const {
+  uint64_t bytes = 0;
+  for (const Merge& merge : merges_)
+    for (const Run& run : version.runs)
+      if (std::ranges::count(merge.input_ids, run.id) > 0) bytes += run.entry_bytes();
+  return bytes;
+}
+
 void Compactor::begin_merge(const Version& version, size_t first, size_t end) {
   Merge merge{.output_id = store_.next_run_id()};
   for (size_t run = first; run < end; ++run) merge.input_ids.push_back(version.runs[run].id);

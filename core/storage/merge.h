@@ -68,6 +68,8 @@ class Compactor {
   // `live_bytes`: at least the entry bytes of a single run with the same keys. Nothing: no merge is needed.
   std::optional<MergeStep> plan(const Version& version, uint64_t live_bytes);
   bool is_merging() const { return !merges_.empty(); }
+  // The entry bytes that the merges which have begun must still read.
+  uint64_t debt_bytes(const Version& version) const;
 
  private:
   struct Merge {

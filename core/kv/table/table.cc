@@ -43,6 +43,7 @@ bool Table::is_live(const Record* record) const {
 }
 
 Record* Table::look_up(const HashedKey& key, Need need) {
+  ++cache_->counts.lookups;
   const Slot* slot = find_slot(key.space, key.slot);
   Record* record = slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
   if (!suffices(key, slot, record, need)) {
