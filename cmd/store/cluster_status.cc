@@ -17,6 +17,9 @@ constexpr size_t kShownTroubles = 20;
 
 std::string text(const Json& json, const char* key) { return json.value(key, std::string()); }
 
+// Nodes of older releases tell no versions.
+std::string version_in(const Json& json, const char* key) { return json.contains(key) ? json[key].dump() : "-"; }
+
 std::string clipped(std::string words, size_t width) {
   if (words.size() > width) words = words.substr(0, width - 3) + "...";
   return words;
@@ -86,6 +89,11 @@ void add_node_troubles(const Survey& all, const Json& node, std::vector<std::str
         fmt::format("sessions take half of --max-memory on n{}: its shards refuse all writes except deletions", id));
   if (own.value("disk_full", false))
     out.push_back(fmt::format("the disk of n{} is nearly full: its shards refuse all writes except deletions", id));
+  if (own.value("disk_slow", false))
+    out.push_back(
+        fmt::format("the disk of n{} is slow: a sync has taken {} ms, and writes may wait as long; check the "
+                    "device, and other programs that use it",
+                    id, grouped(own.value("slow_sync_ms", uint64_t{0}))));
   if (own.value("older_copy", false))
     out.push_back(fmt::format(
         "n{} was started with an older copy of its data directory, or its disk has lost synced writes: acknowledged "
@@ -134,17 +142,17 @@ void add_shard_troubles(const Survey& all, const Json& shard, std::vector<std::s
 }
 
 void print_nodes(const Survey& all, const Colors& colors) {
-  fmt::print("  {:<6} {:<24} {:<10} {:<10} {:>8} {:>6} {:>12}\n", "node", "address", "rack", "state", "replicas",
-             "leads", "behind");
+  fmt::print("  {:<6} {:<24} {:<10} {:<10} {:>8} {:>6} {:>12} {:>9}\n", "node", "address", "rack", "state", "replicas",
+             "leads", "behind", "supports");
   for (const Json& node : all.map["nodes"]) {
     const uint64_t id = node["id"];
     if (node["state"] == "removed") continue;
     const bool answers = !all.nodes.at(id).contains("error");
     const Held held = held_by(all, id);
-    fmt::print("  {:<6} {:<24} {:<10} {}{:<10}{} {:>8} {:>6} {:>12}\n", fmt::format("n{}", id),
+    fmt::print("  {:<6} {:<24} {:<10} {}{:<10}{} {:>8} {:>6} {:>12} {:>9}\n", fmt::format("n{}", id),
                clipped(text(node, "address"), 24), clipped(text(node, "rack"), 10), answers ? "" : colors.red,
                answers ? text(node, "state") : "no answer", answers ? "" : colors.reset, held.replicas, held.leads,
-               answers ? grouped(held.behind) : "-");
+               answers ? grouped(held.behind) : "-", version_in(all.nodes.at(id), "supported_version"));
   }
 }
 
@@ -196,9 +204,10 @@ void print(const Survey& all, bool every_shard) {
     fmt::print("the node at {} is not ready yet\n", text(all.asked, "address"));
   } else {
     const size_t shards = all.map["shards"].size() - 1;
-    fmt::print("cluster {}, {} node{}, {} shard{}, {} replica{} of each\n\n", text(all.map, "cluster"),
+    fmt::print("cluster {}, {} node{}, {} shard{}, {} replica{} of each, version {}\n\n", text(all.map, "cluster"),
                all.nodes.size(), all.nodes.size() == 1 ? "" : "s", shards, shards == 1 ? "" : "s",
-               all.map["copies"].get<uint64_t>(), all.map["copies"] == 1 ? "" : "s");
+               all.map["copies"].get<uint64_t>(), all.map["copies"] == 1 ? "" : "s",
+               version_in(all.map, "cluster_version"));
     print_nodes(all, colors);
     print_shards(all, every_shard, colors);
     const auto changes = std::count_if(all.plan.begin(), all.plan.end(), is_plan_of_change);
@@ -219,6 +228,7 @@ Json to_json(const Survey& all) {
   Json out{{"cluster", text(all.asked, "cluster")}, {"ready", !all.map.is_null()}};
   if (!all.map.is_null()) {
     for (const char* key : {"version", "copies", "balance"}) out[key] = all.map[key];
+    if (all.map.contains("cluster_version")) out["cluster_version"] = all.map["cluster_version"];
     out["nodes"] = Json::array();
     for (const Json& node : all.map["nodes"]) {
       Json& shown = out["nodes"].emplace_back(node);
@@ -227,6 +237,8 @@ Json to_json(const Survey& all) {
       const Held held = held_by(all, node["id"]);
       shown["answers"] = !own->second.contains("error");
       if (own->second.contains("error")) shown["error"] = own->second["error"];
+      for (const char* key : {"supported_version", "disk_full", "disk_slow", "disk_free_bytes"})
+        if (own->second.contains(key)) shown[key] = own->second[key];
       shown["replicas"] = held.replicas;
       shown["leads"] = held.leads;
       shown["behind"] = held.behind;

@@ -14,6 +14,7 @@
 #include "cmd/common/flags.h"
 #include "cmd/common/process.h"
 #include "cmd/store/node_flags.h"
+#include "cmd/store/observe/process_usage.h"
 #include "cmd/store/secret.h"
 #include "core/base/hash.h"
 #include "core/base/store_probes.h"
@@ -217,6 +218,7 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   config.snapshot_bytes_per_second = flags.snapshot_bytes_per_second;
   config.max_memory_bytes = TRY(memory_limit(flags.max_memory));
   config.process_memory = [](size_t, size_t bound) { return process_memory(bound); };
+  config.process_usage = process_usage;
   avoid_allocator_pauses();
   config.max_descriptors = raise_descriptor_limit();
   config.max_clients = flags.max_clients;

@@ -51,6 +51,19 @@ struct Usage {
   size_t subscription_bytes = 0;   // of subscriptions, and of messages that no connection has taken yet
 };
 
+// The operating system's account of a node's process.
+struct ProcessUsage {
+  struct Cpu {
+    Duration user{0};
+    Duration system{0};
+  };
+  int64_t id = 0;
+  Cpu cpu;  // of all threads
+  Cpu reactor_cpu;
+  size_t resident_bytes = 0;
+  size_t peak_resident_bytes = 0;
+};
+
 // The highest cluster version that this release supports. A release that adds commands or formats which all replicas
 // must know raises it, and uses them only when the shard map has that version. The leader of the meta group raises the
 // map's version when all nodes support a higher one, so a cluster is upgraded node by node.
@@ -112,6 +125,9 @@ struct Config {
   // cache. `bound`: max_memory_bytes. Near the bound it first returns unused memory to the system. Empty: `data`
   // counts.
   std::function<size_t(size_t data, size_t bound)> process_memory;
+  // These two are only shown, in INFO and the metrics. Both may be empty.
+  std::function<ProcessUsage()> process_usage;
+  std::function<int64_t()> certificate_expiry;  // of the TLS certificate, in seconds since the Unix epoch
   size_t max_clients = limits::kMaxClients;
   size_t max_descriptors = 0;  // open files and sockets of the process, which limits the clients, too; 0: no limit
   size_t max_buffered_bytes = limits::kMaxBufferedBytes;  // for unfinished requests on all connections

@@ -61,6 +61,7 @@ class Node {
                 .reconciler = reconciler_},
         manager_(env, config, identity, map, replicas_, storage_, peers_.raft, peers_.liveness,
                  server_.waiters.queues()) {
+    storage_.activity.syncs.on_sync = [this](Duration taken) { server_.latency.note(kSyncEvent, taken); };
     if (config.usage) *config.usage = [this] { return usage(); };
     if (config.server) *config.server = &server_;
   }
@@ -159,6 +160,7 @@ void Node::serve(Connection& connection) {
     case protocol::Protocol::kSexp: break;
   }
   if (!connection.take_place()) return;
+  server_.stats.received.add(first.size());
   if (protocol == protocol::Protocol::kSexp)
     return serve_sexp(server_, connection.client(), connection.stream(), std::move(first));
   RespSession(server_, connection.client(), connection.stream(), std::move(first)).run();

@@ -15,9 +15,10 @@ namespace mneme::node {
 [[nodiscard]] std::span<const kv::CommandSpec> connection_commands();  // local_commands.cc
 [[nodiscard]] std::span<const kv::CommandSpec> command_commands();     // command_docs.cc: COMMAND
 [[nodiscard]] std::span<const kv::CommandSpec> operator_commands();    // operator.cc
-[[nodiscard]] std::span<const kv::CommandSpec> client_commands();  // session/client_commands.cc: about other clients
-[[nodiscard]] std::span<const kv::CommandSpec> pubsub_commands();  // pubsub/commands.cc
-[[nodiscard]] std::span<const kv::CommandSpec> backup_commands();  // backup/commands.cc
+[[nodiscard]] std::span<const kv::CommandSpec> client_commands();   // session/client_commands.cc: about other clients
+[[nodiscard]] std::span<const kv::CommandSpec> pubsub_commands();   // pubsub/commands.cc
+[[nodiscard]] std::span<const kv::CommandSpec> latency_commands();  // observe/commands.cc
+[[nodiscard]] std::span<const kv::CommandSpec> backup_commands();   // backup/commands.cc
 
 // Executes a command that has a kv::LocalFunction, and appends one canonical reply.
 void execute_local(Server& server, Client& client, const kv::CommandSpec& spec, kv::Args args, std::string& out);

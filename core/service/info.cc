@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
-#include "core/service/blocking/waiter.h"
 #include "core/service/connection.h"
+#include "core/service/observe/readings.h"
 #include "core/service/server.h"
 
 namespace mneme::node {
@@ -24,6 +24,13 @@ std::string human(uint64_t bytes) {
   return unit == 0 ? fmt::format("{}B", whole) : fmt::format("{}.{:02}{}", whole, rest * 100 / 1024, kUnits[unit]);
 }
 
+std::string microseconds_text(Duration taken) { return fmt::format("{}.{:03}", taken / 1us, taken % 1us / 1ns); }
+
+std::string percentiles_us(const Histogram& durations) {
+  return fmt::format("p50={},p99={},p99.9={}", microseconds_text(durations.quantile(500'000)),
+                     microseconds_text(durations.quantile(990'000)), microseconds_text(durations.quantile(999'000)));
+}
+
 // Appends the fields of one section.
 class Fields {
  public:
@@ -41,7 +48,9 @@ void put_server(const Server& server, Fields field) {
   const uint64_t process = fold(server.identity.incarnation.value, static_cast<uint64_t>(server.started_wall_ms));
   field("run_id",
         fmt::format("{:016x}{:016x}{:08x}", server.identity.cluster.value, process, server.identity.node.value));
+  if (server.config.process_usage) field("process_id", server.config.process_usage().id);
   field("tcp_port", server.config.listen.port);
+  field("server_time_usec", server.env.clock.wall().ms * 1000);
   field("uptime_in_seconds", (server.env.clock.now() - server.started) / 1s);
   field("uptime_in_days", (server.env.clock.now() - server.started) / 24h);
 }
@@ -49,16 +58,30 @@ void put_server(const Server& server, Fields field) {
 void put_clients(const Server& server, Fields field) {
   field("connected_clients", server.clients.size());
   field("maxclients", places_for_clients(server));
-  field("blocked_clients", std::ranges::count_if(server.clients, [](const auto& client) {
-          return client.second->waiter != nullptr && client.second->waiter->is_blocked();
-        }));
+  field("blocked_clients", blocked_clients(server));
+  field("pubsub_clients",
+        std::ranges::count_if(server.clients, [](const auto& one) { return one.second->is_subscribed(); }));
+  field("cluster_connections",
+        std::ranges::count_if(server.peers.connections.links(), [](const auto& link) { return link->connected; }));
 }
 
 void put_memory(const Server& server, Fields field) {
   const uint64_t used = server.memory.bytes(server);
   field("used_memory", used);
   field("used_memory_human", human(used));
+  if (server.config.process_usage) {
+    const ProcessUsage usage = server.config.process_usage();
+    field("used_memory_rss", usage.resident_bytes);
+    field("used_memory_rss_human", human(usage.resident_bytes));
+    field("used_memory_peak", usage.peak_resident_bytes);
+    field("used_memory_peak_human", human(usage.peak_resident_bytes));
+  }
+  field("used_memory_overhead", used - std::min(used, server.storage.cache->heap().bytes()));
   field("used_memory_dataset", server.replicas.bytes_used());
+  field("used_memory_lua", server.storage.cache->interpreter().cached_bytes());
+  field("used_memory_scripts", take_readings(server).script_bytes);
+  field("mem_replication_backlog", MemoryUse::log_bytes(server));
+  field("mem_clients_slaves", peer_queue_bytes(server));
   field("mem_clients_normal", server.buffers.bytes());
   field("maxmemory", server.max_memory_bytes);
   field("maxmemory_human", human(server.max_memory_bytes));
@@ -69,38 +92,50 @@ void put_memory(const Server& server, Fields field) {
   field("number_of_cached_scripts", scripts);
 }
 
+// In Redis's terms, the sorted files are the base of the append-only file, and a checkpoint is a rewrite.
 void put_persistence(const Server& server, Fields field) {
   field("loading", server.ready ? 0 : 1);
   field("aof_enabled", 1);
+  const replica::Activity& activity = server.storage.activity;
+  field("aof_rewrite_in_progress", take_readings(server).checkpointing > 0 ? 1 : 0);
+  field("aof_rewrites", activity.checkpoints.count());
+  field("aof_last_write_status", disk_health(server).is_full ? "err" : "ok");
+  field("aof_current_size", server.storage.files.counts().bytes + activity.wal_bytes());
+  field("aof_base_size", server.storage.files.counts().bytes);
+  field("aof_pending_bio_fsync", activity.syncs.pending() > 0s ? 1 : 0);
 }
 
 void put_storage(const Server& server, Fields field) {
   const kv::Cache& cache = *server.storage.cache;
   const storage::FileStore::Counts& files = server.storage.files.counts();
-  uint64_t keys = 0;
-  uint64_t cached_keys = 0;
-  size_t most_runs = 0;
-  for (const auto& [group, replica] : server.replicas.all()) {
-    const kv::Table& table = replica->machine().table();
-    keys += table.totals().keys;
-    cached_keys += table.resident_keys();
-    most_runs = std::max(most_runs, table.files()->runs.size());
-  }
-  field("stored_keys", keys);
-  field("cached_keys", cached_keys);
+  const Readings readings = take_readings(server);
+  field("stored_keys", readings.keys);
+  field("cached_keys", readings.cached_keys);
   field("cache_bytes", cache.bytes());
   field("cache_limit", server.max_memory_bytes == 0 ? 0 : cache.limit);
   field("cache_unflushed_bytes", *cache.run_bytes());
   field("cache_index_bytes", cache.page_bytes());
+  field("cache_lookups", cache.counts.lookups);
+  field("cache_misses", cache.counts.misses);
   field("cache_loads", cache.counts.loaded_keys);
   field("cache_evictions", cache.counts.evicted_keys);
   field("log_memory_bytes", MemoryUse::log_bytes(server));
   field("sorted_files", files.files);
   field("sorted_bytes", files.bytes);
-  field("sorted_runs_max", most_runs);
+  field("sorted_runs_max", readings.most_runs);
   field("sorted_reads", files.reads);
   field("sorted_written_bytes", files.written_bytes);
-  field("disk_full", (memory_flags(server) & kDiskFull) != 0 ? 1 : 0);
+  field("compaction_debt_bytes", readings.compaction_debt_bytes);
+  const DiskHealth disk = disk_health(server);
+  if (disk.free_bytes) field("disk_free_bytes", *disk.free_bytes);
+  field("disk_needed_bytes", needed_room(server));
+  field("disk_full", disk.is_full ? 1 : 0);
+  field("disk_slow", disk.slow_sync > 0s ? 1 : 0);
+  const replica::SyncWatch& syncs = server.storage.activity.syncs;
+  field("wal_syncs", syncs.durations().count());
+  field("wal_slow_syncs", syncs.slow_syncs());
+  field("wal_sync_pending_ms", syncs.pending() / 1ms);
+  field("wal_sync_percentiles_usec", percentiles_us(syncs.durations()));
 }
 
 // Of all replicas on this node. Falls when a replica is removed or loads a snapshot.
@@ -115,6 +150,10 @@ void put_stats(const Server& server, Fields field) {
   field("total_connections_received", server.stats.connections);
   field("total_commands_processed", server.stats.commands);
   field("instantaneous_ops_per_sec", server.stats.command_rate.per_second(server.env.clock.now()));
+  field("total_net_input_bytes", server.stats.received.bytes);
+  field("total_net_output_bytes", server.stats.sent.bytes);
+  field("total_reads_processed", server.stats.received.transfers);
+  field("total_writes_processed", server.stats.sent.transfers);
   field("rejected_connections", server.stats.rejected_connections);
   field("evicted_clients", server.buffers.closed() - server.stats.evicted_clients_at_reset);
   field("expired_keys", expired - std::min(expired, server.stats.expired_keys_at_reset));
@@ -149,9 +188,13 @@ void put_consensus(const Server& server, Fields field) {
     field("shards", server.map.map().shards().size() - (server.map.map().cluster() ? 1 : 0));
     field("cluster_version", server.map.map().cluster_version());
   }
+  field("supported_cluster_version", server.config.cluster_version);
   const replica::Replica* meta = server.replicas.find(shard::kMetaGroup);
   field("groups", server.replicas.all().size());
   field("groups_led", groups_led(server));
+  field("committed_entries", server.storage.activity.committed_entries);
+  field("elections_won", server.storage.activity.elections_won);
+  field("leader_changes", server.storage.activity.leader_changes);
   field("sessions", meta ? meta->machine().sessions().size() : 0);
   for (const auto& [group, replica] : server.replicas.all()) {
     const raft::Raft& raft = replica->raft();
@@ -163,6 +206,28 @@ void put_consensus(const Server& server, Fields field) {
                       replica->machine().applied().value, raft.log().last().value, raft.log().persisted().value,
                       replica->machine().applied_digest()));
   }
+}
+
+void put_cpu(const Server& server, Fields field) {
+  if (!server.config.process_usage) return;
+  const ProcessUsage usage = server.config.process_usage();
+  field("used_cpu_sys", millionths(usage.cpu.system / 1us));
+  field("used_cpu_user", millionths(usage.cpu.user / 1us));
+  field("used_cpu_sys_main_thread", millionths(usage.reactor_cpu.system / 1us));
+  field("used_cpu_user_main_thread", millionths(usage.reactor_cpu.user / 1us));
+}
+
+void put_command_stats(const Server& server, Fields field) {
+  for (const auto& [name, counts] : server.stats.by_command.all())
+    field(fmt::format("cmdstat_{}", name),
+          fmt::format("calls={},usec={},usec_per_call={},rejected_calls={},failed_calls={}",
+                      counts->durations.count() - counts->rejected, counts->durations.sum_us(),
+                      microseconds_text(counts->durations.mean()), counts->rejected, counts->failed));
+}
+
+void put_latency_stats(const Server& server, Fields field) {
+  for (const auto& [name, counts] : server.stats.by_command.all())
+    field(fmt::format("latency_percentiles_usec_{}", name), percentiles_us(counts->durations));
 }
 
 void put_errors(const Server& server, Fields field) {
@@ -210,6 +275,7 @@ struct Section {
   std::string_view name;  // as clients ask for it
   std::string_view title;
   void (*put)(const Server& server, Fields field);
+  bool is_default = true;
 };
 constexpr Section kSections[] = {
     {"server", "Server", put_server},
@@ -220,7 +286,10 @@ constexpr Section kSections[] = {
     {"stats", "Stats", put_stats},
     {"replication", "Replication", put_replication},
     {"consensus", "Consensus", put_consensus},
+    {"cpu", "CPU", put_cpu},
+    {"commandstats", "Commandstats", put_command_stats, false},
     {"errorstats", "Errorstats", put_errors},
+    {"latencystats", "Latencystats", put_latency_stats, false},
     {"cluster", "Cluster", put_cluster},
     {"keyspace", "Keyspace", put_keyspace},
 };
@@ -235,10 +304,11 @@ std::string info_text(const Server& server, kv::Args sections) {
   auto named = [&](std::string_view name) {
     return std::ranges::any_of(sections, [&](std::string_view word) { return equals_ignoring_case(word, name); });
   };
-  const bool all = sections.empty() || named("") || named("all") || named("default") || named("everything");
+  const bool all = named("all") || named("everything");
+  const bool defaults = sections.empty() || named("") || named("default");
   std::string out;
   for (const Section& one : kSections) {
-    if (!all && !named(one.name)) continue;
+    if (!all && !(defaults && one.is_default) && !named(one.name)) continue;
     if (!out.empty()) out += "\r\n";
     out += fmt::format("# {}\r\n", one.title);
     one.put(server, Fields(out));

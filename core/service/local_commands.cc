@@ -111,21 +111,23 @@ bool matches(std::string_view pattern, std::string_view text) {
 }
 
 std::vector<std::pair<std::string, std::string>> settings(const Server& server) {
-  return {{"appendfsync", "always"},
-          {"appendonly", "yes"},
-          {"bind", server.config.listen.host},
-          {"databases", std::to_string(limits::kDatabases)},
-          {"dir", "."},
-          {"hz", "10"},
-          {"maxclients", std::to_string(places_for_clients(server))},
-          {"maxmemory", std::to_string(server.max_memory_bytes)},
-          {"maxmemory-policy", "noeviction"},
-          {"notify-keyspace-events", server.notifier.filter().text()},
-          {"port", std::to_string(server.config.listen.port)},
-          {"proto-max-bulk-len", std::to_string(limits::kMaxValueBytes)},
-          {"requirepass", server.password},
-          {"save", ""},
-          {"timeout", "0"}};
+  auto all = server.latency.settings.list();
+  all.insert(all.begin(), {{"appendfsync", "always"},
+                           {"appendonly", "yes"},
+                           {"bind", server.config.listen.host},
+                           {"databases", std::to_string(limits::kDatabases)},
+                           {"dir", "."},
+                           {"hz", "10"},
+                           {"maxclients", std::to_string(places_for_clients(server))},
+                           {"maxmemory", std::to_string(server.max_memory_bytes)},
+                           {"maxmemory-policy", "noeviction"},
+                           {"notify-keyspace-events", server.notifier.filter().text()},
+                           {"port", std::to_string(server.config.listen.port)},
+                           {"proto-max-bulk-len", std::to_string(limits::kMaxValueBytes)},
+                           {"requirepass", server.password},
+                           {"save", ""},
+                           {"timeout", "0"}});
+  return all;
 }
 
 void config_get(Server& server, Client& /*client*/, Args args, std::string& out) {
@@ -164,6 +166,7 @@ void config_set(Server& server, Client& /*client*/, Args args, std::string& out)
   size_t max_memory = server.max_memory_bytes;
   std::string password = server.password;
   std::optional<kv::EventFilter> filter;
+  LatencySettings latency = server.latency.settings;
   for (size_t i = 2; i < args.size(); i += 2) {
     auto known = settings(server);
     auto setting =
@@ -184,6 +187,10 @@ void config_set(Server& server, Client& /*client*/, Args args, std::string& out)
     } else if (setting->first == "notify-keyspace-events") {
       filter = checked_filter(server, args[i + 1], out);
       if (!filter) return;
+    } else if (latency.has(setting->first)) {
+      if (const auto why = latency.set(setting->first, args[i + 1]))
+        return put_error(
+            out, fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - {}", setting->first, *why));
     } else if (setting->second != args[i + 1]) {
       return put_error(
           out, fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - can't set immutable config",
@@ -194,6 +201,7 @@ void config_set(Server& server, Client& /*client*/, Args args, std::string& out)
   server.memory.set_cache_limit(server);
   server.storage.ask_for_review();
   server.password = std::move(password);
+  server.latency.settings = latency;
   if (filter) server.notifier.set_filter(*filter);
   put_ok(out);
 }
@@ -367,7 +375,7 @@ std::span<const kv::CommandSpec> connection_commands() {
 const kv::CommandTable& commands() {
   static const kv::CommandTable table({kv::data_commands(), kv::StateMachine::commands(), kv::container_commands(),
                                        connection_commands(), command_commands(), operator_commands(),
-                                       client_commands(), pubsub_commands(), backup_commands(),
+                                       client_commands(), pubsub_commands(), latency_commands(), backup_commands(),
                                        RespSession::commands()});
   return table;
 }

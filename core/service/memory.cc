@@ -30,12 +30,6 @@ constexpr std::string_view kDiskIsFull =
 
 size_t measured_target(size_t budget) { return budget - std::min(kUnmeasuredBytes, budget / 5); }
 
-// The room that the log, a flush and a step of compaction need, whose inputs stay until their manifest is replaced.
-uint64_t needed_room(const Server& server) {
-  return 2 * server.config.segment_bytes + *server.storage.cache->run_bytes() +
-         std::min<uint64_t>(server.storage.files.counts().bytes, 4 * server.env.tuning.file_bytes);
-}
-
 size_t session_bytes(const Server& server) {
   size_t bytes = 0;
   for (const auto& [group, replica] : server.replicas.all()) bytes += replica->machine().sessions().bytes_used();
@@ -81,10 +75,13 @@ bool rest(const Server& server) {
   return is_done;
 }
 
-void note_disk(const Server& server) {
+void note_disk(const Server& server, Alarm& full) {
+  server.storage.activity.syncs.review();
   const bool is_full = (server.memory.own_flags(server) & kDiskFull) != 0;
-  if (std::exchange(server.storage.is_short_of_space, is_full) == is_full) return;
-  if (!is_full) return env::log(server.env.trace, env::Level::kNotice, "storage", "the disk has room for writes again");
+  server.storage.is_short_of_space = is_full;
+  if (!is_full && full.clear())
+    env::log(server.env.trace, env::Level::kNotice, "storage", "the disk has room for writes again");
+  if (!is_full || !full.raise(server.env.clock.now())) return;
   env::log(server.env.trace, env::Level::kWarn, "storage",
            "disk full: {} KiB are free, and the log and compaction need {} KiB; refusing all writes except deletions",
            server.env.disk.free_bytes() / limits::kKiB, needed_room(server) / limits::kKiB);
@@ -138,6 +135,11 @@ void MemoryUse::set_cache_limit(const Server& server) {
   limit = std::min(limit, std::max(budget - std::min(budget, others), budget / 4));
 }
 
+uint64_t needed_room(const Server& server) {
+  return 2 * server.config.segment_bytes + *server.storage.cache->run_bytes() +
+         std::min<uint64_t>(server.storage.files.counts().bytes, 4 * server.env.tuning.file_bytes);
+}
+
 uint8_t memory_flags(const Server& server) {
   if (!server.ready) return 0;
   uint8_t flags = server.memory.own_flags(server);
@@ -151,9 +153,10 @@ uint8_t memory_flags(const Server& server) {
 
 Result<void> keep_memory_free(Server& server) {
   const uint64_t& applied = server.storage.cache->counts.applied_bytes;
+  Alarm full_disk;
   for (uint64_t rested_at = applied;;) {
     server.memory.set_cache_limit(server);
-    note_disk(server);
+    note_disk(server, full_disk);
     flush_early(server);
     if (server.storage.cache->tidy()) {
       server.env.scheduler.yield();

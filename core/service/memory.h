@@ -53,6 +53,9 @@ class MemoryUse {
   size_t extra_margin_ = 0;
 };
 
+// The room that the log, a flush and a step of compaction need, whose inputs stay until their manifest is replaced.
+uint64_t needed_room(const Server& server);
+
 // The MemoryFlags of this node, for its pings.
 uint8_t memory_flags(const Server& server);
 

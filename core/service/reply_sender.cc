@@ -18,6 +18,7 @@ constexpr size_t kPieceBytes = 64 * limits::kKiB;
 
 bool ReplySender::send(fiber::Scope& scope, std::string& replies) {
   if (closed_) return false;
+  server_.stats.sent.add(replies.size());
   if (queue_.empty()) {
     // Sometimes queues without need, because simulated clients hardly ever fill a connection.
     const bool queued = server_.env.random.rarely(Site::kQueuedReply, client_.commands);

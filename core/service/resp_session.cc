@@ -32,7 +32,8 @@ static_assert(limits::kFullBatchBytes + limits::kMaxCommandBytes + limits::kMaxC
 // True for local commands that show or reset the effects of data commands, or that change which messages the client
 // gets and in which form. A pipeline's earlier commands must be done before them.
 bool needs_earlier_results(const kv::CommandSpec& spec) {
-  return spec.name == "info" || spec.name == "config|resetstat" || spec.name == "hello" || spec.group == "pubsub";
+  return spec.name == "info" || spec.name == "config|resetstat" || spec.name == "hello" || spec.group == "pubsub" ||
+         spec.name.starts_with("slowlog|") || spec.name.starts_with("latency|");
 }
 
 // RESP2 cannot tell the replies of other commands from messages.
@@ -60,7 +61,7 @@ bool RespSession::send_replies() {
 
 void RespSession::serve() {
   for (;;) {
-    client_.last_active = server_.env.clock.now();
+    batch_begun_ = client_.last_active = server_.env.clock.now();
     const uint64_t commands_before = client_.commands;
     const AfterBatch after = fill_batch();
     server_.stats.command_rate.add(client_.last_active, client_.commands - commands_before);
@@ -87,6 +88,7 @@ void RespSession::serve() {
         std::max(need_,
                  server_.env.random.rarely(Site::kTinyRead, client_.commands) ? size_t{1} : size_t{16 * limits::kKiB}));
     if (!got || *got == 0) return;
+    server_.stats.received.add(*got);
   }
 }
 
@@ -134,6 +136,11 @@ RespSession::AfterBatch RespSession::fill_batch() {
 ClientRequest& RespSession::add_request(ClientRequest request) {
   request.protocol = client_.protocol;
   request.silent = (std::exchange(skip_next_, false) || silent_) && !request.text.starts_with('>');  // but for pushes
+  request.command = std::exchange(command_, nullptr);
+  if (request.command != nullptr && request.spec == nullptr) {  // SLOWLOG may need the words
+    request.words.assign(command_args_.begin(), command_args_.end());
+    keep_args_outside_buffer(request);
+  }
   return requests_.emplace_back(std::move(request));
 }
 
@@ -154,6 +161,7 @@ kv::CommandMeta RespSession::take_session_fields() {
 void RespSession::handle(Args args) {
   const uint64_t before = sequence_;
   dispatch(args);
+  command_ = nullptr;
   // A sequence number is for one command or transaction, even if that is refused.
   if (sequence_ != 0 && sequence_ == before && !is_session_command_ && !transaction_.is_open()) sequence_ = 0;
   is_session_command_ = false;
@@ -184,6 +192,8 @@ void RespSession::dispatch(Args args) {
     transaction_.abort();
     return answer([&](std::string& out) { out += error; });
   }
+  command_ = spec;
+  command_args_ = args;
   if (server_.must_authenticate(client_) && !spec->is(kv::kNoAuth)) return answer_error(kNotAuthenticated);
   client_.last_command = spec->name;
   if (const auto refusal = refuse_command(*spec, args)) {
@@ -264,13 +274,17 @@ ClientRequest RespSession::request_for(const kv::CommandSpec& spec, Args args) {
   request.meta.database = client_.database;
   request.connection = stream_.id();
   request.number = client_.commands;
-  // The parser owns the arguments of inline commands and reuses their memory.
+  keep_args_outside_buffer(request);
+  return request;
+}
+
+// The parser owns the arguments of inline commands and reuses their memory.
+void RespSession::keep_args_outside_buffer(ClientRequest& request) const {
   const char* begin = buffer_.data();
-  const bool in_buffer = std::ranges::all_of(args, [&](std::string_view arg) {
+  const bool in_buffer = std::ranges::all_of(request.args(), [&](std::string_view arg) {
     return arg.data() >= begin && arg.data() + arg.size() <= begin + buffer_.size();
   });
   if (!in_buffer) request.keep_args();
-  return request;
 }
 
 // Returns the MOVED error if another node should execute the command. Only for clients that have asked for the slot
@@ -301,6 +315,7 @@ void RespSession::execute_batch() {
     if (request->outcome == Outcome::kDone) server_.stats.count_lookups(*request->spec, request->args(), request->text);
   publish_batch();
   assemble_replies();
+  measure_batch();
   append_messages();
   reuse(requests_, kKeptRequests);
   batch_bytes_ = 0;

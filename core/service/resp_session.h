@@ -64,6 +64,7 @@ class RespSession {
   void client_reply(kv::Args args);
   ClientRequest request_for(const kv::CommandSpec& spec, kv::Args args);
   ClientRequest& add_request(ClientRequest request);
+  void keep_args_outside_buffer(ClientRequest& request) const;
   std::optional<std::string> refuse_command(const kv::CommandSpec& spec, kv::Args args);
   std::optional<std::string> redirect(const kv::CommandSpec& spec, kv::Args args) const;
   template <class F>
@@ -80,6 +81,7 @@ class RespSession {
   // The reply to a request, as the client gets it: an error if it was not executed, or if that is unknown.
   std::string_view reply_to(ClientRequest& request);
   void count_error(std::string_view reply);
+  void measure_batch();  // after assemble_replies()
   void explain_cross_slot();
 
   // session/transaction.cc
@@ -124,6 +126,11 @@ class RespSession {
   std::vector<ClientRequest> requests_;
   size_t batch_bytes_ = 0;  // of the requests for shards, when they are encoded
   size_t reply_bytes_ = 0;  // estimated size of the replies
+  Instant batch_begun_;
+
+  // The command that is being dispatched, until add_request() has taken it; otherwise null.
+  const kv::CommandSpec* command_ = nullptr;
+  kv::Args command_args_;
 
   std::string out_;         // replies to send, in the client's RESP version
   bool closing_ = false;    // close the connection after the replies

@@ -16,6 +16,7 @@
 #include "core/service/blocking/waiters.h"
 #include "core/service/buffers.h"
 #include "core/service/memory.h"
+#include "core/service/observe/latency.h"
 #include "core/service/pubsub/notifier.h"
 #include "core/service/pubsub/pubsub.h"
 #include "core/service/router.h"
@@ -103,6 +104,7 @@ struct Server {
   Buffers buffers{config.max_buffered_bytes};
   size_t unsent_bytes = 0;  // replies that wait for slow clients, on all connections (reply_sender.h)
   Stats stats;
+  Latency latency{env.clock};
   std::optional<Instant> cross_slot_logged_at;
   Waiters waiters{env, config, identity, replicas, peers};
   Subscriptions subscriptions{env.scheduler, env.trace, unsent_bytes};
@@ -114,7 +116,8 @@ struct Server {
 // passwords of one length take the same time.
 bool authenticate(const Server& server, Client& client, std::string_view user, std::string_view password);
 
-// The text of INFO for the named sections, in any case; for all if none is named, or "all", "default" or "everything".
+// The text of INFO for the named sections, in any case; "all" and "everything" name all. No name, or "default", leaves
+// out those with a line per command.
 std::string info_text(const Server& server, kv::Args sections);
 
 // Sets the counters of INFO back to 0.

@@ -11,6 +11,7 @@
 #include "core/protocol/request.h"
 #include "core/protocol/sexp.h"
 #include "core/service/linger.h"
+#include "core/service/observe/batch_meter.h"
 #include "core/transport/peers.h"
 
 namespace mneme::node {
@@ -116,6 +117,9 @@ void execute(Server& server, Client& client, const std::vector<SexpCommand>& com
     server.router.execute(pending);
   for (const Request* request : pending)
     if (request->outcome == Outcome::kDone) server.stats.count_lookups(*request->spec, request->args(), request->text);
+  BatchMeter meter(server, client, server.env.clock.now() - client.last_active);
+  for (const Request* request : pending) meter.add(*request->spec, *request);
+  meter.finish();
   protocol::SexpReplyWriter writer(out, commands.size());
   for (size_t i = 0; i < commands.size(); ++i) put_reply(writer, commands[i], requests[i]);
   writer.finish();
@@ -136,6 +140,7 @@ void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string
       held.hold(buffer.empty() ? 0 : buffer.size() + std::min(frame.need, limits::kReadChunkBytes));
       auto got = env::read_more(stream, buffer, frame.need);
       if (!got || *got == 0) return;
+      server.stats.received.add(*got);
       continue;
     }
     out.clear();
@@ -156,6 +161,7 @@ void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string
     else
       buffer.erase(0, frame.consumed);
     held.hold(buffer.size() + out.size());  // the answer counts until it is written
+    server.stats.sent.add(out.size());
     if (!stream.write(as_bytes(out))) return;
     reuse(out, limits::kKeptClientBufferBytes);
   }

@@ -9,6 +9,7 @@
 
 #include "core/base/time.h"
 #include "core/kv/command.h"
+#include "core/service/observe/command_stats.h"
 
 namespace mneme::node {
 
@@ -31,6 +32,17 @@ class RateMeter {
   std::array<Tick, kTicks> ticks_;  // by number modulo kTicks
 };
 
+// One direction of all clients' connections.
+struct ClientTraffic {
+  void add(size_t count) {
+    bytes += count;
+    ++transfers;
+  }
+
+  uint64_t bytes = 0;
+  uint64_t transfers = 0;  // reads or writes
+};
+
 struct Stats {
   // Counts the keys that a client's command has found and missed, by its canonical reply. The reply does not tell an
   // empty string from a missing key for STRLEN and GETRANGE, so both count as a miss.
@@ -40,6 +52,9 @@ struct Stats {
   uint64_t rejected_connections = 0;
   uint64_t commands = 0;
   RateMeter command_rate;
+  CommandStats by_command;
+  ClientTraffic received;
+  ClientTraffic sent;
   uint64_t keyspace_hits = 0;
   uint64_t keyspace_misses = 0;
   uint64_t unknown_outcomes = 0;

@@ -7,6 +7,7 @@
 #include "core/cluster/address.h"
 #include "core/raft/text.h"
 #include "core/service/json.h"
+#include "core/service/observe/readings.h"
 #include "core/service/reconciler.h"
 
 namespace mneme::node {
@@ -116,12 +117,16 @@ std::string status_json(const Server& server) {
       fmt::format("{{\"node\":{},\"address\":{},\"cluster\":\"{:016x}\",\"incarnation\":\"{:016x}\",\"ready\":{}",
                   identity.node.value, json_string(configured_address(server.config, identity.node)),
                   identity.cluster.value, identity.incarnation.value, server.ready);
+  out += fmt::format(",\"supported_version\":{}", server.config.cluster_version);
   if (!server.ready) return out + ",\"map_version\":0,\"founders\":" + founders(server) + "}";
+  const DiskHealth disk = disk_health(server);
+  out += fmt::format(",\"disk_full\":{},\"disk_slow\":{},\"slow_sync_ms\":{},\"disk_free_bytes\":{}", disk.is_full,
+                     disk.slow_sync > 0s, disk.slow_sync / 1ms,
+                     disk.free_bytes ? std::to_string(*disk.free_bytes) : "null");
   List groups;
   for (const auto& [group, replica] : server.replicas.all()) groups.add(group_json(*replica));
-  return out + fmt::format(",\"map_version\":{},\"full\":{},\"disk_full\":{},\"older_copy\":{},\"groups\":{}}}",
-                           server.map.version(), (memory_flags(server) & kMemoryFull) != 0,
-                           (memory_flags(server) & kDiskFull) != 0, server.peers.rollback_watch.rolled_back(),
+  return out + fmt::format(",\"map_version\":{},\"full\":{},\"older_copy\":{},\"groups\":{}}}", server.map.version(),
+                           (memory_flags(server) & kMemoryFull) != 0, server.peers.rollback_watch.rolled_back(),
                            groups.text());
 }
 
@@ -131,9 +136,10 @@ std::string map_json(const Server& server) {
   for (const auto& [id, node] : map->nodes()) nodes.add(node_json(server, node));
   for (const auto& [group, shard] : map->shards()) shards.add(shard_json(shard));
   return fmt::format(
-      "{{\"cluster\":\"{:016x}\",\"version\":{},\"copies\":{},\"balance\":{},\"nodes\":{},\"shards\":{}}}",
-      map->cluster().value, map->version(), map->replication_factor(), server.config.balance, nodes.text(),
-      shards.text());
+      "{{\"cluster\":\"{:016x}\",\"version\":{},\"cluster_version\":{},\"copies\":{},\"balance\":{},\"nodes\":{},"
+      "\"shards\":{}}}",
+      map->cluster().value, map->version(), map->cluster_version(), map->replication_factor(), server.config.balance,
+      nodes.text(), shards.text());
 }
 
 }  // namespace mneme::node

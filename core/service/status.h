@@ -5,9 +5,13 @@
 //   node, address
 //   cluster, incarnation   16 hexadecimal digits
 //   ready                  false while the node founds or joins its cluster, or recovers its log
+//   supported_version      the highest cluster version that this node allows
 //   map_version            version of this node's shard map
 //   founders               only while not ready; of each: node, address, heard (false: not reached yet)
 //   full                   only when ready: memory is full (memory.h)
+//   disk_full, disk_slow   only when ready; see memory.h and core/replica/sync_watch.h
+//   slow_sync_ms           only when ready: the longest sync since the disk became slow; 0: it is not slow
+//   disk_free_bytes        only when ready; null: unknown
 //   older_copy             only when ready: a peer has heard of more of this node's log than the process found at its
 //                          start (core/transport/rollback_watch.h)
 //   groups                 only when ready: the replicas on this node; of each:
@@ -19,7 +23,7 @@
 //
 // MNEME.MAP, the cluster as this node knows it:
 //
-//   cluster, version
+//   cluster, version, cluster_version
 //   copies                 replication factor
 //   balance                true: this node, while it leads the meta group, repairs and balances the cluster by itself
 //   nodes                  of each: id, address, rack, state, incarnation; unless removed also silent_ms (time since

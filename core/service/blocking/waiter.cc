@@ -95,7 +95,9 @@ bool Waiter::step() {
   }
   if (now() >= time_out_at_) return time_out();
   const Instant until = std::min(renew_at_, time_out_at_);
+  const Instant since = now();
   woken_.wait_until(server_.env.clock.timers(), until, [&] { return has_turn_ || unblocked_ || renew_at_ < until; });
+  waited_ += now() - since;
   return false;
 }
 

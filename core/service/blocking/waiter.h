@@ -35,6 +35,7 @@ class Waiter {
   bool unblock(Unblock how);
   // A leader has found nothing for the client, and has given it a place.
   bool is_blocked() const { return place_.is_blocked; }
+  Duration waited() const { return waited_; }  // between its attempts
 
   // --- For Waiters
 
@@ -70,6 +71,7 @@ class Waiter {
   bool is_answered_ = false;
   Instant renew_at_;
   Duration pause_{0};  // before the last retry
+  Duration waited_{0};
 
   bool has_turn_ = false;
   bool has_claim_ = false;  // see Waiters::claim()

@@ -8,6 +8,7 @@ namespace mneme::node {
 void RespSession::block(const kv::CommandSpec& spec, kv::Args args) {
   execute_batch();
   if (!send_replies()) client_.killed = true;
+  batch_begun_ = server_.env.clock.now();
   ClientRequest request = request_for(spec, args);
   request.keep_args();  // `buffer_` may grow
   Waiter waiter(server_, client_, request, *BlockingCommand::parse(spec, request.args()));
@@ -19,6 +20,7 @@ void RespSession::block(const kv::CommandSpec& spec, kv::Args args) {
     });
     waiter.run();
   });
+  batch_begun_ = batch_begun_ + waiter.waited();
   // A client that has only closed its sending side must not take this for a timeout.
   if (client_.killed && is_null_reply(request.text)) return;
   add_request(std::move(request));
@@ -31,6 +33,7 @@ void RespSession::read_until_closed() {
   for (std::string bytes;; bytes.clear()) {
     report_memory();
     if (env::read_more(stream_, bytes).value_or(0) == 0) return;
+    server_.stats.received.add(bytes.size());
     buffer_ += bytes;
   }
 }

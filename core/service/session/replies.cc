@@ -2,6 +2,8 @@
 #include <fmt/format.h>
 
 #include "core/protocol/resp.h"
+#include "core/service/elements.h"
+#include "core/service/observe/batch_meter.h"
 #include "core/service/resp_session.h"
 
 namespace mneme::node {
@@ -33,6 +35,18 @@ void RespSession::assemble_replies() {
     }
     if (!request.silent) append_reply(request.text, request.protocol);
   }
+}
+
+void RespSession::measure_batch() {
+  const Instant now = server_.env.clock.now();
+  BatchMeter meter(server_, client_, now - std::exchange(batch_begun_, now));
+  for (const ClientRequest& request : requests_) {
+    if (request.transaction && request.text.starts_with('*') && !is_null_reply(request.text))
+      for (const ClientRequest& queued : std::span(&request + 1, *request.transaction))
+        if (!queued.spec->is(kv::kInternal)) meter.add(*queued.spec, queued);
+    if (request.command != nullptr) meter.add(*request.command, request);
+  }
+  meter.finish();
 }
 
 void RespSession::append_reply(std::string_view canonical, int version) {

@@ -146,6 +146,7 @@ void RespSession::queue(const kv::CommandSpec& spec, Args args) {
   }
   if (std::string ignored; spec.name == "select")
     transaction_.database = kv::parse_database(args[1], ignored).value_or(transaction_.database);
+  command_ = nullptr;  // counts when EXEC executes it
   answer([](std::string& out) { protocol::put_simple(out, "QUEUED"); });
 }
 

@@ -1,0 +1,100 @@
+#include "core/service/observe/latency.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/service/server.h"
+
+namespace mneme::node {
+
+namespace {
+
+constexpr size_t kMaxLoggedWords = 32;
+constexpr size_t kMaxLoggedWordBytes = 128;
+
+constexpr std::string_view kTrackingSetting = "latency-tracking";
+struct NumericSetting {
+  std::string_view name;
+  int64_t LatencySettings::*value;
+  int64_t least;
+};
+constexpr NumericSetting kNumericSettings[] = {
+    {"latency-monitor-threshold", &LatencySettings::threshold_ms, 0},
+    {"slowlog-log-slower-than", &LatencySettings::slower_than_us, -1},
+    {"slowlog-max-len", &LatencySettings::slow_log_length, 0},
+};
+
+// How many words of a command cannot be passwords. The options are not parsed, because they may be mistyped.
+size_t words_without_secrets(std::string_view command) {
+  if (command == "auth") return 1;
+  if (command == "hello") return 2;
+  if (command == "acl|dryrun") return 4;
+  return command == "config|set" || command.starts_with("acl|") ? 3 : SIZE_MAX;
+}
+
+std::string logged_word(std::string_view word) {
+  if (word.size() <= kMaxLoggedWordBytes) return std::string(word);
+  return fmt::format("{}... ({} more bytes)", word.substr(0, kMaxLoggedWordBytes), word.size() - kMaxLoggedWordBytes);
+}
+
+std::vector<std::string> logged_words(const kv::CommandSpec& spec, kv::Args args) {
+  const size_t count = args.size() <= kMaxLoggedWords ? args.size() : kMaxLoggedWords - 1;
+  const size_t shown = words_without_secrets(spec.name);
+  std::vector<std::string> words;
+  words.reserve(count + 1);
+  for (size_t i = 0; i < count; ++i) words.push_back(logged_word(i < shown ? args[i] : "(redacted)"));
+  if (count < args.size()) words.push_back(fmt::format("... ({} more arguments)", args.size() - count));
+  return words;
+}
+
+}  // namespace
+
+std::vector<std::pair<std::string, std::string>> LatencySettings::list() const {
+  std::vector<std::pair<std::string, std::string>> all{{std::string(kTrackingSetting), is_tracking ? "yes" : "no"}};
+  for (const NumericSetting& one : kNumericSettings) all.emplace_back(one.name, std::to_string(this->*one.value));
+  return all;
+}
+
+bool LatencySettings::has(std::string_view name) const {
+  return std::ranges::any_of(list(), [&](const auto& setting) { return setting.first == name; });
+}
+
+std::optional<std::string> LatencySettings::set(std::string_view name, std::string_view value) {
+  if (name == kTrackingSetting) {
+    const bool yes = equals_ignoring_case(value, "yes");
+    if (!yes && !equals_ignoring_case(value, "no")) return "argument must be 'yes' or 'no'";
+    is_tracking = yes;
+    return std::nullopt;
+  }
+  const NumericSetting* setting = std::ranges::find(kNumericSettings, name, &NumericSetting::name);
+  CHECK(setting != std::end(kNumericSettings));
+  const auto number = kv::parse_integer(value);
+  if (!number) return "argument couldn't be parsed into an integer";
+  if (*number < setting->least)
+    return fmt::format("argument must be between {} and {} inclusive", setting->least, INT64_MAX);
+  this->*setting->value = *number;
+  return std::nullopt;
+}
+
+void Latency::log_slow(const Client& client, const kv::CommandSpec& spec, kv::Args args, Duration taken) {
+  slow_log.push_front({.id = next_id_++,
+                       .at_s = clock_.wall().ms / 1000,
+                       .taken = taken,
+                       .words = logged_words(spec, args),
+                       .address = env::to_string(client.stream->peer()),
+                       .client_name = logged_word(client.name)});
+  slow_log.resize(std::min({slow_log.size(), static_cast<size_t>(settings.slow_log_length), kMaxSlowCommands}));
+}
+
+void Latency::note(std::string_view event, Duration taken) {
+  if (!is_spike(taken)) return;
+  auto& [samples, longest_ms] = events[event];
+  const int64_t now_s = clock_.wall().ms / 1000;
+  if (samples.empty() || samples.back().at_s != now_s) samples.push_back({.at_s = now_s});
+  if (samples.size() > kMaxSamples) samples.pop_front();
+  samples.back().ms = std::max(samples.back().ms, taken / 1ms);
+  longest_ms = std::max(longest_ms, taken / 1ms);
+}
+
+}  // namespace mneme::node

@@ -1,0 +1,77 @@
+// The records behind SLOWLOG and LATENCY, and their settings. All belong to one node, and last until it ends.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/env/clock.h"
+#include "core/kv/command.h"
+
+namespace mneme::node {
+
+struct Client;
+
+// The parameters of CONFIG, with the names and defaults of Redis.
+struct LatencySettings {
+  int64_t slower_than_us = 10'000;  // slowlog-log-slower-than; -1: off
+  int64_t slow_log_length = 128;    // slowlog-max-len
+  int64_t threshold_ms = 0;         // latency-monitor-threshold; 0: off
+  bool is_tracking = true;          // latency-tracking: calls and durations are counted by command
+
+  std::vector<std::pair<std::string, std::string>> list() const;  // names and values
+  bool has(std::string_view name) const;
+  // Only if has(name). Returns the reason if the value is invalid.
+  std::optional<std::string> set(std::string_view name, std::string_view value);
+};
+
+struct SlowCommand {
+  int64_t id = 0;
+  int64_t at_s = 0;  // Unix time
+  Duration taken{0};
+  std::vector<std::string> words;  // shortened, and without passwords
+  std::string address;
+  std::string client_name;
+};
+
+// The times at which one kind of event has reached LatencySettings::threshold_ms.
+struct Spikes {
+  struct Sample {
+    int64_t at_s = 0;
+    int64_t ms = 0;  // the longest in that second
+  };
+  std::deque<Sample> samples;  // oldest first; never empty
+  int64_t longest_ms = 0;      // also of samples that are forgotten
+};
+
+// The events of LATENCY, as Redis names them.
+inline constexpr std::string_view kCommandEvent = "command";
+inline constexpr std::string_view kFastCommandEvent = "fast-command";
+inline constexpr std::string_view kSyncEvent = "aof-fsync-always";
+
+class Latency {
+ public:
+  static constexpr size_t kMaxSlowCommands = 4096;  // whatever slowlog-max-len says; each takes up to 7 KiB
+  static constexpr size_t kMaxSamples = 160;        // of an event
+
+  explicit Latency(const env::Clock& clock) : clock_(clock) {}
+
+  bool is_slow(Duration taken) const { return settings.slower_than_us >= 0 && taken / 1us >= settings.slower_than_us; }
+  bool is_spike(Duration taken) const { return settings.threshold_ms > 0 && taken / 1ms >= settings.threshold_ms; }
+  void log_slow(const Client& client, const kv::CommandSpec& spec, kv::Args args, Duration taken);
+  // Adds a sample if is_spike(taken). `event` is one of the constants above.
+  void note(std::string_view event, Duration taken);
+  int64_t slow_commands() const { return next_id_; }  // ever logged
+
+  LatencySettings settings;
+  std::deque<SlowCommand> slow_log;  // newest first
+  std::map<std::string_view, Spikes> events;
+
+ private:
+  const env::Clock& clock_;
+  int64_t next_id_ = 0;
+};
+
+}  // namespace mneme::node

@@ -1,0 +1,62 @@
+#include "core/service/observe/readings.h"
+
+#include <algorithm>
+
+#include "core/service/blocking/waiter.h"
+
+namespace mneme::node {
+
+namespace {
+
+void raise_to_lag(uint64_t& most, LogIndex commit, LogIndex reached) {
+  if (reached < commit) most = std::max(most, commit.value - reached.value);
+}
+
+}  // namespace
+
+Readings take_readings(const Server& server) {
+  Readings all;
+  for (const auto& [group, replica] : server.replicas.all()) {
+    const raft::Raft& raft = replica->raft();
+    const kv::StateMachine& machine = replica->machine();
+    all.leaderless += !raft.status().leader;
+    all.suspect += raft.status().suspect;
+    all.checkpointing += replica->checkpointer().taking();
+    raise_to_lag(all.apply_lag, raft.status().commit, machine.applied());
+    all.keys += machine.table().totals().keys;
+    all.cached_keys += machine.table().resident_keys();
+    all.most_runs = std::max(all.most_runs, machine.table().files()->runs.size());
+    all.compaction_debt_bytes += replica->checkpointer().compaction_debt_bytes();
+    all.session_bytes += machine.sessions().bytes_used();
+    all.script_bytes += machine.scripts().bytes();
+    if (raft.status().role != raft::Role::kLeader) continue;
+    ++all.leading;
+    if (group != shard::kMetaGroup) all.led_keys += machine.table().totals().keys;
+    for (const ReplicaId member : raft.memberships().now().members())
+      if (member != replica->id())
+        raise_to_lag(all.follower_lag[member.node()], raft.status().commit, raft.match_index(member));
+  }
+  return all;
+}
+
+DiskHealth disk_health(const Server& server) {
+  const replica::SyncWatch& syncs = server.storage.activity.syncs;
+  const uint64_t free_bytes = server.env.disk.free_bytes();
+  return {.is_full = (memory_flags(server) & kDiskFull) != 0 || syncs.lacks_space(),
+          .slow_sync = syncs.slowest(server.env.clock.now()),
+          .free_bytes = free_bytes != UINT64_MAX ? std::optional(free_bytes) : std::nullopt};
+}
+
+size_t blocked_clients(const Server& server) {
+  size_t blocked = 0;
+  for (const auto& [id, client] : server.clients) blocked += client->waiter != nullptr && client->waiter->is_blocked();
+  return blocked;
+}
+
+size_t peer_queue_bytes(const Server& server) {
+  size_t bytes = 0;
+  for (const auto& link : server.peers.connections.links()) bytes += link->outbox.bytes();
+  return bytes;
+}
+
+}  // namespace mneme::node
