@@ -211,6 +211,7 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   config.wants_one_shard = flags.shards == 1;
   if (flags.copies) config.replication_factor = flags.copies;
   config.rack = flags.rack;
+  config.cluster_version = flags.cluster_version;
   config.balance = !flags.no_balance;
   config.accept_loss = flags.accept_loss;
   config.split_bytes = flags.split_bytes;

@@ -9,7 +9,8 @@ namespace mneme::cmd {
 
 namespace {
 
-constexpr uint64_t kMegabyte = 1'000'000;  // the least size of several options, so that they take both 1M and 1Mi
+constexpr uint64_t kMegabyte = 1'000'000;      // the least size of several options, so that they take both 1M and 1Mi
+constexpr uint32_t kOldestClusterVersion = 2;  // releases of version 1 cannot open a data directory of this one
 
 // --help lists the options in the order of these functions.
 
@@ -31,6 +32,11 @@ void add_membership_options(CLI::App& app, NodeFlags& flags) {
   app.add_option("--secret-file", flags.secret_file,
                  "file with the secret that all nodes of a cluster share, from\n"
                  "`mneme cluster secret`; or set MNEME_SECRET to the text of the file");
+  app.add_option("--cluster-version", flags.cluster_version,
+                 "highest cluster version that this node agrees to; with that of the\n"
+                 "previous release, an upgrade can still be taken back")
+      ->check(CLI::Range(kOldestClusterVersion, node::kClusterVersion))
+      ->capture_default_str();
 }
 
 void add_shard_options(CLI::App& app, NodeFlags& flags) {

@@ -25,6 +25,7 @@ struct NodeFlags {
   std::vector<std::string> cluster;
   std::vector<std::string> join;
   std::string secret_file;
+  uint32_t cluster_version = node::kClusterVersion;
   uint32_t shards = 0;  // 0: not given
   uint32_t copies = 0;  // the replication factor; 0: not given
   std::string rack;

@@ -84,6 +84,10 @@ Result<Identity> open_identity(Env& env, const Config& config) {
 
 Result<void> check_cluster_version(const Config& config, const shard::Map& map) {
   if (map.cluster_version() <= config.cluster_version) return {};
+  if (map.cluster_version() <= kClusterVersion)
+    return fail(ErrorCode::kUnsupported,
+                fmt::format("the cluster has version {}, which never falls: start without --cluster-version {}",
+                            map.cluster_version(), config.cluster_version));
   return fail(ErrorCode::kUnsupported,
               fmt::format("the cluster has version {}, and this release supports up to {}: start a newer release",
                           map.cluster_version(), config.cluster_version));
