@@ -222,6 +222,7 @@ foreach(target mneme mneme_service)
 endforeach()
 
 add_subdirectory(tests/bench)
+add_subdirectory(tests/torture)
 enable_testing()
 option(MNEME_REQUIRE_TESTS "Fail if the tests cannot be built" OFF)
 if(MNEME_REQUIRE_TESTS)
