@@ -19,6 +19,7 @@
 #include "sim/store/oracles/rest.h"
 #include "sim/store/oracles/service.h"
 #include "sim/store/oracles/targets.h"
+#include "sim/store/oracles/upgrade.h"
 #include "sim/store/oracles/verdict.h"
 #include "sim/world/network.h"
 
@@ -65,7 +66,10 @@ class KvRun {
     oracle_.uses_specification = options[KvOption::specification] != 0;
     oracle_.max_sessions = cluster_.tuning().max_sessions;
     oracle_.world_time = [this] { return world_.now(); };
-    oracle_.after_apply = [this](GroupId group, const raft::Entry& entry) { growth_.applied(group, entry); };
+    oracle_.after_apply = [this](GroupId group, const raft::Entry& entry) {
+      growth_.applied(group, entry);
+      if (auto early = is_upgrade() ? upgrade_.applied(group, entry) : std::nullopt) found(std::move(*early));
+    };
     if (options[KvOption::leases] != 0)
       oracle_.watch_leases([this](NodeId node) {
         const uint32_t n = nodes_.machine_of(node);
@@ -93,6 +97,7 @@ class KvRun {
   void look_for_growth();
   void look_for_leaks();
   void found(Finding finding);
+  bool is_upgrade() const { return options_[KvOption::previous_release] != 0; }
   uint32_t client_count() const { return static_cast<uint32_t>(options_[KvOption::clients]); }
   Machine& client_machine(uint32_t client) { return world_.machine(nodes_.size() + client); }
 
@@ -114,6 +119,7 @@ class KvRun {
   KvTargets targets_;
   KvService service_{world_, options_};
   const KvRest rest_{world_, options_, oracle_, nodes_, cluster_, damage_};
+  const KvUpgrade upgrade_{world_, oracle_, nodes_, cluster_};
   const KvInspector inspector_{world_, oracle_, nodes_};
   WorldTime growth_due_ = 0;  // world time of the next check
   ClientHistory log_;
@@ -167,6 +173,11 @@ void KvRun::start_other_processes() {
       return run_idle_clients(env, nodes_.address(node), options_[KvOption::idle_clients],
                               std::chrono::milliseconds(options_[WorldOption::duration]));
     });
+  if (is_upgrade() && hooks_.white_box)
+    start("upgrader", [this](Env& env) -> Result<void> {
+      found(upgrade_.try_new_commands(env, std::chrono::milliseconds(options_[KvOption::client_timeout])));
+      return {};
+    });
   if (options_[KvOption::transcripts] > 0)
     start("player",
           [this](Env& env) { return KvPlayer(env, world_, options_, nodes_, cluster_).play_during_faults(); });
@@ -197,6 +208,8 @@ bool KvRun::heal(KvAudit& audit) {
   hostile_.end();
   std::string names;
   for (uint32_t n = 1; n <= nodes_.size(); ++n) {
+    cluster_.install_release(n);
+    if (cluster_.runs_previous_release(n)) cluster_.restart(n);
     if ((first >> n & 1) == 0)
       cluster_.hold_down(n);
     else

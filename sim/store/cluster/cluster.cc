@@ -46,6 +46,7 @@ void KvCluster::make_config(uint32_t n) {
   node::Config& config = servers_[n - 1].config;
   config.listen = nodes_.address(n);
   config.id = NodeId(n <= founders ? n : 0);
+  if (n <= founders && options_[KvOption::previous_release] != 0) --servers_[n - 1].installed_version;
   if (n <= founders && founders > 1)
     for (uint32_t m = 1; m <= founders; ++m) config.cluster.push_back({NodeId(m), nodes_.address(m)});
   config.election_timeout = std::chrono::milliseconds(options_[KvOption::election_timeout]);
@@ -92,6 +93,7 @@ void KvCluster::replace(uint32_t n, WorldTime down, bool same_address) {
   crash(n, CrashKind::kPowerLoss);
   nodes_.replace(n, same_address);
   damage_.replace_disk(n);
+  install_release(n);
   Server& server = servers_[n - 1];
   server.lost = server.retired = false;
   server.config.id = NodeId();
@@ -156,6 +158,7 @@ void KvCluster::boot(uint32_t n) {
   oracle_.stopped(nodes_.id(n));
   // As an operator would: the nodes of the first list may be gone.
   if (!server.config.join.empty()) server.config.join = nodes_.others(n);
+  server.config.cluster_version = server.installed_version;
   server.asked = false;
   server.disk_errors = machine.disk().errors();
   machine.boot(

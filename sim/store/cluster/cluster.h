@@ -51,6 +51,8 @@ class KvCluster final : public FaultHost {
   void restart(uint32_t machine) { crash_for(machine, CrashKind::kKill, kMillisecond); }
   // Restarts the node of a founder on another port, which the node advertises.
   void change_address(uint32_t machine);
+  // From its next start on, the machine's node does not play the previous release any more.
+  void install_release(uint32_t machine) { servers_[machine - 1].installed_version = node::kClusterVersion; }
   // Crashes the machine and keeps it down until let_go().
   void hold_down(uint32_t machine);
   void let_go(uint32_t machine);
@@ -66,6 +68,10 @@ class KvCluster final : public FaultHost {
   // Whether the machine runs a node that belongs to the cluster.
   bool is_serving(uint32_t machine) const;
   std::vector<uint32_t> serving() const;  // all such machines
+  // Whether the machine's last process was started with the previous cluster version.
+  bool runs_previous_release(uint32_t machine) const {
+    return servers_[machine - 1].config.cluster_version < node::kClusterVersion;
+  }
   // The counters of the machine's node; nothing: it does not run.
   std::optional<node::Usage> usage(uint32_t machine) const;
   // Whether every node keeps a connection to every other, however many nodes join.
@@ -103,7 +109,8 @@ class KvCluster final : public FaultHost {
     WorldTime down = 0;              // from that shutdown to the next start
     uint64_t disk_errors = 0;        // DiskState::errors() when the process started
     std::function<node::Usage()> usage;
-    std::string last_end;  // why its node last ended by itself
+    std::string last_end;                                // why its node last ended by itself
+    uint32_t installed_version = node::kClusterVersion;  // the cluster version of its next process
   };
   void make_config(uint32_t machine);
   void boot_later(uint32_t machine, WorldTime delay);

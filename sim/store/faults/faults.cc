@@ -67,11 +67,43 @@ class Intrude final : public KvFault<LinkFault> {
   uint64_t choice_ = 0;  // of what is said or changed
 };
 
+// Only a rolling restart, unless the run has the option `previous_release`.
+class Upgrade final : public KvFault<> {
+ public:
+  bool draw(const FaultDraws& d) override {
+    at /= 2;  // early, so that other faults meet the rise of the version
+    duration = d.lasting(1, 1000);
+    pause_ = static_cast<WorldTime>(d.between(0, 2000, 5)) * kMillisecond;
+    return true;
+  }
+  void strike(KvFaults& run) const override {
+    for (uint32_t nth = 0; nth < run.nodes().founders(); ++nth)
+      run.later(nth * (duration + pause_),
+                [&run, n = 1 + (server - 1 + nth) % run.nodes().founders(), down = duration] {
+                  run.cluster().install_release(n);
+                  run.host().stop_for(n, down);
+                });
+  }
+  std::string text() const override {
+    return fmt::format("rolling upgrade: each node down for {}, then {} until the next", format_seconds(duration),
+                       format_seconds(pause_));
+  }
+  void parameters(FaultParameters& p) override {
+    Fault::parameters(p);
+    p.add("pause", FaultParameters::Type::kTime, pause_);
+  }
+
+ private:
+  WorldTime pause_ = 0;  // from one node's start to the next one's shutdown
+};
+
 constexpr FaultKind kStoreKinds[] = {
     fault_kind<CheckpointRot>(48, {"faults", "checkpoint_rots", "", 0, 1000, 0, 3,
                                    "power losses with damage to one of the machine's checkpoints"}),
     fault_kind<Intrude>(49, {"faults", "intrusions", "", 0, 1000, 0, 8,
                              "connections of an attacker who forges or replays messages between nodes"}),
+    fault_kind<Upgrade>(
+        65, {"faults", "upgrades", "", 0, 10, 0, 0, "orderly restarts of the founders, one by one, with this release"}),
 };
 
 }  // namespace

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <vector>
 
 #include "core/replica/replica.h"
@@ -109,6 +110,13 @@ std::optional<std::string> KvProgress::unsettled() const {
     if (node && node->peer_address != env::to_string(nodes_.address(n)))
       return fmt::format("the shard map has the old address {} of n{}", node->peer_address, n);
   }
+  auto serves_or_has_left = [&](const auto& node) {
+    return node.second.state == shard::NodeState::kRemoved ||
+           (is_alive(node.first) && cluster_.is_serving(nodes_.machine_of(node.first)));
+  };
+  if (map.cluster_version() < node::kClusterVersion && std::ranges::all_of(map.nodes(), serves_or_has_left))
+    return fmt::format("the cluster stays at version {}, although all nodes support a higher one",
+                       map.cluster_version());
   size_t up = 0;
   for (const auto& [id, node] : map.nodes()) up += node.state == shard::NodeState::kUp && is_alive(id);
   const bool balanced = options_[KvOption::balance] != 0 && up >= map.replication_factor();
