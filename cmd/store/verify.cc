@@ -1,16 +1,14 @@
 // mneme verify: checks the data directory of a node that is not running. Never writes.
 #include "core/node/verify.h"
 
-#include <fcntl.h>
 #include <fmt/format.h>
-#include <sys/file.h>
-#include <unistd.h>
 
-#include <cerrno>
 #include <filesystem>
 
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
+#include "cmd/store/backup/commands.h"
+#include "cmd/store/directory_tools.h"
 #include "disk/real_disk.h"
 #include "net/event_loop.h"
 #include "net/random.h"
@@ -20,30 +18,6 @@
 namespace mneme::cmd {
 
 namespace {
-
-// Keeps nodes out of a data directory. Unlike Disk::lock(), it neither creates nor writes the file LOCK, so it works on
-// a read-only file system.
-class ReadersLock {
- public:
-  explicit ReadersLock(const std::string& directory)
-      : descriptor_(::open((directory + "/LOCK").c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK)),
-        is_refused_(descriptor_ >= 0 && ::flock(descriptor_, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) {}
-  ~ReadersLock() {
-    if (descriptor_ >= 0) ::close(descriptor_);
-  }
-  ReadersLock(const ReadersLock&) = delete;
-  ReadersLock& operator=(const ReadersLock&) = delete;
-
-  bool is_refused() const { return is_refused_; }  // a node uses the directory
-
- private:
-  int descriptor_;
-  bool is_refused_;
-};
-
-std::string number_of(uint64_t count, std::string_view noun) {
-  return fmt::format("{} {}{}", grouped(count), noun, count == 1 ? "" : "s");
-}
 
 // Prints the problems and the result, and returns the exit code. Suspends.
 int verify_and_report(Env& env, const std::string& directory) {
@@ -80,6 +54,7 @@ int run_verify(const std::string& directory) {
   std::error_code error;
   if (!std::filesystem::is_directory(directory, error))
     return complain(kUsage, fmt::format("there is no directory {}; give the --data of a node", directory));
+  if (has_backup(directory)) return verify_backup(directory);
   const ReadersLock lock(directory);
   if (lock.is_refused())
     return complain(kUnavailable, fmt::format("the directory {} is in use by a node; stop the node first", directory));
@@ -104,10 +79,9 @@ int run_verify(const std::string& directory) {
 }  // namespace
 
 void add_verify(CLI::App& app, Run& run) {
-  CLI::App* verify =
-      app.add_subcommand("verify", "Check all files in the data directory of a stopped node; never writes");
+  CLI::App* verify = app.add_subcommand("verify", "Check all files of a stopped node, or of a backup; never writes");
   auto directory = std::make_shared<std::string>();
-  verify->add_option("DIR", *directory, "the data directory")->required();
+  verify->add_option("DIR", *directory, "the data directory, or the folder of the backup")->required();
   verify->footer(
       "Exit codes: 0 intact, 69 a node uses the directory, 74 a file is damaged, missing or of another\n"
       "node, 78 a newer release has written a file.\n\n"

@@ -91,6 +91,8 @@ namespace mneme {
   X(all_runs_merged)                 \
   X(tombstone_dropped)               \
   X(manifest_replaced)               \
+  X(backup_file_reused)              \
+  X(restore_repeated)                \
   X(sorted_file_removed)             \
   X(damaged_file_found)              \
   X(damaged_replica_emptied)         \
@@ -98,6 +100,7 @@ namespace mneme {
   X(snapshot_during_merge)           \
   X(disk_full_refused)               \
   X(calm_stretch_judged)             \
+  X(restore_judged)                  \
   X(service_audited)                 \
   X(transcript_played)               \
   X(commands_audited)                \

@@ -1,0 +1,12 @@
+// The part of `mneme verify` for backups. common.h declares the sub-commands `backup` and `restore`.
+#pragma once
+
+#include <string>
+
+namespace mneme::cmd {
+
+bool has_backup(const std::string& directory);
+// Prints the result, and returns the exit code.
+int verify_backup(const std::string& directory);
+
+}  // namespace mneme::cmd

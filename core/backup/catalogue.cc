@@ -1,0 +1,117 @@
+#include "core/backup/catalogue.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+
+namespace mneme::backup {
+
+namespace {
+
+constexpr std::string_view kMagic = "MNEMEBAK";
+
+std::unexpected<Error> damaged_catalogue(std::string_view what) {
+  return fail(ErrorCode::kCorrupt, fmt::format("{} is damaged: {}", kCatalogueFile, what));
+}
+
+Result<std::vector<SavedShard>> decode_shards(Reader& in) {
+  std::vector<SavedShard> shards;
+  shard::SlotSet missing = shard::SlotSet::all();
+  for (uint32_t left = in.u32(); left > 0; --left) {
+    SavedShard saved{.group = in.id<GroupId>(), .node = in.id<NodeId>()};
+    saved.manifest = TRY(kv::decode_manifest(in.blob()));
+    if (saved.manifest.version < kv::kManifestVersion || !cover_slots(missing, saved.manifest.summary.shard.slots))
+      return damaged_catalogue(fmt::format("shard {} does not fit the others", saved.group.value));
+    shards.push_back(std::move(saved));
+  }
+  if (!missing.empty()) return damaged_catalogue(fmt::format("no shard has slot {}", missing.nth(0)));
+  return shards;
+}
+
+}  // namespace
+
+bool cover_slots(shard::SlotSet& missing, const shard::SlotSet& slots) {
+  shard::SlotSet rest = missing;
+  rest.remove(slots);
+  if (slots.empty() || rest.size() + slots.size() != missing.size()) return false;
+  missing = std::move(rest);
+  return true;
+}
+
+uint64_t Catalogue::id() const {
+  uint64_t hash = fold(cluster.value, static_cast<uint64_t>(began.ms));
+  for (const SavedShard& saved : shards) hash = fold(hash, saved.manifest.summary.digest);
+  return hash >> 1 | 1;
+}
+
+uint64_t Catalogue::keys() const {
+  uint64_t sum = 0;
+  for (const SavedShard& saved : shards) sum += saved.manifest.summary.keys;
+  return sum;
+}
+
+const SavedShard& Catalogue::shard_of(uint16_t slot) const {
+  return *std::ranges::find_if(shards,
+                               [&](const SavedShard& one) { return one.manifest.summary.shard.slots.contains(slot); });
+}
+
+std::vector<storage::FileInfo> Catalogue::files() const {
+  std::vector<storage::FileInfo> all;
+  std::set<uint64_t> numbers;
+  for (const SavedShard& saved : shards)
+    for (const storage::RunInfo& run : saved.manifest.runs)
+      for (const storage::FileInfo& file : run.files)
+        if (numbers.insert(file.number).second) all.push_back(file);
+  return all;
+}
+
+uint64_t Catalogue::bytes() const {
+  uint64_t sum = 0;
+  for (const storage::FileInfo& file : files()) sum += file.bytes;
+  return sum;
+}
+
+std::string Catalogue::encode() const {
+  std::string body;
+  Writer out(body);
+  out.u32(kFormatVersion);
+  out.id(cluster);
+  out.i64(began.ms);
+  out.u32(static_cast<uint32_t>(shards.size()));
+  for (const SavedShard& saved : shards) {
+    out.id(saved.group);
+    out.id(saved.node);
+    out.blob(kv::encode_manifest(saved.manifest.summary, saved.manifest.runs));
+  }
+  out.u32(static_cast<uint32_t>(users.size()));
+  for (const std::string& user : users) out.blob(user);
+  std::string head(kMagic);
+  Writer(head).u64(xxh3(body));
+  return head + body;
+}
+
+Result<Catalogue> Catalogue::decode(std::string_view bytes) {
+  Reader in(bytes);
+  if (as_text(in.raw(kMagic.size())) != kMagic) return damaged_catalogue("its magic number is wrong");
+  const uint64_t checksum = in.u64();
+  if (checksum != xxh3(bytes.substr(bytes.size() - in.remaining())))
+    return damaged_catalogue("it does not match its checksum");
+  if (const uint32_t version = in.u32(); version != kFormatVersion)
+    return fail(ErrorCode::kUnsupported,
+                fmt::format("the backup has format version {}, and this build reads version {}; use a newer release",
+                            version, kFormatVersion));
+  Catalogue catalogue{.cluster = in.id<ClusterId>(), .began = {in.i64()}};
+  catalogue.shards = TRY(decode_shards(in));
+  for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) catalogue.users.emplace_back(in.blob());
+  if (!in.ok() || !in.at_end() || catalogue.began.ms < 0 || catalogue.began.ms > limits::kMaxTimeMs)
+    return damaged_catalogue("it is malformed");
+  return catalogue;
+}
+
+Result<Catalogue> Catalogue::read(env::Disk& disk) {
+  const Bytes bytes = TRY(env::read_file(disk, kCatalogueFile, kMaxCatalogueBytes));
+  return decode(as_text(bytes));
+}
+
+}  // namespace mneme::backup

@@ -1,0 +1,64 @@
+// The format of a backup, version 1. A backup is a folder:
+//
+//   catalogue              names everything else; replacing it is the one step from an old backup to a new one
+//   sorted/group-G-N       sorted files (core/storage/format.h), as the nodes have them. N is a hash of the file's
+//                          identity and bytes, so a later backup finds the files that it need not copy
+//   catalogue.tmp, sorted/incoming, LOCK      of a running or interrupted backup; readers ignore them
+//
+// The catalogue. Integers are little-endian, and a string is a 4-byte length and the bytes.
+//
+//   offset size
+//        0    8  magic "MNEMEBAK"
+//        8    8  XXH3 of all later bytes
+//       16    4  format version
+//       20    8  id of the cluster
+//       28    8  Unix time in milliseconds when the backup began
+//       36    4  number of shards. Each: group u64, the node that it was copied from u64, and as a string its
+//                manifest (core/kv/stored/manifest.h), with the numbers that the files have in this folder
+//             4  number of users. Each: a line of ACL LIST, as a string
+//
+// Each hash slot belongs to exactly one shard.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "core/base/time.h"
+#include "core/env/disk.h"
+#include "core/kv/stored/manifest.h"
+
+namespace mneme::backup {
+
+inline constexpr char kCatalogueFile[] = "catalogue";
+inline constexpr uint32_t kFormatVersion = 1;
+inline constexpr size_t kMaxCatalogueBytes = 256 * limits::kMiB;  // five million files
+
+struct SavedShard {
+  GroupId group;
+  NodeId node;
+  kv::Manifest manifest;  // its summary has the log index and the slots
+};
+
+struct Catalogue {
+  ClusterId cluster;
+  WallTime began;
+  std::vector<SavedShard> shards;
+  std::vector<std::string> users;
+
+  uint64_t id() const;  // differs between backups; from 1 to INT64_MAX
+  uint64_t keys() const;
+  const SavedShard& shard_of(uint16_t slot) const;
+  std::vector<storage::FileInfo> files() const;  // each once, although the halves of a split share files
+  uint64_t bytes() const;                        // of those
+
+  std::string encode() const;
+  // kCorrupt; kUnsupported: a later release has written it.
+  static Result<Catalogue> decode(std::string_view bytes);
+  // Also kNotFound: the folder has no catalogue. Suspends.
+  static Result<Catalogue> read(env::Disk& disk);
+};
+
+// Removes a shard's slots from `missing`. False, and no change: the shard has no slot, or one that is not missing.
+[[nodiscard]] bool cover_slots(shard::SlotSet& missing, const shard::SlotSet& slots);
+
+}  // namespace mneme::backup

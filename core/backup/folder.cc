@@ -1,0 +1,85 @@
+#include "core/backup/folder.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+
+namespace mneme::backup {
+
+namespace {
+
+constexpr char kFilesDirectory[] = "sorted";
+static_assert(kFilesDirectory == storage::kSortedDirectory);
+constexpr char kIncomingFile[] = "sorted/incoming";
+// lost+found: the folder may be the root of a file system.
+constexpr std::string_view kOwnNames[] = {kCatalogueFile, "catalogue.tmp", kFilesDirectory, "lost+found"};
+
+Result<void> remove_incoming(env::Disk& disk) {
+  Result<void> removed = disk.remove(kIncomingFile);
+  return removed || removed.error().code == ErrorCode::kNotFound ? Result<void>() : removed;
+}
+
+Result<uint64_t> hash_of_file(env::Disk& disk, const std::string& path) {
+  const auto file = TRY(disk.open(path, env::OpenMode::kRead));
+  const uint64_t size = TRY(file->size());
+  storage::FileHash hash;
+  Bytes piece;
+  for (uint64_t offset = 0; offset < size; offset += piece.size()) {
+    piece.resize(std::min<uint64_t>(size - offset, limits::kCheckpointChunkBytes));
+    TRY(env::read_exactly(*file, offset, piece));
+    hash.add(as_text(piece));
+  }
+  return hash.value();
+}
+
+}  // namespace
+
+Result<Folder> Folder::open(env::Disk& disk) {
+  for (const std::string& name : TRY(disk.list("")))
+    if (std::ranges::find(kOwnNames, name) == std::end(kOwnNames))
+      return fail(ErrorCode::kInvalid,
+                  fmt::format("the folder has '{}', which is no part of a backup; choose an empty folder", name));
+  Folder folder(disk);
+  folder.lock_ = TRY(disk.lock(""));
+  if (auto earlier = Catalogue::read(disk); earlier || earlier.error().code != ErrorCode::kNotFound)
+    folder.earlier_ = TRY(std::move(earlier));
+  TRY(disk.make_dir(kFilesDirectory));
+  TRY(disk.sync_dir(""));
+  return folder;
+}
+
+bool Folder::has(const storage::FileInfo& file) { return hash_of_file(disk_, file.path()) == file.hash; }
+
+Result<void> Folder::add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) {
+  TRY(remove_incoming(disk_));
+  const auto incoming = TRY(disk_.open(kIncomingFile, env::OpenMode::kCreate));
+  storage::FileHash hash;
+  for (uint64_t written = 0, synced = 0; written < file.bytes;) {
+    const std::string piece = TRY(next_piece());
+    hash.add(piece);
+    TRY(incoming->write(written, as_bytes(piece)));
+    written += piece.size();
+    // In parts, because a node may have its log on the same disk.
+    if (written - synced >= limits::kWritebackBytes || written >= file.bytes) {
+      TRY(incoming->sync());
+      synced = written;
+    }
+  }
+  if (hash.value() != file.hash) return fail(ErrorCode::kCorrupt, "its bytes do not match their hash");
+  return disk_.rename(kIncomingFile, file.path());
+}
+
+Result<void> Folder::commit(const Catalogue& catalogue) {
+  TRY(disk_.sync_dir(kFilesDirectory));
+  TRY(env::replace_file(disk_, "", kCatalogueFile, as_bytes(catalogue.encode())));
+  std::set<uint64_t> needed;
+  for (const storage::FileInfo& file : catalogue.files()) needed.insert(file.number);
+  for (const std::string& name : TRY(disk_.list(kFilesDirectory)))
+    if (const storage::FileInfo file = storage::parse_file_name(name);
+        file.number != 0 && !needed.contains(file.number))
+      TRY(disk_.remove(file.path()));
+  return remove_incoming(disk_);
+}
+
+}  // namespace mneme::backup

@@ -1,0 +1,107 @@
+#include "core/backup/reader.h"
+
+#include <fmt/format.h>
+
+#include "core/env/env.h"
+#include "core/kv/commands/restore/stored_form.h"
+#include "core/kv/stored/checkpoint.h"
+#include "core/kv/stored/listing.h"
+
+namespace mneme::backup {
+
+namespace {
+constexpr uint64_t kKeysPerReport = 4096;
+constexpr size_t kMaxCachedPageBytes = 32 * limits::kMiB;
+}  // namespace
+
+ShardReader::ShardReader(env::Disk& disk, fiber::Scheduler& scheduler, const SavedShard& saved)
+    : saved_(saved), files_(disk, scheduler, kRealTuning, {.open_files = limits::kOwnSortedFiles}) {}
+
+std::unexpected<Error> ShardReader::damaged(std::string_view what) const {
+  return fail(ErrorCode::kCorrupt, fmt::format("shard {} is damaged: {}", saved_.group.value, what));
+}
+
+Result<void> ShardReader::open() {
+  kv::StateMachine machine(std::make_shared<kv::Cache>(kRealTuning, &files_));
+  TRY(kv::load(machine, saved_.manifest, files_));
+  layers_.files = machine.table().files();
+  scripts_ = machine.scripts().all();
+  return {};
+}
+
+Result<void> ShardReader::visit_keys(const std::function<Result<void>(const SavedKey&)>& visitor) {
+  const kv::Ownership ownership = saved_.manifest.summary.ownership();
+  storage::Pace pace;
+  Result<void> visited;
+  TRY(kv::visit_key_entries(layers_, ownership, kv::kHeadEntries, kv::kHeadEntries, pace,
+                            [&](const kv::KeyEntry& entry) {
+                              visited = visitor({ownership.spaces.database_of(entry.space), entry.key, entry.value});
+                              return visited.has_value();
+                            }));
+  return visited;
+}
+
+Result<void> ShardReader::visit_fields(const SavedKey& collection,
+                                       const std::function<Result<void>(kv::FieldView)>& visitor) {
+  if (!kv::is_large(collection.value.kind)) {
+    for (std::string_view rest = collection.value.bytes; !rest.empty();) {
+      storage::Entry entry;
+      if (!take_entry(rest, entry)) return damaged("a packed collection is malformed");
+      TRY(visitor({entry.key, entry.value}));
+    }
+    return {};
+  }
+  const kv::CollectionHead head = kv::CollectionHead::decode(collection.value.bytes);
+  const kv::Space space = saved_.manifest.summary.spaces[collection.database];
+  const std::string prefix = kv::element_prefix(space, slot_of(collection.name), head.generation);
+  kv::CollectionHead seen{.generation = head.generation};
+  storage::MergeCursor cursor = layers_.cursor();
+  TRY(cursor.seek(prefix));
+  while (cursor.valid() && cursor.entry().key.starts_with(prefix)) {
+    if (const storage::Entry& entry = cursor.entry(); entry.kind == storage::EntryKind::kValue) {
+      const kv::FieldView field{entry.key.substr(prefix.size()), entry.value};
+      seen.add(field.name, field.value);
+      TRY(visitor(field));
+    }
+    TRY(cursor.next());
+  }
+  files_.evict_pages(kMaxCachedPageBytes);
+  if (seen != head) return damaged("the fields of a collection do not match its head");
+  return {};
+}
+
+Result<void> ShardReader::verify_form(const SavedKey& key) {
+  const kv::Kind kind = key.value.kind;
+  auto expect = [&](bool is_valid) -> Result<void> {
+    if (is_valid) return {};
+    return damaged(fmt::format("a value of the type {} is malformed", kv::type_name(kind)));
+  };
+  if (kv::is_string(kind)) return expect(kv::is_well_formed(kind, key.value.bytes));
+  return visit_fields(key, [&](kv::FieldView field) { return expect(kv::is_well_formed(kv::type_of(kind), field)); });
+}
+
+Result<void> ShardReader::verify(const Progress& progress) {
+  const kv::Summary& summary = saved_.manifest.summary;
+  progress.advanced(Phase::kVerifying, saved_.group, 0, summary.keys);
+  for (const auto& file : layers_.files->files()) TRY(file->verify_bytes());
+  storage::Pace pace;
+  if (auto verified = kv::verify_entries(layers_, summary.ownership(), summary.slot_totals, pace); !verified)
+    return verified.error().code == ErrorCode::kInvalid ? damaged(verified.error().message) : verified;
+  uint64_t keys = 0;
+  return visit_keys([&](const SavedKey& key) {
+    if (++keys % kKeysPerReport == 0) progress.advanced(Phase::kVerifying, saved_.group, keys, summary.keys);
+    return verify_form(key);
+  });
+}
+
+Result<Catalogue> verify(env::Disk& disk, fiber::Scheduler& scheduler, const Progress& progress) {
+  Catalogue catalogue = TRY(Catalogue::read(disk));
+  for (const SavedShard& saved : catalogue.shards) {
+    ShardReader reader(disk, scheduler, saved);
+    TRY(reader.open());
+    TRY(reader.verify(progress));
+  }
+  return catalogue;
+}
+
+}  // namespace mneme::backup

@@ -1,0 +1,210 @@
+#include "core/backup/restore.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <ranges>
+#include <set>
+
+#include "core/backup/reader.h"
+#include "core/base/store_probes.h"
+#include "core/kv/commands/restore/stored_form.h"
+#include "core/protocol/reply.h"
+#include "core/protocol/request.h"
+
+namespace mneme::backup {
+
+namespace {
+
+// What the shards of the target say together.
+struct TargetState {
+  uint64_t keys = 0;
+  kv::RestoreMark last;    // of the highest attempt; open if it is on any shard
+  bool has_ended = false;  // on some shard, so that attempt has written everything
+};
+
+Result<TargetState> ask_state(RemoteCluster& cluster) {
+  const protocol::Reply shards = TRY(cluster.call({"MNEME.RESTORE", "STATE"}));
+  TargetState state;
+  for (const protocol::Reply& shard : shards.elements) {
+    Reader in(shard.text);
+    state.keys += in.u64();
+    const kv::RestoreMark mark = kv::RestoreMark::decode(in);
+    if (mark.attempt > state.last.attempt) state = {.keys = state.keys, .last = mark};
+    if (mark.attempt == state.last.attempt) (mark.is_open ? state.last.is_open : state.has_ended) = true;
+  }
+  return state;
+}
+
+Result<void> check_target(const TargetState& target, uint64_t backup) {
+  if (target.keys == 0 || (target.last.is_open && target.last.backup == backup)) return {};
+  const bool was_restored = target.last.backup == backup;
+  const std::string reason = was_restored ? "this backup was restored into it completely"
+                             : target.last.is_open
+                                 ? "it has a part of another backup"
+                                 : fmt::format("it has {} key{}", target.keys, target.keys == 1 ? "" : "s");
+  return fail(was_restored ? ErrorCode::kExists : ErrorCode::kRefused,
+              fmt::format("the cluster is not empty: {}; restore into a new cluster, or after FLUSHALL", reason));
+}
+
+// "user alice on ..." has the words "user", "alice", "on", ...; at least two.
+std::vector<std::string_view> words_of_user(std::string_view line) {
+  std::vector<std::string_view> words;
+  for (const auto word : std::views::split(line, ' ')) words.emplace_back(word.begin(), word.end());
+  words.resize(std::max<size_t>(words.size(), 2));
+  return words;
+}
+
+// One attempt, from BEGIN to the last command before END.
+class Sender {
+ public:
+  Sender(Env& env, RemoteCluster& cluster, const SendOptions& options, const Progress& progress, uint64_t attempt,
+         Restored& restored)
+      : env_(env),
+        cluster_(cluster),
+        options_(options),
+        progress_(progress),
+        attempt_(fmt::to_string(attempt)),
+        restored_(restored) {}
+
+  Result<void> run();
+
+ private:
+  Result<void> send_shard(const SavedShard& saved);
+  Result<void> send_key(ShardReader& reader, const SavedKey& key, int64_t to_unix_ms);
+  Result<void> send_users(const std::vector<std::string>& existing);
+  void add_word(std::string_view word);
+  Result<void> end_put(const SavedKey& key, int64_t expiry_ms);
+  Result<void> send_window();
+
+  Env& env_;
+  RemoteCluster& cluster_;
+  const SendOptions& options_;
+  const Progress& progress_;
+  const std::string attempt_;
+  Restored& restored_;
+  std::string content_;  // the last words of the next PUT, encoded
+  size_t content_words_ = 0;
+  std::string window_;  // begins with SELECT, because a retry uses another connection
+  size_t window_commands_ = 0;
+  uint8_t database_ = 0;           // of the window's last command
+  std::set<std::string> scripts_;  // that were sent, by SHA-1
+};
+
+Result<void> Sender::run() {
+  // These two fail before any change if the user lacks a permission.
+  const std::vector<std::string> existing = TRY(cluster_.users());
+  TRY(cluster_.call({"SELECT", "0"}));
+  TRY(cluster_.call({"MNEME.RESTORE", "BEGIN", attempt_, fmt::to_string(restored_.catalogue.id())}));
+  for (const SavedShard& saved : restored_.catalogue.shards) TRY(send_shard(saved));
+  restored_.scripts = scripts_.size();
+  return send_users(existing);
+}
+
+Result<void> Sender::send_shard(const SavedShard& saved) {
+  const kv::Summary& summary = saved.manifest.summary;
+  ShardReader reader(env_.disk, env_.scheduler, saved);
+  TRY(reader.open());
+  uint64_t keys = 0;
+  TRY(reader.visit_keys([&](const SavedKey& key) -> Result<void> {
+    if (window_.empty()) progress_.advanced(Phase::kRestoring, saved.group, keys, summary.keys);
+    ++keys;
+    const int64_t expire_at_ms = key.value.expire_at_ms;
+    const bool had_expired = expire_at_ms != 0 && expire_at_ms <= summary.log_time_ms;
+    if (had_expired || (expire_at_ms != 0 && expire_at_ms <= env_.clock.wall().ms - summary.wall_minus_log_ms))
+      ++restored_.expired_keys;
+    // About the others the cluster's clock decides, not that of this machine.
+    return had_expired ? Result<void>() : send_key(reader, key, summary.wall_minus_log_ms);
+  }));
+  for (const auto& [sha, script] : reader.scripts())
+    if (script.order == 0 && scripts_.insert(sha).second) TRY(cluster_.call({"SCRIPT", "LOAD", *script.source}));
+  return send_window();
+}
+
+Result<void> Sender::send_key(ShardReader& reader, const SavedKey& key, int64_t to_unix_ms) {
+  const int64_t expiry_ms = kv::shifted_expiry(key.value.expire_at_ms, to_unix_ms);
+  if (kv::is_string(key.value.kind)) {
+    add_word(key.value.bytes);
+    return end_put(key, expiry_ms);
+  }
+  std::string buffer;
+  TRY(reader.visit_fields(key, [&](kv::FieldView field) -> Result<void> {
+    // A packed collection is one command, because a retry may change the order of commands.
+    if (kv::is_large(key.value.kind) && content_.size() >= options_.command_bytes) TRY(end_put(key, expiry_ms));
+    add_word(field.name);
+    add_word(kv::shifted_value(kv::type_of(key.value.kind), field, to_unix_ms, buffer));
+    return {};
+  }));
+  return end_put(key, expiry_ms);
+}
+
+void Sender::add_word(std::string_view word) {
+  protocol::put_bulk(content_, word);
+  ++content_words_;
+}
+
+Result<void> Sender::end_put(const SavedKey& key, int64_t expiry_ms) {
+  if (std::exchange(database_, key.database) != key.database || window_.empty()) {
+    protocol::put_command(window_, {"SELECT", fmt::to_string(int{key.database})});
+    ++window_commands_;
+  }
+  const std::string kind = fmt::to_string(static_cast<int>(key.value.kind));
+  const std::string expiry = fmt::to_string(expiry_ms);
+  const std::string_view head[] = {"MNEME.RESTORE", "PUT", attempt_, key.name, kind, expiry};
+  protocol::put_array(window_, std::size(head) + std::exchange(content_words_, 0));
+  for (const std::string_view word : head) protocol::put_bulk(window_, word);
+  window_ += content_;
+  content_.clear();
+  ++window_commands_;
+  return window_.size() >= options_.window_bytes ? send_window() : Result<void>();
+}
+
+Result<void> Sender::send_window() {
+  TRY(cluster_.execute(window_, std::exchange(window_commands_, 0)));
+  window_.clear();
+  return {};
+}
+
+Result<void> Sender::send_users(const std::vector<std::string>& existing) {
+  for (const std::string& line : restored_.catalogue.users) {
+    std::vector<std::string_view> words = words_of_user(line);
+    const auto same = std::ranges::find(existing, words[1], [](const auto& one) { return words_of_user(one)[1]; });
+    if (same == existing.end()) {
+      words[0] = "SETUSER";
+      words.insert(words.begin(), "ACL");
+      words.insert(words.begin() + 3, "reset");  // so that a repetition adds nothing
+      std::string command;
+      protocol::put_command(command, words);
+      TRY(cluster_.execute(command));
+      ++restored_.users;
+    } else if (*same != line) {
+      progress_.warn(fmt::format(
+          "the user '{}' keeps the rules that it has in this cluster, which differ from those in the backup; "
+          "ACL SETUSER changes them",
+          words[1]));
+    }
+  }
+  return {};
+}
+
+}  // namespace
+
+Result<Restored> restore(Env& env, const Access& access, const SendOptions& options, const Progress& progress) {
+  Restored restored{TRY(verify(env.disk, env.scheduler, progress))};
+  RemoteCluster cluster(env, access);
+  TRY(cluster.open());
+  const TargetState target = TRY(ask_state(cluster));
+  TRY(check_target(target, restored.catalogue.id()));
+  if (target.last.is_open) env.trace.reached(Probe::restore_repeated);
+
+  Result<void> done = [&]() -> Result<void> {
+    uint64_t attempt = target.last.attempt;
+    if (target.keys == 0 || !target.has_ended) TRY(Sender(env, cluster, options, progress, ++attempt, restored).run());
+    TRY(cluster.call({"MNEME.RESTORE", "END", fmt::to_string(attempt)}));
+    return {};
+  }();
+  if (!done) return fail(done.error().code, done.error().message + "; the restore is incomplete, and can be repeated");
+  return restored;
+}
+
+}  // namespace mneme::backup

@@ -1,0 +1,34 @@
+// Restores the backup in the root of Env::disk into a running cluster of any shape.
+//
+//   verify the backup  ->  ask all shards for their state  ->  BEGIN  ->  keys, scripts, users  ->  END
+//
+// Keys travel as commands through the logs of their new shards (core/kv/commands/restore/commands.cc). The cluster must
+// be empty, or hold an interrupted restore of the same backup, which then begins again.
+//
+// Keys expire at the same time of day as they would have in the old cluster. A user that the new cluster has already
+// stays as it is there, so a restore never locks out its operator.
+#pragma once
+
+#include "core/backup/catalogue.h"
+#include "core/backup/progress.h"
+#include "core/backup/remote.h"
+
+namespace mneme::backup {
+
+struct SendOptions {
+  size_t command_bytes = 64 * limits::kKiB;  // a command of this size takes no further field of its collection
+  size_t window_bytes = limits::kMiB;        // of commands that are sent, and if need be repeated, together
+};
+
+struct Restored {
+  Catalogue catalogue;
+  uint64_t expired_keys = 0;  // of those in the catalogue, by the wall clock of this machine
+  uint64_t scripts = 0;
+  uint64_t users = 0;  // that were created
+};
+
+// Suspends. kRefused: the cluster is not empty. kExists: the same, and its last restore was a complete one of this
+// backup. Also the errors of reader.h and remote.h.
+Result<Restored> restore(Env& env, const Access& access, const SendOptions& options, const Progress& progress);
+
+}  // namespace mneme::backup

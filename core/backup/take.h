@@ -1,0 +1,29 @@
+// Takes a backup of a running cluster into the root of Env::disk.
+//
+// While a slot is missing, a replica that has the slot makes a checkpoint, and its files are copied
+// (core/service/backup/commands.cc). The checkpoint itself says which slots it covers, so shards may split and move
+// meanwhile. Each shard is saved at one log index, with every write that was acknowledged before the backup began.
+// Different shards are saved at different moments.
+#pragma once
+
+#include "core/backup/catalogue.h"
+#include "core/backup/progress.h"
+#include "core/backup/remote.h"
+
+namespace mneme::backup {
+
+struct CopyOptions {
+  uint64_t bytes_per_second = 0;              // 0: no limit
+  uint64_t chunk_bytes = 128 * limits::kKiB;  // that a node reads and sends in one turn; at most kSnapshotChunkBytes
+};
+
+struct Taken {
+  Catalogue catalogue;
+  uint64_t copied_files = 0;  // the folder had the others
+  uint64_t copied_bytes = 0;
+};
+
+// Suspends. kInvalid: the folder has a backup of another cluster. Also the errors of folder.h and remote.h.
+Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, const Progress& progress);
+
+}  // namespace mneme::backup
