@@ -8,6 +8,7 @@
 #include "sim/check/formats.h"
 #include "sim/run/brancher.h"
 #include "sim/store/audit/audit.h"
+#include "sim/store/backups/backups.h"
 #include "sim/store/clients/client_factory.h"
 #include "sim/store/clients/idle_clients.h"
 #include "sim/store/clients/operator.h"
@@ -92,6 +93,8 @@ class KvRun {
   void heal_and_audit();
   bool heal(KvAudit& audit);
   void end_clients(KvAudit& audit);
+  bool back_up_healed_cluster();
+  bool backups_hold(const Result<void>& result);
   bool has_trouble();
   void sample();
   void look_for_growth();
@@ -126,6 +129,7 @@ class KvRun {
   KvClientFactory factory_{world_, nodes_, log_, std::chrono::milliseconds(options_[KvOption::client_timeout]),
                            [this](Finding finding) { found(std::move(finding)); }};
   std::vector<std::unique_ptr<KvClientProcess>> clients_;
+  std::optional<KvBackups> backups_;
   PlannedClient auditor_plan_;
   std::unique_ptr<KvClient> auditor_;
   fiber::Scope* scope_ = nullptr;
@@ -181,6 +185,8 @@ void KvRun::start_other_processes() {
   if (options_[KvOption::transcripts] > 0)
     start("player",
           [this](Env& env) { return KvPlayer(env, world_, options_, nodes_, cluster_).play_during_faults(); });
+  if (options_[KvOption::backups] > 0)
+    backups_.emplace(world_, *scope_, options_, nodes_, hooks_.white_box ? &oracle_.logs() : nullptr);
 }
 
 void KvRun::start_client(uint32_t c) {
@@ -194,7 +200,8 @@ void KvRun::heal_and_audit() {
   KvAudit audit({world_, options_, plan_, oracle_, nodes_, damage_, cluster_, progress_, rest_, service_,
                  client_machine(client_count() + 1), *auditor_, factory_.workloads(), *scope_, hooks_.white_box,
                  finding_, [this](Finding finding) { found(std::move(finding)); }});
-  if (!heal(audit) || options_[KvOption::audit] == static_cast<int64_t>(Audit::kReads)) return;
+  if (!heal(audit) || !back_up_healed_cluster() || options_[KvOption::audit] == static_cast<int64_t>(Audit::kReads))
+    return;
   end_clients(audit);
   audit.examine();
 }
@@ -223,6 +230,17 @@ bool KvRun::heal(KvAudit& audit) {
   for (uint32_t n = 1; n <= nodes_.size(); ++n) cluster_.let_go(n);
   world_.sleep_for(options_[KvOption::election_timeout] * kMillisecond);
   return audit.read_keys("everything was healed");
+}
+
+// Both return false if the run is over.
+bool KvRun::back_up_healed_cluster() {
+  auto must_succeed = [this] { return progress_.must_progress(); };
+  return !backups_ || backups_hold(backups_->take_after_healing(cluster_.serving(), must_succeed));
+}
+
+bool KvRun::backups_hold(const Result<void>& result) {
+  if (!result) found({"backup", result.error().message});
+  return !finding_;
 }
 
 // Lets the clients finish their plans. Then ends every process that is no node.
@@ -301,12 +319,14 @@ void KvRun::main(fiber::Scope& scope) {
   const WorldTime faults_end = std::min(options_[WorldOption::duration] * kMillisecond, end_);
   auto faults = fiber::with_scope(world_.scheduler(), [&](fiber::Scope& inner) {
     striking_ = &inner;
+    if (backups_) inner.spawn_daemon("backups", [this] { backups_hold(backups_->take_during_faults()); });
     faults_.run(scope, plan_.faults, std::min(faults_end, hooks_.until));
   });
   striking_ = nullptr;
   CHECK(faults.has_value());
   cut_ = hooks_.until < faults_end && !finding_;
   if (!finding_ && !cut_) heal_and_audit();
+  if (!finding_ && !cut_ && backups_) backups_hold(backups_->restore());
   if (hooks_.white_box) look_for_growth();
   world_.trace().record(0, "world", "the run ends");
   ended_at_ = world_.now();
