@@ -8,6 +8,7 @@ import cluster
 import data_types
 import guests
 import hashmap
+import operations
 import sharding
 import simulator
 import single
@@ -16,14 +17,15 @@ from common import Problem, Report
 
 PARTS = {"sim": simulator.measure, "checker": checker.measure, "single": single.measure,
          "cluster": cluster.measure, "sharding": sharding.measure, "hashmap": hashmap.measure,
-         "storage": storage.measure, "types": data_types.measure, "guests": guests.measure}
+         "storage": storage.measure, "types": data_types.measure, "operations": operations.measure,
+         "guests": guests.measure}
 
 
 def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # an exception, so that Workspace stops the servers
     parser = argparse.ArgumentParser(prog="script/bench", description="Measures speed and memory against targets.")
     parser.add_argument("parts", nargs="*", metavar="PART",
-                        help="sim, checker, single, cluster, sharding, hashmap, storage, types, guests (default: all)")
+                        help=", ".join(PARTS) + " (default: all)")
     parser.add_argument("--quick", action="store_true", help="three short turns instead of five")
     parser.add_argument("--turns", type=int, help="how many times each system is measured")
     parser.add_argument("--only", default="", help="of loads: only figures with this name part")
