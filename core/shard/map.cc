@@ -50,6 +50,26 @@ Result<Answer> Map::apply(const Command& command) {
   return std::visit([&](const auto& alternative) { return on(alternative); }, command);
 }
 
+Result<Map> Map::successor(ClusterId cluster, const std::vector<Node>& nodes, const std::vector<Shard>& shards) const {
+  Map map = *this;
+  map.cluster_ = cluster;
+  ++map.version_;
+  map.nodes_ = {};
+  map.shards_ = {};
+  for (const Node& node : nodes) {
+    map.nodes_.set(node.id, node);
+    map.next_ids_.node = std::max(map.next_ids_.node, node.id.next());
+  }
+  for (const Shard& shard : shards) {
+    map.shards_.set(shard.group(), shard);
+    map.give_slots(shard.slots, shard.group());
+    map.next_ids_.group = std::max(map.next_ids_.group, shard.group().next());
+  }
+  map.replication_factor_ = std::min(replication_factor_, static_cast<uint32_t>(map.nodes_up()));
+  if (auto wrong = map.check()) return fail(ErrorCode::kCorrupt, fmt::format("{}: {}", kMapName, *wrong));
+  return map;
+}
+
 std::optional<std::string> Map::check() const {
   if (!cluster_) {
     if (*this != Map()) return "the map has content, but no cluster";

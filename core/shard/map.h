@@ -62,6 +62,9 @@ struct Answer {
 class Map {
  public:
   Result<Answer> apply(const Command& command);
+  // The first map of a cluster that replaces this one after a lost majority. It has the given nodes and shards, and the
+  // settings of this map; the replication factor is at most the number of nodes that are up. kCorrupt: check() fails.
+  Result<Map> successor(ClusterId cluster, const std::vector<Node>& nodes, const std::vector<Shard>& shards) const;
 
   ClusterId cluster() const { return cluster_; }  // 0: not founded yet
   uint32_t cluster_version() const { return cluster_version_; }
