@@ -107,6 +107,7 @@ bool Demand::has_loaded_enough() const { return loaded_bytes_ > std::min(limits:
 Result<void> Demand::load_key(const Miss& miss, Table& table, storage::Pace& pace) {
   const HashedKey key(miss.key, miss.space);
   if (table.has(key, miss.need) || has_loaded_enough()) return {};
+  ++cache_->counts.misses;
   const uint64_t lineage = table.lineage();
   if (miss.need != Need::kElements || !table.has(key, Need::kValue)) {
     const std::shared_ptr<const storage::Version> files = table.files();

@@ -43,9 +43,9 @@ bool Table::is_live(const Record* record) const {
 }
 
 Record* Table::look_up(const HashedKey& key, Need need) {
-  ++cache_->counts.lookups;
   const Slot* slot = find_slot(key.space, key.slot);
   Record* record = slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
+  ++cache_->counts.lookups;
   if (!suffices(key, slot, record, need)) {
     if (misses_.empty() || misses_.back().need != need || misses_.back().key != key.key ||
         misses_.back().space != key.space)
