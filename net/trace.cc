@@ -14,6 +14,8 @@
 namespace mneme::net {
 
 namespace {
+constexpr size_t kMostLineBytes = 4096;
+
 std::string_view name_of(env::Level level) {
   switch (level) {
     case env::Level::kDebug: return "debug";
@@ -24,16 +26,32 @@ std::string_view name_of(env::Level level) {
   }
   return "?";
 }
-}  // namespace
 
-std::string format_line(WallTime time, env::Level level, std::string_view area, std::string_view text) {
+std::string utc_text(WallTime time) {
   const int64_t ms = ((time.ms % 1000) + 1000) % 1000;
   const time_t seconds = (time.ms - ms) / 1000;
   tm utc{};
   ::gmtime_r(&seconds, &utc);
+  return fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:03}Z", utc.tm_year + 1900, utc.tm_mon + 1, utc.tm_mday,
+                     utc.tm_hour, utc.tm_min, utc.tm_sec, ms);
+}
+}  // namespace
+
+std::string format_json_line(WallTime time, env::Level level, std::string_view area, std::string_view text) {
+  constexpr size_t kEndBytes = 16;  // for the last character, the dots and the end of the line
   std::string line =
-      fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:03}Z {:<6} {:<8} {}", utc.tm_year + 1900, utc.tm_mon + 1,
-                  utc.tm_mday, utc.tm_hour, utc.tm_min, utc.tm_sec, ms, name_of(level), area, text);
+      fmt::format(R"({{"time":"{}","level":"{}","area":"{}","message":")", utc_text(time), name_of(level), area);
+  for (const char c : printable(text, kMostLineBytes)) {
+    const bool begins_character = (static_cast<unsigned char>(c) & 0xc0) != 0x80;
+    if (begins_character && line.size() + kEndBytes > kMostLineBytes) return line + "...\"}";
+    if (c == '"' || c == '\\') line += '\\';
+    line += c;
+  }
+  return line + "\"}";
+}
+
+std::string format_line(WallTime time, env::Level level, std::string_view area, std::string_view text) {
+  std::string line = fmt::format("{} {:<6} {:<8} {}", utc_text(time), name_of(level), area, text);
   for (char& c : line)
     if (static_cast<unsigned char>(c) < 0x20 || c == 0x7f) c = '?';
   return line;
@@ -46,8 +64,7 @@ LineOutput::LineOutput(int descriptor) : descriptor_(descriptor) {
 
 // Writes each line with one system call, so lines of several processes do not mix.
 bool LineOutput::write(std::string line) {
-  constexpr size_t kMostBytes = 4096;
-  if (line.size() > kMostBytes) line.replace(kMostBytes - 1, std::string::npos, "\n");
+  if (line.size() > kMostLineBytes) line.replace(kMostLineBytes - 1, std::string::npos, "\n");
   for (;;) {
     ssize_t written = -1;
     pollfd ready{.fd = descriptor_, .events = POLLOUT, .revents = 0};
@@ -61,11 +78,11 @@ bool LineOutput::write(std::string line) {
   }
 }
 
-StderrTrace::StderrTrace(const env::Clock& clock, env::Level least)
-    : clock_(clock), least_(least), output_(STDERR_FILENO) {}
+StderrTrace::StderrTrace(const env::Clock& clock, env::Level least, LogFormat format)
+    : clock_(clock), least_(least), format_(format), output_(STDERR_FILENO) {}
 
 void StderrTrace::line(env::Level level, std::string_view area, std::string_view text) {
-  if (wants(level)) say(format_line(clock_.wall(), level, area, text));
+  if (wants(level)) write(formatted(level, area, text));
 }
 
 void StderrTrace::reached(Probe probe) {
@@ -74,12 +91,21 @@ void StderrTrace::reached(Probe probe) {
 }
 
 void StderrTrace::say(std::string_view text) {
+  write(format_ == LogFormat::kJson ? formatted(env::Level::kNotice, "node", text) : printable(text));
+}
+
+std::string StderrTrace::formatted(env::Level level, std::string_view area, std::string_view text) const {
+  return format_ == LogFormat::kJson ? format_json_line(clock_.wall(), level, area, text)
+                                     : printable(format_line(clock_.wall(), level, area, text));
+}
+
+void StderrTrace::write(const std::string& line) {
   if (lost_ > 0) {
     const std::string missing =
         fmt::format("{} log lines were lost here, because the reader of the output was too slow", lost_);
-    if (output_.write(format_line(clock_.wall(), env::Level::kWarn, "log", missing) + "\n")) lost_ = 0;
+    if (output_.write(formatted(env::Level::kWarn, "log", missing) + "\n")) lost_ = 0;
   }
-  if (lost_ > 0 || !output_.write(printable(text) + "\n")) ++lost_;
+  if (lost_ > 0 || !output_.write(line + "\n")) ++lost_;
 }
 
 }  // namespace mneme::net

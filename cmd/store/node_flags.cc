@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "cmd/common/flags.h"
+#include "cmd/store/observe/json_errors.h"
 #include "core/base/hash.h"
 
 namespace mneme::cmd {
@@ -76,6 +77,13 @@ void add_process_options(CLI::App& app, NodeFlags& flags) {
       ->capture_default_str();
   app.add_option("--log", flags.log, "least important level to log: debug, info, notice, warn or error")
       ->check(one_of({"debug", "info", "notice", "warn", "error"}))
+      ->capture_default_str();
+  app.add_option("--log-format", flags.log_format,
+                 "text, or json: one object per line with time, level, area and message")
+      ->check(one_of({"text", "json"}))
+      ->each([](const std::string& format) {
+        if (format == "json") report_errors_as_json();
+      })
       ->capture_default_str();
   app.add_option("--log-probes", flags.log_probes, "NAME,...: log each of these events, such as election_won");
   app.add_option("--slow-turns", flags.slow_turns_ms, "log what blocks the node for this many milliseconds; 0: off")

@@ -37,6 +37,7 @@ struct NodeFlags {
   uint64_t snapshot_bytes_per_second = node::Config().snapshot_bytes_per_second;
   std::string io = "adaptive";
   std::string log = "info";
+  std::string log_format = "text";
   std::vector<std::string> log_probes;
   int64_t election_timeout_ms = 1000;
   int64_t heartbeat_ms = 200;
