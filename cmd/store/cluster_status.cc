@@ -89,11 +89,6 @@ void add_node_troubles(const Survey& all, const Json& node, std::vector<std::str
         fmt::format("sessions take half of --max-memory on n{}: its shards refuse all writes except deletions", id));
   if (own.value("disk_full", false))
     out.push_back(fmt::format("the disk of n{} is nearly full: its shards refuse all writes except deletions", id));
-  if (own.value("disk_slow", false))
-    out.push_back(
-        fmt::format("the disk of n{} is slow: a sync has taken {} ms, and writes may wait as long; check the "
-                    "device, and other programs that use it",
-                    id, grouped(own.value("slow_sync_ms", uint64_t{0}))));
   if (own.value("older_copy", false))
     out.push_back(fmt::format(
         "n{} was started with an older copy of its data directory, or its disk has lost synced writes: acknowledged "
@@ -104,6 +99,18 @@ void add_node_troubles(const Survey& all, const Json& node, std::vector<std::str
       out.push_back(
           fmt::format("n{} may have lost log entries of {} and does not vote there until a leader restores them", id,
                       name_of_shard(group)));
+}
+
+// Unlike troubles, these concern only speed, and may pass by themselves.
+std::vector<std::string> slow_disks(const Survey& all) {
+  std::vector<std::string> out;
+  for (const auto& [id, own] : all.nodes)
+    if (own.value("disk_slow", false))
+      out.push_back(
+          fmt::format("the disk of n{} is slow: a sync has taken {} ms, and writes may wait as long; check the "
+                      "device, and other programs that use it",
+                      id, grouped(own.value("slow_sync_ms", uint64_t{0}))));
+  return out;
 }
 
 // True if so many voters of the shard are suspect that the others are no majority.
@@ -215,7 +222,8 @@ void print(const Survey& all, bool every_shard) {
       fmt::print("\n{} change{} recommended; `mneme cluster rebalance --dry-run` shows the list\n", changes,
                  changes == 1 ? "" : "s");
   }
-  const auto wrong = troubles(all);
+  auto wrong = troubles(all);
+  std::ranges::move(slow_disks(all), std::back_inserter(wrong));
   if (!wrong.empty()) fmt::print("\n");
   for (size_t i = 0; i < std::min(wrong.size(), kShownTroubles); ++i)
     fmt::print("{}{}{}\n", colors.yellow, wrapped(wrong[i], 3), colors.reset);
@@ -253,6 +261,7 @@ Json to_json(const Survey& all) {
     out["plan"] = all.plan;
   }
   out["wrong"] = troubles(all);
+  out["warnings"] = slow_disks(all);
   return out;
 }
 

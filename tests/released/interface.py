@@ -29,7 +29,7 @@ FAILING = ["--set", "latency=500ms", "--set", "heal_timeout=1s", "--set", "durat
 # Whether these fields are null depends on the run.
 OPTIONAL = {"decided", "neighbour"}
 # Whether these lists are empty depends on the run.
-MAY_BE_EMPTY = {"plan", "wrong", "probability"}
+MAY_BE_EMPTY = {"plan", "wrong", "warnings", "probability"}
 FAULT = 'faults = ["0.3s power_losses on=n1 for=0.2s"]'
 
 
