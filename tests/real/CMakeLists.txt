@@ -26,6 +26,8 @@ mneme_real_test(clients clients.py)
 mneme_real_test(expiry expiry.py)
 mneme_real_test(answers answers.py)
 mneme_real_test(syncs syncs.py)
+mneme_real_test(reports reports.py)
+mneme_real_test(exporter exporter.py)
 mneme_real_test(typed_input typed_input.py)
 mneme_real_test(mishaps mishaps.py)
 mneme_real_test(packet_loss packet_loss.py)
@@ -41,6 +43,6 @@ mneme_real_test(apps_failover ../apps/run.py --on failover)
 # These wait for timeouts, or try many cases of one kind.
 set(slow answers beyond_memory exhaustion expiry full_disk hostile keyspace mishaps outside packet_loss replace
          strangers syncs typed_input)
-list(APPEND slow apps apps_failover)  # these need large packages
+list(APPEND slow apps apps_failover exporter)  # these need large packages
 list(TRANSFORM slow PREPEND real_)
 set_property(TEST ${slow} APPEND PROPERTY LABELS slow)

@@ -103,8 +103,9 @@ class Cluster {
 
   Cluster() : Cluster([](Config&) {}) {}
   // `adjust` changes the options of each node.
-  explicit Cluster(const std::function<void(Config&)>& adjust, const sim::MachineOptions& machines = {})
-      : machines_(machines) {
+  explicit Cluster(const std::function<void(Config&)>& adjust, const sim::MachineOptions& machines = {},
+                   sim::Recorder* recorder = nullptr)
+      : world_(1, {}, recorder), machines_(machines) {
     for (uint32_t n = 1; n <= kNodes; ++n) {
       Config config{.id = NodeId(n < kNodes ? n : 0), .listen = {fmt::format("n{}", n), 6399}};
       for (uint32_t m = 1; m < kNodes && n < kNodes; ++m)
@@ -284,7 +285,7 @@ class Cluster {
     return {};
   }
 
-  sim::World world_{1, {}, nullptr};
+  sim::World world_;
   sim::MachineOptions machines_;
   std::vector<Config> configs_;
   fiber::Scope* scope_ = nullptr;

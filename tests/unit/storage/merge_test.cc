@@ -46,6 +46,7 @@ class Tree {
   bool step(
       uint64_t live_bytes, const std::function<void()>& meanwhile = [] {}) {
     const std::optional<MergeStep> step = compactor_->plan(*layers.files, live_bytes);
+    CHECK((compactor_->debt_bytes(*layers.files) > 0) == step.has_value());
     if (!step) return false;
     const MergedStep merged = run_step(*step, output()).value();
     partial_steps += merged.rest.has_value();
