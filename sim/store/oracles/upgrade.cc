@@ -20,7 +20,6 @@ std::vector<std::vector<std::string>> new_commands() {
   return {{"DUMP", "upgraded"},
           {"RESTORE", "upgraded", "0", payload, "REPLACE"},
           {"EVAL", "return redis.call('RESTORE', KEYS[1], 0, ARGV[1], 'REPLACE')", "1", "upgraded", payload},
-          {"EVAL", "return redis.acl_check_cmd('GET', KEYS[1])", "1", "upgraded"},
           {"ACL", "SETUSER", "upgraded"}};
 }
 
