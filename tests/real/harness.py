@@ -139,8 +139,8 @@ def listens(port):
 class Connection:
     """A RESP client that returns replies as raw bytes."""
 
-    def __init__(self, port, seconds=20):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=seconds)
+    def __init__(self, port, seconds=20, host="127.0.0.1"):
+        self.socket = socket.create_connection((host, port), timeout=seconds)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.buffer = bytearray()
         self.at = 0
@@ -278,7 +278,7 @@ class Node:
         def ready():
             require(self.process.poll() is None, f"node {self.id} ended with {self.process.poll()}: {self.output()}")
             try:
-                connection = Connection(self.port, 2)
+                connection = self.connect(2)
                 answer = connection.ask("DBSIZE")
                 connection.close()
                 return answer.startswith(b":")
@@ -286,6 +286,9 @@ class Node:
                 return False
 
         wait_until(ready, seconds, f"node {self.id} serves commands")
+
+    def connect(self, seconds):
+        return Connection(self.port, seconds)
 
     def alive(self):
         return self.process is not None and self.process.poll() is None
@@ -306,7 +309,7 @@ class Node:
     def info(self, section="consensus"):
         """Returns a section of INFO as a dictionary, which is empty if the node cannot be reached."""
         try:
-            connection = Connection(self.port, 2)
+            connection = self.connect(2)
             text = bulk(connection.ask("INFO", section)).decode()
             connection.close()
         except (OSError, Closed):
@@ -367,6 +370,19 @@ class Cluster:
             return None
 
         return wait_until(find, seconds, f"the nodes agree on a leader of group {group}")
+
+
+def replicas_agree(nodes):
+    """Whether all replicas of each group have applied the same entries. Fails if their digests differ nevertheless."""
+    digests = {}  # by group and applied index
+    for node in nodes:
+        groups = node.groups()
+        if not groups and node.info().get("groups") != "0":
+            return False
+        for group, state in groups.items():
+            first = digests.setdefault(group, {}).setdefault(state["applied"], state["digest"])
+            require(first == state["digest"], f"the replicas of group {group} differ at index {state['applied']}")
+    return all(len(indices) == 1 for indices in digests.values())
 
 
 def main(test, seconds):

@@ -6,11 +6,12 @@ mount small disks.
             return why  # skipped
         namespace.drop("tcp dport 7001")
 
-The namespace has only a loopback interface, so no packet can leave it.
+The namespace has only a loopback interface, and a bridge to its own Hosts, so no packet can leave it.
 """
 
 import os
 import shutil
+import socket
 import subprocess
 import sys
 
@@ -36,11 +37,37 @@ def enter():
     os.execvp(UNSHARE[0], [*UNSHARE, sys.executable, *sys.argv])
 
 
-def drop(*matches):
+def drop(*matches, wrapper=()):
     """Drops the arriving packets that one of these nftables expressions matches, and no others."""
     rules = "".join(f"{match} drop\n" for match in matches)
     script = f"flush ruleset\ntable inet loss {{\nchain in {{\ntype filter hook input priority 0\n{rules}}}\n}}\n"
-    subprocess.run(["nft", "-f", "-"], input=script, text=True, check=True)
+    subprocess.run([*wrapper, "nft", "-f", "-"], input=script, text=True, check=True)
+
+
+class Host:
+    """A network namespace with the address 10.77.0.NUMBER, which reaches the other hosts and the test, and lasts as
+    long as the test. A command runs there if it begins with `wrapper`. Call enter() first."""
+
+    def __init__(self, number):
+        harness.require(os.environ.get(INSIDE), "a Host needs enter()")
+        self.address = f"10.77.0.{number}"
+        if "hosts" not in dict(socket.if_nameindex()).values():
+            _ip("link add hosts address 02:00:00:00:00:01 up type bridge", "address add 10.77.0.254/24 dev hosts")
+        # The first process ends with its input. From then on, an open descriptor keeps the namespace.
+        with subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec cat"],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE) as first:
+            first.stdout.readline()
+            descriptor = os.open(f"/proc/{first.pid}/ns/net", os.O_RDONLY)
+            _ip(f"link add host{number} master hosts up type veth peer name eth0 netns {first.pid}")
+        self.wrapper = ["nsenter", f"--net=/proc/{os.getpid()}/fd/{descriptor}"]
+        _ip("link set lo up", f"address add {self.address}/24 dev eth0", "link set eth0 up", wrapper=self.wrapper)
+
+    def drop(self, *matches):
+        drop(*matches, wrapper=self.wrapper)
+
+
+def _ip(*commands, wrapper=()):
+    subprocess.run([*wrapper, "ip", "-batch", "-"], input="\n".join(commands), text=True, check=True)
 
 
 def own_file(path, directory, text):
