@@ -45,13 +45,13 @@ bool Table::is_live(const Record* record) const {
 Record* Table::look_up(const HashedKey& key, Need need) {
   const Slot* slot = find_slot(key.space, key.slot);
   Record* record = slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
-  ++cache_->counts.lookups;
   if (!suffices(key, slot, record, need)) {
     if (misses_.empty() || misses_.back().need != need || misses_.back().key != key.key ||
         misses_.back().space != key.space)
       misses_.push_back({std::string(key.key), need, key.space});
     return nullptr;
   }
+  ++cache_->counts.lookups;  // a lookup that has missed counts when it is repeated
   if (record == nullptr) return nullptr;
   if (!record->used) record->used = true;  // a store would make the CPU write the cache line back
   if (in_entry_ && record->version() <= frozen_version_ && std::exchange(last_cold_hash_, key.hash) != key.hash)

@@ -162,11 +162,12 @@ TEST_CASE("the metrics tell reads from the cache and from files apart", "[observ
     const uint64_t leader = leader_of_data(seen.cluster);
     Talker client(seen.cluster, leader);
     for (int i = 0; i < 100; ++i) client.ask(fmt::format("SETRANGE k{0} 10000 v;GET k{0}", i));
-    CHECK(seen.metric(leader, "cache_lookups_total") >= 200);
+    const double lookups = seen.metric(leader, "cache_lookups_total");
     CHECK(seen.metric(leader, "cache_misses_total") == 0);
     client.ask("CONFIG SET maxmemory 200kb");
     seen.cluster.sleep(10s);
     for (int i = 0; i < 100; ++i) client.ask(fmt::format("GET k{}", i));
+    CHECK(seen.metric(leader, "cache_lookups_total") == lookups + 100);
     CHECK(seen.metric(leader, "cache_misses_total") >= 80);
     CHECK(seen.metric(leader, "checkpoint_duration_seconds_count") > 0);
     CHECK(seen.metric(leader, "keys") == 100);
