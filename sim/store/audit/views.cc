@@ -35,12 +35,12 @@ std::string operator_view(const shard::Map& map, NodeId self) {
                         report.term.value);
   }
   return fmt::format(R"(
-MNEME.MAP -> '{{"cluster":"{0:016x}","version":{1},"copies":{2},..."nodes":[{3}],"shards":[{4}]}}'
-MNEME.STATUS -> '{{"node":{5},..."ready":true,"map_version":{1},..."groups":[{6}]}}'
+MNEME.MAP -> '{{"cluster":"{0:016x}","version":{1},"cluster_version":{9},"copies":{2},..."nodes":[{3}],"shards":[{4}]}}'
+MNEME.STATUS -> '{{"node":{5},..."ready":true,"supported_version":...,"map_version":{1},..."groups":[{6}]}}'
 INFO consensus -> '...cluster_id:{0:016x}\r\nnode_id:{5}\r\n...map_version:{1}\r\nshards:{7}\r\n...{8}'
 )",
                      map.cluster().value, map.version(), map.replication_factor(), nodes, shards, self.value, replicas,
-                     map.shards().size() - 1, info);
+                     map.shards().size() - 1, info, map.cluster_version());
 }
 
 // A node that does not lead a shard sends clients that have asked for the slots to the leader.
