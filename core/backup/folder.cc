@@ -15,6 +15,13 @@ constexpr char kIncomingFile[] = "sorted/incoming";
 // lost+found: the folder may be the root of a file system.
 constexpr std::string_view kOwnNames[] = {kCatalogueFile, "catalogue.tmp", kFilesDirectory, "lost+found"};
 
+// Callers take kRefused for the answer of a node, so a lack of permission becomes kIo.
+template <class T>
+Result<T> as_folder_error(Result<T> result) {
+  if (!result && result.error().code == ErrorCode::kRefused) result.error().code = ErrorCode::kIo;
+  return result;
+}
+
 Result<void> remove_incoming(env::Disk& disk) {
   Result<void> removed = disk.remove(kIncomingFile);
   return removed || removed.error().code == ErrorCode::kNotFound ? Result<void>() : removed;
@@ -41,7 +48,7 @@ Result<Folder> Folder::open(env::Disk& disk) {
       return fail(ErrorCode::kInvalid,
                   fmt::format("the folder has '{}', which is no part of a backup; choose an empty folder", name));
   Folder folder(disk);
-  folder.lock_ = TRY(disk.lock(""));
+  folder.lock_ = TRY(as_folder_error(disk.lock("")));
   if (auto earlier = Catalogue::read(disk); earlier || earlier.error().code != ErrorCode::kNotFound)
     folder.earlier_ = TRY(std::move(earlier));
   TRY(disk.make_dir(kFilesDirectory));
@@ -53,7 +60,7 @@ bool Folder::has(const storage::FileInfo& file) { return hash_of_file(disk_, fil
 
 Result<void> Folder::add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) {
   TRY(remove_incoming(disk_));
-  const auto incoming = TRY(disk_.open(kIncomingFile, env::OpenMode::kCreate));
+  const auto incoming = TRY(as_folder_error(disk_.open(kIncomingFile, env::OpenMode::kCreate)));
   storage::FileHash hash;
   for (uint64_t written = 0, synced = 0; written < file.bytes;) {
     const std::string piece = TRY(next_piece());

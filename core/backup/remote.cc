@@ -85,7 +85,9 @@ std::unexpected<Error> NodeConnection::wrong_reply() const {
 
 Result<void> RemoteCluster::open() {
   auto connection = NodeConnection::open(env_, access_, access_.node);
-  if (!connection) return fail(ErrorCode::kUnavailable, connection.error().message + "; check --node and the access");
+  if (!connection)
+    return fail(ErrorCode::kUnavailable,
+                connection.error().message + "; check --node, and the options for login and TLS");
   connection_ = std::move(*connection);
   return retry([this] { return renew_map(); });
 }
@@ -125,8 +127,10 @@ NodeId RemoteCluster::next_node() {
 
 Result<NodeConnection> RemoteCluster::connect(NodeId node) {
   if (node == first_) return NodeConnection::open(env_, access_, access_.node);
-  const env::Address address = TRY(env::parse_address(map_.node(node)->client_address));
-  return NodeConnection::open(env_, access_, address);
+  const Result<env::Address> address = env::parse_address(map_.node(node)->client_address);
+  if (!address)
+    return fail(ErrorCode::kUnavailable, fmt::format("node {} has lost its address to a new node", node.value));
+  return NodeConnection::open(env_, access_, *address);
 }
 
 Result<Reply> RemoteCluster::execute(std::string_view commands, size_t count) {
@@ -161,6 +165,7 @@ Result<void> RemoteCluster::retry(const std::function<Result<void>()>& step) {
     Result<void> result = step();
     if (result || result.error().code != ErrorCode::kUnavailable || env_.clock.now() >= deadline) return result;
     deadline = std::min(deadline, env_.clock.now() + access_.retry_timeout);
+    if (access_.on_retry) access_.on_retry(result.error());
   }
 }
 

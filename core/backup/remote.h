@@ -22,8 +22,9 @@ struct Access {
   env::Address node;  // any node of the cluster
   // Connects and logs in; empty: Env::network connects.
   std::function<Result<std::unique_ptr<env::Stream>>(const env::Address&)> connect;
-  Duration reply_timeout = 10s;  // longer than node::Config::request_timeout
-  Duration retry_timeout = 60s;  // a step that fails is repeated for so long
+  Duration reply_timeout = 10s;                // longer than node::Config::request_timeout
+  Duration retry_timeout = 60s;                // a step that fails is repeated for so long
+  std::function<void(const Error&)> on_retry;  // may be empty
 };
 
 // After an error, destroy the connection.

@@ -15,6 +15,7 @@
 #include "core/backup/reader.h"
 #include "core/backup/restore.h"
 #include "core/backup/take.h"
+#include "core/base/printable.h"
 #include "core/base/text.h"
 #include "disk/real_disk.h"
 #include "net/event_loop.h"
@@ -40,6 +41,11 @@ void show_backup_phase(backup::Phase phase, GroupId group, uint64_t done, uint64
     return show_progress(fmt::format("shard {}: copied {} of {}", group.value, format_size(done), format_size(total)));
   show_progress(fmt::format("shard {}: {} {} of {}", group.value, phase == kVerifying ? "verified" : "restored",
                             grouped(done), number_of(total, "key")));
+}
+
+void show_backup_retry(const Error& error) {
+  constexpr size_t kShownBytes = 62;  // so that the line fits a terminal
+  show_progress("trying again: " + printable(error.message, kShownBytes));
 }
 
 backup::Progress backup_progress() {
@@ -108,7 +114,8 @@ int run_in_backup_folder(const BackupFlags& flags, BackupWork work) {
   net::StderrTrace trace(loop, env::Level::kError);
   const backup::Access access{.node = *address,
                               .connect = [&](const env::Address& node) { return connect(network, node); },
-                              .retry_timeout = std::chrono::milliseconds(flags.timeout_ms)};
+                              .retry_timeout = std::chrono::milliseconds(flags.timeout_ms),
+                              .on_retry = show_backup_retry};
   int exit = kOk;
   scheduler.run(loop, nullptr, [&] {
     auto disk =
@@ -194,7 +201,8 @@ void add_backup_and_restore(CLI::App& app, Run& run) {
   CLI::App* take = app.add_subcommand("backup", "Copy the data of a running cluster into a folder");
   add_backup_flags(*take, *flags);
   add_size(*take, "--rate", flags->copying.bytes_per_second, {.lowest = 16 * limits::kKiB, .highest = 1ULL << 40},
-           "most bytes to copy in a second, such as 50mb; default: no limit");
+           "most bytes to copy in a second, such as 50mb; default: no limit")
+      ->default_str("");
   take->footer(
       "A backup into the folder of an earlier one copies only new files, and replaces it at the end.\n"
       "Exit codes: 0 done, 2 the folder has something else, 69 the cluster is unavailable or refuses,\n"
