@@ -22,6 +22,7 @@
 #include "core/wal/chain.h"
 #include "core/wal/log.h"
 #include "core/wal/replay.h"
+#include "core/wal/salvage.h"
 #include "core/wal/segment_file.h"
 
 namespace mneme::wal {
@@ -62,6 +63,25 @@ struct Recovery {
     if (chain.never_begun > segments.back().number) TRY(log.remove_segment(chain.never_begun));
     for (uint64_t segment : chain.void_ones) TRY(log.remove_segment(segment));
     return {};
+  }
+
+  // Only step 1.
+  static Result<SalvagedLog> salvage(Env env, Identity identity, const std::string& directory) {
+    Log log(env, identity, {.directory = directory, .accept_loss = true, .must_have_anchor = true});
+    Recovery recovery{log};
+    recovery.anchor = TRY(log.anchor_files_.load());
+    recovery.chain = TRY(find_chain(env.disk, directory, identity, recovery.anchor, true));
+    if (recovery.chain.last_begun == 0) return fail(ErrorCode::kCorrupt, directory + ": the log is missing");
+    log.log_id_ = recovery.chain.log_id;
+    TRY(recovery.replay());
+    std::string damage = recovery.lost_files();
+    if (damage.empty() && recovery.damaged()) damage = recovery.damaged_frame();
+    if (!damage.empty()) {
+      log.table_.mark_suspect();
+      log.table_.drop_incomplete();
+    }
+    recovery.collect_groups();
+    return SalvagedLog{log.take_recovered(), std::move(damage)};
   }
 
   Result<void> make_directory() {
@@ -123,11 +143,14 @@ struct Recovery {
     return {};
   }
 
+  std::string damaged_frame() const {
+    return fmt::format("{}: frame {} at byte {} is damaged: {}", path(cut.segment), cut.sequence, cut.offset, cut.what);
+  }
+
   Result<void> decide() {
     std::string where = lost_files();
     if (where.empty()) {
-      where =
-          fmt::format("{}: frame {} at byte {} is damaged: {}", path(cut.segment), cut.sequence, cut.offset, cut.what);
+      where = damaged_frame();
     } else {
       cut.verdict = Verdict::kDamagedMiddle;
       env.trace.reached(Probe::lost_segment_found);
@@ -249,6 +272,11 @@ struct Recovery {
       log.segments_.push_back({segment.number, segment.decoded.header->segment_bytes});
     TRY(log.anchor_files_.open());
     TRY(log.write_anchor());
+    collect_groups();
+    return {};
+  }
+
+  void collect_groups() {
     for (auto& [id, group] : log.table_.groups())
       log.recovered_.push_back({.group = id,
                                 .generation = group.generation,
@@ -259,7 +287,6 @@ struct Recovery {
                                 .entries = std::move(group.entries),
                                 .suspect = group.suspect});
     log.table_.forget_entries();
-    return {};
   }
 };
 
@@ -267,6 +294,10 @@ Result<std::unique_ptr<Log>> Log::open(Env env, Identity identity, Options optio
   std::unique_ptr<Log> log(new Log(env, identity, std::move(options)));
   TRY(Recovery{*log}.run());
   return log;
+}
+
+Result<SalvagedLog> salvage_log(Env env, Identity identity, const std::string& directory) {
+  return Recovery::salvage(env, identity, directory);
 }
 
 }  // namespace mneme::wal
