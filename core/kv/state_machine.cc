@@ -6,6 +6,7 @@
 #include "core/base/hash.h"
 #include "core/base/store_probes.h"
 #include "core/kv/errors.h"
+#include "core/kv/session_id.h"
 
 namespace mneme::kv {
 
@@ -24,9 +25,7 @@ constexpr size_t kKeptCommandArgs = 1024;
 constexpr uint64_t kStateSeed = 0x6d6e656d652e6d31;
 constexpr uint64_t kShardSeed = 0x6d6e656d652e6431;
 
-// A session id consists of the log index and of the command's position in the batch, which is below 2^20.
-constexpr unsigned kPositionBits = 20;
-static_assert(limits::kMaxEntryBytes / (kBatchCommandBytes + 4) < (size_t{1} << kPositionBits));
+static_assert(limits::kMaxEntryBytes / (kBatchCommandBytes + 4) < (size_t{1} << kSessionPositionBits));
 
 constexpr std::string_view kNotKept = "EXPIRED the reply was too long to be kept for a retry; the command was executed";
 
@@ -66,7 +65,7 @@ void StateMachine::set_shard(ShardState shard) {
 }
 
 SessionId StateMachine::id_at(size_t position) const {
-  return SessionId(applied_.next().value << kPositionBits | position);
+  return SessionId(applied_.next().value << kSessionPositionBits | position);
 }
 
 uint64_t StateMachine::digest() const {

@@ -10,6 +10,7 @@
 #include "core/base/store_sites.h"
 #include "core/base/tuning.h"
 #include "core/raft/text.h"
+#include "core/replica/replay.h"
 #include "core/wal/record.h"
 
 namespace mneme::replica {
@@ -18,35 +19,6 @@ namespace {
 
 constexpr std::string_view kNotBegun = "the shard is not ready yet";
 constexpr std::string_view kGone = "this node no longer has a replica of the shard";
-
-// Collects the splits in the entries that open() applies before there is a Replica.
-struct Splits final : kv::ReplySink {
-  struct Split {
-    raft::LogPosition entry;
-    kv::SplitRequest request;
-    std::unique_ptr<kv::StateMachine> child;
-  };
-
-  bool listens() const override { return false; }
-  void reply(size_t, kv::Execution, std::string_view) override {}
-  void split(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child) override {
-    all.push_back({now, request, std::move(child)});
-  }
-
-  raft::LogPosition now;
-  std::vector<Split> all;
-};
-
-// Applies the entry, and loads in this fiber what it needs. Suspends.
-Result<void> replay(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink) {
-  storage::Pace pace;
-  for (;;) {
-    TRY(apply_entry(machine, entry, sink));
-    const std::shared_ptr<kv::Demand> demand = machine.waiting();
-    if (!demand) return {};
-    for (kv::Demand::Job& job : demand->take_jobs()) TRY(demand->run(job, machine.table(), pace));
-  }
-}
 
 raft::LogPosition last_position(const raft::Durable& durable) {
   if (durable.entries.empty()) return durable.snapshot;
