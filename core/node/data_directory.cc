@@ -8,6 +8,7 @@
 #include "core/cluster/address.h"
 #include "core/cluster/incarnation.h"
 #include "core/node/data_format.h"
+#include "core/node/recover/journal.h"
 #include "core/storage/file_store.h"
 #include "core/wal/anchor.h"
 #include "core/wal/segment_file.h"
@@ -58,6 +59,7 @@ Result<std::string> find_data(env::Disk& disk) {
 }  // namespace
 
 Result<Identity> open_identity(Env& env, const Config& config) {
+  TRY(recover::refuse_if_interrupted(env.disk));
   auto loaded = load_identity(env.disk);
   if (loaded) {
     TRY(check_identity(config, *loaded));

@@ -13,6 +13,7 @@
 #include "core/kv/stored/old_checkpoint.h"
 #include "core/node/data_format.h"
 #include "core/node/inspect.h"
+#include "core/node/recover/journal.h"
 #include "core/node/replica_manager.h"
 #include "core/node/verify_log.h"
 #include "core/replica/checkpoint_store.h"
@@ -231,6 +232,7 @@ void DirectoryVerifier::check_other_names() {
 Result<VerifiedCounts> DirectoryVerifier::run() {
   const std::vector<std::string> names = TRY(env_.disk.list(""));
   if (std::ranges::none_of(names, is_written_by_node)) return fail(ErrorCode::kNotFound, "it has no file of a node");
+  TRY(recover::refuse_if_interrupted(env_.disk));
   const auto identity = check_identity_files();
   if (!identity && identity.error().code == ErrorCode::kUnsupported) return counts_;
   check_map(identity.value_or(Identity()));

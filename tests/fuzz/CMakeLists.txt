@@ -59,6 +59,7 @@ mneme_fuzz_target(fuzz_commands ${commands_runs} LIBRARIES mneme_kv mneme_protoc
 target_compile_definitions(fuzz_commands PRIVATE MNEME_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 mneme_fuzz_target(fuzz_sorted_file ${sorted_file_runs} LIBRARIES mneme_storage)
 mneme_fuzz_target(fuzz_gather ${gather_runs} LIBRARIES mneme_node)
+mneme_fuzz_target(fuzz_recovery ${input_runs} LIBRARIES mneme_node)
 mneme_fuzz_target(fuzz_service_frames ${peer_runs} LIBRARIES mneme_node)
 mneme_fuzz_target(fuzz_history ${history_runs} LIBRARIES mneme_check)
 mneme_fuzz_target(fuzz_script ${script_runs} LIBRARIES mneme_script)

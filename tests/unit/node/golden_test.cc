@@ -13,6 +13,7 @@
 #include "core/cluster/identity.h"
 #include "core/kv/stored/manifest.h"
 #include "tests/unit/node/cluster.h"
+#include "tests/unit/node/files.h"
 
 using namespace mneme;
 using namespace mneme::node;
@@ -23,7 +24,6 @@ namespace fs = std::filesystem;
 
 // Each directory has the keys k0 to k39 with the values "value 0" to "value 39", and the key `city`.
 constexpr int kKeys = 40;
-using Files = std::map<std::string, std::string>;  // contents by path, relative to the data directory
 
 std::string golden_directory(uint32_t format) { return fmt::format(MNEME_SOURCE_DIR "/tests/golden/data/{}", format); }
 
@@ -44,30 +44,6 @@ void write_golden(uint32_t format, const Files& files) {
     fs::create_directories(target.parent_path());
     std::ofstream(target, std::ios::binary) << content;
   }
-}
-
-// Writes the files to a simulated disk.
-Result<void> put_files(Env& env, const Files& files) {
-  for (const auto& [path, content] : files) {
-    if (const size_t slash = path.find('/'); slash != path.npos) TRY(env.disk.make_dir(path.substr(0, slash)));
-    auto file = TRY(env.disk.open(path, env::OpenMode::kCreate));
-    TRY(file->write_and_sync(0, as_bytes(content)));
-  }
-  return {};
-}
-
-// Reads all files of a simulated disk, which has at most one level of folders.
-Result<Files> get_files(Env& env) {
-  Files files;
-  for (const std::string& name : TRY(env.disk.list(""))) {
-    std::vector<std::string> paths{name};
-    if (auto inside = env.disk.list(name)) {
-      paths.clear();
-      for (const std::string& file : *inside) paths.push_back(name + "/" + file);
-    }
-    for (const std::string& path : paths) files[path] = as_text(TRY(env::read_file(env.disk, path, limits::kMiB)));
-  }
-  return files;
 }
 
 // A simulated node on machine n1 whose data directory begins with `files`, and a client on another machine.

@@ -1,0 +1,149 @@
+#include "core/node/recover/plan.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/base/check.h"
+#include "core/kv/session_id.h"
+#include "core/raft/configuration.h"
+#include "core/replica/replay.h"
+
+namespace mneme::node::recover {
+
+namespace {
+
+// Null for slots without a survivor. Learners and suspect replicas take part: their logs are prefixes of a leader's.
+std::vector<SurvivingReplica*> best_replica_by_slot(Remains& remains) {
+  std::vector<SurvivingReplica*> best(kSlots);
+  for (SurvivingReplica& replica : remains.replicas)
+    for (const shard::SlotRange range : replica.machine->shard().slots.ranges())
+      for (uint16_t slot = range.begin; slot < range.end; ++slot)
+        if (!best[slot] || best[slot]->rank < replica.rank) best[slot] = &replica;
+  return best;
+}
+
+// True if the intact survivors could elect the replica. Its log then has all committed entries (Raft, section 5.4.3).
+bool has_intact_majority(const Remains& remains, const SurvivingReplica& candidate) {
+  auto would_vote = [&](ReplicaId voter) {
+    return std::ranges::any_of(remains.replicas, [&](const SurvivingReplica& each) {
+      return each.group == candidate.group && each.id == voter && each.is_intact && each.rank <= candidate.rank;
+    });
+  };
+  auto is_majority = [&](const std::vector<ReplicaId>& voters) {
+    return voters.empty() || 2 * std::ranges::count_if(voters, would_vote) > std::ssize(voters);
+  };
+  const auto configuration = raft::decode_configuration(candidate.machine->configuration());
+  return configuration && is_majority(configuration->voters) && is_majority(configuration->outgoing);
+}
+
+// A split leaves the lower slots to the parent, so the first slot of a shard never changes, and tells its id.
+class ShardIds {
+ public:
+  explicit ShardIds(const Remains& remains) : unused_(remains.map.next_ids().group) {
+    for (const SurvivingReplica& replica : remains.replicas) note(replica.group, replica.machine->shard().slots);
+    for (const auto& [group, shard] : remains.map.shards()) note(group, shard.slots);
+  }
+  GroupId take(uint16_t first_slot) {
+    const auto known = by_first_slot_.find(first_slot);
+    return known != by_first_slot_.end() ? known->second : std::exchange(unused_, unused_.next());
+  }
+
+ private:
+  void note(GroupId group, const shard::SlotSet& slots) {
+    if (!slots.empty()) by_first_slot_[slots.nth(0)] = group;
+    unused_ = std::max(unused_, group.next());
+  }
+
+  std::map<uint16_t, GroupId> by_first_slot_;
+  GroupId unused_;
+};
+
+// Applies a split, and returns the child, which has the slots from `at` on.
+Result<std::shared_ptr<kv::StateMachine>> divide(kv::StateMachine& machine, uint16_t at, GroupId child) {
+  const auto words = kv::split_command({.epoch = machine.shard().epoch, .at = at, .child = child});
+  kv::BatchBuilder batch({.epoch = machine.shard().epoch});
+  batch.add({}, std::vector<std::string_view>(words.begin(), words.end()));
+  const raft::Entry entry{.index = machine.applied().next(),
+                          .kind = raft::EntryKind::kData,
+                          .payload = std::make_shared<const std::string>(std::move(batch).finish())};
+  replica::Splits splits;
+  TRY(replica::replay(machine, entry, splits));
+  CHECK(splits.all.size() == 1);
+  return std::move(splits.all.front().child);
+}
+
+// Takes the slots of `shard` from the replica, and completes its report. The replica keeps its higher slots.
+Result<std::shared_ptr<kv::StateMachine>> take_slots(SurvivingReplica& replica, ShardReport& shard) {
+  std::shared_ptr<kv::StateMachine> machine = replica.machine;
+  if (machine->shard().slots.nth(0) < shard.slots.begin)
+    machine = TRY(divide(*machine, shard.slots.begin, shard.group));
+  if (machine->shard().slots.size() > shard.slots.size())
+    replica.machine = TRY(divide(*machine, shard.slots.end, shard.group));
+  shard.node = replica.id.node();
+  shard.keys = machine->table().totals().keys;
+  shard.last_entry_ms = machine->table().log_time_ms() + machine->table().wall_minus_log_ms();
+  return machine;
+}
+
+// The id of a session has the index of the entry that opened it.
+LogIndex last_meta_index(const Remains& remains) {
+  uint64_t last = 0;
+  for (const SurvivingReplica& replica : remains.replicas) {
+    const kv::SessionTable& sessions = replica.machine->sessions();
+    const uint64_t newest = sessions.all().empty() ? 0 : sessions.all().rbegin()->first;
+    last = std::max(last, std::max(newest, sessions.forgotten().value) >> kv::kSessionPositionBits);
+    if (replica.group == shard::kMetaGroup) last = std::max(last, replica.rank.index.value);
+  }
+  return LogIndex(last);
+}
+
+Result<void> accept_loss(Plan& plan, GroupId group, const Survivor& owner) {
+  std::vector<ShardReport>& shards = plan.report.shards;
+  const auto lost = std::ranges::find(shards, group, &ShardReport::group);
+  if (lost == shards.end())
+    return fail(ErrorCode::kInvalid,
+                fmt::format("--accept-loss: there is no shard {}; --dry-run alone lists the shards", group.value));
+  if (lost->verdict != Verdict::kUnavailable) {
+    plan.report.warnings.push_back(
+        fmt::format("--accept-loss {} has no effect: the shard has a survivor", group.value));
+    return {};
+  }
+  lost->verdict = Verdict::kEmptied;
+  lost->node = owner.identity.node;
+  plan.machines[static_cast<size_t>(lost - shards.begin())] = std::make_shared<kv::StateMachine>(
+      owner.storage.cache, kv::ShardState{Epoch(1), Epoch(1), shard::SlotSet(lost->slots)});
+  return {};
+}
+
+}  // namespace
+
+Result<Plan> make_plan(Remains& remains, const Survivors& survivors, const std::set<GroupId>& accepted_losses) {
+  const shard::Map& map = remains.map;
+  Plan plan{
+      .report = {.old_cluster = map.cluster(), .old_copies = map.replication_factor(), .warnings = remains.warnings},
+      .last_meta_index = last_meta_index(remains)};
+  for (const auto& [node, survivor] : survivors) plan.report.nodes.push_back(node);
+  plan.report.is_map_complete = std::ranges::any_of(remains.replicas, [&](const SurvivingReplica& replica) {
+    return replica.group == shard::kMetaGroup && replica.machine->map().version() == map.version() &&
+           has_intact_majority(remains, replica);
+  });
+
+  const std::vector<SurvivingReplica*> best = best_replica_by_slot(remains);
+  ShardIds ids(remains);
+  for (uint16_t begin = 0, end = 0; begin < kSlots; begin = end) {
+    while (end < kSlots && best[end] == best[begin] && map.owner_of(end) == map.owner_of(begin)) ++end;
+    ShardReport shard{.group = ids.take(begin), .slots = {begin, end}};
+    std::shared_ptr<kv::StateMachine> machine;
+    if (SurvivingReplica* replica = best[begin]) {
+      shard.verdict = has_intact_majority(remains, *replica) ? Verdict::kComplete : Verdict::kMayLackWrites;
+      machine = TRY(take_slots(*replica, shard));
+    }
+    plan.report.shards.push_back(shard);
+    plan.machines.push_back(std::move(machine));
+  }
+  for (const GroupId group : accepted_losses) TRY(accept_loss(plan, group, survivors.begin()->second));
+  return plan;
+}
+
+}  // namespace mneme::node::recover
