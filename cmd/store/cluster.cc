@@ -17,6 +17,8 @@
 #include "cmd/common/flags.h"
 #include "cmd/store/cluster_asker.h"
 #include "cmd/store/connect.h"
+#include "cmd/store/directory_tools.h"
+#include "cmd/store/recover/command.h"
 #include "cmd/store/secret.h"
 #include "core/fiber/scope.h"
 
@@ -130,8 +132,8 @@ int wait_for_founding(Context& context) {
                                 {"ms", context.ms_since(begun)}}
                                .dump());
       else
-        fmt::print("cluster {} is ready: {} nodes, {} shards, {} replicas of each\n",
-                   all->map["cluster"].get<std::string>(), all->nodes.size(), shards, copies);
+        fmt::print("cluster {} is ready: {}, {}, {} of each\n", all->map["cluster"].get<std::string>(),
+                   number_of(all->nodes.size(), "node"), number_of(shards, "shard"), number_of(copies, "replica"));
       return kOk;
     }
     progress.show(missing.front());
@@ -701,7 +703,7 @@ constexpr Command kCommands[] = {
 }  // namespace
 
 void add_cluster(CLI::App& app, Run& run) {
-  CLI::App* cluster = app.add_subcommand("cluster", "Show or change a running cluster");
+  CLI::App* cluster = app.add_subcommand("cluster", "Show or change a running cluster, or recover a lost one");
   cluster->require_subcommand(1);
   cluster->footer("Examples:\n  mneme cluster status --node 127.0.0.1:7001\n  mneme cluster rebalance --dry-run");
   add_password(*cluster);
@@ -714,6 +716,7 @@ void add_cluster(CLI::App& app, Run& run) {
     command.add_options(*one, *flags);
     add_config(*one, "MNEME_CLUSTER_", Configurable::kFlagsOnly);
   }
+  add_recover(*cluster, run);
 }
 
 }  // namespace mneme::cmd

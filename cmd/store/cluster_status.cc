@@ -6,6 +6,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/store/cluster_asker.h"
+#include "core/node/recover/report.h"
 
 namespace mneme::cmd {
 
@@ -72,9 +73,18 @@ Held held_by(const Survey& all, uint64_t node) {
   return held;
 }
 
+// The node on which `mneme cluster recover` has put the shards without a survivor.
+bool is_placeholder(const Json& entry) { return text(entry, "address") == node::recover::kPlaceholderAddress; }
+
+bool has_no_survivor(const Survey& all, const Json& shard) {
+  return std::ranges::any_of(all.map["nodes"], [&](const Json& node) {
+    return is_placeholder(node) && shard["replicas"][0]["node"] == node["id"];
+  });
+}
+
 void add_node_troubles(const Survey& all, const Json& node, std::vector<std::string>& out) {
   const uint64_t id = node["id"];
-  if (node["state"] == "removed") return;
+  if (node["state"] == "removed" || is_placeholder(node)) return;
   const Json& own = all.nodes.at(id);
   if (own.contains("error")) {
     out.push_back(
@@ -129,11 +139,18 @@ bool lacks_intact_majority(const Survey& all, const Json& shard) {
 void add_shard_troubles(const Survey& all, const Json& shard, std::vector<std::string>& out) {
   const std::string name = name_of_shard(shard);
   if (!all.leader_of(shard["group"])) {
+    if (has_no_survivor(all, shard))
+      return out.push_back(
+          fmt::format("{} had no survivor; to start it empty, stop all nodes and run `mneme cluster recover DIR... "
+                      "--accept-loss {}`",
+                      name, shard["group"].get<uint64_t>()));
     out.push_back(lacks_intact_majority(all, shard)
-                      ? fmt::format("{} has no leader and cannot elect one: too many of {} have lost data of it", name,
-                                    replicas_of(shard, ", "))
-                      : fmt::format("{} has no leader: a majority of {} must run and be connected", name,
-                                    replicas_of(shard, ", ")));
+                      ? fmt::format("{} has no leader and cannot elect one: too many of {} have lost data of it; "
+                                    "`mneme cluster recover` continues with what is left",
+                                    name, replicas_of(shard, ", "))
+                      : fmt::format("{} has no leader: a majority of {} must run and be connected; if it is lost "
+                                    "forever, see `mneme cluster recover --help`",
+                                    name, replicas_of(shard, ", ")));
     return;
   }
   size_t voters = 0;

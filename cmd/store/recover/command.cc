@@ -1,0 +1,166 @@
+#include "cmd/store/recover/command.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <sys/stat.h>
+
+#include <list>
+#include <nlohmann/json.hpp>
+
+#include "cmd/common/flags.h"
+#include "cmd/store/directory_tools.h"
+#include "core/node/recover/recover.h"
+#include "disk/real_disk.h"
+#include "net/event_loop.h"
+#include "net/random.h"
+#include "net/tcp.h"
+#include "net/trace.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+namespace recover = node::recover;
+
+struct RecoverFlags {
+  std::vector<std::string> directories;
+  std::vector<uint64_t> accepted_losses;
+  bool dry_run = false;
+  bool json = false;
+};
+
+struct VerdictText {
+  std::string_view name;  // in JSON
+  std::string missing;
+};
+
+VerdictText verdict_text(const recover::ShardReport& shard) {
+  using enum recover::Verdict;
+  if (shard.verdict == kComplete) return {"complete", "nothing: a majority has survived"};
+  if (shard.verdict == kUnavailable) return {"unavailable", "ALL KEYS: no survivor, so it stays unavailable"};
+  if (shard.verdict == kEmptied) return {"emptied", "ALL KEYS: the loss is accepted, so it starts empty"};
+  return {"may_lack_writes", shard.last_entry_ms > 0 ? "writes since " + utc_text(shard.last_entry_ms) : "all writes"};
+}
+
+void print_recovery_json(const recover::Report& report, bool dry_run) {
+  using Object = nlohmann::ordered_json;
+  Object json{{"dry_run", dry_run},
+              {"old_cluster", fmt::format("{:016x}", report.old_cluster.value)},
+              {"cluster", report.cluster ? Object(fmt::format("{:016x}", report.cluster.value)) : Object()},
+              {"old_copies", report.old_copies},
+              {"map_complete", report.is_map_complete},
+              {"warnings", report.warnings}};
+  for (const NodeId node : report.nodes) json["nodes"].push_back(node.value);
+  for (const recover::ShardReport& each : report.shards)
+    json["shards"].push_back({{"group", each.group.value},
+                              {"slots", shard::SlotSet(each.slots).text()},
+                              {"state", verdict_text(each).name},
+                              {"node", each.node.value},
+                              {"keys", each.keys},
+                              {"last_entry_ms", each.last_entry_ms}});
+  fmt::print("{}\n", json.dump(-1, ' ', false, Object::error_handler_t::replace));
+}
+
+void print_recovery(const recover::Report& report, bool dry_run) {
+  const std::string survivors = number_of(report.nodes.size(), "survivor");
+  if (dry_run)
+    fmt::print("would recover cluster {:016x} from {}; nothing was changed\n", report.old_cluster.value, survivors);
+  else
+    fmt::print("recovered cluster {:016x} from {}; its new id is {:016x}\n", report.old_cluster.value, survivors,
+               report.cluster.value);
+  constexpr std::string_view kRow = "  {:<6} {:<12} {:<5} {:>12}  {}\n";
+  fmt::print(kRow, "shard", "slots", "node", "keys", "may be missing");
+  std::vector<uint64_t> unavailable;
+  for (const recover::ShardReport& each : report.shards) {
+    fmt::print(kRow, each.group.value, shard::SlotSet(each.slots).text(),
+               each.node ? fmt::format("n{}", each.node.value) : "-", each.node ? grouped(each.keys) : "-",
+               verdict_text(each).missing);
+    if (!each.node) unavailable.push_back(each.group.value);
+  }
+  if (!report.is_map_complete) fmt::print("the last changes of users may be missing, too; check ACL LIST\n");
+  if (!unavailable.empty())
+    fmt::print("to start the unavailable shards empty, repeat this command with --accept-loss {}\n",
+               fmt::join(unavailable, ","));
+  if (dry_run) return;
+  fmt::print("next: start each survivor with its directory and the cluster secret, and keep the old nodes off\n");
+  if (report.nodes.size() < report.old_copies)
+    fmt::print("then: add {} with --join, and run `mneme cluster copies {}`\n",
+               number_of(report.old_copies - report.nodes.size(), "empty node"), report.old_copies);
+}
+
+int report_recovery_error(const Error& error) {
+  switch (error.code) {
+    case ErrorCode::kInvalid: return complain(kUsage, error.message);
+    case ErrorCode::kBusy: return complain(kUnavailable, error.message + "; stop the node first");
+    case ErrorCode::kRefused: return complain(kUnavailable, error.message);
+    case ErrorCode::kUnsupported: return complain(kConfiguration, error.message);
+    case ErrorCode::kNoSpace: return complain(kIo, error.message + "; make room, and repeat the command");
+    default: return complain(kIo, error.message);
+  }
+}
+
+// Files that root creates in the directory of a service's user would keep its node from starting.
+Result<void> check_recovery_directory(const std::string& path, bool will_write) {
+  struct stat status {};
+  if (::stat(path.c_str(), &status) != 0 || !S_ISDIR(status.st_mode))
+    return fail(ErrorCode::kInvalid, fmt::format("there is no directory {}; give the --data of a node", path));
+  if (will_write && ::stat((path + "/identity").c_str(), &status) == 0 && status.st_uid != ::geteuid())
+    return fail(ErrorCode::kInvalid,
+                fmt::format("the files in {} belong to user {}; run this command as that user", path, status.st_uid));
+  return {};
+}
+
+Result<recover::Report> recover_directories(const RecoverFlags& flags, fiber::Scheduler& scheduler,
+                                            net::EventLoop& loop) {
+  net::TcpNetwork network(loop);
+  net::SystemRandom random;
+  net::StderrTrace trace(loop, env::Level::kError);
+  std::list<ReadersLock> locks;
+  std::vector<std::unique_ptr<env::Disk>> disks;
+  std::vector<recover::DataDirectory> directories;
+  for (const std::string& path : flags.directories) {
+    TRY(check_recovery_directory(path, !flags.dry_run));
+    if (flags.dry_run && locks.emplace_back(path).is_refused())
+      return fail(ErrorCode::kBusy, fmt::format("the directory {} is in use", path));
+    disks.push_back(TRY(disk::open_disk(scheduler, loop, {.root = path, .way = disk::Way::kBlocking})));
+    directories.push_back({path, {scheduler, loop, network, *disks.back(), random, trace}});
+  }
+  recover::Options options{.dry_run = flags.dry_run, .progress = [](auto text) { show_progress(safe_line(text)); }};
+  for (const uint64_t group : flags.accepted_losses) options.accepted_losses.emplace(group);
+  return recover::recover_cluster(directories, options);
+}
+
+int run_recover(const RecoverFlags& flags) {
+  fiber::Scheduler scheduler;
+  net::EventLoop loop(scheduler);
+  Result<recover::Report> report;
+  scheduler.run(loop, nullptr, [&] { report = recover_directories(flags, scheduler, loop); });
+  show_progress("");
+  if (!report) return report_recovery_error(report.error());
+  for (const std::string& warning : report->warnings) warn(warning);
+  (flags.json ? print_recovery_json : print_recovery)(*report, flags.dry_run);
+  return kOk;
+}
+
+}  // namespace
+
+void add_recover(CLI::App& cluster, Run& run) {
+  CLI::App* command = cluster.add_subcommand(
+      "recover", "Make a new cluster of the stopped nodes that are left when a majority is lost");
+  const auto flags = std::make_shared<RecoverFlags>();
+  command->add_option("DIR", flags->directories, "the data directories of all surviving nodes")->required();
+  command->add_flag("--dry-run", flags->dry_run, "print what may be missing, and change nothing");
+  command->add_flag("--json", flags->json, "print one JSON object");
+  add_config(*command, "MNEME_CLUSTER_", Configurable::kFlagsOnly);
+  // After add_config(), so that a forgotten variable never gives up a shard.
+  command->add_option("--accept-loss", flags->accepted_losses, "shards without a survivor that start again empty: 3,7")
+      ->delimiter(',')
+      ->allow_extra_args(false);
+  command->footer(
+      "Each shard continues from its most advanced survivor. The directories are changed in place, and\n"
+      "no other node can return. After an interruption, repeat the command. See docs/RECOVERY.md.\n\n"
+      "Examples:\n  mneme cluster recover n1 --dry-run\n  mneme cluster recover n1 n2 --json");
+  command->callback([flags, &run] { run = [flags] { return run_recover(*flags); }; });
+}
+
+}  // namespace mneme::cmd
