@@ -21,6 +21,10 @@ std::string in_one_line(std::string text) {
 
 bool is_error_reply(const protocol::Reply& reply) { return reply.kind == protocol::Reply::Kind::kError; }
 
+bool is_refusal_for_disk(std::string_view reply) {
+  return (reply.starts_with("-OOM") || reply.starts_with("-EXECABORT")) && reply.contains("OOM disk full");
+}
+
 }  // namespace
 
 Result<Caller> Caller::open(Env& env, World& world, const env::Address& node, Duration timeout) {
@@ -52,7 +56,7 @@ Result<protocol::Reply> Caller::receive(std::string_view request, const Expected
                           env::Level::kInfo);
   if (!bytes && bytes.error().code == ErrorCode::kCorrupt) return fail(ErrorCode::kCorrupt, told());
   if (!bytes || bytes->starts_with("-UNCERTAIN")) return fail(ErrorCode::kTimeout, told());
-  if (is_temporary_error(*bytes) || bytes->starts_with("-OOM disk full")) return fail(ErrorCode::kUnavailable, told());
+  if (is_temporary_error(*bytes) || is_refusal_for_disk(*bytes)) return fail(ErrorCode::kUnavailable, told());
   protocol::Reply reply = protocol::parse_reply(*bytes).value();
   const bool has_error = is_error_reply(reply) || std::ranges::any_of(reply.elements, is_error_reply);
   if (has_error && !(expected.error && bytes->contains(*expected.error)))
