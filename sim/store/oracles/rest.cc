@@ -103,6 +103,8 @@ std::optional<Finding> KvRest::holds_resources(uint32_t n) const {
   if (!usage) return {};
   const size_t streams = world_.network().open_streams(n);
   const size_t peers = oracle_.shape().map().nodes().size() - 1;
+  // One fiber waits for the cluster version to rise, which a node that was lost before its upgrade prevents.
+  const size_t raising = oracle_.shape().map().cluster_version() < node::kClusterVersion ? 1 : 0;
   return first_beyond(
       n, " at rest",
       {{"clients", usage->clients},
@@ -122,7 +124,7 @@ std::optional<Finding> KvRest::holds_resources(uint32_t n) const {
        {"pinned keys", usage->pinned_keys},
        {"sorted files that no replica uses", unused_files(n)},
        {"connections", streams, 2 * peers},
-       {"fibers", world_.scheduler().fibers_of(n), kOwnFibers + peers + streams}});
+       {"fibers", world_.scheduler().fibers_of(n), kOwnFibers + raising + peers + streams}});
 }
 
 std::optional<Finding> KvRest::lags(GroupId group) const {
