@@ -38,6 +38,10 @@ mneme_real_test(bench bench.py)
 mneme_real_test(beyond_memory beyond_memory.py)
 mneme_real_test(full_disk full_disk.py)
 mneme_real_test(damaged_files damaged_files.py)
+mneme_real_test(upgrade upgrade.py)
+mneme_real_test(torture torture.py minute)
+mneme_real_test(torture_itself torture.py planted interrupted)
+set_tests_properties(real_torture real_torture_itself PROPERTIES TIMEOUT 600)
 mneme_real_test(apps ../apps/run.py --on three)
 mneme_real_test(apps_failover ../apps/run.py --on failover)
 
@@ -45,5 +49,6 @@ mneme_real_test(apps_failover ../apps/run.py --on failover)
 set(slow answers beyond_memory exhaustion expiry full_disk hostile keyspace mishaps outside packet_loss replace
          strangers syncs typed_input)
 list(APPEND slow apps apps_failover exporter)  # these need large packages
+list(APPEND slow torture torture_itself)
 list(TRANSFORM slow PREPEND real_)
 set_property(TEST ${slow} APPEND PROPERTY LABELS slow)
