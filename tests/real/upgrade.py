@@ -1,0 +1,130 @@
+"""Upgrades a cluster node by node while the simulator's clients work, takes the upgrade back, and then completes it.
+
+usage: upgrade.py MNEME [--old BINARY]
+
+BINARY is a release of the previous cluster version. Without it, `mneme node --cluster-version` plays that release.
+"""
+
+import collections
+
+import harness
+from harness import CLUSTER_VERSION, Cluster, Connection, require, wait_until
+from workloads import PATIENCE, Clients, program_beside
+
+CONFIGURATION = 78
+SECONDS = 230
+OLD_VERSION = CLUSTER_VERSION - 1
+HOLD = ["--cluster-version", str(OLD_VERSION)]
+NEW_COMMANDS = [["DUMP", "upgraded"], ["ACL", "SETUSER", "upgraded"]]
+# Stores what scripts can see of the release, so the replicas' digests differ unless all releases show the same.
+INQUISITIVE_SCRIPT = """
+local seen = {redis.pcall('DUMP', KEYS[1]), redis.pcall('RESTORE'), redis.pcall('ACL', 'LIST'), redis.pcall('ROLE'),
+              tostring(pcall(function() return redis.acl_check_cmd('GET', KEYS[1]) end)), tostring({})}
+for name in pairs(redis) do seen[#seen + 1] = name end
+return redis.call('RPUSH', KEYS[1], redis.sha1hex(cjson.encode(seen)))"""
+
+Release = collections.namedtuple("Release", "binary flags")
+
+
+def ask(node, *words):
+    """Repeats the command while the cluster has no answer."""
+    def answer():
+        reply = connection.ask(*words)
+        return not reply.startswith((b"-CLUSTERDOWN", b"-UNCERTAIN", b"-TRYAGAIN", b"-LOADING")) and reply
+
+    connection = Connection(node.port, PATIENCE)
+    reply = wait_until(answer, PATIENCE, f"node {node.id} answers {words[0]}")
+    connection.close()
+    return reply
+
+
+class Upgrade:
+    def __init__(self, binary, old):
+        directory = harness.temporary_directory()
+        self.binary = binary
+        self.cluster = Cluster(binary, directory, shards=3, flags=["--segment", "2", "--checkpoint", "1"])
+        self.nodes = self.cluster.nodes
+        self.arguments = {node: node.command[1:] for node in self.nodes}
+        for node in self.nodes:
+            self.install(node, old)
+        self.cluster.start(OLD_VERSION)
+        addresses = [f"127.0.0.1:{node.port}" for node in self.nodes]
+        self.clients = Clients(program_beside(binary), directory, 1, SECONDS, addresses)
+
+    def install(self, node, release):
+        node.command = [release.binary, *self.arguments[node], *release.flags]
+
+    def stop(self, node):
+        wait_until(self.clients.progress(), PATIENCE, "the clients make progress")
+        require(node.terminate(PATIENCE) == 0, f"SIGTERM ends node {node.id}: {node.output()}")
+
+    def restart(self, node, release):
+        self.stop(node)
+        self.install(node, release)
+        node.started(PATIENCE)
+
+    def require_old_version(self):
+        self.cluster.wait_for_version(OLD_VERSION)  # a node may start with an older copy of the shard map
+        for node in self.nodes:
+            require(int(node.info()["cluster_version"]) <= OLD_VERSION, f"the version has risen at node {node.id}")
+            for words in NEW_COMMANDS:
+                require(ask(node, *words).startswith(b"-ERR"), f"node {node.id} does not refuse {words}")
+            reply = ask(node, "EVAL", INQUISITIVE_SCRIPT, 1, "seen")
+            require(reply.startswith(b":"), f"node {node.id} answers the script with {reply}")
+        ask(self.nodes[0], "SET", "{seen}large", bytes(1 << 20))  # so each release takes checkpoints
+
+    def status(self):
+        done = harness.run([self.binary, "cluster", "status", "--json", "--node", f"127.0.0.1:{self.nodes[0].port}",
+                            "--timeout", f"{PATIENCE}s"], None)
+        status = harness.as_json(done.stdout)
+        require(status, f"cluster status ends with {done.returncode}: {done.stderr}")
+        return status
+
+    def require_refusal(self, node, release):
+        self.stop(node)
+        command = node.command
+        self.install(node, release)
+        done = harness.run(node.command, PATIENCE)
+        require(done.returncode == CONFIGURATION, f"the old release ends with {done.returncode}: {done.stderr}")
+        print(f"  {done.stderr.splitlines()[-1]}", flush=True)
+        node.command = command
+        node.started(PATIENCE)
+
+    def judge(self):
+        self.clients.finish(self.binary)
+        require(not self.clients.findings, "\n".join(self.clients.findings))
+        wait_until(lambda: harness.replicas_agree(self.nodes), PATIENCE, "all replicas have applied their whole log")
+        for node in self.nodes:
+            require(node.terminate(PATIENCE) == 0, f"SIGTERM ends node {node.id}: {node.output()}")
+            harness.require_intact(self.binary, node.data)
+        print(f"linearizable: {self.clients.summary()}")
+
+
+def test(binary, arguments):
+    require(arguments[:-1] == ["--old"] or not arguments, "usage: upgrade.py MNEME [--old BINARY]")
+    new, held = Release(binary, []), Release(binary, HOLD)
+    old = Release(arguments[1], []) if arguments else held
+    upgrade = Upgrade(binary, old)
+    *others, last = upgrade.nodes
+    steps = [("the new release, held at the old version", upgrade.nodes, held)] if old != held else []
+    steps += [("the new release on all nodes but one", others, new), ("the way back", upgrade.nodes, old),
+              ("the new release again", others, new)]
+    for name, nodes, release in steps:
+        print(name, flush=True)
+        for node in nodes:
+            upgrade.restart(node, release)
+            upgrade.require_old_version()
+    status = upgrade.status()
+    require((status["cluster_version"], status["nodes"][0]["supported_version"]) == (OLD_VERSION, CLUSTER_VERSION),
+            f"the status shows both versions: {status}")
+
+    print("the last node", flush=True)
+    upgrade.restart(last, new)
+    upgrade.cluster.wait_for_version()
+    for words in NEW_COMMANDS:
+        require(not ask(last, *words).startswith(b"-"), f"{words} fails after the upgrade")
+    upgrade.require_refusal(last, old)
+    upgrade.judge()
+
+
+harness.main(test, SECONDS)
