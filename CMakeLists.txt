@@ -166,6 +166,7 @@ endif()
 find_package(OpenSSL 3.0 REQUIRED)                    # TLS, and the proofs and authentication codes between nodes
 find_library(URING uring REQUIRED)                    # file I/O that does not block the reactor, if the kernel permits it
 find_library(LZ4 lz4 REQUIRED)                        # compresses the blocks of sorted files
+find_library(LZF lzf REQUIRED)                        # decompresses the strings in payloads of RESTORE
 find_package(Threads REQUIRED)                        # helper threads: file I/O without io_uring, and name lookup
 mneme_library(mneme_raft core/raft DEPENDS mneme_base)
 mneme_library(mneme_protocol core/protocol DEPENDS mneme_base OpenSSL::Crypto)
@@ -177,7 +178,7 @@ if(CMAKE_CXX_FLAGS MATCHES "-Og")
 endif()
 mneme_library(mneme_script core/script OPTIMISE -O2 DEPENDS mneme_fiber mneme_protocol)
 include(core/script/lua.cmake)
-mneme_library(mneme_kv core/kv DEPENDS mneme_script mneme_shard mneme_storage)
+mneme_library(mneme_kv core/kv DEPENDS mneme_script mneme_shard mneme_storage ${LZF})
 mneme_library(mneme_wal core/wal DEPENDS mneme_env mneme_raft)
 mneme_library(mneme_replica core/replica DEPENDS mneme_wal mneme_raft mneme_kv mneme_protocol)
 mneme_library(mneme_cluster core/cluster OPTIMISE -O2 DEPENDS mneme_env mneme_shard)

@@ -96,13 +96,11 @@ std::span<const CommandSpec> data_commands() {
     for (const auto some : {hash_commands(), key_commands(), keyspace_commands(), string_commands()})
       rows.insert(rows.end(), some.begin(), some.end());
     for (const auto some : {
-             bit_commands(),         database_commands(),       hyperloglog_commands(),
-             lcs_commands(),         list_commands(),           object_commands(),
-             restore_commands(),     script_commands(),         set_algebra_commands(),
-             set_commands(),         sort_commands(),           sorted_range_commands(),
-             sorted_set_commands(),  stream_entry_commands(),   stream_group_commands(),
-             stream_info_commands(), stream_pending_commands(), stream_read_commands(),
-             watch_commands(),
+             bit_commands(),          database_commands(),       dump_commands(),         hyperloglog_commands(),
+             lcs_commands(),          list_commands(),           object_commands(),       restore_commands(),
+             script_commands(),       set_algebra_commands(),    set_commands(),          sort_commands(),
+             sorted_range_commands(), sorted_set_commands(),     stream_entry_commands(), stream_group_commands(),
+             stream_info_commands(),  stream_pending_commands(), stream_read_commands(),  watch_commands(),
          })
       for (const CommandSpec& row : some) rows.emplace_back(row).flags |= kVersion2;
     return rows;

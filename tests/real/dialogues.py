@@ -15,7 +15,7 @@ NOT_IN_MULTI = {b"scan", b"hello", b"client", b"auth"}
 NEWER = {b"client|setinfo", b"client|no-touch"}
 OURS_ONLY = {b"cas", b"range", b"session|open", b"session|resume", b"session|seq", b"mneme.setnum", b"mneme.gettyped",
              b"mneme.status", b"mneme.map", b"mneme.split", b"mneme.transfer"}
-NOT_HERE = {b"wait", b"dump", b"lastsave", b"save", b"bgsave", b"debug"}
+NOT_HERE = {b"wait", b"lastsave", b"save", b"bgsave", b"debug"}
 
 
 def _name(command):

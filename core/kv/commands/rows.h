@@ -8,6 +8,7 @@ namespace mneme::kv {
 
 [[nodiscard]] std::span<const CommandSpec> bit_commands();
 [[nodiscard]] std::span<const CommandSpec> database_commands();
+[[nodiscard]] std::span<const CommandSpec> dump_commands();
 [[nodiscard]] std::span<const CommandSpec> hash_commands();
 [[nodiscard]] std::span<const CommandSpec> hyperloglog_commands();
 [[nodiscard]] std::span<const CommandSpec> key_commands();

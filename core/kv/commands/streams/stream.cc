@@ -210,11 +210,11 @@ void WritableStream::put_extent(const Extent& extent) {
   put_header({extent.last_id, extent.max_deleted_id, extent.entries_added - extent.length, header().last_serial});
 }
 
-Result<void> WritableStream::add_group(Group group) {
+Result<Group> WritableStream::add_group(Group group) {
   TRY(check_growth());
   group.serial = TRY(serial_for(group.name));
   put_group(group);
-  return {};
+  return group;
 }
 
 void WritableStream::put_group(const Group& group) {
@@ -227,18 +227,28 @@ void WritableStream::erase_group(const Group& group) {
   erase(encoded(Section::kGroups, group.name));
 }
 
+Result<Consumer> WritableStream::add_consumer(const Group& group, std::string_view name, int64_t seen_ms) {
+  const uint64_t serial = TRY(serial_for(name));
+  Consumer added{std::string(name), serial, seen_ms};
+  set(encoded(Section::kConsumerNames, serial), name);
+  put_consumer(group, added);
+  return added;
+}
+
 Result<Consumer> WritableStream::meet_consumer(const Group& group, std::string_view name) {
   std::optional<Consumer> met = consumer(group, name);
-  if (met && met->seen_ms == store_.log_time_ms()) return *std::move(met);
   if (!met) {
-    const uint64_t serial = TRY(serial_for(name));
-    met = Consumer{std::string(name), serial};
-    set(encoded(Section::kConsumerNames, serial), name);
+    met = TRY(add_consumer(group, name, store_.log_time_ms()));
     store_.notify(EventClass::kStream, "xgroup-createconsumer", key_);
+  } else if (met->seen_ms != store_.log_time_ms()) {
+    met->seen_ms = store_.log_time_ms();
+    put_consumer(group, *met);
   }
-  met->seen_ms = store_.log_time_ms();
-  set(encoded(Section::kConsumers, group.serial, name), encoded(met->serial, met->seen_ms));
   return *std::move(met);
+}
+
+void WritableStream::put_consumer(const Group& group, const Consumer& consumer) {
+  set(encoded(Section::kConsumers, group.serial, consumer.name), encoded(consumer.serial, consumer.seen_ms));
 }
 
 size_t WritableStream::erase_consumer(const Group& group, const Consumer& consumer) {
@@ -266,7 +276,7 @@ void WritableStream::erase_pending(const Group& group, const Pending& pending) {
 
 // Not asked for deliveries, so consumers can empty a stream that is full.
 Result<void> WritableStream::check_growth() const {
-  if (std::string reply; !may_grow(store_, fields_, reply)) return rejected_as(reply);
+  if (std::string reply; is_limited_ && !may_grow(store_, fields_, reply)) return rejected_as(reply);
   return {};
 }
 

@@ -111,6 +111,8 @@ class Stream {
 class WritableStream : public Stream {
  public:
   static Result<WritableStream> open(Store& store, std::string_view key);
+  // For a caller that has checked the size of all its writes, and must not fail between them.
+  void ignore_collection_limit() { is_limited_ = false; }
 
   // `id` is greater than last_id(). `words`: fields and values in turn.
   Result<void> append(EntryId id, Args words);
@@ -120,10 +122,12 @@ class WritableStream : public Stream {
   void put_extent(const Extent& extent);
 
   // Gives the group its serial. Creates the stream if necessary.
-  Result<void> add_group(Group group);
+  Result<Group> add_group(Group group);
   void put_group(const Group& group);
   void erase_group(const Group& group);
 
+  // The group has no consumer of this name.
+  Result<Consumer> add_consumer(const Group& group, std::string_view name, int64_t seen_ms);
   // Finds or creates the consumer, and notes that it was seen now.
   Result<Consumer> meet_consumer(const Group& group, std::string_view name);
   // Returns the number of pending entries that are erased with the consumer.
@@ -138,6 +142,7 @@ class WritableStream : public Stream {
       : Stream(fields), store_(store), key_(key) {}
   Result<void> check_growth() const;
   Result<uint64_t> serial_for(std::string_view name);
+  void put_consumer(const Group& group, const Consumer& consumer);
   void put_header(const Header& header);
   void count_removed(size_t entries, EntryId deleted_id);
   void set(std::string_view name, std::string_view value);
@@ -146,6 +151,7 @@ class WritableStream : public Stream {
 
   Store& store_;
   std::string_view key_;
+  bool is_limited_ = true;
 };
 
 // The errors for a missing group: of XGROUP and XINFO, which have found the key, and of the other commands.

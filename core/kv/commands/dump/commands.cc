@@ -1,0 +1,99 @@
+// DUMP and RESTORE, which move one key between Mneme, Redis and Valkey.
+#include "core/kv/commands/deadline.h"
+#include "core/kv/commands/dump/payload.h"
+#include "core/kv/commands/dump/stored.h"
+#include "core/kv/commands/replying.h"
+#include "core/kv/commands/rows.h"
+
+namespace mneme::kv::dump {
+
+namespace {
+
+constexpr uint64_t kWorkOfPayloadByte = 4;  // see core/kv/work.h
+
+Result<void> dump_key(Args args, Reading& reading, std::string& out) {
+  const std::optional<Head> head = reading.head(args[1]);
+  if (!head) {
+    protocol::put_null(out);
+    return {};
+  }
+  if (head->size > limits::kMaxReplyBytes) return rejected(kReplyTooLong);
+  const std::string payload = encode(TRY(contents_of(reading, args[1], type_of(head->kind))));
+  reading.store.work += kWorkOfPayloadByte * payload.size();
+  protocol::put_bulk(out, payload);
+  return {};
+}
+
+struct RestoreOptions {
+  bool replaces = false;
+  bool is_absolute = false;
+};
+
+// IDLETIME and FREQ guide Redis's eviction of keys, so here they are only checked.
+Result<RestoreOptions> parse_restore_options(Args words) {
+  RestoreOptions options;
+  std::optional<int64_t> idle_seconds;
+  std::optional<int64_t> frequency;
+  for (size_t at = 0; at < words.size(); ++at) {
+    if (has_option(words, at, "replace")) {
+      options.replaces = true;
+    } else if (has_option(words, at, "absttl")) {
+      options.is_absolute = true;
+    } else if (has_option(words, at, "idletime", 1) && !frequency) {
+      idle_seconds = TRY(checked_integer(words[++at]));
+      if (*idle_seconds < 0) return rejected("ERR Invalid IDLETIME value, must be >= 0");
+    } else if (has_option(words, at, "freq", 1) && !idle_seconds) {
+      frequency = TRY(checked_integer(words[++at]));
+      if (*frequency < 0 || *frequency > UINT8_MAX) return rejected("ERR Invalid FREQ value, must be >= 0 and <= 255");
+    } else {
+      return rejected(kSyntaxError);
+    }
+  }
+  return options;
+}
+
+// Returns log time; nothing: the key never expires.
+Result<std::optional<int64_t>> parse_restored_expiry(std::string_view text, bool is_absolute, const Store& store) {
+  int64_t ms = TRY(checked_integer(text));
+  if (ms < 0) return rejected("ERR Invalid TTL value, must be >= 0");
+  if (ms == 0) return std::nullopt;
+  if (!to_deadline(ms, Unit::kMs, is_absolute, store)) return rejected("ERR invalid expire time in 'restore' command");
+  return ms;
+}
+
+// RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds | FREQ frequency]
+Result<void> restore_key(Args args, Store& store, std::string& out) {
+  const std::string_view key = args[1];
+  const RestoreOptions options = TRY(parse_restore_options(args.subspan(4)));
+  if (!options.replaces && store.head(key)) return rejected("BUSYKEY Target key name already exists.");
+  const std::optional<int64_t> expire_at_ms = TRY(parse_restored_expiry(args[2], options.is_absolute, store));
+
+  Budget budget{.limit = kMaxRestoredBytes};
+  const Result<Contents> contents = decode(args[3], budget);
+  store.work += kWorkOfPayloadByte * (args[3].size() + budget.decompressed + budget.unpacked);
+  if (!contents) return rejected("ERR " + contents.error().message);
+
+  if (expire_at_ms && *expire_at_ms <= store.log_time_ms()) {
+    store.erase_and_notify(key);
+  } else {
+    TRY(store_contents(store, key, *contents, expire_at_ms.value_or(0)));
+    store.notify(EventClass::kGeneric, "restore", key);
+  }
+  protocol::put_ok(out);
+  return {};
+}
+
+constexpr uint64_t kRestoreFlags = kGrow | kMayExpire | kDangerous | kVersion3;
+// clang-format off
+constexpr CommandSpec kDumpRows[] = {
+  {"dump", 2, kRead | kLongReply | kVersion3, 1, 1, 1, "generic", "2.6.0", "Returns a value in the format of Redis, for RESTORE", replying<dump_key>},
+  {"restore", -4, kRestoreFlags, 1, 1, 1, "generic", "2.6.0", "Creates a key from a reply of DUMP", replying<restore_key>},
+  {"restore-asking", -4, kRestoreFlags, 1, 1, 1, "server", "3.0.0", "RESTORE, as MIGRATE of a Redis Cluster sends it", replying<restore_key>},
+};
+// clang-format on
+
+}  // namespace
+
+}  // namespace mneme::kv::dump
+
+std::span<const mneme::kv::CommandSpec> mneme::kv::dump_commands() { return dump::kDumpRows; }

@@ -1,0 +1,63 @@
+// The value of one key, independent of how Redis encodes it and of how Mneme stores it.
+#pragma once
+
+#include <forward_list>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/kv/commands/streams/stream.h"
+#include "core/kv/value.h"
+
+namespace mneme::kv::dump {
+
+// All times are Unix times.
+struct StreamContents {
+  struct Entry {
+    streams::EntryId id;
+    size_t first_word = 0;  // in Contents::words
+    size_t words = 0;
+  };
+  struct Consumer {
+    std::string_view name;
+    int64_t seen_ms = 0;
+  };
+  struct Pending {
+    streams::EntryId id;  // its entry may be deleted
+    int64_t delivered_ms = 0;
+    uint64_t deliveries = 0;
+    size_t consumer = 0;  // in Group::consumers
+  };
+  struct Group {
+    std::string_view name;
+    streams::EntryId last_delivered;
+    std::optional<uint64_t> entries_read;
+    std::vector<Consumer> consumers;
+    std::vector<Pending> pending;  // ascending
+  };
+
+  streams::Extent extent;
+  std::vector<Entry> entries;  // ascending
+  std::vector<Group> groups;
+};
+
+// The views refer to kept text, or to the payload or store from which the contents were read.
+class Contents {
+ public:
+  explicit Contents(Type of_type = Type::kString) : type(of_type) {}
+  Contents(Contents&&) = default;  // no copies: their views would refer to the original
+
+  Type type;
+  // The string; the elements or members; of a hash or stream, fields and values in turn.
+  std::vector<std::string_view> words;
+  std::vector<double> scores;  // of a sorted set, one for each word
+  StreamContents stream;
+
+  Args words_of(const StreamContents::Entry& entry) const { return Args(words).subspan(entry.first_word, entry.words); }
+  std::string_view keep(std::string text) { return kept_.emplace_front(std::move(text)); }
+
+ private:
+  std::forward_list<std::string> kept_;
+};
+
+}  // namespace mneme::kv::dump

@@ -1,0 +1,175 @@
+#include "core/kv/commands/dump/payload.h"
+
+#include <fmt/format.h>
+
+#include <bit>
+#include <boost/crc.hpp>
+#include <cmath>
+#include <limits>
+
+#include "core/base/bytes.h"
+#include "core/kv/commands/dump/packed.h"
+#include "core/kv/commands/dump/stream_format.h"
+#include "core/kv/commands/score.h"
+
+namespace mneme::kv::dump {
+
+namespace {
+
+constexpr uint16_t kFirstVersionOfValkey = 80;  // until its release 9, Valkey has the versions of Redis
+constexpr std::string_view kExpiringFields = "hash fields with a time to live";
+
+Result<void> add_score(Input& in, std::optional<double> score) {
+  if (!score || std::isnan(*score)) return malformed("a score is not a number");
+  in.contents.scores.push_back(*score);
+  return {};
+}
+
+Result<void> read_binary_score(Input& in) { return add_score(in, std::bit_cast<double>(TRY(in.little_endian(8)))); }
+
+// The lengths fd, fe and ff stand for NaN and the two infinities.
+Result<void> read_text_score(Input& in) {
+  constexpr double kInfinity = std::numeric_limits<double>::infinity();
+  const uint8_t size = TRY(in.byte());
+  if (size > 0xfd) return add_score(in, size == 0xfe ? kInfinity : -kInfinity);
+  return add_score(in, size == 0xfd ? std::nullopt : parse_score(TRY(in.bytes(size))));
+}
+
+Result<void> read_string(Input& in) { return in.add_word(TRY(in.string())); }
+
+Result<void> read_sequence(Input& in, Type type, Result<void> (*read_second)(Input&) = nullptr) {
+  in.contents.type = type;
+  for (uint64_t left = TRY(in.length()); left > 0; --left) {
+    TRY(read_string(in));
+    if (read_second != nullptr) TRY(read_second(in));
+  }
+  return {};
+}
+
+Result<void> read_packed(Input& in, Type type, Packing packing, bool has_expiries = false) {
+  in.contents.type = type;
+  PackedReader items = TRY(PackedReader::open(in, packing));
+  while (!items.at_end()) {
+    TRY(in.add_word(TRY(items.word())));
+    if (type == Type::kHash) TRY(in.add_word(TRY(items.word())));
+    if (type == Type::kSortedSet) TRY(add_score(in, parse_score(TRY(items.word()))));
+    if (has_expiries && TRY(items.integer()) != 0) return not_supported(kExpiringFields);
+  }
+  return items.finish();
+}
+
+Result<void> read_list_nodes(Input& in, Packing packing) {
+  constexpr uint64_t kOneElement = 1;
+  constexpr uint64_t kPackedElements = 2;
+  in.contents.type = Type::kList;
+  for (uint64_t left = TRY(in.length()); left > 0; --left) {
+    const uint64_t form = packing == Packing::kZiplist ? kPackedElements : TRY(in.length());
+    if (form != kOneElement && form != kPackedElements) return malformed("a node of the list has an unknown form");
+    TRY(form == kOneElement ? read_string(in) : read_packed(in, Type::kList, packing));
+  }
+  return {};
+}
+
+// The highest 54 bits of the id are nine characters.
+std::string name_of_module_type(uint64_t id) {
+  constexpr std::string_view kAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+  std::string name;
+  for (; name.size() < 9; id <<= 6) name += kAlphabet[id >> 58];
+  return name;
+}
+
+Result<void> read_value(Input& in, uint16_t version) {
+  using enum Encoding;
+  const uint8_t number = TRY(in.byte());
+  const auto encoding = static_cast<Encoding>(number);
+  const auto unknown = [&] {
+    return not_supported(fmt::format("values of type {} in RDB version {}", number, version));
+  };
+  if (version >= kFirstVersionOfValkey && encoding > kExpiringHashOfValkey) return unknown();
+  switch (encoding) {
+    case kString: return read_string(in);
+    case kList: return read_sequence(in, Type::kList);
+    case kListZiplist: return read_packed(in, Type::kList, Packing::kZiplist);
+    case kListOfZiplists: return read_list_nodes(in, Packing::kZiplist);
+    case kListOfNodes: return read_list_nodes(in, Packing::kListpack);
+    case kSet: return read_sequence(in, Type::kSet);
+    case kSetIntset: return read_packed(in, Type::kSet, Packing::kIntset);
+    case kSetListpack: return read_packed(in, Type::kSet, Packing::kListpack);
+    case kSortedSet: return read_sequence(in, Type::kSortedSet, read_binary_score);
+    case kSortedSetText: return read_sequence(in, Type::kSortedSet, read_text_score);
+    case kSortedSetZiplist: return read_packed(in, Type::kSortedSet, Packing::kZiplist);
+    case kSortedSetListpack: return read_packed(in, Type::kSortedSet, Packing::kListpack);
+    case kHash: return read_sequence(in, Type::kHash, read_string);
+    case kHashZiplist: return read_packed(in, Type::kHash, Packing::kZiplist);
+    case kHashListpack: return read_packed(in, Type::kHash, Packing::kListpack);
+    case kExpiringHashListpack:  // stays the encoding when no field expires any more
+      TRY(in.bytes(8));
+      return read_packed(in, Type::kHash, Packing::kListpack, /*has_expiries=*/true);
+    case kExpiringHash:
+    case kExpiringHashOfValkey: return not_supported(kExpiringFields);
+    case kStream1:
+    case kStream2:
+    case kStream3:
+    case kStream4:
+    case kStream5: return read_stream(in, encoding);
+    case kModule: return not_supported("values of the module type " + name_of_module_type(TRY(in.length())));
+  }
+  return unknown();
+}
+
+Result<void> check_elements(const Contents& contents) {
+  const auto& words = contents.words;
+  if (words.empty() && contents.type != Type::kStream) return malformed("the collection is empty");
+  if (contents.type == Type::kSet || contents.type == Type::kSortedSet) return check_names(words, "member");
+  if (contents.type != Type::kHash) return {};
+  std::vector<std::string_view> names(words.size() / 2);
+  for (size_t i = 0; i < names.size(); ++i) names[i] = words[2 * i];
+  return check_names(std::move(names), "field name");
+}
+
+bool has_right_checksum(std::string_view payload) {
+  if (payload.size() < kFooterBytes) return false;
+  const size_t checked = payload.size() - sizeof(uint64_t);
+  return checksum_of(payload.substr(0, checked)) == Reader(payload.substr(checked)).u64();
+}
+
+}  // namespace
+
+uint64_t checksum_of(std::string_view bytes) {
+  return boost::crc<64, 0xad93d23594c935a9, 0, 0, true, true>(bytes.data(), bytes.size());
+}
+
+std::string with_footer(std::string body, uint16_t version) {
+  Writer(body).u16(version);
+  Writer(body).u64(checksum_of(body));
+  return body;
+}
+
+Result<Contents> decode(std::string_view payload, Budget& budget) {
+  if (!has_right_checksum(payload)) return fail(ErrorCode::kCorrupt, "DUMP payload version or checksum are wrong");
+  const size_t footer = payload.size() - kFooterBytes;
+  Input in(payload.substr(0, footer), budget);
+  TRY(read_value(in, Reader(payload.substr(footer)).u16()));
+  if (!in.rest().empty()) return malformed("bytes follow the value");
+  TRY(check_elements(in.contents));
+  return std::move(in.contents);
+}
+
+std::string encode(const Contents& contents) {
+  using enum Encoding;
+  constexpr Encoding kOfType[] = {kString, kHash, kList, kSet, kSortedSet, kStream2};
+  const Encoding encoding = kOfType[static_cast<size_t>(contents.type)];
+  std::string out(1, static_cast<char>(encoding));
+  if (encoding == kStream2) {
+    put_stream(out, contents);
+  } else {
+    if (encoding != kString) put_length(out, contents.words.size() / (encoding == kHash ? 2 : 1));
+    for (size_t i = 0; i < contents.words.size(); ++i) {
+      put_string(out, contents.words[i]);
+      if (encoding == kSortedSet) Writer(out).u64(std::bit_cast<uint64_t>(contents.scores[i]));
+    }
+  }
+  return with_footer(std::move(out));
+}
+
+}  // namespace mneme::kv::dump

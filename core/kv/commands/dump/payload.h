@@ -1,0 +1,74 @@
+// The payload of DUMP and RESTORE: one value as in Redis's RDB files.
+//
+//   bytes   content
+//   1       the Encoding
+//   ...     the value, made of the lengths and strings of primitives.h
+//   2       the RDB version of the writer, little-endian
+//   8       CRC-64/Jones of all bytes before, little-endian
+//
+// A new RDB version only adds encodings, so decode() accepts every version, and refuses the encodings that it does not
+// know.
+#pragma once
+
+#include "core/base/error.h"
+#include "core/kv/commands/dump/contents.h"
+
+namespace mneme::kv::dump {
+
+// "n times" is a length n with n items behind it. Ziplists, listpacks and intsets are strings (packed.h).
+enum class Encoding : uint8_t {
+  kString = 0,
+  kList = 1,           // n times a string
+  kSet = 2,            // the same
+  kSortedSetText = 3,  // n times a string, and a score as text behind one byte of length
+  kHash = 4,           // n times two strings
+  kSortedSet = 5,      // n times a string, and a score in the 8 bytes of IEEE 754
+  kModule = 7,         // a length that names the type, then the module's own bytes
+  kListZiplist = 10,
+  kSetIntset = 11,
+  kSortedSetZiplist = 12,  // members and scores in turn
+  kHashZiplist = 13,
+  kListOfZiplists = 14,  // n times a ziplist
+  kStream1 = 15,         // stream_format.h
+  kHashListpack = 16,
+  kSortedSetListpack = 17,
+  kListOfNodes = 18,  // n times the length 1 and an element, or the length 2 and a listpack
+  kStream2 = 19,
+  kSetListpack = 20,
+  kStream3 = 21,
+  kExpiringHashOfValkey = 22,
+  // Valkey 9 gives other meanings to the remaining numbers.
+  kExpiringHash = 24,
+  kExpiringHashListpack = 25,  // 8 bytes, then a listpack with field, value and expiry in turn; 0: never
+  kStream4 = 26,
+  kStream5 = 27,
+};
+
+// Bounds the time and memory of decode(), because a short payload can stand for a huge value.
+struct Budget {
+  static constexpr uint64_t kItemBytes = 32;
+
+  uint64_t limit = 0;         // for each of the next two
+  uint64_t decompressed = 0;  // bytes
+  uint64_t unpacked = 0;      // bytes of all words, and kItemBytes for each word and other item
+};
+// The limit of RESTORE. It decides replies in the log, so a change needs a new cluster version.
+inline constexpr uint64_t kMaxRestoredBytes = 32 * limits::kMiB;
+
+// The result is a value that commands could have made, within the limits on names and values. It has views of
+// `payload`. The message of an error is a reply without its prefix:
+//   kCorrupt      the payload is malformed
+//   kUnsupported  Mneme has no such values
+//   kTooLarge     the value exceeds the budget or a limit
+Result<Contents> decode(std::string_view payload, Budget& budget);
+
+// For Redis 7.0 and later. Compresses nothing, because the output of LZF may differ between replicas.
+[[nodiscard]] std::string encode(const Contents& contents);
+
+inline constexpr size_t kFooterBytes = 10;
+inline constexpr uint16_t kWrittenVersion = 10;
+// Appends the version and the checksum.
+[[nodiscard]] std::string with_footer(std::string body, uint16_t version = kWrittenVersion);
+[[nodiscard]] uint64_t checksum_of(std::string_view bytes);
+
+}  // namespace mneme::kv::dump

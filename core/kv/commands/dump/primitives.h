@@ -1,0 +1,63 @@
+// The lengths and strings of which payloads consist. Errors are those of decode() (payload.h).
+//
+//   length   00nnnnnn
+//            01nnnnnn nnnnnnnn
+//            80 or 81, then 4 or 8 bytes, big-endian
+//   string   a length, then so many bytes
+//            c0, c1 or c2, then 1, 2 or 4 bytes, little-endian: the decimal text of this signed number
+//            c3, the lengths after and before compression, then the output of LZF
+#pragma once
+
+#include "core/kv/commands/dump/payload.h"
+
+namespace mneme::kv::dump {
+
+void put_length(std::string& out, uint64_t length);
+void put_string(std::string& out, std::string_view text);
+
+[[nodiscard]] std::unexpected<Error> malformed(std::string_view why);
+// `what` is a plural: "hash fields with a time to live".
+[[nodiscard]] std::unexpected<Error> not_supported(std::string_view what);
+// Names must differ from each other, and have at most limits::kMaxKeyBytes. `what`: such as "member".
+Result<void> check_names(std::vector<std::string_view> names, std::string_view what);
+Result<void> check_size(size_t bytes, size_t limit, std::string_view what);
+
+// Takes bytes from the front, and fails at the end.
+class ByteCursor {
+ public:
+  explicit ByteCursor(std::string_view bytes) : rest_(bytes) {}
+
+  std::string_view rest() const { return rest_; }
+  Result<std::string_view> bytes(uint64_t count);
+  Result<uint8_t> byte() { return static_cast<uint8_t>(TRY(bytes(1))[0]); }
+  // Numbers of 1 to 8 bytes.
+  Result<uint64_t> big_endian(size_t count);
+  Result<uint64_t> little_endian(size_t count);
+  Result<int64_t> signed_little_endian(size_t count);
+  Result<uint64_t> length() { return length_from(TRY(byte())); }
+  Result<uint64_t> length_from(uint8_t first);  // whose first byte is taken already
+
+ private:
+  std::string_view rest_;
+};
+
+// Reads the value of a payload into `contents`.
+class Input : public ByteCursor {
+ public:
+  Input(std::string_view bytes, Budget& budget) : ByteCursor(bytes), budget_(budget) {}
+
+  Result<std::string_view> string();
+  // Call for each item that takes memory.
+  Result<void> spend(size_t bytes);
+  Result<void> add_word(std::string_view word);
+
+  Contents contents;
+
+ private:
+  Result<std::string_view> decompress();
+  Result<void> charge(uint64_t& spent, uint64_t bytes) const;
+
+  Budget& budget_;
+};
+
+}  // namespace mneme::kv::dump
