@@ -4,6 +4,7 @@
 #include <string_view>
 
 #include "cmd/input/credentials.h"
+#include "cmd/input/redis_url.h"
 #include "cmd/input/text_file.h"
 #include "cmd/input/toml_file.h"
 #include "cmd/input/values.h"
@@ -52,6 +53,7 @@ void check_values(const std::string& text) {
   if (const auto size = parse_size_within(text, {limits::kMiB, 5, uint64_t{1} << 40}))
     require(*size >= 5 && *size <= uint64_t{1} << 40, "a size is within its bounds");
   if (const auto seeds = parse_seeds(text)) require(seeds->first <= seeds->last, "a range has a seed");
+  if (const auto url = parse_redis_url(text)) require(!url->address.host.contains('@'), "a host has no password");
   for (const std::string& item : split_list({text, text})) {
     require(item.find_first_of(", \n") == std::string::npos, "an item has no separator");
     if (const auto address = parse_address_of("--flag", item); !address)
@@ -88,5 +90,6 @@ std::vector<std::string> fuzz::corpus() {
           "1.5 GiB",
           "0x100",
           "1..200",
+          "rediss://u:p%40@[::1]:6379/2",
           "[\"1 = a:1\", 2=[::1]:2; 3=127.0.0.001:3]"};
 }

@@ -1,0 +1,135 @@
+#include "cmd/store/import/pieces.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "core/kv/commands/dump/payload.h"
+#include "core/kv/commands/score.h"
+
+namespace mneme::cmd::importing {
+
+namespace {
+
+using kv::Type;
+using kv::dump::Contents;
+using kv::dump::StreamContents;
+
+constexpr size_t kWordBytes = kv::dump::Budget::kItemBytes;
+static_assert(kFullPieceBytes / (2 * kWordBytes) < limits::kMaxTransactionCommands);
+static_assert(2 * kFullPieceBytes + limits::kMaxValueBytes + 2 * limits::kMaxKeyBytes < limits::kMaxCommandBytes);
+
+// A stream's further pending entries need XCLAIM, which marks their consumers as seen now.
+constexpr size_t kMaxRestoredPending = 20'000;
+
+std::string text_of(kv::streams::EntryId id) { return fmt::format("{}-{}", id.ms, id.sequence); }
+
+class PieceWriter {
+ public:
+  PieceWriter(std::string_view key, const Contents& contents, const std::function<Result<void>(const Commands&)>& take)
+      : key_(key), contents_(contents), take_(take) {}
+
+  Result<void> write() {
+    TRY(add("DEL", {}));
+    switch (contents_.type) {
+      case Type::kString: TRY(add("SET", contents_.words)); break;
+      case Type::kHash: TRY(add_elements("HSET")); break;
+      case Type::kList: TRY(add_elements("RPUSH")); break;
+      case Type::kSet: TRY(add_elements("SADD")); break;
+      case Type::kSortedSet: TRY(add_elements("ZADD")); break;
+      case Type::kStream: TRY(add_stream()); break;
+    }
+    return take_(piece_);
+  }
+
+ private:
+  struct Claim {
+    const StreamContents::Group& group;
+    const StreamContents::Pending& pending;
+  };
+
+  Result<void> add(std::string_view command, std::vector<std::string_view> words) {
+    if (piece_bytes_ >= kFullPieceBytes) {
+      TRY(take_(std::exchange(piece_, {})));
+      piece_bytes_ = 0;
+    }
+    words.insert(words.begin(), {command, key_});
+    for (const std::string_view word : words) piece_bytes_ += kWordBytes + word.size();
+    piece_.add(words);
+    return {};
+  }
+
+  Result<void> add_elements(std::string_view command) {
+    const auto& all = contents_.words;
+    for (size_t at = 0; at < all.size();) {
+      std::vector<std::string_view> words;
+      std::forward_list<kv::ScoreText> scores;
+      for (size_t bytes = 0; at < all.size(); ++at) {
+        if (bytes >= kFullPieceBytes && (contents_.type != Type::kHash || at % 2 == 0)) break;
+        if (contents_.type == Type::kSortedSet) words.emplace_back(scores.emplace_front(contents_.scores[at]));
+        words.push_back(all[at]);
+        bytes += kWordBytes + all[at].size();
+      }
+      TRY(add(command, std::move(words)));
+    }
+    return {};
+  }
+
+  // Only RESTORE can set the time of a consumer, and make a deleted entry pending. So the stream begins as a payload
+  // with its groups and without entries. Returns the pending entries that are left out.
+  Result<std::vector<Claim>> add_groups() {
+    const StreamContents& stream = contents_.stream;
+    Contents groups(Type::kStream);
+    groups.stream.extent.max_deleted_id = stream.extent.max_deleted_id;
+    std::vector<Claim> claims;
+    size_t seen = 0;
+    for (const StreamContents::Group& group : stream.groups) {
+      groups.stream.groups.push_back({group.name, group.last_delivered, group.entries_read, group.consumers});
+      for (const StreamContents::Pending& pending : group.pending) {
+        if (++seen > kMaxRestoredPending &&
+            std::ranges::binary_search(stream.entries, pending.id, {}, &StreamContents::Entry::id))
+          claims.push_back({group, pending});
+        else
+          groups.stream.groups.back().pending.push_back(pending);
+      }
+    }
+    const std::string payload = kv::dump::encode(groups);
+    if (payload.size() > limits::kMaxValueBytes)
+      return fail(ErrorCode::kTooLarge, fmt::format("its consumers and deleted pending entries take more than {} bytes",
+                                                    limits::kMaxValueBytes));
+    TRY(add("RESTORE", {"0", payload}));
+    return claims;
+  }
+
+  Result<void> add_stream() {
+    const std::vector<Claim> claims = TRY(add_groups());
+    for (const StreamContents::Entry& entry : contents_.stream.entries) {
+      const std::string id = text_of(entry.id);
+      std::vector<std::string_view> words{id};
+      std::ranges::copy(contents_.words_of(entry), std::back_inserter(words));
+      TRY(add("XADD", std::move(words)));
+    }
+    for (const auto& [group, pending] : claims)
+      TRY(add("XCLAIM", {group.name, group.consumers[pending.consumer].name, "0", text_of(pending.id), "TIME",
+                         std::to_string(pending.delivered_ms), "RETRYCOUNT", std::to_string(pending.deliveries),
+                         "FORCE", "JUSTID"}));
+    const kv::streams::Extent& extent = contents_.stream.extent;
+    return add("XSETID", {text_of(extent.last_id), "ENTRIESADDED", std::to_string(extent.entries_added)});
+  }
+
+  std::string_view key_;
+  const Contents& contents_;
+  const std::function<Result<void>(const Commands&)>& take_;
+  Commands piece_;
+  size_t piece_bytes_ = 0;
+};
+
+}  // namespace
+
+Result<void> for_each_piece(std::string_view key, const Contents& contents,
+                            const std::function<Result<void>(const Commands&)>& take) {
+  return PieceWriter(key, contents, take).write();
+}
+
+}  // namespace mneme::cmd::importing

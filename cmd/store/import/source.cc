@@ -1,0 +1,172 @@
+#include "cmd/store/import/source.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <sstream>
+
+#include "core/base/limits.h"
+#include "core/client/topology.h"
+#include "core/kv/text.h"
+
+namespace mneme::cmd::importing {
+
+using protocol::Reply;
+
+namespace {
+
+constexpr std::string_view kKeysPerScan = "1000";
+// The source holds all replies of a pipeline in its memory, so a page ends at this size.
+constexpr int64_t kFullPageBytes = 4 * limits::kMiB;
+constexpr int64_t kGuessedKeyBytes = kFullPageBytes / 64;  // if the source refuses MEMORY USAGE
+
+constexpr const char* kSlotsAreMoving = "the source is moving slots between its nodes";
+
+using InfoFields = std::map<std::string, std::string>;
+
+Result<InfoFields> ask_for_info(Pipeline& server) {
+  const Reply reply = TRY(server.call({"INFO"}));
+  InfoFields fields;
+  std::istringstream lines(reply.text);
+  for (std::string line; std::getline(lines >> std::ws, line, '\r');) {
+    if (const size_t colon = line.find(':'); colon != std::string::npos)
+      fields[line.substr(0, colon)] = line.substr(colon + 1);
+  }
+  return fields;
+}
+
+Master describe_master(const env::Address& address, InfoFields info) {
+  Master master{.address = address,
+                .keys = {{0, 0}},
+                .changes = kv::parse_integer(info["rdb_changes_since_last_save"]),
+                .last_reset = info["run_id"] + " " + info["rdb_last_save_time"] + " " + info["rdb_saves"],
+                .function_libraries = kv::parse_integer(info["number_of_libraries"]).value_or(0),
+                .is_stale_replica = info["master_link_status"] == "down"};
+  for (const auto& [name, value] : info) {  // db3:keys=12,expires=0
+    if (!name.starts_with("db") || !value.starts_with("keys=")) continue;
+    if (const std::optional<int64_t> database = kv::parse_integer(name.substr(2)))
+      master.keys[*database] = kv::parse_integer(value.substr(0, value.find(',')).substr(5)).value_or(0);
+  }
+  return master;
+}
+
+// Divides the names of keys into pages.
+Result<std::vector<std::span<const Reply>>> paginate(Pipeline& server, std::span<const Reply> names) {
+  Commands commands;
+  for (const Reply& name : names) commands.add({"MEMORY", "USAGE", name.text});
+  const std::vector<Reply> sizes = TRY(server.exchange(commands));
+  std::vector<std::span<const Reply>> pages;
+  for (size_t begin = 0, end = 0; begin < names.size(); begin = end) {
+    for (int64_t bytes = 0; end < names.size() && bytes < kFullPageBytes; ++end)
+      bytes += is_error(sizes[end]) ? kGuessedKeyBytes : std::clamp<int64_t>(sizes[end].integer, 0, kFullPageBytes);
+    pages.push_back(names.subspan(begin, end - begin));
+  }
+  return pages;
+}
+
+// Leaves out the keys that are gone.
+Result<std::vector<DumpedKey>> dump_keys(Pipeline& server, std::span<const Reply> names) {
+  constexpr int64_t kNoSuchKey = -2;
+  Commands commands;
+  for (const Reply& name : names) {
+    commands.add({"DUMP", name.text});
+    commands.add({"PTTL", name.text});
+  }
+  std::vector<Reply> replies = TRY(server.exchange(commands));
+  if (const auto error = std::ranges::find_if(replies, is_error); error != replies.end()) {
+    if (!error->text.starts_with("MOVED ") && !error->text.starts_with("ASK ")) return server.refusal(error->text);
+    return fail(ErrorCode::kUnavailable, kSlotsAreMoving);
+  }
+  std::vector<DumpedKey> keys;
+  for (size_t i = 0; i < names.size(); ++i) {
+    Reply& payload = replies[2 * i];
+    const int64_t ttl_ms = replies[2 * i + 1].integer;
+    if (payload.kind == Reply::Kind::kNull || ttl_ms == kNoSuchKey) continue;
+    keys.push_back({names[i].text, std::move(payload.text), ttl_ms >= 0 ? std::optional(ttl_ms) : std::nullopt});
+  }
+  return keys;
+}
+
+}  // namespace
+
+bool SourceState::has_same_slots(const SourceState& earlier) const {
+  return std::ranges::equal(masters, earlier.masters, [](const Master& a, const Master& b) {
+    return a.address == b.address && a.slots == b.slots;
+  });
+}
+
+std::optional<uint64_t> SourceState::changes_since(const SourceState& earlier) const {
+  uint64_t changes = 0;
+  for (size_t i = 0; i < masters.size(); ++i) {
+    const Master& before = earlier.masters[i];
+    const Master& after = masters[i];
+    if (before.changes.value_or(-1) < 0 || after.changes < before.changes || after.last_reset != before.last_reset)
+      return std::nullopt;
+    changes += *after.changes - *before.changes;
+  }
+  return changes;
+}
+
+Result<Pipeline> Source::log_in(const env::Address& address) const {
+  Pipeline server = TRY(Pipeline::open(dialer_, address));
+  if (url_.user.empty() && url_.password.empty()) return server;
+  Commands login;
+  if (url_.user.empty())
+    login.add({"AUTH", url_.password});
+  else
+    login.add({"AUTH", url_.user, url_.password});
+  // The reply is not shown, because a server that does not know a command repeats its arguments.
+  if (is_error(TRY(server.exchange(login))[0]))
+    return fail(ErrorCode::kRefused, env::to_string(address) + " rejects the user and password, or needs none");
+  return server;
+}
+
+Result<SourceState> Source::survey() const {
+  Pipeline server = TRY(log_in(url_.address));
+  InfoFields info = TRY(ask_for_info(server));
+  if (info.contains("mneme_version"))
+    return fail(ErrorCode::kInvalid, "the source is a node of Mneme; copy it with `mneme backup` and `mneme restore`");
+  if (info["loading"] == "1") return fail(ErrorCode::kUnavailable, "the source is still loading its keys");
+  if (info["cluster_enabled"] == "1") return survey_cluster(server);
+  return SourceState{{describe_master(url_.address, std::move(info))}};
+}
+
+Result<SourceState> Source::survey_cluster(Pipeline& any_node) const {
+  client::Topology topology;
+  TRY(topology.learn(TRY(any_node.call({"CLUSTER", "SLOTS"})), url_.address));
+  std::map<env::Address, std::vector<uint16_t>> slots_of;
+  for (uint16_t slot = 0; slot < kSlots; ++slot) {
+    const env::Address* owner = topology.owner(slot);
+    if (owner == nullptr)
+      return fail(ErrorCode::kUnavailable, fmt::format("slot {} of the source has no master", slot));
+    slots_of[*owner].push_back(slot);
+  }
+  SourceState state;
+  for (auto& [address, slots] : slots_of) {
+    Pipeline server = TRY(log_in(address));
+    state.masters.emplace_back(describe_master(address, TRY(ask_for_info(server)))).slots = std::move(slots);
+    // A node that receives its first slot has keys, but is not in CLUSTER SLOTS yet. Only the giving node tells.
+    if (TRY(server.call({"CLUSTER", "NODES"})).text.contains("->-"))
+      return fail(ErrorCode::kUnavailable, kSlotsAreMoving);
+  }
+  return state;
+}
+
+Result<void> Source::scan(const env::Address& master, uint32_t database, const std::function<void(Page)>& take) const {
+  Pipeline server = TRY(log_in(master));
+  if (database != 0) TRY(server.call({"SELECT", std::to_string(database)}));
+  std::string cursor = "0";
+  do {
+    const Reply reply = TRY(server.call({"SCAN", cursor, "COUNT", kKeysPerScan}));
+    if (reply.elements.size() != 2) return fail(ErrorCode::kRefused, "the source's reply to SCAN has a wrong form");
+    cursor = reply.elements[0].text;
+    const auto pages = TRY(paginate(server, reply.elements[1].elements));
+    for (const std::span<const Reply> names : pages) {
+      std::vector<DumpedKey> keys = TRY(dump_keys(server, names));
+      take({database, dialer_.clock.now(), std::move(keys)});
+    }
+  } while (cursor != "0");
+  return {};
+}
+
+}  // namespace mneme::cmd::importing

@@ -1,0 +1,64 @@
+// Reads the keys of a Redis or Valkey server, or of all masters of its cluster. Sends no command that writes.
+//
+//   const SourceState before = TRY(source.survey());
+//   for (const Master& master : before.masters)
+//     for (const auto& [database, keys] : master.keys) TRY(source.scan(master.address, database, take));
+//
+// Nothing is retried, because a cursor of SCAN is not valid after a restart or failover. All functions suspend.
+#pragma once
+
+#include <map>
+#include <optional>
+
+#include "cmd/input/redis_url.h"
+#include "cmd/store/import/pipeline.h"
+
+namespace mneme::cmd::importing {
+
+struct Master {
+  env::Address address;
+  std::vector<uint16_t> slots;        // empty without a cluster
+  std::map<uint32_t, uint64_t> keys;  // by database; always has database 0
+  std::optional<int64_t> changes;     // a counter of writes, which each save and restart resets
+  std::string last_reset;             // differs after such a reset
+  int64_t function_libraries = 0;
+  bool is_stale_replica = false;  // the server of the URL is a replica that has lost its master
+};
+
+struct SourceState {
+  std::vector<Master> masters;  // sorted by address
+
+  bool has_same_slots(const SourceState& earlier) const;
+  // For a state with the same slots. Nothing: unknown.
+  std::optional<uint64_t> changes_since(const SourceState& earlier) const;
+};
+
+struct DumpedKey {
+  std::string name;
+  std::string payload;
+  std::optional<int64_t> ttl_ms;  // at Page::read_at
+};
+
+struct Page {
+  uint32_t database = 0;
+  Instant read_at;
+  std::vector<DumpedKey> keys;
+};
+
+class Source {
+ public:
+  Source(Dialer dialer, RedisUrl url) : dialer_(std::move(dialer)), url_(std::move(url)) {}
+
+  Result<SourceState> survey() const;
+  // Gives each key that exists during the whole scan to `take`, at least once.
+  Result<void> scan(const env::Address& master, uint32_t database, const std::function<void(Page)>& take) const;
+
+ private:
+  Result<Pipeline> log_in(const env::Address& address) const;
+  Result<SourceState> survey_cluster(Pipeline& any_node) const;
+
+  Dialer dialer_;
+  RedisUrl url_;
+};
+
+}  // namespace mneme::cmd::importing
