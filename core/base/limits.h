@@ -60,6 +60,13 @@ inline constexpr size_t kMaxSubscriptionBytes = 256 * kMiB;  // memory for the s
 inline constexpr size_t kMaxSubscriberBytes = 32 * kMiB;     // unsent to one subscriber; then it is disconnected
 inline constexpr size_t kMaxPublishedBytes = 64 * kMiB;  // by the scripts of one batch; further messages are dropped
 
+// Users.
+inline constexpr size_t kMaxUsers = 1024;
+inline constexpr size_t kMaxUserNameBytes = 256;
+inline constexpr size_t kMaxUserRules = 1024;            // of one user
+inline constexpr size_t kMaxUserBytes = 16 * kKiB;       // of those rules
+inline constexpr size_t kMaxAllUsersBytes = 512 * kKiB;  // each change sends all users to all nodes
+
 // Entries and peers.
 inline constexpr size_t kMaxEntryBytes = 13 * kMiB;  // an encoded log entry with its header
 inline constexpr size_t kMaxReasonBytes = 512;       // of a reason that one node tells another; more is cut off

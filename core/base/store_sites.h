@@ -20,6 +20,7 @@ enum class Site : uint32_t {
   kProcessStart = 10,    // tells peers which start of the process they talk to; cause: incarnation
   kPeerNonce = 11,       // nonce of a peer handshake; cause: number of the handshake in this process, word
   kFileIdentities = 12,  // from which a process derives the identities of its sorted files; cause: incarnation
+  kPassword = 20,        // of ACL GENPASS; cause: client; command and digit
   // BUGGIFY sites: behaviour that is legal but rare, forced by the simulator (Chance::rarely).
   kShortBatch = 100,         // LogWriter: begin a new frame although the open one has room
   kEarlySegment = 101,       // wal::Log: begin a new segment before the current one is full

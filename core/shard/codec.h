@@ -23,6 +23,7 @@
 #include "core/base/limits.h"
 #include "core/shard/command.h"
 #include "core/shard/types.h"
+#include "core/shard/users.h"
 
 namespace mneme::shard {
 
@@ -115,6 +116,7 @@ class Decoder {
     if (!error_) error_ = Error{code, std::move(message)};
   }
   bool ok() const { return reader_.ok() && !error_; }
+  bool has_more() const { return ok() && !reader_.at_end(); }
   // Returns the first error, or an error if bytes are left. `what` names the input in the message, such as "a command".
   Result<void> finish(std::string_view what) const {
     if (error_) return fail(error_->code, std::string(what) + ": " + error_->message);
@@ -300,5 +302,25 @@ void fields(auto& c, Of<AbandonOperation> auto& a) {
   c.choice(a.step, Step::kSplit);
   fields(c, a.report);
 }
+
+void fields(auto& c, Of<UserEdit> auto& e) {
+  c.text(e.name, limits::kMaxUserNameBytes);
+  c.text(e.rules, limits::kMaxUserBytes);
+}
+
+void fields(auto& c, Of<ChangeUsers> auto& u) {
+  c.number(u.revision);
+  c.list(u.edits, limits::kMaxUsers, kEach);
+}
+
+void fields(auto& c, Of<StoredUser> auto& u) {
+  c.text(u.name, limits::kMaxUserNameBytes);
+  c.text(u.rules, limits::kMaxUserBytes);
+  c.number(u.created);
+}
+
+// The revision, then the list. The decoded users must be newer than `before`, and share the unchanged ones with it.
+void put_users(Encoder& c, const Users& users);
+Users take_users(Decoder& c, const Users& before);
 
 }  // namespace mneme::shard

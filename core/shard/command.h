@@ -134,10 +134,25 @@ struct SetAddress {
   bool operator==(const SetAddress&) const = default;
 };
 
+struct UserEdit {
+  std::string name;
+  std::string rules;  // all that the user has from now on; empty: deletes the user
+
+  bool operator==(const UserEdit&) const = default;
+};
+
+// Adds, replaces or deletes users (users.h).
+struct ChangeUsers {
+  uint64_t revision = 0;  // Users::revision when this was decided
+  std::vector<UserEdit> edits;
+
+  bool operator==(const ChangeUsers&) const = default;
+};
+
 // The position of a type is its kind in the encoding, so add new types only at the end. A Report updates Shard::last.
 using Command =
     std::variant<FoundCluster, AddNode, NodeUp, DrainNode, RemoveNode, SetReplicationFactor, RaiseClusterVersion,
-                 BeginOperation, AdvanceOperation, AbandonOperation, Report, SetAddress>;
+                 BeginOperation, AdvanceOperation, AbandonOperation, Report, SetAddress, ChangeUsers>;
 
 // Whether `encoded` has the kind of a T. Does not validate the rest.
 template <class T>

@@ -167,6 +167,7 @@ void Map::encode(std::string& out) const {
   for (const auto& [id, node] : nodes_) fields(c, node);
   c.number(static_cast<uint32_t>(shards_.size()));
   for (const auto& [id, shard] : shards_) fields(c, shard);
+  if (users_->revision != 0) put_users(c, *users_);
 }
 
 Result<Map> Map::decode(std::string_view bytes) {
@@ -193,6 +194,7 @@ Result<Map> Map::decode(std::string_view bytes) {
     map.give_slots(shard.slots, group);
     map.shards_.set(group, std::move(shard));
   });
+  if (c.has_more()) map.users_ = Shared(take_users(c, {}));
   TRY(c.finish(kMapName));
   if (auto wrong = map.check()) return fail(ErrorCode::kCorrupt, fmt::format("{}: {}", kMapName, *wrong));
   return map;

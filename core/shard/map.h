@@ -42,6 +42,7 @@
 #include "core/shard/command.h"
 #include "core/shard/table.h"
 #include "core/shard/types.h"
+#include "core/shard/users.h"
 
 namespace mneme::shard {
 
@@ -81,18 +82,20 @@ class Map {
   // The shard that has the slot; 0 before the founding. Takes constant time.
   GroupId owner_of(uint16_t slot) const { return owners_->empty() ? GroupId() : (*owners_)[slot]; }
   const NextIds& next_ids() const { return next_ids_; }
+  const Users& users() const { return *users_; }
 
   // Checks all invariants of the map. Returns a sentence about the first violation, or nothing.
   [[nodiscard]] std::optional<std::string> check() const;
 
   // Appends the encoded map: version u8, the scalar fields, all nodes and all shards, sorted by id. Two maps are equal
-  // if and only if their encodings are equal.
+  // if and only if their encodings are equal. The users follow if they were ever changed.
   void encode(std::string& out) const;
   // kUnsupported: another version; kTooLarge: exceeds a bound; kCorrupt: malformed, or check() finds a violation.
   static Result<Map> decode(std::string_view bytes);
   // Appends the difference between `before` and this map, for with_change(). Format: version u8, cluster and version of
   // `before`, the scalar fields of this map, and the nodes and shards that are new or different. If this map was made
-  // from a copy of `before`, the time depends on the size of the difference, not of the map.
+  // from a copy of `before`, the time depends on the size of the difference, not of the map. All users follow if any
+  // has changed.
   void encode_change_since(const Map& before, std::string& out) const;
   // Applies an encoded difference to a copy of this map. Sizes and loads in the result may be older than the sender's,
   // because they can change without a new version.
@@ -115,6 +118,8 @@ class Map {
   Result<Answer> on(const SetAddress& command);
   Result<Answer> on(const SetReplicationFactor& command);
   Result<Answer> on(const RaiseClusterVersion& command);
+  // users.cc
+  Result<Answer> on(const ChangeUsers& command);
   // operations.cc
   Result<Answer> on(const BeginOperation& command);
   Result<Answer> on(const AdvanceOperation& command);
@@ -146,6 +151,7 @@ class Map {
   NextIds next_ids_;
   Table<NodeId, Node> nodes_;
   Table<GroupId, Shard> shards_;
+  Shared<Users> users_;
   Shared<std::vector<GroupId>> owners_;  // owner of each slot, derived from shards_; empty before the founding
 };
 

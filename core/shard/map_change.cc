@@ -37,6 +37,7 @@ void Map::encode_change_since(const Map& before, std::string& out) const {
   fields(c, next_ids_);
   put_list(c, changes(before.nodes_, nodes_));
   put_list(c, changes(before.shards_, shards_));
+  if (users_->revision != before.users_->revision) put_users(c, *users_);
 }
 
 Result<Map> Map::with_change(std::string_view bytes) const {
@@ -76,6 +77,7 @@ Result<Map> Map::with_change(std::string_view bytes) const {
     changed.push_back(group);
     map.shards_.set(group, std::move(shard));
   });
+  if (c.has_more()) map.users_ = Shared(take_users(c, *users_));
   TRY(c.finish(kMapChangeName));
 
   auto corrupt = [](std::string_view why) {

@@ -39,7 +39,7 @@ Report random_report(Random& random) {
 }
 
 Command random_command(Random& random) {
-  switch (random.below(12)) {
+  switch (random.below(13)) {
     case 0: {
       FoundCluster found;
       found.cluster = random_id<ClusterId>(random);
@@ -108,6 +108,7 @@ Command random_command(Random& random) {
       set.client_address = random.text(9);
       return set;
     }
+    case 11: return ChangeUsers{random.number(), {{random.text(9), random.text(40)}}};
     default: return random_report(random);
   }
 }
@@ -225,7 +226,7 @@ TEST_CASE("unknown versions, kinds and values are refused with the right error c
   bytes[0] = 2;
   CHECK(decode_command(bytes).error().code == ErrorCode::kUnsupported);
   bytes[0] = 1;
-  for (char kind : {'\0', '\x0d', '\xff'}) {
+  for (char kind : {'\0', '\x0e', '\xff'}) {
     bytes[1] = kind;
     CHECK(decode_command(bytes).error().code == ErrorCode::kUnsupported);
   }

@@ -1,0 +1,67 @@
+// Changes, encodes and decodes the users of the shard map.
+#include "core/shard/users.h"
+
+#include <fmt/format.h>
+
+#include "core/shard/codec.h"
+#include "core/shard/map.h"
+
+namespace mneme::shard {
+
+namespace {
+
+auto place_of_user(auto& users, std::string_view name) {
+  return std::ranges::lower_bound(users.all, name, {},
+                                  [](const Shared<StoredUser>& user) { return std::string_view(user->name); });
+}
+
+}  // namespace
+
+const StoredUser* Users::find(std::string_view name) const {
+  const auto place = place_of_user(*this, name);
+  return place != all.end() && (*place)->name == name ? &**place : nullptr;
+}
+
+Result<Answer> Map::on(const ChangeUsers& command) {
+  if (cluster_version_ < kVersionWithUsers)
+    return fail(ErrorCode::kRefused, fmt::format("users need cluster version {}", kVersionWithUsers));
+  if (command.revision != users_->revision)
+    return fail(ErrorCode::kRefused, "the users were changed at the same time; try again");
+  Users next{users_->revision + 1, users_->all};
+  for (const auto& [name, rules] : command.edits) {
+    const StoredUser* old = next.find(name);
+    StoredUser user{name, rules, old != nullptr ? old->created : next.revision};
+    if (old != nullptr) next.all.erase(place_of_user(next, name));
+    if (!rules.empty()) next.all.emplace(place_of_user(next, name), std::move(user));
+  }
+  if (next.all == users_->all) return Answer{};
+  size_t bytes = 0;
+  for (const auto& user : next.all) bytes += user->name.size() + user->rules.size();
+  if (next.all.size() > limits::kMaxUsers || bytes > limits::kMaxAllUsersBytes)
+    return fail(ErrorCode::kTooLarge, fmt::format("a cluster has at most {} users with {} bytes of rules; delete some",
+                                                  limits::kMaxUsers, limits::kMaxAllUsersBytes));
+  users_ = Shared(std::move(next));
+  ++version_;
+  return Answer{};
+}
+
+void put_users(Encoder& c, const Users& users) {
+  c.number(users.revision);
+  c.number(static_cast<uint32_t>(users.all.size()));
+  for (const auto& user : users.all) fields(c, *user);
+}
+
+Users take_users(Decoder& c, const Users& before) {
+  Users users;
+  c.number(users.revision);
+  if (c.ok() && users.revision <= before.revision) c.refuse(ErrorCode::kCorrupt, "the users have an old revision");
+  sorted_list<StoredUser>(
+      c, limits::kMaxUsers, "users", [](const StoredUser& user) { return user.name; },
+      [&](const std::string& name, StoredUser user) {
+        const auto old = place_of_user(before, name);
+        users.all.push_back(old != before.all.end() && **old == user ? *old : Shared(std::move(user)));
+      });
+  return users;
+}
+
+}  // namespace mneme::shard
