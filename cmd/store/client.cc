@@ -47,7 +47,8 @@ Result<std::string> read_frame(env::Stream& stream) {
 Result<void> authenticate(env::Stream& stream) {
   using protocol::SexpCommand;
   std::string frame;
-  const SexpCommand command{SexpCommand::Kind::kAuth, protocol::SexpValue::string(password()), {}};
+  const SexpCommand command{SexpCommand::Kind::kAuth, protocol::SexpValue::string(password()),
+                            protocol::SexpValue::string(user())};
   TRY(protocol::put_sexp_commands(frame, {&command, 1}));
   TRY(stream.write(as_bytes(frame)));
   const auto replies = TRY(protocol::parse_sexp_replies(TRY(read_frame(stream))));
@@ -66,7 +67,7 @@ Result<std::string> ask(fiber::Scheduler& scheduler, net::EventLoop& loop, const
                                 for (int shift : {24, 16, 8, 0})
                                   frame += static_cast<char>(commands.size() >> shift & 0xff);
                                 frame += commands;
-                                if (!password().empty()) TRY(authenticate(*stream));
+                                if (!password().empty() || !user().empty()) TRY(authenticate(*stream));
                                 TRY(stream->write(as_bytes(frame)));
                                 return read_frame(*stream);
                               });
@@ -175,7 +176,7 @@ int run_command(const ClientFlags& flags) {
                           .timeout = std::chrono::milliseconds(flags.timeout_ms)};
   scheduler.run(loop, nullptr, [&] {
     // The client library retries until its time limit, also after a wrong password or certificate.
-    if (!password().empty() || uses_tls()) {
+    if (!password().empty() || !user().empty() || uses_tls()) {
       const auto checked = fiber::with_deadline(scheduler, loop.timers(),
                                                 loop.now() + std::min(options.timeout, options.connect_timeout),
                                                 [&] { return connect(network, options.seeds.front()); });
@@ -187,6 +188,7 @@ int run_command(const ClientFlags& flags) {
       }
     }
     options.password = password();
+    options.user = user();
     auto ended = client::with_client(env, std::move(options),
                                      [&](client::Client& client) { exit = show(client.call(args), flags.raw); });
     CHECK(ended.has_value());

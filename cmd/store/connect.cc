@@ -66,7 +66,7 @@ Result<void> choose_password(env::Network& network, const env::Address& address)
   const std::string exact = given();
   if (is_chosen || without_file_marks(exact) == exact) return {};
   auto stream = TRY(network.connect(address));
-  auto accepted = client::give_password(*stream, exact);
+  auto accepted = client::give_password(*stream, exact, user());
   if (!accepted && accepted.error().code != ErrorCode::kRefused) return accepted;
   if (!accepted) given() = without_file_marks(exact);
   is_chosen = true;
@@ -76,7 +76,7 @@ Result<void> choose_password(env::Network& network, const env::Address& address)
 Result<std::unique_ptr<env::Stream>> connect(env::Network& network, const env::Address& address) {
   TRY(choose_password(network, address));
   auto stream = TRY(network.connect(address));
-  if (!given().empty()) TRY(client::give_password(*stream, given()));
+  if (!given().empty() || !user().empty()) TRY(client::give_password(*stream, given(), user()));
   return stream;
 }
 

@@ -230,6 +230,7 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   if (!kv::EventFilter::parse(flags.events))
     return impossible(fmt::format("--notify-keyspace-events has an invalid letter. {}", kv::EventFilter::kHint));
   config.notify_keyspace_events = flags.events;
+  config.unlock_default = flags.unlock_default;
   config.password = TRY(take_password(flags.password, flags.password_file));
   config.segment_bytes = (flags.segment_bytes + limits::kMiB - 1) / limits::kMiB * limits::kMiB;
   config.checkpoint_log_bytes = flags.checkpoint_bytes;

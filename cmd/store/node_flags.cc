@@ -145,6 +145,9 @@ void add_client_options(CLI::App& app, NodeFlags& flags) {
                  "password that clients must give; --password-file is safer, because\n"
                  "other users can see the command line");
   app.add_option("--password-file", flags.password_file, "file with that password in its first line");
+  app.add_flag("--unlock-default", flags.unlock_default,
+               "if you are locked out: give the user 'default' all permissions on\n"
+               "this node, with the node's own password");
   app.add_flag("--no-auth", flags.no_auth, "allow clients on other machines without a password");
   add_tls_options(app, flags.tls);
   app.add_option("--notify-keyspace-events", flags.events,

@@ -49,6 +49,7 @@ struct NodeFlags {
   uint64_t max_clients = limits::kMaxClients;
   std::string password;
   std::string password_file;
+  bool unlock_default = false;
   bool no_auth = false;
   NodeTlsFlags tls;
   std::string keyspace = "all";

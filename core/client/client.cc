@@ -22,7 +22,8 @@ Client::Client(Env& env, Options options)
     : env_(env),
       options_(std::move(options)),
       link_options_{options_.max_requests, options_.max_bytes, options_.connect_timeout,
-                    options_.silence,      options_.observer,  options_.password},
+                    options_.silence,      options_.observer,  options_.password,
+                    options_.user},
       stale_set_(env.scheduler),
       asked_(env.scheduler),
       opened_(env.scheduler) {

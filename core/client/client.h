@@ -84,6 +84,7 @@ struct Options {
   size_t max_bytes = 16 * limits::kMiB;
 
   std::string password;  // for AUTH; empty: none
+  std::string user;      // for AUTH; empty: the default user
 
   Observer* observer = nullptr;  // must outlive the client
 };

@@ -48,9 +48,12 @@ class Link::Connected {
 
 // --- Requests and their places
 
-Result<void> give_password(env::Stream& stream, std::string_view password) {
+Result<void> give_password(env::Stream& stream, std::string_view password, std::string_view user) {
   std::string buffer;
-  protocol::put_command(buffer, {"AUTH", password});
+  if (user.empty())
+    protocol::put_command(buffer, {"AUTH", password});
+  else
+    protocol::put_command(buffer, {"AUTH", user, password});
   TRY(stream.write(as_bytes(buffer)));
   buffer.clear();
   while (!buffer.ends_with("\r\n")) {  // no other reply can follow, because AUTH is the only command so far
@@ -60,6 +63,7 @@ Result<void> give_password(env::Stream& stream, std::string_view password) {
     buffer.append(as_text(ByteView(chunk).first(got)));
   }
   if (buffer.starts_with('+')) return {};
+  if (buffer.starts_with("-LOADING ")) return fail(ErrorCode::kUnavailable, buffer.substr(1, buffer.size() - 3));
   return fail(ErrorCode::kRefused,
               fmt::format("the node rejects the password: {}", buffer.substr(1, buffer.size() - 3)));
 }
@@ -156,8 +160,8 @@ Result<void> Link::connect_and_serve() {
   auto stream = fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + options_.connect_timeout,
                                      [&]() -> Result<std::unique_ptr<env::Stream>> {
                                        auto connected = TRY(env_.network.connect(address_));
-                                       if (!options_.password.empty()) {
-                                         TRY(give_password(*connected, options_.password));
+                                       if (!options_.password.empty() || !options_.user.empty()) {
+                                         TRY(give_password(*connected, options_.password, options_.user));
                                          ++commands_sent_;
                                        }
                                        return connected;

@@ -96,10 +96,12 @@ struct LinkOptions {
   Duration silence;
   Observer* observer;
   std::string_view password;  // must outlive the link
+  std::string_view user;      // the same
 };
 
-// Sends AUTH, which must be the first command on the connection. kRefused: the node rejects the password. Suspends.
-Result<void> give_password(env::Stream& stream, std::string_view password);
+// Sends AUTH, which must be the first command on the connection. kRefused: the node rejects the password. kUnavailable:
+// the node does not know the users yet. Suspends.
+Result<void> give_password(env::Stream& stream, std::string_view password, std::string_view user = {});
 
 class Link {
  public:

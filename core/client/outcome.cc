@@ -16,6 +16,7 @@ constexpr std::pair<std::string_view, Verdict> kVerdicts[] = {
     {"-LOADING", Verdict::kNodeUnavailable},
     {"-EXPIRED", Verdict::kExpired},
     {"-OOM", Verdict::kRefused},
+    {"-NOPERM", Verdict::kRefused},
     {"-CROSSSLOT", Verdict::kRefused},
 };
 

@@ -132,6 +132,7 @@ struct Config {
   size_t max_descriptors = 0;  // open files and sockets of the process, which limits the clients, too; 0: no limit
   size_t max_buffered_bytes = limits::kMaxBufferedBytes;  // for unfinished requests on all connections
   std::string password;                                   // of clients; empty: none is needed
+  bool unlock_default = false;                            // ignore the stored rules of the user `default`
 
   // DBSIZE, KEYS and SCAN answer for the shards that this node leads, as a master of Redis Cluster does, because
   // cluster clients add up the replies of all nodes. False: they answer for all shards.

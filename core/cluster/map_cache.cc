@@ -49,12 +49,14 @@ Result<void> MapCache::load() {
   if (length != reader.remaining()) return damaged_map_cache("its length does not match");
   map_ = std::make_shared<const shard::Map>(TRY(shard::Map::decode(as_text(reader.raw(length)))));
   saved_version_ = map_->version();
+  saved_users_ = map_->users().revision;
   saved_bytes_ = bytes.size();
   return {};
 }
 
 Result<void> MapCache::save() {
   const uint64_t version = map_->version();
+  const uint64_t users = map_->users().revision;
   std::string bytes;
   bytes.reserve(saved_bytes_ + saved_bytes_ / 4 + limits::kKiB);
   Writer writer(bytes);
@@ -68,6 +70,7 @@ Result<void> MapCache::save() {
   TRY(env::replace_file(env_.disk, "", kMapCacheFile, as_bytes(bytes)));
   saved_bytes_ = bytes.size();
   saved_version_ = version;
+  saved_users_ = users;
   return {};
 }
 
@@ -76,13 +79,25 @@ Result<void> MapCache::run(NodeId node) {
   for (;;) {
     unsaved_.wait_until([this] { return saved_version_ != map_->version(); });
     const Duration pause = 1s * (saved_bytes_ / kSavedBytesPerSecond);
-    if (turn > 0) env_.clock.sleep_for(env_.scheduler, pause * std::exchange(turn, 0) / kFirstSaveTimes);
+    if (turn > 0) pause_saving(pause * std::exchange(turn, 0) / kFirstSaveTimes, saved_users_);
+    const uint64_t users = map_->users().revision;
     if (auto saved = save(); !saved) {
       if (saved.error().code != ErrorCode::kNoSpace) return saved;
       env_.trace.reached(Probe::disk_full_met);
     }
-    env_.clock.sleep_for(env_.scheduler, env_.tuning.map_save_pause + pause);
+    pause_saving(env_.tuning.map_save_pause + pause, users);
   }
+}
+
+// Ends early if the users have another revision.
+void MapCache::pause_saving(Duration duration, uint64_t users_revision) {
+  users_changed_.wait_until(env_.clock.timers(), env_.clock.now() + duration,
+                            [&] { return map_->users().revision != users_revision; });
+}
+
+void MapCache::note_users_of_peer(uint64_t revision) {
+  has_heard_of_users_ = true;
+  newest_users_ = std::max(newest_users_, revision);
 }
 
 bool MapCache::is_newer(const shard::Map& map) const {
@@ -91,6 +106,8 @@ bool MapCache::is_newer(const shard::Map& map) const {
 
 void MapCache::adopt(std::shared_ptr<const shard::Map> map) {
   CHECK(received_.empty() ? received_bytes_ == 0 : received_.back().version_before == map_->version());
+  if (map->users().revision != map_->users().revision) users_changed_.notify_all();
+  newest_users_ = std::max(newest_users_, map->users().revision);
   map_ = std::move(map);
   computed_changes_.clear();
   (void)settled_version();

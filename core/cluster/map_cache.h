@@ -31,16 +31,20 @@ namespace mneme::node {
 class MapCache {
  public:
   explicit MapCache(Env& env)
-      : env_(env), map_(std::make_shared<const shard::Map>()), changed_(env.scheduler), unsaved_(env.scheduler) {}
+      : env_(env),
+        map_(std::make_shared<const shard::Map>()),
+        changed_(env.scheduler),
+        unsaved_(env.scheduler),
+        users_changed_(env.scheduler) {}
 
   // Replaces the map by that of the file. kNotFound: there is no file. kCorrupt, kUnsupported: it cannot be used.
   // Suspends.
   Result<void> load();
   // Writes the current map to the file. Suspends.
   Result<void> save();
-  // Saves the map whenever it has changed, at most once a second and a large map less often. Needs a fiber of its own:
-  // returns only with an error of the disk, and if the disk is full, tries again later. `node` determines when the
-  // first save happens, so that not all nodes save a large map at the same time.
+  // Saves the map whenever it has changed, at most once a second and a large map less often, but changed users at once.
+  // Needs a fiber of its own: returns only with an error of the disk, and if the disk is full, tries again later.
+  // `node` determines when the first save happens, so that not all nodes save a large map at the same time.
   Result<void> run(NodeId node);
 
   const shard::Map& map() const { return *map_; }
@@ -77,6 +81,15 @@ class MapCache {
     changed_.wait_until(env_.clock.timers(), at, [&] { return map_->version() != version; });
   }
 
+  // Revisions of the map's users (core/service/access/replication.h).
+  uint64_t saved_users_revision() const { return saved_users_; }
+  uint64_t newest_users_revision() const { return newest_users_; }  // of any map or ping since the start
+  bool has_heard_of_users() const { return has_heard_of_users_; }
+  void note_users_of_peer(uint64_t revision);
+  void wait_for_other_users(uint64_t revision) {
+    users_changed_.wait_until([&] { return map_->users().revision != revision; });
+  }
+
  private:
   struct EarlierMap {
     std::shared_ptr<const shard::Map> map;
@@ -90,6 +103,7 @@ class MapCache {
   bool is_newer(const shard::Map& map) const;
   void adopt(std::shared_ptr<const shard::Map> map);
   void forget_old_maps();
+  void pause_saving(Duration duration, uint64_t users_revision);
 
   Env& env_;
   std::shared_ptr<const shard::Map> map_;
@@ -107,6 +121,10 @@ class MapCache {
   size_t saved_bytes_ = 0;      // size of the file, as last read or written
   fiber::Condition changed_;    // wakes wait_for_change()
   fiber::Condition unsaved_;    // wakes run()
+  uint64_t saved_users_ = 0;
+  uint64_t newest_users_ = 0;
+  bool has_heard_of_users_ = false;
+  fiber::Condition users_changed_;
 };
 
 }  // namespace mneme::node

@@ -15,12 +15,13 @@ constexpr size_t kFirstHeaderBytes = 56;  // format version 1
 constexpr size_t kCommandsAt = 48;
 constexpr size_t kCollectionLimitOffset = 52;
 constexpr size_t kLengthBytes = 4;
+constexpr uint8_t kHasPermissions = 8;  // only in the encoding, never in CommandMeta::flags
 constexpr uint8_t kKnownFlags = kInTransaction | kFirstOfTransaction | kLastOfTransaction;
 
 CommandMeta load_meta(const char* from) {
   auto* at = reinterpret_cast<const uint8_t*>(from);
   CommandMeta meta;
-  meta.flags = at[0];
+  meta.flags = at[0] & ~kHasPermissions;
   meta.database = at[1];
   meta.session = SessionId(load_le<uint64_t>(at + 8));
   meta.sequence = load_le<uint64_t>(at + 16);
@@ -38,6 +39,7 @@ size_t command_size(std::string_view rest) {
   if ((load_u32(rest, 0) >> 8) >= limits::kDatabases) return 0;
   uint32_t count = load_u32(rest, 4);
   if (count == 0 || count > limits::kMaxCommandArgs) return 0;
+  if ((rest[0] & kHasPermissions) != 0) ++count;
   size_t at = kBatchCommandBytes;
   for (uint32_t i = 0; i < count; ++i) {
     if (rest.size() - at < kLengthBytes) return 0;
@@ -84,10 +86,14 @@ size_t BatchBuilder::encoded_size(Args args) {
   return size;
 }
 
+size_t BatchBuilder::encoded_size_of_permissions(std::string_view permissions) {
+  return permissions.empty() ? 0 : kLengthBytes + permissions.size();
+}
+
 void BatchBuilder::add(const CommandMeta& meta, Args args) {
   CHECK(!args.empty() && args.size() <= limits::kMaxCommandArgs);
   uint8_t head[kBatchCommandBytes] = {};
-  head[0] = meta.flags;
+  head[0] = meta.flags | (meta.permissions.empty() ? 0 : kHasPermissions);
   head[1] = meta.database;
   store_le(head + 4, static_cast<uint32_t>(args.size()));
   store_le(head + 8, meta.session.value);
@@ -102,6 +108,7 @@ void BatchBuilder::add(const CommandMeta& meta, Args args) {
     payload_.append(reinterpret_cast<const char*>(length), sizeof length);
     payload_.append(arg);
   }
+  if (!meta.permissions.empty()) Writer(payload_).blob(meta.permissions);
   ++commands_;
 }
 
@@ -182,6 +189,10 @@ bool BatchReader::next(CommandMeta& meta, std::vector<std::string_view>& args) {
     size_t size = load_u32(rest_, at);
     args[i] = rest_.substr(at + kLengthBytes, size);
     at += kLengthBytes + size;
+  }
+  if ((rest_[0] & kHasPermissions) != 0) {
+    meta.permissions = rest_.substr(at + kLengthBytes, load_u32(rest_, at));
+    at += kLengthBytes + meta.permissions.size();
   }
   rest_.remove_prefix(at);
   return true;

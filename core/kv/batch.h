@@ -15,7 +15,7 @@
 //        0    1  format version (2)
 //        1    1  flags: none defined, 0
 //        2    2  reserved, 0
-//        4    4  the highest cluster version that the origin supports; 0 in entries of earlier releases
+//        4    4  the cluster version in the origin's map, but at least 2; 0 in entries of earlier releases
 //        8    8  shard epoch at which the commands were routed
 //       16    8  log time (store.h), milliseconds since the Unix epoch, signed
 //       24    8  origin: the node that received the commands from a client
@@ -29,7 +29,7 @@
 // In version 1 the commands begin at offset 56, and the log time is also the wall time. Version 1 is read, not written.
 //
 //   A command:
-//        0    1  flags: 1 in a transaction, 2 first command of it, 4 last command of it
+//        0    1  flags: 1 in a transaction, 2 first command of it, 4 last command of it, 8 has permissions
 //        1    1  database; other than 0 only from cluster version 2 on
 //        2    2  reserved, 0
 //        4    4  number of arguments, including the name; at least 1
@@ -37,6 +37,7 @@
 //       16    8  sequence number within the session
 //       24    8  ack: the client has received the replies to all sequence numbers up to this one
 //       32       the arguments, each with a 4-byte length in front
+//                with flag 8, from cluster version 3 on: the permissions, with a 4-byte length in front
 //
 // The commands of one transaction are adjacent and have the same session and sequence number. No bytes follow the last
 // command. The format has no checksum: the write-ahead log and the peer protocol have their own.
@@ -90,6 +91,8 @@ struct CommandMeta {
   uint64_t sequence = 0;
   uint64_t ack = 0;
   uint8_t database = 0;
+  // Of the user who runs a script (acl/permissions.h); empty: everything is allowed. A view, like the arguments.
+  std::string_view permissions;
 
   bool operator==(const CommandMeta&) const = default;
 };
@@ -106,6 +109,7 @@ class BatchBuilder {
   size_t commands() const { return commands_; }
   // The bytes that add() would append for `args`.
   static size_t encoded_size(Args args);
+  static size_t encoded_size_of_permissions(std::string_view permissions);
 
   // Leaves the builder empty and unusable.
   std::string finish() &&;

@@ -77,6 +77,8 @@ std::vector<std::string> split_command(const SplitRequest& request) { return {"m
 
 std::vector<std::string> touch_command(SessionId session) { return {"mneme.touch", encode_number(session.value)}; }
 
+std::vector<std::string> open_command(uint64_t owner) { return {"mneme.open", encode_number(owner)}; }
+
 std::vector<std::string> map_command(const shard::Command& command) {
   std::vector<std::string> words = {"mneme.alter", {}};
   shard::encode(command, words.back());

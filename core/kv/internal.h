@@ -6,6 +6,7 @@
 //                             `epoch` can then never be carried out.
 //   mneme.divide request      Splits the shard: moves some of its slots and their keys to a new one (SplitRequest).
 //   mneme.alter command       Applies a command (core/shard/command.h) to the shard map. Sent to the meta group.
+//   mneme.open owner          SESSION OPEN for a user other than `default`. Sent to the meta group.
 //   mneme.touch session       Marks the session as used, or fails if it is unknown. Sent to the meta group, where all
 //                             sessions are opened.
 //
@@ -50,7 +51,7 @@ struct SplitRequest {
   static Result<SplitRequest> decode(std::string_view bytes);
 };
 
-// The arguments of mneme.begin, raise, alter, divide and touch, including the name.
+// The arguments of mneme.begin, raise, alter, divide, touch and open, including the name.
 std::vector<std::string> begin_command(Epoch epoch, const shard::SlotSet& slots);
 std::vector<std::string> raise_command(Epoch epoch);
 std::vector<std::string> map_command(const shard::Command& command);
@@ -60,6 +61,7 @@ std::optional<std::string_view> map_command_of(Args args);
 void change_map(shard::Map& map, std::string_view payload);
 std::vector<std::string> split_command(const SplitRequest& request);
 std::vector<std::string> touch_command(SessionId session);
+std::vector<std::string> open_command(uint64_t owner);
 
 // kCorrupt unless `bytes` is exactly one encoded number, or one encoded set of slots.
 Result<uint64_t> decode_number(std::string_view bytes);

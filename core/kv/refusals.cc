@@ -35,6 +35,8 @@ std::string_view refusal_of(std::string_view name) {
     return "ERR there are no geo commands; compute geohashes in the client, and keep them in a sorted set";
   if (is_one_of(name, {"module", "module|load", "module|loadex", "module|unload"}))
     return "ERR there are no modules; use Lua scripts";
+  if (is_one_of(name, {"acl|load", "acl|save"}))
+    return "ERR there is no ACL file: ACL SETUSER stores a user durably on all nodes";
   if (equals_ignoring_case(name, "debug"))
     return "ERR there is no DEBUG; INFO and MNEME.STATUS show a node's state, and `mneme sim` injects faults";
   return {};

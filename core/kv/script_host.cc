@@ -5,6 +5,7 @@
 #include "core/kv/commands/streams/read_arguments.h"
 #include "core/kv/scan_options.h"
 #include "core/kv/work.h"
+#include "core/shard/users.h"
 
 namespace mneme::kv {
 
@@ -13,6 +14,7 @@ using namespace protocol;
 namespace {
 
 constexpr std::string_view kNotFromScript = "ERR This Redis command is not allowed from script";
+constexpr std::string_view kUnknownInScript = "ERR Unknown Redis command called from script";
 constexpr std::string_view kWrongArityInScript = "ERR Wrong number of args calling Redis command from script";
 
 // Commands of connections. Their replies would differ between replicas, or they have no meaning in a script.
@@ -20,8 +22,43 @@ constexpr std::string_view kOfConnections[] = {
     "auth",  "client",     "cluster",   "command",      "config",      "discard",      "exec", "function",
     "hello", "info",       "multi",     "psubscribe",   "pubsub",      "punsubscribe", "quit", "reset",
     "role",  "ssubscribe", "subscribe", "sunsubscribe", "unsubscribe", "unwatch",      "wait", "watch"};
+constexpr std::string_view kOfConnectionsInVersion3[] = {"acl", "latency", "slowlog"};
+
+void time_in_script(Args /*args*/, RunningUnit& unit, std::string& out) {
+  const int64_t ms = unit.table.log_time_ms() + unit.table.wall_minus_log_ms();
+  put_array(out, 2);
+  put_bulk(out, std::to_string(ms / 1000));
+  put_bulk(out, std::to_string(ms % 1000 * 1000));
+}
+
+void select_in_script(Args args, RunningUnit& unit, std::string& out) {
+  const std::optional<uint8_t> database = parse_database(args[1], out);
+  if (!database) return;
+  unit.table.database = *database;
+  put_ok(out);
+}
+
+void echo_in_script(Args args, RunningUnit& /*unit*/, std::string& out) {
+  args.size() == 1 ? put_simple(out, "PONG") : put_bulk(out, args[1]);
+}
+
+// The commands of connections that scripts have too, with a row for each arity.
+constexpr CommandSpec kAlsoInScripts[] = {
+    {"echo", 2, kFast, 0, 0, 0, "connection", "", "", echo_in_script},
+    {"ping", 1, kFast, 0, 0, 0, "connection", "", "", echo_in_script},
+    {"ping", 2, kFast, 0, 0, 0, "connection", "", "", echo_in_script},
+    {"select", 2, kFast, 0, 0, 0, "connection", "", "", select_in_script},
+    {"time", 1, kFast, 0, 0, 0, "server", "", "", time_in_script},
+};
 
 }  // namespace
+
+ScriptHost::ScriptHost(RunningUnit& unit, bool may_write)
+    : unit_(unit), may_write_(may_write), work_before_(unit.table.work) {
+  unit.table.footprint = &footprint_;
+  // Unreadable permissions allow nothing.
+  if (!unit.permissions.empty()) permissions_ = acl::Permissions::parse(unit.permissions).value_or(acl::Permissions());
+}
 
 // All collections that the script uses must be in memory at once. They may take three quarters of it.
 bool ScriptHost::is_over_budget() const {
@@ -45,16 +82,10 @@ bool ScriptHost::call(Args args, std::string& reply) {
 
 // Appends no reply if a listing must be made first.
 void ScriptHost::execute(Args args, std::string& reply) {
-  std::string error;
-  const CommandSpec* spec = store_commands().check(args, error);
-  if (spec == nullptr) {
-    if (execute_local(args, reply)) return;
-    if (error.starts_with("-ERR unknown")) return put_error(reply, "ERR Unknown Redis command called from script");
-    if (error.starts_with("-ERR wrong number")) return put_error(reply, kWrongArityInScript);
-    reply += error;
-    return;
-  }
+  const CommandSpec* spec = find(args, reply);
+  if (spec == nullptr) return;
   if (const std::string_view refusal = refusal_of(*spec, args); !refusal.empty()) return put_error(reply, refusal);
+  if (const auto denial = denial_of(*spec, args)) return put_error(reply, acl::error_for_script(*denial));
   if (spec->name.starts_with("xread") && locate_stream_read(args).timeout_at != 0)
     return put_error(reply, fmt::format("ERR {} command is not allowed with BLOCK option from scripts", args[0]));
   if (spec->gather == Gather::kCursor) return scan(args, reply);
@@ -62,31 +93,52 @@ void ScriptHost::execute(Args args, std::string& reply) {
   unit_.execute(*spec, args, reply);
 }
 
-bool ScriptHost::execute_local(Args args, std::string& reply) {
-  auto is = [&](std::string_view name) { return equals_ignoring_case(args[0], name); };
-  Table& table = unit_.table;
-  if (is("time") && args.size() == 1) {
-    const int64_t ms = table.log_time_ms() + table.wall_minus_log_ms();
-    put_array(reply, 2);
-    put_bulk(reply, std::to_string(ms / 1000));
-    put_bulk(reply, std::to_string(ms % 1000 * 1000));
-  } else if (is("select") && args.size() == 2) {
-    if (const std::optional<uint8_t> database = parse_database(args[1], reply)) {
-      table.database = *database;
-      put_ok(reply);
-    }
-  } else if (is("ping") && args.size() == 1) {
-    put_simple(reply, "PONG");
-  } else if ((is("ping") || is("echo")) && args.size() == 2) {
-    put_bulk(reply, args[1]);
-  } else if (is("time") || is("select") || is("ping") || is("echo")) {
-    put_error(reply, kWrongArityInScript);
-  } else if (std::ranges::any_of(kOfConnections, is)) {
-    put_error(reply, kNotFromScript);
-  } else {
-    return false;
+// A script can store an error's text. So in an entry of an earlier cluster version, a newer command must fail exactly
+// as on the replicas that do not know it.
+const CommandSpec* ScriptHost::find(Args args, std::string& error) const {
+  const auto refuse = [&](std::string_view text) {
+    put_error(error, text);
+    return nullptr;
+  };
+  if (unit_.cluster_version < 3)
+    if (const CommandSpec* named = store_commands().find(args[0]); named != nullptr && named->is(kVersion3))
+      return refuse(kUnknownInScript);
+  std::string why;
+  if (const CommandSpec* spec = store_commands().check(args, why)) return spec;
+  bool has_wrong_arity = why.starts_with("-ERR wrong number");
+  for (const CommandSpec& row : kAlsoInScripts) {
+    if (!equals_ignoring_case(args[0], row.name)) continue;
+    if (row.arity == std::ssize(args)) return &row;
+    has_wrong_arity = true;
   }
-  return true;
+  if (is_of_connections(args[0])) return refuse(kNotFromScript);
+  if (has_wrong_arity) return refuse(kWrongArityInScript);
+  if (why.starts_with("-ERR unknown")) return refuse(kUnknownInScript);
+  error += why;
+  return nullptr;
+}
+
+bool ScriptHost::is_of_connections(std::string_view name) const {
+  const auto is = [&](std::string_view known) { return equals_ignoring_case(name, known); };
+  return std::ranges::any_of(kOfConnections, is) ||
+         (unit_.cluster_version >= 3 && std::ranges::any_of(kOfConnectionsInVersion3, is));
+}
+
+std::optional<acl::Denial> ScriptHost::denial_of(const CommandSpec& spec, Args args) {
+  if (!permissions_) return std::nullopt;
+  unit_.table.work += unit_.permissions.size();
+  return permissions_->check(spec, args, &unit_.table.work);
+}
+
+ScriptHost::Permission ScriptHost::check(Args args) {
+  if (unit_.cluster_version < shard::kVersionWithUsers) return Permission::kGranted;
+  std::string ignored;
+  const CommandSpec* spec = find(args, ignored);
+  if (spec == nullptr && !is_of_connections(args[0])) return Permission::kInvalidCommand;
+  // A shard does not have the rows of connections, so it cannot tell which rules match them.
+  const bool is_granted = spec != nullptr ? !denial_of(*spec, args) : !permissions_;
+  if (is_over_budget()) return Permission::kAbandon;
+  return is_granted ? Permission::kGranted : Permission::kDenied;
 }
 
 std::string_view ScriptHost::refusal_of(const CommandSpec& spec, Args args) const {

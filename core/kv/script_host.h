@@ -5,6 +5,7 @@
 // missing keys, so a script over n cold keys usually runs log n times and not n times.
 #pragma once
 
+#include "core/kv/acl/permissions.h"
 #include "core/kv/running_unit.h"
 #include "core/script/interpreter.h"
 
@@ -12,26 +13,29 @@ namespace mneme::kv {
 
 class ScriptHost final : public script::Host {
  public:
-  ScriptHost(RunningUnit& unit, bool may_write) : unit_(unit), may_write_(may_write), work_before_(unit.table.work) {
-    unit.table.footprint = &footprint_;
-  }
+  ScriptHost(RunningUnit& unit, bool may_write);
   ~ScriptHost() override { unit_.table.footprint = nullptr; }
   ScriptHost(const ScriptHost&) = delete;
   ScriptHost& operator=(const ScriptHost&) = delete;
 
   // Abandons the script if the unit must wait, or if the commands have exceeded their budget.
   bool call(Args args, std::string& reply) override;
+  Permission check(Args args) override;
 
  private:
   bool is_over_budget() const;
   void execute(Args args, std::string& reply);
-  bool execute_local(Args args, std::string& reply);  // false: `args` is none of the connection's commands
+  const CommandSpec* find(Args args,
+                          std::string& error) const;  // null, and an error reply: scripts have no such command
+  bool is_of_connections(std::string_view name) const;
+  std::optional<acl::Denial> denial_of(const CommandSpec& spec, Args args);
   std::string_view refusal_of(const CommandSpec& spec, Args args) const;  // empty: none
   void list(const CommandSpec& spec, Args args, std::string& reply);
   void scan(Args args, std::string& reply);
 
   RunningUnit& unit_;
   bool may_write_;
+  std::optional<acl::Permissions> permissions_;  // nothing: everything is allowed
   uint64_t work_before_;
   Table::Footprint footprint_;
   size_t listings_ = 0;

@@ -1,8 +1,20 @@
-// A session id consists of the log index of its SESSION OPEN, and of that command's position in the batch.
+// A session id is the log index of its opening, followed by the command's position in the batch or, after mneme.open
+// (internal.h), by its owner. So any node can tell whose replies a session keeps.
 #pragma once
+
+#include "core/base/ids.h"
 
 namespace mneme::kv {
 
-inline constexpr unsigned kSessionPositionBits = 20;  // the lower bits
+inline constexpr unsigned kSessionPositionBits = 20;                                  // the lower bits
+inline constexpr uint64_t kOwnedSession = uint64_t{1} << (kSessionPositionBits - 1);  // set in owners, not in positions
+
+// `created`: as in shard::StoredUser; 0 for the user `default`, which is owner 0.
+constexpr uint64_t session_owner_for(uint64_t created) {
+  return created == 0 ? 0 : kOwnedSession | created % kOwnedSession;
+}
+constexpr uint64_t owner_of(SessionId id) {
+  return (id.value & kOwnedSession) == 0 ? 0 : id.value % (2 * kOwnedSession);
+}
 
 }  // namespace mneme::kv

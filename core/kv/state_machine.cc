@@ -25,7 +25,7 @@ constexpr size_t kKeptCommandArgs = 1024;
 constexpr uint64_t kStateSeed = 0x6d6e656d652e6d31;
 constexpr uint64_t kShardSeed = 0x6d6e656d652e6431;
 
-static_assert(limits::kMaxEntryBytes / (kBatchCommandBytes + 4) < (size_t{1} << kSessionPositionBits));
+static_assert(limits::kMaxEntryBytes / (kBatchCommandBytes + 4) < kOwnedSession);
 
 constexpr std::string_view kNotKept = "EXPIRED the reply was too long to be kept for a retry; the command was executed";
 
@@ -110,6 +110,7 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
     table_.collection_limit = reader.header().collection_limit_kib * limits::kKiB;
     table_.databases = reader.header().cluster_version >= kVersionWithDatabases ? limits::kDatabases : 1;
     unit_.begin_entry();
+    unit_.cluster_version = reader.header().cluster_version;
   }
   if (!progress_->has_begun) {
     if (!sweep_keys()) return {};
@@ -343,6 +344,7 @@ void StateMachine::execute(Args args, size_t position, bool transaction, bool on
   if (const auto* function = std::get_if<MachineFunction>(&spec->execute)) return (this->**function)(args, call);
   if (only_writes && spec->is(kRead)) return put_error(call.out, kReplyTooLong);
   unit_.begin_command(command_.meta.database, position, mix(call.own_id.value));
+  unit_.permissions = command_.meta.permissions;
   const size_t begin = call.out.size();
   unit_.execute(*spec, args, call.out);
   if (!drops_reply(begin, call.out.size() - begin)) return;

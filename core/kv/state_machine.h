@@ -168,6 +168,7 @@ class StateMachine {
   void execute(Args args, size_t position, bool transaction, bool only_writes, const MachineCall& call);
   // The functions of commands().
   void session_open(Args args, const MachineCall& call);
+  void session_open_for(Args args, const MachineCall& call);
   void session_close(Args args, const MachineCall& call);
   void session_touch(Args args, const MachineCall& call);
   void map_alter(Args args, const MachineCall& call);

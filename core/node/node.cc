@@ -11,6 +11,7 @@
 #include "core/node/membership.h"
 #include "core/node/replica_manager.h"
 #include "core/protocol/first_byte.h"
+#include "core/service/access/replication.h"
 #include "core/service/connection.h"
 #include "core/service/reconciler.h"
 #include "core/service/resp_session.h"
@@ -168,6 +169,7 @@ void Node::serve(Connection& connection) {
 
 Result<std::string> Node::answer(std::string_view question) {
   if (question.starts_with(Notifier::kFilterQuestion)) return server_.notifier.answer(question);
+  if (question.starts_with(kUsersQuestion)) return answer_about_users(server_);
   return answer_pubsub(server_.subscriptions, question);
 }
 
@@ -242,6 +244,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     server_.ready = true;
     manager_.start(scope);
     reconciler_.start(scope);
+    scope.spawn("users", [this] { follow_users(server_); });
     scope.spawn("waiters", [this] { server_.waiters.run(); });
     scope.spawn("events", [this] { server_.notifier.run(); });
     scope.spawn("memory", [this] { return keep_memory_free(server_); });

@@ -61,7 +61,21 @@ class Parser {
   }
 
   bool value(SexpValue& value) {
-    if (advance(); token_ != Token::kOpen) return expect("(String ...) or (Num ...) was expected");
+    advance();
+    return current_value(value);
+  }
+
+  // Reads the rest of (Auth password) or (Auth user password).
+  bool login(SexpValue& user, SexpValue& password) {
+    constexpr std::string_view kForm = "Auth has a password, or a user and a password";
+    if (!value(password)) return false;
+    if (advance(); token_ != Token::kOpen) return token_ == Token::kClose || expect(kForm);
+    std::swap(user, password);
+    return current_value(password) && close(kForm);
+  }
+
+  bool current_value(SexpValue& value) {
+    if (token_ != Token::kOpen) return expect("(String ...) or (Num ...) was expected");
     auto type = name();
     if (!type) return false;
     if (*type == "String") {
@@ -140,7 +154,7 @@ bool read_command(Parser& in, SexpCommand& command) {
   }
   if (*name == "Auth") {
     command.kind = SexpCommand::Kind::kAuth;
-    return in.value(command.key) && in.close("Auth has a password");
+    return in.login(command.value, command.key);
   }
   return in.expect(fmt::format("{} is not a command; use Set, Get, Delete or Auth", in.shown()));
 }
@@ -191,6 +205,10 @@ size_t value_size(const SexpValue& value) {
   return sexp_atom_size(value.text) + 9;  // "(String " and ")"
 }
 
+bool names_user(const SexpCommand& command) {
+  return command.kind == SexpCommand::Kind::kAuth && command.value != SexpValue();
+}
+
 void store_length(std::string& out, size_t frame) {
   size_t length = out.size() - frame - kSexpLengthBytes;
   CHECK(length <= limits::kMaxSexpFrameBytes);
@@ -232,7 +250,7 @@ Result<void> put_sexp_commands(std::string& out, std::span<const SexpCommand> co
   size_t size = 2;
   for (const SexpCommand& command : commands) {
     size += name_of(command.kind).size() + 4 + value_size(command.key);
-    if (command.kind == SexpCommand::Kind::kSet) size += 1 + value_size(command.value);
+    if (command.kind == SexpCommand::Kind::kSet || names_user(command)) size += 1 + value_size(command.value);
   }
   if (size > limits::kMaxSexpFrameBytes || commands.size() > kMaxSexpCommands) {
     return fail(ErrorCode::kTooLarge, "these commands do not fit into one frame: send fewer or smaller ones at once");
@@ -243,6 +261,10 @@ Result<void> put_sexp_commands(std::string& out, std::span<const SexpCommand> co
   for (size_t i = 0; i < commands.size(); ++i) {
     const SexpCommand& command = commands[i];
     ((out += i == 0 ? "(" : " (") += name_of(command.kind)) += ' ';
+    if (names_user(command)) {
+      put_value(out, command.value);
+      out += ' ';
+    }
     put_value(out, command.key);
     if (command.kind == SexpCommand::Kind::kSet) put_value(out += ' ', command.value);
     out += ')';

@@ -13,7 +13,8 @@
 //            | (Get key)
 //            | (Delete key)
 //            | (Auth password)           must come first if the node has a password
-//   key, value, password = (String atom) | (Num number)
+//            | (Auth user password)
+//   key, value, user, password = (String atom) | (Num number)
 //   number   = an atom of an optional '-' and decimal digits; must fit into an int32
 //
 // As in OCaml's sexplib, the first letter of a name may be lower-case: (set ...). The keys (Num 7) and (String 7) are
@@ -78,7 +79,7 @@ struct SexpCommand {
   enum class Kind : uint8_t { kSet, kGet, kDelete, kAuth };
   Kind kind = Kind::kGet;
   SexpValue key;    // for kAuth: the password
-  SexpValue value;  // for kSet
+  SexpValue value;  // for kSet; for kAuth: the user, or an empty string
   bool operator==(const SexpCommand&) const = default;
 };
 

@@ -67,17 +67,23 @@ class Call {
     this->key_a = key_a;
     this->key_b = key_b;
   }
+  std::string encoded() const {
+    return encode(
+        requests,
+        {.cluster_version = std::max(cluster_version, kv::kVersionWithDatabases), .epoch = epoch, .origin = origin});
+  }
 
   const GroupId group;
   const kv::Origin origin;
   const std::vector<Request*> requests;
-  const bool writes;           // the batch must go through the log
-  Epoch epoch;                 // the shard's epoch in the map by which the batch was routed
-  std::string payload;         // the encoded batch, if it arrived encoded; empty: encode `requests`
-  NodeId forwarded_to;         // the node that was asked to propose or read; 0: this one
-  Term forwarded_at;           // the group's term when the batch was forwarded; 0: not known here
-  bool bound_to_term = false;  // the batch can have an entry only of that term, and the replica here would apply it
-  bool cut_off = false;        // the connection to `forwarded_to` broke, or that node is silent
+  const bool writes;             // the batch must go through the log
+  Epoch epoch;                   // the shard's epoch in the map by which the batch was routed
+  uint32_t cluster_version = 0;  // in that map
+  std::string payload;           // the encoded batch, if it arrived encoded; empty: encode `requests`
+  NodeId forwarded_to;           // the node that was asked to propose or read; 0: this one
+  Term forwarded_at;             // the group's term when the batch was forwarded; 0: not known here
+  bool bound_to_term = false;    // the batch can have an entry only of that term, and the replica here would apply it
+  bool cut_off = false;          // the connection to `forwarded_to` broke, or that node is silent
   bool later_term_applied = false;  // this node has applied an entry of a term after `forwarded_at`
   Outcome outcome = Outcome::kPending;
   std::string reason;  // why the outcome is kNotDone or kUnknown, for the client

@@ -23,6 +23,10 @@ class Host {
   // Executes redis.call(args) and appends one canonical reply, which may be an error. `args` is not empty. Returns
   // false to abandon the script at once; pcall cannot catch that. Must not suspend, throw or use an interpreter.
   virtual bool call(std::span<const std::string_view> args, std::string& reply) = 0;
+
+  // For redis.acl_check_cmd(args). kAbandon: as if call() had returned false.
+  enum class Permission : uint8_t { kGranted, kDenied, kInvalidCommand, kAbandon };
+  virtual Permission check(std::span<const std::string_view> /*args*/) { return Permission::kGranted; }
 };
 
 struct Invocation {

@@ -1,4 +1,7 @@
 // COMMAND and its sub-commands, which describe all commands in the reply formats of Redis 7.0.
+#include <bit>
+
+#include "core/kv/acl/categories.h"
 #include "core/kv/commands/replying.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
@@ -53,34 +56,11 @@ void put_flags(std::string& out, const CommandSpec& spec) {
   put_words(out, words);
 }
 
-constexpr std::pair<std::string_view, std::string_view> kCategoryOfGroup[] = {
-    {"bitmap", "@bitmap"},
-    {"connection", "@connection"},
-    {"generic", "@keyspace"},
-    {"hash", "@hash"},
-    {"hyperloglog", "@hyperloglog"},
-    {"list", "@list"},
-    {"mneme", "@string"},
-    {"pubsub", "@pubsub"},
-    {"scripting", "@scripting"},
-    {"set", "@set"},
-    {"sorted-set", "@sortedset"},
-    {"stream", "@stream"},
-    {"string", "@string"},
-    {"transactions", "@transaction"},
-};
-
 void put_categories(std::string& out, const CommandSpec& spec) {
-  std::vector<std::string_view> words;
-  if (spec.is(kWrite)) words.emplace_back("@write");
-  if (spec.is(kRead)) words.emplace_back("@read");
-  for (const auto& [group, category] : kCategoryOfGroup)
-    if (spec.group == group) words.push_back(category);
-  if (spec.is(kAdmin)) words.emplace_back("@admin");
-  words.emplace_back(spec.is(kFast) ? "@fast" : "@slow");
-  if (spec.is(kBlocking)) words.emplace_back("@blocking");
-  if (spec.is(kAdmin) || spec.is(kDangerous)) words.emplace_back("@dangerous");
-  put_words(out, words);
+  const acl::Categories categories = acl::categories_of(spec);
+  put_array(out, std::popcount(categories));
+  for (size_t i = 0; i < acl::kCategoryNames.size(); ++i)
+    if ((categories >> i & 1) != 0) put_simple(out, fmt::format("@{}", acl::kCategoryNames[i]));
 }
 
 // One of the two steps of a key specification: where the search for keys begins, and how it finds them from there.
@@ -244,16 +224,17 @@ void command_getkeys(Server& /*server*/, Client& /*client*/, Args args, std::str
   for_each_key(*spec, command, [&](std::string_view key) { put_bulk(out, key); });
 }
 
-// COMMAND LIST [FILTERBY PATTERN glob]. Redis's filters MODULE and ACLCAT are syntax errors, because Mneme has neither
-// modules nor access control lists.
+// COMMAND LIST [FILTERBY PATTERN glob | FILTERBY ACLCAT category]. The filter MODULE is a syntax error.
 void command_list(Server& /*server*/, Client& /*client*/, Args args, std::string& out) {
-  std::string_view pattern = "*";
-  if (args.size() == 5 && equals_ignoring_case(args[2], "filterby") && equals_ignoring_case(args[3], "pattern")) {
-    pattern = args[4];
-  } else if (args.size() != 2) {
-    return put_error(out, kSyntaxError);
-  }
-  auto listed = [&](const CommandSpec& spec) { return !spec.is(kInternal) && glob_matches(pattern, spec.name); };
+  const auto has_filter = [&](std::string_view name) {
+    return args.size() == 5 && equals_ignoring_case(args[2], "filterby") && equals_ignoring_case(args[3], name);
+  };
+  if (args.size() != 2 && !has_filter("pattern") && !has_filter("aclcat")) return put_error(out, kSyntaxError);
+  const std::string_view pattern = has_filter("pattern") ? args[4] : "*";
+  const acl::Categories categories = has_filter("aclcat") ? acl::find_category(args[4]) : ~acl::Categories();
+  auto listed = [&](const CommandSpec& spec) {
+    return !spec.is(kInternal) && glob_matches(pattern, spec.name) && (acl::categories_of(spec) & categories) != 0;
+  };
   size_t count = 0;
   for (const CommandSpec* spec : commands().all()) count += listed(*spec);
   put_array(out, count);
@@ -276,6 +257,7 @@ std::span<const CommandSpec> command_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"command", -1, kAnywhere | kContainer, 0, 0, 0, "server", "2.8.13", "Describes all commands", command},
+    {"acl|help", 2, kAnywhere, 0, 0, 0, "server", "6.0.0", "Lists the sub-commands", help_of_container},
     {"client|help", 2, kAnywhere, 0, 0, 0, "connection", "5.0.0", "Lists the sub-commands", help_of_container},
     {"cluster|help", 2, kAnywhere, 0, 0, 0, "cluster", "5.0.0", "Lists the sub-commands", help_of_container},
     {"command|help", 2, kAnywhere, 0, 0, 0, "server", "5.0.0", "Lists the sub-commands", help_of_container},

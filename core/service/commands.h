@@ -19,6 +19,12 @@ namespace mneme::node {
 [[nodiscard]] std::span<const kv::CommandSpec> pubsub_commands();   // pubsub/commands.cc
 [[nodiscard]] std::span<const kv::CommandSpec> latency_commands();  // observe/commands.cc
 [[nodiscard]] std::span<const kv::CommandSpec> backup_commands();   // backup/commands.cc
+[[nodiscard]] std::span<const kv::CommandSpec> acl_commands();      // access/commands.cc
+
+// The client's line in CLIENT LIST.
+[[nodiscard]] std::string describe_client(const Server& server, const Client& client);
+// Appends the reply for a change of the cluster that has failed. operator.cc explains the prefixes.
+void put_operator_error(std::string& out, const Error& error);
 
 // Executes a command that has a kv::LocalFunction, and appends one canonical reply.
 void execute_local(Server& server, Client& client, const kv::CommandSpec& spec, kv::Args args, std::string& out);

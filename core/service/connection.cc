@@ -7,6 +7,7 @@
 
 #include "core/base/tuning.h"
 #include "core/fiber/scope.h"
+#include "core/service/access/logins.h"
 
 namespace mneme::node {
 
@@ -73,7 +74,6 @@ std::shared_ptr<Connection> Connection::accept(Server& server, std::unique_ptr<e
 
 Connection::Connection(Server& server, std::unique_ptr<env::Stream> stream)
     : server_(server), stream_(std::move(stream)), client_{.stream = stream_.get(), .since = server.env.clock.now()} {
-  client_.authenticated = server.password.empty();
   if (server.config.client_silence > Duration(0)) stream_->limit_silence(server.config.client_silence);
   if (!find_place()) server_.unplaced.push_back(stream_);
 }
@@ -87,6 +87,7 @@ bool Connection::find_place() {
   if (has_place()) return true;
   if (server_.clients.size() >= places_for_clients(server_)) return false;
   client_.id = ++server_.clients_made;
+  reset_login(server_, client_);
   server_.clients[client_.id] = &client_;
   if (server_.config.connections) *server_.config.connections = server_.clients.size();
   return true;

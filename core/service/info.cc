@@ -155,6 +155,8 @@ void put_stats(const Server& server, Fields field) {
   field("total_reads_processed", server.stats.received.transfers);
   field("total_writes_processed", server.stats.sent.transfers);
   field("rejected_connections", server.stats.rejected_connections);
+  for (size_t reason = 0; const std::string_view name : {"auth", "cmd", "key", "channel"})
+    field(fmt::format("acl_access_denied_{}", name), server.stats.denials[reason++]);
   field("evicted_clients", server.buffers.closed() - server.stats.evicted_clients_at_reset);
   field("expired_keys", expired - std::min(expired, server.stats.expired_keys_at_reset));
   field("evicted_keys", 0);  // no key is ever deleted for lack of memory

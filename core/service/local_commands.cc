@@ -9,6 +9,8 @@
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/request.h"
+#include "core/service/access/logins.h"
+#include "core/service/access/replication.h"
 #include "core/service/commands.h"
 #include "core/service/connection.h"
 #include "core/service/resp_session.h"
@@ -46,7 +48,7 @@ void hello(Server& server, Client& client, Args args, std::string& out) {
   std::string_view name;
   for (; at < args.size(); ++at) {
     if (equals_ignoring_case(args[at], "auth") && at + 2 < args.size()) {
-      if (!authenticate(server, client, args[at + 1], args[at + 2])) return put_error(out, kWrongPassword);
+      if (const auto refusal = log_in(server, client, args[at + 1], args[at + 2])) return put_error(out, *refusal);
       at += 2;
       continue;
     }
@@ -124,7 +126,7 @@ std::vector<std::pair<std::string, std::string>> settings(const Server& server) 
                            {"notify-keyspace-events", server.notifier.filter().text()},
                            {"port", std::to_string(server.config.listen.port)},
                            {"proto-max-bulk-len", std::to_string(limits::kMaxValueBytes)},
-                           {"requirepass", server.password},
+                           {"requirepass", server.access.users.password()},
                            {"save", ""},
                            {"timeout", "0"}});
   return all;
@@ -164,7 +166,7 @@ std::optional<kv::EventFilter> checked_filter(Server& server, std::string_view l
 void config_set(Server& server, Client& /*client*/, Args args, std::string& out) {
   if (args.size() % 2 != 0) return kv::put_arity_error(out, "config|set");
   size_t max_memory = server.max_memory_bytes;
-  std::string password = server.password;
+  std::string password = server.access.users.password();
   std::optional<kv::EventFilter> filter;
   LatencySettings latency = server.latency.settings;
   for (size_t i = 2; i < args.size(); i += 2) {
@@ -200,7 +202,8 @@ void config_set(Server& server, Client& /*client*/, Args args, std::string& out)
   server.max_memory_bytes = max_memory;
   server.memory.set_cache_limit(server);
   server.storage.ask_for_review();
-  server.password = std::move(password);
+  server.access.users.set_password(std::move(password));
+  review_logins(server, GivenPasswords::kKeep);
   server.latency.settings = latency;
   if (filter) server.notifier.set_filter(*filter);
   put_ok(out);
@@ -233,12 +236,14 @@ void select(Server& /*server*/, Client& client, Args args, std::string& out) {
 
 void auth(Server& server, Client& client, Args args, std::string& out) {
   if (args.size() > 3) return put_error(out, kv::kSyntaxError);
-  if (args.size() == 2 && server.password.empty())
+  const auto is_needless = [&] { return args.size() == 2 && server.access.users.is_open(); };
+  if (is_needless() && !wait_for_users(server, client)) return put_error(out, kUsersUnknown);
+  if (is_needless())
     return put_error(out,
                      "ERR AUTH <password> called without any password configured for the default user. Are you sure "
                      "your configuration is correct?");
-  if (!authenticate(server, client, args.size() == 2 ? "default" : args[1], args.back()))
-    return put_error(out, kWrongPassword);
+  if (const auto refusal = log_in(server, client, args.size() == 2 ? acl::kDefaultUser : args[1], args.back()))
+    return put_error(out, *refusal);
   put_ok(out);
 }
 
@@ -376,11 +381,13 @@ const kv::CommandTable& commands() {
   static const kv::CommandTable table({kv::data_commands(), kv::StateMachine::commands(), kv::container_commands(),
                                        connection_commands(), command_commands(), operator_commands(),
                                        client_commands(), pubsub_commands(), latency_commands(), backup_commands(),
-                                       RespSession::commands()});
+                                       acl_commands(), RespSession::commands()});
   return table;
 }
 
 void execute_local(Server& server, Client& client, const kv::CommandSpec& spec, Args args, std::string& out) {
+  // The user may have changed while the command waited for earlier ones.
+  if (const auto refusal = refusal_for_user(server, client, spec, args)) return put_error(out, *refusal);
   const size_t begin = out.size();
   std::get<kv::LocalFunction>(spec.execute)(server, client, args, out);
   // Errors quote the client's words, and a line end in them would end the reply too early.

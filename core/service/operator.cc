@@ -320,11 +320,14 @@ std::string_view prefix_of(ErrorCode code) {
 template <auto function, bool changes = true>
 void execute(Server& server, Client& /*client*/, Args args, std::string& out) {
   if (!server.ready) return protocol::put_error(out, "LOADING this node is not ready yet; try again in a moment");
-  if (auto done = Operator(server, out).execute(function, changes, args); !done)
-    protocol::put_error(out, fmt::format("{} {}", prefix_of(done.error().code), done.error().message));
+  if (auto done = Operator(server, out).execute(function, changes, args); !done) put_operator_error(out, done.error());
 }
 
 }  // namespace
+
+void put_operator_error(std::string& out, const Error& error) {
+  protocol::put_error(out, fmt::format("{} {}", prefix_of(error.code), error.message));
+}
 
 std::span<const kv::CommandSpec> operator_commands() {
   using namespace kv;  // the flags

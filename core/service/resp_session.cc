@@ -9,6 +9,8 @@
 #include "core/base/tuning.h"
 #include "core/kv/errors.h"
 #include "core/protocol/resp.h"
+#include "core/service/access/logins.h"
+#include "core/service/access/replication.h"
 #include "core/service/blocking/blocking_command.h"
 #include "core/service/commands.h"
 #include "core/service/linger.h"
@@ -26,14 +28,15 @@ using replica::Outcome;
 
 namespace {
 
-static_assert(limits::kFullBatchBytes + limits::kMaxCommandBytes + limits::kMaxCommandArgs * 4 + 4096 <=
+static_assert(limits::kFullBatchBytes + limits::kMaxCommandBytes + limits::kMaxCommandArgs * 4 + limits::kMaxUserBytes +
+                  4096 <=
               limits::kMaxEntryBytes);
 
 // True for local commands that show or reset the effects of data commands, or that change which messages the client
 // gets and in which form. A pipeline's earlier commands must be done before them.
 bool needs_earlier_results(const kv::CommandSpec& spec) {
   return spec.name == "info" || spec.name == "config|resetstat" || spec.name == "hello" || spec.group == "pubsub" ||
-         spec.name.starts_with("slowlog|") || spec.name.starts_with("latency|");
+         spec.name.starts_with("acl|") || spec.name.starts_with("slowlog|") || spec.name.starts_with("latency|");
 }
 
 // RESP2 cannot tell the replies of other commands from messages.
@@ -194,21 +197,23 @@ void RespSession::dispatch(Args args) {
   }
   command_ = spec;
   command_args_ = args;
-  if (server_.must_authenticate(client_) && !spec->is(kv::kNoAuth)) return answer_error(kNotAuthenticated);
   client_.last_command = spec->name;
-  if (const auto refusal = refuse_command(*spec, args)) {
-    transaction_.abort();
-    if (spec->name == "watch") transaction_.lacks_guard = true;
-    return answer_error(*refusal);
-  }
+  if (const auto refusal = refuse_command(*spec, args)) return answer_refusal(*spec, *refusal);
   if (transaction_.is_open() && !spec->is(kv::kImmediate)) return queue(*spec, args);
+  if (spec->is(kv::kMeta)) return open_or_close_session(*spec, args);
   if (!spec->is(kv::kLocal)) return add_data_command(*spec, args);
   if (const auto* function = std::get_if<kv::SessionFunction>(&spec->execute)) return (this->**function)(args);
   if (needs_earlier_results(*spec)) execute_batch();
   answer([&](std::string& out) { execute_local(server_, client_, *spec, args, out); });
+  if (spec->is(kv::kLongReply)) execute_batch();  // ends the batch, so a pipeline cannot gather many such replies
 }
 
 std::optional<std::string> RespSession::refuse_command(const kv::CommandSpec& spec, Args args) {
+  if (!knows_users(server_) && !server_.must_authenticate(client_) && needs_current_users(server_, spec) &&
+      !wait_for_users(server_, client_))
+    return std::string(kUsersUnknown);
+  if (auto refusal = refusal_for_user(server_, client_, spec, args, transaction_.is_open() ? "multi" : "toplevel"))
+    return refusal;
   if (client_.only_listens() && !is_for_subscribers(spec))
     return fmt::format(
         "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this "
@@ -236,7 +241,7 @@ void RespSession::reset(Args /*args*/) {
   answer([](std::string& out) { protocol::put_simple(out, "RESET"); });
   client_.protocol = 2;
   client_.redirected = client_.readonly = false;
-  client_.authenticated = server_.password.empty();
+  reset_login(server_, client_);
   silent_ = false;
 }
 
@@ -266,7 +271,7 @@ void RespSession::add_data_command(const kv::CommandSpec& spec, Args args) {
   const bool is_alone = batch_bytes_ == 0 && consumed_ == buffer_.size();  // as in most batches
   if (!is_alone) reply_bytes_ += expected_reply_bytes(server_, spec, args, client_.database);
   batch_bytes_ += kv::BatchBuilder::encoded_size(args);
-  add_request(request_for(spec, args));
+  batch_bytes_ += add_request(request_for(spec, args)).restrict_to(client_.login.user);
 }
 
 ClientRequest RespSession::request_for(const kv::CommandSpec& spec, Args args) {
@@ -311,8 +316,10 @@ void RespSession::execute_batch() {
   if (!pending.empty())
     server_.router.execute(pending, client_.readonly ? Router::Reads::kHere : Router::Reads::kLeader);
   if (std::exchange(checking_session_, false)) take_session_check(requests_.back());
-  for (const replica::Request* request : pending)
+  for (const replica::Request* request : pending) {
+    if (!request->meta.permissions.empty()) note_script_reply(server_, client_, *request);
     if (request->outcome == Outcome::kDone) server_.stats.count_lookups(*request->spec, request->args(), request->text);
+  }
   publish_batch();
   assemble_replies();
   measure_batch();

@@ -94,12 +94,14 @@ class RespSession {
   void queue(const kv::CommandSpec& spec, kv::Args args);  // keeps the command for EXEC
   std::optional<std::string_view> refuse_queued(const kv::CommandSpec& spec, kv::Args args, uint16_t& slot) const;
   std::optional<std::string> refuse_exec();
-  void add_transaction();  // to the batch
+  void answer_refusal(const kv::CommandSpec& spec, std::string_view why);  // also makes the transaction fail
+  void add_transaction();                                                  // to the batch
   std::string finish_transaction(std::span<ClientRequest> requests);
 
   // session/numbering.cc
   void session_resume(kv::Args args);
   void session_seq(kv::Args args);
+  void open_or_close_session(const kv::CommandSpec& spec, kv::Args args);
   void check_session();
   void take_session_check(ClientRequest& check);
 

@@ -302,6 +302,7 @@ NodeId Router::leader_of(GroupId group, const replica::Replica* here) {
 
 // Sends the batch once, to the replica here or to another node, and settles `call`.
 void Router::attempt(replica::Call& call, Reads reads, Instant deadline) {
+  call.cluster_version = map_.map().cluster_version();
   const GroupId group = call.group;
   replica::Replica* here = replicas_.find(group);
   if (!map_.map().shard(group)) return call.settle(Outcome::kNotDone, "the cluster has no shards yet");
@@ -323,7 +324,7 @@ void Router::attempt(replica::Call& call, Reads reads, Instant deadline) {
     // hold() keeps the replica in existence while this fiber waits.
     if (const auto held = replicas_.hold(group)) (void)wait_until([&] { held->wait_for_leader_change(); });
     return;
-  } else if (leader == identity_.node || !forwarding_.send(leader, call, map_.map().cluster_version())) {
+  } else if (leader == identity_.node || !forwarding_.send(leader, call)) {
     note_failure(group, leader, {});
     return call.settle(Outcome::kNotDone, "the leader cannot be reached");
   }

@@ -13,6 +13,7 @@
 #include "core/cluster/map_cache.h"
 #include "core/env/env.h"
 #include "core/kv/command.h"
+#include "core/service/access/access.h"
 #include "core/service/blocking/waiters.h"
 #include "core/service/buffers.h"
 #include "core/service/memory.h"
@@ -51,7 +52,7 @@ struct Client {
   bool killed = false;      // by CLIENT KILL, or gone while blocked; the connection closes after the reply
   uint64_t commands = 0;
   std::string_view last_command = "NULL";
-  bool authenticated = false;   // has given the password, or connected while there was none
+  Login login;
   Instant last_active = since;  // when its last commands arrived
   int64_t queued = -1;          // commands of its open transaction; -1: there is none
   uint8_t database = 0;
@@ -92,9 +93,9 @@ struct Server {
   }
   size_t max_memory_bytes = config.max_memory_bytes;  // CONFIG SET maxmemory
   MemoryUse memory;
-  std::string password = config.password;  // CONFIG SET requirepass; empty: none
+  Access access{env, config, map};
   // True if the client must give the password first.
-  bool must_authenticate(const Client& client) const { return !password.empty() && !client.authenticated; }
+  bool must_authenticate(const Client& client) const { return !client.login.is_accepted && !access.users.is_open(); }
   Instant started = env.clock.now();
   int64_t started_wall_ms = env.clock.wall().ms;  // tells this process from earlier ones, for run_id
   std::map<uint64_t, Client*> clients;            // by id; see connection.h
@@ -111,10 +112,6 @@ struct Server {
   PubSub pubsub{subscriptions, peers.broadcast};
   Notifier notifier{env, config, map, storage.cache->events, pubsub, peers.broadcast};
 };
-
-// Authenticates the client if the user is `default` and the password is right, or the node has none. All wrong
-// passwords of one length take the same time.
-bool authenticate(const Server& server, Client& client, std::string_view user, std::string_view password);
 
 // The text of INFO for the named sections, in any case; "all" and "everything" name all. No name, or "default", leaves
 // out those with a line per command.

@@ -10,6 +10,8 @@
 #include "core/protocol/reply_reader.h"
 #include "core/protocol/request.h"
 #include "core/protocol/sexp.h"
+#include "core/service/access/logins.h"
+#include "core/service/access/replication.h"
 #include "core/service/linger.h"
 #include "core/service/observe/batch_meter.h"
 #include "core/transport/peers.h"
@@ -61,13 +63,20 @@ Request request_for(const SexpCommand& command) {
   return Request(words);
 }
 
+// The command whose permissions count.
+const kv::CommandSpec& redis_equivalent(const kv::CommandSpec& spec) {
+  return spec.group == "mneme" ? *kv::store_commands().find(spec.is(kv::kRead) ? "get" : "set") : spec;
+}
+
 // The error reply to a command that must not be sent to a shard; otherwise empty.
-std::string refusal_of(const Server& server, const Client& client, const Request& request) {
+std::string refusal_of(Server& server, const Client& client, const Request& request) {
   std::string error;
   const kv::CommandSpec* spec = kv::store_commands().check(request.args(), error);
   if (const auto refusal = spec ? refusal_for_room(server, *spec, request.args()) : std::nullopt)
     error = fmt::format("-{}\r\n", *refusal);
-  if (spec && server.must_authenticate(client)) error = fmt::format("-{}\r\n", kNotAuthenticated);
+  if (const auto refusal =
+          spec ? refusal_for_user(server, client, redis_equivalent(*spec), request.args()) : std::nullopt)
+    error = fmt::format("-{}\r\n", *refusal);
   return error;
 }
 
@@ -87,14 +96,16 @@ void put_reply(protocol::SexpReplyWriter& writer, const SexpCommand& command, co
 void execute(Server& server, Client& client, const std::vector<SexpCommand>& commands, std::string& out) {
   client.last_active = server.env.clock.now();
   server.stats.command_rate.add(client.last_active, commands.size());
+  const bool is_ready = server.ready && wait_for_users(server, client);
   std::deque<Request> requests;
   std::vector<Request*> pending;
   size_t bytes = 0;
   for (const SexpCommand& command : commands) {
     Request& request = requests.emplace_back(request_for(command));
     if (command.kind == SexpCommand::Kind::kAuth) {
-      const bool right = authenticate(server, client, "default", command.key.plain());
-      request.settle(Outcome::kDone, right ? "+OK\r\n" : fmt::format("-{}\r\n", kWrongPassword));
+      const std::string user = command.value.plain();
+      const auto refusal = log_in(server, client, user.empty() ? acl::kDefaultUser : user, command.key.plain());
+      request.settle(Outcome::kDone, refusal ? fmt::format("-{}\r\n", *refusal) : "+OK\r\n");
       continue;
     }
     ++client.commands;
@@ -109,7 +120,7 @@ void execute(Server& server, Client& client, const std::vector<SexpCommand>& com
   std::string_view refusal;
   if (bytes > limits::kMaxCommandBytes)
     refusal = kFrameCommandsTooLong;
-  else if (!server.ready)
+  else if (!is_ready)
     refusal = "the node is starting, or its cluster is being formed";
   if (!refusal.empty())
     for (Request* request : pending) request->settle(Outcome::kNotDone, refusal);

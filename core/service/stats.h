@@ -9,6 +9,7 @@
 
 #include "core/base/time.h"
 #include "core/kv/command.h"
+#include "core/service/access/denial_log.h"
 #include "core/service/observe/command_stats.h"
 
 namespace mneme::node {
@@ -58,6 +59,7 @@ struct Stats {
   uint64_t keyspace_hits = 0;
   uint64_t keyspace_misses = 0;
   uint64_t unknown_outcomes = 0;
+  std::array<uint64_t, kDenialReasons.size()> denials{};  // by DenialReason
   uint64_t error_replies = 0;
   std::map<std::string, uint64_t, std::less<>> errors;  // by prefix, at most kMaxErrorPrefixes
   static constexpr size_t kMaxErrorPrefixes = 128;

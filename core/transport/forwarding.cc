@@ -107,19 +107,19 @@ std::string decode(Served& served) {
 
 }  // namespace
 
-bool Forwarding::send(NodeId to, replica::Call& call, uint32_t cluster_version) {
+bool Forwarding::send(NodeId to, replica::Call& call) {
   Outbox* outbox = connections_.outbox(to);
   if (!outbox) return false;
   call.forwarded_to = to;
   const replica::Replica* here = replicas_.find(call.group);
   call.forwarded_at = here ? here->raft().status().term : Term();
-  call.bound_to_term = cluster_version >= 2 && call.writes && here && here->raft().status().leader.node() == to;
+  call.bound_to_term = call.cluster_version >= 2 && call.writes && here && here->raft().status().leader.node() == to;
   outbox->put(call.bound_to_term ? FrameType::kForwardInTerm : FrameType::kForward, [&](std::string& out) {
     Writer writer(out);
     writer.u64(call.origin.request);
     writer.id(call.group);
     if (call.bound_to_term) writer.id(call.forwarded_at);
-    writer.raw(replica::encode(call.requests, {.epoch = call.epoch, .origin = call.origin}));
+    writer.raw(call.encoded());
   });
   replicas_.forwards().watch(call);
   env_.trace.reached(Probe::forwarded_to_leader);

@@ -19,7 +19,7 @@ class Forwarding {
       : env_(env), config_(config), connections_(connections), liveness_(liveness), replicas_(replicas) {}
 
   // Sends the call to the node `to`, which should lead the call's group. False: not sent. Does not suspend.
-  bool send(NodeId to, replica::Call& call, uint32_t cluster_version);
+  bool send(NodeId to, replica::Call& call);
 
   // Serves a batch that the node `from` has forwarded, in a fiber of `scope`, and sends back its outcome.
   void take_request(fiber::Scope& scope, NodeId from, protocol::FrameType type, std::string_view body);

@@ -72,6 +72,7 @@ void MapGossip::ping(Connections::Link& link) {
     writer.u8(memory_flags_());
     writer.u32(config_.cluster_version);
     rollback_watch_.put(link.node, writer);
+    if (const uint64_t users = map_.map().users().revision; users != 0) writer.u64(users);
   });
 }
 
@@ -82,7 +83,9 @@ Result<void> MapGossip::take_ping(NodeId from, std::string_view body) {
   const uint8_t memory_flags = reader.u8();
   const uint32_t cluster_version = reader.u32();
   if (!reader.at_end()) rollback_watch_.take(from, process_id, process_id_, reader);
+  const uint64_t users = reader.at_end() ? 0 : reader.u64();
   if (!reader.ok() || !reader.at_end()) return fail(ErrorCode::kCorrupt, "a ping is malformed");
+  map_.note_users_of_peer(users);
   liveness_.note_cluster_version(from, cluster_version);
   Connections::Link& link = connections_.link(from);
   Peer& peer = peer_of(link);
@@ -98,8 +101,9 @@ Result<void> MapGossip::take_ping(NodeId from, std::string_view body) {
   const bool on_its_way = version < peer.map_version && env_.clock.now() < peer.map_sent_at + env_.tuning.map_repeat;
   if (on_its_way) return {};
   peer.map_version = version;
-  // Newer versions are sent to all neighbours anyway.
-  if (version < (replicas_.has_leader_of(shard::kMetaGroup) ? spread_version_ : map_.settled_version()))
+  // Newer versions are sent to all neighbours anyway. But a peer with older users holds back its clients.
+  if (users < map_.map().users().revision ||
+      version < (replicas_.has_leader_of(shard::kMetaGroup) ? spread_version_ : map_.settled_version()))
     send_map(link, peer);
   return {};
 }

@@ -1,8 +1,8 @@
 // Sends a ping to each neighbour in each heartbeat interval, and distributes the shard map.
 //
 // A ping shows that the node is alive, which version of the shard map it has, whether it has room for writes, which
-// cluster version it supports, and where its log ends (rollback_watch.h). A peer whose map is older gets the changes,
-// or the whole map.
+// cluster version it supports, where its log ends (rollback_watch.h), and its revision of the users. A peer whose map
+// is older gets the changes, or the whole map.
 //
 // The leader of the meta group sends each change of the map to all its neighbours. Any other node helps only a peer
 // whose map is still old after a second (MapCache::settled_version()). Otherwise, in a large cluster, all nodes would

@@ -3,6 +3,7 @@
 
 #include "core/base/check.h"
 #include "core/kv/errors.h"
+#include "core/kv/session_id.h"
 #include "core/kv/state_machine.h"
 
 namespace mneme::kv {
@@ -20,6 +21,12 @@ void StateMachine::session_open(Args /*args*/, const MachineCall& call) {
                                fmt::format("ERR session {} exists already; open another one", call.own_id.value));
   open_session(call.own_id);
   protocol::put_integer(call.out, static_cast<int64_t>(call.own_id.value));
+}
+
+void StateMachine::session_open_for(Args args, const MachineCall& call) {
+  auto owner = decode_number(args[1]);
+  if (!owner) return put_failure(call.out, owner.error());
+  session_open(args, {id_at(session_owner_for(*owner)), call.sink, call.out});
 }
 
 void StateMachine::session_close(Args args, const MachineCall& call) {
@@ -104,6 +111,7 @@ std::span<const CommandSpec> StateMachine::commands() {
     {"mneme.alter", 2, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Changes the shard map", &StateMachine::map_alter},
     {"mneme.begin", 3, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Turns a group into a shard", &StateMachine::answer<&StateMachine::shard_begin>},
     {"mneme.divide", 2, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Splits a shard", &StateMachine::answer<&StateMachine::shard_divide>},
+    {"mneme.open", 2, kFromNodes | kMeta | kDenyOom | kVersion3, 0, 0, 0, "mneme", "0.2.0", "Begins a user's session", &StateMachine::session_open_for},
     {"mneme.raise", 2, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Raises a shard's epoch", &StateMachine::answer<&StateMachine::shard_raise>},
     {"mneme.touch", 2, kFromNodes | kMeta, 0, 0, 0, "mneme", "0.1.0", "Marks a session as used", &StateMachine::session_touch},
     {"session|close", 3, kWriteFast | kNoMulti | kMeta, 0, 0, 0, "mneme", "0.1.0", "Ends a session", &StateMachine::session_close},

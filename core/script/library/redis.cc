@@ -123,11 +123,15 @@ int return_boolean(lua_State* lua) {
   return 1;
 }
 
-// The only user may do everything.
 int redis_acl_check_cmd(lua_State* lua) {
-  const std::string_view error = read_command(lua, upvalue_of<LibraryState>(lua).buffers.args);
-  if (!error.empty()) raise_reply(lua, error);
-  return return_boolean<true>(lua);
+  auto& [run, buffers] = upvalue_of<LibraryState>(lua);
+  if (const std::string_view error = read_command(lua, buffers.args); !error.empty()) raise_reply(lua, error);
+  const Host::Permission permission = run.host->check(buffers.args);
+  if (permission == Host::Permission::kAbandon) Sandbox::current().stop(Stop::kAbandoned);
+  if (permission == Host::Permission::kInvalidCommand)
+    raise_reply(lua, "ERR Invalid command passed to redis.acl_check_cmd()");
+  lua_pushboolean(lua, permission == Host::Permission::kGranted ? 1 : 0);
+  return 1;
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
+#include "core/service/access/logins.h"
 #include "core/service/elements.h"
 
 namespace mneme::node {
@@ -102,6 +103,8 @@ bool Waiter::step() {
 }
 
 bool Waiter::attempt() {
+  if (const auto refusal = refusal_for_user(server_, client_, *request_.spec, request_.args()))
+    return finish_with_error(*refusal);
   is_attempting_ = true;
   server_.router.try_once(request_, route_.slot);
   is_attempting_ = false;

@@ -83,6 +83,9 @@ void expose_clients(const Server& server, Exposition& out) {
   const Stats& stats = server.stats;
   out.counter("mneme_connections_total", "Accepted connections.").add(stats.connections);
   out.counter("mneme_rejected_connections_total", "Clients beyond the limit.").add(stats.rejected_connections);
+  out.counter("mneme_access_denied_total", "Refused logins, and commands that a user may not run.");
+  for (size_t i = 0; i < kDenialReasons.size(); ++i)
+    out.add(stats.denials[i], metric_label("reason", kDenialReasons[i]));
   out.gauge("mneme_clients", "Connected clients.").add(server.clients.size());
   out.gauge("mneme_clients_limit", "The most clients that may connect.").add(places_for_clients(server));
   out.gauge("mneme_blocked_clients", "Clients that wait in a command such as BLPOP.").add(blocked_clients(server));

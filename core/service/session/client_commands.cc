@@ -15,21 +15,21 @@ using protocol::put_error;
 using protocol::put_integer;
 using protocol::put_ok;
 
-namespace {
-
-std::string describe(const Server& server, const Client& client) {
+std::string describe_client(const Server& server, const Client& client) {
   const Instant now = server.env.clock.now();
   const std::string flags = fmt::format("{}{}{}{}", client.is_subscribed() ? "P" : "", client.queued >= 0 ? "x" : "",
                                         client.waiter ? "b" : "", client.readonly ? "r" : "");
   const auto count = [&](Topic topic) { return client.subscriber ? client.subscriber->names(topic).size() : 0; };
   return fmt::format(
       "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} multi={} cmd={} "
-      "user=default resp={} lib-name={} lib-ver={}\n",
+      "user={} resp={} lib-name={} lib-ver={}\n",
       client.id, env::to_string(client.stream->peer()), env::to_string(server.config.listen), client.name,
       (now - client.since) / 1s, (now - client.last_active) / 1s, flags.empty() ? "N" : flags, client.database,
       count(Topic::kChannel), count(Topic::kPattern), count(Topic::kShardChannel), client.queued, client.last_command,
-      client.protocol, client.library, client.library_version);
+      client.login.user->name, client.protocol, client.library, client.library_version);
 }
+
+namespace {
 
 // For the filter TYPE. Appends an error if Redis has no such type.
 bool is_client_type(std::string_view type, std::string& out) {
@@ -44,7 +44,7 @@ bool is_of_type(const Client& client, std::string_view type) {
 }
 
 void client_info(Server& server, Client& client, Args /*args*/, std::string& out) {
-  protocol::put_verbatim(out, "txt", describe(server, client));
+  protocol::put_verbatim(out, "txt", describe_client(server, client));
 }
 
 // CLIENT LIST [TYPE type | ID id...]
@@ -57,14 +57,15 @@ void client_list(Server& server, Client& /*client*/, Args args, std::string& out
   std::string list;
   for (const auto& [id, other] : server.clients)
     if (by_type ? is_of_type(*other, args[3]) : ids.empty() || ids.contains(std::to_string(id)))
-      list += describe(server, *other);
+      list += describe_client(server, *other);
   protocol::put_verbatim(out, "txt", list);
 }
 
 void client_kill(Server& server, Client& self, Args args, std::string& out) {
-  // CLIENT KILL addr:port, or filters ID n, ADDR a, TYPE t, SKIPME yes|no in pairs.
+  // CLIENT KILL addr:port, or filters ID n, ADDR a, TYPE t, USER u, SKIPME yes|no in pairs.
   std::string_view address;
   std::string_view type;
+  std::string_view user;
   std::optional<int64_t> id;
   bool skip_me = true;
   const bool old_form = args.size() == 3;
@@ -81,6 +82,9 @@ void client_kill(Server& server, Client& self, Args args, std::string& out) {
       } else if (equals_ignoring_case(args[i], "type")) {
         type = args[i + 1];
         if (!is_client_type(type, out)) return;
+      } else if (equals_ignoring_case(args[i], "user")) {
+        user = args[i + 1];
+        if (!server.access.users.find(user)) return put_error(out, fmt::format("ERR No such user '{}'", user));
       } else if (equals_ignoring_case(args[i], "skipme")) {
         skip_me = equals_ignoring_case(args[i + 1], "yes");
       } else {
@@ -95,6 +99,7 @@ void client_kill(Server& server, Client& self, Args args, std::string& out) {
     if (!address.empty() && env::to_string(other->stream->peer()) != address) continue;
     if (other == &self && skip_me) continue;
     if (!type.empty() && !is_of_type(*other, type)) continue;
+    if (!user.empty() && other->login.user->name != user) continue;
     other->killed = true;
     if (other != &self) other->stream->close();
     ++killed;

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "core/replica/request.h"
+#include "core/service/access/user_table.h"
 
 namespace mneme::node {
 
@@ -12,12 +13,22 @@ inline constexpr size_t kKeptRequests = 16;  // memory for more is freed after e
 // NOLINTNEXTLINE(bugprone-exception-escape): moving a small_vector never allocates
 struct ClientRequest : replica::Request {
   using Request::Request;
+
+  // Makes a script run with the user's permissions. Returns the bytes that this adds to the log entry.
+  size_t restrict_to(const SharedUser& user) {
+    if (!spec->is(kv::kScript)) return 0;
+    script_user = user;
+    meta.permissions = user->restrictions;
+    return kv::BatchBuilder::encoded_size_of_permissions(meta.permissions);
+  }
+
   // The client's command that this request answers, even if no shard executes it. Null: unknown, or only queued.
   const kv::CommandSpec* command = nullptr;
   int protocol = 2;     // RESP version of the reply
   bool silent = false;  // the reply is not sent, because of CLIENT REPLY
   // Only of EXEC: this number of requests follow it, first the guards of its transaction and then the commands.
   std::optional<size_t> transaction;
+  SharedUser script_user;  // owns the bytes of meta.permissions
 };
 
 }  // namespace mneme::node

@@ -4,6 +4,7 @@
 #include "core/base/tuning.h"
 #include "core/kv/errors.h"
 #include "core/kv/internal.h"
+#include "core/kv/session_id.h"
 #include "core/service/resp_session.h"
 
 namespace mneme::node {
@@ -11,6 +12,32 @@ namespace mneme::node {
 using kv::Args;
 using protocol::put_ok;
 using replica::Outcome;
+
+namespace {
+
+constexpr std::string_view kForeignSession = "NOPERM the session belongs to another user";
+
+// A session keeps replies, which may have the values of any key.
+bool may_use_session(const Client& client, SessionId session) {
+  const acl::User& user = *client.login.user;
+  return !user.is_restricted() || kv::owner_of(session) == kv::session_owner_for(user.created);
+}
+
+}  // namespace
+
+void RespSession::open_or_close_session(const kv::CommandSpec& spec, Args args) {
+  if (spec.name == "session|close") {
+    const auto number = protocol::parse_integer(args[2]);
+    if (number && !may_use_session(client_, SessionId(static_cast<uint64_t>(*number))))
+      return answer_error(kForeignSession);
+    return add_data_command(spec, args);
+  }
+  const uint64_t owner = kv::session_owner_for(client_.login.user->created);
+  if (owner == 0) return add_data_command(spec, args);
+  const replica::Request open(kv::open_command(owner));
+  add_data_command(*open.spec, open.args());
+  execute_batch();  // an entry has only one session id for each owner
+}
 
 void RespSession::session_resume(Args args) {
   is_session_command_ = true;
@@ -48,6 +75,8 @@ void RespSession::session_seq(Args args) {
 // in use. No later command is parsed before execute_batch() has the answer.
 void RespSession::check_session() {
   session_checked_at_ = server_.env.clock.now();
+  session_failure_ = kForeignSession;
+  if (!may_use_session(client_, session_)) return answer_error(kForeignSession);
   session_failure_ = kStarting;
   if (!server_.ready) return answer_error(kStarting);
   checking_session_ = true;

@@ -7,6 +7,7 @@
 
 #include "core/kv/commands/databases.h"
 #include "core/kv/errors.h"
+#include "core/service/access/logins.h"
 #include "core/service/commands.h"
 #include "core/service/elements.h"
 #include "core/service/resp_session.h"
@@ -32,6 +33,10 @@ bool is_refused(const ClientRequest& request) {
 std::string transaction_too_large() {
   return fmt::format("ERR transaction exceeds maximum allowed size of {} commands or {} bytes",
                      limits::kMaxTransactionCommands, limits::kMaxCommandBytes);
+}
+
+std::string because_of(std::string_view why) {
+  return fmt::format("EXECABORT Transaction discarded because of: {}", why);
 }
 
 }  // namespace
@@ -150,17 +155,20 @@ void RespSession::queue(const kv::CommandSpec& spec, Args args) {
   answer([](std::string& out) { protocol::put_simple(out, "QUEUED"); });
 }
 
-// Also checks the queued commands again: a shard may have been split since, or memory may have run out.
+// Also checks the queued commands again: a shard may have been split since, memory may have run out, or the user may
+// have lost permissions. Gives scripts the current permissions.
 std::optional<std::string> RespSession::refuse_exec() {
   if (transaction_.state == Transaction::State::kAborted)
     return "EXECABORT Transaction discarded because of previous errors.";
   if (!server_.ready) return std::string(kStarting);
   if (sequence_ != 0 && !session_failure_.empty()) return session_failure_;
-  const auto because_of = [](std::string_view why) {
-    return fmt::format("EXECABORT Transaction discarded because of: {}", why);
-  };
   uint16_t slot = kv::kNoSlot;
-  for (const ClientRequest& request : transaction_.requests) {
+  for (ClientRequest& request : transaction_.requests) {
+    if (!is_guard(request))
+      if (const auto refusal = refusal_for_user(server_, client_, *request.spec, request.args(), "multi"))
+        return because_of(*refusal);
+    transaction_.bytes += request.restrict_to(client_.login.user);
+    if (transaction_.bytes > limits::kMaxCommandBytes) return because_of(transaction_too_large());
     if (!is_for_shard(request)) continue;
     if (const auto refusal = refusal_for_room(server_, *request.spec, request.args())) return because_of(*refusal);
     const auto why = refuse_queued(*request.spec, request.args(), slot);
@@ -168,6 +176,16 @@ std::optional<std::string> RespSession::refuse_exec() {
     if (why) return because_of(why->substr(why->find(' ') + 1));
   }
   return std::nullopt;
+}
+
+void RespSession::answer_refusal(const kv::CommandSpec& spec, std::string_view why) {
+  if (spec.name == "exec" && transaction_.is_open()) {
+    transaction_.clear();
+    return answer_error(why.starts_with("LOADING ") ? std::string(why) : because_of(why));  // clients retry that
+  }
+  transaction_.abort();
+  if (spec.name == "watch") transaction_.lacks_guard = true;
+  answer_error(why);
 }
 
 void RespSession::exec(Args /*args*/) {
@@ -197,6 +215,7 @@ void RespSession::add_transaction() {
       continue;
     }
     meta.database = request.meta.database;
+    meta.permissions = request.meta.permissions;
     request.meta = meta;
     meta.flags = kv::kInTransaction;
     last = requests_.size() - 1;

@@ -105,7 +105,8 @@ TEST_CASE("unknown versions and flags are kUnsupported; reserved bytes and broke
   CHECK(code(with(0, 3)) == unsupported);
   CHECK(code(with(1, 1)) == unsupported);
   CHECK(code(with(2, 1)) == corrupt);
-  CHECK(code(with(kBatchHeaderBytes, 8)) == unsupported);
+  CHECK(code(with(kBatchHeaderBytes, 16)) == unsupported);
+  CHECK(code(with(kBatchHeaderBytes, 8)) == corrupt);  // announces permissions
   CHECK(code(with(kBatchHeaderBytes + 1, limits::kDatabases)) == corrupt);
   CHECK(code(with(kBatchHeaderBytes + 2, 1)) == corrupt);
   CHECK(code(with(kBatchHeaderBytes, kInTransaction)) == corrupt);

@@ -141,8 +141,7 @@ TEST_CASE("core and sim use no system clock, random device, thread or environmen
 // No test can measure this reliably, so the source is checked: == would end at the first difference.
 TEST_CASE("passwords and authentication codes are compared in constant time", "[tidy]") {
   const fs::path core = fs::path(MNEME_SOURCE_DIR) / "core";
-  CHECK(text_of(core / "service/password.cc").find("same_in_constant_time(password, server.password)") !=
-        std::string::npos);
+  CHECK(text_of(core / "service/access/user.cc").find("CRYPTO_memcmp(own.data(), hash.data()") != std::string::npos);
   CHECK(text_of(core / "protocol/frame_mac.cc").find("CRYPTO_memcmp(a, b, size)") != std::string::npos);
   CHECK(text_of(core / "protocol/handshake.cc").find("equal_codes(") != std::string::npos);
 }
