@@ -1,0 +1,168 @@
+#!/usr/bin/python3
+"""Compares users with those of redis-server, and tests them on real nodes: tools, logs, restarts and a lock-out.
+
+    tests/real/users.py build/release/mneme
+"""
+
+import hashlib
+import itertools
+import pathlib
+import random
+import re
+import shlex
+
+import harness
+from harness import Connection, bulk, require
+
+# Calls whose keys depend on options. All other commands get the words 1, 2, 3... as their arguments.
+CALLS = """set 1 v get; bitfield 1 get u8 0; bitfield 1 set u8 0 1; sort 1 store 2; sort_ro 1;
+    pfmerge 1 2; xread streams 1 0;
+    xreadgroup group g c streams 1 0; bitop or 1 2; mset 1 v 2 v; blpop 1 2 0; eval s 2 1 2; evalsha s 1 1;
+    eval_ro s 1 1; evalsha_ro s 1 1; zdiffstore 1 1 2; zinterstore 1 1 2; zunionstore 1 1 2; blmpop 0 1 1 left;
+    bzmpop 0 1 1 min; psubscribe 1*; subscribe 1 2"""
+# One connection sends these to both servers.
+DIALOGUE = """acl setuser u reset x; acl setuser u +x; acl setuser u +@x; acl setuser u +config|x; acl setuser u +get|;
+    acl setuser u +config|get|x; acl setuser u -select|1; acl setuser u <x; acl setuser u '#x'; acl setuser u ~* ~a;
+    acl setuser u &* &a; acl setuser u (+get; acl setuser u (on); acl setuser u %X~a; acl setuser 'a b'; acl cat x;
+    acl deluser default; acl genpass 0; acl genpass 9223372036854775807; acl log -9223372036854775808; acl log 1 2;
+    acl dryrun x get a; acl dryrun u x; acl dryrun u get; acl getuser x; client kill user x;
+    acl deluser u; acl setuser u on >p +@all -debug -monitor -config|rewrite; acl deluser u;
+    acl setuser u on >p +@all -time %R~a %W~b &c (+get ~d); acl getuser u; auth u p; acl whoami; get d; del a;
+    sort a by *; sort a get *; sort a by x; publish d m; multi; time; exec;
+    eval "redis.call('time')" 0; eval "redis.call('get', 'b')" 0; eval "redis.call('publish', 'd', 'm')" 0;
+    eval "redis.call('sort', 'a', 'by', '*')" 0; eval "return redis.acl_check_cmd('x')" 0;
+    eval "return {redis.acl_check_cmd('get', 'a'), redis.acl_check_cmd('get', 'b')}" 0; acl deluser u"""
+
+
+def commands_in(text):
+    return [shlex.split(command) for command in text.split(";")]
+
+
+def elements(connection, *words):
+    connection.send(harness.request(*words))
+    return connection.reply()[1]
+
+
+def texts(connection, *words):
+    return {bulk(raw).decode() for raw, _ in elements(connection, *words)}
+
+
+def shared_calls(ours, names):
+    calls = commands_in(CALLS)
+    for name in sorted(names - {"pfmerge"}):  # Redis does not check the key of a PFMERGE without sources
+        info = elements(ours, "COMMAND", "INFO", name)[0][1]
+        if info[9][1] or (b"movablekeys" in info[2][0] and any(call[0] == name for call in calls)):
+            continue
+        calls.append([*name.split("|"), *range(1, 9)][:abs(int(info[1][0][1:]))])
+    return calls
+
+
+def rule_sets(categories):
+    for first, second in itertools.product(["&", "%R~", "%W~", "~"], repeat=2):
+        yield ["+@all", first + "1", second + "[2-9]"]
+    chance = random.Random(1)
+    names = [f"@{category}" for category in categories] + ["@all", "get", "config", "client|id", "xgroup|create"]
+    rules = [sign + name for name in names for sign in "+-"]
+    for _ in range(20):
+        yield [*chance.sample(rules, 8), "+select|1", "~[12]", "&1*", "(%R~*", *chance.sample(rules, 4), "&2)"]
+
+
+def compare_with_redis(ours, directory):
+    theirs = Connection(harness.start_redis(directory)[1])
+    if b"redis_version:7.0." not in theirs.ask("INFO", "server"):
+        return print("not compared with redis-server: versions other than 7.0 have other replies")
+
+    def compare(commands):
+        replies = zip(commands, ours.ask_all(commands), theirs.ask_all(commands))
+        different = [reply for reply in replies if reply[1] != reply[2]]
+        require(not different, f"after {commands[0]}, Mneme and Redis differ: {different}")
+
+    names = texts(ours, "COMMAND", "LIST") & texts(theirs, "COMMAND", "LIST")
+    categories = sorted(texts(theirs, "ACL", "CAT"))
+    for category in categories:
+        different = (texts(ours, "ACL", "CAT", category) ^ texts(theirs, "ACL", "CAT", category)) & names
+        require(not different, f"@{category} differs in {different}")
+    calls = shared_calls(ours, names)
+    require(len(calls) > 250, "most commands are compared")
+    for rules in rule_sets(categories):
+        compare([["ACL", "SETUSER", "u", "reset", *rules]] + [["ACL", "DRYRUN", "u", *call] for call in calls])
+    compare(commands_in(DIALOGUE))
+    print(f"{len(names)} commands have the categories of Redis, and {len(calls)} calls need the same permissions")
+
+
+def tools(binary, node):
+    def client(*words):
+        done = harness.run([binary, "client", "--port", str(node.port), "--user", "app", "-a", "plain-app", *words])
+        return done.stdout + done.stderr
+
+    require(client("SET", "app:1", "v") == "OK\n", "the client library logs in as a user")
+    require("NOPERM" in client("SET", "other", "v"), "and has that user's permissions")
+    replies = client("((Get (String app:1)) (Get (String other)))")
+    require(re.search(r"Got .*Error .NOPERM", replies, re.S), f"so do S-expressions: {replies}")
+
+
+def refused_logins(node, admin):
+    node.connect(20).ask_all([["AUTH", "x\n\x1b[2Jforged", "plain-guess"]] * 100)
+    require(b"acl_access_denied_auth:100\r\n" in admin.ask("INFO", "stats"), "refused logins are counted")
+    lines = [line for line in node.output().splitlines() if "forged" in line]
+    require(0 < len(lines) <= 10 and all(r"'x\n\x1b[2Jforged'" in line for line in lines), f"few are logged: {lines}")
+
+
+def no_secret_shows(node, admin, directory):
+    shown = b"".join(admin.ask_all([["MNEME.MAP"], ["MNEME.STATUS"], ["INFO", "all"],
+                                    ["SLOWLOG", "GET", -1], ["ACL", "LOG"]]))
+    for secret in b"plain-", hashlib.sha256(b"plain-app").hexdigest().encode():
+        require(secret not in shown + node.output().encode(), f"{secret} is not shown")
+    for path in pathlib.Path(directory).rglob("*"):
+        require(path.is_dir() or b"plain-" not in beginning_of(path), f"{path} has no plain password")
+
+
+def beginning_of(path):
+    """Segments of the log are mostly unused space, and temporary files may be gone."""
+    try:
+        with path.open("rb") as file:
+            return file.read(4 << 20)
+    except FileNotFoundError:
+        return b""
+
+
+def restarted(node, *flags):
+    node.kill()
+    node.command += flags
+    node.start()
+    harness.wait_until(lambda: harness.listens(node.port), 30, "the node listens")
+    return node.connect(20)
+
+
+def lock_out(cluster, admin):
+    require(admin.ask("ACL", "SETUSER", "default", "off", "-@all") == b"+OK\r\n", "the operator is locked out")
+    locked = restarted(cluster.nodes[0], "--requirepass", "own")
+    require(locked.ask("AUTH", "own").startswith(b"-"), "a node's password does not enable the default user")
+    require(locked.ask("AUTH", "app", "plain-app") == b"+OK\r\n", "users outlast a restart")
+    unlocked = restarted(cluster.nodes[0], "--unlock-default")
+    require(unlocked.ask("ACL", "LIST").startswith(b"-NOAUTH"), "an unlocked node still needs its own password")
+    unlocked.ask("AUTH", "own")
+    harness.wait_until(lambda: unlocked.ask("ACL", "SETUSER", "default", "on", ">new", "+@all") == b"+OK\r\n", 30,
+                       "the operator repairs the user")
+    other = cluster.nodes[1].connect(20)
+    harness.wait_until(lambda: other.ask("AUTH", "new") == b"+OK\r\n", 30, "the repair reaches other nodes")
+    require(other.ask("AUTH", "own").startswith(b"-WRONGPASS"), "a node's own password is not replicated")
+
+
+def test(binary, arguments):
+    directory = harness.temporary_directory()
+    cluster = harness.Cluster(binary, directory)
+    cluster.start()
+    node = cluster.nodes[0]
+    compare_with_redis(node.connect(20), directory)
+    admin = node.connect(20)
+    admin.ask_all([["CONFIG", "SET", "slowlog-log-slower-than", 0],
+                   "ACL SETUSER app on >plain-app ~app:* +@all -@dangerous".split()])
+    tools(binary, cluster.nodes[2])
+    refused_logins(node, admin)
+    no_secret_shows(node, admin, directory)
+    lock_out(cluster, admin)
+
+
+if __name__ == "__main__":
+    harness.main(test, 120)
