@@ -167,6 +167,7 @@ find_package(OpenSSL 3.0 REQUIRED)                    # TLS, and the proofs and 
 find_library(URING uring REQUIRED)                    # file I/O that does not block the reactor, if the kernel permits it
 find_library(LZ4 lz4 REQUIRED)                        # compresses the blocks of sorted files
 find_library(LZF lzf REQUIRED)                        # decompresses the strings in payloads of RESTORE
+find_library(SYSTEMD systemd REQUIRED)                # sd_notify
 find_package(Threads REQUIRED)                        # helper threads: file I/O without io_uring, and name lookup
 mneme_library(mneme_raft core/raft DEPENDS mneme_base)
 mneme_library(mneme_protocol core/protocol DEPENDS mneme_base OpenSSL::Crypto)
@@ -207,7 +208,7 @@ add_custom_command(OUTPUT built_in_scenarios.cc DEPENDS ${scenarios} cmd/cmake/e
 add_executable(mneme ${cmd_sources} ${PROJECT_BINARY_DIR}/built_in_scenarios.cc)
 add_custom_target(mneme_built_in_scenarios DEPENDS built_in_scenarios.cc)
 add_dependencies(mneme mneme_built_in_scenarios)
-target_link_libraries(mneme PRIVATE mneme_harness mneme_scenarios mneme_net mneme_disk)
+target_link_libraries(mneme PRIVATE mneme_harness mneme_scenarios mneme_net mneme_disk ${SYSTEMD})
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   find_library(SECCOMP seccomp REQUIRED)  # the names of system calls
   mneme_library(mneme_guest sim/guest OPTIMISE -O1 DEPENDS mneme_run mneme_protocol ${SECCOMP})

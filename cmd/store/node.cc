@@ -13,6 +13,8 @@
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
 #include "cmd/common/process.h"
+#include "cmd/store/deploy/founders.h"
+#include "cmd/store/deploy/systemd.h"
 #include "cmd/store/node_flags.h"
 #include "cmd/store/observe/process_usage.h"
 #include "cmd/store/secret.h"
@@ -40,10 +42,7 @@ constexpr uint32_t kShardsOfCluster = 16;  // default of --shards with --cluster
 
 // Parses the list "1=HOST:PORT,2=HOST:PORT". Returns the members sorted by id.
 Result<std::vector<node::Member>> parse_cluster(const std::vector<std::string>& arguments) {
-  // A gap is the sign of an unset variable, as in $N1,$N2,$N3. The other nodes would found a smaller cluster.
-  std::string all = fmt::format(",{}", fmt::join(arguments, ""));
-  std::erase(all, ' ');
-  if (all.contains(",,")) return fail(ErrorCode::kInvalid, "--cluster has an empty entry before a comma");
+  if (has_empty_entry(arguments)) return fail(ErrorCode::kInvalid, "--cluster has an empty entry before a comma");
   std::vector<node::Member> members;
   for (const std::string& item : split_list(arguments)) {
     const std::string_view one = item;
@@ -149,25 +148,27 @@ Result<uint64_t> memory_limit(const std::string& text) {
 
 // Checks flags that depend on each other.
 Result<void> check_combinations(const NodeFlags& flags, const node::Config& config) {
-  if (!config.join.empty()) {
+  const bool only_joins = !config.join.empty() && config.founders.empty();
+  if (only_joins) {
     if (!config.cluster.empty())
       return impossible("--cluster founds a new cluster and --join joins a running one; give only one of them");
     if (flags.id) return impossible("the cluster assigns the id of a node that joins; leave out --id");
     if (flags.shards || flags.copies)
       return impossible("--shards and --copies apply only when a cluster is founded; leave them out with --join");
   }
-  if (!flags.rack.empty() && config.join.empty())
+  if (!flags.rack.empty() && !only_joins)
     return impossible("--rack works only with --join; the founding nodes of a cluster have no rack");
   if (std::any_of(flags.rack.begin(), flags.rack.end(), [](char c) { return c <= ' ' || c > '~'; }))
     return impossible("--rack must consist of printable ASCII characters without spaces");
   if (flags.rack.size() > limits::kMaxRackBytes)
     return impossible(fmt::format("--rack has {} bytes; the limit is {}", flags.rack.size(), limits::kMaxRackBytes));
-  const size_t founders = std::max<size_t>(config.cluster.size(), 1);
-  if (flags.copies > founders && config.join.empty())
+  const size_t founders = std::max<size_t>({config.cluster.size(), config.founders.size(), 1});
+  if (flags.copies > founders && !only_joins)
     return impossible(
-        fmt::format("{} founding node{} cannot hold {} replicas of each shard; add nodes to --cluster, or give "
+        fmt::format("{} founding node{} cannot hold {} replicas of each shard; add nodes to {}, or give "
                     "--copies {} and raise it later with `mneme cluster copies`",
-                    founders, founders == 1 ? "" : "s", flags.copies, founders));
+                    founders, founders == 1 ? "" : "s", flags.copies,
+                    config.founders.empty() ? "--cluster" : "--founders", founders));
   if (flags.heartbeat_ms * 2 > flags.election_timeout_ms)
     return impossible("--heartbeat must be at most half of --election-timeout");
   TRY(check_tls_flags(flags.tls));
@@ -195,6 +196,7 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   for (const std::string& text : split_list(flags.join)) config.join.push_back(TRY(parse_address_of("--join", text)));
   if (config.join.empty() && !flags.join.empty()) return impossible("--join names no node; write HOST:PORT");
   if (!flags.advertise.empty()) config.advertise = TRY(parse_address_of("--advertise", flags.advertise));
+  TRY(take_founders(flags, config));
   TRY(check_combinations(flags, config));
   TRY(check_reachable(config));
   auto lost_after = parse_duration(flags.lost_after);
@@ -207,7 +209,9 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   if (flags.max_drift_ppm) config.drift_ppm = flags.max_drift_ppm;
   if (config.lost_after < 5 * config.election_timeout)
     return impossible("--lost-after must be at least 5 times --election-timeout");
-  config.shards = flags.shards ? flags.shards : config.cluster.empty() ? 1 : kShardsOfCluster;
+  config.shards = flags.shards                                        ? flags.shards
+                  : config.cluster.empty() && config.founders.empty() ? 1
+                                                                      : kShardsOfCluster;
   config.wants_one_shard = flags.shards == 1;
   if (flags.copies) config.replication_factor = flags.copies;
   config.rack = flags.rack;
@@ -302,9 +306,9 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
                      const NodeFlags& flags, NodeTls& tls) {
   node::Ending ending(env.scheduler);
   auto say_address = [&](const env::Address& address) {
-    const std::string name = config.id             ? fmt::format("node {}", config.id.value)
-                             : config.join.empty() ? std::string("node 1")
-                                                   : std::string("a new node");
+    const std::string name = config.id                                        ? fmt::format("node {}", config.id.value)
+                             : config.join.empty() && config.founders.empty() ? std::string("node 1")
+                                                                              : std::string("a new node");
     const bool is_default =
         address.host == "127.0.0.1" || address.host == "localhost" || address.host == "0.0.0.0" || address.host == "::";
     trace.say(fmt::format("{} listens on {}, data in {}; try: redis-cli {}-p {}{}", name, env::to_string(address),
@@ -316,14 +320,14 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
     loop.on_signals({SIGTERM, SIGINT, SIGHUP}, [&](int signal) {
       if (signal == SIGHUP) return tls.ask_to_reload();
       if (ending.asked()) scope.cancel();
+      report_stopping_to_systemd();
       ending.ask();
     });
     auto listening = [&](const env::Address& bound) {
       allowed = check_access(flags, config, bound);
-      if (allowed)
-        say_address(bound);
-      else
-        scope.cancel();
+      if (!allowed) return scope.cancel();
+      say_address(bound);
+      scope.spawn_daemon("systemd", [&] { report_to_systemd(*config.server); });
     };
     scope.spawn_daemon("tls", [&] { tls.watch(); });
     scope.spawn("node", [&, listening] { return node::run_node(env, config, listening, &ending); });
@@ -344,7 +348,7 @@ int run_node(NodeFlags flags, bool listen_given) {
   auto secrets = take_secrets(flags.secret_file);
   if (!secrets) return complain(exit_for(secrets.error()), secrets.error().message);
   config.secrets = std::move(*secrets);
-  if (config.secrets.empty() && (config.cluster.size() > 1 || !config.join.empty()))
+  if (config.secrets.empty() && (config.cluster.size() > 1 || !config.join.empty() || !config.founders.empty()))
     return complain(kUsage, node::kSecretNeeded);
 
   fiber::Scheduler scheduler;
@@ -381,6 +385,8 @@ int run_node(NodeFlags flags, bool listen_given) {
       return;
     }
     config.connections = &connections;
+    node::Server* server = nullptr;
+    config.server = &server;
     Env env{scheduler, loop, tls.network(), **disk, random, trace};
     auto completed = complete(flags, listen_given, env, config);
     if (completed) completed = check_access(flags, config, config.listen);

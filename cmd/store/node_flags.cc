@@ -1,6 +1,7 @@
 #include "cmd/store/node_flags.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "cmd/common/flags.h"
 #include "cmd/store/observe/json_errors.h"
@@ -30,6 +31,10 @@ void add_membership_options(CLI::App& app, NodeFlags& flags) {
                  "1=HOST:PORT,2=HOST:PORT,...: found a cluster of these nodes; give the\n"
                  "same list to each of them, and a new one if their addresses change");
   app.add_option("--join", flags.join, "HOST:PORT,...: join a running cluster through any of these nodes");
+  app.add_option("--founders", flags.founders,
+                 "HOST:PORT,...: one list for all nodes, in place of --id and --cluster.\n"
+                 "These nodes found a cluster, others join it, and a node that has lost\n"
+                 "its data replaces its former self; needs --advertise");
   app.add_option("--secret-file", flags.secret_file,
                  "file with the secret that all nodes of a cluster share, from\n"
                  "`mneme cluster secret`; or set MNEME_SECRET to the text of the file");
@@ -42,8 +47,9 @@ void add_membership_options(CLI::App& app, NodeFlags& flags) {
 
 void add_shard_options(CLI::App& app, NodeFlags& flags) {
   app.add_option("--shards", flags.shards,
-                 "number of shards of a new cluster; default: 16 with --cluster, else 1.\n"
-                 "A single shard takes any keys together, and never splits by itself")
+                 "number of shards of a new cluster; default: 16 with --cluster or\n"
+                 "--founders, else 1. A single shard takes any keys together, and never\n"
+                 "splits by itself")
       ->check(CLI::Range(uint32_t{1}, uint32_t{kSlots}));
   app.add_option("--copies", flags.copies,
                  "replicas of each shard of a new cluster; default: 3, or the number of\n"
@@ -175,6 +181,12 @@ void add_node_options(CLI::App& app, NodeFlags& flags) {
   add_raft_options(app, flags);
   add_client_options(app, flags);
   add_log_options(app, flags);
+}
+
+bool has_empty_entry(const std::vector<std::string>& list) {
+  std::string all = fmt::format(",{}", fmt::join(list, ""));
+  std::erase(all, ' ');
+  return all.contains(",,");
 }
 
 }  // namespace mneme::cmd

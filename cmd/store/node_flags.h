@@ -24,6 +24,7 @@ struct NodeFlags {
   std::string data = "./mneme-data";
   std::vector<std::string> cluster;
   std::vector<std::string> join;
+  std::vector<std::string> founders;
   std::string secret_file;
   uint32_t cluster_version = node::kClusterVersion;
   uint32_t shards = 0;  // 0: not given
@@ -60,5 +61,8 @@ struct NodeFlags {
 };
 
 void add_node_options(CLI::App& app, NodeFlags& flags);
+
+// A gap in a list of nodes is the sign of an unset variable, as in $N1,$N2,$N3. The rest would found a smaller cluster.
+[[nodiscard]] bool has_empty_entry(const std::vector<std::string>& list);
 
 }  // namespace mneme::cmd

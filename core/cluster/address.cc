@@ -40,6 +40,8 @@ std::vector<env::Address> other_addresses(const Config& config, NodeId self) {
   std::vector<env::Address> addresses = config.join;
   for (const Member& member : config.cluster)
     if (member.id != self) addresses.push_back(member.address);
+  for (const env::Address& founder : config.founders)
+    if (founder != config.advertise) addresses.push_back(founder);
   return addresses;
 }
 

@@ -19,7 +19,7 @@ namespace mneme::node {
 // that it listens on, with 127.0.0.1 in place of an unspecified host.
 [[nodiscard]] std::string configured_address(const Config& config, NodeId self);
 
-// The addresses of other nodes that the configuration has: those of Config::join and Config::cluster.
+// The addresses of other nodes that the configuration has: those of Config::join, cluster and founders, in order.
 [[nodiscard]] std::vector<env::Address> other_addresses(const Config& config, NodeId self);
 
 // The address that the shard map should have for this node. `own`: its present entry. The address in the entry stays

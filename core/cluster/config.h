@@ -84,6 +84,9 @@ struct Config {
   uint32_t replication_factor = 3;  // of each shard, if the cluster has that many nodes
   // To join a running cluster: the addresses of some of its nodes, tried in turn. `id` and `cluster` mean nothing then.
   std::vector<env::Address> join;
+  // In place of `id` and `cluster`: the node finds out whether to found or to join (core/node/discovery.h). The same
+  // list on every node, without addresses of `join`. Needs `advertise`.
+  std::vector<env::Address> founders;
   std::string rack;          // of this node, when it founds or joins a cluster; nodes of one rack fail together
   bool accept_loss = false;  // start although a damaged log lost data that no other node has (wal::Options)
   // The cluster secrets, which nodes prove to each other. Empty: this node accepts no other nodes. Two while one

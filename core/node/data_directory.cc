@@ -77,7 +77,7 @@ Result<Identity> open_identity(Env& env, const Config& config) {
                                                  "restore it from a backup, or replace this node",
                                                  name));
   Identity identity;
-  if (config.join.empty()) identity.node = config.id ? config.id : NodeId(1);
+  if (config.join.empty() && config.founders.empty()) identity.node = config.id ? config.id : NodeId(1);
   uint64_t drawn = env.random.draw(Site::kIncarnation, identity.node.value, 0);
   identity.incarnation = make_incarnation(config.cluster_version, drawn);
   TRY(save_identity(env.disk, identity));
@@ -102,6 +102,7 @@ shard::FoundCluster founding_command(const Config& config, const Identity& ident
     std::string address = configured_address(config, node);
     for (const Member& member : config.cluster)
       if (member.id == node) address = env::to_string(member.address);
+    if (node.value <= config.founders.size()) address = env::to_string(config.founders[node.value - 1]);
     command.nodes.push_back({node, incarnation, address, address, {}});
   }
   command.replication_factor = std::min(config.replication_factor, static_cast<uint32_t>(command.nodes.size()));

@@ -8,6 +8,7 @@
 #include "core/base/store_sites.h"
 #include "core/fiber/scope.h"
 #include "core/node/data_directory.h"
+#include "core/node/discovery.h"
 #include "core/node/membership.h"
 #include "core/node/replica_manager.h"
 #include "core/protocol/first_byte.h"
@@ -51,6 +52,7 @@ class Node {
         router_(env, config, identity, replicas_, map, peers_.liveness, peers_.forwarding),
         reconciler_(env, config, identity, replicas_, map, peers_.liveness, router_),
         membership_(env, config, identity, map, peers_.connections, peers_.joining, reconciler_),
+        discovery_(env, config, identity, map, peers_.joining, reconciler_),
         server_{.env = env,
                 .config = config,
                 .identity = identity,
@@ -93,6 +95,7 @@ class Node {
   Router router_;
   Reconciler reconciler_;
   Membership membership_;
+  Discovery discovery_;
   Server server_;
   ReplicaManager manager_;
   const PeerServices services_{.take_wait = std::bind_front(&Waiters::take_request, &server_.waiters),
@@ -225,7 +228,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     scope.spawn("accept", [this, &scope] { return accept(scope); });
     peers_.start(scope);
     const bool is_new = !identity_.founded();
-    if (is_new) TRY(membership_.enter());
+    if (is_new) TRY(config_.founders.empty() ? membership_.enter() : discovery_.enter());
     if (!map_.map().cluster()) TRY(membership_.fetch_map());
     if (!is_new) membership_.watch(scope);
     TRY(check_cluster_version(config_, map_.map()));
@@ -249,13 +252,14 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     scope.spawn("events", [this] { server_.notifier.run(); });
     scope.spawn("memory", [this] { return keep_memory_free(server_); });
     scope.spawn("address", [this] { return membership_.keep_address(); });
+    if (!config_.founders.empty()) scope.spawn("replaced nodes", [this] { discovery_.retire_replaced_nodes(); });
     return map_.run(identity_.node);
   });
 }
 
 // A node that works with others needs the cluster secret.
 Result<void> check_secret(const Config& config, const Identity& identity, const shard::Map& map) {
-  bool others = config.cluster.size() > 1 || !config.join.empty();
+  bool others = config.cluster.size() > 1 || !config.join.empty() || !config.founders.empty();
   for (const auto& [id, node] : map.nodes()) others |= id != identity.node && node.state != shard::NodeState::kRemoved;
   if (!others || !config.secrets.empty()) return {};
   return fail(ErrorCode::kInvalid, std::string(kSecretNeeded));

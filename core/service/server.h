@@ -85,7 +85,7 @@ struct Server {
   // deny the cluster: clients would believe it and give up.
   bool clustered() const {
     if (map.version() != 0) return shards() != nullptr;
-    return config.cluster.size() > 1 || config.shards > 1 || !config.join.empty();
+    return config.cluster.size() > 1 || config.shards > 1 || !config.join.empty() || config.founders.size() > 1;
   }
   // What cluster clients are shown. shards() must not be null. `replicas`: see Topology.
   Topology topology(bool replicas = false) const {

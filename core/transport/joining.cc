@@ -60,20 +60,23 @@ Result<Joining::Admitted> Joining::ask(const env::Address& address, const std::s
   return Admitted{id, std::move(map)};
 }
 
+Result<protocol::Answer> Joining::greet(const env::Address& address) {
+  const protocol::Hello hello{.purpose = protocol::Purpose::kJoin, .incarnation = identity_.incarnation};
+  return TRY(handshakes_.connect(address, hello)).said;
+}
+
 Result<void> Joining::check_cluster(const env::Address& address) {
-  const auto made =
-      handshakes_.connect(address, {.purpose = protocol::Purpose::kJoin, .incarnation = identity_.incarnation});
-  if (!made || !made->said.cluster || made->said.cluster == identity_.cluster) return {};
+  const auto said = greet(address);
+  if (!said || !said->cluster || said->cluster == identity_.cluster) return {};
   return fail(ErrorCode::kInvalid,
               fmt::format("the data directory belongs to cluster {:016x}, and {} to cluster {:016x}: check --data and "
                           "--join; a node enters another cluster with an empty directory",
-                          identity_.cluster.value, env::to_string(address), made->said.cluster.value));
+                          identity_.cluster.value, env::to_string(address), said->cluster.value));
 }
 
 bool Joining::reaches_self(const env::Address& address) {
-  const auto made =
-      handshakes_.connect(address, {.purpose = protocol::Purpose::kJoin, .incarnation = identity_.incarnation});
-  return made && made->said.incarnation == identity_.incarnation;
+  const auto said = greet(address);
+  return said && said->incarnation == identity_.incarnation;
 }
 
 Result<void> Joining::serve(env::Stream& stream, const Handshakes::Accepted& peer) {

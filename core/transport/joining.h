@@ -31,6 +31,14 @@ class Joining {
   // `own`: the new address of this node; empty: unchanged. Returns the node id, after MapCache got the cluster's map.
   // kRefused is final; after any other error the caller may try again, also with another address. Suspends.
   Result<NodeId> join(const env::Address& address, const std::string& own);
+  struct Admitted {
+    NodeId id;
+    shard::Map map;  // has the node `id`
+  };
+  // As join(), but leaves MapCache as it is.
+  Result<Admitted> ask_in_time(const env::Address& address, const std::string& own);
+  // Returns what the node at `address` says of itself; `accepted`: it can admit nodes. Suspends.
+  Result<protocol::Answer> greet(const env::Address& address);
   // Returns the shard map of the node at `address`, and leaves MapCache as it is. Fails unless that map has this node.
   // Suspends.
   Result<shard::Map> fetch_map(const env::Address& address);
@@ -43,11 +51,6 @@ class Joining {
   Result<void> serve(env::Stream& stream, const Handshakes::Accepted& peer);
 
  private:
-  struct Admitted {
-    NodeId id;
-    shard::Map map;  // has the node `id`
-  };
-  Result<Admitted> ask_in_time(const env::Address& address, const std::string& own);
   Result<Admitted> ask(const env::Address& address, const std::string& own);
 
   Env& env_;

@@ -1,0 +1,11 @@
+// The option --founders of `mneme node`; core/node/discovery.h describes its effect.
+#pragma once
+
+#include "cmd/store/node_flags.h"
+
+namespace mneme::cmd {
+
+// Sets Config::founders, after Config::join is set. kInvalid: the list is malformed, or contradicts another flag.
+Result<void> take_founders(const NodeFlags& flags, node::Config& config);
+
+}  // namespace mneme::cmd
