@@ -132,10 +132,14 @@ struct Config {
   std::function<ProcessUsage()> process_usage;
   std::function<int64_t()> certificate_expiry;  // of the TLS certificate, in seconds since the Unix epoch
   size_t max_clients = limits::kMaxClients;
-  size_t max_descriptors = 0;  // open files and sockets of the process, which limits the clients, too; 0: no limit
+  size_t max_descriptors = 0;       // open files and sockets of the process, which limits the clients, too; 0: no limit
+  size_t reserved_descriptors = 0;  // of these, for parts of the process other than the node
   size_t max_buffered_bytes = limits::kMaxBufferedBytes;  // for unfinished requests on all connections
   std::string password;                                   // of clients; empty: none is needed
   bool unlock_default = false;                            // ignore the stored rules of the user `default`
+
+  // The node judges its readiness (core/service/health.h) and serves a status page. `mneme node` always sets this.
+  bool monitored = false;
 
   // DBSIZE, KEYS and SCAN answer for the shards that this node leads, as a master of Redis Cluster does, because
   // cluster clients add up the replies of all nodes. False: they answer for all shards.

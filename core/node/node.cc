@@ -171,6 +171,7 @@ void Node::serve(Connection& connection) {
 }
 
 Result<std::string> Node::answer(std::string_view question) {
+  if (question.starts_with(Census::kQuestion)) return Census::report(server_);
   if (question.starts_with(Notifier::kFilterQuestion)) return server_.notifier.answer(question);
   if (question.starts_with(kUsersQuestion)) return answer_about_users(server_);
   return answer_pubsub(server_.subscriptions, question);
@@ -217,11 +218,13 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     if (ending)
       scope.spawn("ending", [this, ending, &scope] {
         ending->wait();
+        server_.health.note_stopping();
         hand_over();
         note_ends();
         scope.cancel();
       });
     TRY(check_descriptors(server_));
+    if (config_.monitored) scope.spawn("census", [this] { server_.census.run(server_); });
     TRY(listen());
     if (listening) listening(listener_->address());
     env_.scheduler.throw_if_cancelled();
@@ -248,6 +251,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     manager_.start(scope);
     reconciler_.start(scope);
     scope.spawn("users", [this] { follow_users(server_); });
+    if (config_.monitored) scope.spawn("health", [this] { server_.health.run(); });
     scope.spawn("waiters", [this] { server_.waiters.run(); });
     scope.spawn("events", [this] { server_.notifier.run(); });
     scope.spawn("memory", [this] { return keep_memory_free(server_); });

@@ -19,7 +19,8 @@ constexpr Duration kFirstBytesTimeout = 1s;
 
 size_t own_descriptors(const Server& server) {
   const size_t nodes = std::max(server.config.cluster.size(), server.map.map().nodes().size());
-  return limits::kOwnDescriptors + std::max<size_t>(nodes, 1) * limits::kDescriptorsPerNode;
+  return limits::kOwnDescriptors + server.config.reserved_descriptors +
+         std::max<size_t>(nodes, 1) * limits::kDescriptorsPerNode;
 }
 
 }  // namespace
@@ -32,8 +33,8 @@ size_t places_for_clients(const Server& server) {
 }
 
 size_t descriptors_for_files(const Config& config, const Tuning& tuning) {
-  const size_t for_others =
-      config.max_clients + limits::kOwnDescriptors + limits::kMaxClusterNodes * limits::kDescriptorsPerNode;
+  const size_t for_others = config.max_clients + config.reserved_descriptors + limits::kOwnDescriptors +
+                            limits::kMaxClusterNodes * limits::kDescriptorsPerNode;
   const bool has_spare = config.max_descriptors == 0 || config.max_descriptors >= for_others + tuning.open_files;
   return has_spare ? tuning.open_files : std::min(tuning.open_files, limits::kOwnSortedFiles);
 }

@@ -190,6 +190,11 @@ void put_consensus(const Server& server, Fields field) {
     field("shards", server.map.map().shards().size() - (server.map.map().cluster() ? 1 : 0));
     field("cluster_version", server.map.map().cluster_version());
   }
+  if (server.config.monitored) {
+    const auto obstacle = server.health.obstacle();
+    field("ready", obstacle ? 0 : 1);
+    if (obstacle) field("not_ready_reason", *obstacle);
+  }
   field("supported_cluster_version", server.config.cluster_version);
   const replica::Replica* meta = server.replicas.find(shard::kMetaGroup);
   field("groups", server.replicas.all().size());

@@ -16,6 +16,8 @@
 #include "core/service/access/access.h"
 #include "core/service/blocking/waiters.h"
 #include "core/service/buffers.h"
+#include "core/service/census/census.h"
+#include "core/service/health.h"
 #include "core/service/memory.h"
 #include "core/service/observe/latency.h"
 #include "core/service/pubsub/notifier.h"
@@ -106,6 +108,8 @@ struct Server {
   size_t unsent_bytes = 0;  // replies that wait for slow clients, on all connections (reply_sender.h)
   Stats stats;
   Latency latency{env.clock};
+  Health health{env, config, identity, map, replicas, peers.liveness};
+  Census census{env.scheduler};
   std::optional<Instant> cross_slot_logged_at;
   Waiters waiters{env, config, identity, replicas, peers};
   Subscriptions subscriptions{env.scheduler, env.trace, unsent_bytes};
