@@ -106,6 +106,20 @@ function(mneme_use_headers target)
                                        $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/forwarding>)
 endfunction()
 
+# Compiles the page FOLDER/NAME.html into a target, as the constant that the header declares.
+function(mneme_embed_page target folder name header constant)
+  set(script ${PROJECT_SOURCE_DIR}/cmd/cmake/embed_page.cmake)
+  file(GLOB sources CONFIGURE_DEPENDS ${folder}/*)
+  add_custom_command(OUTPUT ${name}_page.cc DEPENDS ${sources} ${script}
+                     COMMAND ${CMAKE_COMMAND} -DPAGE=${PROJECT_SOURCE_DIR}/${folder}/${name} -DHEADER=${header}
+                             -DCONSTANT=${constant} -DOUTPUT=${name}_page.cc -P ${script})
+  target_sources(${target} PRIVATE ${PROJECT_BINARY_DIR}/${name}_page.cc)
+  set_property(SOURCE ${PROJECT_BINARY_DIR}/${name}_page.cc PROPERTY SKIP_UNITY_BUILD_INCLUSION ON)
+  # Without a target of its own, a generated file waits for all libraries of its user, and so does that user's compilation.
+  add_custom_target(mneme_${name}_page DEPENDS ${name}_page.cc)
+  add_dependencies(${target} mneme_${name}_page)
+endfunction()
+
 # --- The simulator for any system
 mneme_library(mneme_base core/base DEPENDS fmt::fmt)
 target_include_directories(mneme_base PRIVATE ${XXHASH_INCLUDE})
@@ -127,15 +141,8 @@ endif()
 mneme_library(mneme_input cmd/input OPTIMISE -O1 DEPENDS mneme_env tomlplusplus::tomlplusplus)
 # The main function of any simulation: sim, replay, shrink, explain, corpus, check and scenarios.
 file(GLOB harness_sources CONFIGURE_DEPENDS cmd/common/*.cc cmd/explain/*.cc cmd/sim/*.cc)
-set(page ${PROJECT_SOURCE_DIR}/cmd/explain/page)
-file(GLOB page_sources CONFIGURE_DEPENDS ${page}/*)
-add_custom_command(OUTPUT page_template.cc DEPENDS ${page_sources} ${PROJECT_SOURCE_DIR}/cmd/cmake/embed_page.cmake
-                   COMMAND ${CMAKE_COMMAND} -DPAGE=${page}/explain -DOUTPUT=page_template.cc
-                           -P ${PROJECT_SOURCE_DIR}/cmd/cmake/embed_page.cmake)
-add_library(mneme_harness STATIC ${harness_sources} ${PROJECT_BINARY_DIR}/page_template.cc)
-# Without a target of its own, a generated file waits for all libraries of its user, and so does that user's compilation.
-add_custom_target(mneme_page_template DEPENDS page_template.cc)
-add_dependencies(mneme_harness mneme_page_template)
+add_library(mneme_harness STATIC ${harness_sources})
+mneme_embed_page(mneme_harness cmd/explain/page explain cmd/explain/explain.h kPageTemplate)
 mneme_use_headers(mneme_harness)
 target_link_libraries(mneme_harness PUBLIC mneme_run mneme_input $<BUILD_INTERFACE:CLI11::CLI11>)
 set_source_files_properties(cmd/common/build_id.cc PROPERTIES COMPILE_DEFINITIONS MNEME_REVISION="${MNEME_REVISION}")
@@ -198,6 +205,7 @@ endforeach()
 file(CONFIGURE OUTPUT generated/transcripts.inc CONTENT [[R"text(@transcripts@)text"]] @ONLY)
 target_include_directories(mneme_scenarios PRIVATE ${PROJECT_BINARY_DIR}/generated)
 mneme_library(mneme_net net DEPENDS mneme_env OpenSSL::SSL Threads::Threads)
+mneme_library(mneme_http cmd/store/admin/http OPTIMISE -O1 DEPENDS mneme_service Boost::headers)  # Beast parses HTTP
 mneme_library(mneme_disk disk DEPENDS mneme_env Threads::Threads ${URING})
 
 file(GLOB cmd_sources CONFIGURE_DEPENDS cmd/*.cc cmd/store/*.cc cmd/store/*/*.cc cmd/systems/*.cc)
@@ -208,7 +216,8 @@ add_custom_command(OUTPUT built_in_scenarios.cc DEPENDS ${scenarios} cmd/cmake/e
 add_executable(mneme ${cmd_sources} ${PROJECT_BINARY_DIR}/built_in_scenarios.cc)
 add_custom_target(mneme_built_in_scenarios DEPENDS built_in_scenarios.cc)
 add_dependencies(mneme mneme_built_in_scenarios)
-target_link_libraries(mneme PRIVATE mneme_harness mneme_scenarios mneme_net mneme_disk ${SYSTEMD})
+mneme_embed_page(mneme cmd/store/admin/page status cmd/store/admin/overview.h kStatusPage)
+target_link_libraries(mneme PRIVATE mneme_http mneme_harness mneme_scenarios mneme_net mneme_disk ${SYSTEMD})
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   find_library(SECCOMP seccomp REQUIRED)  # the names of system calls
   mneme_library(mneme_guest sim/guest OPTIMISE -O1 DEPENDS mneme_run mneme_protocol ${SECCOMP})

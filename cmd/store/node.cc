@@ -13,6 +13,7 @@
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
 #include "cmd/common/process.h"
+#include "cmd/store/admin/admin_port.h"
 #include "cmd/store/deploy/founders.h"
 #include "cmd/store/deploy/systemd.h"
 #include "cmd/store/node_flags.h"
@@ -223,6 +224,7 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   config.snapshot_bytes_per_second = flags.snapshot_bytes_per_second;
   config.max_memory_bytes = TRY(memory_limit(flags.max_memory));
   config.process_memory = [](size_t, size_t bound) { return process_memory(bound); };
+  config.monitored = true;
   config.process_usage = process_usage;
   avoid_allocator_pauses();
   config.max_descriptors = raise_descriptor_limit();
@@ -292,6 +294,8 @@ Result<node::Config> make_checked_config(const NodeFlags& flags, bool listen_giv
     return impossible(
         fmt::format("other nodes cannot connect to {}; add --advertise HOST:PORT with an address that they can reach",
                     to_string(config.listen)));
+  if (!flags.admin.empty() && TRY(parse_address_of("--admin", flags.admin)) == config.listen && config.listen.port != 0)
+    return impossible("--admin has the address on which the node listens for clients; give it a port of its own");
   TRY(check_access(flags, config, config.listen));
   if (!config.id && !config.cluster.empty() && lacks_identity(flags.data))
     return impossible(
@@ -303,7 +307,7 @@ Result<node::Config> make_checked_config(const NodeFlags& flags, bool listen_giv
 // Runs the node until it ends by itself or by signals: the first one asks for an orderly end, and the second one ends
 // the node at once. Returns the exit code. Suspends.
 int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, const node::Config& config,
-                     const NodeFlags& flags, NodeTls& tls) {
+                     const NodeFlags& flags, NodeTls& tls, AdminPort& admin) {
   node::Ending ending(env.scheduler);
   auto say_address = [&](const env::Address& address) {
     const std::string name = config.id                                        ? fmt::format("node {}", config.id.value)
@@ -329,6 +333,7 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
       say_address(bound);
       scope.spawn_daemon("systemd", [&] { report_to_systemd(*config.server); });
     };
+    scope.spawn_daemon("admin", [&] { return admin.run(); });
     scope.spawn_daemon("tls", [&] { tls.watch(); });
     scope.spawn("node", [&, listening] { return node::run_node(env, config, listening, &ending); });
   });
@@ -394,7 +399,11 @@ int run_node(NodeFlags flags, bool listen_given) {
       exit = complain(kUsage, completed.error().message);
       return;
     }
-    exit = run_until_signal(env, loop, trace, config, flags, tls);
+    AdminPort admin(env);
+    const auto opened =
+        flags.admin.empty() ? Result<void>() : admin.open(network, *parse_address_of("--admin", flags.admin), config);
+    exit = opened ? run_until_signal(env, loop, trace, config, flags, tls, admin)
+                  : complain(exit_for(opened.error()), "--admin: " + opened.error().message);
   });
   return exit;
 }

@@ -76,6 +76,9 @@ void add_shard_options(CLI::App& app, NodeFlags& flags) {
 }
 
 void add_process_options(CLI::App& app, NodeFlags& flags) {
+  app.add_option("--admin", flags.admin,
+                 "HOST:PORT for HTTP: a status page, /metrics, /livez and /readyz. It is\n"
+                 "read-only and shows no keys, but has neither a password nor TLS");
   app.add_option("--io", flags.io,
                  "how to wait for the disk: on the main thread (blocking), on a helper\n"
                  "thread (thread), with io_uring (uring), or as fits best (adaptive)")

@@ -21,6 +21,7 @@ struct NodeFlags {
   uint64_t id = 0;  // 0: not given
   std::string listen = "127.0.0.1:6399";
   std::string advertise;
+  std::string admin;  // empty: no HTTP port
   std::string data = "./mneme-data";
   std::vector<std::string> cluster;
   std::vector<std::string> join;

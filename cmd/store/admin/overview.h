@@ -1,0 +1,25 @@
+// The status page, and the state of the cluster that it shows.
+//
+// An overview is the object of `mneme cluster status --json` without `plan`, and with these additions:
+//
+//   seen_from   the id of the node that has made it
+//   obstacle    why that node is not ready; null: it is
+//   estimated   true: some live node has sent no status, so its lag is unknown and its leaders are second-hand
+//   nodes       of each that has answered: vitals (core/service/census/census.h)
+//   shards      of each with a leader: commit, and the leader's current term and bytes
+//     replicas  of each that its node has reported: behind (log entries), suspect
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "core/service/census/census.h"
+
+namespace mneme::cmd {
+
+extern const std::string_view kStatusPage;  // the build joins the files in page/
+
+// Pure, so any thread may call it.
+std::string overview_json(const node::Census::Findings& findings);
+
+}  // namespace mneme::cmd

@@ -1,0 +1,109 @@
+// Derives what the page says from an overview (cmd/store/admin/overview.h). Touches no element.
+const META_GROUP = 1;
+const VISIBLE_LAG = 1000;  // log entries; the nodes answer at different moments, so less means nothing under load
+const NAMED_SHARDS = 6;    // in one sentence
+
+const shardName = (shard) => (shard.group === META_GROUP ? "the shard map" : `shard ${shard.group}`);
+const firstSlot = (shard) => (shard.group === META_GROUP ? -1 : parseInt(shard.slots));
+
+function replicaState(shard, replica, node) {
+  if (!node?.answers) return "silent";
+  if (shard.leader === replica.node) return "leader";
+  if (replica.role === "learner" || replica.role === "incoming") return "arriving";
+  const isMissing = replica.behind === undefined && node.vitals?.obstacle;
+  return isMissing || replica.suspect || replica.behind >= VISIBLE_LAG ? "lagging" : "follower";
+}
+
+function clusterOf(overview) {
+  const nodes = (overview.nodes ?? []).filter((node) => node.state !== "removed");
+  const nodeById = new Map(nodes.map((node) => [node.id, node]));
+  const shards = (overview.shards ?? []).map((shard) => ({
+    ...shard,
+    pending: shard.operation?.outcome === "pending" ? shard.operation : null,
+    replicas: shard.replicas.map((one) => ({...one, state: replicaState(shard, one, nodeById.get(one.node))})),
+  }));
+  shards.sort((a, b) => firstSlot(a) - firstSlot(b));
+  return {...overview, nodes, nodeById, shards, dataShards: shards.filter((shard) => shard.group !== META_GROUP)};
+}
+
+function nodeState(node) {
+  if (!node.answers) return {tone: "bad", text: "no answer"};
+  if (node.disk_full) return {tone: "bad", text: "disk full"};
+  if (node.vitals?.obstacle) return {tone: "warn", text: node.vitals.obstacle.split(":")[0]};
+  if (node.disk_slow) return {tone: "warn", text: "disk slow"};
+  if (node.state !== "up") return {tone: "warn", text: node.state};
+  return {tone: "good", text: node.vitals ? "ready" : "alive"};
+}
+
+// Joins sentences that differ only in their shard: [{text, others}], where `others` are the further shards.
+function merged(sentences) {
+  const byPattern = new Map();
+  for (const text of sentences) {
+    const pattern = text.replace(/\bshard \d+/, "shard");
+    if (byPattern.has(pattern)) byPattern.get(pattern).others.push(...(text.match(/(?<=\bshard )\d+/) ?? []));
+    else byPattern.set(pattern, {text, others: []});
+  }
+  return [...byPattern.values()];
+}
+
+function shardList(groups) {
+  const rest = groups.length > NAMED_SHARDS ? ` and ${grouped(groups.length - NAMED_SHARDS)} more` : "";
+  return `${groups.length === 1 ? "shard" : "shards"} ${groups.slice(0, NAMED_SHARDS).join(", ")}${rest}`;
+}
+
+function problemsOf(cluster) {
+  const unready = cluster.nodes.filter((node) => node.vitals?.obstacle);
+  return merged([...unready.map((node) => `n${node.id} is not ready (${node.vitals.obstacle})`), ...cluster.wrong,
+                 ...cluster.warnings]);
+}
+
+function verdictOf(cluster) {
+  if (!cluster.ready) return {tone: "warn", badge: "STARTING", text: "This node does not serve yet"};
+  const down = (text) => ({tone: "bad", badge: "DOWN", text});
+  const degraded = (text) => ({tone: "warn", badge: "DEGRADED", text});
+  const leaderless = cluster.dataShards.filter((shard) => !shard.leader).length;
+  const silent = cluster.nodes.filter((node) => !node.answers);
+  const problems = problemsOf(cluster).length;
+  const changing = cluster.shards.filter((shard) => shard.pending).length;
+  if (cluster.obstacle?.startsWith("no majority")) return down(`n${cluster.seen_from} reaches no majority`);
+  if (leaderless) return down(`No leader in ${leaderless} of ${counted(cluster.dataShards.length, "shard")}`);
+  if (silent.length === 1) return degraded(`n${silent[0].id} does not answer`);
+  if (silent.length) return degraded(`${silent.length} nodes do not answer`);
+  if (problems) return degraded(`${counted(problems, "problem needs", "problems need")} attention`);
+  const text = changing ? `${counted(changing, "shard is", "shards are")} changing` : "All nodes and shards serve";
+  return {tone: "good", badge: "HEALTHY", text};
+}
+
+function nodeChanges(before, now) {
+  const changes = [];
+  for (const node of now.nodes) {
+    const old = before.nodeById.get(node.id);
+    const {tone, text} = nodeState(node);
+    if (!old) changes.push({tone: "good", text: `n${node.id} joined`});
+    else if (node.vitals?.uptime_s < old.vitals?.uptime_s) changes.push({tone: "warn", text: `n${node.id} restarted`});
+    else if (nodeState(old).text !== text) changes.push({tone, text: `n${node.id}: ${text}`});
+  }
+  const removed = before.nodes.filter((node) => !now.nodeById.has(node.id));
+  return [...changes, ...removed.map((node) => ({text: `n${node.id} was removed`}))];
+}
+
+function shardChanges(before, now) {
+  const changes = [];
+  const oldShards = new Map(before.shards.map((shard) => [shard.group, shard]));
+  const taken = new Map();  // groups by their new leader; 0: none
+  for (const shard of now.shards) {
+    const {group, leader, operation} = shard;
+    const old = oldShards.get(group) ?? shard;
+    if (old.leader !== leader) taken.set(leader, [...(taken.get(leader) ?? []), group]);
+    if (operation && (operation.id !== old.operation?.id || operation.outcome !== old.operation.outcome))
+      changes.push({text: `${shardName(shard)}: ${operation.action}, ${shard.pending ? "begun" : operation.outcome}`});
+  }
+  for (const [leader, groups] of taken)
+    changes.push(leader ? {text: `n${leader} leads ${shardList(groups)}`}
+                        : {tone: "bad", text: `no leader in ${shardList(groups)}`});
+  return changes;
+}
+
+// What has happened between two overviews: [{tone, text}].
+const changesBetween = (before, now) =>
+  (before?.ready && now.ready ? [...nodeChanges(before, now), ...shardChanges(before, now)] : []);
