@@ -130,8 +130,8 @@ bool lacks_intact_majority(const Survey& all, const Json& shard) {
   for (const Json& replica : shard["replicas"]) {
     if (replica["role"] != "voter") continue;
     ++voters;
-    for (const Json& group : all.nodes.at(replica["node"]).value("groups", Json::array()))
-      suspects += group["group"] == shard["group"] && group["suspect"] ? 1 : 0;
+    const Json* reported = all.group_on(replica["node"], shard["group"]);
+    suspects += reported && (*reported)["suspect"] ? 1 : 0;
   }
   return suspects > 0 && 2 * suspects >= voters;
 }
