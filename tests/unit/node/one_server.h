@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "core/service/access/logins.h"
 #include "core/service/commands.h"
 #include "core/service/reconciler.h"
 #include "tests/one_machine.h"
@@ -40,6 +41,7 @@ inline void on_server(const shard::Map* map, const std::function<void(const Ask&
                     .router = router,
                     .reconciler = reconciler};
       Client client;
+      reset_login(server, client);
       fn([&](const std::vector<std::string>& words) {
         const std::vector<std::string_view> args(words.begin(), words.end());
         std::string out;
