@@ -170,6 +170,7 @@ class Help:
     summary: str
     options: list[Option]  # with the positional arguments first
     subcommands: list["Help"]
+    footer: str  # notes and examples
 
 
 def entries(text: str, heading: str) -> list[str]:
@@ -215,9 +216,10 @@ def read_help(binary: Path, words: list[str]) -> Help:
         raise Problem(f"{name} --help printed no usage: {done.stderr}")
     summary = " ".join(done.stdout[:usage.start()].replace("Usage:", "").split())
     options = [parse_option(entry) for heading in ("Positionals", "Options") for entry in entries(done.stdout, heading)]
+    footer = re.split(r"(?mi)^(?:Options|Subcommands):\n(?: .*\n)*", done.stdout)[-1]
     return Help(name, usage[0].strip(), summary, [one for one in options if not one.names.endswith("--help")],
                 [read_help(binary, [*words, entry.split()[0].rstrip(",")])  # aliases follow a comma
-                 for entry in entries(done.stdout, "Subcommands")])
+                 for entry in entries(done.stdout, "Subcommands")], footer)
 
 
 def options_table(options: Sequence[Option]) -> str:

@@ -1,0 +1,57 @@
+# The Debian package of the program BINARY; script/package runs this. It is a project of its own, so packing needs no
+# other target, and `cmake --install` of the main project writes nothing to /etc.
+cmake_minimum_required(VERSION 3.25)
+project(mneme LANGUAGES NONE)
+set(root ${PROJECT_SOURCE_DIR}/../..)
+set(made ${PROJECT_BINARY_DIR}/usr)
+set(doc ${made}/share/doc/mneme)
+
+macro(run)
+  execute_process(COMMAND ${ARGN} OUTPUT_VARIABLE output COMMAND_ERROR_IS_FATAL ANY)
+endmacro()
+
+run(${BINARY} --version)
+string(REGEX MATCH "[0-9]+\\.[0-9]+\\.[0-9]+" CPACK_PACKAGE_VERSION "${output}")
+# The project has no address. A distributor gives its own in Debian's usual variables.
+set(CPACK_PACKAGE_CONTACT "The Mneme authors")
+if(DEFINED ENV{DEBFULLNAME} AND DEFINED ENV{DEBEMAIL})
+  set(CPACK_PACKAGE_CONTACT "$ENV{DEBFULLNAME} <$ENV{DEBEMAIL}>")
+endif()
+
+file(MAKE_DIRECTORY ${made}/bin ${doc})
+run(strip --remove-section=.comment -o ${made}/bin/mneme ${BINARY})
+run(python3 -B ${root}/script/manuals.py ${BINARY} ${CPACK_PACKAGE_VERSION} ${made}/share)
+file(COPY_FILE ${root}/CHANGELOG.md ${doc}/NEWS)
+string(TIMESTAMP date "%a, %d %b %Y %H:%M:%S +0000" UTC)
+file(WRITE ${doc}/changelog "mneme (${CPACK_PACKAGE_VERSION}) unstable; urgency=medium\n\n"
+                            "  * NEWS.gz lists the changes.\n\n -- ${CPACK_PACKAGE_CONTACT}  ${date}\n")
+run(gzip -9n ${doc}/NEWS ${doc}/changelog)
+file(COPY_FILE ${root}/LICENSE ${doc}/copyright)
+foreach(library liblua5.1-0-dev libcli11-dev libxxhash-dev nlohmann-json3-dev)
+  file(READ /usr/share/doc/${library}/copyright notice)
+  file(APPEND ${doc}/copyright "\n\n=== The program contains code of ${library}, under these terms:\n\n${notice}")
+endforeach()
+
+install(PROGRAMS ${made}/bin/mneme DESTINATION usr/bin)
+install(DIRECTORY ${made}/share DESTINATION usr)
+install(FILES mneme.toml DESTINATION etc/mneme)
+install(FILES mneme.service DESTINATION usr/lib/systemd/system)
+install(DIRECTORY ${root}/docs/ DESTINATION usr/share/doc/mneme)
+# Prometheus and Grafana read these, and a system may leave out /usr/share/doc.
+install(DIRECTORY ${root}/docs/monitoring DESTINATION usr/share/mneme OPTIONAL)
+
+set(CPACK_GENERATOR DEB)
+set(CPACK_PACKAGING_INSTALL_PREFIX /)
+set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "replicated, sharded key-value store for Redis clients")
+set(CPACK_PACKAGE_DESCRIPTION [[
+Mneme acknowledges a write when a majority of its nodes has it on disk. The
+program mneme is the node, the tools for operators, and the deterministic
+simulator that tests the store.]])
+set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
+set(CPACK_DEBIAN_PACKAGE_SECTION database)
+set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+set(CPACK_DEBIAN_PACKAGE_DEPENDS passwd)
+set(CPACK_DEBIAN_PACKAGE_SUGGESTS redis-tools)
+file(GLOB CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA debian/*)
+set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
+include(CPack)
