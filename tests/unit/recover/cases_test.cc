@@ -34,8 +34,9 @@ void damage_sorted_files(Files& files) {
 
 }  // namespace
 
-TEST_CASE("a recovered cluster refuses old nodes and sessions, and grows again", "[recover]") {
+TEST_CASE("a recovered cluster refuses old nodes and sessions, keeps its users, and grows again", "[recover]") {
   with_cluster([](LostCluster& cluster) {
+    cluster.answer(1, {"ACL", "SETUSER", "ada", "on", ">word"});
     const int64_t known_session = cluster.answer(1, {"SESSION", "OPEN"}).integer;
     cluster.sleep(100ms);
     cluster.power_off({1});
@@ -44,6 +45,7 @@ TEST_CASE("a recovered cluster refuses old nodes and sessions, and grows again",
     const Report report = cluster.recover_and_start(cluster.lose_all_but({1}));
     CHECK(report.shards.at(0).verdict == Verdict::kMayLackWrites);
     CHECK_FALSE(report.is_map_complete);
+    CHECK(cluster.answer(1, {"AUTH", "ada", "word"}).text == "OK");
     CHECK(cluster.answer(1, {"SESSION", "OPEN"}).integer > lost_session);
     for (const int64_t session : {known_session, lost_session})
       CHECK_THAT(cluster.ask(1, {"SESSION", "RESUME", std::to_string(session)}).text, Catch::StartsWith("EXPIRED"));
@@ -80,6 +82,24 @@ TEST_CASE("a survivor from before a split supplies the half that the others lack
     CHECK(cluster.answer(1, {"GET", "a"}).text == (has_child ? "new" : "old"));
     CHECK(cluster.answer(1, {"GET", "b"}).text == (has_child ? "old" : "new"));
     CHECK(cluster.answer(1, {"KEYS", "*"}).elements.size() == 3);
+  });
+}
+
+TEST_CASE("a split child without a checkpoint is rebuilt from its parent and its own log", "[recover]") {
+  with_cluster([](LostCluster& cluster) {
+    cluster.answer(1, {"SET", "{a}2", "kept"});
+    cluster.machine(1).disk().failures.full = true;
+    cluster.reshape(2, {"MNEME.SPLIT", "2"});
+    cluster.answer(2, {"DEL", "a"});
+    cluster.sleep(200ms);
+    const FilesByNode survivors = cluster.lose_all_but({1});
+    for (const auto& [path, content] : survivors.at(1))
+      REQUIRE((!path.starts_with("group-3/") || path.ends_with(".part")));
+    cluster.machine(1).disk().failures.full = false;
+    CHECK(cluster.recover_and_start(survivors).shards.size() == 2);
+    CHECK(cluster.answer(1, {"EXISTS", "a"}).integer == 0);
+    CHECK(cluster.answer(1, {"GET", "{a}2"}).text == "kept");
+    CHECK(cluster.answer(1, {"GET", "b"}).text == "old");
   });
 }
 
