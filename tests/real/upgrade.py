@@ -6,6 +6,7 @@ BINARY is a release of the previous cluster version. Without it, `mneme node --c
 """
 
 import collections
+from pathlib import Path
 
 import harness
 from harness import CLUSTER_VERSION, Cluster, Connection, require, wait_until
@@ -84,9 +85,10 @@ class Upgrade:
         self.stop(node)
         command = node.command
         self.install(node, release)
-        done = harness.run(node.command, PATIENCE)
-        require(done.returncode == CONFIGURATION, f"the old release ends with {done.returncode}: {done.stderr}")
-        print(f"  {done.stderr.splitlines()[-1]}", flush=True)
+        node.start()
+        wait_until(lambda: not node.alive() or node.groups(), PATIENCE, "the old release ends")
+        require(node.process.poll() == CONFIGURATION, f"the old release does not refuse to start: {node.output()}")
+        print(f"  {node.output().splitlines()[-1]}", flush=True)
         node.command = command
         node.started(PATIENCE)
 
@@ -123,6 +125,7 @@ def test(binary, arguments):
     upgrade.cluster.wait_for_version()
     for words in NEW_COMMANDS:
         require(not ask(last, *words).startswith(b"-"), f"{words} fails after the upgrade")
+    wait_until(lambda: b"upgraded" in Path(last.data, "map").read_bytes(), PATIENCE, "the node has saved the user")
     upgrade.require_refusal(last, old)
     upgrade.judge()
 
