@@ -18,7 +18,9 @@ from harness import Connection, Node, require, wait_until
 # The ends of each form of integers and strings, and of the sizes behind the items of a listpack.
 INTEGERS = [sign * 2**bits + step for bits in (2, 7, 12, 15, 23, 31, 63) for sign in (1, -1) for step in (0, -1)]
 SHORT_WORDS = INTEGERS + [0, 12, 13, "", "007", "-0", b"\0\xff\r\n", "x" * 63, "x" * 64]
-LONG_WORDS = [random.Random(size).randbytes(size) for size in (125, 126, 254, 4095, 4096, 16377, 16378, 16379, 16384)]
+LONG_WORDS = [random.Random(size).randbytes(size) for size in (125, 126, 254, 4095, 4096, 16377, 16379, 16384)]
+# Later releases refuse the listpack that Redis 7 makes of this word (docs/IMPORT.md).
+DISPUTED_WORD = random.Random(0).randbytes(16378)
 YEAR_MS = 365 * 86400 * 1000
 
 
@@ -86,7 +88,8 @@ def fill(redis):
     commands += [["SADD", f"integers:{bits}", 1, -2**bits] for bits in (15, 31, 63)]
     commands += [["PFADD", b"\xff\n", 1, 2], ["SET", "", "v", "PX", YEAR_MS], ["PEXPIRE", "hash:many", 2 * YEAR_MS],
                  ["XGROUP", "CREATE", "stream:empty", "g", 0, "MKSTREAM"], ["XADD", "stream:ends", "0-1", "f", "v"],
-                 ["XADD", "stream:ends", f"{2**64 - 1}-{2**64 - 1}", "f", "v"]]
+                 ["XADD", "stream:ends", f"{2**64 - 1}-{2**64 - 1}", "f", "v"],
+                 ["XADD", "stream:disputed", "1-1", "f", DISPUTED_WORD]]
     redis.call_all(commands)
 
 
@@ -144,9 +147,12 @@ def there_and_back(binary):
     node, mneme = start_node(binary)
     fill(redis)
     expected = contents(redis)
+    packs_as_redis_7 = DISPUTED_WORD + b"\x00\xff\xff" in redis.call("DUMP", "stream:disputed")
     redis.call("MIGRATE", "127.0.0.1", node.port, "", 3, 20000, "KEYS", *expected)
     mneme.call("SELECT", 3)
     require_contents(mneme, expected)
+    if not packs_as_redis_7:
+        del expected[b"stream:disputed"]
     for key in expected:
         redis.call("RESTORE", key, max(mneme.call("PTTL", key), 0), mneme.call("DUMP", key))
     require_contents(redis, expected)

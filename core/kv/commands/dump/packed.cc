@@ -12,8 +12,8 @@ namespace {
 constexpr size_t kUnknownCount = UINT16_MAX;
 constexpr char kEndOfItems = '\xff';
 
-// The bytes behind an item of a listpack. For the greatest size that two or more groups can hold, Redis writes one more
-// group, which is zero.
+// The bytes behind an item of a listpack. For the greatest size that two or more groups can hold, Redis 7 writes one
+// more group, which is zero.
 std::string size_suffix(size_t size) {
   int groups = 1;
   if (size >= 0x80)
@@ -23,7 +23,7 @@ std::string size_suffix(size_t size) {
   return suffix;
 }
 
-// Accepts the suffix with and without a group that is zero.
+// Also accepts the suffix without that group, as Redis 8.8 and Valkey 9 write it.
 Result<void> skip_size_suffix(ByteCursor& in, size_t size) {
   uint64_t stated = TRY(in.byte());
   for (int groups = 1; stated < size && groups < 5; ++groups) stated = stated << 7 | (TRY(in.byte()) & 0x7fU);
