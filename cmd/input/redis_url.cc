@@ -73,4 +73,11 @@ Result<RedisUrl> parse_redis_url(std::string_view text) {
   return url;
 }
 
+std::string without_url_logins(std::string message) {
+  const size_t scheme_end = message.find("://");
+  const size_t at = message.rfind('@');
+  if (at != std::string::npos && scheme_end < at) message.replace(scheme_end, at - scheme_end, "://...");
+  return message;
+}
+
 }  // namespace mneme::cmd

@@ -23,4 +23,7 @@ struct RedisUrl {
 // kInvalid. The sentence shows no part of `text`, because after a typing mistake any part may be the password.
 Result<RedisUrl> parse_redis_url(std::string_view text);
 
+// Replaces the user and password of URLs in an error message by "...".
+std::string without_url_logins(std::string message);
+
 }  // namespace mneme::cmd

@@ -11,6 +11,7 @@
 
 #include "cmd/common/flags.h"
 #include "cmd/common/process.h"
+#include "cmd/input/redis_url.h"
 #include "cmd/sim/harness.h"
 #include "core/fiber/stack_overflow.h"
 #include "sim/run/system.h"
@@ -148,7 +149,7 @@ int parse_and_run(CLI::App& app, Run& run, int argc, char** argv) {
       at = at->get_subcommands().front();
       command += " " + at->get_name();
     }
-    return complain(kUsage, fmt::format("{}; see '{} --help'", mistake(app, error), command));
+    return complain(kUsage, fmt::format("{}; see '{} --help'", without_url_logins(mistake(app, error)), command));
   }
   try {
     return finish_output(run());

@@ -166,6 +166,7 @@ def all_databases_and_large_keys(binary):
                     *stream("stream:large", range(20100)), ["PEXPIRE", "list:large", YEAR_MS],
                     ["SET", "longest", longest := random.Random(1).randbytes(8 << 20)],
                     ["RPUSH", "beyond a request", longest, longest[:5 << 20]]])
+    redis.call("MSET", *range(2400))  # more than one page
     report = run_import(node, redis.url, "--json")
     require(report["source_changes"] == 0 and report["expiring_keys"] == 3, f"the report is {report}")
     for database in ("0", "15"):
@@ -205,6 +206,7 @@ def passwords_and_tls(binary):
     run_import(node, redis.url, code=69, says="NOAUTH")
     run_import(node, f"redis://:s3cret2@127.0.0.1:{redis.port}", code=69, says="rejects")
     run_import(node, url, url, code=2, says="one URL")
+    run_import(node, redis.url, "--timeout", url, code=2, says="--timeout")
     run_import(node, url, code=69, says="certificate")
     run_import(node, url, "--source-tls-ca", authority.certificate, "--source-tls-cert", certificate,
                "--source-tls-key", key, says="imported 1 key ")

@@ -84,8 +84,8 @@ Result<std::optional<uint64_t>> count_source_changes(const Source& source, const
 
 Result<ImportReport> import_keys(fiber::Scheduler& scheduler, env::Clock& clock, const Source& source, Target& target,
                                  const ImportOptions& options) {
-  SourceState state = TRY(
-      with_advice(source.survey(), "check the source and its URL, which needs any password, and rediss:// for TLS"));
+  SourceState state =
+      TRY(with_advice(source.survey(), "check the source, its password and its URL (rediss:// for TLS)"));
   const uint64_t expected = TRY(choose_databases(state, options.database));
   TRY(with_advice(target.open(), "check --node, --password and --tls"));
   if (!options.replaces) TRY(check_target_is_empty(target, options.database));

@@ -3,88 +3,123 @@
 #include <algorithm>
 
 #include "core/client/topology.h"
+#include "core/fiber/scope.h"
+#include "core/kv/session.h"
 
 namespace mneme::cmd::importing {
 
 using protocol::Reply;
 
+namespace {
+
+// Also looks into the reply to EXEC. Null: there is no error.
+const Reply* first_error_in(std::span<const Reply> replies) {
+  for (const Reply& reply : replies)
+    if (const Reply* error = is_error(reply) ? &reply : first_error_in(reply.elements)) return error;
+  return nullptr;
+}
+
+bool concerns_one_value(std::string_view error) {
+  return error.contains("a collection must fit") || error.contains("exceeds maximum allowed size");
+}
+
+}  // namespace
+
 Result<void> Target::open() {
   const env::Address first = nodes_.front();
-  Pipeline node = TRY(Pipeline::open(dialer_, first));
-  const Reply info = TRY(node.call({"INFO"}));
+  std::optional<Pipeline>& node = lanes_[0].pipeline;
+  node = TRY(Pipeline::open(dialer_, first));
+  const Reply info = TRY(node->call({"INFO"}));
   if (!info.text.contains("mneme_version:"))
     return fail(ErrorCode::kRefused, env::to_string(first) + " is no node of Mneme");
-  if (info.text.contains("cluster_enabled:0")) return {};
-  client::Topology topology;
-  TRY(retry(0, [&]() -> Result<void> { return topology.learn(TRY(pipeline_->call({"CLUSTER", "SLOTS"})), first); }));
-  pipeline_.reset();  // a connection that has asked for the slots gets MOVED
-  std::ranges::remove_copy(topology.nodes(), std::back_inserter(nodes_), first);
+  if (info.text.contains("cluster_enabled:1")) {
+    client::Topology topology;
+    TRY(topology.learn(TRY(call(0, {"CLUSTER", "SLOTS"})), first));
+    std::ranges::remove_copy(topology.nodes(), std::back_inserter(nodes_), first);
+    node.reset();  // a connection that has asked for the slots gets MOVED
+  }
+  return open_session();
+}
+
+// A shard forgets a session that it has not seen for an hour, so a long import needs several.
+Result<void> Target::open_session() {
+  session_ = std::to_string(TRY(call(0, {"SESSION", "OPEN"})).integer);
+  session_end_ = dialer_.clock.now() + std::chrono::milliseconds(kv::kSessionIdleMs / 4);
+  answered_ = 0;
+  for (Lane& lane : lanes_) lane.pipeline.reset();  // new connections join the session
   return {};
 }
 
 // Not by DBSIZE, which with --keyspace led counts only some shards.
 Result<bool> Target::has_keys(uint32_t database) {
-  Reply key;
-  TRY(retry(database, [&]() -> Result<void> {
-    key = TRY(pipeline_->call({"RANDOMKEY"}));
-    return {};
-  }));
-  return key.kind != Reply::Kind::kNull;
+  return TRY(call(database, {"RANDOMKEY"})).kind != Reply::Kind::kNull;
 }
 
 Result<std::vector<std::string>> Target::execute(uint32_t database, size_t units, const PutUnit& put) {
-  std::vector<std::string> exceeded(units);
-  TRY(retry(database, [&]() -> Result<void> {
-    Commands commands;
-    std::vector<size_t> bounds{0};
-    for (size_t unit = 0; unit < units; ++unit) {
-      commands.add({"SESSION", "SEQ", std::to_string(answered_ + 1 + unit), "ACK", std::to_string(answered_)});
-      put(unit, commands);
-      bounds.push_back(commands.count);
+  CHECK(units <= kMaxUnits);
+  if (dialer_.clock.now() >= session_end_) TRY(open_session());
+  std::vector<std::string> results(units);
+  TRY(fiber::with_scope(dialer_.scheduler, [&](fiber::Scope& scope) {
+    for (size_t first = 0; first < units; first += kUnitsPerLane) {
+      scope.spawn("lane", [&, first] {
+        const auto part = std::span(results).subspan(first, std::min(kUnitsPerLane, units - first));
+        return retry(lanes_[first / kUnitsPerLane], database,
+                     [&](Pipeline& node) { return attempt(node, first, part, put); });
+      });
     }
-    const std::vector<Reply> replies = TRY(pipeline_->exchange(commands));
-    for (size_t unit = 0; unit < units; ++unit)
-      exceeded[unit] = TRY(exceeded_limit(std::span(replies).first(bounds[unit + 1]).subspan(bounds[unit])));
-    return {};
   }));
   answered_ += units;
-  return exceeded;
+  return results;
 }
 
-// Looks for the first error, also in the reply to EXEC. Fails unless that error concerns only one value.
-Result<std::string> Target::exceeded_limit(std::span<const Reply> replies) const {
-  for (const Reply& reply : replies) {
-    if (std::string inner = TRY(exceeded_limit(reply.elements)); !inner.empty()) return inner;
-    if (!is_error(reply)) continue;
-    if (!reply.text.contains("a collection must fit") && !reply.text.contains("exceeds maximum allowed size"))
-      return pipeline_->refusal(reply.text);
-    return reply.text.substr(reply.text.find(' ') + 1);
+Result<Reply> Target::call(uint32_t database, std::initializer_list<std::string_view> words) {
+  Reply reply;
+  TRY(retry(lanes_[0], database, [&](Pipeline& node) -> Result<void> {
+    reply = TRY(node.call(words));
+    return {};
+  }));
+  return reply;
+}
+
+Result<void> Target::attempt(Pipeline& node, size_t first_unit, std::span<std::string> results,
+                             const PutUnit& put) const {
+  Commands commands;
+  std::vector<size_t> bounds{0};
+  for (size_t unit = first_unit; unit < first_unit + results.size(); ++unit) {
+    commands.add({"SESSION", "SEQ", std::to_string(answered_ + 1 + unit), "ACK", std::to_string(answered_)});
+    put(unit, commands);
+    bounds.push_back(commands.count);
   }
-  return "";
+  const std::vector<Reply> replies = TRY(node.exchange(commands));
+  for (size_t i = 0; i < results.size(); ++i) {
+    const Reply* error = first_error_in(std::span(replies).first(bounds[i + 1]).subspan(bounds[i]));
+    if (error != nullptr && !concerns_one_value(error->text)) return node.refusal(error->text);
+    results[i] = error != nullptr ? error->text.substr(error->text.find(' ') + 1) : "";
+  }
+  return {};
 }
 
-Result<void> Target::retry(uint32_t database, const std::function<Result<void>()>& step) {
+Result<void> Target::retry(Lane& lane, uint32_t database, const std::function<Result<void>(Pipeline&)>& step) const {
   constexpr Duration kPause = 100ms;
   env::Clock& clock = dialer_.clock;
   for (Instant deadline = kNever;; clock.sleep_for(dialer_.scheduler, kPause)) {
-    Result<void> result = prepare(database);
-    if (result) result = step();
+    Result<void> result = prepare(lane, database);
+    if (result) result = step(*lane.pipeline);
     if (result || result.error().code != ErrorCode::kUnavailable || clock.now() >= deadline) return result;
     deadline = std::min(deadline, clock.now() + retry_timeout_);
-    pipeline_.reset();
-    std::ranges::rotate(nodes_, nodes_.begin() + 1);
+    lane.pipeline.reset();
+    lane.node = (lane.node + 1) % nodes_.size();
   }
 }
 
-Result<void> Target::prepare(uint32_t database) {
-  if (!pipeline_) {
-    pipeline_ = TRY(Pipeline::open(dialer_, nodes_.front()));
-    database_ = 0;
-    if (session_.empty()) session_ = std::to_string(TRY(pipeline_->call({"SESSION", "OPEN"})).integer);
-    TRY(pipeline_->call({"SESSION", "RESUME", session_}));
+Result<void> Target::prepare(Lane& lane, uint32_t database) const {
+  if (!lane.pipeline) {
+    lane.pipeline = TRY(Pipeline::open(dialer_, nodes_[lane.node]));
+    lane.database = 0;
+    if (!session_.empty()) TRY(lane.pipeline->call({"SESSION", "RESUME", session_}));
   }
-  if (database != database_) TRY(pipeline_->call({"SELECT", std::to_string(database)}));
-  database_ = database;
+  if (database != lane.database) TRY(lane.pipeline->call({"SELECT", std::to_string(database)}));
+  lane.database = database;
   return {};
 }
 

@@ -5,6 +5,7 @@
 // All functions suspend.
 #pragma once
 
+#include <array>
 #include <optional>
 
 #include "cmd/store/import/pipeline.h"
@@ -30,16 +31,28 @@ class Target {
   Result<std::vector<std::string>> execute(uint32_t database, size_t units, const PutUnit& put);
 
  private:
-  Result<void> retry(uint32_t database, const std::function<Result<void>()>& step);
-  Result<void> prepare(uint32_t database);
-  Result<std::string> exceeded_limit(std::span<const protocol::Reply> replies) const;
+  // A node commits about a hundred short commands of a connection at a time, but those of all connections together.
+  static constexpr size_t kUnitsPerLane = 64;
+
+  // A connection, which moves on to the next node when it fails.
+  struct Lane {
+    std::optional<Pipeline> pipeline;
+    size_t node = 0;        // in nodes_
+    uint32_t database = 0;  // that the pipeline has selected
+  };
+
+  Result<void> open_session();
+  Result<protocol::Reply> call(uint32_t database, std::initializer_list<std::string_view> words);
+  Result<void> attempt(Pipeline& node, size_t first_unit, std::span<std::string> results, const PutUnit& put) const;
+  Result<void> retry(Lane& lane, uint32_t database, const std::function<Result<void>(Pipeline&)>& step) const;
+  Result<void> prepare(Lane& lane, uint32_t database) const;
 
   Dialer dialer_;
-  std::vector<env::Address> nodes_;  // the first is the one in use
+  std::vector<env::Address> nodes_;
   Duration retry_timeout_;
-  std::optional<Pipeline> pipeline_;
-  uint32_t database_ = 0;  // that pipeline_ has selected
-  std::string session_;    // empty: not opened yet
+  std::array<Lane, kMaxUnits / kUnitsPerLane + 1> lanes_;
+  std::string session_;  // empty: not opened yet
+  Instant session_end_;
   uint64_t answered_ = 0;  // the number of the last unit of execute()
 };
 
