@@ -24,6 +24,13 @@ std::string_view remedy_for(std::string_view error) {
 
 }  // namespace
 
+std::vector<std::string> texts_of(Reply array) {
+  std::vector<std::string> texts;
+  texts.reserve(array.elements.size());
+  for (Reply& element : array.elements) texts.push_back(std::move(element.text));
+  return texts;
+}
+
 template <class Fn>
 auto NodeConnection::in_time(Fn fn) -> decltype(fn()) {
   auto result = fiber::with_deadline(env_->scheduler, env_->clock.timers(), env_->clock.now() + timeout_, fn);
@@ -150,14 +157,6 @@ Result<Reply> RemoteCluster::call(std::initializer_list<std::string_view> words)
   std::string command;
   protocol::put_command(command, words);
   return execute(command);
-}
-
-Result<std::vector<std::string>> RemoteCluster::users() {
-  Reply list = TRY(call({"ACL", "LIST"}));
-  std::vector<std::string> lines;
-  lines.reserve(list.elements.size());
-  for (Reply& line : list.elements) lines.push_back(std::move(line.text));
-  return lines;
 }
 
 Result<void> RemoteCluster::retry(const std::function<Result<void>()>& step) {

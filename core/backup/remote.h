@@ -27,6 +27,8 @@ struct Access {
   std::function<void(const Error&)> on_retry;  // may be empty
 };
 
+std::vector<std::string> texts_of(protocol::Reply array);
+
 // After an error, destroy the connection.
 class NodeConnection {
  public:
@@ -66,7 +68,6 @@ class RemoteCluster {
   // through the next node, so they must be harmless if they are repeated.
   Result<protocol::Reply> execute(std::string_view commands, size_t count = 1);
   Result<protocol::Reply> call(std::initializer_list<std::string_view> words);
-  Result<std::vector<std::string>> users();  // the lines of ACL LIST
 
   // Calls `step` until it has another result than kUnavailable, or its first failure is Access::retry_timeout ago.
   Result<void> retry(const std::function<Result<void>()>& step);

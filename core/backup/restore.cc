@@ -93,7 +93,7 @@ class Sender {
 
 Result<void> Sender::run() {
   // These two fail before any change if the user lacks a permission.
-  const std::vector<std::string> existing = TRY(cluster_.users());
+  const std::vector<std::string> existing = texts_of(TRY(cluster_.call({"ACL", "LIST"})));
   TRY(cluster_.call({"SELECT", "0"}));
   TRY(cluster_.call({"MNEME.RESTORE", "BEGIN", attempt_, fmt::to_string(restored_.catalogue.id())}));
   for (const SavedShard& saved : restored_.catalogue.shards) TRY(send_shard(saved));

@@ -17,7 +17,6 @@ namespace {
 
 constexpr uint64_t kChunksInFlight = 8;
 constexpr Duration kCheckpointPoll = 10ms;
-constexpr uint32_t kVersionWithUsers = 3;
 
 class Copier {
  public:
@@ -56,7 +55,6 @@ Result<Taken> Copier::run() {
   catalogue.cluster = cluster_.map().cluster();
   if (folder_.earlier() && folder_.earlier()->cluster != catalogue.cluster)
     return fail(ErrorCode::kInvalid, "the folder has a backup of another cluster; choose an empty folder");
-  if (cluster_.map().cluster_version() >= kVersionWithUsers) catalogue.users = TRY(cluster_.users());
   for (; !missing_.empty(); unusable_.clear()) TRY(cluster_.retry([this] { return try_next_shard(); }));
   TRY(folder_.commit(catalogue));
   return std::move(taken_);
@@ -121,6 +119,8 @@ Result<void> Copier::copy_shard(NodeId node) {
   shard::SlotSet still_missing = missing_;
   if (!cover_slots(still_missing, saved.manifest.summary.shard.slots))
     return fail(ErrorCode::kUnavailable, fmt::format("node {} has not made the shard's last split", node.value));
+  // This node has just reached a majority. Access::node may be cut off, and know only old users.
+  if (taken_.catalogue.shards.empty()) taken_.catalogue.users = texts_of(TRY(connection.call({"ACL", "LIST"})));
 
   std::vector<storage::FileInfo*> files;
   for (storage::RunInfo& run : saved.manifest.runs)
