@@ -74,7 +74,8 @@ Result<Reply> NodeConnection::receive() {
   Result<Reply> reply = protocol::parse_reply(bytes);
   if (!reply) return wrong_reply();
   if (reply->kind != Reply::Kind::kError) return reply;
-  return fail(client::judge(bytes) == client::Verdict::kDone ? ErrorCode::kRefused : ErrorCode::kUnavailable,
+  const bool is_final = client::judge(bytes) == client::Verdict::kDone || reply->text.starts_with("NOPERM");
+  return fail(is_final ? ErrorCode::kRefused : ErrorCode::kUnavailable,
               fmt::format("{} answers \"{}\"{}", name_, printable(reply->text, limits::kMaxReasonBytes),
                           remedy_for(reply->text)));
 }
