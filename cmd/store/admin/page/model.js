@@ -14,14 +14,32 @@ function replicaState(shard, replica, node) {
   return isMissing || replica.suspect || replica.behind >= VISIBLE_LAG ? "lagging" : "follower";
 }
 
+// The shard's pending operation, with the nodes that give and get something; null if there is none.
+function pendingOperation({operation, leader}) {
+  if (operation?.outcome !== "pending") return null;
+  const [, source = leader, target = 0] = operation.action.match(/(?:n(\d+) to|to|add) n(\d+)$/) ?? [];
+  return {...operation, source: Number(source), target: Number(target)};
+}
+
+function shardOf(shard, nodeById) {
+  const pending = pendingOperation(shard);
+  const members = [...shard.replicas];
+  // The map lists a learner only when it has caught up.
+  if (nodeById.has(pending?.target) && !members.some(({node}) => node === pending.target))
+    members.push({node: pending.target, role: "learner"});
+  const replicas = members.map((one) => ({...one, state: replicaState(shard, one, nodeById.get(one.node))}));
+  return {...shard, pending, replicas};
+}
+
+function lacksMajority(shard) {
+  const voters = shard.replicas.filter(({role}) => role === "voter" || role === "outgoing");
+  return 2 * voters.filter(({state}) => state === "silent").length >= voters.length;
+}
+
 function clusterOf(overview) {
   const nodes = (overview.nodes ?? []).filter((node) => node.state !== "removed");
   const nodeById = new Map(nodes.map((node) => [node.id, node]));
-  const shards = (overview.shards ?? []).map((shard) => ({
-    ...shard,
-    pending: shard.operation?.outcome === "pending" ? shard.operation : null,
-    replicas: shard.replicas.map((one) => ({...one, state: replicaState(shard, one, nodeById.get(one.node))})),
-  }));
+  const shards = (overview.shards ?? []).map((shard) => shardOf(shard, nodeById));
   shards.sort((a, b) => firstSlot(a) - firstSlot(b));
   return {...overview, nodes, nodeById, shards, dataShards: shards.filter((shard) => shard.group !== META_GROUP)};
 }
@@ -29,17 +47,18 @@ function clusterOf(overview) {
 function nodeState(node) {
   if (!node.answers) return {tone: "bad", text: "no answer"};
   if (node.disk_full) return {tone: "bad", text: "disk full"};
-  if (node.vitals?.obstacle) return {tone: "warn", text: node.vitals.obstacle.split(":")[0]};
+  const obstacle = node.vitals?.obstacle?.split(":")[0];
+  if (obstacle) return {tone: obstacle.startsWith("no ") ? "bad" : "warn", text: obstacle};
   if (node.disk_slow) return {tone: "warn", text: "disk slow"};
   if (node.state !== "up") return {tone: "warn", text: node.state};
   return {tone: "good", text: node.vitals ? "ready" : "alive"};
 }
 
-// Joins sentences that differ only in their shard: [{text, others}], where `others` are the further shards.
+// Joins sentences that differ only in shard and lag: [{text, others}], where `others` are the further shards.
 function merged(sentences) {
   const byPattern = new Map();
   for (const text of sentences) {
-    const pattern = text.replace(/\bshard \d+/, "shard");
+    const pattern = text.replace(/\bshard \d+|[\d,]+ log entries/g, "");
     if (byPattern.has(pattern)) byPattern.get(pattern).others.push(...(text.match(/(?<=\bshard )\d+/) ?? []));
     else byPattern.set(pattern, {text, others: []});
   }
@@ -61,12 +80,14 @@ function verdictOf(cluster) {
   if (!cluster.ready) return {tone: "warn", badge: "STARTING", text: "This node does not serve yet"};
   const down = (text) => ({tone: "bad", badge: "DOWN", text});
   const degraded = (text) => ({tone: "warn", badge: "DEGRADED", text});
+  const cutOff = cluster.dataShards.filter(lacksMajority).length;
   const leaderless = cluster.dataShards.filter((shard) => !shard.leader).length;
   const silent = cluster.nodes.filter((node) => !node.answers);
   const problems = problemsOf(cluster).length;
   const changing = cluster.shards.filter((shard) => shard.pending).length;
-  if (cluster.obstacle?.startsWith("no majority")) return down(`n${cluster.seen_from} reaches no majority`);
-  if (leaderless) return down(`No leader in ${leaderless} of ${counted(cluster.dataShards.length, "shard")}`);
+  const all = counted(cluster.dataShards.length, "shard");
+  if (cutOff) return down(`n${cluster.seen_from} reaches no majority in ${cutOff} of ${all}`);
+  if (leaderless) return down(`No leader in ${leaderless} of ${all}`);
   if (silent.length === 1) return degraded(`n${silent[0].id} does not answer`);
   if (silent.length) return degraded(`${silent.length} nodes do not answer`);
   if (problems) return degraded(`${counted(problems, "problem needs", "problems need")} attention`);

@@ -34,7 +34,7 @@ function nodeFigures(node, rates, highest) {
 
 function nodeCard(node, rates, highest) {
   const {tone, text} = nodeState(node);
-  const process = node.vitals && joined(`up ${durationText(node.vitals.uptime_s)}`, node.vitals.release);
+  const process = node.vitals && joined(`up ${durationText(node.vitals.uptime_s)}`, `release ${node.vitals.release}`);
   return html("article", {class: `node ${tone}`, "data-node": node.id},
               html("p", {class: "spread"}, html("b", {class: "name"}, `n${node.id}`),
                    html("small", {class: "address", title: node.address}, node.address),

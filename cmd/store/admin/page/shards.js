@@ -1,6 +1,6 @@
 // Draws the shards: a matrix with a row per node and a column per shard, one shard's details, and the movements.
 // Columns that do not fit the width continue in further bands.
-const LABELS = 40, HEAD = 20, SIZES = 22, NARROWEST = 11, WIDEST = 120, NUMBER_WIDTH = 28;  // pixels
+const LABELS = 40, HEAD = 20, SIZES = 22, NARROWEST = 11, WIDEST = 170, NUMBER_WIDTH = 28;  // pixels
 
 function replicaMark(replica, x, y, size) {
   const side = replica.state === "leader" ? size : 0.7 * size;
@@ -10,8 +10,7 @@ function replicaMark(replica, x, y, size) {
 
 // From the node that gives a replica or the leadership to the node that gets it.
 function movementArrow(shard, x, layout) {
-  const [, source = shard.leader, target] = shard.pending.action.match(/(?:n(\d+) to|to|add) n(\d+)$/) ?? [];
-  const from = layout.rows.get(Number(source)), to = layout.rows.get(Number(target));
+  const from = layout.rows.get(shard.pending.source), to = layout.rows.get(shard.pending.target);
   if (!from || !to || from === to) return null;
   const left = x + 0.6 * layout.mark, right = left + 1.1 * layout.mark, tip = layout.mark / 4;
   return svg("path", {class: "arrow", d: `M${left},${from} C${right},${from} ${right},${to} ${left},${to} ` +
@@ -25,7 +24,8 @@ function shardColumn(shard, position, layout) {
   const classes = `shard ${shard.leader ? "" : "bad"} ${shard.group === layout.selected ? "selected" : ""}`;
   return svg("g", {class: classes, "data-group": shard.group},
              svg("title", {}, joined(shardName(shard), shard.leader ? `led by n${shard.leader}` : "no leader")),
-             svg("rect", {class: "column", x: x - step / 2 + 0.5, y: 0.5, width: step - 1, height: height - 1, rx: 5}),
+             svg("rect", {class: "column", x: x - step / 2 + 0.5, y: HEAD - 1.5, width: step - 1, height: height - HEAD,
+                          rx: 5}),
              position % Math.ceil(NUMBER_WIDTH / step) === 0 &&
                  svg("text", {x, y: HEAD / 2 + 1}, shard.group === META_GROUP ? "map" : `${shard.group}`),
              svg("rect", {class: "size", x: x - 0.3 * step, y: height - 4 - bar, width: 0.6 * step, height: bar}),
@@ -64,6 +64,7 @@ function replicaProgress(shard, replica) {
   if (replica.state === "silent") return "no answer";
   if (replica.suspect) return "may have lost entries";
   if (!shard.leader) return "waits for a leader";
+  if (replica.role === "learner") return "receives the data";
   if (replica.behind === undefined) return "lag unknown";
   return replica.behind ? `${counted(replica.behind, "entry", "entries")} behind` : "up to date";
 }
@@ -85,7 +86,7 @@ function shardDetails(shard) {
 
 // The steps of operations that have several (core/shard/types.h), and words for those whose names say little.
 const STEPS = {move: ["add learner", "swap"], add: ["add learner", "promote"]};
-const STEP_WORDS = {"add learner": "add a learner", swap: "copy, then swap", promote: "copy, then promote"};
+const STEP_WORDS = {"add learner": "copy the data", swap: "swap the voters", promote: "make it a voter"};
 
 function movement(shard) {
   const {action, step, id} = shard.pending;
