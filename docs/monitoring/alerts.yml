@@ -1,0 +1,107 @@
+# Alert rules for Prometheus. They assume one job per cluster, whose name begins with "mneme".
+groups:
+  - name: mneme
+    rules:
+      - alert: MnemeNodeDown
+        expr: up{job=~"mneme.*"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          description: "Start the node. If it is lost forever, run `mneme cluster replace`."
+
+      - alert: MnemeNodeNotReady
+        expr: mneme_ready == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not ready"
+          description: "http://{{ $labels.instance }}/readyz says why."
+
+      - alert: MnemeNoLeader
+        expr: mneme_replicas_leaderless > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} knows no leader in {{ $value }} groups"
+          description: "Their keys are unavailable there. `mneme cluster status` names the nodes that must run."
+
+      - alert: MnemeUnderreplicated
+        expr: max by (job) (mneme_shards_underreplicated) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} shards of {{ $labels.job }} lack a replica"
+          description: "One more failure may stop them. Start the missing node, or add another."
+
+      - alert: MnemeFrequentElections
+        expr: increase(mneme_raft_leader_changes_total[15m]) / (mneme_replicas > 0) > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The groups of {{ $labels.instance }} keep changing leaders"
+          description: "Look for slow disks, lost packets and overloaded machines, or raise --election-timeout."
+
+      - alert: MnemeFollowerBehind
+        expr: max by (job, peer) (mneme_raft_follower_lag_entries) > 10000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "n{{ $labels.peer }} is {{ $value }} log entries behind"
+          description: "Check the disk and network of that node."
+
+      - alert: MnemeSuspectReplica
+        expr: mneme_replicas_suspect > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has lost log entries, and no leader has restored them"
+          description: "Its log names the damaged file. Check the disk."
+
+      - alert: MnemeDiskFull
+        expr: mneme_disk_full == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full"
+          description: "Its shards refuse all writes except deletions. Free space, or add a node."
+
+      - alert: MnemeDiskFilling
+        expr: predict_linear(mneme_disk_free_bytes[1h], 6 * 3600) < mneme_disk_needed_bytes
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will be full within six hours"
+          description: "Free space, or add a node."
+
+      - alert: MnemeDiskSlow
+        expr: mneme_disk_slow == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Syncs on {{ $labels.instance }} take more than 500 ms"
+          description: "Check the device, and other programs that use it."
+
+      - alert: MnemeMemoryFull
+        expr: mneme_memory_full == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes for lack of memory"
+          description: "Raise --max-memory."
+
+      - alert: MnemeManyClients
+        expr: mneme_clients / mneme_clients_limit > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is near its limit of clients"
+          description: "Raise --max-clients and the limit of open files."
+
+      - alert: MnemeCertificateExpires
+        expr: mneme_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires within two weeks"
+          description: "Replace its files, and send SIGHUP to the node."
