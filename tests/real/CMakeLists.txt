@@ -25,6 +25,8 @@ mneme_real_test(passwords passwords.py)
 mneme_real_test(users users.py)
 mneme_real_test(tls tls.py)
 mneme_real_test(migration migration.py)
+mneme_real_test(admin_port admin_port.py)
+mneme_real_test(monitoring monitoring.py)
 mneme_real_test(clients clients.py)
 mneme_real_test(expiry expiry.py)
 mneme_real_test(answers answers.py)
@@ -51,7 +53,7 @@ mneme_real_test(apps_failover ../apps/run.py --on failover)
 # These wait for timeouts, or try many cases of one kind.
 set(slow answers beyond_memory exhaustion expiry full_disk hostile keyspace mishaps outside packet_loss replace
          strangers syncs typed_input)
-list(APPEND slow apps apps_failover exporter)  # these need large packages
+list(APPEND slow apps apps_failover exporter monitoring)  # these need large packages
 list(APPEND slow torture torture_itself)
 list(TRANSFORM slow PREPEND real_)
 set_property(TEST ${slow} APPEND PROPERTY LABELS slow)

@@ -106,13 +106,14 @@ class Browser:
         self.evaluate("(async () => { for (let i = 0; i < 3; ++i) await new Promise(requestAnimationFrame); })()")
 
     def open(self, path, width=1400, height=900, dark=False, scale=1):
-        """Loads a file. Returns the milliseconds until its scripts have run."""
+        """Loads a file or an http address. Returns the milliseconds until its scripts have run."""
         self.call("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=scale,
                   mobile=width < 600)
         self.call("Emulation.setEmulatedMedia",
                   features=[{"name": "prefers-color-scheme", "value": "dark" if dark else "light"}])
         self._loaded = False
-        self.call("Page.navigate", url=pathlib.Path(path).resolve(strict=True).as_uri())
+        is_address = str(path).startswith("http://")
+        self.call("Page.navigate", url=path if is_address else pathlib.Path(path).resolve(strict=True).as_uri())
         while not self._loaded:
             self._receive()
         self._wait_until_drawn()

@@ -1,0 +1,107 @@
+#!/usr/bin/env python3
+"""Tests `mneme node --admin`: the probes from a cluster's start to its loss of the majority, and bad requests."""
+import http.client
+import json
+import os
+
+import harness
+from harness import Cluster, Connection, Node, require, wait_until
+
+
+def get(port, path):
+    """Returns the status and body; status 0 if nothing answers."""
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=20)
+    try:
+        connection.request("GET", path)
+        response = connection.getresponse()
+        return response.status, response.read().decode()
+    except OSError:
+        return 0, ""
+    finally:
+        connection.close()
+
+
+def add_admin_ports(nodes):
+    ports = set(harness.free_ports(2 * len(nodes))) - {node.port for node in nodes}
+    for node in nodes:
+        node.admin = ports.pop()
+        node.command += ["--admin", f"127.0.0.1:{node.admin}"]
+
+
+def wait_for_readiness(node, beginning):
+    def answers():
+        status, body = get(node.admin, "/readyz")
+        return status == (200 if beginning == "ready" else 503) and body.startswith(beginning)
+
+    wait_until(answers, 30, f"/readyz of node {node.id} says '{beginning}'")
+
+
+def overview(node):
+    return json.loads(get(node.admin, "/status.json")[1])
+
+
+def check_bad_requests(node):
+    for request, status in ((b"GET /../identity HTTP/1.1\r\n\r\n", b"404"),
+                            (b"DELETE / HTTP/1.1\r\n\r\n", b"405"),
+                            (b"GET /" + b"x" * 5_000_000, b"431"),
+                            (harness.request("GET", "key"), b"400")):
+        connection = Connection(node.admin)
+        connection.send(request)
+        require(connection.socket.recv(12) == b"HTTP/1.1 " + status, f"{request[:30]} gets {status}")
+        connection.close()
+    before = len(os.listdir(f"/proc/{node.process.pid}/fd"))
+    idle = [Connection(node.admin) for _ in range(200)]
+    require(get(node.admin, "/livez")[0] == 200, "idle connections do not keep a probe out")
+    require(len(os.listdir(f"/proc/{node.process.pid}/fd")) < before + 50, "the node closes most idle connections")
+    for connection in idle:
+        connection.close()
+
+
+def check_bad_flags(binary, taken):
+    node = Node(binary, harness.temporary_directory())
+    for address, code in ((f"127.0.0.1:{taken}", 69), (f"127.0.0.1:{node.port}", 2), ("127.0.0.1:port", 2)):
+        done = harness.run([*node.command, "--admin", address])
+        require(done.returncode == code and "--admin" in done.stderr and done.stderr.count("\n") == 1, str(done))
+
+
+def test(binary, _):
+    cluster = Cluster(binary, harness.temporary_directory(), shards=4)
+    first, second, third = cluster.nodes
+    add_admin_ports(cluster.nodes)
+    third.command += ["--cluster-version", "2"]
+    first.start()
+    wait_for_readiness(first, "starting: the node is waiting")
+    require(get(first.admin, "/livez") == (200, "alive\n"), "a node that waits for others is alive")
+    require("\nmneme_ready 0\n" in get(first.admin, "/metrics")[1], "it has metrics")
+    require("waits for n2" in overview(first)["wrong"][0], "its page names the missing nodes")
+    check_bad_flags(binary, first.admin)
+
+    second.start()
+    third.start()
+    for node in cluster.nodes:
+        wait_for_readiness(node, "ready")
+    wait_until(lambda: not overview(first)["wrong"], 30, "peers that cannot be asked are no problem")
+    require(overview(first)["estimated"], "peers are not asked before cluster version 3")
+    require(third.terminate() == 0, "a node with an admin port ends in order")
+    del third.command[-2:]
+    third.start()
+    wait_for_readiness(third, "ready")
+    wait_until(lambda: all("vitals" in node for node in overview(first)["nodes"]), 30, "all nodes report")
+
+    client = Connection(first.port)
+    wait_until(lambda: client.ask("SET", "private-key", "private-value") == b"+OK\r\n", 30, "SET works")
+    client.ask("private-command")
+    for path in ("/", "/status.json", "/metrics"):
+        status, body = get(second.admin if path == "/status.json" else first.admin, path)
+        require(status == 200 and "private-" not in body, f"{path} shows nothing that clients have sent")
+    check_bad_requests(first)
+
+    second.kill()
+    third.kill()
+    wait_for_readiness(first, "no majority")
+    require(first.info()["ready"] == "0", "INFO agrees")
+    require(get(first.admin, "/livez")[0] == 200, "a node without a majority is alive")
+
+
+if __name__ == "__main__":
+    harness.main(test, 120)
