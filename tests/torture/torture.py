@@ -69,7 +69,7 @@ def parse_flags():
 def torture(flags, hosts, seed, seconds):
     """Returns whether the run has passed. Keeps its directory only if there are findings."""
     directory = tempfile.mkdtemp(prefix=f"mneme-torture-{seed}-")
-    print(f"seed {seed}: {MACHINES} nodes for {seconds:.0f} s, logs in {directory}", file=sys.stderr, flush=True)
+    print(f"seed {seed}: {MACHINES} nodes for {seconds:g} s, logs in {directory}", file=sys.stderr, flush=True)
     testbed = Testbed(flags.binary, directory, hosts, flags.tls)
     run = Run(flags, testbed, seed)
     try:
