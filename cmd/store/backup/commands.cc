@@ -4,7 +4,6 @@
 #include <fmt/format.h>
 #include <sys/stat.h>
 
-#include <ctime>
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
@@ -56,13 +55,10 @@ backup::Progress backup_progress() {
 }
 
 std::string describe_backup(const backup::Catalogue& catalogue) {
-  const std::time_t seconds = catalogue.began.ms / 1000;
-  std::tm utc{};
-  char began[64] = "";
-  (void)std::strftime(began, sizeof began, "%F %T", ::gmtime_r(&seconds, &utc));
-  std::string text = fmt::format("backup of cluster {:016x} from {} UTC: {}, {}, {} of {}\n", catalogue.cluster.value,
-                                 began, number_of(catalogue.keys(), "key"), number_of(catalogue.users.size(), "user"),
-                                 number_of(catalogue.files().size(), "file"), format_size(catalogue.bytes()));
+  std::string text = fmt::format("backup of cluster {:016x} from {}: {}, {}, {} of {}\n", catalogue.cluster.value,
+                                 utc_text(catalogue.began.ms), number_of(catalogue.keys(), "key"),
+                                 number_of(catalogue.users.size(), "user"), number_of(catalogue.files().size(), "file"),
+                                 format_size(catalogue.bytes()));
   for (const auto& [group, node, manifest] : catalogue.shards)
     text +=
         fmt::format("  shard {} at index {}: slots {}, {}, from node {}\n", group.value, manifest.summary.index.value,
