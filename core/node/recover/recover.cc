@@ -107,11 +107,15 @@ Result<Remains> ClusterRecovery::read_survivors() {
 Result<Journals> ClusterRecovery::prepare_journals() {
   Remains remains = TRY(read_survivors());
   Plan plan = TRY(make_plan(remains, survivors_, options_.accepted_losses));
-  for (const ShardReport& shard : plan.report.shards)
-    if (shard.verdict == Verdict::kUnavailable && remains.damaged.contains(shard.group))
-      return fail(ErrorCode::kRefused,
-                  fmt::format("{}; recovery would delete this last replica, so keep a copy and add --accept-loss {}",
-                              remains.damaged.at(shard.group), shard.group.value));
+  for (const ShardReport& shard : plan.report.shards) {
+    const std::string& damage =
+        remains.damaged.contains(shard.group) ? remains.damaged.at(shard.group) : remains.damaged_log;
+    if (shard.verdict == Verdict::kUnavailable && !damage.empty())
+      return fail(
+          ErrorCode::kRefused,
+          fmt::format("{0}; recovery would delete what is left of shard {1}, so keep a copy and add --accept-loss {1}",
+                      damage, shard.group.value));
+  }
   return prepare(std::move(plan), remains.map, survivors_, options_.progress);
 }
 

@@ -93,7 +93,10 @@ Result<void> SurvivorReader::run() {
   const Identity& identity = survivor_.identity;
   const wal::SalvagedLog log =
       TRY(wal::salvage_log(survivor_.env, {identity.cluster, identity.node, identity.incarnation}, kLogDirectory));
-  if (!log.damage.empty()) warn(log.damage + "; the log is used up to there");
+  if (!log.damage.empty()) {
+    warn(log.damage + "; the log is used up to there");
+    remains_.damaged_log = remains_.warnings.back();
+  }
   TRY(survivor_.storage.files.open());
   for (const wal::GroupState& state : log.groups) {  // parents precede their children
     auto read = read_replica(state);

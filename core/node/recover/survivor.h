@@ -38,6 +38,7 @@ struct SurvivingReplica {
 struct Remains {
   std::vector<SurvivingReplica> replicas;
   std::map<GroupId, std::string> damaged;  // why a replica of the group is unusable
+  std::string damaged_log;                 // a warning about a log, whose unread part may hold any replica
   shard::Map map;                          // the newest, from a file `map` or a replica of the meta group
   std::vector<std::string> warnings;
 };

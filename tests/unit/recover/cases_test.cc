@@ -168,6 +168,18 @@ TEST_CASE("damaged survivors give what is intact, and do not count as a majority
   });
 }
 
+TEST_CASE("a log that is damaged before a shard begins is not deleted unasked", "[recover]") {
+  LostCluster cluster(1);
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    cluster.sleep(2s);
+    FilesByNode survivors = cluster.lose_all_but({1});
+    for (auto& [path, content] : survivors[1])
+      if (const size_t at = content.find("mneme.begin"); at != content.npos) content[at] = '?';
+    check_refusal(cluster, survivors, "add --accept-loss 2");
+  });
+}
+
 TEST_CASE("a dry run and a refused recovery change no file", "[recover]") {
   with_cluster([](LostCluster& cluster) {
     FilesByNode old = cluster.lose_all_but({1, 2, 4});
