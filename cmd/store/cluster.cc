@@ -108,6 +108,8 @@ int show_status(Context& context) {
 
 int wait_for_founding(Context& context) {
   const Instant begun = context.asker.now();
+  constexpr Duration kDeniedForGood = 3s;  // a node that starts may not know the user yet
+  Instant last_hope = begun;
   Progress progress;
   for (;;) {
     auto all = survey(context.asker);
@@ -137,6 +139,8 @@ int wait_for_founding(Context& context) {
       return kOk;
     }
     progress.show(missing.front());
+    if (all || !denies_access(all.error())) last_hope = context.asker.now();
+    if (context.asker.now() - last_hope > kDeniedForGood) return complain(kUnavailable, missing.front());
     if (context.asker.now() - begun > context.timeout)
       return complain(kUnavailable, fmt::format("the cluster is not ready after {}: {}", context.flags.wait,
                                                 fmt::join(missing, "; ")));

@@ -43,4 +43,11 @@ Result<void> choose_password(env::Network& network, const env::Address& address)
 // Fails like env::Network::connect(), and with kRefused if the node rejects the password. Suspends.
 Result<std::unique_ptr<env::Stream>> connect(env::Network& network, const env::Address& address);
 
+// True if a node runs, but does not accept the password, or TLS with it fails.
+inline bool denies_access(const Error& error) {
+  if (error.code == ErrorCode::kRefused)
+    return !error.message.starts_with("cannot connect") && !error.message.contains("LOADING");
+  return error.code == ErrorCode::kUnsupported || error.message.starts_with("TLS with");
+}
+
 }  // namespace mneme::cmd

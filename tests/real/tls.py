@@ -115,6 +115,24 @@ def certificates_are_renewed(node, authority, own):
     require(old.ask("PING") == b"+PONG\r\n", "connections stay")
 
 
+def a_key_from_a_pipe_is_kept(binary, authority):
+    certificate, key = authority.issue("piped")
+    os.mkfifo(key + ".pipe")
+    node = Node(binary, harness.temporary_directory(), flags=authority.flags((certificate, key + ".pipe")))
+    node.start()
+    Path(key + ".pipe").write_bytes(Path(key).read_bytes())
+    wait_until(lambda: serves(node.port, authority), 20, "the node serves with TLS")
+    node.process.send_signal(signal.SIGHUP)
+    wait_until(lambda: "valid until" in node.output(), 20, "the node reloads without waiting for the pipe")
+
+
+def the_expiry_is_a_metric(node, authority, admin):
+    expiry = ssl.cert_time_to_seconds(secure(node.port, authority).socket.getpeercert()["notAfter"])
+    scrape = Connection(admin)
+    scrape.send(b"GET /metrics HTTP/1.0\r\n\r\n")
+    require(b"mneme_tls_certificate_expiry_timestamp_seconds %d" % expiry in scrape.rest(), "/metrics has the expiry")
+
+
 def wrong_files_are_refused(binary, authority, foreign):
     certificate, key = authority.issue("good")
     openssl("x509", "-in", certificate, "-outform", "DER", "-out", certificate + ".der")
@@ -161,6 +179,8 @@ def a_cluster_turns_tls_on_while_it_serves(binary, authority, foreign):
         require(not serves(port, authority, stranger), f"a client with the certificate {stranger} is refused")
     done = run([binary, "cluster", "init", "--node", f"127.0.0.1:{port}", *authority.flags(own)])
     require("3 nodes" in done.stdout, f"mneme cluster: {done}")
+    done = run([binary, "cluster", "init", "--node", f"127.0.0.1:{port}", "--tls-ca", authority.certificate])
+    require(done.returncode == 69 and "certificate required" in done.stderr, f"init does not wait in vain: {done}")
     plain = Node(binary, harness.temporary_directory(), join=f"127.0.0.1:{port}")
     plain.start()
     wait_until(lambda: "accepts only TLS" in plain.output(), 20, "a node without TLS learns why it cannot join")
@@ -170,14 +190,17 @@ def test(binary, _arguments):
     authority = Authority(harness.temporary_directory())
     foreign = Authority(authority.directory, "another").issue("foreign")
     own = authority.issue("node")
-    node = secure_node(binary, authority, own)
+    admin = harness.free_ports(1)[0]
+    node = secure_node(binary, authority, own, "--admin", f"127.0.0.1:{admin}")
     stock_clients_work(binary, node, authority)
     a_late_reader_gets_every_byte(node, authority)
     broken_handshakes_harm_nobody(node, authority)
     files_work_as_people_save_them(binary, node, authority)
     wrong_files_are_refused(binary, authority, foreign)
     certificates_are_renewed(node, authority, own)
+    the_expiry_is_a_metric(node, authority, admin)
     require(node.terminate() == 0, "the node ends in order")
+    a_key_from_a_pipe_is_kept(binary, authority)
     a_cluster_turns_tls_on_while_it_serves(binary, authority, foreign)
 
 

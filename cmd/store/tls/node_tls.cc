@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "cmd/common/flags.h"
-#include "cmd/store/tls/files.h"
+#include "cmd/input/text_file.h"
 #include "core/cluster/address.h"
 #include "core/protocol/first_byte.h"
 
@@ -58,6 +58,7 @@ Result<void> NodeTls::open(node::Config& config) {
                                   .connects_plain = flags_.mode == "allow",
                                   .plain_refusal = std::string(protocol::kTlsNeeded),
                                   .on_refusal = std::bind_front(&NodeTls::log_refusal, this)});
+  config.certificate_expiry = [this] { return network_->context().expiry(); };
   return {};
 }
 
@@ -71,9 +72,17 @@ NodeTls::FileTimes NodeTls::file_times() const {
   return {time_of(flags_.files.certificate), time_of(flags_.files.key), time_of(flags_.files.authority)};
 }
 
+// Reads a pipe only at the start, because waiting for its writer would stop the node.
+Result<std::string> NodeTls::read(const std::string& path) {
+  std::error_code missing;
+  if (!std::filesystem::is_other(path, missing)) return read_text(path, kMaxCredentialFileBytes);
+  if (!network_ && !piped_.contains(path)) piped_[path] = TRY(read_text(path, kMaxCredentialFileBytes));
+  return piped_[path];
+}
+
 Result<std::shared_ptr<net::TlsContext>> NodeTls::load() {
   const FileTimes times = file_times();
-  auto context = TRY(load_tls(flags_.files));
+  auto context = TRY(net::TlsContext::load(flags_.files, std::bind_front(&NodeTls::read, this)));
   if (host_for_peers_) {
     auto accepted = context->check_as_server(*host_for_peers_);
     if (accepted && flags_.client_certs) accepted = context->check_as_client();

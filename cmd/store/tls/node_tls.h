@@ -8,6 +8,7 @@
 #include <CLI/CLI.hpp>
 #include <array>
 #include <filesystem>
+#include <map>
 #include <optional>
 #include <string>
 
@@ -50,6 +51,7 @@ class NodeTls {
  private:
   using FileTimes = std::array<std::filesystem::file_time_type, 3>;
   FileTimes file_times() const;
+  Result<std::string> read(const std::string& path);
   Result<std::shared_ptr<net::TlsContext>> load();
   void reload();
   void warn_of_expiry();
@@ -63,6 +65,7 @@ class NodeTls {
   std::optional<std::string> host_for_peers_;  // nothing: the node takes no peers; empty: the flags do not say
   FileTimes loaded_{};                         // of the files in use
   std::string complaint_;                      // about newer files
+  std::map<std::string, std::string> piped_;   // texts by path
   fiber::Condition asked_;
   bool is_asked_ = false;
   Instant next_warning_;
