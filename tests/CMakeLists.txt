@@ -206,13 +206,14 @@ set_tests_properties(sim_saved_cases PROPERTIES COST 200)
 add_test(NAME docs_reference COMMAND ${CMAKE_SOURCE_DIR}/script/docs --check $<TARGET_FILE:mneme>)
 add_test(NAME docs_pages COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/docs/pages.py)
 add_test(NAME docs_commands COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/docs/commands.py $<TARGET_FILE:mneme>)
-set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 200)
+set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 300)
 
 # What only script/test --all runs, so that the other tests and their build take less than ten minutes. The slow tests
 # take long, or need build/clang or large packages. real/CMakeLists.txt has more of them.
 foreach(test checker_mutants client_mutants core_imports guest_calls guest_scenarios released_package same_everywhere
              sanitized_history_readers sanitized_parsers sim_alike sim_branching sim_examples sim_memory sim_page
-             sim_calm sim_ci_files sim_saved_cases sim_seed_parts sim_single sim_storm sim_sweep unit_store)
+             sim_calm sim_ci_files sim_saved_cases sim_seed_parts sim_single sim_storm sim_sweep unit_store
+             docs_commands)
   if(TEST ${test})
     set_property(TEST ${test} APPEND PROPERTY LABELS slow)
   endif()

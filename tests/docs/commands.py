@@ -9,10 +9,13 @@ is MNEME. The pages name fixed ports, so the test runs in a network namespace of
   - Each line must end with exit code 0.
   - A line with the comment `# prints: TEXT` must print TEXT.
   - A line that begins with `script/` would build or test the project, so it is not run; the script must exist.
+    But `script/package` packs MNEME.
+  - A loop counts as one line.
   - At its end, a page must have stopped all processes that it has started.
 """
 import os
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -27,7 +30,7 @@ import namespace  # noqa: E402
 from harness import require  # noqa: E402
 
 PAGES = ("README.md", "docs/OPERATING.md")
-PAGE_SECONDS = 80  # a busy machine needs several times what an idle one does
+PAGE_SECONDS = 140  # a busy machine needs several times what an idle one does
 BLOCK = re.compile(r"^```sh\n(.*?)^```\n", re.MULTILINE | re.DOTALL)
 MARK = "--- next command ---"
 
@@ -37,9 +40,13 @@ def commands_of(page):
     require("build/release/mneme" not in BLOCK.sub("", text), f"{page} has a command outside of a block of sh")
     commands = []
     for line in "".join(BLOCK.findall(text)).splitlines():
-        if line.startswith("script/"):
+        if line.startswith("script/package"):
+            commands.append(shlex.join([str(ROOT / "script/package"), "build/release/mneme", "build/release"]))
+        elif line.startswith("script/"):
             require(os.access(ROOT / line.split()[0], os.X_OK), f"{page} names no executable script: {line}")
             print(f"{page}: not run: {line.split()[0]}")
+        elif line.startswith((" ", "done")):
+            commands[-1] += "\n" + line
         else:
             commands.append(line)
     require(commands, f"{page} has no commands")
@@ -86,7 +93,7 @@ def check_page(page, binary):
         if expected not in output:
             raise harness.Failed(f"{page}: {command}\nprinted instead:\n{output}")
     if problem:
-        logs = "".join(f"\n{log.name} ends with:\n{log.read_text()[-1500:]}" for log in sorted(folder.glob("*.log")))
+        logs = "".join(f"\n{log.name} ends with:\n{log.read_text()[-1500:]}" for log in sorted(folder.rglob("*.log")))
         raise harness.Failed(f"{page}: {problem}: {commands[len(outputs) - 1]}\n{outputs[-1]}{logs}")
     print(f"{page}: {len(commands)} lines work")
 
