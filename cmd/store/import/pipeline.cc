@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <sstream>
 #include <utility>
 
 #include "core/base/limits.h"
@@ -60,6 +61,17 @@ Result<Reply> Pipeline::call(std::initializer_list<std::string_view> words) {
   std::vector<Reply> replies = TRY(exchange(command));
   if (is_error(replies[0])) return refusal(replies[0].text);
   return std::move(replies[0]);
+}
+
+Result<InfoFields> Pipeline::info() {
+  const Reply reply = TRY(call({"INFO"}));
+  InfoFields fields;
+  std::istringstream lines(reply.text);
+  for (std::string line; std::getline(lines >> std::ws, line, '\r');) {
+    if (const size_t colon = line.find(':'); colon != std::string::npos)
+      fields[line.substr(0, colon)] = line.substr(colon + 1);
+  }
+  return fields;
 }
 
 std::unexpected<Error> Pipeline::refusal(std::string_view error) const {

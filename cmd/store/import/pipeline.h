@@ -11,6 +11,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -41,6 +42,8 @@ struct Dialer {
   Duration silence;  // after which a server counts as unavailable
 };
 
+using InfoFields = std::map<std::string, std::string>;
+
 inline bool is_error(const protocol::Reply& reply) { return reply.kind == protocol::Reply::Kind::kError; }
 
 class Pipeline {
@@ -52,6 +55,7 @@ class Pipeline {
   Result<std::vector<protocol::Reply>> exchange(const Commands& commands);
   // Makes a refusal() of an error reply.
   Result<protocol::Reply> call(std::initializer_list<std::string_view> words);
+  Result<InfoFields> info();
   // kUnavailable if a later attempt may succeed, as after CLUSTERDOWN; otherwise kRefused.
   std::unexpected<Error> refusal(std::string_view error) const;
 

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <sstream>
 
 #include "core/base/limits.h"
 #include "core/client/topology.h"
@@ -21,19 +20,6 @@ constexpr int64_t kFullPageBytes = 4 * limits::kMiB;
 constexpr int64_t kGuessedKeyBytes = kFullPageBytes / 64;  // if the source refuses MEMORY USAGE
 
 constexpr const char* kSlotsAreMoving = "the source is moving slots between its nodes";
-
-using InfoFields = std::map<std::string, std::string>;
-
-Result<InfoFields> ask_for_info(Pipeline& server) {
-  const Reply reply = TRY(server.call({"INFO"}));
-  InfoFields fields;
-  std::istringstream lines(reply.text);
-  for (std::string line; std::getline(lines >> std::ws, line, '\r');) {
-    if (const size_t colon = line.find(':'); colon != std::string::npos)
-      fields[line.substr(0, colon)] = line.substr(colon + 1);
-  }
-  return fields;
-}
 
 Master describe_master(const env::Address& address, InfoFields info) {
   Master master{.address = address,
@@ -123,7 +109,7 @@ Result<Pipeline> Source::log_in(const env::Address& address) const {
 
 Result<SourceState> Source::survey() const {
   Pipeline server = TRY(log_in(url_.address));
-  InfoFields info = TRY(ask_for_info(server));
+  InfoFields info = TRY(server.info());
   if (info.contains("mneme_version"))
     return fail(ErrorCode::kInvalid, "the source is a node of Mneme; copy it with `mneme backup` and `mneme restore`");
   if (info["loading"] == "1") return fail(ErrorCode::kUnavailable, "the source is still loading its keys");
@@ -144,7 +130,7 @@ Result<SourceState> Source::survey_cluster(Pipeline& any_node) const {
   SourceState state;
   for (auto& [address, slots] : slots_of) {
     Pipeline server = TRY(log_in(address));
-    state.masters.emplace_back(describe_master(address, TRY(ask_for_info(server)))).slots = std::move(slots);
+    state.masters.emplace_back(describe_master(address, TRY(server.info()))).slots = std::move(slots);
     // A node that receives its first slot has keys, but is not in CLUSTER SLOTS yet. Only the giving node tells.
     if (TRY(server.call({"CLUSTER", "NODES"})).text.contains("->-"))
       return fail(ErrorCode::kUnavailable, kSlotsAreMoving);

@@ -29,12 +29,12 @@ Result<void> Target::open() {
   const env::Address first = nodes_.front();
   std::optional<Pipeline>& node = lanes_[0].pipeline;
   node = TRY(Pipeline::open(dialer_, first));
-  const Reply info = TRY(node->call({"INFO"}));
-  if (!info.text.contains("mneme_version:"))
-    return fail(ErrorCode::kRefused, env::to_string(first) + " is no node of Mneme");
-  if (info.text.contains("cluster_enabled:1")) {
+  InfoFields info = TRY(node->info());
+  if (!info.contains("mneme_version")) return fail(ErrorCode::kRefused, env::to_string(first) + " is no node of Mneme");
+  if (info["cluster_enabled"] == "1") {
     client::Topology topology;
     TRY(topology.learn(TRY(call(0, {"CLUSTER", "SLOTS"})), first));
+    cluster_id_ = TRY(node->info())["cluster_id"];  // the node has joined its cluster by now
     std::ranges::remove_copy(topology.nodes(), std::back_inserter(nodes_), first);
     node.reset();  // a connection that has asked for the slots gets MOVED
   }
@@ -116,6 +116,9 @@ Result<void> Target::prepare(Lane& lane, uint32_t database) const {
   if (!lane.pipeline) {
     lane.pipeline = TRY(Pipeline::open(dialer_, nodes_[lane.node]));
     lane.database = 0;
+    // From here, as through a tunnel, an advertised address may lead elsewhere.
+    if (!cluster_id_.empty() && TRY(lane.pipeline->info())["cluster_id"] != cluster_id_)
+      return fail(ErrorCode::kUnavailable, env::to_string(nodes_[lane.node]) + " is no node of this cluster");
     if (!session_.empty()) TRY(lane.pipeline->call({"SESSION", "RESUME", session_}));
   }
   if (database != lane.database) TRY(lane.pipeline->call({"SELECT", std::to_string(database)}));

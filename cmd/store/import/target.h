@@ -51,7 +51,8 @@ class Target {
   std::vector<env::Address> nodes_;
   Duration retry_timeout_;
   std::array<Lane, kMaxUnits / kUnitsPerLane + 1> lanes_;
-  std::string session_;  // empty: not opened yet
+  std::string cluster_id_;  // empty: only the given node is known
+  std::string session_;     // empty: not opened yet
   Instant session_end_;
   uint64_t answered_ = 0;  // the number of the last unit of execute()
 };
