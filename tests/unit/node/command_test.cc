@@ -174,7 +174,7 @@ TEST_CASE("COMMAND and its sub-commands count, list and document commands, and e
   for (const CommandSpec* spec : commands().all())
     top_level += spec->name.find('|') == std::string_view::npos && !spec->is(kInternal);
   CHECK(command_reply({"COMMAND", "COUNT"}) == integer(static_cast<int64_t>(top_level)));
-  CHECK(command_reply({"COMMAND"}).starts_with("*" + std::to_string(top_level) + "\r\n*10\r\n$6\r\nappend\r\n"));
+  CHECK(command_reply({"COMMAND"}).starts_with("*" + std::to_string(top_level) + "\r\n*10\r\n$3\r\nacl\r\n"));
   CHECK(command_reply({"COMMAND", "LIST", "FILTERBY", "PATTERN", "msetn*"}) == "*1\r\n$6\r\nmsetnx\r\n");
   CHECK(command_reply({"COMMAND", "LIST", "x"}) == "-ERR syntax error\r\n");
   CHECK(contains(command_reply({"COMMAND", "DOCS", "get", "nope"}), "%1\r\n$3\r\nget\r\n%3\r\n$7\r\nsummary\r\n"));
