@@ -116,7 +116,6 @@ class Decoder {
     if (!error_) error_ = Error{code, std::move(message)};
   }
   bool ok() const { return reader_.ok() && !error_; }
-  bool has_more() const { return ok() && !reader_.at_end(); }
   // Returns the first error, or an error if bytes are left. `what` names the input in the message, such as "a command".
   Result<void> finish(std::string_view what) const {
     if (error_) return fail(error_->code, std::string(what) + ": " + error_->message);

@@ -156,7 +156,8 @@ std::optional<std::string> Map::check_operation(const Shard& shard, const Operat
 
 void Map::encode(std::string& out) const {
   Encoder c(out);
-  c.number(kMapVersion);
+  const bool has_users = users_->revision != 0;
+  c.number(has_users ? kMapVersionWithUsers : kMapVersion);
   c.id(cluster_);
   c.number(founding_);
   c.number(cluster_version_);
@@ -167,7 +168,7 @@ void Map::encode(std::string& out) const {
   for (const auto& [id, node] : nodes_) fields(c, node);
   c.number(static_cast<uint32_t>(shards_.size()));
   for (const auto& [id, shard] : shards_) fields(c, shard);
-  if (users_->revision != 0) put_users(c, *users_);
+  if (has_users) put_users(c, *users_);
 }
 
 Result<Map> Map::decode(std::string_view bytes) {
@@ -176,9 +177,9 @@ Result<Map> Map::decode(std::string_view bytes) {
   Decoder c(bytes);
   uint8_t version = 0;
   c.number(version);
-  if (c.ok() && version != kMapVersion)
-    return fail(ErrorCode::kUnsupported,
-                fmt::format("{} has version {}; this build reads version {}", kMapName, version, kMapVersion));
+  if (c.ok() && version != kMapVersion && version != kMapVersionWithUsers)
+    return fail(ErrorCode::kUnsupported, fmt::format("{} has version {}; this build reads versions up to {}", kMapName,
+                                                     version, kMapVersionWithUsers));
   Map map;
   c.id(map.cluster_);
   c.number(map.founding_);
@@ -194,7 +195,7 @@ Result<Map> Map::decode(std::string_view bytes) {
     map.give_slots(shard.slots, group);
     map.shards_.set(group, std::move(shard));
   });
-  if (c.has_more()) map.users_ = Shared(take_users(c, {}));
+  if (version == kMapVersionWithUsers) map.users_ = Shared(take_users(c, {}));
   TRY(c.finish(kMapName));
   if (auto wrong = map.check()) return fail(ErrorCode::kCorrupt, fmt::format("{}: {}", kMapName, *wrong));
   return map;

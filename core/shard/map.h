@@ -47,6 +47,8 @@
 namespace mneme::shard {
 
 inline constexpr uint8_t kMapVersion = 1;
+// Users follow. Builds without users then report a newer format; they would take a longer version 1 for damaged.
+inline constexpr uint8_t kMapVersionWithUsers = 2;
 
 // The ids that a command created or found; 0 for those that do not apply.
 struct Answer {

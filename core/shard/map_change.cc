@@ -28,7 +28,8 @@ void put_list(Encoder& c, const std::vector<const Value*>& values) {
 
 void Map::encode_change_since(const Map& before, std::string& out) const {
   Encoder c(out);
-  c.number(kMapVersion);
+  const bool has_users = users_->revision != before.users_->revision;
+  c.number(has_users ? kMapVersionWithUsers : kMapVersion);
   c.id(before.cluster_);
   c.number(before.version_);
   c.number(cluster_version_);
@@ -37,7 +38,7 @@ void Map::encode_change_since(const Map& before, std::string& out) const {
   fields(c, next_ids_);
   put_list(c, changes(before.nodes_, nodes_));
   put_list(c, changes(before.shards_, shards_));
-  if (users_->revision != before.users_->revision) put_users(c, *users_);
+  if (has_users) put_users(c, *users_);
 }
 
 Result<Map> Map::with_change(std::string_view bytes) const {
@@ -46,9 +47,9 @@ Result<Map> Map::with_change(std::string_view bytes) const {
   Decoder c(bytes);
   uint8_t format = 0;
   c.number(format);
-  if (c.ok() && format != kMapVersion)
-    return fail(ErrorCode::kUnsupported,
-                fmt::format("{} has version {}; this build reads version {}", kMapChangeName, format, kMapVersion));
+  if (c.ok() && format != kMapVersion && format != kMapVersionWithUsers)
+    return fail(ErrorCode::kUnsupported, fmt::format("{} has version {}; this build reads versions up to {}",
+                                                     kMapChangeName, format, kMapVersionWithUsers));
   ClusterId cluster;
   uint64_t from = 0;
   c.id(cluster);
@@ -77,7 +78,7 @@ Result<Map> Map::with_change(std::string_view bytes) const {
     changed.push_back(group);
     map.shards_.set(group, std::move(shard));
   });
-  if (c.has_more()) map.users_ = Shared(take_users(c, *users_));
+  if (format == kMapVersionWithUsers) map.users_ = Shared(take_users(c, *users_));
   TRY(c.finish(kMapChangeName));
 
   auto corrupt = [](std::string_view why) {

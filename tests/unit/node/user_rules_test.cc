@@ -10,7 +10,9 @@ using namespace mneme::acl;
 
 namespace {
 
-Result<User> with(const User& user, std::string_view rules) { return user.with_rules(split_rules(rules), &node::commands()); }
+Result<User> with(const User& user, std::string_view rules) {
+  return user.with_rules(split_rules(rules), &node::commands());
+}
 
 bool allows(const User& user, std::string_view command) {
   const std::vector<std::string_view> args = split_rules(command);
@@ -19,8 +21,11 @@ bool allows(const User& user, std::string_view command) {
 }
 
 TEST_CASE("a user's text makes the same user, and a rule changes permissions only in its direction", "[users]") {
-  const auto granting = split_rules("on >p nopass ~a* %R~b %W~b %R~* %W~* ~) &n* &* +get +@read +@all +config +config|get +select|1 +@pubsub +copy (+select) ()");
-  const auto revoking = split_rules("off <p reset resetkeys resetchannels clearselectors -get -@fast -config -config|get -select nocommands");
+  const auto granting = split_rules(
+      "on >p nopass ~a* %R~b %W~b %R~* %W~* ~) &n* &* +get +@read +@all +config +config|get +select|1 +@pubsub +copy "
+      "(+select) ()");
+  const auto revoking = split_rules(
+      "off <p reset resetkeys resetchannels clearselectors -get -@fast -config -config|get -select nocommands");
   User user;
   size_t changes = 0;
   for (uint64_t seed = 0; seed < 2000; ++seed) {
@@ -29,7 +34,8 @@ TEST_CASE("a user's text makes the same user, and a rule changes permissions onl
     const User next = with(user, rules[mix(~seed) % rules.size()]).value_or(user);
     INFO(user.text() << " -> " << next.text());
     REQUIRE(with({}, next.text()).value() == next);
-    for (const std::string_view command : {"get a", "copy b a", "config get x", "select 1", "publish n m", "sort_ro a by *"}) {
+    for (const std::string_view command :
+         {"get a", "copy b a", "config get x", "select 1", "publish n m", "sort_ro a by *"}) {
       REQUIRE((next.is_restricted() || allows(next, command)));
       if (allows(user, command) == allows(next, command)) continue;
       REQUIRE(allows(next, command) == grants);
@@ -50,7 +56,8 @@ TEST_CASE("the limits of a user hold over several changes, and a backtracking pa
 
 TEST_CASE("the shard map takes users up to its limit, and carries them in both encodings", "[users]") {
   shard::Map map;
-  REQUIRE(map.apply(shard::FoundCluster{ClusterId(1), shard::kVersionWithUsers, 1, 1, {{NodeId(1), Incarnation(1), "a:1", "a:1"}}}));
+  REQUIRE(map.apply(
+      shard::FoundCluster{ClusterId(1), shard::kVersionWithUsers, 1, 1, {{NodeId(1), Incarnation(1), "a:1", "a:1"}}}));
   const shard::Map before = map;
   shard::ChangeUsers change;
   for (size_t i = 0; i < limits::kMaxUsers; ++i) change.edits.push_back({std::to_string(i), "on"});
@@ -60,6 +67,8 @@ TEST_CASE("the shard map takes users up to its limit, and carries them in both e
   std::string whole, difference;
   map.encode(whole);
   map.encode_change_since(before, difference);
+  CHECK(whole[0] == 2);  // a format that older builds refuse
+  CHECK(difference[0] == 2);
   CHECK(shard::Map::decode(whole).value() == map);
   CHECK(before.with_change(difference).value() == map);
 }
