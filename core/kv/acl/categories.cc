@@ -32,6 +32,7 @@ constexpr std::pair<std::string_view, Categories> kSubjectOfCommand[] = {
     {"pubsub|help", 0},
     {"readonly", bit_of("connection")},
     {"readwrite", bit_of("connection")},
+    {"restore-asking", bit_of("keyspace")},
     {"role", bit_of("admin")},
     {"sort", kSortable},
     {"sort_ro", kSortable},

@@ -13,8 +13,9 @@ constexpr std::string_view kShowNoValue[] = {
 constexpr std::string_view kOnlyWrite[] = {
     "append", "del", "expire", "expireat", "hdel", "hmset", "hset", "hsetnx", "linsert", "lpush", "lpushx", "lrem",
     "lset", "ltrim", "mneme.setnum", "mset", "msetnx", "persist", "pexpire", "pexpireat", "pfadd", "psetex", "restore",
-    "rpush", "rpushx", "sadd", "setex", "setnx", "setrange", "srem", "unlink", "xack", "xadd", "xautoclaim", "xclaim",
-    "xdel", "xgroup", "xsetid", "xtrim", "zadd", "zrem", "zremrangebylex", "zremrangebyrank", "zremrangebyscore"};
+    "restore-asking", "rpush", "rpushx", "sadd", "setex", "setnx", "setrange", "srem", "unlink", "xack", "xadd",
+    "xautoclaim", "xclaim", "xdel", "xgroup", "xsetid", "xtrim", "zadd", "zrem", "zremrangebylex", "zremrangebyrank",
+    "zremrangebyscore"};
 constexpr std::string_view kStoreInFirstKey[] = {
     "bitop", "sdiffstore", "sinterstore", "sunionstore", "zdiffstore", "zinterstore", "zrangestore", "zunionstore"};
 constexpr std::string_view kMoveToSecondKey[] = {
