@@ -54,6 +54,10 @@ class Planner {
   const std::vector<size_t>& voters(size_t shard) const { return at_.shards()[shard].voters; }
   // Whether the shard can begin an operation, and its leader has capacity for it (for example to send a snapshot).
   bool may_change(size_t shard) const { return at_.shards()[shard].changeable && at_.leader_free(shard); }
+  // The same for a move that no repair needs.
+  bool may_move(size_t shard) const {
+    return may_change(shard) && std::ranges::all_of(voters(shard), [&](size_t n) { return node(n).reachable; });
+  }
 
   Action move(size_t from, size_t to) const { return {ActionKind::kMove, node(from).id, node(to).id}; }
   std::string moves(size_t shard, size_t from, size_t to) const {
@@ -233,7 +237,7 @@ class Planner {
   // Moves replicas from a rack that holds several of the shard to a rack that holds at least two fewer.
   void spread() {
     for (size_t shard = 0; shard < at_.shards().size() && room(Urgency::kOther); ++shard) {
-      if (!may_change(shard)) continue;
+      if (!may_move(shard)) continue;
       std::optional<size_t> worst;
       auto badness = [&](size_t n) {
         return std::tuple(crowd(shard, n), at_.shards()[shard].leader != n, node(n).weight);
@@ -294,7 +298,7 @@ class Planner {
         if (!room(Urgency::kOther)) return;
         const uint64_t weight = at_.shards()[shard].weight;
         if (!worth(mean, node(from).weight, at_.least_weight(), 0)) break;
-        if (!worth(mean, node(from).weight, at_.least_weight(), weight) || !may_change(shard)) continue;
+        if (!worth(mean, node(from).weight, at_.least_weight(), weight) || !may_move(shard)) continue;
         auto to = at_.lightest(shard, from, crowd(shard, from));
         if (!to || !worth(mean, node(from).weight, node(*to).weight, weight)) continue;
         std::string reason = moves(shard, from, *to) + ": " + imbalance(mean, from, *to);

@@ -12,6 +12,8 @@
 //   - Replicas and leaderships move only if the source or the target is outside a band around the mean weight, and if
 //     the weights of the two nodes differ by more than what moves plus a margin. So moves come to an end.
 //   - A quarter of the operations is reserved for repair, so balancing never delays it.
+//   - Only repair moves replicas of a shard with an unreachable voter. Any other move would make the majority depend on
+//     its target, which may be the very machine that has just lost that voter.
 //   - Nothing is planned for a shard without a reachable majority of voters, because it could not carry out a change.
 //
 // plan() depends only on its arguments, and ties go to lower ids. It keeps no memory: a proposal that nobody began is

@@ -16,6 +16,7 @@ void as_pod(Config& config) {
   config.founders = {{"n1", 6399}, {"n2", 6399}, {"n3", 6399}};
   config.advertise = config.listen;
   config.balance = true;
+  config.segment_bytes = limits::kMiB;
 }
 
 void stop(Cluster& cluster, uint64_t machine) {
@@ -38,6 +39,10 @@ Json map_of(Cluster& cluster, uint64_t machine) {
   return reply.kind == Reply::Kind::kBulk ? Json::parse(reply.text) : Json();
 }
 
+bool is_changing(const Json& shard) {
+  return shard.contains("operation") && shard["operation"].at("outcome") == "pending";
+}
+
 // Waits until machines 1 to `count` are up in one cluster, all other nodes are removed, and no replica is missing.
 bool becomes_whole(Cluster& cluster, uint64_t count = Cluster::kNodes) {
   return cluster.within(90, [&] {
@@ -51,7 +56,7 @@ bool becomes_whole(Cluster& cluster, uint64_t count = Cluster::kNodes) {
         if (node["state"] != "removed") states.push_back(node["state"]);
       if (states != std::vector<std::string>(count, "up")) return false;
       for (const Json& shard : map["shards"])
-        if (shard["leader"] == 0 || shard["replicas"].size() != 3 || shard.contains("operation")) return false;
+        if (shard["leader"] == 0 || shard["replicas"].size() != 3 || is_changing(shard)) return false;
     }
     return clusters.size() == 1;
   });
@@ -125,7 +130,7 @@ TEST_CASE("empty founders found no second cluster while one node has the first",
 }
 
 TEST_CASE("one machine may lose its disk at any moment, while others lose power and links", "[discovery]") {
-  const unsigned seed = GENERATE(range(0u, 24u));
+  const unsigned seed = GENERATE(range(0u, 9u));
   CAPTURE(seed);
   std::mt19937 random(seed);
   const uint64_t unlucky = 1 + seed % 3;

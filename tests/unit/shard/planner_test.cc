@@ -104,6 +104,13 @@ TEST_CASE("a replica is replaced only when its node counts as lost", "[shard]") 
   CHECK(map.apply(proposal->command));
 }
 
+TEST_CASE("a shard with a silent voter keeps its other replicas where they are", "[shard]") {
+  Map map = tidy({.nodes = 3, .shards = 8});
+  add_nodes(map, 1);
+  CHECK(count(plan(map, heard(map)), ActionKind::kMove) > 0);
+  CHECK(count(plan(map, heard(map, {{NodeId(3), 2'000}})), ActionKind::kMove) == 0);
+}
+
 TEST_CASE("the shards closest to losing their majority are repaired first", "[shard]") {
   Map map = founded({.nodes = 7, .shards = 7});
   const NodeId lost = holder(map, 0, GroupId(7));
