@@ -18,8 +18,8 @@ constexpr Duration kSystemdPause = 1s;
 std::string systemd_state(const node::Server& server) {
   if (!server.map.map().cluster()) return "READY=1\nSTATUS=waiting for the other nodes";
   if (!server.ready) return "STATUS=opening the data directory";
-  return fmt::format("READY=1\nSTATUS=node {} of cluster {:016x}", server.identity.node.value,
-                     server.identity.cluster.value);
+  return fmt::format("READY=1\nSTATUS=node {} of cluster {:016x}: {}", server.identity.node.value,
+                     server.identity.cluster.value, server.health.obstacle().value_or("serving"));
 }
 
 }  // namespace
