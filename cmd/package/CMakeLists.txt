@@ -38,7 +38,7 @@ install(FILES mneme.toml DESTINATION etc/mneme)
 install(FILES mneme.service DESTINATION usr/lib/systemd/system)
 install(DIRECTORY ${root}/docs/ DESTINATION usr/share/doc/mneme)
 # Prometheus and Grafana read these, and a system may leave out /usr/share/doc.
-install(DIRECTORY ${root}/docs/monitoring DESTINATION usr/share/mneme OPTIONAL)
+install(DIRECTORY ${root}/docs/monitoring DESTINATION usr/share/mneme)
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGING_INSTALL_PREFIX /)

@@ -47,13 +47,15 @@ mneme_real_test(upgrade upgrade.py)
 mneme_real_test(torture torture.py minute)
 mneme_real_test(torture_itself torture.py planted interrupted)
 set_tests_properties(real_torture real_torture_itself PROPERTIES TIMEOUT 600)
+mneme_real_test(package package.py)
+mneme_real_test(stateful_set stateful_set.py)
 mneme_real_test(apps ../apps/run.py --on three)
 mneme_real_test(apps_failover ../apps/run.py --on failover)
 
 # These wait for timeouts, or try many cases of one kind.
 set(slow answers beyond_memory exhaustion expiry full_disk hostile keyspace mishaps outside packet_loss replace
          strangers syncs typed_input)
-list(APPEND slow apps apps_failover exporter monitoring)  # these need large packages
+list(APPEND slow apps apps_failover package stateful_set exporter monitoring)  # these need large packages
 list(APPEND slow torture torture_itself)
 list(TRANSFORM slow PREPEND real_)
 set_property(TEST ${slow} APPEND PROPERTY LABELS slow)

@@ -18,11 +18,11 @@ import sys
 import harness
 
 INSIDE = "MNEME_TEST_IN_NAMESPACE"
-UNSHARE = ["unshare", "--user", "--map-root-user", "--net", "--mount"]
 
 
-def enter():
-    """Executes this script again inside the namespaces. Returns None there, or why this machine forbids them."""
+def enter(all_users=False):
+    """Executes this script again inside the namespaces. Returns None there, or why this machine forbids them.
+    With `all_users`, which only root can have, processes and files can belong to other users."""
     os.environ["PATH"] += ":/usr/sbin:/sbin"
     if os.environ.get(INSIDE):
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
@@ -30,11 +30,12 @@ def enter():
     for tool in "unshare", "ip", "nft":
         if not shutil.which(tool):
             return f"{tool} is not installed"
-    trial = harness.run([*UNSHARE, "nft", "add", "table", "inet", "trial"])
+    unshare = ["unshare", "--net", "--mount", *([] if all_users else ["--user", "--map-root-user"])]
+    trial = harness.run([*unshare, "nft", "add", "table", "inet", "trial"])
     if trial.returncode != 0:
         return f"no network namespace with nftables here: {trial.stderr.strip()}"
     os.environ[INSIDE] = "1"
-    os.execvp(UNSHARE[0], [*UNSHARE, sys.executable, *sys.argv])
+    os.execvp(unshare[0], [*unshare, sys.executable, *sys.argv])
 
 
 def drop(*matches, wrapper=()):

@@ -1,0 +1,178 @@
+"""The life of the StatefulSet in docs/deploy/kubernetes.yaml, with processes in network namespaces for pods.
+
+usage: stateful_set.py MNEME
+
+Arguments, variables, volumes, names and probes come from the manifest. This script plays the kubelet and the cluster's
+DNS, which is a hosts file. Every start of a pod gives it a new address, and its old address goes silent.
+"""
+
+import contextlib
+import http.client
+import itertools
+import os
+import re
+import shutil
+from pathlib import Path
+
+import yaml
+
+import harness
+import namespace
+from harness import Connection, require, wait_until
+
+MANIFEST = list(yaml.safe_load_all((Path(__file__).parents[2] / "docs/deploy/kubernetes.yaml").read_text()))
+SET = next(one for one in MANIFEST if one["kind"] == "StatefulSet")
+CONTAINER = SET["spec"]["template"]["spec"]["containers"][0]
+PORTS = {port["name"]: port["containerPort"] for port in CONTAINER["ports"]}
+NAMESPACE = "shop"
+SECRET = {"secret": "what only the pods of this test know", "password": "sesame"}
+FASTER = {"MNEME_ELECTION_TIMEOUT": "400", "MNEME_HEARTBEAT": "80", "MNEME_SHARDS": "4"}
+KEYS = [f"key{i}" for i in range(100)]
+SECONDS = 60  # of each wait
+
+
+class Pod:
+    host_numbers = itertools.count(1)
+
+    def __init__(self, binary, ordinal):
+        self.binary = binary
+        self.name = f"{SET['metadata']['name']}-{ordinal}"
+        self.root = Path(harness.temporary_directory())
+        self.mounts = {mount["name"]: mount["mountPath"] for mount in CONTAINER["volumeMounts"]}
+        self.volume("secrets").mkdir(parents=True)
+        for name, text in SECRET.items():
+            (self.volume("secrets") / name).write_text(text)
+            (self.volume("secrets") / name).chmod(0o440)
+        fields = {"metadata.name": self.name, "metadata.namespace": NAMESPACE}
+        self.variables = {}
+        for entry in CONTAINER["env"]:
+            match entry:
+                case {"valueFrom": {"fieldRef": {"fieldPath": field}}}:
+                    value = fields[field]
+                case {"valueFrom": {"secretKeyRef": {"key": key}}}:
+                    value = SECRET[key]
+                case _:
+                    value = self.expanded(entry["value"])
+            self.variables[entry["name"]] = value
+
+    def volume(self, name):
+        return Path(f"{self.root}{self.mounts[name]}")
+
+    def expanded(self, text):
+        for name, path in self.mounts.items():
+            text = text.replace(path, str(self.volume(name)))
+        return re.sub(r"\$\((\w+)\)", lambda found: self.variables[found[1]], text)
+
+    def start(self):
+        self.host = namespace.Host(next(self.host_numbers))
+        (self.volume("data") / "lost+found").mkdir(parents=True, exist_ok=True)
+        self.process = harness.start([*self.host.wrapper, self.binary, *map(self.expanded, CONTAINER["args"])],
+                                     self.root / "log", {**self.variables, **FASTER, "MNEME_SECRET": None})
+        wait_until(lambda: self.passes("livenessProbe"), SECONDS, f"{self.name} is alive")
+
+    def vanish(self):
+        self.host.drop("meta l4proto tcp")
+        self.process.kill()
+        self.process.wait()
+        (self.root / "log").unlink()
+
+    def log(self):
+        return (self.root / "log").read_text()
+
+    def passes(self, probe):
+        require(self.process.poll() is None, f"{self.name} has ended: {self.log()}")
+        get = CONTAINER[probe]["httpGet"]
+        connection = http.client.HTTPConnection(self.host.address, PORTS[get["port"]], timeout=10)
+        with contextlib.closing(connection), contextlib.suppress(OSError):
+            connection.request("GET", get["path"])
+            return connection.getresponse().status == 200
+        return False
+
+    def require_waiting(self):
+        wait_until(lambda: "waiting for" in self.log(), SECONDS, f"{self.name} says for whom it waits")
+        require(self.passes("livenessProbe") and not self.passes("readinessProbe"), f"{self.name} is only alive")
+
+    def ask(self, *words):
+        with contextlib.closing(Connection(PORTS["resp"], host=self.host.address)) as connection:
+            return connection.ask_all([("AUTH", SECRET["password"]), words])[1]
+
+    def map(self):
+        return harness.as_json(harness.bulk(self.ask("MNEME.MAP")))
+
+    def exec(self, *words):
+        return harness.run([*self.host.wrapper, self.binary, *words], env={**os.environ, **self.variables})
+
+
+def publish(hosts_file, pods):
+    domain = f"{SET['spec']['serviceName']}.{NAMESPACE}.svc"
+    Path(hosts_file).write_text("".join(f"{pod.host.address} {pod.name}.{domain}\n" for pod in pods))
+
+
+def wait_for_members(pods, ids):
+    """Waits until the pods are ready and know just these nodes. Returns the id of their cluster."""
+    for pod in pods:
+        wait_until(lambda: pod.passes("readinessProbe"), SECONDS, f"{pod.name} is ready")
+        wait_until(lambda: {node["id"]: node["state"] for node in pod.map()["nodes"] if node["state"] != "removed"}
+                   == dict.fromkeys(ids, "up"), SECONDS, f"{pod.name} knows the nodes {ids}")
+    clusters = {pod.map()["cluster"] for pod in pods}
+    require(len(clusters) == 1, f"the pods are in one cluster: {clusters}")
+    return clusters.pop()
+
+
+def mistakes_are_named(binary):
+    own = "--advertise=127.0.0.1:1"
+    for flags, cause in (("--founders=a:1", "needs --advertise"), (f"{own} --founders=a:1,a:1", "a:1 twice"),
+                         (f"{own} --founders=a:1,,b:1", "empty entry"), (f"{own} --founders=0.0.0.0:1", "connect"),
+                         (f"{own} --founders=a:1 --id=1", "--id"), (f"{own} --founders=a:1 --no-balance", "repair"),
+                         (f"{own} --founders=a:1 --copies=2", "add nodes to --founders")):
+        done = harness.run([binary, "node", *flags.split()], cwd=harness.temporary_directory())
+        require(done.returncode == 2 and cause in done.stderr, f"{flags}: {done.stderr}")
+
+
+def test(binary, arguments):
+    if why := namespace.enter():
+        return why
+    directory = harness.temporary_directory()
+    namespace.own_file("/etc/nsswitch.conf", directory, "hosts: files\n")
+    hosts = namespace.own_file("/etc/hosts", directory, "")
+    mistakes_are_named(binary)
+    service = next(one for one in MANIFEST if one["metadata"]["name"] == SET["spec"]["serviceName"])
+    require(service["spec"]["publishNotReadyAddresses"] and SET["spec"]["podManagementPolicy"] == "Parallel",
+            "pods start and get names before any is ready, as they do here")
+
+    pods = [Pod(binary, ordinal) for ordinal in range(SET["spec"]["replicas"])]
+    for count, pod in enumerate(pods, 1):
+        pod.start()
+        pod.require_waiting()
+        publish(hosts, pods[:count])
+    cluster = wait_for_members(pods, [1, 2, 3])
+    wait_until(lambda: pods[0].ask("MSET", *sorted(KEYS * 2)) == b"+OK\r\n", SECONDS, "the keys are written")
+
+    # All pods are lost at once. Pod 0 returns first, and with an empty volume.
+    for pod in pods:
+        pod.vanish()
+    shutil.rmtree(pods[0].volume("data"))
+    pods[0].start()
+    publish(hosts, pods)
+    pods[0].require_waiting()
+    for pod in pods[1:]:
+        pod.start()
+    publish(hosts, pods)
+    require(wait_for_members(pods, [2, 3, 4]) == cluster, "pod 0 has replaced node 1 in the same cluster")
+
+    # Scaling up, and down as the manual describes it.
+    pods.append(Pod(binary, len(pods)))
+    pods[-1].start()
+    publish(hosts, pods)
+    require(wait_for_members(pods, [2, 3, 4, 5]) == cluster, "a further pod has joined")
+    removed = pods[0].exec("cluster", "remove", "5")
+    require(removed.returncode == 0, f"cluster remove: {removed.stderr}")
+    pods.pop().vanish()
+
+    pods[1].process.terminate()
+    require(pods[1].process.wait(SECONDS) == 0, "a pod ends in good order")
+    wait_until(lambda: pods[0].ask("MGET", *KEYS) == harness.request(*KEYS), SECONDS,
+               "all keys are there, by a majority that needs the new pod 0")
+
+
+harness.main(test, 220)
