@@ -89,6 +89,7 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
       {"cmd/systems",
        {"core/base", "sim/world", "sim/run", "sim/guest", "sim/store", "cmd/input", "cmd/common", "cmd/sim"}},
       {"cmd/cmake", {}},
+      {"cmd/package", {}},
       {"cmd", {"core/fiber", "cmd/common", "cmd/sim", "cmd/store", "cmd/systems"}},
   };
   const std::regex include("#include \"(?:mneme/)?([^\"]+)\"");
