@@ -9,6 +9,11 @@
 namespace mneme::node {
 
 void Health::run() {
+  // The replicas know the pending reads, and are destroyed before this object.
+  struct Forget {
+    std::map<GroupId, Watch>& watches;
+    ~Forget() { watches.clear(); }
+  } forget{watches_};
   for (started_ = true;; env_.clock.sleep_for(env_.scheduler, config_.heartbeat_interval)) look();
 }
 

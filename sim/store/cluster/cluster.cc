@@ -71,6 +71,8 @@ void KvCluster::make_config(uint32_t n) {
     const uint64_t overhead = world_.fate().between(0, 50, Choice::kMachine, n, 0, 2);
     config.process_memory = [overhead](size_t data, size_t) { return data + data * overhead / 100; };
   }
+  // Real nodes always judge their readiness. Its reads wake groups, which would hide a lost wake-up in all runs.
+  config.monitored = world_.fate().between(0, 1, Choice::kMachine, 0, 0, 7) == 1;
   config.observer = &oracle_;
   config.secrets = {"the secret of the cluster"};
   config.shards = static_cast<uint32_t>(options_[KvOption::shards]);
