@@ -80,6 +80,12 @@ Result<void> Folder::add(const storage::FileInfo& file, const std::function<Resu
 Result<void> Folder::commit(const Catalogue& catalogue) {
   TRY(disk_.sync_dir(kFilesDirectory));
   TRY(env::replace_file(disk_, "", kCatalogueFile, as_bytes(catalogue.encode())));
+  return keep_only(catalogue);
+}
+
+Result<void> Folder::remove_unfinished() { return keep_only(earlier_.value_or(Catalogue())); }
+
+Result<void> Folder::keep_only(const Catalogue& catalogue) {
   std::set<uint64_t> needed;
   for (const storage::FileInfo& file : catalogue.files()) needed.insert(file.number);
   for (const std::string& name : TRY(disk_.list(kFilesDirectory)))

@@ -28,9 +28,12 @@ class Folder {
   Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece);
   // Also removes the files that the catalogue does not name.
   Result<void> commit(const Catalogue& catalogue);
+  // Removes the files of backups that have not reached commit().
+  Result<void> remove_unfinished();
 
  private:
   explicit Folder(env::Disk& disk) : disk_(disk) {}
+  Result<void> keep_only(const Catalogue& catalogue);
 
   env::Disk& disk_;
   std::unique_ptr<env::DirectoryLock> lock_;

@@ -77,6 +77,8 @@ Result<void> ShardReader::verify_form(const SavedKey& key) {
     return damaged(fmt::format("a value of the type {} is malformed", kv::type_name(kind)));
   };
   if (kv::is_string(kind)) return expect(kv::is_well_formed(kind, key.value.bytes));
+  if (kv::is_large(kind))
+    largest_collection_ = std::max(largest_collection_, kv::CollectionHead::decode(key.value.bytes).bytes);
   return visit_fields(key, [&](kv::FieldView field) { return expect(kv::is_well_formed(kv::type_of(kind), field)); });
 }
 
@@ -94,12 +96,14 @@ Result<void> ShardReader::verify(const Progress& progress) {
   });
 }
 
-Result<Catalogue> verify(env::Disk& disk, fiber::Scheduler& scheduler, const Progress& progress) {
+Result<Catalogue> verify(env::Disk& disk, fiber::Scheduler& scheduler, const Progress& progress,
+                         uint64_t* largest_collection) {
   Catalogue catalogue = TRY(Catalogue::read(disk));
   for (const SavedShard& saved : catalogue.shards) {
     ShardReader reader(disk, scheduler, saved);
     TRY(reader.open());
     TRY(reader.verify(progress));
+    if (largest_collection) *largest_collection = std::max(*largest_collection, reader.largest_collection());
   }
   return catalogue;
 }

@@ -36,6 +36,7 @@ class ShardReader {
   Result<void> visit_keys(const std::function<Result<void>(const SavedKey&)>& visitor);
   Result<void> visit_fields(const SavedKey& collection, const std::function<Result<void>(kv::FieldView)>& visitor);
   const kv::ScriptTable::Scripts& scripts() const { return scripts_; }
+  uint64_t largest_collection() const { return largest_collection_; }  // in bytes, after verify()
 
  private:
   std::unexpected<Error> damaged(std::string_view what) const;
@@ -45,9 +46,11 @@ class ShardReader {
   storage::FileStore files_;
   storage::Layers layers_;
   kv::ScriptTable::Scripts scripts_;
+  uint64_t largest_collection_ = 0;
 };
 
 // Verifies all shards. Also the errors of Catalogue::read().
-Result<Catalogue> verify(env::Disk& disk, fiber::Scheduler& scheduler, const Progress& progress);
+Result<Catalogue> verify(env::Disk& disk, fiber::Scheduler& scheduler, const Progress& progress,
+                         uint64_t* largest_collection = nullptr);
 
 }  // namespace mneme::backup

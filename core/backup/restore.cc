@@ -9,6 +9,7 @@
 #include "core/backup/reader.h"
 #include "core/base/store_probes.h"
 #include "core/kv/commands/restore/stored_form.h"
+#include "core/kv/text.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/request.h"
 
@@ -26,14 +27,28 @@ struct TargetState {
 Result<TargetState> ask_state(RemoteCluster& cluster) {
   const protocol::Reply shards = TRY(cluster.call({"MNEME.RESTORE", "STATE"}));
   TargetState state;
+  uint64_t flushed = 0;  // the highest attempt that FLUSHALL has ended on some shard
   for (const protocol::Reply& shard : shards.elements) {
     Reader in(shard.text);
     state.keys += in.u64();
     const kv::RestoreMark mark = kv::RestoreMark::decode(in);
+    if (mark.backup == 0) flushed = std::max(flushed, mark.attempt);
     if (mark.attempt > state.last.attempt) state = {.keys = state.keys, .last = mark};
     if (mark.attempt == state.last.attempt) (mark.is_open ? state.last.is_open : state.has_ended) = true;
   }
+  if (flushed == state.last.attempt) state.last = {.attempt = flushed};
   return state;
+}
+
+Result<void> check_memory(RemoteCluster& cluster, uint64_t largest_collection) {
+  if (largest_collection <= limits::kMiB) return {};
+  const std::vector<std::string> setting = texts_of(TRY(cluster.call({"CONFIG", "GET", "maxmemory"})));
+  const auto budget = static_cast<uint64_t>(setting.empty() ? 0 : kv::parse_integer(setting.back()).value_or(0));
+  if (budget == 0 || largest_collection < kv::kRestoredExcess * std::max(budget / 4, limits::kMiB)) return {};
+  const uint64_t mib = largest_collection / limits::kMiB + 1;
+  return fail(
+      ErrorCode::kRefused,
+      fmt::format("the backup has a collection of {} MiB; give the nodes --max-memory {}MiB or more", mib, 4 * mib));
 }
 
 Result<void> check_target(const TargetState& target, uint64_t backup) {
@@ -190,11 +205,13 @@ Result<void> Sender::send_users(const std::vector<std::string>& existing) {
 }  // namespace
 
 Result<Restored> restore(Env& env, const Access& access, const SendOptions& options, const Progress& progress) {
-  Restored restored{TRY(verify(env.disk, env.scheduler, progress))};
+  uint64_t largest_collection = 0;
+  Restored restored{TRY(verify(env.disk, env.scheduler, progress, &largest_collection))};
   RemoteCluster cluster(env, access);
   TRY(cluster.open());
   const TargetState target = TRY(ask_state(cluster));
   TRY(check_target(target, restored.catalogue.id()));
+  TRY(check_memory(cluster, largest_collection));
   if (target.last.is_open) env.trace.reached(Probe::restore_repeated);
 
   Result<void> done = [&]() -> Result<void> {

@@ -55,7 +55,12 @@ Result<Taken> Copier::run() {
   catalogue.cluster = cluster_.map().cluster();
   if (folder_.earlier() && folder_.earlier()->cluster != catalogue.cluster)
     return fail(ErrorCode::kInvalid, "the folder has a backup of another cluster; choose an empty folder");
-  for (; !missing_.empty(); unusable_.clear()) TRY(cluster_.retry([this] { return try_next_shard(); }));
+  for (; !missing_.empty(); unusable_.clear()) {
+    Result<void> copied = cluster_.retry([this] { return try_next_shard(); });
+    // After other errors the files stay, so that the next backup need not copy them.
+    if (!copied && copied.error().code == ErrorCode::kNoSpace) (void)folder_.remove_unfinished();
+    TRY(std::move(copied));
+  }
   TRY(folder_.commit(catalogue));
   return std::move(taken_);
 }

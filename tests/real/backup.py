@@ -166,6 +166,20 @@ def check_interrupted_restore(tool, folder, source, target):
     tool.succeeds("restore", folder, target)
     require_equal(source, target)
     tool.fails("restore", folder, target, 69, "restored into it completely")
+    ask_all(target, [("FLUSHALL",), ("SET", "mine", 1)])
+    tool.fails("restore", folder, target, 69, "it has 1 key")
+
+
+def check_full_collection(tool, folder, node):
+    """The last push takes the list beyond a quarter of the memory."""
+    ask_all(node, [("FLUSHALL",), ("CONFIG", "SET", "maxmemory", "16mb")])
+    ask_all(node, [("RPUSH", "full", *["x" * 10000] * 300)] * 2)
+    tool.succeeds("backup", folder, node)
+    ask_all(node, [("FLUSHALL",), ("CONFIG", "SET", "maxmemory", "8mb")])
+    tool.fails("restore", folder, node, 69, "--max-memory 24MiB")
+    require(ask_all(node, [("DBSIZE",), ("CONFIG", "SET", "maxmemory", "16mb")])[0] == b":0\r\n", "keys were written")
+    tool.succeeds("restore", folder, node)
+    require(ask_all(node, [("LLEN", "full")]) == [b":600\r\n"], "the list is not whole")
 
 
 def check_passwords(tool, folder, target):
@@ -206,6 +220,7 @@ def test(binary, arguments):
     check_later_backups(tool, folder, source)
     check_bad_input(tool, folder, source, target)
     check_interrupted_restore(tool, folder, source, target)
+    check_full_collection(tool, folder.with_name("full"), target)
     check_passwords(tool, GOLDEN / "1", target)
     check_lost_source(tool, folder, cluster)
 

@@ -14,7 +14,7 @@ namespace mneme::kv {
 
 struct RestoreMark {
   uint64_t attempt = 0;  // higher for each run of `mneme restore`; 0: there was none, and all other fields are 0
-  uint64_t backup = 0;   // the id of the backup
+  uint64_t backup = 0;   // the id of the backup; 0: FLUSHALL has removed its keys, and ended the attempt
   // Store::wall_minus_log_ms() when the attempt began, so all parts of a collection get the same expiry.
   int64_t wall_minus_log_ms = 0;
   bool is_open = false;  // the attempt has not ended

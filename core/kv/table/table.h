@@ -128,7 +128,7 @@ class Table final : public Store {
   // The expiry window is used up, and must be given the next keys from the runs.
   bool lacks_expiries() const;
 
-  RestoreMark restore_mark;  // part of digest(); neither clear() nor undo() changes it
+  RestoreMark restore_mark;  // part of digest(); undo() does not change it, the commit of a clear() does
 
   // --- What is known without files
 

@@ -103,6 +103,7 @@ void Table::undo_replacing() {
 
 void Table::commit_replacing() {
   for (Replaced& replaced : std::exchange(replaced_, {})) {
+    if (replaced.contents) restore_mark = {.attempt = restore_mark.attempt};
     if (!replaced.keyspace.slots) continue;
     seal();  // the changes point to records of the space
     heap_.discard(std::move(replaced.keyspace.slots));

@@ -36,6 +36,17 @@ TEST_CASE("after a restart, a shard with keys takes only a later attempt with th
   CHECK(restoring(shard, {"END", "1"}).starts_with("-REFUSED"));
 }
 
+TEST_CASE("FLUSHALL ends an attempt, and later keys are not taken for a part of its backup") {
+  Driver shard;
+  restoring(shard, {"BEGIN", "1", "77"});
+  shard.run({"FLUSHALL"});
+  shard.run({"SET", "k", "live"});
+  shard.replace(load(checkpoint_of(shard.machine())).value());
+  CHECK(restoring(shard, {"PUT", "1", "k", "0", "0", "old"}).starts_with("-REFUSED"));
+  CHECK(restoring(shard, {"END", "1"}).starts_with("-REFUSED"));
+  CHECK(restoring(shard, {"BEGIN", "2", "77"}) == error("REFUSED the cluster is not empty"));
+}
+
 TEST_CASE("a collection that has expired does not come back in part when the wall clock is set back") {
   Driver shard;
   shard.wall_ahead = 5000;

@@ -52,7 +52,7 @@ void begin_restore_attempt(Args args, RunningUnit& unit, std::string& out) {
 
 void end_restore_attempt(Args args, RunningUnit& unit, std::string& out) {
   RestoreMark& mark = unit.table.restore_mark;
-  if (mark.attempt == 0 || restore_number(args[2]) != mark.attempt) return protocol::put_error(out, kAttemptNotOpen);
+  if (mark.backup == 0 || restore_number(args[2]) != mark.attempt) return protocol::put_error(out, kAttemptNotOpen);
   mark.is_open = false;
   protocol::put_ok(out);
 }
@@ -64,12 +64,13 @@ bool is_stored_content(Kind kind, Args content) {
   return content.empty();
 }
 
-// False, and an error reply: the collection is full.
+// False, and an error reply: the collection is full. A repetition adds nothing, so it is not refused.
 bool put_restored_fields(Table& table, std::string_view key, Type type, Args fields, std::string& out) {
   const std::optional<CollectionView> old = table.collection(key, type);
   if (!old)
     table.erase(key);
-  else if (!old->find(fields[0]) && !may_grow(table, *old, out))  // a repetition adds nothing
+  else if (old->bytes >= kRestoredExcess * table.collection_limit && !old->find(fields[0]) &&
+           !may_grow(table, *old, out))
     return false;
   const int64_t to_log_ms = -table.restore_mark.wall_minus_log_ms;
   for (std::string buffer; !fields.empty(); fields = fields.subspan(2))

@@ -19,4 +19,8 @@ namespace mneme::kv {
 // The result is in `field` or in `buffer`.
 [[nodiscard]] std::string_view shifted_value(Type type, FieldView field, int64_t by_ms, std::string& buffer);
 
+// A restored collection may have so many times the usual limit, because a command that begins below the limit may end
+// above it, and a full stream still delivers its entries.
+inline constexpr uint64_t kRestoredExcess = 2;
+
 }  // namespace mneme::kv
