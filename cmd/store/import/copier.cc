@@ -66,7 +66,7 @@ Result<void> Copier::copy_in_pieces(const Page& page, const DumpedKey& key, cons
       written ? out.add({"PEXPIRE", key.name, ttl_of(page, key)}) : out.add({"DEL", key.name});
     }));
   }
-  record(page, key, written ? "" : written.error().message);
+  record(page, key, written ? "" : written.error().message + "; the cluster now has no key of this name");
   return {};
 }
 
