@@ -12,7 +12,8 @@ struct Login {
   SharedUser user;                 // set for every client in Server::clients
   bool is_accepted = false;        // has given a password, or connected while none was needed
   std::string password_hash;       // empty: has given none
-  bool is_changing_users = false;  // in ACL SETUSER or DELUSER, so that the change does not end this login
+  bool is_changing_users = false;  // in ACL SETUSER or DELUSER, whose reply must still be sent
+  std::string proposed_rules;      // meanwhile, for the client's own user; these rules do not end this login
 };
 
 struct Access {

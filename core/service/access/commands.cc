@@ -36,7 +36,12 @@ bool commit(Server& server, Client& client, const EditUsers& edit, std::string& 
     return false;
   }
   client.login.is_changing_users = true;
-  const Result<void> changed = change_users(server, edit);
+  const Result<void> changed = change_users(server, [&](const shard::Users& users) -> Result<Edits> {
+    if (client.killed || server.must_authenticate(client))
+      return fail(ErrorCode::kRefused, "another change has ended this login; log in again");
+    return edit(users);
+  });
+  client.login.proposed_rules.clear();
   client.login.is_changing_users = false;
   if (!changed) put_operator_error(out, changed.error());
   return changed.has_value();
@@ -54,6 +59,7 @@ void set_user(Server& server, Client& client, Args args, std::string& out) {
     return put_error(out, fmt::format("ERR a user's name must have 1 to {} bytes", limits::kMaxUserNameBytes));
   const auto edit = [&](const shard::Users& users) -> Result<Edits> {
     const acl::User user = TRY(stored_user(users, name).with_rules(args.subspan(3), &commands()));
+    if (name == client.login.user->name) client.login.proposed_rules = user.text();
     return Edits{{user.name, user.text()}};
   };
   if (!commit(server, client, edit, out)) return;

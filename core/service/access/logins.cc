@@ -47,7 +47,9 @@ bool review_login(const Server& server, Client& client, GivenPasswords passwords
   const SharedUser user = server.access.users.find(login.user->name);
   if (user == login.user) return true;
   if (!user || user->created != login.user->created) return false;
-  const bool is_revoked = passwords == GivenPasswords::kRecheck && !login.is_changing_users &&
+  const shard::StoredUser* stored = server.map.map().users().find(user->name);
+  const bool is_own_change = stored != nullptr && stored->rules == login.proposed_rules;
+  const bool is_revoked = passwords == GivenPasswords::kRecheck && !is_own_change &&
                           user->credentials != login.user->credentials &&
                           !user->credentials.accept(login.password_hash);
   login.user = user;

@@ -11,7 +11,8 @@ namespace {
 
 constexpr Duration kUsersPoll = 5ms;
 constexpr Duration kLongestUsersPoll = 200ms;
-constexpr uint64_t kFoundedMapVersion = 1;  // a node that has lost its map file begins with this version again
+// A late founder, or a node that has lost its map file, makes this version itself while the cluster may have users.
+constexpr uint64_t kFoundedMapVersion = 1;
 
 bool has_other_members(const Server& server) {
   for (const auto& [id, node] : server.map.map().nodes())
@@ -26,9 +27,10 @@ bool has_applied_meta_log(const Server& server) {
 }
 
 bool has_waited_after_start(const Server& server, Instant ready_at) {
-  if (server.access.map_version_at_start == 0) return true;  // the node has just made or fetched its map
   if (server.map.has_heard_of_users()) return true;
-  if (server.access.map_version_at_start == kFoundedMapVersion) return has_applied_meta_log(server);
+  if (server.access.map_version_at_start == kFoundedMapVersion || server.map.version() == kFoundedMapVersion)
+    return has_applied_meta_log(server);
+  if (server.access.map_version_at_start == 0) return true;  // the node has just fetched its map
   return !has_other_members(server) || server.env.clock.now() >= ready_at + server.config.election_timeout;
 }
 

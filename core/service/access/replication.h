@@ -7,7 +7,7 @@
 // A node's users may be old, so it holds back commands:
 //   - while a ping has announced a revision that the node does not have;
 //   - after a start, until the first ping. If none comes within an election timeout, the saved users count. A node that
-//     has lost its saved map has none, and goes on waiting.
+//     has only the founding map goes on waiting, unless it leads the meta group.
 #pragma once
 
 #include <functional>

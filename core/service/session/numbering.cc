@@ -65,6 +65,7 @@ void RespSession::session_seq(Args args) {
   }
   sequence_ = static_cast<uint64_t>(*number);
   ack_ = ack;
+  if (!may_use_session(client_, session_)) session_failure_ = kForeignSession;  // the user may have changed
   if (session_failure_.empty() && server_.env.clock.now() < session_checked_at_ + server_.env.tuning.session_check)
     return answer(put_ok);
   if (session_failure_.starts_with("EXPIRED")) return answer_error(session_failure_);

@@ -37,7 +37,8 @@ TEST_CASE("an acknowledged user can log in at every node, also alone after a pow
   with_cluster(one_data_shard, [](Cluster& cluster) {
     for (uint64_t node = 1; node <= Cluster::kNodes; ++node) {
       REQUIRE(Talker(cluster, node).ask(fmt::format("ACL SETUSER ann on resetpass >p{} +acl", node)) == "OK");
-      for (uint64_t other = 1; other <= Cluster::kNodes; ++other) logged_in(cluster, other, fmt::format("ann p{}", node));
+      for (uint64_t other = 1; other <= Cluster::kNodes; ++other)
+        logged_in(cluster, other, fmt::format("ann p{}", node));
     }
     for (uint64_t node = 1; node <= Cluster::kNodes; ++node) crash_node(cluster, node, sim::CrashKind::kPowerLoss);
     for (uint64_t node = 1; node <= Cluster::kNodes; ++node) {
@@ -136,6 +137,42 @@ TEST_CASE("a login with an old password at an isolated node ends with the isolat
   });
 }
 
+TEST_CASE("a login is revoked although its connection is changing users", "[users]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    Talker admin(cluster, 1);
+    REQUIRE(admin.ask("ACL SETUSER ann on >a +@all") == "OK");
+    Talker ann = logged_in(cluster, 2, "ann a");
+    isolate(cluster, 4);
+    ann.send("ACL SETUSER bob");  // waits for node 4
+    cluster.sleep(200ms);
+    REQUIRE(admin.ask("ACL SETUSER ann off") == "OK");
+    CHECK(ann.read(2) == "OK; closed");
+  });
+}
+
+TEST_CASE("a founder that enters a cluster with a password late is never open", "[users]") {
+  Cluster cluster;
+  cluster.config(2).secrets = {"another"};
+  cluster.run([&] {
+    // Node 3 meets only node 1, so it cannot enter. Nodes 1 and 2 found the cluster without it.
+    cluster.sleep(2s);
+    crash_node(cluster, 2);
+    cluster.config(2).secrets = cluster.config(1).secrets;
+    crash_node(cluster, 3);
+    cluster.in_world([&] {
+      cluster.run_on(3, [](Env& env) -> Result<void> {
+        CHECK_FALSE(env.disk.open("map", env::OpenMode::kReadWrite));
+        return {};
+      });
+    });
+    boot(cluster, 2);
+    cluster.sleep(10s);
+    REQUIRE(Talker(cluster, 1).ask("ACL SETUSER default >secret") == "OK");
+    boot(cluster, 3);
+    CHECK(Talker(cluster, 3).ask("CONFIG SET maxmemory 0") == kNoLogin);
+  });
+}
+
 TEST_CASE("transactions, blocked clients and subscribers lose what their user loses", "[users]") {
   with_cluster(one_data_shard, [](Cluster& cluster) {
     Talker admin(cluster, 1);
@@ -167,8 +204,11 @@ TEST_CASE("a script has the same permissions on every replica, and when the log 
   with_cluster(one_data_shard, [](Cluster& cluster) {
     Talker admin(cluster, 1);
     REQUIRE(admin.ask("ACL SETUSER ann on >a +eval +incr ~a") == "OK");
-    CHECK(logged_in(cluster, 4, "ann a").ask(
-        R"x(EVAL "redis.pcall('incr', 'b') return {redis.call('incr', 'a'), redis.acl_check_cmd('get', 'a')}" 0)x") == "[1 nil]");
+    CHECK(
+        logged_in(cluster, 4, "ann a")
+            .ask(
+                R"x(EVAL "redis.pcall('incr', 'b') return {redis.call('incr', 'a'), redis.acl_check_cmd('get', 'a')}" 0)x") ==
+        "[1 nil]");
     REQUIRE(admin.ask("ACL SETUSER ann resetkeys ~b") == "OK");
     for (uint64_t node = 1; node <= 3; ++node) {
       crash_node(cluster, node);
@@ -193,18 +233,21 @@ TEST_CASE("a user cannot read the replies that another user's session keeps", "[
       CHECK(logged_in(cluster, 4, "bob b").ask(fmt::format("{}GET {{t}}b; SESSION CLOSE {}", numbered, id)) ==
             fmt::format("{0}; {0}; {0}; {0}", "NOPERM the session belongs to another user"));
       CHECK(owner->ask(numbered + "INCR {t}a") == first);
+      CHECK(owner->ask("AUTH bob b; SESSION SEQ 1; GET {t}b").ends_with("another user"));
     }
   });
 }
 
 TEST_CASE("below cluster version 3 there are no users, and scripts know no newer commands", "[users]") {
-  with_cluster([](Config& config) { config.cluster_version = config.id == NodeId(3) ? 2 : 3; }, [](Cluster& cluster) {
-    Talker client(cluster, 1);
-    CHECK(client.ask("ACL SETUSER ann").ends_with("needs cluster version 3; upgrade node 3"));
-    CHECK(client.ask(R"x(EVAL "return redis.acl_check_cmd('nothing')" 0)x") == "1");
-    for (const std::string_view name : {"acl", "dump", "mneme.restore"})
-      CHECK(client.ask(fmt::format(R"x(EVAL "return redis.pcall('{}')" 0)x", name)) == "ERR Unknown Redis command called from script");
-  });
+  with_cluster([](Config& config) { config.cluster_version = config.id == NodeId(3) ? 2 : 3; },
+               [](Cluster& cluster) {
+                 Talker client(cluster, 1);
+                 CHECK(client.ask("ACL SETUSER ann").ends_with("needs cluster version 3; upgrade node 3"));
+                 CHECK(client.ask(R"x(EVAL "return redis.acl_check_cmd('nothing')" 0)x") == "1");
+                 for (const std::string_view name : {"acl", "dump", "mneme.restore"})
+                   CHECK(client.ask(fmt::format(R"x(EVAL "return redis.pcall('{}')" 0)x", name)) ==
+                         "ERR Unknown Redis command called from script");
+               });
 }
 
 }  // namespace
