@@ -15,7 +15,7 @@ namespace mneme::backup {
 
 namespace {
 
-constexpr uint64_t kChunksInFlight = 8;
+constexpr uint64_t kChunksInFlight = 4;  // a node answers them in one turn, while its clients wait
 constexpr Duration kCheckpointPoll = 10ms;
 
 class Copier {

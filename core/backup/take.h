@@ -13,8 +13,8 @@
 namespace mneme::backup {
 
 struct CopyOptions {
-  uint64_t bytes_per_second = 0;              // 0: no limit
-  uint64_t chunk_bytes = 128 * limits::kKiB;  // that a node reads and sends in one turn; at most kSnapshotChunkBytes
+  uint64_t bytes_per_second = 0;             // 0: no limit
+  uint64_t chunk_bytes = 64 * limits::kKiB;  // a node reads so much from the page cache without another thread
 };
 
 struct Taken {

@@ -1,4 +1,5 @@
 """Measures what operating a node costs: TLS beside Valkey's, metrics, and a backup beside the disk."""
+import itertools
 import os
 import shutil
 import statistics
@@ -125,15 +126,17 @@ def backup(report, flags, space):
     ours, disk = map(statistics.median, zip(*rates))
     report.add(Figure("operations", "backup", "x the disk", ours / disk, 0.5,
                       details={"MiB": size / MIB, "MiB/s": ours, "disk's MiB/s": disk}))
-    for words in (GET, SET):
+    # Here the command competes with the node and the load generator for cores, unless it takes only idle ones.
+    for words, wrapper in itertools.product((GET, SET), ([], ["chrt", "--idle", "0"])):
         def load():
             return benchmark(port, keys, 10_000, *words, pipeline=1)
         turns = []
         for _ in range(flags.turns):
             forget()
-            turns.append((p99_during(["sleep", "1"], load), p99_during(command, load)))
+            turns.append((p99_during(["sleep", "1"], load), p99_during(wrapper + command, load)))
         calm, busy = map(statistics.median, zip(*turns))
-        report.add(Figure("operations", f"backup, p99 of {words[0]} 50", "x without", busy / calm, 2, at_most=True,
+        name = f"backup{' on idle cores' if wrapper else ''}, p99 of {words[0]}"
+        report.add(Figure("operations", name, "x without", busy / calm, 2, at_most=True,
                           details={"us": busy, "us without": calm}))
     start_node(space, "empty", empty)
     space.wait_until("the empty node", lambda: ask(empty, "DBSIZE").startswith(":0"))
