@@ -75,13 +75,13 @@ TEST_CASE("the first command of a new cluster may be one of version 2", "[node]"
   });
 }
 
-TEST_CASE("a new cluster reaches version 2 although a founder is lost before that", "[node]") {
+TEST_CASE("a new cluster reaches its version although a founder is lost before that", "[node]") {
   Cluster cluster;
   cluster.run([&] {
     while (cluster.try_to_ask(1, {"PING"}).value_or(Reply()).text != "PONG") cluster.sleep(1ms);
     REQUIRE(shows_version(cluster, 1, 1));
     for (const uint64_t node : {3, 2, 1}) stop(cluster, node);  // so no node remembers a ping of node 3
     for (const uint64_t node : {1, 2}) cluster.in_world([&] { cluster.boot(node); });
-    CHECK(cluster.within(20, [&] { return shows_version(cluster, 1, 2); }));
+    CHECK(cluster.within(20, [&] { return shows_version(cluster, 1, node::kClusterVersion); }));
   });
 }
