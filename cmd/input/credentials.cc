@@ -149,6 +149,8 @@ Result<FoundPassword> find_password(std::string_view bytes) {
     found.warning = "has only comments and blanks, so its first line is the password";
   else if (found.password.starts_with('#') && !std::all_of(chosen + 1, lines.end(), is_comment_among_passwords))
     found.warning = "has the password in its line that begins with #; a comment needs a blank behind the #";
+  else if (found.password.starts_with("-----BEGIN "))
+    found.warning = "is a certificate or key, so anyone can guess the password, which is its first line";
   else if (const std::string_view invisible = invisible_part_of(found.password); !invisible.empty())
     found.warning = fmt::format("has a password that {}; clients must send exactly these bytes", invisible);
   return found;

@@ -106,6 +106,14 @@ int show_status(Context& context) {
   return served ? kOk : kUnavailable;
 }
 
+size_t shards_without_all_copies(const Json& map) {
+  auto votes = [](const Json& replica) { return replica["role"] != "learner"; };
+  return std::count_if(map["shards"].begin(), map["shards"].end(), [&](const Json& shard) {
+    const auto voters = std::count_if(shard["replicas"].begin(), shard["replicas"].end(), votes);
+    return shard["group"] != 1 && voters < map["copies"].get<int64_t>();
+  });
+}
+
 int wait_for_founding(Context& context) {
   const Instant begun = context.asker.now();
   constexpr Duration kDeniedForGood = 3s;  // a node that starts may not know the user yet
@@ -136,6 +144,9 @@ int wait_for_founding(Context& context) {
       else
         fmt::print("cluster {} is ready: {}, {}, {} of each\n", all->map["cluster"].get<std::string>(),
                    number_of(all->nodes.size(), "node"), number_of(shards, "shard"), number_of(copies, "replica"));
+      if (const size_t lacking = shards_without_all_copies(all->map); lacking > 0)
+        warn(fmt::format("replicas of {} are still missing; `mneme cluster status` shows them",
+                         number_of(lacking, "shard")));
       return kOk;
     }
     progress.show(missing.front());
@@ -516,10 +527,11 @@ int replace(Context& context) {
     return complain(
         kUnavailable,
         fmt::format(
-            "without n{} only {} nodes are up, too few for {} replicas of each shard; start an empty node, at the "
+            "without n{} the cluster has only {} up, too few for {} replicas of each shard; start an empty node, at "
+            "the "
             "address of n{} or any other, with `mneme node --data DIR --listen HOST:PORT --join {}`, "
-            "and run this command again; nothing was changed",
-            id, nodes_up(*map, id), copies, id, context.asker.node()));
+            "and run this command again; without a majority, see `mneme cluster recover --help`; nothing was changed",
+            id, number_of(nodes_up(*map, id), "node"), copies, id, context.asker.node()));
   const size_t held = held_by(*map, id);
   const std::string where = successor.empty() ? "other nodes" : fmt::format("n{}", successor);
   if (context.flags.dry_run) {
@@ -715,7 +727,8 @@ void add_cluster(CLI::App& app, Run& run) {
   const auto flags = std::make_shared<ClusterFlags>();
   for (const Command& command : kCommands) {
     CLI::App* one = cluster->add_subcommand(command.name, command.description);
-    one->footer(command.footer);
+    one->footer(fmt::format("Also takes the options for login and TLS that `mneme cluster --help` lists.\n\n{}",
+                            command.footer));
     one->callback([flags, what = command.run, &run] { run = [flags, what] { return run_with(*flags, what); }; });
     command.add_options(*one, *flags);
     add_config(*one, "MNEME_CLUSTER_", Configurable::kFlagsOnly);

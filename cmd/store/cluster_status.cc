@@ -153,6 +153,8 @@ void add_shard_troubles(const Survey& all, const Json& shard, std::vector<std::s
                                     name, replicas_of(shard, ", ")));
     return;
   }
+  if (all.leader_of(shard["group"])->contains("restoring"))
+    out.push_back(fmt::format("{} has a part of a backup; if `mneme restore` is not running, repeat it", name));
   size_t voters = 0;
   for (const Json& replica : shard["replicas"]) {
     voters += replica["role"] == "voter";

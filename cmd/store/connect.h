@@ -45,8 +45,7 @@ Result<std::unique_ptr<env::Stream>> connect(env::Network& network, const env::A
 
 // True if a node runs, but does not accept the password, or TLS with it fails.
 inline bool denies_access(const Error& error) {
-  if (error.code == ErrorCode::kRefused)
-    return !error.message.starts_with("cannot connect") && !error.message.contains("LOADING");
+  if (error.code == ErrorCode::kRefused) return !error.message.starts_with("cannot connect");
   return error.code == ErrorCode::kUnsupported || error.message.starts_with("TLS with");
 }
 

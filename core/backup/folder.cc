@@ -11,7 +11,6 @@ namespace {
 
 constexpr char kFilesDirectory[] = "sorted";
 static_assert(kFilesDirectory == storage::kSortedDirectory);
-constexpr char kIncomingFile[] = "sorted/incoming";
 // lost+found: the folder may be the root of a file system.
 constexpr std::string_view kOwnNames[] = {kCatalogueFile, "catalogue.tmp", kFilesDirectory, "lost+found"};
 

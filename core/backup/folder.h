@@ -16,6 +16,8 @@
 
 namespace mneme::backup {
 
+inline constexpr char kIncomingFile[] = "sorted/incoming";  // the file that is being copied
+
 class Folder {
  public:
   // Locks the folder. kInvalid: it has other things than a backup. kBusy. Errors of Catalogue::decode().

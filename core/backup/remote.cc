@@ -17,7 +17,7 @@ constexpr Duration kRetryPause = 100ms;
 
 std::string_view remedy_for(std::string_view error) {
   if (error.starts_with("NOAUTH")) return "; give --password, or set MNEME_PASSWORD";
-  if (error.starts_with("NOPERM")) return "; give a --user who may use all commands and keys";
+  if (error.starts_with("NOPERM")) return "; a backup needs +mneme.backup +acl|list %R~*, and a restore +@all ~*";
   if (error.starts_with("ERR unknown command")) return "; it is no node of Mneme, or needs an upgrade";
   return {};
 }

@@ -63,6 +63,7 @@ Result<void> give_password(env::Stream& stream, std::string_view password, std::
     buffer.append(as_text(ByteView(chunk).first(got)));
   }
   if (buffer.starts_with('+')) return {};
+  if (buffer.starts_with("-DENIED ")) return fail(ErrorCode::kUnsupported, buffer.substr(1, buffer.size() - 3));
   if (buffer.starts_with("-LOADING ")) return fail(ErrorCode::kUnavailable, buffer.substr(1, buffer.size() - 3));
   return fail(ErrorCode::kRefused,
               fmt::format("the node rejects the password: {}", buffer.substr(1, buffer.size() - 3)));

@@ -72,7 +72,11 @@ Result<Identity> open_identity(Env& env, const Config& config) {
     return loaded;
   }
   if (loaded.error().code != ErrorCode::kNotFound) return std::unexpected(std::move(loaded).error());
-  if (const std::string name = TRY(find_data(env.disk)); !name.empty())
+  const std::string name = TRY(find_data(env.disk));
+  if (!name.empty() && env.disk.open("catalogue", env::OpenMode::kRead))
+    return fail(ErrorCode::kInvalid,
+                "this folder is a backup; start a node with an empty one, and use `mneme restore`");
+  if (!name.empty())
     return fail(ErrorCode::kCorrupt, fmt::format("the data directory has {} but no file identity, so it is damaged: "
                                                  "restore it from a backup, or replace this node",
                                                  name));

@@ -70,6 +70,7 @@ std::string group_json(const replica::Replica& replica) {
   out += fmt::format(",\"log_first\":{},\"log_last\":{},\"persisted\":{},\"commit\":{},\"applied\":{}",
                      raft.log().first().value, raft.log().last().value, raft.log().persisted().value,
                      raft.status().commit.value, machine.applied().value);
+  if (machine.table().restore_mark.is_open) out += ",\"restoring\":true";
   return out + fmt::format(",\"checkpoint\":{},\"bytes\":{},\"members\":{}}}", replica.checkpointer().index().value,
                            machine.bytes_used(), members(raft));
 }

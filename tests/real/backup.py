@@ -150,6 +150,8 @@ def check_bad_input(tool, folder, source, target):
 
     before = files_of(folder)
     tool.fails("backup", folder, target, 2, "another cluster")
+    mistaken = harness.run([tool.binary, "node", "--data", folder, "--listen", "127.0.0.1:0"])
+    require("use `mneme restore`" in mistaken.stderr, f"a node on a backup: {mistaken}")
     tool.fails("backup", target.data, source, 2, "no part of a backup")
     tool.fails("backup", folder, source, 2, "--rate", "--rate", "fast")
     require(before == files_of(folder), "a refused backup has changed the folder")
@@ -162,6 +164,8 @@ def check_interrupted_restore(tool, folder, source, target):
     stalled.kill()
     target.kill()
     target.started()
+    status = harness.run([tool.binary, "cluster", "status", "--node", f"127.0.0.1:{target.port}"]).stdout
+    require("has a part of a backup" in status, f"the status overlooks the restore: {status}")
     tool.fails("restore", GOLDEN / "1", target, 69, "a part of another backup")
     tool.succeeds("restore", folder, target)
     require_equal(source, target)

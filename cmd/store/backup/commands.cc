@@ -11,6 +11,7 @@
 #include "cmd/common/flags.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/directory_tools.h"
+#include "core/backup/folder.h"
 #include "core/backup/reader.h"
 #include "core/backup/restore.h"
 #include "core/backup/take.h"
@@ -187,7 +188,8 @@ void add_backup_flags(CLI::App& command, BackupFlags& flags) {
 bool has_backup(const std::string& directory) {
   std::error_code error;
   // Without a permission this is not known, and opening the folder says why.
-  return std::filesystem::exists(directory + "/" + backup::kCatalogueFile, error) || error;
+  return std::filesystem::exists(directory + "/" + backup::kCatalogueFile, error) || error ||
+         std::filesystem::exists(directory + "/" + backup::kIncomingFile, error);
 }
 
 int verify_backup(const std::string& directory) { return read_backup_folder({.directory = directory}, check_backup); }

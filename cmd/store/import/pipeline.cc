@@ -76,7 +76,8 @@ Result<InfoFields> Pipeline::info() {
 
 std::unexpected<Error> Pipeline::refusal(std::string_view error) const {
   const client::Verdict verdict = client::judge(fmt::format("-{}", error));
-  const bool is_final = verdict == client::Verdict::kDone || verdict == client::Verdict::kExpired;
+  const bool is_final =
+      verdict == client::Verdict::kDone || verdict == client::Verdict::kExpired || error.starts_with("NOPERM");
   return fail(is_final ? ErrorCode::kRefused : ErrorCode::kUnavailable,
               fmt::format("{} answers \"{}\"", name_, printable(error, limits::kMaxReasonBytes)));
 }

@@ -140,6 +140,7 @@ TEST_CASE("a password of release 764077c stays, with a warning if it may be a mi
   CHECK(password_of("#pw\nnotes\n") == "#pw");
   CHECK(!find_password("#pw\nnotes\n")->warning.empty());
   CHECK(error_of(find_password("\r\n\n")).starts_with("has no password"));
+  CHECK(find_password("-----BEGIN CERTIFICATE-----\nMIIB\n")->warning.contains("anyone can guess"));
 }
 
 TEST_CASE("TOML at the limit of nesting is read, and one level more is refused", "[input]") {
