@@ -77,6 +77,15 @@ void KvAudit::examine() {
   if (wanted(KvOption::audit_commands) && settle() && check_commands() && settle()) check_silence();
 }
 
+// A cluster with too many damaged disks may stop making progress. The run ends then, without a violation.
+bool KvAudit::excuses_standstill() {
+  if (run_.progress.must_progress() || run_.options[KvOption::regime] != static_cast<int64_t>(Regime::kUnrestricted))
+    return false;
+  run_.world.trace().note(Probe::excused_majority_damaged);
+  run_.world.trace().record(0, "world", "no progress, which is allowed: too many disks are damaged");
+  return true;
+}
+
 // Reads keys_, one after the other. heal_timeout is the deadline for the first reply; each reply then
 // gives the next read enough time for an election. Returns false if the run is over, because the cluster cannot answer.
 //
@@ -90,12 +99,7 @@ bool KvAudit::read_keys(std::string_view after, uint64_t machines) {
       (run_.options[KvOption::client_timeout] + 4 * run_.options[KvOption::election_timeout]) * kMillisecond;
   const auto result = run_on(run_.machine, [&](Env& env) { return run_.auditor.read_all(env, keys_, deadline, each); });
   if (result) return true;
-  // A cluster with too many damaged disks may stop making progress. The run ends here, without a violation.
-  if (!run_.progress.must_progress() && run_.options[KvOption::regime] == static_cast<int64_t>(Regime::kUnrestricted)) {
-    run_.world.trace().note(Probe::excused_majority_damaged);
-    run_.world.trace().record(0, "world", "no progress, which is allowed: too many disks are damaged");
-    return false;
-  }
+  if (excuses_standstill()) return false;
   if (!run_.progress.can_progress(machines)) {
     run_.world.trace().note(Probe::excused_needed_machine_down);
     run_.world.trace().record(0, "world",
@@ -138,11 +142,14 @@ bool KvAudit::settle() {
 
 bool KvAudit::check_service() {
   const shard::Map map = run_.cluster.external_node ? map_of_new_cluster(run_.options) : run_.oracle.shape().map();
-  return holds("service", run_on(run_.machine, [&](Env& env) {
-                 auto result = run_.service.audit(env, run_.auditor, run_.cluster.serving(), map);
-                 run_.auditor.drop();
-                 return result;
-               }));
+  const Result<void> served = run_on(run_.machine, [&](Env& env) {
+    auto result = run_.service.audit(env, run_.auditor, run_.cluster.serving(), map);
+    run_.auditor.drop();
+    return result;
+  });
+  // The audit's own writes may start the compaction that finds a damaged file.
+  if (!served && excuses_standstill()) return false;
+  return holds("service", served);
 }
 
 bool KvAudit::check_operations() {

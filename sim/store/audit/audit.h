@@ -61,6 +61,7 @@ class KvAudit {
 
  private:
   bool settle();
+  bool excuses_standstill();
   bool check_service();
   bool check_operations();
   void restart();
