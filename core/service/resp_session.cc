@@ -210,7 +210,7 @@ void RespSession::dispatch(Args args) {
 
 std::optional<std::string> RespSession::refuse_command(const kv::CommandSpec& spec, Args args) {
   if (!knows_users(server_) && !server_.must_authenticate(client_) && needs_current_users(server_, spec) &&
-      !wait_for_users(server_, client_))
+      !wait_for_users(server_, client_) && server_.identity.founded())
     return std::string(kUsersUnknown);
   if (auto refusal = refusal_for_user(server_, client_, spec, args, transaction_.is_open() ? "multi" : "toplevel"))
     return refusal;

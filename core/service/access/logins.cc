@@ -75,7 +75,9 @@ std::optional<std::string_view> log_in(Server& server, Client& client, std::stri
   if (!is_right()) wait_for_users(server, client);
   if (!is_right()) {
     note_refused_login(server, client, name);
-    return knows_users(server) ? kWrongPassword : kUsersUnknown;
+    const bool is_certain =
+        knows_users(server) || (!server.identity.founded() && name == acl::kDefaultUser && !users.password().empty());
+    return is_certain ? kWrongPassword : kUsersUnknown;
   }
   client.login = {.user = users.find(name), .is_accepted = true, .password_hash = std::move(hash)};
   // Otherwise subscriptions of the earlier user could not be revoked.

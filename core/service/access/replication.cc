@@ -64,6 +64,12 @@ void follow_users(Server& server) {
              "--unlock-default gives the user 'default' all permissions here; repair the users, then start without it");
   for (const Instant ready_at = server.env.clock.now(); !has_waited_after_start(server, ready_at);)
     server.env.clock.sleep_for(server.env.scheduler, kUsersPoll);
+  // A client that set a password before the node had entered its cluster may be none of the users.
+  if (server.map.newest_users_revision() != 0 && access.users.password() != server.config.password) {
+    env::log(server.env.trace, env::Level::kWarn, "node", "the cluster has users, so CONFIG SET requirepass is undone");
+    access.users.set_password(server.config.password);
+    review_logins(server, GivenPasswords::kRecheck);
+  }
   access.has_started = true;
   for (;;) {
     access.updated.notify_all();
@@ -88,6 +94,7 @@ bool wait_for_users(Server& server, const Client& client) {
 bool needs_current_users(const Server& server, const kv::CommandSpec& spec) {
   if (!spec.is(kv::kLocal) || spec.name == "watch" || spec.name == "exec") return server.ready;
   if (!server.ready && !spec.is(kv::kLoading)) return false;
+  if (!server.identity.founded() && (spec.name == "config|get" || spec.name == "client|list")) return false;
   return spec.group == "pubsub" || (spec.is(kv::kAdmin) && spec.name != "mneme.status");
 }
 

@@ -29,6 +29,7 @@ void follow_users(Server& server);
 // Suspends until knows_users(). False: Config::request_timeout has passed since the client's commands arrived.
 bool wait_for_users(Server& server, const Client& client);
 // False for commands that show no data and change nothing, and for those that a starting node refuses anyway.
+// A node that is still in no cluster after the wait has neither data nor users, and executes the command.
 [[nodiscard]] bool needs_current_users(const Server& server, const kv::CommandSpec& spec);
 
 // Commits the edits that `edit` returns for the current users, and calls it again if another change came between.

@@ -151,6 +151,7 @@ TEST_CASE("a login is revoked although its connection is changing users", "[user
 }
 
 TEST_CASE("a founder that enters a cluster with a password late is never open", "[users]") {
+  const bool is_cut_off = GENERATE(false, true);
   Cluster cluster;
   cluster.config(2).secrets = {"another"};
   cluster.run([&] {
@@ -168,7 +169,17 @@ TEST_CASE("a founder that enters a cluster with a password late is never open", 
     boot(cluster, 2);
     cluster.sleep(10s);
     REQUIRE(Talker(cluster, 1).ask("ACL SETUSER default >secret") == "OK");
+    if (is_cut_off) isolate(cluster, 3);
     boot(cluster, 3);
+    Talker stranger(cluster, 3);
+    if (is_cut_off) {
+      CHECK(stranger.ask("CONFIG SET requirepass mine") == "OK");  // as on any node that waits for its founders
+      CHECK(stranger.ask("AUTH mine") == "OK");
+      heal(cluster);
+      cluster.sleep(10s);
+      CHECK(Talker(cluster, 3).ask("AUTH mine").starts_with("WRONGPASS"));
+      CHECK(std::ranges::count(logged_in(cluster, 3, "secret").ask("CLIENT LIST"), '\n') == 1);
+    }
     CHECK(Talker(cluster, 3).ask("CONFIG SET maxmemory 0") == kNoLogin);
   });
 }
