@@ -26,7 +26,8 @@ std::string systemd_state(const node::Server& server) {
 
 void report_to_systemd(node::Server* const& server) {
   if (!std::getenv("NOTIFY_SOCKET")) return;
-  for (std::string sent; server;) {
+  std::string sent;
+  while (server) {
     if (std::string state = systemd_state(*server); state != sent && sd_notify(0, state.c_str()) > 0)
       sent = std::move(state);
     server->env.clock.sleep_for(server->env.scheduler, server->ready ? kSystemdPause : kSystemdPauseAtStart);
