@@ -138,14 +138,15 @@ size_t process_memory(size_t bound) {
   const size_t used = resident();
   if (bound == 0 || used < bound - bound / 16) return used;
   // The allocator keeps freed memory. malloc_trim() returns it to the system, but takes longer the larger the heap is,
-  // so it may use at most 2 % of the time.
+  // so it may use at most 2 % of the time, and 10 % above the bound: a busy node touches 25 MiB anew in half a second.
   using Clock = std::chrono::steady_clock;
-  static Clock::time_point next;
+  static Clock::time_point ended;
+  static Clock::duration pause;
   const auto begun = Clock::now();
-  if (begun < next) return used;
+  if (begun < ended + (used > bound ? pause / 5 : pause)) return used;
   ::malloc_trim(0);
-  const auto ended = Clock::now();
-  next = ended + std::max<Clock::duration>(std::chrono::milliseconds(500), (ended - begun) * 50);
+  ended = Clock::now();
+  pause = std::max<Clock::duration>(std::chrono::milliseconds(500), (ended - begun) * 50);
   return resident();
 }
 

@@ -36,7 +36,7 @@ unsigned usable_cores();
 // The memory that this process uses, in bytes: resident pages, except those that are shared or belong to mapped files.
 //
 // Near or above `bound`, the function first returns freed heap memory to the system. That can take milliseconds, so it
-// happens at most every 500 ms. A `bound` of 0 means no bound. Implements node::Config::process_memory.
+// happens at most every 100 ms. A `bound` of 0 means no bound. Implements node::Config::process_memory.
 size_t process_memory(size_t bound);
 // Sets up the allocator for a server, which must not stall.
 void avoid_allocator_pauses();
