@@ -59,6 +59,8 @@ class Call {
   int64_t wait_for(const HostFd& fd, short events, bool may_wait = true);
   // Ends the guest with a sentence that names this call.
   int64_t unsupported();
+  // The end of a timeout that begins now.
+  Instant after(Duration timeout) const { return kernel.env.clock.now() + timeout; }
 
   Kernel& kernel;
   Thread& thread;

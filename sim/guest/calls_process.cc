@@ -113,6 +113,7 @@ constexpr CallKind kProcessCalls[] = {
     {SYS_mlockall, always<0>},
     // Programs must expect kernels without these.
     {SYS_io_uring_setup, [](Call& c) { return c.kernel.wanted_io_uring = true, int64_t{-ENOSYS}; }},
+    {SYS_pkey_alloc, always<-ENOSPC>},  // as on a processor without protection keys
     {SYS_io_setup, always<-ENOSYS>},
     {SYS_clone3, always<-ENOSYS>},
     {SYS_rseq, always<-ENOSYS>},

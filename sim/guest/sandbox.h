@@ -28,6 +28,7 @@ struct Command {
   std::vector<std::string> environment;  // "NAME=value"; nothing is inherited
   std::vector<std::string> mounts;       // absolute paths of the host
   uint64_t descriptors = 1024;           // limit per process
+  bool strict = false;                   // an unknown system call ends the run, instead of failing with ENOSYS
 };
 
 class Sandbox {
