@@ -197,6 +197,7 @@ void print_result(const sim::Recipe& recipe, const sim::RunResult& run) {
   const sim::RunResult result = for_display(run);
   const Colors colors = colors_for(STDOUT_FILENO);
   const std::string name = name_of(recipe.seed, recipe.branches);
+  for (const std::string& remark : result.remarks) print_plain(stdout, "note: {}\n", safe_line(remark));
   if (result.verdict == sim::RunVerdict::kPassed) {
     print_plain(stdout, "{}pass{} {}: {} operations, {} faults, {} events, trace hash {:016x}\n", colors.green,
                 colors.reset, name, result.operations, result.faults, result.events, result.trace_hash);

@@ -104,6 +104,8 @@ std::string encode(const SeedOutcome& o) {
   w.u64(o.result.struck.size());
   for (const std::string& fault : o.result.struck) w.blob(fault);
   w.i64(o.result.found_at);
+  w.u64(o.result.remarks.size());
+  for (const std::string& remark : o.result.remarks) w.blob(remark);
   std::string frame;
   Writer(frame).blob(body);
   return frame;
@@ -159,6 +161,7 @@ bool decode(std::string_view frame, SeedOutcome& o) {
   o.result.history = r.blob();
   for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) o.result.struck.emplace_back(r.blob());
   o.result.found_at = r.i64();
+  for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) o.result.remarks.emplace(r.blob());
   return r.ok() && r.at_end();
 }
 

@@ -5,6 +5,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "cmd/common/common.h"
 #include "cmd/common/plain_text.h"
 
 namespace mneme::cmd {
@@ -38,6 +39,7 @@ std::string human_seconds(double s) {
 
 void count(const SeedOutcome& outcome, Tally& t) {
   for (size_t i = 0; i < t.probes.size(); ++i) t.probes[i] += outcome.result.probes[i];
+  t.remarks.insert(outcome.result.remarks.begin(), outcome.result.remarks.end());
   if (!outcome.branches.empty()) {
     ++t.branches;
     t.branches_cpu_us += outcome.cpu_us;
@@ -95,6 +97,7 @@ void print_json(const Tally& t, const sim::Recipe& recipe, const Wanted& wanted,
                      {"inconclusive", t.corpus->inconclusive.size()},
                      {"cpu_s", static_cast<double>(t.corpus->cpu_us) / 1e6}};
   out["failures"] = to_json(t.failures);  // of the corpus and of seeds
+  if (!t.remarks.empty()) out["remarks"] = t.remarks;
   out["sometimes"] = nlohmann::ordered_json::object();
   for (Probe probe : recipe.system->probes)
     out["sometimes"][std::string(name_of(probe))] = t.probes[static_cast<size_t>(probe)];
@@ -118,6 +121,7 @@ void print_summary(const Tally& t, const sim::Recipe& recipe, double wall_s, uin
   if (t.branches > 0)
     print_plain(stdout, "  {} branches, {} of them failed, in {} of CPU time\n", grouped(t.branches), t.failed_branches,
                 human_seconds(static_cast<double>(t.branches_cpu_us) / 1e6));
+  for (const std::string& remark : t.remarks) print_plain(stdout, "  note: {}\n", safe_line(remark));
   if (verbose) print_details(t, recipe);
   print_plain(stdout, "  trace hash {:016x} over all seeds\n", hash);
 }

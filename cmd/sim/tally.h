@@ -51,6 +51,7 @@ struct Tally {
   std::vector<Failure> failures;
   std::optional<CorpusResult> corpus;  // with --corpus
   std::vector<RunId> diverged;         // both runs exist, but have different hashes, or only one exists
+  std::set<std::string> remarks;       // of any run
 
   std::set<uint64_t> diverged_seeds() const {
     std::set<uint64_t> seeds;

@@ -85,6 +85,7 @@ struct RunResult {
   ProbeCounts probes{};
   std::vector<Evidence> evidence = {};  // the client operations that show the violation, as far as they are known
   std::string history = {};             // see RunHooks::history
+  std::set<std::string> remarks = {};   // see RunTrace::remark()
 };
 
 struct RunHooks {

@@ -126,7 +126,7 @@ class SystemRun final : public Builder, private FaultHost {
     crash(server, kind);
     world_.later(*scope_, down, [this, server] { boot(server); });
   }
-  void stop_for(uint32_t server, WorldTime down) override { crash_for(server, CrashKind::kKill, down); }
+  void stop_for(uint32_t server, WorldTime down) override;
   void crash_client_for(uint32_t, WorldTime) override {}
   bool may_damage(uint32_t) const override { return true; }
   void damaged(uint32_t, const std::string&) override {}
@@ -160,6 +160,19 @@ void SystemRun::boot(uint32_t server) {
   machine.boot(
       *scope_, [process = servers_[server - 1]](Env& env) { return process.program(env, process.number); },
       [this, server](Result<void> result) { server_ended(server, result); });
+}
+
+// Kills a process that cannot shut down, or takes too long.
+void SystemRun::stop_for(uint32_t server, WorldTime down) {
+  constexpr WorldTime kLongestShutdown = 5000 * kMillisecond;
+  Machine& machine = world_.machine(server);
+  if (!machine.process() || !machine.process()->shut_down) return crash_for(server, CrashKind::kKill, down);
+  world_.later(*scope_, 0, [this, server, down, &machine, boots = machine.boots()] {
+    const WorldTime end = world_.now() + kLongestShutdown;
+    for (; machine.process() && !machine.unwinding() && machine.boots() == boots; world_.sleep_for(kMillisecond))
+      if (const auto& shut_down = machine.process()->shut_down; world_.now() >= end || (shut_down && shut_down()))
+        return crash_for(server, CrashKind::kKill, down);
+  });
 }
 
 void SystemRun::server_ended(uint32_t server, const Result<void>& result) {
@@ -268,7 +281,8 @@ RunResult SystemRun::run(const std::vector<FaultPtr>& faults) {
           .trace_hash = world_.trace().hash(),
           .probes = world_.trace().probes(),
           .evidence = std::move(verdict.evidence),
-          .history = hooks_.history && history ? check::write_jsonl(*history) : ""};
+          .history = hooks_.history && history ? check::write_jsonl(*history) : "",
+          .remarks = world_.trace().remarks()};
 }
 
 }  // namespace

@@ -168,6 +168,7 @@ void Machine::jump_wall(int64_t ms) {
   options_.wall_offset_ms += ms;
   clock_errors_.add(options_.drift_ppm, options_.wall_offset_ms);
   if (process_) process_->clock.jump_wall(ms);
+  if (process_ && !process_->dead && process_->after_wall_jump) process_->after_wall_jump();
 }
 
 }  // namespace mneme::sim

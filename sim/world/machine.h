@@ -139,6 +139,10 @@ struct Machine::Process {
   std::unique_ptr<env::Random> random;
   std::unique_ptr<env::Trace> trace;
   Env env;
+  std::function<void()> after_wall_jump;  // may be empty; must not suspend
+  // Asks the process to shut down, and returns whether it has; called again until it has. Empty: the process can only
+  // be killed. Must not suspend.
+  std::function<bool()> shut_down;
 };
 
 }  // namespace mneme::sim

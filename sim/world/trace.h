@@ -10,6 +10,7 @@
 
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -117,6 +118,10 @@ class RunTrace {
   uint64_t times_reached(Probe probe) const { return probes_[static_cast<size_t>(probe)]; }
   const ProbeCounts& probes() const { return probes_; }
 
+  // Adds a sentence to the run's report, whatever the verdict: a limit of the simulation that the run has met.
+  void remark(std::string sentence) { remarks_.insert(std::move(sentence)); }
+  const std::set<std::string>& remarks() const { return remarks_; }
+
  private:
   const WorldTime& now_;
   Recorder* recorder_;
@@ -126,6 +131,7 @@ class RunTrace {
   EventKind kind_{};    // see event_kind()
   uint32_t actor_ = 0;  // see event_actor()
   ProbeCounts probes_{};
+  std::set<std::string> remarks_;
 };
 
 }  // namespace mneme::sim
