@@ -157,7 +157,7 @@ int run_explain(const ExplainFlags& flags, const Harness& harness) {
   if (result.verdict == sim::RunVerdict::kInconclusive) return complain_of_inconclusive(flags.what, result);
   if (result.verdict != sim::RunVerdict::kFailed)
     return complain(kNotReproduced, fmt::format("{} does not fail, so there is nothing to explain", flags.what));
-  const sim::Draft plan(what.c.recipe);
+  const sim::Draft plan(what.c.recipe, result.faults_began);
   what.needed = plan.size();
   what.planned = what.c.shrunk_from.value_or(plan.size());
 

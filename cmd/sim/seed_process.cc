@@ -106,6 +106,7 @@ std::string encode(const SeedOutcome& o) {
   w.i64(o.result.found_at);
   w.u64(o.result.remarks.size());
   for (const std::string& remark : o.result.remarks) w.blob(remark);
+  w.i64(o.result.faults_began);
   std::string frame;
   Writer(frame).blob(body);
   return frame;
@@ -162,6 +163,7 @@ bool decode(std::string_view frame, SeedOutcome& o) {
   for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) o.result.struck.emplace_back(r.blob());
   o.result.found_at = r.i64();
   for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) o.result.remarks.emplace(r.blob());
+  o.result.faults_began = r.i64();
   return r.ok() && r.at_end();
 }
 

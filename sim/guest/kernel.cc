@@ -277,6 +277,7 @@ void Kernel::print(bool is_error, std::string_view bytes) {
     std::ranges::replace_if(
         line, [](unsigned char byte) { return byte < ' '; }, ' ');  // such as escape sequences
     env.trace.line(env::Level::kInfo, "output", line);
+    if (on_output) on_output(line);
     if (!line.empty()) last_line_ = line.substr(0, 200);
     line.clear();
   }
@@ -289,7 +290,9 @@ Result<Exit> run_guest(Env& env, Machine& machine, Tracer& tracer, const Command
   for (uint32_t n = 1; n <= machine.world().machine_count(); ++n)
     hosts += fmt::format("{} {}\n", address_of(n), machine.world().machine(n).name());
   auto sandbox = TRY(Sandbox::start(tracer, command, machine.name(), hosts, unstopped_calls()));
-  return Kernel(env, machine, tracer, std::move(sandbox), on_line).run(wait_for_stop);
+  Kernel kernel(env, machine, tracer, std::move(sandbox), on_line);
+  kernel.on_output = command.on_output;
+  return kernel.run(wait_for_stop);
 }
 
 }  // namespace mneme::sim::guest

@@ -110,6 +110,7 @@ class Kernel {
   std::map<std::string, TimerFd> timerfds;  // by the id of the eventfd; never iterated
   std::vector<dev_t> own_devices;           // of the file systems that the sandbox has made; /proc comes first
   bool wanted_io_uring = false;
+  std::function<void(std::string_view)> on_output;  // Command::on_output
 
  private:
   Thread& add_thread(pid_t id, std::shared_ptr<Process> process);

@@ -13,6 +13,7 @@
 // dies, and with it all other processes; the mounts vanish with them.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -29,6 +30,8 @@ struct Command {
   std::vector<std::string> mounts;       // absolute paths of the host
   uint64_t descriptors = 1024;           // limit per process
   bool strict = false;                   // an unknown system call ends the run, instead of failing with ENOSYS
+  // Receives each line of standard output and standard error, as the trace has it; may be empty.
+  std::function<void(std::string_view)> on_output = {};
 };
 
 class Sandbox {

@@ -14,6 +14,11 @@ Draft::Draft(const Recipe& recipe) : base(recipe) {
   base.edits = {.end = recipe.edits.end};
 }
 
+Draft::Draft(const Recipe& recipe, WorldTime faults_began) : Draft(recipe) {
+  if (recipe.edits.written || faults_began == 0) return;
+  for (size_t i = 0; i < faults.size(); ++i) edit(i).at += faults_began;
+}
+
 Recipe Draft::recipe() const {
   Recipe recipe = base;
   WrittenPlan& words = recipe.edits.written.emplace();

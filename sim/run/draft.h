@@ -25,6 +25,8 @@ struct PlanSize {
 struct Draft : RunPlan {
   // The recipe's options and plan must have no mistake.
   explicit Draft(const Recipe& recipe);
+  // For a run with a setup: the faults get the times of the world. See RunResult::faults_began.
+  Draft(const Recipe& recipe, WorldTime faults_began);
 
   // The recipe with its plan in words. Without edits, its run is that of the original recipe, unless that has branches.
   Recipe recipe() const;

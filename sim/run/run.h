@@ -86,6 +86,7 @@ struct RunResult {
   std::vector<Evidence> evidence = {};  // the client operations that show the violation, as far as they are known
   std::string history = {};             // see RunHooks::history
   std::set<std::string> remarks = {};   // see RunTrace::remark()
+  WorldTime faults_began = 0;           // the end of the setup, from which the times of a drawn plan count
 };
 
 struct RunHooks {

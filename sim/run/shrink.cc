@@ -35,7 +35,11 @@ class Shrinker {
  public:
   Shrinker(const Recipe& recipe, const RunResult& failed, const RunTrials& run_trials,
            const std::function<void(PlanSize)>& progress)
-      : best_(recipe), failed_(failed), signature_(signature_of(failed)), run_trials_(run_trials), progress_(progress) {
+      : best_(recipe, failed.faults_began),
+        failed_(failed),
+        signature_(signature_of(failed)),
+        run_trials_(run_trials),
+        progress_(progress) {
     for (size_t i = 0; i < best_.faults.size(); ++i) {
       if (!is_ambush(best_.faults[i])) continue;
       const std::shared_ptr<Fault> ambush = fault_from(words_of(*best_.faults[i]), best_.kinds, best_.targets).value();
@@ -182,7 +186,7 @@ void Shrinker::judge_less() {
 void Shrinker::end_early() {
   const WorldTime violated = violated_at(failed_);
   const std::vector<WorldTime> times = best_.times();
-  const WorldTime planned_end = std::min(best_.base.edits.end, best_.targets.until);
+  const WorldTime planned_end = std::min(best_.base.edits.end, failed_.faults_began + best_.targets.until);
   // A violation after the healing moves with the end, so the last item is the better guide then.
   const WorldTime last = violated >= 0 && violated < planned_end ? violated : times.empty() ? 0 : times.back();
   const WorldTime end = (last + kSlack) / kMillisecond * kMillisecond;
@@ -197,10 +201,11 @@ void Shrinker::begin_late() {
   constexpr WorldTime kStarted = 1500 * kMillisecond;
   constexpr size_t kTries = 16;
   for (const WorldTime length : {2000, 6000}) {
-    const WorldTime begin = std::min(violated_at(failed_), best_.targets.until) - length * kMillisecond;
+    const WorldTime begin =
+        std::min(violated_at(failed_) - failed_.faults_began, best_.targets.until) - length * kMillisecond;
     if (begin < 2 * kStarted) return;
     auto keep_last_seconds = [&](Draft& draft, Variation&) {
-      draft.drop(0, begin);
+      draft.drop(0, failed_.faults_began + begin);
       draft.move([&](WorldTime at) { return at - begin + kStarted; });
     };
     if (attempt_retimed(kTries, keep_last_seconds)) return;

@@ -11,7 +11,9 @@
 #include "sim/check/formats.h"
 #include "sim/check/report.h"
 #include "sim/faults/faults.h"
+#include "sim/faults/words.h"
 #include "sim/run/brancher.h"
+#include "sim/run/run_control.h"
 #include "sim/world/machine.h"
 #include "sim/world/network.h"
 #include "sim/world/world_options.h"
@@ -40,7 +42,7 @@ const std::vector<FaultKind>& kinds() {
 
 constexpr size_t kMaxServers = 63;  // faults name sets of servers by the bits of a word
 
-class SystemRun final : public Builder, private FaultHost {
+class SystemRun final : public Builder, public RunControl, private FaultHost {
  public:
   SystemRun(System& system, const Recipe& recipe, const Options& options, const RunHooks& hooks)
       : system_(system),
@@ -66,9 +68,25 @@ class SystemRun final : public Builder, private FaultHost {
   void may_damage(int64_t count) override { damaged_disks_ = count; }
   void violated(std::string property, std::string summary) override { found(std::move(property), std::move(summary)); }
   void at_rest(std::function<Verdict()> condition) override { at_rest_.push_back(std::move(condition)); }
-  WorldTime faults_end() const override { return std::min(duration(), recipe_.edits.end); }
+  WorldTime faults_end() const override {
+    return is_set_up_ ? INT64_MAX : std::clamp(recipe_.edits.end, faults_began_, faults_began_ + duration());
+  }
   const World& world() const override { return world_; }
   Machine& own_machine() override { return world_.machine(world_.scheduler().current().actor()); }
+
+  // RunControl
+  void delay_faults(std::function<bool()> is_set_up) override { is_set_up_ = std::move(is_set_up); }
+  void report(Verdict violation) override {
+    if (finding_) return;
+    found(violation.property, violation.summary);
+    finding_ = std::move(violation);
+  }
+  void extend_healing() override { healing_since_ = world_.now(); }
+  std::optional<WorldTime> faults_over_at() const override {
+    if (faults_->struck().empty()) return {};
+    return std::max(faults_->over_at(), std::min(down_until_, faults_end()));
+  }
+  bool is_damaged(uint32_t server) const override { return servers_[server - 1].damaged; }
 
   FaultTargets targets() const {
     FaultTargets targets{.servers = static_cast<uint32_t>(servers_.size()),
@@ -92,7 +110,8 @@ class SystemRun final : public Builder, private FaultHost {
     std::string name;
     uint32_t number;
     Program program;
-    bool ended = false;  // of a client
+    bool ended = false;    // of a client
+    bool damaged = false;  // of a server
   };
 
   static void add(std::vector<Process>& processes, std::string_view prefix, int64_t count, Program program) {
@@ -107,6 +126,7 @@ class SystemRun final : public Builder, private FaultHost {
   WorldTime duration() const { return options_[WorldOption::duration] * kMillisecond; }
   Machine& client_machine(size_t i) { return world_.machine(static_cast<uint32_t>(servers_.size() + i + 1)); }
   void main(fiber::Scope& scope, const std::vector<FaultPtr>& faults);
+  std::vector<FaultPtr> wait_for_setup(const std::vector<FaultPtr>& planned);
   void boot(uint32_t server);
   void boot_client(size_t i);
   void server_ended(uint32_t server, const Result<void>& result);
@@ -124,15 +144,17 @@ class SystemRun final : public Builder, private FaultHost {
   void crash(uint32_t server, CrashKind kind) override { world_.machine(server).crash(kind); }
   void crash_for(uint32_t server, CrashKind kind, WorldTime down) override {
     crash(server, kind);
+    down_until_ = std::max(down_until_, world_.now() + down);
     world_.later(*scope_, down, [this, server] { boot(server); });
   }
   void stop_for(uint32_t server, WorldTime down) override;
   void crash_client_for(uint32_t, WorldTime) override {}
   bool may_damage(uint32_t) const override { return true; }
-  void damaged(uint32_t, const std::string&) override {}
+  void damaged(uint32_t server, const std::string&) override { servers_[server - 1].damaged = true; }
   void wipe(uint32_t server, WorldTime down) override {
     crash_for(server, CrashKind::kPowerLoss, down);
     world_.machine(server).disk().wipe();
+    damaged(server, "");
   }
 
   System& system_;
@@ -150,6 +172,10 @@ class SystemRun final : public Builder, private FaultHost {
   std::optional<Faults> faults_;  // these two need the machines that build() declares
   std::optional<Brancher> brancher_;
   std::optional<Verdict> finding_;
+  std::function<bool()> is_set_up_;  // empty once the faults have begun
+  WorldTime faults_began_ = 0;
+  WorldTime down_until_ = 0;     // the latest restart that a fault has planned
+  WorldTime healing_since_ = 0;  // heal_timeout counts from here
   WorldTime found_at_ = -1;
   WorldTime ended_at_ = 0;  // see RunResult::virtual_ns
 };
@@ -194,11 +220,28 @@ void SystemRun::boot_client(size_t i) {
       });
 }
 
+// Returns the faults that are to strike, with times of the world.
+std::vector<FaultPtr> SystemRun::wait_for_setup(const std::vector<FaultPtr>& planned) {
+  if (!is_set_up_) return planned;
+  while (!is_set_up_() && !finding_ && world_.now() < hooks_.until) world_.sleep_for(10 * kMillisecond);
+  is_set_up_ = nullptr;
+  faults_began_ = world_.now();
+  if (finding_ || world_.now() >= hooks_.until) return {};
+  world_.trace().record(0, "world", "the setup is done, faults begin");
+  std::vector<FaultPtr> faults;
+  for (const FaultPtr& fault : planned)
+    if (!recipe_.edits.written)
+      faults.push_back(fault_from(words_of(*fault, faults_began_ + fault->at), kinds(), faults_->targets()).value());
+    else if (fault->at >= faults_began_)
+      faults.push_back(fault);
+  return faults;
+}
+
 void SystemRun::wait_for_clients() {
-  const WorldTime begun = world_.now();
+  extend_healing();
   const WorldTime timeout = options_[WorldOption::heal_timeout] * kMillisecond;
   for (const Process& client : clients_) {
-    while (!client.ended && !finding_ && world_.now() < begun + timeout) world_.sleep_for(10 * kMillisecond);
+    while (!client.ended && !finding_ && world_.now() < healing_since_ + timeout) world_.sleep_for(10 * kMillisecond);
     if (!client.ended)
       found("liveness", fmt::format("client {} has not ended {} after everything was healed", client.name,
                                     format_seconds(timeout)));
@@ -228,7 +271,9 @@ void SystemRun::main(fiber::Scope& scope, const std::vector<FaultPtr>& faults) {
   for (uint32_t n = 1; n <= servers_.size(); ++n) boot(n);
   for (size_t i = 0; i < clients_.size(); ++i) boot_client(i);
 
-  faults_->run(scope, faults, std::min(faults_end(), hooks_.until));
+  std::vector<FaultPtr> due = wait_for_setup(faults);
+  const bool setup_failed = finding_ && faults_began_ > 0;
+  if (!setup_failed) faults_->run(scope, std::move(due), std::min(faults_end(), hooks_.until));
   faults_->end();
   cut_ = hooks_.until < faults_end() && !finding_;
   if (!cut_) {
@@ -282,7 +327,8 @@ RunResult SystemRun::run(const std::vector<FaultPtr>& faults) {
           .probes = world_.trace().probes(),
           .evidence = std::move(verdict.evidence),
           .history = hooks_.history && history ? check::write_jsonl(*history) : "",
-          .remarks = world_.trace().remarks()};
+          .remarks = world_.trace().remarks(),
+          .faults_began = faults_began_};
 }
 
 }  // namespace

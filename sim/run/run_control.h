@@ -1,0 +1,38 @@
+// The part of a run that a system of stock programs (sim/guest) controls, beyond what Builder offers. The Builder that
+// System::build() receives is also a RunControl.
+//
+// With a setup, a run has these phases:
+//
+//   boot ... setup ... | faults, for `duration` | healed: the clients end within `heal_timeout`
+//                      ^ RunResult::faults_began
+//
+// The times of a drawn plan count from the end of the setup. A written plan has times of the world, as the trace does,
+// and its faults are left out if they are due during the setup.
+#pragma once
+
+#include <functional>
+#include <optional>
+
+#include "sim/run/system.h"
+
+namespace mneme::sim {
+
+class RunControl {
+ public:
+  // Call in build(). Faults wait until `is_set_up` returns true, or a violation is reported; the system must cause one
+  // of the two. Until then, Builder::faults_end() is INT64_MAX.
+  virtual void delay_faults(std::function<bool()> is_set_up) = 0;
+  // Like Builder::violated(), with details.
+  virtual void report(Verdict violation) = 0;
+  // Lets `heal_timeout` begin again.
+  virtual void extend_healing() = 0;
+  // When the faults that have struck so far are all over. Nothing: no fault has struck.
+  virtual std::optional<WorldTime> faults_over_at() const = 0;
+  // True if a fault has damaged the disk of this server for good.
+  virtual bool is_damaged(uint32_t server) const = 0;
+
+ protected:
+  ~RunControl() = default;
+};
+
+}  // namespace mneme::sim
