@@ -11,8 +11,14 @@ namespace mneme {
 
 }  // namespace mneme
 
-#define CHECK(condition)                                          \
-  do {                                                            \
-    if (!(condition)) [[unlikely]]                                \
-      ::mneme::check_failed(#condition, __FILE_NAME__, __LINE__); \
+#define MNEME_CHECK_AS(condition, text)                     \
+  do {                                                      \
+    if (!(condition)) [[unlikely]]                          \
+      ::mneme::check_failed(text, __FILE_NAME__, __LINE__); \
   } while (false)
+#define MNEME_CHECK(condition) MNEME_CHECK_AS((condition), #condition)
+
+// Catch2, glog and Abseil have a CHECK, too, so installed headers use only the name with the prefix.
+#if !defined(CHECK) && !defined(MNEME_NO_SHORT_MACROS)
+#define CHECK(condition) MNEME_CHECK_AS((condition), #condition)
+#endif

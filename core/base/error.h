@@ -49,10 +49,15 @@ using Result = std::expected<T, Error>;
 }  // namespace mneme
 
 // Yields the value of a Result, or returns its error from the enclosing function. No other macro changes control flow.
-#define TRY(expression)                                                       \
+#define MNEME_TRY(...)                                                        \
   ({                                                                          \
-    auto&& try_result_ = (expression);                                        \
+    auto&& try_result_ = (__VA_ARGS__);                                       \
     if (!try_result_) [[unlikely]]                                            \
       return std::unexpected<::mneme::Error>(std::move(try_result_).error()); \
     std::move(try_result_).value();                                           \
   })
+
+// Installed headers use only the name with the prefix.
+#if !defined(TRY) && !defined(MNEME_NO_SHORT_MACROS)
+#define TRY(...) MNEME_TRY(__VA_ARGS__)
+#endif

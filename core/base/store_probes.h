@@ -123,21 +123,21 @@ namespace mneme {
   X(excused_needed_machine_down)
 
 enum class Probe : uint16_t {  // NOLINT(performance-enum-size): named probes have higher values
-#define X(name) name,
-  MNEME_PROBES(X)
-#undef X
+#define MNEME_ROW(name) name,
+  MNEME_PROBES(MNEME_ROW)
+#undef MNEME_ROW
 };
 
 inline constexpr std::array kProbeNames = {
-#define X(name) std::string_view(#name),
-    MNEME_PROBES(X)
-#undef X
+#define MNEME_ROW(name) std::string_view(#name),
+    MNEME_PROBES(MNEME_ROW)
+#undef MNEME_ROW
 };
 inline constexpr size_t kProbeCount = kProbeNames.size();
 inline constexpr std::array kCoreProbes = {
-#define X(name) Probe::name,
-    MNEME_PROBES(X)
-#undef X
+#define MNEME_ROW(name) Probe::name,
+    MNEME_PROBES(MNEME_ROW)
+#undef MNEME_ROW
 };
 
 static_assert(kProbeCount <= kMaxListedProbes);

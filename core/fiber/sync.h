@@ -18,7 +18,7 @@ namespace mneme::fiber {
 class Condition {
  public:
   explicit Condition(Scheduler& scheduler) : scheduler_(scheduler) {}
-  ~Condition() { CHECK(!first_); }
+  ~Condition() { MNEME_CHECK(!first_); }
   Condition(const Condition&) = delete;
   Condition& operator=(const Condition&) = delete;
 
@@ -74,7 +74,7 @@ class Promise {
   explicit Promise(Scheduler& scheduler) : set_(scheduler) {}
 
   void set(T value) {
-    CHECK(!value_);
+    MNEME_CHECK(!value_);
     value_.emplace(std::move(value));
     set_.notify_all();
   }
@@ -112,7 +112,7 @@ template <class T>
 class Channel {
  public:
   Channel(Scheduler& scheduler, size_t capacity) : not_full_(scheduler), not_empty_(scheduler), capacity_(capacity) {
-    CHECK(capacity > 0);
+    MNEME_CHECK(capacity > 0);
   }
 
   // Suspends while the channel is full. False: the channel is closed, and the value is dropped.

@@ -92,7 +92,7 @@ class EventQueue {
   }
   void cancel(Event& event) {
     if (!event.queue_) return;
-    CHECK(event.queue_ == this);
+    MNEME_CHECK(event.queue_ == this);
     event.queue_ = nullptr;
     size_t position = event.position_;
     Slot last = heap_.back();

@@ -36,9 +36,9 @@ namespace mneme::sim {
 // clang-format on
 
 enum class WorldOption : uint8_t {
-#define X(section, name, unit, lowest, highest, from, to, what) name,
-  MNEME_WORLD_OPTIONS(X)
-#undef X
+#define MNEME_ROW(section, name, unit, lowest, highest, from, to, what) name,
+  MNEME_WORLD_OPTIONS(MNEME_ROW)
+#undef MNEME_ROW
 };
 
 std::span<const OptionSpec> specs_of(WorldOption);
