@@ -14,10 +14,10 @@ void Clock::sleep_until(fiber::Scheduler& scheduler, Instant at) {
     fiber::Scheduler& scheduler;
     fiber::Fiber& fiber;
   } sleep(scheduler);
-  scheduler.throw_if_cancelled();
+  if (scheduler.cancelled()) return scheduler.throw_unless_unwinding();
   timers().arm(sleep, at);
   scheduler.park(true);
-  if (sleep.armed()) throw fiber::Cancelled{};
+  if (sleep.armed()) scheduler.throw_unless_unwinding();
 }
 
 }  // namespace mneme::env

@@ -3,7 +3,9 @@
 #include <cxxabi.h>
 
 #include <boost/context/detail/fcontext.hpp>
+#include <cstdlib>
 #include <cstring>
+#include <exception>
 #include <utility>
 
 #include "core/base/hash.h"
@@ -24,6 +26,11 @@ namespace mneme::fiber {
 
 namespace context = boost::context::detail;
 
+namespace {
+thread_local Scheduler* running = nullptr;                // for handlers of signals and of std::terminate()
+std::terminate_handler next_terminate_handler = nullptr;  // the one that CancelContext::kill() has replaced
+}  // namespace
+
 struct FiberEntry {
   static void enter(context::transfer_t transfer) {
     auto* scheduler = static_cast<Scheduler*>(transfer.data);
@@ -36,7 +43,11 @@ struct FiberEntry {
 
 CancelContext::CancelContext(Scheduler& scheduler) : scheduler_(&scheduler), owner_(scheduler.current_) {
   parent_ = owner_->cancel_context_;
-  cancelled_ = parent_->cancelled_;
+  uncaught_ = scheduler.uncaught_in(*owner_);
+  in_destructor_ = uncaught_ > 0 && scheduler.is_unwinding(*owner_);
+  killed_ = parent_->killed_;
+  cancelled_ = killed_ || parent_cancelled();
+  if (killed_ && in_destructor_) scheduler.throw_unless_unwinding();  // counts as a call that fails
   next_sibling_ = parent_->first_child_;
   if (next_sibling_) next_sibling_->previous_sibling_ = this;
   parent_->first_child_ = this;
@@ -64,9 +75,22 @@ CancelContext::~CancelContext() {
 void CancelContext::cancel() {
   if (cancelled_) return;
   cancelled_ = true;
+  wake_fibers();
+  for (CancelContext* child = first_child_; child; child = child->next_sibling_)
+    if (!child->in_destructor_) child->cancel();
+}
+
+void CancelContext::kill() {
+  if (std::get_terminate() != Scheduler::abandon_or_terminate)
+    next_terminate_handler = std::set_terminate(Scheduler::abandon_or_terminate);
+  cancelled_ = killed_ = true;
+  wake_fibers();
+  for (CancelContext* child = first_child_; child; child = child->next_sibling_) child->kill();
+}
+
+void CancelContext::wake_fibers() {
   for (Fiber* fiber = first_fiber_; fiber; fiber = fiber->next_in_context_)
-    if (fiber->wake_on_cancel_ && fiber->shields_ == 0) scheduler_->wake(*fiber);
-  for (CancelContext* child = first_child_; child; child = child->next_sibling_) child->cancel();
+    if (fiber->wake_on_cancel_ && !scheduler_->is_protected(*fiber)) scheduler_->wake(*fiber);
 }
 
 size_t CancelContext::count_fibers(uint32_t actor) const {
@@ -93,10 +117,6 @@ void CancelContext::remove(Fiber* fiber) {
 }
 
 // --- Scheduler
-
-namespace {
-thread_local Scheduler* running = nullptr;  // read only by current_on_thread()
-}
 
 const Fiber* Scheduler::current_on_thread() { return running ? running->current_ : nullptr; }
 
@@ -164,6 +184,25 @@ void Scheduler::set_actor(uint32_t actor) {
 void Scheduler::wake(Fiber& fiber) {
   if (fiber.state_ != Fiber::State::kParked) return;
   make_ready(fiber);
+}
+
+unsigned int Scheduler::uncaught_in(const Fiber& fiber) const {
+  return &fiber == current_ ? __cxxabiv1::__cxa_get_globals()->uncaughtExceptions : fiber.exceptions_.uncaught;
+}
+
+bool Scheduler::is_unwinding(const Fiber& fiber) const {
+  // The call that has created the innermost context catches Cancelled, so only later exceptions count.
+  const CancelContext& innermost = *fiber.cancel_context_;
+  return uncaught_in(fiber) > (innermost.owner_ == &fiber ? innermost.uncaught_ : 0);
+}
+
+bool Scheduler::is_protected(const Fiber& fiber) const {
+  return fiber.shields_ > 0 || (!fiber.cancel_context_->killed_ && is_unwinding(fiber));
+}
+
+void Scheduler::throw_unless_unwinding() {
+  if (!is_unwinding(*current_) || current_->spared_ == kMostSparedCalls) throw Cancelled{};
+  ++current_->spared_;
 }
 
 void Scheduler::park(bool cancellable) {
@@ -245,17 +284,36 @@ void Scheduler::after_switch(void* previous_registers) {
 }
 
 void Scheduler::run_entry() {
-  // An exception other than Cancelled is a bug. No frame above could catch it, so noexcept ends the process here.
-  [this]() noexcept {
-    try {
-      throw_if_cancelled();
-      current_->entry_();
-    } catch (const Cancelled&) {
-    }
-    current_->entry_ = nullptr;
-  }();
+  try {
+    current_->entry_();
+  } catch (const Cancelled&) {
+  } catch (...) {
+    std::terminate();  // as for a std::thread: no other fiber may go on with what this one has left half done
+  }
+  current_->entry_ = nullptr;
+  end_current(Fiber::State::kDone);
+}
+
+// A crash can strike while a destructor waits for the disk at the ordinary end of its block. The call cannot know that
+// it must not throw, so std::terminate() is the first place that learns of the destructor.
+void Scheduler::abandon_or_terminate() {
+  Fiber* fiber = running ? running->current_ : nullptr;
+  if (!fiber || fiber == &running->main_ || fiber->state_ != Fiber::State::kRunning || !fiber->context().killed()) {
+    next_terminate_handler();
+    std::abort();
+  }
+  while (FinalStep* step = fiber->final_step_) {
+    while (fiber->cancel_context_ != step->context) fiber->cancel_context_->leave();
+    fiber->final_step_ = step->outer;
+    step->run(*step);
+  }
+  // The stack is never used again, because timers and other objects may still point into it.
+  running->end_current(Fiber::State::kAbandoned);
+}
+
+void Scheduler::end_current(Fiber::State state) {
   current_->cancel_context_->remove(current_);
-  current_->state_ = Fiber::State::kDone;
+  current_->state_ = state;
   --live_;
   switch_to_next();
   __builtin_unreachable();

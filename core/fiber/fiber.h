@@ -11,8 +11,11 @@
 // Cancellation: CancelContext::cancel() wakes every fiber that is parked in a cancellable wait in that context or below
 // it. The wait throws Cancelled, and so does every later cancellable wait, until the exception reaches the call that
 // created the context (with_scope() or with_deadline() in scope.h). Mneme throws no other exceptions. If the event that
-// a fiber waits for and a cancellation both arrive before the fiber runs again, the wait returns normally. Destructors
-// never suspend.
+// a fiber waits for and a cancellation both arrive before the fiber runs again, the wait returns normally.
+//
+// Destructors: an exception that leaves a destructor ends the program. So a destructor that runs because of an
+// exception ignores the cancellation of the contexts around it; those that it creates itself work as usual. Any other
+// destructor needs a Shield for a cancellable wait.
 //
 // Exceptions: C++ keeps the list of exceptions being handled per thread. Every switch saves and restores this list
 // (Itanium C++ ABI, __cxa_get_globals), so a fiber may park inside a catch block.
@@ -54,9 +57,14 @@ class CancelContext {
   // Cancels this context and all contexts below it. Any code on the scheduler's thread may call this, event handlers
   // included.
   void cancel();
+  // Like cancel(), for a simulated process that has crashed: destructors cannot wait either. A fiber in or below this
+  // context that reaches std::terminate(), as when Cancelled leaves a destructor, is abandoned: it ends on the spot,
+  // like a thread of a killed process, and of its remaining objects only each Finally runs.
+  void kill();
   bool cancelled() const { return cancelled_; }
+  bool killed() const { return killed_; }
   // True if the cancellation came from outside, so the code that created this context must pass Cancelled on.
-  bool parent_cancelled() const { return parent_ && parent_->cancelled_; }
+  bool parent_cancelled() const { return parent_ && parent_->cancelled_ && !in_destructor_; }
 
  private:
   friend class Fiber;
@@ -64,6 +72,7 @@ class CancelContext {
   CancelContext() = default;  // for Scheduler::root_
   void add(Fiber* fiber);
   void remove(Fiber* fiber);
+  void wake_fibers();                         // those of this context whose wait the cancellation ends
   size_t count_fibers(uint32_t actor) const;  // in and below this context
 
   Scheduler* scheduler_ = nullptr;
@@ -74,6 +83,16 @@ class CancelContext {
   Fiber* first_fiber_ = nullptr;  // first of the list of fibers that run directly in this context
   Fiber* owner_ = nullptr;        // the fiber that created the context; nullptr after leave()
   bool cancelled_ = false;
+  bool killed_ = false;
+  bool in_destructor_ = false;  // created by a destructor during unwinding, so only kill() reaches it from above
+  unsigned int uncaught_ = 0;   // exceptions that were unwinding the owner when it created the context
+};
+
+// An entry in a fiber's list of Finally objects.
+struct FinalStep {
+  void (*run)(FinalStep&);
+  CancelContext* context;  // the fiber's innermost one when the entry was made
+  FinalStep* outer;
 };
 
 class Fiber {
@@ -86,24 +105,29 @@ class Fiber {
   uint64_t lineage() const { return lineage_; }
   const Stack& stack() const { return stack_; }  // empty for the first fiber, which runs on its thread's stack
   uint64_t turns() const { return turns_; }      // how often the fiber has become ready
+  const CancelContext& context() const { return *cancel_context_; }  // the innermost one
 
  private:
   friend class Scheduler;
   friend class CancelContext;
   friend class Shield;
-  enum class State : uint8_t { kReady, kRunning, kParked, kDone };
+  template <class F>
+  friend class Finally;
+  enum class State : uint8_t { kReady, kRunning, kParked, kDone, kAbandoned };
 
   void* registers_ = nullptr;  // saved while the fiber is not running (an fcontext_t of boost.context)
   State state_ = State::kReady;
   bool wake_on_cancel_ = false;  // true while parked in a cancellable wait
   uint32_t shields_ = 0;         // number of Shields that exist in this fiber
   uint32_t actor_ = 0;
+  uint32_t spared_ = 0;  // calls of throw_unless_unwinding() that have returned
   uint64_t id_ = 0;
   uint64_t lineage_ = 0;
   uint64_t spawned_ = 0;  // number of fibers that this one has spawned, for their lineages
   uint64_t turns_ = 0;
   const char* name_ = "main";
   CancelContext* cancel_context_ = nullptr;  // the innermost one
+  FinalStep* final_step_ = nullptr;          // the innermost one
   Fiber* next_in_context_ = nullptr;
   Fiber* previous_in_context_ = nullptr;
   // This fiber's part of __cxa_eh_globals while it is not running.
@@ -151,8 +175,11 @@ class Scheduler {
   template <class F>
   void run(EventSource& events, SchedulingPolicy* policy, F&& main) {
     begin(events, policy);
+    struct End {
+      Scheduler& scheduler;
+      ~End() { scheduler.end(); }
+    } const end{*this};
     std::forward<F>(main)();
-    end();
   }
 
   // Suspends the current fiber until wake() is called for it; there are no spurious wake-ups. If `cancellable`, a
@@ -173,11 +200,15 @@ class Scheduler {
   Fiber& current() { return *current_; }
   // The current fiber of the scheduler that runs on this thread; null: none runs. For signal handlers.
   static const Fiber* current_on_thread();
-  // True if the current fiber's context is cancelled and no Shield protects the fiber.
-  bool cancelled() const { return current_->cancel_context_->cancelled_ && current_->shields_ == 0; }
+  // True if the current fiber's context is cancelled, and neither a Shield nor unwinding protects the fiber.
+  bool cancelled() const { return current_->cancel_context_->cancelled_ && !is_protected(*current_); }
   void throw_if_cancelled() const {
     if (cancelled()) throw Cancelled{};
   }
+  // For a call that cannot go on because its process was killed. Throws Cancelled, but returns to a destructor that
+  // runs because of an exception; the call then returns an error. A fiber is spared kMostSparedCalls times, which ends
+  // destructors that retry until they succeed.
+  void throw_unless_unwinding();
   size_t ready_count() const { return ready_.size(); }  // fibers that wait for their turn
   size_t live_count() const { return live_; }           // spawned fibers that have not ended
   uint64_t switches() const { return switches_; }       // from one fiber to another, since the scheduler exists
@@ -187,7 +218,8 @@ class Scheduler {
   // from now on they depend only on `actor` and on what this fiber and its descendants spawn.
   void set_actor(uint32_t actor);
 
-  // Only for Scope, which guarantees that the fiber ends before `context` does. `name` is a string literal.
+  // Only for Scope, which guarantees that the fiber ends before `context` does. `name` is a string literal. `entry` is
+  // called even if the context is cancelled before the fiber's first turn.
   void spawn(const char* name, CancelContext& context, std::move_only_function<void()> entry);
 
 #if MNEME_ADDRESS_SANITIZER
@@ -198,13 +230,19 @@ class Scheduler {
   // While fibers are ready, EventSource::poll() is called once in this many turns. Otherwise fibers that keep waking
   // each other would starve all external events.
   static constexpr uint32_t kRunsBetweenPolls = 128;
-  static constexpr uint32_t kOperationsInARow = 16;  // see yield_if_due()
+  static constexpr uint32_t kOperationsInARow = 16;     // see yield_if_due()
+  static constexpr uint32_t kMostSparedCalls = 10'000;  // see throw_unless_unwinding()
 
  private:
   friend class CancelContext;
   friend struct FiberEntry;
   void begin(EventSource& events, SchedulingPolicy* policy);
   void end();
+  unsigned int uncaught_in(const Fiber& fiber) const;
+  bool is_unwinding(const Fiber& fiber) const;  // an exception that is thrown now would leave a destructor
+  bool is_protected(const Fiber& fiber) const;  // from the cancellation of its context
+  [[noreturn]] static void abandon_or_terminate();
+  [[noreturn]] void end_current(Fiber::State state);
   void make_ready(Fiber& fiber);
   void switch_to_next();
   void switch_to(Fiber* next);
@@ -238,6 +276,29 @@ class Shield {
 
  private:
   Fiber& fiber_;
+};
+
+// A local variable that calls a function when its block is left: by a return, by an exception, or because the fiber is
+// abandoned (CancelContext::kill()). The function may suspend, and must not throw.
+template <class F>
+class Finally : private FinalStep {
+ public:
+  Finally(Scheduler& scheduler, F fn) : fiber_(scheduler.current()), fn_(std::move(fn)) {
+    run = [](FinalStep& step) { static_cast<Finally&>(step).fn_(); };
+    context = fiber_.cancel_context_;
+    outer = fiber_.final_step_;
+    fiber_.final_step_ = this;
+  }
+  ~Finally() {
+    fiber_.final_step_ = outer;
+    fn_();
+  }
+  Finally(const Finally&) = delete;
+  Finally& operator=(const Finally&) = delete;
+
+ private:
+  Fiber& fiber_;
+  F fn_;
 };
 
 }  // namespace mneme::fiber

@@ -41,6 +41,8 @@ Result<void> Scope::outcome() {
   context_.leave();
   if (error_) return std::unexpected(std::move(*error_));
   if (from_above) scheduler_.throw_if_cancelled();
+  // In a destructor of a killed process, to which nothing may be thrown.
+  if (!from_above && owner_.context().killed()) return mneme::fail(ErrorCode::kClosed, "the process has crashed");
   return {};
 }
 

@@ -13,9 +13,11 @@
 //   3. Run the on_release() functions, last registered first.
 //   4. Return the first error. If there is none and an enclosing scope or deadline was cancelled, throw Cancelled.
 //
-// with_scope() takes the body as a function, because leaving a scope suspends. If the end of a C++ block left the
-// scope, a destructor would have to suspend, which destructors must not. The design follows Eio's Switch
-// (lib_eio/core/switch.ml).
+// If the body throws, all fibers are cancelled, and with_scope() throws the exception again after step 3. Any exception
+// but Cancelled that leaves a spawned fiber ends the process, as with std::thread.
+//
+// with_scope() takes the body as a function, because leaving a scope returns an error or throws, which a destructor at
+// the end of a C++ block cannot. The design follows Eio's Switch (lib_eio/core/switch.ml).
 #pragma once
 
 #include <functional>
@@ -64,6 +66,16 @@ class Scope {
   explicit Scope(Scheduler& scheduler) : scheduler_(scheduler), context_(scheduler), owner_(scheduler.current()) {}
   template <class F>
   void start(const char* name, bool daemon, F fn);
+  // Calls the body or the function of a fiber, and fails the scope if that returns an error.
+  template <class F, class... Args>
+  void call(F& fn, Args&... args) {
+    if constexpr (std::is_void_v<std::invoke_result_t<F&, Args&...>>) {
+      fn(args...);
+    } else {
+      Result<void> result = fn(args...);
+      if (!result) fail(std::move(result).error());
+    }
+  }
   void started(bool daemon) { ++(daemon ? daemons_ : children_); }
   void ended(bool daemon);
   void body_ended(bool cancelled);  // suspends until all fibers have ended
@@ -83,24 +95,15 @@ class Scope {
 template <class F>
 void Scope::start(const char* name, bool daemon, F fn) {
   started(daemon);
-  // Its destructor reports the end of the fiber. The object belongs to the closure and is no local variable of it,
-  // because the closure of a fiber that is cancelled before its first turn is destroyed without being called.
-  struct Ended {
-    Scope* scope;
-    bool daemon;
-    Ended(Scope* s, bool d) : scope(s), daemon(d) {}
-    Ended(Ended&& other) noexcept : scope(std::exchange(other.scope, nullptr)), daemon(other.daemon) {}
-    ~Ended() {
-      if (scope) scope->ended(daemon);
-    }
-  };
-  scheduler_.spawn(name, context_, [ended = Ended(this, daemon), fn = std::move(fn)]() mutable {
-    if constexpr (std::is_void_v<std::invoke_result_t<F&>>) {
-      fn();
-    } else {
-      Result<void> result = fn();
-      if (!result) ended.scope->fail(std::move(result).error());
-    }
+  scheduler_.spawn(name, context_, [this, daemon, held = std::optional<F>(std::move(fn))]() mutable {
+    Finally report_end(scheduler_, [&] { ended(daemon); });
+    // Destroys the captures of `fn` like local variables, so that the same rules hold for their destructors.
+    struct Captures {
+      std::optional<F>& of;
+      ~Captures() { of.reset(); }
+    } const captures{held};
+    scheduler_.throw_if_cancelled();
+    call(*held);
   });
 }
 
@@ -109,18 +112,16 @@ void Scope::start(const char* name, bool daemon, F fn) {
 template <class F>
 Result<void> with_scope(Scheduler& scheduler, F&& fn) {
   Scope scope(scheduler);
-  bool cancelled = false;
   try {
-    if constexpr (std::is_void_v<std::invoke_result_t<F&, Scope&>>) {
-      fn(scope);
-    } else {
-      Result<void> result = fn(scope);
-      if (!result) scope.fail(std::move(result).error());
-    }
-  } catch (const Cancelled&) {
-    cancelled = true;
+    bool returned = false;
+    Finally join(scheduler, [&] { scope.body_ended(!returned); });
+    scope.call(fn, scope);
+    returned = true;
+  } catch (const Cancelled&) {  // outcome() throws again if the cancellation came from above
+  } catch (...) {
+    scope.release();
+    throw;
   }
-  scope.body_ended(cancelled);
   scope.release();
   return scope.outcome();
 }

@@ -385,7 +385,7 @@ MachineStream::MachineStream(Machine::Process& process, Connection& connection, 
 
 Result<size_t> MachineStream::read(std::span<uint8_t> into) {
   CHECK(!into.empty());
-  process_.check_alive();
+  TRY(process_.alive());
   process_.machine.world().scheduler().throw_if_cancelled();
   for (;;) {
     if (!connection_) return closed();
@@ -405,7 +405,7 @@ Result<size_t> MachineStream::read(std::span<uint8_t> into) {
 
 Result<void> MachineStream::write(ByteView data) {
   World& world = process_.machine.world();
-  process_.check_alive();
+  TRY(process_.alive());
   world.scheduler().throw_if_cancelled();
   for (;;) {
     data = data.subspan(TRY(write_some(data)));
@@ -416,7 +416,7 @@ Result<void> MachineStream::write(ByteView data) {
 
 Result<size_t> MachineStream::write_some(ByteView data) {
   World& world = process_.machine.world();
-  process_.check_alive();
+  TRY(process_.alive());
   size_t accepted = 0;
   while (accepted < data.size()) {
     if (!connection_) return closed();

@@ -39,9 +39,9 @@ struct MachineDisk::Operation : Event {
 MachineDisk::MachineDisk(Machine& machine, DiskState& state) : machine_(machine), state_(state) {}
 MachineDisk::~MachineDisk() { CHECK(pending_.empty()); }
 
-uint64_t MachineDisk::take_time(Kind kind, uint64_t bytes, const RunTrace::Step& step) {
+Result<uint64_t> MachineDisk::take_time(Kind kind, uint64_t bytes, const RunTrace::Step& step) {
   World& world = machine_.world();
-  machine_.process()->check_alive();
+  TRY(machine_.process()->alive());
   const DiskOptions& options = state_.options_;
   int64_t base = kind == Kind::kRead ? options.read_ns : kind == Kind::kSync ? options.sync_ns : options.write_ns;
   const uint64_t nth = state_.operations_.next(world.now());
@@ -61,7 +61,7 @@ uint64_t MachineDisk::take_time(Kind kind, uint64_t bytes, const RunTrace::Step&
     world.scheduler().park(false);
   }
   std::erase(pending_, &operation);
-  machine_.process()->check_alive();
+  TRY(machine_.process()->alive());
   return nth;
 }
 
@@ -91,7 +91,7 @@ class MachineFile final : public env::File {
   ~MachineFile() override { --disk_.open_files_; }
 
   Result<size_t> read(uint64_t offset, std::span<uint8_t> into) override {
-    const uint64_t nth = disk_.take_time(MachineDisk::Kind::kRead, into.size(), {"read", path_});
+    const uint64_t nth = TRY(disk_.take_time(MachineDisk::Kind::kRead, into.size(), {"read", path_}));
     if (offset >= content().size() || into.empty()) return size_t{0};
     size_t count = std::min<size_t>(into.size(), content().size() - offset);
     if (auto sector = content().unreadable_in(offset, offset + count)) {
@@ -106,14 +106,14 @@ class MachineFile final : public env::File {
   }
 
   Result<void> write(uint64_t offset, ByteView data) override {
-    machine_.process()->check_alive();
+    TRY(machine_.process()->alive());
     // A write takes effect when it begins or when it ends. In the second case, it is not covered by a sync that another
     // fiber calls meanwhile, and it is lost if the process is killed.
     World& world = machine_.world();
     const bool late =
         world.chance(kLatePpm, Choice::kLateWrite, machine_.actor(), state_.operations_.next(world.now()));
     if (!late) TRY(put(offset, data));
-    disk_.take_time(MachineDisk::Kind::kWrite, data.size(), {"write", path_});
+    TRY(disk_.take_time(MachineDisk::Kind::kWrite, data.size(), {"write", path_}));
     if (late) TRY(put(offset, data));
     machine_.world().trace().detail(machine_.actor(), "disk", "{}: {} bytes written at {}", path_, data.size(), offset);
     return {};
@@ -127,21 +127,21 @@ class MachineFile final : public env::File {
   }
 
   Result<void> sync() override {
-    machine_.process()->check_alive();
+    TRY(machine_.process()->alive());
     return sync_after(0);
   }
 
   Result<void> truncate(uint64_t size_bytes) override {
-    machine_.process()->check_alive();
+    TRY(machine_.process()->alive());
     TRY(may_write(size_bytes, 0));
     if (size_bytes > content().size() && size_bytes > state_.room(*inode_)) return full();
     content().truncate(size_bytes);
-    disk_.take_time(MachineDisk::Kind::kMeta, 0, {"truncate", path_});
+    TRY(disk_.take_time(MachineDisk::Kind::kMeta, 0, {"truncate", path_}));
     return {};
   }
 
   Result<uint64_t> size() override {
-    machine_.process()->check_alive();
+    TRY(machine_.process()->alive());
     return content().size();
   }
 
@@ -166,7 +166,7 @@ class MachineFile final : public env::File {
   }
 
   Result<void> put(uint64_t offset, ByteView data) {
-    machine_.process()->check_alive();
+    TRY(machine_.process()->alive());
     TRY(may_write(offset, data.size()));
     if (data.empty()) return {};
     const uint64_t end = offset + data.size();
@@ -192,7 +192,7 @@ class MachineFile final : public env::File {
   Result<void> sync_after(uint64_t bytes) {
     // A sync covers only the writes that were made before it was called.
     const uint64_t covered = content().operations();
-    disk_.take_time(MachineDisk::Kind::kSync, bytes, {"sync", path_});
+    TRY(disk_.take_time(MachineDisk::Kind::kSync, bytes, {"sync", path_}));
     if (!state_.sync_file(inode_, covered)) {
       machine_.world().trace().record(machine_.actor(), "fault", fmt::format("sync of {} fails", path_));
       return state_.report(ErrorCode::kIo, fmt::format("syncing {}: input/output error", path_));
@@ -211,7 +211,7 @@ class MachineFile final : public env::File {
 
 Result<std::unique_ptr<env::File>> MachineDisk::open(const std::string& path, env::OpenMode mode) {
   TRY(env::check_path(path, false));
-  take_time(Kind::kMeta, 0, {"open", path});
+  TRY(take_time(Kind::kMeta, 0, {"open", path}));
   TRY(machine_.process()->take_descriptor_for(path));
   const DiskTree::Place at = state_.tree_.place(path);
   auto inode = at.inode;
@@ -237,7 +237,7 @@ Result<std::shared_ptr<Inode>> MachineDisk::directory(const std::string& path, c
 
 Result<std::vector<std::string>> MachineDisk::list(const std::string& path) {
   TRY(env::check_path(path, true));
-  take_time(Kind::kMeta, 0, {"list", path});
+  TRY(take_time(Kind::kMeta, 0, {"list", path}));
   TRY(machine_.process()->take_descriptor_for(path));
   const auto listed = TRY(directory(path, "listing"));
   std::vector<std::string> names;
@@ -247,7 +247,7 @@ Result<std::vector<std::string>> MachineDisk::list(const std::string& path) {
 
 Result<void> MachineDisk::make_dir(const std::string& path) {
   TRY(env::check_path(path, false));
-  take_time(Kind::kMeta, 0, {"make directory", path});
+  TRY(take_time(Kind::kMeta, 0, {"make directory", path}));
   const DiskTree::Place at = state_.tree_.place(path);
   if (at.inode) {
     if (at.inode->directory) return {};
@@ -264,7 +264,7 @@ Result<void> MachineDisk::make_dir(const std::string& path) {
 Result<void> MachineDisk::rename(const std::string& from, const std::string& to) {
   TRY(env::check_path(from, false));
   TRY(env::check_path(to, false));
-  take_time(Kind::kMeta, 0, {"rename", from});
+  TRY(take_time(Kind::kMeta, 0, {"rename", from}));
   const DiskTree::Place old = state_.tree_.place(from);
   const DiskTree::Place now = state_.tree_.place(to);
   if (!old.inode) return fail(ErrorCode::kNotFound, fmt::format("renaming {}: no such file or directory", from));
@@ -281,7 +281,7 @@ Result<void> MachineDisk::rename(const std::string& from, const std::string& to)
 
 Result<void> MachineDisk::remove(const std::string& path) {
   TRY(env::check_path(path, false));
-  take_time(Kind::kMeta, 0, {"remove", path});
+  TRY(take_time(Kind::kMeta, 0, {"remove", path}));
   const DiskTree::Place what = state_.tree_.place(path);
   if (!what.inode) return fail(ErrorCode::kNotFound, fmt::format("removing {}: no such file or directory", path));
   if (!what.inode->entries.empty())
@@ -295,7 +295,7 @@ Result<void> MachineDisk::remove(const std::string& path) {
 
 Result<void> MachineDisk::sync_dir(const std::string& path) {
   TRY(env::check_path(path, true));
-  take_time(Kind::kSync, 0, {"sync directory", path});
+  TRY(take_time(Kind::kSync, 0, {"sync directory", path}));
   TRY(machine_.process()->take_descriptor_for(path));
   state_.sync_directory(TRY(directory(path, "syncing")));
   machine_.world().trace().detail(machine_.actor(), "disk", "directory {}: synced", path.empty() ? "/" : path);
@@ -310,7 +310,7 @@ uint64_t MachineDisk::free_bytes() {
 
 Result<std::unique_ptr<env::DirectoryLock>> MachineDisk::lock(const std::string& path) {
   TRY(env::check_path(path, true));
-  take_time(Kind::kMeta, 0, {"lock", path});
+  TRY(take_time(Kind::kMeta, 0, {"lock", path}));
   TRY(machine_.process()->take_descriptor_for(path));
   auto inode = TRY(directory(path, "locking"));
   if (inode->locked_by_boot == machine_.boots())

@@ -47,7 +47,7 @@ class MachineDisk final : public env::Disk {
   enum class Kind : uint8_t { kRead, kWrite, kSync, kMeta };
   // Suspends for the latency of an operation on `bytes` bytes. Returns the operation's number, which names it in
   // decisions. Throws Cancelled if the process crashes meanwhile.
-  uint64_t take_time(Kind kind, uint64_t bytes, const RunTrace::Step& step);
+  Result<uint64_t> take_time(Kind kind, uint64_t bytes, const RunTrace::Step& step);
   Result<std::shared_ptr<Inode>> directory(const std::string& path, const char* operation);
 
   Machine& machine_;

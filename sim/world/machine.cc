@@ -1,6 +1,7 @@
 #include "sim/world/machine.h"
 
 #include <algorithm>
+#include <exception>
 
 #include "sim/world/network.h"
 
@@ -14,7 +15,7 @@ class MachineRandom final : public env::Random {
   // The causes that core gives are not part of the key: many are counts, such as terms and log indexes, which change if
   // something earlier is left out of the run.
   uint64_t draw(Site site, uint64_t about, uint64_t) override {
-    machine_.process()->check_alive();
+    if (!machine_.process()->alive()) return 0;
     World& world = machine_.world();
     if (const std::string_view redraw = hint_of(site).redraw; !redraw.empty()) {
       world.trace().record(machine_.actor(), "draw", redraw, env::Level::kDebug);
@@ -102,29 +103,43 @@ void Machine::boot(fiber::Scope& scope, Program program, OnExit on_exit) {
   ++boots_;
   scope.spawn("process", [this, program = std::move(program), on_exit = std::move(on_exit)] {
     if (!std::exchange(booting_, false)) return;  // crashed before its first turn
-    world_.scheduler().set_actor(actor_);
-    auto process = std::make_unique<Process>(*this);
-    process_ = process.get();
-    world_.trace().record_event({env::TraceEvent::kProcessStarted}, actor_, "process", "starts");
-    Result<void> result = fiber::with_scope(world_.scheduler(), [&](fiber::Scope& inner) -> Result<void> {
-      process->scope = &inner;
-      return program(process->env);
-    });
-    const bool crashed = process->dead;
+    std::optional<Result<void>> result = run_process(program);
+    if (!result) return;
+    if (*result)
+      world_.trace().record(actor_, "process", "ends");
+    else
+      world_.trace().record_event({env::TraceEvent::kProcessFailed}, actor_, "process",
+                                  "ends: " + result->error().message);
+    on_exit(std::move(*result));
+  });
+}
+
+std::optional<Result<void>> Machine::run_process(const Program& program) {
+  world_.scheduler().set_actor(actor_);
+  auto process = std::make_unique<Process>(*this);
+  process_ = process.get();
+  fiber::Finally end(world_.scheduler(), [&] {
     process->dead = true;
     world_.network().process_ended(*this, CrashKind::kKill);
     leaked_files_ += process->disk->open_files();
     process_ = nullptr;
     process.reset();
     world_.scheduler().set_actor(0);
-    if (crashed) return;
-    if (result)
-      world_.trace().record(actor_, "process", "ends");
-    else
-      world_.trace().record_event({env::TraceEvent::kProcessFailed}, actor_, "process",
-                                  "ends: " + result.error().message);
-    on_exit(std::move(result));
   });
+  world_.trace().record_event({env::TraceEvent::kProcessStarted}, actor_, "process", "starts");
+  try {
+    Result<void> result = fiber::with_scope(world_.scheduler(), [&](fiber::Scope& inner) -> Result<void> {
+      process->scope = &inner;
+      return program(process->env);
+    });
+    if (!process->dead) return result;
+  } catch (const fiber::Cancelled&) {
+    throw;
+  } catch (...) {
+    // A crashed program may have turned Cancelled into an exception of its own.
+    if (!process->dead) std::terminate();
+  }
+  return std::nullopt;
 }
 
 void Machine::crash(CrashKind kind) {
@@ -136,7 +151,7 @@ void Machine::crash(CrashKind kind) {
     process_->dead = true;
     world_.network().process_ended(*this, kind);
     process_->disk->crashed();
-    if (process_->scope) process_->scope->cancel();
+    if (process_->scope) process_->scope->context().kill();
     cpu_.release();
   }
   if (kind == CrashKind::kPowerLoss) disk_.power_loss();
@@ -145,6 +160,11 @@ void Machine::crash(CrashKind kind) {
 Instant Machine::monotonic() const { return process_ ? process_->clock.now() : kNever; }
 
 bool Machine::unwinding() const { return process_ && process_->dead; }
+
+Result<void> Machine::Process::refuse_call() const {
+  env.scheduler.throw_unless_unwinding();
+  return fail(ErrorCode::kClosed, "the process has crashed");
+}
 
 bool Machine::Process::has_descriptor() const {
   const size_t limit = machine.options_.max_descriptors;

@@ -15,7 +15,8 @@
 //   clocks      The monotonic clock drifts; the wall clock is wrong and jumps (machine_clock.h).
 //
 // A crash first marks the process as dead and then unwinds its fibers. Disk, network and random calls of a dead process
-// throw Cancelled, so destructors cannot write, send or sync anything after the crash.
+// have no effect, so nothing is written, sent or synced after the crash. They throw Cancelled, but return an error to
+// the destructors that this exception runs.
 #pragma once
 
 #include <functional>
@@ -99,6 +100,8 @@ class Machine {
   Process* process() { return process_; }  // nullptr: no process
 
  private:
+  std::optional<Result<void>> run_process(const Program& program);  // nullopt: the process has crashed
+
   World& world_;
   uint32_t actor_;
   std::string name_;
@@ -120,10 +123,14 @@ struct Machine::Process {
   explicit Process(Machine& machine);
   ~Process();
 
-  // Throws Cancelled if the process has crashed. Disk, network and random calls begin with this.
+  // Throws Cancelled if the process has crashed.
   void check_alive() const {
     if (dead) throw fiber::Cancelled{};
   }
+  // The same, but a destructor that runs because of an exception gets kClosed. Disk, network and random calls begin
+  // with this.
+  Result<void> alive() const { return dead ? refuse_call() : Result<void>(); }
+  Result<void> refuse_call() const;
   // Whether the process may open another file, connection or listener.
   bool has_descriptor() const;
   // kUnavailable: no descriptor is left for this file or directory.

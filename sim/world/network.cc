@@ -39,13 +39,13 @@ class MachineListener final : public env::Listener {
   ~MachineListener() override { stop(false); }
 
   Result<std::unique_ptr<env::Stream>> accept() override {
-    process_.check_alive();
+    TRY(process_.alive());
     for (;;) {
       arrived_.wait_until([this] { return !backlog_.empty() || stopped_; });
       if (backlog_.empty()) return fail(ErrorCode::kClosed, "the listener is closed");
       if (process_.has_descriptor()) break;
       process_.clock.sleep_for(process_.machine.world().scheduler(), kShortagePause);
-      process_.check_alive();
+      TRY(process_.alive());
     }
     Connection* connection = backlog_.front();
     backlog_.pop_front();
@@ -82,7 +82,7 @@ class MachineNetwork final : public env::Network {
   MachineNetwork(sim::Network& network, Machine& machine) : network_(network), machine_(machine) {}
 
   Result<std::unique_ptr<env::Listener>> listen(const env::Address& wanted) override {
-    machine_.process()->check_alive();
+    TRY(machine_.process()->alive());
     if (!machine_.process()->has_descriptor()) return no_descriptor("listen on", wanted);
     if (wanted.host == machine_.name() && !network_.resolves(machine_.actor())) return no_name("listen on", wanted);
     env::Address address = wanted;
@@ -200,7 +200,7 @@ struct Connecting : Event {
 
 Result<std::unique_ptr<env::Stream>> MachineNetwork::connect(const env::Address& address) {
   World& world = machine_.world();
-  machine_.process()->check_alive();
+  TRY(machine_.process()->alive());
   world.scheduler().throw_if_cancelled();
   if (!machine_.process()->has_descriptor()) return no_descriptor("connect to", address);
   Machine* target = is_self(address.host) ? &machine_ : world.find_machine(address.host);
@@ -215,7 +215,7 @@ Result<std::unique_ptr<env::Stream>> MachineNetwork::connect(const env::Address&
   if (!connecting->done) throw fiber::Cancelled{};
   if (connecting->timed_out)
     return fail(ErrorCode::kTimeout, fmt::format("connecting to {}: no answer", env::to_string(address)));
-  machine_.process()->check_alive();
+  TRY(machine_.process()->alive());
   Connection* connection = network_.find(std::exchange(connecting->connection, 0));
   if (!connection)
     return fail(ErrorCode::kRefused, fmt::format("connecting to {}: connection refused", env::to_string(address)));
