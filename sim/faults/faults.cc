@@ -113,7 +113,7 @@ void Faults::end() {
 void Faults::apply(const Fault& fault) {
   if (ended_) return;
   if (!dynamic_cast<const Ambush*>(&fault)) {
-    struck_.push_back(words_of(fault, world_.now()));
+    world_.trace().add_struck(words_of(fault, world_.now()));
     over_at_ = std::max(over_at_, world_.now() + fault.duration);
     std::erase_if(lasting_, [this](const auto& one) { return one.first <= world_.now(); });
     lasting_.emplace_back(world_.now() + fault.duration, fault.kind);

@@ -135,7 +135,7 @@ class Faults {
   // Everything but damage and crashes is taken back, and nothing strikes any more. run() returns at its next wake.
   void end();
   // The faults that struck, in words (words.h). Of an ambush, this is the fault in which it ended.
-  const std::vector<std::string>& struck() const { return struck_; }
+  const std::vector<std::string>& struck() const { return world_.trace().struck(); }
   // When the faults that have struck so far are all over.
   WorldTime over_at() const { return over_at_; }
   // The kind of the newest fault that is not over; null: there is none.
@@ -203,7 +203,6 @@ class Faults {
   FaultTargets targets_;
   fiber::Scope* scope_ = nullptr;
   bool ended_ = false;
-  std::vector<std::string> struck_;
   std::vector<FaultPtr> planned_;
   fiber::Scope* striking_ = nullptr;  // run() goes through the planned faults in it
   bool replaced_ = false;             // planned_ is new, so run() begins with it again

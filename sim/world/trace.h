@@ -13,6 +13,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "core/base/bytes.h"
 #include "core/base/chance.h"
@@ -122,6 +123,10 @@ class RunTrace {
   void remark(std::string sentence) { remarks_.insert(std::move(sentence)); }
   const std::set<std::string>& remarks() const { return remarks_; }
 
+  // The faults that have struck so far, in words.
+  void add_struck(std::string fault) { struck_.push_back(std::move(fault)); }
+  const std::vector<std::string>& struck() const { return struck_; }
+
  private:
   const WorldTime& now_;
   Recorder* recorder_;
@@ -132,6 +137,7 @@ class RunTrace {
   uint32_t actor_ = 0;  // see event_actor()
   ProbeCounts probes_{};
   std::set<std::string> remarks_;
+  std::vector<std::string> struck_;
 };
 
 }  // namespace mneme::sim
