@@ -87,6 +87,8 @@ class Parser {
       if (key == "extends" || key == "system" || is_taken(key.str())) continue;
       if (key == "duration" && !taken_.empty()) {
         TRY(set(scenario.options, "workload", "duration", node));
+      } else if (key == "file_system") {
+        TRY(set(scenario.options, "disk", "file_system", node));
       } else if (key == "what") {
         auto text = node.value_exact<std::string>();
         if (!text) return wrong(node, "what must be text in quotes");

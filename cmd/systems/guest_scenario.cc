@@ -235,6 +235,7 @@ Result<GuestScenario> load_guest_scenario(const std::string& where, std::string_
   options.fix("bandwidth", 0);    // drawn values are too small for many programs
   options.fix("short_reads", 0);  // Linux has none on local files, and many programs rely on that
   options.fix("disk_blocks", 0);  // the disk blocks only the calling thread
+  TRY(options.set("file_system", "ext4"));
   return GuestScenario{&system,
                        std::move(options),
                        {"machine", "mounts", "setup", "clients", "properties.linearizable",

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <limits>
 
+#include "sim/world/file_system/file_system.h"
+#include "sim/world/file_system/machine_file.h"
 #include "sim/world/machine.h"
 #include "sim/world/world.h"
 
@@ -12,9 +14,23 @@ namespace mneme::sim {
 
 namespace {
 
-constexpr uint64_t kMaxFileBytes = uint64_t{1} << 40;
-constexpr uint32_t kLatePpm = 500'000;        // writes that take effect when they end
 constexpr WorldTime kHungPollNs = 2'000'000;  // how often a waiting operation checks whether the disk still hangs
+
+// Counts in Inode::running_syncs while it exists.
+class RunningSync {
+ public:
+  // `inode` may be null.
+  explicit RunningSync(std::shared_ptr<Inode> inode) : inode_(std::move(inode)) {
+    if (inode_) ++inode_->running_syncs;
+  }
+  ~RunningSync() {
+    if (inode_) --inode_->running_syncs;
+  }
+  RunningSync(const RunningSync&) = delete;
+
+ private:
+  std::shared_ptr<Inode> inode_;
+};
 
 }  // namespace
 
@@ -77,137 +93,20 @@ void MachineDisk::crashed() {
   }
 }
 
-class MachineFile final : public env::File {
- public:
-  MachineFile(Machine& machine, MachineDisk& disk, std::shared_ptr<Inode> inode, std::string path, bool writable)
-      : machine_(machine),
-        disk_(disk),
-        state_(disk.state_),
-        inode_(std::move(inode)),
-        path_(std::move(path)),
-        writable_(writable) {
-    ++disk_.open_files_;
+Result<void> MachineDisk::sync(DiskSync what, std::string_view path, uint64_t bytes) {
+  TRY(machine_.process()->alive());
+  const RunningSync running(what.inode);
+  state_.file_system().begin_sync(what);
+  const bool directory = what.inode->directory;
+  TRY(take_time(Kind::kSync, bytes, {directory ? "sync directory" : "sync", path}));
+  RunTrace& trace = machine_.world().trace();
+  if (!state_.complete(what)) {
+    trace.record(machine_.actor(), "fault", fmt::format("sync of {} fails", path));
+    return state_.report(ErrorCode::kIo, fmt::format("syncing {}: input/output error", path));
   }
-  ~MachineFile() override { --disk_.open_files_; }
-
-  Result<size_t> read(uint64_t offset, std::span<uint8_t> into) override {
-    const uint64_t nth = TRY(disk_.take_time(MachineDisk::Kind::kRead, into.size(), {"read", path_}));
-    if (offset >= content().size() || into.empty()) return size_t{0};
-    size_t count = std::min<size_t>(into.size(), content().size() - offset);
-    if (auto sector = content().unreadable_in(offset, offset + count)) {
-      if (*sector * kSector <= offset)
-        return state_.report(ErrorCode::kIo, fmt::format("reading {} at byte {}: input/output error", path_, offset));
-      count = *sector * kSector - offset;
-    }
-    count = shortened(nth, count);
-    const size_t held = content().cached().read(offset, into.first(count));
-    machine_.world().trace().fold_bytes(EventKind::kDisk, machine_.actor(), into.first(held), count - held);
-    return count;
-  }
-
-  Result<void> write(uint64_t offset, ByteView data) override {
-    TRY(machine_.process()->alive());
-    // A write takes effect when it begins or when it ends. In the second case, it is not covered by a sync that another
-    // fiber calls meanwhile, and it is lost if the process is killed.
-    World& world = machine_.world();
-    const bool late =
-        world.chance(kLatePpm, Choice::kLateWrite, machine_.actor(), state_.operations_.next(world.now()));
-    if (!late) TRY(put(offset, data));
-    TRY(disk_.take_time(MachineDisk::Kind::kWrite, data.size(), {"write", path_}));
-    if (late) TRY(put(offset, data));
-    machine_.world().trace().detail(machine_.actor(), "disk", "{}: {} bytes written at {}", path_, data.size(), offset);
-    return {};
-  }
-
-  Result<void> write_and_sync(uint64_t offset, ByteView data) override {
-    TRY(put(offset, data));
-    machine_.world().trace().detail(machine_.actor(), "disk", "{}: {} bytes written at {}, sync begins", path_,
-                                    data.size(), offset);
-    return sync_after(data.size());
-  }
-
-  Result<void> sync() override {
-    TRY(machine_.process()->alive());
-    return sync_after(0);
-  }
-
-  Result<void> truncate(uint64_t size_bytes) override {
-    TRY(machine_.process()->alive());
-    TRY(may_write(size_bytes, 0));
-    if (size_bytes > content().size() && size_bytes > state_.room(*inode_)) return full();
-    content().truncate(size_bytes);
-    TRY(disk_.take_time(MachineDisk::Kind::kMeta, 0, {"truncate", path_}));
-    return {};
-  }
-
-  Result<uint64_t> size() override {
-    TRY(machine_.process()->alive());
-    return content().size();
-  }
-
- private:
-  FileContent& content() { return inode_->content; }
-
-  std::unexpected<Error> full() const {
-    return state_.report(ErrorCode::kNoSpace, fmt::format("writing {}: no space left on device", path_));
-  }
-
-  size_t shortened(uint64_t nth, size_t count) const {
-    World& world = machine_.world();
-    if (!world.chance(state_.failures.short_reads_ppm, Choice::kShortRead, machine_.actor(), nth)) return count;
-    return 1 + Fate::scale(world.choose(Choice::kShortRead, machine_.actor(), nth, 1), count);
-  }
-
-  Result<void> may_write(uint64_t offset, uint64_t bytes) const {
-    if (!writable_) return fail(ErrorCode::kInvalid, fmt::format("writing {}: it is open for reading only", path_));
-    if (offset > kMaxFileBytes - bytes)
-      return fail(ErrorCode::kTooLarge, fmt::format("writing {}: file too large", path_));
-    return {};
-  }
-
-  Result<void> put(uint64_t offset, ByteView data) {
-    TRY(machine_.process()->alive());
-    TRY(may_write(offset, data.size()));
-    if (data.empty()) return {};
-    const uint64_t end = offset + data.size();
-    const uint64_t room = end <= content().size() ? end : state_.room(*inode_);
-    const ByteView fitting = end <= room ? data : data.first(offset < room ? room - offset : 0);
-    if (!fitting.empty()) {
-      TRY(may_write_parts(offset, offset + fitting.size()));
-      content().write(offset, fitting);
-      machine_.world().trace().fold_bytes(EventKind::kDisk, machine_.actor(), fitting);
-    }
-    if (fitting.size() < data.size()) return full();
-    return {};
-  }
-
-  // Writing a part of a sector reads the rest of it first, which fails if the sector is unreadable.
-  Result<void> may_write_parts(uint64_t begin, uint64_t end) {
-    for (uint64_t edge : {begin, end})
-      if (edge % kSector != 0 && content().unreadable_in(edge, edge + 1))
-        return state_.report(ErrorCode::kIo, fmt::format("writing {} at byte {}: input/output error", path_, edge));
-    return {};
-  }
-
-  Result<void> sync_after(uint64_t bytes) {
-    // A sync covers only the writes that were made before it was called.
-    const uint64_t covered = content().operations();
-    TRY(disk_.take_time(MachineDisk::Kind::kSync, bytes, {"sync", path_}));
-    if (!state_.sync_file(inode_, covered)) {
-      machine_.world().trace().record(machine_.actor(), "fault", fmt::format("sync of {} fails", path_));
-      return state_.report(ErrorCode::kIo, fmt::format("syncing {}: input/output error", path_));
-    }
-    machine_.world().trace().detail(machine_.actor(), "disk", "{}: synced", path_);
-    return {};
-  }
-
-  Machine& machine_;
-  MachineDisk& disk_;
-  DiskState& state_;
-  std::shared_ptr<Inode> inode_;
-  std::string path_;
-  bool writable_;
-};
+  trace.detail(machine_.actor(), "disk", "{}{}: synced", directory ? "directory " : "", path.empty() ? "/" : path);
+  return {};
+}
 
 Result<std::unique_ptr<env::File>> MachineDisk::open(const std::string& path, env::OpenMode mode) {
   TRY(env::check_path(path, false));
@@ -220,7 +119,7 @@ Result<std::unique_ptr<env::File>> MachineDisk::open(const std::string& path, en
     if (!at.directory) return fail(ErrorCode::kNotFound, fmt::format("creating {}: no such directory", path));
     if (!state_.has_room_for_entry())
       return state_.report(ErrorCode::kNoSpace, fmt::format("creating {}: no space left on device", path));
-    inode = state_.tree_.make(at, false);
+    inode = state_.file_system().make(at, false);
     machine_.world().trace().detail(machine_.actor(), "disk", "{}: created", path);
   } else if (!inode) {
     return fail(ErrorCode::kNotFound, fmt::format("opening {}: no such file or directory", path));
@@ -257,7 +156,7 @@ Result<void> MachineDisk::make_dir(const std::string& path) {
     return fail(ErrorCode::kNotFound, fmt::format("making directory {}: no such parent directory", path));
   if (!state_.has_room_for_entry())
     return state_.report(ErrorCode::kNoSpace, fmt::format("making directory {}: no space left on device", path));
-  state_.tree_.make(at, true);
+  state_.file_system().make(at, true);
   return {};
 }
 
@@ -274,7 +173,7 @@ Result<void> MachineDisk::rename(const std::string& from, const std::string& to)
     return fail(ErrorCode::kExists, fmt::format("renaming {} to {}: only a file replaces a file", from, to));
   if (old.inode->directory && to.starts_with(from + '/'))
     return fail(ErrorCode::kInvalid, fmt::format("renaming {} to {}: into itself", from, to));
-  state_.tree_.rename(old, now);
+  state_.file_system().rename(old, now);
   machine_.world().trace().detail(machine_.actor(), "disk", "{}: renamed to {}", from, to);
   return {};
 }
@@ -288,16 +187,20 @@ Result<void> MachineDisk::remove(const std::string& path) {
     return fail(ErrorCode::kExists, fmt::format("removing {}: the directory is not empty", path));
   if (what.inode->locked_by_boot == machine_.boots())
     return fail(ErrorCode::kBusy, fmt::format("removing {}: the directory is in use", path));
-  state_.tree_.remove(what);
+  state_.file_system().remove(what);
   machine_.world().trace().detail(machine_.actor(), "disk", "{}: removed", path);
   return {};
 }
 
 Result<void> MachineDisk::sync_dir(const std::string& path) {
   TRY(env::check_path(path, true));
+  const RunningSync running(state_.tree_.find(path));
   TRY(take_time(Kind::kSync, 0, {"sync directory", path}));
   TRY(machine_.process()->take_descriptor_for(path));
-  state_.sync_directory(TRY(directory(path, "syncing")));
+  DiskSync what;
+  what.inode = TRY(directory(path, "syncing"));
+  state_.file_system().begin_sync(what);
+  state_.complete(what);
   machine_.world().trace().detail(machine_.actor(), "disk", "directory {}: synced", path.empty() ? "/" : path);
   return {};
 }

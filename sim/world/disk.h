@@ -41,13 +41,17 @@ class MachineDisk final : public env::Disk {
   void stall_last(WorldTime until);
   size_t open_files() const { return open_files_; }
 
- private:
-  friend class MachineFile;
-  struct Operation;
   enum class Kind : uint8_t { kRead, kWrite, kSync, kMeta };
   // Suspends for the latency of an operation on `bytes` bytes. Returns the operation's number, which names it in
   // decisions. Throws Cancelled if the process crashes meanwhile.
   Result<uint64_t> take_time(Kind kind, uint64_t bytes, const RunTrace::Step& step);
+  // Suspends for the latency of a sync that also writes `bytes` bytes, and completes the sync. kIo: the sync has
+  // failed.
+  Result<void> sync(DiskSync what, std::string_view path, uint64_t bytes = 0);
+
+ private:
+  friend class MachineFile;
+  struct Operation;
   Result<std::shared_ptr<Inode>> directory(const std::string& path, const char* operation);
 
   Machine& machine_;

@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "sim/world/file_system/file_system.h"
 #include "sim/world/world.h"
 
 namespace mneme::sim {
@@ -16,45 +17,26 @@ constexpr uint64_t kPage = FileContent::kPage;
 constexpr uint64_t kHeaderBytes = 64;  // the part of a sector in which many formats have their header
 
 uint64_t whole_pages(uint64_t bytes) { return (bytes + kPage - 1) / kPage * kPage; }
-// A small draw gives the newest version, so a small draw means no damage.
-uint64_t pick_version(uint64_t drawn, uint64_t versions) { return versions - 1 - Fate::scale(drawn, versions); }
 
 }  // namespace
 
 DiskState::DiskState(World& world, uint32_t actor, DiskOptions options)
-    : world_(world), actor_(actor), options_(options) {}
+    : world_(world),
+      actor_(actor),
+      options_(options),
+      file_system_(std::make_unique<FileSystem>(world, actor, options.file_system, tree_)) {}
 
-void DiskState::settle(Inode& inode, uint64_t size_version, Choice choice, uint64_t cause) {
-  // A sector's number would name it differently if something earlier were missing in the file.
-  uint64_t nth = 0;
-  inode.content.settle(size_version, [&](uint64_t, uint64_t versions) {
-    return pick_version(world_.choose(choice, (uint64_t{actor_} << 48) + cause, inode.number, ++nth), versions);
-  });
-}
+DiskState::~DiskState() = default;
 
 void DiskState::power_loss() {
   const uint64_t cause = power_losses_.next(world_.now());
   const bool loses_all = !promises_.empty() && world_.chance(500'000, Choice::kBrokenPromise, actor_, cause);
-  promises_.clear();
-  tree_.lose_unsynced(
-      [&](size_t i) { return !loses_all && world_.chance(500'000, Choice::kTornEntry, actor_, cause, i); });
-  for (auto& [path, inode] : tree_.durable()) {
-    if (inode->directory) continue;
-    const uint64_t sizes = inode->content.size_versions();
-    uint64_t size = 0;
-    if (sizes > 1 && !loses_all)
-      size = pick_version(world_.choose(Choice::kTornSize, (uint64_t{actor_} << 48) + cause, inode->number), sizes);
-    if (loses_all)
-      inode->content.settle(0, [](uint64_t, uint64_t) { return uint64_t{0}; });
-    else
-      settle(*inode, size, Choice::kTornSector, cause);
-    inode->content.evict();
-  }
+  file_system_->power_loss(cause, std::exchange(promises_, {}), loses_all);
 }
 
 void DiskState::wipe() {
   promises_.clear();
-  tree_.become(DiskTree());
+  file_system_->become(DiskTree());
 }
 
 static std::string describe(const DiskTree& tree) {
@@ -68,6 +50,7 @@ static std::string describe(const DiskTree& tree) {
 }
 
 std::string DiskState::take_copy() {
+  file_system_->catch_up();
   copy_ = tree_.copy_of_durable();
   return describe(*copy_);
 }
@@ -75,13 +58,14 @@ std::string DiskState::take_copy() {
 std::string DiskState::restore_copy() {
   if (!copy_) return "";
   promises_.clear();
-  tree_.become(*copy_);
+  file_system_->become(*copy_);
   return describe(tree_);
 }
 
 // --- Damage
 
 std::pair<std::string, std::shared_ptr<Inode>> DiskState::pick_file(uint64_t cause, std::string_view under) const {
+  file_system_->catch_up();
   std::vector<std::pair<std::string, std::shared_ptr<Inode>>> files;
   for (auto& [path, inode] : tree_.durable())
     if (path.starts_with(under) && !inode->directory && !inode->content.durable().empty() && tree_.find(path) == inode)
@@ -191,17 +175,21 @@ std::string DiskState::evict() {
 
 // --- Syncs
 
-bool DiskState::sync_file(const std::shared_ptr<Inode>& inode, uint64_t operations) {
-  if (std::exchange(failures.next_sync, false)) {
-    settle(*inode, inode->content.size_versions() - 1, Choice::kFailedSyncSector, operations_.next(world_.now()));
+bool DiskState::complete(const DiskSync& sync) {
+  const std::shared_ptr<Inode>& inode = sync.inode;
+  if (!inode->directory && std::exchange(failures.next_sync, false)) {
+    file_system_->fail_sync(sync, operations_.next(world_.now()));
     return false;
   }
   if (failures.lying) {
-    promise(inode, operations);
+    promises_.push_back(sync);
     return true;
   }
   keep_promises();
-  const std::vector<FileContent::Run> runs = inode->content.unsynced_writes(operations);
+  std::vector<FileContent::Run> runs = inode->content.unsynced_writes(sync.operations);
+  std::erase_if(runs, [&](const FileContent::Run& run) {
+    return run.first * kSector >= sync.range.end || (run.first + run.count) * kSector <= sync.range.begin;
+  });
   if (!runs.empty()) {
     last_written_ = inode;
     last_run_ = runs.back();
@@ -209,34 +197,15 @@ bool DiskState::sync_file(const std::shared_ptr<Inode>& inode, uint64_t operatio
   if (!strays_.empty() && !runs.empty()) {
     const Stray stray = strays_.front();
     strays_.erase(strays_.begin());
-    sync_with_stray(*inode, operations, pick_run(runs, stray.cause), stray);
+    sync_with_stray(sync, pick_run(runs, stray.cause), stray);
   } else {
-    inode->content.sync(operations);
+    file_system_->end_sync(sync);
   }
   return true;
 }
 
-void DiskState::sync_directory(const std::shared_ptr<Inode>& directory) {
-  if (failures.lying) return promise(directory, 0);
-  keep_promises();
-  tree_.sync(*directory);
-}
-
-void DiskState::promise(const std::shared_ptr<Inode>& inode, uint64_t operations) {
-  auto known = std::find_if(promises_.begin(), promises_.end(), [&](const Promise& p) { return p.inode == inode; });
-  if (known == promises_.end())
-    promises_.push_back({inode, operations});
-  else
-    known->operations = std::max(known->operations, operations);
-}
-
 void DiskState::keep_promises() {
-  for (const Promise& promise : promises_) {
-    if (promise.inode->directory)
-      tree_.sync(*promise.inode);
-    else
-      promise.inode->content.sync(promise.operations);
-  }
+  for (const DiskSync& sync : promises_) file_system_->end_sync(sync);
   promises_.clear();
 }
 
@@ -251,14 +220,15 @@ FileContent::Run DiskState::pick_run(const std::vector<FileContent::Run>& runs, 
   return {run.first + skipped, 1 + pick(3, run.count - skipped)};
 }
 
-void DiskState::sync_with_stray(Inode& inode, uint64_t operations, const FileContent::Run& run, const Stray& stray) {
+void DiskState::sync_with_stray(const DiskSync& sync, const FileContent::Run& run, const Stray& stray) {
+  Inode& inode = *sync.inode;
   auto sectors = [&] {
     std::vector<FileContent::DurableSector> contents;
     for (uint64_t i = 0; i < run.count; ++i) contents.push_back(inode.content.durable_sector(run.first + i));
     return contents;
   };
   const std::vector<FileContent::DurableSector> before = sectors();
-  inode.content.sync(operations);
+  file_system_->end_sync(sync);
   const std::vector<FileContent::DurableSector> after = sectors();
   for (uint64_t i = 0; i < run.count; ++i) inode.content.overwrite(run.first + i, before[i]);
   std::string sentence =
@@ -318,7 +288,9 @@ std::vector<DiskState::File> DiskState::files() const {
 
 uint64_t DiskState::bytes_used() const {
   uint64_t total = 0;
-  for (auto& [path, inode] : tree_.cached()) total += whole_pages(inode->content.size());
+  std::set<uint64_t> counted;  // a file can have several names
+  for (auto& [path, inode] : tree_.cached())
+    if (counted.insert(inode->number).second) total += whole_pages(inode->content.size());
   return total;
 }
 

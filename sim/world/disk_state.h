@@ -10,7 +10,7 @@
 //   - Power loss: any part of the unsynced operations may survive that includes, for every operation, those that it
 //     depends on. Every such part occurs in some run. file_content.h has the dependencies of sectors and sizes,
 //     disk_tree.h those of directory entries. A sector (512 bytes) is written wholly or not at all. A file's content,
-//     size and directory entries are independent. Stricter file systems (ext4 with journal and data=ordered) leave only
+//     size and directory entries are independent. With FileSystemKind::kExt4 (file_system/journal.h), it leaves only
 //     some of these states. Not modelled: a file that shows old content of other files (ext4 with data=writeback;
 //     Pillai et al., OSDI '14).
 //   - Failed sync: each sector that should have been written has any one of its versions, and the new size is durable.
@@ -55,7 +55,28 @@
 
 namespace mneme::sim {
 
+class FileSystem;
 class World;
+
+// What survives a power loss without a sync; see docs/FILE-SYSTEMS.md.
+enum class FileSystemKind : uint8_t { kPosix, kExt4 };
+
+// The bytes [begin, end) of a file; by default, all.
+struct FileRange {
+  uint64_t begin = 0;
+  uint64_t end = UINT64_MAX;
+  bool is_all() const { return begin == 0 && end == UINT64_MAX; }
+};
+
+// One sync of a file or directory, from its call until it takes effect.
+struct DiskSync {
+  std::shared_ptr<Inode> inode;
+  FileRange range{};
+  bool with_attributes = false;  // fsync() instead of fdatasync()
+  // FileSystem::begin_sync() sets these, because a sync covers only what happened before its call.
+  uint64_t operations = 0;  // on the file
+  uint64_t records = 0;     // of the journal
+};
 
 struct DiskOptions {
   // An operation takes once to twice its base latency, plus 0.5 ns per byte. With a probability of tail_ppm, up to
@@ -65,6 +86,7 @@ struct DiskOptions {
   int64_t read_ns = 60'000;
   int64_t tail_ns = 10'000'000;
   uint32_t tail_ppm = 5'000;
+  FileSystemKind file_system = FileSystemKind::kPosix;
 };
 
 // Faults that last until a fault plan takes them back.
@@ -83,6 +105,7 @@ struct DiskFailures {
 class DiskState {
  public:
   DiskState(World& world, uint32_t actor, DiskOptions options);
+  ~DiskState();
 
   DiskFailures failures;
   // Ends all lasting faults, and cancels stray writes that have not happened yet.
@@ -146,6 +169,12 @@ class DiskState {
   const DiskTree& tree() const { return tree_; }
   const DiskOptions& options() const { return options_; }
 
+  // For stock programs, which need more than env::Disk offers.
+  FileSystem& file_system() { return *file_system_; }
+  bool has_room_for_entry() const {
+    return !failures.full && (failures.space == UINT64_MAX || bytes_used() < failures.space);
+  }
+
  private:
   friend class MachineDisk;
   friend class MachineFile;
@@ -154,38 +183,27 @@ class DiskState {
     uint64_t cause;
     bool misdirected;
   };
-  // What lying syncs of one file or directory reported as durable.
-  struct Promise {
-    std::shared_ptr<Inode> inode;
-    uint64_t operations;  // FileContent::operations() that the syncs covered; 0 for a directory
-  };
 
   std::unexpected<Error> report(ErrorCode code, std::string message) {
     ++errors_;
     return fail(code, std::move(message));
   }
-  // Completes a sync that covers the first `operations` operations on the file. False: the sync fails.
-  bool sync_file(const std::shared_ptr<Inode>& inode, uint64_t operations);
-  void sync_directory(const std::shared_ptr<Inode>& directory);
-  void promise(const std::shared_ptr<Inode>& inode, uint64_t operations);
-  void sync_with_stray(Inode& inode, uint64_t operations, const FileContent::Run& run, const Stray& stray);
+  bool complete(const DiskSync& sync);  // false: the sync fails
+  void sync_with_stray(const DiskSync& sync, const FileContent::Run& run, const Stray& stray);
   FileContent::Run pick_run(const std::vector<FileContent::Run>& runs, uint64_t cause) const;
   std::string misdirect(const std::vector<FileContent::DurableSector>& sectors, const Inode& from, uint64_t first,
                         uint64_t cause);
-  void settle(Inode& inode, uint64_t size_version, Choice choice, uint64_t cause);
   // Chooses a durable file that is not empty, with its path; nullptr: there is none.
   std::pair<std::string, std::shared_ptr<Inode>> pick_file(uint64_t cause, std::string_view under = {}) const;
   uint64_t pick_sector(const Inode& inode, uint64_t cause) const;
   uint64_t room(const Inode& inode) const;  // the size to which the file may grow
-  bool has_room_for_entry() const {
-    return !failures.full && (failures.space == UINT64_MAX || bytes_used() < failures.space);
-  }
 
   World& world_;
   uint32_t actor_;
   DiskOptions options_;
   DiskTree tree_;
-  std::optional<DiskTree> copy_;  // see take_copy()
+  std::unique_ptr<FileSystem> file_system_;  // makes all changes of tree_ and its files, except for damage
+  std::optional<DiskTree> copy_;             // see take_copy()
   uint64_t errors_ = 0;
   TimedCount power_losses_;
   TimedCount operations_;  // of all processes; see MachineDisk::take_time
@@ -193,7 +211,7 @@ class DiskState {
   std::string damaged_path_;
   std::weak_ptr<Inode> last_written_;  // the file of the last durable write
   FileContent::Run last_run_;          // its sectors
-  std::vector<Promise> promises_;
+  std::vector<DiskSync> promises_;     // lying syncs
 };
 
 }  // namespace mneme::sim

@@ -26,13 +26,18 @@ Listing list_all(const Inode& root, Inode::Entries Inode::*entries) {
   return listing;
 }
 
-std::shared_ptr<Inode> copy_durable(const Inode& from) {
-  auto copy = std::make_shared<Inode>();
+// `copies`: by number, so that hard links stay one file.
+std::shared_ptr<Inode> copy_durable(const Inode& from, std::map<uint64_t, std::shared_ptr<Inode>>& copies) {
+  std::shared_ptr<Inode>& copy = copies[from.number];
+  if (copy) return copy;
+  copy = std::make_shared<Inode>();
+  copy->attributes = from.attributes;
+  copy->target = from.target;
   copy->number = from.number;
   copy->directory = from.directory;
   copy->content = FileContent(from.content.durable());
   for (auto& [name, inode] : from.durable_entries) {
-    auto below = copy_durable(*inode);
+    auto below = copy_durable(*inode, copies);
     below->durable_parent = copy;
     copy->durable_entries[name] = std::move(below);
   }
@@ -49,7 +54,7 @@ std::shared_ptr<Inode> DiskTree::find(const std::string& path) const {
 }
 
 DiskTree::Place DiskTree::place(const std::string& path) const {
-  Place at{root_, "", nullptr};
+  Place at{root_, "", nullptr, path};
   for (size_t begin = 0;;) {
     const size_t end = std::min(path.find('/', begin), path.size());
     at.name = path.substr(begin, end - begin);
@@ -70,30 +75,72 @@ void DiskTree::apply(Change change) {
     else
       directory->entries.erase(name);
   }
+  change.number = changes_made_++;
   changes_.push_back(std::move(change));
+}
+
+std::shared_ptr<Inode> DiskTree::make_unnamed() {
+  auto inode = std::make_shared<Inode>();
+  inode->number = ++inodes_;
+  return inode;
 }
 
 std::shared_ptr<Inode> DiskTree::make(const Place& at, bool directory) {
   CHECK(at.directory && !at.inode);
-  auto inode = std::make_shared<Inode>();
-  inode->number = ++inodes_;
+  auto inode = make_unnamed();
   inode->directory = directory;
-  apply({.entries = {{at.directory, at.name, inode}}, .made = directory ? inode : nullptr});
+  apply({.kind = Change::Kind::kCreation,
+         .subject = inode,
+         .path = at.path,
+         .entries = {{at.directory, at.name, inode}},
+         .made = directory ? inode : nullptr});
   return inode;
+}
+
+void DiskTree::link(const Place& at, const std::shared_ptr<Inode>& file) {
+  CHECK(at.directory && !at.inode && !file->directory);
+  apply({.kind = Change::Kind::kLink, .subject = file, .path = at.path, .entries = {{at.directory, at.name, file}}});
 }
 
 void DiskTree::remove(const Place& what) {
   CHECK(what.inode && what.inode->entries.empty());
-  apply({.entries = {{what.directory, what.name, nullptr}}, .removed = what.inode->directory ? what.inode : nullptr});
+  apply({.kind = Change::Kind::kRemoval,
+         .subject = what.inode,
+         .path = what.path,
+         .entries = {{what.directory, what.name, nullptr}},
+         .removed = what.inode->directory ? what.inode : nullptr});
 }
 
 void DiskTree::rename(const Place& from, const Place& to) {
   CHECK(from.inode && to.directory);
-  CHECK(!to.inode || (!from.inode->directory && !to.inode->directory));
+  CHECK(!to.inode || (from.inode->directory == to.inode->directory && to.inode->entries.empty()));
   const bool moves = from.directory != to.directory;
-  apply({.entries = {{from.directory, from.name, nullptr}, {to.directory, to.name, from.inode}},
+  apply({.kind = Change::Kind::kRename,
+         .subject = from.inode,
+         .path = from.path,
+         .new_path = to.path,
+         .entries = {{from.directory, from.name, nullptr}, {to.directory, to.name, from.inode}},
+         .removed = from.inode->directory ? to.inode : nullptr,
          .moved_to = moves ? to.directory : nullptr,
          .moves_directory = moves && from.inode->directory});
+}
+
+void DiskTree::exchange(const Place& one, const Place& other) {
+  CHECK(one.inode && other.inode);
+  apply({.kind = Change::Kind::kExchange,
+         .subject = one.inode,
+         .path = one.path,
+         .new_path = other.path,
+         .entries = {{one.directory, one.name, other.inode}, {other.directory, other.name, one.inode}},
+         .moves_directory = one.inode->directory || other.inode->directory});
+}
+
+void DiskTree::set_attributes(const std::shared_ptr<Inode>& inode, const std::string& path,
+                              const FileAttributes& attributes) {
+  apply({.kind = Change::Kind::kAttributes,
+         .subject = inode,
+         .path = path,
+         .before = std::exchange(inode->attributes, attributes)});
 }
 
 void DiskTree::hold(const Change& change) {
@@ -108,6 +155,8 @@ void DiskTree::hold(const Change& change) {
 }
 
 bool DiskTree::needs(const Change& change, const Change& earlier) const {
+  if (change.kind == Change::Kind::kExchange) return true;
+  if (change.kind == Change::Kind::kAttributes) return earlier.kind == change.kind && earlier.subject == change.subject;
   for (const Change::Entry& its : earlier.entries) {
     if (its.directory == change.removed) return true;
     for (const Change::Entry& entry : change.entries)
@@ -134,6 +183,7 @@ void DiskTree::sync(const Inode& directory) {
   std::vector<bool> held(changes_.size());
   for (size_t i = changes_.size(); i-- > 0;) {
     for (const Change::Entry& entry : changes_[i].entries) held[i] = held[i] || entry.directory.get() == &directory;
+    if (changes_[i].kind == Change::Kind::kAttributes && changes_[i].subject.get() == &directory) held[i] = true;
     if (held[i]) add_needed(i, held);
   }
   size_t kept = 0;
@@ -146,17 +196,32 @@ void DiskTree::sync(const Inode& directory) {
   changes_.resize(kept);
 }
 
-void DiskTree::lose_unsynced(const std::function<bool(size_t change)>& holds) {
+void DiskTree::commit(uint64_t changes) {
+  auto end = changes_.begin();
+  for (; end != changes_.end() && end->number < changes; ++end) hold(*end);
+  changes_.erase(changes_.begin(), end);
+}
+
+void DiskTree::lose_unsynced(const std::function<bool(size_t change)>& holds) { take_lost(holds); }
+
+std::vector<DiskTree::Change> DiskTree::take_lost(const std::function<bool(size_t change)>& holds) {
   std::vector<bool> held(changes_.size());
   for (size_t i = changes_.size(); i-- > 0;) {
     held[i] = held[i] || holds(i);
     if (held[i]) add_needed(i, held);
+    if (!held[i] && changes_[i].kind == Change::Kind::kAttributes) changes_[i].subject->attributes = changes_[i].before;
   }
-  for (size_t i = 0; i < changes_.size(); ++i)
-    if (held[i]) hold(changes_[i]);
+  std::vector<Change> lost;
+  for (size_t i = 0; i < changes_.size(); ++i) {
+    if (held[i])
+      hold(changes_[i]);
+    else
+      lost.push_back(std::move(changes_[i]));
+  }
   changes_.clear();
   root_->entries = root_->durable_entries;
   for (auto& [path, inode] : durable()) inode->entries = inode->durable_entries;
+  return lost;
 }
 
 std::vector<std::pair<std::string, std::shared_ptr<Inode>>> DiskTree::durable() const {
@@ -169,12 +234,13 @@ std::vector<std::pair<std::string, std::shared_ptr<Inode>>> DiskTree::cached() c
 
 DiskTree DiskTree::copy_of_durable() const {
   DiskTree copy;
-  copy.root_ = copy_durable(*root_);
+  copy.become(*this);
   return copy;
 }
 
 void DiskTree::become(const DiskTree& other) {
-  root_ = copy_durable(*other.root_);
+  std::map<uint64_t, std::shared_ptr<Inode>> copies;
+  root_ = copy_durable(*other.root_, copies);
   changes_.clear();
 }
 

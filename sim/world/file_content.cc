@@ -1,6 +1,7 @@
 #include "sim/world/file_content.h"
 
 #include <algorithm>
+#include <map>
 
 #include "core/base/check.h"
 
@@ -119,38 +120,38 @@ uint64_t FileContent::settle_size(uint64_t size_version) {
 
 void FileContent::settle(uint64_t size_version,
                          const std::function<uint64_t(uint64_t sector, uint64_t versions)>& choose) {
+  settle_writes(size_version,
+                [&](uint64_t sector, std::span<const uint64_t> writes) { return choose(sector, writes.size() + 1); });
+}
+
+void FileContent::settle_writes(uint64_t size_version, const ChooseWrite& choose) {
   const uint64_t held_sizes = settle_size(size_version);
-  std::vector<uint64_t> written;
-  for (const Operation& operation : pending_)
-    if (operation.is_write())
-      for (uint64_t sector = operation.first_sector(); sector < operation.end_sector(); ++sector)
-        if (sector * kSector < durable_.size()) written.push_back(sector);
-  std::sort(written.begin(), written.end());
-  written.erase(std::unique(written.begin(), written.end()), written.end());
-  for (uint64_t sector : written) settle_sector(sector, held_sizes, choose);
+  std::map<uint64_t, std::vector<uint64_t>> written;  // by sector: the writes that may survive
+  std::vector<size_t> held_cuts;
+  uint64_t end = sectors_of(durable_.size());
+  for (size_t i = 0; i < pending_.size(); ++i) {
+    const Operation& operation = pending_[i];
+    const bool cuts = operation.new_size < operation.old_size;
+    if (cuts && i < held_sizes) held_cuts.push_back(i);
+    if (cuts && i >= held_sizes) end = std::min(end, sectors_of(operation.new_size));
+    for (uint64_t sector = operation.first_sector(); sector < std::min(operation.end_sector(), end); ++sector)
+      written[sector].push_back(done_ + i);
+  }
+  for (const auto& [sector, writes] : written) {
+    const uint64_t chosen = choose(sector, writes);
+    CHECK(chosen <= writes.size());
+    if (chosen == 0) continue;
+    const uint64_t write = writes[chosen - 1];
+    SparseBytes::Content content = version(write, sector);
+    for (const size_t i : held_cuts)
+      if (done_ + i > write) content = cut(std::move(content), sector, pending_[i].new_size);
+    durable_.put_sector(sector, std::move(content));
+    unreadable_.erase(sector);
+  }
   done_ += pending_.size();
   pending_.clear();
   versions_.clear();
   touched_end_ = 0;
-}
-
-void FileContent::settle_sector(uint64_t sector, uint64_t held_sizes,
-                                const std::function<uint64_t(uint64_t sector, uint64_t versions)>& choose) {
-  std::vector<size_t> writes;
-  for (size_t i = 0; i < pending_.size(); ++i) {
-    if (i >= held_sizes && pending_[i].cuts_off(sector)) break;
-    if (pending_[i].writes(sector)) writes.push_back(i);
-  }
-  if (writes.empty()) return;
-  const uint64_t chosen = choose(sector, writes.size() + 1);
-  CHECK(chosen <= writes.size());
-  if (chosen == 0) return;
-  const size_t write = writes[chosen - 1];
-  SparseBytes::Content content = version(done_ + write, sector);
-  for (size_t i = write + 1; i < held_sizes; ++i)
-    if (pending_[i].cuts(sector)) content = cut(std::move(content), sector, pending_[i].new_size);
-  durable_.put_sector(sector, std::move(content));
-  unreadable_.erase(sector);
 }
 
 void FileContent::evict() {

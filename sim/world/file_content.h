@@ -21,6 +21,7 @@
 #include <functional>
 #include <optional>
 #include <set>
+#include <span>
 #include <vector>
 
 #include "sim/world/sparse_bytes.h"
@@ -37,6 +38,22 @@ class FileContent {
     uint64_t count = 0;
   };
 
+  // An unsynced write or truncation.
+  struct Operation {
+    uint64_t begin = 0;  // written bytes are [begin, end); empty for a truncation
+    uint64_t end = 0;
+    uint64_t old_size = 0;
+    uint64_t new_size = 0;
+    bool is_write() const { return begin < end; }
+    uint64_t first_sector() const { return begin / kSector; }
+    uint64_t end_sector() const { return (end + kSector - 1) / kSector; }
+    bool writes(uint64_t sector) const { return is_write() && first_sector() <= sector && sector < end_sector(); }
+    // Whether a truncation removes bytes of the sector.
+    bool cuts(uint64_t sector) const { return new_size < old_size && new_size < (sector + 1) * kSector; }
+    uint64_t growth_begin() const { return std::max(old_size, begin); }
+    uint64_t size_steps() const;  // sizes that the file passes through: one per page that a write adds
+  };
+
   FileContent() = default;
   explicit FileContent(const SparseBytes& durable) : cached_(durable), durable_(durable) {}
 
@@ -49,6 +66,10 @@ class FileContent {
 
   // Number of writes and truncations so far. A sync that is called now covers all of them.
   uint64_t operations() const { return done_ + pending_.size(); }
+  // The unsynced operations, oldest first. Operations are numbered from 0, and the first of these has the number
+  // synced_operations().
+  std::span<const Operation> unsynced() const { return pending_; }
+  uint64_t synced_operations() const { return done_; }
   // Makes the first `operations` operations durable. No effect if they already are.
   void sync(uint64_t operations);
   // The writes that sync(operations) would make durable, each as its sectors.
@@ -61,6 +82,9 @@ class FileContent {
   // evict().
   uint64_t size_versions() const;
   void settle(uint64_t size_version, const std::function<uint64_t(uint64_t sector, uint64_t versions)>& choose);
+  // The same, but choose() gets the numbers of the operations that made versions 1, 2... of the sector.
+  using ChooseWrite = std::function<uint64_t(uint64_t sector, std::span<const uint64_t> writes)>;
+  void settle_writes(uint64_t size_version, const ChooseWrite& choose);
   // Drops the clean part of the cache: later reads return the durable bytes with the unsynced operations applied.
   void evict();
 
@@ -79,22 +103,6 @@ class FileContent {
   std::optional<uint64_t> unreadable_in(uint64_t begin, uint64_t end) const;
 
  private:
-  // An unsynced write or truncation.
-  struct Operation {
-    uint64_t begin = 0;  // written bytes are [begin, end); empty for a truncation
-    uint64_t end = 0;
-    uint64_t old_size = 0;
-    uint64_t new_size = 0;
-    bool is_write() const { return begin < end; }
-    uint64_t first_sector() const { return begin / kSector; }
-    uint64_t end_sector() const { return (end + kSector - 1) / kSector; }
-    bool writes(uint64_t sector) const { return is_write() && first_sector() <= sector && sector < end_sector(); }
-    // Whether a truncation removes bytes of the sector, or all of it.
-    bool cuts(uint64_t sector) const { return new_size < old_size && new_size < (sector + 1) * kSector; }
-    bool cuts_off(uint64_t sector) const { return new_size < old_size && new_size <= sector * kSector; }
-    uint64_t growth_begin() const { return std::max(old_size, begin); }
-    uint64_t size_steps() const;  // sizes that the file passes through: one per page that a write adds
-  };
   // The content of a sector between two unsynced operations that change it. Operations are numbered from 0.
   struct Version {
     uint64_t since;  // the operation that produced the content
@@ -107,8 +115,6 @@ class FileContent {
   SparseBytes::Content version(uint64_t operation, uint64_t sector) const;
   // Returns how many unsynced operations have their change of the size on the disk.
   uint64_t settle_size(uint64_t size_version);
-  void settle_sector(uint64_t sector, uint64_t held_sizes,
-                     const std::function<uint64_t(uint64_t sector, uint64_t versions)>& choose);
 
   SparseBytes cached_;
   SparseBytes durable_;

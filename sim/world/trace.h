@@ -23,6 +23,14 @@
 
 namespace mneme::sim {
 
+// Something that a power loss has undone on a machine's disk.
+struct DiskLoss {
+  std::string path;
+  std::string what;         // "the folder etcd, with 4 files"
+  std::string saved_by;     // "fsync of the data folder"
+  bool ext4_keeps = false;  // after the same calls, at the same times
+};
+
 // Receives the log lines of a run: those of its processes and faults and, at level kDebug, of its network and disks.
 class Recorder {
  public:
@@ -36,6 +44,8 @@ class Recorder {
                           std::string_view area, std::string_view text) {
     line(at, actor, level, area, text);
   }
+  // Called at a power loss, for each thing that the machine's disk has lost.
+  virtual void disk_loss(WorldTime /*at*/, uint32_t /*actor*/, const DiskLoss& /*loss*/) {}
 };
 
 class RunTrace {
@@ -82,6 +92,10 @@ class RunTrace {
       recorder_->event_line({env::TraceEvent::kFaultOver}, later_.begin()->first, 0, env::Level::kNotice, "world",
                             later_.begin()->second);
     recorder_->event_line(event, now_, actor, level, area, text);
+  }
+  void record_loss(uint32_t actor, const DiskLoss& loss) {
+    record(actor, "disk", "loses " + loss.what, env::Level::kInfo);
+    if (recorder_) recorder_->disk_loss(now_, actor, loss);
   }
   // Records a line of the world at a later time, for a fault that ends without an event. The Recorder receives the line
   // together with the first one that is recorded from then on.

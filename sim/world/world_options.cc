@@ -58,6 +58,7 @@ MachineOptions server_options(const Options& o, const Fate& fate, uint32_t n) {
   const uint64_t slower = fate.between(0, static_cast<uint64_t>(o[WorldOption::sync_spread]), Choice::kMachine, n, 0);
   machine.disk.sync_ns = o[WorldOption::sync_latency] * 1000 * static_cast<int64_t>(1 + slower);
   machine.disk.write_ns = machine.disk.sync_ns / 10;
+  machine.disk.file_system = static_cast<FileSystemKind>(o[WorldOption::file_system]);
   return machine;
 }
 

@@ -1,0 +1,73 @@
+// Makes the changes of a simulated disk's tree and files, and decides when they become durable.
+//
+//   file_system.write(inode, 0, bytes);
+//   DiskSync sync{inode};
+//   file_system.begin_sync(sync);   // time passes, and other fibers may write
+//   file_system.end_sync(sync);
+//
+// With kPosix, only syncs make anything durable, and a power loss leaves any state that disk_tree.h and file_content.h
+// allow. With kExt4, journal.h decides. Callers check names and space first, and add latencies. Nothing here suspends.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+
+#include "sim/world/file_system/journal.h"
+
+namespace mneme::sim {
+
+class FileSystem {
+ public:
+  FileSystem(World& world, uint32_t actor, FileSystemKind kind, DiskTree& tree);
+
+  // As those of DiskTree.
+  using Place = DiskTree::Place;
+  std::shared_ptr<Inode> make(const Place& at, bool directory);
+  std::shared_ptr<Inode> make_unnamed() { return tree_.make_unnamed(); }
+  void link(const Place& at, const std::shared_ptr<Inode>& file);
+  void remove(const Place& what);
+  void rename(const Place& from, const Place& to);
+  void exchange(const Place& one, const Place& other);
+  void set_attributes(const std::shared_ptr<Inode>& inode, const std::string& path, const FileAttributes& attributes);
+  void become(const DiskTree& other);
+
+  // As those of FileContent.
+  void write(const std::shared_ptr<Inode>& inode, uint64_t offset, ByteView data);
+  void truncate(const std::shared_ptr<Inode>& inode, uint64_t size);
+
+  // These two promise nothing in POSIX. On ext4, the data is durable with the next commit.
+  void start_writeback(const std::shared_ptr<Inode>& inode, FileRange range);
+  void closed_after_truncation(const std::shared_ptr<Inode>& inode);
+
+  void begin_sync(DiskSync& sync);
+  void end_sync(const DiskSync& sync);
+  // Ends the sync as a failed one (disk_state.h). `cause` names the decisions.
+  void fail_sync(const DiskSync& sync, uint64_t cause);
+  // Does the background work that is due. Call before looking at durable bytes.
+  void catch_up();
+  // Reports the losses to the trace. `lies`: syncs that have returned without an effect. `loses_all`: nothing survives
+  // that need not.
+  void power_loss(uint64_t cause, std::span<const DiskSync> lies, bool loses_all);
+
+ private:
+  void change_tree(const std::function<void()>& change);
+  void follow_journal();
+  const Persisted& persisted(const std::shared_ptr<Inode>& inode);
+  uint64_t key(uint64_t cause) const { return (uint64_t{actor_} << 48) + cause; }
+  void settle(const std::shared_ptr<Inode>& inode, uint64_t size_version, Choice choice, uint64_t cause,
+              const std::function<bool(uint64_t page)>& may_be_newer);
+  std::vector<DiskTree::Change> lose_changes(uint64_t cause, bool loses_all);
+  void lose_content(const std::shared_ptr<Inode>& inode, uint64_t cause, bool loses_all);
+  void restart();
+
+  World& world_;
+  uint32_t actor_;
+  bool is_ext4_;
+  DiskTree& tree_;
+  std::optional<Journal> journal_;        // with kPosix only in a recorded run, for DiskLoss::ext4_keeps
+  std::map<uint64_t, Persisted> ranges_;  // with kPosix, by Inode::number: what syncs of ranges have persisted
+};
+
+}  // namespace mneme::sim
