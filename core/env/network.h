@@ -67,6 +67,9 @@ class Stream {
   virtual const Address& peer() const = 0;
   // Unique among all streams that this Network has made, for replica::Observer and client::Observer.
   virtual uint64_t id() const = 0;
+  // Names the bytes of the next write, such as "vote, term 3", for traces and diagrams. If that write has several
+  // messages, call once for each. Only observes: nothing is sent, and real streams ignore the name. Does not suspend.
+  virtual void name_message(std::string_view /*name*/) {}
 };
 
 class Listener {

@@ -31,10 +31,16 @@ struct TraceEvent {
     kProcessFailed,  // has ended by itself, with an error
     kAmbushLaid,     // a fault begins to wait; it has another line when it strikes
     kFaultOver,
+    kCall,           // a client calls an operation: "calls GET k3"
+    kReturn,         // "GET k3 -> 5"
+    kFaultHarmless,  // the fault of the last line has found nothing to strike
   };
+  static constexpr int64_t kUnplanned = -1;
+
   Kind kind = kNone;
   std::string part = {};  // of the system, as log lines name it: "group 2"
   uint64_t term = 0;
+  int64_t planned = kUnplanned;  // of kCall and kReturn: the client's item of the plan, see sim::ClientOperation::nth
 };
 
 class Trace : public Probes {

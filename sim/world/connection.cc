@@ -64,16 +64,17 @@ void Connection::add_in_flight(std::vector<Network::InFlight>& all) const {
 void Connection::clear(Pipe& pipe) {
   if (window(pipe.from) == 0) wake(pipe.from);
   pipe.segments.clear();
+  pipe.names.forget_in_flight();
   pipe.backoff = 0;
   pipe.bytes.resize(pipe.begin + pipe.arrived);
   world_.events().cancel(pipe);
   world_.events().cancel(pipe.unanswered);
 }
 
-void Connection::note(int from, std::string_view what) {
+void Connection::note(int from, std::string_view what, size_t bytes) {
   const uint32_t actor = sides_[1 - from].actor;
-  world_.trace().detail(actor, "net", "{} -> {} connection {}: {}", world_.machine(sides_[from].actor).name(),
-                        world_.machine(actor).name(), id_, what);
+  world_.trace().detail(actor, "net", "{} -> {} connection {}: {}{}", world_.machine(sides_[from].actor).name(),
+                        world_.machine(actor).name(), id_, what, pipes_[from].names.of_first(bytes));
 }
 
 int64_t Connection::draw_latency(int from) {
@@ -118,7 +119,7 @@ void Connection::send(int from, ByteView data) {
   Pipe& pipe = pipes_[from];
   switch (std::exchange(pipe.tampering, Tampering::kNone)) {
     case Tampering::kNone: return put(from, data);
-    case Tampering::kOmit: note(from, "left out by an attacker"); return;
+    case Tampering::kOmit: note(from, "left out by an attacker"); return pipe.names.forget_announced();
     case Tampering::kRepeat:
       note(from, "repeated by an attacker");
       put(from, data);
@@ -135,6 +136,7 @@ void Connection::send(int from, ByteView data) {
 
 void Connection::put(int from, ByteView data) {
   Pipe& pipe = pipes_[from];
+  pipe.names.sent(pipe.bytes.size() - pipe.begin - pipe.arrived, data.size());
   pipe.bytes.insert(pipe.bytes.end(), data.begin(), data.end());
   // Bytes written at the same instant leave in one segment.
   if (!pipe.segments.empty()) {
@@ -220,7 +222,7 @@ void Connection::retransmit(int from) {
   } else {
     pipe.backoff = std::min(2 * pipe.backoff, kMostBackoff);
   }
-  note(from, swallowed_ ? "silently dropped" : "lost, to be sent again");
+  note(from, swallowed_ ? "silently dropped" : "lost, to be sent again", segment.bytes);
   segment.at = std::min(next_instant(world_.now() + pipe.backoff), pipe.lost_since + user_timeout(from));
   schedule(pipe);
 }
@@ -299,8 +301,10 @@ void Connection::deliver(int from) {
       rest_after = world_.options().latency_base_ns / 4;
     }
     pipe.arrived += count;
-    if (world_.trace().recording())
-      note(from, fmt::format("{} bytes, sent {} us ago", count, (now - segment.sent_at) / 1000));
+    if (world_.trace().recording()) {
+      note(from, fmt::format("{} bytes, sent {} us ago", count, (now - segment.sent_at) / 1000), count);
+      pipe.names.arrived(count);
+    }
     if (count < segment.bytes) {
       segment.bytes -= count;
       segment.at = now + rest_after;

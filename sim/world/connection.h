@@ -11,6 +11,7 @@
 #include "core/fiber/sync.h"
 #include "sim/world/link.h"
 #include "sim/world/machine.h"
+#include "sim/world/message_names.h"
 #include "sim/world/network.h"
 #include "sim/world/world.h"
 
@@ -43,6 +44,9 @@ class Connection {
   // How many bytes `from` may send now.
   size_t window(int from) const;
   void send(int from, ByteView data);
+  void name_message(int from, std::string_view name) {
+    if (world_.trace().recording()) pipes_[from].names.announce(name);
+  }
   // Bytes that have arrived for `side` and were not read. receive() removes and returns as many as fit.
   size_t unread(int side) const { return pipes_[1 - side].arrived; }
   size_t receive(int side, std::span<uint8_t> into);
@@ -132,6 +136,7 @@ class Connection {
     size_t arrived = 0;
     TimedCount sent;
     TimedCount delivered;
+    MessageNames names;  // empty unless the trace is recorded
   };
   uint64_t cause(int from) const { return cause_ * 2 + static_cast<uint64_t>(from); }
   // How long bytes may stay unacknowledged before the sender's end breaks.
@@ -157,8 +162,8 @@ class Connection {
   void wake(int side);
   // May destroy this object, so callers must not use it afterwards.
   void forget_if_finished();
-  // Records a trace line for the machine that receives from `from`.
-  void note(int from, std::string_view what);
+  // Records a trace line for the machine that receives from `from`, about the first `bytes` in flight.
+  void note(int from, std::string_view what, size_t bytes = 0);
 
   Network& network_;
   World& world_;
@@ -181,6 +186,9 @@ class MachineStream final : public env::Stream {
   void limit_silence(Duration limit) override { set_timeouts(limit.count(), limit.count()); }
   const env::Address& peer() const override { return peer_; }
   uint64_t id() const override { return id_; }
+  void name_message(std::string_view name) override {
+    if (connection_) connection_->name_message(side_, name);
+  }
 
   // As Connection::set_timeouts(), for programs that set the socket options themselves.
   void set_timeouts(WorldTime user_timeout, WorldTime keep_alive) {
