@@ -8,7 +8,7 @@ set(mneme_public_headers
     core/fiber/fiber.h core/fiber/scope.h core/fiber/sync.h core/fiber/timer.h
     sim/check/checker.h sim/check/formats.h sim/check/history.h
     sim/faults/fault.h sim/faults/faults.h
-    sim/run/inspector.h sim/run/oracles.h sim/run/run.h sim/run/system.h
+    sim/run/inspector.h sim/run/oracles.h sim/run/run.h sim/run/system.h sim/run/workload.h
     sim/world/fate.h sim/world/machine.h sim/world/options.h sim/world/world.h)
 
 # Internal, but installed by release 764077c.

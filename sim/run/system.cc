@@ -14,6 +14,7 @@
 #include "sim/faults/words.h"
 #include "sim/run/brancher.h"
 #include "sim/run/run_control.h"
+#include "sim/run/workload/planned_workload.h"
 #include "sim/world/machine.h"
 #include "sim/world/network.h"
 #include "sim/world/world_options.h"
@@ -65,6 +66,11 @@ class SystemRun final : public Builder, public RunControl, private FaultHost {
   void clients(std::string_view prefix, int64_t count, Program program) override {
     add(clients_, prefix, count, std::move(program));
   }
+  void text_workload(const TextWorkload& workload) override {
+    CHECK(!workload_);  // a system has one workload
+    workload_.emplace(workload);
+    clients("c", workload.clients, [this](Env& env, uint32_t n) { return workload_->run_client(env, n, *this); });
+  }
   void may_damage(int64_t count) override { damaged_disks_ = count; }
   void violated(std::string property, std::string summary) override { found(std::move(property), std::move(summary)); }
   void at_rest(std::function<Verdict()> condition) override { at_rest_.push_back(std::move(condition)); }
@@ -100,8 +106,19 @@ class SystemRun final : public Builder, public RunControl, private FaultHost {
           uint64_t{1} << Fate(recipe_.seed).between(1, targets.servers, Choice::kPlan, 1, static_cast<uint64_t>(i));
     return targets;
   }
-  Result<std::vector<FaultPtr>> plan() const {
+  // Plans the operations, too. Call once.
+  Result<std::vector<FaultPtr>> plan() {
+    if (workload_)
+      TRY(workload_->plan(recipe_.seed, duration(), recipe_.edits));
+    else if (recipe_.edits.written && !recipe_.edits.written->operations.empty())
+      return fail(ErrorCode::kInvalid, "the clients of this system decide themselves what they do");
     return plan_faults(kinds(), Fate(recipe_.seed), options_, targets(), recipe_.edits);
+  }
+  Result<RunPlan> whole_plan() {
+    RunPlan whole{.kinds = kinds(), .targets = targets()};
+    whole.faults = TRY(plan());
+    if (workload_) workload_->add_to(whole);
+    return whole;
   }
   RunResult run(const std::vector<FaultPtr>& faults);
 
@@ -164,6 +181,7 @@ class SystemRun final : public Builder, public RunControl, private FaultHost {
   World world_;
   std::vector<Process> servers_;
   std::vector<Process> clients_;
+  std::optional<PlannedWorkload> workload_;
   std::vector<std::function<Verdict()>> at_rest_;
   int64_t damaged_disks_ = 0;
   fiber::Scope* scope_ = nullptr;
@@ -316,6 +334,7 @@ RunResult SystemRun::run(const std::vector<FaultPtr>& faults) {
           .property = verdict.property,
           .summary = verdict.summary,
           .details = verdict.details,
+          .cause = verdict.verdict == RunVerdict::kFailed && !cut_ ? system_.why(verdict) : "",
           .events = world_.trace().event_count(),
           .operations = verdict.operations,
           .unknown = verdict.unknown,
@@ -332,6 +351,8 @@ RunResult SystemRun::run(const std::vector<FaultPtr>& faults) {
 }
 
 }  // namespace
+
+void Builder::text_workload(const TextWorkload&) { violated("workload", "this Builder cannot plan operations"); }
 
 Verdict linearizable(const check::History& history) {
   const check::Verdict checked = check::check(history);
@@ -382,10 +403,7 @@ SystemKind system_of(std::string name, std::string what, std::span<const OptionS
           },
           .plan = [make](const Recipe& recipe, const Options& fixed) -> Result<RunPlan> {
             const std::unique_ptr<System> system = make();
-            if (recipe.edits.written && !recipe.edits.written->operations.empty())
-              return fail(ErrorCode::kInvalid, "the clients of this system decide themselves what they do");
-            const SystemRun run(*system, recipe, fixed, {});
-            return RunPlan{.faults = TRY(run.plan()), .kinds = kinds(), .targets = run.targets()};
+            return SystemRun(*system, recipe, fixed, {}).whole_plan();
           },
           .servers =
               [make, kind_table = table.get()](const Options& fixed) {

@@ -62,6 +62,8 @@ struct Verdict {
 // succeeded is inconclusive.
 Verdict linearizable(const check::History& history);
 
+struct TextWorkload;  // sim/run/workload.h
+
 // Declares the parts of a system, in build(). The programs may keep a reference and use the const methods and
 // violated() as long as the run lasts.
 class Builder {
@@ -91,6 +93,8 @@ class Builder {
   // When the last fault is over and everything is healed, in the world's time: the option `duration`. Two things stay
   // as they are: half-open connections, so clients need timeouts, and wall clocks that have jumped.
   virtual WorldTime faults_end() const = 0;
+  // For add_workload() of sim/run/workload.h, which adds clients whose operations `shrink` can leave out.
+  virtual void text_workload(const TextWorkload& workload);
 };
 
 // The functions of Inspector tell `replay --at` about a server's state; they can be left out.
@@ -100,6 +104,9 @@ class System : public Inspector {
   virtual void build(Builder& builder) = 0;
   // Called after all clients have ended and all machines are off.
   virtual Verdict judge() = 0;
+  // Called after judge() if the run has failed, whoever has found the failure. Returns one sentence about what the
+  // servers did wrong, which reports show as "why: ...". Empty: no more is known than the summary says.
+  virtual std::string why(const Verdict& /*failure*/) const { return {}; }
 };
 
 // For system() below.
