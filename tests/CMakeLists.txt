@@ -164,6 +164,9 @@ if(NOT MNEME_ASAN)
     add_test(NAME guest_${test} COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/guest/${test}.py $<TARGET_FILE:mneme>)
     set_tests_properties(guest_${test} PROPERTIES SKIP_RETURN_CODE 77)
   endforeach()
+  add_test(NAME guest_sequences
+           COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/guest/sequences/compare.py $<TARGET_FILE:mneme>)
+  set_tests_properties(guest_sequences PROPERTIES SKIP_RETURN_CODE 77 LABELS slow)
 endif()
 
 # script/test runs tests side by side. These use real clocks or a browser, so they run alone.
