@@ -33,7 +33,7 @@ Connection::Connection(Network& network, World& world, uint64_t id, uint64_t cau
 
 size_t Connection::window(int from) const {
   size_t used = pipes_[from].bytes.size() - pipes_[from].begin;
-  size_t limit = world_.options().window_bytes;
+  size_t limit = world_.options().window_bytes + sides_[from].send_buffer;
   return used < limit ? limit - used : 0;
 }
 
@@ -77,22 +77,11 @@ void Connection::note(int from, std::string_view what, size_t bytes) {
                         world_.machine(actor).name(), id_, what, pipes_[from].names.of_first(bytes));
 }
 
-int64_t Connection::draw_latency(int from) {
-  const WorldOptions& options = world_.options();
-  int64_t latency =
-      options.latency_base_ns +
-      static_cast<int64_t>(Fate::scale(
-          world_.choose(Choice::kSegmentLatency, cause(from), TimedCount::window(world_.now(), TimedCount::kRarely)),
-          static_cast<uint64_t>(options.latency_base_ns)));
-  latency += world_.hiccup(options.latency_tail_ppm, options.latency_tail_ns, Choice::kSegmentTail, cause(from));
-  return pipes_[from].link.slowed(world_.now(), latency);
-}
-
 void Connection::push(int from, Segment segment) {
   Pipe& pipe = pipes_[from];
   const WorldOptions& options = world_.options();
   const uint64_t nth = pipe.sent.next(world_.now());
-  segment.latency = draw_latency(from);
+  segment.latency = network_.draw_latency(pipe.link, cause(from));
   segment.sent_at = world_.now();
   segment.at = next_instant(pipe.link.transmit(world_.now(), segment.bytes, options.bandwidth) + segment.latency);
   if (world_.chance(options.crumble_ppm, Choice::kSegmentCrumble, cause(from), nth))
@@ -231,6 +220,7 @@ void Connection::give_up(int from) {
   note(from, "not delivered within the user timeout, so the sender's end breaks");
   may_fall_silent();
   clear(pipes_[from]);
+  sides_[from].timed_out = true;
   break_side(from);
   forget_if_finished();
 }
@@ -269,7 +259,9 @@ void Connection::end_probes(int side) {
   if (own.user_timeout == 0 && !pipes_[side].segments.empty()) return;  // no probes while bytes are unacknowledged
   // An end that was closed in order answers probes until the other end closes, too.
   const bool is_cut = swallowed_ || world_.now() < std::max(closed_until(0), closed_until(1));
-  if (own.ended && !is_cut && world_.machine(sides_[1 - side].actor).powered()) return;
+  const bool is_answered = !is_cut && world_.machine(sides_[1 - side].actor).powered();
+  if (own.ended && is_answered) return;
+  sides_[side].timed_out = !is_answered;
   note(1 - side, "keep-alive probes find no connection, so the receiver's end breaks");
   clear(pipes_[side]);
   break_side(side);
@@ -360,7 +352,7 @@ void Connection::leave(int side, bool silently) {
   if (window(1 - side) == 0) wake(1 - side);  // TCP probes a closed window, so a waiting writer learns of the end
   pipes_[1 - side].take(pipes_[1 - side].arrived);
   // An end that was reset sends no FIN.
-  if (!silently && !own.reset) push(side, Segment{.kind = Segment::Kind::kFin});
+  if (!silently && !own.reset) end_output(side);
   forget_if_finished();
 }
 
@@ -397,14 +389,26 @@ Result<size_t> MachineStream::read(std::span<uint8_t> into) {
     if (side.reset) return broken();
     if (connection_->unread(side_) > 0) {
       const size_t count = connection_->receive(side_, into);
-      if (MachineStream* other = connection_->side(1 - side_).stream) other->writable_.notify_all();
-      if (const auto& after_read = process_.machine.world().network().after_read)
-        after_read(process_.machine.actor(), connection_->side(1 - side_).actor);
+      announce_read();
       return count;
     }
     if (side.ended) return size_t{0};
     readable_.wait();
   }
+}
+
+void MachineStream::consume(size_t count) {
+  connection_->skip(side_, count);
+  announce_read();
+}
+
+void MachineStream::announce_read() {
+  if (MachineStream* other = connection_->side(1 - side_).stream) {
+    other->writable_.notify_all();
+    if (other->changed_) other->changed_();
+  }
+  if (const auto& after_read = process_.machine.world().network().after_read)
+    after_read(process_.machine.actor(), connection_->side(1 - side_).actor);
 }
 
 Result<void> MachineStream::write(ByteView data) {
@@ -444,7 +448,12 @@ void MachineStream::close() {
   wake();
 }
 
+void MachineStream::abort() {
+  if (Connection* connection = std::exchange(connection_, nullptr)) connection->abort(side_);
+}
+
 void MachineStream::wake() {
+  if (changed_) changed_();
   readable_.notify_all();
   writable_.notify_all();
 }

@@ -38,6 +38,10 @@ class Connection {
     bool ended = false;  // FIN received: reads return 0 after the last byte
     WorldTime user_timeout = 0;  // TCP_USER_TIMEOUT; 0: not set
     WorldTime keep_alive = 0;    // silence after which keep-alive probes break this end; 0: it sends none
+    size_t send_buffer = 0;      // bytes that this end may write beyond WorldOptions::window_bytes
+    bool timed_out = false;      // `reset` was set because the other machine did not answer
+    bool sent_fin = false;       // by end_output()
+    bool aborts = false;         // closing sends a reset even without unread bytes, as with an SO_LINGER of 0
   };
 
   Side& side(int index) { return sides_[index]; }
@@ -50,10 +54,21 @@ class Connection {
   // Bytes that have arrived for `side` and were not read. receive() removes and returns as many as fit.
   size_t unread(int side) const { return pipes_[1 - side].arrived; }
   size_t receive(int side, std::span<uint8_t> into);
+  // Shows the unread bytes, until the next change of the connection. skip() removes the first of them.
+  ByteView peek(int side) const {
+    return ByteView(pipes_[1 - side].bytes).subspan(pipes_[1 - side].begin, unread(side));
+  }
+  void skip(int side, size_t count) { pipes_[1 - side].take(count); }
+  // Bytes that `from` has sent, and that have not arrived.
+  size_t undelivered(int from) const { return pipes_[from].bytes.size() - pipes_[from].begin - pipes_[from].arrived; }
+  // Whether Linux would close this end with abort() instead of leave().
+  bool closes_with_reset(int side) const { return sides_[side].aborts || unread(side) > 0; }
   // Closes one end: with a FIN, or silently after a power loss.
   void leave(int side, bool silently);
   // Sends a FIN, and leaves the end open for reading.
-  void end_output(int side) { push(side, Segment{.kind = Segment::Kind::kFin}); }
+  void end_output(int side) {
+    if (!std::exchange(sides_[side].sent_fin, true)) push(side, Segment{.kind = Segment::Kind::kFin});
+  }
   // The same with a reset instead of a FIN: the bytes that the other end has not read by then are lost.
   void abort(int side);
   void reset_both();
@@ -145,7 +160,6 @@ class Connection {
   WorldTime closed_until(int from) const {
     return std::max(pipes_[from].link.blocked_until, pipes_[from].stalled_until);
   }
-  int64_t draw_latency(int from);
   void put(int from, ByteView data);
   void push(int from, Segment segment);
   void arrive(int from);
@@ -202,9 +216,22 @@ class MachineStream final : public env::Stream {
   void detach() { connection_ = nullptr; }
   void wake();
 
+  // --- For an ip::Stack, which waits in neither read() nor write()
+
+  // `changed` is called when bytes, a FIN or a reset have arrived, or the other end has read. It must not use the
+  // stream.
+  void watch(std::function<void()> changed) { changed_ = std::move(changed); }
+  Connection* connection() const { return connection_; }  // nullptr: closed, or the process has ended
+  int side() const { return side_; }
+  // Reads the first bytes of Connection::peek().
+  void consume(size_t count);
+  // Closes with a reset.
+  void abort();
+
  private:
   static std::unexpected<Error> closed() { return fail(ErrorCode::kClosed, "the connection is closed"); }
   std::unexpected<Error> broken() const;
+  void announce_read();
 
   Machine::Process& process_;
   Connection* connection_;
@@ -213,6 +240,7 @@ class MachineStream final : public env::Stream {
   env::Address peer_;
   fiber::Condition readable_;
   fiber::Condition writable_;
+  std::function<void()> changed_;
 };
 
 }  // namespace mneme::sim

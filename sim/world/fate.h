@@ -31,6 +31,7 @@ enum class Choice : uint32_t {
   kGiveUpAfter,      // unused
   kSegmentCrumble,
   kSegmentCoalesce,
+  kDatagram,
   kDiskLatency = 30,
   kDiskTail,
   kTornSector,

@@ -6,6 +6,7 @@
 #include <deque>
 
 #include "sim/world/connection.h"
+#include "sim/world/datagrams.h"
 #include "sim/world/machine.h"
 #include "sim/world/world.h"
 
@@ -15,6 +16,8 @@ namespace {
 constexpr size_t kBacklog = 128;  // connections that wait for accept(), per listener
 constexpr uint16_t kFirstFreePort = 40'000;
 constexpr Duration kShortagePause = 20ms;  // accept() retries after this if the process has no descriptor left
+
+uint16_t client_port(uint64_t connection) { return static_cast<uint16_t>(connection % 20'000 + 20'000); }
 
 std::unexpected<Error> no_descriptor(const char* operation, const env::Address& address) {
   return fail(ErrorCode::kUnavailable,
@@ -50,9 +53,8 @@ class MachineListener final : public env::Listener {
     Connection* connection = backlog_.front();
     backlog_.pop_front();
     Machine& client = process_.machine.world().machine(connection->side(0).actor);
-    return std::make_unique<MachineStream>(
-        process_, *connection, 1,
-        env::Address{client.name(), static_cast<uint16_t>(connection->id() % 20'000 + 20'000)});
+    return std::make_unique<MachineStream>(process_, *connection, 1,
+                                           env::Address{client.name(), client_port(connection->id())});
   }
   const env::Address& address() const override { return address_; }
 
@@ -102,7 +104,11 @@ class MachineNetwork final : public env::Network {
     return listener;
   }
 
-  Result<std::unique_ptr<env::Stream>> connect(const env::Address& address) override;
+  Result<std::unique_ptr<env::Stream>> connect(const env::Address& address) override {
+    return shake_hands(address, nullptr);
+  }
+  // `flow`: null for a client without an ip::Stack.
+  Result<std::unique_ptr<MachineStream>> shake_hands(const env::Address& address, const ip::Flow* flow);
 
  private:
   friend struct Connecting;
@@ -150,17 +156,34 @@ struct Connecting : Event {
     }
     auto& link = link_there();
     if (now < link.blocked_until || !world.machine(to).powered()) return retry();
+    if (ask_server() == ip::Admission::kBacklogFull) return retry();
     answered = true;
-    if (MachineListener* listener = find()) {
-      if (!listener->has_room()) {
-        answered = false;
-        return retry();
-      }
-      Connection& made = network.connect_now(from, to);
-      connection = made.id();
-      listener->offer(made);
-    }
     send(from, now);
+  }
+
+  // Makes the connection if the server admits it.
+  ip::Admission ask_server() {
+    if (MachineListener* listener = find()) {
+      if (!listener->has_room()) return ip::Admission::kBacklogFull;
+      listener->offer(establish());
+      return ip::Admission::kAdmitted;
+    }
+    ip::Stack* stack = network.stack_of(to);
+    if (!stack) return ip::Admission::kRefused;
+    const ip::Flow seen = flow ? *flow
+                               : ip::Flow{{ip::Address::of_machine(from), client_port(network.connections_made_ + 1)},
+                                          {ip::Address::of_machine(to), port}};
+    const ip::Admission admission = stack->admit(seen);
+    if (admission == ip::Admission::kAdmitted)
+      stack->accept(seen, std::make_unique<MachineStream>(*world.machine(to).process(), establish(), 1,
+                                                          env::Address{world.machine(from).name(), seen.from.port}));
+    return admission;
+  }
+
+  Connection& establish() {
+    Connection& made = network.connect_now(from, to);
+    connection = made.id();
+    return made;
   }
 
   // Linux repeats a SYN after 1, 2, 4... seconds.
@@ -196,9 +219,10 @@ struct Connecting : Event {
   bool done = false;  // the fiber was woken by happen() or retry(), not by cancellation
   // 0: none. An id and no pointer, because a power loss of both machines can destroy the Connection before this object.
   uint64_t connection = 0;
+  const ip::Flow* flow = nullptr;  // null: the client has no ip::Stack
 };
 
-Result<std::unique_ptr<env::Stream>> MachineNetwork::connect(const env::Address& address) {
+Result<std::unique_ptr<MachineStream>> MachineNetwork::shake_hands(const env::Address& address, const ip::Flow* flow) {
   World& world = machine_.world();
   TRY(machine_.process()->alive());
   world.scheduler().throw_if_cancelled();
@@ -210,6 +234,7 @@ Result<std::unique_ptr<env::Stream>> MachineNetwork::connect(const env::Address&
   auto connecting = std::make_unique<Connecting>(network_, world, machine_.actor(), target->actor(), address.port);
   const uint64_t nth = network_.link(machine_.actor(), target->actor()).connects.next(world.now());
   connecting->cause = mix((uint64_t{machine_.actor()} << 48) + (uint64_t{target->actor()} << 32) + nth);
+  connecting->flow = flow;
   connecting->send(target->actor(), 0);
   world.scheduler().park(true);
   if (!connecting->done) throw fiber::Cancelled{};
@@ -224,8 +249,21 @@ Result<std::unique_ptr<env::Stream>> MachineNetwork::connect(const env::Address&
 
 // --- Network
 
-Network::Network(World& world) : world_(world) {}
+Network::Network(World& world) : world_(world), datagrams_(std::make_unique<Datagrams>(world)) {}
 Network::~Network() = default;
+
+void Network::unplug(uint32_t actor, const ip::Stack& stack) {
+  if (stack_of(actor) == &stack) stacks_.erase(actor);
+}
+
+ip::Stack* Network::stack_of(uint32_t actor) const {
+  const auto found = stacks_.find(actor);
+  return found == stacks_.end() ? nullptr : found->second;
+}
+
+Result<std::unique_ptr<MachineStream>> Network::connect(Machine& client, uint32_t server, const ip::Flow& flow) {
+  return MachineNetwork(*this, client).shake_hands({world_.machine(server).name(), flow.to.port}, &flow);
+}
 
 MachineListener* Network::listener_at(uint32_t actor, uint16_t port) {
   auto found = listeners_.find({actor, port});
@@ -255,6 +293,7 @@ std::unique_ptr<env::Network> Network::attach(Machine& machine) {
 
 void Network::process_ended(Machine& machine, CrashKind kind) {
   const bool silently = kind == CrashKind::kPowerLoss;
+  stacks_.erase(machine.actor());
   for (auto it = listeners_.lower_bound({machine.actor(), 0});
        it != listeners_.end() && it->first.first == machine.actor();) {
     MachineListener* listener = it->second;
@@ -274,7 +313,7 @@ void Network::process_ended(Machine& machine, CrashKind kind) {
       if (!connections_.contains(id)) break;
       if (connection->side(side).actor != machine.actor()) continue;
       if (MachineStream* stream = connection->side(side).stream) stream->detach();
-      if (!silently && connection->unread(side) > 0)
+      if (!silently && connection->closes_with_reset(side))
         connection->abort(side);
       else
         connection->leave(side, silently);
@@ -295,6 +334,17 @@ bool Network::resolves(uint32_t actor) const {
 }
 
 Link& Network::link(uint32_t from, uint32_t to) { return links_[{from, to}]; }
+
+int64_t Network::draw_latency(const Link& on, uint64_t cause) {
+  const WorldOptions& options = world_.options();
+  int64_t latency =
+      options.latency_base_ns +
+      static_cast<int64_t>(Fate::scale(
+          world_.choose(Choice::kSegmentLatency, cause, TimedCount::window(world_.now(), TimedCount::kRarely)),
+          static_cast<uint64_t>(options.latency_base_ns)));
+  latency += world_.hiccup(options.latency_tail_ppm, options.latency_tail_ns, Choice::kSegmentTail, cause);
+  return on.slowed(world_.now(), latency);
+}
 
 void Network::block(uint32_t from, uint32_t to, int64_t until) {
   for (Connection* connection : between(from, to)) connection->may_fall_silent();
@@ -401,7 +451,8 @@ size_t Network::descriptors(uint32_t actor) const {
 }
 
 size_t Network::open_listeners(uint32_t actor) const {
-  size_t count = 0;
+  const ip::Stack* stack = stack_of(actor);
+  size_t count = stack ? stack->listeners() : 0;
   for (auto& [key, listener] : listeners_) count += key.first == actor;
   return count;
 }

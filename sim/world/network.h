@@ -1,6 +1,7 @@
 // The simulated network: TCP connections between machines, with latencies, limited bandwidth and faults.
 //
 // Programs use it through env::Network. Fault plans call the methods of Network. Machines are addressed by their names.
+// Stock programs also have IP addresses (ip.h) and UDP (datagrams.h).
 //
 // Fault model:
 //   - Delivery: the bytes of a connection arrive in order, per direction, in segments that are cut anywhere. A
@@ -55,8 +56,15 @@ namespace mneme::sim {
 class World;
 class Machine;
 class Connection;
+class Datagrams;
 class MachineListener;
+class MachineStream;
 enum class CrashKind : uint8_t;
+
+namespace ip {
+class Stack;
+struct Flow;
+}  // namespace ip
 
 // What an attacker does with the next write on a connection.
 enum class Tampering : uint8_t { kNone, kChange, kRepeat, kOmit };
@@ -70,6 +78,14 @@ class Network {
   std::unique_ptr<env::Network> attach(Machine& machine);
   // Closes the listeners and connections of the machine's process. kPowerLoss: peers get no notice.
   void process_ended(Machine& machine, CrashKind kind);
+
+  // Gives `stack` the machine's datagrams, and the connections for which it has no env::Listener, until unplug() or the
+  // end of the process.
+  void plug(uint32_t actor, ip::Stack& stack) { stacks_[actor] = &stack; }
+  void unplug(uint32_t actor, const ip::Stack& stack);
+  // As env::Network::connect(), with the addresses that the server's ip::Stack is to see.
+  Result<std::unique_ptr<MachineStream>> connect(Machine& client, uint32_t server, const ip::Flow& flow);
+  Datagrams& datagrams() { return *datagrams_; }
 
   // Faults of one direction, until a world time. Machines are given by their numbers (Machine::actor).
   void block(uint32_t from, uint32_t to, int64_t until);
@@ -127,10 +143,13 @@ class Network {
 
  private:
   friend class Connection;
+  friend class Datagrams;
   friend class MachineNetwork;
   friend class MachineListener;
   friend struct Connecting;
   Link& link(uint32_t from, uint32_t to);
+  int64_t draw_latency(const Link& on, uint64_t cause);
+  ip::Stack* stack_of(uint32_t actor) const;  // nullptr: none
   bool resolves(uint32_t actor) const;
   MachineListener* listener_at(uint32_t actor, uint16_t port);
   Connection& connect_now(uint32_t from, uint32_t to);
@@ -144,7 +163,9 @@ class Network {
   std::map<std::pair<uint32_t, uint16_t>, MachineListener*> listeners_;  // by (machine, port)
   std::map<uint32_t, int64_t> hidden_until_;                             // by machine
   uint64_t connections_made_ = 0;
-  std::vector<uint16_t> next_port_;  // by machine: for listen() on port 0
+  std::vector<uint16_t> next_port_;        // by machine: for listen() on port 0
+  std::map<uint32_t, ip::Stack*> stacks_;  // by machine
+  std::unique_ptr<Datagrams> datagrams_;
 };
 
 }  // namespace mneme::sim

@@ -1,0 +1,79 @@
+// IP addresses in the simulated network, for processes that bring their own sockets (sim/guest/network).
+//
+// Machine n has the addresses 10.0.0.n and fd00::n. Programs that use env::Network know only names and ports; to a
+// Stack, their connections come from and lead to the IPv4 addresses of the machines.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "core/base/bytes.h"
+
+namespace mneme::sim {
+class MachineStream;
+}
+
+namespace mneme::sim::ip {
+
+enum class Version : uint8_t { k4, k6 };
+
+struct Address {
+  std::array<uint8_t, 16> bytes{};  // IPv6; the IPv4 address a.b.c.d is ::ffff:a.b.c.d
+
+  static constexpr Address v4(uint8_t a, uint8_t b, uint8_t c, uint8_t d) {
+    return {{0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, a, b, c, d}};
+  }
+  // `packed`: 4 or 16 bytes in network order.
+  static Address unpack(ByteView packed);
+  static Address any(Version version) { return version == Version::k4 ? v4(0, 0, 0, 0) : Address(); }
+  static Address loopback(Version version);
+  static Address of_machine(uint32_t machine, Version version = Version::k4);
+
+  Version version() const;
+  ByteView packed() const { return ByteView(bytes).last(version() == Version::k4 ? 4 : 16); }
+  bool is_any() const { return *this == any(version()); }
+  bool is_loopback() const;
+  bool is_multicast() const;
+  bool is_broadcast() const;
+  // The inverse of of_machine(); 0 for other addresses. The world need not have that machine.
+  uint32_t machine() const;
+  std::string text() const;
+
+  auto operator<=>(const Address&) const = default;
+};
+
+inline constexpr Address kSubnetBroadcast = Address::v4(10, 0, 0, 255);
+
+struct Endpoint {
+  Address address;
+  uint16_t port = 0;
+
+  auto operator<=>(const Endpoint&) const = default;
+};
+
+// From the client of a connection to its server, or from the sender of a datagram to its receiver.
+struct Flow {
+  Endpoint from;
+  Endpoint to;
+};
+
+enum class Admission : uint8_t { kRefused, kBacklogFull, kAdmitted };
+
+// The sockets of one process; see Network::plug(). Events call these methods, so none may suspend.
+class Stack {
+ public:
+  virtual ~Stack() = default;
+
+  // A request to connect has arrived. accept() follows kAdmitted at once.
+  virtual Admission admit(const Flow& flow) = 0;
+  virtual void accept(const Flow& flow, std::unique_ptr<MachineStream> stream) = 0;
+  // A datagram has arrived. False: no socket has its address.
+  virtual bool deliver(const Flow& flow, ByteView datagram) = 0;
+  // A datagram of this process has found no socket (ICMP "port unreachable").
+  virtual void bounce(const Flow& flow) = 0;
+  virtual size_t listeners() const = 0;
+};
+
+}  // namespace mneme::sim::ip
