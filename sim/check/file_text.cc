@@ -138,6 +138,15 @@ std::string_view take_line(std::string_view& rest) {
 
 std::string in_quotes(std::string_view text) { return fmt::format("'{}'", printable(text, 40)); }
 
+std::string either_of(std::span<const std::string_view> words, std::string_view prefix) {
+  std::string out;
+  for (size_t i = 0; i < words.size(); ++i) {
+    if (i > 0) out += i + 1 < words.size() ? ", " : " or ";
+    out.append(prefix).append(words[i]);
+  }
+  return out;
+}
+
 std::unexpected<Error> error_in_line(size_t line, std::string_view what) {
   return fail(ErrorCode::kInvalid, fmt::format("line {}: {}", line, what));
 }

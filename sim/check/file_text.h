@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstddef>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -34,6 +35,9 @@ std::string_view take_line(std::string_view& rest);
 
 // Quotes input for an error message: at most 40 bytes, with escapes for control characters.
 std::string in_quotes(std::string_view text);
+
+// Lists choices for an error message, each behind `prefix`: "a, b or c".
+std::string either_of(std::span<const std::string_view> words, std::string_view prefix = "");
 
 // A kInvalid error with the message "line LINE: WHAT".
 std::unexpected<Error> error_in_line(size_t line, std::string_view what);

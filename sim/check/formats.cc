@@ -2,57 +2,19 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
 #include <optional>
-#include <unordered_map>
 
-#include "sim/check/events.h"
+#include "sim/check/client_events.h"
 #include "sim/check/file_text.h"
 
 namespace mneme::check {
 namespace {
 
-enum class EventType : uint8_t { kInvoke, kOk, kFail, kInfo };
-
-// The three operations of a format.
-struct Functions {
-  std::string_view read;
-  std::string_view write;
-  std::string_view third;
-  Kind third_kind;
-
-  std::optional<Kind> kind_of(std::string_view f) const {
-    if (f == read) return Kind::kGet;
-    if (f == write) return Kind::kSet;
-    return f == third ? std::optional(third_kind) : std::nullopt;
-  }
-};
-constexpr Functions kRegisterFunctions{"read", "write", "cas", Kind::kCas};
-constexpr Functions kKvFunctions{"get", "put", "append", Kind::kAppend};
-
-// An event of a client, with the fields that all formats share.
-struct ClientEvent {
-  size_t line = 0;
-  uint32_t client = 0;
-  EventType type = EventType::kInvoke;
-  Kind kind = Kind::kGet;
-  int64_t time_ns = kNoTime;
-};
-
-template <class Number>
-std::optional<Number> number_of(const std::optional<EdnForm>& form) {
-  if (!form) return std::nullopt;
-  const std::string_view text = form->type == EdnType::kString ? bare_name(*form) : form->text;
-  Number number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return error == std::errc() && end == text.data() + text.size() ? std::optional(number) : std::nullopt;
-}
-
-std::optional<EventType> event_type_of(std::string_view name) {
-  if (name == "invoke") return EventType::kInvoke;
-  if (name == "ok") return EventType::kOk;
-  if (name == "fail") return EventType::kFail;
-  return name == "info" ? std::optional(EventType::kInfo) : std::nullopt;
+// Of a register or a map of keys. A write of nil is a kSet here, and a kDelete in the history.
+Kind kind_of(const ClientEvent& event) {
+  if (event.f == "read" || event.f == "get") return Kind::kGet;
+  if (event.f == "write" || event.f == "put") return Kind::kSet;
+  return event.f == "cas" ? Kind::kCas : Kind::kAppend;
 }
 
 // For error messages: ":ok :read".
@@ -60,92 +22,12 @@ std::string type_and_f(const JepsenEvent& event) {
   return fmt::format(":{} :{}", bare_name(event.type.value_or(EdnForm())), bare_name(event.f.value_or(EdnForm())));
 }
 
-// The end of an error message, if `f` is an operation of one of Jepsen's other workloads.
-std::string other_workload(std::string_view f) {
-  std::string_view workload;
-  if (f == "acquire" || f == "release") workload = "a mutex";
-  if (f == "add") workload = "a counter or set";
-  if (f == "transfer") workload = "a bank";
-  if (f == "enqueue" || f == "dequeue" || f == "drain") workload = "a queue";
-  if (f == "txn") workload = "transactions";
-  return workload.empty() ? "" : fmt::format("; there is no model for histories of {}", workload);
+// Returns the operation that `event` ends, and records the outcome unless it is ok.
+Result<OpId> close_operation(const ClientEvent& event, ClientEvents& events, History& history) {
+  const OpId id = TRY(events.close(event));
+  if (event.type == EventType::kFail) history.did_not_happen(id, event.time_ns);
+  return id;
 }
-
-// Adds the events of clients to a history, and remembers the open operation of each client.
-class Recorder {
- public:
-  Recorder(History& history, const Functions& functions) : history_(history), functions_(functions) {}
-
-  // Nothing: the event is not a client's.
-  Result<std::optional<ClientEvent>> classify(const JepsenEvent& event) {
-    auto wrong = [&](std::string_view what) { return error_in_line(event.line, what); };
-    if (!event.process) return wrong(":process is missing");
-    if (bare_name(*event.process) == "nemesis") return std::nullopt;
-    if (!event.type) return wrong(":type is missing");
-    if (!event.f) {
-      const bool has_steps = event.value && event.value->type == EdnType::kSequence && !edn_pair(*event.value);
-      return wrong(":f is missing" + other_workload(has_steps ? "txn" : ""));
-    }
-    const std::optional<uint32_t> client = number_of<uint32_t>(event.process);
-    const std::optional<EventType> type = event_type_of(bare_name(*event.type));
-    const std::optional<Kind> kind = functions_.kind_of(bare_name(*event.f));
-    if (!client && !kind && type == EventType::kInfo) return std::nullopt;  // a nemesis with another name
-    if (!client || *client == kNoClient) {
-      return wrong(fmt::format("{} is not the number of a process", in_quotes(event.process->text)));
-    }
-    if (!kind) {
-      return wrong(fmt::format("{} is not :{}, :{} or :{}{}", in_quotes(event.f->text), functions_.read,
-                               functions_.write, functions_.third, other_workload(bare_name(*event.f))));
-    }
-    if (!type) return wrong(fmt::format("{} is not :invoke, :ok, :fail or :info", in_quotes(event.type->text)));
-    if (const std::optional<uint64_t> index = number_of<uint64_t>(event.index)) {
-      if (*index < last_index_) {
-        return wrong(fmt::format(":index {} follows :index {}; the events must be those of one test, in their order",
-                                 *index, last_index_));
-      }
-      last_index_ = *index;
-    }
-    return ClientEvent{event.line, *client, *type, *kind,
-                       std::max(number_of<int64_t>(event.time).value_or(-1), kNoTime)};
-  }
-
-  Result<void> invoke(const ClientEvent& event, const Operation& what) {
-    const auto [at, added] = open_.try_emplace(event.client, OpenCall{0, event.kind});
-    if (!added) {
-      return error_in_line(event.line, fmt::format("process {} has an unfinished operation already", event.client));
-    }
-    at->second.id = history_.invoke(what, event.time_ns);
-    return {};
-  }
-
-  // Returns the operation that `event` ends, and records the outcome unless it is ok.
-  Result<OpId> close(const ClientEvent& event) {
-    const auto at = open_.find(event.client);
-    if (at == open_.end()) {
-      return error_in_line(event.line, fmt::format("process {} has no unfinished operation", event.client));
-    }
-    const OpenCall call = at->second;
-    open_.erase(at);
-    if (call.kind != event.kind) return another_operation(event);
-    if (event.type == EventType::kFail) history_.did_not_happen(call.id, event.time_ns);
-    return call.id;
-  }
-
-  static std::unexpected<Error> another_operation(const ClientEvent& event) {
-    return error_in_line(event.line, fmt::format("process {} invoked another operation", event.client));
-  }
-
- private:
-  struct OpenCall {
-    OpId id;
-    Kind kind;  // of the event; a write of nil is a kDelete in the history
-  };
-
-  History& history_;
-  const Functions& functions_;
-  std::unordered_map<uint32_t, OpenCall> open_;
-  uint64_t last_index_ = 0;
-};
 
 // Builds the history of a register test.
 class RegisterBuilder {
@@ -157,23 +39,23 @@ class RegisterBuilder {
 
   // Fails and sets `found_keyed_line` if the event shows that the history has independent keys after all.
   Result<void> add(const JepsenEvent& raw) {
-    const std::optional<ClientEvent> event = TRY(recorder_.classify(raw));
+    const std::optional<ClientEvent> event = TRY(events_.classify(raw));
     if (!event) return {};
     if (event->type == EventType::kFail || event->type == EventType::kInfo) {
-      TRY(recorder_.close(*event));  // the value is often an error, such as :timed-out
+      TRY(close_operation(*event, events_, history));  // the value is often an error, such as :timed-out
       return {};
     }
     const bool invokes = event->type == EventType::kInvoke;
-    const bool reads = event->kind == Kind::kGet;
+    const bool reads = kind_of(*event) == Kind::kGet;
     if (!raw.value && (invokes ? !reads : raw.is_line)) return wrong_value(raw);
     const EdnForm value = raw.value.value_or(EdnForm());
     if (!invokes) return complete(raw, *event, value);
-    if (keyed_line_ == 0 && shows_key(event->kind, value)) {
+    if (keyed_line_ == 0 && shows_key(kind_of(*event), value)) {
       found_keyed_line = raw.line;
       return error_in_line(raw.line, "the history has independent keys");
     }
     TRY(refuse_second_key_field(raw));
-    return recorder_.invoke(*event, TRY(operation_of(raw, *event, value)));
+    return events_.open(*event, history.invoke(TRY(operation_of(raw, *event, value)), event->time_ns));
   }
 
   History history;
@@ -217,9 +99,9 @@ class RegisterBuilder {
       key = history.key(EdnReader::canonical(tuple->first));
       value = tuple->second;
     }
-    if (event.kind == Kind::kSet)
+    if (kind_of(event) == Kind::kSet)
       return value.is_nil() ? del(event.client, key) : set(event.client, key, value_id(value));
-    if (event.kind == Kind::kGet) {
+    if (kind_of(event) == Kind::kGet) {
       Operation read = get(event.client, key);
       if (event.type == EventType::kOk) read.reply_value = value_id(value);
       return read;
@@ -231,33 +113,33 @@ class RegisterBuilder {
   }
 
   Result<void> complete(const JepsenEvent& raw, const ClientEvent& event, const EdnForm& value) {
-    const OpId id = TRY(recorder_.close(event));
-    Reply reply = event.kind == Kind::kCas ? Reply::yes() : Reply::nothing();
-    if (event.kind == Kind::kGet || !value.is_nil()) {  // a write or cas need not repeat its arguments
+    const OpId id = TRY(close_operation(event, events_, history));
+    Reply reply = kind_of(event) == Kind::kCas ? Reply::yes() : Reply::nothing();
+    if (kind_of(event) == Kind::kGet || !value.is_nil()) {  // a write or cas need not repeat its arguments
       const Operation told = TRY(operation_of(raw, event, value));
       const Operation& invoked = history.operations[id];
       if (told.key != invoked.key || told.a != invoked.a || told.b != invoked.b) {
         return error_in_line(raw.line, fmt::format("process {} invoked this operation with another value than {}",
                                                    event.client, in_quotes(value.text)));
       }
-      if (event.kind == Kind::kGet) reply = Reply::of(told.reply_value);
+      if (kind_of(event) == Kind::kGet) reply = Reply::of(told.reply_value);
     }
     history.complete(id, reply, event.time_ns);
     return {};
   }
 
-  Recorder recorder_{history, kRegisterFunctions};
+  ClientEvents events_{{"read", "write", "cas"}};
   const size_t keyed_line_;
   std::string key_field_;  // the first :key, in canonical form
 };
 
-Result<void> add_kv_event(const JepsenEvent& raw, Recorder& recorder, History& history) {
-  const std::optional<ClientEvent> event = TRY(recorder.classify(raw));
+Result<void> add_kv_event(const JepsenEvent& raw, ClientEvents& events, History& history) {
+  const std::optional<ClientEvent> event = TRY(events.classify(raw));
   if (!event) return {};
   if (!raw.key) return error_in_line(raw.line, ":key is missing");
   if (raw.key->type != EdnType::kString) return error_in_line(raw.line, ":key must be a string");
   const KeyId key = history.key(edn_string(*raw.key));
-  const bool reads = event->kind == Kind::kGet;
+  const bool reads = kind_of(*event) == Kind::kGet;
   ValueId value = kAbsent;
   if (event->type == (reads ? EventType::kOk : EventType::kInvoke)) {
     if (!raw.value || raw.value->type != EdnType::kString) {
@@ -266,10 +148,11 @@ Result<void> add_kv_event(const JepsenEvent& raw, Recorder& recorder, History& h
     value = history.value(edn_string(*raw.value));
   }
   if (event->type == EventType::kInvoke) {
-    return recorder.invoke(*event, {.client = event->client, .key = key, .kind = event->kind, .a = value});
+    const Operation what{.client = event->client, .key = key, .kind = kind_of(*event), .a = value};
+    return events.open(*event, history.invoke(what, event->time_ns));
   }
-  const OpId id = TRY(recorder.close(*event));
-  if (history.operations[id].key != key) return Recorder::another_operation(*event);
+  const OpId id = TRY(close_operation(*event, events, history));
+  if (history.operations[id].key != key) return ClientEvents::another_operation(*event);
   if (event->type == EventType::kOk) history.complete(id, reads ? Reply::of(value) : Reply::nothing(), event->time_ns);
   return {};
 }
@@ -292,9 +175,9 @@ Result<History> parse_jepsen(std::string_view text) {
 Result<History> parse_kv(std::string_view text) {
   History history;
   history.initial = history.value("");
-  Recorder recorder(history, kKvFunctions);
+  ClientEvents events({"get", "put", "append"});
   const Syntax syntax = syntax_of(text) == Syntax::kJson ? Syntax::kJson : Syntax::kEdn;
-  TRY(read_events(text, syntax, [&](const JepsenEvent& event) { return add_kv_event(event, recorder, history); }));
+  TRY(read_events(text, syntax, [&](const JepsenEvent& event) { return add_kv_event(event, events, history); }));
   return history;
 }
 

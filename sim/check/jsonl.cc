@@ -10,6 +10,7 @@
 #include "sim/check/file_text.h"
 #include "sim/check/formats.h"
 #include "sim/check/json_text.h"
+#include "sim/check/positions.h"
 
 namespace mneme::check {
 namespace {
@@ -101,12 +102,6 @@ Result<void> check_names(const Json& line) {
   return {};
 }
 
-// The positions of an operation's events as written in the file.
-struct Place {
-  int64_t call;
-  int64_t ret;  // -1: no return
-};
-
 Result<Place> read_operation(const Json& line, History& history) {
   TRY(check_names(line));
   Operation op;
@@ -159,31 +154,6 @@ Result<Place> read_operation(const Json& line, History& history) {
   }
   history.operations.push_back(op);
   return place;
-}
-
-// Replaces the positions of the file by 0, 1, 2, ... in the same order.
-Result<void> number_events(History& history, const std::vector<Place>& places, const std::vector<size_t>& lines) {
-  struct Event {
-    int64_t at;
-    size_t op;
-    bool is_return;
-  };
-  std::vector<Event> events;
-  for (size_t i = 0; i < places.size(); ++i) {
-    events.push_back({places[i].call, i, false});
-    if (places[i].ret >= 0) events.push_back({places[i].ret, i, true});
-  }
-  std::ranges::sort(events, {}, [](const Event& e) { return std::pair(e.at, e.op); });
-  for (size_t i = 1; i < events.size(); ++i) {
-    if (events[i].at != events[i - 1].at) continue;
-    return invalid(fmt::format("line {}: event {} is in line {} as well; \"call\" and \"return\" must all differ",
-                               lines[events[i].op], events[i].at, lines[events[i - 1].op]));
-  }
-  for (const Event& event : events) {
-    Operation& op = history.operations[event.op];
-    (event.is_return ? op.ret : op.call) = history.positions++;
-  }
-  return {};
 }
 
 bool is_utf8(std::string_view bytes) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/text.h"
+#include "sim/check/report_parts.h"
 
 namespace mneme::check {
 
@@ -18,12 +19,6 @@ std::string list_values(const std::vector<ValueId>& ids, const Interner& values)
   return out;
 }
 
-namespace {
-
-std::string client_name(const Operation& op) {
-  return op.client == kNoClient ? "store" : fmt::format("c{}", op.client);
-}
-
 std::string span_of(const Operation& op) {
   bool timed = op.call_ns != kNoTime;
   std::string begin = timed ? format_seconds(op.call_ns) : fmt::format("#{}", op.call);
@@ -33,6 +28,26 @@ std::string span_of(const Operation& op) {
 }
 
 std::string counted(size_t n, std::string_view what) { return fmt::format("{} {}{}", n, what, n == 1 ? "" : "s"); }
+
+std::string escape(std::string_view text) {
+  std::string out;
+  for (char c : text) {
+    switch (c) {
+      case '<': out += "&lt;"; break;
+      case '>': out += "&gt;"; break;
+      case '&': out += "&amp;"; break;
+      case '"': out += "&quot;"; break;
+      default: out += c;
+    }
+  }
+  return out;
+}
+
+namespace {
+
+std::string client_name(const Operation& op) {
+  return op.client == kNoClient ? "store" : fmt::format("c{}", op.client);
+}
 
 std::string violation_in_words(const History& history, const Violation& violation) {
   const Operation& failing = history.operations[violation.failing];
@@ -94,20 +109,6 @@ std::string account(const History& history, const Verdict& verdict) {
 }
 
 namespace {
-
-std::string escape(std::string_view text) {
-  std::string out;
-  for (char c : text) {
-    switch (c) {
-      case '<': out += "&lt;"; break;
-      case '>': out += "&gt;"; break;
-      case '&': out += "&amp;"; break;
-      case '"': out += "&quot;"; break;
-      default: out += c;
-    }
-  }
-  return out;
-}
 
 constexpr std::string_view kStyle = R"css(
 :root{color-scheme:light dark;--bg:#fbfbfa;--fg:#1d1f21;--dim:#6b7075;--line:#e3e4e6;--bar:#d5e3f0;--edge:#8fb0cf;
@@ -247,6 +248,14 @@ class Timeline {
 
 }  // namespace
 
+std::string page_head(std::string_view title, std::string_view heading, bool passed) {
+  std::string out = "<!doctype html>\n<html lang=en><meta charset=utf-8>\n";
+  out += "<meta name=viewport content=\"width=device-width,initial-scale=1\">\n";
+  out += fmt::format("<title>{}</title>\n<style>{}</style>\n", escape(title), kStyle);
+  out += fmt::format("<h1 class={}>{}</h1>\n<p>{}</p>\n", passed ? "ok" : "bad", escape(heading), escape(title));
+  return out;
+}
+
 std::string html_page(const History& history, const Verdict& verdict, std::string_view title) {
   KeyId key = 1;
   if (verdict.answer == Answer::kViolation) key = verdict.violation.key;
@@ -255,11 +264,7 @@ std::string html_page(const History& history, const Verdict& verdict, std::strin
   if (key < history.keys.size()) ids = shown_operations(history, verdict, key);
   std::string words = account(history, verdict);
   std::string head = words.substr(0, words.find('\n'));
-  std::string out = "<!doctype html>\n<html lang=en><meta charset=utf-8>\n";
-  out += "<meta name=viewport content=\"width=device-width,initial-scale=1\">\n";
-  out += fmt::format("<title>{}</title>\n<style>{}</style>\n", escape(title), kStyle);
-  out += fmt::format("<h1 class={}>{}</h1>\n<p>{}</p>\n", verdict.answer == Answer::kLinearizable ? "ok" : "bad",
-                     escape(head), escape(title));
+  std::string out = page_head(title, head, verdict.answer == Answer::kLinearizable);
   if (verdict.answer != Answer::kLinearizable) out += fmt::format("<pre>{}</pre>\n", escape(words));
   if (!ids.empty()) {
     size_t all = static_cast<size_t>(std::ranges::count(history.operations, key, &Operation::key));
