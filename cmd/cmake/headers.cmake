@@ -7,6 +7,8 @@ set(mneme_public_headers
     core/env/clock.h core/env/disk.h core/env/env.h core/env/network.h core/env/random.h core/env/trace.h
     core/fiber/fiber.h core/fiber/scope.h core/fiber/sync.h core/fiber/timer.h
     sim/check/checker.h sim/check/formats.h sim/check/history.h
+    sim/check/models/built_in.h sim/check/models/files.h sim/check/models/own_model.h sim/check/models/report.h
+    sim/run/models.h
     sim/faults/fault.h sim/faults/faults.h
     sim/run/inspector.h sim/run/oracles.h sim/run/run.h sim/run/system.h sim/run/workload.h
     sim/world/fate.h sim/world/machine.h sim/world/options.h sim/world/world.h)

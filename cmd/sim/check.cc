@@ -1,5 +1,6 @@
-// mneme check: checks whether a recorded history is linearizable.
+// mneme check: checks whether a recorded history is possible under its model.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <sys/resource.h>
 
 #include <algorithm>
@@ -15,6 +16,7 @@
 #include "core/base/printable.h"
 #include "sim/check/command.h"
 #include "sim/check/file_text.h"
+#include "sim/check/models/catalog.h"
 
 namespace mneme::cmd {
 
@@ -22,8 +24,8 @@ namespace {
 
 struct CheckFlags {
   std::string history;
-  std::string model;   // empty: by content
-  std::string format;  // empty: by content
+  check::BuiltInModel model;  // without a name: by content
+  std::string format;         // empty: by content
   std::string html;
   uint64_t steps = check::Budget{}.steps;
   bool json = false;
@@ -72,7 +74,8 @@ uint64_t search_memory_bytes() {
 }
 
 int check_file(const CheckFlags& flags) {
-  const auto model = flags.model.empty() ? check::Model::kAuto : check::model_named(flags.model);
+  const auto model =
+      check::is_register_model(flags.model.name) ? check::model_named(flags.model.name) : check::Model::kAuto;
   if (!model) return complain(kUsage, model.error().message);
   const auto format = flags.format.empty() ? check::Format::kAuto : check::format_named(flags.format);
   if (!format) return complain(kUsage, format.error().message);
@@ -82,13 +85,13 @@ int check_file(const CheckFlags& flags) {
   const Result<std::string> content = read_history_file(flags.history);
   if (!content) return complain(content.error().code == ErrorCode::kIo ? kIo : kUsage, content.error().message);
   show_progress(fmt::format("checking {}", printable(flags.history)));
-  auto report =
-      check::run_check({.text = *content,
-                        .name = flags.history,
-                        .model = *model,
-                        .format = *format,
-                        .html = !flags.html.empty(),
-                        .options = {.budget = {.steps = flags.steps, .memory_bytes = search_memory_bytes()}}});
+  auto report = check::run_check({.text = *content,
+                                  .name = flags.history,
+                                  .model = *model,
+                                  .format = *format,
+                                  .html = !flags.html.empty(),
+                                  .options = {.budget = {.steps = flags.steps, .memory_bytes = search_memory_bytes()}},
+                                  .built_in = flags.model});
   show_progress("");
   if (!report) return complain(kUsage, report.error().message);
   fmt::print("{}", flags.json ? report->json : plain_lines(report->text));
@@ -111,29 +114,43 @@ int run_check(const CheckFlags& flags) {
   }
 }
 
+std::string consistency_help() {
+  std::string help = "what the system promises; the first of a model is its default";
+  for (const check::ModelSpec& model : check::model_specs()) {
+    if (model.consistencies.size() > 1)
+      help += fmt::format(";\n{}: {}", model.name, fmt::join(model.consistencies, ", "));
+  }
+  return help;
+}
+
 }  // namespace
 
 void add_check(CLI::App& app, Run& run) {
   auto flags = std::make_shared<CheckFlags>();
-  CLI::App* check = app.add_subcommand("check", "Check whether a recorded history is linearizable");
+  CLI::App* check = app.add_subcommand("check", "Check a recorded history against a model");
   check
       ->add_option("HISTORY", flags->history,
                    fmt::format("file or pipe with the history, at most {} MiB", check::kMaxHistoryBytes / limits::kMiB))
       ->required();
   check
-      ->add_option("--model", flags->model,
-                   "what the history reads and writes: a register, or keys (kv);\n"
-                   "default: by content")
-      ->check(one_of({"register", "kv"}));
+      ->add_option("--model", flags->model.name,
+                   "what the clients used: a register, keys (kv), a mutex, counter, set, queue\n"
+                   "or bank, or transactions on lists (list-append); default: by content")
+      ->check(one_of(check::model_names()));
+  check->add_option("--consistency", flags->model.consistency, consistency_help());
+  check->add_option_function<int64_t>(
+      "--total", [flags](int64_t total) { flags->model.total = total; },
+      "bank: the sum of all balances; default: the sum that most reads have");
+  check->add_flag("--overdrafts", flags->model.overdrafts, "bank: balances may be negative");
   check
       ->add_option("--format", flags->format,
                    "jsonl: one JSON object per operation, as --history of sim and replay\n"
-                   "writes; jepsen: a Jepsen register test as history.edn, history.txt, JSON\n"
+                   "writes; jepsen: a Jepsen test as history.edn, history.txt, JSON\n"
                    "or a log; kv: one EDN map per event, such as\n"
                    "{:process 0, :type :invoke, :f :get, :key \"4\", :value nil};\n"
                    "default: by content")
       ->check(one_of({"jepsen", "kv", "jsonl"}));
-  check->add_option("--html", flags->html, "write a timeline of the history to this file");
+  check->add_option("--html", flags->html, "write a page with a timeline, and with the cycle of an anomaly");
   check->add_option("--steps", flags->steps, "limit of search steps per key; beyond it the verdict is inconclusive")
       ->check(CLI::Range(uint64_t{1}, UINT64_MAX))
       ->capture_default_str();

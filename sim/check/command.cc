@@ -9,6 +9,9 @@
 #include "sim/check/events.h"
 #include "sim/check/file_text.h"
 #include "sim/check/formats.h"
+#include "sim/check/models/catalog.h"
+#include "sim/check/models/files.h"
+#include "sim/check/models/report.h"
 #include "sim/check/report.h"
 
 namespace mneme::check {
@@ -16,7 +19,8 @@ namespace mneme::check {
 Result<Model> model_named(std::string_view name) {
   if (name == "register") return Model::kRegister;
   if (name == "kv") return Model::kKv;
-  if (name == "txn") return fail(ErrorCode::kUnsupported, "model 'txn' is not supported yet; use register or kv");
+  if (name == "txn")
+    return fail(ErrorCode::kUnsupported, "there is no model 'txn'; transactions have the model list-append");
   return fail(ErrorCode::kInvalid, fmt::format("model {} is not known; use register or kv", in_quotes(name)));
 }
 
@@ -53,23 +57,20 @@ Result<History> parse(std::string_view text, Format format) {
 }
 
 // Returns the history if it fits the model and a verdict on it would say something.
-Result<History> history_to_check(const CheckRequest& request, const std::string& name) {
+Result<History> history_to_check(const CheckRequest& request, std::string_view text, Format format,
+                                 const std::string& name) {
   auto refuse = [&](ErrorCode code, std::string_view what) { return fail(code, fmt::format("{}: {}", name, what)); };
-  std::string storage;
-  const Result<std::string_view> text = text_of_file(request.text, storage);
-  if (!text) return refuse(text.error().code, text.error().message);
-  const Format format = request.format == Format::kAuto ? format_of(*text) : request.format;
   if (format == Format::kKv && request.model == Model::kRegister) {
     return fail(ErrorCode::kInvalid, "format kv records a map of keys; use --model kv");
   }
-  Result<History> history = parse(*text, format);
+  Result<History> history = parse(text, format);
   if (!history) {
-    if (format == Format::kJsonl && request.format == Format::kAuto && text->starts_with('[')) {
+    if (format == Format::kJsonl && request.format == Format::kAuto && text.starts_with('[')) {
       return refuse(ErrorCode::kInvalid,
                     "is a JSON array, but format jsonl has one object per line; convert it with jq -c '.[]'");
     }
-    const Format likely = format_of(*text);
-    const Result<History> other = likely != format ? parse(*text, likely) : History();
+    const Format likely = format_of(text);
+    const Result<History> other = likely != format ? parse(text, likely) : History();
     const bool misnamed = other && !other->operations.empty();
     return refuse(history.error().code,
                   history.error().message + (misnamed ? "; the file has another format: omit --format" : ""));
@@ -108,11 +109,12 @@ std::string json_of(const History& history, const Verdict& verdict) {
   return out.dump() + "\n";
 }
 
-}  // namespace
-
-Result<CheckReport> run_check(const CheckRequest& request) {
-  const std::string name = printable(request.name);
-  const Result<History> history = history_to_check(request, name);
+Result<CheckReport> check_registers(const CheckRequest& request, std::string_view text, Format format,
+                                    const std::string& name) {
+  BuiltInModel model = request.built_in;
+  model.name = request.model == Model::kKv ? "kv" : "register";
+  TRY(resolve(model));  // refuses the options of other models
+  const Result<History> history = history_to_check(request, text, format, name);
   if (!history) return std::unexpected(history.error());
   Verdict verdict = check(*history, request.options);
   CheckReport report{.answer = verdict.answer};
@@ -128,6 +130,63 @@ Result<CheckReport> run_check(const CheckRequest& request) {
     report.exit_code = 70;
     report.text = "the order found does not prove the history linearizable: this is a bug in the checker\n";
   }
+  return report;
+}
+
+// The model that was asked for, completed by the file's first line or by its operations.
+Result<BuiltInModel> model_for(const ModelFile& file, BuiltInModel model) {
+  if (model.name.empty()) model.name = file.model.name;
+  if (model.name.empty()) model.name = TRY(model_of(file.history));
+  if (file.model.name.empty() || file.model.name == model.name) {
+    if (model.consistency.empty()) model.consistency = file.model.consistency;
+    if (!model.total) model.total = file.model.total;
+    model.overdrafts |= file.model.overdrafts;
+  }
+  return resolve(std::move(model));
+}
+
+// Errors do not name the file.
+Result<CheckReport> check_other_model(const CheckRequest& request, std::string_view text, Format format,
+                                      const std::string& name) {
+  if (format == Format::kKv) return fail(ErrorCode::kInvalid, "format kv records a map of keys; use --model kv");
+  const ModelFile file = TRY(format == Format::kJsonl ? parse_model_jsonl(text) : parse_model_jepsen(text));
+  const BuiltInModel model = TRY(model_for(file, request.built_in));
+  ModelVerdict verdict = TRY(check_built_in(file.history, model, request.options.budget));
+  if (verdict.validity == Validity::kNothingJudged) {
+    // Jepsen calls a counter without reads valid, and its files get its verdicts.
+    const bool is_jepsen_counter = format == Format::kJepsen && model.name == "counter";
+    if (!is_jepsen_counter || std::ranges::none_of(file.history.operations, &ModelOperation::ok)) {
+      return fail(ErrorCode::kInvalid, verdict.summary + ", so there is nothing to check");
+    }
+    verdict = {.summary = verdict.summary + ", so the history says nothing about the counter's value"};
+  }
+  CheckReport report{Answer::kLinearizable, 0};
+  if (verdict.validity == Validity::kViolation) report = {Answer::kViolation, 1};
+  if (verdict.validity == Validity::kOutOfBudget) report = {Answer::kInconclusive, 4};
+  report.text = account(file.history, model, verdict);
+  report.json = json_report(file.history, model, verdict);
+  if (request.html) report.html = html_page(file.history, model, verdict, name);
+  return report;
+}
+
+bool has_other_model(const CheckRequest& request, std::string_view text, Format format) {
+  if (!request.built_in.name.empty()) return !is_register_model(request.built_in.name);
+  if (request.model != Model::kAuto || format == Format::kKv) return false;
+  return format == Format::kJsonl ? is_model_jsonl(text) : is_model_jepsen(text);
+}
+
+}  // namespace
+
+Result<CheckReport> run_check(const CheckRequest& request) {
+  const std::string name = printable(request.name);
+  auto refuse = [&](const Error& error) { return fail(error.code, fmt::format("{}: {}", name, error.message)); };
+  std::string storage;
+  const Result<std::string_view> text = text_of_file(request.text, storage);
+  if (!text) return refuse(text.error());
+  const Format format = request.format == Format::kAuto ? format_of(*text) : request.format;
+  if (!has_other_model(request, *text, format)) return check_registers(request, *text, format, name);
+  Result<CheckReport> report = check_other_model(request, *text, format, name);
+  if (!report) return refuse(report.error());
   return report;
 }
 

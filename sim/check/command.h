@@ -7,6 +7,7 @@
 
 #include "core/base/error.h"
 #include "sim/check/checker.h"
+#include "sim/check/models/built_in.h"
 
 namespace mneme::check {
 
@@ -28,11 +29,13 @@ struct CheckRequest {
   Format format = Format::kJsonl;
   bool html = false;
   CheckOptions options = {};
+  // With one of the six names of built_in.h, this replaces `model`. Fields that are left out come from the file.
+  BuiltInModel built_in = {};
 };
 
 struct CheckReport {
   Answer answer = Answer::kInconclusive;
-  // 0 linearizable, 1 violation, 4 inconclusive, 70 a bug in the checker: its own proof does not hold.
+  // 0 linearizable or valid, 1 violation, 4 inconclusive, 70 a bug in the checker: its own proof does not hold.
   int exit_code = 0;
   std::string text;  // for stdout
   std::string json;  // the same as one JSON object

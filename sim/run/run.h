@@ -64,6 +64,8 @@ struct Evidence {
   std::string possible = {};  // of the operation whose reply is impossible: what the key can have held, "7 or 9"
   std::string part = {};      // how log lines name the part of the system that has the key: "group 2"; empty: unknown
   std::vector<Effect> effects = {};  // by time; empty: unknown
+  std::string note = {};             // its part in the violation: "lacks 7"
+  std::string dependency = {};       // if the evidence forms a cycle: the kind of edge to the next operation, "rw"
 };
 
 struct RunResult {

@@ -315,6 +315,7 @@ RunResult SystemRun::run(const std::vector<FaultPtr>& faults) {
   });
   Verdict verdict = system_.judge();
   const std::shared_ptr<const check::History> history = std::move(verdict.history);
+  const std::string jsonl = hooks_.history ? std::move(verdict.jsonl) : "";
   if (finding_ && verdict.verdict != RunVerdict::kFailed) {
     finding_->operations = verdict.operations;
     finding_->unknown = verdict.unknown;
@@ -345,7 +346,7 @@ RunResult SystemRun::run(const std::vector<FaultPtr>& faults) {
           .trace_hash = world_.trace().hash(),
           .probes = world_.trace().probes(),
           .evidence = std::move(verdict.evidence),
-          .history = hooks_.history && history ? check::write_jsonl(*history) : "",
+          .history = hooks_.history && history ? check::write_jsonl(*history) : jsonl,
           .remarks = world_.trace().remarks(),
           .faults_began = faults_began_};
 }

@@ -52,6 +52,7 @@ struct Verdict {
   uint64_t unknown = 0;
   std::shared_ptr<const check::History> history = nullptr;  // for `replay --history`; linearizable() sets it
   std::vector<Evidence> evidence = {};                      // for `explain`; linearizable() sets it
+  std::string jsonl = {};                                   // in place of `history`; sim/run/models.h sets it
 
   static Verdict holds() { return {}; }
   static Verdict violated(std::string property, std::string summary, std::string details = {}) {
