@@ -55,7 +55,7 @@ inline sim::RunResult for_display(sim::RunResult result) {
   for (std::string* text : {&result.property, &result.summary, &result.cause, &result.part}) *text = printable(*text);
   result.details = plain_lines(result.details);
   for (sim::Evidence& one : result.evidence)
-    for (std::string* text : {&one.key, &one.text, &one.reply, &one.possible}) *text = printable(*text);
+    for (std::string* text : {&one.key, &one.text, &one.reply, &one.possible, &one.note}) *text = printable(*text);
   return result;
 }
 

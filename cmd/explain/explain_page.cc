@@ -5,6 +5,7 @@
 #include "cmd/common/common.h"
 #include "cmd/explain/explain.h"
 #include "core/base/text.h"
+#include "sim/run/models.h"
 
 namespace mneme::cmd {
 
@@ -167,8 +168,13 @@ std::string explain_page(const RecordedRun& run, const RecordedRun* passing, con
   summary["states"] = std::move(states);
 
   std::string page(kPageTemplate);
-  const std::string_view mark = "{{run}}";
-  return page.replace(page.find(mark), mark.size(), as_script(summary));
+  const auto fill = [&](std::string_view mark, const std::string& text) {
+    page.replace(page.find(mark), mark.size(), text);
+  };
+  // From the end of the page to its start, so that a mark in a user's text is never the first.
+  fill("{{run}}", as_script(summary));
+  fill("{{cycle}}", sim::cycle_figure(run.outcome.result.evidence));
+  return page;
 }
 
 }  // namespace mneme::cmd

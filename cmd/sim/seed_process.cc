@@ -92,6 +92,8 @@ std::string encode(const SeedOutcome& o) {
     w.blob(one.text);
     w.blob(one.reply);
     w.blob(one.possible);
+    w.blob(one.note);
+    w.blob(one.dependency);
     w.blob(one.part);
     w.u64(one.effects.size());
     for (const sim::Effect& effect : one.effects) {
@@ -151,6 +153,8 @@ bool decode(std::string_view frame, SeedOutcome& o) {
     one.text = r.blob();
     one.reply = r.blob();
     one.possible = r.blob();
+    one.note = r.blob();
+    one.dependency = r.blob();
     one.part = r.blob();
     for (uint64_t effects = r.u64(); effects > 0 && r.ok(); --effects) {
       sim::Effect& effect = one.effects.emplace_back();

@@ -43,6 +43,7 @@ function showProbability() {
 }
 
 function showStory(onStep, onNeighbour) {
+  $("cycle").hidden = !$("cycle").querySelector("figure");
   for (const step of run.steps) addStep($("steps"), step, onStep);
   $("decision").hidden = run.probability.length === 0;
   if (run.probability.length > 0) showProbability();
