@@ -39,7 +39,7 @@ Result<sim::RunPlan> plan(const sim::Recipe& recipe, const sim::Options& options
   for (uint32_t client = 0; client < planned.clients.size(); ++client) {
     plan.clients.push_back(sim::words_of(planned.clients[client], client + 1));
     for (const sim::PlannedOp& op : planned.clients[client].operations)
-      plan.operations.push_back(sim::to_client_operation(op, client + 1));
+      plan.operations.push_back(sim::to_client_operation(op, client + 1, planned.clients[client].style));
   }
   return plan;
 }

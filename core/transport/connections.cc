@@ -203,8 +203,8 @@ Result<void> Connections::keep_connected(Link& link) {
       const auto ended = write_outbox(link, *made->stream);
       link.connected = false;
       link.outbox.end();
-      env::log(env_.trace, env::Level::kInfo, "peers", "lost the connection to n{}: {}", link.node.value,
-               ended ? "closed" : ended.error().message);
+      env::log_event(env_.trace, {env::TraceEvent::kRoutine}, env::Level::kInfo, "peers",
+                     "lost the connection to n{}: {}", link.node.value, ended ? "closed" : ended.error().message);
       if (link.kept) replicas_.connection_lost(link.node);
       pause_from = env_.clock.now();
     } else {

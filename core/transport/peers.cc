@@ -32,8 +32,8 @@ void Peers::serve(env::Stream& stream, std::string first, const PeerServices& se
     case protocol::Purpose::kBulk: ended = open_ ? snapshots.serve(stream, *peer) : Result<void>(); break;
   }
   if (!ended)
-    env::log(env_.trace, env::Level::kDebug, "peers", "connection from n{} ended: {}", peer->hello.sender.value,
-             ended.error().message);
+    env::log_event(env_.trace, {env::TraceEvent::kRoutine}, env::Level::kDebug, "peers",
+                   "connection from n{} ended: {}", peer->hello.sender.value, ended.error().message);
 }
 
 Result<void> Peers::serve_control(env::Stream& stream, const Handshakes::Accepted& peer, const PeerServices& services) {

@@ -21,7 +21,8 @@ class Rot final : public Fault {
   static constexpr bool kDamagesDisk = true;
   bool draw(const FaultDraws& d) override { return d.aim_at_damageable(*this); }
   void strike(Faults& run) const override {
-    if (run.host().may_damage(server)) run.damaged(server, run.machine(server).disk().rot(item));
+    if (!run.host().may_damage(server)) return run.spared(server);
+    run.damaged(server, run.machine(server).disk().rot(item));
   }
   std::string text() const override { return fmt::format("bit rot on {}", name()); }
 };
@@ -31,7 +32,8 @@ class ReadError final : public Fault {
   static constexpr bool kDamagesDisk = true;
   bool draw(const FaultDraws& d) override { return d.aim_at_damageable(*this); }
   void strike(Faults& run) const override {
-    if (run.host().may_damage(server)) run.damaged(server, run.machine(server).disk().make_unreadable(item));
+    if (!run.host().may_damage(server)) return run.spared(server);
+    run.damaged(server, run.machine(server).disk().make_unreadable(item));
   }
   std::string text() const override { return fmt::format("unreadable sector on {}", name()); }
 };
@@ -41,7 +43,7 @@ class TailRot final : public Fault {
   static constexpr bool kDamagesDisk = true;
   bool draw(const FaultDraws& d) override { return duration = d.lasting(1, 4000), d.aim_at_damageable(*this); }
   void strike(Faults& run) const override {
-    if (!run.host().may_damage(server)) return;
+    if (!run.host().may_damage(server)) return run.spared(server);
     // Damage before the power loss, which empties the cache: otherwise the next process would not read it.
     run.damaged(server, run.machine(server).disk().rot_last_written(item));
     run.host().crash_for(server, CrashKind::kPowerLoss, duration);
@@ -62,7 +64,7 @@ class BadBlock final : public Fault {
     return d.aim_at_damageable(*this);
   }
   void strike(Faults& run) const override {
-    if (!run.host().may_damage(server)) return;
+    if (!run.host().may_damage(server)) return run.spared(server);
     run.damaged(server, run.machine(server).disk().damage_block(item, bytes(), how_));
     run.host().crash_for(server, CrashKind::kPowerLoss, duration);
   }
@@ -93,7 +95,8 @@ class MissingFiles final : public Fault {
     return d.aim_at_damageable(*this);
   }
   void strike(Faults& run) const override {
-    if (!run.host().may_wipe(server)) return;  // a new system has so few files that all may be lost
+    // A new system has so few files that all may be lost.
+    if (!run.host().may_wipe(server)) return run.spared(server);
     run.host().crash_for(server, CrashKind::kPowerLoss, duration);
     for (uint32_t i = 0; i < files_; ++i) run.damaged(server, run.machine(server).disk().lose_file(item));
   }
@@ -115,7 +118,8 @@ class Wipe final : public Fault {
   static constexpr bool kDamagesDisk = true;
   bool draw(const FaultDraws& d) override { return duration = d.lasting(1, 4000), d.aim_at_damageable(*this); }
   void strike(Faults& run) const override {
-    if (run.host().may_wipe(server)) run.host().wipe(server, duration);
+    if (!run.host().may_wipe(server)) return run.spared(server);
+    run.host().wipe(server, duration);
   }
   std::string text() const override {
     return fmt::format("wipe the disk of {}, restart after {}", name(), format_seconds(duration));
@@ -173,7 +177,9 @@ class DiskStall final : public Fault {
  public:
   bool draw(const FaultDraws& d) override { return duration = d.lasting(5, 2000), true; }
   void strike(Faults& run) const override {
-    if (Machine::Process* process = run.machine(server).process()) process->disk->stall_last(run.until(*this));
+    Machine::Process* process = run.machine(server).process();
+    if (!process) return run.harmless(server, "no process runs there");
+    process->disk->stall_last(run.until(*this));
   }
   std::string text() const override {
     return fmt::format("the current disk operation of {} stalls for {}", name(), format_seconds(duration));
@@ -184,7 +190,8 @@ class Evict final : public Fault {
  public:
   bool draw(const FaultDraws&) override { return true; }
   void strike(Faults& run) const override {
-    if (run.host().may_evict(server)) run.world().trace().record(server, "fault", run.machine(server).disk().evict());
+    if (!run.host().may_evict(server)) return run.spared(server);
+    run.world().trace().record(server, "fault", run.machine(server).disk().evict());
   }
   std::string text() const override { return fmt::format("evict the page cache of {}", name()); }
 };

@@ -159,8 +159,13 @@ void Faults::drift(const Fault& fault, int32_t ppm) {
 }
 
 void Faults::damaged(uint32_t server, const std::string& what) {
+  if (what.empty()) return harmless(server, "there is no file to damage");
   world_.trace().record(server, "fault", what);
-  if (!what.empty()) host_.damaged(server, machine(server).disk().damaged_path());
+  host_.damaged(server, machine(server).disk().damaged_path());
+}
+
+void Faults::harmless(uint32_t server, std::string_view reason) {
+  world_.trace().record_event({env::TraceEvent::kFaultHarmless}, server, "fault", reason);
 }
 
 void Faults::spring(const std::function<uint32_t(const Ambush&, uint32_t&)>& victim_of) {

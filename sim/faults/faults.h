@@ -156,6 +156,10 @@ class Faults {
   void drift(const Fault& fault, int32_t ppm);
   // Reports damage that was just done to the server's disk; `what` is empty if there was nothing to damage.
   void damaged(uint32_t server, const std::string& what);
+  // Reports that a fault does not do what its text says. `reason` continues that text: "there is no file to damage".
+  void harmless(uint32_t server, std::string_view reason);
+  // The same if FaultHost forbids the fault.
+  void spared(uint32_t server) { harmless(server, "the system would not survive that now, so nothing happens"); }
   void lay(std::shared_ptr<const Ambush> ambush) { ambushes_.push_back({ambush, ambush->nth}); }
   void lay_in_gap(std::shared_ptr<const GapAmbush> ambush) { gap_ambushes_.push_back(std::move(ambush)); }
   // Runs `then` after `delay`, unless faults have ended by then.

@@ -15,7 +15,6 @@ constexpr size_t kHashes = 4;
 constexpr uint64_t kFieldNames = 24;
 
 std::string integer_reply(size_t number) { return fmt::format(":{}\r\n", number); }
-std::vector<std::string_view> views_of(const std::vector<std::string>& words) { return {words.begin(), words.end()}; }
 
 }  // namespace
 
@@ -36,6 +35,7 @@ Result<void> KvHashClient::run(Env& env) {
       if (finished()) break;
       const PlannedOp& op = plan_.operations[next_++];
       env.clock.sleep_for(env.scheduler, Duration(op.at - world_.now()));
+      log_.begin(op.nth);
       if (op.kind == OpKind::kGet)
         read(client, hashes_[mix(op.nth) % kHashes], op.nth % 3 == 0);
       else
@@ -100,10 +100,10 @@ client::Answer KvHashClient::transact(Env& env, const std::vector<Words>& comman
   const client::Options options = options_();
   client::Answer not_done{.outcome = client::Outcome::kNotDone};
   auto connection = RespConnection::open(env, options.seeds[next_ % options.seeds.size()], options.silence);
-  if (!connection || connection->ask({"MULTI"}).value_or("") != "+OK\r\n") return not_done;
+  if (!connection || log_.call(*connection, {"MULTI"}).value_or("") != "+OK\r\n") return not_done;
   for (const Words& command : commands)
-    if (connection->ask(command).value_or("") != "+QUEUED\r\n") return not_done;
-  const Result<std::string> reply = connection->ask({"EXEC"});
+    if (log_.call(*connection, command).value_or("") != "+QUEUED\r\n") return not_done;
+  const Result<std::string> reply = log_.call(*connection, {"EXEC"});
   if (!reply || reply->starts_with('-')) return {.outcome = client::Outcome::kUnknown};
   return {.outcome = client::Outcome::kDone, .raw = *reply};
 }
@@ -114,7 +114,7 @@ void KvHashClient::perform(Env& env, client::Client& client, const Write& write)
   for (const auto& [place, fields] : write.after) before[place] = std::exchange(hashes_[place], {.key = new_key()});
   const bool is_transaction = write.commands.size() > 1;
   const std::vector<Words>& commands = write.commands;
-  const client::Answer answer = is_transaction ? transact(env, commands) : client.call(views_of(commands[0]));
+  const client::Answer answer = is_transaction ? transact(env, commands) : log_.call(client, commands[0]);
   if (answer.outcome == client::Outcome::kUnknown) return;
   for (auto& [place, hash] : before) hashes_[place] = std::move(hash);
   if (answer.outcome == client::Outcome::kNotDone || answer.raw.contains("OOM ")) return;
@@ -132,7 +132,7 @@ void KvHashClient::read(client::Client& client, const Hash& hash, bool by_scan) 
   std::string cursor = "0";
   do {
     const client::Answer answer =
-        client.call(views_of(by_scan ? Words{"HSCAN", hash.key, cursor, "COUNT", "3"} : Words{"HGETALL", hash.key}));
+        log_.call(client, by_scan ? Words{"HSCAN", hash.key, cursor, "COUNT", "3"} : Words{"HGETALL", hash.key});
     if (answer.outcome != client::Outcome::kDone) return;
     const protocol::Reply reply = answer.reply().value();
     if (answer.raw.starts_with('-') || (by_scan && reply.elements.size() != 2))

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "core/client/client.h"
+#include "sim/store/clients/call_log.h"
 #include "sim/store/clients/client_process.h"
 #include "sim/store/plan/plan.h"
 
@@ -53,6 +54,7 @@ class KvHashClient final : public KvClientProcess {
   std::string new_key() { return prefix_ + std::to_string(++keys_); }
 
   World& world_;
+  CallLog log_{world_};
   const PlannedClient& plan_;
   const std::string prefix_;  // of its keys; has a hash tag
   std::function<client::Options()> options_;

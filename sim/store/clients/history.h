@@ -23,6 +23,7 @@ struct OpRecord {
   OpKind kind = OpKind::kGet;
   std::vector<std::string> args;  // the command with its arguments
   bool on_collection = false;     // then `kind` means nothing, and only the model judges the operation
+  bool planned = false;           // the command is exactly the operation `nth` of the plan
   uint8_t database = 0;
   int64_t ttl_ms = 0;  // time to live that the command gives its key; 0: none
   WorldTime called = 0;

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "sim/world/machine.h"
 #include "sim/world/network.h"
 #include "sim/world/world.h"
@@ -14,6 +16,10 @@ std::string shown_command(const OpRecord& record) {
   std::string text;
   for (const std::string& arg : record.args) text += (text.empty() ? "" : " ") + shown_value(arg);
   return text;
+}
+
+env::TraceEvent event_of(env::TraceEvent::Kind kind, const OpRecord& record) {
+  return record.planned ? env::TraceEvent{.kind = kind, .planned = record.nth} : env::TraceEvent{};
 }
 
 }  // namespace
@@ -42,12 +48,16 @@ std::vector<std::string> HistoryRecorder::arguments(const PlannedOp& op) const {
 }
 
 // The client's fiber calls this, so its actor is the client's machine.
-void HistoryRecorder::trace(const std::string& text, env::Level level) const {
-  world_.trace().record(world_.scheduler().current().actor(), "client", text, level);
+void HistoryRecorder::trace(const std::string& text, env::Level level, const env::TraceEvent& event) const {
+  world_.trace().record_event(event, world_.scheduler().current().actor(), "client", text, level);
 }
 
 void HistoryRecorder::called(const OpRecord& record) const {
-  if (world_.trace().recording()) trace("calls " + shown_command(record));
+  constexpr size_t kLargeValue = 4096;
+  if (!world_.trace().recording()) return;
+  const size_t bytes = std::ranges::max_element(record.args, {}, std::ranges::size)->size();
+  const std::string size = bytes < kLargeValue ? "" : fmt::format(" with {} KiB", bytes / 1024);
+  trace("calls " + shown_command(record) + size, env::Level::kInfo, event_of(env::TraceEvent::kCall, record));
 }
 
 OpRecord& HistoryRecorder::call() {
@@ -61,6 +71,7 @@ OpRecord& HistoryRecorder::call() {
 size_t HistoryRecorder::begin(const PlannedOp& op) {
   OpRecord& record = call();
   record.nth = op.nth;
+  record.planned = true;
   record.kind = op.kind;
   record.args = arguments(op);
   if (op.kind == OpKind::kSetPx || op.kind == OpKind::kPexpire) record.ttl_ms = op.amount;
@@ -81,7 +92,6 @@ size_t HistoryRecorder::begin_on_collection(uint32_t nth, uint8_t database, std:
   record.args = std::move(command);
   record.on_collection = true;
   record.database = database;
-  called(record);
   return log_.records.size() - 1;
 }
 
@@ -110,7 +120,8 @@ void HistoryRecorder::finish(size_t at, ClientOutcome outcome, std::string reply
                                                          : shown_reply(reply),
                       record.server.empty()           ? ""
                       : outcome == ClientOutcome::kOk ? ", from " + record.server
-                                                      : ", last sent to " + record.server));
+                                                      : ", last sent to " + record.server),
+          env::Level::kInfo, event_of(env::TraceEvent::kReturn, record));
   if (outcome == ClientOutcome::kOk && record.kind == OpKind::kGet && reply.starts_with('$') && reply[1] != '-') {
     const size_t line = reply.find("\r\n") + 2;
     last_seen_[record.args[1]] = reply.substr(line, reply.size() - line - 2);

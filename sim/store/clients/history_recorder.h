@@ -58,7 +58,7 @@ class HistoryRecorder {
  private:
   OpRecord& call();
   void called(const OpRecord& record) const;
-  void trace(const std::string& text, env::Level level = env::Level::kInfo) const;
+  void trace(const std::string& text, env::Level level = env::Level::kInfo, const env::TraceEvent& event = {}) const;
   std::vector<std::string> arguments(const PlannedOp& op) const;
 
   World& world_;

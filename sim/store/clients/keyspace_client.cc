@@ -35,6 +35,7 @@ Result<void> KvKeyspaceClient::run(Env& env) {
       if (finished()) break;
       const PlannedOp& op = plan_.operations[next_++];
       env.clock.sleep_for(env.scheduler, Duration(op.at - world_.now()));
+      log_.begin(op.nth);
       if (op.kind == OpKind::kDel || op.kind == OpKind::kCas) {
         remove(client);
       } else if (op.kind != OpKind::kGet) {
@@ -53,20 +54,8 @@ Result<void> KvKeyspaceClient::run(Env& env) {
   });
 }
 
-client::Answer KvKeyspaceClient::call(client::Client& client, const Words& command) {
-  client::Answer answer = client.call(std::vector<std::string_view>(command.begin(), command.end()));
-  if (world_.trace().recording())
-    world_.trace().record(
-        world_.scheduler().current().actor(), "client",
-        fmt::format(
-            "{} {}{} -> {}", command[0], command.size() > 1 ? command[1] : "", command.size() > 2 ? " ..." : "",
-            answer.outcome == client::Outcome::kDone ? answer.raw.substr(0, answer.raw.find('\r')) : answer.why),
-        env::Level::kInfo);
-  return answer;
-}
-
 std::optional<protocol::Reply> KvKeyspaceClient::ask(client::Client& client, const Words& command) {
-  const client::Answer answer = call(client, command);
+  const client::Answer answer = log_.call(client, command);
   if (answer.outcome != client::Outcome::kDone) return {};
   if (!answer.raw.starts_with('-')) return answer.reply().value();
   wrong(command[0], "is " + shown_reply(answer.raw));
@@ -99,7 +88,7 @@ void KvKeyspaceClient::write(client::Client& client, const Words& command, const
     for (const std::string& key : keys) keys_[key] = exists;
   };
   note(Exists::kUnknown);  // this process may be killed during the call
-  const client::Answer answer = call(client, command);
+  const client::Answer answer = log_.call(client, command);
   if (answer.outcome == client::Outcome::kUnknown) return;
   if (answer.outcome == client::Outcome::kNotDone || answer.raw.starts_with("-OOM"))
     return note(after == Exists::kYes ? Exists::kNo : Exists::kYes);
@@ -185,7 +174,7 @@ std::optional<protocol::Reply> KvKeyspaceClient::ask_next_node(Env& env, const W
   const client::Options options = options_();
   auto connection = RespConnection::open(env, options.seeds[turn_++ % options.seeds.size()], options.silence);
   if (!connection) return {};
-  const Result<std::string> reply = connection->ask(command);
+  const Result<std::string> reply = log_.call(*connection, command);
   if (!reply || is_temporary_error(*reply)) return {};
   if (!reply->starts_with('-')) return protocol::parse_reply(*reply).value();
   wrong(command[0], "is " + shown_reply(*reply));

@@ -16,6 +16,7 @@
 #include <set>
 
 #include "core/client/client.h"
+#include "sim/store/clients/call_log.h"
 #include "sim/store/clients/client_process.h"
 #include "sim/store/plan/plan.h"
 
@@ -38,7 +39,6 @@ class KvKeyspaceClient final : public KvClientProcess {
   enum class Exists : uint8_t { kNo, kYes, kUnknown };
   using Words = std::vector<std::string>;
 
-  client::Answer call(client::Client& client, const Words& command);
   std::optional<protocol::Reply> ask(client::Client& client, const Words& command);  // nothing: an error, or no reply
   void create(client::Client& client, uint32_t nth);
   void remove(client::Client& client);
@@ -55,6 +55,7 @@ class KvKeyspaceClient final : public KvClientProcess {
   Words with_all_keys(std::string command) const;
 
   World& world_;
+  CallLog log_{world_};
   const PlannedClient& plan_;
   const std::string prefix_;  // of its keys; a key's value is the key itself
   std::function<client::Options()> options_;

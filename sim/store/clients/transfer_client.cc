@@ -74,11 +74,13 @@ Result<void> KvTransferClient::run(Env& env) {
       if (next_operation_ == plan_.operations.size()) break;
       const PlannedOp& op = plan_.operations[next_operation_++];
       env.clock.sleep_for(env.scheduler, Duration(op.at - world_.now()));
+      log_.begin(op.nth);
       if (op.kind == OpKind::kGet)
         check_total(client, op.key % kBanks);
       else
         transfer(env, op);
     }
+    log_.begin(env::TraceEvent::kUnplanned);
     for (uint32_t bank = 0; bank < kBanks; ++bank) check_total(client, bank);
     finally_checked_ = true;
   });
@@ -87,28 +89,30 @@ Result<void> KvTransferClient::run(Env& env) {
 void KvTransferClient::transfer(Env& env, const PlannedOp& op) {
   const uint32_t bank = op.key % kBanks;
   const int64_t amount = 1 + op.nth % 9;
+  const std::vector<std::string> commands[] = {
+      {"MULTI"},
+      {"INCRBY", account(bank, op.nth), std::to_string(-amount)},
+      {"INCRBY", account(bank, op.nth + 1 + op.nth / kAccounts % 2), std::to_string(amount)},
+      {"EXEC"}};
   std::string bytes;
-  protocol::put_command(bytes, {"MULTI"});
-  protocol::put_command(bytes, {"INCRBY", account(bank, op.nth), std::to_string(-amount)});
-  protocol::put_command(bytes, {"INCRBY", account(bank, op.nth + 1 + op.nth / kAccounts % 2), std::to_string(amount)});
-  protocol::put_command(bytes, {"EXEC"});
+  for (const std::vector<std::string>& command : commands) {
+    protocol::put_command(bytes, std::vector<std::string_view>(command.begin(), command.end()));
+    log_.calls(command);
+  }
   const std::vector<env::Address> nodes = nodes_();
   const env::Address& node = nodes[Fate::scale(world_.choose(Choice::kClient, number_, op.nth, 2), nodes.size())];
   // The outcome does not matter: the total stays the same.
   (void)fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + timeout_,
-                             [&] { return exchange(env, node, bytes, 4); });
+                             [&] { return exchange(env, node, bytes, std::size(commands)); });
 }
 
 void KvTransferClient::check_total(client::Client& client, uint32_t bank) {
   std::vector<std::string> words{"MGET"};
   for (uint32_t nth = 0; nth < kAccounts; ++nth) words.push_back(account(bank, nth));
-  const client::Answer answer = client.call(std::vector<std::string_view>(words.begin(), words.end()));
+  const client::Answer answer = log_.call(client, words);
   if (answer.outcome != client::Outcome::kDone) return;
   auto reply = answer.reply();
   auto total = reply ? total_of(*reply) : Result<int64_t>(std::unexpected(reply.error()));
-  if (world_.trace().recording())
-    world_.trace().record(world_.scheduler().current().actor(), "client",
-                          fmt::format("total of bank {} -> {}", bank, total ? *total : -1), env::Level::kInfo);
   if (total && *total == 0) return;
   const std::string found = total ? fmt::format("their total is {}", *total) : total.error().message;
   report_violation_(

@@ -18,6 +18,7 @@
 #include <functional>
 
 #include "core/client/client.h"
+#include "sim/store/clients/call_log.h"
 #include "sim/store/clients/client_process.h"
 #include "sim/store/plan/plan.h"
 
@@ -52,6 +53,7 @@ class KvTransferClient final : public KvClientProcess {
   void check_total(client::Client& client, uint32_t bank);
 
   World& world_;
+  CallLog log_{world_};
   const PlannedClient& plan_;
   uint32_t number_;
   std::function<std::vector<env::Address>()> nodes_;

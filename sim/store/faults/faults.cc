@@ -19,7 +19,7 @@ class CheckpointRot final : public KvFault<> {
     return d.aim_at_damageable(*this);
   }
   void strike(KvFaults& run) const override {
-    if (!run.host().may_damage(server)) return;
+    if (!run.host().may_damage(server)) return run.spared(server);
     DiskState& disk = run.machine(server).disk();
     // Mostly a sorted file, otherwise a manifest.
     const std::string_view under =

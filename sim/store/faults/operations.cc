@@ -69,7 +69,7 @@ class Replace final : public KvFault<> {
     return d.aim_at_damageable(*this);
   }
   void strike(KvFaults& run) const override {
-    if (!run.host().may_wipe(server)) return;
+    if (!run.host().may_wipe(server)) return run.spared(server);
     const NodeId replaced = run.nodes().id(server);
     run.cluster().replace(server, duration, same_address_);
     if (replaced && by_command_)

@@ -66,7 +66,10 @@ class Rollback : public KvFault<> {
   static void look(KvFaults& run, uint32_t server, WorldTime until, std::function<void()> then,
                    std::function<void()> otherwise) {
     if (run.damage().may_roll_back(server)) return then();
-    if (run.world().now() >= until) return otherwise();
+    if (run.world().now() >= until) {
+      run.harmless(server, "keeps its data: the system would not survive the planned loss");
+      return otherwise();
+    }
     run.later(kLookInterval, [&run, server, until, then = std::move(then), otherwise = std::move(otherwise)] {
       look(run, server, until, then, otherwise);
     });
@@ -79,7 +82,7 @@ class OldCopy final : public Rollback {
   bool draw(const FaultDraws& d) override { return draw_rollback(d, 15'000); }
   void strike(KvFaults& run) const override {
     auto copy = [&run, self = *this] {
-      if (run.damage().has_hidden_loss(self.server)) return;
+      if (run.damage().has_hidden_loss(self.server)) return run.spared(self.server);
       run.world().trace().record(self.server, "fault",
                                  "copied the disk: " + run.machine(self.server).disk().take_copy());
       run.later(self.delay_, [&run, self] {
@@ -99,7 +102,7 @@ class Lie : public Rollback {
  public:
   void strike(KvFaults& run) const override {
     auto begin = [&run, self = std::static_pointer_cast<const Lie>(shared_from_this())] {
-      if (run.damage().has_hidden_loss(self->server)) return;
+      if (run.damage().has_hidden_loss(self->server)) return run.spared(self->server);
       run.damage().begin_hidden_loss(self->server);
       self->begin_lie(run.machine(self->server).disk());
       run.later(self->delay_, [&run, self] {

@@ -85,7 +85,8 @@ std::string text_of(const PlannedOp& op, uint32_t client);
 //    16.214000000s c3.17 SET k1 bytes=100         the operation 17 of c3
 //    c3 session pipelines=1                       what the client is like
 std::string words_of(const PlannedClient& planned, uint32_t client);
-ClientOperation to_client_operation(const PlannedOp& op, uint32_t client);
+// Clients from kTransfers on make up their own commands, for which an operation's command and key are only random bits.
+ClientOperation to_client_operation(const PlannedOp& op, uint32_t client, ClientStyle style = ClientStyle::kPlain);
 // SystemKind::combine: the last of the operations becomes a SET that adds as much to the log as all of them.
 ClientOperation combine_writes(std::span<const ClientOperation> operations);
 // kInvalid: the plan has an unknown word, or a client beyond these.

@@ -93,7 +93,7 @@ Result<void> read_client(std::string_view text, std::vector<PlannedClient>& clie
 
 }  // namespace
 
-ClientOperation to_client_operation(const PlannedOp& op, uint32_t client) {
+ClientOperation to_client_operation(const PlannedOp& op, uint32_t client, ClientStyle style) {
   std::string words = fmt::format("c{}.{} {} k{}", client, op.nth, kCommands[static_cast<size_t>(op.kind)], op.key);
   if (op.amount != 0) words += fmt::format(" {}={}", op.kind == OpKind::kIncr ? "by" : "ms", op.amount);
   if (op.by_wall) words += " by_wall=1";
@@ -101,7 +101,10 @@ ClientOperation to_client_operation(const PlannedOp& op, uint32_t client) {
   if (op.group != op.nth) words += fmt::format(" group={}", op.group);
   std::string simplest = words;
   if (op.padding != 0 && has_value(op.kind)) words += fmt::format(" bytes={}", op.padding);
-  return {client - 1,         op.nth, op.at, text_of(op, client), std::move(words), fmt::format("k{}", op.key),
+  std::string text = style < ClientStyle::kTransfers ? text_of(op, client)
+                                                     : fmt::format("c{} an operation of the workload '{}'", client,
+                                                                   kStyles[static_cast<size_t>(style)]);
+  return {client - 1,         op.nth, op.at, std::move(text), std::move(words), fmt::format("k{}", op.key),
           std::move(simplest)};
 }
 

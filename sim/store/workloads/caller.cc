@@ -1,23 +1,14 @@
 #include "sim/store/workloads/caller.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include <algorithm>
 
 #include "core/protocol/request.h"
-#include "sim/world/world.h"
 
 namespace mneme::sim {
 
 namespace {
-
-std::string in_one_line(std::string text) {
-  constexpr size_t kShownBytes = 160;
-  std::erase(text, '\r');
-  std::ranges::replace(text, '\n', ' ');
-  return text.size() <= kShownBytes ? text : text.substr(0, kShownBytes) + "...";
-}
 
 bool is_error_reply(const protocol::Reply& reply) { return reply.kind == protocol::Reply::Kind::kError; }
 
@@ -37,9 +28,7 @@ Result<void> Caller::send(const std::vector<Words>& commands) {
   std::string bytes;
   for (const Words& command : commands) {
     protocol::put_command(bytes, std::vector<std::string_view>(command.begin(), command.end()));
-    if (world_.trace().recording())
-      world_.trace().record(world_.scheduler().current().actor(), "workload",
-                            in_one_line(fmt::format("#{} sends {}", id(), fmt::join(command, " "))), env::Level::kInfo);
+    log_.calls(command);
   }
   sent_ += commands.size();
   last_reply_.clear();
@@ -51,9 +40,7 @@ Result<protocol::Reply> Caller::receive(std::string_view request, const Expected
   const Result<std::string> bytes = connection_.receive(expected.wait);
   last_reply_ = bytes.value_or("");
   auto told = [&] { return in_one_line(fmt::format("{} -> {}", request, bytes ? *bytes : bytes.error().message)); };
-  if (world_.trace().recording())
-    world_.trace().record(world_.scheduler().current().actor(), "workload", fmt::format("#{} {}", id(), told()),
-                          env::Level::kInfo);
+  log_.returns(request, bytes);
   if (!bytes && bytes.error().code == ErrorCode::kCorrupt) return fail(ErrorCode::kCorrupt, told());
   if (!bytes || bytes->starts_with("-UNCERTAIN")) return fail(ErrorCode::kTimeout, told());
   if (is_temporary_error(*bytes) || is_refusal_for_disk(*bytes)) return fail(ErrorCode::kUnavailable, told());

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "core/protocol/reply_reader.h"
+#include "sim/store/clients/call_log.h"
 #include "sim/store/clients/history.h"
 #include "sim/store/clients/resp_connection.h"
 
@@ -40,16 +41,19 @@ class Caller {
   // The next message of a subscription.
   Result<protocol::Reply> listen(Duration wait) { return receive("subscription", {.wait = wait}); }
 
+  // The commands from now on belong to this operation of the plan; only for the trace.
+  void begin(uint32_t planned) { log_.begin(planned); }
   uint64_t id() const { return connection_.id(); }
   uint64_t sent() const { return sent_; }                        // commands so far
   const std::string& last_reply() const { return last_reply_; }  // in RESP2; empty if the last call got none
 
  private:
-  Caller(World& world, RespConnection connection) : world_(world), connection_(std::move(connection)) {}
+  Caller(World& world, RespConnection connection)
+      : log_(world, fmt::format("#{} ", connection.id())), connection_(std::move(connection)) {}
   Result<void> send(const std::vector<Words>& commands);
   Result<protocol::Reply> receive(std::string_view request, const Expected& expected);
 
-  World& world_;
+  CallLog log_;
   RespConnection connection_;
   uint64_t sent_ = 0;
   std::string last_reply_;

@@ -21,14 +21,19 @@ Result<void> KvWorkloadClient::run(Env& env) {
       if (turn.draw(2) == 0 && attending < kMaxAttending) {
         ++attending;
         scope.spawn("attend", [this, &attending, turn]() mutable {
-          if (auto own = turn.connect_anywhere()) succeeded(workload_.attend(turn, *own));
+          if (auto own = turn.connect_anywhere()) {
+            own->begin(turn.nth);
+            succeeded(workload_.attend(turn, *own));
+          }
           --attending;
         });
         continue;
       }
       if (!kept)
         if (auto opened = turn.connect_anywhere()) kept.emplace(std::move(*opened));
-      if (kept && !succeeded(workload_.act(turn, *kept))) kept.reset();
+      if (!kept) continue;
+      kept->begin(op.nth);
+      if (!succeeded(workload_.act(turn, *kept))) kept.reset();
     }
   });
 }
