@@ -65,6 +65,13 @@ void Draft::drop(WorldTime from, WorldTime to) {
   std::erase_if(operations, [&](const ClientOperation& op) { return op.at >= from && op.at < to; });
 }
 
+void Draft::drop_item(size_t item) {
+  if (item < faults.size())
+    faults.erase(faults.begin() + static_cast<ptrdiff_t>(item));
+  else
+    operations.erase(operations.begin() + static_cast<ptrdiff_t>(item - faults.size()));
+}
+
 std::vector<WorldTime> Draft::times() const {
   std::vector<WorldTime> all;
   for (const FaultPtr& fault : faults) all.push_back(fault->at);

@@ -42,6 +42,8 @@ struct Draft : RunPlan {
   void move(const std::function<WorldTime(WorldTime)>& moved);
   // Leaves out the items from `from` up to, but not including, `to`.
   void drop(WorldTime from, WorldTime to);
+  // Leaves out one item. Items count from 0: first the faults, then the operations.
+  void drop_item(size_t item);
   // The times of all items, ascending.
   std::vector<WorldTime> times() const;
 

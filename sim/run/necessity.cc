@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <optional>
 
 #include "sim/faults/words.h"
 
@@ -22,26 +23,44 @@ class NecessityFinder {
         tries_left_(failed.property == "hang" ? 0 : std::min(kMostTries, kMostTriedEvents / (failed.events + 1))) {}
 
   Necessity run() {
-    const size_t faults = draft_.faults.size();
-    Necessity notes{std::vector<std::string>(faults), std::vector<std::string>(draft_.operations.size())};
-    const std::vector<bool> failing =
-        try_each(std::min<size_t>(draft_.size().items(), tries_left_), [&](Draft& draft, size_t item) {
-          if (item < faults)
-            draft.faults.erase(draft.faults.begin() + static_cast<ptrdiff_t>(item));
-          else
-            draft.operations.erase(draft.operations.begin() + static_cast<ptrdiff_t>(item - faults));
-        });
-    for (size_t item = 0; item < failing.size(); ++item) {
-      std::string& note = item < faults ? notes.faults[item] : notes.operations[item - faults];
-      note = failing[item] ? "not needed" : "needed";
-      if (item >= faults || failing[item]) continue;
-      for (const FaultParameter& parameter : parameters_of(*draft_.faults[item]))
-        if (const std::string needs = needs_of(item, parameter); !needs.empty()) note += ", " + needs;
+    Necessity notes = Necessity::untried(draft_);
+    std::vector<std::string*> left;  // the notes of the items that draft_ still has
+    for (std::vector<std::string>* list : {&notes.faults, &notes.operations})
+      for (std::string& note : *list) left.push_back(&note);
+    while (drop_one(left)) {
     }
+    for (size_t fault = 0; fault < draft_.faults.size(); ++fault) {
+      if (left[fault]->empty()) continue;
+      for (const FaultParameter& parameter : parameters_of(*draft_.faults[fault]))
+        if (const std::string needs = needs_of(fault, parameter); !needs.empty()) *left[fault] += ", " + needs;
+    }
+    notes.needed = draft_.size();
     return notes;
   }
 
  private:
+  // Leaves out the first item that is not needed, for good: of two items that can replace each other, one is needed.
+  // False: there is no such item, or no try is left.
+  bool drop_one(std::vector<std::string*>& notes) {
+    std::optional<size_t> needless;
+    auto without = [&](size_t item) {
+      Draft draft = draft_;
+      draft.drop_item(item);
+      return draft.recipe();
+    };
+    auto take = [&](size_t item, const RunResult& result) {
+      --tries_left_;
+      if (signature_of(result) == signature_) needless = item;
+      *notes[item] = needless ? "not needed" : "needed";
+      return !needless;
+    };
+    run_trials_({std::min<size_t>(notes.size(), tries_left_), without, take});
+    if (!needless) return false;
+    draft_.drop_item(*needless);
+    notes.erase(notes.begin() + static_cast<ptrdiff_t>(*needless));
+    return true;
+  }
+
   // Returns for each change whether the run still fails. Empty: too few tries are left, or the user wants to stop.
   std::vector<bool> try_each(size_t count, const std::function<void(Draft&, size_t)>& change) {
     if (count == 0 || count > tries_left_) return {};
@@ -95,7 +114,7 @@ class NecessityFinder {
                        text_of(parameter, draft_.faults[fault]->names));
   }
 
-  const Draft& draft_;
+  Draft draft_;  // without the items that are not needed
   const std::string signature_;
   const RunTrials& run_trials_;
   uint64_t tries_left_;

@@ -18,6 +18,13 @@ namespace mneme::sim {
 struct Necessity {
   std::vector<std::string> faults;
   std::vector<std::string> operations;
+  // Without the items that are "not needed". The run also fails if all of these are left out together.
+  PlanSize needed = {};
+
+  static Necessity untried(const Draft& draft) {
+    return {std::vector<std::string>(draft.faults.size()), std::vector<std::string>(draft.operations.size()),
+            draft.size()};
+  }
 };
 
 // `failed`: the result of the draft. Makes at most 100 runs, and fewer if they are long.

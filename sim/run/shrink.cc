@@ -19,6 +19,7 @@ constexpr uint64_t kCostOfOperation = 3;            // planning it
 constexpr uint64_t kCostOfGuestEvent = 3;           // the true cost is about 30, so the search takes some minutes
 constexpr uint64_t kBudgetToLeaveOut = 32'000'000;  // passes 1 to 5
 constexpr uint64_t kBudget = 35'000'000;
+constexpr uint64_t kBudgetOfLastPass = 2'000'000;  // besides kBudget
 
 constexpr size_t kFewItems = 16;  // up to so many, trying each by itself pays
 constexpr size_t kManyItems = 800;
@@ -73,6 +74,7 @@ class Shrinker {
   void drop_operations(std::string (*group_of)(const ClientOperation&));
   void drop_windows();
   void drop_items();
+  void drop_needless_items();
   void weaken_kind(size_t fault);
   void spare_machines(const Parameter& machines);
   void lower(const std::vector<Parameter>& equal);
@@ -90,6 +92,7 @@ class Shrinker {
   uint64_t variations_ = 0;         // numbers that are used up
   uint64_t cost_ = 0;
   uint64_t budget_ = kBudgetToLeaveOut;
+  bool may_cut_ = true;   // see Trials::cut
   bool stopped_ = false;  // by the user
 };
 
@@ -102,7 +105,7 @@ std::optional<size_t> Shrinker::attempt(size_t count, const std::function<void(D
     change(draft, nth);
     return draft;
   };
-  const bool cut = best_.base.edits.end != INT64_MAX && fails_before_end(best_.base, failed_);
+  const bool cut = may_cut_ && best_.base.edits.end != INT64_MAX && fails_before_end(best_.base, failed_);
   std::optional<size_t> found;
   auto take = [&](size_t nth, const RunResult& result) {
     cost_ += kCostOfRun + result.events * (best_.base.system->has_guests ? kCostOfGuestEvent : 1) +
@@ -296,6 +299,15 @@ void Shrinker::drop_items() {
   }
 }
 
+// Pass 8. Runs are not cut here: without an item, the same violation may be found later.
+void Shrinker::drop_needless_items() {
+  if (best_.size().items() > kFewItems) return;
+  budget_ = cost_ + kBudgetOfLastPass;
+  may_cut_ = false;
+  while (attempt(best_.size().items(), [](Draft& draft, size_t item) { draft.drop_item(item); })) {
+  }
+}
+
 // A large value may be left only because it shifts the timing.
 void Shrinker::simplify_operations() {
   constexpr size_t kTries = 30;
@@ -312,11 +324,12 @@ void Shrinker::use_one_key() {
   std::set<std::string> keys;
   for (const ClientOperation& op : best_.operations) keys.insert(op.key);
   for (const Evidence& evidence : failed_.evidence) keys.insert(evidence.key);
+  keys.erase("");
   if (keys.size() < 2 || best_.operations.empty()) return;
   attempt(std::min(keys.size(), kFewItems), [&](Draft& draft, size_t nth) {
     const std::string& key = *std::next(keys.begin(), static_cast<ptrdiff_t>(nth));
     for (ClientOperation& op : draft.operations)
-      if (const size_t at = op.words.find(" " + op.key); at != std::string::npos)
+      if (const size_t at = (op.words + " ").find(" " + op.key + " "); at != std::string::npos)
         op.words.replace(at + 1, op.key.size(), key);
   });
 }
@@ -414,7 +427,7 @@ std::optional<Shrunk> Shrinker::run() {
   end_early();
   lower_options_retimed(false);
   while (attempt_retimed(kTriesPerItem * best_.size().items(), leave_out)) drop_items();
-  const bool complete = !is_spent();
+  bool complete = !is_spent();
 
   budget_ = kBudget;
   lower_options_retimed(false);
@@ -426,6 +439,8 @@ std::optional<Shrunk> Shrinker::run() {
   weaken();
   lower_options(false);
   drop_items();
+  complete = complete && !is_spent();
+  drop_needless_items();
   Shrunk shrunk{.recipe = best_.recipe(), .from = from, .to = best_.size(), .complete = complete && !is_spent()};
   for (const size_t option : lowerable_options(best_.base.options)) {
     const OptionSpec& spec = best_.base.options.table()[option];

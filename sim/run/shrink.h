@@ -12,6 +12,7 @@
 //      on fewer machines, shorter and smaller. Equal values are lowered together first, because the failure may need
 //      them to be equal.
 //   7. Give the remaining options their benign values; those of the schedule last, because they move every event.
+//   8. Leave out single items until each of the others is needed. The simplifications may have made some needless.
 //
 // The search counts simulated events, not seconds, and ends when it has used up a fixed number of them. So the result
 // depends only on the recipe and the build, not on the machine or its processors, unless the user stops the search.

@@ -122,6 +122,9 @@ SystemKind system(std::string name) {
   return system_of(std::move(name), std::move(what), S::kOptions, [] { return std::make_unique<S>(); });
 }
 
+// Cases name the program that wrote them, with a hash of its file. Adds a version or commit to that name.
+void set_program_version(std::string version);
+
 // The program: `sim`, `replay`, `shrink`, `explain`, `corpus`, `check` and `scenarios` for these systems, of which the
 // first is the default. Returns the exit code.
 int main(int argc, char** argv, std::vector<SystemKind> systems);

@@ -112,13 +112,7 @@ void Variation::leave_out(Draft& draft) {
     op = draft.base.system->combine(std::vector{op, op});
 }
 
-void Variation::leave_out_one(Draft& draft) {
-  const auto item = static_cast<ptrdiff_t>(below(draft.size().items()));
-  if (item < std::ssize(draft.faults))
-    draft.faults.erase(draft.faults.begin() + item);
-  else
-    draft.operations.erase(draft.operations.begin() + (item - std::ssize(draft.faults)));
-}
+void Variation::leave_out_one(Draft& draft) { draft.drop_item(below(draft.size().items())); }
 
 // Begins soon after the start of the system, and may shorten the pauses between items. Short runs are cheap.
 void Variation::close_gaps(Draft& draft) {

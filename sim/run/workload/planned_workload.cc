@@ -132,8 +132,13 @@ void PlannedWorkload::add_to(RunPlan& plan) const {
   }
 }
 
-Result<void> PlannedWorkload::run_client(Env& env, uint32_t number, const Builder& run) const {
-  auto perform_all = [&](const TextWorkload::Perform& one) { perform(env, clients_[number - 1], run, one); };
+Result<void> PlannedWorkload::run_client(Env& env, uint32_t number, const Builder& run) {
+  auto perform_all = [&](const TextWorkload::Perform& one) {
+    perform(env, clients_[number - 1], run, [&](std::string_view operation) {
+      ++calls_;
+      return one(operation);
+    });
+  };
   return workload_.client(env, {number, run.world(), perform_all});
 }
 

@@ -27,7 +27,8 @@ class PlannedWorkload {
   // Fills in RunPlan::operations and RunPlan::clients.
   void add_to(RunPlan& plan) const;
   // The program of client `number`, from 1.
-  Result<void> run_client(Env& env, uint32_t number, const Builder& run) const;
+  Result<void> run_client(Env& env, uint32_t number, const Builder& run);
+  uint64_t calls() const { return calls_; }  // of all clients so far
 
  private:
   struct Item {
@@ -49,6 +50,7 @@ class PlannedWorkload {
 
   TextWorkload workload_;
   std::vector<ClientPlan> clients_;
+  uint64_t calls_ = 0;
 };
 
 }  // namespace mneme::sim

@@ -93,3 +93,16 @@ TEST_CASE("faults that only provide a coincidence go with another timing", "[run
   };
   CHECK(Search(bug, {"9s full_disks id=7 on=n2 for=4s"}).small->faults.size() == 1);
 }
+
+TEST_CASE("shrinking leaves no fault that has become needless at the very end", "[run]") {
+  // Once fault 7 is short, fault 13 can go, and only then fault 12.
+  auto bug = [](const Draft& d) {
+    auto has = [&](uint64_t id) { return duration_of(d, id) >= 0; };
+    const bool supported = has(13) ? has(12) : duration_of(d, 7) == 0;
+    return supported && std::ranges::all_of(std::array{1, 2, 3, 4, 5, 7}, has) ? "full" : "";
+  };
+  std::set<std::string> faults;
+  for (int second = 1; const int id : {1, 12, 2, 3, 4, 5, 13, 7})
+    faults.insert(fmt::format("{}s full_disks id={} on=n2 for=4s", second++, id));
+  CHECK(Search(bug, faults).small->faults.size() == 6);
+}
