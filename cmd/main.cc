@@ -2,6 +2,7 @@
 #include <csignal>
 
 #include "cmd/common/flags.h"
+#include "cmd/common/program_build.h"
 #include "cmd/sim/harness.h"
 #include "cmd/systems/guest_scenario.h"
 #include "cmd/systems/kv_system.h"
@@ -13,6 +14,7 @@ int main(int argc, char** argv) {
   std::signal(SIGPIPE, SIG_IGN);
   mneme::fiber::report_stack_overflows();
   program = argv[0];
+  program_is_mneme = true;
   // If messages take half a second, no group has a leader within one.
   const Harness harness{{kv_system(), real_nodes_system()},
                         built_in_scenarios(),

@@ -146,6 +146,11 @@ foreach(test verdicts users_text)
   add_test(NAME sim_${test} COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/${test}.py $<TARGET_FILE:mneme>
                                     $<TARGET_FILE:odd_systems>)
 endforeach()
+add_executable(story_systems sim/story_systems.cc)
+target_link_libraries(story_systems PRIVATE mneme_harness)
+mneme_test_code(story_systems FALSE)
+add_test(NAME sim_stories
+         COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/stories.py $<TARGET_FILE:mneme> $<TARGET_FILE:story_systems>)
 foreach(scenario calm single storm)
   add_test(NAME sim_${scenario} COMMAND mneme sim ${scenario} --seeds 1..40 --out /tmp/mneme-test-cases)
 endforeach()
@@ -216,7 +221,7 @@ set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 300)
 foreach(test checker_mutants client_mutants core_imports guest_calls guest_scenarios released_package same_everywhere
              sanitized_history_readers sanitized_parsers sim_alike sim_branching sim_examples sim_memory sim_page
              sim_calm sim_ci_files sim_saved_cases sim_seed_parts sim_single sim_storm sim_sweep unit_store
-             docs_commands)
+             sim_stories docs_commands)
   if(TEST ${test})
     set_property(TEST ${test} APPEND PROPERTY LABELS slow)
   endif()

@@ -80,11 +80,25 @@ bool output_is_lost() {
   return ::poll(&output, 1, 0) != 1 || (output.revents & POLLERR) == 0;  // POLLERR: the pipe has no reader
 }
 
+static bool stderr_can_rewrite_lines() {
+  const char* terminal = std::getenv("TERM");
+  return ::isatty(STDERR_FILENO) && !(terminal && std::string_view(terminal) == "dumb");
+}
+
+void log_progress(std::string_view text) {
+  using Clock = std::chrono::steady_clock;
+  constexpr std::chrono::seconds kInterval(10);
+  if (stderr_can_rewrite_lines()) return show_progress(text);
+  static Clock::time_point due = Clock::now() + kInterval;
+  if (Clock::now() < due) return;
+  due = Clock::now() + kInterval;
+  print_sentence("progress", text);
+}
+
 void show_progress(std::string_view text) {
   using Clock = std::chrono::steady_clock;
   static std::optional<Clock::time_point> shown;  // when the line was last written; none: there is no line
-  const char* terminal = std::getenv("TERM");
-  if (!::isatty(STDERR_FILENO) || (terminal && std::string_view(terminal) == "dumb")) return;
+  if (!stderr_can_rewrite_lines()) return;
   if (text.empty() ? !shown : shown && Clock::now() - *shown < std::chrono::milliseconds(200)) return;
   std::fputs(fmt::format("\r\033[K{}", printable(text)).c_str(), stderr);
   std::fflush(stderr);

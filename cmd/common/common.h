@@ -87,6 +87,8 @@ bool output_is_lost();
 // Shows one line about the progress on stderr, if that is a terminal, at most five times a second. "" removes the line,
 // which must happen before any other output.
 void show_progress(std::string_view text);
+// The same for work that may take minutes. If stderr is no terminal, prints a whole line every ten seconds.
+void log_progress(std::string_view text);
 
 // Formats 1234567 as "1,234,567".
 std::string grouped(uint64_t number);

@@ -7,7 +7,6 @@
 #include <nlohmann/json.hpp>
 #include <tuple>
 
-#include "cmd/sim/seed_lanes.h"
 #include "cmd/sim/trial_pool.h"
 #include "core/base/text.h"
 
@@ -27,6 +26,7 @@ struct Tried {
   uint64_t runs = 0;
   uint64_t passing = 0;
   uint64_t first_passing = 0;  // see sim::Redraw::nth; 0: none
+  bool stopped = false;        // by the pool, so the numbers mean nothing
 
   bool decided() const { return passing <= kMostPassing; }
 };
@@ -44,17 +44,37 @@ Tried continue_from(sim::WorldTime moment, const sim::Recipe& failing, const sim
     if (result.verdict == sim::RunVerdict::kPassed && tried.first_passing == 0) tried.first_passing = tried.runs;
     return tried.decided() || tried.runs < kFewest;
   };
-  pool({kContinuations, continuation, take});
+  tried.stopped = !pool({kContinuations, continuation, take});
   return tried;
 }
 
 bool is_of_server(const RecordedRun& run, const LogLine& line) { return line.actor > 0 && line.actor <= run.servers; }
 bool is_notable(const LogLine& line) { return line.level >= env::Level::kNotice; }
 
+constexpr std::string_view kLatency = ", sent ";  // in the line of a message that arrives
+
+// False for lines that any run has, whatever its outcome: connections that end, retransmissions, system calls of
+// guests.
+bool can_decide(const RecordedRun& run, const LogLine& line) {
+  if (line.is_fault() || line.is(env::TraceEvent::kCall)) return true;
+  if (line.area == "net") return line.text.contains(kLatency);
+  return is_of_server(run, line) && line.area != "call" && !line.is(env::TraceEvent::kRoutine) &&
+         !line.is(env::TraceEvent::kPeerProblem);
+}
+
+// Returns the name that the sender has given to the message of this line; may be empty.
+std::string message_name(const LogLine& line) {
+  const size_t at = line.text.find(" (");
+  return line.area != "net" || at == line.text.npos ? "" : line.text.substr(at + 2, line.text.size() - at - 3);
+}
+
 // Says what a machine did. Messages become "n2 receives from n1: 49 bytes, sent 1281 us ago" and, if the trace tells
 // their content, "n2 receives for group 3: append term 3".
 std::string in_words(const RecordedRun& run, const LogLine& line) {
   const std::string &machine = run.machines[line.actor], &text = line.text;
+  if (line.actor == 0) return text;
+  if (const std::string name = message_name(line); !name.empty() && text.contains(kLatency))
+    return fmt::format("{} receives from {}: {}", machine, text.substr(0, text.find(' ')), name);
   const size_t colon = text.find(": "), arrow = text.find("->");
   if (colon == text.npos || arrow == text.npos || (line.area != "net" && arrow < colon))
     return fmt::format("{} {}", machine, text);
@@ -64,15 +84,15 @@ std::string in_words(const RecordedRun& run, const LogLine& line) {
   return fmt::format("{} receives for {}: {}", machine, text.substr(0, colon), text.substr(text.find(' ', arrow) + 1));
 }
 
-// Returns the most important of the servers' lines at this time.
+// Returns the most important of the lines at this time.
 TimedText line_at(const RecordedRun& run, const Story& story, sim::WorldTime at) {
   auto weight = [&](const LogLine& line) {
-    return std::tuple(line.level, story.concerns(line.text), line.area == "draw", line.area != "net");
+    return std::tuple(line.is_fault(), line.level, story.concerns(line.text), line.area == "draw", line.area != "net");
   };
   const LogLine* best = nullptr;
   for (const LogLine& line : run.lines)
-    if (line.at == at && is_of_server(run, line) && (!best || weight(line) > weight(*best))) best = &line;
-  return {at, best ? in_words(run, *best) : ""};
+    if (line.at == at && can_decide(run, line) && (!best || weight(line) > weight(*best))) best = &line;
+  return {at, best ? in_words(run, *best) : "the run begins"};
 }
 
 // How much a line tells about what a machine does: 2 for notable lines of servers and for operations of clients, 0 for
@@ -90,11 +110,13 @@ std::optional<TimedText> first_difference(const RecordedRun& failing, const Reco
       std::vector<const LogLine*> lines;
       for (const LogLine& line : run.lines)
         if (line.actor == actor && importance(run, line) >= least && line.area != "process" &&
-            story.concerns(line.text))
+            (line.area == "client" || can_decide(run, line)) && story.concerns(line.text))
           lines.push_back(&line);
       return lines;
     };
-    auto without_latency = [](const LogLine* line) { return line->text.substr(0, line->text.find(", sent ")); };
+    auto without_latency = [](const LogLine* line) {
+      return line->text.substr(0, line->text.find(kLatency)) + message_name(*line);
+    };
     const LogLine* first = nullptr;
     for (uint32_t actor = 1; actor < failing.machines.size(); ++actor) {
       const std::vector<const LogLine*> lines = lines_of(passing, actor), others = lines_of(failing, actor);
@@ -108,12 +130,13 @@ std::optional<TimedText> first_difference(const RecordedRun& failing, const Reco
 
 }  // namespace
 
-std::optional<Decision> find_decision(const RecordedRun& run, const Story& story, const Case& c, unsigned jobs) {
+std::optional<Decision> find_decision(const RecordedRun& run, const Story& story, const sim::Recipe& recipe,
+                                      TrialPool& pool) {
   const sim::RunResult& result = run.outcome.result;
   if (result.events > kMostEvents || result.property == "hang") return {};
-  TrialPool pool(c.black_box_only, jobs);
   std::map<sim::WorldTime, Tried> tried;
-  auto decided = [&](sim::WorldTime at) { return (tried[at] = continue_from(at, c.recipe, result, pool)).decided(); };
+  auto decided = [&](sim::WorldTime at) { return (tried[at] = continue_from(at, recipe, result, pool)).decided(); };
+  auto stopped = [&] { return std::ranges::any_of(tried, [](const auto& one) { return one.second.stopped; }); };
 
   // At `low` the failure can be avoided, at `high` it is decided.
   sim::WorldTime low = 0, high = story.violated + 1;
@@ -122,7 +145,7 @@ std::optional<Decision> find_decision(const RecordedRun& run, const Story& story
   auto matters = [&](const LogLine& line) {
     const bool named =
         std::ranges::any_of(story.parts, [&](const std::string& part) { return names(line.text, part); });
-    return is_of_server(run, line) && story.concerns(line.text) &&
+    return can_decide(run, line) && story.concerns(line.text) &&
            (story.parts.empty() || named || is_notable(line) || line.area == "draw");
   };
   for (const bool notable : {true, false}) {
@@ -133,7 +156,7 @@ std::optional<Decision> find_decision(const RecordedRun& run, const Story& story
         times.push_back(line.at);
     // Most failures are decided at a notable line, so the second search begins right after it.
     size_t reach = notable ? times.size() : 1;
-    for (size_t from = 0, to = times.size(); from < to && tried.size() < kMostMoments && !interrupted;) {
+    for (size_t from = 0, to = times.size(); from < to && tried.size() < kMostMoments && !stopped();) {
       const size_t middle = from + std::min(reach, to - from) / 2;
       if (decided(times[middle])) {
         high = times[to = middle];
@@ -145,19 +168,19 @@ std::optional<Decision> find_decision(const RecordedRun& run, const Story& story
     }
   }
 
-  if (interrupted) return {};
+  if (stopped()) return {};
   Decision decision;
   if (high > 0) decision.at = line_at(run, story, low);
-  Case passing = c;
+  sim::Recipe passing = recipe;
   for (const auto& [at, continuations] : tried) {
     decision.probability.emplace_back(
         at, static_cast<double>(continuations.runs - continuations.passing) / static_cast<double>(continuations.runs));
-    if (continuations.first_passing > 0) passing.recipe.redraw = {at, continuations.first_passing};
+    if (continuations.first_passing > 0) passing.redraw = {at, continuations.first_passing};
   }
   decision.probability.emplace_back(story.violated, 1);
-  if (passing.recipe.redraw.nth == 0) return decision;
-  decision.passing = passing.recipe;
-  decision.neighbour = first_difference(run, record_run(passing.recipe, !c.black_box_only), story);
+  if (passing.redraw.nth == 0) return decision;
+  decision.passing = passing;
+  if (const auto recorded = record_run(passing, pool)) decision.neighbour = first_difference(run, *recorded, story);
   return decision;
 }
 

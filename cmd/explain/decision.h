@@ -8,7 +8,8 @@
 //   time    --+-------------+------+-------------+------ violation
 //                           n4 became leader
 //
-// A bisection finds this place, first among the notable log lines of the servers, then among all of their lines.
+// A bisection finds this place, first among the faults and the notable log lines of the servers, then among all lines
+// that can decide something. Routine, such as the close of a connection, cannot: it only follows the deciding event.
 #pragma once
 
 #include <nlohmann/json_fwd.hpp>
@@ -18,11 +19,10 @@
 #include <vector>
 
 #include "cmd/explain/explain.h"
-#include "cmd/sim/case_file.h"
 
 namespace mneme::cmd {
 
-// What a server did: "n4 became leader of group 3, term 3".
+// What happened: "n4 became leader of group 3, term 3".
 struct TimedText {
   sim::WorldTime at;
   std::string text;
@@ -35,9 +35,10 @@ struct Decision {
   std::vector<std::pair<sim::WorldTime, double>> probability;  // by time
 };
 
-// `run`: the failing run of `c`. Nothing: the run is too long to be repeated many times. Blocks the thread. The result
-// does not depend on `jobs`, the number of processes (0: one per core).
-std::optional<Decision> find_decision(const RecordedRun& run, const Story& story, const Case& c, unsigned jobs);
+// `run`: the failing run of `recipe`. Nothing: the run is too long to be repeated many times, or the pool has stopped.
+// Blocks the thread. The result does not depend on the pool's number of processes.
+std::optional<Decision> find_decision(const RecordedRun& run, const Story& story, const sim::Recipe& recipe,
+                                      TrialPool& pool);
 
 // {"s": 3.096, "text": "n4 became leader of group 3, term 3"}, or null.
 nlohmann::ordered_json to_json(const std::optional<TimedText>& moment);

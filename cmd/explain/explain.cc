@@ -11,11 +11,9 @@
 
 #include "cmd/common/flags.h"
 #include "cmd/common/plain_text.h"
-#include "cmd/explain/decision.h"
+#include "cmd/common/program_build.h"
+#include "cmd/explain/inquiry.h"
 #include "cmd/sim/failure.h"
-#include "cmd/sim/seed_lanes.h"
-#include "cmd/sim/shrink.h"
-#include "cmd/sim/trial_pool.h"
 #include "core/base/text.h"
 
 namespace mneme::cmd {
@@ -25,22 +23,8 @@ namespace {
 constexpr size_t kScreenLines = 25;
 constexpr size_t kLineWidth = 100;
 
-struct ExplainFlags : ShrinkFlags {
-  std::string html;
-};
-
-// What there is to tell about one failing case.
-struct Explained {
-  Case c;
-  std::string path;  // of the case, or the seed: the argument of `replay`
-  sim::PlanSize needed, planned;
-};
-
 std::string needs(const Explained& what) {
-  std::string out = fmt::format("{} of {} faults", grouped(what.needed.faults), grouped(what.planned.faults));
-  if (what.planned.operations > 0)
-    out += fmt::format(" and {} of {} operations", grouped(what.needed.operations), grouped(what.planned.operations));
-  return out;
+  return (what.complete ? "" : "at most ") + share_of_plan(what.needed, what.planned);
 }
 
 std::string cut(std::string_view text, size_t width = kLineWidth) {
@@ -88,7 +72,7 @@ void print_story(const Explained& what, const sim::RunResult& result, const Stor
                  const std::optional<Decision>& decision, const std::string& html) {
   constexpr size_t kThreeLines = 260;
   const Colors c = colors_for(STDOUT_FILENO);
-  std::string where = result.part.empty() ? "" : ", " + result.part;
+  std::string where = story.parts.empty() ? "" : printable(fmt::format(", {}", fmt::join(story.parts, ", ")));
   if (!story.keys.empty())
     where = printable(fmt::format(", key{} {}", story.keys.size() > 1 ? "s" : "", fmt::join(story.keys, ", ")));
   const std::string head =
@@ -96,7 +80,7 @@ void print_story(const Explained& what, const sim::RunResult& result, const Stor
                   c.bold, result.property, c.reset, where, wrapped("  " + cut(result.summary, kThreeLines), 2));
   std::string foot;
   if (result.evidence.empty()) {
-    foot = indented(result.details);
+    foot = indented(story.lines_that_concern(result.details));
     while (count_lines(foot) > 4) foot.resize(foot.rfind('\n', foot.size() - 2) + 1);
   }
   if (!result.cause.empty())
@@ -108,6 +92,7 @@ void print_story(const Explained& what, const sim::RunResult& result, const Stor
                                 format_seconds(decision->neighbour->at), cut(decision->neighbour->text)),
                     4) +
             "\n";
+  if (!what.complete) foot += "  the time was up before the search had ended; --within and --for allow more\n";
   foot += fmt::format("  see   {} replay {} --trace\n", program, printable(what.path));
   if (!html.empty()) foot += fmt::format("  page  {}\n", printable(html));
   const size_t used = std::min(count_lines(head + foot), kScreenLines);
@@ -138,47 +123,28 @@ nlohmann::ordered_json to_json(const Explained& what, const sim::RunResult& resu
           {"decided", to_json(decision ? decision->at : std::nullopt)},
           {"neighbour", to_json(decision ? decision->neighbour : std::nullopt)},
           {"probability", probability},
-          {"steps", steps}};
+          {"steps", steps},
+          {"complete", what.complete}};
 }
 
 int run_explain(const ExplainFlags& flags, const Harness& harness) {
   auto found = find_case_to_shrink(flags, harness);
   if (!found) return found.error();
-  Explained what{.c = *found, .path = flags.what};
-  if (!found->recipe.edits.written) {
-    const auto shrunk = shrink_case(*found, flags);
-    if (!shrunk) return shrunk.error();
-    if (interrupted) return kInterrupted;
-    what = {.c = shrunk->small, .path = shrunk->path};
-  }
-  const RecordedRun run = record_run(what.c.recipe, !what.c.black_box_only);
-  const sim::RunResult& result = run.outcome.result;
-  if (run.outcome.refused()) return complain(kUsage, safe_line(result.summary));
-  if (result.verdict == sim::RunVerdict::kInconclusive) return complain_of_inconclusive(flags.what, result);
-  if (result.verdict != sim::RunVerdict::kFailed)
-    return complain(kNotReproduced, fmt::format("{} does not fail, so there is nothing to explain", flags.what));
-  const sim::Draft plan(what.c.recipe, result.faults_began);
-  what.needed = plan.size();
-  what.planned = what.c.shrunk_from.value_or(plan.size());
-
-  Story story = tell(run);
-  TrialPool pool(what.c.black_box_only, flags.jobs);
-  add_necessity(story, run, plan, sim::find_necessity(plan, result, std::ref(pool)));
-  const std::optional<Decision> decision = find_decision(run, story, what.c, flags.jobs);
+  const auto explained = inquire(*found, flags);
+  if (!explained) return explained.error();
+  const Explained& what = *explained;
+  const sim::RunResult& result = what.run.outcome.result;
+  const Story& story = what.story;
+  const std::optional<Decision>& decision = what.decision;
   nlohmann::ordered_json json = to_json(what, result, story, decision);
   if (!flags.html.empty()) {
     nlohmann::ordered_json head = json;
     head["decision"] = decision ? in_words(*decision) : "";
     head["needs"] = needs(what);
     head["replay"] = fmt::format("{} replay {} --trace", program, what.path);
-    head["build"] = build_id();
-    auto with_states = [&](const sim::Recipe& recipe) {
-      return record_run(recipe, !what.c.black_box_only, &story.keys);
-    };
-    std::optional<RecordedRun> passing;
-    if (decision && decision->neighbour) passing = with_states(*decision->passing);
+    head["build"] = program_build();
     std::ofstream file(flags.html, std::ios::trunc);
-    file << explain_page(with_states(what.c.recipe), passing ? &*passing : nullptr, story, std::move(head));
+    file << explain_page(what.run, what.passing ? &*what.passing : nullptr, story, std::move(head));
     file.close();
     if (!file) return complain(kIo, fmt::format("cannot write {}", flags.html));
     json["html"] = flags.html;
@@ -197,6 +163,8 @@ void add_explain(CLI::App& app, Run& run, const Harness& harness) {
   CLI::App* explain = app.add_subcommand("explain", "Tell what happened in a failing run, in words and as a page");
   add_shrink_flags(*explain, *flags, harness);
   explain->add_option("--html", flags->html, "also write a page with a diagram of the messages to this file");
+  explain->add_option("--within", flags->within,
+                      "end within this time, with what is known by then; default: 2m more than --for");
   add_config(*explain, "MNEME_EXPLAIN_");
   explain->footer(fmt::format("Examples:\n  {0} explain {1}\n  {0} explain cases/{2}-7-small.case --html report.html",
                               program, harness.failing_seed, harness.default_scenario()));

@@ -2,11 +2,12 @@
 #pragma once
 
 #include <nlohmann/json_fwd.hpp>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "cmd/sim/seed_process.h"
+#include "cmd/sim/trial_pool.h"
 #include "sim/run/necessity.h"
 
 namespace mneme::cmd {
@@ -23,6 +24,8 @@ struct LogLine {
   int after = -1;
 
   bool is(env::TraceEvent::Kind kind) const { return event.kind == kind; }
+  // An ambush is not a fault by itself: what it does when it strikes has a line of its own.
+  bool is_fault() const { return actor == 0 && area == "fault" && !is(env::TraceEvent::kAmbushLaid); }
   bool changes_leader() const { return is(env::TraceEvent::kBecameLeader) || is(env::TraceEvent::kLostLeadership); }
 };
 
@@ -34,8 +37,11 @@ struct RecordedRun {
   std::vector<std::string> states = {};
 };
 // Runs the recipe in a process of its own, and keeps its trace. With `keys`, also keeps the states of the
-// servers, including their values of these keys.
-RecordedRun record_run(const sim::Recipe& recipe, bool white_box, const std::vector<std::string>* keys = nullptr);
+// servers, including their values of these keys. Nothing: the pool has stopped the run.
+std::optional<RecordedRun> record_run(const sim::Recipe& recipe, TrialPool& pool,
+                                      const std::vector<std::string>* keys = nullptr);
+// The fault's text and, if it did less than that says, the reason: "bit rot on n1, but there is no file to damage".
+std::string as_struck(const RecordedRun& run, const sim::Fault& fault);
 
 // One step of the story.
 struct Step {
@@ -58,10 +64,15 @@ struct Story {
 
   // False if the line is about another part of the system.
   bool concerns(std::string_view text) const;
+  // Leaves out the lines about other parts of the system, and the lines that are indented below them.
+  std::string lines_that_concern(std::string_view lines) const;
 };
 Story tell(const RecordedRun& run);
 // Adds the notes to the faults of the story, and the plan's other operations as steps.
 void add_necessity(Story& story, const RecordedRun& run, const sim::Draft& plan, const sim::Necessity& notes);
+
+// "2 of 38 faults and 3 of 412 operations"
+std::string share_of_plan(sim::PlanSize needed, sim::PlanSize planned);
 
 std::string_view name_of(Step::Kind kind);
 

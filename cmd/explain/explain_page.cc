@@ -78,17 +78,9 @@ class PageLines {
   }
 
  private:
-  // Leaves out the lines about other parts of the system, and the indented lines below them.
   std::string about_story(std::string_view state) const {
     constexpr size_t kMostStateBytes = 4000;
-    std::string kept;
-    for (bool keep = true; !state.empty();) {
-      const std::string_view line = state.substr(0, std::min(state.find('\n'), state.size() - 1) + 1);
-      if (!line.starts_with(' ')) keep = story_.concerns(line);
-      if (keep) kept += line;
-      state.remove_prefix(line.size());
-    }
-    return kept.substr(0, kMostStateBytes);
+    return story_.lines_that_concern(state).substr(0, kMostStateBytes);
   }
 
   bool has(size_t i) const {
@@ -114,6 +106,7 @@ class PageLines {
     const auto sender = std::ranges::find(run_.machines, from) - run_.machines.begin();
     if (sender == std::ssize(run_.machines) || !has_lane(static_cast<uint32_t>(sender))) return false;
     if (sender > run_.servers || line.actor > run_.servers || story_.parts.empty()) return true;
+    if (line.text.ends_with(')')) return story_.concerns(line.text);  // the sender has named the message
     if (line.text.ends_with("lost, to be sent again")) return true;
     for (size_t next = i + 1; next < run_.lines.size(); ++next) {
       const LogLine& after = run_.lines[next];

@@ -39,6 +39,7 @@ class TraceFile final : public sim::Recorder {
     w.u8(event.kind);
     w.blob(event.part);
     w.u64(event.term);
+    w.i64(event.planned);
     write_all(file_, bytes);
   }
 
@@ -55,7 +56,7 @@ class TraceFile final : public sim::Recorder {
       const auto level = static_cast<env::Level>(r.u8());
       std::string area(r.blob());
       std::string text(r.blob());
-      env::TraceEvent event{static_cast<env::TraceEvent::Kind>(r.u8()), std::string(r.blob()), r.u64()};
+      env::TraceEvent event{static_cast<env::TraceEvent::Kind>(r.u8()), std::string(r.blob()), r.u64(), r.i64()};
       if (!r.ok()) break;  // the run crashed while it wrote this line
       if (at >= 0) {
         run.lines.push_back({at, actor, level, std::move(area), std::move(text), std::move(event)});
@@ -125,13 +126,36 @@ void name_clients(RecordedRun& run) {
   }
 }
 
+// Makes one line of a fault and the report, right behind it, that the fault was harmless.
+void join_harmless_faults(RecordedRun& run) {
+  std::vector<LogLine> lines;
+  std::optional<size_t> fault;  // the place in `lines` of the last fault, while nothing is known of its effect
+  for (LogLine& line : run.lines) {
+    if (line.is(env::TraceEvent::kFaultHarmless) && fault && lines[*fault].at == line.at) {
+      if (!lines[*fault].text.ends_with(line.text)) lines[*fault].text += ", but " + line.text;
+      continue;
+    }
+    if (line.area == "fault") fault = line.is_fault() ? std::optional(lines.size()) : std::nullopt;
+    lines.push_back(std::move(line));
+  }
+  run.lines = std::move(lines);
+}
+
 }  // namespace
 
-RecordedRun record_run(const sim::Recipe& recipe, bool white_box, const std::vector<std::string>* keys) {
+std::string as_struck(const RecordedRun& run, const sim::Fault& fault) {
+  std::string text = fault.text();
+  for (const LogLine& line : std::ranges::equal_range(run.lines, fault.at, {}, &LogLine::at))
+    if (line.is_fault() && line.text.starts_with(text + ", but ")) return line.text;
+  return text;
+}
+
+std::optional<RecordedRun> record_run(const sim::Recipe& recipe, TrialPool& pool,
+                                      const std::vector<std::string>* keys) {
   const auto options = recipe.options.expand(sim::Fate(recipe.seed));
   const uint32_t servers = options ? recipe.system->servers(*options) : 0;
   TraceFile trace;
-  sim::RunHooks hooks{.recorder = &trace, .white_box = white_box};
+  sim::RunHooks hooks{.recorder = &trace};
 
   sim::World* world = nullptr;
   const sim::Inspector* inspector = nullptr;
@@ -154,9 +178,12 @@ RecordedRun record_run(const sim::Recipe& recipe, bool white_box, const std::vec
       at = world->now();
     };
 
-  RecordedRun run{.outcome = run_in_child(recipe, hooks), .servers = servers};
+  std::optional<SeedOutcome> outcome = pool.run(recipe, hooks);
+  if (!outcome) return {};
+  RecordedRun run{.outcome = std::move(*outcome), .servers = servers};
   trace.read(run);
   name_clients(run);
+  join_harmless_faults(run);
   if (keys) attach_states(run);
   return run;
 }

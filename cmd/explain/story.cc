@@ -6,6 +6,7 @@
 #include <set>
 
 #include "cmd/common/common.h"
+#include "cmd/explain/calls.h"
 #include "cmd/explain/explain.h"
 #include "core/base/text.h"
 
@@ -40,10 +41,6 @@ std::string fault_in_words(std::string text) {
   return text;
 }
 
-// An ambush is not a fault by itself: what it does when it strikes has a line of its own.
-bool is_fault(const LogLine& line) {
-  return line.actor == 0 && line.area == "fault" && !line.is(env::TraceEvent::kAmbushLaid);
-}
 bool is_election(const LogLine& line) { return line.is(env::TraceEvent::kBecameLeader); }
 
 // Adds the operation: its call, its last attempt if there were several, and its return. A short operation is one step,
@@ -95,14 +92,47 @@ void join_restarts(std::vector<Step>& steps) {
   }
 }
 
+// Returns the numbered parts in `text` that are of the same kind as `like`. For "group 2", these are "group 3", its
+// folder "group-3", and "shard 3", as operators call a group.
+std::set<std::string> parts_named_in(std::string_view text, std::string_view like) {
+  const std::string kind(like.substr(0, like.find(' ')));
+  std::set<std::string> parts;
+  for (const std::string& word : {kind + " ", kind + "-", kind == "group" ? "shard " : kind + " "})
+    for (size_t at = text.find(word); at != text.npos; at = text.find(word, at + 1)) {
+      const std::string_view rest = text.substr(at + word.size());
+      const std::string_view number = rest.substr(0, rest.find_first_not_of("0123456789"));
+      if (!number.empty()) parts.insert(fmt::format("{} {}", kind, number));
+    }
+  return parts;
+}
+
+// For a violation that does not list its parts. Elections show what the system calls a part.
+std::vector<std::string> parts_in_summary(const RecordedRun& run) {
+  const auto election = std::ranges::find_if(run.lines, is_election);
+  if (election == run.lines.end() || !election->event.part.contains(' ')) return {};
+  const std::set<std::string> parts = parts_named_in(run.outcome.result.summary, election->event.part);
+  return {parts.begin(), parts.end()};
+}
+
 }  // namespace
 
 bool Story::concerns(std::string_view text) const {
-  if (parts.empty() || std::ranges::any_of(parts, [&](const std::string& part) { return names(text, part); }))
-    return true;
-  const std::string_view kind = std::string_view(parts.front()).substr(0, parts.front().find(' ') + 1);  // "group "
-  const size_t at = text.find(kind);
-  return at == text.npos || at + kind.size() >= text.size() || !is_digit(text[at + kind.size()]);
+  if (parts.empty()) return true;
+  const std::set<std::string> named = parts_named_in(text, parts.front());
+  return named.empty() ||
+         std::ranges::any_of(parts, [&](const std::string& part) { return named.contains(part) || names(text, part); });
+}
+
+std::string Story::lines_that_concern(std::string_view lines) const {
+  std::string kept;
+  for (size_t left_out = lines.npos; !lines.empty();) {  // the indentation of the line that was left out
+    const std::string_view line = lines.substr(0, std::min(lines.find('\n'), lines.size() - 1) + 1);
+    if (const size_t indent = line.find_first_not_of(' '); indent <= left_out)
+      left_out = concerns(line) ? lines.npos : indent;
+    if (left_out == lines.npos) kept += line;
+    lines.remove_prefix(line.size());
+  }
+  return kept;
 }
 
 Story tell(const RecordedRun& run) {
@@ -119,9 +149,10 @@ Story tell(const RecordedRun& run) {
     add(story.keys, one.key);
     add(story.parts, one.part);
   }
+  if (story.parts.empty()) story.parts = parts_in_summary(run);
   if (story.violated < 0 && !run.lines.empty()) story.violated = run.lines.back().at;
   for (const LogLine& line : run.lines)
-    if (is_fault(line) && line.at <= story.violated) story.from = std::min(story.from, line.at);
+    if (line.is_fault() && line.at <= story.violated) story.from = std::min(story.from, line.at);
   story.from = std::min(story.from, story.violated);
 
   std::set<uint32_t> started;
@@ -130,7 +161,7 @@ Story tell(const RecordedRun& run) {
   std::vector<Step>& steps = story.steps;
   for (const LogLine& line : run.lines) {
     if (line.at > story.violated) break;
-    if (is_fault(line)) {
+    if (line.is_fault()) {
       steps.push_back({line.at, Step::Kind::kFault, "", fault_in_words(line.text)});
       ends.clear();
     }
@@ -162,46 +193,31 @@ Story tell(const RecordedRun& run) {
   return story;
 }
 
-namespace {
-
-// A client calls an operation later than planned if it has to connect, or to open a session, first.
-sim::WorldTime called_at(const RecordedRun& run, const sim::ClientOperation& op) {
-  const size_t space = op.text.find(' ');
-  for (const LogLine& line : run.lines)
-    if (line.at >= op.at && line.area == "client" && run.machines[line.actor] == op.text.substr(0, space) &&
-        line.text == "calls" + op.text.substr(space))
-      return line.at;
-  return op.at;
-}
-
-}  // namespace
-
 void add_necessity(Story& story, const RecordedRun& run, const sim::Draft& plan, const sim::Necessity& notes) {
   for (Step& step : story.steps)
     for (size_t i = 0; i < plan.faults.size(); ++i)
       if (step.kind == Step::Kind::kFault && step.at == plan.faults[i]->at &&
-          step.text == fault_in_words(plan.faults[i]->text()))
+          step.text == fault_in_words(as_struck(run, *plan.faults[i])))
         step.note = notes.faults[i];
-  const auto end = std::ssize(story.steps);
-  std::vector<sim::Evidence> told = run.outcome.result.evidence;
-  for (size_t i = plan.operations.size(); i-- > 0;) {
-    const sim::ClientOperation& op = plan.operations[i];
-    // The plan's text and the run's may differ after client and command. An operation is never called much too early.
-    const size_t space = op.text.find(' ');
-    const std::string_view begin = std::string_view(op.text).substr(0, op.text.find(' ', space + 1) + 1);
-    const auto same = std::ranges::find_if(told, [&](const sim::Evidence& one) {
-      return one.key == op.key && one.text.starts_with(begin) && one.called + sim::kMillisecond >= op.at &&
-             (one.text == op.text || std::ranges::count(plan.operations, one.text, &sim::ClientOperation::text) == 0);
-    });
-    if (same != told.end())
-      told.erase(same);
-    else if (op.at <= story.violated && !notes.operations[i].empty())
-      story.steps.insert(story.steps.begin() + end, {called_at(run, op), Step::Kind::kContext, op.text.substr(0, space),
-                                                     "calls" + op.text.substr(space), notes.operations[i]});
-  }
+  auto add = [&](const Performed& op, const std::string& note) {
+    if (!op.is_in_evidence && op.at <= story.violated)
+      story.steps.push_back({op.at, Step::Kind::kContext, op.client, op.text, note});
+  };
+  constexpr size_t kFewOperations = 16;  // so many are told even if nobody has tried to leave them out
+  for (size_t i = 0; const Performed& op : as_performed(run, plan.operations, story.violated))
+    if (const std::string& note = notes.operations[i++]; !note.empty() || plan.operations.size() <= kFewOperations)
+      add(op, note);
+  for (const Performed& op : last_unplanned_calls(run, story.violated)) add(op, "closing operation");
   std::ranges::stable_sort(story.steps, {}, &Step::at);
   if (const auto first = std::ranges::find(story.steps, Step::Kind::kContext, &Step::kind); first != story.steps.end())
     story.from = std::min(story.from, first->at);
+}
+
+std::string share_of_plan(sim::PlanSize needed, sim::PlanSize planned) {
+  std::string out = fmt::format("{} of {} faults", grouped(needed.faults), grouped(planned.faults));
+  if (planned.operations > 0)
+    out += fmt::format(" and {} of {} operations", grouped(needed.operations), grouped(planned.operations));
+  return out;
 }
 
 std::string_view name_of(Step::Kind kind) {

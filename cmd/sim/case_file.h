@@ -41,7 +41,7 @@ namespace mneme::cmd {
 
 struct Case {
   sim::Recipe recipe;
-  std::string build;        // build_id() of the program that recorded the case
+  std::string build;        // program_build() of the program that recorded the case
   std::string property;     // what failed; empty: nothing
   uint64_t trace_hash = 0;  // 0: unknown
   bool black_box_only = false;

@@ -13,6 +13,7 @@
 #include "cmd/common/flags.h"
 #include "cmd/common/plain_text.h"
 #include "cmd/common/process.h"
+#include "cmd/common/program_build.h"
 #include "cmd/sim/case_file.h"
 #include "cmd/sim/seed_lanes.h"
 #include "cmd/sim/shrink.h"
@@ -185,7 +186,7 @@ int add_case(Case c, const std::string& from, bool shrink, const CorpusFlags& fl
     if (small.error() != kNotReproduced) return small.error();  // a case that cannot be shrunk is added as it is
   }
   if (fails) {
-    c.build = build_id();
+    c.build = program_build();
     c.property = outcome.result.property;
   }
   c.trace_hash = 0;  // later builds have other hashes, for which `replay` would say that the case does not reproduce
@@ -287,7 +288,7 @@ Result<CorpusResult> run_corpus(const Harness& harness, const std::string& folde
   };
   result.healthy = run_lanes(plan, take, [&] {
     const uint64_t failed = result.failures.size();
-    show_progress(
+    log_progress(
         fmt::format("{} of {} cases, {} failed", result.passed + result.inconclusive.size() + failed, count, failed));
     return !interrupted;
   });

@@ -7,6 +7,7 @@
 #include <fstream>
 
 #include "cmd/common/child_program.h"
+#include "cmd/common/program_build.h"
 #include "cmd/sim/case_file.h"
 
 namespace mneme::cmd {
@@ -39,7 +40,7 @@ std::string find_divergence(const sim::Recipe& recipe, uint64_t seed, const sim:
   sim::Recipe one = recipe;
   one.seed = seed;
   one.branches = branches;
-  Case c{.recipe = one, .build = build_id()};
+  Case c{.recipe = one, .build = program_build()};
   c.recipe.options = *recipe.options.expand(sim::Fate(seed));
   const std::string case_path = fmt::format("{}/{}.case", directory, seed);
   if (!save_case(case_path, c)) return failed;

@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cmd/common/plain_text.h"
+#include "cmd/common/program_build.h"
 #include "cmd/sim/harness.h"
 
 namespace mneme::cmd {
@@ -58,8 +59,9 @@ void print_text(const Failure& failure, const sim::Recipe& recipe) {
               c.reset);
   print_plain(stdout, "  {}\n", result.summary);
   print_plain(stdout, "{}", indented(result.details));
+  if (!result.cause.empty()) print_plain(stdout, "{}\n", wrapped("  why: " + result.cause, 4));
   if (auto options = recipe.options.expand(sim::Fate(o.seed))) {
-    print_plain(stdout, "  recipe   build {}, scenario {}, {}\n", build_id(), printable(recipe.scenario),
+    print_plain(stdout, "  recipe   build {}, scenario {}, {}\n", program_build(), printable(recipe.scenario),
                 name_of(o.seed, o.branches));
     std::string text = options->text();
     std::string line = "          ";

@@ -11,11 +11,13 @@
 
 #include "cmd/common/flags.h"
 #include "cmd/common/plain_text.h"
+#include "cmd/common/program_build.h"
 #include "cmd/sim/case_file.h"
 #include "cmd/sim/failure.h"
 #include "cmd/sim/harness.h"
 #include "cmd/sim/seed_process.h"
 #include "cmd/sim/time_travel.h"
+#include "cmd/sim/trial_pool.h"
 #include "core/base/text.h"
 
 namespace mneme::cmd {
@@ -108,7 +110,7 @@ struct RoutineLines {
       last_fault = at;
       return kind == kAmbushLaid;  // an ambush that strikes has another line
     }
-    if (area == "fault") return at == last_fault;  // details of that fault
+    if (area == "fault") return at == last_fault && kind != kFaultHarmless;  // details of that fault
     if (area == "process") return kind != kProcessFailed && (actor > servers || at == 0 || at == last_fault);
     if (kind == kPeerProblem) return !warned.insert(actor).second;
     return kind == kRoutine || kind == kFaultOver;  // the line of a fault has its duration
@@ -215,16 +217,14 @@ int exit_of(const Case& c, const sim::RunResult& result) {
                    : result.verdict == sim::RunVerdict::kFailed ? kViolated
                                                                 : kInconclusive;
   if (!c.property.empty() && exit == kOk)
-    return complain(kNotReproduced,
-                    fmt::format("the case no longer fails; at commit {}, it violated the property '{}'",
-                                c.build.empty() ? "(unknown)" : safe_line(c.build.substr(0, c.build.find(' '))),
-                                safe_line(c.property)));
+    return complain(kNotReproduced, fmt::format("the case no longer fails; {}, it violated the property '{}'",
+                                                safe_line(in_build(c.build)), safe_line(c.property)));
   if (c.trace_hash == 0 || (c.trace_hash == result.trace_hash && c.property == result.property)) return exit;
   return complain(
       exit, fmt::format("{} not exactly as recorded: build '{}' recorded '{}' with trace hash {:016x}, and "
                         "this is build '{}'",
                         exit == kViolated ? "the case still fails, but" : "the case runs, but", safe_line(c.build),
-                        c.property.empty() ? "pass" : safe_line(c.property), c.trace_hash, build_id()));
+                        c.property.empty() ? "pass" : safe_line(c.property), c.trace_hash, program_build()));
 }
 
 // True if the run has not reached the place of its last branch, so it is the run without that branch.
@@ -252,11 +252,17 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
   auto selection = select_lines(flags, c, servers);
   if (!selection) return complain(kUsage, selection.error().message);
   sim::RunHooks hooks{.white_box = !c.black_box_only && !flags.black_box_only};
-  show_progress("simulating " + name_of(c.recipe.seed, c.recipe.branches));
+  auto run_with_progress = [&] {
+    TrialPool pool(!hooks.white_box, 1);
+    pool.begin("simulating " + name_of(c.recipe.seed, c.recipe.branches));
+    std::optional<SeedOutcome> outcome = pool.run(c.recipe, hooks);
+    if (!outcome || interrupted) std::exit(kInterrupted);
+    for (const int signal : {SIGINT, SIGTERM}) std::signal(signal, SIG_DFL);
+    return std::move(*outcome);
+  };
   // Only the end of a run tells which operations show the violation, so the trace is printed by a second run.
   if (flags.prints_trace() && selection->level > env::Level::kInfo && c.property != "hang")
-    selection->evidence = run_in_child(c.recipe, hooks).result.evidence;
-  if (flags.prints_trace() || flags.plan) show_progress("");
+    selection->evidence = run_with_progress().result.evidence;
   hooks.history = !flags.history.empty();
   Printer printer;
   printer.selection = *selection;
@@ -289,9 +295,8 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
     return travel.run(*moment, hooks, flags.gdb);
   }
 
-  const SeedOutcome outcome = run_in_child(c.recipe, hooks);
-  if (outcome.refused()) return show_progress(""), complain(kUsage, safe_line(outcome.result.summary));
-  show_progress("");
+  const SeedOutcome outcome = flags.prints_trace() ? run_in_child(c.recipe, hooks) : run_with_progress();
+  if (outcome.refused()) return complain(kUsage, safe_line(outcome.result.summary));
   const sim::RunResult& result = outcome.result;
   if (outcome.output_lost) return std::ferror(stdout) ? +kIo : complain(kIo, "cannot write the trace to stdout");
   int exit = kOk;

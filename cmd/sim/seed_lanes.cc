@@ -32,7 +32,7 @@ void lane_main(const LanePlan& plan, unsigned lane, bool second, int fd) {
   sim::Novelty* const novelty = plan.guided ? shared_novelty() : nullptr;
   for (uint64_t number = plan.first + lane; number <= plan.last && number >= plan.first; number += plan.lanes) {
     const Case c = plan.run(number);
-    sim::RunHooks hooks;
+    sim::RunHooks hooks = plan.hooks;
     hooks.white_box = !c.black_box_only;
     hooks.novelty = novelty;
     if (novelty) novelty->begin_run();

@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "cmd/common/plain_text.h"
+#include "cmd/common/program_build.h"
 #include "cmd/sim/case_file.h"
 #include "cmd/sim/divergence.h"
 #include "cmd/sim/seed_lanes.h"
@@ -32,7 +33,7 @@ std::string replay_command(const SeedOutcome& o, const std::string& case_path, c
 // Saves the case of a failure in the directory --out. Returns the path; empty: the case could not be saved.
 std::string write_case(const sim::Recipe& recipe, const SeedOutcome& o, const SimFlags& flags) {
   Case c{.recipe = recipe,
-         .build = build_id(),
+         .build = program_build(),
          .property = o.result.property,
          .trace_hash = o.result.trace_hash,
          .black_box_only = flags.black_box_only};
@@ -129,20 +130,22 @@ void SeedReport::add_failure(SeedOutcome outcome) {
 
 bool SeedReport::tick() {
   const double elapsed = seconds_since(begin_);
-  show_progress(progress(elapsed));
+  log_progress(progress(elapsed));
   cut_ = interrupted || (wanted_.limit_ns && elapsed * 1e9 > static_cast<double>(wanted_.limit_ns));
   return !cut_;
 }
 
 std::string SeedReport::progress(double elapsed) const {
   const uint64_t all = wanted_.seeds.count();
+  if (tally_.done == 0 && !wanted_.limit_ns)
+    return fmt::format("0 of {} seeds after {}", grouped(all), human_seconds(elapsed));
   const double rate = elapsed > 0 ? static_cast<double>(tally_.done) / elapsed : 0;
   const double left = wanted_.limit_ns ? static_cast<double>(wanted_.limit_ns) / 1e9 - elapsed
                       : rate > 0       ? static_cast<double>(all - tally_.done) / rate
                                        : 0;
-  return fmt::format("{}{} seeds, {:.0f} per second, {} left, {} failed", grouped(tally_.done),
-                     wanted_.limit_ns ? "" : " of " + grouped(all), rate, human_seconds(std::max(0.0, left)),
-                     tally_.failed.size());
+  return fmt::format("{}{} seeds, {:.{}f} per second, {} left, {} failed", grouped(tally_.done),
+                     wanted_.limit_ns ? "" : " of " + grouped(all), rate, rate < 10 ? 2 : 0,
+                     human_seconds(std::max(0.0, left)), tally_.failed.size());
 }
 
 // Combines the trace hashes of all seeds, in the order of the seeds. Those of the branches go into

@@ -14,6 +14,8 @@
 
 #include "cmd/common/flags.h"
 #include "cmd/common/plain_text.h"
+#include "cmd/common/program_build.h"
+#include "cmd/explain/calls.h"
 #include "cmd/explain/decision.h"
 #include "cmd/sim/failure.h"
 #include "cmd/sim/harness.h"
@@ -40,7 +42,7 @@ void print_timed(const std::multimap<sim::WorldTime, std::string>& lines) {
 }
 
 // Prints the operations that show the violation, with their replies. Without such operations: what the run reported.
-void print_evidence(const sim::RunResult& result) {
+void print_evidence(const sim::RunResult& result, const Story& story) {
   size_t call = 0;
   size_t reply = 0;
   for (const sim::Evidence& one : result.evidence) {
@@ -54,28 +56,27 @@ void print_evidence(const sim::RunResult& result) {
     lines.emplace(one.called, std::move(line));
   }
   print_timed(lines);
-  if (lines.empty()) print_plain(stdout, "{}", indented(result.details));
+  if (lines.empty()) print_plain(stdout, "{}", indented(story.lines_that_concern(result.details)));
 }
 
 // Prints the faults and operations that the failure needs.
-void print_needed(const sim::Shrunk& shrunk, const sim::Necessity& notes) {
-  print_plain(stdout, "  needs {} of {} faults", grouped(shrunk.to.faults), grouped(shrunk.from.faults));
-  if (shrunk.from.operations > 0)
-    print_plain(stdout, " and {} of {} operations", grouped(shrunk.to.operations), grouped(shrunk.from.operations));
-  print_plain(stdout, "\n");
+void print_needed(const sim::Shrunk& shrunk, const RecordedRun& run, const sim::Necessity& notes) {
+  print_plain(stdout, "  needs {}\n", share_of_plan(notes.needed, shrunk.from));
   const sim::Draft plan(shrunk.recipe);
   std::multimap<sim::WorldTime, std::string> lines;
   auto add = [&](sim::WorldTime at, const std::string& text, const std::string& note) {
     lines.emplace(at, note.empty() ? text : fmt::format("{:<40}  {}", text, note));
   };
-  for (size_t i = 0; i < plan.faults.size(); ++i) add(plan.faults[i]->at, plan.faults[i]->text(), notes.faults[i]);
-  for (size_t i = 0; i < plan.operations.size(); ++i)
-    add(plan.operations[i].at, plan.operations[i].text, notes.operations[i]);
+  for (size_t i = 0; i < plan.faults.size(); ++i)
+    add(plan.faults[i]->at, as_struck(run, *plan.faults[i]), notes.faults[i]);
+  for (size_t i = 0; const Performed& op : as_performed(run, plan.operations, INT64_MAX))
+    add(op.at, op.client + " " + op.text, notes.operations[i++]);
   print_timed(lines);
 }
 
-void print_text(const SmallCase& done, const sim::RunResult& result, const sim::Necessity& notes,
+void print_text(const SmallCase& done, const RecordedRun& run, const sim::Necessity& notes,
                 const std::optional<Decision>& decision) {
+  const sim::RunResult result = for_display(run.outcome.result);
   const sim::Recipe& recipe = done.shrunk.recipe;
   const std::string path = printable(done.path);
   std::set<std::string> keys;
@@ -89,9 +90,9 @@ void print_text(const SmallCase& done, const sim::RunResult& result, const sim::
   print_plain(stdout, "{}FAIL{} {}{}{}{}{:>{}}\n", colors.red, colors.reset, title, colors.bold, what, colors.reset,
               fits ? path : "", fits ? kColumns - used : 0);
   print_plain(stdout, "{}\n", wrapped("  " + result.summary, 2));
-  print_evidence(result);
+  print_evidence(result, tell(run));
   if (!result.cause.empty()) print_plain(stdout, "{}\n", wrapped("  why: " + result.cause, 4));
-  print_needed(done.shrunk, notes);
+  print_needed(done.shrunk, run, notes);
   if (decision) print_plain(stdout, "{}\n", wrapped("  " + printable(in_words(*decision)), 4));
   print_plain(stdout, "  found in {} runs, {:.1f} s of CPU time{}\n", done.runs, done.cpu_s,
               done.shrunk.complete ? "" : "; the search reached its limit, so a smaller case may exist");
@@ -105,9 +106,14 @@ int run_shrink(const ShrinkFlags& flags, const Harness& harness) {
   const auto done = shrink_case(*original, flags);
   if (!done) return done.error();
   const sim::Shrunk& shrunk = done->shrunk;
-  std::optional<Decision> decision;
-  const RecordedRun run = record_run(shrunk.recipe, !original->black_box_only);
-  if (!done->stopped) decision = find_decision(run, tell(run), done->small, flags.jobs);
+  TrialPool pool(original->black_box_only, flags.jobs);
+  pool.begin("recording the small case");
+  const std::optional<RecordedRun> run = record_run(shrunk.recipe, pool);
+  if (!run) return kInterrupted;
+  const auto end = done->stopped ? TrialPool::Clock::now() : TrialPool::kNoEnd;
+  pool.begin("finding when the failure was decided", end);
+  const std::optional<Decision> decision = find_decision(*run, tell(*run), shrunk.recipe, pool);
+  show_progress("");
   if (flags.json) {
     print_object({{"case", done->path},
                   {"property", done->small.property},
@@ -121,21 +127,14 @@ int run_shrink(const ShrinkFlags& flags, const Harness& harness) {
                   {"cpu_s", done->cpu_s}});
     return interrupted ? kInterrupted : kViolated;
   }
-  TrialPool pool(original->black_box_only, flags.jobs,
-                 done->stopped ? TrialPool::Clock::now() : TrialPool::Clock::time_point::max());
-  const sim::RunResult& result = run.outcome.result;
-  print_text(*done, for_display(result), sim::find_necessity(sim::Draft(shrunk.recipe), result, std::ref(pool)),
-             decision);
+  pool.begin("leaving out each fault and operation", end);
+  const sim::Necessity notes = sim::find_necessity(sim::Draft(shrunk.recipe), run->outcome.result, std::ref(pool));
+  show_progress("");
+  print_text(*done, *run, notes, decision);
   return interrupted ? kInterrupted : kViolated;
 }
 
 }  // namespace
-
-int complain_of_inconclusive(const std::string& what, const sim::RunResult& result) {
-  return complain(kInconclusive,
-                  safe_line(fmt::format("{}{} is inconclusive: {}", std::filesystem::exists(what) ? "" : "seed ", what,
-                                        result.summary)));
-}
 
 std::expected<Case, int> find_case_to_shrink(const ShrinkFlags& flags, const Harness& harness) {
   auto found = find_case(harness, flags.what, flags.scenario, flags.settings);
@@ -145,55 +144,80 @@ std::expected<Case, int> find_case_to_shrink(const ShrinkFlags& flags, const Har
   return *found;
 }
 
-std::expected<SmallCase, int> shrink_case(const Case& c, const ShrinkFlags& flags) {
-  using Clock = TrialPool::Clock;
-  Clock::time_point end = Clock::time_point::max();
-  if (!flags.limit.empty()) {
-    const auto limit = parse_duration(flags.limit);
-    if (!limit || *limit == 0)
-      return std::unexpected(complain(kUsage, limit ? "--for must be longer than 0s" : limit.error().message));
-    end = Clock::now() + std::chrono::nanoseconds(*limit);
-  }
+std::expected<std::optional<Duration>, int> parse_time_limit(std::string_view flag, const std::string& text) {
+  constexpr Duration kLongest = std::chrono::years(10);  // so that sums of times do not overflow
+  if (text.empty()) return std::nullopt;
+  const auto limit = parse_duration(text);
+  if (!limit) return std::unexpected(complain(kUsage, limit.error().message));
+  if (*limit == 0) return std::unexpected(complain(kUsage, fmt::format("{} must be longer than 0s", flag)));
+  return std::min(Duration(*limit), kLongest);
+}
 
-  sim::RunHooks hooks;
-  hooks.white_box = !c.black_box_only;
-  const SeedOutcome original = run_in_child(c.recipe, hooks);
-  const sim::RunResult& failed = original.result;
-  if (original.refused()) return std::unexpected(complain(kUsage, safe_line(failed.summary)));
-  if (failed.verdict == sim::RunVerdict::kInconclusive)
-    return std::unexpected(complain_of_inconclusive(flags.what, failed));
-  if (failed.verdict != sim::RunVerdict::kFailed && !original.crashed)
-    return std::unexpected(
-        complain(kNotReproduced,
-                 fmt::format("{}{} does not fail", std::filesystem::exists(flags.what) ? "" : "seed ", flags.what)));
+int complain_unless_failed(const std::string& what, const SeedOutcome& outcome) {
+  const sim::RunResult& result = outcome.result;
+  if (result.verdict == sim::RunVerdict::kFailed) return kOk;
+  if (outcome.refused()) return complain(kUsage, safe_line(result.summary));
+  const std::string name = (std::filesystem::exists(what) ? "" : "seed ") + what;
+  if (result.verdict == sim::RunVerdict::kPassed) return complain(kNotReproduced, name + " does not fail");
+  return complain(kInconclusive, safe_line(fmt::format("{} is inconclusive: {}", name, result.summary)));
+}
 
-  TrialPool pool(c.black_box_only, flags.jobs, end);
-  const auto shrunk = sim::shrink(c.recipe, failed, std::ref(pool), [&](sim::PlanSize size) {
-    show_progress(fmt::format("{} faults and {} operations left after {} runs, {:.1f} s of CPU", size.faults,
-                              size.operations, pool.runs(), static_cast<double>(pool.cpu_us()) / 1e6));
+std::optional<sim::Shrunk> search_smaller(const Case& c, const sim::RunResult& failed, TrialPool& pool,
+                                          TrialPool::Clock::time_point end) {
+  pool.begin("shrinking", end);
+  auto shrunk = sim::shrink(c.recipe, failed, std::ref(pool), [&](sim::PlanSize size) {
+    const std::string operations =
+        size.operations == 0 ? "" : fmt::format(" and {} operations", grouped(size.operations));
+    pool.begin(fmt::format("shrinking: {} faults{} left", size.faults, operations), end);
   });
   show_progress("");
+  return shrunk;
+}
+
+int complain_of_exact_timing(const std::string& what) {
+  return complain(kNotReproduced,
+                  what + " fails only with exactly its latencies and timeouts, so nothing can be left out");
+}
+
+std::expected<SmallCase, int> save_small_case(const Case& c, const sim::Shrunk& shrunk, const sim::RunResult& result,
+                                              const std::string& folder) {
+  SmallCase done{.small = c, .shrunk = shrunk};
+  done.small.shrunk_from = c.shrunk_from.value_or(shrunk.from);
+  done.small.recipe = shrunk.recipe;
+  done.small.build = program_build();
+  done.small.property = result.property;
+  done.small.trace_hash = result.trace_hash;
+  done.path = std::filesystem::path(folder) / (run_name(done.small.recipe) + "-small.case");
+  if (auto saved = save_case(done.path, done.small); !saved)
+    return std::unexpected(complain(kIo, saved.error().message));
+  return done;
+}
+
+std::expected<SmallCase, int> shrink_case(const Case& c, const ShrinkFlags& flags) {
+  const auto limit = parse_time_limit("--for", flags.limit);
+  if (!limit) return std::unexpected(limit.error());
+  const auto end = *limit ? TrialPool::Clock::now() + **limit : TrialPool::kNoEnd;
+
+  TrialPool pool(c.black_box_only, flags.jobs);
+  pool.begin("running the case");
+  const std::optional<SeedOutcome> original = pool.run(c.recipe);
+  if (!original) return std::unexpected(kInterrupted);
+  if (const int exit = complain_unless_failed(flags.what, *original)) return std::unexpected(exit);
+
+  const auto shrunk = search_smaller(c, original->result, pool, end);
   if (interrupted && !shrunk) return std::unexpected(kInterrupted);
   if (pool.stopped() && !shrunk)
     return std::unexpected(complain(kUsage, fmt::format("--for {} is too short for a single attempt", flags.limit)));
-  if (!shrunk)
-    return std::unexpected(complain(
-        kNotReproduced,
-        fmt::format("{} fails only with exactly its latencies and timeouts, so nothing can be left out", flags.what)));
+  if (!shrunk) return std::unexpected(complain_of_exact_timing(flags.what));
 
-  SmallCase done{.small = c, .shrunk = *shrunk};
-  done.small.shrunk_from = c.shrunk_from.value_or(shrunk->from);
-  done.small.recipe = done.shrunk.recipe;
-  const SeedOutcome last = run_in_child(done.small.recipe, hooks);
-  done.small.build = build_id();
-  done.small.property = last.result.property;
-  done.small.trace_hash = last.result.trace_hash;
-  done.path = std::filesystem::path(flags.folder) / (run_name(done.small.recipe) + "-small.case");
-  if (auto saved = save_case(done.path, done.small); !saved)
-    return std::unexpected(complain(kIo, saved.error().message));
-  done.runs = pool.runs() + 2;
-  done.cpu_s = static_cast<double>(pool.cpu_us() + original.cpu_us + last.cpu_us) / 1e6;
-  done.stopped = pool.stopped();
+  pool.begin("running the small case");
+  const std::optional<SeedOutcome> last = pool.run(shrunk->recipe);
+  if (!last) return std::unexpected(kInterrupted);
+  auto done = save_small_case(c, *shrunk, last->result, flags.folder);
+  if (!done) return done;
+  done->runs = pool.runs();
+  done->cpu_s = static_cast<double>(pool.cpu_us()) / 1e6;
+  done->stopped = pool.stopped();
   return done;
 }
 

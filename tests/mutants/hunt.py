@@ -340,7 +340,7 @@ def shrink(mutant, command, case):
         printed = run.stdout.read()
         usage = os.wait4(run.pid, 0)[2]
     try:
-        small = json.loads(printed)
+        small = json.loads(printed[printed.find("{"):])  # behind the lines about the progress
     except ValueError:
         raise Broken(f"{' '.join(line)}\nprinted no JSON object:\n{printed.strip()[-2000:]}")
     small["cpu_s"] = max(small["cpu_s"], usage.ru_utime + usage.ru_stime)

@@ -123,13 +123,14 @@ class Timeline {
     }
   }
 
-  // "n1 -> n2 connection 7: 49 bytes, sent 1281 us ago"
+  // "n1 -> n2 connection 7: 49 bytes, sent 1281 us ago", and " (vote)" if the sender has named the message
   #readMessage(line) {
     const found = /^(\S+) -> \S+ connection \d+: (?:\d+ bytes, sent (\d+) us ago|(lost|silently dropped|reset))/
         .exec(line.text);
     if (!found || !laneNamed.has(found[1])) return;
     const [, sender, ago, fate = ""] = found, from = laneNamed.get(sender), sent = line.at - Number(ago ?? 0);
-    this.#add("message", line, {from, sent, what: fate, delivered: !fate, lost: fate !== "" && fate !== "reset",
+    const name = / \((.*)\)$/s.exec(line.text)?.[1] ?? "";
+    this.#add("message", line, {from, sent, what: fate || name, delivered: !fate, lost: fate !== "" && fate !== "reset",
                                 client: lanes[from].client || lanes[line.lane].client});
     if (!fate) this.#lastDelivered.set(`${lanes[from].actor} ${line.actor}`, this.events.at(-1));
   }

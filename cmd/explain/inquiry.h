@@ -1,0 +1,44 @@
+// Makes all runs that `explain` needs, within a limit of time.
+//
+// The first run is recorded, so there is a story as soon as that run has ended. Each later stage only improves the
+// story, and ends early enough to leave time for the stages behind it:
+//
+//   stage                        without it
+//   shrink, record the result    the story of the whole run
+//   leave out each item          no notes "needed"
+//   find the decision            no "decided at", no run that passes
+//   record the servers' states   a page without states
+#pragma once
+
+#include <expected>
+#include <optional>
+#include <string>
+
+#include "cmd/explain/decision.h"
+#include "cmd/explain/explain.h"
+#include "cmd/sim/shrink.h"
+
+namespace mneme::cmd {
+
+struct ExplainFlags : ShrinkFlags {
+  std::string html;
+  std::string within;  // limit of the time for everything; empty: two minutes more than ShrinkFlags::limit
+};
+
+// What there is to tell about one failing case.
+struct Explained {
+  Case c;
+  std::string path;  // of the case, or the seed: the argument of `replay`
+  RecordedRun run;
+  Story story = {};
+  sim::PlanSize needed = {};
+  sim::PlanSize planned = {};
+  std::optional<Decision> decision = {};
+  std::optional<RecordedRun> passing = {};  // the run of Decision::passing; only for the page
+  bool complete = true;                     // false: a stage ran out of time
+};
+
+// On an error, prints it and returns the exit code. Blocks the thread.
+std::expected<Explained, int> inquire(const Case& c, const ExplainFlags& flags);
+
+}  // namespace mneme::cmd
