@@ -17,7 +17,7 @@
 #include "mneme/core/base/text.h"
 #include "mneme/core/fiber/scope.h"
 #include "mneme/core/fiber/sync.h"
-#include "mneme/sim/run/system.h"
+#include "mneme/sim/run/workload.h"
 
 using namespace mneme;
 
@@ -25,7 +25,6 @@ namespace {
 
 constexpr uint16_t kPort = 7000;
 constexpr Duration kTimeout = 500ms;
-constexpr Site kThinkTime = named_site("think time");
 
 // --- Messages and files: each is one number
 
@@ -42,10 +41,11 @@ Result<uint64_t> receive(env::Stream& stream) {
 }
 
 // Sends a request and returns the reply. After an error the server may still execute the request, even much later.
-Result<uint64_t> ask(Env& env, const char* server, uint64_t request) {
+Result<uint64_t> ask(Env& env, const char* server, std::string_view name, uint64_t request) {
   const Instant deadline = env.clock.now() + kTimeout;
   return fiber::with_deadline(env.scheduler, env.clock.timers(), deadline, [&]() -> Result<uint64_t> {
     const auto stream = TRY(env.network.connect({server, kPort}));
+    stream->name_message(fmt::format("{} {}", name, request));  // for traces and diagrams
     TRY(stream->write(as_bytes(encode(request))));
     return receive(*stream);
   });
@@ -64,7 +64,8 @@ Result<void> serve(Env& env, const char* name, Answer answer) {
           turn.acquire();
           const Result<uint64_t> reply = answer(*request);
           turn.release();
-          if (!stream->write(as_bytes(encode(TRY(reply))))) break;
+          stream->name_message(TRY(reply) == 0 ? "refused" : "granted");
+          if (!stream->write(as_bytes(encode(*reply)))) break;
         }
         return {};  // the client has gone
       });
@@ -84,10 +85,15 @@ Result<void> save_token(Env& env, uint64_t token) {
 
 // --- The system
 
-struct Event {
+// The only operation: takes the lock if necessary, and writes.
+struct Write {
+  void describe(sim::Words& words) { words.literal("WRITE"); }
+};
+
+struct Grant {
   uint64_t token;
   sim::WorldTime at;
-  uint64_t client = 0;  // the new holder of the lock; 0: this is a write
+  uint64_t client;
 };
 
 struct Lease final : sim::System {
@@ -102,7 +108,11 @@ struct Lease final : sim::System {
     lease = b.option("lease") * 1ms;
     b.servers("lock", 1, [this](Env& env, uint32_t) { return grant_locks(env); });
     b.servers("storage", 1, [this](Env& env, uint32_t) { return store_writes(env); });
-    b.clients("c", b.option("clients"), [this](Env& env, uint32_t number) { return work(env, number); });
+    sim::add_workload<Write>(b, {.clients = b.option("clients"),
+                                 .pause = 25ms,
+                                 .draw = [](sim::Dice&) { return Write{}; },
+                                 .closing = {Write{}},
+                                 .client = std::bind_front(&Lease::work, this)});
   }
 
   // A request is the number of a client. The reply is a token, or 0 while another client has the lock.
@@ -128,64 +138,58 @@ struct Lease final : sim::System {
       }
       TRY(save_token(env, token));  // a real storage saves the data in the same atomic step
       highest = token;
-      writes.push_back({token, run->world().now()});
+      took_effect(token);
       return 1;
     });
   }
 
-  // Ends after a write that succeeds when all faults are over, so a run also shows that the system recovers.
-  Result<void> work(Env& env, uint32_t number) {
+  Result<void> work(Env& env, const sim::Operations<Write>& operations) {
     uint64_t token = 0;
     Instant lease_end;
-    for (uint64_t i = 0;; ++i) {
-      env.clock.sleep_for(env.scheduler, env.random.draw_below(50ms, kThinkTime, number, i));
-      const Instant now = env.clock.now();
-      if (now >= lease_end) {
-        token = ask(env, "lock1", number).value_or(0);
+    return operations.perform([&](const Write&) -> Result<std::string> {
+      if (const Instant now = env.clock.now(); now >= lease_end) {
+        token = TRY(ask(env, "lock1", "lock for client", operations.client()));
         if (token != 0) lease_end = now + lease;  // counted from the request, so it is never later than the server's
-        continue;
       }
-      ++operations;
-      const auto accepted = ask(env, "storage1", token);
+      if (env.clock.now() >= lease_end) return fail(ErrorCode::kBusy, "does not hold the lock");
+      const auto accepted = ask(env, "storage1", "write with token", token);
       if (env.clock.now() >= lease_end) env.trace.reached(named_probe<"lease ended during a write">);
-      if (!accepted) ++unknown;
-      if (accepted && *accepted != 0 && run->world().now() >= run->faults_end()) return {};
-    }
+      if (TRY(accepted) == 0) return fail(ErrorCode::kRefused, "the token is old");
+      return fmt::format("OK, with token {}", token);
+    });
   }
 
+  // A property that is checked during the run, so reports know the moment of its violation.
+  void took_effect(uint64_t token) {
+    if (stale != 0) return;
+    newest = std::max(newest, token);
+    if (token == newest) return;
+    stale = token;
+    run->violated("fencing", "a write took effect after a write of a later holder of the lock");
+  }
+
+  // A property that is checked after the run.
   sim::Verdict judge() override {
-    sim::Verdict verdict;
-    const auto twice = std::ranges::adjacent_find(grants, std::greater_equal(), &Event::token);
-    const auto wrong = std::ranges::adjacent_find(writes, std::greater(), &Event::token);
-    if (twice != grants.end())
-      verdict = sim::Verdict::violated(
-          "unique tokens", fmt::format("token {} was granted after token {}", twice[1].token, twice[0].token));
-    else if (wrong != writes.end())
-      verdict = sim::Verdict::violated("fencing", "a write took effect after a write of a later holder of the lock",
-                                       explain(wrong[1], wrong[0]));
-    verdict.operations = operations;
-    verdict.unknown = unknown;
-    return verdict;
+    const auto twice = std::ranges::adjacent_find(grants, std::greater_equal(), &Grant::token);
+    if (twice == grants.end()) return sim::Verdict::holds();
+    return sim::Verdict::violated("unique tokens",
+                                  fmt::format("token {} was granted after token {}", twice[1].token, twice[0].token));
   }
 
-  // The grants of both tokens and the two writes, in the order of time.
-  std::string explain(const Event& older, const Event& newer) const {
-    std::string out;
-    for (const uint64_t token : {older.token, newer.token}) {
-      const Event& grant = *std::ranges::find(grants, token, &Event::token);
-      out += fmt::format("{}  c{} gets the lock with token {}\n", format_seconds(grant.at), grant.client, token);
-    }
-    for (const Event& write : {newer, older})
-      out += fmt::format("{}  the storage accepts a write with token {}\n", format_seconds(write.at), write.token);
-    return out;
+  std::string why(const sim::Verdict& failure) const override {
+    if (failure.property != "fencing") return "";
+    auto granted = [&](uint64_t token) {
+      const Grant& grant = *std::ranges::find(grants, token, &Grant::token);
+      return fmt::format("token {}, which c{} got at {}", token, grant.client, format_seconds(grant.at));
+    };
+    return fmt::format("the storage accepted {}, after {}", granted(stale), granted(newest));
   }
 
-  const sim::Builder* run = nullptr;
+  sim::Builder* run = nullptr;
   Duration lease{};
-  std::vector<Event> grants;
-  std::vector<Event> writes;  // that the storage accepted
-  uint64_t operations = 0;    // writes that clients asked for
-  uint64_t unknown = 0;       // of these, the ones without a reply
+  std::vector<Grant> grants;
+  uint64_t newest = 0;  // the highest token of a write that took effect
+  uint64_t stale = 0;   // the first lower token whose write took effect later; 0: none
 };
 
 }  // namespace

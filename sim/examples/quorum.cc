@@ -13,7 +13,7 @@
 
 #include "mneme/core/fiber/scope.h"
 #include "mneme/core/fiber/sync.h"
-#include "mneme/sim/run/system.h"
+#include "mneme/sim/run/workload.h"
 
 using namespace mneme;
 
@@ -21,8 +21,6 @@ namespace {
 
 constexpr uint16_t kPort = 7000;
 constexpr Duration kTimeout = 500ms;
-constexpr Site kThinkTime = named_site("think time");
-constexpr Site kOperation = named_site("operation");
 
 struct Versioned {
   uint64_t version = 0;  // number of the write, and the writer in the lowest 8 bits, so that no two are equal
@@ -75,6 +73,7 @@ class Replica {
         scope.spawn("connection", [this, stream]() -> Result<void> {
           while (auto request = Message::receive(*stream)) {
             if (request->store) TRY(store(request->content));
+            stream->name_message(fmt::format("has {}", content_.value));  // for traces and diagrams
             if (!stream->write(as_bytes(Message{content_}.encode()))) break;
           }
           return {};  // the client has gone
@@ -131,6 +130,7 @@ class Client {
           const auto reply = fiber::with_deadline(
               env_.scheduler, env_.clock.timers(), env_.clock.now() + kTimeout, [&]() -> Result<Message> {
                 const auto stream = TRY(env_.network.connect({fmt::format("r{}", replica), kPort}));
+                stream->name_message(request.store ? fmt::format("store {}", request.content.value) : "ask");
                 TRY(stream->write(as_bytes(request.encode())));
                 return Message::receive(*stream);
               });
@@ -149,6 +149,18 @@ class Client {
 
 // --- The system
 
+struct Operation {
+  bool writes = false;
+  uint64_t value = 0;
+
+  static Operation draw(sim::Dice& dice) { return {dice.percent(50), dice.unique()}; }
+  void describe(sim::Words& words) {  // "GET", "SET 7"
+    words.choice(writes, {"GET", "SET"});
+    if (writes) words.number(value);
+  }
+};
+using Operations = sim::Operations<Operation>;
+
 struct Quorum final : sim::System {
   static constexpr std::string_view kWhat = "a register that is replicated by quorums";
   static constexpr sim::OptionSpec kOptions[] = {
@@ -159,40 +171,42 @@ struct Quorum final : sim::System {
   void build(sim::Builder& b) override {
     const int64_t replicas = b.option("replicas");
     b.servers("r", replicas, [](Env& env, uint32_t number) { return Replica(env, number).run(); });
-    b.clients("c", b.option("clients"), [this, &b, replicas](Env& env, uint32_t number) {
-      return work(b, env, number, Client(env, number, replicas));
-    });
+    write_back = b.option("write_back") != 0;
+    auto work = [this, replicas](Env& env, const Operations& operations) {
+      Client client(env, operations.client(), replicas);
+      return operations.perform(
+          [&](const Operation& op) { return op.writes ? set(client, operations, op.value) : get(client, operations); });
+    };
+    sim::add_workload<Operation>(
+        b, {.clients = b.option("clients"), .draw = Operation::draw, .closing = {{.writes = false}}, .client = work});
   }
 
-  Result<void> work(sim::Builder& b, Env& env, uint32_t number, Client client) {
-    const check::KeyId key = history.key("register");
-    bool recovered = false;  // one operation must succeed after all faults, which shows that the system recovers
-    for (uint64_t i = 0; !recovered; ++i) {
-      const bool healed = b.world().now() >= b.faults_end();
-      env.clock.sleep_for(env.scheduler, env.random.draw_below(100ms, kThinkTime, number, i));
-      if (env.random.draw(kOperation, number, i) % 2 == 0) {
-        const check::OpId id = history.invoke(check::get(number, key), b.world().now());
-        const auto value = client.read(b.option("write_back") != 0);
-        recovered = healed && value;
-        const check::ValueId text = value.value_or(0) == 0 ? check::kAbsent : history.value(std::to_string(*value));
-        if (value) history.complete(id, check::Reply::of(text), b.world().now());
-        if (!value) history.did_not_happen(id, b.world().now());
-      } else {
-        const uint64_t value = number * 100'000 + i + 1;
-        const check::ValueId text = history.value(std::to_string(value));
-        const check::OpId id = history.invoke(check::set(number, key, text), b.world().now());
-        const bool written = client.write(value);
-        recovered = healed && written;
-        if (written) history.complete(id, check::Reply::nothing(), b.world().now());
-        // Otherwise a minority may have stored the value, so the outcome is unknown.
-      }
+  Result<std::string> get(Client& client, const Operations& operations) {
+    const check::OpId id = history.invoke(check::get(operations.client(), key), operations.now());
+    const auto value = client.read(write_back);
+    if (!value) {
+      history.did_not_happen(id, operations.now());
+      return fail(ErrorCode::kTimeout, "no majority answers");
     }
-    return {};
+    const check::ValueId seen = *value == 0 ? check::kAbsent : history.value(std::to_string(*value));
+    history.complete(id, check::Reply::of(seen), operations.now());
+    return check::describe_value(seen, history.values);
+  }
+
+  Result<std::string> set(Client& client, const Operations& operations, uint64_t value) {
+    const check::ValueId text = history.value(std::to_string(value));
+    const check::OpId id = history.invoke(check::set(operations.client(), key, text), operations.now());
+    // After an error, a minority may have stored the value, so the outcome stays unknown.
+    if (!client.write(value)) return fail(ErrorCode::kTimeout, "no majority answers");
+    history.complete(id, check::Reply::nothing(), operations.now());
+    return "OK";
   }
 
   sim::Verdict judge() override { return sim::linearizable(history); }
 
+  bool write_back = true;
   check::History history;
+  const check::KeyId key = history.key("register");
 };
 
 }  // namespace

@@ -11,13 +11,14 @@
 #include <algorithm>
 #include <optional>
 
-#include "mneme/sim/run/system.h"
+#include "mneme/core/fiber/scope.h"
+#include "mneme/sim/run/workload.h"
 
 using namespace mneme;
 
 namespace {
 
-constexpr Site kThinkTime = named_site("think time");
+constexpr uint16_t kPort = 7000;
 constexpr Site kSqliteSeed = named_site("sqlite seed");
 
 // A database on the disk of an Env, and the VFS through which SQLite uses that Env.
@@ -153,6 +154,41 @@ class Database {
   std::optional<Error> error_;  // if set, SQLite gets nothing but errors
 };
 
+// A request is one byte, and its reply is the same byte.
+struct Request {
+  enum Kind : uint8_t { kInsert, kReopen } kind = kInsert;
+
+  static Request draw(sim::Dice& dice) { return {dice.percent(95) ? kInsert : kReopen}; }
+  void describe(sim::Words& words) { words.choice(kind, {"INSERT", "REOPEN"}); }
+
+  Result<void> send(env::Stream& stream, std::string_view name) const {
+    const uint8_t bytes[] = {kind};
+    stream.name_message(name);  // for traces and diagrams
+    return stream.write(bytes);
+  }
+  static Result<Request> receive(env::Stream& stream) {
+    uint8_t bytes[1];
+    TRY(env::read_exactly(stream, bytes));
+    return Request{static_cast<Kind>(bytes[0])};
+  }
+};
+
+template <class Work>
+auto within(Env& env, Duration time, Work work) {
+  return fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + time, work);
+}
+
+Result<void> send_requests(Env& env, const sim::Operations<Request>& requests) {
+  return requests.perform([&](const Request& request) {
+    return within(env, 2s, [&]() -> Result<std::string> {
+      const auto stream = TRY(env.network.connect({"s1", kPort}));
+      TRY(request.send(*stream, sim::Words::write(request).words));
+      TRY(Request::receive(*stream));
+      return "OK";
+    });
+  });
+}
+
 struct Sqlite final : sim::System {
   static constexpr std::string_view kWhat = "SQLite, which must keep every committed row";
   static constexpr sim::OptionSpec kOptions[] = {
@@ -162,36 +198,40 @@ struct Sqlite final : sim::System {
 
   void build(sim::Builder& b) override {
     b.servers("s", 1, [this, &b](Env& env, uint32_t) { return serve(b, env); });
-    // Keeps the run going until the database has been opened and checked after the last fault.
-    b.clients("c", 1, [this, &b](Env& env, uint32_t) -> Result<void> {
-      while (checked_at < b.faults_end()) env.clock.sleep_for(env.scheduler, 100ms);
-      return {};
-    });
+    sim::add_workload<Request>(b, {.draw = Request::draw, .closing = {{Request::kReopen}}, .client = send_requests});
   }
 
-  // Opens and checks the database, inserts some rows, and begins again.
   Result<void> serve(sim::Builder& b, Env& env) {
-    for (uint64_t round = 0;; ++round) {
-      Database database(env, b.option("rewrite") != 0);
-      // In exclusive mode, SQLite needs no memory that is shared between processes for its write-ahead log.
-      TRY(database.run(b.option("wal") ? "PRAGMA locking_mode=EXCLUSIVE; PRAGMA journal_mode=WAL" : ""));
-      TRY(database.run(fmt::format("PRAGMA synchronous={}; PRAGMA wal_autocheckpoint=20", b.option("synchronous"))));
-      TRY(database.run("CREATE TABLE IF NOT EXISTS rows (id INTEGER PRIMARY KEY, content)"));
-      const std::string state = TRY(database.run("PRAGMA integrity_check(1)"));
-      if (state != "ok") b.violated("integrity", state.substr(state.rfind('\n') + 1));
-      const std::string lost = TRY(database.run(fmt::format("SELECT {0} - count(*) FROM rows WHERE id <= {0}", rows)));
-      if (lost != "0") b.violated("durability", fmt::format("{} of {} committed rows are lost", lost, rows));
-      checked_at = b.world().now();
-      for (uint64_t i = 0; i < 20; ++i) {
-        env.clock.sleep_for(env.scheduler, env.random.draw_below(100ms, kThinkTime, round, i));
-        rows = std::stoull(TRY(database.run("INSERT INTO rows (content) VALUES (zeroblob(300)) RETURNING id")));
-      }
+    const bool rewrite = b.option("rewrite") != 0;
+    std::optional<Database> database;
+    TRY(open_and_check(b, database.emplace(env, rewrite)));
+    const auto listener = TRY(env.network.listen({"s1", kPort}));
+    for (;;) {
+      const auto stream = TRY(listener->accept());
+      const auto request = within(env, 200ms, [&] { return Request::receive(*stream); });
+      if (!request) continue;
+      if (request->kind == Request::kReopen)
+        TRY(open_and_check(b, database.emplace(env, rewrite)));
+      else
+        rows = std::stoull(TRY(database->run("INSERT INTO rows (content) VALUES (zeroblob(300)) RETURNING id")));
+      (void)request->send(*stream, "done");  // the client may have gone
     }
   }
-  sim::Verdict judge() override { return {.operations = rows}; }
 
-  uint64_t rows = 0;       // committed so far; their ids are 1 to `rows`
-  int64_t checked_at = 0;  // world time of the last check that succeeded
+  Result<void> open_and_check(sim::Builder& b, Database& database) const {
+    // In exclusive mode, SQLite needs no memory that is shared between processes for its write-ahead log.
+    TRY(database.run(b.option("wal") ? "PRAGMA locking_mode=EXCLUSIVE; PRAGMA journal_mode=WAL" : ""));
+    TRY(database.run(fmt::format("PRAGMA synchronous={}; PRAGMA wal_autocheckpoint=20", b.option("synchronous"))));
+    TRY(database.run("CREATE TABLE IF NOT EXISTS rows (id INTEGER PRIMARY KEY, content)"));
+    const std::string state = TRY(database.run("PRAGMA integrity_check(1)"));
+    if (state != "ok") b.violated("integrity", state.substr(state.rfind('\n') + 1));
+    const std::string lost = TRY(database.run(fmt::format("SELECT {0} - count(*) FROM rows WHERE id <= {0}", rows)));
+    if (lost != "0") b.violated("durability", fmt::format("{} of {} committed rows are lost", lost, rows));
+    return {};
+  }
+  sim::Verdict judge() override { return sim::Verdict::holds(); }
+
+  uint64_t rows = 0;  // committed so far; their ids are 1 to `rows`
 };
 
 }  // namespace

@@ -34,6 +34,12 @@ def require(fact, what, done):
         sys.exit(f"this does not hold: {what}; exit code {done.returncode}\n{done.stdout}")
 
 
+def report_of(done):
+    """Returns the JSON object behind the lines about the progress."""
+    require("{" in done.stdout, "there is a report", done)
+    return json.loads(done.stdout[done.stdout.index("{"):])
+
+
 def build(folder):
     """Installs the package, and builds a copy of the examples with it. Returns the folder of the programs."""
     package, project, programs = (f"{folder}/{name}" for name in ("package", "project", "programs"))
@@ -48,12 +54,22 @@ def build(folder):
     return programs
 
 
+def check_small_case(program, case):
+    """At most five operations lead to the violation, the closing ones included, and each message has a name."""
+    done = run(program, "explain", case, "--json")
+    told = report_of(done)
+    require(told["from"]["operations"] > 100, "the operations are planned", done)
+    require(all(step["note"] != "not needed" for step in told["steps"]), "nothing needless is left", done)
+    trace = run(program, "replay", case, "-vv")
+    require(0 < len(re.findall(r" client +calls ", trace.stdout)) <= 5, "clients call at most 5 operations", trace)
+    require(" us ago (" in trace.stdout and " us ago\n" not in trace.stdout, "messages have names", trace)
+
+
 def lease_branches(program, cases):
     """Probes are counted, and runs branch at them: branches are the same in every process, find the bug and replay."""
     def sim(*more):
         done = run(program, "sim", "--branch", "8", "--keep-going", "--json", "--out", cases, *more)
-        require(done.stdout.startswith("{"), "sim --branch prints a report", done)
-        return json.loads(done.stdout), done
+        return report_of(done), done
 
     result, done = sim("--verify", "--seeds", "1..50")
     require(done.returncode == 0 and result["branches"] > 0, "the branches of lease are correct", done)
@@ -89,6 +105,7 @@ def main():
                        "--html", f"{folder}/{name}.html")
             require(os.path.exists(f"{folder}/{name}.html"), "there is a page", told)
             require(told.returncode == VIOLATED and violated in told.stdout, "the failure is explained", told)
+            check_small_case(program, command[2].replace(".case", "-small.case"))
             corpus = ("--dir", f"{folder}/corpus-{name}")
             added = run(program, "corpus", "add", command[2], *corpus)
             require(added.returncode == 0 and "violates " in added.stdout, "the case is kept", added)
