@@ -30,6 +30,7 @@ class Socket final : public env::Completions::Source {
   Result<void> attach() { return loop_.watch_socket(descriptor_, *this); }
   int descriptor() const { return descriptor_; }
   bool is_open() const { return descriptor_ >= 0; }
+  bool has_ended() const { return ended_ || !is_open(); }
   bool has_waiters() const { return reader_ || writer_; }
   // Closes the descriptor and wakes the waiting fibers, which must check is_open().
   void close();

@@ -113,6 +113,7 @@ class TcpStream final : public env::Stream {
     if (socket_.is_open()) silence_limit_.emplace(loop_, socket_.descriptor(), limit);
   }
 
+  bool has_ended() const override { return broken_ || socket_.has_ended(); }
   const env::Address& peer() const override { return peer_; }
   uint64_t id() const override { return id_; }
   Socket& socket() { return socket_; }

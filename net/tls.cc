@@ -125,6 +125,7 @@ class TlsStream final : public env::Stream {
   }
 
   void limit_silence(Duration limit) override { below_->limit_silence(limit); }
+  bool has_ended() const override { return below_->has_ended(); }
   const env::Address& peer() const override { return below_->peer(); }
   uint64_t id() const override { return below_->id(); }
 

@@ -63,6 +63,9 @@ class Stream {
   // Breaks the connection when the other machine has not answered for about `limit`, whether or not this end sends.
   // A process that only does not read is not silent. `limit` is at least two seconds. Does not suspend.
   virtual void limit_silence(Duration /*limit*/) {}
+  // True if this end has learned that the other side sends nothing more, or that the connection is closed or broken.
+  // False proves nothing. Lets a client replace an idle connection before it risks a request. Does not suspend.
+  virtual bool has_ended() const { return false; }
   // The address of the other side, for log lines.
   virtual const Address& peer() const = 0;
   // Unique among all streams that this Network has made, for replica::Observer and client::Observer.

@@ -198,6 +198,9 @@ class MachineStream final : public env::Stream {
   Result<size_t> write_some(ByteView data) override;
   void close() override;
   void limit_silence(Duration limit) override { set_timeouts(limit.count(), limit.count()); }
+  bool has_ended() const override {
+    return !connection_ || connection_->side(side_).reset || connection_->side(side_).ended;
+  }
   const env::Address& peer() const override { return peer_; }
   uint64_t id() const override { return id_; }
   void name_message(std::string_view name) override {
