@@ -102,6 +102,19 @@ void bytes_keep_their_order(World& world) {
 }
 
 template <class World>
+void end_is_known_without_a_read(World& world) {
+  world.run([&] {
+    Link link = make_link(world);
+    CHECK_FALSE(link.near->has_ended());
+    link.far->close();
+    CHECK(link.far->has_ended());
+    for (int i = 0; i < 10'000 && !link.near->has_ended(); ++i)
+      world.here().clock.sleep_for(world.here().scheduler, 1ms);
+    CHECK(link.near->has_ended());
+  });
+}
+
+template <class World>
 void end_comes_after_the_last_byte(World& world) {
   world.run([&] {
     constexpr size_t kSize = 200'000;
@@ -332,6 +345,7 @@ void network_contract(World& world) {
     bytes_keep_their_order(world);
   }
   SECTION("read() returns 0 after the last byte, and again when repeated") { end_comes_after_the_last_byte(world); }
+  SECTION("has_ended() becomes true when the other side closes") { end_is_known_without_a_read(world); }
   SECTION("writes to a peer that has closed the connection fail sooner or later") {
     writing_to_a_closed_peer_fails(world);
   }
