@@ -69,10 +69,13 @@ mneme_precompile(mneme_precompiled)
 
 # Adds a library from all .cc files in and below a folder. DEPENDS follows the layers in ARCHITECTURE.md;
 # tests/unit/tidy checks the includes themselves. OPTIMISE replaces -O3 for code in which nodes and seeds spend little
-# time: -O2 saves an eighth of the time to compile it, and -O1 a third.
+# time: -O2 saves an eighth of the time to compile it, and -O1 a third. WITHOUT is a pattern of files to leave out.
 function(mneme_library name folder)
-  cmake_parse_arguments(arg "" "OPTIMISE" "DEPENDS" ${ARGN})
+  cmake_parse_arguments(arg "" "OPTIMISE;WITHOUT" "DEPENDS" ${ARGN})
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${folder}/*.cc)
+  if(arg_WITHOUT)
+    list(FILTER sources EXCLUDE REGEX "/${arg_WITHOUT}[.]cc$")
+  endif()
   add_library(${name} STATIC ${sources})
   if(MNEME_SEPARATE_CORE AND folder MATCHES "^core/")
     set(imports ${PROJECT_SOURCE_DIR}/tests/symbols/core_imports.txt)
@@ -125,6 +128,7 @@ mneme_library(mneme_base core/base DEPENDS fmt::fmt)
 target_include_directories(mneme_base PRIVATE ${XXHASH_INCLUDE})
 mneme_library(mneme_fiber core/fiber DEPENDS mneme_base Boost::context)
 mneme_library(mneme_env core/env DEPENDS mneme_fiber)
+mneme_library(mneme_message core/message OPTIMISE -O2 DEPENDS mneme_env)
 mneme_library(mneme_check sim/check OPTIMISE -O2 DEPENDS mneme_base nlohmann_json::nlohmann_json)
 mneme_library(mneme_sim sim/world DEPENDS mneme_env)
 mneme_library(mneme_faults sim/faults OPTIMISE -O1 DEPENDS mneme_sim)
@@ -139,20 +143,40 @@ if(EXISTS "${head_log}")
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${head_log}")
 endif()
 mneme_library(mneme_input cmd/input OPTIMISE -O1 DEPENDS mneme_env tomlplusplus::tomlplusplus)
+mneme_library(mneme_common cmd/common OPTIMISE -O1 DEPENDS mneme_input $<BUILD_INTERFACE:CLI11::CLI11>)
 # The main function of any simulation: sim, replay, shrink, explain, corpus, check and scenarios.
-file(GLOB harness_sources CONFIGURE_DEPENDS cmd/common/*.cc cmd/explain/*.cc cmd/sim/*.cc)
+file(GLOB harness_sources CONFIGURE_DEPENDS cmd/explain/*.cc cmd/sim/*.cc)
 add_library(mneme_harness STATIC ${harness_sources})
 mneme_embed_page(mneme_harness cmd/explain/page explain cmd/explain/explain.h kPageTemplate)
 mneme_use_headers(mneme_harness)
-target_link_libraries(mneme_harness PUBLIC mneme_run mneme_input $<BUILD_INTERFACE:CLI11::CLI11>)
+target_link_libraries(mneme_harness PUBLIC mneme_run mneme_message mneme_common)
 set_source_files_properties(cmd/common/build_id.cc PROPERTIES COMPILE_DEFINITIONS MNEME_REVISION="${MNEME_REVISION}")
 
-# The package for other projects: find_package(mneme), then link with mneme::harness. docs/YOUR-SYSTEM.md uses it.
+# --- Real processes for any system. They need nothing that the simulator does not need.
+find_package(Threads REQUIRED)  # helper threads: file I/O without io_uring, and name lookup
+find_library(URING uring)       # file I/O that does not block the reactor, if the kernel permits it
+mneme_library(mneme_net net WITHOUT "tls(_context)?" DEPENDS mneme_env Threads::Threads)
+if(URING)
+  mneme_library(mneme_disk disk WITHOUT no_uring DEPENDS mneme_env Threads::Threads ${URING})
+else()
+  mneme_library(mneme_disk disk WITHOUT uring DEPENDS mneme_env Threads::Threads)
+endif()
+mneme_library(mneme_runtime cmd/runtime OPTIMISE -O1
+              DEPENDS mneme_net mneme_disk mneme_message mneme_common nlohmann_json::nlohmann_json)
+target_compile_definitions(mneme_runtime INTERFACE MNEME_RUNTIME)
+
+# The package for other projects: find_package(mneme), then link with mneme::harness or mneme::runtime.
+add_library(mneme::runtime ALIAS mneme_runtime)
 add_library(mneme::harness ALIAS mneme_harness)
 include(CMakePackageConfigHelpers)
 include(GNUInstallDirs)
 set(package ${CMAKE_INSTALL_LIBDIR}/cmake/mneme)
-set(harness_libraries base fiber env check sim faults run input harness)
+set(harness_libraries base fiber env message check sim faults run input common harness)
+if(PROJECT_IS_TOP_LEVEL)
+  list(APPEND harness_libraries net disk runtime)
+else()
+  set_target_properties(mneme_net mneme_disk mneme_runtime PROPERTIES EXCLUDE_FROM_ALL ON)  # built if they are linked
+endif()
 foreach(library ${harness_libraries})
   set_target_properties(mneme_${library} PROPERTIES EXPORT_NAME ${library})
 endforeach()
@@ -166,16 +190,15 @@ install(CODE "set(SOURCE \"${PROJECT_SOURCE_DIR}\")" COMPONENT harness)
 install(SCRIPT cmd/cmake/install_headers.cmake COMPONENT harness)
 
 if(NOT PROJECT_IS_TOP_LEVEL)
-  return()  # another project needs only the simulator
+  return()  # another project does not need the store
 endif()
 
 # --- The store
 find_package(OpenSSL 3.0 REQUIRED)                    # TLS, and the proofs and authentication codes between nodes
-find_library(URING uring REQUIRED)                    # file I/O that does not block the reactor, if the kernel permits it
+find_library(URING uring REQUIRED)                    # see above
 find_library(LZ4 lz4 REQUIRED)                        # compresses the blocks of sorted files
 find_library(LZF lzf REQUIRED)                        # decompresses the strings in payloads of RESTORE
 find_library(SYSTEMD systemd REQUIRED)                # sd_notify
-find_package(Threads REQUIRED)                        # helper threads: file I/O without io_uring, and name lookup
 mneme_library(mneme_raft core/raft DEPENDS mneme_base)
 mneme_library(mneme_protocol core/protocol DEPENDS mneme_base OpenSSL::Crypto)
 mneme_library(mneme_shard core/shard OPTIMISE -O2 DEPENDS mneme_base)
@@ -204,9 +227,10 @@ foreach(file ${transcript_files})
 endforeach()
 file(CONFIGURE OUTPUT generated/transcripts.inc CONTENT [[R"text(@transcripts@)text"]] @ONLY)
 target_include_directories(mneme_scenarios PRIVATE ${PROJECT_BINARY_DIR}/generated)
-mneme_library(mneme_net net DEPENDS mneme_env OpenSSL::SSL Threads::Threads)
+add_library(mneme_tls STATIC net/tls.cc net/tls_context.cc)
+target_link_libraries(mneme_tls PUBLIC mneme_net OpenSSL::SSL)
+mneme_use_precompiled(mneme_tls mneme_precompiled)
 mneme_library(mneme_http cmd/store/admin/http OPTIMISE -O1 DEPENDS mneme_service Boost::headers)  # Beast parses HTTP
-mneme_library(mneme_disk disk DEPENDS mneme_env Threads::Threads ${URING})
 
 file(GLOB cmd_sources CONFIGURE_DEPENDS cmd/*.cc cmd/store/*.cc cmd/store/*/*.cc cmd/systems/*.cc)
 file(GLOB scenarios CONFIGURE_DEPENDS sim/store/scenarios/*.toml sim/guest/scenarios/*.toml)
@@ -217,7 +241,7 @@ add_executable(mneme ${cmd_sources} ${PROJECT_BINARY_DIR}/built_in_scenarios.cc)
 add_custom_target(mneme_built_in_scenarios DEPENDS built_in_scenarios.cc)
 add_dependencies(mneme mneme_built_in_scenarios)
 mneme_embed_page(mneme cmd/store/admin/page status cmd/store/admin/overview.h kStatusPage)
-target_link_libraries(mneme PRIVATE mneme_http mneme_harness mneme_scenarios mneme_net mneme_disk ${SYSTEMD})
+target_link_libraries(mneme PRIVATE mneme_http mneme_harness mneme_scenarios mneme_tls mneme_disk ${SYSTEMD})
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   find_library(SECCOMP seccomp REQUIRED)  # the names of system calls
   mneme_library(mneme_guest sim/guest OPTIMISE -O1 DEPENDS mneme_run mneme_protocol ${SECCOMP})
@@ -228,6 +252,7 @@ foreach(target mneme mneme_harness)
   target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)
   mneme_use_precompiled(${target} mneme_precompiled)
 endforeach()
+add_dependencies(mneme mneme_runtime)  # so that the package can be installed after script/build
 install(TARGETS mneme COMPONENT store)
 foreach(target mneme mneme_service)
   target_compile_definitions(${target} PRIVATE MNEME_VERSION="${PROJECT_VERSION}")

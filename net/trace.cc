@@ -37,6 +37,12 @@ std::string utc_text(WallTime time) {
 }
 }  // namespace
 
+env::Level level_named(std::string_view name) {
+  for (const env::Level level : {env::Level::kDebug, env::Level::kInfo, env::Level::kNotice, env::Level::kWarn})
+    if (name_of(level) == name) return level;
+  return env::Level::kError;
+}
+
 std::string format_json_line(WallTime time, env::Level level, std::string_view area, std::string_view text) {
   constexpr size_t kEndBytes = 16;  // for the last character, the dots and the end of the line
   std::string line =

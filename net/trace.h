@@ -20,6 +20,9 @@ std::string format_line(WallTime time, env::Level level, std::string_view area, 
 // The same as a JSON object, whatever bytes `text` has. The message is printable(text), shortened to fit a LineOutput.
 std::string format_json_line(WallTime time, env::Level level, std::string_view area, std::string_view text);
 
+// The level with this name in lines; kError for other names.
+env::Level level_named(std::string_view name);
+
 enum class LogFormat : uint8_t { kText, kJson };
 
 // Writes lines to a descriptor without ever blocking.

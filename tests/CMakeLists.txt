@@ -47,6 +47,7 @@ mneme_unit_test(base LIBRARIES mneme_base)
 mneme_unit_test(input LIBRARIES mneme_input)
 mneme_unit_test(tidy LOOPS LIBRARIES mneme_base)
 mneme_unit_test(fiber LIBRARIES mneme_fiber)
+mneme_unit_test(message LIBRARIES mneme_message mneme_run)
 mneme_unit_test(raft LOOPS LIBRARIES mneme_raft)
 mneme_unit_test(storage LIBRARIES mneme_storage)
 mneme_unit_test(kv LIBRARIES mneme_kv mneme_protocol)
@@ -94,7 +95,7 @@ endif()
 # The object files of core may import only the symbols in core_imports.txt. The list names source files, so the test
 # needs a build that compiles these on their own: build/clang, which script/test makes.
 set(core_libraries base fiber env raft protocol script storage kv shard wal replica cluster transport service node client
-                   backup)
+                   backup message)
 list(TRANSFORM core_libraries REPLACE "(.+)" "${CMAKE_SOURCE_DIR}/build/clang/libmneme_\\1.a")
 add_test(NAME core_imports
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/symbols/core_imports.py ${CMAKE_NM}
@@ -181,6 +182,13 @@ set_tests_properties(unit_contract sim_page PROPERTIES RUN_SERIAL ON)
 if(NOT MNEME_ASAN)
   add_subdirectory(real)
 endif()
+
+# An example as three real servers. Not labelled `real`: it needs no quiet machine, and is built with the other tests.
+add_executable(real_log ${CMAKE_SOURCE_DIR}/sim/examples/replicated_log.cc)
+target_link_libraries(real_log PRIVATE mneme::runtime)
+mneme_test_code(real_log FALSE)
+add_test(NAME runtime_replicated_log COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/real/replicated_log.py
+                                             $<TARGET_FILE:mneme> $<TARGET_FILE:real_log>)
 
 # What was released keeps working: commands, flags, options, JSON fields, headers, and files of every format.
 add_test(NAME released_files COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/released/files.py $<TARGET_FILE:mneme>)

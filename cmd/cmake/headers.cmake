@@ -6,6 +6,7 @@ set(mneme_public_headers
     core/base/time.h
     core/env/clock.h core/env/disk.h core/env/env.h core/env/network.h core/env/random.h core/env/trace.h
     core/fiber/fiber.h core/fiber/scope.h core/fiber/sync.h core/fiber/timer.h
+    core/fiber/coroutine.h core/fiber/mutex.h core/message/message.h cmd/runtime/runtime.h
     sim/check/checker.h sim/check/formats.h sim/check/history.h
     sim/check/models/built_in.h sim/check/models/files.h sim/check/models/own_model.h sim/check/models/report.h
     sim/run/models.h

@@ -51,9 +51,13 @@ std::vector<std::string> control_groups(const std::string& controller) {
 
 }  // namespace
 
-void make_robust() {
+void open_standard_descriptors() {
   for (int descriptor = 0; descriptor <= 2; ++descriptor)
     if (::fcntl(descriptor, F_GETFD) < 0) (void)::open("/dev/null", O_RDWR);  // open() returns the lowest free one
+}
+
+void make_robust() {
+  open_standard_descriptors();
   for (int descriptor : {STDOUT_FILENO, STDERR_FILENO}) {
     struct stat status {};
     if (::fstat(descriptor, &status) != 0 || (!S_ISFIFO(status.st_mode) && !S_ISCHR(status.st_mode))) continue;

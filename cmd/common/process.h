@@ -13,6 +13,8 @@ namespace mneme::cmd {
 //     block the node. Other processes that share the pipe or terminal are not affected.
 //   - Ignores SIGHUP, which a closing terminal sends, and SIGUSR1, SIGUSR2, SIGPIPE, SIGALRM and SIGXFSZ.
 void make_robust();
+// Only the first of these.
+void open_standard_descriptors();
 
 // Larger caches of freed memory save a simulation a tenth of its time.
 inline constexpr const char* kAllocatorOfSimulations = "glibc.malloc.tcache_count=4000";

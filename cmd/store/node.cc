@@ -360,12 +360,7 @@ int run_node(NodeFlags flags, bool listen_given) {
   net::EventLoop loop(scheduler);
   net::TcpNetwork network(loop);
   net::SystemRandom random;
-  net::StderrTrace trace(loop,
-                         flags.log == "debug"    ? env::Level::kDebug
-                         : flags.log == "info"   ? env::Level::kInfo
-                         : flags.log == "notice" ? env::Level::kNotice
-                         : flags.log == "warn"   ? env::Level::kWarn
-                                                 : env::Level::kError,
+  net::StderrTrace trace(loop, net::level_named(flags.log),
                          flags.log_format == "json" ? net::LogFormat::kJson : net::LogFormat::kText);
   for (const std::string& name : split_list(flags.log_probes)) {
     const auto probe = std::ranges::find(kCoreProbes, name, [](Probe one) { return name_of(one); });

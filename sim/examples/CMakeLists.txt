@@ -13,3 +13,9 @@ foreach(example quorum lease sqlite)
   target_link_libraries(${example} PRIVATE mneme::harness)
 endforeach()
 target_link_libraries(sqlite PRIVATE SQLite::SQLite3)
+
+# One source, twice: as a simulation, and as a server with its client.
+add_executable(replicated_log replicated_log.cc)
+target_link_libraries(replicated_log PRIVATE mneme::harness)
+add_executable(real_log replicated_log.cc)
+target_link_libraries(real_log PRIVATE mneme::runtime)
