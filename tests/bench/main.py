@@ -6,6 +6,7 @@ import sys
 import checker
 import cluster
 import data_types
+import echo
 import guests
 import hashmap
 import operations
@@ -18,7 +19,7 @@ from common import Problem, Report
 PARTS = {"sim": simulator.measure, "checker": checker.measure, "single": single.measure,
          "cluster": cluster.measure, "sharding": sharding.measure, "hashmap": hashmap.measure,
          "storage": storage.measure, "types": data_types.measure, "operations": operations.measure,
-         "guests": guests.measure}
+         "guests": guests.measure, "echo": echo.measure}
 
 
 def main():
