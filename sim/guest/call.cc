@@ -109,9 +109,8 @@ std::span<const long> unstopped_calls() {
       SYS_inotify_add_watch, SYS_inotify_rm_watch,
       // Reading files, and what the simulated disk does not keep.
       SYS_lseek, SYS_getdents64, SYS_access, SYS_faccessat, SYS_faccessat2, SYS_readlink, SYS_readlinkat, SYS_getcwd,
-      SYS_chdir, SYS_fchdir, SYS_fadvise64, SYS_readahead, SYS_sync_file_range, SYS_chmod, SYS_fchmod, SYS_fchmodat,
-      SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat, SYS_utime, SYS_utimes, SYS_utimensat, SYS_getxattr,
-      SYS_lgetxattr, SYS_fgetxattr, SYS_listxattr, SYS_flistxattr};
+      SYS_chdir, SYS_fchdir, SYS_fadvise64, SYS_readahead, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat,
+      SYS_getxattr, SYS_lgetxattr, SYS_fgetxattr, SYS_listxattr, SYS_llistxattr, SYS_flistxattr};
   return kCalls;
 }
 

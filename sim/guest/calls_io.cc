@@ -11,6 +11,7 @@
 #include <csignal>
 
 #include "sim/guest/call.h"
+#include "sim/guest/files/calls.h"
 
 namespace mneme::sim::guest {
 
@@ -57,26 +58,6 @@ int64_t read_random(Call& c) {
   return total;
 }
 
-int64_t read_file(Call& c, const HostFd& fd) {
-  if (c.number == SYS_recvfrom || c.number == SYS_recvmsg) return -ENOTSOCK;
-  const bool positioned = c.number == SYS_pread64 || c.number == SYS_preadv;
-  const Mirror::Lock lock(c.kernel.mirror);
-  const off_t offset = positioned ? static_cast<off_t>(c[3]) : ::lseek(fd.get(), 0, SEEK_CUR);
-  if (offset < 0) return -EINVAL;
-  int64_t total = 0;
-  for (const iovec& buffer : buffers_of(c)) {
-    Bytes bytes(buffer.iov_len);
-    const int64_t got = c.kernel.mirror.read(fd, static_cast<uint64_t>(offset + total), bytes);
-    if (got < 0 && total == 0) return got;
-    if (got < 0) break;
-    c.write(reinterpret_cast<uint64_t>(buffer.iov_base), bytes.data(), static_cast<size_t>(got));
-    total += got;
-    if (got < std::ssize(bytes)) break;
-  }
-  if (!positioned) ::lseek(fd.get(), offset + total, SEEK_SET);
-  return total;
-}
-
 // MSG_WAITALL would block in Linux, so the pieces are read one by one.
 int64_t read_all(Call& c, const HostFd& fd) {
   if (c.number != SYS_recvfrom || (c[3] & MSG_PEEK)) return c.unsupported();
@@ -118,7 +99,7 @@ int64_t read_call(Call& c) {
   const HostFd fd = c.fd(c.as_int(0));
   const struct stat status = fd.status();
   if (!fd || (c.number == SYS_read && c[2] == 0) || (fd.flags() & (O_WRONLY | O_PATH))) return kNative;
-  if (S_ISREG(status.st_mode)) return c.kernel.mirror.has(status) ? read_file(c, fd) : kNative;
+  if (S_ISREG(status.st_mode)) return read_file(c, fd, status, buffers_of(c));
   if (status.st_rdev == makedev(1, 8) || status.st_rdev == makedev(1, 9)) return read_random(c);
   if (is_console(status)) return 0;
   TcpSocket* tcp = c.kernel.tcp.find(status);
@@ -134,22 +115,10 @@ int64_t read_call(Call& c) {
 
 // --- Writing
 
-int64_t write_file(Call& c, const HostFd& fd, std::string_view bytes) {
-  const bool positioned = c.number != SYS_write && c.number != SYS_writev && c[3] != ~uint64_t{0};
-  const uint64_t flags = c.number == SYS_pwritev2 ? c[5] : 0;
-  if (flags & RWF_NOWAIT) return -EOPNOTSUPP;
-  int64_t written = 0;
-  {
-    const Mirror::Lock lock(c.kernel.mirror);
-    const off_t offset = (fd.flags() & O_APPEND) || (flags & RWF_APPEND) ? fd.status().st_size
-                         : positioned                                    ? static_cast<off_t>(c[3])
-                                                                         : ::lseek(fd.get(), 0, SEEK_CUR);
-    written = c.kernel.mirror.write(fd, static_cast<uint64_t>(offset), bytes);
-    if (written < 0) return written;
-    if (!positioned) ::lseek(fd.get(), offset + written, SEEK_SET);
-  }
-  const int64_t error = (fd.flags() & O_DSYNC) || (flags & (RWF_DSYNC | RWF_SYNC)) ? c.kernel.mirror.sync(fd) : 0;
-  return error != 0 ? error : written;
+int64_t write_console(Call& c, const HostFd& fd, std::string_view bytes) {
+  c.kernel.machine.world().trace().fold_bytes(EventKind::kOutput, c.kernel.machine.actor(), as_bytes(bytes));
+  c.kernel.print((fd.flags() & O_ACCMODE) == O_RDWR, bytes);
+  return std::ssize(bytes);
 }
 
 int64_t write_without_waiting(const HostFd& fd, std::string_view bytes) {
@@ -188,15 +157,12 @@ int64_t write_call(Call& c) {
     c.read(reinterpret_cast<uint64_t>(buffer.iov_base), &bytes[bytes.size() - buffer.iov_len], buffer.iov_len);
   }
   if (c.bad_address()) return -EFAULT;
-  if (c.kernel.mirror.has(status)) return write_file(c, fd, bytes);
-  if (is_console(status)) {
-    c.kernel.machine.world().trace().fold_bytes(EventKind::kOutput, c.kernel.machine.actor(), as_bytes(bytes));
-    return c.kernel.print((fd.flags() & O_ACCMODE) == O_RDWR, bytes), std::ssize(bytes);
-  }
+  if (S_ISREG(status.st_mode)) return write_file(c, fd, status, buffers_of(c), bytes);
+  if (is_console(status)) return write_console(c, fd, bytes);
   TcpSocket* tcp = c.kernel.tcp.find(status);
   const bool passes_descriptors = c.number == SYS_sendmsg && c.get<msghdr>(c[1]).msg_controllen > 0;
   if (tcp || S_ISFIFO(status.st_mode) || (is_stream(fd) && !passes_descriptors)) return write_stream(c, fd, tcp, bytes);
-  if (S_ISREG(status.st_mode) || S_ISCHR(status.st_mode)) return kNative;
+  if (S_ISCHR(status.st_mode)) return kNative;
   const auto message = c.number == SYS_sendmsg ? c.get<msghdr>(c[1]) : msghdr{};
   if (const int64_t error = c.number == SYS_sendto ? check_destination(c, c[4], c[5])
                                                    : check_destination(c, reinterpret_cast<uint64_t>(message.msg_name),
@@ -314,7 +280,6 @@ constexpr CallKind kIoCalls[] = {
     {SYS_epoll_pwait, epoll_call},
     {SYS_epoll_pwait2, epoll_call},
     // Programs then read and write in the ordinary way.
-    {SYS_sendfile, always<-ENOSYS>},
     {SYS_splice, always<-EINVAL>},
     {SYS_copy_file_range, always<-ENOSYS>},
     {SYS_sendmmsg, always<-ENOSYS>},
@@ -325,5 +290,13 @@ constexpr CallKind kIoCalls[] = {
 }  // namespace
 
 std::span<const CallKind> io_calls() { return kIoCalls; }
+
+int64_t write_bytes(Call& call, const HostFd& fd, std::string_view bytes) {
+  const struct stat status = fd.status();
+  if (is_console(status)) return write_console(call, fd, bytes);
+  if (S_ISCHR(status.st_mode)) return std::ssize(bytes);  // such as /dev/null
+  TcpSocket* tcp = call.kernel.tcp.find(status);
+  return tcp || S_ISFIFO(status.st_mode) || is_stream(fd) ? write_stream(call, fd, tcp, bytes) : -EINVAL;
+}
 
 }  // namespace mneme::sim::guest

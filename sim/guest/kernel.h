@@ -4,8 +4,8 @@
 #include <list>
 #include <map>
 
+#include "sim/guest/files/mirror.h"
 #include "sim/guest/guest.h"
-#include "sim/guest/mirror.h"
 #include "sim/guest/tcp.h"
 #include "sim/guest/vdso.h"
 

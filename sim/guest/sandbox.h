@@ -3,7 +3,7 @@
 // A guest has its own users, process ids, mounts, network, IPC and host name. It runs as user 1000 without
 // capabilities, and may read those mounted files that the simulator's user may read. It sees these files:
 //
-//   /data                          its working directory: a tmpfs that mirrors the simulated disk (mirror.h)
+//   /data                          its working directory: a tmpfs that mirrors the simulated disk (files/mirror.h)
 //   /tmp, /dev/shm                 empty at each start
 //   /usr, /etc, /opt, /bin, ...    the host's, read-only; so are Command::mounts, and this program as /run/bin/mneme
 //   /etc/hosts, passwd, group      the machines of the world, and the one user

@@ -241,6 +241,7 @@ DiskTree DiskTree::copy_of_durable() const {
 void DiskTree::become(const DiskTree& other) {
   std::map<uint64_t, std::shared_ptr<Inode>> copies;
   root_ = copy_durable(*other.root_, copies);
+  inodes_ = std::max(inodes_, copies.rbegin()->first);
   changes_.clear();
 }
 

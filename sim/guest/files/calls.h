@@ -1,0 +1,29 @@
+// What the system calls about files share with each other, and with those for descriptors of any kind (calls_io.cc).
+#pragma once
+
+#include <sys/uio.h>
+
+#include "sim/guest/call.h"
+
+namespace mneme::sim::guest {
+
+// The parts of file_calls().
+std::span<const CallKind> file_content_calls();
+std::span<const CallKind> file_sync_calls();
+std::span<const CallKind> file_attribute_calls();
+
+// Answer read(), write() and their variants for a regular file that is open for this access.
+int64_t read_file(Call& call, const HostFd& fd, const struct stat& status, std::span<const iovec> buffers);
+int64_t write_file(Call& call, const HostFd& fd, const struct stat& status, std::span<const iovec> buffers,
+                   std::string_view bytes);
+// Writes to a pipe, a stream socket or the console as write() does. -EINVAL for other descriptors.
+int64_t write_bytes(Call& call, const HostFd& fd, std::string_view bytes);
+
+// Sets the times of a file as Linux does after such an access. No effect on the host's files.
+enum class FileAccess : uint8_t { kRead, kChange, kModification, kCreation };
+void touch(Call& call, const struct stat& status, FileAccess access);
+
+// Sets the size of a regular file, in or outside /data; see Mirror::resize(). Suspends.
+int64_t resize_file(Call& call, const HostFd& fd, uint64_t size, const std::function<int64_t()>& resize_real);
+
+}  // namespace mneme::sim::guest

@@ -1,0 +1,170 @@
+// System calls that show and set the modes and times of files. Real files have real times, so the simulator keeps the
+// times of all files that a guest can change (Mirror::attributes_of()).
+#include <linux/magic.h>
+#include <sys/vfs.h>
+#include <utime.h>
+
+#include <algorithm>
+
+#include "sim/guest/files/calls.h"
+#include "sim/guest/files/paths.h"
+
+namespace mneme::sim::guest {
+
+namespace {
+
+constexpr int64_t kNsPerSecond = 1'000'000'000;
+
+// Unlike timespec_of() and duration_of(), these keep times before 1970.
+timespec file_time_of(int64_t ns) {
+  const int64_t seconds = std::chrono::floor<std::chrono::seconds>(Duration(ns)).count();
+  return {seconds, ns - seconds * kNsPerSecond};
+}
+int64_t ns_of_file_time(timespec time) {
+  return std::clamp<int64_t>(time.tv_sec, INT32_MIN, INT64_MAX / kNsPerSecond - 1) * kNsPerSecond + time.tv_nsec;
+}
+
+// --- Showing
+
+// Hides what differs between runs: the numbers of devices, pipes and sockets, and real times. The host's files keep
+// their time of modification, which Python compares with that in its compiled files.
+void hide_host(const Kernel& kernel, struct stat& status) {
+  constexpr dev_t kFirstDevice = 0xf000;  // that of /proc
+  const auto& own = kernel.own_devices;
+  const bool is_file = S_ISREG(status.st_mode) || S_ISDIR(status.st_mode) || S_ISLNK(status.st_mode);
+  const auto device = std::ranges::find(own, status.st_dev);
+  if (device != own.end()) status.st_dev = kFirstDevice + static_cast<dev_t>(device - own.begin());
+  if (device != own.end() || !is_file || status.st_nlink == 0) status.st_mtim = {kEpochMs / 1000, 0};
+  if (status.st_dev == kFirstDevice || (device == own.end() && (status.st_nlink == 0 || !is_file)))
+    status.st_ino = 1 + status.st_rdev;
+  status.st_atim = status.st_ctim = status.st_mtim;
+}
+
+int64_t show_status(Call& c, uint64_t address, struct stat status) {
+  constexpr uint64_t kPage = FileContent::kPage;
+  const FileAttributes* attributes = c.kernel.mirror.attributes_of(status);
+  hide_host(c.kernel, status);
+  if (attributes) {
+    status.st_atim = file_time_of(attributes->accessed);
+    status.st_mtim = file_time_of(attributes->modified);
+    status.st_ctim = file_time_of(attributes->changed);
+    if (S_ISDIR(status.st_mode)) status.st_size = kPage;
+    const uint64_t pages = S_ISDIR(status.st_mode) ? 1 : (attributes->reserved + kPage - 1) / kPage;
+    status.st_blocks = std::max(status.st_blocks, static_cast<blkcnt_t>(pages * (kPage / S_BLKSIZE)));
+  }
+  c.put(address, status);
+  return address == 0 ? -EFAULT : 0;
+}
+
+int64_t status_by_name(Call& c, uint64_t address) {
+  if (const int64_t error = c.execute()) return error;
+  return show_status(c, address, c.get<struct stat>(address));
+}
+
+// Needs no rights, so the simulator can save the guest a stop.
+int64_t status_by_descriptor(Call& c, uint64_t address) {
+  constexpr unsigned kGuest = 1000, kUnmapped = 65534;  // owners, as the guest's namespace shows them
+  static const uid_t kUser = ::geteuid();
+  static const gid_t kGroup = ::getegid();
+  const HostFd fd = c.fd(c.as_int(0));
+  if (!fd) return -EBADF;
+  struct stat status = fd.status();
+  status.st_uid = status.st_uid == kUser ? kGuest : kUnmapped;
+  status.st_gid = status.st_gid == kGroup ? kGuest : kUnmapped;
+  return show_status(c, address, status);
+}
+
+int64_t status_at(Call& c) {
+  const bool has_no_path = c.as_int(3) == AT_EMPTY_PATH && c.as_int(0) >= 0 && c[1] != 0 && c.get<char>(c[1]) == 0;
+  return has_no_path ? status_by_descriptor(c, c[2]) : status_by_name(c, c[2]);
+}
+
+int64_t file_system_status(Call& c) {
+  if (const int64_t error = c.execute()) return error;
+  struct statfs status {};
+  status.f_type = EXT4_SUPER_MAGIC;
+  status.f_bsize = status.f_frsize = 4096;
+  status.f_blocks = status.f_files = status.f_ffree = 1 << 24;
+  status.f_bfree = status.f_bavail = c.kernel.machine.disk().failures.full ? 0 : 1 << 23;
+  status.f_namelen = 255;
+  c.put(c[1], status);
+  return 0;
+}
+
+// --- Setting
+
+using NewTimes = std::array<timespec, 2>;  // of access and modification, as utimensat() takes them
+constexpr NewTimes kSameTimes{{{0, UTIME_OMIT}, {0, UTIME_OMIT}}};
+
+// Executes a call that sets the mode or the times of the file.
+int64_t change_attributes(Call& c, const HostFd& file, const NewTimes& times = kSameTimes) {
+  if (const int64_t error = c.execute()) return error;
+  const struct stat status = file.status();
+  const FileAttributes* before = c.kernel.mirror.attributes_of(status);
+  if (!before) return 0;
+  FileAttributes after = *before;
+  after.mode = status.st_mode & ALLPERMS;
+  after.changed = c.kernel.wall_time().count();
+  for (const auto& [time, given] : {std::pair(&after.accessed, times[0]), std::pair(&after.modified, times[1])})
+    if (given.tv_nsec != UTIME_OMIT) *time = given.tv_nsec == UTIME_NOW ? after.changed : ns_of_file_time(given);
+  c.kernel.mirror.set_attributes(status, after);
+  return 0;
+}
+
+NewTimes given_times(Call& c, uint64_t address) {
+  if (address == 0) return {{{0, UTIME_NOW}, {0, UTIME_NOW}}};
+  if (c.number == SYS_utimensat) return c.get<NewTimes>(address);
+  if (c.number == SYS_utime) {
+    const auto given = c.get<utimbuf>(address);
+    return {{{given.actime, 0}, {given.modtime, 0}}};
+  }
+  const auto given = c.get<std::array<timeval, 2>>(address);
+  const auto convert = [](timeval time) { return timespec{time.tv_sec, time.tv_usec % 1'000'000 * 1000}; };
+  return {convert(given[0]), convert(given[1])};
+}
+
+int64_t set_times(Call& c, PathArgument path, uint64_t address, int flags = 0) {
+  const NewTimes times = given_times(c, address);
+  if (times[0].tv_nsec == UTIME_OMIT && times[1].tv_nsec == UTIME_OMIT) return 0;
+  return change_attributes(c, path.address == 0 ? c.fd(path.directory) : locate(c, path, flags), times);
+}
+
+constexpr CallKind kAttributeCalls[] = {
+    {SYS_stat, [](Call& c) { return status_by_name(c, c[1]); }, false},
+    {SYS_lstat, [](Call& c) { return status_by_name(c, c[1]); }, false},
+    {SYS_fstat, [](Call& c) { return status_by_descriptor(c, c[1]); }, false},
+    {SYS_newfstatat, status_at, false},
+    {SYS_statx, always<-ENOSYS>},  // programs must expect kernels without it
+    {SYS_statfs, file_system_status},
+    {SYS_fstatfs, file_system_status},
+    {SYS_chmod, [](Call& c) { return change_attributes(c, locate(c, {c[0]})); }},
+    {SYS_fchmodat, [](Call& c) { return change_attributes(c, locate(c, path_at(c, 0))); }},
+    {SYS_fchmod, [](Call& c) { return change_attributes(c, c.fd(c.as_int(0))); }},
+    {SYS_utime, [](Call& c) { return set_times(c, {c[0]}, c[1]); }},
+    {SYS_utimes, [](Call& c) { return set_times(c, {c[0]}, c[1]); }},
+    {SYS_futimesat, [](Call& c) { return set_times(c, path_at(c, 0), c[2]); }},
+    {SYS_utimensat, [](Call& c) { return set_times(c, path_at(c, 0), c[2], c.as_int(3)); }},
+    {SYS_setxattr, always<-EOPNOTSUPP>},
+    {SYS_lsetxattr, always<-EOPNOTSUPP>},
+    {SYS_fsetxattr, always<-EOPNOTSUPP>},
+    {SYS_removexattr, always<-EOPNOTSUPP>},
+    {SYS_lremovexattr, always<-EOPNOTSUPP>},
+    {SYS_fremovexattr, always<-EOPNOTSUPP>},
+};
+
+}  // namespace
+
+std::span<const CallKind> file_attribute_calls() { return kAttributeCalls; }
+
+void touch(Call& call, const struct stat& status, FileAccess access) {
+  FileAttributes* times = call.kernel.mirror.attributes_of(status);
+  if (!times) return;
+  const int64_t now = call.kernel.wall_time().count();
+  // With the mount option relatime, only the first read after a change counts, and then one per day.
+  const bool is_due = times->accessed <= std::max({times->modified, times->changed, now - Duration(24h).count()});
+  if (access == FileAccess::kCreation || (access == FileAccess::kRead && is_due)) times->accessed = now;
+  if (access >= FileAccess::kModification) times->modified = now;
+  if (access >= FileAccess::kChange) times->changed = now;
+}
+
+}  // namespace mneme::sim::guest

@@ -1,0 +1,180 @@
+// System calls that open, create, link, rename and remove files and directories.
+#include <linux/magic.h>
+#include <sys/mman.h>
+#include <sys/vfs.h>
+
+#include <climits>
+#include <filesystem>
+
+#include "core/base/text.h"
+#include "sim/guest/files/calls.h"
+#include "sim/guest/files/paths.h"
+
+namespace mneme::sim::guest {
+
+namespace {
+
+// Files of /proc whose real content depends on the host or on real time. "self" stands for any process.
+constexpr std::pair<std::string_view, std::string_view> kProcFiles[] = {
+    {"self/stat",
+     "2 (guest) S 1 1 1 0 -1 4194560 0 0 0 0 0 0 0 0 20 0 1 0 100 102400000 2500 18446744073709551615"
+     " 0 0 0 0 0 0 0 0 0 0 0 0 17 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n"},
+    {"self/statm", "25000 2500 500 100 0 5000 0\n"},
+    {"self/status", "Name:\tguest\nVmSize:\t100000 kB\nVmHWM:\t10000 kB\nVmRSS:\t10000 kB\n"},
+    {"meminfo", "MemTotal: 8388608 kB\nMemFree: 4194304 kB\nMemAvailable: 4194304 kB\n"},
+    {"cpuinfo", "processor\t: 0\n\n"},
+    {"stat", "cpu  0 0 0 0 0 0 0 0 0 0\ncpu0 0 0 0 0 0 0 0 0 0 0\nbtime 1700000000\n"},
+    {"loadavg", "0.00 0.00 0.00 1/1 2\n"},
+    {"sys/vm/overcommit_memory", "1\n"},
+    {"sys/net/core/somaxconn", "4096\n"},
+};
+constexpr std::string_view kRealProcFiles[] = {"self/exe",     "self/fd",   "self/cmdline",
+                                               "self/environ", "self/maps", "self/comm"};
+
+// `name`: without "/proc/". `address`: of the whole path in the guest.
+int64_t open_proc(Call& c, std::string name, uint64_t address, int flags) {
+  if (!name.empty() && is_digit(name[0])) name.replace(0, name.find('/'), "self");
+  for (const std::string_view real : kRealProcFiles)
+    if (name == real || name.starts_with("self/fd/")) return kNative;
+  for (const auto& [known, text] : kProcFiles) {
+    if (name != known) continue;
+    const int64_t fd = c.thread.tracee.execute(SYS_memfd_create, {address, flags & O_CLOEXEC ? MFD_CLOEXEC : 0u});
+    return fd < 0 || ::pwrite(c.fd(fd).get(), text.data(), text.size(), 0) > 0 ? fd : -ENOMEM;
+  }
+  return -ENOENT;
+}
+
+// A read-only mount does not protect the host's named pipes. Guests can make none of their own.
+bool is_named_pipe(const HostFd& file) {
+  struct statfs system {};
+  return S_ISFIFO(file.status().st_mode) && (::fstatfs(file.get(), &system) != 0 || system.f_type != PIPEFS_MAGIC);
+}
+
+// Below /data. Leaves room for one more name, because restore() needs whole paths.
+constexpr size_t kMostPathBytes = PATH_MAX - 2 * NAME_MAX;
+
+// Executes a call that changes these entries. A change in an unknown directory would not reach the simulated disk.
+int64_t change_entries(Call& c, const std::same_as<DirectoryEntry> auto&... entries) {
+  if (((entries.on_disk && entries.on_disk->size() > kMostPathBytes) || ...)) return -ENAMETOOLONG;
+  const int64_t result = c.execute();
+  return result == 0 && !(static_cast<bool>(entries.parent) && ...) ? c.unsupported() : result;
+}
+
+// Call when the real directory `parent` has a new name for the file.
+int64_t name_added(Call& c, const HostFd& parent, const std::optional<std::string>& on_disk, const struct stat& status,
+                   FileAccess access) {
+  if (const int64_t error = on_disk ? c.kernel.mirror.added(*on_disk, status) : 0) return error;
+  touch(c, parent.status(), FileAccess::kModification);
+  touch(c, status, access);
+  if (on_disk) c.kernel.mirror.take_time(S_ISDIR(status.st_mode) ? "make directory" : "open", *on_disk);
+  return 0;
+}
+
+int64_t file_created(Call& c, const HostFd& file, int flags) {
+  Mirror& mirror = c.kernel.mirror;
+  const struct stat status = file.status();
+  if (status.st_nlink == 0) {
+    if (mirror.has(status) && !(flags & O_EXCL)) mirror.added_unnamed(status);  // linkat() can give it a name
+    touch(c, status, FileAccess::kCreation);
+    return 0;
+  }
+  std::error_code ignored;
+  const auto path = std::filesystem::read_symlink(file.link(), ignored);  // the given one may end in a symbolic link
+  const HostFd parent = open_in_guest(c, path.parent_path());
+  return name_added(c, parent, mirror.path_in(parent, path.filename()), status, FileAccess::kCreation);
+}
+
+// `at`: the place of the path among the arguments; the flags follow it, except in creat().
+int64_t open_file(Call& c, int directory, size_t at) {
+  const int flags = c.number == SYS_creat ? O_CREAT | O_TRUNC | O_WRONLY : c.as_int(at + 1);
+  const std::string given = absolute_path(c, directory, c.text(c[at]));
+  const std::string path = std::filesystem::path(given).lexically_normal();
+  if (const int64_t result = path.starts_with("/proc/") ? open_proc(c, path.substr(6), c[at], flags) : kNative;
+      result != kNative)
+    return result;
+  HostFd found = open_in_guest(c, given);
+  const bool asks_guest = !found && !is_plainly_missing(c, given);
+  if (asks_guest) found = locate(c, {c[at], directory});
+  if (is_named_pipe(found)) return -EACCES;
+  if ((flags & (O_ACCMODE | O_CREAT | O_TRUNC)) == O_RDONLY || (flags & O_PATH))
+    return asks_guest ? c.execute() : kNative;
+  if (path == "/dev/stderr") c.arguments[at + 1] = O_RDWR | (flags & O_CLOEXEC);  // see sandbox.h
+  c.kernel.mirror.unseen().find_closes();                                         // before the new descriptor hides one
+  const int64_t fd = c.execute();
+  const HostFd file = c.fd(fd);
+  if (!S_ISREG(file.status().st_mode)) return fd;
+  int64_t error = 0;
+  if (!found || (flags & O_TMPFILE) == O_TMPFILE)
+    error = file_created(c, file, flags);
+  else if (flags & O_TRUNC)
+    error = resize_file(c, file, 0, [] { return int64_t{0}; });
+  if (error == 0) return fd;
+  c.thread.tracee.execute(SYS_close, {static_cast<uint64_t>(fd)});
+  return error;
+}
+
+// `access`: kChange for a hard link.
+int64_t add_name(Call& c, PathArgument path, FileAccess access = FileAccess::kCreation) {
+  const DirectoryEntry entry(c, path);
+  if (const int64_t error = change_entries(c, entry)) return error;
+  return name_added(c, entry.parent, entry.on_disk, entry.status(), access);
+}
+
+int64_t remove_name(Call& c, PathArgument path) {
+  const DirectoryEntry entry(c, path);
+  const struct stat status = entry.status();
+  if (const int64_t error = change_entries(c, entry)) return error;
+  touch(c, entry.parent.status(), FileAccess::kModification);
+  touch(c, status, FileAccess::kChange);
+  if (!entry.on_disk) return 0;
+  c.kernel.mirror.removed(*entry.on_disk, status);
+  c.kernel.mirror.take_time("remove", *entry.on_disk);
+  return 0;
+}
+
+int64_t rename_file(Call& c, PathArgument old_path, PathArgument new_path, int flags = 0) {
+  if (flags & RENAME_WHITEOUT) return -EINVAL;
+  const DirectoryEntry from(c, old_path), to(c, new_path);
+  const struct stat moved = from.status(), replaced = to.status();
+  if (const int64_t error = change_entries(c, from, to)) return error;
+  if (moved.st_ino == replaced.st_ino) return 0;  // two names of one file both stay
+  for (const DirectoryEntry* entry : {&from, &to}) touch(c, entry->parent.status(), FileAccess::kModification);
+  for (const struct stat* status : {&moved, &replaced}) touch(c, *status, FileAccess::kChange);
+  if (!from.on_disk || !to.on_disk) return 0;
+  c.kernel.mirror.renamed(*from.on_disk, *to.on_disk, replaced, (flags & RENAME_EXCHANGE) != 0);
+  c.kernel.mirror.take_time("rename", *from.on_disk);
+  return 0;
+}
+
+constexpr CallKind kNameCalls[] = {
+    {SYS_open, [](Call& c) { return open_file(c, AT_FDCWD, 0); }},
+    {SYS_creat, [](Call& c) { return open_file(c, AT_FDCWD, 0); }},
+    {SYS_openat, [](Call& c) { return open_file(c, c.as_int(0), 1); }},
+    {SYS_mkdir, [](Call& c) { return add_name(c, {c[0]}); }},
+    {SYS_mkdirat, [](Call& c) { return add_name(c, path_at(c, 0)); }},
+    {SYS_symlink, [](Call& c) { return add_name(c, {c[1]}); }},
+    {SYS_symlinkat, [](Call& c) { return add_name(c, path_at(c, 1)); }},
+    {SYS_link, [](Call& c) { return add_name(c, {c[1]}, FileAccess::kChange); }},
+    {SYS_linkat, [](Call& c) { return add_name(c, path_at(c, 2), FileAccess::kChange); }},
+    {SYS_unlink, [](Call& c) { return remove_name(c, {c[0]}); }},
+    {SYS_rmdir, [](Call& c) { return remove_name(c, {c[0]}); }},
+    {SYS_unlinkat, [](Call& c) { return remove_name(c, path_at(c, 0)); }},
+    {SYS_rename, [](Call& c) { return rename_file(c, {c[0]}, {c[1]}); }},
+    {SYS_renameat, [](Call& c) { return rename_file(c, path_at(c, 0), path_at(c, 2)); }},
+    {SYS_renameat2, [](Call& c) { return rename_file(c, path_at(c, 0), path_at(c, 2), c.as_int(4)); }},
+    {SYS_openat2, always<-ENOSYS>},  // programs must expect kernels without it
+};
+
+}  // namespace
+
+std::span<const CallKind> file_calls() {
+  static const std::vector<CallKind> kAll = [] {
+    std::vector<CallKind> all(std::begin(kNameCalls), std::end(kNameCalls));
+    for (const std::span<const CallKind> part : {file_content_calls(), file_sync_calls(), file_attribute_calls()})
+      all.insert(all.end(), part.begin(), part.end());
+    return all;
+  }();
+  return kAll;
+}
+
+}  // namespace mneme::sim::guest

@@ -1,0 +1,216 @@
+#include "sim/guest/files/mirror.h"
+
+#include "sim/guest/files/restore.h"
+#include "sim/world/file_system/file_system.h"
+#include "sim/world/file_system/machine_file.h"
+
+namespace mneme::sim::guest {
+
+namespace {
+
+template <class T>
+int64_t errno_of(const Result<T>& result) {
+  if (result) return 0;
+  return result.error().code == ErrorCode::kNoSpace    ? -ENOSPC
+         : result.error().code == ErrorCode::kTooLarge ? -EFBIG
+                                                       : -EIO;
+}
+
+MachineFile open_simulated(Machine& machine, const Mirror::File& file) {
+  return {machine, *machine.process()->disk, file.inode, file.path, true};
+}
+
+// Replaces `from` by `to` if the path is `from` or lies below it.
+bool move_path(std::string& path, const std::string& from, const std::string& to) {
+  if (!path.starts_with(from) || (path.size() > from.size() && path[from.size()] != '/')) return false;
+  path.replace(0, from.size(), to);
+  return true;
+}
+
+}  // namespace
+
+Mirror::Mirror(Env& env, Machine& machine, const HostFd& root)
+    : machine_(machine),
+      data_(::openat(root.get(), "data", O_PATH)),
+      device_(data_.status().st_dev),
+      files_(restore(machine.disk().tree(), data_)),
+      unseen_(env.clock, machine.disk().file_system()) {
+  for (const char* path : {"data", "tmp", "dev/shm"})
+    writable_devices_.insert(HostFd(::openat(root.get(), path, O_PATH)).status().st_dev);
+  machine.process()->before_crash = [this] { unseen_.crash(); };
+}
+
+Mirror::~Mirror() {
+  machine_.process()->before_crash = nullptr;
+  unseen_.find_all();  // the processes are gone, so their files are closed
+}
+
+// A close must reach the journal before the next change does.
+FileSystem& Mirror::file_system() {
+  unseen_.find_closes();
+  return machine_.disk().file_system();
+}
+
+std::optional<Mirror::File> Mirror::find(const struct stat& status) const {
+  const auto found = has(status) ? files_.find(status.st_ino) : files_.end();
+  if (found == files_.end()) return {};
+  return found->second;
+}
+
+std::optional<std::string> Mirror::path_in(const HostFd& directory, const std::string& name) const {
+  const auto found = find(directory.status());
+  if (!found) return {};
+  return found->path.empty() ? name : found->path + '/' + name;
+}
+
+FileAttributes* Mirror::attributes_of(const struct stat& status) {
+  if (const auto file = find(status)) return &file->inode->attributes;
+  return writable_devices_.contains(status.st_dev) ? &others_[{status.st_dev, status.st_ino}] : nullptr;
+}
+
+void Mirror::set_attributes(const struct stat& status, const FileAttributes& attributes) {
+  if (const auto file = find(status))
+    file_system().set_attributes(file->inode, file->path, attributes);
+  else
+    others_[{status.st_dev, status.st_ino}] = attributes;
+}
+
+void Mirror::take_time(std::string_view what, const std::string& path, MachineDisk::Kind kind, uint64_t bytes) {
+  (void)machine_.process()->disk->take_time(kind, bytes, {what, path});  // fails only in a destructor
+}
+
+// --- Names
+
+int64_t Mirror::added(const std::string& path, const struct stat& status) {
+  const DiskTree::Place place = machine_.disk().tree().place(path);
+  if (!place.directory || place.inode || S_ISSOCK(status.st_mode)) return 0;
+  // All parents are directories of the disk, so the path has no link that could lead out of /data.
+  if (!machine_.disk().has_room_for_entry()) {
+    ::unlinkat(data_.get(), path.c_str(), S_ISDIR(status.st_mode) ? AT_REMOVEDIR : 0);
+    return -ENOSPC;
+  }
+  File& file = files_[status.st_ino];
+  if (file.inode) {
+    file_system().link(place, file.inode);
+    file.path = path;
+  } else {
+    file = {file_system().make(place, S_ISDIR(status.st_mode)), path};
+    file.inode->attributes.mode = status.st_mode & ALLPERMS;
+    if (S_ISLNK(status.st_mode)) {
+      std::string& target = file.inode->target;
+      target.resize(static_cast<size_t>(status.st_size));
+      CHECK(::readlinkat(data_.get(), path.c_str(), target.data(), target.size()) == status.st_size);
+    }
+  }
+  machine_.world().trace().detail(machine_.actor(), "disk", "{}: created", path);
+  return 0;
+}
+
+void Mirror::added_unnamed(const struct stat& status) {
+  const File& file = files_[status.st_ino] = {file_system().make_unnamed(), "a file without a name"};
+  file.inode->attributes.mode = status.st_mode & ALLPERMS;
+}
+
+// A file that loses its last name can get no other, so it needs no more simulation.
+void Mirror::forget(const struct stat& status) {
+  const auto file = find(status);
+  if (!file || (status.st_nlink > 1 && !S_ISDIR(status.st_mode))) return;
+  others_[{status.st_dev, status.st_ino}] = file->inode->attributes;
+  unseen_.forget(*file->inode);
+  files_.erase(status.st_ino);
+}
+
+void Mirror::removed(const std::string& path, const struct stat& status) {
+  const DiskTree::Place place = machine_.disk().tree().place(path);
+  if (!place.inode) return;  // a socket
+  file_system().remove(place);
+  forget(status);
+  machine_.world().trace().detail(machine_.actor(), "disk", "{}: removed", path);
+}
+
+void Mirror::renamed(const std::string& from, const std::string& to, const struct stat& replaced, bool exchanges) {
+  const DiskTree::Place old = machine_.disk().tree().place(from), now = machine_.disk().tree().place(to);
+  if (!old.directory || !now.directory || old.inode == now.inode) return;
+  if (!old.inode) return exchanges ? renamed(to, from, {}, false) : removed(to, replaced);  // a socket has moved
+  if (exchanges && now.inode) {
+    file_system().exchange(old, now);
+  } else {
+    unseen_.find_writes(*old.inode, {});
+    file_system().rename(old, now);
+    forget(replaced);
+  }
+  for (auto& [real, file] : files_)
+    if (!move_path(file.path, from, to) && exchanges) move_path(file.path, to, from);
+  machine_.world().trace().detail(machine_.actor(), "disk", "{}: {} {}", from,
+                                  exchanges ? "exchanged with" : "renamed to", to);
+}
+
+// --- Content
+
+int64_t Mirror::read(const File& file, const HostFd& real, uint64_t offset, std::span<uint8_t> into) {
+  if (unseen_.is_mapped(*file.inode))
+    return or_errno(::pread(real.get(), into.data(), into.size(), static_cast<off_t>(offset)));
+  const Result<size_t> got = open_simulated(machine_, file).read_now(offset, into);
+  return got ? static_cast<int64_t>(*got) : errno_of(got);
+}
+
+int64_t Mirror::write(const File& file, const HostFd& real, uint64_t offset, std::string_view bytes) {
+  unseen_.find_closes();
+  MachineFile simulated = open_simulated(machine_, file);
+  const Result<size_t> fitting = simulated.admit(offset, bytes.size());
+  if (!fitting) return errno_of(fitting);
+  const int64_t written = or_errno(::pwrite(real.get(), bytes.data(), *fitting, static_cast<off_t>(offset)));
+  if (written <= 0) return written;
+  CHECK(simulated.write_now(offset, as_bytes(bytes.substr(0, static_cast<size_t>(written)))).has_value());
+  machine_.world().trace().detail(machine_.actor(), "disk", "{}: {} bytes written at {}", file.path, written, offset);
+  return written;
+}
+
+int64_t Mirror::resize(const File& file, const HostFd& real, uint64_t size,
+                       const std::function<int64_t()>& resize_real) {
+  if (const int64_t error = errno_of(open_simulated(machine_, file).admit_size(size))) return error;
+  if (const int64_t error = resize_real()) return error;
+  FileAttributes& attributes = file.inode->attributes;
+  if (size <= file.inode->content.size()) attributes.reserved = std::min(attributes.reserved, size);
+  file_system().truncate(file.inode, size);
+  if (size == 0) unseen_.emptied(file.inode, real);
+  return 0;
+}
+
+void Mirror::zeroed(const File& file, FileRange range) {
+  constexpr SparseBytes::Sector kZeroSector{};
+  const SparseBytes& content = file.inode->content.cached();
+  FileSystem& system = file_system();
+  for (const uint64_t sector : content.written_sectors()) {
+    const uint64_t begin = std::max(sector * kSector, range.begin);
+    const uint64_t end = std::min({(sector + 1) * kSector, range.end, content.size()});
+    if (begin < end) system.write(file.inode, begin, ByteView(kZeroSector).first(end - begin));
+  }
+  system.start_writeback(file.inode, range);  // ext4 frees the blocks in its journal
+}
+
+// --- Syncs
+
+void Mirror::start_writeback(const File& file, FileRange range) {
+  unseen_.find_writes(*file.inode, range);
+  file_system().start_writeback(file.inode, range);
+}
+
+int64_t Mirror::sync(const File& file, FileRange range, bool with_attributes) {
+  unseen_.find_before_sync(*file.inode, range);
+  return errno_of(machine_.process()->disk->sync({file.inode, range, with_attributes}, file.path));
+}
+
+int64_t Mirror::sync_all() {
+  unseen_.find_all();
+  std::set<uint64_t> changed;  // by Inode::number
+  for (const DiskTree::Change& change : machine_.disk().tree().unsynced())
+    changed.insert(change.entries.empty() ? change.subject->number : change.entries[0].directory->number);
+  int64_t result = 0;
+  for (const auto& [real, file] : std::map(files_))
+    if (!file.inode->content.unsynced().empty() || changed.contains(file.inode->number))
+      result = std::min(result, sync(file, {}, true));
+  return result;
+}
+
+}  // namespace mneme::sim::guest

@@ -1,0 +1,34 @@
+// Finds the files that the paths in a guest's calls name; see also open_in_guest() in call.h.
+//
+// Only the guest can follow links such as /proc/self/fd/3, so these functions may execute calls. Their callers then
+// cannot return kNative.
+#pragma once
+
+#include "sim/guest/call.h"
+
+namespace mneme::sim::guest {
+
+// A path among the arguments of a call.
+struct PathArgument {
+  uint64_t address;
+  int directory = AT_FDCWD;
+};
+// For calls such as unlinkat(): arguments `at` and `at` + 1.
+inline PathArgument path_at(const Call& call, size_t at) { return {call[at + 1], call.as_int(at)}; }
+
+// Opens with O_PATH; none: there is no such file. `flags`: AT_SYMLINK_NOFOLLOW and AT_EMPTY_PATH.
+HostFd locate(Call& call, PathArgument path, int flags = 0);
+// True if the absolute path names nothing, and has no symbolic link. Executes no call.
+bool is_plainly_missing(Call& call, const std::string& path);
+
+// A name in a directory, which need not exist.
+struct DirectoryEntry {
+  DirectoryEntry(Call& call, PathArgument path);
+  struct stat status() const;  // at present, and of a symbolic link itself; all zeros: there is no such name
+
+  HostFd parent;  // none: not found
+  std::string name;
+  std::optional<std::string> on_disk;  // the path on the simulated disk; nothing: not in /data
+};
+
+}  // namespace mneme::sim::guest

@@ -1,0 +1,13 @@
+// Writes the tree of a simulated disk as real files, at the start of a guest's machine.
+#pragma once
+
+#include <map>
+
+#include "sim/guest/files/mirror.h"
+
+namespace mneme::sim::guest {
+
+// `data`: an empty directory that no guest uses yet. Returns all files, and `data` itself, by their real numbers.
+std::map<ino_t, Mirror::File> restore(const DiskTree& tree, const HostFd& data);
+
+}  // namespace mneme::sim::guest
