@@ -13,6 +13,7 @@
 #include "cmd/common/plain_text.h"
 #include "cmd/common/program_build.h"
 #include "cmd/explain/inquiry.h"
+#include "cmd/explain/losses.h"
 #include "cmd/sim/failure.h"
 #include "core/base/text.h"
 
@@ -21,6 +22,7 @@ namespace mneme::cmd {
 namespace {
 
 constexpr size_t kScreenLines = 25;
+constexpr size_t kLossLines = 5;  // that losses may take even if steps are left out for them
 constexpr size_t kLineWidth = 100;
 
 std::string needs(const Explained& what) {
@@ -95,6 +97,8 @@ void print_story(const Explained& what, const sim::RunResult& result, const Stor
   if (!what.complete) foot += "  the time was up before the search had ended; --within and --for allow more\n";
   foot += fmt::format("  see   {} replay {} --trace\n", program, printable(what.path));
   if (!html.empty()) foot += fmt::format("  page  {}\n", printable(html));
+  const size_t taken = std::min(count_lines(head + text_of(story.steps, c) + foot), kScreenLines);
+  foot.insert(0, losses_text(what.run, story, std::max(kScreenLines - taken, kLossLines)));
   const size_t used = std::min(count_lines(head + foot), kScreenLines);
   print_plain(stdout, "{}{}{}", head, most_important(story.steps, kScreenLines - used, c), foot);
 }
@@ -124,6 +128,7 @@ nlohmann::ordered_json to_json(const Explained& what, const sim::RunResult& resu
           {"neighbour", to_json(decision ? decision->neighbour : std::nullopt)},
           {"probability", probability},
           {"steps", steps},
+          {"power_losses", losses_json(what.run, story)},
           {"complete", what.complete}};
 }
 

@@ -29,12 +29,19 @@ struct LogLine {
   bool changes_leader() const { return is(env::TraceEvent::kBecameLeader) || is(env::TraceEvent::kLostLeadership); }
 };
 
+struct RecordedLoss {
+  sim::WorldTime at;
+  uint32_t actor;
+  sim::DiskLoss loss;
+};
+
 struct RecordedRun {
   SeedOutcome outcome;
   std::vector<std::string> machines = {"world"};  // by number
   std::vector<LogLine> lines = {};                // all of the run, in the order of their times
   uint32_t servers = 0;                           // the first machines
   std::vector<std::string> states = {};
+  std::vector<RecordedLoss> losses = {};  // in the order of their times
 };
 // Runs the recipe in a process of its own, and keeps its trace. With `keys`, also keeps the states of the
 // servers, including their values of these keys. Nothing: the pool has stopped the run.

@@ -7,6 +7,7 @@
 #include <map>
 
 #include "cmd/explain/explain.h"
+#include "cmd/explain/losses.h"
 #include "core/base/check.h"
 #include "sim/world/machine.h"
 
@@ -41,6 +42,9 @@ class TraceFile final : public sim::Recorder {
     w.u64(event.term);
     w.i64(event.planned);
     write_all(file_, bytes);
+  }
+  void disk_loss(sim::WorldTime at, uint32_t actor, const sim::DiskLoss& loss) override {
+    line(at, actor, env::Level::kDebug, kLossArea, encode_loss(loss));
   }
 
   void read(RecordedRun& run) const {
@@ -182,6 +186,7 @@ std::optional<RecordedRun> record_run(const sim::Recipe& recipe, TrialPool& pool
   if (!outcome) return {};
   RecordedRun run{.outcome = std::move(*outcome), .servers = servers};
   trace.read(run);
+  extract_losses(run);
   name_clients(run);
   join_harmless_faults(run);
   if (keys) attach_states(run);

@@ -98,5 +98,6 @@ addEventListener("beforeprint", () => {
 
 showVerdict();
 showStory(selectStep, passing ? () => compare(true) : selectStep);
+showLosses(selectStep);
 $("compare").hidden = !passing;
 compare(false);

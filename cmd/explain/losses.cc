@@ -1,0 +1,100 @@
+#include "cmd/explain/losses.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+#include <nlohmann/json.hpp>
+
+#include "cmd/common/common.h"
+#include "cmd/common/plain_text.h"
+#include "cmd/sim/failure.h"
+#include "core/base/text.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+constexpr size_t kMostListedLosses = 200;  // of one power loss, in the JSON and on the page
+
+// The losses of one power loss on one machine.
+using PowerLoss = std::span<const RecordedLoss>;
+
+std::vector<PowerLoss> power_losses(const RecordedRun& run, const Story& story) {
+  std::vector<PowerLoss> all;
+  for (auto first = run.losses.begin(); first != run.losses.end() && first->at <= story.violated;) {
+    const auto end = std::find_if(first, run.losses.end(), [&](const RecordedLoss& one) {
+      return one.at != first->at || one.actor != first->actor;
+    });
+    all.emplace_back(first, end);
+    first = end;
+  }
+  return all;
+}
+
+std::string loss_lines(const RecordedRun& run, const RecordedLoss& one) {
+  const std::string sentence = fmt::format(
+      "  lost  {} at {}: {}; {} would have saved it; ext4 {}", run.machines[one.actor], format_seconds(one.at),
+      one.loss.what, one.loss.saved_by, one.loss.ext4_keeps ? "would have kept it" : "can lose it");
+  return wrapped(printable(sentence), 8) + '\n';
+}
+
+}  // namespace
+
+std::string encode_loss(const sim::DiskLoss& loss) {
+  std::string bytes;
+  Writer w(bytes);
+  w.blob(loss.path);
+  w.blob(loss.what);
+  w.blob(loss.saved_by);
+  w.u8(loss.ext4_keeps ? 1 : 0);
+  return bytes;
+}
+
+void extract_losses(RecordedRun& run) {
+  for (const LogLine& line : run.lines) {
+    if (line.area != kLossArea) continue;
+    Reader r(line.text);
+    run.losses.push_back(
+        {line.at, line.actor, {std::string(r.blob()), std::string(r.blob()), std::string(r.blob()), r.u8() != 0}});
+  }
+  std::erase_if(run.lines, [](const LogLine& line) { return line.area == kLossArea; });
+}
+
+// Takes the first loss of each power loss, then the second of each, and so on while there is room.
+std::string losses_text(const RecordedRun& run, const Story& story, size_t lines) {
+  std::vector<std::pair<size_t, size_t>> ranked;  // places within the power loss, and in run.losses
+  for (const PowerLoss losses : power_losses(run, story))
+    for (size_t i = 0; i < losses.size(); ++i) ranked.emplace_back(i, ranked.size());
+  std::ranges::sort(ranked);
+  std::map<size_t, std::string> shown;  // by place in run.losses
+  for (size_t used = 0; const auto& [rank, place] : ranked) {
+    std::string one = loss_lines(run, run.losses[place]);
+    used += static_cast<size_t>(std::ranges::count(one, '\n'));
+    const bool is_last = shown.size() + 1 == ranked.size();
+    if (!shown.empty() && used + (is_last ? 0 : 1) > lines) break;
+    shown[place] = std::move(one);
+  }
+  std::string text;
+  for (const auto& [place, one] : shown) text += one;
+  if (shown.size() < ranked.size())
+    text += fmt::format("  lost  {} more, which --html and --json list\n", ranked.size() - shown.size());
+  return text;
+}
+
+nlohmann::ordered_json losses_json(const RecordedRun& run, const Story& story) {
+  auto all = nlohmann::ordered_json::array();
+  for (const PowerLoss losses : power_losses(run, story)) {
+    auto lost = nlohmann::ordered_json::array();
+    for (const auto& [at, actor, loss] : losses.first(std::min(losses.size(), kMostListedLosses)))
+      lost.push_back(
+          {{"path", loss.path}, {"what", loss.what}, {"saved_by", loss.saved_by}, {"ext4_keeps", loss.ext4_keeps}});
+    all.push_back({{"s", static_cast<double>(losses[0].at) / 1e9},
+                   {"machine", run.machines[losses[0].actor]},
+                   {"lost", lost},
+                   {"more", losses.size() - lost.size()}});
+  }
+  return all;
+}
+
+}  // namespace mneme::cmd

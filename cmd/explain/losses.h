@@ -1,0 +1,18 @@
+// What the power losses of a run have taken from the disks, for the text, the JSON and the page of `mneme explain`.
+#pragma once
+
+#include "cmd/explain/explain.h"
+
+namespace mneme::cmd {
+
+// A loss leaves the run's process as a line of this area, with the text of encode_loss().
+inline constexpr std::string_view kLossArea = "disk loss";
+std::string encode_loss(const sim::DiskLoss& loss);
+// Moves these lines to RecordedRun::losses.
+void extract_losses(RecordedRun& run);
+
+// Both show the losses up to the violation. The text has at most `lines` lines, but at least one loss if there is any.
+std::string losses_text(const RecordedRun& run, const Story& story, size_t lines);
+nlohmann::ordered_json losses_json(const RecordedRun& run, const Story& story);
+
+}  // namespace mneme::cmd
