@@ -4,7 +4,11 @@ project(mneme VERSION 0.2.0 LANGUAGES CXX)  # of the next release; see CHANGELOG
 set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
-set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+if(PROJECT_IS_TOP_LEVEL)
+  set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+else()
+  add_compile_options(-w -UMNEME_NO_SHORT_MACROS)  # undoes what the other project has set for all its folders
+endif()
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release)
 endif()
@@ -97,17 +101,7 @@ function(mneme_library name folder)
   target_link_libraries(${name} PUBLIC ${arg_DEPENDS})
 endfunction()
 
-# Other projects include our headers as "mneme/core/env/env.h", our own files as "core/env/env.h".
-file(MAKE_DIRECTORY ${PROJECT_BINARY_DIR}/include)
-file(CREATE_LINK ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/include/mneme SYMBOLIC)
-include(cmd/cmake/headers.cmake)
-mneme_write_forwarding_headers(${PROJECT_BINARY_DIR}/forwarding)
-function(mneme_use_headers target)
-  target_compile_features(${target} PUBLIC cxx_std_23)
-  target_include_directories(${target} PUBLIC $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}> $<INSTALL_INTERFACE:include>
-                             INTERFACE $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/include>
-                                       $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/forwarding>)
-endfunction()
+include(cmd/cmake/include_paths.cmake)
 
 # Compiles the page FOLDER/NAME.html into a target, as the constant that the header declares.
 function(mneme_embed_page target folder name header constant)
@@ -145,10 +139,18 @@ endif()
 mneme_library(mneme_input cmd/input OPTIMISE -O1 DEPENDS mneme_env tomlplusplus::tomlplusplus)
 mneme_library(mneme_common cmd/common OPTIMISE -O1 DEPENDS mneme_input $<BUILD_INTERFACE:CLI11::CLI11>)
 # The main function of any simulation: sim, replay, shrink, explain, corpus, check and scenarios.
-file(GLOB harness_sources CONFIGURE_DEPENDS cmd/explain/*.cc cmd/sim/*.cc)
+file(GLOB_RECURSE harness_sources CONFIGURE_DEPENDS cmd/explain/*.cc cmd/sim/*.cc)
 add_library(mneme_harness STATIC ${harness_sources})
 mneme_embed_page(mneme_harness cmd/explain/page explain cmd/explain/explain.h kPageTemplate)
 mneme_use_headers(mneme_harness)
+# Has code that runs before main(), which only test programs are to link.
+set_property(SOURCE cmd/sim/test_case.cc PROPERTY SKIP_UNITY_BUILD_INCLUSION ON)
+# The commands wait for nodes or for seeds: compiling them with -O3 takes half as long again and gains nothing.
+function(mneme_command_code target)
+  target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)
+  mneme_use_precompiled(${target} mneme_precompiled)
+endfunction()
+mneme_command_code(mneme_harness)
 target_link_libraries(mneme_harness PUBLIC mneme_run mneme_message mneme_common)
 set_source_files_properties(cmd/common/build_id.cc PROPERTIES COMPILE_DEFINITIONS MNEME_REVISION="${MNEME_REVISION}")
 
@@ -247,11 +249,7 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   mneme_library(mneme_guest sim/guest OPTIMISE -O1 DEPENDS mneme_run mneme_protocol ${SECCOMP})
   target_link_libraries(mneme PRIVATE mneme_guest)
 endif()
-# The commands wait for nodes or for seeds: compiling them with -O3 takes half as long again and gains nothing.
-foreach(target mneme mneme_harness)
-  target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)
-  mneme_use_precompiled(${target} mneme_precompiled)
-endforeach()
+mneme_command_code(mneme)
 add_dependencies(mneme mneme_runtime)  # so that the package can be installed after script/build
 install(TARGETS mneme COMPONENT store)
 foreach(target mneme mneme_service)

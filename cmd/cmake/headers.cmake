@@ -12,6 +12,7 @@ set(mneme_public_headers
     sim/run/models.h
     sim/faults/fault.h sim/faults/faults.h
     sim/run/inspector.h sim/run/oracles.h sim/run/run.h sim/run/system.h sim/run/workload.h
+    sim/run/test_case.h
     sim/world/fate.h sim/world/machine.h sim/world/options.h sim/world/world.h)
 
 # Internal, but installed by release 764077c.
@@ -36,4 +37,12 @@ function(mneme_write_forwarding_headers folder)
     file(CONFIGURE OUTPUT ${folder}/mneme/sim/${name} @ONLY
          CONTENT "// The path of this header in release 764077c.\n#pragma once\n\n#include \"mneme/sim/world/@name@\"\n")
   endforeach()
+endfunction()
+
+# Copies `source`/`header` to `folder`/mneme/`header`. Its own #include lines get the same prefix, so that they cannot be
+# confused with folders of the project that uses it.
+function(mneme_copy_header source header folder)
+  file(READ ${source}/${header} text)
+  string(REGEX REPLACE "#include \"(cmd|core|disk|net|sim)/" "#include \"mneme/\\1/" text "${text}")
+  file(CONFIGURE OUTPUT ${folder}/mneme/${header} CONTENT "@text@" @ONLY)
 endfunction()

@@ -1,5 +1,4 @@
-# Installs the headers of headers.cmake as mneme/core/... and mneme/sim/... Their own #include lines get the same prefix,
-# so that they cannot be confused with folders of the project that uses them.
+# Installs the headers of headers.cmake, and those that they include, below include/mneme.
 cmake_policy(VERSION 3.25)
 include(${SOURCE}/cmd/cmake/headers.cmake)
 set(destination $ENV{DESTDIR}${CMAKE_INSTALL_PREFIX}/include)
@@ -16,8 +15,7 @@ while(waiting)
   string(REGEX MATCHALL "#include \"[^\"]+" includes "${text}")
   list(TRANSFORM includes REPLACE "#include \"" "")
   list(APPEND waiting ${includes})
-  string(REGEX REPLACE "#include \"(cmd|core|sim)/" "#include \"mneme/\\1/" text "${text}")
-  file(WRITE ${destination}/mneme/${header} "${text}")
+  mneme_copy_header(${SOURCE} ${header} ${destination})
 endwhile()
 mneme_write_forwarding_headers(${destination})
 message(STATUS "Installed the headers in ${CMAKE_INSTALL_PREFIX}/include/mneme")

@@ -25,7 +25,7 @@ endfunction()
 function(mneme_use_precompiled target name)
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     add_dependencies(${target} ${name})
-    target_compile_options(${target} PRIVATE "SHELL:-iquote ${PROJECT_BINARY_DIR}/precompiled/${name}"
+    target_compile_options(${target} PRIVATE "SHELL:-iquote \"${PROJECT_BINARY_DIR}/precompiled/${name}\""
                                              "SHELL:-include cmd/cmake/precompiled.h")
   endif()
 endfunction()

@@ -1,8 +1,10 @@
 // Runs another program, without a shell.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace mneme::cmd {
@@ -11,5 +13,18 @@ namespace mneme::cmd {
 // `variables`: "NAME=value" each, added to the environment or replacing what it has. Nothing: the program cannot be
 // started, or does not exit with 0.
 std::optional<std::string> output_of(std::vector<std::string> arguments, std::vector<std::string> variables = {});
+
+enum class ErrorOutput : uint8_t { kDiscarded, kKept };
+struct ProgramOutput {
+  bool succeeded = false;
+  std::string text;
+};
+// The same, but also returns the output of a program that fails. With kKept, the text has stderr, too.
+ProgramOutput run_program(std::vector<std::string> arguments, std::vector<std::string> variables, ErrorOutput errors);
+
+// Returns pointers to the arguments, and a null pointer behind them.
+std::vector<char*> as_argv(std::vector<std::string>& arguments);
+// Quotes `text` for a printed command, if a shell would not take it as one word.
+std::string shell_word(std::string_view text);
 
 }  // namespace mneme::cmd

@@ -15,6 +15,7 @@
 #include "cmd/explain/inquiry.h"
 #include "cmd/explain/losses.h"
 #include "cmd/sim/failure.h"
+#include "cmd/sim/watch/crash_report.h"
 #include "core/base/text.h"
 
 namespace mneme::cmd {
@@ -83,7 +84,8 @@ void print_story(const Explained& what, const sim::RunResult& result, const Stor
   std::string foot;
   if (result.evidence.empty()) {
     foot = indented(story.lines_that_concern(result.details));
-    while (count_lines(foot) > 4) foot.resize(foot.rfind('\n', foot.size() - 2) + 1);
+    const size_t most = is_crash(result) ? 12 : 4;  // the stack says more than the story
+    while (count_lines(foot) > most) foot.resize(foot.rfind('\n', foot.size() - 2) + 1);
   }
   if (!result.cause.empty())
     foot += fmt::format("{}{}{}\n", c.bold, wrapped("  why: " + cut(result.cause, kThreeLines), 4), c.reset);

@@ -137,6 +137,7 @@ nlohmann::ordered_json to_json(const std::vector<Failure>& failures) {
                    {"branches", sim::to_text(f.outcome.branches)},
                    {"property", f.outcome.result.property},
                    {"summary", f.outcome.result.summary},
+                   {"details", f.outcome.result.details},
                    {"name", f.name},
                    {"case", f.case_path},
                    {"replay", f.replay},

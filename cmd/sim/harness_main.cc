@@ -4,12 +4,14 @@
 
 #include "cmd/common/flags.h"
 #include "cmd/sim/harness.h"
+#include "cmd/sim/watch/watchdog.h"
 #include "core/fiber/stack_overflow.h"
 #include "sim/run/system.h"
 
 namespace mneme::cmd {
 
 void add_harness_commands(CLI::App& app, Run& run, const Harness& harness) {
+  add_hang_limit(app);
   add_sim(app, run, harness);
   add_replay(app, run, harness);
   add_shrink(app, run, harness);

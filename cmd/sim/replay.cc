@@ -1,5 +1,6 @@
 // mneme replay: repeats the run of one seed or case exactly, and can print its trace.
 #include <fmt/format.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -8,6 +9,7 @@
 #include <filesystem>
 #include <map>
 #include <set>
+#include <sstream>
 
 #include "cmd/common/flags.h"
 #include "cmd/common/plain_text.h"
@@ -18,6 +20,7 @@
 #include "cmd/sim/seed_process.h"
 #include "cmd/sim/time_travel.h"
 #include "cmd/sim/trial_pool.h"
+#include "cmd/sim/watch/crash_report.h"
 #include "core/base/text.h"
 
 namespace mneme::cmd {
@@ -50,13 +53,22 @@ struct ReplayFlags {
 };
 
 // The machines of a run by number, from 1; 0 is the world, whose lines are those of faults.
-class RunMachines final : public sim::Recorder {
- public:
-  void machine(uint32_t actor, std::string_view name) override { names[actor] = name; }
-  void line(sim::WorldTime, uint32_t, env::Level, std::string_view, std::string_view) override {}
-
-  std::map<uint32_t, std::string> names{{0, "world"}};
-};
+Result<std::map<uint32_t, std::string>> machines_of(const sim::Recipe& recipe) {
+  struct NameFile final : sim::Recorder {
+    void machine(uint32_t, std::string_view name) override { write_all(file, std::string(name) + '\0'); }
+    void line(sim::WorldTime, uint32_t, env::Level, std::string_view, std::string_view) override {}
+    int file = ::memfd_create("machines", MFD_CLOEXEC);
+  } recorder;
+  // A run has all its machines when it begins. Even so short a run may crash or hang.
+  const SeedOutcome outcome = run_in_child(recipe, {.recorder = &recorder, .until = 1});
+  ::lseek(recorder.file, 0, SEEK_SET);
+  std::istringstream names(read_all(recorder.file));
+  ::close(recorder.file);
+  if (outcome.refused()) return fail(ErrorCode::kInvalid, outcome.result.summary);
+  std::map<uint32_t, std::string> machines{{0, "world"}};
+  for (std::string name; std::getline(names, name, '\0');) machines.emplace(machines.size(), name);
+  return machines;
+}
 
 // Chooses lines of the trace. A line must satisfy all conditions; an empty one is satisfied.
 struct Selection {
@@ -120,7 +132,7 @@ struct RoutineLines {
 // Prints the trace in columns: event, virtual time in seconds, machine, area, text.
 class Printer final : public sim::Recorder {
  public:
-  void machine(uint32_t actor, std::string_view name) override { machines_.machine(actor, name); }
+  void machine(uint32_t actor, std::string_view name) override { machines_[actor] = name; }
   void line(sim::WorldTime at, uint32_t actor, env::Level level, std::string_view area,
             std::string_view text) override {
     event_line({}, at, actor, level, area, text);
@@ -131,7 +143,7 @@ class Printer final : public sim::Recorder {
     if (selection.level == env::Level::kNotice && routine.has(reported.kind, at, actor, area)) return;
     if (break_at != 0 && (event + kContext < break_at || event > break_at + kContext)) return;
     print(fmt::format("{:>7} {:>3}.{:06}  {:<8} {:<8} {}\n", event, at / 1'000'000'000, at / 1000 % 1'000'000,
-                      printable(machines_.names.at(actor)), printable(area), printable(text)));
+                      printable(machines_.at(actor)), printable(area), printable(text)));
   }
 
   Selection selection;
@@ -145,21 +157,20 @@ class Printer final : public sim::Recorder {
 
  private:
   static constexpr uint64_t kContext = 200;
-  RunMachines machines_;
+  std::map<uint32_t, std::string> machines_{{0, "world"}};
 };
 
 // Finds the machines that --node names, by name or number.
 Result<std::map<uint32_t, std::string>> find_machines(const std::vector<std::string>& wanted, const Case& c) {
   std::map<uint32_t, std::string> found;
   if (wanted.empty()) return found;
-  RunMachines machines;  // a run has all its machines when it begins
-  TRY(c.recipe.system->run(c.recipe, {.recorder = &machines, .until = 1}));
+  const std::map<uint32_t, std::string> machines = TRY(machines_of(c.recipe));
   for (const std::string& one : wanted) {
     const auto machine = std::ranges::find_if(
-        machines.names, [&](const auto& m) { return m.second == one || std::to_string(m.first) == one; });
-    if (machine == machines.names.end()) {
+        machines, [&](const auto& m) { return m.second == one || std::to_string(m.first) == one; });
+    if (machine == machines.end()) {
       std::string known;
-      for (const auto& [number, name] : machines.names) known += (known.empty() ? "" : ", ") + name;
+      for (const auto& [number, name] : machines) known += (known.empty() ? "" : ", ") + name;
       return fail(ErrorCode::kInvalid, fmt::format("--node {}: there is no such machine; this run has {}", one, known));
     }
     found.insert(*machine);
@@ -208,6 +219,10 @@ void print_result(const sim::Recipe& recipe, const sim::RunResult& run) {
   print_plain(stdout, "{}{}{} {}  {}\n  {}\n{}", colors.red,
               result.verdict == sim::RunVerdict::kFailed ? "FAIL" : "INCONCLUSIVE", colors.reset, name, result.property,
               result.summary, indented(result.details));
+  if (is_crash(result)) {
+    if (result.events > 0) print_plain(stdout, "  {} faults, {} events\n", result.faults, result.events);
+    return;  // the process has taken its history with it
+  }
   print_plain(stdout, "  {} operations, {} faults, {} events, trace hash {:016x}\n", result.operations, result.faults,
               result.events, result.trace_hash);
 }

@@ -10,6 +10,8 @@
 
 #include <algorithm>
 
+#include "cmd/common/child_program.h"
+#include "cmd/sim/watch/crash_report.h"
 #include "core/base/bytes.h"
 #include "core/base/check.h"
 
@@ -29,6 +31,7 @@ sim::Novelty* shared_novelty() {
 }  // namespace
 
 void lane_main(const LanePlan& plan, unsigned lane, bool second, int fd) {
+  if (!plan.stacks) omit_stacks();
   sim::Novelty* const novelty = plan.guided ? shared_novelty() : nullptr;
   for (uint64_t number = plan.first + lane; number <= plan.last && number >= plan.first; number += plan.lanes) {
     const Case c = plan.run(number);
@@ -82,10 +85,7 @@ Lane start_lane(const LanePlan& plan, unsigned number, bool second) {
                                           std::to_string(plan.lanes),
                                           std::to_string(number)};
     arguments.insert(arguments.end(), plan.worker_arguments.begin(), plan.worker_arguments.end());
-    std::vector<char*> argv;
-    for (std::string& argument : arguments) argv.push_back(argument.data());
-    argv.push_back(nullptr);
-    ::execv("/proc/self/exe", argv.data());
+    ::execv("/proc/self/exe", as_argv(arguments).data());
     _exit(70);
   }
   ::close(out[1]);

@@ -29,7 +29,8 @@ struct LanePlan {
   bool verify = false;                        // also start the second lanes
   std::vector<std::string> worker_arguments;  // of `sim-lane`: those that describe the recipe
   bool cut = false;                           // as in sim::Trials
-  sim::RunHooks hooks = {};                   // for observers of the runs in first lanes
+  bool stacks = true;        // false: reports of crashes have no stack, which saves the time to name its calls
+  sim::RunHooks hooks = {};  // for observers of the runs in first lanes
 };
 
 // Becomes 1 at SIGINT or SIGTERM, from the first call of run_lanes() on.

@@ -1,7 +1,6 @@
 #include "cmd/sim/seed_process.h"
 
 #include <fcntl.h>
-#include <fmt/format.h>
 #include <malloc.h>
 #include <signal.h>
 #include <sys/mman.h>
@@ -11,10 +10,11 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cstring>
 #include <utility>
 
 #include "cmd/common/common.h"
+#include "cmd/sim/watch/crash_report.h"
+#include "cmd/sim/watch/watchdog.h"
 #include "core/base/bytes.h"
 #include "core/base/check.h"
 #include "sim/run/branching.h"
@@ -26,7 +26,9 @@ namespace mneme::cmd {
 
 namespace {
 
-constexpr unsigned kSecondsPerRun = 300;  // a run that takes longer counts as hanging
+int64_t microseconds(const timeval& t) { return int64_t{t.tv_sec} * 1'000'000 + t.tv_usec; }
+
+}  // namespace
 
 std::string read_all(int fd) {
   std::string all;
@@ -38,10 +40,6 @@ std::string read_all(int fd) {
     all.append(chunk, static_cast<size_t>(n));
   }
 }
-
-int64_t microseconds(const timeval& t) { return int64_t{t.tv_sec} * 1'000'000 + t.tv_usec; }
-
-}  // namespace
 
 void write_all(int fd, std::string_view bytes) {
   while (!bytes.empty()) {
@@ -82,6 +80,7 @@ std::string encode(const SeedOutcome& o) {
   w.i64(o.result.virtual_ns);
   w.u64(o.result.trace_hash);
   w.i64(o.cpu_us);
+  w.i64(o.longest_stall.count());
   w.i64(o.peak_rss_kib);
   for (uint64_t count : o.result.probes) w.u64(count);
   w.u64(o.result.evidence.size());
@@ -143,6 +142,7 @@ bool decode(std::string_view frame, SeedOutcome& o) {
   o.result.virtual_ns = r.i64();
   o.result.trace_hash = r.u64();
   o.cpu_us = r.i64();
+  o.longest_stall = Duration(r.i64());
   o.peak_rss_kib = r.i64();
   for (uint64_t& count : o.result.probes) count = r.u64();
   for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) {
@@ -178,10 +178,12 @@ struct Child {
   pid_t pid;   // 0: this process is the child
   int out;     // pipe for the outcomes: the parent has the end to read, the child the end to write
   int errors;  // the parent's descriptor of a memory file with the child's stderr
+  SharedCrashNote note;
 };
 
 // Forks. `silent`: the child's stdout goes to the same memory file as its stderr, which is shown only after a crash.
-Child start_child(bool silent) {
+Child start_child(const sim::SystemKind& system, bool silent) {
+  const SharedCrashNote note = make_crash_note();
   int out[2];
   CHECK(::pipe2(out, O_CLOEXEC) == 0);
   const int errors = ::memfd_create("stderr", MFD_CLOEXEC);
@@ -196,33 +198,16 @@ Child start_child(bool silent) {
     ::dup2(errors, STDERR_FILENO);
     if (silent) ::dup2(errors, STDOUT_FILENO);  // stdout may be the pipe of a lane (seed_lanes.h)
     ::close(errors);
-    ::alarm(kSecondsPerRun);
+    note_crashes_in(note);
+    watch_for_stalls(system);
+    limit_time_of_run();
     // A run is short, so freed memory stays in the heap; otherwise the kernel would clear the same pages many times.
     ::mallopt(M_MMAP_THRESHOLD, 32 << 20);
     ::mallopt(M_TRIM_THRESHOLD, 1 << 30);
-    return {0, out[1], -1};
+    return {0, out[1], -1, note};
   }
   ::close(out[1]);
-  return {pid, out[0], errors};
-}
-
-// Describes in `result` how a process ended that has not reported its own outcome. `said`: what it printed.
-void explain_end(int status, std::string said, sim::RunResult& result) {
-  said.resize(std::min<size_t>(said.size(), 6000));  // a sanitizer prints its finding first
-  const size_t check = said.find("CHECK failed");
-  result.verdict = sim::RunVerdict::kFailed;
-  if (check != said.npos) {
-    result.property = "check";
-    result.summary = said.substr(check, said.find('\n', check) - check);
-  } else if (WIFSIGNALED(status)) {
-    const int signal = WTERMSIG(status);
-    result.property = signal == SIGALRM ? "hang" : "crash";
-    result.summary = fmt::format("the process ended by signal {} ({})", signal, strsignal(signal));
-  } else {
-    result.property = "crash";
-    result.summary = fmt::format("the process ended with exit code {}", WEXITSTATUS(status));
-  }
-  result.details = std::move(said);
+  return {pid, out[0], errors, note};
 }
 
 // Waits until a child has ended, and returns its own outcome first, then those of its branches.
@@ -250,8 +235,9 @@ std::vector<SeedOutcome> finish(const Child& child, uint64_t seed, const sim::Br
   own.peak_rss_kib = usage.ru_maxrss;
   if (!reported) {
     own.crashed = true;
+    own.longest_stall = child.note->longest_stall;
     ::lseek(child.errors, 0, SEEK_SET);
-    explain_end(status, read_all(child.errors), own.result);
+    own.result = describe_crash(*child.note, status, read_all(child.errors));
   }
   ::close(child.errors);
   return outcomes;
@@ -259,7 +245,7 @@ std::vector<SeedOutcome> finish(const Child& child, uint64_t seed, const sim::Br
 
 // Runs the recipe in a child process, writes the outcomes to `out`, and ends the process.
 [[noreturn]] void run_and_report(int out, const sim::Recipe& recipe, sim::RunHooks hooks, uint64_t energy,
-                                 Branching branching) {
+                                 Branching branching) noexcept {
   SeedOutcome outcome{.seed = recipe.seed, .branches = recipe.branches};
   sim::Energy left(energy);
   std::vector<sim::Recipe> postponed;
@@ -273,22 +259,21 @@ std::vector<SeedOutcome> finish(const Child& child, uint64_t seed, const sim::Br
         postponed.back().branches = std::move(branched);
         continue;
       }
-      const unsigned remaining = ::alarm(0);
-      const Child child = start_child(hooks.recorder == nullptr);
+      const Child child = start_child(*recipe.system, hooks.recorder == nullptr);
       if (child.pid == 0) {
         ::close(std::exchange(out, child.out));
         outcome.branches = std::move(branched);
         left = sim::Energy(0);
         return nth;
       }
+      const WatchdogPause pause;
       for (const SeedOutcome& one : finish(child, recipe.seed, branched)) write_all(out, encode(one));
-      ::alarm(remaining);
     }
     return 0;
   };
   const sim::RunHooks plain = hooks;
   if (energy > 0) hooks.branch = fork_here;
-  auto result = recipe.system->run(recipe, hooks);
+  auto result = recipe.system->run(recipe, watched(hooks));
   if (result) {
     outcome.result = std::move(*result);
   } else {
@@ -297,7 +282,7 @@ std::vector<SeedOutcome> finish(const Child& child, uint64_t seed, const sim::Br
   }
   outcome.output_lost = output_is_lost();
   write_all(out, encode(outcome));
-  ::alarm(0);
+  const WatchdogPause pause;
   for (const sim::Recipe& one : postponed) write_all(out, encode(run_in_child(one, plain)));
   if (__gcov_dump) __gcov_dump();
   _exit(0);
@@ -307,7 +292,7 @@ std::vector<SeedOutcome> finish(const Child& child, uint64_t seed, const sim::Br
 
 std::vector<SeedOutcome> run_in_children(const sim::Recipe& recipe, const sim::RunHooks& hooks, uint64_t energy,
                                          Branching branching) {
-  const Child child = start_child(hooks.recorder == nullptr);
+  const Child child = start_child(*recipe.system, hooks.recorder == nullptr);
   if (child.pid == 0) run_and_report(child.out, recipe, hooks, energy, branching);
   return finish(child, recipe.seed, recipe.branches);
 }

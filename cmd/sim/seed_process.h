@@ -23,6 +23,7 @@ struct SeedOutcome {
   sim::RunResult result;
   int64_t cpu_us = 0;        // of a forked branch: only what follows the fork
   int64_t peak_rss_kib = 0;  // resident memory, including pages shared with the parent
+  Duration longest_stall{};  // of a crashed run: its longest stall that has ended (watch/watchdog.h)
 
   // The system has refused the recipe, for the reason in the summary. That says nothing about its properties.
   bool refused() const { return crashed && result.verdict != sim::RunVerdict::kFailed; }
@@ -42,6 +43,8 @@ std::vector<SeedOutcome> run_in_children(const sim::Recipe& recipe, const sim::R
 std::string encode(const SeedOutcome& outcome);
 // Decodes a frame, without its length. False: the frame is malformed.
 bool decode(std::string_view frame, SeedOutcome& outcome);
+// Reads to the end of a pipe or file.
+std::string read_all(int fd);
 // Writes to a pipe. Ends this process if the reader has closed the pipe.
 void write_all(int fd, std::string_view bytes);
 

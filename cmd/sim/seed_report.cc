@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "cmd/common/child_program.h"
 #include "cmd/common/plain_text.h"
 #include "cmd/common/program_build.h"
 #include "cmd/sim/case_file.h"
@@ -22,7 +23,7 @@ double seconds_since(std::chrono::steady_clock::time_point begin) {
 
 // Returns the command that repeats a run: from its case, or from its seed if there is no case.
 std::string replay_command(const SeedOutcome& o, const std::string& case_path, const SimFlags& flags) {
-  if (!case_path.empty()) return fmt::format("{} replay {}", program, case_path);
+  if (!case_path.empty()) return fmt::format("{} replay {}", program, shell_word(case_path));
   std::string command = fmt::format("{} replay {} --scenario {}", program, o.seed, flags.scenario);
   for (const std::string& setting : flags.settings) command += " --set " + setting;
   for (const sim::Branch& branch : o.branches) command += " --branch " + sim::to_text({branch});

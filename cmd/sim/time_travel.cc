@@ -12,11 +12,12 @@
 #include <charconv>
 #include <cstdio>
 #include <cstring>
-#include <fstream>
 #include <new>
 
 #include "cmd/common/common.h"
 #include "cmd/common/plain_text.h"
+#include "cmd/sim/watch/crash_report.h"
+#include "cmd/sim/watch/watchdog.h"
 #include "core/base/check.h"
 #include "core/base/text.h"
 
@@ -64,13 +65,6 @@ uint64_t parse_count(std::string_view text, uint64_t missing) {
   uint64_t count = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), count);
   return error == std::errc() && end == text.data() + text.size() ? count : 0;
-}
-
-bool is_traced() {
-  std::ifstream status("/proc/self/status");
-  for (std::string word; status >> word;)
-    if (word == "TracerPid:") return status >> word && word != "0";
-  return false;
 }
 
 // Forks. The child is killed when this process dies. Returns 0 in the child.
@@ -180,7 +174,7 @@ int TimeTravel::run(const Moment& first, sim::RunHooks hooks, bool gdb) {
   };
   if (!leave_snapshot()) return session_->exit;
 
-  const auto result = recipe_.system->run(recipe_, hooks);
+  const auto result = recipe_.system->run(recipe_, watched(hooks));
   if (!result) quit(complain(kUsage, safe_line(result.error().message)));
   if (session_->goal.value != kEnd.value) say("the run ends before this moment\n");
   print_result_(*result);
@@ -194,19 +188,27 @@ bool TimeTravel::leave_snapshot() {
   using Ending = Session::Ending;
   for (;;) {
     session_->ending = Ending::kCrashed;
+    const SharedCrashNote note = make_crash_note();
     const pid_t child = fork_child();
     if (child == 0) {
+      note_crashes_in(note);
+      watch_for_stalls(*recipe_.system);
       snapshot_ = event_;
       ++snapshots_;
       return true;
     }
+    const WatchdogPause pause;
     if (gdb_) ::signal(SIGINT, SIG_IGN);  // interrupts the run in gdb, and must not end gdb's parent
     int status = 0;
     while (::waitpid(child, &status, 0) < 0 && errno == EINTR) {
     }
     if (session_->ending == Ending::kCrashed) {
       say(fmt::format("the run crashed in event {}: {}\n", session_->event,
-                      WIFSIGNALED(status) ? ::strsignal(WTERMSIG(status)) : "its process ended"));
+                      note->is_stall()      ? "it hangs"
+                      : WIFSIGNALED(status) ? ::strsignal(WTERMSIG(status))
+                                            : "its process ended"));
+      const sim::RunResult crash = for_display(describe_crash(*note, status, ""));
+      say(fmt::format("  {}\n{}", crash.summary, indented(crash.details)));
       session_->goal = {.value = session_->event};
       session_->ending = Ending::kGoesBack;
       if (session_->event == 0 || ++session_->crashes > kMostCrashes) {
@@ -243,6 +245,7 @@ bool TimeTravel::reached(const Moment& moment) const {
 }
 
 void TimeTravel::stop() {
+  const WatchdogPause pause;
   if (gdb_) {
     say(show_event(run_));
     return start_debugger();

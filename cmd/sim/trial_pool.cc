@@ -8,6 +8,7 @@
 #include <map>
 
 #include "cmd/common/process.h"
+#include "cmd/sim/watch/watchdog.h"
 #include "core/base/check.h"
 #include "core/base/text.h"
 
@@ -59,7 +60,8 @@ bool TrialPool::operator()(const sim::Trials& trials) {
       .first = 0,
       .last = trials.count - 1,
       .lanes = static_cast<unsigned>(std::min<size_t>(jobs_, trials.count)),
-      .cut = trials.cut};
+      .cut = trials.cut,
+      .stacks = false};
   std::map<uint64_t, sim::RunResult> early;  // results that wait for those of lower numbers
   size_t next = 0;
   bool wanted = true;
@@ -105,6 +107,7 @@ std::optional<SeedOutcome> TrialPool::run(const sim::Recipe& recipe, const sim::
   });
   show_progress("");
   stopped_ |= !outcome;
+  if (outcome && outcome->result.property == "hang") shorten_hang_limit(outcome->longest_stall);
   return outcome;
 }
 

@@ -110,7 +110,8 @@ std::optional<size_t> Shrinker::attempt(size_t count, const std::function<void(D
   auto take = [&](size_t nth, const RunResult& result) {
     cost_ += kCostOfRun + result.events * (best_.base.system->has_guests ? kCostOfGuestEvent : 1) +
              kCostOfOperation * best_.operations.size();
-    if (result.property == "hang") cost_ += kBudget / 4;  // minutes, whose events are unknown
+    // A hang takes about a second if virtual time stands still, and otherwise minutes.
+    if (result.property == "hang") cost_ += kBudget / (result.found_at >= 0 ? 64 : 4);
     if (signature_of(result) != signature_) return !is_spent();
     const Draft draft = changed(nth);
     if ((cut && !fails_before_end(draft.base, result)) || (!draft.is_fair() && best_.is_fair())) return !is_spent();

@@ -1,0 +1,32 @@
+// The calls on a stack: recorded by a process that is about to end, and named by the process from which it was forked.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace mneme::cmd {
+
+struct Backtrace {
+  static constexpr size_t kMostCalls = 48;
+
+  // Records the current stack, from the call that returns to `from` or from the code that a signal has interrupted.
+  // Allocates nothing. If a damaged stack ends the process meanwhile, the calls so far are valid.
+  void record(const void* from = nullptr);
+
+  std::array<uintptr_t, kMostCalls> calls{};  // an address in each calling instruction, the innermost first
+  size_t count = 0;
+};
+
+struct StackFrame {
+  std::string function;  // empty: unknown
+  std::string place;     // "server.cc:42", or without debug information "libc.so.6+0x8aeec"
+};
+
+// Names the calls, also those that were inlined. Runs addr2line; without that program, only the functions that shared
+// libraries export get names.
+std::vector<StackFrame> frames_of(const Backtrace& backtrace);
+
+}  // namespace mneme::cmd
