@@ -164,6 +164,16 @@ if(NOT MNEME_ASAN)
   add_test(NAME sim_memory COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/memory.py 1..200 64 $<TARGET_FILE:mneme>)
 endif()
 
+# Ordinary C++ in a simulation: reports of crashes and hangs, and the package in another team's project.
+if(NOT MNEME_ASAN)
+  add_executable(mistakes cpp/mistakes.cc)
+  target_link_libraries(mistakes PRIVATE mneme_harness)
+  mneme_test_code(mistakes FALSE)
+  add_test(NAME cpp_mistakes COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/cpp/mistakes.py $<TARGET_FILE:mistakes>)
+  add_test(NAME cpp_package COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/cpp/package.py ${CMAKE_BINARY_DIR})
+  set_tests_properties(cpp_mistakes cpp_package PROPERTIES LABELS slow)
+endif()
+
 # Tests with stock programs under the simulator. They are skipped where the kernel or a container forbids guests.
 if(NOT MNEME_ASAN)
   foreach(test calls scenarios)
