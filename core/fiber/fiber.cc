@@ -288,7 +288,7 @@ void Scheduler::run_entry() {
     current_->entry_();
   } catch (const Cancelled&) {
   } catch (...) {
-    std::terminate();  // as for a std::thread: no other fiber may go on with what this one has left half done
+    std::terminate();  // as for a thread: no other fiber may go on with what this one has left half done
   }
   current_->entry_ = nullptr;
   end_current(Fiber::State::kDone);

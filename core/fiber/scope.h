@@ -14,7 +14,7 @@
 //   4. Return the first error. If there is none and an enclosing scope or deadline was cancelled, throw Cancelled.
 //
 // If the body throws, all fibers are cancelled, and with_scope() throws the exception again after step 3. Any exception
-// but Cancelled that leaves a spawned fiber ends the process, as with std::thread.
+// but Cancelled that leaves a spawned fiber ends the process, as with a thread.
 //
 // with_scope() takes the body as a function, because leaving a scope returns an error or throws, which a destructor at
 // the end of a C++ block cannot. The design follows Eio's Switch (lib_eio/core/switch.ml).
