@@ -13,7 +13,7 @@
 
 #ifdef __x86_64__
 #include "sim/guest/scenario.h"
-#include "sim/guest/tcp.h"
+#include "sim/world/ip.h"
 
 namespace mneme::cmd {
 
@@ -128,8 +128,9 @@ class GuestParser {
       const std::string name = text.substr(at + 1, end - at - 1);
       if (!own.contains(name) && !name.ends_with(".ip")) continue;
       out.append(text, copied, at - copied);
-      out += own.contains(name) ? own.at(name)
-                                : guest::address_of(TRY(server_named(node, name.substr(0, name.size() - 3))));
+      out += own.contains(name)
+                 ? own.at(name)
+                 : sim::ip::Address::of_machine(TRY(server_named(node, name.substr(0, name.size() - 3)))).text();
       copied = end + 1;
     }
     out.append(text, copied);
@@ -165,8 +166,9 @@ class GuestParser {
     if (line.empty()) return wrong(table, "run is missing: the command that these machines execute");
     std::vector<guest::Program> all;
     for (uint32_t n = 1; n <= count; ++n) {
-      const Values own{
-          {"n", std::to_string(n)}, {"name", fmt::format("{}{}", prefix, n)}, {"ip", guest::address_of(first + n - 1)}};
+      const Values own{{"n", std::to_string(n)},
+                       {"name", fmt::format("{}{}", prefix, n)},
+                       {"ip", sim::ip::Address::of_machine(first + n - 1).text()}};
       guest::Program& program = all.emplace_back();
       program.command = TRY(command(table, line, own));
       program.files = TRY(named_texts(table, "files", own));

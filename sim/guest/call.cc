@@ -47,13 +47,19 @@ int64_t Call::interrupted(uint64_t mask) {
 int64_t Call::wait_for(const HostFd& fd, short events, bool may_wait) {
   if (fd.ready(events) != 0) return 0;
   if (!may_wait || (fd.flags() & O_NONBLOCK)) return -EAGAIN;
-  timeval timeout{};
-  socklen_t size = sizeof timeout;
-  ::getsockopt(fd.get(), SOL_SOCKET, events == POLLIN ? SO_RCVTIMEO : SO_SNDTIMEO, &timeout, &size);
+  const Instant deadline =
+      after_socket_timeout(fd.socket_option<timeval>(events == POLLIN ? SO_RCVTIMEO : SO_SNDTIMEO));
   pollfd one{fd.get(), events, 0};
-  const Waited waited =
-      wait({&one, 1}, duration_of(timeout) == 0ns ? kNever : kernel.env.clock.now() + duration_of(timeout));
-  return waited == Waited::kReady ? 0 : waited == Waited::kTimeout ? -EAGAIN : Tracee::kInterrupted;
+  return result_of_wait(wait({&one, 1}, deadline), deadline);
+}
+
+Instant Call::after_socket_timeout(timeval timeout) const {
+  return timeout.tv_sec == 0 && timeout.tv_usec == 0 ? kNever : after(duration_of(timeout));
+}
+
+int64_t result_of_wait(Waited waited, Instant deadline) {
+  if (waited == Waited::kSignal) return deadline == kNever ? Tracee::kInterrupted : -EINTR;
+  return waited == Waited::kReady ? 0 : -EAGAIN;
 }
 
 int64_t Call::unsupported() {
@@ -81,7 +87,7 @@ const CallKind* find_call(long number) {
   static const std::map<long, const CallKind*> kByNumber = [] {
     std::map<long, const CallKind*> all;
     for (const std::span<const CallKind> family :
-         {process_calls(), time_calls(), io_calls(), file_calls(), socket_calls()})
+         {process_calls(), time_calls(), io_calls(), polling_calls(), file_calls(), socket_calls()})
       for (const CallKind& kind : family) CHECK(all.emplace(kind.number, &kind).second);
     return all;
   }();
@@ -105,8 +111,8 @@ std::span<const long> unstopped_calls() {
       SYS_rt_sigaction, SYS_rt_sigprocmask, SYS_rt_sigreturn, SYS_rt_sigpending, SYS_sigaltstack,
       // Descriptors.
       SYS_close, SYS_close_range, SYS_dup, SYS_dup2, SYS_dup3, SYS_pipe, SYS_pipe2, SYS_socketpair, SYS_eventfd,
-      SYS_eventfd2, SYS_epoll_create, SYS_epoll_create1, SYS_epoll_ctl, SYS_inotify_init, SYS_inotify_init1,
-      SYS_inotify_add_watch, SYS_inotify_rm_watch,
+      SYS_eventfd2, SYS_epoll_create, SYS_epoll_create1, SYS_inotify_init, SYS_inotify_init1, SYS_inotify_add_watch,
+      SYS_inotify_rm_watch,
       // Reading files, and what the simulated disk does not keep.
       SYS_lseek, SYS_getdents64, SYS_access, SYS_faccessat, SYS_faccessat2, SYS_readlink, SYS_readlinkat, SYS_getcwd,
       SYS_chdir, SYS_fchdir, SYS_fadvise64, SYS_readahead, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat,

@@ -23,6 +23,9 @@ inline constexpr size_t kMostCallBytes = 64 << 20;  // that one call moves; the 
 
 enum class Waited : uint8_t { kReady, kTimeout, kSignal };
 
+// 0, or the error of a call that has blocked on a descriptor. One with a timeout is not repeated after a signal.
+int64_t result_of_wait(Waited waited, Instant deadline);
+
 class Call {
  public:
   Call(Kernel& its_kernel, Thread& its_thread)
@@ -57,6 +60,8 @@ class Call {
   int64_t interrupted(uint64_t mask = 0);
   // Waits until the descriptor is ready, as far as O_NONBLOCK and the socket's timeout allow. Returns 0, or the error.
   int64_t wait_for(const HostFd& fd, short events, bool may_wait = true);
+  // The end of SO_RCVTIMEO or SO_SNDTIMEO, if it begins now.
+  Instant after_socket_timeout(timeval timeout) const;
   // Ends the guest with a sentence that names this call.
   int64_t unsupported();
   // The end of a timeout that begins now.
@@ -98,6 +103,7 @@ int64_t always(Call&) {
 std::span<const CallKind> process_calls();
 std::span<const CallKind> time_calls();
 std::span<const CallKind> io_calls();
+std::span<const CallKind> polling_calls();
 std::span<const CallKind> file_calls();
 std::span<const CallKind> socket_calls();
 
@@ -117,7 +123,15 @@ HostFd open_in_guest(Call& call, const std::string& path);
 int64_t check_destination(Call& call, uint64_t address, size_t size);
 // Executes a call that Linux might block without a way to poll for it. Tries again every millisecond instead.
 int64_t execute_patiently(Call& call, const HostFd& fd, bool may_wait);
-// Gives an unbound UDP socket its port, which Linux would choose at random. Does nothing to other descriptors.
-void bind_udp(Call& call, const HostFd& fd);
+// Answers the requests of ioctl() about interfaces and the queues of sockets; kNative for all others.
+int64_t control_socket(Call& call);
+
+// The guest's buffers of a call that reads or writes, or those of a list of iovecs; at most kMostCallBytes.
+std::vector<iovec> buffers_of(Call& call);
+std::vector<iovec> buffers_at(Call& call, uint64_t address, size_t count);
+Bytes gather(Call& call, std::span<const iovec> buffers);
+// As write(), for any descriptor but a file of the simulated disk. May suspend.
+int64_t write_bytes(Call& call, const HostFd& to, std::string_view bytes);
+void raise_broken_pipe(Call& call);
 
 }  // namespace mneme::sim::guest

@@ -5,7 +5,8 @@
 // Each thread of the guest has a fiber. The fiber resumes its thread up to the next system call (tracee.h), answers the
 // call (call.h), and lets the world's schedule choose who is next. Linux executes all calls that stay within the
 // machine and do not block; with one thread running at a time, their results are the same in every run. The simulator
-// supplies the rest: time, waiting (readiness.h), random numbers, TCP (tcp.h) and what the disk keeps (files/mirror.h).
+// supplies the rest: time, waiting (readiness.h), random numbers, sockets (network/sockets.h) and what the disk keeps
+// (files/mirror.h).
 //
 // docs/ANY-PROGRAM.md lists what is supported.
 #pragma once

@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -37,6 +38,14 @@ class HostFd {
     pollfd one{fd_, events, 0};
     ::poll(&one, 1, 0);
     return one.revents;
+  }
+  // An option of SOL_SOCKET; all zeros if this is no socket.
+  template <class T>
+  T socket_option(int name) const {
+    T value{};
+    socklen_t size = sizeof value;
+    ::getsockopt(fd_, SOL_SOCKET, name, &value, &size);
+    return value;
   }
   // Opening this path opens the same file again.
   std::string link() const { return "/proc/self/fd/" + std::to_string(fd_); }

@@ -52,7 +52,6 @@ Kernel::Kernel(Env& its_env, Machine& its_machine, Tracer& tracer, std::unique_p
       machine(its_machine),
       readiness(env),
       mirror(env, machine, sandbox->root()),
-      tcp(env, machine, readiness),
       tracer_(tracer),
       sandbox_(std::move(sandbox)),
       on_line_(std::move(on_line)) {
@@ -68,6 +67,7 @@ Kernel::~Kernel() {
 Result<Exit> Kernel::run(const std::function<void()>& wait_for_stop) {
   TRY(fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
     scope_ = &scope;
+    sockets.emplace(machine, readiness, scope);
     const std::shared_ptr<Process> first = add_thread(sandbox_->process(), nullptr).process;
     if (wait_for_stop)
       scope.spawn_daemon("stop", [this, first, &wait_for_stop] {
@@ -286,9 +286,9 @@ void Kernel::print(bool is_error, std::string_view bytes) {
 Result<Exit> run_guest(Env& env, Machine& machine, Tracer& tracer, const Command& command,
                        const std::function<void(std::string_view)>& on_line,
                        const std::function<void()>& wait_for_stop) {
-  std::string hosts = "127.0.0.1 localhost\n";
+  std::string hosts = "127.0.0.1 localhost\n::1 ip6-localhost\n";
   for (uint32_t n = 1; n <= machine.world().machine_count(); ++n)
-    hosts += fmt::format("{} {}\n", address_of(n), machine.world().machine(n).name());
+    hosts += fmt::format("{} {}\n", ip::Address::of_machine(n).text(), machine.world().machine(n).name());
   auto sandbox = TRY(Sandbox::start(tracer, command, machine.name(), hosts, unstopped_calls()));
   Kernel kernel(env, machine, tracer, std::move(sandbox), on_line);
   kernel.on_output = command.on_output;

@@ -6,7 +6,7 @@
 
 #include "sim/guest/files/mirror.h"
 #include "sim/guest/guest.h"
-#include "sim/guest/tcp.h"
+#include "sim/guest/network/sockets.h"
 #include "sim/guest/vdso.h"
 
 namespace mneme::sim::guest {
@@ -105,7 +105,7 @@ class Kernel {
   Machine& machine;
   Readiness readiness;
   Mirror mirror;
-  Tcp tcp;
+  std::optional<Sockets> sockets;           // from run() on
   std::vector<FutexWaiter*> futexes;        // oldest first
   std::map<std::string, TimerFd> timerfds;  // by the id of the eventfd; never iterated
   std::vector<dev_t> own_devices;           // of the file systems that the sandbox has made; /proc comes first

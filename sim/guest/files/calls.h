@@ -16,8 +16,6 @@ std::span<const CallKind> file_attribute_calls();
 int64_t read_file(Call& call, const HostFd& fd, const struct stat& status, std::span<const iovec> buffers);
 int64_t write_file(Call& call, const HostFd& fd, const struct stat& status, std::span<const iovec> buffers,
                    std::string_view bytes);
-// Writes to a pipe, a stream socket or the console as write() does. -EINVAL for other descriptors.
-int64_t write_bytes(Call& call, const HostFd& fd, std::string_view bytes);
 
 // Sets the times of a file as Linux does after such an access. No effect on the host's files.
 enum class FileAccess : uint8_t { kRead, kChange, kModification, kCreation };

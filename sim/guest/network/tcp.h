@@ -1,0 +1,113 @@
+// The TCP sockets of a guest. Bytes stay in the simulated connection (sim/world/connection.h) until the guest reads.
+//
+//   kClosed --listen()--> kListening
+//   kClosed --connect()--> kConnecting --> kOpen --a FIN each way, a reset or a timeout--> kClosed
+//
+// kOpen covers ESTABLISHED, FIN-WAIT and CLOSE-WAIT of RFC 9293. A connection outlives close() by up to a minute as an
+// orphan, and the end that has sent the first FIN leaves an orphan that holds the port (TIME-WAIT).
+#pragma once
+
+#include <list>
+
+#include "sim/guest/network/ip_socket.h"
+#include "sim/world/connection.h"
+
+namespace mneme::sim::guest {
+
+class TcpSocket;
+
+// The state that the TCP sockets of one machine share. Outlives them.
+class Tcp {
+ public:
+  // Handshakes run in fibers of `scope`. `has_news` asks for a call of catch_up() and then of Readiness::look().
+  Tcp(Machine& machine, fiber::Scope& scope, std::function<void()> has_news)
+      : machine_(machine), scope_(scope), has_news_(std::move(has_news)) {}
+
+  // Lets the sockets react to what has arrived for them, and drops old orphans.
+  void catch_up();
+  TcpSocket* listener_for(const ip::Flow& flow) const;  // null: none
+  size_t listeners() const { return listeners_.size(); }
+
+ private:
+  friend class TcpSocket;
+
+  void adopt(std::shared_ptr<TcpSocket> orphan);
+
+  Machine& machine_;
+  fiber::Scope& scope_;
+  const std::function<void()> has_news_;
+  Ports ports_;
+  std::vector<IpSocket*> listeners_;                                      // oldest first
+  std::vector<std::weak_ptr<TcpSocket>> behind_;                          // for catch_up()
+  std::deque<std::pair<WorldTime, std::shared_ptr<TcpSocket>>> orphans_;  // with the times of their ends
+};
+
+class TcpSocket final : public IpSocket, public std::enable_shared_from_this<TcpSocket> {
+ public:
+  TcpSocket(Tcp& tcp, int family) : IpSocket({family, SOCK_STREAM, IPPROTO_TCP}, tcp.machine_, tcp.ports_), tcp_(tcp) {}
+  ~TcpSocket() override;
+
+  // EINPROGRESS or EALREADY: when the socket has become writable, end_connect() has the outcome.
+  int64_t connect(ByteView address) override;
+  int64_t end_connect();
+  int64_t shutdown(int how) override;
+  void close() override;
+  Bytes peer_name() const override { return state_ == State::kOpen ? socket_address(kind().family, peer_) : Bytes(); }
+  int64_t send(const SocketMessage& message, size_t offset, int flags) override;
+  int64_t receive(SocketMessage& message, size_t room, int flags) override;
+  int64_t unread() const override { return is_listening() ? -EINVAL : static_cast<int64_t>(unread_); }
+  int64_t unsent() const override;
+  int64_t set_option(OptionName option, ByteView value) override;
+  int64_t get_option(OptionName option, Bytes& value) override;
+  uint32_t events() const override;
+  size_t low_water() const { return low_water_; }
+
+  // --- Listeners
+  int64_t listen(int backlog);
+  bool is_listening() const override { return state_ == State::kListening; }
+  bool has_room() const { return backlog_.size() <= most_backlog_; }
+  void enqueue(const ip::Flow& flow, std::unique_ptr<MachineStream> stream);
+  // The listener is readable.
+  std::shared_ptr<TcpSocket> accept();
+
+ private:
+  friend class Tcp;
+  enum class State : uint8_t { kClosed, kListening, kConnecting, kOpen };
+  // What connect() has told the guest, which lags behind the State.
+  enum class Told : uint8_t { kUnconnected, kInProgress, kConnected };
+
+  Connection& connection() const { return *stream_->connection(); }
+  Connection::Side& own_side() const { return connection().side(stream_->side()); }
+  // A socket with the options and the port of this one.
+  std::shared_ptr<TcpSocket> derive(const ip::Address& local, const ip::Endpoint& peer) const;
+  int64_t begin_connect(ByteView address);
+  void shake_hands(uint64_t attempt, const ip::Flow& flow);
+  void open(std::unique_ptr<MachineStream> stream);
+  void apply_options();
+  bool has_news() const;
+  void catch_up();
+  void send_fin();
+  void finish(int error);
+  void disconnect();
+  void drop_stream(bool with_reset);
+  Bytes information() const;
+
+  Tcp& tcp_;
+  State state_ = State::kClosed;
+  Told told_ = Told::kUnconnected;
+  size_t low_water_ = 1;  // SO_RCVLOWAT
+
+  std::list<std::shared_ptr<TcpSocket>> backlog_;
+  size_t most_backlog_ = 0;
+
+  uint64_t attempts_ = 0;              // grows when a handshake is given up, so that its fiber leaves the socket alone
+  fiber::Scope* handshake_ = nullptr;  // while that fiber waits for the server
+
+  std::unique_ptr<MachineStream> stream_;  // in kOpen
+  size_t unread_ = 0;                      // the first bytes of Connection::peek(), or the last ones of leftover_
+  Bytes leftover_;                         // unread when the connection ended
+  bool got_fin_ = false;
+  bool is_full_ = false;  // the send buffer
+};
+
+}  // namespace mneme::sim::guest
