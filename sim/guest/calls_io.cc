@@ -22,6 +22,10 @@ int message_flags(const Call& c) {
   return c.number == SYS_sendmsg || c.number == SYS_recvmsg ? c.as_int(2) : 0;
 }
 
+bool needs_seeking_in_stream(const Call& c, const struct stat& status) {
+  return given_offset(c) && (S_ISFIFO(status.st_mode) || S_ISSOCK(status.st_mode));
+}
+
 // --- Reading
 
 int64_t read_random(Call& c) {
@@ -70,6 +74,7 @@ bool is_stream(const HostFd& socket) { return socket.socket_option<int>(SO_TYPE)
 int64_t read_call(Call& c) {
   const HostFd fd = c.fd(c.as_int(0));
   const struct stat status = fd.status();
+  if (needs_seeking_in_stream(c, status)) return kNative;  // fails
   if (Socket* socket = c.kernel.sockets->find(status))
     return SocketCall(c, fd, *socket, message_flags(c)).answer_read();
   if (!fd || (c.number == SYS_read && c[2] == 0) || (fd.flags() & (O_WRONLY | O_PATH))) return kNative;
@@ -114,6 +119,7 @@ int64_t write_stream(Call& c, const HostFd& fd, std::string_view bytes) {
 int64_t write_call(Call& c) {
   const HostFd fd = c.fd(c.as_int(0));
   const struct stat status = fd.status();
+  if (needs_seeking_in_stream(c, status)) return kNative;  // fails
   if (Socket* socket = c.kernel.sockets->find(status))
     return SocketCall(c, fd, *socket, message_flags(c)).answer_write();
   const bool sends = c.number == SYS_sendto || c.number == SYS_sendmsg;

@@ -12,10 +12,15 @@ std::span<const CallKind> file_content_calls();
 std::span<const CallKind> file_sync_calls();
 std::span<const CallKind> file_attribute_calls();
 
+// Of pread(), pwrite() and their variants; nothing for other calls.
+std::optional<off_t> given_offset(const Call& call);
 // Answer read(), write() and their variants for a regular file that is open for this access.
 int64_t read_file(Call& call, const HostFd& fd, const struct stat& status, std::span<const iovec> buffers);
 int64_t write_file(Call& call, const HostFd& fd, const struct stat& status, std::span<const iovec> buffers,
                    std::string_view bytes);
+
+// Answers bind() for a Unix socket, which may add a name to a directory.
+int64_t bind_to_path(Call& call, const HostFd& socket);
 
 // Sets the times of a file as Linux does after such an access. No effect on the host's files.
 enum class FileAccess : uint8_t { kRead, kChange, kModification, kCreation };

@@ -103,7 +103,7 @@ int64_t change_attributes(Call& c, const HostFd& file, const NewTimes& times = k
   const FileAttributes* before = c.kernel.mirror.attributes_of(status);
   if (!before) return 0;
   FileAttributes after = *before;
-  after.mode = status.st_mode & ALLPERMS;
+  after.mode = status.st_mode;
   after.changed = c.kernel.wall_time().count();
   for (const auto& [time, given] : {std::pair(&after.accessed, times[0]), std::pair(&after.modified, times[1])})
     if (given.tv_nsec != UTIME_OMIT) *time = given.tv_nsec == UTIME_NOW ? after.changed : ns_of_file_time(given);

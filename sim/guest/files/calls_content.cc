@@ -25,13 +25,6 @@ struct FileTransfer {
   }
 };
 
-std::optional<off_t> given_offset(const Call& c) {
-  const auto offset = static_cast<off_t>(c[3]);
-  constexpr long kWithOffset[] = {SYS_pread64, SYS_preadv, SYS_pwrite64, SYS_pwritev};
-  if (std::ranges::count(kWithOffset, c.number) > 0 || (c.number == SYS_pwritev2 && offset != -1)) return offset;
-  return {};
-}
-
 bool is_valid_range(off_t offset, size_t bytes) {
   return offset >= 0 && bytes <= static_cast<uint64_t>(INT64_MAX - offset);
 }
@@ -181,6 +174,13 @@ constexpr CallKind kContentCalls[] = {
 }  // namespace
 
 std::span<const CallKind> file_content_calls() { return kContentCalls; }
+
+std::optional<off_t> given_offset(const Call& call) {
+  const auto offset = static_cast<off_t>(call[3]);
+  constexpr long kWithOffset[] = {SYS_pread64, SYS_preadv, SYS_pwrite64, SYS_pwritev};
+  if (std::ranges::count(kWithOffset, call.number) > 0 || (call.number == SYS_pwritev2 && offset != -1)) return offset;
+  return {};
+}
 
 int64_t read_file(Call& call, const HostFd& fd, const struct stat& status, std::span<const iovec> buffers) {
   if (!call.kernel.mirror.has(status) || call.number == SYS_recvfrom || call.number == SYS_recvmsg) return kNative;

@@ -1,6 +1,8 @@
 // System calls that open, create, link, rename and remove files and directories.
 #include <linux/magic.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 #include <sys/vfs.h>
 
 #include <climits>
@@ -98,8 +100,9 @@ int64_t open_file(Call& c, int directory, size_t at) {
   if (is_named_pipe(found)) return -EACCES;
   if ((flags & (O_ACCMODE | O_CREAT | O_TRUNC)) == O_RDONLY || (flags & O_PATH))
     return asks_guest ? c.execute() : kNative;
-  if (path == "/dev/stderr") c.arguments[at + 1] = O_RDWR | (flags & O_CLOEXEC);  // see sandbox.h
-  c.kernel.mirror.unseen().find_closes();                                         // before the new descriptor hides one
+  if (path == "/dev/stderr" && is_console(found.status()))
+    c.arguments[at + 1] = O_RDWR | (flags & O_CLOEXEC);  // see sandbox.h
+  c.kernel.mirror.unseen().find_closes();                // before the new descriptor hides one
   const int64_t fd = c.execute();
   const HostFd file = c.fd(fd);
   if (!S_ISREG(file.status().st_mode)) return fd;
@@ -114,10 +117,13 @@ int64_t open_file(Call& c, int directory, size_t at) {
 }
 
 // `access`: kChange for a hard link.
-int64_t add_name(Call& c, PathArgument path, FileAccess access = FileAccess::kCreation) {
-  const DirectoryEntry entry(c, path);
+int64_t add_entry(Call& c, const DirectoryEntry& entry, FileAccess access) {
   if (const int64_t error = change_entries(c, entry)) return error;
   return name_added(c, entry.parent, entry.on_disk, entry.status(), access);
+}
+
+int64_t add_name(Call& c, PathArgument path, FileAccess access = FileAccess::kCreation) {
+  return add_entry(c, DirectoryEntry(c, path), access);
 }
 
 int64_t remove_name(Call& c, PathArgument path) {
@@ -166,6 +172,14 @@ constexpr CallKind kNameCalls[] = {
 };
 
 }  // namespace
+
+int64_t bind_to_path(Call& call, const HostFd& /*socket*/) {
+  sockaddr_un address{};
+  call.read(call[1], &address, std::min<size_t>(static_cast<socklen_t>(call[2]), sizeof address));
+  const std::string path(address.sun_path, std::ranges::find(address.sun_path, '\0'));
+  if (address.sun_family != AF_UNIX || path.empty()) return kNative;
+  return add_entry(call, DirectoryEntry(call, AT_FDCWD, path), FileAccess::kCreation);
+}
 
 std::span<const CallKind> file_calls() {
   static const std::vector<CallKind> kAll = [] {

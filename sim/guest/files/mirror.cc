@@ -83,7 +83,7 @@ void Mirror::take_time(std::string_view what, const std::string& path, MachineDi
 
 int64_t Mirror::added(const std::string& path, const struct stat& status) {
   const DiskTree::Place place = machine_.disk().tree().place(path);
-  if (!place.directory || place.inode || S_ISSOCK(status.st_mode)) return 0;
+  if (!place.directory || place.inode) return 0;
   // All parents are directories of the disk, so the path has no link that could lead out of /data.
   if (!machine_.disk().has_room_for_entry()) {
     ::unlinkat(data_.get(), path.c_str(), S_ISDIR(status.st_mode) ? AT_REMOVEDIR : 0);
@@ -95,7 +95,7 @@ int64_t Mirror::added(const std::string& path, const struct stat& status) {
     file.path = path;
   } else {
     file = {file_system().make(place, S_ISDIR(status.st_mode)), path};
-    file.inode->attributes.mode = status.st_mode & ALLPERMS;
+    file.inode->attributes.mode = status.st_mode;
     if (S_ISLNK(status.st_mode)) {
       std::string& target = file.inode->target;
       target.resize(static_cast<size_t>(status.st_size));
@@ -108,7 +108,7 @@ int64_t Mirror::added(const std::string& path, const struct stat& status) {
 
 void Mirror::added_unnamed(const struct stat& status) {
   const File& file = files_[status.st_ino] = {file_system().make_unnamed(), "a file without a name"};
-  file.inode->attributes.mode = status.st_mode & ALLPERMS;
+  file.inode->attributes.mode = status.st_mode;
 }
 
 // A file that loses its last name can get no other, so it needs no more simulation.
@@ -122,7 +122,7 @@ void Mirror::forget(const struct stat& status) {
 
 void Mirror::removed(const std::string& path, const struct stat& status) {
   const DiskTree::Place place = machine_.disk().tree().place(path);
-  if (!place.inode) return;  // a socket
+  if (!place.inode) return;  // made by the sandbox, for a mount
   file_system().remove(place);
   forget(status);
   machine_.world().trace().detail(machine_.actor(), "disk", "{}: removed", path);
@@ -130,8 +130,7 @@ void Mirror::removed(const std::string& path, const struct stat& status) {
 
 void Mirror::renamed(const std::string& from, const std::string& to, const struct stat& replaced, bool exchanges) {
   const DiskTree::Place old = machine_.disk().tree().place(from), now = machine_.disk().tree().place(to);
-  if (!old.directory || !now.directory || old.inode == now.inode) return;
-  if (!old.inode) return exchanges ? renamed(to, from, {}, false) : removed(to, replaced);  // a socket has moved
+  if (!old.inode || !now.directory) return;
   if (exchanges && now.inode) {
     file_system().exchange(old, now);
   } else {

@@ -24,7 +24,7 @@ namespace mneme::sim::guest {
 
 class Mirror {
  public:
-  // A regular file, directory or symbolic link of the simulated disk.
+  // A regular file, directory, symbolic link or socket of the simulated disk.
   struct File {
     std::shared_ptr<Inode> inode;
     std::string path;  // exact for a directory; otherwise its newest name, for the trace
@@ -35,7 +35,7 @@ class Mirror {
   ~Mirror();
 
   bool has(const struct stat& status) const { return status.st_dev == device_; }
-  // Nothing: the file is not in /data, is a socket, or has lost its last name.
+  // Nothing: the file is not in /data, or has lost its last name.
   std::optional<File> find(const struct stat& status) const;
   // The path of a name in this directory. Nothing: the directory is not in /data.
   std::optional<std::string> path_in(const HostFd& directory, const std::string& name) const;

@@ -62,13 +62,12 @@ HostFd locate(Call& call, PathArgument path, int flags) {
   return file ? std::move(file) : open_by_guest(call, path, how);
 }
 
-DirectoryEntry::DirectoryEntry(Call& call, PathArgument path) {
-  std::string text = call.text(path.address);
+DirectoryEntry::DirectoryEntry(Call& call, int directory, std::string text) {
   while (text.size() > 1 && text.ends_with('/')) text.pop_back();
   name = text.substr(text.rfind('/') + 1);
   text.replace(text.size() - name.size(), name.size(), ".");
-  parent = open_in_guest(call, absolute_path(call, path.directory, text));
-  if (!parent) parent = open_text_by_guest(call, path.directory, text);
+  parent = open_in_guest(call, absolute_path(call, directory, text));
+  if (!parent) parent = open_text_by_guest(call, directory, text);
   on_disk = call.kernel.mirror.path_in(parent, name);
 }
 

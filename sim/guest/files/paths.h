@@ -23,7 +23,8 @@ bool is_plainly_missing(Call& call, const std::string& path);
 
 // A name in a directory, which need not exist.
 struct DirectoryEntry {
-  DirectoryEntry(Call& call, PathArgument path);
+  DirectoryEntry(Call& call, PathArgument path) : DirectoryEntry(call, path.directory, call.text(path.address)) {}
+  DirectoryEntry(Call& call, int directory, std::string text);
   struct stat status() const;  // at present, and of a symbolic link itself; all zeros: there is no such name
 
   HostFd parent;  // none: not found

@@ -21,6 +21,8 @@ void copy_to(const HostFd& real, const SparseBytes& content) {
 void create_real(const HostFd& data, const char* path, const Inode& inode) {
   if (inode.directory)
     CHECK(::mkdirat(data.get(), path, 0700) == 0);
+  else if (S_ISSOCK(inode.attributes.mode))
+    CHECK(::mknodat(data.get(), path, S_IFSOCK, 0) == 0);
   else if (!inode.target.empty())
     CHECK(::symlinkat(inode.target.c_str(), data.get(), path) == 0);
   else
@@ -48,7 +50,8 @@ std::map<ino_t, Mirror::File> restore(const DiskTree& tree, const HostFd& data) 
   // Directories get their modes after their files, because a mode may forbid access to them.
   for (const auto& [real, file] : std::views::reverse(files))
     if (file.inode->target.empty())
-      CHECK(::fchmodat(data.get(), real == root ? "." : file.path.c_str(), file.inode->attributes.mode, 0) == 0);
+      CHECK(::fchmodat(data.get(), real == root ? "." : file.path.c_str(), file.inode->attributes.mode & ALLPERMS, 0) ==
+            0);
   return files;
 }
 

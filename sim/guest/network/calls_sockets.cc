@@ -6,6 +6,7 @@
 
 #include <algorithm>
 
+#include "sim/guest/files/calls.h"
 #include "sim/guest/network/interfaces.h"
 #include "sim/guest/network/socket_call.h"
 
@@ -168,7 +169,7 @@ int64_t refuse_unix_messages(Call&, const HostFd& fd) { return S_ISSOCK(fd.statu
 
 constexpr CallKind kSocketCalls[] = {
     {SYS_socket, make_socket},
-    {SYS_bind, on_socket<bind_socket>},
+    {SYS_bind, on_socket<bind_socket, bind_to_path>},
     {SYS_listen, on_socket<listen_on_socket>},
     {SYS_accept, on_socket<accept_connection, accept_unix>},
     {SYS_accept4, on_socket<accept_connection, accept_unix>},

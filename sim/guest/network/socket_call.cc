@@ -16,11 +16,6 @@ size_t room_in(std::span<const iovec> buffers) {
   return room;
 }
 
-bool has_file_offset(const Call& c) {
-  if (c.number == SYS_preadv2 || c.number == SYS_pwritev2) return c[3] != ~uint64_t{0};
-  return c.number == SYS_pread64 || c.number == SYS_preadv || c.number == SYS_pwrite64 || c.number == SYS_pwritev;
-}
-
 }  // namespace
 
 OrErrno<Bytes> read_socket_address(Call& call, uint64_t address, uint64_t size) {
@@ -71,7 +66,6 @@ int64_t SocketCall::each_message(int64_t (SocketCall::*transfer)(uint64_t)) {
 // --- Receiving
 
 int64_t SocketCall::answer_read() {
-  if (has_file_offset(call_)) return -ESPIPE;
   if (call_.number == SYS_recvmsg) return receive_message(call_[1]);
   if (call_.number == SYS_recvmmsg) return each_message(&SocketCall::receive_message);
   const std::vector<iovec> buffers = buffers_of(call_);
@@ -139,7 +133,6 @@ int64_t SocketCall::receive_datagram(SocketMessage& message, size_t room) {
 // --- Sending
 
 int64_t SocketCall::answer_write() {
-  if (has_file_offset(call_)) return -ESPIPE;
   if (call_.number == SYS_sendmsg) return send_message(call_[1]);
   if (call_.number == SYS_sendmmsg) return each_message(&SocketCall::send_message);
   const bool has_address = call_.number == SYS_sendto && call_[4] != 0;

@@ -11,6 +11,7 @@
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/uio.h>
+#include <sys/un.h>
 
 #include "sequence.h"
 
@@ -110,6 +111,14 @@ static void make_symbolic_link(void) {
   note_bytes(bytes, answer(readlinkat(at, path, bytes, kMostBytes), "readlinkat()"));
 }
 
+static void bind_socket(void) {
+  struct sockaddr_un address = {AF_UNIX};
+  snprintf(address.sun_path, sizeof address.sun_path, "%s", any_path());
+  const int fd = socket(AF_UNIX, SOCK_STREAM, 0);
+  answer(bind(fd, &address, sizeof address), "bind(%s)", address.sun_path);
+  close(fd);
+}
+
 // --- Contents
 
 static void write_file(void) {
@@ -197,6 +206,8 @@ static void send_file(void) {
   note_bytes(bytes, read(ends[0], bytes, kMostBytes));
   note_position(in);
   note_position(out);
+  answer(pwrite(ends[1], bytes, 1, 0), "pwrite() to a stream");
+  answer(pread(ends[0], bytes, 1, 0), "pread() from a stream");
   close(ends[0]);
   close(ends[1]);
 }
@@ -254,8 +265,24 @@ static void show_status(void) {
     note("modified %ld %ld", status.st_mtime, status.st_mtim.tv_nsec);
 }
 
-const struct Step kSteps[] = {{10, show_status}, {10, open_file},  {1, close_file}, {2, make_directory},
-                              {3, remove_name},  {4, rename_file}, {3, make_link},  {3, make_symbolic_link},
-                              {10, write_file},  {8, read_file},   {2, seek},       {3, resize},
-                              {3, allocate},     {2, use_mapping}, {4, send_file},  {2, sync_file},
-                              {2, lock_file},    {2, set_mode},    {6, set_times},  {0}};
+const struct Step kSteps[] = {{10, show_status},
+                              {10, open_file},
+                              {1, close_file},
+                              {2, make_directory},
+                              {3, remove_name},
+                              {4, rename_file},
+                              {3, make_link},
+                              {3, make_symbolic_link},
+                              {10, write_file},
+                              {8, read_file},
+                              {2, seek},
+                              {3, resize},
+                              {3, allocate},
+                              {2, use_mapping},
+                              {4, send_file},
+                              {2, sync_file},
+                              {2, lock_file},
+                              {2, set_mode},
+                              {6, set_times},
+                              {1, bind_socket},
+                              {0}};
