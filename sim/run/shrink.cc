@@ -74,6 +74,7 @@ class Shrinker {
   void drop_operations(std::string (*group_of)(const ClientOperation&));
   void drop_windows();
   void drop_items();
+  void crowd_operations();
   void drop_needless_items();
   void weaken_kind(size_t fault);
   void spare_machines(const Parameter& machines);
@@ -300,6 +301,14 @@ void Shrinker::drop_items() {
   }
 }
 
+void Shrinker::crowd_operations() {
+  constexpr size_t kFewEnough = 4;  // operations
+  auto crowd = [](Draft& draft, Variation& variation) { variation.crowd_operations(draft); };
+  while (best_.operations.size() > kFewEnough && best_.size().items() <= kFewItems &&
+         attempt_retimed(2 * kTriesPerItem * best_.operations.size(), crowd))
+    drop_items();
+}
+
 // Pass 8. Runs are not cut here: without an item, the same violation may be found later.
 void Shrinker::drop_needless_items() {
   if (best_.size().items() > kFewItems) return;
@@ -428,6 +437,7 @@ std::optional<Shrunk> Shrinker::run() {
   end_early();
   lower_options_retimed(false);
   while (attempt_retimed(kTriesPerItem * best_.size().items(), leave_out)) drop_items();
+  crowd_operations();
   bool complete = !is_spent();
 
   budget_ = kBudget;

@@ -7,7 +7,8 @@
 //   3. Leave out whole groups: options by section, faults by kind and by machine, operations by key and by client.
 //   4. Leave out time windows, then single items. A failure that needs a checkpoint needs many bytes, but not many
 //      writes, so this pass also tries one large write in the place of many small ones.
-//   5. Leave out items and change the timing as well (variation.h). After a success, go back to pass 4.
+//   5. Leave out items and change the timing as well (variation.h). After a success, go back to pass 4. If
+//      several operations resist, move fewer of them closer together.
 //   6. Simplify what is left: fewer servers, small values, one key. Make faults weaker: of a kind that destroys less,
 //      on fewer machines, shorter and smaller. Equal values are lowered together first, because the failure may need
 //      them to be equal.

@@ -314,7 +314,10 @@ RunResult SystemRun::run(const std::vector<FaultPtr>& faults) {
     CHECK(ended.has_value());
   });
   Verdict verdict = system_.judge();
-  if (workload_ && verdict.operations == 0) verdict.operations = workload_->calls();
+  if (workload_ && verdict.operations == 0) {
+    verdict.operations = workload_->calls();
+    verdict.unknown = workload_->unknown();
+  }
   const std::shared_ptr<const check::History> history = std::move(verdict.history);
   const std::string jsonl = hooks_.history ? std::move(verdict.jsonl) : "";
   if (finding_ && verdict.verdict != RunVerdict::kFailed) {

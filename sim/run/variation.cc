@@ -114,6 +114,18 @@ void Variation::leave_out(Draft& draft) {
 
 void Variation::leave_out_one(Draft& draft) { draft.drop_item(below(draft.size().items())); }
 
+void Variation::crowd_operations(Draft& draft) {
+  std::vector<ClientOperation>& operations = draft.operations;
+  const WorldTime last = operations.back().at;
+  const auto window = static_cast<uint64_t>(last - operations[below(operations.size() - 1)].at);
+  for (uint64_t count = 1 + below(operations.size() / 2); count > 0; --count)
+    draft.drop_item(draft.faults.size() + below(operations.size()));
+  std::vector<WorldTime> times(1 + below(operations.size()));
+  for (WorldTime& at : times) at = last - static_cast<WorldTime>(below(window + 1));
+  std::ranges::sort(times);
+  for (size_t i = 0; ClientOperation & op : std::span(operations).last(times.size())) op.at = times[i++];
+}
+
 // Begins soon after the start of the system, and may shorten the pauses between items. Short runs are cheap.
 void Variation::close_gaps(Draft& draft) {
   const WorldTime longest = percent(50) ? INT64_MAX : kOneSecond / 5 + static_cast<WorldTime>(below(4 * kOneSecond));

@@ -29,6 +29,9 @@ class Variation {
 
   // Leaves out at least one item; of a large plan, most items. The plan must not be empty.
   void leave_out(Draft& draft);
+  // Leaves out some operations, and gives the last few of the others new times close to each other. In a race, the
+  // first operations often only delay those that must overlap. The plan must have at least two operations.
+  void crowd_operations(Draft& draft);
   // Changes when things happen, but not what happens. A fault in which one of `ambushes` has ended may become that
   // ambush again, which finds its moment with any timing.
   void retime(Draft& draft, std::span<const FaultPtr> ambushes);

@@ -88,9 +88,10 @@ class Operations {
   uint32_t client() const { return client_.number; }     // from 1
   WorldTime now() const { return client_.world.now(); }  // one clock for all machines, for histories
 
-  // Calls `one` for each operation: at its planned time, or when the previous one has returned. Operations that have
-  // not begun when faults end are left out; then come the closing ones. `one` returns the reply as people should read
-  // it, or an error, after which the client goes on. Suspends. Never fails: the result is for the program to return.
+  // Calls `one` for each operation: at its planned time, or when the previous one has returned. Skips operations that
+  // are then overdue by more than WorkloadOf::pause. When faults end, the closing operations follow. `one` returns the
+  // reply as people should read it, or an error, after which the client goes on. Suspends. Never fails: the result is
+  // for the program to return.
   Result<void> perform(const std::function<Result<std::string>(const Operation&)>& one) const {
     client_.perform([&](std::string_view text) { return one(Words::read<Operation>(text).value()); });
     return {};

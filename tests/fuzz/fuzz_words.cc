@@ -2,8 +2,9 @@
 #include "sim/run/workload/words.h"
 #include "tests/fuzz/target.h"
 
+using namespace mneme;
 using fuzz::require;
-using mneme::sim::Words;
+using sim::Words;
 
 namespace {
 

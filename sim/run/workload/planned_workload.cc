@@ -136,7 +136,9 @@ Result<void> PlannedWorkload::run_client(Env& env, uint32_t number, const Builde
   auto perform_all = [&](const TextWorkload::Perform& one) {
     perform(env, clients_[number - 1], run, [&](std::string_view operation) {
       ++calls_;
-      return one(operation);
+      Result<std::string> reply = one(operation);
+      unknown_ += !reply && (reply.error().code == ErrorCode::kTimeout || reply.error().code == ErrorCode::kClosed);
+      return reply;
     });
   };
   return workload_.client(env, {number, run.world(), perform_all});
@@ -146,6 +148,8 @@ void PlannedWorkload::perform(Env& env, const ClientPlan& client, const Builder&
                               const TextWorkload::Perform& one) const {
   const World& world = run.world();
   for (const Item& item : client.items) {
+    // With a backlog, each operation would be needed for the timing of all later ones, and none could be left out.
+    if (world.now() > item.at + workload_.pause.count()) continue;
     sleep_until_world_time(env, world, item.at);
     if (world.now() >= run.faults_end()) break;
     call_and_log(env, one, item.text.words, item.nth);

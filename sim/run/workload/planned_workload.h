@@ -28,7 +28,8 @@ class PlannedWorkload {
   void add_to(RunPlan& plan) const;
   // The program of client `number`, from 1.
   Result<void> run_client(Env& env, uint32_t number, const Builder& run);
-  uint64_t calls() const { return calls_; }  // of all clients so far
+  uint64_t calls() const { return calls_; }      // of all clients so far
+  uint64_t unknown() const { return unknown_; }  // of these, the ones that ended with kTimeout or kClosed
 
  private:
   struct Item {
@@ -51,6 +52,7 @@ class PlannedWorkload {
   TextWorkload workload_;
   std::vector<ClientPlan> clients_;
   uint64_t calls_ = 0;
+  uint64_t unknown_ = 0;
 };
 
 }  // namespace mneme::sim
