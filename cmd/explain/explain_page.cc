@@ -36,7 +36,9 @@ class PageLines {
     for (const sim::Evidence& one : run.outcome.result.evidence)
       clients_.push_back(one.text.substr(0, one.text.find(' ')));
     for (const Step& step : story.steps)
-      if (step.kind == Step::Kind::kContext && clients_.size() < kMostClients) clients_.push_back(step.machine);
+      if (step.kind == Step::Kind::kContext && clients_.size() < kMostClients &&
+          std::ranges::count(clients_, step.machine) == 0)
+        clients_.push_back(step.machine);
     if (!clients_.empty()) return;
     // Clients have numbers; machines without one, such as an operator, only support the run.
     for (size_t actor = run.servers + 1; actor < run.machines.size() && clients_.size() < kMostClients; ++actor)

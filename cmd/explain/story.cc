@@ -51,7 +51,7 @@ void add_operation(const RecordedRun& run, const sim::Evidence& evidence, const 
   const std::string client = evidence.text.substr(0, space);
   const std::string call = space == evidence.text.npos ? evidence.text : evidence.text.substr(space + 1);
   const bool open = evidence.returned < evidence.called;
-  std::string returned = open                     ? call + ", which never returned"
+  std::string returned = open                     ? call + ", whose outcome is unknown"
                          : evidence.reply.empty() ? call + " returns"
                                                   : fmt::format("{} -> {}", call, evidence.reply);
   std::vector<Step> attempts;
