@@ -158,7 +158,7 @@ class Database {
 struct Request {
   enum Kind : uint8_t { kInsert, kReopen } kind = kInsert;
 
-  static Request draw(sim::Dice& dice) { return {dice.percent(95) ? kInsert : kReopen}; }
+  static Request draw(sim::Dice& dice) { return {dice.percent(90) ? kInsert : kReopen}; }
   void describe(sim::Words& words) { words.choice(kind, {"INSERT", "REOPEN"}); }
 
   Result<void> send(env::Stream& stream, std::string_view name) const {
@@ -198,9 +198,11 @@ struct Sqlite final : sim::System {
 
   void build(sim::Builder& b) override {
     b.servers("s", 1, [this, &b](Env& env, uint32_t) { return serve(b, env); });
-    sim::add_workload<Request>(b, {.draw = Request::draw, .closing = {{Request::kReopen}}, .client = send_requests});
+    sim::add_workload<Request>(
+        b, {.pause = 200ms, .draw = Request::draw, .closing = {{Request::kReopen}}, .client = send_requests});
   }
 
+  // A row takes more than a page, and the log is short, so a few rows suffice for page splits and checkpoints.
   Result<void> serve(sim::Builder& b, Env& env) {
     const bool rewrite = b.option("rewrite") != 0;
     std::optional<Database> database;
@@ -213,7 +215,7 @@ struct Sqlite final : sim::System {
       if (request->kind == Request::kReopen)
         TRY(open_and_check(b, database.emplace(env, rewrite)));
       else
-        rows = std::stoull(TRY(database->run("INSERT INTO rows (content) VALUES (zeroblob(300)) RETURNING id")));
+        rows = std::stoull(TRY(database->run("INSERT INTO rows (content) VALUES (zeroblob(5000)) RETURNING id")));
       (void)request->send(*stream, "done");  // the client may have gone
     }
   }
@@ -221,7 +223,7 @@ struct Sqlite final : sim::System {
   Result<void> open_and_check(sim::Builder& b, Database& database) const {
     // In exclusive mode, SQLite needs no memory that is shared between processes for its write-ahead log.
     TRY(database.run(b.option("wal") ? "PRAGMA locking_mode=EXCLUSIVE; PRAGMA journal_mode=WAL" : ""));
-    TRY(database.run(fmt::format("PRAGMA synchronous={}; PRAGMA wal_autocheckpoint=20", b.option("synchronous"))));
+    TRY(database.run(fmt::format("PRAGMA synchronous={}; PRAGMA wal_autocheckpoint=8", b.option("synchronous"))));
     TRY(database.run("CREATE TABLE IF NOT EXISTS rows (id INTEGER PRIMARY KEY, content)"));
     const std::string state = TRY(database.run("PRAGMA integrity_check(1)"));
     if (state != "ok") b.violated("integrity", state.substr(state.rfind('\n') + 1));

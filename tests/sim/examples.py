@@ -54,6 +54,15 @@ def build(folder):
     return programs
 
 
+def first_failing_seed(program, bug, violated, cases):
+    """A bug may violate several properties: SQLite without syncs also corrupts its file."""
+    for seed in map(str, range(1, 401)):
+        done = run(program, "sim", "--set", bug, "--seed", seed, "--json", "--out", cases)
+        if any(failure["property"] == violated for failure in report_of(done)["failures"]):
+            return seed
+    sys.exit(f"no seed of {program} violates {violated} with {bug}")
+
+
 def check_small_case(program, case):
     """At most five operations lead to the violation, the closing ones included, and each message has a name."""
     done = run(program, "explain", case, "--json")
@@ -92,7 +101,8 @@ def main():
             program, cases = f"{programs}/{name}", f"{folder}/cases"
             correct = run(program, "sim", "--verify", "--seeds", "1..100", "-j", "2", "--out", cases)
             require(correct.returncode == 0 and "100 passed" in correct.stdout, f"{name} is correct", correct)
-            wrong = run(program, "sim", "--set", bug, "--seeds", "1..400", "--out", cases)
+            seed = first_failing_seed(program, bug, violated, cases)
+            wrong = run(program, "sim", "--set", bug, "--seed", seed, "--out", cases)
             require(wrong.returncode == VIOLATED and violated in wrong.stdout, f"the bug of {name} is found", wrong)
             command = re.search(r"replay   (\S+ replay (\S+))\n", wrong.stdout)
             require(command and command[2].startswith(cases), "a case file is written", wrong)
