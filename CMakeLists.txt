@@ -247,6 +247,10 @@ target_link_libraries(mneme PRIVATE mneme_http mneme_harness mneme_scenarios mne
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   find_library(SECCOMP seccomp REQUIRED)  # the names of system calls
   mneme_library(mneme_guest sim/guest OPTIMISE -O1 DEPENDS mneme_run mneme_protocol ${SECCOMP})
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/guest/clients/helper.py)
+  file(READ sim/guest/clients/helper.py helper)
+  file(CONFIGURE OUTPUT generated/python_helper.inc CONTENT [[R"text(@helper@)text"]] @ONLY)
+  target_include_directories(mneme_guest PRIVATE ${PROJECT_BINARY_DIR}/generated)
   target_link_libraries(mneme PRIVATE mneme_guest)
 endif()
 mneme_command_code(mneme)

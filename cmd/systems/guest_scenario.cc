@@ -4,16 +4,10 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <filesystem>
 #include <list>
 
-#include "cmd/input/toml_file.h"
-#include "core/base/limits.h"
-#include "core/base/text.h"
-
 #ifdef __x86_64__
-#include "sim/guest/scenario.h"
-#include "sim/world/ip.h"
+#include "cmd/systems/guest_reader.h"
 
 namespace mneme::cmd {
 
@@ -21,207 +15,100 @@ namespace {
 
 namespace guest = sim::guest;
 
-constexpr int64_t kMostGuests = 60;      // machines
-constexpr size_t kMostListTexts = 1000;  // mounts, setup commands, or nodes of the clients
-// Each machine has its own copy of its command, variables and files. This limits all copies together.
-constexpr size_t kMostGuestTextBytes = 128 * limits::kMiB;
-
 class GuestParser {
  public:
-  explicit GuestParser(const std::string& where) : where_(where) {}
+  explicit GuestParser(GuestReader reader) : reader_(std::move(reader)) {}
 
   Result<guest::Scenario> parse(const toml::table& file) {
-    guest::Scenario scenario{.what = file["what"].value_or("")};
-    for (const std::string& path : TRY(texts(file, "mounts"))) {
-      std::error_code error;
-      mounts_.push_back(std::filesystem::canonical(std::filesystem::path(where_).parent_path() / path, error));
-      if (error) return wrong(*file.get("mounts"), fmt::format("cannot mount {}: {}", path, error.message()));
+    scenario_.what = file["what"].value_or("");
+    scenario_.needs = TRY(reader_.named_texts(file, "needs"));
+    scenario_.loses_power = !file["faults"] || (file["faults"]["power_losses"] && file["faults"]["power_losses"] != 0);
+    scenario_.damages_disk = file.contains("faults");
+    const toml::table& machines = *file["machine"].as_table();
+    for (const auto& [name, node] : machines) TRY(read_group(machines, name.str()));
+    if (const toml::table* setup = TRY(reader_.section(file, "setup", {"run", "once", "files", "env"}))) {
+      scenario_.setup_once = TRY(read_setup(*setup, "once"));
+      scenario_.setup = TRY(read_setup(*setup, "run"));
     }
-    scenario.loses_power = !file["faults"] || (file["faults"]["power_losses"] && file["faults"]["power_losses"] != 0);
-    scenario.damages_disk = file.contains("faults");
-    TRY(read_servers(*TRY(section(file, "machine", {})), scenario));
-    if (const toml::table* setup = TRY(section(file, "setup", {"run"})))
-      for (const std::string& line : TRY(texts(*setup, "run")))
-        scenario.setup.push_back(TRY(command(*setup, line, {})));
-    if (const toml::table* clients =
-            TRY(section(file, "clients", {"protocol", "nodes", "port", "count", "run", "files", "env"})))
-      TRY(read_clients(*clients, scenario));
-    const toml::table none, *given = TRY(section(file, "properties", {})), &properties = given ? *given : none;
-    scenario.acknowledged_writes_survive = TRY(value(properties, "acknowledged_writes_survive", false));
-    scenario.linearizable = TRY(value(properties, "linearizable", !scenario.acknowledged_writes_survive));
-    if (scenario.acknowledged_writes_survive && scenario.resp_clients == 0)
-      return wrong(properties, "acknowledged_writes_survive needs [clients] with protocol = \"resp\"");
-    if (const std::string line = TRY(value<std::string>(properties, "after_healing", "")); !line.empty())
-      scenario.after_healing = TRY(command(properties, line, {}));
-    return scenario;
+    TRY(read_guest_clients(reader_, file, scenario_));
+    const toml::table none, *properties = TRY(reader_.section(file, "properties", {}));
+    TRY(read_properties(properties ? *properties : none));
+    TRY(read_model(properties ? *properties : none));
+    return std::move(scenario_);
   }
 
  private:
-  using Values = std::map<std::string, std::string>;  // of the placeholders, by name
-
-  std::unexpected<Error> wrong(const toml::node& node, std::string_view what) const {
-    return fail(ErrorCode::kInvalid, fmt::format("{}:{}: {}", where_, node.source().begin.line, what));
-  }
-
-  // Null: there is no such section. `keys`: all that it may have; empty: any.
-  Result<const toml::table*> section(const toml::table& table, std::string_view name,
-                                     std::vector<std::string_view> keys) const {
-    const toml::node* node = table.get(name);
-    if (!node) return nullptr;
-    if (!node->is_table()) return wrong(*node, fmt::format("{} must be a section or a table", name));
-    for (const auto& [key, inner] : *node->as_table())
-      if (!keys.empty() && std::ranges::count(keys, key.str()) == 0)
-        return wrong(inner, fmt::format("unknown key '{}'; known are: {}", key.str(), fmt::join(keys, ", ")));
-    return node->as_table();
-  }
-
-  template <class T>
-  Result<T> value(const toml::table& table, std::string_view key, T missing) const {
-    const toml::node* node = table.get(key);
-    if (!node) return missing;
-    if (const auto given = node->value_exact<T>()) return *given;
-    return wrong(*node,
-                 fmt::format("{} must be {}", key, std::is_same_v<T, bool> ? "true or false" : "text in quotes"));
-  }
-
-  Result<int64_t> number(const toml::table& table, std::string_view key, int64_t missing, int64_t highest) const {
-    const int64_t given = table.contains(key) ? table[key].value_exact<int64_t>().value_or(0) : missing;
-    if (given >= 1 && given <= highest) return given;
-    return wrong(table.contains(key) ? *table.get(key) : table,
-                 fmt::format("{} must be a whole number from 1 to {}", key, highest));
-  }
-
-  Result<std::vector<std::string>> texts(const toml::table& table, std::string_view key) const {
-    std::vector<std::string> all;
-    const toml::node* node = table.get(key);
-    if (!node) return all;
-    const toml::array* list = node->as_array();
-    if (!list || !(list->empty() || list->is_homogeneous<std::string>()))
-      return wrong(*node, fmt::format("{} must be a list of texts in quotes", key));
-    if (list->size() > kMostListTexts)
-      return wrong(*node, fmt::format("{} has {} entries; the limit is {}", key, list->size(), kMostListTexts));
-    for (const toml::node& one : *list) all.push_back(one.value_or(""));
-    return all;
-  }
-
-  Result<uint32_t> server_named(const toml::node& node, std::string_view name) const {
-    const auto found = std::ranges::find(servers_, name);
-    if (found != servers_.end()) return static_cast<uint32_t>(found - servers_.begin() + 1);
-    return wrong(node, fmt::format("there is no machine '{}'; the machines are {}", name, fmt::join(servers_, ", ")));
-  }
-
-  Result<void> count_text(const toml::node& node, size_t bytes) const {
-    text_bytes_ += bytes;
-    if (text_bytes_ <= kMostGuestTextBytes) return {};
-    return wrong(node, fmt::format("the commands and files of all machines together are larger than the limit of {} "
-                                   "MiB; put large files in a folder, and name it in mounts",
-                                   kMostGuestTextBytes / limits::kMiB));
-  }
-
-  // Replaces {r1.ip} and the machine's own placeholders. Other braces, and ${n}, stay.
-  Result<std::string> filled(const toml::node& node, const std::string& text, const Values& own) const {
-    std::string out;
-    size_t copied = 0;  // bytes of `text`
-    for (size_t at = 0; (at = text.find('{', at)) != text.npos; ++at) {
-      const size_t end = text.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789.", at + 1);
-      if (end == text.npos || text[end] != '}' || (at > 0 && text[at - 1] == '$')) continue;
-      const std::string name = text.substr(at + 1, end - at - 1);
-      if (!own.contains(name) && !name.ends_with(".ip")) continue;
-      out.append(text, copied, at - copied);
-      out += own.contains(name)
-                 ? own.at(name)
-                 : sim::ip::Address::of_machine(TRY(server_named(node, name.substr(0, name.size() - 3)))).text();
-      copied = end + 1;
-    }
-    out.append(text, copied);
-    TRY(count_text(node, std::max(out.size(), text.size())));
-    return out;
-  }
-
-  Result<Values> named_texts(const toml::table& table, std::string_view key, const Values& own) const {
-    Values all;
-    if (const toml::table* given = TRY(section(table, key, {})))
-      for (const auto& [name, node] : *given) {
-        TRY(count_text(node, name.str().size() + sizeof(Values::value_type)));
-        all[std::string(name.str())] = TRY(filled(node, TRY(value<std::string>(*given, name.str(), "")), own));
-      }
-    return all;
-  }
-
-  Result<guest::Command> command(const toml::table& table, const std::string& line, const Values& own) const {
-    for (const std::string& mount : mounts_) TRY(count_text(table, mount.size()));
-    guest::Command made{.mounts = mounts_};
-    made.line = TRY(filled(table.contains("run") ? *table.get("run") : table, line, own));
-    made.descriptors = static_cast<uint64_t>(TRY(number(table, "descriptors", 1024, 1 << 20)));
-    Values variables = TRY(named_texts(table, "env", own));
-    variables.try_emplace("PATH", "/run/bin:/usr/bin:/usr/sbin:/bin:/sbin:/usr/local/bin");
-    for (const auto& [name, text] : variables) made.environment.push_back(name + "=" + text);
-    return made;
-  }
-
-  // `first`: the number of the first of these machines in the world.
-  Result<std::vector<guest::Program>> programs(const toml::table& table, std::string_view prefix, uint32_t first,
-                                               int64_t count) const {
-    const std::string line = TRY(value<std::string>(table, "run", ""));
-    if (line.empty()) return wrong(table, "run is missing: the command that these machines execute");
-    std::vector<guest::Program> all;
-    for (uint32_t n = 1; n <= count; ++n) {
-      const Values own{{"n", std::to_string(n)},
-                       {"name", fmt::format("{}{}", prefix, n)},
-                       {"ip", sim::ip::Address::of_machine(first + n - 1).text()}};
-      guest::Program& program = all.emplace_back();
-      program.command = TRY(command(table, line, own));
-      program.files = TRY(named_texts(table, "files", own));
-      for (const auto& [name, text] : program.files)
-        if (name.contains('/') || !env::check_path(name, false))
-          return wrong(*table.get("files"), fmt::format("'{}' is not the name of a file without a folder", name));
-    }
-    return all;
-  }
-
-  Result<void> read_servers(const toml::table& machines, guest::Scenario& scenario) {
-    if (machines.empty()) return wrong(machines, "machines need a name: write [machine.NAME]");
-    for (const auto& [key, node] : machines) {
-      const std::string_view prefix = key.str();
-      if (!node.is_table() || prefix.empty() || prefix.size() > 20 || prefix == "c" || prefix == "admin" ||
-          !std::ranges::all_of(prefix, [](char c) { return c >= 'a' && c <= 'z'; }))
-        return wrong(node, "write [machine.NAME], with up to 20 small letters other than 'c' and 'admin' as the name");
-      TRY(section(machines, prefix, {"count", "run", "files", "env", "restart", "descriptors"}));
-      const int64_t count = TRY(number(*node.as_table(), "count", 1, kMostGuests - std::ssize(servers_)));
-      for (int64_t n = 1; n <= count; ++n) servers_.push_back(fmt::format("{}{}", prefix, n));
-    }
-    for (const auto& [key, node] : machines) {
-      const toml::table& table = *node.as_table();
-      const std::string restart = TRY(value<std::string>(table, "restart", "always"));
-      if (restart != "always" && restart != "never")
-        return wrong(*table.get("restart"), "restart must be \"always\" or \"never\"");
-      const std::string prefix(key.str());
-      auto all = TRY(programs(table, prefix, *server_named(node, prefix + "1"), table["count"].value_or(1)));
-      scenario.servers.push_back({prefix, std::move(all), restart == "always"});
+  Result<void> read_group(const toml::table& machines, std::string_view name) {
+    const toml::table& table = *TRY(reader_.section(
+        machines, name, {"count", "run", "prepare", "files", "env", "restart", "listens", "descriptors"}));
+    const std::map<std::string, guest::Restart> restarts{{"after-faults", guest::Restart::kAfterFaults},
+                                                         {"always", guest::Restart::kAlways},
+                                                         {"never", guest::Restart::kNever}};
+    const auto restart = restarts.find(TRY(reader_.text(table, "restart", "after-faults")));
+    if (restart == restarts.end())
+      return reader_.wrong(*table.get("restart"), R"(restart must be "after-faults", "always" or "never")");
+    const std::string run = TRY(reader_.text(table, "run")), prepare = TRY(reader_.text(table, "prepare"));
+    for (int64_t left = table["count"].value_or(1); left > 0; --left) {
+      guest::Server& server = scenario_.servers.emplace_back();
+      const auto machine = static_cast<uint32_t>(scenario_.servers.size());
+      server.group = name;
+      server.restart = restart->second;
+      server.program = TRY(reader_.program(table, run, machine));
+      if (!prepare.empty()) server.prepare = TRY(reader_.program(table, prepare, machine)).command;
+      if (table.contains("listens")) server.listens = TRY(reader_.flag(table, "listens", false));
     }
     return {};
   }
 
-  Result<void> read_clients(const toml::table& clients, guest::Scenario& scenario) const {
-    const int64_t count = TRY(number(clients, "count", 3, kMostGuests + 2 - std::ssize(servers_)));
-    if (clients.contains("run") && !clients.contains("protocol")) {
-      scenario.client_programs = TRY(programs(clients, "c", static_cast<uint32_t>(servers_.size() + 1), count));
-      return {};
+  Result<std::vector<guest::Program>> read_setup(const toml::table& setup, std::string_view key) {
+    std::vector<guest::Program> programs;
+    for (const std::string& line : TRY(reader_.texts(setup, key)))
+      programs.push_back(TRY(reader_.program(setup, line)));
+    return programs;
+  }
+
+  Result<void> read_properties(const toml::table& properties) {
+    const bool survive = TRY(reader_.flag(properties, "acknowledged_writes_survive", false));
+    scenario_.acknowledged_writes_survive = survive;
+    scenario_.linearizable = TRY(reader_.flag(properties, "linearizable", !survive || properties.contains("model")));
+    if (scenario_.clients.count == 0 && (survive || properties.contains("model")))
+      return reader_.wrong(properties, "acknowledged_writes_survive and model need the section [clients]");
+    if (const std::string line = TRY(reader_.text(properties, "after_healing")); !line.empty())
+      scenario_.after_healing = TRY(reader_.program(properties, line));
+    for (const uint32_t machine : TRY(reader_.servers_in(properties, "may_fail"))) {
+      scenario_.servers[machine - 1].restart = guest::Restart::kAlways;
+      scenario_.servers[machine - 1].listens = false;
     }
-    if (clients["protocol"] != "resp" || clients.contains("run"))
-      return wrong(clients, "clients need either protocol = \"resp\" or a command in run");
-    scenario.resp_clients = static_cast<uint32_t>(count);
-    const auto port = static_cast<uint16_t>(TRY(number(clients, "port", 6379, UINT16_MAX)));
-    const std::vector<std::string> nodes = TRY(texts(clients, "nodes"));
-    for (const std::string& node : nodes) TRY(server_named(*clients.get("nodes"), node));
-    for (const std::string& node : nodes.empty() ? servers_ : nodes) scenario.resp_nodes.push_back({node, port});
     return {};
   }
 
-  const std::string& where_;
-  std::vector<std::string> mounts_;
-  std::vector<std::string> servers_;  // names, from machine 1 on
-  mutable size_t text_bytes_ = 0;     // so far; see kMostGuestTextBytes
+  Result<void> read_model(const toml::table& properties) {
+    check::BuiltInModel model;
+    model.name = TRY(reader_.text(properties, "model", "register"));
+    model.consistency = TRY(reader_.text(properties, "consistency"));
+    model.overdrafts = TRY(reader_.flag(properties, "overdrafts", false));
+    model.total = properties["total"].value_exact<int64_t>();
+    if (properties.contains("total") && !model.total)
+      return reader_.wrong(*properties.get("total"), "total must be a whole number");
+    const toml::node& line = properties.contains("model") ? *properties.get("model") : properties;
+    if (std::ranges::count(check::model_names(), model.name) == 0)
+      return reader_.wrong(line, fmt::format("model must be one of: {}", fmt::join(check::model_names(), ", ")));
+    if (model.name == "register" || model.name == "kv") {
+      if (model.consistency.empty() && !model.total && !model.overdrafts) return {};
+      return reader_.wrong(line, "consistency, total and overdrafts need a model other than register and kv");
+    }
+    if (scenario_.clients.programs.empty())
+      return reader_.wrong(line, "the built-in clients only write and read keys; this model needs a client program");
+    if (scenario_.acknowledged_writes_survive && model.name != "queue" && model.name != "set")
+      return reader_.wrong(line, "acknowledged_writes_survive goes only with the models register, kv, set and queue");
+    const Result<check::BuiltInModel> resolved = check::resolve(model);
+    if (!resolved) return reader_.wrong(line, resolved.error().message);
+    scenario_.model = *resolved;
+    return {};
+  }
+
+  GuestReader reader_;
+  guest::Scenario scenario_;
 };
 
 }  // namespace
@@ -229,7 +116,8 @@ class GuestParser {
 Result<GuestScenario> load_guest_scenario(const std::string& where, std::string_view text) {
   static std::list<sim::SystemKind> systems;  // recipes point to them
   const toml::table file = TRY(parse_toml(where, std::string(text)));
-  const sim::SystemKind& system = systems.emplace_back(guest::system_of(TRY(GuestParser(where).parse(file))));
+  GuestParser parser(TRY(GuestReader::open(where, file)));
+  const sim::SystemKind& system = systems.emplace_back(guest::system_of(TRY(parser.parse(file))));
   sim::Options options(*system.options);
   for (size_t i = 0; i < system.options->size() && file.contains("faults"); ++i)
     if (const sim::OptionSpec& spec = (*system.options)[i]; spec.section == "faults" && spec.unit.empty())
@@ -240,8 +128,9 @@ Result<GuestScenario> load_guest_scenario(const std::string& where, std::string_
   TRY(options.set("file_system", "ext4"));
   return GuestScenario{&system,
                        std::move(options),
-                       {"machine", "mounts", "setup", "clients", "properties.linearizable",
-                        "properties.acknowledged_writes_survive", "properties.after_healing"}};
+                       {"machine", "mounts", "needs", "strict", "setup", "clients", "properties.linearizable",
+                        "properties.acknowledged_writes_survive", "properties.after_healing", "properties.may_fail",
+                        "properties.model", "properties.consistency", "properties.total", "properties.overdrafts"}};
 }
 
 }  // namespace mneme::cmd

@@ -1,161 +1,102 @@
 #include "sim/guest/scenario.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <glob.h>
 
-#include "sim/guest/guest.h"
-#include "sim/guest/printed_history.h"
-#include "sim/guest/resp_clients.h"
-#include "sim/world/network.h"
+#include <algorithm>
+
+#include "sim/guest/system/guests.h"
+#include "sim/guest/system/preparation.h"
 
 namespace mneme::sim::guest {
 
 namespace {
 
 constexpr OptionSpec kGuestOptions[] = {
-    {"workload", "rate", "", 1, 100'000, 50, 50, "commands per second, of all RESP clients together"},
-    {"workload", "keys", "", 1, 100'000, 3, 8, "keys that the RESP clients share"},
-    {"properties", "settle", "ms", 0, 600'000, 0, 0, "time from the healing to the checks; part of heal_timeout"},
+    {"workload", "rate", "", 1, 100'000, 50, 50, "operations per second, of all clients with a protocol together"},
+    {"workload", "keys", "", 1, 100'000, 3, 8, "keys that these clients share"},
+    {"workload", "timeout", "ms", 1, 600'000, 2000, 2000, "time after which these clients give up an operation"},
+    {"properties", "settle", "ms", 0, 600'000, 0, 0, "time from the end of the clients to the last checks"},
+    {"properties", "setup_timeout", "ms", 1, 3'600'000, 60'000, 60'000, "limit of each step of the setup"},
+    {"properties", "recovery", "ms", 0, 600'000, 10'000, 10'000, "time after a fault in which a server may end"},
     {"faults", "power_losses", "", 0, 0, 0, 0, "not listed in the scenario"},  // only without Scenario::loses_power
 };
-constexpr Duration kRetryPause = 500ms;
 
-class Guests final : public System {
- public:
-  // `trouble` receives the reason why the run means nothing, if there is one.
-  Guests(const Scenario& scenario, std::optional<Error>& trouble) : scenario_(scenario), trouble_(trouble) {}
+// `sign`: as in Scenario::needs.
+bool is_installed(const std::string& sign) {
+  std::string folders(kDefaultPath);
+  std::ranges::replace(folders, ':', ',');
+  const std::string pattern = sign.starts_with('/') ? sign : fmt::format("{{{}}}/{}", folders, sign);
+  glob_t paths{};
+  const bool found = ::glob(pattern.c_str(), GLOB_BRACE | GLOB_NOSORT, nullptr, &paths) == 0;
+  ::globfree(&paths);
+  return found;
+}
 
-  void build(Builder& b) override {
-    builder_ = &b;
-    if (scenario_.damages_disk) b.may_damage(1);
-    resp_.emplace(scenario_, b);
-    for (const ServerGroup& group : scenario_.servers) {
-      servers_ += static_cast<uint32_t>(group.programs.size());
-      b.servers(group.prefix, std::ssize(group.programs),
-                [this, &group](Env& env, uint32_t n) { return serve(env, group, n); });
-    }
-    b.clients("c", scenario_.resp_clients + std::ssize(scenario_.client_programs),
-              [this](Env& env, uint32_t n) { return work(env, n); });
-    b.clients("admin", 1, [this](Env& env, uint32_t) { return set_up(env), check(env), Result<void>(); });
+Result<void> check_packages(const Scenario& scenario) {
+  std::vector<std::string_view> packages, signs;
+  for (const auto& [package, sign] : scenario.needs) {
+    if (is_installed(sign)) continue;
+    packages.push_back(package);
+    signs.push_back(sign);
   }
+  if (packages.empty()) return {};
+  return fail(ErrorCode::kUnsupported, fmt::format("this scenario needs {}; on Debian, run `apt install {}`",
+                                                   fmt::join(signs, " and "), fmt::join(packages, " ")));
+}
 
-  Verdict judge() override {
-    const Result<check::History> history = scenario_.client_programs.empty() ? resp_->history() : printed_.history();
-    if (!history) return note(history.error()), Verdict::holds();
-    Verdict verdict = resp_->survival();
-    if (verdict.verdict == RunVerdict::kPassed && scenario_.linearizable) verdict = linearizable(*history);
-    auto count = [&](check::Outcome outcome) {
-      return static_cast<uint64_t>(std::ranges::count(history->operations, outcome, &check::Operation::outcome));
-    };
-    if (verdict.verdict == RunVerdict::kPassed && has_clients() && count(check::Outcome::kOk) == 0)
-      verdict = {.verdict = RunVerdict::kInconclusive,
-                 .property = "clients",
-                 .summary = "no operation of a client has succeeded; `replay -v` shows the output of all programs"};
-    verdict.operations = history->operations.size();
-    verdict.unknown = count(check::Outcome::kUnknown);
-    verdict.history = std::make_shared<check::History>(*history);
-    return verdict;
+// The runs of one scenario.
+class ScenarioRuns {
+ public:
+  explicit ScenarioRuns(Scenario scenario)
+      : scenario_(std::move(scenario)),
+        preparation_(kind_of([this] { return make_preparation(scenario_, disks_, trouble_); })),
+        guests_(kind_of([this] { return make_guests(scenario_, disks_, trouble_); })) {}
+  ScenarioRuns(const ScenarioRuns&) = delete;
+
+  const SystemKind& kind() const { return guests_; }
+
+  Result<RunResult> run(const Recipe& recipe, const RunHooks& hooks) {
+    TRY(check_packages(scenario_));
+    if (needs_preparation(scenario_)) {
+      Result<RunResult> prepared;
+      // A preparation that fails takes the place of the run, so that `replay` shows its trace.
+      if (!disks_.fill_once([&] { prepared = prepare(recipe, {}); }))
+        return hooks.recorder || hooks.begins ? prepare(recipe, hooks) : prepared;
+    }
+    return run(guests_, recipe, hooks);
   }
 
  private:
-  bool has_clients() const { return scenario_.resp_clients > 0 || !scenario_.client_programs.empty(); }
-  WorldTime now() const { return builder_->world().now(); }
-  void note(Error error) {
-    if (!trouble_) trouble_ = std::move(error);
+  SystemKind kind_of(std::function<std::unique_ptr<System>()> make) const {
+    const auto options = std::span(kGuestOptions).first(std::size(kGuestOptions) - (scenario_.loses_power ? 1 : 0));
+    SystemKind kind = sim::system_of(std::string(kSystemName), scenario_.what, options, std::move(make));
+    kind.has_guests = true;
+    return kind;
   }
 
-  // After trouble, suspends until the run ends.
-  Exit run(Env& env, const Command& command, const std::function<void(std::string_view)>& on_line = {}) {
-    if (!tracer_) tracer_.emplace();
-    if (!trouble_) {
-      auto exit = run_guest(env, builder_->own_machine(), *tracer_, command, on_line);
-      if (exit) return *exit;
-      note(std::move(exit).error());
-    }
-    for (;;) env.clock.sleep_for(env.scheduler, 1h);
+  Result<RunResult> run(const SystemKind& kind, const Recipe& recipe, const RunHooks& hooks) {
+    trouble_.reset();
+    const Result<RunResult> result = kind.run(recipe, hooks);
+    return trouble_ ? result_after(*trouble_) : result;
   }
 
-  Result<void> write_files(Env& env, const Program& program) {
-    for (const auto& [name, text] : program.files)
-      if (!builder_->own_machine().disk().contains(name)) TRY(env::replace_file(env.disk, "", name, as_bytes(text)));
-    return {};
+  // Takes only the time limit from `asked`, so the disks are the same for all recipes.
+  Result<RunResult> prepare(const Recipe& asked, const RunHooks& hooks) {
+    Recipe calm = preparation_.recipe();
+    const OptionTable& table = *preparation_.options;
+    for (size_t i = 0; i < table.size(); ++i) calm.options.fix(table[i].name, table[i].benign());
+    calm.options.fix("setup_timeout", asked.options.range("setup_timeout").to);
+    calm.edits.end = 0;
+    return run(preparation_, calm, hooks);
   }
 
-  Result<void> serve(Env& env, const ServerGroup& group, uint32_t n) {
-    const Program& program = group.programs[n - 1];
-    TRY(write_files(env, program));
-    const Exit exit = run(env, program.command);
-    // A server that ends with kIo is started again (sim/run/system.h).
-    return fail(group.restarts ? ErrorCode::kIo : ErrorCode::kInvalid, "the program " + exit.text);
-  }
-
-  Result<void> work(Env& env, uint32_t n) {
-    while (!is_set_up_ && now() < builder_->faults_end()) env.clock.sleep_for(env.scheduler, 50ms);
-    if (scenario_.client_programs.empty()) return resp_->run(env, n), Result<void>();
-    const Program& program = scenario_.client_programs[n - 1];
-    TRY(write_files(env, program));
-    return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
-      scope.spawn_daemon("client program", [&]() -> Result<void> {
-        const Exit exit = run(env, program.command, [&](std::string_view line) {
-          if (auto added = printed_.add(n, line, now()); !added) note(added.error());
-        });
-        if (exit.code != 0) return fail(ErrorCode::kInvalid, "the program " + exit.text);
-        return {};
-      });
-      while (now() < builder_->faults_end()) env.clock.sleep_for(env.scheduler, 100ms);
-    });
-  }
-
-  // Repeats `attempt`, which returns why it has failed, until it succeeds. Reports a violation if that takes until
-  // shortly before the end of the run.
-  void insist(Env& env, std::string property, const std::function<std::optional<std::string>()>& attempt) {
-    const WorldTime end = builder_->faults_end() + builder_->option("heal_timeout") * kMillisecond * 9 / 10;
-    std::optional<std::string> why = "the first attempt has not ended";
-    (void)fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
-      scope.spawn_daemon("time limit", [&] {
-        while (now() < end) env.clock.sleep_for(env.scheduler, 50ms);
-        scope.cancel();
-      });
-      while ((why = attempt())) env.clock.sleep_for(env.scheduler, kRetryPause);
-    });
-    if (why) builder_->violated(std::move(property), *why);
-  }
-
-  void insist(Env& env, std::string property, const Command& command) {
-    insist(env, std::move(property), [&]() -> std::optional<std::string> {
-      const Exit exit = run(env, command);
-      return exit.code == 0 ? std::nullopt : std::optional(fmt::format("`{}` {}", command.line, exit.text));
-    });
-  }
-
-  void set_up(Env& env) {
-    constexpr WorldTime kMostWait = 5000 * kMillisecond;  // some programs never listen
-    const Network& network = builder_->own_machine().world().network();
-    for (uint32_t server = 1; server <= servers_; ++server)
-      while (network.open_listeners(server) == 0 && now() < std::min(kMostWait, builder_->faults_end()))
-        env.clock.sleep_for(env.scheduler, 10ms);
-    for (const Command& command : scenario_.setup) insist(env, "setup", command);
-    is_set_up_ = true;
-  }
-
-  void check(Env& env) {
-    while (now() < builder_->faults_end() + builder_->option("settle") * kMillisecond)
-      env.clock.sleep_for(env.scheduler, 100ms);
-    if (scenario_.after_healing) insist(env, "after healing", *scenario_.after_healing);
-    if (scenario_.resp_clients == 0) return;
-    insist(env, "liveness", [&]() -> std::optional<std::string> {
-      if (resp_->read_back(env)) return {};
-      return "no node accepts a write and answers reads after everything was healed";
-    });
-  }
-
-  const Scenario& scenario_;
-  std::optional<Error>& trouble_;
-  Builder* builder_ = nullptr;
-  uint32_t servers_ = 0;
-  std::optional<Tracer> tracer_;  // made with the first guest: build() is also called for a plan, outside of a run
-  std::optional<RespClients> resp_;
-  PrintedHistory printed_;
-  bool is_set_up_ = false;
+  const Scenario scenario_;
+  PreparedDisks disks_;
+  std::optional<Error> trouble_;  // see Launcher
+  const SystemKind preparation_;
+  const SystemKind guests_;
 };
 
 }  // namespace
@@ -165,18 +106,10 @@ Result<RunResult> result_after(const Error& trouble) {
   return RunResult{.verdict = RunVerdict::kInconclusive, .property = "CPU time", .summary = trouble.message};
 }
 
-SystemKind system_of(Scenario given) {
-  const auto scenario = std::make_shared<const Scenario>(std::move(given));
-  const auto trouble = std::make_shared<std::optional<Error>>();
-  const auto options = std::span(kGuestOptions).first(std::size(kGuestOptions) - (scenario->loses_power ? 1 : 0));
-  SystemKind kind = sim::system_of(std::string(kSystemName), scenario->what, options,
-                                   [=] { return std::make_unique<Guests>(*scenario, *trouble); });
-  kind.has_guests = true;
-  kind.run = [trouble, run = std::move(kind.run)](const Recipe& recipe, const RunHooks& hooks) -> Result<RunResult> {
-    trouble->reset();
-    Result<RunResult> result = run(recipe, hooks);
-    return *trouble ? result_after(**trouble) : result;
-  };
+SystemKind system_of(Scenario scenario) {
+  const auto runs = std::make_shared<ScenarioRuns>(std::move(scenario));
+  SystemKind kind = runs->kind();
+  kind.run = [runs](const Recipe& recipe, const RunHooks& hooks) { return runs->run(recipe, hooks); };
   return kind;
 }
 

@@ -1,19 +1,22 @@
-// A system under test that consists of stock programs (guest.h), as a scenario file describes it (docs/ANY-PROGRAM.md).
+// A system under test that consists of stock programs (guest.h), as a scenario file describes it (docs/SCENARIOS.md).
 //
-// The machines of a run, in this order: the servers, the clients c1, c2..., and admin1. When the servers listen, admin1
-// runs the setup commands; then the clients begin. After the faults, admin1 checks the properties.
+// The machines of a run, in this order: the servers, the clients c1, c2..., and admin1, which leads through the run
+// (system/guests.h).
 #pragma once
 
 #include <map>
 #include <string>
 #include <vector>
 
+#include "sim/check/models/built_in.h"
+#include "sim/guest/clients/http.h"
 #include "sim/guest/sandbox.h"
 #include "sim/run/run.h"
 
 namespace mneme::sim::guest {
 
 inline constexpr std::string_view kSystemName = "guest";
+inline constexpr std::string_view kDefaultPath = "/run/bin:/usr/bin:/usr/sbin:/bin:/sbin:/usr/local/bin";
 
 // What one machine runs.
 struct Program {
@@ -21,31 +24,44 @@ struct Program {
   std::map<std::string, std::string> files;  // by name: written durably to /data at each start, unless they are there
 };
 
-// Machines with the names prefix + number, from 1.
-struct ServerGroup {
-  std::string prefix;
-  std::vector<Program> programs;
-  bool restarts = true;  // after the program has ended by itself; otherwise that is a failure
+// When a program that has ended by itself is started again. Otherwise its end is a failure.
+enum class Restart : uint8_t { kAfterFaults, kAlways, kNever };
+
+struct Server {
+  std::string group;  // its machines follow each other, and have the names group + number, from 1
+  Program program;
+  std::optional<Command> prepare = {};  // fills an empty disk
+  Restart restart = Restart::kAfterFaults;
+  std::optional<bool> listens = {};  // whether the server has started only when it listens; nothing: see Servers
+};
+
+struct ClientGroup {
+  uint32_t count = 0;
+  std::vector<Program> programs;     // each prints its history (clients/history.h); empty: the clients are built in
+  std::optional<Command> read_back;  // for c1, after the programs
+  std::vector<env::Address> nodes;   // of the built-in clients
+  std::optional<HttpApi> http;       // nothing: the built-in clients speak RESP
 };
 
 struct Scenario {
   std::string what;
-  std::vector<ServerGroup> servers;
-  std::vector<Command> setup;
-  std::vector<Program> client_programs;  // each prints its history (printed_history.h)
-  uint32_t resp_clients = 0;             // instead of these (resp_clients.h)
-  std::vector<env::Address> resp_nodes;
+  std::map<std::string, std::string> needs;  // by package: a program or a pattern of paths that shows its presence
+  std::vector<Server> servers;
+  std::vector<Program> setup_once;  // see system/preparation.h
+  std::vector<Program> setup;
+  ClientGroup clients;
   bool loses_power = true;    // false: other faults, such as kills, do not cut the power either
   bool damages_disk = false;  // faults such as bit rot may strike, all on the same server
-  bool linearizable = false;
+  check::BuiltInModel model;  // without a name: "queue" if the clients enqueue, and otherwise registers
+  bool linearizable = false;  // these two are about registers
   bool acknowledged_writes_survive = false;
-  std::optional<Command> after_healing;
+  std::optional<Program> after_healing;
 };
 
 // The result of a run in which run_guest() has returned this error.
 Result<RunResult> result_after(const Error& trouble);
 
-// A run of the result returns kUnsupported if a program cannot be simulated.
+// A run of the result returns kUnsupported if a package is missing, or a program cannot be simulated.
 SystemKind system_of(Scenario scenario);
 
 }  // namespace mneme::sim::guest

@@ -1,0 +1,111 @@
+#include "sim/guest/clients/built_in.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "sim/guest/clients/resp.h"
+#include "sim/world/ip.h"
+
+namespace mneme::sim::guest {
+
+namespace {
+
+constexpr Site kClientChoice = named_site("resp client");
+constexpr int kMostRedirections = 8;
+
+}  // namespace
+
+int64_t percent_of_new_keys(const Scenario& scenario) {
+  if (!scenario.acknowledged_writes_survive) return 0;
+  return scenario.linearizable ? 25 : 100;
+}
+
+void BuiltInClient::work() {
+  const Builder& builder = launcher_.builder();
+  const int64_t mean_pause_ns = int64_t{1'000'000'000} * scenario_.clients.count / builder.option("rate");
+  for (uint64_t nth = 1;; ++nth) {
+    const auto below = [&](int64_t n, uint64_t about) {
+      return static_cast<int64_t>(env_.random.draw(kClientChoice, about, nth) % static_cast<uint64_t>(n));
+    };
+    env_.clock.sleep_for(env_.scheduler, Duration(below(2 * mean_pause_ns, 1)));
+    const std::string value = fmt::format("c{}.{}", number_, nth);
+    const std::string shared_key = fmt::format("k{}", below(builder.option("keys"), 3));
+    if (below(100, 2) < percent_of_new_keys(scenario_))
+      perform({value, value});
+    else
+      perform({shared_key, below(2, 4) == 0 ? std::optional(value) : std::nullopt});
+  }
+}
+
+bool BuiltInClient::read_back(const std::vector<std::string>& keys) {
+  const std::string probe = fmt::format("healed.{}", history_.size());
+  return perform({probe, probe}) && std::ranges::all_of(keys, [&](const std::string& key) { return perform({key}); });
+}
+
+// Returns whether a node has executed the request.
+bool BuiltInClient::perform(const KeyRequest& request) {
+  const auto record = [&](std::string_view line) { CHECK(history_.add(number_, line, launcher_.now()).has_value()); };
+  record(request.value ? fmt::format(R"({{"op": "set", "key": "{}", "value": "{}"}})", request.key, *request.value)
+                       : fmt::format(R"({{"op": "get", "key": "{}"}})", request.key));
+  KeyReply reply = ask_any_node(request);
+  const bool is_done = reply.kind == KeyReply::Kind::kDone;
+  if (is_done) {
+    record(request.value ? "{}" : result_line(reply.value));
+    reply.text = request.value ? "OK" : reply.value.value_or("absent");
+  } else if (reply.kind == KeyReply::Kind::kUnknown) {
+    reply.text.insert(0, "outcome unknown: ");
+  } else {
+    record(R"({"failed": true})");
+  }
+  const auto is_control = [](unsigned char c) { return c < ' '; };
+  std::string line = request.value ? fmt::format("SET {} {}", request.key, *request.value) : "GET " + request.key;
+  line += fmt::format(" -> {}, from {}", reply.text, node_->host);
+  std::ranges::replace_if(line, is_control, ' ');
+  env_.trace.line(env::Level::kInfo, "client", line);
+  launcher_.keep_line(line);
+  if (!is_done) node_.reset();
+  return is_done;
+}
+
+KeyReply BuiltInClient::ask_any_node(KeyRequest request) {
+  const std::vector<env::Address>& nodes = scenario_.clients.nodes;
+  if (!node_) node_ = nodes[env_.random.draw(kClientChoice, 0, 0) % nodes.size()];
+  for (int redirections = 0;; ++redirections) {
+    request.node = *node_;
+    KeyReply reply = ask(request);
+    if (reply.closes || reply.kind == KeyReply::Kind::kUnknown || reply.kind == KeyReply::Kind::kRefused)
+      streams_.erase(request.node);
+    if (reply.kind != KeyReply::Kind::kRedirected || redirections == kMostRedirections) return reply;
+    node_ = by_name(reply.next);
+    request.redirection = reply.redirection;
+  }
+}
+
+KeyReply BuiltInClient::ask(const KeyRequest& request) {
+  const auto in_time = [&](const auto& step) {
+    const Instant end = env_.clock.now() + Duration(launcher_.time_option("timeout"));
+    return fiber::with_deadline(env_.scheduler, env_.clock.timers(), end, step);
+  };
+  std::unique_ptr<env::Stream>& stream = streams_[request.node];
+  if (!stream) {
+    auto made = in_time([&] { return env_.network.connect(request.node); });
+    if (!made) return {KeyReply::Kind::kRefused, "not sent: " + made.error().message};
+    stream = std::move(*made);
+  }
+  const std::optional<HttpApi>& http = scenario_.clients.http;
+  const Result<KeyReply> reply =
+      in_time([&] { return http ? ask_by_http(*stream, request, *http) : ask_by_resp(*stream, request); });
+  return reply ? *reply : KeyReply{KeyReply::Kind::kUnknown, reply.error().message};
+}
+
+// Redirections name IP addresses, but env::Network knows only the names of machines.
+env::Address BuiltInClient::by_name(env::Address address) const {
+  World& world = launcher_.builder().own_machine().world();
+  for (uint32_t n = 1; n <= world.machine_count(); ++n)
+    for (const ip::Version version : {ip::Version::k4, ip::Version::k6})
+      if (address.host == ip::Address::of_machine(n, version).text()) address.host = world.machine(n).name();
+  return address;
+}
+
+}  // namespace mneme::sim::guest

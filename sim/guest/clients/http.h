@@ -1,0 +1,36 @@
+// Writes and reads over HTTP/1.1, as a scenario describes them (docs/SCENARIOS.md).
+#pragma once
+
+#include <map>
+#include <vector>
+
+#include "sim/guest/clients/protocol.h"
+
+namespace mneme::sim::guest {
+
+// In path, body and headers, {key}, {value}, {key.base64} and {value.base64} are replaced. A place in a JSON reply is a
+// JSON pointer (RFC 6901), such as "/kvs/0/value".
+struct HttpCall {
+  std::string method;
+  std::string path;
+  std::string body = {};
+  std::map<std::string, std::string> headers = {};
+  std::vector<int64_t> refused = {};  // statuses that mean "certainly not done"
+  std::string error = {};             // a place; if it holds something, the call has failed in spite of its status
+  // Of a read:
+  std::vector<int64_t> absent = {};       // statuses that mean "no such key"
+  std::optional<std::string> value = {};  // a place, which is empty for an absent key; nothing: the whole body
+  bool base64 = false;                    // the value is encoded
+};
+
+struct HttpApi {
+  HttpCall put;
+  HttpCall get;
+};
+
+bool is_json_pointer(const std::string& text);
+
+// Suspends. After an error, the outcome is unknown.
+Result<KeyReply> ask_by_http(env::Stream& stream, const KeyRequest& request, const HttpApi& api);
+
+}  // namespace mneme::sim::guest

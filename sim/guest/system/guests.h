@@ -1,0 +1,21 @@
+// One run of a scenario. admin1 leads through these steps, each of which has a time limit:
+//
+//   setup     the servers start, the setup commands succeed, and so does a first operation of a client
+//   faults    for `duration`
+//   healed    the servers are back and stay up, and the clients succeed again; then the clients stop
+//   checks    after `settle`: the command `after_healing` succeeds, and c1 reads back what was acknowledged
+//
+// At the end, the clients' history is judged.
+#pragma once
+
+#include "sim/guest/scenario.h"
+#include "sim/guest/system/prepared_disks.h"
+#include "sim/run/system.h"
+
+namespace mneme::sim::guest {
+
+// The arguments outlive the result; for `trouble`, see Launcher.
+std::unique_ptr<System> make_guests(const Scenario& scenario, const PreparedDisks& disks,
+                                    std::optional<Error>& trouble);
+
+}  // namespace mneme::sim::guest

@@ -1,0 +1,19 @@
+// The preparation: a run of its own, without clients and faults, that fills the disks with which all other runs begin.
+//
+// Each server runs Server::prepare. If there is a Scenario::setup_once, the servers go on to their programs, admin1
+// runs these commands, and the servers are shut down. The preparation always has the same seed and options, so a run is
+// the same whether it has made the disks itself or found them.
+#pragma once
+
+#include "sim/guest/scenario.h"
+#include "sim/guest/system/prepared_disks.h"
+#include "sim/run/system.h"
+
+namespace mneme::sim::guest {
+
+bool needs_preparation(const Scenario& scenario);
+
+// A run that succeeds stores its disks. The arguments outlive the result; for `trouble`, see Launcher.
+std::unique_ptr<System> make_preparation(const Scenario& scenario, PreparedDisks& disks, std::optional<Error>& trouble);
+
+}  // namespace mneme::sim::guest

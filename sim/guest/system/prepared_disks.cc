@@ -1,0 +1,108 @@
+// The image of a disk has one record for each name, with parents first:
+//
+//   blob path, u64 number of the inode
+//   for the first name of an inode: u8 is a directory, blob target of a link, FileAttributes, u64 size,
+//                                   u64 count of the sectors that are not all zeros, and for each: u64 number, content
+#include "sim/guest/system/prepared_disks.h"
+
+#include <sys/mman.h>
+
+#include <set>
+
+#include "sim/world/file_system/file_system.h"
+
+namespace mneme::sim::guest {
+
+namespace {
+
+std::string image_of(const DiskTree& tree) {
+  std::string image;
+  Writer out(image);
+  std::set<uint64_t> numbers;
+  for (const auto& [path, inode] : tree.cached()) {
+    out.blob(path);
+    out.u64(inode->number);
+    if (!numbers.insert(inode->number).second) continue;
+    out.u8(inode->directory);
+    out.blob(inode->target);
+    out.raw(ByteView(reinterpret_cast<const uint8_t*>(&inode->attributes), sizeof inode->attributes));
+    const SparseBytes& content = inode->content.cached();
+    const std::vector<uint64_t> sectors = content.written_sectors();
+    out.u64(content.size());
+    out.u64(sectors.size());
+    for (const uint64_t sector : sectors) {
+      out.u64(sector);
+      out.raw(*content.sector(sector));
+    }
+  }
+  return image;
+}
+
+DiskTree tree_of(std::string_view image) {
+  DiskTree tree;
+  std::map<uint64_t, std::shared_ptr<Inode>> inodes;  // by their numbers in the image
+  for (Reader in(image); !in.at_end(); tree.commit(UINT64_MAX)) {
+    const DiskTree::Place place = tree.place(std::string(in.blob()));
+    std::shared_ptr<Inode>& inode = inodes[in.u64()];
+    if (inode) {
+      tree.link(place, inode);
+      continue;
+    }
+    inode = tree.make(place, in.u8() != 0);
+    inode->target = in.blob();
+    std::ranges::copy(in.raw(sizeof inode->attributes), reinterpret_cast<uint8_t*>(&inode->attributes));
+    SparseBytes content;
+    content.resize(in.u64());
+    for (uint64_t left = in.u64(); left > 0; --left) {
+      const uint64_t offset = in.u64() * kSector;
+      content.write(offset, in.raw(kSector).first(std::min(kSector, content.size() - offset)));
+    }
+    inode->content = FileContent(content);
+  }
+  return tree;
+}
+
+}  // namespace
+
+PreparedDisks::PreparedDisks() : file_(::memfd_create("prepared disks", MFD_CLOEXEC | MFD_ALLOW_SEALING)) {
+  CHECK(file_.get() >= 0);
+}
+
+// The seal comes last, because a process may be killed in the middle of store().
+bool PreparedDisks::is_filled() const { return (::fcntl(file_.get(), F_GET_SEALS) & F_SEAL_WRITE) != 0; }
+
+bool PreparedDisks::fill_once(const std::function<void()>& prepare) {
+  while (::lockf(file_.get(), F_LOCK, 0) != 0) CHECK(errno == EINTR);
+  if (!is_filled()) prepare();
+  CHECK(::lockf(file_.get(), F_ULOCK, 0) == 0);
+  return is_filled();
+}
+
+Result<void> PreparedDisks::store(const std::vector<const DiskTree*>& disks) {
+  off_t at = 0;
+  for (const DiskTree* disk : disks) {
+    const std::string image = image_of(*disk);
+    const off_t size = std::ssize(image);
+    if (::pwrite(file_.get(), &size, sizeof size, at) < 0 ||
+        ::pwrite(file_.get(), image.data(), image.size(), at + off_t{sizeof size}) != size)
+      return fail(ErrorCode::kNoSpace, "there is not enough memory to keep the prepared disks");
+    at += off_t{sizeof size} + size;
+  }
+  CHECK(::fcntl(file_.get(), F_ADD_SEALS, F_SEAL_WRITE) == 0);
+  return {};
+}
+
+void PreparedDisks::install(Machine& machine) const {
+  if (!is_filled()) return;
+  off_t at = 0, size = 0;
+  for (uint32_t n = 1; n <= machine.actor(); ++n) {
+    at += size;
+    CHECK(::pread(file_.get(), &size, sizeof size, at) > 0);
+    at += sizeof size;
+  }
+  std::string image(size, '\0');
+  CHECK(::pread(file_.get(), image.data(), image.size(), at) == size);
+  machine.disk().file_system().become(tree_of(image));
+}
+
+}  // namespace mneme::sim::guest

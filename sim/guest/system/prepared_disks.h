@@ -1,0 +1,38 @@
+// Keeps the disks of a preparation (preparation.h) for all runs of one command, such as `sim` or `shrink`.
+//
+//   if (disks.fill_once([&] { ...; disks.store(trees); })) disks.install(machine);
+//
+// Each run has a process of its own, so the disks lie in a memory file that these processes inherit. Nothing outlives
+// the command, so a changed program never meets the disks of its older version.
+#pragma once
+
+#include <functional>
+#include <vector>
+
+#include "sim/guest/host_fd.h"
+#include "sim/world/machine.h"
+
+namespace mneme::sim::guest {
+
+class PreparedDisks {
+ public:
+  // The wall clocks of the preparation are so much behind, so that no file is from the future.
+  static constexpr int64_t kAgeMs = 3'600'000;
+
+  PreparedDisks();
+
+  // Calls `prepare` unless some process has stored the disks. Blocks while another process is in this call. Returns
+  // whether the disks are there now.
+  bool fill_once(const std::function<void()>& prepare);
+  // Stores what processes see on the disks of machines 1, 2... kNoSpace: memory is short.
+  Result<void> store(const std::vector<const DiskTree*>& disks);
+  // Makes the machine's stored files the durable content of its disk. No effect if nothing is stored.
+  void install(Machine& machine) const;
+
+ private:
+  bool is_filled() const;
+
+  HostFd file_;  // for each disk: a length of 8 bytes, and the image
+};
+
+}  // namespace mneme::sim::guest

@@ -1,0 +1,65 @@
+// Runs the servers of a scenario, and judges whether they start and stay up.
+//
+// Ends. A program that ends by itself is a failure, unless a fault explains the end: a fault of any machine lasts or
+// was over less than `recovery` ago, the disk has returned an error to this process, or the disk is damaged for good.
+// Then the program is started again, as by systemd.
+//
+// Starts. A server must listen for TCP connections before the faults and after them if Server::listens says so. Without
+// that word, it must listen if a server of its group does so at the end of the setup.
+#pragma once
+
+#include "sim/guest/system/launcher.h"
+#include "sim/guest/system/prepared_disks.h"
+
+namespace mneme::sim::guest {
+
+class Servers {
+ public:
+  // Declares the machines. `disks`: what they have at their first start; null: this run is the preparation
+  // (preparation.h). All arguments outlive this object.
+  Servers(const Scenario& scenario, Launcher& launcher, const PreparedDisks* disks);
+
+  // The rest is for admin1. Functions with an Env suspend. Those that return a Verdict return a violation.
+
+  // Gives the servers a few seconds to listen, and runs the programs in order.
+  std::optional<Verdict> set_up(Env& env, const std::vector<Program>& programs);
+  std::optional<Verdict> wait_for_preparation(Env& env);
+  std::optional<Verdict> wait_for_start(Env& env);
+  // Waits after the healing until all servers are back, and a crash loop would have shown.
+  std::optional<Verdict> wait_for_recovery(Env& env);
+  // Sends SIGTERM to the servers, and gives them some seconds to end.
+  void shut_down(Env& env);
+  // The violation to report if no server listens at all, and clients have failed for that reason.
+  std::optional<Verdict> none_started() const;
+  // The output of the first few servers, for Verdict::details.
+  std::string last_lines() const;
+
+  std::vector<const DiskTree*> disks() const;
+
+ private:
+  struct Process {
+    const Server* server = nullptr;
+    Machine* machine = nullptr;  // null before the first start
+    bool must_listen = false;
+    bool is_prepared = false;
+    bool is_shut_down = false;
+    WorldTime started_at = 0;  // of the newest process
+  };
+
+  Result<void> serve(Env& env, Process& process);
+  Exit run_commands(Env& env, Process& process, bool is_new_disk);
+  Result<void> judge_end(const Process& process, const Exit& exit, bool disk_has_failed);
+  static bool listens(const Process& process);
+  // Waits until `holds` is true of all servers. Returns one of which it is false after `limit`, or null.
+  const Process* wait_for_all(Env& env, WorldTime limit, const std::function<bool(const Process&)>& holds);
+  Verdict not_started(const Process& process, std::string_view what) const;
+
+  Launcher& launcher_;
+  const PreparedDisks* const disks_;
+  const bool only_prepare_;         // the preparation needs no running server
+  std::vector<Process> processes_;  // by machine, from 0
+  bool has_excused_end_ = false;
+  bool shutting_down_ = false;
+};
+
+}  // namespace mneme::sim::guest
