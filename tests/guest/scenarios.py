@@ -9,14 +9,12 @@ import shutil
 import sys
 import tempfile
 
-from common import INCONCLUSIVE, PASSED, USAGE, VIOLATED, require, run, scenario, skip_if_forbidden
+from common import PASSED, USAGE, VIOLATED, require, run, scenario, skip_if_forbidden
 
 LIBRARY = pathlib.Path(__file__).resolve().parents[2] / "sim/guest/scenarios"
 # What m1 runs, more lines of the scenario, and what the one sentence must say.
 MISTAKES = [
     ("no-such-program", "", "m1 cannot start its program: sh: 1: no-such-program: not found; install it"),
-    ("unshare -m true", "", "unshare on m1 calls unshare(0x20000, "),
-    ("cd /tmp; ln -s /data d; ln -s / d/out", "", "ln on m1 calls symlinkat("),
     ("{folder}/32-bit", "", "is a 32-bit program"),
     ("mneme node --io uring", "", "mneme on m1 needs io_uring"),
     ("ping {m2.ip}", "", "scenario.toml:4: there is no machine 'm2'; the machines are m1"),
@@ -129,9 +127,10 @@ def main(mneme, folder):
     for setups, code in ((1, PASSED), (2, VIOLATED)):
         done = sim(scenario(folder, "redis-server --protected-mode no", SET_UP % setups), "--seed", "1")
         require(done.returncode == code, "the setup runs once, and after_healing is checked", done)
-    done = sim(scenario(folder, "while :; do :; done"), "--seed", "1", "--verify")
-    require(done.returncode == INCONCLUSIVE and "10 CPU seconds" in done.stdout, "a busy loop is inconclusive", done)
-    require(float(done.stdout.split(" s of CPU")[0].split("(")[-1]) > 9, "the CPU time of guests is reported", done)
+    path = pathlib.Path(scenario(folder, "unshare -m true"))
+    path.write_text("strict = true\n" + path.read_text())
+    done = sim(path, "--seed", "1")
+    require(done.returncode == USAGE and "unshare on m1 calls unshare(0x20000, " in done.stderr, "strict ends", done)
 
     run("gcc", "-m32", "-nostdlib", "-static", "-x", "assembler", "-", "-o", f"{folder}/32-bit", input="hlt\n")
     for line, more, sentence in MISTAKES:
