@@ -26,17 +26,28 @@ HostFd Call::fd(int64_t guests) const {
 }
 
 Waited Call::wait(std::span<pollfd> fds, Instant deadline, const std::function<bool()>& done, uint64_t mask) {
-  const uint64_t masked = mask == 0 ? 0 : get<uint64_t>(mask);
-  auto has_signal = [&] {
-    const Signals& signals = kernel.signals_of(thread);
-    return (signals.pending & ~signals.ignored & ~(mask == 0 ? signals.blocked : masked)) != 0;
-  };
+  const std::optional<uint64_t> blocked = mask == 0 ? std::nullopt : std::optional(get<uint64_t>(mask));
+  auto has_signal = [&] { return kernel.signals.interrupts(thread, blocked); };
+  ++thread.waits;
   const Instant began = kernel.env.clock.now();
   const bool over = kernel.readiness.wait(fds, deadline, [&] { return (done && done()) || has_signal(); });
   kernel.env.scheduler.throw_if_cancelled();
   if (kernel.env.clock.now() > began) thread.calls_in_a_row = 0;
   if (!over) return Waited::kTimeout;
   return (done && done()) || std::ranges::any_of(fds, &pollfd::revents) ? Waited::kReady : Waited::kSignal;
+}
+
+Waited Call::wait_until(ClockKind clock, Duration time, const std::function<bool()>& done) {
+  if (clock == ClockKind::kMonotonic) return wait({}, Instant() + time, done);
+  GuestTimer timer(kernel.clocks);
+  timer.expired = [this](uint64_t) { kernel.readiness.look(); };
+  timer.set(clock, time);
+  const Waited waited = wait({}, kNever, [&] { return !timer.runs() || (done && done()); });
+  return waited == Waited::kReady && !(done && done()) ? Waited::kTimeout : waited;
+}
+
+Instant Call::after(Duration timeout) const {
+  return timeout == 0ns ? kernel.env.clock.now() : Instant() + kernel.clocks.now(ClockKind::kMonotonic) + timeout;
 }
 
 // sigsuspend() returns at once, and the handler runs under its mask.
@@ -68,6 +79,19 @@ int64_t Call::unsupported() {
   return -ENOSYS;
 }
 
+int64_t Call::unknown(std::string_view variant) {
+  constexpr size_t kMostRemarks = 100;
+  if (kernel.command.strict) return unsupported();
+  const std::string remark = fmt::format("{} calls {}{}, which is not simulated and fails with ENOSYS",
+                                         thread.process->program, name_of_call(number), variant);
+  RunTrace& trace = kernel.machine.world().trace();
+  if (trace.remarks().size() < kMostRemarks && !trace.remarks().contains(remark)) {
+    trace.record(kernel.machine.actor(), "call", remark);
+    trace.remark(remark);
+  }
+  return -ENOSYS;
+}
+
 Duration duration_of(timespec time) {
   constexpr time_t kCentury = time_t{100} * 365 * 86'400;
   return std::chrono::seconds(std::clamp<time_t>(time.tv_sec, 0, kCentury)) +
@@ -80,14 +104,15 @@ timespec timespec_of(Duration duration) {
 }
 
 Instant deadline_at(Call& call, uint64_t address) {
-  return address == 0 ? kNever : call.kernel.env.clock.now() + duration_of(call.get<timespec>(address));
+  return address == 0 ? kNever : call.after(duration_of(call.get<timespec>(address)));
 }
 
 const CallKind* find_call(long number) {
   static const std::map<long, const CallKind*> kByNumber = [] {
     std::map<long, const CallKind*> all;
     for (const std::span<const CallKind> family :
-         {process_calls(), time_calls(), io_calls(), polling_calls(), file_calls(), socket_calls()})
+         {process_calls(), time_calls(), timer_calls(), signal_calls(), futex_calls(), io_calls(), polling_calls(),
+          file_calls(), socket_calls()})
       for (const CallKind& kind : family) CHECK(all.emplace(kind.number, &kind).second);
     return all;
   }();
@@ -99,7 +124,7 @@ std::span<const long> unstopped_calls() {
   static constexpr long kCalls[] = {
       // Memory.
       SYS_brk, SYS_munmap, SYS_mprotect, SYS_mremap, SYS_madvise, SYS_membarrier, SYS_shmget, SYS_shmat, SYS_shmdt,
-      SYS_shmctl, SYS_memfd_create,
+      SYS_shmctl, SYS_memfd_create, SYS_semget, SYS_semctl,
       // The process itself.
       SYS_getpid, SYS_getppid, SYS_gettid, SYS_getuid, SYS_geteuid, SYS_getgid, SYS_getegid, SYS_getresuid,
       SYS_getresgid, SYS_setuid, SYS_setgid, SYS_setresuid, SYS_setresgid, SYS_setgroups, SYS_capget, SYS_getpgrp,
@@ -114,9 +139,9 @@ std::span<const long> unstopped_calls() {
       SYS_eventfd2, SYS_epoll_create, SYS_epoll_create1, SYS_inotify_init, SYS_inotify_init1, SYS_inotify_add_watch,
       SYS_inotify_rm_watch,
       // Reading files, and what the simulated disk does not keep.
-      SYS_lseek, SYS_getdents64, SYS_access, SYS_faccessat, SYS_faccessat2, SYS_readlink, SYS_readlinkat, SYS_getcwd,
-      SYS_chdir, SYS_fchdir, SYS_fadvise64, SYS_readahead, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat,
-      SYS_getxattr, SYS_lgetxattr, SYS_fgetxattr, SYS_listxattr, SYS_llistxattr, SYS_flistxattr};
+      SYS_lseek, SYS_getdents64, SYS_readlink, SYS_readlinkat, SYS_getcwd, SYS_chdir, SYS_fchdir, SYS_fadvise64,
+      SYS_readahead, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat, SYS_getxattr, SYS_lgetxattr, SYS_fgetxattr,
+      SYS_listxattr, SYS_llistxattr, SYS_flistxattr};
   return kCalls;
 }
 

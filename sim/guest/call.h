@@ -1,7 +1,7 @@
 // One system call of a guest, and the table of the functions that answer calls.
 //
 // A function returns the call's result, which is -errno after an error, or kNative to let Linux execute the call. It
-// may suspend. To support another call, add a row to the file of its family, such as calls_time.cc:
+// may suspend. To support another call, add a row to the file of its family, such as machine/calls_time.cc:
 //
 //   {SYS_getcpu, [](Call& c) { return c.put(c[0], 0u), int64_t{0}; }},
 //
@@ -56,6 +56,8 @@ class Call {
   // Suspends as Readiness::wait() does, or until a signal is to be handled. `mask`: the address of the signals that are
   // blocked meanwhile; 0: those of the thread.
   Waited wait(std::span<pollfd> fds, Instant deadline, const std::function<bool()>& done = {}, uint64_t mask = 0);
+  // The same until this clock shows `time`, whether by running or by a jump.
+  Waited wait_until(ClockKind clock, Duration time, const std::function<bool()>& done = {});
   // The result of a call that is not repeated after Waited::kSignal.
   int64_t interrupted(uint64_t mask = 0);
   // Waits until the descriptor is ready, as far as O_NONBLOCK and the socket's timeout allow. Returns 0, or the error.
@@ -64,8 +66,11 @@ class Call {
   Instant after_socket_timeout(timeval timeout) const;
   // Ends the guest with a sentence that names this call.
   int64_t unsupported();
-  // The end of a timeout that begins now.
-  Instant after(Duration timeout) const { return kernel.env.clock.now() + timeout; }
+  // The result of a call that the simulator does not know: ENOSYS and a remark in the report, or unsupported() if the
+  // command is strict. `variant` follows the call's name in the remark.
+  int64_t unknown(std::string_view variant = "");
+  // The end of a timeout that begins now, as the guest's clock shows it.
+  Instant after(Duration timeout) const;
 
   Kernel& kernel;
   Thread& thread;
@@ -76,6 +81,9 @@ class Call {
   bool bad_address_ = false;
 };
 
+inline bool is_valid(timespec time) { return time.tv_sec >= 0 && time.tv_nsec >= 0 && time.tv_nsec < 1'000'000'000; }
+// Returns 0 if timers and sleeps can use this clock, or the error.
+int64_t check_timer_clock(clockid_t clock);
 // Saturate at a century.
 Duration duration_of(timespec time);
 inline Duration duration_of(timeval time) {
@@ -102,6 +110,9 @@ int64_t always(Call&) {
 
 std::span<const CallKind> process_calls();
 std::span<const CallKind> time_calls();
+std::span<const CallKind> timer_calls();
+std::span<const CallKind> signal_calls();
+std::span<const CallKind> futex_calls();
 std::span<const CallKind> io_calls();
 std::span<const CallKind> polling_calls();
 std::span<const CallKind> file_calls();

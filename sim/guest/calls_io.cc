@@ -1,6 +1,5 @@
 // System calls that read from or write to descriptors of any kind.
 #include <sys/ioctl.h>
-#include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/sysmacros.h>
 #include <sys/uio.h>
@@ -52,23 +51,6 @@ int64_t read_all(Call& c, const HostFd& fd) {
   }
 }
 
-// Takes one signal with sigtimedwait(), whose arguments and result have room in the guest's buffer.
-int64_t read_signal(Call& c, uint64_t mask) {
-  static_assert(sizeof(siginfo_t) == sizeof(signalfd_siginfo));
-  if (c.number != SYS_read || c[2] < sizeof(signalfd_siginfo)) return -EINVAL;
-  c.put(c[1], std::array<uint64_t, 3>{mask, 0, 0});  // the signals, and a timeout of 0
-  const int64_t signal = c.thread.tracee.execute(SYS_rt_sigtimedwait, {c[1], c[1], c[1] + 8, 8});
-  c.kernel.signal_sent();
-  if (signal < 0) return signal;
-  const auto info = c.get<siginfo_t>(c[1]);
-  c.put(c[1], signalfd_siginfo{.ssi_signo = static_cast<uint32_t>(signal),
-                               .ssi_code = info.si_code,
-                               .ssi_pid = static_cast<uint32_t>(info.si_pid),
-                               .ssi_uid = info.si_uid,
-                               .ssi_status = info.si_status});
-  return sizeof(signalfd_siginfo);
-}
-
 bool is_stream(const HostFd& socket) { return socket.socket_option<int>(SO_TYPE) == SOCK_STREAM; }
 
 int64_t read_call(Call& c) {
@@ -81,10 +63,9 @@ int64_t read_call(Call& c) {
   if (S_ISREG(status.st_mode)) return read_file(c, fd, status, buffers_of(c));
   if (status.st_rdev == makedev(1, 8) || status.st_rdev == makedev(1, 9)) return read_random(c);
   if (is_console(status)) return 0;
+  if (TimerFd* timer = c.kernel.timerfds.find(status)) return read_timerfd(c, fd, *timer);
+  if (SignalFd* signals = c.kernel.signals.files.find(status)) return read_signalfd(c, fd, *signals);
   if (const int64_t error = c.wait_for(fd, POLLIN, !(message_flags(c) & MSG_DONTWAIT))) return error;
-  if (const auto known = c.thread.process->signalfds.find(c.as_int(0));
-      known != c.thread.process->signalfds.end() && id_of_eventfd(known->second.counter) == id_of_eventfd(fd))
-    return read_signal(c, known->second.mask);
   return (message_flags(c) & MSG_WAITALL) && is_stream(fd) ? read_all(c, fd) : kNative;
 }
 

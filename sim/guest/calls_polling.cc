@@ -16,10 +16,7 @@ Instant after_milliseconds(Call& c, int timeout) {
   return timeout < 0 ? kNever : c.after(std::chrono::milliseconds(timeout));
 }
 
-bool is_bad_timeout(Call& c, uint64_t address) {
-  const auto time = address == 0 ? timespec{} : c.get<timespec>(address);
-  return time.tv_sec < 0 || time.tv_nsec < 0 || time.tv_nsec >= 1'000'000'000;
-}
+bool is_bad_timeout(Call& c, uint64_t address) { return address != 0 && !is_valid(c.get<timespec>(address)); }
 
 // Sets the `revents` of the guest's descriptors.
 Waited wait_for_any(Call& c, std::span<pollfd> wanted, Instant deadline, uint64_t mask) {
@@ -39,6 +36,7 @@ Waited wait_for_any(Call& c, std::span<pollfd> wanted, Instant deadline, uint64_
     }
   }
   if (!polled.empty()) c.kernel.sockets->notice_closes();  // an epoll instance may have closed sockets
+  c.kernel.signals.will_poll(c.thread, polled);
   auto poll_sockets = [&] {
     for (const auto& [one, socket] : simulated)
       one->revents = static_cast<short>(socket->events() & static_cast<uint16_t>(one->events | POLLERR | POLLHUP));

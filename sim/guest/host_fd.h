@@ -66,11 +66,4 @@ inline std::string read_proc(const std::string& path) {
   return text;
 }
 
-// Equal for all descriptors of one eventfd; empty for other descriptors.
-inline std::string id_of_eventfd(const HostFd& fd) {
-  const std::string about = read_proc("/proc/self/fdinfo/" + std::to_string(fd.get()));
-  const size_t at = about.find("eventfd-id");
-  return at == about.npos ? "" : about.substr(at);
-}
-
 }  // namespace mneme::sim::guest

@@ -9,6 +9,8 @@
 #include <cstring>
 
 #include "sim/guest/call.h"
+#include "sim/guest/machine/spin.h"
+#include "sim/guest/machine/system_files.h"
 
 namespace mneme::sim::guest {
 
@@ -20,11 +22,16 @@ constexpr size_t kMostLineBytes = 1 << 20;
 constexpr uint32_t kMostCallsInARow = 100;
 constexpr Duration kTimeOfThese = 200us;
 
-constexpr uint64_t bit_of(int signal) { return uint64_t{1} << (signal - 1); }
+// True for calls that write anything but the 8 bytes with which threads wake each other through an eventfd.
+bool is_output(const Call& call) {
+  constexpr long kCalls[] = {SYS_write, SYS_writev, SYS_pwrite64, SYS_pwritev, SYS_sendto, SYS_sendmsg};
+  return call[2] != sizeof(eventfd_t) && std::ranges::count(kCalls, call.number) > 0;
+}
 
-std::string program_of(const Thread& thread) {
-  const std::string name = read_proc(fmt::format("/proc/{}/comm", thread.process->id));
-  return name.substr(0, name.find('\n'));
+bool has_crashed(const std::shared_ptr<Process>& process) {
+  constexpr int kSignals[] = {SIGSEGV, SIGABRT, SIGBUS, SIGILL, SIGFPE, SIGTRAP};
+  return process->status && WIFSIGNALED(*process->status) &&
+         std::ranges::count(kSignals, WTERMSIG(*process->status)) > 0;
 }
 
 // True for the calls with which a program prints an error and ends.
@@ -35,22 +42,13 @@ bool may_be_part_of_exit(const CallKind& kind) {
 
 }  // namespace
 
-GuestTimer::GuestTimer(env::Clock& its_clock)
-    : Timer([](Timer& fired) {
-        auto& timer = static_cast<GuestTimer&>(fired);
-        if (timer.interval > 0ns) timer.clock.timers().arm(timer, timer.at() + timer.interval);
-        timer.expired();
-      }),
-      clock(its_clock) {}
-
-Process::Process(env::Clock& clock, pid_t its_id)
-    : id(its_id), handle(::syscall(SYS_pidfd_open, id, 0)), alarm(clock) {}
-
-Kernel::Kernel(Env& its_env, Machine& its_machine, Tracer& tracer, std::unique_ptr<Sandbox> sandbox,
-               std::function<void(std::string_view)> on_line)
+Kernel::Kernel(Env& its_env, Machine& its_machine, Tracer& tracer, const Command& its_command,
+               std::unique_ptr<Sandbox> sandbox, std::function<void(std::string_view)> on_line)
     : env(its_env),
       machine(its_machine),
+      command(its_command),
       readiness(env),
+      clocks(env, machine, sandbox->root()),
       mirror(env, machine, sandbox->root()),
       tracer_(tracer),
       sandbox_(std::move(sandbox)),
@@ -60,27 +58,53 @@ Kernel::Kernel(Env& its_env, Machine& its_machine, Tracer& tracer, std::unique_p
 }
 
 Kernel::~Kernel() {
+  machine.process()->shut_down = {};
   sandbox_.reset();
   for (Thread& thread : threads_) thread.tracee.reap_if_killed();
 }
 
 Result<Exit> Kernel::run(const std::function<void()>& wait_for_stop) {
+  std::shared_ptr<Process> first;
+  bool must_shut_down = false, has_shut_down = false;
+  machine.process()->shut_down = [&] {
+    if (!std::exchange(must_shut_down, true)) readiness.look();
+    return has_shut_down;
+  };
   TRY(fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
     scope_ = &scope;
     sockets.emplace(machine, readiness, scope);
-    const std::shared_ptr<Process> first = add_thread(sandbox_->process(), nullptr).process;
-    if (wait_for_stop)
-      scope.spawn_daemon("stop", [this, first, &wait_for_stop] {
+    first = add_thread(sandbox_->process(), nullptr).process;
+    scope.spawn_daemon("stop", [&] {
+      if (wait_for_stop)
         wait_for_stop();
-        ::syscall(SYS_pidfd_send_signal, first->handle.get(), SIGTERM, nullptr, 0);
-        signal_sent();
-      });
-    readiness.wait({}, kNever, [&] { return status_.has_value(); });
+      else
+        readiness.wait({}, kNever, [&] { return must_shut_down; });
+      terminate(first);
+    });
+    const auto has_ended = [](const std::shared_ptr<Process>& process) { return process->status.has_value(); };
+    readiness.wait({}, kNever, [&] { return has_ended(first) && std::ranges::all_of(terminated_, has_ended); });
     env.clock.sleep_for(env.scheduler, 1ms);  // the last bytes leave their sockets
   }));
   for (const bool is_error : {false, true})
     if (!unfinished_[is_error].empty()) print(is_error, "\n");
-  return exit_of(*status_);
+  if (const auto crashed = std::ranges::find_if(terminated_, has_crashed); crashed != terminated_.end())
+    return exit_of(*(*crashed)->status);
+  if (must_shut_down && !terminated_.empty()) {
+    machine.world().trace().record(machine.actor(), "process", "has shut down");
+    has_shut_down = true;
+    readiness.wait({});  // the fault now ends the machine's process
+  }
+  return exit_of(*first->status);
+}
+
+// A shell without a trap does not pass SIGTERM on, so its children get the signal too.
+void Kernel::terminate(const std::shared_ptr<Process>& process) {
+  if (process->status) return;
+  if (runs_shell(process->id) && !Signals::has_handler(*process, SIGTERM))
+    for (const Thread& thread : threads_)
+      if (thread.is_main() && thread.process->parent.lock() == process) terminate(thread.process);
+  terminated_.push_back(process);
+  signals.send(*process, SIGTERM);
 }
 
 Result<Exit> Kernel::exit_of(int status) const {
@@ -99,8 +123,10 @@ Result<Exit> Kernel::exit_of(int status) const {
 
 // `process`: null for a new one.
 Thread& Kernel::add_thread(pid_t id, std::shared_ptr<Process> process) {
-  if (!process) process = std::make_shared<Process>(env.clock, id);
-  const auto thread = threads_.insert(threads_.end(), {Tracee(tracer_, process->id, id), process, ++threads_made_});
+  if (!process) process = std::make_shared<Process>(clocks, id);
+  const pid_t id_in_guest = id == process->id ? process->id_in_guest : id_in_guest_of(id);
+  const auto thread =
+      threads_.insert(threads_.end(), {Tracee(tracer_, process->id, id), process, id_in_guest, ++threads_made_});
   if (threads_.size() > kMostThreads) give_up(*thread, fmt::format("has more than {} threads", kMostThreads));
   scope_->spawn_daemon("guest thread", [this, thread] {
     (void)fiber::with_scope(env.scheduler, [&](fiber::Scope& own) {
@@ -115,39 +141,89 @@ Thread& Kernel::add_thread(pid_t id, std::shared_ptr<Process> process) {
 
 std::shared_ptr<Process> Kernel::add_child(Thread& parent) {
   std::shared_ptr<Process> child = add_thread(parent.tracee.child(), nullptr).process;
-  child->clocks_address = parent.process->clocks_address;
+  child->parent = parent.process;
+  child->program = parent.process->program;
   return child;
 }
 
 void Kernel::begin_program(Thread& thread) {
-  const std::optional<uint64_t> clocks_address = thread.tracee.prepare_program(random_bytes(16));
-  if (!clocks_address) give_up(thread, "is a 32-bit program, which is not supported");
-  thread.process->clocks_address = clocks_address.value_or(0);
-  thread.process->clocks = {};
-  thread.process->holds_parent = false;
-  signal_sent();  // the other threads of the process are gone
-}
-
-Duration Kernel::wall_time() const {
-  return std::chrono::milliseconds(kEpochMs + machine.options().wall_offset_ms) + Duration(machine.world().now());
-}
-
-void Kernel::update_clocks(Thread& thread) {
   Process& process = *thread.process;
-  const VdsoClocks now{(env.clock.now() - Instant()).count(), std::max<int64_t>(wall_time().count(), 0)};
-  if (process.clocks_address != 0 && std::exchange(process.clocks, now) != now)
-    thread.tracee.write(process.clocks_address, &now, sizeof now);
+  process.program = name_of_task(process.id);
+  process.timers.clear();
+  process.holds_parent = false;
+  if (!thread.tracee.prepare_program(random_bytes(16))) give_up(thread, "is a 32-bit program, which is not supported");
+  signal_sent(&process);  // its other threads are gone
+}
+
+// Never returns Stop::kBusy.
+Stop Kernel::run_to_stop(Thread& thread) {
+  constexpr size_t kStepsPerBusyMs = 4;  // so looking for a cycle slows a computation by about a tenth
+  constexpr Duration kFirstPause = 10us, kLongestPause = 20ms;
+  clocks.update();
+  tracer_.begin_turn();
+  Stop stop = thread.tracee.resume();
+  std::string name;
+  while (stop == Stop::kBusy) {
+    name = fmt::format(" ({})", name_of_task(thread.tracee.id()));
+    Spin spin(thread.tracee);
+    if (spin.find(kStepsPerBusyMs * static_cast<size_t>(tracer_.busy_ms()))) {
+      machine.world().trace().detail(machine.actor(), "call", "thread {}: spins", thread.number);
+      end_turn(thread);
+      Duration pause = kFirstPause;
+      do {
+        wait_while_spinning(thread, pause);
+        pause = std::min(2 * pause, kLongestPause);
+      } while (spin.continues());
+    }
+    stop = spin.stop() == Stop::kBusy ? thread.tracee.resume() : spin.stop();
+  }
+  end_turn(thread);
+  if (tracer_.overran())
+    scope_->fail({ErrorCode::kTimeout,
+                  fmt::format("thread {}{} of {} on {} has computed for {} CPU seconds without a system call, or Linux "
+                              "blocks it; if it waits for another thread, let its loop sleep or call sched_yield()",
+                              thread.number, name, thread.process->program, machine.name(), Tracer::kMostCpuSeconds)});
+  return stop;
+}
+
+void Kernel::end_turn(Thread& thread) {
+  ++turns_;
+  ++thread.process->turns;
+  signals.update_files();
+}
+
+// Only another thread or a signal can end the cycle.
+void Kernel::wait_while_spinning(Thread& thread, Duration pause) {
+  ++thread.waits;
+  readiness.wait({}, kNever, [&, seen = turns_] { return turns_ != seen || signals.interrupts(thread); });
+  clocks.spend(pause);
+  clocks.update();
+  tracer_.begin_turn();
+}
+
+// A thread that has woken a thread which only computes, such as a compiler, waits until that has done its work.
+// Interpreted code counts the laps of its loops, so a loop that spins has a cycle (spin.h) only once it is compiled.
+void Kernel::give_way(Thread& thread) {
+  constexpr Duration kLongest = 10ms;
+  const pid_t id = std::exchange(thread.gives_way_to, 0);
+  const auto waits_of_other = [&] {
+    const Thread* other = find_thread(id);
+    return other && !other->has_written ? other->waits : 0;
+  };
+  const uint64_t before = waits_of_other();
+  readiness.wait({}, env.clock.now() + kLongest, [&] { return waits_of_other() != before; });
 }
 
 void Kernel::serve(Thread& thread) {
   Tracee& tracee = thread.tracee;
   for (;;) {
     env.scheduler.throw_if_cancelled();
-    update_clocks(thread);
-    switch (tracee.resume()) {
+    switch (run_to_stop(thread)) {
       case Stop::kCall: answer_call(thread); break;
+      case Stop::kSignal: Signals::before_delivery(thread); break;
+      case Stop::kBusy: break;
       case Stop::kCycleCounter:
-        tracee.answer_cycle_counter(2 * static_cast<uint64_t>((env.clock.now() - Instant()).count()));
+        tracee.answer_cycle_counter(2 * static_cast<uint64_t>(clocks.read(ClockKind::kMonotonic).count()));
         break;
       case Stop::kNewThread: add_thread(tracee.child(), thread.process); break;
       case Stop::kNewProcess: add_child(thread); break;
@@ -164,6 +240,7 @@ void Kernel::serve(Thread& thread) {
         signal_sent();
         return;
     }
+    if (thread.gives_way_to != 0) give_way(thread);
     if (++thread.calls_in_a_row < kMostCallsInARow) continue;
     thread.calls_in_a_row = 0;
     readiness.look();
@@ -173,87 +250,78 @@ void Kernel::serve(Thread& thread) {
 
 void Kernel::answer_call(Thread& thread) {
   Call call(*this, thread);
-  ++thread.process->calls;
+  thread.has_written |= is_output(call);
   const CallKind* kind = find_call(call.number);
-  if (kind && !may_be_part_of_exit(*kind))
-    thread.process->lacks_io_uring = call.number == SYS_io_uring_setup ? program_of(thread) : "";
+  if (kind && !may_be_part_of_exit(*kind)) thread.process->lacks_io_uring = call.number == SYS_io_uring_setup;
   if (kind && kind->yields) {
     readiness.look();
     env.scheduler.yield();
     env.scheduler.throw_if_cancelled();
   }
-  int64_t result = kind ? kind->answer(call) : call.unsupported();
+  int64_t result = kind ? kind->answer(call) : call.unknown();
   while (result == kAgain)
     if ((result = kind->answer(call)) == kNative) result = call.execute();
   env.scheduler.throw_if_cancelled();
   if (call.bad_address()) result = -EFAULT;
   RunTrace& trace = machine.world().trace();
   trace.fold_decision(fold(static_cast<uint64_t>(call.number) << 32 | thread.number, static_cast<uint64_t>(result)));
-  if (trace.recording() && kind->yields)
+  if (trace.recording() && (!kind || kind->yields))
     trace.detail(machine.actor(), "call", "thread {}: {}{}", thread.number, name_of_call(call.number),
                  result == kNative ? "" : fmt::format(" = {}", result));
   if (result != kNative) thread.tracee.answer(result);
 }
 
 void Kernel::ended(Thread& thread) {
-  if (tracer_.overran())
-    scope_->fail(
-        fail(ErrorCode::kTimeout,
-             fmt::format("a program on {} has computed for {} CPU seconds without a system call, or Linux blocks it",
-                         machine.name(), Tracer::kMostCpuSeconds))
-            .error());
   const int status = thread.tracee.exit_status();
   const bool has_failed = WIFSIGNALED(status) ? WTERMSIG(status) == SIGABRT : status != 0;
-  if (const std::string& program = thread.process->lacks_io_uring; !program.empty() && has_failed)
+  if (thread.process->lacks_io_uring && has_failed)
     scope_->fail({ErrorCode::kUnsupported,
-                  fmt::format("{} on {} needs io_uring, which is not supported; configure it to work without", program,
-                              machine.name())});
-  if (thread.tracee.id() == thread.process->id) sandbox_->reap_orphans();
-  if (thread.number == 1) status_ = thread.tracee.exit_status();
-  thread.process->holds_parent = false;
+                  fmt::format("{} on {} needs io_uring, which is not supported; configure it to work without",
+                              thread.process->program, machine.name())});
+  if (thread.is_main()) {
+    sandbox_->reap_orphans();
+    thread.process->status = status;
+    thread.process->holds_parent = false;
+    for (Thread& other : threads_) ++other.process->signal_events;  // such as SIGCHLD
+  }
+  signals.forget(thread);
   wake_changed_futexes();
 }
 
-void Kernel::signal_sent() {
-  ++signal_events_;
+void Kernel::signal_sent(Process* receiver) {
   for (Thread& thread : threads_) {
+    if (receiver && thread.process.get() != receiver) continue;
+    ++thread.process->signal_events;
     if (thread.tracee.ended() || !thread.tracee.reap_if_killed()) continue;
     ended(thread);
     if (thread.scope) thread.scope->cancel();
+    if (thread.is_main()) return signal_sent();  // its children may die with it
   }
-  for (Thread& thread : threads_) {
-    if (thread.tracee.id() != thread.process->id) continue;
-    for (const auto& [number, fd] : thread.process->signalfds) {
-      if (eventfd_t count = 0; fd.counter.ready(POLLIN) != 0) ::eventfd_read(fd.counter.get(), &count);
-      if (signals_of(thread).pending & fd.mask) ::eventfd_write(fd.counter.get(), 1);
-    }
-  }
+  signals.update_files();
   readiness.look();
 }
 
-const Signals& Kernel::signals_of(Thread& thread) {
-  if (thread.signals_read == signal_events_ && thread.signals.pending == 0) return thread.signals;
-  thread.signals_read = signal_events_;
-  const std::string status = thread.tracee.ended() ? "" : read_proc(fmt::format("/proc/{}/status", thread.tracee.id()));
-  auto set = [&](std::string_view name) -> uint64_t {
-    const size_t at = status.find(name);
-    return at == status.npos ? 0 : std::strtoull(&status[at + name.size()], nullptr, 16);
-  };
-  constexpr uint64_t kIgnoredByDefault = bit_of(SIGCHLD) | bit_of(SIGURG) | bit_of(SIGWINCH) | bit_of(SIGCONT);
-  thread.signals = {set("\nSigPnd:") | set("\nShdPnd:"), set("\nSigBlk:"),
-                    set("\nSigIgn:") | (kIgnoredByDefault & ~set("\nSigCgt:"))};
-  return thread.signals;
+Thread* Kernel::find_thread(pid_t id) {
+  for (Thread& thread : threads_)
+    if (thread.tracee.id() == id && !thread.tracee.ended()) return &thread;
+  return nullptr;
+}
+
+Thread* Kernel::find_thread_in_guest(pid_t id_in_guest) {
+  for (Thread& thread : threads_)
+    if (thread.id_in_guest == id_in_guest && !thread.tracee.ended()) return &thread;
+  return nullptr;
 }
 
 void Kernel::wake_changed_futexes() {
   for (FutexWaiter* waiter : futexes)
-    if (uint32_t value = 0; waiter->thread.tracee.read(waiter->address, &value, sizeof value))
+    if (uint32_t value = 0; waiter->shared && waiter->thread.tracee.read(waiter->address, &value, sizeof value))
       waiter->woken |= value != waiter->expected;
 }
 
 void Kernel::give_up(const Thread& thread, std::string_view what) {
   scope_->fail(
-      fail(ErrorCode::kUnsupported, fmt::format("{} on {} {}", program_of(thread), machine.name(), what)).error());
+      fail(ErrorCode::kUnsupported, fmt::format("{} on {} {}", thread.process->program, machine.name(), what)).error());
 }
 
 size_t Kernel::threads_of(const Process& process) const {
@@ -277,7 +345,7 @@ void Kernel::print(bool is_error, std::string_view bytes) {
     std::ranges::replace_if(
         line, [](unsigned char byte) { return byte < ' '; }, ' ');  // such as escape sequences
     env.trace.line(env::Level::kInfo, "output", line);
-    if (on_output) on_output(line);
+    if (command.on_output) command.on_output(line);
     if (!line.empty()) last_line_ = line.substr(0, 200);
     line.clear();
   }
@@ -286,13 +354,8 @@ void Kernel::print(bool is_error, std::string_view bytes) {
 Result<Exit> run_guest(Env& env, Machine& machine, Tracer& tracer, const Command& command,
                        const std::function<void(std::string_view)>& on_line,
                        const std::function<void()>& wait_for_stop) {
-  std::string hosts = "127.0.0.1 localhost\n::1 ip6-localhost\n";
-  for (uint32_t n = 1; n <= machine.world().machine_count(); ++n)
-    hosts += fmt::format("{} {}\n", ip::Address::of_machine(n).text(), machine.world().machine(n).name());
-  auto sandbox = TRY(Sandbox::start(tracer, command, machine.name(), hosts, unstopped_calls()));
-  Kernel kernel(env, machine, tracer, std::move(sandbox), on_line);
-  kernel.on_output = command.on_output;
-  return kernel.run(wait_for_stop);
+  auto sandbox = TRY(Sandbox::start(tracer, command, machine.name(), system_files(machine), unstopped_calls()));
+  return Kernel(env, machine, tracer, command, std::move(sandbox), on_line).run(wait_for_stop);
 }
 
 }  // namespace mneme::sim::guest

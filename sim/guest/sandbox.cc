@@ -7,6 +7,7 @@
 #include <net/if.h>
 #include <sched.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/personality.h>
 #include <sys/prctl.h>
@@ -20,6 +21,8 @@
 #include <csignal>
 #include <cstring>
 #include <filesystem>
+
+#include "sim/guest/vdso.h"
 
 namespace mneme::sim::guest {
 
@@ -68,7 +71,19 @@ void mount_new(const char* type, const char* at, const char* options) {
   require(::mount(type, at, type, MS_NOSUID | MS_NODEV, options) == 0, fmt::format("cannot mount a new {}", type));
 }
 
-void make_root(const Command& command, const std::string& hosts) {
+// Makes the file, or covers that of the host. Does nothing in a folder of the host that lacks the file.
+void provide(const fs::path& path, std::string_view text) {
+  std::error_code ignored;
+  fs::create_directories(path.parent_path(), ignored);
+  if (::mknod(path.c_str(), S_IFREG | 0644, 0) == 0) return write_text(path, text);
+  if (!fs::is_regular_file(fs::symlink_status(path, ignored))) return;
+  const fs::path cover = "run" / path;
+  fs::create_directories(cover.parent_path(), ignored);
+  write_text(cover, text);
+  attach(read_only_copy(cover), path);
+}
+
+void make_root(const Command& command, const std::map<std::string, std::string>& files) {
   require(::mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0, "cannot make mounts private");
   std::error_code ignored;
   std::vector<std::pair<fs::path, HostFd>> trees;  // taken first, because the new root hides the host's /tmp
@@ -88,15 +103,10 @@ void make_root(const Command& command, const std::string& hosts) {
   for (const char* scratch : {"tmp", "dev/shm"}) mount_new("tmpfs", scratch, "size=1g");
   mount_new("proc", "proc", "subset=pid");
   for (const auto& [at, tree] : trees) attach(tree, at);
-  const std::pair<std::string, std::string> files[] = {{"hosts", hosts},
-                                                       {"passwd", "guest:x:1000:1000::/data:/bin/sh\n"},
-                                                       {"group", "guest:x:1000:\n"},
-                                                       {"resolv.conf", ""}};
-  for (const auto& [name, text] : files) {
-    if (!fs::is_regular_file(fs::symlink_status("etc/" + name, ignored))) continue;
-    write_text("." + name, text);
-    attach(read_only_copy("." + name), "etc/" + name);
-  }
+  for (const auto& [path, text] : files) provide(path, text);
+  const char* vdso = &kVdsoPath[1];  // a mount of its own stays writable
+  provide(vdso, std::string(vdso_image()) + std::string(kVdsoPage, '\0'));
+  attach(HostFd(::open_tree(AT_FDCWD, vdso, OPEN_TREE_CLONE)), vdso);
   fs::create_symlink("/proc/self/fd", "dev/fd", ignored);
   for (int fd = 0; const char* name : {"dev/stdin", "dev/stdout", "dev/stderr"})
     fs::create_symlink(fmt::format("/proc/self/fd/{}", fd++), name, ignored);
@@ -129,11 +139,26 @@ void set_up_process(const Command& command, const std::string& host_name) {
   ::sigprocmask(SIG_SETMASK, &no_signals, nullptr);
 }
 
+// Stops a thread at this call only if the masked argument has one of the values.
+void stop_only_if(std::vector<sock_filter>& code, uint32_t number, size_t argument, uint32_t mask,
+                  std::initializer_list<uint32_t> values) {
+  auto left = static_cast<uint8_t>(values.size());
+  code.push_back(BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, number, 0, static_cast<uint8_t>(left + 4)));
+  code.push_back(
+      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, static_cast<uint32_t>(offsetof(seccomp_data, args) + 8 * argument)));
+  code.push_back(BPF_STMT(BPF_ALU | BPF_AND | BPF_K, mask));
+  for (const uint32_t value : values) code.push_back(BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, value, left--, 0));
+  code.push_back(BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW));
+  code.push_back(BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_TRACE));
+}
+
 void install_filter(std::span<const long> unstopped) {
   std::vector<sock_filter> code = {BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, arch)),
                                    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, AUDIT_ARCH_X86_64, 1, 0),
                                    BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_KILL_PROCESS),
                                    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr))};
+  stop_only_if(code, SYS_mmap, 3, MAP_SHARED | MAP_ANONYMOUS, {MAP_SHARED});
+  stop_only_if(code, SYS_fcntl, 1, ~0u, {F_SETLKW, F_OFD_SETLKW, F_SETLK, F_OFD_SETLK});
   for (const long number : unstopped) {
     code.push_back(BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, static_cast<uint32_t>(number), 0, 1));
     code.push_back(BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW));
@@ -179,7 +204,8 @@ std::unexpected<Error> forbidden(std::string_view what) {
 }  // namespace
 
 Result<std::unique_ptr<Sandbox>> Sandbox::start(Tracer& tracer, const Command& command, const std::string& host_name,
-                                                const std::string& hosts, std::span<const long> unstopped) {
+                                                const std::map<std::string, std::string>& files,
+                                                std::span<const long> unstopped) {
   int ends[2];
   if (::socketpair(AF_UNIX, SOCK_STREAM, 0, ends) != 0) return forbidden("no descriptor is left");
   const HostFd ours(ends[0]), theirs(ends[1]);
@@ -197,7 +223,7 @@ Result<std::unique_ptr<Sandbox>> Sandbox::start(Tracer& tracer, const Command& c
     write_text("/proc/self/setgroups", "deny");
     write_text("/proc/self/uid_map", fmt::format("1000 {} 1", user));
     write_text("/proc/self/gid_map", fmt::format("1000 {} 1", group));
-    make_root(command, hosts);
+    make_root(command, files);
     set_up_process(command, host_name);
     start_command(command, unstopped);
   }
@@ -208,6 +234,7 @@ Result<std::unique_ptr<Sandbox>> Sandbox::start(Tracer& tracer, const Command& c
   if (::ptrace(PTRACE_SEIZE, first, 0, kOptions) != 0 || ::ptrace(PTRACE_INTERRUPT, first, 0, 0) != 0)
     return forbidden(fmt::format("cannot trace a process: {}", std::strerror(errno)));
   tracer.wait(0, first);
+  tracer.begin_turn();
   ::send(ours.get(), "!", 1, 0);
   for (Stop stop; (stop = sandbox->first_.resume()) != Stop::kNewProcess;) {
     if (stop != Stop::kEnded) continue;

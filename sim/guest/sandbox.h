@@ -7,6 +7,7 @@
 //   /tmp, /dev/shm                 empty at each start
 //   /usr, /etc, /opt, /bin, ...    the host's, read-only; so are Command::mounts, and this program as /run/bin/mneme
 //   /etc/hosts, passwd, group      the machines of the world, and the one user
+//   /sys, /proc                    see machine/system_files.h
 //   /dev/console                   standard output (opened O_WRONLY) and standard error (O_RDWR)
 //
 // The first process of the namespaces only starts the command and reaps orphans. Linux kills it when the simulator
@@ -14,6 +15,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -36,10 +38,11 @@ struct Command {
 
 class Sandbox {
  public:
-  // `hosts`: the content of /etc/hosts. `unstopped`: the system calls at which threads do not stop. kUnsupported: the
+  // `files`: see system_files(). `unstopped`: the system calls at which threads do not stop. kUnsupported: the
   // kernel or a container forbids something, or a mount does not exist. Does not suspend.
   static Result<std::unique_ptr<Sandbox>> start(Tracer& tracer, const Command& command, const std::string& host_name,
-                                                const std::string& hosts, std::span<const long> unstopped);
+                                                const std::map<std::string, std::string>& files,
+                                                std::span<const long> unstopped);
   // Kills all processes, and blocks until they are gone.
   ~Sandbox();
 

@@ -3,119 +3,126 @@
 #include <asm/prctl.h>
 #include <cpuid.h>
 #include <elf.h>
+#include <fcntl.h>
 #include <sched.h>
 #include <sys/mman.h>
 #include <sys/ptrace.h>
-#include <sys/resource.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <sys/wait.h>
 
-#include <atomic>
 #include <cerrno>
-#include <csignal>
-#include <ctime>
 
-#include "core/base/check.h"
+#include "core/base/hash.h"
 #include "sim/guest/vdso.h"
 
 namespace mneme::sim::guest {
 
 namespace {
 
-// Shared with the signal handler, which runs once per real second.
-struct Watched {
-  std::atomic<pid_t> process = 0;  // that runs now; 0: none
-  std::atomic<time_t> since = -1;  // its CPU seconds when the handler first saw it run; -1: not yet
-  std::atomic<int> ticks = 0;      // since then
-  std::atomic<bool> overran = false;
-} watched;
-
-void watch(int) {
-  const int saved = errno;
-  clockid_t clock{};
-  timespec used{};
-  if (const pid_t process = watched.process;
-      process != 0 && ::clock_getcpuclockid(process, &clock) == 0 && ::clock_gettime(clock, &used) == 0) {
-    if (watched.since < 0) watched.since = used.tv_sec, watched.ticks = 0;
-    if (used.tv_sec - watched.since >= Tracer::kMostCpuSeconds || ++watched.ticks > Tracer::kMostRealSeconds) {
-      watched.overran = true;
-      ::kill(process, SIGKILL);
-    }
-  }
-  errno = saved;
-}
+constexpr long kSyscallInstruction = 0x050f;
+constexpr int kAtCallBoundary = SIGTRAP | 0x80;  // the signal of a stop after PTRACE_SYSCALL
 
 }  // namespace
-
-Tracer::Tracer() {
-  // Guests inherit the processor. They take turns with the simulator anyway, and waking another processor is slow.
-  cpu_set_t one{};
-  CPU_SET(static_cast<size_t>(::sched_getcpu()), &one);
-  ::sched_setaffinity(0, sizeof one, &one);
-  rlimit files{};  // the simulator has a descriptor for each connection of each guest
-  ::getrlimit(RLIMIT_NOFILE, &files);
-  files.rlim_cur = files.rlim_max;
-  ::setrlimit(RLIMIT_NOFILE, &files);
-  std::signal(SIGPIPE, SIG_IGN);
-
-  std::signal(SIGRTMIN, watch);
-  sigevent event{};
-  event.sigev_notify = SIGEV_SIGNAL;
-  event.sigev_signo = SIGRTMIN;
-  const itimerspec each_second{{1, 0}, {1, 0}};
-  CHECK(::timer_create(CLOCK_MONOTONIC, &event, &watchdog_) == 0);
-  ::timer_settime(watchdog_, 0, &each_second, nullptr);
-}
-
-Tracer::~Tracer() { ::timer_delete(watchdog_); }
-
-bool Tracer::overran() const { return watched.overran; }
-
-// Waits for any thread, because Linux reports the end of a main thread only after that of all others.
-int Tracer::wait(pid_t process, pid_t thread) {
-  if (const auto known = early_.extract(thread)) return known.mapped();
-  // Usually the thread has stopped already, and asking for one thread is faster.
-  if (int status = 0; ::waitpid(thread, &status, __WALL | WNOHANG) == thread) return status;
-  watched.since = -1;
-  watched.process = process;
-  for (int status = 0;;) {
-    const pid_t stopped = ::waitpid(-1, &status, __WALL);
-    CHECK(stopped > 0);
-    if (stopped == thread) return watched.process = 0, status;
-    early_[stopped] = status;
-  }
-}
 
 bool Tracee::step(int request, int signal) {
   if (ended_) return false;
   ::ptrace(static_cast<__ptrace_request>(request), thread_, 0, signal);
-  status_ = tracer_.wait(process_, thread_);
+  status_ = tracer_.wait(process_, thread_, request == PTRACE_CONT);
   ended_ = !WIFSTOPPED(status_);
   return !ended_;
 }
 
+std::optional<Stop> Tracee::examine_stop() {
+  if (ended_) return Stop::kEnded;
+  ::ptrace(PTRACE_GETREGS, thread_, 0, &registers_);
+  switch (status_ >> 16) {
+    case PTRACE_EVENT_SECCOMP: return Stop::kCall;
+    case PTRACE_EVENT_CLONE:
+    case PTRACE_EVENT_FORK:
+      return number() == SYS_clone && (registers_.rdi & CLONE_THREAD) ? Stop::kNewThread : Stop::kNewProcess;
+    case PTRACE_EVENT_VFORK: return Stop::kVfork;
+    case PTRACE_EVENT_EXEC: return Stop::kExec;
+    case PTRACE_EVENT_STOP:
+      if (WSTOPSIG(status_) != SIGTRAP) return Stop::kStopped;
+      return tracer_.busy_ms() > 0 ? std::optional(Stop::kBusy) : std::nullopt;  // or only the news of a SIGCONT
+    default:
+      if (WSTOPSIG(status_) == kAtCallBoundary) return {};
+      if (WSTOPSIG(status_) == SIGSEGV && cycle_counter_bytes() > 0) return Stop::kCycleCounter;
+      return WSTOPSIG(status_) == SIGSEGV && answer_cpuid() ? std::nullopt : std::optional(Stop::kSignal);
+  }
+}
+
 Stop Tracee::resume() {
   executed_ = false;
-  for (int signal = 0; step(PTRACE_CONT, signal);) {
-    ::ptrace(PTRACE_GETREGS, thread_, 0, &registers_);
-    switch (status_ >> 16) {
-      case PTRACE_EVENT_SECCOMP: return Stop::kCall;
-      case PTRACE_EVENT_CLONE:
-      case PTRACE_EVENT_FORK:
-        return number() == SYS_clone && (registers_.rdi & CLONE_THREAD) ? Stop::kNewThread : Stop::kNewProcess;
-      case PTRACE_EVENT_VFORK: return Stop::kVfork;
-      case PTRACE_EVENT_EXEC: return Stop::kExec;
-      case PTRACE_EVENT_STOP:
-        if (WSTOPSIG(status_) != SIGTRAP) return Stop::kStopped;
-        return resume();  // only the news of a SIGCONT
-      default:
-        if (WSTOPSIG(status_) == SIGSEGV && cycle_counter_bytes() > 0) return Stop::kCycleCounter;
-        signal = WSTOPSIG(status_) == SIGSEGV && answer_cpuid() ? 0 : WSTOPSIG(status_);
-    }
+  for (int signal = stop_ == Stop::kSignal ? WSTOPSIG(status_) : 0;; signal = 0) {
+    step(PTRACE_CONT, signal);
+    if (const std::optional<Stop> stop = examine_stop()) return stop_ = *stop;
   }
-  return Stop::kEnded;
 }
+
+std::optional<Stop> Tracee::step_instruction() {
+  constexpr std::string_view kAboutTraps = "\x9c\x9d\xcc";  // PUSHF, POPF, INT3
+  constexpr int64_t kLowestRestart = -516;
+  const auto result = static_cast<int64_t>(registers_.rax);
+  const bool restarts_call = number() >= 0 && result >= kLowestRestart && result <= kInterrupted;
+  const auto code = static_cast<uint16_t>(::ptrace(PTRACE_PEEKTEXT, thread_, registers_.rip, 0));
+  if (restarts_call || kAboutTraps.contains(static_cast<char>(code))) return Stop::kBusy;
+  if (code == kSyscallInstruction) {
+    if (step(PTRACE_SYSCALL) && WSTOPSIG(status_) == kAtCallBoundary) step(PTRACE_SYSCALL);
+  } else {
+    // If SIGTRAP were blocked, Linux would unblock it for good and remove its handler.
+    const uint64_t blocked = blocked_signals(), others = blocked & ~(uint64_t{1} << (SIGTRAP - 1));
+    if (others != blocked) block_signals(others);
+    step(PTRACE_SINGLESTEP);
+    if (others != blocked) block_signals(blocked);
+  }
+  const std::optional<Stop> stop = examine_stop();
+  if (!stop || (stop == Stop::kSignal && WSTOPSIG(status_) == SIGTRAP)) return {};
+  return stop_ = *stop;
+}
+
+Tracee::Place Tracee::place() const {
+  constexpr uint64_t kFlagsOfProgram = 0xcd5;  // arithmetic and direction
+  struct {
+    user_regs_struct general;
+    user_fpregs_struct vector;
+  } all{registers_, {}};
+  ::ptrace(PTRACE_GETFPREGS, thread_, 0, &all.vector);
+  all.general.orig_rax = 0;
+  all.general.eflags &= kFlagsOfProgram;
+  all.vector.rip = all.vector.rdp = all.vector.fop = 0;  // some processors lose these at a context switch
+  return {registers_.rip, xxh3({reinterpret_cast<const char*>(&all), sizeof all - sizeof all.vector.padding})};
+}
+
+std::vector<siginfo_t> Tracee::queued_signals(bool of_process) const {
+  constexpr int32_t kAtOnce = 8;
+  std::vector<siginfo_t> all;
+  siginfo_t some[kAtOnce];
+  while (!ended_) {  // a short answer is not the last one if the watchdog has interrupted it
+    const __ptrace_peeksiginfo_args wanted{all.size(), of_process ? uint32_t{PTRACE_PEEKSIGINFO_SHARED} : 0, kAtOnce};
+    const long got = ::ptrace(PTRACE_PEEKSIGINFO, thread_, &wanted, some);
+    if (got <= 0) break;
+    all.insert(all.end(), some, some + got);
+  }
+  return all;
+}
+
+uint64_t Tracee::blocked_signals() const {
+  uint64_t set = 0;
+  ::ptrace(PTRACE_GETSIGMASK, thread_, sizeof set, &set);
+  return set;
+}
+
+void Tracee::block_signals(uint64_t set) const { ::ptrace(PTRACE_SETSIGMASK, thread_, sizeof set, &set); }
+
+siginfo_t Tracee::signal() const {
+  siginfo_t info{};
+  ::ptrace(PTRACE_GETSIGINFO, thread_, 0, &info);
+  return info;
+}
+
+void Tracee::set_signal(const siginfo_t& info) const { ::ptrace(PTRACE_SETSIGINFO, thread_, 0, &info); }
 
 pid_t Tracee::child() {
   unsigned long id = 0;
@@ -138,6 +145,7 @@ Arguments Tracee::arguments() const {
 
 int64_t Tracee::execute(long number, const Arguments& a) {
   if (ended_) return -ESRCH;
+  tracer_.begin_turn();
   user_regs_struct r = registers_;
   r.orig_rax = static_cast<uint64_t>(number);
   r.rdi = a[0], r.rsi = a[1], r.rdx = a[2], r.r10 = a[3], r.r8 = a[4], r.r9 = a[5];
@@ -147,13 +155,11 @@ int64_t Tracee::execute(long number, const Arguments& a) {
   }
   ::ptrace(PTRACE_SETREGS, thread_, 0, &r);
   if (executed_) {  // no signal handler may run on the way into the call
-    uint64_t mask = 0;
-    const uint64_t all = ~uint64_t{0};
-    ::ptrace(PTRACE_GETSIGMASK, thread_, sizeof mask, &mask);
-    ::ptrace(PTRACE_SETSIGMASK, thread_, sizeof all, &all);
+    const uint64_t mask = blocked_signals();
+    block_signals(~uint64_t{0});
     while (step(PTRACE_SYSCALL) && status_ >> 16 == PTRACE_EVENT_STOP) {  // SIGCONT causes this stop, even if blocked
     }
-    ::ptrace(PTRACE_SETSIGMASK, thread_, sizeof mask, &mask);
+    block_signals(mask);
   }
   executed_ = true;
   while (step(PTRACE_SYSCALL))
@@ -205,7 +211,6 @@ bool Tracee::answer_cpuid() {
 
 // Before the first instruction of a program: puts a SYSCALL instruction there for the time of the call.
 int64_t Tracee::execute_at_entry(long number, const Arguments& arguments) {
-  constexpr long kSyscallInstruction = 0x050f;
   const long code = ::ptrace(PTRACE_PEEKTEXT, thread_, registers_.rip, 0);
   if (::ptrace(PTRACE_POKETEXT, thread_, registers_.rip, kSyscallInstruction) != 0) return -errno;
   executed_ = true;
@@ -217,23 +222,33 @@ int64_t Tracee::execute_at_entry(long number, const Arguments& arguments) {
   return result;
 }
 
+// Returns the address; 0: Linux refuses the descriptor or the memory, so the program has no vdso.
+uint64_t Tracee::map_vdso() {
+  const OnStack path(*this, std::to_array(kVdsoPath));
+  const int64_t opened = execute_at_entry(SYS_open, {path.address(), O_RDWR});
+  if (opened < 0) return 0;
+  const auto fd = static_cast<uint64_t>(opened);
+  const int64_t address =
+      execute_at_entry(SYS_mmap, {0, 2 * kVdsoPage, PROT_READ | PROT_WRITE | PROT_EXEC, MAP_SHARED, fd});
+  execute_at_entry(SYS_close, {fd});
+  return address < 0 ? 0 : static_cast<uint64_t>(address);
+}
+
 // The stack has argc, the arguments, 0, the environment, 0, and the auxiliary vector (System V ABI, figure 3.9).
-std::optional<uint64_t> Tracee::prepare_program(std::string_view random) {
+bool Tracee::prepare_program(std::string_view random) {
   constexpr uint64_t kSegmentOf64Bits = 0x33;
-  if (registers_.cs != kSegmentOf64Bits) return {};
+  if (registers_.cs != kSegmentOf64Bits) return false;
   step(PTRACE_SYSCALL);                                   // to the end of execve()
   execute_at_entry(SYS_arch_prctl, {ARCH_SET_CPUID, 0});  // CPUID raises SIGSEGV from now on, if the processor can
-  const auto vdso = static_cast<uint64_t>(
-      execute_at_entry(SYS_mmap, {0, 2 * kVdsoPage, PROT_READ | PROT_WRITE | PROT_EXEC, MAP_PRIVATE | MAP_ANONYMOUS}));
-  const bool has_vdso = write(vdso, vdso_image().data(), kVdsoPage);
-  const Elf64_auxv_t replaced = has_vdso ? Elf64_auxv_t{AT_SYSINFO_EHDR, {vdso}} : Elf64_auxv_t{AT_IGNORE, {0}};
+  const uint64_t vdso = map_vdso();
+  const Elf64_auxv_t replaced = vdso != 0 ? Elf64_auxv_t{AT_SYSINFO_EHDR, {vdso}} : Elf64_auxv_t{AT_IGNORE, {0}};
   uint64_t at = registers_.rsp + 8;
   for (uint64_t zeros = 0, word = 0; zeros < 2 && read(at, &word, 8); at += 8) zeros += word == 0;
   for (Elf64_auxv_t entry{}; read(at, &entry, sizeof entry) && entry.a_type != AT_NULL; at += sizeof entry) {
     if (entry.a_type == AT_SYSINFO_EHDR) write(at, &replaced, sizeof replaced);
     if (entry.a_type == AT_RANDOM) write(entry.a_un.a_val, random.data(), random.size());
   }
-  return has_vdso ? vdso + kVdsoPage : 0;
+  return true;
 }
 
 bool Tracee::read(uint64_t address, void* into, size_t bytes) const {

@@ -15,34 +15,17 @@
 #include <sys/user.h>
 
 #include <array>
+#include <csignal>
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
+
+#include "sim/guest/tracer.h"
 
 namespace mneme::sim::guest {
-
-// Waits for the threads of all machines. A process has at most one Tracer, and no other children meanwhile.
-class Tracer {
- public:
-  static constexpr int kMostCpuSeconds = 10;    // between two calls of a thread; then its process is killed
-  static constexpr int kMostRealSeconds = 120;  // the same, in case that Linux blocks a call
-
-  Tracer();
-  ~Tracer();
-  Tracer(const Tracer&) = delete;
-
-  // Blocks until the thread of this process stops or ends, and returns the status of waitpid().
-  int wait(pid_t process, pid_t thread);
-  // True if a thread has exceeded one of the two limits.
-  bool overran() const;
-
- private:
-  std::map<pid_t, int> early_;  // statuses that arrived while another thread was awaited
-  timer_t watchdog_{};
-};
 
 using Arguments = std::array<uint64_t, 6>;
 
@@ -54,6 +37,8 @@ enum class Stop : uint8_t {
   kVfork,
   kExec,     // at the beginning of a new program
   kStopped,  // by SIGSTOP or a similar signal
+  kSignal,   // before a signal is delivered
+  kBusy,     // anywhere in a long computation; depends on real time, so it must not influence the run
   kEnded,
 };
 
@@ -62,8 +47,17 @@ class Tracee {
   // The thread is stopped. Both ids are those that the simulator sees.
   Tracee(Tracer& tracer, pid_t process, pid_t thread) : tracer_(tracer), process_(process), thread_(thread) {}
 
-  // Runs the thread until its next stop. Pending signals are delivered on the way.
+  // Runs the thread until its next stop.
   Stop resume();
+  // After Stop::kBusy: executes one instruction, and returns the stop if the thread reaches one. Stop::kBusy: nothing
+  // was executed, because the program would notice a single step here.
+  std::optional<Stop> step_instruction();
+  struct Place {
+    uint64_t address;    // of the next instruction
+    uint64_t registers;  // a hash
+    auto operator<=>(const Place&) const = default;
+  };
+  Place place() const;
   // Returns the id of the thread that this one has just made, when that has stopped before its first instruction.
   pid_t child();
   // Waits for the end of the thread if something has killed it, and returns whether the thread has ended.
@@ -71,6 +65,14 @@ class Tracee {
   int exit_status() const { return status_; }  // of waitpid()
   pid_t id() const { return thread_; }
   bool ended() const { return ended_; }
+
+  // The signals that are pending for the thread itself, or for its process.
+  std::vector<siginfo_t> queued_signals(bool of_process) const;
+  uint64_t blocked_signals() const;
+  void block_signals(uint64_t set) const;
+  // At Stop::kSignal: what the handler will receive.
+  siginfo_t signal() const;
+  void set_signal(const siginfo_t& info) const;
 
   // --- At Stop::kCall
   long number() const { return static_cast<long>(registers_.orig_rax); }
@@ -83,10 +85,9 @@ class Tracee {
   static constexpr int64_t kInterrupted = -512;
 
   void answer_cycle_counter(uint64_t cycles);
-  // At Stop::kExec: replaces the vdso (vdso.h) and the 16 random bytes that Linux gives to a program. Returns the
-  // address of the VdsoClocks; 0: Linux refuses the memory, so the program has no vdso. Nothing: the program has 32
-  // bits.
-  std::optional<uint64_t> prepare_program(std::string_view random);
+  // At Stop::kExec: replaces the vdso (vdso.h) and the 16 random bytes that Linux gives to a program. False: the
+  // program has 32 bits.
+  bool prepare_program(std::string_view random);
   uint64_t stack() const { return registers_.rsp; }
 
   // Copy from and to the thread's memory. False: the address is bad.
@@ -95,6 +96,8 @@ class Tracee {
 
  private:
   bool step(int request, int signal = 0);  // false: the thread has ended
+  std::optional<Stop> examine_stop();      // nothing: the simulator need not know of it
+  uint64_t map_vdso();
   bool answer_cpuid();
   int64_t execute_at_entry(long number, const Arguments& arguments);
   size_t cycle_counter_bytes() const;  // of the next instruction; 0: it is another one
@@ -105,7 +108,32 @@ class Tracee {
   user_regs_struct registers_{};  // at the last Stop
   int status_ = 0;                // of the last waitpid()
   bool executed_ = false;         // execute() was called, so the thread stands behind its call
+  Stop stop_ = Stop::kCall;       // the last one
   bool ended_ = false;
+};
+
+// An argument for Tracee::execute() in the thread's memory. The destructor puts back what was there, because stacks may
+// be as small as those of goroutines. No other thread may run meanwhile.
+template <class T>
+class OnStack {
+ public:
+  OnStack(const Tracee& tracee, const T& value) : tracee_(tracee), saved_(get()) {
+    tracee_.write(address(), &value, sizeof value);
+  }
+  ~OnStack() { tracee_.write(address(), &saved_, sizeof saved_); }
+  OnStack(const OnStack&) = delete;
+
+  uint64_t address() const { return (tracee_.stack() - kRedZone - sizeof(T)) & ~uint64_t{15}; }
+  T get() const {
+    T value{};
+    tracee_.read(address(), &value, sizeof value);
+    return value;
+  }
+
+ private:
+  static constexpr uint64_t kRedZone = 128;  // below the stack pointer, but in use
+  const Tracee& tracee_;
+  const T saved_;
 };
 
 }  // namespace mneme::sim::guest

@@ -11,22 +11,28 @@ namespace mneme::sim::guest {
 extern "C" const char mneme_vdso_code[512];
 asm(R"(
   .pushsection .rodata
+  .macro advance_or at_limit
+  mov .Lclocks(%rip), %rcx
+  cmp .Lclocks+16(%rip), %rcx
+  jge \at_limit
+  addq $100, .Lclocks(%rip)
+  addq $100, .Lclocks+8(%rip)
+  .endm
   .globl mneme_vdso_code
 mneme_vdso_code:
   # clock_gettime(edi: clock, rsi: result)
   mov $228, %eax
   cmp $7, %edi
   ja .Lsystem_call
-  mov .Lclocks(%rip), %r8
+  lea .Lclocks(%rip), %r8
   mov $0b11010010, %ecx     # CLOCK_MONOTONIC, _MONOTONIC_RAW, _MONOTONIC_COARSE and _BOOTTIME
   bt %edi, %ecx
   jc 1f
-  mov .Lclocks+8(%rip), %r8
+  lea .Lclocks+8(%rip), %r8
   mov $0b00100001, %ecx     # CLOCK_REALTIME and _REALTIME_COARSE
   bt %edi, %ecx
   jnc .Lsystem_call
-1:decq .Lclocks+16(%rip)
-  js .Lsystem_call
+1:advance_or .Lsystem_call
   call .Lsplit
   mov %rax, (%rsi)
   mov %rdx, 8(%rsi)
@@ -40,8 +46,7 @@ mneme_vdso_code:
   jz .Lsystem_call
   test %rsi, %rsi
   jnz .Lsystem_call
-  decq .Lclocks+16(%rip)
-  js .Lsystem_call
+  advance_or .Lsystem_call
   call .Lsplit_wall
   mov %rax, (%rdi)
   mov %edx, %eax
@@ -55,8 +60,7 @@ mneme_vdso_code:
   # time(rdi: result or 0)
   .org mneme_vdso_code + 256
   mov $201, %eax
-  decq .Lclocks+16(%rip)
-  js .Lsystem_call
+  advance_or .Lsystem_call
   call .Lsplit_wall
   test %rdi, %rdi
   jz 1f
@@ -67,9 +71,9 @@ mneme_vdso_code:
   syscall
   ret
 .Lsplit_wall:
-  mov .Lclocks+8(%rip), %r8
-.Lsplit:                    # divides r8 into seconds (rax) and nanoseconds (rdx)
-  mov %r8, %rax
+  lea .Lclocks+8(%rip), %r8
+.Lsplit:                    # divides the clock at r8 into seconds (rax) and nanoseconds (rdx)
+  mov (%r8), %rax
   xor %edx, %edx
   mov $1000000000, %ecx
   div %rcx

@@ -2,10 +2,10 @@
 //
 //   page 0   a shared library with clock_gettime, gettimeofday and time. For getrandom, getcpu and the other functions
 //            of Linux's vdso, programs then make system calls
-//   page 1   VdsoClocks, which the simulator writes before it resumes a thread, if a clock has changed
+//   page 1   VdsoClocks
 //
-// Virtual time stands still while a thread runs. So the functions answer only a limited number of reads, and then make
-// the system call; otherwise a thread that spins until a certain time would never stop.
+// The simulator and all processes of a machine map the same file. Each read advances both clocks. At their limit, the
+// functions make the system call, which waits (machine/clocks.h).
 #pragma once
 
 #include <cstdint>
@@ -14,13 +14,14 @@
 namespace mneme::sim::guest {
 
 inline constexpr uint64_t kVdsoPage = 4096;
+inline constexpr char kVdsoPath[] = "/run/vdso";  // in the guest
 
-// The machine code in vdso.cc knows this layout.
+// The machine code in vdso.cc knows this number and this layout.
+inline constexpr int64_t kVdsoStep = 100;  // ns per read
 struct VdsoClocks {
-  int64_t monotonic_ns = 0;
-  int64_t wall_ns = 0;
-  int64_t reads_left = 100;  // the guest counts down
-  bool operator==(const VdsoClocks&) const = default;
+  int64_t monotonic_ns;
+  int64_t wall_ns;
+  int64_t limit_ns;  // of monotonic_ns
 };
 
 // Page 0. It works at any address.

@@ -38,6 +38,14 @@ int main(void) {
   SHOW(before <= now && now <= by_call(CLOCK_REALTIME) / 1000);
   SHOW(labs(time(NULL) - day.tv_sec) < 10);
 
+  int differing = 0, differing_cycles = 0;
+  for (int pair = 0; pair < 300; ++pair) {
+    differing += by_vdso(CLOCK_REALTIME) != by_vdso(CLOCK_REALTIME);
+    differing_cycles += __builtin_ia32_rdtsc() != __builtin_ia32_rdtsc();
+  }
+  SHOW(differing > 0 && differing_cycles > 0);
+  SHOW(nanosleep(&(struct timespec){0, 1500000000}, NULL));
+
   long reads = 0;
   for (const long end = by_vdso(CLOCK_MONOTONIC) + 2000000; by_vdso(CLOCK_MONOTONIC) < end;) ++reads;
   dprintf(1, "~ %ld\nthe time has passed\n", reads);

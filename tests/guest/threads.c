@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <semaphore.h>
 #include <sys/mman.h>
+#include <sys/sem.h>
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
@@ -45,4 +46,17 @@ int main(void) {
   }
   SHOW(sem_wait(shared));
   SHOW(status_of(child));
+
+  const int set = semget(IPC_PRIVATE, 1, 0600);
+  SHOW(semop(set, &(struct sembuf){0, -1, IPC_NOWAIT}, 1));
+  const pid_t other = fork();
+  if (other == 0) {
+    usleep(5000);
+    semop(set, &(struct sembuf){0, 1, 0}, 1);
+    pthread_create(threads, 0, end_process, 0);
+    pthread_exit(0);
+  }
+  SHOW(semop(set, &(struct sembuf){0, -1, 0}, 1));
+  SHOW(status_of(other));
+  SHOW(semctl(set, 0, IPC_RMID));
 }

@@ -8,6 +8,7 @@
 
 #include "sim/guest/files/calls.h"
 #include "sim/guest/files/paths.h"
+#include "sim/guest/machine/system_files.h"
 
 namespace mneme::sim::guest {
 
@@ -57,8 +58,9 @@ int64_t show_status(Call& c, uint64_t address, struct stat status) {
 }
 
 int64_t status_by_name(Call& c, uint64_t address) {
-  if (const int64_t error = c.execute()) return error;
-  return show_status(c, address, c.get<struct stat>(address));
+  int64_t error = c.execute();
+  if (error == -ENOENT) error = examine_proc(c, c.number == SYS_newfstatat ? 1 : 0).value_or(error);
+  return error != 0 ? error : show_status(c, address, c.get<struct stat>(address));
 }
 
 // Needs no rights, so the simulator can save the guest a stop.
@@ -78,6 +80,8 @@ int64_t status_at(Call& c) {
   const bool has_no_path = c.as_int(3) == AT_EMPTY_PATH && c.as_int(0) >= 0 && c[1] != 0 && c.get<char>(c[1]) == 0;
   return has_no_path ? status_by_descriptor(c, c[2]) : status_by_name(c, c[2]);
 }
+
+int64_t check_access(Call& c) { return examine_proc(c, c.number == SYS_access ? 0 : 1).value_or(kNative); }
 
 int64_t file_system_status(Call& c) {
   if (const int64_t error = c.execute()) return error;
@@ -135,6 +139,9 @@ constexpr CallKind kAttributeCalls[] = {
     {SYS_fstat, [](Call& c) { return status_by_descriptor(c, c[1]); }, false},
     {SYS_newfstatat, status_at, false},
     {SYS_statx, always<-ENOSYS>},  // programs must expect kernels without it
+    {SYS_access, check_access, false},
+    {SYS_faccessat, check_access, false},
+    {SYS_faccessat2, check_access, false},
     {SYS_statfs, file_system_status},
     {SYS_fstatfs, file_system_status},
     {SYS_chmod, [](Call& c) { return change_attributes(c, locate(c, {c[0]})); }},

@@ -8,43 +8,13 @@
 #include <climits>
 #include <filesystem>
 
-#include "core/base/text.h"
 #include "sim/guest/files/calls.h"
 #include "sim/guest/files/paths.h"
+#include "sim/guest/machine/system_files.h"
 
 namespace mneme::sim::guest {
 
 namespace {
-
-// Files of /proc whose real content depends on the host or on real time. "self" stands for any process.
-constexpr std::pair<std::string_view, std::string_view> kProcFiles[] = {
-    {"self/stat",
-     "2 (guest) S 1 1 1 0 -1 4194560 0 0 0 0 0 0 0 0 20 0 1 0 100 102400000 2500 18446744073709551615"
-     " 0 0 0 0 0 0 0 0 0 0 0 0 17 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n"},
-    {"self/statm", "25000 2500 500 100 0 5000 0\n"},
-    {"self/status", "Name:\tguest\nVmSize:\t100000 kB\nVmHWM:\t10000 kB\nVmRSS:\t10000 kB\n"},
-    {"meminfo", "MemTotal: 8388608 kB\nMemFree: 4194304 kB\nMemAvailable: 4194304 kB\n"},
-    {"cpuinfo", "processor\t: 0\n\n"},
-    {"stat", "cpu  0 0 0 0 0 0 0 0 0 0\ncpu0 0 0 0 0 0 0 0 0 0 0\nbtime 1700000000\n"},
-    {"loadavg", "0.00 0.00 0.00 1/1 2\n"},
-    {"sys/vm/overcommit_memory", "1\n"},
-    {"sys/net/core/somaxconn", "4096\n"},
-};
-constexpr std::string_view kRealProcFiles[] = {"self/exe",     "self/fd",   "self/cmdline",
-                                               "self/environ", "self/maps", "self/comm"};
-
-// `name`: without "/proc/". `address`: of the whole path in the guest.
-int64_t open_proc(Call& c, std::string name, uint64_t address, int flags) {
-  if (!name.empty() && is_digit(name[0])) name.replace(0, name.find('/'), "self");
-  for (const std::string_view real : kRealProcFiles)
-    if (name == real || name.starts_with("self/fd/")) return kNative;
-  for (const auto& [known, text] : kProcFiles) {
-    if (name != known) continue;
-    const int64_t fd = c.thread.tracee.execute(SYS_memfd_create, {address, flags & O_CLOEXEC ? MFD_CLOEXEC : 0u});
-    return fd < 0 || ::pwrite(c.fd(fd).get(), text.data(), text.size(), 0) > 0 ? fd : -ENOMEM;
-  }
-  return -ENOENT;
-}
 
 // A read-only mount does not protect the host's named pipes. Guests can make none of their own.
 bool is_named_pipe(const HostFd& file) {

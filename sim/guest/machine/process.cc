@@ -1,0 +1,35 @@
+#include "sim/guest/machine/process.h"
+
+#include <fmt/format.h>
+#include <sys/syscall.h>
+
+#include <filesystem>
+
+namespace mneme::sim::guest {
+
+Process::Process(Clocks& clocks, pid_t its_id)
+    : id(its_id), id_in_guest(id_in_guest_of(id)), handle(::syscall(SYS_pidfd_open, id, 0)), alarm(clocks) {}
+
+std::string status_of_task(pid_t id) { return read_proc(fmt::format("/proc/{}/status", id)); }
+
+std::string name_of_task(pid_t id) { return field_of_status(status_of_task(id), "Name"); }
+
+pid_t id_in_guest_of(pid_t id) {
+  const std::string ids = field_of_status(status_of_task(id), "NSpid");  // that of the innermost namespace comes last
+  return static_cast<pid_t>(std::strtol(&ids[ids.rfind('\t') + 1], nullptr, 10));
+}
+
+bool runs_shell(pid_t id) {
+  std::error_code ignored;
+  const std::string program = std::filesystem::read_symlink(fmt::format("/proc/{}/exe", id), ignored).filename();
+  return program == "sh" || program == "dash" || program == "bash";
+}
+
+std::string field_of_status(const std::string& status, std::string_view name) {
+  const size_t line = ("\n" + status).find(fmt::format("\n{}:\t", name));
+  if (line == std::string::npos) return "";
+  const size_t value = line + name.size() + 2;
+  return status.substr(value, status.find('\n', value) - value);
+}
+
+}  // namespace mneme::sim::guest

@@ -1,0 +1,72 @@
+// What the simulator knows about the processes and threads of a guest.
+#pragma once
+
+#include <map>
+#include <memory>
+
+#include "sim/guest/machine/signals.h"
+#include "sim/guest/tracee.h"
+
+namespace mneme::sim::guest {
+
+struct PosixTimer {
+  PosixTimer(Clocks& clocks, ClockKind its_clock) : timer(clocks), clock(its_clock) {}
+
+  GuestTimer timer;
+  const ClockKind clock;
+  uint64_t overruns = 0;      // expirations since the one whose signal is pending
+  int reported_overruns = 0;  // with the last signal that was taken
+};
+
+struct Process {
+  Process(Clocks& clocks, pid_t its_id);
+
+  const pid_t id;  // as the simulator sees it
+  const pid_t id_in_guest;
+  const HostFd handle;  // a pidfd
+  std::weak_ptr<Process> parent;
+  std::string program;        // its name, as of the last exec
+  std::optional<int> status;  // of waitpid(), when it has ended
+  bool holds_parent = false;  // made by vfork(), and has neither ended nor executed a program
+  GuestTimer alarm;
+  std::map<int, PosixTimer> timers;  // by id
+  int timers_made = 0;
+  uint64_t turns = 0;           // times that one of its threads has run; each counts as a microsecond of CPU time
+  uint64_t signal_events = 0;   // increases whenever a signal may have been sent to it
+  bool lacks_io_uring = false;  // from its request for io_uring until it goes on without
+};
+
+struct Thread {
+  bool is_main() const { return tracee.id() == process->id; }
+
+  Tracee tracee;
+  std::shared_ptr<Process> process;
+  pid_t id_in_guest;
+  uint32_t number;                // in the order of creation, from 1
+  fiber::Scope* scope = nullptr;  // cancelled if something else kills the thread
+  uint32_t calls_in_a_row = 0;    // without waiting
+  bool has_written = false;       // to a file, pipe or socket
+  pid_t gives_way_to = 0;         // see Kernel::give_way()
+  uint64_t waits = 0;             // times that it has begun to wait
+  SignalState signals = {};
+};
+
+struct FutexWaiter {
+  Thread& thread;
+  uint64_t address;
+  uint32_t expected;  // the value at the address when the wait began
+  uint32_t bits;
+  bool shared;  // Linux itself or another process may wake it
+  bool woken = false;
+};
+
+// These take the id of a process or thread as the simulator sees it.
+std::string status_of_task(pid_t id);  // the text of /proc/ID/status
+std::string name_of_task(pid_t id);
+pid_t id_in_guest_of(pid_t id);
+bool runs_shell(pid_t id);
+
+// The rest of the line that begins with this name; empty: there is none.
+std::string field_of_status(const std::string& status, std::string_view name);
+
+}  // namespace mneme::sim::guest

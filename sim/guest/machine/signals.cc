@@ -1,0 +1,120 @@
+#include "sim/guest/machine/signals.h"
+
+#include <algorithm>
+
+#include "sim/guest/call.h"
+
+namespace mneme::sim::guest {
+
+namespace {
+
+SignalState& state_of(Thread& thread) {
+  SignalState& state = thread.signals;
+  const Process& process = *thread.process;
+  if (state.events == process.signal_events && ((state.own | state.shared) == 0 || state.turns == process.turns))
+    return state;
+  state = {.events = process.signal_events, .turns = process.turns};
+  for (const siginfo_t& info : thread.tracee.queued_signals(false)) state.own |= bit_of(info.si_signo);
+  for (const siginfo_t& info : thread.tracee.queued_signals(true)) state.shared |= bit_of(info.si_signo);
+  if ((state.own | state.shared) != 0) state.blocked = thread.tracee.blocked_signals();
+  return state;
+}
+
+uint64_t signal_set_in(const std::string& status, std::string_view name) {
+  return std::strtoull(field_of_status(status, name).c_str(), nullptr, 16);
+}
+
+// Linux queues even these for a traced thread.
+uint64_t ignored_by(const Process& process) {
+  constexpr uint64_t kByDefault = bit_of(SIGCHLD) | bit_of(SIGURG) | bit_of(SIGWINCH) | bit_of(SIGCONT);
+  const std::string status = status_of_task(process.id);
+  return signal_set_in(status, "SigIgn") | (kByDefault & ~signal_set_in(status, "SigCgt"));
+}
+
+// Fills in what the simulator could not send, and hides real time. False: nothing has changed.
+bool complete(Process& process, siginfo_t& info) {
+  if (info.si_signo == SIGCHLD && info.si_code > 0) {
+    info.si_utime = info.si_stime = 0;
+  } else if (info.si_signo == SIGALRM && info.si_code == SI_USER && info.si_pid == 0) {
+    info.si_code = SI_KERNEL;
+    info.si_uid = 0;
+  } else if (info.si_code == SI_TIMER && process.timers.contains(info.si_timerid)) {
+    PosixTimer& timer = process.timers.at(info.si_timerid);
+    info.si_overrun = timer.reported_overruns = static_cast<int>(std::min<uint64_t>(timer.overruns, INT32_MAX));
+  } else {
+    return false;
+  }
+  return true;
+}
+
+}  // namespace
+
+void Signals::send(Process& process, int signal) {
+  ::syscall(SYS_pidfd_send_signal, process.handle.get(), signal, nullptr, 0);
+  kernel_.signal_sent(&process);
+}
+
+uint64_t Signals::pending(Thread& thread) {
+  const SignalState& state = state_of(thread);
+  return state.own | state.shared;
+}
+
+bool Signals::has_handler(const Process& process, int signal) {
+  return (signal_set_in(status_of_task(process.id), "SigCgt") & bit_of(signal)) != 0;
+}
+
+bool Signals::interrupts(Thread& thread, std::optional<uint64_t> blocked) {
+  SignalState& state = state_of(thread);
+  uint64_t shared = state.shared;
+  if (shared != 0 && !thread.is_main())  // Linux prefers the main thread
+    if (Thread* main = kernel_.find_thread(thread.process->id)) shared &= state_of(*main).blocked;
+  const uint64_t open = (state.own | shared) & ~blocked.value_or(state.blocked);
+  if (open == 0) return false;
+  if (!state.ignored) state.ignored = ignored_by(*thread.process);
+  return (open & ~*state.ignored) != 0;
+}
+
+std::optional<siginfo_t> Signals::take(Thread& thread, uint64_t wanted) {
+  if ((pending(thread) & wanted) == 0) return {};
+  struct Request {
+    uint64_t wanted;
+    timespec timeout;
+    siginfo_t info;
+  };
+  const OnStack request(thread.tracee, Request{wanted, {}, {}});
+  const uint64_t at = request.address();
+  const int64_t signal = thread.tracee.execute(
+      SYS_rt_sigtimedwait, {at, at + offsetof(Request, info), at + offsetof(Request, timeout), sizeof wanted});
+  ++thread.process->turns;
+  if (signal < 0) return {};
+  siginfo_t info = request.get().info;
+  complete(*thread.process, info);
+  return info;
+}
+
+void Signals::before_delivery(Thread& thread) {
+  if (siginfo_t info = thread.tracee.signal(); complete(*thread.process, info)) thread.tracee.set_signal(info);
+}
+
+void Signals::update_files() {
+  for (SignalFd& file : files) file.set_readable(file.reader && (pending(*file.reader) & file.mask) != 0);
+}
+
+void Signals::will_poll(Thread& thread, std::span<const pollfd> fds) {
+  if (std::ranges::all_of(files, [&](const SignalFd& file) { return file.reader == &thread; })) return;
+  for (const pollfd& polled : fds)
+    if (struct stat status{}; ::fstat(polled.fd, &status) == 0)
+      if (SignalFd* file = files.find(status)) file->reader = &thread;
+  update_files();
+}
+
+void Signals::forget(const Thread& thread) {
+  for (SignalFd& file : files) {
+    if (file.reader != &thread) continue;
+    file.reader = kernel_.find_thread(thread.process->id);
+    for (Thread& other : kernel_.threads())
+      if (!file.reader && !other.tracee.ended() && other.process->parent.lock() == thread.process) file.reader = &other;
+  }
+}
+
+}  // namespace mneme::sim::guest

@@ -1,0 +1,58 @@
+// Knows which signals are pending for the threads of one machine.
+//
+// Linux queues and delivers the signals. But a thread that waits in the simulator is stopped, so the simulator must
+// notice a signal and end the wait. Asking Linux costs several system calls, so the answer is kept until a signal may
+// have been sent to the process, or taken by one of its threads. In sets of signals, bit n - 1 is signal n.
+#pragma once
+
+#include <csignal>
+#include <optional>
+#include <span>
+
+#include "sim/guest/machine/event_files.h"
+
+namespace mneme::sim::guest {
+
+class Kernel;
+struct Process;
+
+constexpr uint64_t bit_of(int signal) { return uint64_t{1} << (signal - 1); }
+
+// What is known about one thread.
+struct SignalState {
+  uint64_t own = 0;                      // pending for this thread
+  uint64_t shared = 0;                   // pending for its process
+  uint64_t blocked = 0;                  // only known if a signal is pending
+  std::optional<uint64_t> ignored = {};  // nothing: not asked yet
+  uint64_t events = 0;                   // Process::signal_events when Linux was asked
+  uint64_t turns = 0;                    // Process::turns at that time
+};
+
+class Signals {
+ public:
+  explicit Signals(Kernel& kernel) : kernel_(kernel) {}
+
+  void send(Process& process, int signal);
+  static uint64_t pending(Thread& thread);
+  static bool has_handler(const Process& process, int signal);
+  // True if a signal ends the thread's wait. `blocked`: during that wait; nothing: the thread's own set.
+  bool interrupts(Thread& thread, std::optional<uint64_t> blocked = {});
+  // Takes one of these signals from the queues of a thread that stands at a call. Nothing: none is pending.
+  static std::optional<siginfo_t> take(Thread& thread, uint64_t wanted);
+  // Call when the thread stands at Stop::kSignal.
+  static void before_delivery(Thread& thread);
+
+  // Makes those signalfds readable for which a signal is pending. Cheap if nothing has changed.
+  void update_files();
+  // The thread is about to poll these descriptors, which may be signalfds of another thread.
+  void will_poll(Thread& thread, std::span<const pollfd> fds);
+  // Passes the signalfds of a thread that has ended on to its process, or else to a child.
+  void forget(const Thread& thread);
+
+  EventFiles<SignalFd> files;
+
+ private:
+  Kernel& kernel_;
+};
+
+}  // namespace mneme::sim::guest

@@ -1,0 +1,94 @@
+#include "sim/guest/machine/spin.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <fstream>
+#include <sstream>
+
+#include "core/base/bytes.h"
+#include "core/base/hash.h"
+#include "sim/guest/host_fd.h"
+
+namespace mneme::sim::guest {
+
+namespace {
+
+// Skips pages that were never used, because runtimes reserve far more than they use. See proc_pid_pagemap(5).
+uint64_t hash_of_pages(const Tracee& tracee, const HostFd& page_map, uint64_t first, uint64_t end) {
+  constexpr uint64_t kPresentOrSwapped = uint64_t{3} << 62;
+  constexpr uint64_t kPagesPerRead = 8192;
+  uint64_t hash = 0;
+  Bytes page(PAGE_SIZE);
+  for (std::vector<uint64_t> entries; first < end; first += entries.size()) {
+    entries.assign(std::min(end - first, kPagesPerRead), kPresentOrSwapped);
+    (void)!::pread(page_map.get(), entries.data(), entries.size() * 8, static_cast<off_t>(first * 8));
+    for (size_t i = 0; i < entries.size(); ++i)
+      if ((entries[i] & kPresentOrSwapped) && tracee.read((first + i) * PAGE_SIZE, page.data(), page.size()))
+        hash = fold(hash, xxh3(page));
+  }
+  return hash;
+}
+
+// Of all writable memory. Nothing: there is too much of it.
+std::optional<uint64_t> hash_of_memory(const Tracee& tracee) {
+  constexpr uint64_t kMostBytes = uint64_t{256} << 30;
+  const HostFd page_map(::open(fmt::format("/proc/{}/pagemap", tracee.id()).c_str(), O_RDONLY));
+  std::ifstream maps(fmt::format("/proc/{}/maps", tracee.id()));
+  uint64_t hash = 0, bytes = 0;
+  for (std::string line; std::getline(maps, line);) {
+    uint64_t begin = 0, end = 0;
+    char dash = 0;
+    std::string rights;
+    std::istringstream(line) >> std::hex >> begin >> dash >> end >> rights;
+    if (!rights.contains('w')) continue;
+    bytes += end - begin;
+    if (bytes > kMostBytes) return {};
+    hash = fold(hash, hash_of_pages(tracee, page_map, begin / PAGE_SIZE, end / PAGE_SIZE));
+  }
+  return bytes == 0 ? std::nullopt : std::optional(hash);
+}
+
+}  // namespace
+
+bool Spin::step() {
+  const std::optional<Stop> stop = tracee_.step_instruction();
+  stop_ = stop.value_or(Stop::kBusy);
+  return !stop;
+}
+
+// Appends to cycle_ until the registers are as they are now.
+bool Spin::record_lap(size_t most_instructions) {
+  for (const Tracee::Place start = tracee_.place(); cycle_.size() < most_instructions && step();)
+    if (cycle_.emplace_back(tracee_.place()) == start) return true;
+  return false;
+}
+
+bool Spin::find(size_t most_instructions) {
+  constexpr int kMostLaps = 4;                       // of the registers, in one cycle of the memory
+  if (!record_lap(most_instructions)) return false;  // the usual end, which saves reading the memory
+  cycle_.clear();
+  const std::optional<uint64_t> memory = hash_of_memory(tracee_);
+  for (int laps = 0; laps == 0 || hash_of_memory(tracee_) != memory; ++laps)
+    if (!memory || laps == kMostLaps || !record_lap(most_instructions)) return false;
+
+  // A place that occurs twice has two states of the memory, so it cannot be the beginning.
+  std::map<Tracee::Place, size_t> counts;
+  for (const Tracee::Place& place : cycle_) ++counts[place];
+  const auto lowest = std::ranges::find_if(counts, [](const auto& counted) { return counted.second == 1; });
+  if (lowest == counts.end()) return false;
+  const auto behind = std::ranges::find(cycle_, lowest->first) + 1;
+  for (auto at = cycle_.begin(); at != behind; ++at)
+    if (!step()) return false;
+  std::ranges::rotate(cycle_, behind);
+  return true;
+}
+
+// Two laps, because the first one may only copy a changed value within memory.
+bool Spin::continues() {
+  for (size_t i = 0; i < 2 * cycle_.size(); ++i)
+    if (!step() || tracee_.place() != cycle_[i % cycle_.size()]) return false;
+  return true;
+}
+
+}  // namespace mneme::sim::guest

@@ -1,0 +1,37 @@
+// Stops a thread that spins at a place that is the same in every run, so that other threads can run.
+//
+// A real timer interrupts a thread that computes for long (Stop::kBusy), at an instruction that differs between runs.
+// The simulator then executes single instructions. If registers and memory return to an earlier state, the thread is in
+// a cycle that only another thread can end, and the number of laps so far has left no trace. The thread is advanced to
+// the lowest address of the cycle, and waits there. Otherwise it runs on as if nothing had happened.
+//
+// This needs no performance counters, which most virtual machines lack. A loop that counts its laps has no cycle.
+#pragma once
+
+#include <vector>
+
+#include "sim/guest/tracee.h"
+
+namespace mneme::sim::guest {
+
+class Spin {
+ public:
+  explicit Spin(Tracee& tracee) : tracee_(tracee) {}
+
+  // True if the thread is in a cycle of at most so many instructions, and now stands at the cycle's beginning.
+  bool find(size_t most_instructions);
+  // After find(), when other threads have run: true if the thread is still in the cycle, and at its beginning again.
+  bool continues();
+  // After either has returned false: the stop that the thread has reached meanwhile; Stop::kBusy: none.
+  Stop stop() const { return stop_; }
+
+ private:
+  bool step();
+  bool record_lap(size_t most_instructions);
+
+  Tracee& tracee_;
+  std::vector<Tracee::Place> cycle_;  // after each instruction
+  Stop stop_ = Stop::kBusy;
+};
+
+}  // namespace mneme::sim::guest

@@ -1,0 +1,242 @@
+#include "sim/guest/machine/system_files.h"
+
+#include <fmt/format.h>
+#include <sys/mman.h>
+#include <sys/utsname.h>
+
+#include <algorithm>
+#include <fstream>
+
+#include "core/base/text.h"
+#include "sim/guest/call.h"
+
+namespace mneme::sim::guest {
+
+namespace {
+
+using NamedText = std::pair<std::string_view, std::string_view>;  // the text lacks its last newline
+
+constexpr NamedText kSysTexts[] = {
+    {"devices/system/cpu/online", "0"},
+    {"devices/system/cpu/possible", "0"},
+    {"devices/system/cpu/present", "0"},
+    {"devices/system/cpu/kernel_max", "0"},
+    {"devices/system/cpu/cpu0/topology/core_id", "0"},
+    {"devices/system/cpu/cpu0/topology/physical_package_id", "0"},
+    {"devices/system/cpu/cpu0/topology/core_siblings_list", "0"},
+    {"devices/system/cpu/cpu0/topology/thread_siblings_list", "0"},
+    {"devices/system/cpu/cpu0/topology/thread_siblings", "1"},
+    {"devices/system/cpu/cpu0/cache/index0/level", "1"},
+    {"devices/system/cpu/cpu0/cache/index0/type", "Data"},
+    {"devices/system/cpu/cpu0/cache/index0/size", "32K"},
+    {"devices/system/cpu/cpu0/cache/index0/coherency_line_size", "64"},
+    {"devices/system/cpu/cpu0/cache/index0/shared_cpu_list", "0"},
+    {"devices/system/cpu/cpu0/cache/index0/shared_cpu_map", "1"},
+    {"devices/system/node/online", "0"},
+    {"devices/system/node/possible", "0"},
+    {"devices/system/node/node0/cpulist", "0"},
+    {"devices/system/node/node0/cpumap", "1"},
+    {"devices/system/clocksource/clocksource0/current_clocksource", "tsc"},
+    {"devices/system/clocksource/clocksource0/available_clocksource", "tsc"},
+    {"kernel/mm/transparent_hugepage/enabled", "always madvise [never]"},
+    {"kernel/mm/transparent_hugepage/defrag", "always defer defer+madvise madvise [never]"},
+    {"block/vda/queue/logical_block_size", "512"},
+    {"block/vda/queue/physical_block_size", "512"},
+    {"block/vda/queue/rotational", "0"},
+    {"class/net/lo/address", "00:00:00:00:00:00"},
+    {"class/net/lo/ifindex", "1"},
+    {"class/net/lo/mtu", "65536"},
+    {"class/net/lo/operstate", "unknown"},
+    {"class/net/eth0/ifindex", "2"},
+    {"class/net/eth0/mtu", "1500"},
+    {"class/net/eth0/operstate", "up"},
+};
+
+constexpr std::string_view kMountTable =
+    "/dev/root / ext4 ro 0 0\nproc /proc proc rw 0 0\nsysfs /sys sysfs ro 0 0\n/dev/vda /data ext4 rw 0 0\n"
+    "tmpfs /tmp tmpfs rw 0 0\ntmpfs /dev/shm tmpfs rw 0 0";
+
+constexpr NamedText kProcTexts[] = {
+    {"cpuinfo",
+     "processor\t: 0\nvendor_id\t: Mneme\nmodel name\t: simulated processor\ncpu MHz\t\t: 2000.000\n"
+     "cache size\t: 1024 KB\nphysical id\t: 0\nsiblings\t: 1\ncore id\t\t: 0\ncpu cores\t: 1\n"
+     "flags\t\t: fpu tsc cx8 cmov mmx fxsr sse sse2 lm constant_tsc\nbogomips\t: 4000.00\n"},
+    {"stat",
+     "cpu  0 0 0 0 0 0 0 0 0 0\ncpu0 0 0 0 0 0 0 0 0 0 0\nintr 0\nctxt 0\nbtime 1700000000\nprocesses 2\n"
+     "procs_running 1\nprocs_blocked 0"},
+    {"loadavg", "0.00 0.00 0.00 1/1 2"},
+    {"vmstat", "pgpgin 0\npgpgout 0\npswpin 0\npswpout 0\npgfault 0\npgmajfault 0"},
+    {"diskstats", " 254       0 vda 0 0 0 0 0 0 0 0 0 0 0"},
+    {"swaps", "Filename\tType\tSize\tUsed\tPriority"},
+    {"filesystems", "nodev\tsysfs\nnodev\ttmpfs\nnodev\tproc\n\text4"},
+    {"mounts", kMountTable},
+    {"cmdline", "ro"},
+    {"net/dev",
+     "Inter-|   Receive |  Transmit\n face |bytes packets errs drop fifo frame compressed multicast"
+     "|bytes packets errs drop fifo colls carrier compressed\n"
+     "    lo: 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n  eth0: 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0"},
+    {"sys/fs/file-max", "1048576"},
+    {"sys/fs/file-nr", "1024\t0\t1048576"},
+    {"sys/fs/nr_open", "1048576"},
+    {"sys/kernel/ostype", "Linux"},
+    {"sys/kernel/pid_max", "4194304"},
+    {"sys/kernel/threads-max", "63000"},
+    {"sys/kernel/random/entropy_avail", "256"},
+    {"sys/net/core/somaxconn", "4096"},
+    {"sys/net/ipv4/ip_local_port_range", "32768\t60999"},
+    {"sys/vm/max_map_count", "1048576"},
+    {"sys/vm/overcommit_memory", "1"},
+    {"sys/vm/swappiness", "0"},
+    {"sys/vm/zone_reclaim_mode", "0"},
+};
+
+// In the folder of a process or thread.
+constexpr std::string_view kRealTaskFiles[] = {"",        "exe",     "cwd",  "root",   "fd",           "task",
+                                               "cmdline", "environ", "comm", "limits", "oom_score_adj"};
+constexpr NamedText kTaskTexts[] = {
+    {"statm", "25000 2500 500 100 0 5000 0"},
+    {"io", "rchar: 0\nwchar: 0\nsyscr: 0\nsyscw: 0\nread_bytes: 0\nwrite_bytes: 0\ncancelled_write_bytes: 0"},
+    {"cgroup", "0::/"},
+    {"mounts", kMountTable},
+    {"mountinfo",
+     "1 1 240:1 / / ro - ext4 /dev/root ro\n2 1 240:0 / /proc rw - proc proc rw\n"
+     "3 1 240:5 / /sys ro - sysfs sysfs ro\n4 1 240:2 / /data rw - ext4 /dev/vda rw\n"
+     "5 1 240:3 / /tmp rw - tmpfs tmpfs rw\n6 1 240:4 / /dev/shm rw - tmpfs tmpfs rw"},
+};
+
+// These return an empty text if there is no such file.
+
+std::string text_among(std::span<const NamedText> texts, std::string_view name) {
+  const auto found = std::ranges::find(texts, name, &NamedText::first);
+  return found == texts.end() ? "" : fmt::format("{}\n", found->second);
+}
+
+std::string uuid_of(uint64_t seed) {
+  const uint64_t high = mix(seed), low = mix(high);
+  return fmt::format("{:08x}-{:04x}-4{:03x}-8{:03x}-{:012x}\n", high >> 32, high >> 16 & 0xffff, high & 0xfff,
+                     low & 0xfff, low >> 16);
+}
+
+std::string text_about_machine(Kernel& kernel, std::string_view name) {
+  const Machine& machine = kernel.machine;
+  if (name == "meminfo")
+    return fmt::format(
+        "MemTotal:        {0} kB\nMemFree:         {1} kB\nMemAvailable:    {1} kB\nBuffers: 0 kB\nCached: 0 kB\n"
+        "Active: 0 kB\nInactive: 0 kB\nSwapTotal: 0 kB\nSwapFree: 0 kB\nDirty: 0 kB\nShmem: 0 kB\nSlab: 0 kB\n"
+        "HugePages_Total: 0\nHugePages_Free: 0\nHugepagesize: 2048 kB\n",
+        kMemoryBytes / 1024, kMemoryBytes / 2048);
+  if (name == "uptime") {
+    const int64_t hundredths = kernel.clocks.now(ClockKind::kMonotonic) / 10ms;
+    return fmt::format("{0}.{1:02} {0}.{1:02}\n", hundredths / 100, hundredths % 100);
+  }
+  if (name == "net/if_inet6")
+    return fmt::format("{:032x} 01 80 10 80       lo\nfd{:030x} 02 40 00 80     eth0\n", 1, machine.actor());
+  if (name == "sys/kernel/hostname") return machine.name() + "\n";
+  if (name == "sys/kernel/random/uuid") return uuid_of(xxh3(kernel.random_bytes(8)));
+  if (name == "sys/kernel/random/boot_id") return uuid_of(fold(mix(machine.actor()), machine.boots()));
+  if (utsname host{}; (name == "version" || name == "sys/kernel/osrelease") && ::uname(&host) == 0)
+    return fmt::format("{}{}\n", name == "version" ? "Linux version " : "", &host.release[0]);
+  return text_among(kProcTexts, name);
+}
+
+// The real lines, without the numbers of devices and files.
+std::string mappings_of(const Thread& thread) {
+  constexpr int kKeptColumns = 3;
+  std::string text;
+  std::ifstream maps(fmt::format("/proc/{}/maps", thread.tracee.id()));
+  for (std::string line; std::getline(maps, line);) {
+    size_t device = 0;
+    for (int column = 0; column < kKeptColumns; ++column) device = line.find(' ', device) + 1;
+    const std::string name = line.substr(std::min(line.find_first_of("/["), line.size()));
+    const std::string numbers = name.starts_with('/') ? fmt::format("fe:00 {} ", 1 + (xxh3(name) >> 40)) : "00:00 0 ";
+    text += fmt::format("{:{}}{}\n", line.substr(0, device) + numbers, name.empty() ? 1 : 73, name);
+  }
+  return text;
+}
+
+std::string text_about_task(Kernel& kernel, const Thread& thread, std::string_view name) {
+  if (name == "maps") return mappings_of(thread);
+  const Process& process = *thread.process;
+  const std::shared_ptr<Process> parent = process.parent.lock();
+  const pid_t parent_id = parent ? parent->id_in_guest : 1;
+  if (name == "stat")
+    return fmt::format(
+        "{} ({}) S {} 1 1 0 -1 4194560 0 0 0 0 0 0 0 0 20 0 {} 0 100 102400000 2500 18446744073709551615"
+        " 0 0 0 0 0 0 0 0 0 0 0 0 17 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n",
+        thread.id_in_guest, process.program, parent_id, kernel.threads_of(process));
+  if (name != "status") return text_among(kTaskTexts, name);
+  const std::string real = status_of_task(thread.tracee.id());
+  std::string text = fmt::format(
+      "Name:\t{}\nState:\tS (sleeping)\nTgid:\t{}\nPid:\t{}\nPPid:\t{}\nTracerPid:\t0\nUid:\t1000\t1000\t1000\t1000\n"
+      "Gid:\t1000\t1000\t1000\t1000\nVmPeak:\t100000 kB\nVmSize:\t100000 kB\nVmHWM:\t10000 kB\nVmRSS:\t10000 kB\n"
+      "VmSwap:\t0 kB\n",
+      field_of_status(real, "Name"), process.id_in_guest, thread.id_in_guest, parent_id);
+  for (const char* field : {"Threads", "SigPnd", "ShdPnd", "SigBlk", "SigIgn", "SigCgt", "CapPrm", "CapEff"})
+    text += fmt::format("{}:\t{}\n", field, field_of_status(real, field));
+  return text +
+         "Cpus_allowed:\t1\nCpus_allowed_list:\t0\nMems_allowed:\t00000001\nMems_allowed_list:\t0\n"
+         "voluntary_ctxt_switches:\t0\nnonvoluntary_ctxt_switches:\t0\n";
+}
+
+// Removes the first part of the path, and returns it.
+std::string take_folder(std::string_view& path) {
+  std::string first(path.substr(0, path.find('/')));
+  path.remove_prefix(std::min(first.size() + 1, path.size()));
+  return first;
+}
+
+// Nothing: the real file will do.
+std::optional<std::string> text_in_proc(Call& c, std::string_view name) {
+  if (name.empty()) return {};
+  std::string_view rest = name;
+  std::string task = take_folder(rest);
+  if (task != "self" && task != "thread-self" && !is_digit(name[0])) return text_about_machine(c.kernel, name);
+  if (rest.starts_with("task/")) {
+    take_folder(rest);
+    task = take_folder(rest);
+  }
+  if (std::ranges::count(kRealTaskFiles, rest) > 0 || rest.starts_with("fd/")) return {};
+  if (rest.starts_with("net/")) return text_about_machine(c.kernel, rest);
+  const Thread* thread =
+      task == "thread-self" ? &c.thread
+      : task == "self"      ? c.kernel.find_thread(c.thread.process->id)
+                            : c.kernel.find_thread_in_guest(static_cast<pid_t>(std::strtol(task.c_str(), nullptr, 10)));
+  return thread ? text_about_task(c.kernel, *thread, rest) : text_among(kTaskTexts, rest);
+}
+
+}  // namespace
+
+std::map<std::string, std::string> system_files(Machine& machine) {
+  std::map<std::string, std::string> files = {
+      {"etc/hosts", "127.0.0.1 localhost\n::1 ip6-localhost\n"},
+      {"etc/hostname", machine.name() + "\n"},
+      {"etc/machine-id", fmt::format("{:032x}\n", mix(machine.actor()))},
+      {"etc/passwd", "guest:x:1000:1000::/data:/bin/sh\n"},
+      {"etc/group", "guest:x:1000:\n"},
+      {"etc/resolv.conf", ""},
+      {"sys/class/net/eth0/address", fmt::format("02:00:0a:00:00:{:02x}\n", machine.actor())}};
+  for (uint32_t n = 1; n <= machine.world().machine_count(); ++n)
+    files["etc/hosts"] += fmt::format("{} {}\n", ip::Address::of_machine(n).text(), machine.world().machine(n).name());
+  for (const auto& [name, text] : kSysTexts) files[fmt::format("sys/{}", name)] = fmt::format("{}\n", text);
+  return files;
+}
+
+std::optional<int64_t> examine_proc(Call& call, size_t at) {
+  constexpr std::string_view kFolder = "/proc/";
+  const std::string path = call.text(call[at]);
+  if (!path.starts_with(kFolder) || text_in_proc(call, path.substr(kFolder.size())).value_or("").empty()) return {};
+  const OnStack alike(call.thread.tracee, std::to_array("/proc/self/cmdline"));
+  call.arguments[at] = alike.address();
+  return call.execute();
+}
+
+int64_t open_proc(Call& call, const std::string& name, uint64_t address, int flags) {
+  const std::optional<std::string> text = text_in_proc(call, name);
+  if (!text) return kNative;
+  if (text->empty()) return -ENOENT;
+  if ((flags & O_ACCMODE) != O_RDONLY) return -EACCES;
+  const int64_t fd = call.thread.tracee.execute(SYS_memfd_create, {address, flags & O_CLOEXEC ? MFD_CLOEXEC : 0u});
+  return fd < 0 || ::pwrite(call.fd(fd).get(), text->data(), text->size(), 0) > 0 ? fd : -ENOMEM;
+}
+
+}  // namespace mneme::sim::guest

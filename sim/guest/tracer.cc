@@ -1,0 +1,118 @@
+#include "sim/guest/tracer.h"
+
+#include <sched.h>
+#include <sys/ptrace.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <atomic>
+#include <cerrno>
+#include <csignal>
+#include <ctime>
+
+#include "core/base/check.h"
+
+namespace mneme::sim::guest {
+
+namespace {
+
+constexpr int64_t kWatchEveryMs = 10;  // of real time
+constexpr int64_t kFirstInterruptMs = 10;
+
+// The present turn, shared with the signal handler.
+struct Watched {
+  std::atomic<pid_t> process = 0;        // that runs now; 0: none
+  std::atomic<pid_t> interruptible = 0;  // its thread, if that may be interrupted
+  std::atomic<int64_t> ticks = 0;        // times that the handler has seen it run
+  std::atomic<int64_t> cpu_ms = 0;       // its CPU time at the first tick
+  std::atomic<int64_t> user_ms = 0;      // the part of that outside of the kernel
+  std::atomic<int64_t> busy_ms = 0;      // see Tracer::busy_ms()
+  std::atomic<bool> overran = false;
+} watched;
+
+// The low bits of the id of a process's clock say what the clock counts.
+enum class Counted : uint8_t { kUser = 1, kAll = 2 };
+
+int64_t cpu_ms_of(pid_t process, Counted counted) {
+  timespec used{};
+  ::clock_gettime(~process * 8 + static_cast<int>(counted), &used);
+  return used.tv_sec * 1000 + used.tv_nsec / 1'000'000;
+}
+
+bool has_stopped(pid_t thread) {
+  siginfo_t info{};
+  ::waitid(P_PID, static_cast<id_t>(thread), &info, WEXITED | WSTOPPED | WNOHANG | WNOWAIT | __WALL);
+  return info.si_pid != 0;
+}
+
+void watch(int) {
+  const pid_t process = watched.process, thread = watched.interruptible;
+  if (process == 0) return;
+  const int saved = errno;
+  const int64_t cpu_ms = cpu_ms_of(process, Counted::kAll), user_ms = cpu_ms_of(process, Counted::kUser);
+  if (watched.ticks++ == 0) {
+    watched.cpu_ms = cpu_ms;
+    watched.user_ms = user_ms;
+  }
+  // Only user time proves that the thread has left the call at which it stood, which an interruption might restart.
+  const int64_t busy_ms = user_ms - watched.user_ms;
+  if ((cpu_ms - watched.cpu_ms) / 1000 >= Tracer::kMostCpuSeconds ||
+      watched.ticks * kWatchEveryMs / 1000 >= Tracer::kMostRealSeconds) {
+    watched.overran = true;
+    ::kill(process, SIGKILL);
+  } else if (thread != 0 && busy_ms >= kFirstInterruptMs && busy_ms >= 2 * watched.busy_ms && !has_stopped(thread)) {
+    watched.busy_ms = busy_ms;
+    ::ptrace(PTRACE_INTERRUPT, thread, 0, 0);
+  }
+  errno = saved;
+}
+
+}  // namespace
+
+Tracer::Tracer() {
+  // Guests inherit the processor. They take turns with the simulator anyway, and waking another processor is slow.
+  cpu_set_t one{};
+  CPU_SET(static_cast<size_t>(::sched_getcpu()), &one);
+  ::sched_setaffinity(0, sizeof one, &one);
+  rlimit files{};  // the simulator has a descriptor for each connection of each guest
+  ::getrlimit(RLIMIT_NOFILE, &files);
+  files.rlim_cur = files.rlim_max;
+  ::setrlimit(RLIMIT_NOFILE, &files);
+  std::signal(SIGPIPE, SIG_IGN);
+
+  std::signal(SIGRTMIN, watch);
+  sigevent event{};
+  event.sigev_notify = SIGEV_THREAD_ID;  // only this thread may use ptrace
+  event._sigev_un._tid = ::gettid();
+  event.sigev_signo = SIGRTMIN;
+  constexpr timespec kTick{0, kWatchEveryMs * 1'000'000};
+  const itimerspec ticks{kTick, kTick};
+  CHECK(::timer_create(CLOCK_MONOTONIC, &event, &watchdog_) == 0);
+  ::timer_settime(watchdog_, 0, &ticks, nullptr);
+}
+
+Tracer::~Tracer() { ::timer_delete(watchdog_); }
+
+void Tracer::begin_turn() { watched.ticks = watched.busy_ms = 0; }
+
+int64_t Tracer::busy_ms() const { return watched.busy_ms; }
+
+bool Tracer::overran() const { return watched.overran; }
+
+// Waits for any thread, because Linux reports the end of a main thread only after that of all others.
+int Tracer::wait(pid_t process, pid_t thread, bool interruptible) {
+  if (const auto known = early_.extract(thread)) return known.mapped();
+  // Usually the thread has stopped already, and asking for one thread is faster.
+  if (int status = 0; ::waitpid(thread, &status, __WALL | WNOHANG) == thread) return status;
+  watched.interruptible = interruptible ? thread : 0;
+  watched.process = process;
+  for (int status = 0;;) {
+    const pid_t stopped = ::waitpid(-1, &status, __WALL);
+    CHECK(stopped > 0);
+    if (stopped == thread) return watched.process = 0, status;
+    early_[stopped] = status;
+  }
+}
+
+}  // namespace mneme::sim::guest

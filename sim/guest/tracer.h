@@ -1,0 +1,36 @@
+// Waits for the threads of all guests, and watches the real time that they take.
+#pragma once
+
+#include <sys/types.h>
+
+#include <cstdint>
+#include <map>
+
+namespace mneme::sim::guest {
+
+// A process has at most one Tracer, and no other children meanwhile.
+class Tracer {
+ public:
+  static constexpr int kMostCpuSeconds = 10;    // of a thread's turn; then its process is killed
+  static constexpr int kMostRealSeconds = 120;  // the same, in case that Linux blocks a call
+
+  Tracer();
+  ~Tracer();
+  Tracer(const Tracer&) = delete;
+
+  // Call before a thread runs, unless it has only been interrupted.
+  void begin_turn();
+  // Blocks until the thread of this process stops or ends, and returns the status of waitpid(). A thread that is
+  // `interruptible` and computes for long gets PTRACE_INTERRUPT, each time that its turn has doubled in length.
+  int wait(pid_t process, pid_t thread, bool interruptible = false);
+  // The CPU time of this turn at its last interruption; 0: there was none.
+  int64_t busy_ms() const;
+  // True if a thread has exceeded one of the two limits.
+  bool overran() const;
+
+ private:
+  std::map<pid_t, int> early_;  // statuses that arrived while another thread was awaited
+  timer_t watchdog_{};
+};
+
+}  // namespace mneme::sim::guest
