@@ -139,15 +139,26 @@ void set_up_process(const Command& command, const std::string& host_name) {
   ::sigprocmask(SIG_SETMASK, &no_signals, nullptr);
 }
 
-// Stops a thread at this call only if the masked argument has one of the values.
-void stop_only_if(std::vector<sock_filter>& code, uint32_t number, size_t argument, uint32_t mask,
-                  std::initializer_list<uint32_t> values) {
-  auto left = static_cast<uint8_t>(values.size());
-  code.push_back(BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, number, 0, static_cast<uint8_t>(left + 4)));
-  code.push_back(
-      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, static_cast<uint32_t>(offsetof(seccomp_data, args) + 8 * argument)));
-  code.push_back(BPF_STMT(BPF_ALU | BPF_AND | BPF_K, mask));
-  for (const uint32_t value : values) code.push_back(BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, value, left--, 0));
+// A condition on the lower half of an argument.
+struct ArgumentTest {
+  uint32_t argument;
+  enum : uint8_t { kIs, kIsNot } relation;
+  uint32_t value;
+  uint32_t mask = ~0u;
+};
+
+// Lets the call pass if all tests hold, and otherwise stops the thread.
+void allow_if(std::vector<sock_filter>& code, uint32_t number, std::initializer_list<ArgumentTest> tests) {
+  const size_t stop = code.size() + 3 * tests.size() + 2;
+  const auto jump_to = [&](size_t target) { return static_cast<uint8_t>(target - code.size() - 1); };
+  code.push_back(BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, number, 0, jump_to(stop + 1)));
+  for (const ArgumentTest& test : tests) {
+    code.push_back(BPF_STMT(BPF_LD | BPF_W | BPF_ABS, uint32_t{offsetof(seccomp_data, args)} + 8 * test.argument));
+    code.push_back(BPF_STMT(BPF_ALU | BPF_AND | BPF_K, test.mask));
+    sock_filter comparison = BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, test.value, 0, jump_to(stop));
+    if (test.relation == ArgumentTest::kIsNot) std::swap(comparison.jt, comparison.jf);
+    code.push_back(comparison);
+  }
   code.push_back(BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW));
   code.push_back(BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_TRACE));
 }
@@ -157,8 +168,11 @@ void install_filter(std::span<const long> unstopped) {
                                    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, AUDIT_ARCH_X86_64, 1, 0),
                                    BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_KILL_PROCESS),
                                    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr))};
-  stop_only_if(code, SYS_mmap, 3, MAP_SHARED | MAP_ANONYMOUS, {MAP_SHARED});
-  stop_only_if(code, SYS_fcntl, 1, ~0u, {F_SETLKW, F_OFD_SETLKW, F_SETLK, F_OFD_SETLK});
+  constexpr auto kIs = ArgumentTest::kIs, kIsNot = ArgumentTest::kIsNot;
+  allow_if(code, SYS_mmap, {{3, kIsNot, MAP_SHARED, MAP_SHARED | MAP_ANONYMOUS}});
+  allow_if(code, SYS_fcntl,
+           {{1, kIsNot, F_SETLK}, {1, kIsNot, F_SETLKW}, {1, kIsNot, F_OFD_SETLK}, {1, kIsNot, F_OFD_SETLKW}});
+  allow_if(code, SYS_ioctl, {{0, kIs, STDIN_FILENO}, {1, kIs, TCGETS}});  // lexers ask this for each text
   for (const long number : unstopped) {
     code.push_back(BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, static_cast<uint32_t>(number), 0, 1));
     code.push_back(BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW));

@@ -1,6 +1,7 @@
 #include "sim/guest/tracer.h"
 
 #include <sched.h>
+#include <sys/prctl.h>
 #include <sys/ptrace.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
@@ -68,6 +69,33 @@ void watch(int) {
   errno = saved;
 }
 
+// Guests may not read the cycle counter. If the simulator might, Linux would change a control register at each switch
+// between the two, which costs a quarter of a stop in a virtual machine. So the simulator gives up that right too,
+// until its next SIGSEGV. The instruction is then repeated, so a true fault reaches the former handler.
+struct CounterTrap {
+  std::atomic<bool> is_set = false;
+  struct sigaction former = {};
+} counter_trap;
+
+void allow_cycle_counter() {
+  if (!counter_trap.is_set.exchange(false)) return;
+  ::prctl(PR_SET_TSC, PR_TSC_ENABLE);
+  ::sigaction(SIGSEGV, &counter_trap.former, nullptr);
+}
+
+void trap_cycle_counter() {
+  if (counter_trap.is_set) return;
+  struct sigaction action = {};
+  action.sa_flags = SA_SIGINFO | SA_ONSTACK;
+  action.sa_sigaction = [](int signal, siginfo_t* info, void*) {
+    allow_cycle_counter();
+    if (info->si_code <= 0) ::raise(signal);  // sent by a process
+  };
+  ::sigaction(SIGSEGV, &action, &counter_trap.former);
+  counter_trap.is_set = true;
+  ::prctl(PR_SET_TSC, PR_TSC_SIGSEGV);
+}
+
 }  // namespace
 
 Tracer::Tracer() {
@@ -92,9 +120,16 @@ Tracer::Tracer() {
   ::timer_settime(watchdog_, 0, &ticks, nullptr);
 }
 
-Tracer::~Tracer() { ::timer_delete(watchdog_); }
+Tracer::~Tracer() {
+  ::timer_delete(watchdog_);
+  allow_cycle_counter();
+}
 
-void Tracer::begin_turn() { watched.ticks = watched.busy_ms = 0; }
+void Tracer::begin_turn() {
+  constexpr uint64_t kTurnsPerTrap = 256;  // bounds the cost if the simulator often reads a real clock
+  if (turns_++ % kTurnsPerTrap == 0) trap_cycle_counter();
+  watched.ticks = watched.busy_ms = 0;
+}
 
 int64_t Tracer::busy_ms() const { return watched.busy_ms; }
 

@@ -31,6 +31,7 @@ class Tracer {
  private:
   std::map<pid_t, int> early_;  // statuses that arrived while another thread was awaited
   timer_t watchdog_{};
+  uint64_t turns_ = 0;
 };
 
 }  // namespace mneme::sim::guest
