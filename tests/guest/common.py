@@ -26,9 +26,9 @@ def scenario(folder, line, more="", faults=""):
     return path
 
 
-def output_of(mneme, path, **how):
+def output_of(mneme, path, seed=1, **how):
     """Returns the lines that the guests print, and the finished command."""
-    done = run(mneme, "replay", "1", "--scenario", path, "-v", **how)
+    done = run(mneme, "replay", str(seed), "--scenario", path, "-v", **how)
     return re.findall(r"^ *\d+ +[\d.]+ +\w+ +output {0,3}(.*)$", done.stdout, re.M), done
 
 
