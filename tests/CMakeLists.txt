@@ -176,7 +176,7 @@ endif()
 
 # Tests with stock programs under the simulator. They are skipped where the kernel or a container forbids guests.
 if(NOT MNEME_ASAN)
-  foreach(test calls disks scenarios)
+  foreach(test calls disks machine scenarios)
     add_test(NAME guest_${test} COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/guest/${test}.py $<TARGET_FILE:mneme>)
     set_tests_properties(guest_${test} PROPERTIES SKIP_RETURN_CODE 77)
   endforeach()
@@ -236,7 +236,8 @@ set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 300)
 
 # What only script/test --all runs, so that the other tests and their build take less than ten minutes. The slow tests
 # take long, or need build/clang or large packages. real/CMakeLists.txt has more of them.
-foreach(test checker_mutants client_mutants core_imports guest_calls guest_scenarios released_package same_everywhere
+foreach(test checker_mutants client_mutants core_imports guest_calls guest_machine guest_scenarios
+             released_package same_everywhere
              sanitized_history_readers sanitized_parsers sim_alike sim_branching sim_examples sim_memory sim_page
              sim_calm sim_ci_files sim_saved_cases sim_seed_parts sim_single sim_storm sim_sweep unit_store
              sim_stories guest_disks docs_commands)

@@ -127,8 +127,8 @@ std::span<const long> unstopped_calls() {
       SYS_shmctl, SYS_memfd_create, SYS_semget, SYS_semctl,
       // The process itself.
       SYS_getpid, SYS_getppid, SYS_gettid, SYS_getuid, SYS_geteuid, SYS_getgid, SYS_getegid, SYS_getresuid,
-      SYS_getresgid, SYS_setuid, SYS_setgid, SYS_setresuid, SYS_setresgid, SYS_setgroups, SYS_capget, SYS_getpgrp,
-      SYS_getpgid, SYS_setpgid, SYS_getsid, SYS_setsid, SYS_prctl, SYS_arch_prctl, SYS_set_tid_address,
+      SYS_getresgid, SYS_setuid, SYS_setgid, SYS_setresuid, SYS_setresgid, SYS_setgroups, SYS_capget, SYS_capset,
+      SYS_getpgrp, SYS_getpgid, SYS_setpgid, SYS_getsid, SYS_setsid, SYS_prctl, SYS_arch_prctl, SYS_set_tid_address,
       SYS_set_robust_list, SYS_getrlimit, SYS_setrlimit, SYS_prlimit64, SYS_uname, SYS_umask, SYS_sched_getparam,
       SYS_sched_getscheduler, SYS_sched_get_priority_min, SYS_sched_get_priority_max, SYS_fork, SYS_vfork,
       SYS_exit_group,

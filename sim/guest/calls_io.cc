@@ -124,8 +124,10 @@ int64_t write_call(Call& c) {
 // The console is a terminal, so that programs write each line at once.
 int64_t control(Call& c) {
   const auto request = static_cast<uint32_t>(c[1]);
-  if (request != TCGETS && request != TIOCGWINSZ) return control_socket(c);
+  const bool sets = request == TCSETS || request == TCSETSW || request == TCSETSF;
+  if (!sets && request != TCGETS && request != TIOCGWINSZ) return control_socket(c);
   if (!is_console(c.fd(c.as_int(0)).status())) return kNative;
+  if (sets) return 0;
   if (request == TIOCGWINSZ) return c.put(c[2], winsize{25, 100, 0, 0}), 0;
   return c.put(c[2], std::array<char, 36>{}), 0;  // the kernel's struct termios
 }
@@ -192,7 +194,7 @@ int64_t write_bytes(Call& call, const HostFd& to, std::string_view bytes) {
 
 void raise_broken_pipe(Call& call) {
   ::tgkill(call.thread.process->id, call.thread.tracee.id(), SIGPIPE);
-  call.kernel.signal_sent();
+  call.kernel.signal_sent(call.thread.process.get());
 }
 
 }  // namespace mneme::sim::guest

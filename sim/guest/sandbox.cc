@@ -4,7 +4,6 @@
 #include <linux/audit.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
-#include <net/if.h>
 #include <sched.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
@@ -118,11 +117,6 @@ void make_root(const Command& command, const std::map<std::string, std::string>&
 }
 
 void set_up_process(const Command& command, const std::string& host_name) {
-  ifreq loopback{};
-  std::strcpy(loopback.ifr_name, "lo");
-  loopback.ifr_flags = IFF_UP;
-  require(::ioctl(HostFd(::socket(AF_INET, SOCK_DGRAM, 0)).get(), SIOCSIFFLAGS, &loopback) == 0,
-          "cannot start the loopback interface");
   require(::sethostname(host_name.data(), host_name.size()) == 0 && ::setsid() > 0, "cannot set the host name");
   ::close_range(0, 2, 0);
   require(::open("/dev/null", O_RDONLY) == 0 && ::open("/dev/console", O_WRONLY) == 1 &&

@@ -38,6 +38,9 @@ bool complete(Process& process, siginfo_t& info) {
   } else if (info.si_signo == SIGALRM && info.si_code == SI_USER && info.si_pid == 0) {
     info.si_code = SI_KERNEL;
     info.si_uid = 0;
+  } else if (info.si_signo == SIGPIPE && info.si_code == SI_TKILL && info.si_pid == 0) {
+    info.si_code = SI_USER;
+    info.si_pid = process.id_in_guest;
   } else if (info.si_code == SI_TIMER && process.timers.contains(info.si_timerid)) {
     PosixTimer& timer = process.timers.at(info.si_timerid);
     info.si_overrun = timer.reported_overruns = static_cast<int>(std::min<uint64_t>(timer.overruns, INT32_MAX));
