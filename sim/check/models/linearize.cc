@@ -189,8 +189,8 @@ class ModelSearch {
       witnesses.push_back({change.id, state.empty() ? "changes the state" : "leads to " + state});
     }
     for (const Candidate& other : ops_) {
-      const bool overlaps = other.id != failing.id && other.call < failing.ret && other.ret > failing.call;
-      if (overlaps && witnesses.size() < kShownWitnesses) witnesses.push_back({other.id, "concurrent"});
+      const bool is_open = other.call < failing.ret && other.ret > failing.ret;
+      if (is_open && witnesses.size() < kShownWitnesses) witnesses.push_back({other.id, "still open"});
     }
     return violation_of("not linearizable", std::move(summary), std::move(witnesses));
   }

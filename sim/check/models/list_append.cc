@@ -42,9 +42,10 @@ class ListAppendChecker {
       reads += list.reads.size();
     }
     if (level_ == Isolation::kStrictSerializable) add_real_time();
-    const std::vector<Dependency> cycle = graph_.forbidden_cycle(level_);
+    const bool loses_update = level_ >= Isolation::kSnapshot && !lost_update_.empty();
+    const std::vector<Dependency> cycle = graph_.forbidden_cycle(loses_update ? Isolation::kReadCommitted : level_);
     if (!cycle.empty()) return explain(anomaly_of(cycle), cycle);
-    if (level_ == Isolation::kSnapshot && !lost_update_.empty()) return explain("lost update", lost_update_);
+    if (loses_update) return explain("lost update", lost_update_);
     return ModelVerdict{.judged = reads};
   }
 
@@ -205,7 +206,7 @@ class ListAppendChecker {
       graph_.add(read_write(junction, element));
     }
     // A transaction that is both would reach itself through the junction. The first one gets direct edges, and any
-    // further one forms a cycle with the first.
+    // further one is a lost update.
     std::optional<Txn> updater;
     for (const Read& read : list.reads) {
       if (read.version < list.order.size() || read.txn == updater) continue;
@@ -216,7 +217,6 @@ class ListAppendChecker {
         for (const auto& [txn, element] : unread) graph_.add(read_write(read.txn, element));
       } else {
         lost_update_ = {read_write(*updater, unread[read.txn]), read_write(read.txn, unread[*updater])};
-        graph_.add(lost_update_.back());
       }
     }
   }
