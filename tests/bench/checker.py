@@ -3,8 +3,10 @@ import json
 import os
 import re
 import statistics
+import tempfile
 
 from common import BUILD, MNEME, ROOT, Figure, run
+from transactions import write_histories
 
 FOLDER = os.path.join(ROOT, "..", "shared", "histories")
 PORCUPINE_MS = 601  # for the twenty Jepsen histories, without parsing; see the README beside them
@@ -31,8 +33,19 @@ def measure(report, flags):
         "MiB": million["unique"]["peak_kib"] / 1024, "replay, s": million["replay_us"] / 1e6,
         "by search, s": million["search"]["us"] / 1e6, "MiB by search": million["search"]["peak_kib"] / 1024,
         "by frontier, s": million["frontier"]["us"] / 1e6, "MiB by frontier": million["frontier"]["peak_kib"] / 1024}))
+    measure_transactions(report, flags)
     if jepsen:
         measure_command(report, flags)
+
+
+def measure_transactions(report, flags):
+    """Measures `mneme check` as a process on list-append histories. The figure is that of the slowest file."""
+    took = {}
+    with tempfile.TemporaryDirectory() as folder:
+        for name, (path, exit_code) in write_histories(folder, 100_000).items():
+            turns = [run([MNEME, "check", path], 60, accept=(exit_code,)) for _ in range(flags.turns)]
+            took[f"{name} ({os.path.getsize(path) >> 20} MiB), s"] = statistics.median(cpu for _, _, cpu, _ in turns)
+    report.add(Figure("checker", "100,000 transactions as a command", "s", max(took.values()), 2, True, details=took))
 
 
 def measure_command(report, flags):
