@@ -6,6 +6,8 @@
 #include "sim/check/command.h"
 #include "sim/check/file_text.h"
 #include "sim/check/formats.h"
+#include "sim/check/models/catalog.h"
+#include "sim/check/models/files.h"
 #include "tests/fuzz/target.h"
 
 using namespace mneme;
@@ -36,6 +38,21 @@ void one(const Result<History>& parsed) {
   judge(*parsed);
 }
 
+// Every model gives a verdict or an error at every consistency.
+void one(const Result<ModelFile>& parsed, bool is_utf8) {
+  if (!parsed) return require(parsed.error().message.starts_with("line "), "an error says where it is");
+  const std::string written = write_jsonl(parsed->history, parsed->model);
+  const Result<ModelFile> back = parse_model_jsonl(written);
+  require(back ? write_jsonl(back->history, back->model) == written : !is_utf8, "what is written is read back");
+  for (const ModelSpec& model : model_specs()) {
+    for (const std::string_view consistency : model.consistencies) {
+      const auto verdict = check_built_in(parsed->history, {std::string(model.name), std::string(consistency)}, {2000});
+      if (!verdict || parsed->history.operations.empty()) break;
+      require(verdict->witnesses.empty() != (verdict->validity == Validity::kViolation), "a violation has witnesses");
+    }
+  }
+}
+
 // All of `mneme check`: it chooses the format and the model, and writes the reports.
 void as_command(std::string_view file) {
   const Result<CheckReport> report = run_check({.text = file,
@@ -62,6 +79,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   one(parse_jepsen(text));
   one(parse_kv(text));
   one(parse_jsonl(text));
+  one(parse_model_jepsen(text), false);
+  one(parse_model_jsonl(text), true);
   return 0;
 }
 
@@ -71,6 +90,17 @@ std::vector<std::string> fuzz::corpus() {
     utf16 += {c, '\0'};
   return {
       utf16,
+      "0 :invoke :txn [[:r :x nil] [:append 2 1]]\n1 :invoke :txn [[:r 2 nil] [:append :x 1]]\n"
+      "0 :ok :txn [[:r :x [1]] [:append 2 1]]\n1 :ok :txn [[:r 2 ()] [:append :x 1]]\n",
+      "0 :invoke :add [7 1]\n0 :ok :add [7 1]\n1 :invoke :read [7 nil]\n1 :ok :read [7 #{1 \"a\" ^:m [#_2 3N]}]\n",
+      "0 :invoke :transfer {:from 0, :to 1}\n1 :invoke :read nil\n1 :ok :read {0 5, [1] -2}\n",
+      "0 :invoke :acquire nil\n0 :ok :acquire nil\n0 :invoke :release nil\n1 :invoke :acquire nil\n1 :ok :acquire nil",
+      "0 :invoke :add -2\n0 :ok :add -2\n0 :invoke :read nil\n0 :ok :read 3\n",
+      R"({"mneme_history":1,"model":"queue"})"
+      "\n"
+      R"({"client":1,"key":"q","op":"enqueue","value":{"a":[1.5,"\n"]},"call":0,"return":1})"
+      "\n"
+      R"({"client":2,"key":"q","op":"dequeue","call":2,"return":3,"result":null})",
       "; a comment\n[#jepsen.history.Op{:index 0, :time 5, :type :invoke, :process 0, :f :cas, :value [1 [nil 2N]]}\n"
       " #_{:a 1} {:process :nemesis, :type :info, :f :start, :value #{\\] #inst \"x\" ^:m #<A b> ##Inf}}\n"
       " {:process 0 :type :ok :f :cas :value (1 [nil 2])}\n"

@@ -44,7 +44,7 @@ def concerned(tree, changed):
     grown = True
     while grown:
         includes = {path.name: set(re.findall(rf'#include "{FOLDER}/(\w+\.h)"', path.read_text()))
-                    for path in (tree / FOLDER).iterdir()}
+                    for path in (tree / FOLDER).glob("*.*")}
         more = {name for name, headers in includes.items() if headers & names} - names
         grown = bool(more)
         names |= more
@@ -64,12 +64,12 @@ def compiled(line, source, tree, build):
 
 
 def linked(line, objects, tree, build):
-    """Links the tests. The folder's objects come first, so the linker takes nothing from the folder's library."""
+    """Links the tests. The folder's objects come first, so they replace those in the folder's library."""
     line = line.removeprefix(": && ").removesuffix(" && :")
     words = shlex.split(line)
     at = words.index("-o")
     words[at + 1] = str(tree / TESTS)
-    words[at:at] = objects
+    words[at:at] = [*objects, "-Wl,--allow-multiple-definition"]  # the library also has the subfolders
     subprocess.run(words, cwd=build, check=True)
     return tree / TESTS
 

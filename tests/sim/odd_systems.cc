@@ -3,6 +3,7 @@
 
 #include <cstdlib>
 
+#include "sim/run/models.h"
 #include "sim/run/system.h"
 
 using namespace mneme;
@@ -113,12 +114,27 @@ struct UnrulyWithoutVerdict final : Unruly {
   }
 };
 
+// Two transactions that each miss the other's append, to a key whose name is markup.
+struct WriteSkew final : Idle {
+  Verdict judge() override {
+    using check::Data;
+    const std::string keys[] = {"x", "<img src=x>{{run}}{{cycle}}"};
+    check::ModelHistory history;
+    for (const uint32_t i : {0U, 1U}) {
+      const Data steps = Data::list({Data::list({"r", keys[i], {}}), Data::list({"append", keys[1 - i], i})});
+      history.invoke({i + 1, "txn", steps}, (i + 1) * kMillisecond);
+    }
+    for (const check::OpId id : {0U, 1U}) history.complete(id, history[id].value, (id + 3) * kMillisecond);
+    return satisfies(history, {"list-append", "serializable"});
+  }
+};
+
 }  // namespace
 
 int main(int argc, char** argv) {
   return sim::main(
       argc, argv,
       {sim::system<Idle>("idle"), sim::system<WithoutOperations>("empty"), sim::system<WithoutReplies>("unanswered"),
-       sim::system<Moody>("moody"), aborted_the_second_time(), stuck_the_second_time(), refusing(),
-       sim::system<Unruly>("unruly"), sim::system<UnrulyWithoutVerdict>("undecided")});
+       sim::system<Moody>("moody"), sim::system<WriteSkew>("skew"), aborted_the_second_time(), stuck_the_second_time(),
+       refusing(), sim::system<Unruly>("unruly"), sim::system<UnrulyWithoutVerdict>("undecided")});
 }

@@ -256,9 +256,10 @@ TEST_CASE("a history with nothing to judge, or of another model, gets no verdict
     CHECK_THAT(result_of("", format), StartsWith("has no operations"));
   }
   CHECK_THAT(result_of("0 :invoke :write 1\n0 :info :write 1\n1 :invoke :read nil"), StartsWith("no operation has a"));
-  CHECK(result_of("0 :invoke :acquire nil") ==
-        "line 1: ':acquire' is not :read, :write or :cas; there is no model for histories of a mutex");
-  CHECK_THAT(result_of("{:process 0 :type :invoke :value [[:append 1 2]]}"), Contains("transactions"));
+  CHECK(result_of("0 :invoke :acquire nil", Format::kAuto, Model::kRegister) ==
+        "line 1: ':acquire' is not :read, :write or :cas; it belongs to a history of a mutex");
+  CHECK_THAT(result_of("{:process 0 :type :invoke :value [[:append 1 2]]}", Format::kAuto, Model::kRegister),
+             Contains("transactions"));
 }
 
 TEST_CASE("every format is read in the encodings and line breaks that editors save", "[check][files]") {
@@ -342,15 +343,12 @@ TEST_CASE("the histories of Knossos, elle-cli and etcd get their verdicts by con
     std::stringstream text;
     text << std::ifstream(entry.path()).rdbuf();
     INFO(name);
-    if (name.starts_with("elle-cli/") && name.ends_with(".edn")) {
-      CHECK_THAT(result_of(text.str()), Contains("there is no model for"));
-      continue;
-    }
     const bool good =
-        name.contains("good/") || name.contains("-ok") || name.ends_with("memstress3-9.json") ||
+        name.contains("good/") || name.contains("-ok") ||
+        (name.starts_with("elle-cli/") && !name.contains("mutex-etcd") && !name.contains("list-append")) ||
         (name.starts_with("etcd_") && std::string_view("002 005 007 018 025 031 075 098").contains(name.substr(5, 3)));
     CHECK(result_of(text.str()) == (good ? "0" : "1"));
     ++judged;
   }
-  CHECK(judged >= 35);
+  CHECK(judged >= 40);
 }
