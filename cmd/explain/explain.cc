@@ -86,6 +86,8 @@ void print_story(const Explained& what, const sim::RunResult& result, const Stor
     foot = indented(story.lines_that_concern(result.details));
     const size_t most = is_crash(result) ? 12 : 4;  // the stack says more than the story
     while (count_lines(foot) > most) foot.resize(foot.rfind('\n', foot.size() - 2) + 1);
+  } else if (!result.evidence.front().dependency.empty()) {
+    foot = "  the cycle:\n" + result.details;
   }
   if (!result.cause.empty())
     foot += fmt::format("{}{}{}\n", c.bold, wrapped("  why: " + cut(result.cause, kThreeLines), 4), c.reset);

@@ -71,8 +71,9 @@ void add_operation(const RecordedRun& run, const sim::Evidence& evidence, const 
   for (const sim::Effect& effect : evidence.effects)
     steps.push_back(
         {effect.at, Step::Kind::kEffect, effect.server == 0 ? "" : run.machines[effect.server], effect.text});
+  const std::string note = evidence.dependency.empty() ? evidence.note : "";  // a cycle is shown as a whole
   steps.push_back({open ? evidence.called : evidence.returned, Step::Kind::kOperation, client, returned,
-                   evidence.possible.empty() ? "" : "possible: " + evidence.possible});
+                   evidence.possible.empty() ? note : "possible: " + evidence.possible});
 }
 
 // Makes one step of machines that start again one after the other.

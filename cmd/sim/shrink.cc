@@ -53,7 +53,8 @@ void print_evidence(const sim::RunResult& result, const Story& story) {
   for (const sim::Evidence& one : result.evidence) {
     std::string line = fmt::format("{:<{}}  -> {}", one.text, call, one.reply.empty() ? "?" : one.reply);
     if (!one.possible.empty()) line = fmt::format("{:<{}}  possible: {}", line, call + 5 + reply, one.possible);
-    lines.emplace(one.called, std::move(line));
+    if (!one.note.empty()) line = fmt::format("{:<{}}  {}", line, call + 5 + reply, one.note);
+    if (one.dependency.empty()) lines.emplace(one.called, std::move(line));  // the details show a cycle in its order
   }
   print_timed(lines);
   if (lines.empty()) print_plain(stdout, "{}", indented(story.lines_that_concern(result.details)));
@@ -80,7 +81,8 @@ void print_text(const SmallCase& done, const RecordedRun& run, const sim::Necess
   const sim::Recipe& recipe = done.shrunk.recipe;
   const std::string path = printable(done.path);
   std::set<std::string> keys;
-  for (const sim::Evidence& one : result.evidence) keys.insert(one.key);
+  for (const sim::Evidence& one : result.evidence)
+    if (!one.key.empty()) keys.insert(one.key);
   std::string what = result.property;
   if (!keys.empty()) what += fmt::format(", key{} {}", keys.size() > 1 ? "s" : "", fmt::join(keys, ", "));
   const std::string title = fmt::format("{} {}    ", printable(recipe.scenario), name_of(recipe.seed, {}));

@@ -19,7 +19,7 @@ def main(program):
         folder = pathlib.Path(name).resolve()
         history, explained, checked = folder / "history", folder / "explained.html", folder / "checked.html"
         for command in (("replay", "1", "--scenario", "skew", "--history", history),
-                        ("explain", "1", "--scenario", "skew", "--html", explained),
+                        ("explain", "1", "--scenario", "skew", "--html", explained, "--out", folder),
                         ("check", history, "--html", checked)):
             done = run(program, *command)
             require(done.returncode == VIOLATED and "G2-item" in done.stdout, f"{command[0]} names the anomaly", done)
