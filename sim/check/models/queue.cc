@@ -88,7 +88,7 @@ class QueueChecker {
     ModelVerdict verdict = count_losses();
     if (verdict.validity == Validity::kValid && fifo_) {
       if (auto found = find_overtaking()) return *found;
-      const ModelVerdict searched = linearize(part_, FifoModel{passages_});
+      ModelVerdict searched = linearize(part_, FifoModel{passages_});
       verdict.steps = searched.steps;
       if (searched.validity != Validity::kValid) return searched;
     }

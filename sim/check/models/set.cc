@@ -32,13 +32,10 @@ class SetChecker {
     if (reads_.empty()) return {};
     for (uint32_t i = 0; i < elements_.size(); ++i) by_proof_.push_back(i);
     std::ranges::sort(by_proof_, {}, [&](uint32_t i) { return std::pair(shown_at(i), i); });
-    if (auto found = find_missing(reads_.back(), false)) return *found;
-    if (linearizable) {
-      for (const Read& read : reads_) {
-        if (auto found = find_missing(read, true)) return *found;
-      }
-      if (auto found = find_fork()) return *found;
+    for (const Read& read : std::span(reads_).last(linearizable ? reads_.size() : 1)) {
+      if (auto found = find_missing(read, linearizable)) return *found;
     }
+    if (auto found = linearizable ? find_fork() : std::nullopt) return *found;
     return {.judged = reads_.size()};
   }
 
