@@ -1,4 +1,4 @@
-# Three systems that the simulator runs. Copy this folder to begin a project of your own: see docs/YOUR-SYSTEM.md.
+# Systems that the simulator runs. Copy this folder to begin a project of your own: see docs/YOUR-SYSTEM.md.
 cmake_minimum_required(VERSION 3.25)
 project(examples LANGUAGES CXX)
 if(NOT CMAKE_BUILD_TYPE)
@@ -19,3 +19,9 @@ add_executable(replicated_log replicated_log.cc)
 target_link_libraries(replicated_log PRIVATE mneme::harness)
 add_executable(real_log replicated_log.cc)
 target_link_libraries(real_log PRIVATE mneme::runtime)
+
+find_library(LEVELDB leveldb)  # Debian's libleveldb-dev; without it, this example is left out
+if(LEVELDB)
+  add_executable(leveldb leveldb.cc)
+  target_link_libraries(leveldb PRIVATE mneme::harness ${LEVELDB})
+endif()

@@ -19,6 +19,7 @@ EXAMPLES = [
     ("quorum", "write_back=0", "linearizable"),
     ("lease", "fencing=0", "fencing"),
     ("sqlite", "synchronous=0", "durability"),
+    ("leveldb", "sync_creations=0", "lost element"),
 ]
 # The probes that lease.cc declares. Most runs reach the first.
 LEASE_PROBES = ["lease ended during a write", "write with an old token"]
@@ -94,6 +95,17 @@ def lease_branches(program, cases):
     print(f"lease: {result['branches']} branches, {len(found)} of them find the bug")
 
 
+def leveldb_does_not_open(program, cases):
+    """Without each of the other two remedies, a power loss leaves a database that LevelDB refuses."""
+    for bug, message in (("sync_renames=0", "CURRENT points to"), ("atomic_manifest=0", "checksum mismatch")):
+        for first in range(1, 600, 20):
+            done = run(program, "sim", "--set", bug, "--seeds", f"{first}..{first + 19}", "--keep-going", "--json",
+                       "--out", cases)
+            if message in done.stdout:
+                break
+        require(done.returncode == VIOLATED and message in done.stdout, f"with {bug}, LevelDB says {message!r}", done)
+
+
 def main():
     with tempfile.TemporaryDirectory() as folder:
         programs = build(folder)
@@ -122,6 +134,7 @@ def main():
             again = run(program, "corpus", "run", *corpus)
             require(again.returncode == VIOLATED and "0 passed, 1 failed" in again.stdout, "the corpus fails", again)
             print(f"{name}: correct in 100 seeds; with {bug}, {re.search(r'FAIL .*', wrong.stdout)[0]}")
+        leveldb_does_not_open(f"{programs}/leveldb", f"{folder}/cases")
         lease_branches(f"{programs}/lease", f"{folder}/cases")
         history = f"{folder}/history"
         done = run(f"{programs}/quorum", "replay", "1", "--history", history)
