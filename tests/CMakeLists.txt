@@ -235,7 +235,7 @@ set_tests_properties(sim_saved_cases PROPERTIES COST 200)
 add_test(NAME docs_reference COMMAND ${CMAKE_SOURCE_DIR}/script/docs --check $<TARGET_FILE:mneme>)
 add_test(NAME docs_pages COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/docs/pages.py)
 add_test(NAME docs_commands COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/docs/commands.py $<TARGET_FILE:mneme>)
-set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 300)
+set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 900)
 
 # What only script/test --all runs, so that the other tests and their build take less than ten minutes. The slow tests
 # take long, or need build/clang or large packages. real/CMakeLists.txt has more of them.

@@ -1,15 +1,17 @@
 #!/usr/bin/env python3
-"""Runs the commands of README.md and docs/OPERATING.md as they are printed.
+"""Runs the commands of README.md and the tutorials as they are printed.
 
-usage: commands.py MNEME
+usage: commands.py MNEME [PAGE...]
 
 All blocks of a page that are fenced as `sh` run in one bash, line by line, in an empty folder where build/release/mneme
 is MNEME. The pages name fixed ports, so the test runs in a network namespace of its own.
 
   - Each line must end with exit code 0.
-  - A line with the comment `# prints: TEXT` must print TEXT.
+  - A line with the comment `# prints: TEXT` must print TEXT. With `# fails: TEXT`, its exit code must be 1.
+  - Blocks of `cpp` and `cmake` are files in that folder, whose names are in their first lines.
+
   - A line that begins with `script/` would build or test the project, so it is not run; the script must exist.
-    But `script/package` packs MNEME.
+    But `script/package` packs MNEME, and `script/install` installs the library from MNEME's build folder.
   - A loop counts as one line.
   - At its end, a page must have stopped all processes that it has started.
 """
@@ -29,19 +31,25 @@ import harness  # noqa: E402
 import namespace  # noqa: E402
 from harness import require  # noqa: E402
 
-PAGES = ("README.md", "docs/OPERATING.md")
-PAGE_SECONDS = 140  # a busy machine needs several times what an idle one does
+PAGES = ("README.md", "docs/OPERATING.md", "docs/YOUR-SYSTEM.md")
+PAGE_SECONDS = 280  # a busy machine needs several times what an idle one does
 BLOCK = re.compile(r"^```sh\n(.*?)^```\n", re.MULTILINE | re.DOTALL)
+FILE = re.compile(r"^```(?:cpp|cmake)\n(?://|#) (\S+)\n(.*?)^```\n", re.MULTILINE | re.DOTALL)
 MARK = "--- next command ---"
 
 
-def commands_of(page):
+def commands_of(page, binary):
     text = (ROOT / page).read_text()
     require("build/release/mneme" not in BLOCK.sub("", text), f"{page} has a command outside of a block of sh")
     commands = []
     for line in "".join(BLOCK.findall(text)).splitlines():
         if line.startswith("script/package"):
             commands.append(shlex.join([str(ROOT / "script/package"), "build/release/mneme", "build/release"]))
+        elif line.startswith("script/install"):
+            build = shlex.quote(os.path.dirname(binary))
+            commands.append(f"cmake --install {build} --component harness --prefix {line.split()[1]}")
+        elif "# fails: " in line:
+            commands.append("code=0; " + line.replace("# fails: ", "|| code=$?; [ $code = 1 ]  # prints: "))
         elif line.startswith("script/"):
             require(os.access(ROOT / line.split()[0], os.X_OK), f"{page} names no executable script: {line}")
             print(f"{page}: not run: {line.split()[0]}")
@@ -66,6 +74,7 @@ def run_in_bash(commands, folder):
     """Returns what went wrong or None, and the output of each command that has begun."""
     script = "set -e -o pipefail\n" + "".join(f"echo '{MARK}'\n{command}\n" for command in commands)
     environment = {name: value for name, value in os.environ.items() if not name.startswith("MNEME_")}
+    environment["HOME"] = str(folder)
     with open(folder / "output", "w+", errors="replace") as output:
         bash = subprocess.Popen(["bash", "-c", script], cwd=folder, env=environment, stdin=subprocess.DEVNULL,
                                 stdout=output, stderr=output, start_new_session=True)
@@ -86,7 +95,9 @@ def check_page(page, binary):
     folder = Path(harness.temporary_directory())
     (folder / "build/release").mkdir(parents=True)
     (folder / "build/release/mneme").symlink_to(binary)
-    commands = commands_of(page)
+    for name, text in FILE.findall((ROOT / page).read_text()):
+        (folder / name).write_text(text)
+    commands = commands_of(page, binary)
     problem, outputs = run_in_bash(commands, folder)
     for command, output in zip(commands, outputs):
         expected = command.partition("# prints: ")[2]
@@ -98,11 +109,11 @@ def check_page(page, binary):
     print(f"{page}: {len(commands)} lines work")
 
 
-def test(binary, _arguments):
+def test(binary, pages):
     if why := namespace.enter():
         return why
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # an exception, so that run_in_bash() kills the nodes
-    for page in PAGES:
+    for page in pages or PAGES:
         check_page(page, binary)
 
 
