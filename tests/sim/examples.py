@@ -19,7 +19,7 @@ EXAMPLES = [
     ("quorum", "write_back=0", "linearizable"),
     ("lease", "fencing=0", "fencing"),
     ("sqlite", "synchronous=0", "durability"),
-    ("leveldb", "sync_creations=0", "lost element"),
+    ("leveldb", "sync_creations=0", "set"),
 ]
 # The probes that lease.cc declares. Most runs reach the first.
 LEASE_PROBES = ["lease ended during a write", "write with an old token"]
