@@ -137,9 +137,10 @@ if(EXISTS "${head_log}")
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${head_log}")
 endif()
 mneme_library(mneme_input cmd/input OPTIMISE -O1 DEPENDS mneme_env tomlplusplus::tomlplusplus)
-mneme_library(mneme_common cmd/common OPTIMISE -O1 DEPENDS mneme_input $<BUILD_INTERFACE:CLI11::CLI11>)
+mneme_library(mneme_common cmd/common WITHOUT program_build OPTIMISE -O1
+              DEPENDS mneme_input $<BUILD_INTERFACE:CLI11::CLI11>)
 # The main function of any simulation: sim, replay, shrink, explain, corpus, check and scenarios.
-file(GLOB_RECURSE harness_sources CONFIGURE_DEPENDS cmd/explain/*.cc cmd/sim/*.cc)
+file(GLOB_RECURSE harness_sources CONFIGURE_DEPENDS cmd/common/program_build.cc cmd/explain/*.cc cmd/sim/*.cc)
 add_library(mneme_harness STATIC ${harness_sources})
 mneme_embed_page(mneme_harness cmd/explain/page explain cmd/explain/explain.h kPageTemplate)
 mneme_use_headers(mneme_harness)
