@@ -1,5 +1,6 @@
 // Implements main() of runtime.h: the command line of a server and its clients.
 #include <fmt/ranges.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cctype>
@@ -186,7 +187,10 @@ int CommandLine::ask(const Command& command, std::span<const std::string> argume
 
 int CommandLine::complain(const Error& error) const {
   if (json_) print_json({{"error", name_of(error.code)}, {"message", error.message}});
-  return cmd::complain(exit_code_of(error.code), error.message);
+  if (log_format_ != "json") return cmd::complain(exit_code_of(error.code), error.message);
+  const WallTime now{std::chrono::system_clock::now().time_since_epoch() / 1ms};
+  net::LineOutput(STDERR_FILENO).write(net::format_json_line(now, env::Level::kError, "process", error.message) + "\n");
+  return exit_code_of(error.code);
 }
 
 }  // namespace

@@ -122,6 +122,7 @@ def names_mistakes(log):
         (["serve", "--id", "1"], NOT_DONE, "another process uses the data folder log-1"),
         (["serve", "--id", "1", "--data", "other"], NOT_DONE, f"cannot listen on {own}"),
         (["serve", "--id", "1", "--data", "output-1"], USAGE, "not a directory"),
+        (["serve", "--id", "1", "--log-format", "json"], NOT_DONE, '"level":"error"'),
         (["serve", "--bg"], USAGE, "the nearest is '--bug'"),
         (["apend", "x"], USAGE, "the nearest is 'append'"),
         (["append"], USAGE, "TEXT is required"),
