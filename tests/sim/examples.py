@@ -18,6 +18,7 @@ SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file_
 EXAMPLES = [
     ("quorum", "write_back=0", "linearizable"),
     ("lease", "fencing=0", "fencing"),
+    ("replicated_log", "confirm=0", "linearizable"),
     ("sqlite", "synchronous=0", "durability"),
     ("leveldb", "sync_creations=0", "set"),
 ]
