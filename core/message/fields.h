@@ -7,6 +7,7 @@
 #include <string_view>
 #include <tuple>
 #include <type_traits>
+#include <utility>
 
 namespace mneme::message {
 
@@ -16,7 +17,9 @@ namespace detail {
 
 struct AnyField {
   template <class T>
-  operator T() const;
+  operator T() const {
+    std::unreachable();  // never called, but Clang needs a definition for types in an unnamed namespace
+  }
 };
 
 // A struct has as many fields as its longest list of initialisers.
