@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 
 #include "core/base/text.h"
+#include "sim/world/datagrams.h"
+#include "sim/world/network.h"
 
 namespace mneme::sim::guest {
 
@@ -33,7 +35,12 @@ Result<void> Launcher::write_files(Env& env, const Program& program) {
 
 Exit Launcher::run(Env& env, Command command, const std::function<void(std::string_view)>& on_line,
                    const std::function<void()>& wait_for_stop) {
-  if (!tracer_) tracer_.emplace();
+  if (!tracer_) {
+    tracer_.emplace();
+    auto ppm = [this](std::string_view name) { return static_cast<uint32_t>(builder_.option(name)); };
+    Datagrams& datagrams = builder_.own_machine().world().network().datagrams();
+    datagrams.set_faults({ppm("udp_loss"), ppm("udp_duplication"), ppm("udp_reordering")});
+  }
   if (!trouble_) {
     command.on_output = [this](std::string_view line) { keep_line(line); };
     auto exit = run_guest(env, builder_.own_machine(), *tracer_, command, on_line, wait_for_stop);
