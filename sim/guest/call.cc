@@ -58,14 +58,15 @@ int64_t Call::interrupted(uint64_t mask) {
 int64_t Call::wait_for(const HostFd& fd, short events, bool may_wait) {
   if (fd.ready(events) != 0) return 0;
   if (!may_wait || (fd.flags() & O_NONBLOCK)) return -EAGAIN;
-  const Instant deadline =
-      after_socket_timeout(fd.socket_option<timeval>(events == POLLIN ? SO_RCVTIMEO : SO_SNDTIMEO));
+  const Instant deadline = socket_deadline(fd.socket_option<timeval>(events == POLLIN ? SO_RCVTIMEO : SO_SNDTIMEO));
   pollfd one{fd.get(), events, 0};
   return result_of_wait(wait({&one, 1}, deadline), deadline);
 }
 
-Instant Call::after_socket_timeout(timeval timeout) const {
-  return timeout.tv_sec == 0 && timeout.tv_usec == 0 ? kNever : after(duration_of(timeout));
+Instant Call::socket_deadline(timeval timeout) {
+  if (!socket_deadline_)
+    socket_deadline_ = timeout.tv_sec == 0 && timeout.tv_usec == 0 ? kNever : after(duration_of(timeout));
+  return *socket_deadline_;
 }
 
 int64_t result_of_wait(Waited waited, Instant deadline) {

@@ -62,8 +62,8 @@ class Call {
   int64_t interrupted(uint64_t mask = 0);
   // Waits until the descriptor is ready, as far as O_NONBLOCK and the socket's timeout allow. Returns 0, or the error.
   int64_t wait_for(const HostFd& fd, short events, bool may_wait = true);
-  // The end of SO_RCVTIMEO or SO_SNDTIMEO, if it begins now.
-  Instant after_socket_timeout(timeval timeout) const;
+  // The end of SO_RCVTIMEO or SO_SNDTIMEO, which begins when the call first asks for it.
+  Instant socket_deadline(timeval timeout);
   // Ends the guest with a sentence that names this call.
   int64_t unsupported();
   // The result of a call that the simulator does not know: ENOSYS and a remark in the report, or unsupported() if the
@@ -79,6 +79,7 @@ class Call {
 
  private:
   bool bad_address_ = false;
+  std::optional<Instant> socket_deadline_;
 };
 
 inline bool is_valid(timespec time) { return time.tv_sec >= 0 && time.tv_nsec >= 0 && time.tv_nsec < 1'000'000'000; }
@@ -129,11 +130,6 @@ std::string absolute_path(Call& call, int directory, const std::string& path);
 // follows a guest's path in no other way.
 HostFd open_in_guest(Call& call, const std::string& path);
 
-// Returns 0 if the guest may send to the socket address, or the error. A read-only mount does not protect the host's
-// Unix sockets.
-int64_t check_destination(Call& call, uint64_t address, size_t size);
-// Executes a call that Linux might block without a way to poll for it. Tries again every millisecond instead.
-int64_t execute_patiently(Call& call, const HostFd& fd, bool may_wait);
 // Answers the requests of ioctl() about interfaces and the queues of sockets; kNative for all others.
 int64_t control_socket(Call& call);
 

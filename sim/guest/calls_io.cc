@@ -11,6 +11,7 @@
 #include "sim/guest/call.h"
 #include "sim/guest/files/calls.h"
 #include "sim/guest/network/socket_call.h"
+#include "sim/guest/network/unix_sockets.h"
 
 namespace mneme::sim::guest {
 
@@ -37,20 +38,6 @@ int64_t read_random(Call& c) {
   return total;
 }
 
-// MSG_WAITALL would block in Linux, so the pieces are read one by one.
-int64_t read_all(Call& c, const HostFd& fd) {
-  if (c.number != SYS_recvfrom || (c[3] & MSG_PEEK)) return c.unsupported();
-  c.arguments[3] |= MSG_DONTWAIT;
-  for (int64_t total = 0;;) {
-    const int64_t got = c.execute();
-    if (got <= 0) return total > 0 ? total : got;
-    total += got;
-    c.arguments[1] += static_cast<uint64_t>(got);
-    c.arguments[2] -= static_cast<uint64_t>(got);
-    if (c[2] == 0 || c.wait_for(fd, POLLIN) != 0) return total;
-  }
-}
-
 bool is_stream(const HostFd& socket) { return socket.socket_option<int>(SO_TYPE) == SOCK_STREAM; }
 
 int64_t read_call(Call& c) {
@@ -59,14 +46,16 @@ int64_t read_call(Call& c) {
   if (needs_seeking_in_stream(c, status)) return kNative;  // fails
   if (Socket* socket = c.kernel.sockets->find(status))
     return SocketCall(c, fd, *socket, message_flags(c)).answer_read();
+  if ((c.number == SYS_recvfrom || c.number == SYS_recvmsg) && !S_ISSOCK(status.st_mode)) return kNative;  // fails
   if (!fd || (c.number == SYS_read && c[2] == 0) || (fd.flags() & (O_WRONLY | O_PATH))) return kNative;
   if (S_ISREG(status.st_mode)) return read_file(c, fd, status, buffers_of(c));
   if (status.st_rdev == makedev(1, 8) || status.st_rdev == makedev(1, 9)) return read_random(c);
   if (is_console(status)) return 0;
   if (TimerFd* timer = c.kernel.timerfds.find(status)) return read_timerfd(c, fd, *timer);
   if (SignalFd* signals = c.kernel.signals.files.find(status)) return read_signalfd(c, fd, *signals);
-  if (const int64_t error = c.wait_for(fd, POLLIN, !(message_flags(c) & MSG_DONTWAIT))) return error;
-  return (message_flags(c) & MSG_WAITALL) && is_stream(fd) ? read_all(c, fd) : kNative;
+  if (S_ISSOCK(status.st_mode)) return read_unix_socket(c, fd, message_flags(c));
+  if (const int64_t error = c.wait_for(fd, POLLIN)) return error;
+  return kNative;
 }
 
 // --- Writing

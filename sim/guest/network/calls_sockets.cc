@@ -2,13 +2,13 @@
 // machine. All others are simulated (sockets.h).
 #include <linux/sockios.h>
 #include <sys/ioctl.h>
-#include <sys/un.h>
 
 #include <algorithm>
 
 #include "sim/guest/files/calls.h"
 #include "sim/guest/network/interfaces.h"
 #include "sim/guest/network/socket_call.h"
+#include "sim/guest/network/unix_sockets.h"
 
 namespace mneme::sim::guest {
 
@@ -107,6 +107,7 @@ int64_t connect_socket(Call& c, const HostFd& fd, Socket& socket) {
 }
 
 int64_t connect_unix(Call& c, const HostFd& fd) {
+  if (!S_ISSOCK(fd.status().st_mode)) return kNative;  // fails
   const int64_t error = check_destination(c, c[1], c[2]);
   return error != 0 ? error : execute_patiently(c, fd, true);
 }
@@ -200,28 +201,6 @@ int64_t control_socket(Call& call) {
   if (bytes < 0) return bytes;
   call.put(call[2], static_cast<int>(bytes));
   return 0;
-}
-
-int64_t check_destination(Call& call, uint64_t address, size_t size) {
-  struct {
-    sockaddr_un to;
-    char end;  // of a path that fills sun_path
-  } given{};
-  if (address != 0) call.read(address, &given.to, std::min<size_t>(static_cast<uint32_t>(size), sizeof given.to));
-  if (call.bad_address()) return -EFAULT;
-  if (given.to.sun_family != AF_UNIX || given.to.sun_path[0] == '\0') return 0;
-  const HostFd file = open_in_guest(call, absolute_path(call, AT_FDCWD, given.to.sun_path));
-  if (!file) return -ENOENT;
-  return std::ranges::count(call.kernel.own_devices, file.status().st_dev) > 0 ? 0 : -EACCES;
-}
-
-int64_t execute_patiently(Call& call, const HostFd& fd, bool may_wait) {
-  const int flags = fd.flags();
-  ::fcntl(fd.get(), F_SETFL, flags | O_NONBLOCK);
-  const int64_t result = call.execute();
-  ::fcntl(fd.get(), F_SETFL, flags);
-  if (result != -EAGAIN || !may_wait || (flags & O_NONBLOCK)) return result;
-  return call.wait({}, call.kernel.env.clock.now() + 1ms) == Waited::kSignal ? Tracee::kInterrupted : kAgain;
 }
 
 }  // namespace mneme::sim::guest

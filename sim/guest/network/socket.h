@@ -49,6 +49,8 @@ class Socket {
 
   virtual int64_t set_option(OptionName option, ByteView value) { return options_.set(option, value); }
   virtual int64_t get_option(OptionName option, Bytes& value);
+  // Clears the pending error, and returns it as -errno; 0: none.
+  int64_t take_error();
 
   // As poll() reports them.
   virtual uint32_t events() const = 0;
@@ -60,8 +62,6 @@ class Socket {
  protected:
   // Call after anything that may have changed events(). `edges`: see Watches::update().
   void changed(uint32_t edges = 0);
-  // Clears the pending error, and returns it as -errno.
-  int64_t take_error();
   // Sets the two fields below as shutdown() asks.
   void shut(int how);
   // The events that follow from the three fields below.

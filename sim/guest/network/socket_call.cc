@@ -37,11 +37,11 @@ int64_t write_socket_address(Call& call, uint64_t address, uint64_t size, ByteVi
 
 int64_t SocketCall::wait(int timeout_option) {
   if (!may_block()) return -EAGAIN;
-  if (!deadline_) deadline_ = call_.after_socket_timeout(socket_.options().value<timeval>(SOL_SOCKET, timeout_option));
+  const Instant deadline = call_.socket_deadline(socket_.options().value<timeval>(SOL_SOCKET, timeout_option));
   const uint64_t seen = socket_.changes();
-  const Waited waited = call_.wait({}, *deadline_, [&] { return socket_.changes() != seen; });
+  const Waited waited = call_.wait({}, deadline, [&] { return socket_.changes() != seen; });
   call_.kernel.sockets->catch_up();
-  return result_of_wait(waited, *deadline_);
+  return result_of_wait(waited, deadline);
 }
 
 // sendmmsg() and recvmmsg(). As on Linux, the timeout of the latter is only checked after each message.
@@ -56,9 +56,7 @@ int64_t SocketCall::each_message(int64_t (SocketCall::*transfer)(uint64_t)) {
     call_.put(at + offsetof(mmsghdr, msg_len), static_cast<uint32_t>(result));
     ++done;
     if (flags_ & MSG_WAITFORONE) flags_ |= MSG_DONTWAIT;
-    const bool leaves_error = call_.number == SYS_recvmmsg && (socket_.events() & POLLERR) && socket_.unread() == 0;
-    if (call_.after(0ns) >= end || is_partly_sent_ || leaves_error) break;
-    deadline_.reset();
+    if (call_.after(0ns) >= end || is_partly_sent_) break;
   }
   return done;
 }
@@ -67,7 +65,8 @@ int64_t SocketCall::each_message(int64_t (SocketCall::*transfer)(uint64_t)) {
 
 int64_t SocketCall::answer_read() {
   if (call_.number == SYS_recvmsg) return receive_message(call_[1]);
-  if (call_.number == SYS_recvmmsg) return each_message(&SocketCall::receive_message);
+  if (call_.number == SYS_recvmmsg)
+    return socket_.events() & POLLERR ? socket_.take_error() : each_message(&SocketCall::receive_message);
   const std::vector<iovec> buffers = buffers_of(call_);
   SocketMessage message;
   if (call_.number != SYS_recvfrom) return room_in(buffers) == 0 ? 0 : receive(message, buffers);

@@ -38,7 +38,6 @@ class SocketCall {
   const HostFd& fd_;
   Socket& socket_;
   int flags_;
-  std::optional<Instant> deadline_;
   bool is_truncated_ = false;    // the last datagram received
   bool is_partly_sent_ = false;  // the last message
 };

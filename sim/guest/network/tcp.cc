@@ -44,11 +44,12 @@ TcpSocket::~TcpSocket() {
 // --- Listening
 
 int64_t TcpSocket::listen(int backlog) {
-  if (told_ != Told::kUnconnected) return -EINVAL;
+  if (role_ == Role::kConnection) return -EINVAL;
   most_backlog_ = std::min<size_t>(static_cast<unsigned>(backlog), kMostBacklog);
   if (is_listening()) return 0;
   if (!ensure_port() || is_taken(local_.port)) return -EADDRINUSE;
   state_ = State::kListening;
+  role_ = Role::kListener;
   tcp_.listeners_.push_back(this);
   changed();
   return 0;
@@ -57,6 +58,9 @@ int64_t TcpSocket::listen(int backlog) {
 std::shared_ptr<TcpSocket> TcpSocket::derive(const ip::Address& local, const ip::Endpoint& peer) const {
   auto socket = std::make_shared<TcpSocket>(tcp_, kind().family);
   socket->options_ = options_;
+  socket->role_ = Role::kConnection;
+  socket->input_is_shut_ = input_is_shut_;
+  socket->output_is_shut_ = output_is_shut_;
   socket->bound_.address = bound_.address;
   socket->local_.address = local;
   socket->peer_ = peer;
@@ -69,6 +73,7 @@ void TcpSocket::enqueue(const ip::Flow& flow, std::unique_ptr<MachineStream> str
   socket.told_ = Told::kConnected;
   socket.open(std::move(stream));
   socket.own_side().aborts = true;  // until it is accepted
+  if (output_is_shut_) socket.send_fin();
   changed(kReadable);
 }
 
@@ -89,6 +94,7 @@ int64_t TcpSocket::connect(ByteView address) {
     return 0;
   }
   if (told_ == Told::kConnected || is_listening()) return -EISCONN;
+  if (told_ == Told::kShutDown || role_ == Role::kListener) return -EINVAL;
   if (told_ == Told::kUnconnected) return begin_connect(address);
   return state_ == State::kConnecting ? -EALREADY : end_connect();
 }
@@ -120,8 +126,8 @@ int64_t TcpSocket::begin_connect(ByteView address) {
   local_.address = flow->from.address;
   state_ = State::kConnecting;
   told_ = Told::kInProgress;
+  role_ = Role::kConnection;
   error_ = 0;
-  input_is_shut_ = output_is_shut_ = false;
   changed();
   tcp_.scope_.spawn_daemon("connect", [self = shared_from_this(), attempt = attempts_] {
     if (attempt == self->attempts_) self->shake_hands(attempt, {self->local_, self->peer_});
@@ -218,13 +224,13 @@ bool TcpSocket::has_news() const {
 void TcpSocket::catch_up() {
   if (!has_news()) return;
   if (const size_t arrived = connection().unread(stream_->side()); arrived > unread_) {
-    if (input_is_shut_ && output_is_shut_) return finish(ECONNRESET);
+    if (input_is_shut_ && own_side().sent_fin) return finish(ECONNRESET);
     unread_ = arrived;
     changed(unread_ >= low_water_ ? kReadable | POLLPRI | POLLRDBAND : 0);
   }
   if (own_side().ended && !got_fin_) {
     got_fin_ = input_is_shut_ = true;
-    if (output_is_shut_) {
+    if (own_side().sent_fin) {
       tcp_.adopt(derive(local_.address, peer_));
       return finish(0);
     }
@@ -247,9 +253,9 @@ int64_t TcpSocket::shutdown(int how) {
     return 0;
   }
   const bool was_open = state_ == State::kOpen;
-  if (was_open) told_ = Told::kConnected;
+  if (told_ == Told::kInProgress) told_ = was_open ? Told::kConnected : Told::kShutDown;
   shut(how);
-  if (was_open && output_is_shut_) send_fin();
+  if (was_open && how != SHUT_RD) send_fin();
   changed(kAllEvents);
   return was_open ? 0 : -ENOTCONN;
 }
@@ -350,7 +356,7 @@ Bytes TcpSocket::information() const {
   about.tcpi_snd_mss = about.tcpi_rcv_mss = about.tcpi_advmss = options_.value<uint32_t>(SOL_TCP, TCP_MAXSEG);
   if (state_ == State::kOpen) {
     if (got_fin_) about.tcpi_state = TCP_CLOSE_WAIT;
-    if (output_is_shut_) about.tcpi_state = TCP_FIN_WAIT2;
+    if (own_side().sent_fin) about.tcpi_state = TCP_FIN_WAIT2;
     about.tcpi_rtt = static_cast<uint32_t>(3 * machine_.world().options().latency_base_ns / 1000);  // the mean, in us
   } else if (is_listening()) {  // Linux uses these two fields for the backlog
     about.tcpi_unacked = static_cast<uint32_t>(backlog_.size());

@@ -74,7 +74,9 @@ class TcpSocket final : public IpSocket, public std::enable_shared_from_this<Tcp
   friend class Tcp;
   enum class State : uint8_t { kClosed, kListening, kConnecting, kOpen };
   // What connect() has told the guest, which lags behind the State.
-  enum class Told : uint8_t { kUnconnected, kInProgress, kConnected };
+  enum class Told : uint8_t { kUnconnected, kInProgress, kConnected, kShutDown };
+  // Recent kernels refuse a change from one of these to the other.
+  enum class Role : uint8_t { kNone, kListener, kConnection };
 
   Connection& connection() const { return *stream_->connection(); }
   Connection::Side& own_side() const { return connection().side(stream_->side()); }
@@ -95,6 +97,7 @@ class TcpSocket final : public IpSocket, public std::enable_shared_from_this<Tcp
   Tcp& tcp_;
   State state_ = State::kClosed;
   Told told_ = Told::kUnconnected;
+  Role role_ = Role::kNone;
   size_t low_water_ = 1;  // SO_RCVLOWAT
 
   std::list<std::shared_ptr<TcpSocket>> backlog_;

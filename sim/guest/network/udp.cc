@@ -67,6 +67,7 @@ void Udp::bounce(const ip::Flow& flow) {
 OrErrno<ip::Flow> UdpSocket::route_to(ByteView address) const {
   if (address.empty() && !is_connected_) return std::unexpected(-EDESTADDRREQ);
   const int family = unpacked<sa_family_t>(address) == AF_INET ? AF_INET : kind().family;
+  if (family == AF_INET && is_v6_only()) return std::unexpected(-ENETUNREACH);
   const OrErrno<ip::Endpoint> to = address.empty() ? peer_ : parse(family, address);
   if (!to) return std::unexpected(to.error());
   if (to->address.is_broadcast() && !options_.is_on(SOL_SOCKET, SO_BROADCAST)) return std::unexpected(-EACCES);
@@ -199,10 +200,11 @@ int64_t UdpSocket::set_option(OptionName option, ByteView value) {
 }
 
 int64_t UdpSocket::change_membership(bool joins, const ip::Address& group) {
-  if (!joins) return groups_.erase(group) == 1 ? 0 : -EADDRNOTAVAIL;
+  if (!joins) return groups_.extract(group) ? 0 : -EADDRNOTAVAIL;
   if (!group.is_multicast()) return -EINVAL;
   if (groups_.size() == kMostGroups) return -ENOBUFS;
-  return groups_.insert(group).second ? 0 : -EADDRINUSE;
+  groups_.insert(group);
+  return 0;
 }
 
 }  // namespace mneme::sim::guest

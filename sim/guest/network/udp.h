@@ -53,7 +53,7 @@ class UdpSocket final : public IpSocket {
   Udp& udp_;
   bool is_connected_ = false;
   DatagramQueue received_;
-  std::set<ip::Address> groups_;  // multicast groups that the socket has joined
+  std::multiset<ip::Address> groups_;  // multicast groups that the socket has joined, once for each interface
   // The datagram that send() is putting together; MSG_MORE and UDP_CORK keep it from one call to the next.
   std::optional<ip::Flow> pending_flow_;
   Bytes pending_;

@@ -15,7 +15,9 @@ static struct Slot {
   int fd;  // -1: closed
   int family;
   int type;
-  int port;  // given to bind()
+  int port;           // given to bind()
+  bool has_listened;  // kernels differ on whether one socket may do both
+  bool has_connected;
 } slots[kSlots];
 
 struct Address {
@@ -138,6 +140,12 @@ static void bind_one(void) {
   bind_slot(slot, address);
 }
 
+static void listen_on(struct Slot* slot) {
+  if (slot->has_connected) return;
+  slot->has_listened = slot->type == SOCK_STREAM;
+  answer(listen(slot->fd, kBacklog), "listen(%d)", slot->fd);
+}
+
 // Linux chooses at random among the sockets of a port, so these have a port to which nothing is sent.
 static void share_port(void) {
   struct Slot rivals[3] = {{-1}, {-1}, {-1}};
@@ -148,17 +156,16 @@ static void share_port(void) {
     struct Address address = draw_address(rival);
     address.v4.sin_port = htons(port_number(2));
     bind_slot(rival, address);
-    if (below(2)) answer(listen(rival->fd, kBacklog), "listen(%d)", rival->fd);
+    if (below(2)) listen_on(rival);
   }
   for (int i = 0; i < COUNT(rivals); ++i) close_slot(&rivals[i]);
 }
 
-static void listen_on_one(void) {
-  const int fd = draw_slot()->fd;
-  answer(listen(fd, kBacklog), "listen(%d)", fd);
-}
+static void listen_on_one(void) { listen_on(draw_slot()); }
 
 static void connect_slot(struct Slot* slot, struct Address to) {
+  if (slot->has_listened) return;
+  slot->has_connected = true;
   const bool blocks = below(2);
   if (blocks) fcntl(slot->fd, F_SETFL, 0);
   answer(connect(slot->fd, &to.any, to.size), "connect(%d, %s)%s", slot->fd, text_of(&to), blocks ? ", blocking" : "");
@@ -179,7 +186,12 @@ static void connect_one(void) {
   connect_slot(slot, to);
 }
 
-static void disconnect_one(void) { connect_slot(draw_slot(), (struct Address){.size = sizeof(struct sockaddr)}); }
+// A UDP socket of IPv6 would go on refusing datagrams from other hosts than its last peer.
+static void disconnect_one(void) {
+  struct Slot* slot = draw_slot();
+  if (slot->type == SOCK_STREAM || slot->family == AF_INET)
+    connect_slot(slot, (struct Address){.size = sizeof(struct sockaddr)});
+}
 
 static void accept_into(const struct Slot* listener, struct Slot* slot) {
   struct Address peer = {.size = ONE_OF(sizeof peer.v6, sizeof peer.v6, 4)};
@@ -187,7 +199,7 @@ static void accept_into(const struct Slot* listener, struct Slot* slot) {
   if (fd < 0) return;
   note("from %s", text_of(&peer));
   close_slot(slot);
-  *slot = (struct Slot){fd, listener->family, SOCK_STREAM};
+  *slot = (struct Slot){fd, listener->family, SOCK_STREAM, .has_connected = true};
 }
 
 static void accept_one(void) {
@@ -200,7 +212,7 @@ static void make_pair(void) {
   struct Slot *server = &slots[0], *client = &slots[1 + below(kSlots - 1)];
   if (server->fd < 0) open_slot(server);
   if (server->port == 0) bind_slot(server, draw_address(server));
-  answer(listen(server->fd, kBacklog), "listen(%d)", server->fd);
+  listen_on(server);
   if (server->port == 0) return;
   open_slot(client);
   connect_slot(client, client->family == server->family ? own_address(server) : draw_address(client));
