@@ -185,7 +185,8 @@ if(NOT MNEME_ASAN)
   endforeach()
   add_test(NAME guest_sequences
            COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/guest/sequences/compare.py $<TARGET_FILE:mneme>)
-  set_tests_properties(guest_sequences PROPERTIES SKIP_RETURN_CODE 77 LABELS slow)
+  add_test(NAME guest_network COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/guest/network.py $<TARGET_FILE:mneme>)
+  set_tests_properties(guest_network guest_sequences PROPERTIES SKIP_RETURN_CODE 77 LABELS slow)
 endif()
 
 # script/test runs tests side by side. These use real clocks or a browser, so they run alone.
