@@ -1,4 +1,5 @@
-"""Measures stock programs under the simulator, by real time: only one process of a run works at a time."""
+"""Measures stock programs under the simulator."""
+import json
 import os
 import statistics
 import tempfile
@@ -7,6 +8,7 @@ from common import MNEME, ROOT, Figure, Problem, run
 
 CALLS = 100_000
 SYS_TIME = 201  # the function time() would not stop the guest
+RATES = {"redis-sentinel": 30, "etcd": 9, "postgres": 5, "zookeeper": 4}  # targets, in virtual seconds per CPU second
 
 
 def seconds(scenario, turns, *settings):
@@ -16,6 +18,14 @@ def seconds(scenario, turns, *settings):
         file.flush()
         command = [MNEME, "replay", "1", "--scenario", file.name, "--set", *settings]
         return statistics.median(run(command, 120)[1] for _ in range(turns))
+
+
+def rate_of(name, seeds):
+    """Returns the virtual seconds per CPU second of a built-in scenario, with its guests, setup, faults and checks."""
+    with tempfile.TemporaryDirectory() as folder:  # for the cases of Sentinel, which loses writes
+        command = [MNEME, "sim", name, "--seeds", f"1..{seeds}", "--jobs", "1", "--keep-going", "--json"]
+        sums = json.loads(run(command, accept=(0, 1), cwd=folder)[0])
+    return sums["virtual_s"] / sums["cpu_s"]
 
 
 def alone(line):
@@ -34,6 +44,11 @@ def measure(report, flags):
     except Problem as problem:
         return report.skip("guests", str(problem))
     report.add(Figure("guests", "a system call", "us", calls / CALLS * 1e6, 20, True))
+    for name, target in RATES.items():
+        try:
+            report.add(Figure("guests", f"scenario {name}", "virtual s/CPU s", rate_of(name, turns), target))
+        except Problem as problem:
+            report.skip("guests", str(problem))
     for what, scenario, duration, target, *settings in (
         ("idle redis-server", alone("redis-server"), 500, 500),
         ("three Redis, three Sentinels", built_in("redis-sentinel"), 40, 25, "partitions=0", "settle=0"),
