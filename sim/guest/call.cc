@@ -27,7 +27,9 @@ HostFd Call::fd(int64_t guests) const {
 
 Waited Call::wait(std::span<pollfd> fds, Instant deadline, const std::function<bool()>& done, uint64_t mask) {
   const std::optional<uint64_t> blocked = mask == 0 ? std::nullopt : std::optional(get<uint64_t>(mask));
-  auto has_signal = [&] { return kernel.signals.interrupts(thread, blocked); };
+  // A pending signal that the mask unblocks ends the wait, even if it is then ignored.
+  const bool unblocks = blocked && (Signals::held_back(thread) & ~*blocked) != 0;
+  auto has_signal = [&] { return unblocks || kernel.signals.interrupts(thread, blocked); };
   ++thread.waits;
   const Instant began = kernel.env.clock.now();
   const bool over = kernel.readiness.wait(fds, deadline, [&] { return (done && done()) || has_signal(); });
@@ -109,16 +111,15 @@ Instant deadline_at(Call& call, uint64_t address) {
 }
 
 const CallKind* find_call(long number) {
-  static const std::map<long, const CallKind*> kByNumber = [] {
-    std::map<long, const CallKind*> all;
+  static const auto kByNumber = [] {
+    std::array<const CallKind*, 512> all{};
     for (const std::span<const CallKind> family :
          {process_calls(), time_calls(), timer_calls(), signal_calls(), futex_calls(), io_calls(), polling_calls(),
           file_calls(), socket_calls()})
-      for (const CallKind& kind : family) CHECK(all.emplace(kind.number, &kind).second);
+      for (const CallKind& kind : family) CHECK(!std::exchange(all.at(static_cast<size_t>(kind.number)), &kind));
     return all;
   }();
-  const auto found = kByNumber.find(number);
-  return found == kByNumber.end() ? nullptr : found->second;
+  return number >= 0 && number < std::ssize(kByNumber) ? kByNumber[static_cast<size_t>(number)] : nullptr;
 }
 
 std::span<const long> unstopped_calls() {

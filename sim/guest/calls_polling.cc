@@ -131,8 +131,9 @@ int64_t wait_for_epoll(Call& c) {
     if (count > 0) c.write(c[1], events, static_cast<size_t>(count) * sizeof(epoll_event));
     if (count != 0 || (!has_timespec && c.as_int(3) == 0)) return count;
     pollfd one{epoll.get(), POLLIN, 0};
-    if (const Waited waited = c.wait({&one, 1}, deadline, {}, mask); waited != Waited::kReady)
-      return waited == Waited::kTimeout ? 0 : c.interrupted(mask);
+    const Waited waited = c.wait({&one, 1}, deadline, {}, mask);
+    if (waited == Waited::kSignal) c.interrupted(mask);  // unlike poll(), the call is never restarted
+    if (waited != Waited::kReady) return waited == Waited::kTimeout ? 0 : -EINTR;
   }
 }
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <climits>
 #include <cstdint>
 #include <string>
 #include <utility>
@@ -56,6 +57,13 @@ class HostFd {
 
 // Converts the result of a libc function to that of a system call, which is -errno after an error.
 inline int64_t or_errno(int64_t result) { return result < 0 ? -errno : result; }
+
+// The target of a symbolic link; empty: there is none.
+inline std::string read_link(const std::string& path) {
+  char target[PATH_MAX];
+  const ssize_t got = ::readlink(path.c_str(), target, sizeof target);
+  return {target, got < 0 ? 0 : static_cast<size_t>(got)};
+}
 
 // The first 4 KiB of a file in /proc; empty: there is none.
 inline std::string read_proc(const std::string& path) {

@@ -1,5 +1,6 @@
 #include "sim/guest/readiness.h"
 
+#include <algorithm>
 #include <cerrno>
 #include <utility>
 
@@ -18,9 +19,7 @@ bool any_ready(std::span<pollfd> fds) {
 
 bool Readiness::wait(std::span<pollfd> fds, Instant deadline, const std::function<bool()>& done) {
   auto over = [&] { return any_ready(fds) || (done && done()); };
-  if (over()) return true;
-  if (deadline <= env_.clock.now()) return false;
-  look();  // others may wait for what this fiber has just done
+  if (deadline <= env_.clock.now() || (done && done())) return over();
   Waiter waiter{fds, done, fiber::Condition(env_.scheduler)};
   waiters_.push_back(&waiter);
   struct Leave {
@@ -28,6 +27,8 @@ bool Readiness::wait(std::span<pollfd> fds, Instant deadline, const std::functio
     Waiter* waiter;
     ~Leave() { std::erase(waiters, waiter); }
   } leave{waiters_, &waiter};
+  look();  // others may wait for what this fiber has just done
+  if (std::ranges::any_of(fds, &pollfd::revents)) return true;
   // wait_until() asks before it suspends, but nothing has changed since the poll above.
   bool suspended = false;
   auto over_later = [&] { return std::exchange(suspended, true) && over(); };
@@ -42,7 +43,10 @@ void Readiness::look() {
   const pollfd* polled = all_.data();
   for (Waiter* waiter : waiters_) {
     bool over = waiter->done && waiter->done();
-    for (size_t i = 0; i < waiter->fds.size(); ++i) over |= polled++->revents != 0;
+    for (pollfd& fd : waiter->fds) {
+      fd.revents = polled++->revents;
+      over |= fd.revents != 0;
+    }
     if (over) waiter->woken.notify_one();
   }
 }

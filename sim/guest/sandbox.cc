@@ -241,8 +241,7 @@ Result<std::unique_ptr<Sandbox>> Sandbox::start(Tracer& tracer, const Command& c
                             PTRACE_O_TRACEVFORK | PTRACE_O_TRACEEXEC | PTRACE_O_TRACESYSGOOD;
   if (::ptrace(PTRACE_SEIZE, first, 0, kOptions) != 0 || ::ptrace(PTRACE_INTERRUPT, first, 0, 0) != 0)
     return forbidden(fmt::format("cannot trace a process: {}", std::strerror(errno)));
-  tracer.wait(0, first);
-  tracer.begin_turn();
+  tracer.wait_among_all(first);
   ::send(ours.get(), "!", 1, 0);
   for (Stop stop; (stop = sandbox->first_.resume()) != Stop::kNewProcess;) {
     if (stop != Stop::kEnded) continue;

@@ -53,7 +53,7 @@ class Sandbox {
   void reap_orphans();
 
  private:
-  Sandbox(Tracer& tracer, pid_t first) : first_(tracer, first, first) {}
+  Sandbox(Tracer& tracer, pid_t first) : first_(tracer, 0, first) {}
   void reap(int options);
 
   Tracee first_;

@@ -23,12 +23,18 @@ namespace {
 constexpr long kSyscallInstruction = 0x050f;
 constexpr int kAtCallBoundary = SIGTRAP | 0x80;  // the signal of a stop after PTRACE_SYSCALL
 
+// Leaves out the flags, the stack pointer and the segments, which take longer to set.
+void set_registers(pid_t thread, user_regs_struct& registers) {
+  const iovec first{&registers, offsetof(user_regs_struct, cs)};
+  ::ptrace(PTRACE_SETREGSET, thread, NT_PRSTATUS, &first);
+}
+
 }  // namespace
 
 bool Tracee::step(int request, int signal) {
   if (ended_) return false;
   ::ptrace(static_cast<__ptrace_request>(request), thread_, 0, signal);
-  status_ = tracer_.wait(process_, thread_, request == PTRACE_CONT);
+  status_ = process_ == 0 ? tracer_.wait_among_all(thread_) : tracer_.wait(process_, thread_, request == PTRACE_CONT);
   ended_ = !WIFSTOPPED(status_);
   return !ended_;
 }
@@ -127,7 +133,7 @@ void Tracee::set_signal(const siginfo_t& info) const { ::ptrace(PTRACE_SETSIGINF
 pid_t Tracee::child() {
   unsigned long id = 0;
   ::ptrace(PTRACE_GETEVENTMSG, thread_, 0, &id);
-  tracer_.wait(0, static_cast<pid_t>(id));
+  tracer_.wait_among_all(static_cast<pid_t>(id));
   return static_cast<pid_t>(id);
 }
 
@@ -135,7 +141,7 @@ pid_t Tracee::child() {
 bool Tracee::reap_if_killed() {
   unsigned long ignored = 0;
   if (ended_ || ::ptrace(PTRACE_GETEVENTMSG, thread_, 0, &ignored) == 0) return ended_;
-  status_ = tracer_.wait(0, thread_);
+  status_ = tracer_.wait_among_all(thread_);
   return ended_ = true;
 }
 
@@ -153,7 +159,7 @@ int64_t Tracee::execute(long number, const Arguments& a) {
     r.rip -= 2;  // to the SYSCALL instruction
     r.rax = r.orig_rax;
   }
-  ::ptrace(PTRACE_SETREGS, thread_, 0, &r);
+  set_registers(thread_, r);
   if (executed_) {  // no signal handler may run on the way into the call
     const uint64_t mask = blocked_signals();
     block_signals(~uint64_t{0});
@@ -174,7 +180,7 @@ void Tracee::answer(int64_t result) {
   user_regs_struct r = registers_;
   r.rax = static_cast<uint64_t>(result);
   if (!executed_) r.orig_rax = ~uint64_t{0};
-  ::ptrace(PTRACE_SETREGS, thread_, 0, &r);
+  set_registers(thread_, r);
 }
 
 size_t Tracee::cycle_counter_bytes() const {
@@ -189,7 +195,7 @@ void Tracee::answer_cycle_counter(uint64_t cycles) {
   registers_.rdx = cycles >> 32;
   if (bytes == 3) registers_.rcx = 0;  // RDTSCP also tells the processor
   registers_.rip += bytes;
-  ::ptrace(PTRACE_SETREGS, thread_, 0, &registers_);
+  set_registers(thread_, registers_);
 }
 
 // False: the next instruction is not CPUID. Hides the instructions that give random numbers, and the number of the
@@ -205,7 +211,7 @@ bool Tracee::answer_cpuid() {
   if (leaf == 0xb || leaf == 0x1f) d = 0;
   registers_.rax = a, registers_.rbx = b, registers_.rcx = c, registers_.rdx = d;
   registers_.rip += sizeof kCpuidInstruction;
-  ::ptrace(PTRACE_SETREGS, thread_, 0, &registers_);
+  set_registers(thread_, registers_);
   return true;
 }
 

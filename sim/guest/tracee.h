@@ -44,7 +44,7 @@ enum class Stop : uint8_t {
 
 class Tracee {
  public:
-  // The thread is stopped. Both ids are those that the simulator sees.
+  // The thread is stopped. Both ids are those that the simulator sees. `process`: 0 for the first one of a sandbox.
   Tracee(Tracer& tracer, pid_t process, pid_t thread) : tracer_(tracer), process_(process), thread_(thread) {}
 
   // Runs the thread until its next stop.

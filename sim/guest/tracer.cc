@@ -20,15 +20,19 @@ namespace {
 
 constexpr int64_t kWatchEveryMs = 10;  // of real time
 constexpr int64_t kFirstInterruptMs = 10;
+constexpr int kNoStatus = -1;
 
 // The present turn, shared with the signal handler.
 struct Watched {
-  std::atomic<pid_t> process = 0;        // that runs now; 0: none
-  std::atomic<pid_t> interruptible = 0;  // its thread, if that may be interrupted
-  std::atomic<int64_t> ticks = 0;        // times that the handler has seen it run
-  std::atomic<int64_t> cpu_ms = 0;       // its CPU time at the first tick
-  std::atomic<int64_t> user_ms = 0;      // the part of that outside of the kernel
-  std::atomic<int64_t> busy_ms = 0;      // see Tracer::busy_ms()
+  std::atomic<pid_t> process = 0;  // that runs now; 0: none
+  std::atomic<pid_t> thread = 0;   // of that process
+  std::atomic<bool> interruptible = false;
+  int status = 0;                         // of waitpid(), which may have returned just before the handler runs
+  std::map<pid_t, int>* early = nullptr;  // Tracer::early_
+  std::atomic<int64_t> ticks = 0;         // times that the handler has seen it run
+  std::atomic<int64_t> cpu_ms = 0;        // its CPU time at the first tick
+  std::atomic<int64_t> user_ms = 0;       // the part of that outside of the kernel
+  std::atomic<int64_t> busy_ms = 0;       // see Tracer::busy_ms()
   std::atomic<bool> overran = false;
 } watched;
 
@@ -41,16 +45,23 @@ int64_t cpu_ms_of(pid_t process, Counted counted) {
   return used.tv_sec * 1000 + used.tv_nsec / 1'000'000;
 }
 
-bool has_stopped(pid_t thread) {
-  siginfo_t info{};
-  ::waitid(P_PID, static_cast<id_t>(thread), &info, WEXITED | WSTOPPED | WNOHANG | WNOWAIT | __WALL);
-  return info.si_pid != 0;
+// Linux reports the end of a main thread only after that of all others, so this takes their statuses. Returns whether
+// the awaited thread has one.
+bool collect_others() {
+  for (int status = 0;;) {
+    siginfo_t info{};
+    ::waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT | __WALL);  // includes the stops of traced threads
+    if (info.si_pid == 0 || info.si_pid == watched.thread) return info.si_pid != 0;
+    if (::waitpid(info.si_pid, &status, WNOHANG | __WALL) > 0) (*watched.early)[info.si_pid] = status;
+  }
 }
 
+// Acts only while the simulator is in waitpid(), so it may allocate memory.
 void watch(int) {
-  const pid_t process = watched.process, thread = watched.interruptible;
+  const pid_t process = watched.process;
   if (process == 0) return;
   const int saved = errno;
+  const bool runs = !collect_others() && watched.status == kNoStatus;
   const int64_t cpu_ms = cpu_ms_of(process, Counted::kAll), user_ms = cpu_ms_of(process, Counted::kUser);
   if (watched.ticks++ == 0) {
     watched.cpu_ms = cpu_ms;
@@ -62,9 +73,9 @@ void watch(int) {
       watched.ticks * kWatchEveryMs / 1000 >= Tracer::kMostRealSeconds) {
     watched.overran = true;
     ::kill(process, SIGKILL);
-  } else if (thread != 0 && busy_ms >= kFirstInterruptMs && busy_ms >= 2 * watched.busy_ms && !has_stopped(thread)) {
+  } else if (runs && watched.interruptible && busy_ms >= kFirstInterruptMs && busy_ms >= 2 * watched.busy_ms) {
     watched.busy_ms = busy_ms;
-    ::ptrace(PTRACE_INTERRUPT, thread, 0, 0);
+    ::ptrace(PTRACE_INTERRUPT, watched.thread.load(), 0, 0);
   }
   errno = saved;
 }
@@ -109,6 +120,7 @@ Tracer::Tracer() {
   ::setrlimit(RLIMIT_NOFILE, &files);
   std::signal(SIGPIPE, SIG_IGN);
 
+  watched.early = &early_;
   std::signal(SIGRTMIN, watch);
   sigevent event{};
   event.sigev_notify = SIGEV_THREAD_ID;  // only this thread may use ptrace
@@ -135,19 +147,26 @@ int64_t Tracer::busy_ms() const { return watched.busy_ms; }
 
 bool Tracer::overran() const { return watched.overran; }
 
-// Waits for any thread, because Linux reports the end of a main thread only after that of all others.
+// Asking for one thread is much faster than asking for any, for which Linux goes through all of them.
 int Tracer::wait(pid_t process, pid_t thread, bool interruptible) {
   if (const auto known = early_.extract(thread)) return known.mapped();
-  // Usually the thread has stopped already, and asking for one thread is faster.
-  if (int status = 0; ::waitpid(thread, &status, __WALL | WNOHANG) == thread) return status;
-  watched.interruptible = interruptible ? thread : 0;
+  watched.status = kNoStatus;
+  watched.thread = thread;
+  watched.interruptible = interruptible;
   watched.process = process;
-  for (int status = 0;;) {
+  const pid_t stopped = ::waitpid(thread, &watched.status, __WALL);
+  watched.process = 0;
+  CHECK(stopped == thread);
+  return watched.status;
+}
+
+int Tracer::wait_among_all(pid_t thread) {
+  for (int status = 0; !early_.contains(thread);) {
     const pid_t stopped = ::waitpid(-1, &status, __WALL);
     CHECK(stopped > 0);
-    if (stopped == thread) return watched.process = 0, status;
     early_[stopped] = status;
   }
+  return early_.extract(thread).mapped();
 }
 
 }  // namespace mneme::sim::guest

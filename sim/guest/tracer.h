@@ -22,7 +22,9 @@ class Tracer {
   void begin_turn();
   // Blocks until the thread of this process stops or ends, and returns the status of waitpid(). A thread that is
   // `interruptible` and computes for long gets PTRACE_INTERRUPT, each time that its turn has doubled in length.
-  int wait(pid_t process, pid_t thread, bool interruptible = false);
+  int wait(pid_t process, pid_t thread, bool interruptible);
+  // The same for a thread that executes no program, but may wait for the end of others.
+  int wait_among_all(pid_t thread);
   // The CPU time of this turn at its last interruption; 0: there was none.
   int64_t busy_ms() const;
   // True if a thread has exceeded one of the two limits.

@@ -50,8 +50,7 @@ int64_t file_created(Call& c, const HostFd& file, int flags) {
     touch(c, status, FileAccess::kCreation);
     return 0;
   }
-  std::error_code ignored;
-  const auto path = std::filesystem::read_symlink(file.link(), ignored);  // the given one may end in a symbolic link
+  const std::filesystem::path path = read_link(file.link());  // the given one may end in a symbolic link
   const HostFd parent = open_in_guest(c, path.parent_path());
   return name_added(c, parent, mirror.path_in(parent, path.filename()), status, FileAccess::kCreation);
 }
@@ -60,7 +59,8 @@ int64_t file_created(Call& c, const HostFd& file, int flags) {
 int64_t open_file(Call& c, int directory, size_t at) {
   const int flags = c.number == SYS_creat ? O_CREAT | O_TRUNC | O_WRONLY : c.as_int(at + 1);
   const std::string given = absolute_path(c, directory, c.text(c[at]));
-  const std::string path = std::filesystem::path(given).lexically_normal();
+  const bool is_normal = !given.contains("/.") && !given.contains("//");
+  const std::string path = is_normal ? given : std::filesystem::path(given).lexically_normal().string();
   if (const int64_t result = path.starts_with("/proc/") ? open_proc(c, path.substr(6), c[at], flags) : kNative;
       result != kNative)
     return result;

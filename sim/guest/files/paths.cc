@@ -3,8 +3,6 @@
 #include <fmt/format.h>
 #include <linux/openat2.h>
 
-#include <filesystem>
-
 namespace mneme::sim::guest {
 
 namespace {
@@ -42,9 +40,9 @@ HostFd open_text_by_guest(Call& call, int directory, const std::string& path) {
 
 std::string absolute_path(Call& call, int directory, const std::string& path) {
   if (path.starts_with('/')) return path;
-  std::error_code ignored;
   const std::string link = directory == AT_FDCWD ? "cwd" : fmt::format("fd/{}", directory);
-  return std::filesystem::read_symlink(fmt::format("/proc/{}/{}", call.thread.tracee.id(), link), ignored) / path;
+  const std::string folder = read_link(fmt::format("/proc/{}/{}", call.thread.tracee.id(), link));
+  return folder.empty() || folder == "/" ? folder + path : folder + '/' + path;
 }
 
 HostFd open_in_guest(Call& call, const std::string& path) { return HostFd(open_below_root(call, path, 0)); }

@@ -45,6 +45,7 @@ int64_t make_signalfd(Call& c) {
   const HostFd given = c.fd(c.as_int(0));
   SignalFd* file = is_new ? &c.kernel.signals.files.add() : c.kernel.signals.files.find(given.status());
   if (!file) return given ? -EINVAL : -EBADF;
+  if (is_new) file->creator = c.thread.process->id_in_guest;
   file->mask = mask;
   file->reader = &c.thread;
   return is_new ? file->open(c, flags) : c.as_int(0);

@@ -41,6 +41,7 @@ struct TimerFd : EventPipe {
 
 struct SignalFd : EventPipe {
   uint64_t mask = 0;
+  pid_t creator = 0;  // a process, by its id in the guest
   // The pipe shows the signals of this thread: the last one to create, poll or read the descriptor. May be null.
   Thread* reader = nullptr;
 };

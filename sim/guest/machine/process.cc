@@ -3,8 +3,6 @@
 #include <fmt/format.h>
 #include <sys/syscall.h>
 
-#include <filesystem>
-
 namespace mneme::sim::guest {
 
 Process::Process(Clocks& clocks, pid_t its_id)
@@ -20,9 +18,8 @@ pid_t id_in_guest_of(pid_t id) {
 }
 
 bool runs_shell(pid_t id) {
-  std::error_code ignored;
-  const std::string program = std::filesystem::read_symlink(fmt::format("/proc/{}/exe", id), ignored).filename();
-  return program == "sh" || program == "dash" || program == "bash";
+  const std::string program = read_link(fmt::format("/proc/{}/exe", id));
+  return program.ends_with("/sh") || program.ends_with("/dash") || program.ends_with("/bash");
 }
 
 std::string field_of_status(const std::string& status, std::string_view name) {

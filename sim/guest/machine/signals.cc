@@ -62,6 +62,8 @@ uint64_t Signals::pending(Thread& thread) {
   return state.own | state.shared;
 }
 
+uint64_t Signals::held_back(Thread& thread) { return pending(thread) & state_of(thread).blocked; }
+
 bool Signals::has_handler(const Process& process, int signal) {
   return (signal_set_in(status_of_task(process.id), "SigCgt") & bit_of(signal)) != 0;
 }
@@ -115,6 +117,7 @@ void Signals::forget(const Thread& thread) {
   for (SignalFd& file : files) {
     if (file.reader != &thread) continue;
     file.reader = kernel_.find_thread(thread.process->id);
+    if (!file.reader) file.reader = kernel_.find_thread_in_guest(file.creator);
     for (Thread& other : kernel_.threads())
       if (!file.reader && !other.tracee.ended() && other.process->parent.lock() == thread.process) file.reader = &other;
   }

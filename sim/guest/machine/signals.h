@@ -34,6 +34,7 @@ class Signals {
 
   void send(Process& process, int signal);
   static uint64_t pending(Thread& thread);
+  static uint64_t held_back(Thread& thread);  // pending and blocked
   static bool has_handler(const Process& process, int signal);
   // True if a signal ends the thread's wait. `blocked`: during that wait; nothing: the thread's own set.
   bool interrupts(Thread& thread, std::optional<uint64_t> blocked = {});
@@ -46,7 +47,7 @@ class Signals {
   void update_files();
   // The thread is about to poll these descriptors, which may be signalfds of another thread.
   void will_poll(Thread& thread, std::span<const pollfd> fds);
-  // Passes the signalfds of a thread that has ended on to its process, or else to a child.
+  // Passes the signalfds of a thread that has ended on to its process, their creator, or else a child.
   void forget(const Thread& thread);
 
   EventFiles<SignalFd> files;
