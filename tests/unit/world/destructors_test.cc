@@ -9,6 +9,10 @@
 #include "tests/one_machine.h"
 #include "tests/test.h"
 
+#if MNEME_ADDRESS_SANITIZER
+#include <sanitizer/lsan_interface.h>
+#endif
+
 using namespace mneme;
 
 namespace {
@@ -28,6 +32,9 @@ Result<void> within(Env& env, Duration limit, const std::function<Result<void>()
 
 // Kills the program after a second. Its process must be gone at once, and the machine must be able to run the next one.
 void kill_after_a_second(const sim::Machine::Program& program, const sim::Machine::Program& next = {}) {
+#if MNEME_ADDRESS_SANITIZER
+  const __lsan::ScopedDisabler abandoned_fibers_keep_their_memory;
+#endif
   mneme::testing::OneMachine one;
   one.run([&] {
     one.start(program);
