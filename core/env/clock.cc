@@ -15,9 +15,10 @@ void Clock::sleep_until(fiber::Scheduler& scheduler, Instant at) {
     fiber::Fiber& fiber;
   } sleep(scheduler);
   if (scheduler.cancelled()) return scheduler.throw_unless_unwinding();
+  if (scheduler.current().context().killed()) return scheduler.yield();  // a Shield gives a killed process no time
   timers().arm(sleep, at);
   scheduler.park(true);
-  if (sleep.armed()) scheduler.throw_unless_unwinding();
+  if (sleep.armed() && scheduler.cancelled()) scheduler.throw_unless_unwinding();
 }
 
 }  // namespace mneme::env

@@ -88,9 +88,10 @@ void CancelContext::kill() {
   for (CancelContext* child = first_child_; child; child = child->next_sibling_) child->kill();
 }
 
+// kill() also wakes fibers with a Shield. Their waits return early, because no event reaches a killed process.
 void CancelContext::wake_fibers() {
   for (Fiber* fiber = first_fiber_; fiber; fiber = fiber->next_in_context_)
-    if (fiber->wake_on_cancel_ && !scheduler_->is_protected(*fiber)) scheduler_->wake(*fiber);
+    if (fiber->wake_on_cancel_ && (killed_ || !scheduler_->is_protected(*fiber))) scheduler_->wake(*fiber);
 }
 
 size_t CancelContext::count_fibers(uint32_t actor) const {

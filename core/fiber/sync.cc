@@ -16,7 +16,7 @@ Condition::Deadline::Deadline(Scheduler& s)
       scheduler(s),
       fiber(s.current()) {}
 
-void Condition::wait() { CHECK(wait_for_notification()); }
+void Condition::wait() { CHECK(wait_for_notification() || scheduler_.current().context().killed()); }
 
 bool Condition::wait_for_notification() {
   scheduler_.throw_if_cancelled();

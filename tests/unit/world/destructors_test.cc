@@ -146,6 +146,28 @@ TEST_CASE("no destructor keeps a killed process alive", "[destructors]") {
       });
 }
 
+TEST_CASE("no Shield keeps a killed process alive", "[destructors]") {
+  int ended = 0;
+  kill_after_a_second([&](Env& env) -> Result<void> {
+    auto listener = TRY(env.network.listen({"m", 1}));
+    auto near = TRY(env.network.connect({"m", 1}));
+    auto far = TRY(listener->accept());
+    Bytes bytes(1);
+    const std::function<void()> waits[] = {[&] { (void)near->read(bytes); }, [&] { (void)listener->accept(); },
+                                           [&] { env.clock.sleep_for(env.scheduler, 1h); }};
+    return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+      for (const auto& wait : waits)
+        scope.spawn("shielded", [&] {
+          const fiber::Shield shield(env.scheduler);
+          wait();
+          env.clock.sleep_for(env.scheduler, 1h);
+          ++ended;
+        });
+    });
+  });
+  CHECK(ended == 3);
+}
+
 TEST_CASE("a killed process may turn Cancelled into an exception of its own", "[destructors]") {
   const auto translate = [](Env& env) {
     try {
