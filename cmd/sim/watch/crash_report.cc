@@ -7,6 +7,7 @@
 #include <boost/core/demangle.hpp>
 #include <cstring>
 #include <optional>
+#include <span>
 
 #include "cmd/sim/watch/watchdog.h"
 #include "core/base/text.h"
@@ -28,6 +29,7 @@ bool has_any_of(std::string_view text, std::initializer_list<std::string_view> p
 
 std::string what_ended_it(const CrashNote& note, int status) {
   if (note.is_stall()) return "virtual time stands still";
+  if (note.cause == CrashCause::kSanitizer) return "a sanitizer has found an error";
   if (note.cause == CrashCause::kCatch2Assertion) return "an assertion of Catch2 failed";
   if (note.cause == CrashCause::kEscapedCancelled) return "fiber::Cancelled left a destructor or a noexcept function";
   if (note.cause == CrashCause::kException) {
@@ -108,7 +110,7 @@ std::optional<std::string> short_name(const StackFrame& frame) {
 }
 
 // Ends before the simulator's calls that lead to the program.
-std::string stack_in_words(const std::vector<StackFrame>& frames) {
+std::string stack_in_words(std::span<const StackFrame> frames) {
   std::string text;
   std::string previous;
   size_t shown = 0;
@@ -148,7 +150,12 @@ std::string details_of_crash(const CrashNote& note, std::string_view output) {
     text += fmt::format("likely cause: {}\n", cause);
   if (note.is_stall())
     text += fmt::format("if the code is only slow, raise --hang-after from {}\n", format_seconds(hang_limit().count()));
-  if (!frames.empty()) text += "stack:\n" + stack_in_words(frames);
+  // Where within the scheduler the watchdog has met a busy wait is a matter of chance.
+  auto first = std::ranges::find_if(frames, [](const StackFrame& frame) {
+    return has_any_of(frame.function, {"Scheduler::yield(", "Scheduler::park("});
+  });
+  if (first == frames.end() || note.cause != CrashCause::kNeverWaitsForTime) first = frames.begin();
+  if (!frames.empty()) text += "stack:\n" + stack_in_words({first, frames.end()});
   return text;
 }
 
