@@ -179,7 +179,7 @@ endif()
 
 # Tests with stock programs under the simulator. They are skipped where the kernel or a container forbids guests.
 if(NOT MNEME_ASAN)
-  foreach(test calls disks machine scenarios)
+  foreach(test calls disks machine scenarios verdicts)
     add_test(NAME guest_${test} COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/guest/${test}.py $<TARGET_FILE:mneme>)
     set_tests_properties(guest_${test} PROPERTIES SKIP_RETURN_CODE 77)
   endforeach()
@@ -244,7 +244,7 @@ foreach(test checker_mutants client_mutants core_imports guest_calls guest_machi
              released_package same_everywhere
              sanitized_history_readers sanitized_parsers sim_alike sim_branching sim_examples sim_memory sim_page
              sim_calm sim_ci_files sim_saved_cases sim_seed_parts sim_single sim_storm sim_sweep unit_store
-             sim_stories guest_disks docs_commands)
+             sim_stories guest_disks guest_verdicts docs_commands)
   if(TEST ${test})
     set_property(TEST ${test} APPEND PROPERTY LABELS slow)
   endif()

@@ -126,6 +126,7 @@ Result<GuestScenario> load_guest_scenario(const std::string& where, std::string_
   options.fix("short_reads", 0);  // Linux has none on local files, and many programs rely on that
   options.fix("disk_blocks", 0);  // the disk blocks only the calling thread
   TRY(options.set("file_system", "ext4"));
+  if (file["properties"]["heal_timeout"]) options.fix("extra_syncs", 0);  // the user's limit holds as it is
   return GuestScenario{&system,
                        std::move(options),
                        {"machine", "mounts", "needs", "strict", "setup", "clients", "properties.linearizable",

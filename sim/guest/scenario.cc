@@ -22,6 +22,7 @@ constexpr OptionSpec kGuestOptions[] = {
     {"network", "udp_reordering", "ppm", 0, 1'000'000, 0, 50'000, "datagrams that later ones may overtake"},
     {"properties", "settle", "ms", 0, 600'000, 0, 0, "time from the end of the clients to the last checks"},
     {"properties", "setup_timeout", "ms", 1, 3'600'000, 60'000, 60'000, "limit of each step of the setup"},
+    {"properties", "extra_syncs", "", 0, 100'000, 2000, 2000, "syncs whose time is added to both timeouts"},
     {"properties", "recovery", "ms", 0, 600'000, 10'000, 10'000, "time after a fault in which a server may end"},
     {"faults", "power_losses", "", 0, 0, 0, 0, "not listed in the scenario"},  // only without Scenario::loses_power
 };

@@ -89,6 +89,27 @@ def real_nodes_are_attacked_and_judged(mneme):
     require(done.returncode == USAGE and "the option splits" in done.stderr, "what cannot strike is refused", done)
 
 
+def larger_systems_run(mneme, folder):
+    for name in ("etcd-single", "nats-jetstream", "node-js", "postgres", "redis-cluster", "zookeeper"):
+        done = run(mneme, "sim", LIBRARY / f"{name}.toml", "--seed", "1", "--json", "--set", "duration=2s", cwd=folder)
+        if done.returncode == USAGE and "apt install" in done.stderr:
+            print(f"not tested: {name}: {done.stderr}", end="")
+            continue
+        require(done.returncode in (PASSED, VIOLATED), f"{name} has a verdict", done)
+        found = {failure["property"] for failure in json.loads(done.stdout)["failures"]}
+        known = {"nats-jetstream": {"durability", "liveness"}, "redis-cluster": {"durability"}}.get(name, set())
+        require(found <= known and json.loads(done.stdout)["operations"] > 0, f"{name} has only known bugs", done)
+
+
+def the_tutorial_ends_green(mneme, folder):
+    page = (LIBRARY.parents[2] / "docs/ANY-PROGRAM.md").read_text()
+    text = next(block for block in page.split("\n\n") if block.startswith("    what = "))
+    for mode, code in (("everysec", VIOLATED), ("always", PASSED)):
+        pathlib.Path(folder, "redis.toml").write_text(text.replace("everysec", mode))
+        done = run(mneme, "sim", "redis.toml", "--seeds", "1..20", cwd=folder)
+        require(done.returncode == code, f"the tutorial has exit code {code} with appendfsync {mode}", done)
+
+
 def main(mneme, folder):
     def sim(*arguments):
         return run(mneme, "sim", *arguments, cwd=folder)
@@ -98,6 +119,8 @@ def main(mneme, folder):
     random_instructions_are_hidden(mneme, folder)
     valkey_keeps_synced_writes(mneme, folder)
     real_nodes_are_attacked_and_judged(mneme)
+    larger_systems_run(mneme, folder)
+    the_tutorial_ends_green(mneme, folder)
     for name in ("sqlite", "etcd", "real-nodes", "redis-sentinel"):
         done = sim(name, "--seeds", "1..2", "--verify", "--keep-going", "--json")
         require(done.returncode in (PASSED, VIOLATED), f"{name} runs alike twice", done)

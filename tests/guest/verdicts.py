@@ -12,7 +12,8 @@ import tempfile
 from common import INCONCLUSIVE, PASSED, USAGE, VIOLATED, require, run, scenario, skip_if_forbidden
 
 MNEME = pathlib.Path(sys.argv[1]).resolve()
-QUICK = ("duration=2s", "heal_timeout=3s", "setup_timeout=8s", "recovery=1s", "rate=20", "timeout=300ms")
+QUICK = ("duration=2s", "heal_timeout=3s", "setup_timeout=8s", "extra_syncs=0", "recovery=1s",
+         "rate=20", "timeout=300ms")
 REDIS = "redis-server --protected-mode no"
 DURABLE = REDIS + " --appendonly yes --appendfsync always"
 RESP = '[clients]\nprotocol = "resp"\n'
@@ -44,7 +45,8 @@ while True:
         key, _, value = path.partition("=")
         if method == "POST": values[key] = value
         body = json.dumps(dict(rows=[values[key]] if key in values else []))
-        answer = "200 OK\\r\\n\\r\\n" + body if {n} == 1 else "307 \\r\\nLocation: http://{m1.ip}:8080%s\\r\\n\\r\\n" % path
+        answer = "200 OK\\r\\n\\r\\n" + body
+        if {n} > 1: answer = "307 \\r\\nLocation: http://{m1.ip}:8080%s\\r\\n\\r\\n" % path
         client.sendall(b"HTTP/1.0 " + answer.encode())
 '''
 [clients]
@@ -61,15 +63,15 @@ MODELS = {
     "set": ([("add", 1, None), ("read", None, [1])], []),
     "queue": ([("enqueue", 1, None), ("drain", None, [1])], []),
     "bank": ([("read", None, [5, 5]), ("transfer", 1, None), ("read", None, [4, 6]), ("read", None, [4, 6])], [4, 5]),
-    "list-append": ([("txn", [["append", "x", 1]], [["append", "x", 1]]), ("txn", [["r", "x", None]], [["r", "x", [1]]])],
-                    [["r", "x", [1, 1]]]),
+    "list-append": ([("txn", [["append", "x", 1]], [["append", "x", 1]]),
+                     ("txn", [["r", "x", None]], [["r", "x", [1]]])], [["r", "x", [1, 1]]]),
 }
 
 
 def expect(code, words, line, more="", faults="", settings=()):
     """Runs a seed, and requires the exit code and the words in the report. Returns the run with its trace."""
-    command = (MNEME, "replay", "1", "--scenario", scenario(FOLDER, line, more, faults), "--set", *QUICK, *settings)
-    done = run(*command, "-v", cwd=FOLDER)
+    path = scenario(FOLDER, line, more, faults)
+    done = run(MNEME, "replay", "1", "--scenario", path, "-v", "--set", *QUICK, *settings, cwd=FOLDER)
     report = re.sub(r"(?m)^ *\d+ +[\d.]+ +\w+ .*", "", done.stdout) + done.stderr
     require(done.returncode == code and all(word in report for word in words),
             f"exit code {code} and {words} for\n{line}\n{more}\n{faults}", done)
@@ -82,7 +84,7 @@ def python(code):
 
 
 def printing(operations):
-    """Returns a client that prints these operations, and a server that does nothing."""
+    """Returns a server that does nothing, and a client that prints these operations."""
     lines = ""
     for op, value, result in operations:
         lines += json.dumps({"op": op, "key": "k"} | ({} if value is None else {"value": value})) + "\n"
@@ -102,7 +104,7 @@ def a_server_that_ends_by_itself_fails():
 
 def a_fault_excuses_an_end_but_no_crash_loop():
     line = "echo >>starts; [ $(wc -l <starts) %s 2 ] && { echo cannot recover; exit 1; }; sleep 999"
-    done = expect(PASSED, [], line % "-eq", faults="kills = 1")
+    done = expect(PASSED, ["ended by itself after a fault"], line % "-eq", faults="kills = 1")
     require("cannot recover" in done.stdout, "the server has ended once", done)
     expect(VIOLATED, ["cannot recover", "all faults had been over"], line % "-ge", faults="kills = 1")
 
@@ -139,6 +141,12 @@ def faults_and_duration_begin_after_the_setup():
     path = scenario(FOLDER, "mkdir first && sleep 999", 'restart = "never"\n[setup]\nrun = ["sleep 30"]', "kills = 4")
     done = run(MNEME, "explain", "1", "--scenario", path, "--jobs", "1", cwd=FOLDER)
     require("needs 1 of 4 faults" in done.stdout and re.search(r"kill m1.*needed", done.stdout), "it shrinks", done)
+
+
+def time_limits_grow_with_a_slow_disk():
+    line = f"mkdir first || dd if=/dev/zero of=f count=200 oflag=dsync; exec {DURABLE}"
+    for syncs, code in ((0, VIOLATED), (2000, PASSED)):
+        expect(code, [], line, RESP, "kills = 1", ["sync_latency=30ms", "sync_spread=0", f"extra_syncs={syncs}"])
 
 
 def lost_writes_are_found_by_all_clients():
@@ -229,7 +237,7 @@ TESTS = [
     clients_must_succeed_before_and_after_the_faults, faults_and_duration_begin_after_the_setup,
     lost_writes_are_found_by_all_clients, the_python_helper_names_mistakes_and_survives_hangs,
     the_built_in_client_follows_moved_and_ask, scenarios_name_every_model, disks_are_prepared_once,
-    mistakes_get_one_sentence,
+    time_limits_grow_with_a_slow_disk, mistakes_get_one_sentence,
 ]
 
 with tempfile.TemporaryDirectory() as FOLDER:

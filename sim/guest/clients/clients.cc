@@ -73,7 +73,7 @@ Exit Clients::run_program(Env& env, uint32_t client, Command command) {
 
 std::optional<Verdict> Clients::begin(Env& env) {
   phase_ = Phase::kWorking;
-  const WorldTime limit = launcher_.time_option("setup_timeout");
+  const WorldTime limit = launcher_.time_limit("setup_timeout");
   const auto has_begun = [&] { return history_.last_success() >= 0 || all_have_ended(); };
   if (launcher_.wait_until(env, has_begun, limit)) return {};
   return not_live(1, fmt::format("no operation of a client has succeeded in {} without faults", format_seconds(limit)));
@@ -81,7 +81,7 @@ std::optional<Verdict> Clients::begin(Env& env) {
 
 std::optional<Verdict> Clients::stop_after_progress(Env& env) {
   constexpr WorldTime kLeastWork = 1000 * kMillisecond;
-  const WorldTime healed = launcher_.builder().faults_end(), limit = launcher_.time_option("heal_timeout");
+  const WorldTime healed = launcher_.builder().faults_end(), limit = launcher_.time_limit("heal_timeout");
   const auto is_back = [&](const PrintedHistory::Activity& one) { return one.called < 0 || one.succeeded >= healed; };
   const auto has_progress = [&] {
     return all_have_ended() || (launcher_.now() >= healed + kLeastWork && !stuck_client() &&
@@ -104,7 +104,7 @@ std::optional<Verdict> Clients::read_back(Env& env) {
   constexpr WorldTime kTimePerOperation = 100 * kMillisecond;
   if (group_.count == 0 || !can_read_back()) return {};
   phase_ = Phase::kReadingBack;
-  const WorldTime begun = launcher_.now(), timeout = launcher_.time_option("heal_timeout");
+  const WorldTime begun = launcher_.now(), timeout = launcher_.time_limit("heal_timeout");
   const auto is_over = [&] {
     return phase_ == Phase::kDone || launcher_.now() > std::max(begun, history_.reads().succeeded) + timeout;
   };

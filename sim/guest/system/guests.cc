@@ -58,7 +58,7 @@ class Guests final : public System {
     if (auto violation = clients_->stop_after_progress(env)) return with_servers(*violation);
     launcher_->wait_for(env, launcher_->time_option("settle"));
     if (const auto& program = scenario_.after_healing)
-      if (auto violation = launcher_->insist(env, *program, "after healing", launcher_->time_option("heal_timeout")))
+      if (auto violation = launcher_->insist(env, *program, "after healing", launcher_->time_limit("heal_timeout")))
         return with_servers(*violation);
     if (auto violation = clients_->read_back(env)) return with_servers(*violation);
     return servers_->wait_for_recovery(env);  // a server may have ended during the checks

@@ -27,6 +27,14 @@ std::string abridged(std::string_view line) {
 Launcher::Launcher(Builder& builder, std::optional<Error>& trouble)
     : builder_(builder), control_(dynamic_cast<RunControl&>(builder)), trouble_(trouble) {}
 
+WorldTime Launcher::time_limit(std::string_view option) const {
+  World& world = builder_.own_machine().world();
+  WorldTime longest_sync = 0;
+  for (uint32_t n = 1; n <= world.machine_count(); ++n)
+    longest_sync = std::max(longest_sync, 2 * world.machine(n).disk().options().sync_ns);
+  return time_option(option) + builder_.option("extra_syncs") * longest_sync;
+}
+
 Result<void> Launcher::write_files(Env& env, const Program& program) {
   for (const auto& [name, text] : program.files)
     if (!builder_.own_machine().disk().contains(name)) TRY(env::replace_file(env.disk, "", name, as_bytes(text)));

@@ -22,6 +22,9 @@ class Launcher {
   RunControl& control() const { return control_; }
   WorldTime now() const { return builder_.world().now(); }
   WorldTime time_option(std::string_view name) const { return builder_.option(name) * kMillisecond; }
+  // The option, plus the time of `extra_syncs` on the slowest disk. PostgreSQL, for one, syncs a thousand files before
+  // it recovers, which takes a minute in some seeds.
+  WorldTime time_limit(std::string_view option) const;
 
   Result<void> write_files(Env& env, const Program& program);
   // Like run_guest(). After trouble, suspends until the run ends.

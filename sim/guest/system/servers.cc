@@ -67,8 +67,13 @@ Result<void> Servers::judge_end(const Process& process, const Exit& exit, bool d
     if (control.is_damaged(machine.actor())) return fail(ErrorCode::kIo, text);
     if (disk_has_failed || (over && launcher_.now() <= *over + launcher_.time_option("recovery"))) {
       has_excused_end_ = true;
+      process.machine->world().trace().remark(
+          fmt::format("a program of [machine.{}] ended by itself after a fault, with status {}; restart = \"never\" "
+                      "makes that a failure",
+                      process.server->group, exit.code));
       return fail(ErrorCode::kIo, text);
     }
+    if (exit.code == 0) details += "a server must not go into the background\n";
     details += fmt::format(
         "{}; to allow this, write may_fail = [\"{}\"] under [properties]\n",
         over ? "all faults had been over for " + format_seconds(launcher_.now() - *over) : "no fault had struck",
@@ -100,7 +105,7 @@ std::optional<Verdict> Servers::set_up(Env& env, const std::vector<Program>& pro
   constexpr WorldTime kMostWait = 5000 * kMillisecond;  // some programs listen only after the setup, or never
   wait_for_all(env, kMostWait, [](const Process& one) { return one.server->listens == false || listens(one); });
   for (const Program& program : programs)
-    if (auto violation = launcher_.insist(env, program, "setup", launcher_.time_option("setup_timeout"))) {
+    if (auto violation = launcher_.insist(env, program, "setup", launcher_.time_limit("setup_timeout"))) {
       violation->details += last_lines();
       return violation;
     }
@@ -108,7 +113,7 @@ std::optional<Verdict> Servers::set_up(Env& env, const std::vector<Program>& pro
 }
 
 std::optional<Verdict> Servers::wait_for_preparation(Env& env) {
-  const WorldTime limit = launcher_.time_option("setup_timeout");
+  const WorldTime limit = launcher_.time_limit("setup_timeout");
   const Process* late = wait_for_all(env, limit, &Process::is_prepared);
   if (!late) return {};
   return Verdict::violated(
@@ -120,7 +125,7 @@ std::optional<Verdict> Servers::wait_for_start(Env& env) {
   for (Process& process : processes_)
     process.must_listen = process.server->listens.value_or(std::ranges::any_of(
         processes_, [&](const Process& one) { return one.server->group == process.server->group && listens(one); }));
-  const WorldTime limit = launcher_.time_option("setup_timeout");
+  const WorldTime limit = launcher_.time_limit("setup_timeout");
   const Process* late = wait_for_all(env, limit, [](const Process& one) { return !one.must_listen || listens(one); });
   if (!late) return {};
   return not_started(*late, "has not started: it listens on no port after " + format_seconds(limit));
@@ -137,7 +142,7 @@ std::optional<Verdict> Servers::wait_for_recovery(Env& env) {
     return one.server->restart == Restart::kAlways || !over ||
            (one.machine->running() && launcher_.now() >= one.started_at + kLeastUptime);
   };
-  const WorldTime limit = launcher_.time_option("heal_timeout");
+  const WorldTime limit = launcher_.time_limit("heal_timeout");
   const Process* late = wait_for_all(env, limit + kLeastUptime, is_back);
   if (has_excused_end_)
     launcher_.wait_for(env, over.value_or(0) + launcher_.time_option("recovery") + kLoopTime - launcher_.now());
