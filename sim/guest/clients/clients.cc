@@ -13,7 +13,7 @@
 namespace mneme::sim::guest {
 
 const std::string_view kPythonHelper =
-#include "python_helper.inc"
+#include <python_helper.inc>
     ;
 
 Clients::Clients(const Scenario& scenario, Launcher& launcher)
