@@ -48,7 +48,7 @@ def problems_of_readme():
     text = (ROOT / "README.md").read_text()
     if (words := len(text.split())) > README_WORDS:
         yield f"{words} words, but at most {README_WORDS} are allowed"
-    listed = links("".join(re.findall(r"^\| \[.*", text, re.MULTILINE)))
+    listed = links("".join(re.findall(r"^\| .*", text, re.MULTILINE)))
     for page in sorted((ROOT / "docs").rglob("*.md")):
         if str(page.relative_to(ROOT)) not in listed:
             yield f"the table of pages lacks {page.relative_to(ROOT)}"
