@@ -101,7 +101,9 @@ std::vector<Performed> last_unplanned_calls(const RecordedRun& run, sim::WorldTi
   std::vector<Performed> performed;
   for (const auto& [operation, calls] : logged_calls(run, until))
     if (operation.second == env::TraceEvent::kUnplanned)
-      performed.push_back(performed_by(operation.first, std::span(calls).last(1)));
+      for (size_t i = 0; i < calls.size(); ++i)
+        if (i + 1 == calls.size() || calls[i + 1].command != calls[i].command)
+          performed.push_back(performed_by(operation.first, std::span(calls).subspan(i, 1)));
   return performed;
 }
 

@@ -21,7 +21,8 @@ struct Performed {
 // Returns one element for each of `planned`. Ignores calls and returns after `until`.
 std::vector<Performed> as_performed(const RecordedRun& run, const std::vector<sim::ClientOperation>& planned,
                                     sim::WorldTime until);
-// Returns each client's last call up to `until` that the plan does not list: a closing operation of a workload.
+// Returns the calls up to `until` that the plan does not list: the closing operations of a workload. Of a call that was
+// repeated, only the last attempt.
 std::vector<Performed> last_unplanned_calls(const RecordedRun& run, sim::WorldTime until);
 
 }  // namespace mneme::cmd

@@ -72,7 +72,7 @@ std::string message_name(const LogLine& line) {
 // their content, "n2 receives for group 3: append term 3".
 std::string in_words(const RecordedRun& run, const LogLine& line) {
   const std::string &machine = run.machines[line.actor], &text = line.text;
-  if (line.actor == 0) return text;
+  if (line.actor == 0) return fault_in_words(text);
   if (const std::string name = message_name(line); !name.empty() && text.contains(kLatency))
     return fmt::format("{} receives from {}: {}", machine, text.substr(0, text.find(' ')), name);
   const size_t colon = text.find(": "), arrow = text.find("->");

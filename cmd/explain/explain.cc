@@ -27,7 +27,7 @@ constexpr size_t kLossLines = 5;  // that losses may take even if steps are left
 constexpr size_t kLineWidth = 100;
 
 std::string needs(const Explained& what) {
-  return (what.complete ? "" : "at most ") + share_of_plan(what.needed, what.planned);
+  return (what.complete ? "" : "at most ") + share_of_plan(what.needed, what.planned, what.run);
 }
 
 std::string cut(std::string_view text, size_t width = kLineWidth) {

@@ -78,8 +78,10 @@ Story tell(const RecordedRun& run);
 // Adds the notes to the faults of the story, and the plan's other operations as steps.
 void add_necessity(Story& story, const RecordedRun& run, const sim::Draft& plan, const sim::Necessity& notes);
 
-// "2 of 38 faults and 3 of 412 operations"
-std::string share_of_plan(sim::PlanSize needed, sim::PlanSize planned);
+// "2 of 38 faults and 3 of 412 operations, and 1 closing operation"
+std::string share_of_plan(sim::PlanSize needed, sim::PlanSize planned, const RecordedRun& run);
+// Rewrites a fault's text for people: "{n1,n2,n3}" becomes "n1 to n3", and "for 0.000 s" becomes "for an instant".
+std::string fault_in_words(std::string text);
 
 std::string_view name_of(Step::Kind kind);
 

@@ -25,26 +25,10 @@ std::string list(const std::vector<std::string>& machines) {
   return fmt::format("{}", fmt::join(machines, ", "));
 }
 
-// Writes sets of machines in a fault for people: "{n1,n2,n3}" becomes "n1 to n3".
-std::string fault_in_words(std::string text) {
-  for (size_t begin = text.find('{'); begin != text.npos; begin = text.find('{', begin + 1)) {
-    const size_t end = text.find('}', begin);
-    if (end == text.npos) break;
-    std::vector<std::string> machines(1);
-    for (char c : text.substr(begin + 1, end - begin - 1))
-      if (c == ',')
-        machines.emplace_back();
-      else
-        machines.back() += c;
-    text.replace(begin, end - begin + 1, list(machines));
-  }
-  return text;
-}
-
 bool is_election(const LogLine& line) { return line.is(env::TraceEvent::kBecameLeader); }
 
 // Adds the operation: its call, its last attempt if there were several, and its return. A short operation is one step,
-// unless one of `others` happened meanwhile.
+// unless one of `others` happened meanwhile, or another operation returned.
 void add_operation(const RecordedRun& run, const sim::Evidence& evidence, const std::vector<Step>& others,
                    std::vector<Step>& steps) {
   const size_t space = evidence.text.find(' ');
@@ -62,10 +46,11 @@ void add_operation(const RecordedRun& run, const sim::Evidence& evidence, const 
       attempts.push_back({line.at, Step::Kind::kOperation, client, line.text});
   }
   constexpr sim::WorldTime kShort = 100 * sim::kMillisecond;
-  const bool one_step = open || (evidence.returned - evidence.called < kShort && attempts.size() < 2 &&
-                                 std::ranges::none_of(others, [&](const Step& step) {
-                                   return step.at > evidence.called && step.at < evidence.returned;
-                                 }));
+  auto meanwhile = [&](sim::WorldTime at) { return at > evidence.called && at < evidence.returned; };
+  const bool one_step =
+      open || (evidence.returned - evidence.called < kShort && attempts.size() < 2 &&
+               std::ranges::none_of(others, meanwhile, &Step::at) &&
+               std::ranges::none_of(run.outcome.result.evidence, meanwhile, &sim::Evidence::returned));
   if (!one_step) steps.push_back({evidence.called, Step::Kind::kOperation, client, "calls " + call});
   if (attempts.size() > 1) steps.emplace_back(attempts.back()).text += fmt::format(" (attempt {})", attempts.size());
   for (const sim::Effect& effect : evidence.effects)
@@ -116,6 +101,23 @@ std::vector<std::string> parts_in_summary(const RecordedRun& run) {
 }
 
 }  // namespace
+
+std::string fault_in_words(std::string text) {
+  for (size_t begin = text.find('{'); begin != text.npos; begin = text.find('{', begin + 1)) {
+    const size_t end = text.find('}', begin);
+    if (end == text.npos) break;
+    std::vector<std::string> machines(1);
+    for (char c : text.substr(begin + 1, end - begin - 1))
+      if (c == ',')
+        machines.emplace_back();
+      else
+        machines.back() += c;
+    text.replace(begin, end - begin + 1, list(machines));
+  }
+  for (const std::string_view no_time : {" for 0.000 s", " for up to 0.000 s"})
+    if (const size_t at = text.find(no_time); at != text.npos) text.replace(at, no_time.size(), " for an instant");
+  return text;
+}
 
 bool Story::concerns(std::string_view text) const {
   if (parts.empty()) return true;
@@ -214,10 +216,13 @@ void add_necessity(Story& story, const RecordedRun& run, const sim::Draft& plan,
     story.from = std::min(story.from, first->at);
 }
 
-std::string share_of_plan(sim::PlanSize needed, sim::PlanSize planned) {
+std::string share_of_plan(sim::PlanSize needed, sim::PlanSize planned, const RecordedRun& run) {
   std::string out = fmt::format("{} of {} faults", grouped(needed.faults), grouped(planned.faults));
   if (planned.operations > 0)
     out += fmt::format(" and {} of {} operations", grouped(needed.operations), grouped(planned.operations));
+  const sim::WorldTime violated = sim::violated_at(run.outcome.result);
+  if (const size_t closing = last_unplanned_calls(run, violated < 0 ? INT64_MAX : violated).size())
+    out += fmt::format(", and {} closing operation{}", closing, closing == 1 ? "" : "s");
   return out;
 }
 

@@ -62,14 +62,14 @@ void print_evidence(const sim::RunResult& result, const Story& story) {
 
 // Prints the faults and operations that the failure needs.
 void print_needed(const sim::Shrunk& shrunk, const RecordedRun& run, const sim::Necessity& notes) {
-  print_plain(stdout, "  needs {}\n", share_of_plan(notes.needed, shrunk.from));
+  print_plain(stdout, "  needs {}\n", share_of_plan(notes.needed, shrunk.from, run));
   const sim::Draft plan(shrunk.recipe);
   std::multimap<sim::WorldTime, std::string> lines;
   auto add = [&](sim::WorldTime at, const std::string& text, const std::string& note) {
     lines.emplace(at, note.empty() ? text : fmt::format("{:<40}  {}", text, note));
   };
   for (size_t i = 0; i < plan.faults.size(); ++i)
-    add(plan.faults[i]->at, as_struck(run, *plan.faults[i]), notes.faults[i]);
+    add(plan.faults[i]->at, fault_in_words(as_struck(run, *plan.faults[i])), notes.faults[i]);
   for (size_t i = 0; const Performed& op : as_performed(run, plan.operations, INT64_MAX))
     add(op.at, op.client + " " + op.text, notes.operations[i++]);
   print_timed(lines);

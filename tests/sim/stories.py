@@ -55,6 +55,8 @@ def test_operations_shrink_and_the_system_says_why():
 def test_closing_operations_are_told():
     told, done = explain(case(faults=[KILL], operations=RAISE_AND_READ[:1], clients=["c1 closing"]))
     require(steps(told, "context", "note") == ["needed", "closing operation"], "the last read is a step", done)
+    done = run(SYSTEMS, "explain", told["case"], "-j", "1")
+    require(" and 1 of 1 operations, and 1 closing operation\n" in done.stdout, "it is counted", done)
 
 
 def test_clients_of_the_store_appear_with_what_they_sent():
