@@ -114,7 +114,9 @@ def test_a_stuck_operation_is_told_with_its_own_group():
 
 
 def test_messages_have_names():
-    path = case(faults=[KILL], operations=RAISE_AND_READ)
+    """The partition begins when the connection of RAISE stands, and before the reply has arrived."""
+    path = case(options="latency = 10000", faults=["1.0401s partitions machines=s1 for=0.1s", KILL],
+                operations=RAISE_AND_READ)
     done = run(SYSTEMS, "replay", path, "-vv")
     names = ["RAISE", "up", "READ", "<b>down</b>"]
     require(re.findall(r" us ago \((.*)\)", done.stdout) == names, "the trace has them", done)
@@ -123,6 +125,7 @@ def test_messages_have_names():
         browser.open(os.path.abspath("a.html"))
         labels = browser.evaluate("[...document.querySelectorAll('svg text')].map((label) => label.textContent)")
         require(set(names) <= set(labels) and not browser.errors, f"the arrows have them: {labels}", done)
+        require({"lost: RAISE", "lost: up"} & set(labels), f"so do those of lost messages: {labels}", done)
 
 
 def test_a_case_names_the_program():

@@ -237,7 +237,7 @@ class Drawing {
     const transform = `translate(${x2} ${y2}) rotate(${Math.atan2(y2 - y1, x2 - x1) * 180 / Math.PI})`;
     add(group, "path", m.lost ? {d: "M-4 -4l8 8m0 -8l-8 8", class: "stroke", transform}
                               : {d: "M1 0l-8 -3v6z", class: "tip", transform});
-    if (!m.what || m.lost || m.faint || y1 - labelled.get(m.what) < 44) return;
+    if (!m.what || m.faint || y1 - labelled.get(m.what) < 44) return;
     const places = [.5, .3, .7].map((share) => [x1 + (x2 - x1) * share, y1 + (y2 - y1) * share - 7, 0]);
     if (this.#label(m.what, this.#of(m, look), places, true)) labelled.set(m.what, y1);
   }

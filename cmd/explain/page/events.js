@@ -130,7 +130,8 @@ class Timeline {
     if (!found || !laneNamed.has(found[1])) return;
     const [, sender, ago, fate = ""] = found, from = laneNamed.get(sender), sent = line.at - Number(ago ?? 0);
     const name = / \((.*)\)$/s.exec(line.text)?.[1] ?? "";
-    this.#add("message", line, {from, sent, what: fate || name, delivered: !fate, lost: fate !== "" && fate !== "reset",
+    const lost = fate !== "" && fate !== "reset", what = lost ? name && `lost: ${name}` : fate || name;
+    this.#add("message", line, {from, sent, what, delivered: !fate, lost,
                                 client: lanes[from].client || lanes[line.lane].client});
     if (!fate) this.#lastDelivered.set(`${lanes[from].actor} ${line.actor}`, this.events.at(-1));
   }
