@@ -89,6 +89,7 @@ void print_story(const Explained& what, const sim::RunResult& result, const Stor
   } else if (!result.evidence.front().dependency.empty()) {
     foot = "  the cycle:\n" + result.details;
   }
+  const size_t after_details = foot.size();
   if (!result.cause.empty())
     foot += fmt::format("{}{}{}\n", c.bold, wrapped("  why: " + cut(result.cause, kThreeLines), 4), c.reset);
   foot += fmt::format("  needs {}\n", needs(what));
@@ -102,7 +103,7 @@ void print_story(const Explained& what, const sim::RunResult& result, const Stor
   foot += fmt::format("  see   {} replay {} --trace\n", program, printable(what.path));
   if (!html.empty()) foot += fmt::format("  page  {}\n", printable(html));
   const size_t taken = std::min(count_lines(head + text_of(story.steps, c) + foot), kScreenLines);
-  foot.insert(0, losses_text(what.run, story, std::max(kScreenLines - taken, kLossLines)));
+  foot.insert(after_details, losses_text(what.run, story, std::max(kScreenLines - taken, kLossLines)));
   const size_t used = std::min(count_lines(head + foot), kScreenLines);
   print_plain(stdout, "{}{}{}", head, most_important(story.steps, kScreenLines - used, c), foot);
 }

@@ -55,20 +55,23 @@ std::vector<DiskLoss> LossReport::losses(std::span<const DiskTree::Change> lost)
   std::set<uint64_t> survivors{0};  // with the root
   for (const auto& [path, inode] : after) survivors.insert(inode->number);
 
-  std::vector<DiskLoss> all;
+  std::vector<DiskLoss> all, minor;
   for (const DiskTree::Change& change : lost) {
     const Inode& to_sync = change.entries.empty() ? *change.subject : *change.entries.back().directory;
     const bool is_missed = before_.contains(change.subject->number) || survivors.contains(change.subject->number);
     if (!is_missed || !survivors.contains(to_sync.number)) continue;
     const std::string& path = change.new_path.empty() ? change.path : change.new_path;
-    all.push_back({path, describe(change), sync_of(to_sync, change.entries.empty() ? path : parent_of(path)),
-                   change.number < ext4_changes_});
+    const bool takes_no_data = change.kind == ChangeKind::kRemoval || change.kind == ChangeKind::kAttributes;
+    std::vector<DiskLoss>& list = takes_no_data ? minor : all;
+    list.push_back({path, describe(change), sync_of(to_sync, change.entries.empty() ? path : parent_of(path)),
+                    change.number < ext4_changes_});
   }
   for (const auto& [path, inode] : after) {
     const auto before = before_.find(inode->number);
     if (before == before_.end() || survivors.erase(inode->number) == 0) continue;  // once for all hard links
     if (auto loss = lost_content(*inode, before->second)) all.push_back(std::move(*loss));
   }
+  all.insert(all.end(), minor.begin(), minor.end());
   return all;
 }
 

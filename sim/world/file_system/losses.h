@@ -24,7 +24,7 @@ class LossReport {
   // `lies`: syncs that have returned without an effect. The tree and these syncs outlive the report.
   LossReport(const DiskTree& tree, Journal& journal, std::span<const DiskSync> lies);
 
-  // Lost changes in their order, then lost content by path.
+  // The likeliest causes of a failure come first: lost names, then lost content, then removals and attributes.
   std::vector<DiskLoss> losses(std::span<const DiskTree::Change> lost) const;
 
  private:
