@@ -32,6 +32,11 @@ TcpSocket* Tcp::listener_for(const ip::Flow& flow) const {
   return static_cast<TcpSocket*>(IpSocket::select(std::move(candidates), flow));
 }
 
+size_t Tcp::listeners() const {
+  return static_cast<size_t>(
+      std::ranges::count_if(listeners_, [](const IpSocket* one) { return !one->local().address.is_loopback(); }));
+}
+
 void Tcp::adopt(std::shared_ptr<TcpSocket> orphan) {
   orphans_.emplace_back(machine_.world().now() + kOrphanLifetime, std::move(orphan));
 }
@@ -290,6 +295,7 @@ void TcpSocket::finish(int error) {
 // Aborts whatever the socket does, so that it can listen or connect anew.
 void TcpSocket::disconnect() {
   if (state_ == State::kOpen || state_ == State::kConnecting) error_ = ECONNRESET;
+  if (state_ != State::kClosed && bound_.port == 0) release_port();
   ++attempts_;
   if (handshake_) handshake_->cancel();
   std::erase(tcp_.listeners_, this);
@@ -301,7 +307,6 @@ void TcpSocket::disconnect() {
   unread_ = 0;
   peer_ = {};
   local_.address = bound_.address;
-  if (bound_.port == 0) release_port();
   changed(kAllEvents);
 }
 

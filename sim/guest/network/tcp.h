@@ -26,7 +26,7 @@ class Tcp {
   // Lets the sockets react to what has arrived for them, and drops old orphans.
   void catch_up();
   TcpSocket* listener_for(const ip::Flow& flow) const;  // null: none
-  size_t listeners() const { return listeners_.size(); }
+  size_t listeners() const;                             // that other machines can reach
 
  private:
   friend class TcpSocket;
