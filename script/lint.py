@@ -35,7 +35,7 @@ WORK = Path("build/lint")
 CLANG_TIDY = "clang-tidy-19"
 FLAGS = ["-I.", f"-I{WORK}/include", "-Wno-everything", "-Wreserved-identifier",
          "-DMNEME_OWN_BUILD", '-DMNEME_SOURCE_DIR="."', '-DMNEME_VERSION="0"', '-DMNEME_REVISION="0"']
-LANGUAGE_FLAGS = {".cc": ["-std=c++23"], ".h": ["-xc++-header", "-std=c++23"], ".c": ["-std=gnu17"]}
+LANGUAGE_FLAGS = {".cc": ["-std=c++23"], ".h": ["-xc++-header", "-std=c++23"], ".c": ["-std=gnu17", "-D_GNU_SOURCE="]}
 INCLUDE = re.compile(r'^\s*#\s*include\s*["<]([^">]+)[">]', re.M)
 TEST_HEADER = Path("tests/test.h")
 NEEDS_GLOBAL_NAMESPACE = re.compile(r"^(namespace [A-Za-z:]+ {|template <>|extern |void\* operator new)", re.M)

@@ -108,7 +108,7 @@ def main():
         skip_if_forbidden(options.mneme, folder)
         for family in options.families:
             program = pathlib.Path(folder, family)
-            built = run("gcc", "-D_GNU_SOURCE", "-Wall", "-Werror", "-pthread", f"-I{HERE}", HERE / "main.c",
+            built = run("gcc", "-D_GNU_SOURCE", "-Wall", "-Werror", "-pthread", f"-I{HERE.parents[2]}", HERE / "main.c",
                         HERE / f"families/{family}.c", "-o", program)
             require(built.returncode == 0, f"{family} compiles", built)
             reports = list(itertools.islice(differences(program, options), options.most))

@@ -14,7 +14,7 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
-#include "sequence.h"
+#include "tests/guest/sequences/sequence.h"
 
 enum { kLineBytes = 1000, kMostKinds = 100 };
 
@@ -24,7 +24,7 @@ static int settle_microseconds;
 
 int below(int limit) { return (int)(erand48(random_state) * limit); }
 
-long answer(long result, const char* call, ...) {
+long print_answer(long result, const char* call, ...) {
   const int error = errno;
   char text[kLineBytes];
   va_list arguments;
@@ -59,7 +59,7 @@ static void require(bool done, const char* what) {
   exit(1);
 }
 
-static void write_file(const char* path, const char* format, int number) {
+static void write_file(const char* path, const char* format, unsigned number) {
   const int fd = open(path, O_WRONLY);
   require(dprintf(fd, format, number) > 0, path);
   close(fd);
@@ -84,11 +84,11 @@ static void add_addresses(void) {
 
 // Gives a native run the user of a guest, and a network of its own.
 static void isolate(void) {
-  const int user = geteuid(), group = getegid();
+  const unsigned user = geteuid(), group = getegid();
   require(unshare(CLONE_NEWUSER | CLONE_NEWNET) == 0, "making namespaces");
   write_file("/proc/self/setgroups", "deny", 0);
-  write_file("/proc/self/uid_map", "1000 %d 1", user);
-  write_file("/proc/self/gid_map", "1000 %d 1", group);
+  write_file("/proc/self/uid_map", "1000 %u 1", user);
+  write_file("/proc/self/gid_map", "1000 %u 1", group);
   add_addresses();
   struct __user_cap_header_struct header = {_LINUX_CAPABILITY_VERSION_3, 0};
   struct __user_cap_data_struct none[2] = {0};

@@ -37,10 +37,11 @@ extern int seed;
 // Draws a number from 0 to limit - 1.
 int below(int limit);
 #define COUNT(array) ((int)(sizeof(array) / sizeof *(array)))
-#define ONE_OF(...) ((const long[]){__VA_ARGS__}[below(COUNT(((const long[]){__VA_ARGS__})))])
+#define ONE_OF(...) ((const int[]){__VA_ARGS__}[below(COUNT(((const int[]){__VA_ARGS__})))])
 
 // Prints "CALL = RESULT", with the name of errno for -1. Returns the result, and keeps errno.
-long answer(long result, const char* call, ...) __attribute__((format(printf, 2, 3)));
+#define answer(result, ...) ({ (__typeof__(result))print_answer(result, __VA_ARGS__); })
+long print_answer(long result, const char* call, ...) __attribute__((format(printf, 2, 3)));
 // Prints another line that both runs must have.
 void note(const char* format, ...) __attribute__((format(printf, 1, 2)));
 // Waits until everything that was sent over the network has arrived.

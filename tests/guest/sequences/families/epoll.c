@@ -8,7 +8,7 @@
 #include <sys/eventfd.h>
 #include <sys/wait.h>
 
-#include "sequence.h"
+#include "tests/guest/sequences/sequence.h"
 
 // Descriptors have fixed numbers: the instances, a listener, and pairs of connected ends.
 enum { kInstance = 10, kInstances = 2, kListener = 12, kEnd = 13, kEnds = 4, kAfterLast = kEnd + kEnds };
@@ -34,7 +34,7 @@ static int bound_socket(int type, struct sockaddr_in* address) {
   const int fd = socket(AF_INET, type, 0);
   *address = (struct sockaddr_in){.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK + made++)}};
   setsockopt(fd, SOL_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
-  bind(fd, address, sizeof *address);
+  if (bind(fd, address, sizeof *address) != 0) abort();
   getsockname(fd, address, &(socklen_t){sizeof *address});
   return fd;
 }

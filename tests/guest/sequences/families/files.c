@@ -13,7 +13,7 @@
 #include <sys/uio.h>
 #include <sys/un.h>
 
-#include "sequence.h"
+#include "tests/guest/sequences/sequence.h"
 
 enum { kSlots = 4, kMostBytes = 9000, kHome = 50, kLongAgo = 1000000 };
 
@@ -183,7 +183,7 @@ static void use_mapping(void) {
   char* mapped = mmap(NULL, size, PROT_READ | PROT_WRITE, kind, fd, 0);
   if (answer(mapped == MAP_FAILED ? -1 : 0, "mmap(%d, %d)", fd, kind) != 0) return;
   note_bytes(mapped, size);
-  ++mapped[below(size)];
+  ++mapped[below((int)size)];
   const int skipped = ONE_OF(0, 0, 100), flags = ONE_OF(MS_SYNC, MS_SYNC, MS_ASYNC, MS_SYNC | MS_ASYNC);
   answer(msync(mapped + skipped, below(size), flags), "msync(%d, %d)", skipped, flags);
   munmap(mapped, size);

@@ -11,7 +11,7 @@
 #include <sys/time.h>
 #include <sys/wait.h>
 
-#include "sequence.h"
+#include "tests/guest/sequences/sequence.h"
 
 static const int kSignals[] = {SIGUSR1, SIGTERM, SIGURG, SIGCHLD, SIGPIPE, 40, 41};
 static int fds[2] = {-1, -1}, epoll, empty_epoll, ends[2];
@@ -90,7 +90,7 @@ static void take_signal(void) {
 static void wait_under_mask(void) {
   const sigset_t set = some_set();
   const int way = below(3), ms = below(2);
-  const struct timespec timeout = {0, ms * 1000000};
+  const struct timespec timeout = {0, ms * 1000000L};
   struct epoll_event event;
   answer(way == 0   ? ppoll(NULL, 0, &timeout, &set)
          : way == 1 ? pselect(0, NULL, NULL, NULL, &timeout, &set)
@@ -150,7 +150,7 @@ static int alarms, word;
 
 // The alarm repeats, because the first one may come before the call. A call that is restarted ends at the fifth.
 static void on_alarm(int signal) {
-  if (++alarms == 5) word = write(ends[1], "x", 1);
+  if (++alarms == 5) word = (int)write(ends[1], "x", 1);
 }
 
 static long block_in(int way) {

@@ -7,7 +7,7 @@
 #include <sys/ioctl.h>
 #include <sys/uio.h>
 
-#include "sequence.h"
+#include "tests/guest/sequences/sequence.h"
 
 enum { kSlots = 6, kFirstEphemeralPort = 32768, kBacklog = 100 };
 
@@ -231,7 +231,7 @@ static void send_some(void) {
   const struct Slot* slot = draw_slot();
   const int fd = slot->fd, flags = ONE_OF(0, MSG_NOSIGNAL);
   const int size = slot->type == SOCK_DGRAM && below(20) == 0 ? 65530 : ONE_OF(0, 1, 3, 20, 500);
-  for (int i = 0; i < size && i < 20; ++i) bytes[i] = 'a' + below(26);
+  for (int i = 0; i < size && i < 20; ++i) bytes[i] = (char)('a' + below(26));
   struct iovec parts[] = {{bytes, size / 2}, {bytes + size / 2, size - size / 2}};
   struct Address to;
   const bool has_destination = draw_destination(slot, &to);

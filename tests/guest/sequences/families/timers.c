@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 #include <time.h>
 
-#include "sequence.h"
+#include "tests/guest/sequences/sequence.h"
 
 enum { kSlots = 3, kFar = 1000 };  // kFar: seconds
 static struct Slot { int id, clock; } fds[kSlots], timers[kSlots];
@@ -57,7 +57,7 @@ static bool set(long call, struct Slot slot) {
   const int kind = below(8);
   if (kind < 2) wanted.it_value = time_of(base + 100000);
   if (kind == 2)  // several intervals ago, if the clock is that old
-    wanted.it_value = time_of(absolute && slot.clock == CLOCK_REALTIME ? base - 5 * kFar * 1000000000L : base + 1);
+    wanted.it_value = time_of(absolute && slot.clock == CLOCK_REALTIME ? base - 5L * kFar * 1000000000L : base + 1);
   if (kind == 3 || kind == 4) wanted.it_value = time_of(base + kFar * 1000000000L);
   if (kind == 5) *(below(2) ? &wanted.it_value : &wanted.it_interval) = invalid_time();
   const long result = answer(syscall(call, slot.id, absolute, &wanted, &old), "%s(%d, absolute %d, kind %d, every %ld)",

@@ -3,7 +3,7 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
-#include "sequence.h"
+#include "tests/guest/sequences/sequence.h"
 
 enum { kFirst = 10, kSockets = 4 };
 
