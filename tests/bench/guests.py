@@ -8,7 +8,8 @@ from common import MNEME, ROOT, Figure, Problem, run
 
 CALLS = 100_000
 SYS_TIME = 201  # the function time() would not stop the guest
-RATES = {"redis-sentinel": 30, "etcd": 9, "postgres": 5, "zookeeper": 4}  # targets, in virtual seconds per CPU second
+# Scenarios, their seconds of faults, and targets in virtual seconds per CPU second.
+RATES = (("redis-sentinel", 20, 30), ("etcd", 10, 9), ("postgres", 15, 5), ("zookeeper", 15, 4))
 
 
 def seconds(scenario, turns, *settings):
@@ -20,10 +21,11 @@ def seconds(scenario, turns, *settings):
         return statistics.median(run(command, 120)[1] for _ in range(turns))
 
 
-def rate_of(name, seeds):
+def rate_of(name, duration, seeds):
     """Returns the virtual seconds per CPU second of a built-in scenario, with its guests, setup, faults and checks."""
     with tempfile.TemporaryDirectory() as folder:  # for the cases of Sentinel, which loses writes
-        command = [MNEME, "sim", name, "--seeds", f"1..{seeds}", "--jobs", "1", "--keep-going", "--json"]
+        command = [MNEME, "sim", name, "--seeds", f"1..{seeds}", "--jobs", "1", "--keep-going", "--json",
+                   "--set", f"duration={duration}s"]
         sums = json.loads(run(command, accept=(0, 1), cwd=folder)[0])
     return sums["virtual_s"] / sums["cpu_s"]
 
@@ -44,9 +46,10 @@ def measure(report, flags):
     except Problem as problem:
         return report.skip("guests", str(problem))
     report.add(Figure("guests", "a system call", "us", calls / CALLS * 1e6, 20, True))
-    for name, target in RATES.items():
+    for name, duration, target in RATES:
         try:
-            report.add(Figure("guests", f"scenario {name}", "virtual s/CPU s", rate_of(name, turns), target))
+            rate = rate_of(name, duration, turns)
+            report.add(Figure("guests", f"{name}, {duration} s of faults", "virtual s/CPU s", rate, target))
         except Problem as problem:
             report.skip("guests", str(problem))
     for what, scenario, duration, target, *settings in (
