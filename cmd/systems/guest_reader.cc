@@ -32,8 +32,23 @@ Result<GuestReader> GuestReader::open(const std::string& where, const toml::tabl
     if (error) return reader.wrong(*file.get("mounts"), fmt::format("cannot mount {}: {}", path, error.message()));
   }
   reader.strict_ = TRY(reader.flag(file, "strict", false));
+  if (file.contains("yield_at")) TRY(reader.read_yield_points(*TRY(reader.section(file, "yield_at", {}))));
   TRY(reader.name_servers(*TRY(reader.section(file, "machine", {}))));
   return reader;
+}
+
+Result<void> GuestReader::read_yield_points(const toml::table& programs) {
+  constexpr size_t kMostPrograms = 20, kMostNameBytes = 15, kMostAddresses = sim::guest::Tracee::kMostBreakpoints;
+  if (programs.size() > kMostPrograms)
+    return wrong(programs, fmt::format("yield_at may name at most {} programs", kMostPrograms));
+  for (const auto& [name, node] : programs) {
+    const toml::array* list = node.as_array();
+    if (!list || !list->is_homogeneous<int64_t>() || list->size() > kMostAddresses)
+      return wrong(node, fmt::format("write yield_at.PROGRAM = [ADDRESS], with 1 to {} addresses", kMostAddresses));
+    auto& addresses = yield_points_[std::string(name.str().substr(0, kMostNameBytes))];  // as Linux shortens the name
+    for (const toml::node& address : *list) addresses.push_back(static_cast<uint64_t>(address.value_or(int64_t{0})));
+  }
+  return {};
 }
 
 Result<void> GuestReader::name_servers(const toml::table& machines) {
@@ -177,7 +192,7 @@ Result<std::string> GuestReader::file_beside(const toml::node& node, const std::
 Result<sim::guest::Program> GuestReader::program(const toml::table& table, const std::string& line, uint32_t machine) {
   if (line.empty() && machine != 0) return wrong(table, "run is missing: the command that these machines execute");
   for (const std::string& mount : mounts_) TRY(count_text(table, mount.size()));
-  sim::guest::Command command{.mounts = mounts_, .strict = strict_};
+  sim::guest::Command command{.mounts = mounts_, .strict = strict_, .yield_points = yield_points_};
   command.line = TRY(filled(table.contains("run") ? *table.get("run") : table, line, placeholders_of(machine)));
   command.descriptors = static_cast<uint64_t>(TRY(number(table, "descriptors", 1024, 1 << 20)));
   Texts variables = TRY(named_texts(table, "env", machine));

@@ -13,7 +13,8 @@ class GuestReader {
   using Texts = std::map<std::string, std::string>;  // by name
   static constexpr int64_t kMostServers = 60;
 
-  // Reads what all programs depend on: the names of the servers, `mounts` and `strict`. `where` names the file.
+  // Reads what all programs depend on: the names of the servers, `mounts`, `strict` and `yield_at`. `where` names
+  // the file.
   static Result<GuestReader> open(const std::string& where, const toml::table& file);
 
   std::unexpected<Error> wrong(const toml::node& node, std::string_view what) const;
@@ -44,10 +45,12 @@ class GuestReader {
   Result<void> count_text(const toml::node& node, size_t bytes);
   Texts placeholders_of(uint32_t machine) const;
   Result<std::string> filled(const toml::node& node, const std::string& text, const Texts& own);
+  Result<void> read_yield_points(const toml::table& programs);
 
   std::string where_;
   std::vector<std::string> mounts_;
   bool strict_ = false;
+  sim::guest::YieldPoints yield_points_;
   std::vector<std::string> servers_;
   Texts addresses_;        // placeholders such as r1.ip
   size_t text_bytes_ = 0;  // of all programs so far

@@ -127,11 +127,12 @@ Result<GuestScenario> load_guest_scenario(const std::string& where, std::string_
   options.fix("disk_blocks", 0);  // the disk blocks only the calling thread
   TRY(options.set("file_system", "ext4"));
   if (file["properties"]["heal_timeout"]) options.fix("extra_syncs", 0);  // the user's limit holds as it is
-  return GuestScenario{&system,
-                       std::move(options),
-                       {"machine", "mounts", "needs", "strict", "setup", "clients", "properties.linearizable",
-                        "properties.acknowledged_writes_survive", "properties.after_healing", "properties.may_fail",
-                        "properties.model", "properties.consistency", "properties.total", "properties.overdrafts"}};
+  return GuestScenario{
+      &system,
+      std::move(options),
+      {"machine", "mounts", "needs", "strict", "yield_at", "setup", "clients", "properties.linearizable",
+       "properties.acknowledged_writes_survive", "properties.after_healing", "properties.may_fail", "properties.model",
+       "properties.consistency", "properties.total", "properties.overdrafts"}};
 }
 
 }  // namespace mneme::cmd

@@ -30,7 +30,7 @@ Waited Call::wait(std::span<pollfd> fds, Instant deadline, const std::function<b
   // A pending signal that the mask unblocks ends the wait, even if it is then ignored.
   const bool unblocks = blocked && (Signals::held_back(thread) & ~*blocked) != 0;
   auto has_signal = [&] { return unblocks || kernel.signals.interrupts(thread, blocked); };
-  ++thread.waits;
+  thread.is_waiting = true;
   const Instant began = kernel.env.clock.now();
   const bool over = kernel.readiness.wait(fds, deadline, [&] { return (done && done()) || has_signal(); });
   kernel.env.scheduler.throw_if_cancelled();

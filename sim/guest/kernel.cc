@@ -21,6 +21,7 @@ constexpr size_t kMostLineBytes = 1 << 20;
 // Computing takes no virtual time. But a thread that polls without ever waiting must let time pass.
 constexpr uint32_t kMostCallsInARow = 100;
 constexpr Duration kTimeOfThese = 200us;
+constexpr Duration kTimeOfALap = 200us;  // through one of Command::yield_points
 
 // True for calls that write anything but the 8 bytes with which threads wake each other through an eventfd.
 bool is_output(const Call& call) {
@@ -38,6 +39,20 @@ bool has_crashed(const std::shared_ptr<Process>& process) {
 bool may_be_part_of_exit(const CallKind& kind) {
   constexpr long kCalls[] = {SYS_write, SYS_writev, SYS_ioctl, SYS_fcntl, SYS_futex, SYS_getrandom, SYS_tgkill};
   return !kind.yields || std::ranges::count(kCalls, kind.number) > 0;
+}
+
+// `loop`: see Spin::loop_address().
+Error overrun_of(const Thread& thread, std::string_view name, const Machine& machine, uint64_t loop) {
+  const std::string& program = thread.process->program;
+  return {ErrorCode::kTimeout,
+          fmt::format(
+              "thread {}{} of {} on {} has computed for {} CPU seconds without a system call{}", thread.number, name,
+              program, machine.name(), Tracer::kMostCpuSeconds,
+              loop == 0
+                  ? ", or Linux blocks it"
+                  : fmt::format(
+                        "; if it waits for another thread, write `yield_at.{:?} = [{:#x}]` at the top of the scenario",
+                        program, loop))};
 }
 
 }  // namespace
@@ -150,9 +165,17 @@ void Kernel::begin_program(Thread& thread) {
   Process& process = *thread.process;
   process.program = name_of_task(process.id);
   process.timers.clear();
+  process.giving_way = 0;
   process.holds_parent = false;
   if (!thread.tracee.prepare_program(random_bytes(16))) give_up(thread, "is a 32-bit program, which is not supported");
+  set_yield_points(thread);
   signal_sent(&process);  // its other threads are gone
+}
+
+void Kernel::set_yield_points(const Thread& thread) {
+  const auto found = command.yield_points.find(thread.process->program);
+  if (found != command.yield_points.end() && !thread.tracee.ended() && !thread.tracee.set_breakpoints(found->second))
+    give_up(thread, "cannot stop at the addresses of yield_at, because Linux refuses a hardware breakpoint there");
 }
 
 // Never returns Stop::kBusy.
@@ -162,7 +185,8 @@ Stop Kernel::run_to_stop(Thread& thread) {
   clocks.update();
   tracer_.begin_turn();
   Stop stop = thread.tracee.resume();
-  std::string name;
+  std::string name;  // of the thread, which has ended after an overrun
+  uint64_t loop = 0;
   while (stop == Stop::kBusy) {
     name = fmt::format(" ({})", name_of_task(thread.tracee.id()));
     Spin spin(thread.tracee);
@@ -175,18 +199,16 @@ Stop Kernel::run_to_stop(Thread& thread) {
         pause = std::min(2 * pause, kLongestPause);
       } while (spin.continues());
     }
+    if (const uint64_t address = spin.loop_address()) loop = address;
     stop = spin.stop() == Stop::kBusy ? thread.tracee.resume() : spin.stop();
   }
   end_turn(thread);
-  if (tracer_.overran())
-    scope_->fail({ErrorCode::kTimeout,
-                  fmt::format("thread {}{} of {} on {} has computed for {} CPU seconds without a system call, or Linux "
-                              "blocks it; if it waits for another thread, let its loop sleep or call sched_yield()",
-                              thread.number, name, thread.process->program, machine.name(), Tracer::kMostCpuSeconds)});
+  if (tracer_.take_overrun()) scope_->fail(overrun_of(thread, name, machine, loop));
   return stop;
 }
 
 void Kernel::end_turn(Thread& thread) {
+  thread.is_waiting = false;
   ++turns_;
   ++thread.process->turns;
   signals.update_files();
@@ -194,34 +216,49 @@ void Kernel::end_turn(Thread& thread) {
 
 // Only another thread or a signal can end the cycle.
 void Kernel::wait_while_spinning(Thread& thread, Duration pause) {
-  ++thread.waits;
+  thread.is_waiting = true;
   readiness.wait({}, kNever, [&, seen = turns_] { return turns_ != seen || signals.interrupts(thread); });
   clocks.spend(pause);
   clocks.update();
   tracer_.begin_turn();
 }
 
-// A thread that has woken a thread which only computes, such as a compiler, waits until that has done its work.
+// A thread that has woken a thread which only computes, such as a compiler, waits until all such threads are idle.
 // Interpreted code counts the laps of its loops, so a loop that spins has a cycle (spin.h) only once it is compiled.
 void Kernel::give_way(Thread& thread) {
-  constexpr Duration kLongest = 10ms;
-  const pid_t id = std::exchange(thread.gives_way_to, 0);
-  const auto waits_of_other = [&] {
-    const Thread* other = find_thread(id);
-    return other && !other->has_written ? other->waits : 0;
+  constexpr Duration kLongest = 2ms;
+  const auto computes = [&](const Thread& other) {
+    return other.process == thread.process && !other.has_written && !other.is_waiting && !other.tracee.ended();
   };
-  const uint64_t before = waits_of_other();
-  readiness.wait({}, env.clock.now() + kLongest, [&] { return waits_of_other() != before; });
+  uint32_t& giving_way = thread.process->giving_way;
+  const uint32_t depth = ++giving_way;  // a thread that gives way later goes on earlier
+  thread.is_waiting = true;
+  readiness.wait({}, env.clock.now() + kLongest,
+                 [&] { return giving_way <= depth && std::ranges::none_of(threads_, computes); });
+  --giving_way;
 }
 
 void Kernel::serve(Thread& thread) {
   Tracee& tracee = thread.tracee;
+  set_yield_points(thread);
   for (;;) {
     env.scheduler.throw_if_cancelled();
-    switch (run_to_stop(thread)) {
+    const Stop stop = run_to_stop(thread);
+    // Before the answer; afterwards another thread could take the data for which Linux is about to execute a read.
+    if ((stop == Stop::kCall || stop == Stop::kSignal) && ++thread.calls_in_a_row >= kMostCallsInARow) {
+      thread.calls_in_a_row = 0;
+      readiness.look();
+      env.clock.sleep_for(env.scheduler, kTimeOfThese);
+      env.scheduler.throw_if_cancelled();
+    }
+    switch (stop) {
       case Stop::kCall: answer_call(thread); break;
       case Stop::kSignal: Signals::before_delivery(thread); break;
       case Stop::kBusy: break;
+      case Stop::kBreakpoint:
+        readiness.look();
+        clocks.spend(kTimeOfALap);
+        break;
       case Stop::kCycleCounter:
         tracee.answer_cycle_counter(2 * static_cast<uint64_t>(clocks.read(ClockKind::kMonotonic).count()));
         break;
@@ -240,11 +277,7 @@ void Kernel::serve(Thread& thread) {
         signal_sent();
         return;
     }
-    if (thread.gives_way_to != 0) give_way(thread);
-    if (++thread.calls_in_a_row < kMostCallsInARow) continue;
-    thread.calls_in_a_row = 0;
-    readiness.look();
-    env.clock.sleep_for(env.scheduler, kTimeOfThese);
+    if (std::exchange(thread.gives_way, false)) give_way(thread);
   }
 }
 
@@ -354,7 +387,8 @@ void Kernel::print(bool is_error, std::string_view bytes) {
 Result<Exit> run_guest(Env& env, Machine& machine, Tracer& tracer, const Command& command,
                        const std::function<void(std::string_view)>& on_line,
                        const std::function<void()>& wait_for_stop) {
-  auto sandbox = TRY(Sandbox::start(tracer, command, machine.name(), system_files(machine), unstopped_calls()));
+  auto sandbox =
+      TRY(Sandbox::start(tracer, command, machine.name(), machine.boots(), system_files(machine), unstopped_calls()));
   return Kernel(env, machine, tracer, command, std::move(sandbox), on_line).run(wait_for_stop);
 }
 

@@ -56,6 +56,7 @@ class Kernel {
   Thread& add_thread(pid_t id, std::shared_ptr<Process> process);
   std::shared_ptr<Process> add_child(Thread& parent);
   void begin_program(Thread& thread);
+  void set_yield_points(const Thread& thread);
   Stop run_to_stop(Thread& thread);
   void end_turn(Thread& thread);
   void wait_while_spinning(Thread& thread, Duration pause);

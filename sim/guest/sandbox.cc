@@ -116,6 +116,14 @@ void make_root(const Command& command, const std::map<std::string, std::string>&
           "cannot change the root directory");
 }
 
+// If the ids were the same at each start, an old lock file would name a running process. The setting belongs to the new
+// namespace. A container may forbid it.
+void skip_process_ids(uint64_t boots) {
+  constexpr uint64_t kIdsPerStart = 1000, kIds = 30'000;
+  const std::string last = std::to_string((boots - 1) * kIdsPerStart % kIds + 1);
+  (void)!::write(HostFd(::open("/proc/sys/kernel/ns_last_pid", O_WRONLY)).get(), last.data(), last.size());
+}
+
 void set_up_process(const Command& command, const std::string& host_name) {
   require(::sethostname(host_name.data(), host_name.size()) == 0 && ::setsid() > 0, "cannot set the host name");
   ::close_range(0, 2, 0);
@@ -212,7 +220,7 @@ std::unexpected<Error> forbidden(std::string_view what) {
 }  // namespace
 
 Result<std::unique_ptr<Sandbox>> Sandbox::start(Tracer& tracer, const Command& command, const std::string& host_name,
-                                                const std::map<std::string, std::string>& files,
+                                                uint64_t boots, const std::map<std::string, std::string>& files,
                                                 std::span<const long> unstopped) {
   int ends[2];
   if (::socketpair(AF_UNIX, SOCK_STREAM, 0, ends) != 0) return forbidden("no descriptor is left");
@@ -231,6 +239,7 @@ Result<std::unique_ptr<Sandbox>> Sandbox::start(Tracer& tracer, const Command& c
     write_text("/proc/self/setgroups", "deny");
     write_text("/proc/self/uid_map", fmt::format("1000 {} 1", user));
     write_text("/proc/self/gid_map", fmt::format("1000 {} 1", group));
+    skip_process_ids(boots);
     make_root(command, files);
     set_up_process(command, host_name);
     start_command(command, unstopped);

@@ -26,6 +26,9 @@
 
 namespace mneme::sim::guest {
 
+// By the name of a program: addresses of instructions before which its threads let others run.
+using YieldPoints = std::map<std::string, std::vector<uint64_t>>;
+
 struct Command {
   std::string line;                      // for /bin/sh -c
   std::vector<std::string> environment;  // "NAME=value"; nothing is inherited
@@ -34,14 +37,16 @@ struct Command {
   bool strict = false;                   // an unknown system call ends the run, instead of failing with ENOSYS
   // Receives each line of standard output and standard error, as the trace has it; may be empty.
   std::function<void(std::string_view)> on_output = {};
+  YieldPoints yield_points = {};
 };
 
 class Sandbox {
  public:
+  // `boots`: of the machine, from 1.
   // `files`: see system_files(). `unstopped`: the system calls at which threads do not stop. kUnsupported: the
   // kernel or a container forbids something, or a mount does not exist. Does not suspend.
   static Result<std::unique_ptr<Sandbox>> start(Tracer& tracer, const Command& command, const std::string& host_name,
-                                                const std::map<std::string, std::string>& files,
+                                                uint64_t boots, const std::map<std::string, std::string>& files,
                                                 std::span<const long> unstopped);
   // Kills all processes, and blocks until they are gone.
   ~Sandbox();

@@ -54,6 +54,7 @@ std::optional<Stop> Tracee::examine_stop() {
       return tracer_.busy_ms() > 0 ? std::optional(Stop::kBusy) : std::nullopt;  // or only the news of a SIGCONT
     default:
       if (WSTOPSIG(status_) == kAtCallBoundary) return {};
+      if (WSTOPSIG(status_) == SIGTRAP && signal().si_code == TRAP_HWBKPT) return Stop::kBreakpoint;
       if (WSTOPSIG(status_) == SIGSEGV && cycle_counter_bytes() > 0) return Stop::kCycleCounter;
       return WSTOPSIG(status_) == SIGSEGV && answer_cpuid() ? std::nullopt : std::optional(Stop::kSignal);
   }
@@ -98,7 +99,22 @@ Tracee::Place Tracee::place() const {
   all.general.orig_rax = 0;
   all.general.eflags &= kFlagsOfProgram;
   all.vector.rip = all.vector.rdp = all.vector.fop = 0;  // some processors lose these at a context switch
-  return {registers_.rip, xxh3({reinterpret_cast<const char*>(&all), sizeof all - sizeof all.vector.padding})};
+  return {registers_.rip, registers_.rsp,
+          xxh3({reinterpret_cast<const char*>(&all), sizeof all - sizeof all.vector.padding})};
+}
+
+// Debug registers, unlike INT3, also work for code that is loaded or compiled later.
+bool Tracee::set_breakpoints(std::span<const uint64_t> addresses) const {
+  constexpr size_t kControl = 7;  // its bit 2n enables register n
+  const auto set = [this](size_t debug_register, uint64_t value) {
+    return ::ptrace(PTRACE_POKEUSER, thread_, offsetof(user, u_debugreg) + 8 * debug_register, value) == 0;
+  };
+  uint64_t enabled = 0;
+  for (size_t i = 0; i < addresses.size(); ++i) {
+    if (!set(i, addresses[i])) return false;
+    enabled |= uint64_t{1} << 2 * i;
+  }
+  return set(kControl, enabled);
 }
 
 std::vector<siginfo_t> Tracee::queued_signals(bool of_process) const {

@@ -38,7 +38,8 @@ enum class Stop : uint8_t {
   kExec,     // at the beginning of a new program
   kStopped,  // by SIGSTOP or a similar signal
   kSignal,   // before a signal is delivered
-  kBusy,     // anywhere in a long computation; depends on real time, so it must not influence the run
+  kBreakpoint,
+  kBusy,  // anywhere in a long computation; depends on real time, so it must not influence the run
   kEnded,
 };
 
@@ -53,11 +54,15 @@ class Tracee {
   // was executed, because the program would notice a single step here.
   std::optional<Stop> step_instruction();
   struct Place {
-    uint64_t address;    // of the next instruction
+    uint64_t address;  // of the next instruction
+    uint64_t stack;
     uint64_t registers;  // a hash
     auto operator<=>(const Place&) const = default;
   };
   Place place() const;
+  // Valid until the next exec, and not inherited. False: Linux refuses an address, or has no debug register left.
+  bool set_breakpoints(std::span<const uint64_t> addresses) const;
+  static constexpr size_t kMostBreakpoints = 4;
   // Returns the id of the thread that this one has just made, when that has stopped before its first instruction.
   pid_t child();
   // Waits for the end of the thread if something has killed it, and returns whether the thread has ended.

@@ -145,7 +145,7 @@ void Tracer::begin_turn() {
 
 int64_t Tracer::busy_ms() const { return watched.busy_ms; }
 
-bool Tracer::overran() const { return watched.overran; }
+bool Tracer::take_overrun() { return watched.overran && watched.overran.exchange(false); }
 
 // Asking for one thread is much faster than asking for any, for which Linux goes through all of them.
 int Tracer::wait(pid_t process, pid_t thread, bool interruptible) {

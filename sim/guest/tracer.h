@@ -27,8 +27,8 @@ class Tracer {
   int wait_among_all(pid_t thread);
   // The CPU time of this turn at its last interruption; 0: there was none.
   int64_t busy_ms() const;
-  // True if a thread has exceeded one of the two limits.
-  bool overran() const;
+  // True if a thread has exceeded one of the two limits since the last call.
+  bool take_overrun();
 
  private:
   std::map<pid_t, int> early_;  // statuses that arrived while another thread was awaited

@@ -35,12 +35,12 @@ def same_output(mneme, folder, program, how):
 
 def files_survive_a_restart(mneme, folder, how):
     line = f"[ -e moved ] || exec {folder}/files >/dev/null; find . -type f | sort | xargs grep .; sleep 100"
-    lines, done = output_of(mneme, scenario(folder, line), **how)
+    lines, done = output_of(mneme, scenario(folder, line, 'restart = "always"'), **how)
     require(lines == ["./moved/a:HEllo World!", "./moved/d:short"], "the simulated disk has all changes", done)
     line = ("[ -e f ] && grep . * && ls -1 && sleep 100; ln -s /data/f /tmp/f; echo long text >/tmp/f; exec 4<f; "
             "echo x >/dev/fd/4; (ulimit -n 3; true >ghost) 2>/dev/null; "
             "ln -s /data /tmp/d; cd /tmp; echo y >d/g; mv d/g d/h")
-    lines, done = output_of(mneme, scenario(folder, line), **how)
+    lines, done = output_of(mneme, scenario(folder, line, 'restart = "always"'), **how)
     require(lines[-4:] == ["f:x", "h:y", "f", "h"], "it has changes through links, and no failed ones", done)
 
 

@@ -4,6 +4,7 @@
 usage: machine.py MNEME
 """
 import json
+import os
 import pathlib
 import shutil
 import sys
@@ -51,7 +52,7 @@ def waits_follow_the_wall_clock(mneme, folder):
 def stops_send_sigterm(mneme, folder):
     def stopped(handler):
         line = f"echo starts; perl -e '$SIG{{TERM}} = sub {{ {handler} }}; sleep while 1'; echo goes on"
-        return output_of(mneme, scenario(folder, line, '[properties]\nsettle = "8s"', "stops = 1"))
+        return output_of(mneme, scenario(folder, line, 'restart = "never"\n[properties]\nsettle = "8s"', "stops = 1"))
 
     lines, done = stopped("sleep 1; print qq(saved\\n); exit")
     require(lines == ["starts", "saved", "starts"] and done.returncode == PASSED, "a program may shut down", done)
@@ -59,6 +60,13 @@ def stops_send_sigterm(mneme, folder):
     require(lines == ["starts", "refuses", "starts"] and done.returncode == PASSED, "otherwise it is killed", done)
     lines, done = stopped("kill ABRT, $$")
     require(done.returncode == VIOLATED and "SIGABRT" in done.stdout, "a crash in the shutdown is a failure", done)
+
+
+def process_ids_change(mneme, folder):
+    if os.statvfs("/proc/sys").f_flag & os.ST_RDONLY or not os.path.exists("/proc/sys/kernel/ns_last_pid"):
+        return print("not tested: this machine cannot choose process ids")
+    lines, done = output_of(mneme, scenario(folder, "echo $$; sleep 100", faults="kills = 1"))
+    require(len(set(lines)) == len(lines) > 1, "a restarted program has another process id", done)
 
 
 def compiled_code_may_spin(mneme, folder):
@@ -70,14 +78,24 @@ def compiled_code_may_spin(mneme, folder):
     require(lines == ["ended"] and done.stdout == again.stdout, "a thread of Node.js spins, alike twice", done)
 
 
-def an_endless_count_is_named(mneme, folder):
-    done = run(mneme, "sim", scenario(folder, "exec perl -e '++$n while 1'"), "--seed", "1", "--verify", cwd=folder)
+def a_counting_loop_gets_a_remedy(mneme, folder):
+    line = "exec perl -le '$SIG{ALRM} = sub { $over = 1 }; alarm 1; ++$laps until $over; print $laps; sleep'"
+    path = pathlib.Path(scenario(folder, line))
+    done = run(mneme, "sim", path, "--seed", "1", "--verify", cwd=folder)
     said = "thread 1 (perl) of perl on m1 has computed for 10 CPU seconds" in done.stdout
     require(done.returncode == INCONCLUSIVE and said, "a loop that counts is inconclusive", done)
     require(float(done.stdout.split(" s of CPU")[0].split("(")[-1]) > 9, "the CPU time of guests is reported", done)
+    text = path.read_text()
+    path.write_text(done.stdout.split("`")[1] + "\n" + text)
+    (lines, done), (again, _) = output_of(mneme, path), output_of(mneme, path)
+    require(len(lines) == 1 and lines == again, "with the suggested line, the loop has as many laps in each run", done)
+    for wrong in ("yield_at = 1", "yield_at.perl = 1", "yield_at.perl = [1, 2, 3, 4, 5]", "yield_at.perl = [-1]"):
+        path.write_text(f"{wrong}\n{text}")
+        done = run(mneme, "sim", path, "--seed", "1", cwd=folder)
+        require(done.returncode == USAGE and "yield_at" in done.stderr, f"{wrong} is refused", done)
 
 
 with tempfile.TemporaryDirectory() as temporary:
     for test in (skip_if_forbidden, unknown_calls_are_listed, waits_follow_the_wall_clock, stops_send_sigterm,
-                 compiled_code_may_spin, an_endless_count_is_named):
+                 process_ids_change, compiled_code_may_spin, a_counting_loop_gets_a_remedy):
         test(pathlib.Path(sys.argv[1]).resolve(), temporary)

@@ -43,7 +43,8 @@ int64_t futex_wake(Call& c, int most, uint32_t bits) {
     if (woken == most || !waits_here(c, *waiter) || !(waiter->bits & bits)) continue;
     waiter->woken = true;
     ++woken;
-    if (!waiter->thread.has_written) c.thread.gives_way_to = waiter->thread.tracee.id();
+    waiter->thread.is_waiting = false;
+    c.thread.gives_way |= !waiter->thread.has_written;
   }
   if (is_shared(c)) c.kernel.wake_changed_futexes();  // other processes may have another address for the futex
   return woken;

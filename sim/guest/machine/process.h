@@ -33,6 +33,7 @@ struct Process {
   int timers_made = 0;
   uint64_t turns = 0;           // times that one of its threads has run; each counts as a microsecond of CPU time
   uint64_t signal_events = 0;   // increases whenever a signal may have been sent to it
+  uint32_t giving_way = 0;      // threads in Kernel::give_way()
   bool lacks_io_uring = false;  // from its request for io_uring until it goes on without
 };
 
@@ -46,8 +47,8 @@ struct Thread {
   fiber::Scope* scope = nullptr;  // cancelled if something else kills the thread
   uint32_t calls_in_a_row = 0;    // without waiting
   bool has_written = false;       // to a file, pipe or socket
-  pid_t gives_way_to = 0;         // see Kernel::give_way()
-  uint64_t waits = 0;             // times that it has begun to wait
+  bool gives_way = false;         // after its present call; see Kernel::give_way()
+  bool is_waiting = false;
   SignalState signals = {};
 };
 

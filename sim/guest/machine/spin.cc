@@ -67,10 +67,11 @@ bool Spin::record_lap(size_t most_instructions) {
 bool Spin::find(size_t most_instructions) {
   constexpr int kMostLaps = 4;                       // of the registers, in one cycle of the memory
   if (!record_lap(most_instructions)) return false;  // the usual end, which saves reading the memory
-  cycle_.clear();
   const std::optional<uint64_t> memory = hash_of_memory(tracee_);
+  if (!memory) return false;
+  cycle_.clear();
   for (int laps = 0; laps == 0 || hash_of_memory(tracee_) != memory; ++laps)
-    if (!memory || laps == kMostLaps || !record_lap(most_instructions)) return false;
+    if (laps == kMostLaps || !record_lap(most_instructions)) return false;
 
   // A place that occurs twice has two states of the memory, so it cannot be the beginning.
   std::map<Tracee::Place, size_t> counts;
@@ -82,6 +83,12 @@ bool Spin::find(size_t most_instructions) {
     if (!step()) return false;
   std::ranges::rotate(cycle_, behind);
   return true;
+}
+
+uint64_t Spin::loop_address() const {
+  const auto outermost = std::ranges::min_element(
+      cycle_, {}, [](const Tracee::Place& place) { return std::pair(~place.stack, place.address); });
+  return outermost == cycle_.end() ? 0 : outermost->address;
 }
 
 // Two laps, because the first one may only copy a changed value within memory.

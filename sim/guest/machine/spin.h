@@ -5,7 +5,8 @@
 // a cycle that only another thread can end, and the number of laps so far has left no trace. The thread is advanced to
 // the lowest address of the cycle, and waits there. Otherwise it runs on as if nothing had happened.
 //
-// This needs no performance counters, which most virtual machines lack. A loop that counts its laps has no cycle.
+// This needs no performance counters, which most virtual machines lack. A loop that counts its laps has no cycle, and
+// needs an entry in Command::yield_points.
 #pragma once
 
 #include <vector>
@@ -24,6 +25,8 @@ class Spin {
   bool continues();
   // After either has returned false: the stop that the thread has reached meanwhile; Stop::kBusy: none.
   Stop stop() const { return stop_; }
+  // After find() has returned false: an instruction that the outermost function has executed; 0: none.
+  uint64_t loop_address() const;
 
  private:
   bool step();
