@@ -56,11 +56,13 @@ class ClientsParser {
   Result<void> read_nodes(int64_t usual_port) {
     const auto port = static_cast<uint16_t>(TRY(reader_.number(table_, "port", usual_port, UINT16_MAX)));
     std::vector<uint32_t> machines = TRY(reader_.servers_in(table_, "nodes"));
+    // A script may choose its servers itself, or use UDP.
+    const bool are_needed = !machines.empty() || table_["protocol"] != "python";
     if (machines.empty())
       for (uint32_t n = 1; n <= reader_.servers().size(); ++n) machines.push_back(n);
     for (const uint32_t machine : machines) {
       clients_.nodes.push_back({reader_.servers()[machine - 1], port});
-      if (std::optional<bool>& listens = scenario_.servers[machine - 1].listens; !listens) listens = true;
+      if (std::optional<bool>& listens = scenario_.servers[machine - 1].listens; !listens && are_needed) listens = true;
     }
     return {};
   }

@@ -7,7 +7,7 @@
 //                      ^ RunResult::faults_began
 //
 // The times of a drawn plan count from the end of the setup. A written plan has times of the world, as the trace does,
-// and its faults are left out if they are due during the setup.
+// and its faults are left out if they are due during the setup; such a run does not pass.
 #pragma once
 
 #include <functional>

@@ -192,6 +192,7 @@ class SystemRun final : public Builder, public RunControl, private FaultHost {
   std::optional<Verdict> finding_;
   std::function<bool()> is_set_up_;  // empty once the faults have begun
   WorldTime faults_began_ = 0;
+  bool missed_faults_ = false;   // some were due during the setup
   WorldTime down_until_ = 0;     // the latest restart that a fault has planned
   WorldTime healing_since_ = 0;  // heal_timeout counts from here
   WorldTime found_at_ = -1;
@@ -252,6 +253,7 @@ std::vector<FaultPtr> SystemRun::wait_for_setup(const std::vector<FaultPtr>& pla
       faults.push_back(fault_from(words_of(*fault, faults_began_ + fault->at), kinds(), faults_->targets()).value());
     else if (fault->at >= faults_began_)
       faults.push_back(fault);
+  missed_faults_ = faults.size() < planned.size();
   return faults;
 }
 
@@ -326,6 +328,12 @@ RunResult SystemRun::run(const std::vector<FaultPtr>& faults) {
     verdict = *finding_;
   } else {
     found_at_ = -1;  // the judge has the last word
+  }
+  if (verdict.verdict == RunVerdict::kPassed && missed_faults_) {
+    verdict.verdict = RunVerdict::kInconclusive;
+    verdict.property = "setup";
+    verdict.summary = fmt::format("faults of this case were due before the setup ended at {}; give them later times",
+                                  format_seconds(faults_began_));
   }
   // Every system explains a history without replies. Guests judge that themselves, because they may have no clients.
   if (verdict.verdict == RunVerdict::kPassed && history && !recipe_.system->has_guests && !cut_ &&

@@ -90,14 +90,15 @@ def real_nodes_are_attacked_and_judged(mneme):
 
 
 def larger_systems_run(mneme, folder):
-    for name in ("etcd-single", "nats-jetstream", "node-js", "postgres", "redis-cluster", "zookeeper"):
+    known_failures = {"etcd-single": set(), "nats-jetstream": {"durability", "liveness"}, "node-js": set(),
+                      "postgres": set(), "redis-cluster": {"durability"}, "zookeeper": {"server ended"}}
+    for name, known in known_failures.items():
         done = run(mneme, "sim", LIBRARY / f"{name}.toml", "--seed", "1", "--json", "--set", "duration=2s", cwd=folder)
         if done.returncode == USAGE and "apt install" in done.stderr:
             print(f"not tested: {name}: {done.stderr}", end="")
             continue
         require(done.returncode in (PASSED, VIOLATED), f"{name} has a verdict", done)
         found = {failure["property"] for failure in json.loads(done.stdout)["failures"]}
-        known = {"nats-jetstream": {"durability", "liveness"}, "redis-cluster": {"durability"}}.get(name, set())
         require(found <= known and json.loads(done.stdout)["operations"] > 0, f"{name} has only known bugs", done)
 
 

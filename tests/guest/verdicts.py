@@ -107,6 +107,8 @@ def a_fault_excuses_an_end_but_no_crash_loop():
     done = expect(PASSED, ["ended by itself after a fault"], line % "-eq", faults="kills = 1")
     require("cannot recover" in done.stdout, "the server has ended once", done)
     expect(VIOLATED, ["cannot recover", "all faults had been over"], line % "-ge", faults="kills = 1")
+    expect(VIOLATED, ["all faults had been over"], "sleep 9; false", "", "clock_jumps = 1",
+           ["recovery=10s", "settle=8s"])
 
 
 def a_server_that_never_starts_fails():
@@ -127,6 +129,9 @@ def clients_must_succeed_before_and_after_the_faults():
             line = f"mkdir first && exec {DURABLE}; exec {DURABLE} {option}"
             expect(VIOLATED, ["liveness", words], line, clients, "kills = 1")
     expect(INCONCLUSIVE, ["without a success after the faults"], *printing([("set", "a", None)]), "kills = 1")
+    expect(INCONCLUSIVE, ["a loss would not show"], *printing([("enqueue", 1, None), ("dequeue", None, 1)]))
+    unlucky = python(REGISTERS + 'if socket.gethostname() == "c2": connect = None').replace("count = 1", "count = 2")
+    expect(VIOLATED, ["no operation of c2"], REDIS, unlucky)
 
 
 def faults_and_duration_begin_after_the_setup():
@@ -141,6 +146,9 @@ def faults_and_duration_begin_after_the_setup():
     path = scenario(FOLDER, "mkdir first && sleep 999", 'restart = "never"\n[setup]\nrun = ["sleep 30"]', "kills = 4")
     done = run(MNEME, "explain", "1", "--scenario", path, "--jobs", "1", cwd=FOLDER)
     require("needs 1 of 4 faults" in done.stdout and re.search(r"kill m1.*needed", done.stdout), "it shrinks", done)
+    scenario(FOLDER, "mkdir first && sleep 999", 'restart = "never"\n[setup]\nrun = ["sleep 55"]', "kills = 4")
+    done = run(MNEME, "replay", "cases/guest-scenario-1-small.case", cwd=FOLDER)
+    require(done.returncode == INCONCLUSIVE, "a case does not pass because it misses its faults", done)
 
 
 def time_limits_grow_with_a_slow_disk():
@@ -170,6 +178,7 @@ def lost_writes_are_found_by_all_clients():
 def the_python_helper_names_mistakes_and_survives_hangs():
     expect(VIOLATED, ["must define the function put"], REDIS, python(ASK))
     expect(VIOLATED, ["no read", "client.py:11: NameError"], REDIS, python(REGISTERS + "def get(db, key): return x"))
+    expect(PASSED, [], REDIS, python(re.sub("def (?!ask)", "async def ", REGISTERS)) + SURVIVE)
     hangs = "import time\ndef put(db, key, value): time.sleep(value.endswith('3')); ask(db, 'set', key, value)"
     done = expect(PASSED, [], REDIS, python(REGISTERS + hangs) + SURVIVE)
     require("no answer within 0.3 s" in done.stdout, "a late operation has an unknown outcome", done)
@@ -205,6 +214,7 @@ def disks_are_prepared_once():
     done = expect(PASSED, [], line, more, "blackouts = 1")
     require(done.stdout.count("found m2 640,2 9999999") == 2, "the prepared files are durable", done)
     expect(VIOLATED, ["`prepare` ended with exit code 1", "no room"], "sleep 999", 'prepare = "echo no room; false"')
+    expect(PASSED, ["unshare"], "sleep 999", 'prepare = "unshare -m true; touch f"')
 
     path = scenario(FOLDER, "cat f; false", 'prepare = "od -N8 -An -x /dev/urandom >f"')
     cases = []

@@ -114,8 +114,8 @@ std::optional<Verdict> Clients::read_back(Env& env) {
 }
 
 std::optional<uint32_t> Clients::stuck_client() const {
-  for (const auto& [client, activity] : history_.clients())
-    if (!ended_.contains(client) && activity.succeeded < launcher_.builder().faults_end()) return client;
+  for (uint32_t client = 1; client <= group_.count; ++client)
+    if (!ended_.contains(client) && history_.of(client).succeeded < launcher_.builder().faults_end()) return client;
   return {};
 }
 
@@ -132,7 +132,7 @@ std::string Clients::last_lines(uint32_t client) const {
 Verdict Clients::not_live(uint32_t client, std::string summary) const {
   std::string details = last_lines(client);
   if (history_.is_waiting(client) && phase_ == Phase::kStopped &&
-      history_.clients().at(client).called < launcher_.builder().faults_end())
+      history_.of(client).called < launcher_.builder().faults_end())
     details +=
         fmt::format("c{} has made no call since the faults; does each of its requests have a timeout?\n", client);
   return Verdict::violated("liveness", std::move(summary), std::move(details));
@@ -158,6 +158,10 @@ std::optional<std::string> Clients::lack_of_evidence() const {
     return "no operation of a client has succeeded; `replay -v` shows the output of all programs";
   if (history_.last_success() < launcher_.control().faults_over_at().value_or(0))
     return "the clients have ended without a success after the faults; let them work until they are stopped";
+  if ((history_.has_queue() || scenario_.model.name == "set") &&
+      history_.last_full_read() < launcher_.control().faults_over_at().value_or(0))
+    return "no client has read all elements after the faults, so a loss would not show; give [clients] a command in "
+           "read_back";
   if (const std::vector<std::string> keys = unread_keys(); !keys.empty())
     return fmt::format(
         "{} keys with acknowledged writes, such as {}, were not read after the faults; give [clients] a "

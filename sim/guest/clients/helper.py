@@ -12,7 +12,7 @@ import random
 import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 PATH, CLIENT, MODE, *NODES = sys.argv[1:]
 WORKLOAD = json.loads(os.environ["MNEME_WORKLOAD"])
@@ -65,6 +65,7 @@ class Session(threading.Thread):
         self.node = random.choice(NODES)
         self.connection: object = None
         self.deadline = float("inf")  # of the user's function that runs
+        self.wait_for: Callable[[Awaitable[object]], object] | None = None  # runs the event loop
         self.abandoned = False
         self.complete = False
 
@@ -95,6 +96,10 @@ class Session(threading.Thread):
     def call(self, function: str, *arguments: object) -> object:
         self.deadline = time.monotonic() + TIMEOUT
         result = self.user[function](*arguments)
+        if isinstance(result, Awaitable):
+            import asyncio  # only here, because the import takes longer than many runs
+            self.wait_for = self.wait_for or asyncio.new_event_loop().run_until_complete
+            result = self.wait_for(result)
         self.deadline = float("inf")
         return result
 

@@ -41,8 +41,12 @@ Result<void> PrintedHistory::add(uint32_t client, std::string_view line, WorldTi
   fields.update({{"return", positions_++}, {"return_ns", now}});
   operation.update(fields);
   stored = operation.dump();
-  if (operation["failed"] != true)
-    succeeded(client, *text_field(operation, "op"), text_field(operation, "key"), clients_[client].called, now);
+  if (operation["failed"] == true) return {};
+  const std::string& name = *text_field(operation, "op");
+  const WorldTime called = clients_[client].called;
+  if (name == "read" || name == "drain" || (name == "dequeue" && operation["result"].is_null()))
+    last_full_read_ = std::max(last_full_read_, called);
+  succeeded(client, name, text_field(operation, "key"), called, now);
   return {};
 }
 

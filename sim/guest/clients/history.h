@@ -31,11 +31,13 @@ class PrintedHistory {
   Result<void> add(uint32_t client, std::string_view line, WorldTime now);
   std::string jsonl() const;
 
-  const std::map<uint32_t, Activity>& clients() const { return clients_; }  // those that have made a call
+  Activity of(uint32_t client) const { return clients_.contains(client) ? clients_.at(client) : Activity(); }
   const Activity& reads() const { return reads_; }
   const Activity& writes() const { return writes_; }
   WorldTime last_success() const { return std::max(reads_.succeeded, writes_.succeeded); }
   bool is_waiting(uint32_t client) const { return open_.contains(client); }
+  // The call of the newest operation that has read a whole set, or has found a queue empty; -1: there is none.
+  WorldTime last_full_read() const { return last_full_read_; }
   bool has_queue() const { return has_queue_; }
   size_t size() const { return operations_.size(); }
   // The keys with a write that was acknowledged before `written`, and without a successful get that was called after
@@ -57,6 +59,7 @@ class PrintedHistory {
   Activity reads_;
   Activity writes_;
   std::map<std::string, Key> keys_;
+  WorldTime last_full_read_ = -1;
   bool has_queue_ = false;
 };
 

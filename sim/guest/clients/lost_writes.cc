@@ -95,6 +95,11 @@ Verdict writes_survive(const check::History& history) {
   verdict.evidence.back().possible = check::describe_value(*written_value(*first.write), history.values);
   for (const Evidence& one : verdict.evidence)
     verdict.details += fmt::format("{:>10}  {} -> {}\n", format_seconds(one.returned), one.text, one.reply);
+  const auto overwrites = [&](const check::Operation& op) {
+    return op.key == first.write->key && op.call > first.write->call && written_value(op);
+  };
+  if (std::ranges::any_of(history.operations, overwrites))
+    verdict.details += "the key was overwritten, so a replica that lags looks the same; new keys tell the two apart\n";
   return verdict;
 }
 

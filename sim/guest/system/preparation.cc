@@ -26,7 +26,8 @@ class Preparation final : public System {
 
   Verdict judge() override {
     if (!is_done_ || trouble_) return Verdict::holds();
-    if (auto stored = disks_.store(servers_->disks()); !stored) trouble_ = std::move(stored).error();
+    if (auto stored = disks_.store(servers_->disks(), launcher_->builder().world().trace().remarks()); !stored)
+      trouble_ = std::move(stored).error();
     return Verdict::holds();
   }
 

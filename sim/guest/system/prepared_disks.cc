@@ -1,4 +1,5 @@
-// The image of a disk has one record for each name, with parents first:
+// The image of a disk begins with a u64 count of remarks, and these as blobs. One record for each name follows, with
+// parents first:
 //
 //   blob path, u64 number of the inode
 //   for the first name of an inode: u8 is a directory, blob target of a link, FileAttributes, u64 size,
@@ -7,17 +8,17 @@
 
 #include <sys/mman.h>
 
-#include <set>
-
 #include "sim/world/file_system/file_system.h"
 
 namespace mneme::sim::guest {
 
 namespace {
 
-std::string image_of(const DiskTree& tree) {
+std::string image_of(const DiskTree& tree, const std::set<std::string>& remarks) {
   std::string image;
   Writer out(image);
+  out.u64(remarks.size());
+  for (const std::string& remark : remarks) out.blob(remark);
   std::set<uint64_t> numbers;
   for (const auto& [path, inode] : tree.cached()) {
     out.blob(path);
@@ -38,10 +39,10 @@ std::string image_of(const DiskTree& tree) {
   return image;
 }
 
-DiskTree tree_of(std::string_view image) {
+DiskTree tree_of(Reader in) {
   DiskTree tree;
   std::map<uint64_t, std::shared_ptr<Inode>> inodes;  // by their numbers in the image
-  for (Reader in(image); !in.at_end(); tree.commit(UINT64_MAX)) {
+  for (; !in.at_end(); tree.commit(UINT64_MAX)) {
     const DiskTree::Place place = tree.place(std::string(in.blob()));
     std::shared_ptr<Inode>& inode = inodes[in.u64()];
     if (inode) {
@@ -78,10 +79,10 @@ bool PreparedDisks::fill_once(const std::function<void()>& prepare) {
   return is_filled();
 }
 
-Result<void> PreparedDisks::store(const std::vector<const DiskTree*>& disks) {
+Result<void> PreparedDisks::store(const std::vector<const DiskTree*>& disks, const std::set<std::string>& remarks) {
   off_t at = 0;
   for (const DiskTree* disk : disks) {
-    const std::string image = image_of(*disk);
+    const std::string image = image_of(*disk, remarks);
     const off_t size = std::ssize(image);
     if (::pwrite(file_.get(), &size, sizeof size, at) < 0 ||
         ::pwrite(file_.get(), image.data(), image.size(), at + off_t{sizeof size}) != size)
@@ -102,7 +103,9 @@ void PreparedDisks::install(Machine& machine) const {
   }
   std::string image(size, '\0');
   CHECK(::pread(file_.get(), image.data(), image.size(), at) == size);
-  machine.disk().file_system().become(tree_of(image));
+  Reader in(image);
+  for (uint64_t left = in.u64(); left > 0; --left) machine.world().trace().remark(std::string(in.blob()));
+  machine.disk().file_system().become(tree_of(in));
 }
 
 }  // namespace mneme::sim::guest

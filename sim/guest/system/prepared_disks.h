@@ -7,6 +7,7 @@
 #pragma once
 
 #include <functional>
+#include <set>
 #include <vector>
 
 #include "sim/guest/host_fd.h"
@@ -24,9 +25,11 @@ class PreparedDisks {
   // Calls `prepare` unless some process has stored the disks. Blocks while another process is in this call. Returns
   // whether the disks are there now.
   bool fill_once(const std::function<void()>& prepare);
-  // Stores what processes see on the disks of machines 1, 2... kNoSpace: memory is short.
-  Result<void> store(const std::vector<const DiskTree*>& disks);
-  // Makes the machine's stored files the durable content of its disk. No effect if nothing is stored.
+  // Stores what processes see on the disks of machines 1, 2..., and the remarks of their run. kNoSpace: memory is
+  // short.
+  Result<void> store(const std::vector<const DiskTree*>& disks, const std::set<std::string>& remarks);
+  // Makes the machine's stored files the durable content of its disk, and repeats the remarks. No effect if nothing is
+  // stored.
   void install(Machine& machine) const;
 
  private:

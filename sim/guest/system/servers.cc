@@ -66,7 +66,7 @@ Result<void> Servers::judge_end(const Process& process, const Exit& exit, bool d
   if (restart == Restart::kAfterFaults) {
     if (control.is_damaged(machine.actor())) return fail(ErrorCode::kIo, text);
     if (disk_has_failed || (over && launcher_.now() <= *over + launcher_.time_option("recovery"))) {
-      has_excused_end_ = true;
+      excused_uptime_ = std::max(excused_uptime_.value_or(0), launcher_.now() - process.started_at);
       process.machine->world().trace().remark(
           fmt::format("a program of [machine.{}] ended by itself after a fault, with status {}; restart = \"never\" "
                       "makes that a failure",
@@ -133,7 +133,7 @@ std::optional<Verdict> Servers::wait_for_start(Env& env) {
 
 std::optional<Verdict> Servers::wait_for_recovery(Env& env) {
   constexpr WorldTime kLeastUptime = 1000 * kMillisecond;  // many programs listen before they read their files
-  constexpr WorldTime kLoopTime = 5000 * kMillisecond;     // for a restart, and the next end
+  constexpr WorldTime kLoopTime = 5000 * kMillisecond;     // for the pause before a restart, and a slower start
   const RunControl& control = launcher_.control();
   const std::optional<WorldTime> over = control.faults_over_at();
   const auto is_back = [&](const Process& one) {
@@ -144,8 +144,8 @@ std::optional<Verdict> Servers::wait_for_recovery(Env& env) {
   };
   const WorldTime limit = launcher_.time_limit("heal_timeout");
   const Process* late = wait_for_all(env, limit + kLeastUptime, is_back);
-  if (has_excused_end_)
-    launcher_.wait_for(env, over.value_or(0) + launcher_.time_option("recovery") + kLoopTime - launcher_.now());
+  const WorldTime recovered = over.value_or(0) + launcher_.time_option("recovery");
+  if (excused_uptime_) launcher_.wait_for(env, recovered + kLoopTime + *excused_uptime_ - launcher_.now());
   if (!late) return {};
   return not_started(*late, fmt::format("does not listen {} after everything was healed", format_seconds(limit)));
 }

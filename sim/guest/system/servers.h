@@ -56,9 +56,9 @@ class Servers {
 
   Launcher& launcher_;
   const PreparedDisks* const disks_;
-  const bool only_prepare_;         // the preparation needs no running server
-  std::vector<Process> processes_;  // by machine, from 0
-  bool has_excused_end_ = false;
+  const bool only_prepare_;                  // the preparation needs no running server
+  std::vector<Process> processes_;           // by machine, from 0
+  std::optional<WorldTime> excused_uptime_;  // the longest life of a process whose end a fault has explained
   bool shutting_down_ = false;
 };
 
