@@ -59,7 +59,12 @@ concept Number = std::is_integral_v<T> || std::is_same_v<T, float> || std::is_sa
 template <class T, class F>
 void for_each_field(T& value, const F& fn) {
   const auto each = [&](auto&... fields) { (fn(fields), ...); };
-  if constexpr (requires { std::tuple_size<std::remove_const_t<T>>::value; })
+  if constexpr (requires {
+                  std::tuple_size<std::remove_const_t<T>>::value;
+                  value.begin();
+                })
+    for (auto& element : value) fn(element);
+  else if constexpr (requires { std::tuple_size<std::remove_const_t<T>>::value; })
     std::apply(each, value);
   else
     std::apply(each, fields_of(value));
@@ -125,10 +130,11 @@ class Decoder {
     read(value);
     return value;
   }
+  bool too_large() const { return too_large_; }
   bool has_read_all() const { return ok() && reader_.at_end(); }
 
  private:
-  bool ok() const { return valid_ && reader_.ok(); }
+  bool ok() const { return valid_ && !too_large_ && reader_.ok(); }
   size_t index_below(size_t bound) {
     const size_t index = reader_.u8();
     valid_ &= index < bound;
@@ -137,8 +143,10 @@ class Decoder {
   template <class Element, class T>
   void read_elements(T& collection) {
     const size_t count = reader_.u32();
-    valid_ &= count <= room_ / sizeof(Element) && depth_ < kMaxNesting;
+    valid_ &= count <= reader_.remaining() || std::is_empty_v<Element>;
     if (!ok()) return;
+    too_large_ = count > room_ / sizeof(Element) || depth_ == kMaxNesting;
+    if (too_large_) return;
     room_ -= count * sizeof(Element);
     collection.clear();
     ++depth_;
@@ -158,6 +166,7 @@ class Decoder {
   size_t room_;       // bytes that further elements of collections may take
   size_t depth_ = 0;  // collections that are being read
   bool valid_ = true;
+  bool too_large_ = false;
 };
 
 template <class T>
@@ -201,12 +210,17 @@ template <class T>
   return bytes;
 }
 
-// kInvalid: `bytes` are not exactly one T, or exceed a bound above.
+// kInvalid: `bytes` are not exactly one T. kTooLarge: they exceed a bound above.
 template <class T>
 Result<T> decode(std::string_view bytes) {
   detail::Decoder decoder(bytes);
   T value = decoder.next<T>();
   if (decoder.has_read_all()) return value;
+  if (decoder.too_large())
+    return fail(ErrorCode::kTooLarge,
+                fmt::format("collections are nested more than {} deep, or take over {} times more memory than their "
+                            "encoding; flatten them, or make their elements smaller",
+                            kMaxNesting, kMaxExpansion));
   return fail(ErrorCode::kInvalid,
               fmt::format("{} bytes are not a valid {}; has its type changed?", bytes.size(),
                           type_name<T>().empty() || !std::is_class_v<T> ? "value" : type_name<T>()));

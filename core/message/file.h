@@ -23,10 +23,13 @@ Result<void> save_bytes(env::Disk& disk, const std::string& path, std::string_vi
 Result<std::optional<std::string>> load_bytes(env::Disk& disk, const std::string& path);
 }  // namespace detail
 
-// After a crash or an error, the file has the old or the new value. kTooLarge, or an error of the disk.
+// After a crash or an error, the file has the old or the new value. kTooLarge: load() would refuse the value.
 template <class T>
 Result<void> save(env::Disk& disk, const std::string& path, const T& value) {
-  return detail::save_bytes(disk, path, message::encode(value));
+  const std::string bytes = message::encode(value);
+  if (const Result<T> loaded = decode<T>(bytes); !loaded)
+    return fail(ErrorCode::kTooLarge, fmt::format("cannot save {}: {}", path, loaded.error().message));
+  return detail::save_bytes(disk, path, bytes);
 }
 
 // The value that is returned is durable. kCorrupt: the file is damaged. kInvalid: it holds another type.

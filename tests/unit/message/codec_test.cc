@@ -108,3 +108,15 @@ TEST_CASE("only a missing file gives the default value", "[file]") {
   };
   one.run([&] { CHECK(one.process(program)); });
 }
+
+TEST_CASE("a value that could not be loaded does not replace the file", "[file]") {
+  using Pages = std::vector<std::optional<std::array<char, 4096>>>;
+  OneMachine one;
+  const auto program = [](Env& env) -> Result<void> {
+    TRY(save(env.disk, "f", Pages(3)));
+    CHECK(save(env.disk, "f", Pages(300)).error().code == ErrorCode::kTooLarge);
+    CHECK(load<Pages>(env.disk, "f").value().size() == 3);
+    return {};
+  };
+  one.run([&] { CHECK(one.process(program)); });
+}
