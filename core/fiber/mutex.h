@@ -14,14 +14,27 @@ namespace mneme::fiber {
 
 class Mutex {
  public:
-  explicit Mutex(Scheduler& scheduler) : free_(scheduler, 1) {}
+  explicit Mutex(Scheduler& scheduler) : turn_(scheduler) {}
 
-  // Suspends while the mutex is held, even by this fiber. Cancellable.
-  void lock() { free_.acquire(); }
-  void unlock() { free_.release(); }
+  // Suspends until the holder and all earlier waiters have unlocked. Cancellable. Aborts if this fiber is the holder.
+  void lock() {
+    turn_.scheduler().throw_if_cancelled();
+    const uint64_t self = turn_.scheduler().current().id();
+    MNEME_CHECK(holder_ != self && "this fiber holds the mutex already; a coroutine must lock in Bridge::call()");
+    if (holder_ != kFree) turn_.wait();
+    holder_ = self;
+  }
+  void unlock() {
+    holder_ = turn_.has_waiters() ? kHandedOver : kFree;
+    turn_.notify_one();
+  }
 
  private:
-  Semaphore free_;
+  static constexpr uint64_t kFree = UINT64_MAX;
+  static constexpr uint64_t kHandedOver = kFree - 1;  // to a waiter that has not run yet
+
+  Condition turn_;
+  uint64_t holder_ = kFree;  // or the id of a fiber
 };
 
 }  // namespace mneme::fiber

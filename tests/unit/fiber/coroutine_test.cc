@@ -4,6 +4,7 @@
 #include <stdexcept>
 #include <string>
 
+#include "core/fiber/mutex.h"
 #include "tests/test.h"
 
 using namespace mneme;
@@ -93,4 +94,21 @@ TEST_CASE_METHOD(Coroutines, "a cancellation at any turn ends all coroutines, wh
     });
   });
   CHECK(token.use_count() == 1);
+}
+
+TEST_CASE_METHOD(Coroutines, "coroutines exclude each other with a mutex that they lock in a call", "[coroutine]") {
+  Mutex mutex(scheduler);
+  const auto increment = [&](Bridge& bridge) -> Task<> {
+    const auto held = co_await bridge.call([&] { return std::unique_lock(mutex); });
+    const int before = sum;
+    co_await bridge.call([] {});
+    sum = before + 1;
+  };
+  run([&] {
+    run_coroutine(scheduler, [&](Bridge& bridge) {
+      bridge.spawn(increment(bridge));
+      return increment(bridge);
+    });
+  });
+  CHECK(sum == 2);
 }
