@@ -206,7 +206,7 @@ class RealDisk final : public env::Disk {
     return ::unlinkat(descriptor_.get(), path.c_str(), AT_REMOVEDIR);
   }
 
-  // Appends the names in a directory, except LOCK. Takes ownership of the descriptor.
+  // Appends the names in a directory, except LOCK and SERVER-ID. Takes ownership of the descriptor.
   static int read_names(int descriptor, std::vector<std::string>& names) {
     DIR* stream = ::fdopendir(descriptor);
     if (!stream) {
@@ -218,7 +218,7 @@ class RealDisk final : public env::Disk {
     errno = 0;
     while (const dirent* entry = ::readdir(stream)) {
       const std::string_view found = entry->d_name;
-      if (found != "." && found != ".." && found != kLockName) names.emplace_back(found);
+      if (found != "." && found != ".." && found != kLockName && found != kServerIdName) names.emplace_back(found);
     }
     const int error = errno;
     ::closedir(stream);
@@ -231,6 +231,12 @@ class RealDisk final : public env::Disk {
   const std::unique_ptr<Engine> engine_;
 };
 
+Result<void> sync_directory_at(const std::string& path) {
+  const Descriptor directory(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (directory.get() < 0 || ::fsync(directory.get()) != 0) return system_error("sync directory", path, errno);
+  return {};
+}
+
 // Creates the directory and its missing parents, durably.
 Result<void> make_directories(const std::string& path) {
   std::string parent = path.starts_with('/') ? "/" : ".";
@@ -238,12 +244,14 @@ Result<void> make_directories(const std::string& path) {
     end = path.find('/', end + 1);
     const std::string directory = path.substr(0, end);
     if (::mkdir(directory.c_str(), 0755) == 0) {
-      Descriptor above(::open(parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-      if (above.get() < 0 || ::fsync(above.get()) != 0) return system_error("sync directory", parent, errno);
+      TRY(sync_directory_at(parent));
     } else if (errno == ENOTDIR) {
       return fail(ErrorCode::kInvalid, fmt::format("{} is not a directory", parent));
     } else if (errno != EEXIST) {
       return system_error("make directory", directory, errno);
+    } else {
+      // An earlier process may have been killed before its sync. The parent may also be read-only or another user's.
+      (void)sync_directory_at(parent);
     }
     parent = directory;
   }

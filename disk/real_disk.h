@@ -13,6 +13,9 @@
 
 namespace mneme::disk {
 
+// The file in which cmd/runtime notes whose folder this is. Simulated disks have none, so list() leaves it out.
+inline constexpr char kServerIdName[] = "SERVER-ID";
+
 // Which Engine to use; disk/engine.h describes them.
 enum class Way : uint8_t { kBlocking, kThread, kUring, kAdaptive };
 

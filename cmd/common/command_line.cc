@@ -60,6 +60,8 @@ std::string mistake(CLI::App& app, const CLI::ParseError& error) {
   else
     words = commands;
   const std::string word = unknown.front().substr(0, unknown.front().find(is_option ? '=' : kEndMark));
+  if (is_option && std::ranges::count(words, word) > 0 && std::ranges::count(command.remaining(), unknown.front()) == 0)
+    return fmt::format("{} is an option of '{}'; put it after the command", word, command.get_name());
   const std::vector<std::string_view> known(words.begin(), words.end());
   return fmt::format("unknown {} '{}'{}",
                      is_option       ? "option"

@@ -12,6 +12,7 @@
 #include "cmd/common/flags.h"
 #include "cmd/runtime/runtime.h"
 #include "core/base/limits.h"
+#include "disk/real_disk.h"
 #include "net/trace.h"
 
 namespace mneme::runtime {
@@ -37,6 +38,19 @@ int exit_code_of(ErrorCode code) {
 
 void print_json(const nlohmann::json& object) {
   fmt::print("{}\n", object.dump(-1, ' ', true, nlohmann::json::error_handler_t::replace));
+}
+
+// Notes the id in a new data folder, and refuses the folder of another server, whose promises this one has not made.
+Result<void> claim_folder(env::Disk& disk, const std::string& folder, uint32_t id) {
+  auto read = env::read_file(disk, disk::kServerIdName, limits::kKiB);
+  if (!read && read.error().code == ErrorCode::kNotFound)
+    return env::replace_file(disk, "", disk::kServerIdName, as_bytes(fmt::format("{}\n", id)));
+  const Bytes content = TRY(read);
+  const std::string_view owner = cmd::without_blanks(as_text(content));
+  if (owner == std::to_string(id)) return disk.sync_dir("");
+  return fail(ErrorCode::kInvalid,
+              fmt::format("{}/{} says that the data is of server '{}', not {}; correct --id or --data", folder,
+                          disk::kServerIdName, owner, id));
 }
 
 class CommandLine {
@@ -143,6 +157,9 @@ Result<message::Cluster> CommandLine::cluster_of_client() const {
     cluster.servers.push_back(std::move(address));
   }
   if (cluster.servers.empty()) return fail(ErrorCode::kInvalid, "--cluster names no server; write HOST:PORT,HOST:PORT");
+  if (cluster.servers.size() != program_.servers && !program_.any_size)
+    return fail(ErrorCode::kInvalid, fmt::format("--cluster must name all servers: {} has {}, not {}", program_.name,
+                                                 program_.servers, cluster.servers.size()));
   return cluster;
 }
 
@@ -161,7 +178,8 @@ int CommandLine::serve() const {
   const auto cluster = cluster_of_server();
   if (!cluster) return complain(cluster.error());
   const std::string data = data_.empty() ? fmt::format("{}-{}", program_.name, cluster->id) : data_;
-  const auto ended = run(options(data), [&](Env& env) {
+  const auto ended = run(options(data), [&](Env& env) -> Result<void> {
+    TRY(claim_folder(env.disk, data, cluster->id));
     env::log(env.trace, env::Level::kNotice, "process", "server {} of {} starts, with its data in {}", cluster->id,
              cluster->servers.size(), data);
     return program_.serve(env, *cluster);

@@ -50,10 +50,11 @@ struct Flag {
 struct Program {
   std::string name;       // "counter": the data of server 1 is in counter-1, and COUNTER_ID sets --id
   std::string what = {};  // the first line of --help
-  uint16_t servers = 1;   // without --cluster, there are so many servers on 127.0.0.1, from port 7001 on
+  uint16_t servers = 1;   // how many --cluster must name; without it, they are on 127.0.0.1, from port 7001 on
   std::function<Result<void>(Env&, const message::Cluster&)> serve = {};  // the command `serve`
   std::vector<Command> commands = {};
   std::vector<Flag> flags = {};
+  bool any_size = false;  // --cluster may name any number of servers; a list that is too short has a false majority
 };
 
 // Reads the command line, runs the server or another command, and returns the exit code.

@@ -127,10 +127,21 @@ def names_mistakes(log):
         (["apend", "x"], USAGE, "the nearest is 'append'"),
         (["append"], USAGE, "TEXT is required"),
         (["append", "--cluster", f"{own},{own}", "x"], USAGE, "twice"),
+        (["read", "--cluster", own], USAGE, "log has 3, not 1"),
+        (["serve", "--cluster", own], USAGE, "log has 3, not 1"),
+        (["serve", "--id", "2", "--data", "other"], USAGE, "the data is of server '1', not 2"),
+        (["--cluster", own, "read"], USAGE, "put it after the command"),
         (["read", "--cluster", "7001"], USAGE, "HOST:PORT"),
     ):
         done = log.run(*arguments)
         require(done.returncode == code and sentence in done.stderr, f"the mistake is named: {done}")
+
+
+def syncs_the_entry_of_an_existing_folder(log):
+    os.makedirs("above/data")
+    done = harness.run(["strace", "-y", "-e", "trace=fsync", log.program, "serve", "--id", "1", "--data", "above/data",
+                        "--cluster", log.cluster()])  # ends because the port is taken
+    require("/above>)" in done.stderr, f"the parent is synced: {done}")
 
 
 def prints_text_as_text(log):
@@ -154,8 +165,8 @@ def ends_by_signals(log):
     with open("output-1") as file:
         require([json.loads(line)["message"] for line in file][-1] == "stops after SIGTERM", "the log is JSON")
 
-    with socket.create_server(("127.0.0.1", 0)) as silent:
-        client = harness.start([log.program, "read", "--cluster", address(silent.getsockname()[1])], "output-client")
+    with socket.create_server(("127.0.0.1", log.ports[0])) as silent:
+        client = harness.start([log.program, "read", "--cluster", log.cluster()], "output-client")
         with silent.accept()[0]:
             client.send_signal(signal.SIGINT)
             require(client.wait() == INTERRUPTED, "an interrupted client does not report success")
@@ -170,6 +181,7 @@ def test(mneme, arguments):
         log.start(id)
     survives_kills(mneme, log)
     names_mistakes(log)
+    syncs_the_entry_of_an_existing_folder(log)
     prints_text_as_text(log)
     ends_by_signals(log)
 
