@@ -78,6 +78,17 @@ mneme_vdso_code:
   mov $1000000000, %ecx
   div %rcx
   ret
+
+  # std::random_device::_M_getval()
+  .org mneme_vdso_code + 384
+  push $0
+  mov %rsp, %rdi
+  mov $4, %esi
+  xor %edx, %edx
+  mov $318, %eax            # getrandom
+  syscall
+  pop %rax
+  ret
   .org mneme_vdso_code + 512
 .Lclocks:
   .popsection
@@ -95,7 +106,7 @@ constexpr Elf64_Half kVersion = 2;              // the first index that is not r
 
 struct Library {
   Elf64_Ehdr header;
-  Elf64_Phdr segments[2];
+  Elf64_Phdr segments[3];
   Elf64_Dyn dynamic[10];
   Elf64_Sym symbols[1 + kFunctions];
   Elf64_Word hash[4 + kFunctions];
@@ -115,10 +126,11 @@ void fill(Library& library) {
                     .e_phoff = offsetof(Library, segments),
                     .e_ehsize = sizeof(Elf64_Ehdr),
                     .e_phentsize = sizeof(Elf64_Phdr),
-                    .e_phnum = 2};
+                    .e_phnum = 3};
   constexpr uint64_t kDynamic = offsetof(Library, dynamic), kDynamicBytes = sizeof(Library::dynamic);
   library.segments[0] = {PT_LOAD, PF_R | PF_X, 0, 0, 0, kVdsoPage, kVdsoPage, kVdsoPage};
   library.segments[1] = {PT_DYNAMIC, PF_R, kDynamic, kDynamic, kDynamic, kDynamicBytes, kDynamicBytes, 8};
+  library.segments[2] = {PT_GNU_STACK, PF_R | PF_W};
   const Elf64_Dyn dynamic[] = {{DT_SONAME, {kLibraryName}},
                                {DT_VERDEF, {offsetof(Library, version)}},
                                {DT_VERDEFNUM, {1}},
@@ -146,7 +158,25 @@ void fill(Library& library) {
   }
 }
 
+// The same page, but its only symbol is the last function.
+void fill_for_random_device(Library& library) {
+  constexpr char kSymbol[] = "_ZNSt13random_device9_M_getvalEv";
+  static_assert(kLibraryName + sizeof kSymbol <= sizeof kNames);
+  fill(library);
+  std::memcpy(&library.names[kLibraryName], kSymbol, sizeof kSymbol);
+  library.symbols[1].st_name = kLibraryName;
+  library.symbols[1].st_value += kFunctions * kFunctionBytes;
+  library.symbol_versions[1] = VER_NDX_GLOBAL;
+  library.hash[4] = 0;  // ends the chain
+}
+
 }  // namespace
+
+std::string_view random_device_library() {
+  static Library library;
+  if (library.header.e_type == ET_NONE) fill_for_random_device(library);
+  return {reinterpret_cast<const char*>(&library), sizeof library};
+}
 
 std::string_view vdso_image() {
   static Library library;  // static, so its padding is zeros

@@ -69,6 +69,15 @@ def process_ids_change(mneme, folder):
     require(len(set(lines)) == len(lines) > 1, "a restarted program has another process id", done)
 
 
+def random_device_follows_the_seed(mneme, folder):
+    source = '#include <cstdio>\n#include <random>\nint main() { std::printf("%u\\n", std::random_device()()); }'
+    built = run("g++", "-x", "c++", "-", "-o", f"{folder}/draw", input=source)
+    require(built.returncode == 0, "draw compiles", built)
+    path = scenario(folder, f"{folder}/draw && sleep 100", 'env.LD_PRELOAD = "/run/random_device.so"')
+    (first, done), (again, _), (other, _) = (output_of(mneme, path, seed) for seed in (1, 1, 2))
+    require(first == again != other, "only the seed decides what std::random_device returns", done)
+
+
 def compiled_code_may_spin(mneme, folder):
     if not shutil.which("node"):
         return print("not tested: node is not on the PATH")
@@ -97,5 +106,6 @@ def a_counting_loop_gets_a_remedy(mneme, folder):
 
 with tempfile.TemporaryDirectory() as temporary:
     for test in (skip_if_forbidden, unknown_calls_are_listed, waits_follow_the_wall_clock, stops_send_sigterm,
-                 process_ids_change, compiled_code_may_spin, a_counting_loop_gets_a_remedy):
+                 process_ids_change, random_device_follows_the_seed, compiled_code_may_spin,
+                 a_counting_loop_gets_a_remedy):
         test(pathlib.Path(sys.argv[1]).resolve(), temporary)

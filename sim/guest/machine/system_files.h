@@ -19,7 +19,7 @@ class Call;
 
 inline constexpr uint64_t kMemoryBytes = uint64_t{8} << 30;
 
-// The texts for /sys and /etc, by their path from the root directory.
+// The files for /sys, /etc and /run, by their path from the root directory.
 std::map<std::string, std::string> system_files(Machine& machine);
 
 // Executes stat() or access() if argument `at` is the absolute path of a made-up file.
