@@ -236,6 +236,10 @@ mneme_use_precompiled(mneme_tls mneme_precompiled)
 mneme_library(mneme_http cmd/store/admin/http OPTIMISE -O1 DEPENDS mneme_service Boost::headers)  # Beast parses HTTP
 
 file(GLOB cmd_sources CONFIGURE_DEPENDS cmd/*.cc cmd/store/*.cc cmd/store/*/*.cc cmd/systems/*.cc)
+file(GLOB guest_readers CONFIGURE_DEPENDS cmd/systems/guest_*.cc)
+list(REMOVE_ITEM cmd_sources ${guest_readers})
+add_library(mneme_guest_readers STATIC ${guest_readers})
+target_link_libraries(mneme_guest_readers PUBLIC mneme_harness)
 file(GLOB scenarios CONFIGURE_DEPENDS sim/store/scenarios/*.toml sim/guest/scenarios/*.toml)
 add_custom_command(OUTPUT built_in_scenarios.cc DEPENDS ${scenarios} cmd/cmake/embed_scenarios.cmake
                    COMMAND ${CMAKE_COMMAND} -DLIBRARY=${PROJECT_SOURCE_DIR}/sim/store/scenarios -DOUTPUT=built_in_scenarios.cc
@@ -244,7 +248,7 @@ add_executable(mneme ${cmd_sources} ${PROJECT_BINARY_DIR}/built_in_scenarios.cc)
 add_custom_target(mneme_built_in_scenarios DEPENDS built_in_scenarios.cc)
 add_dependencies(mneme mneme_built_in_scenarios)
 mneme_embed_page(mneme cmd/store/admin/page status cmd/store/admin/overview.h kStatusPage)
-target_link_libraries(mneme PRIVATE mneme_http mneme_harness mneme_scenarios mneme_tls mneme_disk ${SYSTEMD})
+target_link_libraries(mneme PRIVATE mneme_http mneme_guest_readers mneme_scenarios mneme_tls mneme_disk ${SYSTEMD})
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   find_library(SECCOMP seccomp REQUIRED)  # the names of system calls
   mneme_library(mneme_guest sim/guest OPTIMISE -O1 DEPENDS mneme_run mneme_protocol ${SECCOMP})
@@ -252,7 +256,7 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   file(READ sim/guest/clients/helper.py helper)
   file(CONFIGURE OUTPUT generated/python_helper.inc CONTENT [[R"text(@helper@)text"]] @ONLY)
   target_include_directories(mneme_guest PRIVATE ${PROJECT_BINARY_DIR}/generated)
-  target_link_libraries(mneme PRIVATE mneme_guest)
+  target_link_libraries(mneme_guest_readers PUBLIC mneme_guest)
 endif()
 mneme_command_code(mneme)
 add_dependencies(mneme mneme_runtime)  # so that the package can be installed after script/build

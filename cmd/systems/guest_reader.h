@@ -59,4 +59,7 @@ class GuestReader {
 // Reads the section [clients]. The scenario has its servers.
 Result<void> read_guest_clients(GuestReader& reader, const toml::table& file, sim::guest::Scenario& scenario);
 
+// Reads all parts of the file that describe stock programs. Errors begin with `where`.
+Result<sim::guest::Scenario> read_guests(const std::string& where, const toml::table& file);
+
 }  // namespace mneme::cmd

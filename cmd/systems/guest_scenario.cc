@@ -113,11 +113,15 @@ class GuestParser {
 
 }  // namespace
 
+Result<guest::Scenario> read_guests(const std::string& where, const toml::table& file) {
+  GuestParser parser(TRY(GuestReader::open(where, file)));
+  return parser.parse(file);
+}
+
 Result<GuestScenario> load_guest_scenario(const std::string& where, std::string_view text) {
   static std::list<sim::SystemKind> systems;  // recipes point to them
   const toml::table file = TRY(parse_toml(where, std::string(text)));
-  GuestParser parser(TRY(GuestReader::open(where, file)));
-  const sim::SystemKind& system = systems.emplace_back(guest::system_of(TRY(parser.parse(file))));
+  const sim::SystemKind& system = systems.emplace_back(guest::system_of(TRY(read_guests(where, file))));
   sim::Options options(*system.options);
   for (size_t i = 0; i < system.options->size() && file.contains("faults"); ++i)
     if (const sim::OptionSpec& spec = (*system.options)[i]; spec.section == "faults" && spec.unit.empty())
