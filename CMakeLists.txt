@@ -259,6 +259,7 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   target_link_libraries(mneme_guest_readers PUBLIC mneme_guest)
 endif()
 mneme_command_code(mneme)
+mneme_command_code(mneme_guest_readers)
 add_dependencies(mneme mneme_runtime)  # so that the package can be installed after script/build
 install(TARGETS mneme COMPONENT store)
 foreach(target mneme mneme_service)
