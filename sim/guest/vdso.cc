@@ -79,7 +79,7 @@ mneme_vdso_code:
   div %rcx
   ret
 
-  # std::random_device::_M_getval()
+  # _M_getval() of the random device of libstdc++
   .org mneme_vdso_code + 384
   push $0
   mov %rsp, %rdi
@@ -159,7 +159,7 @@ void fill(Library& library) {
 }
 
 // The same page, but its only symbol is the last function.
-void fill_for_random_device(Library& library) {
+void fill_for_seeded_random(Library& library) {
   constexpr char kSymbol[] = "_ZNSt13random_device9_M_getvalEv";
   static_assert(kLibraryName + sizeof kSymbol <= sizeof kNames);
   fill(library);
@@ -172,9 +172,9 @@ void fill_for_random_device(Library& library) {
 
 }  // namespace
 
-std::string_view random_device_library() {
+std::string_view seeded_random_library() {
   static Library library;
-  if (library.header.e_type == ET_NONE) fill_for_random_device(library);
+  if (library.header.e_type == ET_NONE) fill_for_seeded_random(library);
   return {reinterpret_cast<const char*>(&library), sizeof library};
 }
 

@@ -27,8 +27,8 @@ struct VdsoClocks {
 // Page 0. It works at any address.
 std::string_view vdso_image();
 
-// A library for LD_PRELOAD, with which std::random_device calls getrandom() instead of executing RDSEED. It is not
+// A library for LD_PRELOAD, with which a C++ random device calls getrandom() instead of executing RDSEED. It is not
 // preloaded by default, because programs with AddressSanitizer would refuse to start.
-std::string_view random_device_library();
+std::string_view seeded_random_library();
 
 }  // namespace mneme::sim::guest

@@ -73,7 +73,7 @@ def random_device_follows_the_seed(mneme, folder):
     source = '#include <cstdio>\n#include <random>\nint main() { std::printf("%u\\n", std::random_device()()); }'
     built = run("g++", "-x", "c++", "-", "-o", f"{folder}/draw", input=source)
     require(built.returncode == 0, "draw compiles", built)
-    path = scenario(folder, f"{folder}/draw && sleep 100", 'env.LD_PRELOAD = "/run/random_device.so"')
+    path = scenario(folder, f"{folder}/draw && sleep 100", 'env.LD_PRELOAD = "/run/seeded_random.so"')
     (first, done), (again, _), (other, _) = (output_of(mneme, path, seed) for seed in (1, 1, 2))
     require(first == again != other, "only the seed decides what std::random_device returns", done)
 

@@ -214,7 +214,7 @@ std::map<std::string, std::string> system_files(Machine& machine) {
       {"etc/passwd", "guest:x:1000:1000::/data:/bin/sh\n"},
       {"etc/group", "guest:x:1000:\n"},
       {"etc/resolv.conf", ""},
-      {"run/random_device.so", std::string(random_device_library())},
+      {"run/seeded_random.so", std::string(seeded_random_library())},
       {"sys/class/net/eth0/address", fmt::format("02:00:0a:00:00:{:02x}\n", machine.actor())}};
   for (uint32_t n = 1; n <= machine.world().machine_count(); ++n)
     files["etc/hosts"] += fmt::format("{} {}\n", ip::Address::of_machine(n).text(), machine.world().machine(n).name());

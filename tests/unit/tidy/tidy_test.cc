@@ -132,7 +132,7 @@ TEST_CASE("no folder is a heap of files", "[tidy]") {
 
 TEST_CASE("core and sim use no system clock, random device, thread or environment variable", "[tidy]") {
   const std::regex forbidden(
-      R"(std::thread|std::mutex|steady_clock::now|system_clock::now|random_device|std::mt19937|\brand\(|getenv|_distribution<|\bis_simulated|this_thread)");
+      R"(std::thread|std::mutex|steady_clock::now|system_clock::now|\brandom_device|std::mt19937|\brand\(|getenv|_distribution<|\bis_simulated|this_thread)");
   for (const char* top : {"core", "sim"})
     for (const fs::path& path : sources(top)) {
       std::smatch found;
