@@ -129,9 +129,9 @@ def main(folder):
     skip_if_forbidden(MNEME, folder)
     generator = HERE / "sequences"
     builds = {"disk": [HERE / "tools/disk.c"],
-              "sequences": ["-D_GNU_SOURCE", f"-I{generator}", generator / "main.c", generator / "families/files.c"]}
+              "sequences": ["-D_GNU_SOURCE", generator / "main.c", generator / "families/files.c"]}
     for name, arguments in builds.items():
-        built = run("gcc", "-Wall", "-Werror", *arguments, "-o", f"{folder}/{name}")
+        built = run("gcc", f"-I{HERE}/../..", "-Wall", "-Werror", *arguments, "-o", f"{folder}/{name}")
         require(built.returncode == 0, f"{name} compiles", built)
     any_tree_survives_a_restart(folder)
     times_follow_the_clock(folder)
