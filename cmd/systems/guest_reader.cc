@@ -33,7 +33,9 @@ Result<GuestReader> GuestReader::open(const std::string& where, const toml::tabl
   }
   reader.strict_ = TRY(reader.flag(file, "strict", false));
   if (file.contains("yield_at")) TRY(reader.read_yield_points(*TRY(reader.section(file, "yield_at", {}))));
-  TRY(reader.name_servers(*TRY(reader.section(file, "machine", {}))));
+  const toml::table* machines = TRY(reader.section(file, "machine", {}));
+  if (!machines) return reader.wrong(file, "there is no machine: write [machine.NAME]");
+  TRY(reader.name_servers(*machines));
   return reader;
 }
 
