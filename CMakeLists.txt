@@ -34,7 +34,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
                       -Wno-dangling-pointer)
   add_compile_options(--param=ggc-min-heapsize=786432)  # KiB; with less, GCC spends 7 % of its time collecting garbage
 else()
-  add_compile_options(-Wno-gnu-statement-expression -Wno-deprecated-declarations)  # the latter for libstdc++ 12
+  add_compile_options(-Wno-deprecated-declarations)  # for libstdc++ 12
 endif()
 add_compile_definitions(MNEME_OWN_BUILD)  # leaves out what headers keep only for other projects
 # For CI. A newer compiler may have new warnings, which must not keep a user from building.

@@ -50,7 +50,7 @@ using Result = std::expected<T, Error>;
 
 // Yields the value of a Result, or returns its error from the enclosing function. No other macro changes control flow.
 #define MNEME_TRY(...)                                                        \
-  ({                                                                          \
+  __extension__({                                                             \
     auto&& try_result_ = (__VA_ARGS__);                                       \
     if (!try_result_) [[unlikely]]                                            \
       return std::unexpected<::mneme::Error>(std::move(try_result_).error()); \
