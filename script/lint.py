@@ -145,6 +145,8 @@ def group_of(path: Path) -> tuple[str, ...]:
     """Files of one group can be compiled together: those of a library, and those of a unit test."""
     if path.suffix != ".cc" or path.parts[0] == "tests" and not is_joinable_test(path):
         return path.parts
+    if path.parts[:2] == ("sim", "examples"):
+        return path.parts
     return path.parent.parts[:3 if path.parts[0] == "tests" else 2]
 
 
@@ -212,6 +214,8 @@ def lint(files: list[Path], jobs: int) -> bool:
     (WORK / "include").mkdir(parents=True, exist_ok=True)
     with contextlib.suppress(FileExistsError):
         (WORK / "include/mneme").symlink_to("../../..")  # the examples include "mneme/core/..."
+    for generated in ("python_helper.inc", "transcripts.inc"):  # string literals that CMake writes
+        (WORK / "include" / generated).write_text('""')
     headers, sources = set(having(".h")), having(".cc", ".c")
     sources += sorted(headers.difference(*map(inputs_of, sources)))
     with ThreadPoolExecutor(jobs) as pool:

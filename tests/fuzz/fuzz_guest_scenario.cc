@@ -28,8 +28,8 @@ std::vector<std::string> fuzz::corpus() {
   std::vector<std::string> inputs = {
       "prepare = 'init {n}'\nenv.A = '{s2.ip}'\nfiles.b = '{name}'\n[setup]\nonce = ['a']\nrun = ['b {s1.ip}']\n",
       "[clients]\nprotocol = 'resp'\nnodes = ['s1']\nport = 7\n[properties]\nacknowledged_writes_survive = true\n",
-      "[clients]\nprotocol = 'http'\nput = { path = '/{key}', body = '{value}', refused = [503] }\n"
-      "get = { path = '/{key}', value = '/a/0', absent = [404] }\n",
+      ("[clients]\nprotocol = 'http'\nput = { path = '/{key}', body = '{value}', refused = [503] }\n"
+       "get = { path = '/{key}', value = '/a/0', absent = [404] }\n"),
       "[clients]\nprotocol = 'python'\nfiles.'client.py' = ''\n[properties]\nmodel = 'queue'\n",
       "[clients]\nrun = 'work'\nread_back = 'read'\n[properties]\nmodel = 'bank'\ntotal = 9\nmay_fail = ['s2']\n",
       "[yield_at]\nserve = [0x1234]\n[needs]\nserver = '/usr/bin/serve'\n",

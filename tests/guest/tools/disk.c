@@ -7,14 +7,15 @@
 #include <sys/stat.h>
 #include <sys/uio.h>
 
-enum { kPage = 4096, kSize = 100 * kPage };
+enum { kPage = 4096, kTwoPages = 2 * kPage, kSize = 100 * kPage, kTooMuch = 2 * kSize };
 
 // The file has "old" in its first two pages. Writes "new" to both, and syncs at most the second.
 static void sync_second_page(int fd, const char* how) {
   if (strcmp(how, "msync") == 0 || strcmp(how, "mmap") == 0) {
-    char* mapped = mmap(NULL, 2 * kPage, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-    memcpy(mapped, "new", 3);
-    memcpy(mapped + kPage, "new", 3);
+    char* mapped = mmap(NULL, kTwoPages, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    const char bytes[] = {'n', 'e', 'w'};
+    memcpy(mapped, bytes, sizeof bytes);
+    memcpy(mapped + kPage, bytes, sizeof bytes);
     if (strcmp(how, "msync") == 0) msync(mapped + kPage, 1, MS_SYNC);
     return;
   }
@@ -29,9 +30,9 @@ static long bytes_sent_over_tcp(int fd) {
   const struct sockaddr_in address = {AF_INET, htons(7000), {htonl(INADDR_LOOPBACK)}};
   const int listener = socket(AF_INET, SOCK_STREAM, 0);
   if (bind(listener, &address, sizeof address) != 0 || listen(listener, 1) != 0) return -1;
-  if (fork() == 0) _exit(sendfile(accept(listener, NULL, NULL), fd, NULL, 2 * kSize) < 0);
+  if (fork() == 0) _exit(sendfile(accept(listener, NULL, NULL), fd, NULL, kTooMuch) < 0);
   const int client = socket(AF_INET, SOCK_STREAM, 0);
-  static char received[2 * kSize];
+  static char received[kTooMuch];
   return connect(client, &address, sizeof address) == 0 ? recv(client, received, sizeof received, MSG_WAITALL) : -1;
 }
 
