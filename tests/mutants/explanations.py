@@ -43,7 +43,8 @@ def main(update):
         print(f"{mutant.id}: explained in {time.monotonic() - begin:.1f} s", flush=True)
         if update:
             text.write_text(told.stdout)
-        changes = list(difflib.unified_diff(text.read_text().splitlines(), (told.stdout + told.stderr).splitlines(),
+        complaints = "".join(line for line in told.stderr.splitlines(True) if not line.startswith("progress: "))
+        changes = list(difflib.unified_diff(text.read_text().splitlines(), (told.stdout + complaints).splitlines(),
                                             text.name, "now", lineterm=""))
         if not hunt.passes_without_mutant(case):
             changes.append(f"{case.name} fails without the mutant, too")
