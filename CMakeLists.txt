@@ -60,6 +60,15 @@ elseif(MNEME_PROFILE STREQUAL "use")
   add_link_options(-flto=auto -fuse-ld=bfd -w)
 endif()
 
+option(MNEME_COVERAGE "Count the lines and branches of core that runs reach; needs Clang. See script/coverage" OFF)
+if(MNEME_COVERAGE)
+  # Not only for core: the linker may take an inline function of core from any library.
+  add_compile_options(-fprofile-instr-generate=/dev/null -fcoverage-mapping -fcoverage-compilation-dir=.
+                      -Xclang=-fprofile-list=counted_files.txt)  # without -Xclang, ccache would cache nothing
+  file(CONFIGURE OUTPUT counted_files.txt CONTENT "source:*core/*=allow\ndefault:skip\n")
+  add_link_options(-fprofile-instr-generate)
+endif()
+
 # Dependencies of the simulator, each with its purpose.
 find_package(Boost CONFIG REQUIRED context)      # fibers: the assembly that switches stacks
 find_package(fmt REQUIRED)                       # text formatting that GCC 12 lacks
@@ -92,6 +101,9 @@ function(mneme_library name folder)
   endif()
   if(folder MATCHES "^(core|sim)" AND NOT folder STREQUAL "sim/guest")
     target_compile_options(${name} PRIVATE ${profile_options})
+  endif()
+  if(MNEME_COVERAGE AND folder MATCHES "^(core|sim/(world|check|store))")
+    target_compile_options(${name} PRIVATE -O1)
   endif()
   if(arg_OPTIMISE)
     target_compile_options(${name} PRIVATE $<$<CONFIG:Release>:${arg_OPTIMISE}>)

@@ -21,6 +21,8 @@
 
 // Saves the profile of a training build (script/build profiled), which _exit() would drop. Null in other builds.
 extern "C" [[gnu::weak]] void __gcov_dump();
+// The same for the counts of script/coverage.
+extern "C" [[gnu::weak]] int __llvm_profile_write_file();
 
 namespace mneme::cmd {
 
@@ -285,6 +287,7 @@ std::vector<SeedOutcome> finish(const Child& child, uint64_t seed, const sim::Br
   const WatchdogPause pause;
   for (const sim::Recipe& one : postponed) write_all(out, encode(run_in_child(one, plain)));
   if (__gcov_dump) __gcov_dump();
+  if (__llvm_profile_write_file) __llvm_profile_write_file();
   _exit(0);
 }
 
