@@ -24,6 +24,7 @@ class MachineRandom final : public env::Random {
     return world.choose(Choice::kCore, key(site), machine_.draws_at(site, about).draws.next(world.now()), about);
   }
   bool rarely(Site site, uint64_t cause) override {
+    if (std::ranges::count(machine_.forced_sites(), site) > 0) return true;
     World& world = machine_.world();
     const WorldOptions& options = world.options();
     if (!world.fate().chance(options.rarely_enabled_ppm, Choice::kCoreRarelyEnabled, static_cast<uint64_t>(site)))

@@ -24,6 +24,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "core/env/env.h"
 #include "core/fiber/scope.h"
@@ -94,6 +95,8 @@ class Machine {
     bool fires = false;             // its result
   };
   SiteDraws& draws_at(Site site, uint64_t about = 0) { return draws_[{site, about}]; }
+  // BUGGIFY sites that always fire on this machine, whatever the seed has drawn.
+  std::vector<Site>& forced_sites() { return forced_sites_; }
 
   // Used by the simulated clock, network and disk of the process.
   struct Process;
@@ -116,6 +119,7 @@ class Machine {
   size_t leaked_files_ = 0;
   ClockErrors clock_errors_;
   size_t refused_files_ = 0;
+  std::vector<Site> forced_sites_;
 };
 
 // The state of one process: its Env and the simulated parts behind it. Destroyed when the process ends.

@@ -85,6 +85,10 @@ size_t World::choose(const std::deque<fiber::Fiber*>& ready) {
   const size_t choice = searching_ ? search(ready) : first(ready);
   if (choice == kNone) return kNone;
   const uint32_t actor = ready[choice]->actor();
+  if (before_turn_ && actor != 0) {
+    before_turn_(*ready[choice]);
+    if (is_held(*ready[choice])) return choose(ready);
+  }
   trace_.begin_event(EventKind::kFiber, actor, ready[choice]->id());
   if (searching_ && actor != 0) machine(actor).cpu().end_turn(now_);
   // Unwinding after a crash takes no time.
@@ -92,16 +96,22 @@ size_t World::choose(const std::deque<fiber::Fiber*>& ready) {
   return choice;
 }
 
+bool World::is_held(const fiber::Fiber& fiber) {
+  return !held_fibers_.empty() && std::ranges::count(held_fibers_, fiber.id()) > 0 &&
+         !machine(fiber.actor()).unwinding();
+}
+
 bool World::may_run(const fiber::Fiber& fiber) {
   return now_ >= some_machine_held_until_ || fiber.actor() == 0 || now_ >= machine(fiber.actor()).cpu().held_until();
 }
 
 size_t World::first(const std::deque<fiber::Fiber*>& ready) {
-  if (now_ >= some_machine_held_until_) return 0;
+  if (now_ >= some_machine_held_until_ && held_fibers_.empty()) return 0;
   for (size_t i = 0; i < ready.size(); ++i)
-    if (may_run(*ready[i])) return i;
+    if (may_run(*ready[i]) && !is_held(*ready[i])) return i;
   release_ = kNoRelease;
-  for (const fiber::Fiber* fiber : ready) release_ = std::min(release_, machine(fiber->actor()).cpu().held_until());
+  for (const fiber::Fiber* fiber : ready)
+    if (!is_held(*fiber)) release_ = std::min(release_, machine(fiber->actor()).cpu().held_until());
   return kNone;
 }
 
@@ -113,6 +123,7 @@ size_t World::search(const std::deque<fiber::Fiber*>& ready) {
   for (size_t i = 0; i < ready.size(); ++i) {
     const fiber::Fiber& fiber = *ready[i];
     if (fiber.actor() == 0 || machine(fiber.actor()).unwinding()) return i;
+    if (is_held(fiber)) continue;
     if (!may_run(fiber)) {
       machine(fiber.actor()).cpu().expect_release();
       continue;

@@ -125,10 +125,18 @@ class World final : private fiber::EventSource, private fiber::SchedulingPolicy 
     });
   }
 
+  // A held fiber of a machine gets no turn until it is released or its process crashes. Other fibers of the process go
+  // on. `fiber`: Fiber::id().
+  void hold_fiber(uint64_t fiber) { held_fibers_.push_back(fiber); }
+  void release_fiber(uint64_t fiber) { std::erase(held_fibers_, fiber); }
+  // `observer` is called when a fiber of a machine is about to get a turn. It may hold the fiber, and must not suspend.
+  void before_each_turn(std::function<void(const fiber::Fiber&)> observer) { before_turn_ = std::move(observer); }
+
  private:
   friend class Cpu;
   bool wait() override;                                            // fiber::EventSource
   size_t choose(const std::deque<fiber::Fiber*>& ready) override;  // fiber::SchedulingPolicy
+  bool is_held(const fiber::Fiber& fiber);
   bool may_run(const fiber::Fiber& fiber);
   size_t first(const std::deque<fiber::Fiber*>& ready);
   // Schedule search: every strategy but FIFO.
@@ -159,6 +167,8 @@ class World final : private fiber::EventSource, private fiber::SchedulingPolicy 
   uint64_t crowded_picks_ = 0;              // picks since the last time that no fiber could run
   std::unique_ptr<Network> network_;
   std::vector<std::unique_ptr<Machine>> machines_;
+  std::vector<uint64_t> held_fibers_;
+  std::function<void(const fiber::Fiber&)> before_turn_;  // may be empty
 };
 
 }  // namespace mneme::sim

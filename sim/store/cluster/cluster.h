@@ -77,6 +77,7 @@ class KvCluster final : public FaultHost {
   // Whether every node keeps a connection to every other, however many nodes join.
   bool is_fully_connected() const { return fully_connected_; }
   const Tuning& tuning() const { return tuning_; }
+  const node::Config& config(uint32_t machine) const { return servers_[machine - 1].config; }
 
   // Starts the process of a client, from 1; set by the run.
   std::function<void(uint32_t)> start_client;

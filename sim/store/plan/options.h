@@ -33,6 +33,7 @@ namespace mneme::sim {
   X(cluster, max_drift, "ppm", 2000, 900000, 2000, 200000, "clock drift that nodes with leases allow for")             \
   X(cluster, link_all_up_to, "", 0, 1000, 1, 1, "most nodes that all connect to each other", kSeldom, 16)              \
   X(cluster, split_above, "KiB", 16, 8388608, 8388608, 8388608, "size above which a shard is split automatically")     \
+  X(cluster, discovery, "", 0, 1, 1, 1, "1: founders have no ids, and find each other as with --founders", kSeldom, 0) \
   X(cluster, previous_release, "", 0, 1, 0, 0, "1: founders have the previous cluster version until an upgrade")       \
   X(limits, uncommitted, "bytes", 1, 67108864, 256, 65536, "proposals that are not committed", kSeldom, 67108864)      \
   X(limits, snapshot_chunk, "bytes", 64, 262144, 512, 262144, "part of a snapshot in one frame", kMagnitudes, 4096)    \
