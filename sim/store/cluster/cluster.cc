@@ -65,6 +65,7 @@ void KvCluster::make_config(uint32_t n) {
   config.snapshot_bytes_per_second = config.snapshot_chunk_bytes * 2000;  // a pause after every few chunks
   config.max_uncommitted_bytes = static_cast<size_t>(options_[KvOption::uncommitted]);
   config.usage = &servers_[n - 1].usage;
+  config.server = &servers_[n - 1].service;
   config.max_memory_bytes = static_cast<size_t>(options_[KvOption::memory]) * limits::kKiB;
   if (config.max_memory_bytes != 0) {
     // Memory that a process uses beyond its data, in percent. The share differs, so nodes are full at different times.

@@ -74,6 +74,10 @@ class KvCluster final : public FaultHost {
   }
   // The counters of the machine's node; nothing: it does not run.
   std::optional<node::Usage> usage(uint32_t machine) const;
+  // What the admin port of the machine's node sees; null: the node does not run, or is external.
+  node::Server* service(uint32_t machine) const { return servers_[machine - 1].service; }
+  // The flags of the machine's node. Change them only while the node is held down.
+  node::Config& flags(uint32_t machine) { return servers_[machine - 1].config; }
   // Whether every node keeps a connection to every other, however many nodes join.
   bool is_fully_connected() const { return fully_connected_; }
   const Tuning& tuning() const { return tuning_; }
@@ -110,6 +114,7 @@ class KvCluster final : public FaultHost {
     WorldTime down = 0;              // from that shutdown to the next start
     uint64_t disk_errors = 0;        // DiskState::errors() when the process started
     std::function<node::Usage()> usage;
+    node::Server* service = nullptr;
     std::string last_end;                                // why its node last ended by itself
     uint32_t installed_version = node::kClusterVersion;  // the cluster version of its next process
   };
