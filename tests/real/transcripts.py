@@ -10,17 +10,28 @@ import argparse
 import re
 import shutil
 import sys
+import time
 from pathlib import Path
 
 sys.path.insert(0, __file__.rsplit("/", 1)[0])
 import harness
 
 FOLDER = Path(__file__).resolve().parents[2] / "sim" / "store" / "audit" / "transcripts"
+CAPTURES = {":=&": ":...", "'=&'": "'...'"}
 AGGREGATES = {b"*": "[%s]", b"%": "{%s}", b"~": "set[%s]", b">": "push[%s]"}
 
 
+def with_repetitions(text):
+    def numbered(found):
+        first, last = int(found[1]), int(found[2])
+        step = 1 if first < last else -1
+        return " ".join(found[3].replace("#", str(number)) for number in range(first, last + step, step))
+
+    text = re.sub(r"<(\d+)([^\d>])>", lambda repeated: repeated[2] * int(repeated[1]), text)
+    return re.sub(r"<(\d+)\.\.(\d+):([^>]*)>", numbered, text)
+
+
 def unescaped(text):
-    text = re.sub(r"<(\d+)(.)>", lambda repeated: repeated[2] * int(repeated[1]), text)
     return text.encode().decode("unicode_escape").encode("latin-1")
 
 
@@ -34,38 +45,81 @@ def transcribed(raw, elements):
         return AGGREGATES[raw[:1]] % " ".join(transcribed(*element) for element in elements)
     if raw in (b"_\r\n", b"$-1\r\n", b"*-1\r\n"):
         return "nil"
+    if raw[:1] == b"=":
+        return f"'{escaped(raw.partition(b':')[2][:-2])}'"
     return f"'{escaped(harness.bulk(raw))}'" if raw[:1] == b"$" else escaped(raw[:-2])
 
 
 def matches(pattern, reply):
+    pattern = pattern.replace(r"\x7e", "~").replace(r"\x25", "%").replace(r"\x26", "&")
     return any(re.fullmatch(re.escape(one).replace(r"\.\.\.", ".*").replace(r"\?", "."), reply)
                for one in pattern.split(" | "))
 
 
-def play(connection, lines, tag, record):
-    """Yields the lines, with the replies that were recorded."""
-    names = {"~": "{" + tag + "}", "%": tag + ":"}
-    for line in lines:
-        request, arrow, pattern = line.translate(str.maketrans(names)).partition(" ->")
+class Player:
+    def __init__(self, port, tag, record):
+        self.port, self.record = port, record
+        self.names = {"~": "{" + tag + "}", "%": tag + ":"}
+        self.captured = b""
+        self.connections = {}
+
+    def filled_in(self, text, captured):
+        return with_repetitions(text).translate(str.maketrans({**self.names, "&": captured}))
+
+    def send(self, connection, request):
+        if request.startswith("lua "):
+            return connection.send(harness.request(b"EVAL", request[4:].encode(), b"1", self.names["~"].encode() + b"a"))
+        request = self.filled_in(request, "".join(f"\\x{byte:02x}" for byte in self.captured))
         if request.startswith("raw "):
             connection.send(unescaped(request[4:]))
-        elif request and not request.startswith("#"):
+        elif request:
             connection.send(harness.request(*(b"" if word == "''" else unescaped(word) for word in request.split(" "))))
-        if arrow:
-            try:
-                reply = transcribed(*connection.reply())
-            except harness.Closed:
-                reply = "closed"
-            # Redis 8 describes itself differently from the Redis 7 of the transcripts.
-            reply = re.sub(r"('version' ')8(\..* 'modules' )\[.*\](.)$", r"\g<1>7\2[]\3", reply)
-            reply = reply.replace("redis_version:8.", "redis_version:7.")
-            if record and not pattern:
-                line += " " + reply.replace(names["~"], "~").replace(names["%"], "%")
-            elif line.endswith(":=&"):
-                names["&"] = str(int(reply[1:]))
-            else:
-                harness.require(matches(pattern[1:], reply), f"{line}\n  but the reply is {reply}")
-        yield line
+
+    def receive(self, connection, pattern):
+        try:
+            raw, elements = connection.reply()
+        except harness.Closed:
+            return "closed"
+        if pattern in CAPTURES:
+            self.captured = harness.bulk(raw) if raw[:1] == b"$" else raw[1:-2]
+        # Redis 8 describes itself differently from the Redis 7 of the transcripts.
+        reply = re.sub(r"('version' ')8(\..* 'modules' )\[.*\](.)$", r"\g<1>7\2[]\3", transcribed(raw, elements))
+        return reply.replace("redis_version:8.", "redis_version:7.")
+
+    def as_pattern(self, reply):
+        reply = re.sub("[~%&]", lambda sign: f"\\x{ord(sign[0]):02x}", reply)
+        return reply.replace(self.names["~"], "~").replace(self.names["%"], "%")
+
+    def play(self, line):
+        """Returns the line, with its reply if that was recorded."""
+        if not line or line.startswith("#"):
+            return line
+        request, arrow, pattern = (line + " " * line.endswith(" ->")).partition(" -> ")
+        number, polls, request = re.fullmatch(r"(?:@(\d+) ?)?(until )?(.*)", request).groups()
+        number = number or "1"
+        if request.startswith("sleep "):
+            time.sleep(int(request[6:]) / 1000)
+            return line
+        if request == "close":
+            self.connections.pop(number).close()
+            return line
+        if number not in self.connections:
+            self.connections[number] = harness.Connection(self.port)
+        for _ in range(1000 if polls else 1):
+            self.send(self.connections[number], request)
+            if not arrow:
+                return line
+            reply = self.receive(self.connections[number], pattern)
+            if self.record and not pattern:
+                return f"{line} {self.as_pattern(reply)}"
+            if matches(CAPTURES.get(pattern) or self.filled_in(pattern, escaped(self.captured)), reply):
+                return line
+            time.sleep(0.01)
+        harness.require(False, f"{line}\n  but the reply is {reply}")
+
+    def close(self):
+        for connection in self.connections.values():
+            connection.close()
 
 
 def play_file(file, port, record):
@@ -73,9 +127,9 @@ def play_file(file, port, record):
     for number, section in enumerate(sections):
         heading, *lines = section.split("\n")
         if "[ours]" not in heading:
-            connection = harness.Connection(port)
-            sections[number] = "\n".join([heading, *play(connection, lines, f"t.{file.stem}{number}", record)])
-            connection.close()
+            player = Player(port, f"t.{file.stem}{number}", record)
+            sections[number] = "\n".join([heading, *map(player.play, lines)])
+            player.close()
             print(f"all replies match: {heading}")
     if record:
         file.write_text("\n== ".join([head, *sections])[1:])
