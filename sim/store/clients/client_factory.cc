@@ -28,6 +28,7 @@ std::unique_ptr<KvClientProcess> KvClientFactory::make(const PlannedClient& plan
                                               reporter(workload.property()));
   };
   switch (plan.style) {
+    case ClientStyle::kDataTypes:
     case ClientStyle::kPlain:
     case ClientStyle::kRetrying:
     case ClientStyle::kSession: break;

@@ -63,6 +63,7 @@ namespace mneme::sim {
   X(workload, keyspace, "percent", 0, 100, 0, 20, "clients that use MSET, MGET, SCAN, RANGE and the like")             \
   X(workload, applications, "percent", 0, 100, 25, 50, "clients that imitate applications", kSeldom, 0)                \
   X(workload, application, "any|collections|work_queue|bank|consumer_group|subscribers", 0, 5, 0, 0, "their workload") \
+  X(workload, data_types, "percent", 0, 100, 0, 30, "clients that send generated commands of all data types")          \
   X(workload, pipelining, "percent", 0, 100, 0, 60, "clients that pipeline, except for retrying ones")                 \
   X(workload, pipeline, "", 2, 1000, 2, 16, "maximum number of commands in a pipeline")                                \
   X(workload, transactions, "percent", 0, 100, 0, 60, "pipelining clients that use MULTI, if there is one shard")      \

@@ -46,7 +46,8 @@ enum class ClientStyle : uint8_t {
   kWorkQueue,
   kBank,
   kConsumerGroup,
-  kSubscribers
+  kSubscribers,
+  kDataTypes  // also a workload, with an option of its own
 };
 
 struct PlannedClient {

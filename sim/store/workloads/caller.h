@@ -38,6 +38,9 @@ class Caller {
   Result<void> queue(const std::vector<Words>& commands);
   // The same with EXEC. Returns one reply for each command, or null if a watched key has changed.
   Result<protocol::Reply> transact(const std::vector<Words>& commands);
+  // A pipeline: one send(), then one receive() for each command. `request` names the command in errors.
+  Result<void> send(const std::vector<Words>& commands);
+  Result<protocol::Reply> receive(std::string_view request, const Expected& expected);
   // The next message of a subscription.
   Result<protocol::Reply> listen(Duration wait) { return receive("subscription", {.wait = wait}); }
 
@@ -50,8 +53,6 @@ class Caller {
  private:
   Caller(World& world, RespConnection connection)
       : log_(world, fmt::format("#{} ", connection.id())), connection_(std::move(connection)) {}
-  Result<void> send(const std::vector<Words>& commands);
-  Result<protocol::Reply> receive(std::string_view request, const Expected& expected);
 
   CallLog log_;
   RespConnection connection_;

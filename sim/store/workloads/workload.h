@@ -67,6 +67,7 @@ std::unique_ptr<Workload> make_work_queue();
 std::unique_ptr<Workload> make_bank();
 std::unique_ptr<Workload> make_consumer_group();
 std::unique_ptr<Workload> make_subscribers();
+std::unique_ptr<Workload> make_data_types();
 
 // Counts the connections with this name (CLIENT SETNAME) that are in a blocking command. Only a node can tell: a client
 // also waits for ever if the network has lost its connection. Skips nodes that do not answer. Suspends.
