@@ -37,6 +37,10 @@ enum class Site : uint32_t {
   kSnapshotFirst = 112,      // raft: send a new follower a snapshot before any probe
   kEagerRewrite = 113,       // LogTruncator: free the oldest segment although the log is short
   kQueuedReply = 114,        // node: queue replies that the connection would accept at once
+  // BUGGIFY sites that override a preference: a choice that is usually best, but that nothing may rely on.
+  kAnyFirstLeader = 150,  // ReplicaManager: other replicas than the parent's leader stand first in a split child
+  kAnyTransferee = 151,   // a leader hands over to another voter than the best one
+  kAnyRoute = 152,        // a request goes to another replica than the presumed leader
   // Sites of the client library.
   kClientPause = 200,  // before a retry; cause: call, attempt; or address, failures
   kClientNode = 201,   // which node to ask if any will do; cause: call, attempt; or 0, round
@@ -54,6 +58,8 @@ inline constexpr SiteHint kSiteHints[] = {
     {Site::kSnapshotFirst, 25},
     {Site::kEagerCompact, 25},
     {Site::kEagerRewrite, 25},
+    {Site::kAnyFirstLeader, 25},
+    {Site::kAnyTransferee, 25},
 };
 inline const bool kSiteHintsAreRegistered = register_site_hints(kSiteHints);
 

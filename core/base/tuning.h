@@ -1,5 +1,5 @@
-// The bounds and intervals that a simulation may lower, because no format and no client depends on them. Each node may
-// have its own, except for max_sessions, packed_fields and script_work.
+// The bounds and intervals that a simulation may lower, because no format depends on them. Each node may have its own,
+// unless a comment says that all nodes need the same.
 //
 // Real nodes use the values below. A short simulation would never reach most of them, so it draws smaller ones
 // (sim/store/plan/limits.cc). The store must be safe with any values from 1, or 1 ms. Code reads Env::tuning.
@@ -43,7 +43,7 @@ struct Tuning {
   Duration report_repeat = 1s;       // a report that the map does not show by then is repeated
   Duration sweep_delay = 250ms;      // from a key's expiry to its removal, if no read needs that earlier
   Duration wall_check = 5s;          // how often a leader with expiring keys compares its wall clock with the log
-  // How often the meta group, which opens the sessions, hears that a session is in use. Far below kv::kSessionIdleMs.
+  // How often the meta group, which opens the sessions, hears that a session is in use. Far below session_idle.
   Duration session_check = 1min;
   Duration anchor_delay = 1s;  // a log that is idle for so long notes its end in its anchor (core/wal/anchor.h)
 
@@ -65,6 +65,72 @@ struct Tuning {
   size_t turn_bytes = 256 * limits::kKiB;       // of entries that a replica applies before other fibers run
   size_t packed_fields = 128;        // a collection with more is large; decides replies, so all nodes need the same
   size_t script_work = 100'000'000;  // Lua instructions of one script; all nodes need the same
+
+  // Work in one step of the storage engine.
+  size_t slice_bytes = 64 * limits::kKiB;        // of a flush, merge or scan before other fibers run; about 0.1 ms
+  size_t read_ahead_bytes = 128 * limits::kKiB;  // after a seek, a cursor doubles its reads up to this size
+  size_t most_merged_runs = 16;                  // of similar size; each has a read buffer; at least merge_runs are
+  size_t unsealed_bytes = limits::kMiB;          // of changes that are sorted at once
+  size_t small_run_bytes = 128 * limits::kKiB;   // smaller runs in memory are merged, because each listing makes one
+  size_t tidied_records = 8192;                  // that the cache frees or evicts at once
+  size_t warmed_keys = 16 * limits::kKiB;        // that warming the cache offers before it checks whether to go on
+  size_t listings_at_once = 64;             // commands about all keys that a transaction starts; each holds a snapshot
+  size_t loading_bytes = 8 * limits::kMiB;  // that loaders may hold together, or a quarter of the cache if that is more
+  size_t prefetch_from_keys = 4096;         // a smaller table is in the CPU's caches anyway
+  size_t prefetched_keys = 64;              // at once; more would evict each other from the L1 and L2 caches
+
+  // Structures in memory.
+  size_t part_records = 1536;                       // in a part of a slot's hash table, on average
+  size_t tree_node_items = 64;                      // in a node of a collection's B+tree; at least 4 are
+  size_t compiled_script_bytes = 8 * limits::kMiB;  // that are cached; the newest script always is
+
+  // Checkpoints and the log.
+  size_t checkpoint_fibers = 2;                  // more would only compete for the same disk
+  size_t least_share_bytes = 64 * limits::kKiB;  // of runs, and of covered entries, that a replica may always have
+  size_t least_freed_bytes = 4 * limits::kMiB;   // deletions from a smaller checkpoint cause no checkpoint of their own
+  size_t resting_bytes = 4 * limits::kMiB;       // an idle replica with so much unsaved takes a checkpoint
+  size_t long_log_segments = 4;                  // a log with more may be too long (core/replica/log_truncator.h)
+  size_t segment_fill_bytes = limits::kWritebackBytes;  // of a new segment, zeroed between two syncs
+  Duration slow_disk_calm = 30s;                        // without a slow sync, until the disk no longer counts as slow
+  Duration backup_pin = 5min;  // for which a checkpoint stays pinned for a backup that reads nothing
+
+  // The shard map.
+  size_t noticeable_bytes = limits::kMiB;  // a smaller change of a shard's size is not reported
+  size_t caught_up_entries = 64;           // a learner this close to the leader's commit index may become a voter
+  size_t map_commands = 64;                // in one batch to the meta group
+  size_t pending_operations = 2048;        // that the planner allows in a cluster of any size
+  size_t earlier_maps = 1024;  // that are kept for map_history; each takes only the memory of its changed parts
+  size_t map_change_bytes = 64 * limits::kKiB;  // of remembered changes from other nodes
+
+  // Connections.
+  size_t batch_reply_bytes = limits::kMiB;       // estimated replies at which a batch is executed before more is parsed
+  size_t reply_piece_bytes = 64 * limits::kKiB;  // in one write, so that a slow reader still shows progress
+  size_t scan_asks = 8;  // requests to shards in one SCAN, if they have fewer keys than the client wants
+  size_t subscriber_bytes = limits::kMaxSubscriberBytes;
+  size_t subscription_bytes = limits::kMaxSubscriptionBytes;
+  size_t published_bytes = limits::kMaxPublishedBytes;
+  size_t event_bytes = 16 * limits::kMiB;  // of keyspace events that are not sent yet; further ones are dropped
+  size_t library_write_bytes = 256 * limits::kKiB;  // such a write of the client library takes no further command
+  size_t library_read_bytes = 16 * limits::kKiB;    // in one read of the client library
+
+  // These decide replies or replicated state, so all nodes need the same.
+  size_t swept_keys = 256;     // expired keys that an entry removes, and 2 more per command, to keep up with insertion
+  size_t swept_sessions = 64;  // the same for idle sessions
+  size_t scan_items = 16 * limits::kKiB;  // that one page of a scan looks at, whatever COUNT says
+  size_t scan_bytes = limits::kMiB;       // a longer page takes no further item
+  size_t packed_bytes = limits::kMaxPackedBytes;
+  size_t remembered_creations = limits::kRememberedCreations;
+  size_t loaded_script_bytes = limits::kMaxLoadedScriptBytes;
+  size_t eval_script_bytes = limits::kMaxEvalScriptBytes;
+  size_t reply_bytes = limits::kMaxReplyBytes;
+  size_t delivery_bytes = limits::kFullDeliveryBytes;
+  size_t command_work = limits::kMaxCommandWork;
+  size_t script_command_work = limits::kMaxScriptWork;
+  size_t session_replies = limits::kMaxSessionReplies;
+  size_t session_bytes = 16 * limits::kMiB;  // of those replies
+  // Of the replies that a session keeps for one sequence number; enough for GETSET of the largest value.
+  size_t kept_reply_bytes = limits::kMaxValueBytes + 64;
+  Duration session_idle = 1h;  // of log time without use, after which a session is unknown
 };
 
 }  // namespace mneme

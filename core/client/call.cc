@@ -6,6 +6,7 @@
 
 #include "core/base/check.h"
 #include "core/base/store_sites.h"
+#include "core/base/tuning.h"
 #include "core/client/client.h"
 #include "core/kv/command.h"
 #include "core/protocol/request.h"
@@ -293,7 +294,8 @@ Result<void> Client::open_session(Instant deadline) {
   if (reply.kind != protocol::Reply::Kind::kInteger || reply.integer <= 0)
     return fail(ErrorCode::kUnsupported, fmt::format("no session could be opened: {}", reply.text));
   ++counters_.sessions;
-  session_ = std::make_shared<Session>(env_.scheduler, SessionId(static_cast<uint64_t>(reply.integer)));
+  session_ = std::make_shared<Session>(env_.scheduler, SessionId(static_cast<uint64_t>(reply.integer)),
+                                       env_.tuning.session_replies);
   return {};
 }
 

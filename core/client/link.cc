@@ -9,6 +9,7 @@
 #include "core/base/hash.h"
 #include "core/base/limits.h"
 #include "core/base/store_sites.h"
+#include "core/base/tuning.h"
 #include "core/client/outcome.h"
 #include "core/protocol/request.h"
 
@@ -16,9 +17,7 @@ namespace mneme::client {
 
 namespace {
 
-constexpr size_t kWriteBytes = 256 * limits::kKiB;  // a write of this size or more takes no further command
-constexpr size_t kReadBytes = 16 * limits::kKiB;    // per read
-constexpr size_t kKeptBytes = limits::kMiB;         // capacity that an empty buffer may keep
+constexpr size_t kKeptBytes = limits::kMiB;  // capacity that an empty buffer may keep
 // Pause after a failed attempt to connect. Doubles with every consecutive failure; a random part of up to half is cut.
 constexpr Duration kFirstReconnectPause = 50ms;
 constexpr uint64_t kMaxReconnectDoublings = 4;
@@ -200,7 +199,7 @@ Result<void> Link::write_all(env::Stream& stream) {
 
 void Link::assemble(std::string& out) {
   if (sent_.empty()) heard_at_ = env_.clock.now();
-  while (!queue_.empty() && out.size() < kWriteBytes) {
+  while (!queue_.empty() && out.size() < env_.tuning.library_write_bytes) {
     Place& place = queue_.front();
     Request& request = *place.request;
     put_preamble(place, out);
@@ -246,7 +245,7 @@ Result<size_t> Link::read_some(env::Stream& stream, std::span<uint8_t> into) {
 }
 
 Result<void> Link::read_all(env::Stream& stream) {
-  Bytes chunk(kReadBytes);
+  Bytes chunk(env_.tuning.library_read_bytes);
   std::string buffer;
   for (;;) {
     const size_t got = TRY(read_some(stream, chunk));

@@ -12,13 +12,15 @@
 #include <set>
 
 #include "core/base/ids.h"
+#include "core/base/limits.h"
 #include "core/fiber/sync.h"
 
 namespace mneme::client {
 
 class Session {
  public:
-  Session(fiber::Scheduler& scheduler, SessionId id) : id_(id), advanced_(scheduler) {}
+  Session(fiber::Scheduler& scheduler, SessionId id, uint64_t kept_replies = limits::kMaxSessionReplies)
+      : id_(id), window_((kept_replies + 1) / 2), advanced_(scheduler) {}
 
   SessionId id() const { return id_; }
   // The greatest n such that no number up to n is in use.
@@ -30,7 +32,8 @@ class Session {
 
  private:
   SessionId id_;
-  uint64_t taken_ = 0;         // the last number taken
+  uint64_t window_;     // half of what nodes keep, because they learn of an acknowledgement only with a later command
+  uint64_t taken_ = 0;  // the last number taken
   std::set<uint64_t> open_;    // numbers in use
   fiber::Condition advanced_;  // notified when acknowledged() grows
 };

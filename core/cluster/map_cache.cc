@@ -21,12 +21,7 @@ constexpr size_t kHeaderBytes = 16;
 // Bounds the rate at which maps are written: after saving a large map, run() waits longer.
 constexpr size_t kSavedBytesPerSecond = 16 * limits::kKiB;
 constexpr int64_t kFirstSaveTimes = 16;  // the nodes' first saves are spread over so many points of time
-// How many earlier maps are remembered for changes_since(). Every heartbeat interval the peers say which
-// version they have, so older ones are hardly needed. An earlier map takes only the memory of the parts that have
-// changed since.
-constexpr size_t kMaxEarlierMaps = 1024;
-constexpr size_t kMaxReceivedBytes = 64 * limits::kKiB;  // of remembered changes from other nodes
-constexpr Duration kSettleTime = 1s;                     // see settled_version()
+constexpr Duration kSettleTime = 1s;     // see settled_version()
 
 std::unexpected<Error> damaged_map_cache(std::string_view why) {
   return fail(ErrorCode::kCorrupt, fmt::format("file {}: {}", kMapCacheFile, why));
@@ -137,7 +132,7 @@ bool MapCache::adopt_if_newer(std::shared_ptr<const shard::Map> map) {
 void MapCache::forget_old_maps() {
   const Instant now = env_.clock.now();
   while (!earlier_.empty() &&
-         (earlier_.size() >= kMaxEarlierMaps || earlier_.front().replaced_at + env_.tuning.map_history < now))
+         (earlier_.size() >= env_.tuning.earlier_maps || earlier_.front().replaced_at + env_.tuning.map_history < now))
     earlier_.pop_front();
 }
 
@@ -180,7 +175,7 @@ Result<void> MapCache::apply_change(std::string_view change) {
   if (remembers_maps) earlier_.push_back({map_, env_.clock.now()});
   received_.push_back({from, std::make_shared<const std::string>(change)});
   received_bytes_ += change.size();
-  while (received_bytes_ > kMaxReceivedBytes) {
+  while (received_bytes_ > env_.tuning.map_change_bytes) {
     received_bytes_ -= received_.front().change->size();
     received_.pop_front();
   }

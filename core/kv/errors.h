@@ -25,8 +25,8 @@ static_assert(limits::kMaxKeyBytes == 65535);
 inline constexpr std::string_view kReplyTooLong = "ERR reply exceeds maximum allowed size, ask for less at once";
 // Replaces the long reply of a write, if the replies before it have twice the allowed size.
 inline constexpr std::string_view kReplyDropped = "ERR replies exceed maximum allowed size; the command was executed";
-constexpr bool drops_reply(size_t earlier_bytes, size_t bytes) {
-  return earlier_bytes > 2 * limits::kMaxReplyBytes && bytes > limits::kKiB;
+constexpr bool drops_reply(size_t earlier_bytes, size_t bytes, size_t allowed) {
+  return earlier_bytes > 2 * allowed && bytes > limits::kKiB;
 }
 inline constexpr std::string_view kPatternTooSlow = "ERR pattern exceeds 256 steps for each byte; use a shorter one";
 inline constexpr std::string_view kNotInTransaction = "ERR Command not allowed inside a transaction";

@@ -16,7 +16,7 @@ std::optional<EventFilter> EventFilter::parse(std::string_view letters) {
 
 void EventQueue::add(EventClass type, std::string_view name, std::string_view key, uint8_t database) {
   if (!filter.wants(type)) return;
-  if (bytes_ >= kMaxBytes) {
+  if (bytes_ >= max_bytes_) {
     ++dropped_;
     return;
   }

@@ -58,7 +58,7 @@ struct Event {
 
 class EventQueue {
  public:
-  static constexpr size_t kMaxBytes = size_t{16} << 20;  // further events are dropped
+  explicit EventQueue(size_t max_bytes) : max_bytes_(max_bytes) {}  // further events are dropped
 
   EventFilter filter;
   std::function<void()> on_commit;  // there are events to take; must not suspend
@@ -78,6 +78,7 @@ class EventQueue {
  private:
   std::deque<Event> events_;
   size_t committed_ = 0;  // the first of events_
+  size_t max_bytes_;
   size_t bytes_ = 0;
   uint64_t dropped_ = 0;
 };

@@ -36,9 +36,9 @@ void put_value_or_null(std::string& out, const std::optional<Value>& value) {
   is_string(value->kind) ? put_bulk(out, value->bytes) : put_error(out, kWrongType);
 }
 
-bool too_long(std::string& out, size_t begin) {
-  if (out.size() - begin <= limits::kMaxReplyBytes) return false;
-  out.resize(begin);
+bool too_long(std::string& out, ReplyBound bound) {
+  if (bound.holds(out)) return false;
+  out.resize(bound.begin);
   put_error(out, kReplyTooLong);
   return true;
 }

@@ -39,9 +39,18 @@ struct Reading {
 // Appends the string as a bulk string, or a null, or the error for another type.
 void put_value_or_null(std::string& out, const std::optional<Value>& value);
 
-// Replaces a reply that begins at `begin` by an error if it is too long. Only needed for replies with several values,
-// whose total size no other limit bounds.
-bool too_long(std::string& out, size_t begin);
+// The bound on the size of a reply that begins at the present end of `out`.
+struct ReplyBound {
+  ReplyBound(const Store& store, const std::string& out) : begin(out.size()), max_bytes(store.tuning->reply_bytes) {}
+  ReplyBound(const Reading& reading, const std::string& out) : ReplyBound(reading.store, out) {}
+  bool holds(const std::string& out) const { return out.size() - begin <= max_bytes; }
+
+  size_t begin;
+  size_t max_bytes;
+};
+
+// If the reply exceeds its bound, replaces it with an error and returns true.
+bool too_long(std::string& out, ReplyBound bound);
 
 // True, with an error reply, if the key has another type. `found`: its Head or Value.
 template <class Found>

@@ -7,10 +7,8 @@ namespace mneme::kv {
 
 namespace {
 
-constexpr size_t kFewRecords = 4096;  // a table of this size is cached anyway, so prefetching is useless
 // Capacity of args_ between turns.
 constexpr size_t kKeptPrefetchArgs = 1024;
-constexpr size_t kMostKeysOfCommand = 256;
 
 }  // namespace
 
@@ -26,29 +24,29 @@ void Prefetcher::add_key(const Table& table, const HashedKey& key) {
 // wasted.
 bool Prefetcher::add(const Table& table, Args args, uint8_t database) {
   constexpr size_t kMostWordsOfShortCommand = 5;
-  if (args.size() < 2 || table.totals().keys < kFewRecords) return true;
+  if (args.size() < 2 || table.totals().keys < table.tuning->prefetch_from_keys) return true;
   const Space space = table.spaces()[database];
   std::string ignored;
   if (args.size() <= kMostWordsOfShortCommand && !equals_ignoring_case(args[0], "evalsha"))
     add_key(table, HashedKey(args[1], space));
   else if (const CommandSpec* spec = store_commands().check(args, ignored, Sender::kNode))
     for_each_key(*spec, args, [&](std::string_view key) {
-      if (keys_.size() < kMostKeysOfCommand) add_key(table, HashedKey(key, space));
+      if (keys_.size() < 4 * table.tuning->prefetched_keys) add_key(table, HashedKey(key, space));
     });
-  return keys_.size() < kMostKeys;
+  return keys_.size() < table.tuning->prefetched_keys;
 }
 
 bool Prefetcher::add(const Table& table, std::string_view payload) {
-  if (table.totals().keys < kFewRecords) return true;
+  if (table.totals().keys < table.tuning->prefetch_from_keys) return true;
   auto reader = BatchReader::open(payload);
   if (!reader) return true;
-  if (is_long(*reader, payload)) return false;
+  if (is_long(table, *reader, payload)) return false;
   while (reader->next(meta_, args_)) add(table, args_, meta_.database);
-  return keys_.size() < kMostKeys;
+  return keys_.size() < table.tuning->prefetched_keys;
 }
 
 size_t Prefetcher::fetch_next(const Table& table, BatchReader commands) {
-  if (table.totals().keys < kFewRecords) return kMostKeys;
+  if (table.totals().keys < table.tuning->prefetch_from_keys) return table.tuning->prefetched_keys;
   size_t count = 0;
   for (bool room = true; room && commands.next(meta_, args_); ++count) room = add(table, args_, meta_.database);
   finish();

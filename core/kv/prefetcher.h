@@ -18,12 +18,9 @@ namespace mneme::kv {
 
 class Prefetcher {
  public:
-  // Keys that are prefetched at once. More would evict each other from the L1 and L2 caches.
-  static constexpr size_t kMostKeys = 64;
-
   // StateMachine::apply() prefetches the keys of such a batch itself, part by part.
-  static bool is_long(const BatchReader& batch, std::string_view payload) {
-    return batch.commands() > kMostKeys || payload.size() > 8 * limits::kKiB;
+  static bool is_long(const Table& table, const BatchReader& batch, std::string_view payload) {
+    return batch.commands() > table.tuning->prefetched_keys || payload.size() > 8 * limits::kKiB;
   }
 
   // These take the keys of a batch or of a command. A payload that is long or no valid batch is ignored.

@@ -5,13 +5,6 @@
 
 namespace mneme::kv {
 
-namespace {
-
-// Commands about all keys that one attempt of a transaction starts. Each holds a snapshot.
-constexpr size_t kListingsAtOnce = 64;
-
-}  // namespace
-
 void RunningUnit::begin_command(uint8_t database, size_t position, uint64_t pick) {
   table.database = database;
   table.pick = pick;
@@ -32,7 +25,7 @@ void RunningUnit::list(const CommandSpec& spec, Args args, std::string& out) {
   if (!demand_) demand_ = std::make_shared<Demand>(table.cache());
   if (const auto listed = demand_->listed.find(position); listed != demand_->listed.end())
     out += listed->second.reply;
-  else if (!table.has_missed() && !lacks_writes && demand_->wanted() < kListingsAtOnce)
+  else if (!table.has_missed() && !lacks_writes && demand_->wanted() < table.tuning->listings_at_once)
     demand_->want(Demand::ListCommand::of(table, spec, args, position, table.log_time_ms(), table.pick));
 }
 

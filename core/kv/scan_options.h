@@ -10,10 +10,6 @@
 
 namespace mneme::kv {
 
-// Bounds on the work and the reply of one call, independent of COUNT.
-inline constexpr size_t kMaxScanItems = 16 * limits::kKiB;
-inline constexpr size_t kEnoughScanBytes = limits::kMiB;
-
 struct ScanOptions {
   std::string_view pattern = "*";
   std::optional<std::string_view> type;

@@ -63,7 +63,7 @@ ScriptHost::ScriptHost(RunningUnit& unit, bool may_write)
 // All collections that the script uses must be in memory at once. They may take three quarters of it.
 bool ScriptHost::is_over_budget() const {
   const Table& table = unit_.table;
-  return table.work - work_before_ > limits::kMaxScriptWork ||
+  return table.work - work_before_ > table.tuning->script_command_work ||
          (table.collection_limit != 0 && footprint_.bytes > 3 * table.collection_limit);
 }
 
@@ -74,7 +74,7 @@ bool ScriptHost::call(Args args, std::string& reply) {
   if (reply.size() == begin) return false;
   // The command has built a long reply and discarded it.
   if (std::string_view(reply).substr(begin + 1).starts_with(kReplyTooLong))
-    unit_.table.work += 2 * limits::kMaxReplyBytes;
+    unit_.table.work += 2 * unit_.table.tuning->reply_bytes;
   if (is_over_budget()) return false;
   calls_after_miss_ = unit_.must_wait() ? calls_after_miss_ - 1 : calls_after_miss_ + 1;
   return calls_after_miss_ > 0;

@@ -35,16 +35,16 @@ void ScriptTable::replace(std::string sha, Script script) {
   replaced_.emplace_back(std::move(sha), std::move(old));
 }
 
-bool ScriptTable::load(const std::string& sha, std::string_view source) {
+bool ScriptTable::load(const std::string& sha, std::string_view source, size_t max_bytes) {
   if (const auto known = scripts_.find(sha); known != scripts_.end() && known->second.order == 0) return true;
-  if (loaded_bytes_ + bytes_of_script(source) > limits::kMaxLoadedScriptBytes) return false;
+  if (loaded_bytes_ + bytes_of_script(source) > max_bytes) return false;
   replace(sha, {std::make_shared<const std::string>(source)});
   return true;
 }
 
-void ScriptTable::remember(const std::string& sha, std::string_view source) {
+void ScriptTable::remember(const std::string& sha, std::string_view source, size_t max_bytes) {
   if (scripts_.contains(sha)) return;
-  while (!by_order_.empty() && evaluated_bytes_ + bytes_of_script(source) > limits::kMaxEvalScriptBytes)
+  while (!by_order_.empty() && evaluated_bytes_ + bytes_of_script(source) > max_bytes)
     replace(by_order_.begin()->second, {});
   replace(sha, {std::make_shared<const std::string>(source), by_order_.empty() ? 1 : by_order_.rbegin()->first + 1});
 }

@@ -1,7 +1,7 @@
 // The Lua scripts that a shard knows, by their SHA-1. Replicated state, so EVALSHA has one outcome on all replicas.
 //
 // A script of SCRIPT LOAD stays until SCRIPT FLUSH. A script of EVAL stays until later ones need its room; clients then
-// get NOSCRIPT and send it again. limits.h has both bounds. Like a Table, this one is changed by units, each of which
+// get NOSCRIPT and send it again. Tuning has both bounds. Like a Table, this one is changed by units, each of which
 // ends with commit() or undo().
 #pragma once
 
@@ -28,8 +28,9 @@ class ScriptTable {
   uint64_t digest() const { return digest_; }
   size_t bytes() const { return loaded_bytes_ + evaluated_bytes_; }
 
-  [[nodiscard]] bool load(const std::string& sha, std::string_view source);  // false: there is no room
-  void remember(const std::string& sha, std::string_view source);            // for EVAL
+  [[nodiscard]] bool load(const std::string& sha, std::string_view source,
+                          size_t max_bytes);                                         // false: there is no room
+  void remember(const std::string& sha, std::string_view source, size_t max_bytes);  // for EVAL
   void clear();
   void commit() { replaced_.clear(); }
   void undo();

@@ -26,8 +26,6 @@ uint64_t digest_of_reply(const KeptReplies& kept) {
 
 size_t bytes_of_reply(const KeptReplies& kept) { return kept.replies.size() + kReplyOverhead; }
 
-bool idle_too_long(int64_t last_used_ms, int64_t now_ms) { return now_ms - last_used_ms >= kSessionIdleMs; }
-
 }  // namespace
 
 uint64_t SessionTable::digest_of(uint64_t id, const Session& s) {
@@ -132,7 +130,7 @@ SessionTable::Admission SessionTable::admit(SessionId id, uint64_t sequence, uin
   if (sequence <= session->acknowledged) return {Verdict::kAcknowledged};
   auto at = place_of(*session, sequence, slot);
   if (at != session->kept.end() && at->sequence == sequence && at->slot == slot) return {Verdict::kRepeat, &*at};
-  bool full = session->kept.size() >= limits::kMaxSessionReplies || session->kept_bytes >= kMaxSessionBytes;
+  bool full = session->kept.size() >= max_replies_ || session->kept_bytes >= max_bytes_;
   return {full ? Verdict::kFull : Verdict::kExecute};
 }
 
@@ -234,9 +232,9 @@ bool SessionTable::restore(SessionId id, int64_t last_used_ms, uint64_t acknowle
 }
 
 bool SessionTable::restore_reply(uint64_t sequence, uint16_t slot, std::string replies) {
-  if (sessions_.empty() || replies.size() > kMaxKeptBytes) return false;
+  if (sessions_.empty() || replies.size() > Tuning().kept_reply_bytes) return false;
   auto& [id, session] = *sessions_.rbegin();
-  if (sequence <= session.acknowledged || session.kept.size() >= limits::kMaxSessionReplies) return false;
+  if (sequence <= session.acknowledged || session.kept.size() >= max_replies_) return false;
   if (!session.kept.empty()) {
     const KeptReplies& last = session.kept.back();
     if (std::pair(last.sequence, last.slot) >= std::pair(sequence, slot)) return false;

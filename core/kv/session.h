@@ -20,9 +20,11 @@
 //
 // The table is replicated state: it changes only by log entries, and `now_ms` is log time. Its bounds:
 //   - capacity() sessions. To add another one, the table removes the least recently used, ties by id.
-//   - limits::kMaxSessionReplies replies and kMaxSessionBytes in a session. Beyond that its commands are refused until
+//   - Tuning::session_replies replies and session_bytes in a session. Beyond that its commands are refused until
 //     the client acknowledges replies.
-//   - kSessionIdleMs without use. From then on the session counts as unknown; sweep() frees its memory later.
+//   - kept_reply_bytes for one sequence number. Of longer replies the table keeps an empty string, and a retry gets an
+//     error which says that the command was executed.
+//   - session_idle without use. From then on the session counts as unknown; sweep() frees its memory later.
 #pragma once
 
 #include <cstdint>
@@ -35,14 +37,11 @@
 
 #include "core/base/ids.h"
 #include "core/base/limits.h"
+#include "core/base/tuning.h"
 
 namespace mneme::kv {
 
-inline constexpr int64_t kSessionIdleMs = 60 * 60 * 1000;  // of log time
-inline constexpr size_t kMaxSessionBytes = 16 * limits::kMiB;
-// Longest replies that are kept for one sequence number; enough for GETSET of the largest value. Of longer ones the
-// table keeps an empty string, and a retry gets an error which says that the command was executed.
-inline constexpr size_t kMaxKeptBytes = limits::kMaxValueBytes + 64;
+inline constexpr int64_t kSessionIdleMs = Tuning().session_idle / 1ms;  // of real nodes
 
 // Memory of a session in bytes_used(), without its replies.
 inline constexpr size_t kSessionBytes = 256;
@@ -64,8 +63,11 @@ struct Session {
 
 class SessionTable {
  public:
-  // `capacity`: at least 1, and the same on all replicas of the group.
-  explicit SessionTable(size_t capacity = limits::kMaxSessions) : capacity_(capacity) {}
+  explicit SessionTable(const Tuning& tuning = {})
+      : capacity_(tuning.max_sessions),
+        max_replies_(tuning.session_replies),
+        max_bytes_(tuning.session_bytes),
+        idle_ms_(tuning.session_idle / 1ms) {}
   size_t capacity() const { return capacity_; }
 
   // True if session `id` was certainly never in this table, so that open() may add it.
@@ -126,6 +128,7 @@ class SessionTable {
 
  private:
   using Sessions = std::map<uint64_t, Session>;
+  bool idle_too_long(int64_t last_used_ms, int64_t now_ms) const { return now_ms - last_used_ms >= idle_ms_; }
   Session* find(SessionId id, int64_t now_ms);
   void note_use(SessionId id, Session& session, uint64_t ack, int64_t now_ms);
   void touch(uint64_t id, Session& session, int64_t now_ms);
@@ -136,6 +139,9 @@ class SessionTable {
   static uint64_t digest_of(uint64_t id, const Session& session);
 
   size_t capacity_;
+  size_t max_replies_;
+  size_t max_bytes_;
+  int64_t idle_ms_;
   Sessions sessions_;
   std::set<std::pair<int64_t, uint64_t>> by_use_;  // (last use, id) of all sessions
   SessionId forgotten_;

@@ -14,10 +14,6 @@ using namespace protocol;
 
 namespace {
 
-// Expired keys and idle sessions removed per applied batch. Each command adds 2, so removal keeps up with insertion.
-constexpr size_t kSweptKeys = 256;
-constexpr size_t kSweptSessions = 64;
-
 // Capacities that a state machine keeps between entries. A node may have thousands of state machines.
 constexpr size_t kKeptReplyBufferBytes = 32 * limits::kKiB;
 constexpr size_t kKeptCommandArgs = 1024;
@@ -47,7 +43,7 @@ bool ends_unit(const CommandMeta& meta) { return !(meta.flags & kInTransaction) 
 }  // namespace
 
 StateMachine::StateMachine(std::shared_ptr<Cache> cache, ShardState shard)
-    : table_(std::move(cache)), sessions_(table_.cache()->tuning().max_sessions) {
+    : table_(std::move(cache)), sessions_(table_.cache()->tuning()) {
   CHECK(shard.valid());
   table_.shard = &shard_;
   set_shard(std::move(shard));
@@ -105,7 +101,8 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
   CHECK(index == applied_.next());
   if (!progress_) {
     // The digest of a shard map takes long, and its group has no keys for which an entry could wait.
-    progress_ = {.digest = map_.cluster() ? 0 : digest(), .keys_to_sweep = kSweptKeys + 2 * reader.commands()};
+    progress_ = {.digest = map_.cluster() ? 0 : digest(),
+                 .keys_to_sweep = table_.tuning->swept_keys + 2 * reader.commands()};
     table_.begin_entry(index, reader.header().log_time_ms);
     table_.collection_limit = reader.header().collection_limit_kib * limits::kKiB;
     table_.databases = reader.header().cluster_version >= kVersionWithDatabases ? limits::kDatabases : 1;
@@ -115,7 +112,8 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
   if (!progress_->has_begun) {
     if (!sweep_keys()) return {};
     progress_->has_begun = true;
-    if (sessions_.sweep(log_time_ms(), kSweptSessions + 2 * reader.commands()) > 0) reached(Probe::session_expired);
+    if (sessions_.sweep(log_time_ms(), table_.tuning->swept_sessions + 2 * reader.commands()) > 0)
+      reached(Probe::session_expired);
     if (reader.header().wall_time_ms > 0) table_.note_wall(reader.header().wall_time_ms);
     if (is_stale(reader)) {
       end_entry();
@@ -125,7 +123,7 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
     sink.begin(reader.header(), reader.commands());
   }
   for (size_t done = 0; done < progress_->position; ++done) reader.next(command_.meta, command_.args);
-  for (size_t prefetched = Prefetcher::is_long(reader, payload) ? 0 : SIZE_MAX;;) {
+  for (size_t prefetched = Prefetcher::is_long(table_, reader, payload) ? 0 : SIZE_MAX;;) {
     if (progress_->position >= prefetched) prefetched = progress_->position + prefetcher_.fetch_next(table_, reader);
     if (!reader.next(command_.meta, command_.args)) break;
     const size_t commands = apply_unit(reader, progress_->position, sink);
@@ -241,7 +239,7 @@ size_t StateMachine::apply_unit(BatchReader& reader, size_t position, ReplySink&
   std::string replies;
   size_t commands = execute_unit(reader, position, sink, &replies);
   if (commands == 0) return 0;  // admit() has changed nothing that it would not change again
-  if (replies.size() > kMaxKeptBytes) replies = kNoReplies;
+  if (replies.size() > table_.tuning->kept_reply_bytes) replies = kNoReplies;
   sessions_.keep(meta.session, meta.sequence, slot, std::move(replies));
   return commands;
 }
@@ -293,7 +291,7 @@ size_t StateMachine::execute_unit(BatchReader& reader, size_t position, ReplySin
   for (;;) {
     const size_t at = position + reply_ends_.size();
     const bool transaction = (command_.meta.flags & kInTransaction) != 0;
-    execute(command_.args, at, transaction, !is_heard || reply_.size() > limits::kMaxReplyBytes,
+    execute(command_.args, at, transaction, !is_heard || reply_.size() > table_.tuning->reply_bytes,
             {id_at(at), sink, reply_});
     reply_ends_.push_back(reply_.size());
     if (ends_unit(command_.meta)) break;
@@ -316,7 +314,7 @@ size_t StateMachine::execute_unit(BatchReader& reader, size_t position, ReplySin
   size_t begin = 0;
   for (const size_t end : reply_ends_) {
     const std::string_view reply = std::string_view(reply_).substr(begin, end - begin);
-    if (kept != nullptr && kept->size() <= kMaxKeptBytes) Writer(*kept).blob(reply);
+    if (kept != nullptr && kept->size() <= table_.tuning->kept_reply_bytes) Writer(*kept).blob(reply);
     sink.reply(position++, Execution::kExecuted, reply);
     begin = end;
   }
@@ -347,7 +345,7 @@ void StateMachine::execute(Args args, size_t position, bool transaction, bool on
   unit_.permissions = command_.meta.permissions;
   const size_t begin = call.out.size();
   unit_.execute(*spec, args, call.out);
-  if (!drops_reply(begin, call.out.size() - begin)) return;
+  if (!drops_reply(begin, call.out.size() - begin, table_.tuning->reply_bytes)) return;
   call.out.resize(begin);
   put_error(call.out, kReplyDropped);
 }

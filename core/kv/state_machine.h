@@ -72,7 +72,7 @@ class StateMachine {
   static std::span<const CommandSpec> commands();
 
   // `shard`: initial shard state, which must be the same on all replicas of the group; by default the group waits for
-  // mneme.begin. So must be max_sessions, packed_fields and script_work in the cache's Tuning.
+  // mneme.begin. So must be the fields of the cache's Tuning that say so.
   explicit StateMachine(std::shared_ptr<Cache> cache, ShardState shard = {});
   StateMachine(const StateMachine&) = delete;
   StateMachine& operator=(const StateMachine&) = delete;

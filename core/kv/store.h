@@ -24,6 +24,7 @@
 
 #include "core/base/hash.h"
 #include "core/base/limits.h"
+#include "core/base/tuning.h"
 #include "core/kv/collection_view.h"
 #include "core/kv/events.h"
 #include "core/kv/shard_state.h"
@@ -100,6 +101,8 @@ class Store {
   uint64_t work = 0;  // see work.h; a command adds what it computes beyond reading and writing
 
   EventQueue* events = nullptr;  // null: nobody wants the events of this entry
+
+  const Tuning* tuning = nullptr;  // never null in a Table
 
   // The state machine sets the rest.
   const ShardState* shard = nullptr;

@@ -13,8 +13,6 @@ namespace mneme::node {
 
 namespace {
 
-// More fibers that write checkpoints would only compete for the same disk.
-constexpr int kCheckpointFibers = 2;
 // How often a split child without a leader starts an election.
 constexpr Duration kChildElectionPoll = 20ms;
 // The position after which the log of every split child begins, the same on all nodes.
@@ -145,7 +143,7 @@ void ReplicaManager::start(fiber::Scope& scope) {
   scope.spawn("log", [this] { return log_writer_->run(); });
   scope.spawn("segments", [this] { return log_writer_->run_segments(); });
   scope.spawn("replicas", [this] { return replica_scheduler_.run(); });
-  for (int i = 0; i < kCheckpointFibers; ++i)
+  for (size_t i = 0; i < env_.tuning.checkpoint_fibers; ++i)
     scope.spawn("checkpoints", [this] { return replica_scheduler_.run_checkpoints(); });
   scope.spawn("compactions", [this] { return replica_scheduler_.run_compactions(); });
   scope.spawn("warming", [this] { replica_scheduler_.run_warming(); });

@@ -40,9 +40,8 @@ Result<void> apply_entry(kv::StateMachine& machine, const raft::Entry& entry, kv
 }
 
 size_t Applier::prefetch(const std::deque<raft::Entry>& entries) {
-  constexpr size_t kMostEntries = 64;
   size_t count = 0;
-  for (bool room = true; count < std::min(entries.size(), kMostEntries) && room; ++count)
+  for (bool room = true; count < std::min(entries.size(), env_.tuning.prefetched_keys) && room; ++count)
     if (entries[count].kind == raft::EntryKind::kData)
       room = prefetcher_.add(machine_->table(), *entries[count].payload);
   prefetcher_.finish();
@@ -101,12 +100,12 @@ void Applier::stale(const kv::BatchHeader& header, size_t commands) {
 }
 
 void Applier::published(const kv::Publication& publication) {
-  if (!replying_ || published_bytes_ > limits::kMaxPublishedBytes) return;
+  if (!replying_ || published_bytes_ > env_.tuning.published_bytes) return;
   published_bytes_ += sizeof(Published) + publication.channel.size() + publication.message.size();
-  if (published_bytes_ > limits::kMaxPublishedBytes)
+  if (published_bytes_ > env_.tuning.published_bytes)
     return env::log(env_.trace, env::Level::kWarn, "replica",
                     "dropped messages: the scripts of one batch published more than {} bytes",
-                    limits::kMaxPublishedBytes);
+                    env_.tuning.published_bytes);
   published_.push_back({std::string(publication.channel), std::string(publication.message), publication.is_sharded});
 }
 
@@ -117,9 +116,9 @@ void Applier::reply(size_t position, kv::Execution outcome, std::string_view rep
   request.text.clear();
   // A read changes nothing, so an error may replace its oversized reply. The reply of a write must be delivered,
   // but scripts can make up replies of any size.
-  if (reply_bytes_ > limits::kMaxReplyBytes && request.spec->is(kv::kRead))
+  if (reply_bytes_ > env_.tuning.reply_bytes && request.spec->is(kv::kRead))
     protocol::put_error(request.text, kv::kReplyTooLong);
-  else if (request.spec->is(kv::kScript) && kv::drops_reply(reply_bytes_, reply.size()))
+  else if (request.spec->is(kv::kScript) && kv::drops_reply(reply_bytes_, reply.size(), env_.tuning.reply_bytes))
     protocol::put_error(request.text, kv::kReplyDropped);
   else
     request.text = reply;

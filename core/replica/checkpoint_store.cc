@@ -108,7 +108,7 @@ Result<void> CheckpointStore::convert(env::File& file, uint64_t id, kv::StateMac
   env::log(env_.trace, env::Level::kNotice, "storage", "converting {} ({} MiB) to sorted files", path(id),
            TRY(file.size()) / limits::kMiB);
   kv::OldCheckpointReader reader(machine);
-  storage::Pace pace(env_.scheduler);
+  storage::Pace pace(env_);
   Bytes buffer(kReadBytes);
   for (uint64_t offset = 0;;) {
     auto got = env::read_up_to(file, offset, buffer);

@@ -12,10 +12,6 @@ namespace mneme::replica {
 
 namespace {
 
-// However small the cache is, a replica may have so much in runs in memory, and so much of covered entries.
-constexpr size_t kLeastShare = 64 * limits::kKiB;
-// Deletions from a smaller checkpoint cause no checkpoint of their own.
-constexpr uint64_t kLeastFreedBytes = 4 * limits::kMiB;
 constexpr Duration kSlowestCheckpoint = 1s;  // upper bound of the pause that Site::kSlowCheckpoint draws
 
 // About the size of the entry's record in the log.
@@ -71,10 +67,10 @@ bool Checkpointer::is_due() const {
   const kv::Table& table = applier_.machine().table();
   // Deletions take little log, but free disk space only after a checkpoint.
   const uint64_t saved = current_ && current_->content.summary ? current_->content.summary->entry_bytes : 0;
-  if (saved >= kLeastFreedBytes && table.totals().entry_bytes < saved / 2) return true;
+  if (saved >= env_.tuning.least_freed_bytes && table.totals().entry_bytes < saved / 2) return true;
   return (parent_ && !taking_) || applied_bytes_ >= config_.checkpoint_log_bytes ||
          table.cold_keys() >= env_.tuning.cold_keys ||
-         unsaved_bytes() >= std::max(3 * config_.checkpoint_log_bytes, kLeastShare);
+         unsaved_bytes() >= std::max(3 * config_.checkpoint_log_bytes, env_.tuning.least_share_bytes);
 }
 
 size_t Checkpointer::unsaved_bytes() const {
@@ -85,7 +81,8 @@ size_t Checkpointer::unsaved_bytes() const {
 bool Checkpointer::is_behind() const {
   if (!(taking_ || asked_) || failing_ || is_pinned()) return false;
   const kv::Cache& cache = *storage_.cache;
-  return *cache.run_bytes() > std::max(std::min(cache.limit / 3, env_.tuning.unsaved_bytes), kLeastShare);
+  return *cache.run_bytes() >
+         std::max(std::min(cache.limit / 3, env_.tuning.unsaved_bytes), env_.tuning.least_share_bytes);
 }
 
 void Checkpointer::ask() {
@@ -280,7 +277,8 @@ void Checkpointer::forget_covered(const raft::LogPosition& position) {
   const bool is_alone = raft_.memberships().now().members().size() == 1;
   const uint64_t keep =
       env_.random.rarely(Site::kEagerCompact, position.index.value) || is_alone ? 0 : config_.keep_entries;
-  const size_t keep_bytes = std::min(config_.checkpoint_log_bytes, std::max(storage_.cache->limit / 32, kLeastShare));
+  const size_t keep_bytes =
+      std::min(config_.checkpoint_log_bytes, std::max(storage_.cache->limit / 32, env_.tuning.least_share_bytes));
   raft_.compact(last_to_forget(raft_, position.index, keep, keep_bytes, kept_bytes_));
 }
 

@@ -8,10 +8,8 @@ namespace mneme::replica {
 
 namespace {
 constexpr Duration kPauseAfterFailedJob = 100ms;
-// The jobs that run at once may hold a quarter of the cache's limit, or this much.
-constexpr size_t kLeastLoadingBytes = 8 * limits::kMiB;
 
-size_t loading_bytes(const kv::Cache& cache) { return std::max(cache.limit / 4, kLeastLoadingBytes); }
+size_t loading_bytes(const kv::Cache& cache) { return std::max(cache.limit / 4, cache.tuning().loading_bytes); }
 }  // namespace
 
 Loader::Loader(Env& env, std::function<void()> loaded)
@@ -49,7 +47,7 @@ void Loader::add_fiber(Queue& queue) {
 
 Result<void> Loader::work(Queue& queue) {
   queue.has_new_fiber = false;
-  storage::Pace pace(env_.scheduler);
+  storage::Pace pace(env_);
   while (!queue.tasks.empty()) {
     env_.scheduler.throw_if_cancelled();
     Task task = std::move(queue.tasks.front());

@@ -17,7 +17,7 @@ bool LogTruncator::is_long() const {
   const wal::Log& log = log_.log();
   const uint64_t segments = log.segments().size();
   if (segments > 1 && env_.random.rarely(Site::kEagerRewrite, log.segments().back().number)) return true;
-  return segments > kLongSegments && log.bytes() > kLongTimes * log.needed_bytes();
+  return segments > env_.tuning.long_log_segments && log.bytes() > kLongTimes * log.needed_bytes();
 }
 
 Result<void> LogTruncator::shorten() {

@@ -6,9 +6,9 @@
 //
 // Each time a segment begins and the log is too long, LogTruncator goes through the groups that need the oldest
 // segment, one at a time (Checkpointer::leave_old_segments()). A group that needs few bytes appends its entries again
-// at the end of the log; a group that needs many takes a checkpoint. So the log stays within kLongSegments segments, or
-// within kLongTimes times the bytes that its groups need, whichever is more. Entries appended again take at most about
-// as many bytes as everything else.
+// at the end of the log; a group that needs many takes a checkpoint. So the log stays within Tuning::long_log_segments,
+// or within kLongTimes times the bytes that its groups need, whichever is more. Entries appended again take at most
+// about as many bytes as everything else.
 #pragma once
 
 #include <functional>
@@ -22,9 +22,8 @@ namespace mneme::replica {
 
 class LogTruncator {
  public:
-  // The log is too long if it has more than kLongSegments segments, and more than kLongTimes times the bytes that its
-  // groups need.
-  static constexpr size_t kLongSegments = 4;
+  // The log is too long if it has more than Tuning::long_log_segments, and more than kLongTimes times the bytes that
+  // its groups need.
   static constexpr uint64_t kLongTimes = 2;
   // A group appends its entries again if they take less than 1/kLittleShare of a segment.
   static constexpr uint64_t kLittleShare = 4;

@@ -31,7 +31,7 @@ Read Replica::answer_reads(Call& call) {
     if (stop != Read::kDone && request.spec->lists()) break;
     request.text.clear();
     Read read = Read::kDone;
-    if (reply_bytes > limits::kMaxReplyBytes) {
+    if (reply_bytes > env_.tuning.reply_bytes) {
       protocol::put_error(request.text, kv::kReplyTooLong);
     } else {
       const kv::StateMachine::ReadOptions options{reads.now_ms, mix(mix(calls_.contexts()) + position), position,

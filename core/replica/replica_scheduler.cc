@@ -104,7 +104,7 @@ void ReplicaScheduler::run_warming() {
     const std::shared_ptr<Replica> replica = warmings_.take().shared_from_this();
     replica->listed_for_warming_ = false;
     const std::shared_ptr<kv::StateMachine> machine = replica->applier_.shared_machine();
-    storage::Pace pace(env_.scheduler);
+    storage::Pace pace(env_);
     auto warmed = kv::warm_up(machine->table(), pace, [&] {
       env_.scheduler.throw_if_cancelled();
       // Clients wait for the replay of the log, so that comes first.

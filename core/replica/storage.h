@@ -39,7 +39,7 @@ class Storage {
     reviewed_growth_ = growth();
   }
   // For a flush or a compaction.
-  storage::Pace pace() const { return storage::Pace(env_.scheduler, &cache->counts.applied_bytes); }
+  storage::Pace pace() const { return storage::Pace(env_, &cache->counts.applied_bytes); }
 
   storage::FileStore files;
   const std::shared_ptr<kv::Cache> cache;

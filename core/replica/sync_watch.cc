@@ -23,7 +23,7 @@ void SyncWatch::end(const Result<void>& result, size_t bytes) {
   if (on_sync) on_sync(taken);
   if (taken < kSlow) return;
   ++slow_syncs_;
-  slow_until_ = now + kCalm;
+  slow_until_ = now + calm_;
   if (slow_alarm_.raise(now))
     env::log(trace_, env::Level::kWarn, "wal", "slow disk: a sync of the log took {} ms", taken / 1ms);
 }
@@ -35,7 +35,7 @@ void SyncWatch::review() {
              pending() / 1ms);
   else if (slowest(now) == 0s && slow_alarm_.clear())
     env::log(trace_, env::Level::kNotice, "wal", "the disk is no longer slow: no sync has taken {} ms for {} s",
-             kSlow / 1ms, kCalm / 1s);
+             kSlow / 1ms, calm_ / 1s);
 }
 
 }  // namespace mneme::replica

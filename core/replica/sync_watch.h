@@ -4,8 +4,8 @@
 //   auto appended = log.append(batch);   // may hang; other fibers see that in pending() and slowest()
 //   watch.end(appended, bytes);
 //
-// The disk is slow from the moment when a sync has taken kSlow until no sync has been slow for kCalm. SyncWatch has no
-// timer: a hanging sync and the recovery are logged by the next call of review().
+// The disk is slow from the moment when a sync has taken kSlow until no sync has been slow for Tuning::slow_disk_calm.
+// SyncWatch has no timer: a hanging sync and the recovery are logged by the next call of review().
 #pragma once
 
 #include <functional>
@@ -13,6 +13,7 @@
 
 #include "core/base/alarm.h"
 #include "core/base/histogram.h"
+#include "core/base/tuning.h"
 #include "core/env/env.h"
 
 namespace mneme::replica {
@@ -20,9 +21,8 @@ namespace mneme::replica {
 class SyncWatch {
  public:
   static constexpr Duration kSlow = 500ms;
-  static constexpr Duration kCalm = 30s;
 
-  explicit SyncWatch(const Env& env) : clock_(env.clock), trace_(env.trace) {}
+  explicit SyncWatch(const Env& env) : clock_(env.clock), trace_(env.trace), calm_(env.tuning.slow_disk_calm) {}
 
   void begin() { begun_ = clock_.now(); }
   void end(const Result<void>& result, size_t bytes);
@@ -44,6 +44,7 @@ class SyncWatch {
  private:
   const env::Clock& clock_;
   env::Trace& trace_;
+  const Duration calm_;
   std::optional<Instant> begun_;
   Duration slowest_{0};  // valid until `slow_until_`
   Instant slow_until_{INT64_MIN};

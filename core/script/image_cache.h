@@ -19,7 +19,7 @@ struct CompiledScript {
 // A returned script is valid until the next add().
 class ImageCache {
  public:
-  static constexpr size_t kCapacityBytes = kMaxCompiledBytes;
+  explicit ImageCache(size_t capacity_bytes = kMaxCompiledBytes) : capacity_bytes_(capacity_bytes) {}
 
   const CompiledScript* find(std::string_view sha) {
     const auto found = by_sha_.find(sha);
@@ -28,10 +28,10 @@ class ImageCache {
     return &scripts_.front();
   }
 
-  // The script must be new, and fit into the empty cache.
+  // The script must be new. It is kept even if it exceeds the capacity.
   const CompiledScript* add(CompiledScript script) {
     bytes_ += script.image.size();
-    while (bytes_ > kCapacityBytes) {
+    while (bytes_ > capacity_bytes_ && !scripts_.empty()) {
       bytes_ -= scripts_.back().image.size();
       by_sha_.erase(scripts_.back().sha);
       scripts_.pop_back();
@@ -44,6 +44,7 @@ class ImageCache {
   size_t bytes() const { return bytes_; }
 
  private:
+  size_t capacity_bytes_;
   std::list<CompiledScript> scripts_;  // the most recently used first
   std::map<std::string_view, std::list<CompiledScript>::iterator> by_sha_;
   size_t bytes_ = 0;

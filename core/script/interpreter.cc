@@ -81,7 +81,7 @@ int append_bytecode(lua_State*, const void* bytes, size_t size, void* bytecode) 
 
 class Interpreter::Engine {
  public:
-  Engine() {
+  explicit Engine(size_t cache_bytes) : cache_(cache_bytes) {
     const Stop stop = sandbox_.enter(kDefaultWork, [this](lua_State* lua) {
       open_standard(lua, state_.run);
       open_redis(lua, state_);
@@ -158,11 +158,12 @@ class Interpreter::Engine {
 };
 
 Interpreter::Interpreter() : Interpreter(kDefaultWork) {}
-Interpreter::Interpreter(uint64_t work) : work_(work) {}
+Interpreter::Interpreter(uint64_t work) : Interpreter(work, kMaxCompiledBytes) {}
+Interpreter::Interpreter(uint64_t work, size_t cache_bytes) : work_(work), cache_bytes_(cache_bytes) {}
 Interpreter::~Interpreter() = default;
 
 Interpreter::Engine& Interpreter::engine() {
-  if (!engine_) engine_ = std::make_unique<Engine>();
+  if (!engine_) engine_ = std::make_unique<Engine>(cache_bytes_);
   return *engine_;
 }
 

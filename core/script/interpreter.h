@@ -57,6 +57,7 @@ class Interpreter {
 
   Interpreter();
   explicit Interpreter(uint64_t work);  // all replicas must have the same budget
+  Interpreter(uint64_t work, size_t cache_bytes);
   ~Interpreter();
 
   // Returns nothing, and appends an error reply, if `source` is no valid script. Cheap for a script in the cache.
@@ -71,6 +72,7 @@ class Interpreter {
   Engine& engine();
 
   uint64_t work_;
+  size_t cache_bytes_;
   std::unique_ptr<Engine> engine_;
 };
 

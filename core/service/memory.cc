@@ -21,7 +21,6 @@ constexpr size_t kFixedMargin = 36 * limits::kMiB;
 constexpr size_t kUnmeasuredBytes = 22 * limits::kMiB;
 // Less is not worth a flush, however small the budget is.
 constexpr size_t kLeastUnsavedBytes = 2 * limits::kKiB;
-constexpr size_t kWorthResting = 4 * limits::kMiB;  // of unsaved bytes; see rest()
 constexpr size_t kCollectionShare = 4;
 
 // Begins with OOM, because clients know that prefix to mean that nothing was executed.
@@ -68,8 +67,9 @@ void flush_early(const Server& server) {
 bool rest(const Server& server) {
   bool is_done = true;
   for (const auto& [group, replica] : server.replicas.all()) {
-    if (replica->checkpointer().unsaved_bytes() >= kWorthResting) replica->checkpointer().ask();
-    is_done &= replica->checkpointer().unsaved_bytes() < kWorthResting && !replica->checkpointer().taking();
+    if (replica->checkpointer().unsaved_bytes() >= server.env.tuning.resting_bytes) replica->checkpointer().ask();
+    is_done &=
+        replica->checkpointer().unsaved_bytes() < server.env.tuning.resting_bytes && !replica->checkpointer().taking();
   }
   if (is_done && server.config.process_memory) server.config.process_memory(0, 1);
   return is_done;
@@ -163,7 +163,7 @@ Result<void> keep_memory_free(Server& server) {
       server.storage.ask_for_review();
     }
     const uint64_t before = applied;
-    const bool needs_rest = applied - rested_at >= kWorthResting;
+    const bool needs_rest = applied - rested_at >= server.env.tuning.resting_bytes;
     const Instant until = server.env.clock.now() +
                           (server.storage.is_short_of_space || needs_rest ? kShortReviewInterval : kReviewInterval);
     server.storage.wait_for_review(until);

@@ -13,7 +13,6 @@ namespace mneme::node {
 namespace {
 
 constexpr Duration kIdleInterval = 5s;
-constexpr uint64_t kCaughtUpEntries = 64;  // a learner this close to the leader's commit index may become a voter
 
 ReplicaId raft_id(const shard::Replica& replica) { return ReplicaId(replica.node, replica.generation); }
 
@@ -60,7 +59,7 @@ Result<void> Reconciler::keep_planning() {
     for (const shard::Proposal& proposal : plan.operations) {
       env::log(env_.trace, env::Level::kNotice, "shard", "{}", proposal.reason);
       proposals.push_back(proposal.command);
-      if (proposals.size() < kMaxToldAtOnce) continue;
+      if (proposals.size() < env_.tuning.map_commands) continue;
       tell_and_log(proposals, 2 * config_.election_timeout);
       proposals.clear();
     }
@@ -110,7 +109,7 @@ shard::Plan Reconciler::plan(NodeId preferred) const {
     // A node that this process has never heard of may have been dead for long.
     liveness.push_back({id, liveness_.is_heard(id) ? 0 : std::max(silent_ms, options.suspect_after_ms + 1)});
   }
-  options.max_pending = shard::pending_for(liveness.size());
+  options.max_pending = std::min(shard::pending_for(liveness.size()), env_.tuning.pending_operations);
   options.lost_after_ms = static_cast<uint64_t>(config_.lost_after / 1ms);
   options.split_bytes = config_.split_bytes;
   options.split_writes_per_second = config_.split_writes_per_second;
@@ -173,7 +172,7 @@ void Reconciler::carry_out(replica::Replica& replica, const shard::Shard& shard)
 // True if the learner could vote now: its node is not silent, and its log has nearly all committed entries.
 bool Reconciler::is_ready(const replica::Replica& replica, const shard::Replica& learner) const {
   const LogIndex match = replica.raft().match_index(raft_id(learner));
-  return match && match.value + kCaughtUpEntries >= replica.raft().status().commit.value &&
+  return match && match.value + env_.tuning.caught_up_entries >= replica.raft().status().commit.value &&
          liveness_.silent_for(learner.node) < config_.election_timeout;
 }
 

@@ -60,8 +60,6 @@ class Reconciler {
     shard::Report confirmed;
   };
 
-  static constexpr size_t kMaxToldAtOnce = 64;  // commands in one batch to the map
-
   // reconciler.cc
   static bool is_busy(const replica::Replica& replica, const shard::Shard& shard);
   void wait(bool busy, uint64_t version);

@@ -13,8 +13,6 @@ namespace mneme::node {
 
 namespace {
 
-constexpr uint64_t kNoticeableBytes = 1 << 20;
-
 shard::Configuration shard_configuration(const raft::Configuration& raft) {
   shard::Configuration out;
   auto role = [&](ReplicaId id) {
@@ -89,7 +87,7 @@ bool Reconciler::worth_telling(const shard::Report& report, const shard::Shard& 
   if (report.epoch != known.epoch || report.term != known.term || report.leader != known.leader)
     return told.number == 0 || since >= env_.tuning.report_repeat;
   const shard::Report& newest = told.confirmed.number > known.number ? told.confirmed : known;
-  const uint64_t noticeable_bytes = std::min(kNoticeableBytes, config_.split_bytes / 8);
+  const uint64_t noticeable_bytes = std::min(env_.tuning.noticeable_bytes, config_.split_bytes / 8);
   const bool unconfirmed = told.number > newest.number;  // the map may or may not have the last report
   return since >= env_.tuning.size_interval && (unconfirmed || differs(report.bytes, newest.bytes, noticeable_bytes) ||
                                                 differs(report.writes_per_second, newest.writes_per_second, 100));
@@ -143,7 +141,7 @@ std::vector<shard::Command> Reconciler::news(bool& busy) {
   if (const shard::Node* own = map->node(identity_.node); own && own->state == shard::NodeState::kJoining)
     news.push_back(shard::NodeUp{identity_.node, identity_.incarnation});
   for (const auto& [group, replica] : replicas_.all()) {
-    if (news.size() >= kMaxToldAtOnce) break;
+    if (news.size() >= env_.tuning.map_commands) break;
     if (replica->raft().status().role != raft::Role::kLeader) continue;
     const shard::Shard* shard = map->shard(group);
     busy |= !shard || is_busy(*replica, *shard);

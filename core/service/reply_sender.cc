@@ -9,13 +9,6 @@
 
 namespace mneme::node {
 
-namespace {
-
-// Bytes per write: small, so that a client that reads a long reply slowly still shows progress.
-constexpr size_t kPieceBytes = 64 * limits::kKiB;
-
-}  // namespace
-
 bool ReplySender::send(fiber::Scope& scope, std::string& replies) {
   if (closed_) return false;
   server_.stats.sent.add(replies.size());
@@ -25,7 +18,7 @@ bool ReplySender::send(fiber::Scope& scope, std::string& replies) {
     auto sent = queued ? size_t{0} : stream_.write_some(as_bytes(replies));
     if (!sent) return false;
     if (*sent == replies.size()) {
-      reuse(replies, kPieceBytes);
+      reuse(replies, server_.env.tuning.reply_piece_bytes);
       return true;
     }
     begin_ = *sent;
@@ -70,7 +63,8 @@ void ReplySender::finish() {
 void ReplySender::write_queue() {
   while (!queue_.empty()) {
     const std::string& first = queue_.front();
-    const ByteView piece = as_bytes(first).subspan(begin_, std::min(kPieceBytes, first.size() - begin_));
+    const ByteView piece =
+        as_bytes(first).subspan(begin_, std::min(server_.env.tuning.reply_piece_bytes, first.size() - begin_));
     if (!stream_.write(piece)) {
       closed_ = true;
       break;

@@ -107,7 +107,7 @@ RespSession::AfterBatch RespSession::fill_batch() {
   need_ = 0;
   // `out_` has replies if dispatch() has executed a part of the batch early.
   while (requests_.size() < server_.env.tuning.batch_commands && batch_bytes_ < server_.env.tuning.batch_bytes &&
-         reply_bytes_ < kFullBatchReplyBytes && out_.empty()) {
+         reply_bytes_ < server_.env.tuning.batch_reply_bytes && out_.empty()) {
     parser_.restrict(server_.must_authenticate(client_));
     auto step = parser_.next(std::string_view(buffer_).substr(consumed_));
     consumed_ += step.consumed;

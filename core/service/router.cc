@@ -198,7 +198,7 @@ void Router::scan(Request& request, Instant deadline) {
     request.settle(Outcome::kDone, {});
     protocol::put_error(request.text, error);
   };
-  auto scan = Scan::open(request.args());
+  auto scan = Scan::open(request.args(), env_.tuning.scan_asks);
   if (!scan) return refuse(scan.error().message);
   const ShardFilter covers = shards_covered_by(*request.spec);
   Backoff backoff;

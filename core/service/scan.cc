@@ -23,8 +23,9 @@ uint16_t end_of_range(const shard::Shard& owner, uint16_t slot) {
 
 }  // namespace
 
-Result<Scan> Scan::open(kv::Args args) {
+Result<Scan> Scan::open(kv::Args args, size_t max_asks) {
   Scan scan;
+  scan.asks_left_ = max_asks;
   scan.cursor_ = TRY(parse_scan_cursor(args[1]));
   scan.options_ = args.subspan(2);
   kv::ScanOptions options;
@@ -80,9 +81,9 @@ Result<void> Scan::take(std::string_view reply) {
     return fail(ErrorCode::kCorrupt, fmt::format("a shard's reply to a scan is malformed: {}", taken.error().message));
   }
   cursor_ = *taken;
-  ++asks_;
+  --asks_left_;
   // A shard that has more keys has looked at as many as the client wants.
-  enough_ = cursor_.position != 0 || asks_ == kMaxScanAsks;
+  enough_ = cursor_.position != 0 || asks_left_ == 0;
   return {};
 }
 

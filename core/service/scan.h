@@ -26,15 +26,13 @@
 #include <vector>
 
 #include "core/base/error.h"
+#include "core/base/tuning.h"
 #include "core/kv/command.h"
 #include "core/service/scan_cursor.h"
 #include "core/service/scatter.h"
 #include "core/shard/map.h"
 
 namespace mneme::node {
-
-// Requests to shards in one call of SCAN, if the shards have fewer keys than the client wants.
-inline constexpr size_t kMaxScanAsks = 8;
 
 class Scan {
  public:
@@ -46,10 +44,10 @@ class Scan {
 
   // `args`: a client's SCAN that passed CommandTable::check(); they outlive the scan. kInvalid: the message is the text
   // of an error reply.
-  static Result<Scan> open(kv::Args args);
+  static Result<Scan> open(kv::Args args, size_t max_asks = Tuning().scan_asks);
 
   // The next request to a shard. Nothing if answer() comes next: a shard has looked at as many keys as the client
-  // wants, the scan is complete, a shard has replied with an error, or kMaxScanAsks requests were answered. Skips the
+  // wants, the scan is complete, a shard has replied with an error, or `max_asks` requests were answered. Skips the
   // shards that `covers` excludes, but finishes a shard that the scan has begun. The cluster must be founded.
   std::optional<Ask> next(const shard::Map& map, const ShardFilter& covers = {});
   // Takes the canonical reply to the last request. kCorrupt: it is malformed, and nothing was taken.
@@ -63,7 +61,7 @@ class Scan {
   ScanCursor cursor_;
   kv::Args options_;
   uint16_t asked_end_ = 0;  // the last request was for the slots from cursor_.slot up to this one
-  size_t asks_ = 0;         // answered requests
+  size_t asks_left_ = 0;
   bool enough_ = false;
   std::string position_;  // cursor_ and asked_end_ in decimal, for words_
   std::string begin_;

@@ -112,7 +112,7 @@ struct Server {
   Census census{env.scheduler};
   std::optional<Instant> cross_slot_logged_at;
   Waiters waiters{env, config, identity, replicas, peers};
-  Subscriptions subscriptions{env.scheduler, env.trace, unsent_bytes};
+  Subscriptions subscriptions{env.scheduler, env.trace, env.tuning, unsent_bytes};
   PubSub pubsub{subscriptions, peers.broadcast};
   Notifier notifier{env, config, map, storage.cache->events, pubsub, peers.broadcast};
 };

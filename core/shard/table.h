@@ -72,6 +72,8 @@ class Table {
   };
   using Chunks = std::vector<Part>;
   static constexpr size_t kMaxChunk = 32;
+  // A small table has small chunks, so that a cluster of a few shards runs the same code as one of thousands.
+  size_t max_chunk() const { return std::clamp<size_t>(size_ / 2, 2, kMaxChunk); }
 
  public:
   class Iterator {
@@ -136,7 +138,7 @@ class Table {
     }
     chunk.insert(place, {id, Shared<Value>(std::move(value))});
     ++size_;
-    if (chunk.size() > kMaxChunk) split(at);
+    if (chunk.size() > max_chunk()) split(at);
   }
 
   // Calls changed(id, value) for each entry that is missing in `before` or has another value there, sorted by id.
@@ -178,7 +180,7 @@ class Table {
   // Adds an entry with the greatest id. Fills the last chunk completely, because new ids are usually the greatest.
   void append(Entry entry) {
     ++size_;
-    if (chunks_.empty() || chunks_.back().chunk->size() >= kMaxChunk) {
+    if (chunks_.empty() || chunks_.back().chunk->size() >= max_chunk()) {
       chunks_.emplace_back(Chunk{std::move(entry)});
       return;
     }
@@ -187,7 +189,7 @@ class Table {
   }
   void split(size_t at) {
     const Chunk whole = *chunks_[at].chunk;
-    const auto middle = whole.begin() + static_cast<std::ptrdiff_t>(kMaxChunk / 2);
+    const auto middle = whole.begin() + static_cast<std::ptrdiff_t>(whole.size() / 2);
     chunks_[at] = Part(Chunk(whole.begin(), middle));
     chunks_.insert(chunks_.begin() + static_cast<std::ptrdiff_t>(at) + 1, Part(Chunk(middle, whole.end())));
   }

@@ -9,7 +9,6 @@ namespace mneme::storage {
 
 namespace {
 
-constexpr size_t kMostMergedRuns = 16;  // of similar size; each has a read buffer
 // Runs below this share of a file's size count as equally large. Otherwise a replica with few writes would have many
 // tiers of tiny runs.
 constexpr uint64_t kTinyRunShare = 128;
@@ -111,6 +110,8 @@ void Compactor::begin_merge(const Version& version, size_t first, size_t end) {
 void Compactor::begin_merges(const Version& version, uint64_t live_bytes) {
   const std::vector<Run>& runs = version.runs;
   const uint64_t tiny = store_.tuning().file_bytes / kTinyRunShare;
+  const size_t least_runs = std::max<size_t>(store_.tuning().merge_runs, 2);
+  const size_t most_runs = std::max(store_.tuning().most_merged_runs, least_runs);
   const bool is_whole = runs.size() == 1 && runs[0].id == whole_run_id_ && live_bytes >= whole_live_bytes_;
   const uint64_t percent = is_short_of_space ? kMostStoredPercentIfShort : kMostStoredPercent;
   if (merges_.empty() && !is_whole && version.entry_bytes() > live_bytes * percent / 100 + tiny) {
@@ -123,11 +124,11 @@ void Compactor::begin_merges(const Version& version, uint64_t live_bytes) {
   for (size_t first = 0; first < runs.size(); ++first) {
     size_t end = first;
     for (uint64_t largest = std::max(tiny, runs[first].entry_bytes());
-         end < runs.size() && end - first < kMostMergedRuns && !is_merging(runs[end]) &&
+         end < runs.size() && end - first < most_runs && !is_merging(runs[end]) &&
          runs[end].entry_bytes() <= 2 * largest;
          ++end)
       largest = std::max(largest, runs[end].entry_bytes());
-    if (end - first >= std::max<size_t>(store_.tuning().merge_runs, 2)) begin_merge(version, first, end);
+    if (end - first >= least_runs) begin_merge(version, first, end);
   }
 }
 

@@ -8,8 +8,8 @@
 #include <cstdint>
 #include <utility>
 
-#include "core/base/limits.h"
-#include "core/fiber/fiber.h"
+#include "core/base/tuning.h"
+#include "core/env/env.h"
 
 namespace mneme::storage {
 
@@ -17,8 +17,11 @@ class Pace {
  public:
   Pace() = default;  // never yields
   // `applied_bytes`: a counter that only grows, and outlives the Pace; null: all slices are short.
-  explicit Pace(fiber::Scheduler& scheduler, const uint64_t* applied_bytes = nullptr)
-      : scheduler_(&scheduler), applied_bytes_(applied_bytes), seen_(applied_bytes != nullptr ? *applied_bytes : 0) {}
+  explicit Pace(const Env& env, const uint64_t* applied_bytes = nullptr)
+      : scheduler_(&env.scheduler),
+        applied_bytes_(applied_bytes),
+        seen_(applied_bytes != nullptr ? *applied_bytes : 0),
+        short_slice_(env.tuning.slice_bytes) {}
 
   // Counts the work for one entry of this size. May suspend, and may throw Cancelled.
   void spend(size_t bytes) {
@@ -28,24 +31,25 @@ class Pace {
 
  private:
   static constexpr size_t kEntryCost = 64;
-  static constexpr uint64_t kShortSlice = 64 * limits::kKiB;  // about 0.1 ms
-  static constexpr uint64_t kLongSlice = 2 * limits::kMiB;
+  static constexpr uint64_t kLongSliceFactor = 32;  // times a short slice
   static constexpr uint64_t kBytesPerAppliedByte = 6;
 
   void end_slice() {
-    credit_ = kShortSlice;
+    credit_ = static_cast<int64_t>(short_slice_);
     if (scheduler_ == nullptr) return;
     scheduler_->yield();
     scheduler_->throw_if_cancelled();
     if (applied_bytes_ == nullptr) return;
     const uint64_t applied = *applied_bytes_ - std::exchange(seen_, *applied_bytes_);
-    credit_ = static_cast<int64_t>(std::min(kShortSlice + kBytesPerAppliedByte * applied, kLongSlice));
+    credit_ =
+        static_cast<int64_t>(std::min(short_slice_ + kBytesPerAppliedByte * applied, kLongSliceFactor * short_slice_));
   }
 
   fiber::Scheduler* scheduler_ = nullptr;
   const uint64_t* applied_bytes_ = nullptr;
   uint64_t seen_ = 0;  // *applied_bytes_ when the slice began
-  int64_t credit_ = kShortSlice;
+  uint64_t short_slice_ = Tuning().slice_bytes;
+  int64_t credit_ = static_cast<int64_t>(short_slice_);
 };
 
 }  // namespace mneme::storage

@@ -72,6 +72,7 @@ class SortedFile : public std::enable_shared_from_this<SortedFile> {
   // For cursors. `keep`: the page stays in memory.
   Result<std::shared_ptr<const Page>> index_page(size_t number, bool keep);
   Result<void> read(BlockPlace place, std::string& into);
+  const Tuning& tuning() const { return store_.tuning(); }
   // Verifies a data block, whose bytes are `stored`, and returns its entries. They are in `stored` or `buffer`.
   Result<std::string_view> entries_of(std::string_view stored, uint64_t offset, std::string& buffer);
   // Marks the file as damaged, and returns the error. Does not suspend.

@@ -7,9 +7,6 @@ namespace mneme::storage {
 
 namespace {
 
-// After a seek a cursor reads one block, and then twice as much each time, up to this size.
-constexpr uint64_t kMostReadAhead = 128 * limits::kKiB;
-
 class RunCursor final : public Cursor {
  public:
   explicit RunCursor(Run run) : run_(std::move(run)) {}
@@ -49,7 +46,7 @@ class RunCursor final : public Cursor {
 
   // Reads the current block, and some that follow it in the same index page.
   Result<void> read_ahead() {
-    const uint64_t most = std::min(2 * read_.size, kMostReadAhead);
+    const uint64_t most = std::min(2 * read_.size, file().tuning().read_ahead_bytes);
     const std::vector<Page::Block>& blocks = page_->blocks;
     read_ = blocks[block_].place;
     for (size_t next = block_ + 1; next < blocks.size() && blocks[next].place.end() - read_.offset <= most; ++next)

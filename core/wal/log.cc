@@ -212,7 +212,7 @@ Result<void> Log::prepare() {
     }
     Log& log;
   } preparing(*this);
-  auto file = create_segment(env_.disk, options_.directory, segments_.back().number + 1, options_.segment_bytes);
+  auto file = create_segment(env_, options_.directory, segments_.back().number + 1, options_.segment_bytes);
   if (!file) {
     if (file.error().code == ErrorCode::kNoSpace) env_.trace.reached(Probe::disk_full_met);
     return std::unexpected(std::move(file).error());

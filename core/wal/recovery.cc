@@ -242,7 +242,7 @@ struct Recovery {
     header.previous_hash = log.previous_hash_;
     header.void_segment = void_segment;
     header.void_offset = void_offset;
-    log.file_ = TRY(create_segment(env.disk, log.options_.directory, number, header.segment_bytes));
+    log.file_ = TRY(create_segment(env, log.options_.directory, number, header.segment_bytes));
     const SegmentStart start = start_segment(header, summary, log.table_.summary_records());
     TRY(log.file_->write_and_sync(0, start.bytes));
     segments.push_back({.number = number, .decoded = {.header = header}});

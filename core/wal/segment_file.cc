@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/check.h"
+#include "core/base/tuning.h"
 
 namespace mneme::wal {
 
@@ -35,12 +36,12 @@ Result<void> read_around_errors(env::File& file, uint64_t offset, std::span<uint
   return {};
 }
 
-Result<void> create_filled(env::Disk& disk, const std::string& directory, env::File& file, uint64_t bytes) {
-  for (uint64_t at = 0; at < bytes; at += limits::kWritebackBytes) {
-    TRY(fill_with_zeros(file, at, std::min<uint64_t>(at + limits::kWritebackBytes, bytes)));
+Result<void> create_filled(const Env& env, const std::string& directory, env::File& file, uint64_t bytes) {
+  for (uint64_t at = 0; at < bytes; at += env.tuning.segment_fill_bytes) {
+    TRY(fill_with_zeros(file, at, std::min<uint64_t>(at + env.tuning.segment_fill_bytes, bytes)));
     TRY(file.sync());
   }
-  return disk.sync_dir(directory);
+  return env.disk.sync_dir(directory);
 }
 
 }  // namespace
@@ -89,19 +90,19 @@ Result<void> fill_with_zeros(env::File& file, uint64_t begin, uint64_t end) {
   return {};
 }
 
-Result<std::unique_ptr<env::File>> create_segment(env::Disk& disk, const std::string& directory, uint64_t segment,
+Result<std::unique_ptr<env::File>> create_segment(const Env& env, const std::string& directory, uint64_t segment,
                                                   uint64_t bytes) {
   const std::string path = segment_path(directory, segment);
-  auto file = disk.open(path, env::OpenMode::kCreate);
+  auto file = env.disk.open(path, env::OpenMode::kCreate);
   if (!file && file.error().code == ErrorCode::kExists) {
-    TRY(disk.remove(path));
-    file = disk.open(path, env::OpenMode::kCreate);
+    TRY(env.disk.remove(path));
+    file = env.disk.open(path, env::OpenMode::kCreate);
   }
   if (!file) return file;
-  auto filled = create_filled(disk, directory, **file, bytes);
+  auto filled = create_filled(env, directory, **file, bytes);
   if (!filled) {
     file->reset();
-    if (filled.error().code == ErrorCode::kNoSpace) static_cast<void>(disk.remove(path));
+    if (filled.error().code == ErrorCode::kNoSpace) static_cast<void>(env.disk.remove(path));
     return fail(filled.error().code, fmt::format("{}: {}", path, filled.error().message));
   }
   return file;

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "core/env/disk.h"
+#include "core/env/env.h"
 #include "core/wal/format.h"
 #include "core/wal/scan.h"
 
@@ -24,7 +25,7 @@ Result<LoadedSegment> load_segment(env::Disk& disk, const std::string& path, uin
 
 // Creates a segment file full of zeros and syncs the file and its directory. Replaces an existing file, which must
 // never have been begun. kNoSpace: the incomplete file is removed if possible. Suspends.
-Result<std::unique_ptr<env::File>> create_segment(env::Disk& disk, const std::string& directory, uint64_t segment,
+Result<std::unique_ptr<env::File>> create_segment(const Env& env, const std::string& directory, uint64_t segment,
                                                   uint64_t bytes);
 Result<void> fill_with_zeros(env::File& file, uint64_t begin, uint64_t end);
 

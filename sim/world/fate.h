@@ -59,7 +59,10 @@ enum class Choice : uint32_t {
 
 class Fate {
  public:
-  explicit Fate(uint64_t seed) : seed_(mix(seed + 0x9e3779b97f4a7c15u)), runtime_seed_(seed_) {}
+  explicit Fate(uint64_t seed) : seed_(mix(seed + 0x9e3779b97f4a7c15u)), runtime_seed_(seed_), number_(seed) {}
+
+  // The seed as it was given, for decisions that consecutive seeds divide among themselves.
+  uint64_t number() const { return number_; }
 
   // Makes all later decisions anew, except those about options, machines and the plan of faults and operations. `nth`
   // selects one of many ways to go on.
@@ -100,6 +103,7 @@ class Fate {
  private:
   uint64_t seed_;
   uint64_t runtime_seed_;  // of latencies, timers, the schedule and disk damage
+  uint64_t number_;
 };
 
 // Numbers the decisions about one thing, such as a connection, by time: by the window in which a decision is made, and

@@ -38,7 +38,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   static fiber::Scheduler scheduler;
   SilentTrace trace;
   const size_t unsent_bytes = 0;
-  Subscriptions subscriptions(scheduler, trace, unsent_bytes);
+  Subscriptions subscriptions(scheduler, trace, kRealTuning, unsent_bytes);
   if (const auto answer = answer_pubsub(subscriptions, body))
     require(answer->size() <= 2 * size && is_zero(as_bytes(*answer)), "a node without subscribers counts none");
   return 0;

@@ -59,13 +59,13 @@ void random_fields(Args args, Reading& reading, std::string& out, const FieldFor
 
   const auto wanted = static_cast<size_t>(std::abs(*count));
   const size_t returned = *count < 0 && size > 0 ? wanted : std::min(wanted, size);
-  if (returned > limits::kMaxReplyBytes / kLeastFieldBytes) return put_error(out, kReplyTooLong);
-  const size_t begin = out.size();
+  if (returned > reading.store.tuning->reply_bytes / kLeastFieldBytes) return put_error(out, kReplyTooLong);
+  const ReplyBound bound(reading, out);
   (with_values ? put_pairs : put_array)(out, returned);
   auto put = [&](FieldView field) {
     put_bulk(out, field.name);
     if (with_values) form.put_value(out, field.value);
-    return out.size() - begin <= limits::kMaxReplyBytes;
+    return bound.holds(out);
   };
   if (*count < 0) {
     for (size_t i = 0; i < returned && put(view->nth(mix(reading.pick + i) % size));) ++i;
@@ -75,7 +75,7 @@ void random_fields(Args args, Reading& reading, std::string& out, const FieldFor
     for (const size_t rank : distinct_ranks(returned, size, reading.pick))
       if (!put(view->nth(rank))) break;
   }
-  too_long(out, begin);
+  too_long(out, bound);
 }
 
 void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm& form) {
@@ -91,7 +91,7 @@ void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm&
   GlobBudget glob;
   std::string fields;
   size_t count = 0;
-  size_t left = std::min(static_cast<size_t>(options.count), kMaxScanItems);
+  size_t left = std::min(static_cast<size_t>(options.count), reading.store.tuning->scan_items);
   const uint64_t next = view->visit(*cursor, [&](FieldView field) {
     if (glob_matches(options.pattern, field.name, &glob)) {
       put_bulk(fields, field.name);
@@ -99,7 +99,7 @@ void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm&
       count += form.put_value != nullptr ? 2 : 1;
     }
     left -= left > 0 ? 1 : 0;
-    return left > 0 && fields.size() <= kEnoughScanBytes;
+    return left > 0 && fields.size() <= reading.store.tuning->scan_bytes;
   });
   reading.store.work += 4 * glob.steps;
   if (glob.is_spent()) return put_error(out, kPatternTooSlow);

@@ -26,11 +26,11 @@ void get_field(Args args, Reading& reading, std::string& out) {
 void get_fields(Args args, Reading& reading, std::string& out) {
   const auto hash = hash_of(args, reading, out);
   if (!hash) return;
-  const size_t begin = out.size();
+  const ReplyBound bound(reading, out);
   put_array(out, args.size() - 2);
   for (const std::string_view name : args.subspan(2)) {
     put_field_value(out, hash->find(name));
-    if (too_long(out, begin)) return;
+    if (too_long(out, bound)) return;
   }
 }
 
@@ -42,14 +42,14 @@ template <bool names, bool values>
 void list_fields(Args args, Reading& reading, std::string& out) {
   const auto hash = hash_of(args, reading, out);
   if (!hash) return;
-  const size_t begin = out.size();
+  const ReplyBound bound(reading, out);
   (names && values ? put_map : put_array)(out, hash->size());
   hash->visit(0, [&](FieldView field) {
     if (names) put_bulk(out, field.name);
     if (values) put_bulk(out, field.value);
-    return out.size() - begin <= limits::kMaxReplyBytes;
+    return bound.holds(out);
   });
-  too_long(out, begin);
+  too_long(out, bound);
 }
 
 constexpr FieldForm kHashForm{Type::kHash, "withvalues", put_bulk};

@@ -15,12 +15,14 @@ namespace {
 // Builds an array reply of bulk strings whose number is known only at the end.
 class ArrayReply {
  public:
+  explicit ArrayReply(const Listing& listing) : max_bytes_(listing.tuning->reply_bytes) {}
+
   void add(std::string_view bytes) {
     put_bulk(items_, bytes);
     ++count_;
   }
   size_t bytes() const { return items_.size(); }
-  bool too_long() const { return bytes() > limits::kMaxReplyBytes; }
+  bool too_long() const { return bytes() > max_bytes_; }
   void write(std::string& out) const {
     if (too_long()) return put_error(out, kReplyTooLong);
     put_array(out, count_);
@@ -29,11 +31,12 @@ class ArrayReply {
 
  private:
   size_t count_ = 0;
+  size_t max_bytes_;
   std::string items_;
 };
 
 void list_keys(Args args, Listing& listing, std::string& out) {
-  ArrayReply reply;
+  ArrayReply reply(listing);
   GlobBudget glob;
   // Only the keys that begin as the pattern does can match.
   const std::string_view prefix = args[1].substr(0, args[1].find_first_of("*?[\\"));
@@ -74,7 +77,9 @@ class ScanPage {
     if (glob_matches(options_.pattern, entry.key, &glob_)) keys_.add(entry.key);
   }
 
-  bool full() const { return options_.count <= 0 || seen_ >= kMaxScanItems || keys_.bytes() > kEnoughScanBytes; }
+  bool full() const {
+    return options_.count <= 0 || seen_ >= listing_.tuning->scan_items || keys_.bytes() > listing_.tuning->scan_bytes;
+  }
 
   // Appends an array of two: the start of the next page (null: there is none), and the array of matching keys.
   void write(const std::optional<std::string>& next, std::string& out) const {
@@ -91,7 +96,7 @@ class ScanPage {
   int64_t end_ = 0;
   ScanOptions options_;  // `count`: keys that the page may still count
   size_t seen_ = 0;      // keys of all slots
-  ArrayReply keys_;
+  ArrayReply keys_{listing_};
   GlobBudget glob_;
 };
 
@@ -160,7 +165,7 @@ void range(Args args, Listing& listing, std::string& out) {
       return put_error(out, kSyntaxError);
     }
   }
-  ArrayReply reply;
+  ArrayReply reply(listing);
   listing.visit(args[1], [&](const KeyEntry& entry) {
     if (limit == 0 || (!end.empty() && !(entry.key < end) && !(prefix && entry.key.starts_with(end)))) return false;
     if (!is_string(entry.value.kind)) return true;
@@ -213,7 +218,7 @@ void list_keys_in_slot(Args args, Listing& listing, std::string& out) {
   if (!parse_integer(args[2]) || !count) return put_error(out, kNotAnInteger);
   auto slot = parse_slot(args[2]);
   if (!slot || *count < 0) return put_error(out, "ERR Invalid slot or number of keys");
-  ArrayReply reply;
+  ArrayReply reply(listing);
   if (uint64_t left = std::min(static_cast<uint64_t>(*count), listing.keys); left > 0) {
     listing.visit({}, [&](const KeyEntry& entry) {
       if (slot_of(entry.key) != *slot) return true;

@@ -70,9 +70,9 @@ void get_list_range(Args args, Reading& reading, std::string& out) {
   const auto list = collection_of(reading, args[1], Type::kList, out);
   if (!list) return;
   const Ranks ranks = range->ranks(list->size());
-  const size_t begin = out.size();
+  const ReplyBound bound(reading, out);
   put_array(out, ranks.size());
-  put_ranks(out, begin, *list, ranks, kLeftEnd, put_list_element);
+  put_ranks(out, bound, *list, ranks, kLeftEnd, put_list_element);
 }
 
 // The options of LPOS.
@@ -119,12 +119,12 @@ void find_in_list(Args args, Reading& reading, std::string& out) {
     if (++matches < first_wanted) return true;
     put_integer(indexes, static_cast<int64_t>(rank));
     ++returned;
-    return returned != search.count.value_or(1) && indexes.size() <= limits::kMaxReplyBytes;
+    return returned != search.count.value_or(1) && indexes.size() <= reading.store.tuning->reply_bytes;
   });
   if (!search.count && returned == 0) return put_null(out);
-  const size_t begin = out.size();
+  const ReplyBound bound(reading, out);
   if (search.count) put_array(out, returned);
-  too_long(out += indexes, begin);
+  too_long(out += indexes, bound);
 }
 
 template <Direction end, bool creates>

@@ -34,14 +34,14 @@ size_t values_of_index_range(Args args) {
   return range->ranks(INT64_MAX).size();
 }
 
-bool put_ranks(std::string& out, size_t begin, const CollectionView& view, Ranks ranks, Direction direction,
+bool put_ranks(std::string& out, ReplyBound bound, const CollectionView& view, Ranks ranks, Direction direction,
                PutField put) {
   const auto visitor = [&](FieldView field) {
     put(out, field);
-    return out.size() - begin <= limits::kMaxReplyBytes;
+    return bound.holds(out);
   };
   view.visit_ranks(ranks.begin, ranks.end, direction, std::cref(visitor));
-  return !too_long(out, begin);
+  return !too_long(out, bound);
 }
 
 void erase_ranks(Store& store, std::string_view key, CollectionView view, Ranks ranks) {
@@ -66,9 +66,9 @@ void notify_pop(Store& store, std::string_view key, Type type, Direction directi
 void pop_ranks(Store& store, std::string_view key, const CollectionView& view, Direction direction, size_t count,
                PopForm form, std::string& out) {
   const Ranks ranks = Ranks{0, view.size()}.part(direction, 0, count);
-  const size_t begin = out.size();
+  const ReplyBound bound(store, out);
   form.put_header(out, key, ranks.size());
-  if (!put_ranks(out, begin, view, ranks, direction, form.put_field) || ranks.size() == 0) return;
+  if (!put_ranks(out, bound, view, ranks, direction, form.put_field) || ranks.size() == 0) return;
   const Type type = view.type();
   erase_ranks(store, key, view, ranks);
   notify_pop(store, key, type, direction);

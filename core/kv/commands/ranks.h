@@ -46,8 +46,8 @@ size_t values_of_index_range(Args args);  // COMMAND key start stop
 using PutField = void (*)(std::string& out, FieldView field);
 inline void put_field_name(std::string& out, FieldView field) { protocol::put_bulk(out, field.name); }
 
-// Appends fields to the reply that begins at `begin`. False: the reply got too long, and an error has replaced it.
-bool put_ranks(std::string& out, size_t begin, const CollectionView& view, Ranks ranks, Direction direction,
+// Appends fields to a reply. False: the reply got too long, and an error has replaced it.
+bool put_ranks(std::string& out, ReplyBound bound, const CollectionView& view, Ranks ranks, Direction direction,
                PutField put);
 // `view` is that of `key`.
 void erase_ranks(Store& store, std::string_view key, CollectionView view, Ranks ranks);

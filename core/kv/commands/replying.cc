@@ -30,14 +30,14 @@ Result<std::optional<Value>> checked_string(const std::optional<Value>& found) {
   return found;
 }
 
-Result<void> check_reply_size(const std::string& out, size_t begin) {
-  if (out.size() - begin > limits::kMaxReplyBytes) return rejected(kReplyTooLong);
+Result<void> check_reply_size(const std::string& out, ReplyBound bound) {
+  if (!bound.holds(out)) return rejected(kReplyTooLong);
   return {};
 }
 
 Result<void> WorkLimit::spend(uint64_t work) {
   store_.work += work;
-  if (store_.work - before_ > limits::kMaxCommandWork)
+  if (store_.work - before_ > store_.tuning->command_work)
     return rejected("ERR command exceeds maximum allowed work, ask for less at once");
   return {};
 }

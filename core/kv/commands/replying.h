@@ -30,8 +30,8 @@ namespace mneme::kv {
 [[nodiscard]] Result<int64_t> checked_integer(std::string_view text, std::string_view error = kNotAnInteger);
 // Passes on the result of find(), unless the key has another type than string.
 [[nodiscard]] Result<std::optional<Value>> checked_string(const std::optional<Value>& found);
-// For loops that may append far more than a reply can have. The reply starts at `begin`.
-[[nodiscard]] Result<void> check_reply_size(const std::string& out, size_t begin);
+// For loops that may append far more than a reply can have.
+[[nodiscard]] Result<void> check_reply_size(const std::string& out, ReplyBound bound);
 
 // Bounds the work (core/kv/work.h) of a command that may read the same keys again and again.
 class WorkLimit {
@@ -51,12 +51,12 @@ void insert_header(std::string& out, size_t begin, void (*put)(std::string&, siz
 // `Source` is Reading or Store.
 template <auto function, class Source>
 void reply_with(Args args, Source& source, std::string& out) {
-  const size_t begin = out.size();
+  const ReplyBound bound(source, out);
   if (const Result<void> result = function(args, source, out); !result) {
-    out.resize(begin);
+    out.resize(bound.begin);
     protocol::put_error(out, result.error().message);
   }
-  too_long(out, begin);
+  too_long(out, bound);
 }
 
 template <auto function>

@@ -64,7 +64,7 @@ void eval_source(Args args, RunningUnit& unit, std::string& out) {
   if (!parse_invocation(args, invocation, out)) return;
   const auto traits = unit.table.cache()->interpreter().compile(sha, args[1], out);
   if (!traits) return;
-  unit.scripts.remember(sha, args[1]);
+  unit.scripts.remember(sha, args[1], unit.table.tuning->eval_script_bytes);
   run_script(invocation, *traits, read_only, unit, out);
 }
 
@@ -83,9 +83,9 @@ void eval_known(Args args, RunningUnit& unit, std::string& out) {
 void load_script(Args args, RunningUnit& unit, std::string& out) {
   const std::string sha = script::sha1_hex(args[2]);
   if (!unit.table.cache()->interpreter().compile(sha, args[2], out)) return;
-  if (unit.scripts.load(sha, args[2])) return put_bulk(out, sha);
+  if (unit.scripts.load(sha, args[2], unit.table.tuning->loaded_script_bytes)) return put_bulk(out, sha);
   put_error(out, fmt::format("ERR loaded scripts exceed {} bytes; remove them with SCRIPT FLUSH",
-                             limits::kMaxLoadedScriptBytes));
+                             unit.table.tuning->loaded_script_bytes));
 }
 
 void has_scripts(Args args, RunningUnit& unit, std::string& out) {

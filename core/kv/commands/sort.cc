@@ -123,7 +123,7 @@ class Sorter {
   Result<void> count_result(size_t bytes) {
     constexpr size_t kOverhead = 32;  // about what an element takes beyond its bytes
     if (options_.destination.empty()) {
-      if (result_bytes_ + bytes > limits::kMaxReplyBytes) return rejected(kReplyTooLong);
+      if (result_bytes_ + bytes > reading_.store.tuning->reply_bytes) return rejected(kReplyTooLong);
     } else {
       CollectionView list;
       list.bytes = result_bytes_;

@@ -23,12 +23,12 @@ void get(Args args, Reading& reading, std::string& out) { put_value_or_null(out,
 
 void get_many(Args args, Reading& reading, std::string& out) {
   const Args keys = args.subspan(1);
-  size_t begin = out.size();
+  const ReplyBound bound(reading, out);
   put_array(out, keys.size());
   for (std::string_view key : keys) {
     const std::optional<Value> value = reading.find(key);
     value&& is_string(value->kind) ? put_bulk(out, value->bytes) : put_null(out);
-    if (too_long(out, begin)) return;
+    if (too_long(out, bound)) return;
   }
 }
 

@@ -10,9 +10,6 @@ namespace mneme::kv {
 
 namespace {
 
-// Keys that warm_up() offers before it looks whether it should go on.
-constexpr size_t kWarmedAtOnce = 16 * limits::kKiB;
-
 // The elements of a collection may be in memory runs too: a hash that was written, evicted and renamed is dirty without
 // its fields.
 Result<std::unique_ptr<Fields>> read_fields(Table& table, const HashedKey& key, Type type, const CollectionHead& head,
@@ -72,7 +69,8 @@ Demand::ListCommand Demand::ListCommand::of(Table& table, const CommandSpec& spe
                   .now_ms = std::max(now_ms, table.log_time_ms()),
                   .pick = pick,
                   .first_expiry_ms = table.first_expiry_ms(),
-                  .keys = keys};
+                  .keys = keys,
+                  .tuning = table.tuning};
   return {position, std::get<ListFunction>(spec.execute), {args.begin(), args.end()}, std::move(listing)};
 }
 
@@ -102,7 +100,9 @@ std::vector<Demand::Job> Demand::take_jobs() {
 
 // The unit may not need the rest: a batch of reads answers its first requests and frees their keys, and a reply of too
 // many values is refused.
-bool Demand::has_loaded_enough() const { return loaded_bytes_ > std::min(limits::kMaxReplyBytes, cache_->limit / 4); }
+bool Demand::has_loaded_enough() const {
+  return loaded_bytes_ > std::min(cache_->tuning().reply_bytes, cache_->limit / 4);
+}
 
 Result<void> Demand::load_key(const Miss& miss, Table& table, storage::Pace& pace) {
   const HashedKey key(miss.key, miss.space);
@@ -145,7 +145,7 @@ Result<void> Demand::list(Listings& commands, storage::Pace& pace) {
     for (const auto& [position, earlier] : listed)
       earlier_bytes += position < command.position ? earlier.reply.size() : 0;
     // The unit has asked for the first command although it knew the earlier replies.
-    if (earlier_bytes > limits::kMaxReplyBytes && &command != &commands.front()) break;
+    if (earlier_bytes > cache_->tuning().reply_bytes && &command != &commands.front()) break;
     const std::vector<std::string_view> args(command.words.begin(), command.words.end());
     command.listing.pace = pace;
     std::string reply;
@@ -165,7 +165,7 @@ Result<void> warm_up(Table& table, storage::Pace& pace, const std::function<bool
     const std::shared_ptr<const storage::Version> files = table.files();
     const std::string start = *std::exchange(from, std::nullopt);
     if (table.is_resident()) break;
-    size_t left = kWarmedAtOnce;
+    size_t left = table.tuning->warmed_keys;
     TRY(visit_key_entries({.files = files}, Ownership(), kHeadEntries, start, pace, [&](const KeyEntry& entry) {
       if (!has_room()) return false;
       if (table.files() != files || left-- == 0) {

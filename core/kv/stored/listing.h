@@ -31,6 +31,7 @@ struct Listing {
   uint64_t keys = 0;            // of the database, or of the slot that the command names; includes expired ones
   storage::Pace pace;
   std::optional<Error> error;
+  const Tuning* tuning = &kRealTuning;
 
   // Each visitor returns false to stop.
   using Visitor = std::function<bool(const KeyEntry& entry)>;

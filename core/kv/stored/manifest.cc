@@ -122,7 +122,7 @@ Result<void> decode_tail(Reader& in, Summary& summary) {
   uint64_t index = 0;
   for (uint64_t left = read_varint(in); left > 0 && in.ok(); --left) {
     index += read_varint(in);
-    summary.watch_history.note_creation(LogIndex(index), in.u32());
+    summary.watch_history.note_creation(LogIndex(index), in.u32(), limits::kRememberedCreations);
   }
   if (in.at_end()) return {};
   const RestoreMark& mark = summary.restore_mark = RestoreMark::decode(in);

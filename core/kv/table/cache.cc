@@ -4,10 +4,6 @@
 
 namespace mneme::kv {
 
-namespace {
-constexpr ptrdiff_t kRecordsPerTidy = 8192;
-}  // namespace
-
 void Cache::pin(Pin pin) {
   PinCounts& counted = pins_[pin.key_hash];
   ++counted.all;
@@ -26,13 +22,14 @@ bool Cache::is_pinned(Pin pin) const {
 }
 
 bool Cache::tidy() {
+  const auto records = static_cast<ptrdiff_t>(tuning_.tidied_records);
   // While there is room, short steps matter more than free memory.
-  heap_.collect(bytes() <= limit ? kRecordsPerTidy / 8 : kRecordsPerTidy);
+  heap_.collect(bytes() <= limit ? (records + 7) / 8 : records);
   if (heap_.has_garbage()) return true;
   if (bytes() <= limit) return false;
   // A page saves a read for thousands of keys, so pages go only if they take most of the memory.
   if (files_ != nullptr) files_->evict_pages(limit / 2);
-  Table::Eviction eviction{.work = kRecordsPerTidy};
+  Table::Eviction eviction{.work = records};
   // The first round may only find that all records were used.
   for (size_t rounds = 0; bytes() > limit && eviction.work > 0 && rounds <= 2 * tables_.size() && !tables_.empty();) {
     if (!tables_.front()->evict(eviction)) {

@@ -29,7 +29,7 @@ class Cache {
  public:
   // `files` and `probes` may be null, and otherwise outlive the cache.
   explicit Cache(const Tuning& tuning = {}, storage::FileStore* files = nullptr, Probes* probes = nullptr)
-      : tuning_(tuning), files_(files), probes_(probes) {}
+      : events(tuning.event_bytes), tuning_(tuning), files_(files), probes_(probes) {}
 
   size_t limit = SIZE_MAX;  // for bytes(); the node lowers it by the memory that it needs otherwise
 
@@ -82,8 +82,8 @@ class Cache {
   const Tuning tuning_;
   storage::FileStore* files_;
   Probes* probes_;
-  Heap heap_;
-  script::Interpreter interpreter_{tuning_.script_work};
+  Heap heap_{tuning_};
+  script::Interpreter interpreter_{tuning_.script_work, tuning_.compiled_script_bytes};
   storage::Gauge run_bytes_ = std::make_shared<size_t>(0);
   std::list<Table*> tables_;  // eviction is at the first one
   std::map<uint64_t, PinCounts> pins_;

@@ -9,9 +9,7 @@ namespace mneme::kv {
 
 namespace {
 
-constexpr size_t kMostNodeItems = 64;
-constexpr size_t kFewNodeItems = 16;  // a node with fewer is joined with a neighbour
-constexpr size_t kLeafGrowth = 8;     // doubling would leave a third of the leaves' memory unused
+constexpr size_t kLeafGrowth = 8;  // doubling would leave a third of the leaves' memory unused
 
 template <class T>
 auto iterator_at(std::vector<T>& all, size_t at) {
@@ -122,18 +120,18 @@ Field* FieldTree::Node::exchange_in_leaf(Key key, Field* field) {
 }
 
 // May leave this node with too many or too few items, which its parent corrects.
-Field* FieldTree::Node::exchange(Key key, Field* field) {
+Field* FieldTree::Node::exchange(Key key, Field* field, size_t node_items) {
   if (is_leaf()) return exchange_in_leaf(key, field);
   size_t at = child_for(key);
-  Field* const old = children[at].exchange(key, field);
+  Field* const old = children[at].exchange(key, field, node_items);
   counts[at] += field != nullptr ? 1 : 0;
   counts[at] -= old != nullptr ? 1 : 0;
   items[at] = children[at].items.front();
-  if (children[at].items.size() < kFewNodeItems) {
+  if (children[at].items.size() < std::max<size_t>(node_items / 4, 2)) {
     at = std::min(at, children.size() - 2);
     join_children(at);
   }
-  if (children[at].items.size() > kMostNodeItems) split_child(at);
+  if (children[at].items.size() > node_items) split_child(at);
   return old;
 }
 
@@ -167,11 +165,11 @@ void FieldTree::Node::erase_child(size_t at) {
   counts.erase(iterator_at(counts, at));
 }
 
-Field* FieldTree::exchange(Key key, Field* field) {
-  Field* const old = root_.exchange(key, field);
+Field* FieldTree::exchange(Key key, Field* field, size_t node_items) {
+  Field* const old = root_.exchange(key, field, node_items);
   size_ += field != nullptr ? 1 : 0;
   size_ -= old != nullptr ? 1 : 0;
-  if (root_.items.size() > kMostNodeItems) {
+  if (root_.items.size() > node_items) {
     Node above{.items = {root_.items.front()}, .counts = {static_cast<uint32_t>(size_)}};
     above.children.push_back(std::move(root_));
     above.split_child(0);

@@ -50,7 +50,8 @@ class FieldTree {
   void visit(size_t begin, size_t end, Direction direction, Fn fn) const;
 
   // Gives the key the field `field`; null removes the key. Returns the earlier field; null: there was none.
-  Field* exchange(Key key, Field* field);
+  // A node with more than `node_items`, which is at least 4, is split; one with less than a quarter joins a neighbour.
+  Field* exchange(Key key, Field* field, size_t node_items);
   // Takes the tree apart: removes some items and returns them. Afterwards only this function and size() may be used.
   std::vector<Item> take_leaf();
 
@@ -65,7 +66,7 @@ class FieldTree {
     size_t place_of(Key key) const;
     size_t child_for(Key key) const;
     bool has_at(size_t place, Key key) const;
-    Field* exchange(Key key, Field* field);
+    Field* exchange(Key key, Field* field, size_t node_items);
     Field* exchange_in_leaf(Key key, Field* field);
     void split_child(size_t at);
     void join_children(size_t at);

@@ -69,10 +69,10 @@ uint64_t Fields::visit(uint64_t from, const CollectionView::Visitor& visitor) co
 
 Field* Fields::exchange(std::string_view name, Field* field) {
   const size_t before = tree_bytes();
-  Field* const old = by_name_.exchange(key_of(name), field);
+  Field* const old = by_name_.exchange(key_of(name), field, heap_.tree_node_items);
   if (type_ == Type::kSortedSet) {
-    if (old != nullptr) by_value_.exchange(key_by_value(old->view()), nullptr);
-    if (field != nullptr) by_value_.exchange(key_by_value(field->view()), field);
+    if (old != nullptr) by_value_.exchange(key_by_value(old->view()), nullptr, heap_.tree_node_items);
+    if (field != nullptr) by_value_.exchange(key_by_value(field->view()), field, heap_.tree_node_items);
   }
   heap_.resized(before, tree_bytes());
   return old;

@@ -1,9 +1,12 @@
 // Counts the memory of a node's records, and frees large structures a little at a time.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <deque>
 #include <memory>
+
+#include "core/base/tuning.h"
 
 namespace mneme::kv {
 
@@ -17,12 +20,17 @@ class Garbage {
 
 class Heap {
  public:
-  Heap() = default;
+  explicit Heap(const Tuning& tuning = {})
+      : part_records(tuning.part_records), tree_node_items(std::max<size_t>(tuning.tree_node_items, 4)) {}
   ~Heap() {
     while (!garbage_.empty()) take_garbage().reset();
   }
   Heap(const Heap&) = delete;
   Heap& operator=(const Heap&) = delete;
+
+  // For the structures whose memory is counted here.
+  const size_t part_records;
+  const size_t tree_node_items;
 
   void* allocate(size_t size) {
     bytes_ += chunk_bytes(size);

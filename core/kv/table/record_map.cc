@@ -10,8 +10,6 @@ namespace mneme::kv {
 
 namespace {
 
-constexpr size_t kRecordsPerPart = 1536;  // on average; a part that is split next has up to twice as many
-
 // At most four fifths of the buckets are used.
 size_t capacity_for(size_t records) {
   return records == 0 ? 0 : std::max<size_t>(std::bit_ceil(records + records / 4 + 1), 4);
@@ -81,7 +79,7 @@ void RecordMap::exchange(Heap& heap, uint64_t hash, const Record* old, Record* r
   const uint64_t bucket = hash >> kPointerBits << kPointerBits | address;
   if (old == nullptr) {
     in.insert(heap, bucket);
-    if (++size_ > parts() * kRecordsPerPart) add_part(heap);
+    if (++size_ > parts() * heap.part_records) add_part(heap);
     return;
   }
   uint64_t* const place = in.find(hash, [old](const Record& one) { return &one == old; });

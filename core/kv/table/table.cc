@@ -14,7 +14,6 @@ namespace mneme::kv {
 namespace {
 
 constexpr size_t kKeptSteps = 64;  // capacity between units
-constexpr size_t kMostUnsealedBytes = limits::kMiB;
 
 bool is_key(const Record* record) { return record != nullptr && !record->is_absent(); }
 
@@ -29,7 +28,9 @@ Table::Table(std::shared_ptr<Cache> cache)
     : cache_(std::move(cache)),
       heap_(cache_->heap()),
       in_cache_(cache_->tables_.insert(cache_->tables_.end(), this)),
-      contents_(std::make_unique<Contents>(*cache_)) {}
+      contents_(std::make_unique<Contents>(*cache_)) {
+  tuning = &cache_->tuning();
+}
 
 Table::~Table() {
   undo();
@@ -85,7 +86,7 @@ bool Table::has_changed(std::string_view text, LogIndex index, bool existed) {
   const HashedKey key = hashed(text);
   const Record* record = live_record(key, Need::kHead);
   if (existed != (record != nullptr)) return true;
-  if (!existed) return watch_history_.may_be_created_after(index, key.hash + database);
+  if (!existed) return watch_history_.may_be_created_after(index, key.hash + database, tuning->remembered_creations);
   return record->version() > version_base_ + index.value || watch_history_.swapped > index;
 }
 
@@ -226,7 +227,7 @@ void Table::commit() {
     if (step.record != nullptr && step.record->is_absent())
       contents.graves.push_back({step.hash, version_, step.space, step.slot});
     if (is_key(step.record) && !is_live(step.old))
-      watch_history_.note_creation(entry_index(), step.hash + step.database);
+      watch_history_.note_creation(entry_index(), step.hash + step.database, tuning->remembered_creations);
     Record::destroy(heap_, step.old);
     Field::destroy(heap_, step.old_field);
   }
@@ -236,7 +237,8 @@ void Table::commit() {
   if (contents.totals.expiring == 0) contents.expiries.horizon.reset();
   contents.expiries.trim(cache_->tuning().expiry_window);
   if (!contents.graves.empty()) drop_graves(2 * steps);
-  if (contents.changes.size() >= cache_->tuning().sealed_changes || contents.changes.bytes() >= kMostUnsealedBytes)
+  if (contents.changes.size() >= cache_->tuning().sealed_changes ||
+      contents.changes.bytes() >= cache_->tuning().unsealed_bytes)
     seal();
 }
 

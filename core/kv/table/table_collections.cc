@@ -89,7 +89,7 @@ bool Table::change_packed(const HashedKey& key, Record* old, Type type, std::str
   if (!value && !after.had_name) return false;
   if (after.count == 0)
     erase(key.key);
-  else if (after.count <= cache_->tuning().packed_fields && after.bytes.size() <= limits::kMaxPackedBytes)
+  else if (after.count <= cache_->tuning().packed_fields && after.bytes.size() <= cache_->tuning().packed_bytes)
     write(key, old, {packed_kind(type), after.bytes, before.expire_at_ms});
   else
     write_large(key, old, CollectionView(type, after.bytes), before.expire_at_ms);

@@ -7,19 +7,15 @@
 
 namespace mneme::kv {
 
-namespace {
-// Smaller runs in memory are merged, because each listing seals the changes, however few.
-constexpr size_t kSmallRunBytes = 128 * limits::kKiB;
-}  // namespace
-
 void Table::seal() {
   Contents& contents = *contents_;
   std::shared_ptr<const storage::MemoryRun> run = contents.changes.seal(cache_->run_bytes());
   if (!run) return;
   cache_->counts.applied_bytes += run->bytes();
   auto& recent = contents.layers.recent;
-  while (recent.size() > contents.frozen_runs && run->bytes() < kSmallRunBytes &&
-         recent.back()->bytes() <= std::min(2 * run->bytes(), kSmallRunBytes)) {
+  const size_t small = cache_->tuning().small_run_bytes;
+  while (recent.size() > contents.frozen_runs && run->bytes() < small &&
+         recent.back()->bytes() <= std::min(2 * run->bytes(), small)) {
     storage::MemoryRunBuilder both;
     both.add(*recent.back());
     both.add(*run);

@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "core/base/ids.h"
-#include "core/base/limits.h"
 
 namespace mneme::kv {
 
@@ -22,21 +21,22 @@ struct WatchHistory {
   size_t oldest = 0;  // place in `ring`
   LogIndex swapped;   // of the last SWAPDB
 
-  const Creation& nth(size_t age_rank) const { return ring[(oldest + age_rank) % limits::kRememberedCreations]; }
+  const Creation& nth(size_t age_rank) const { return ring[(oldest + age_rank) % ring.size()]; }
 
-  void note_creation(LogIndex index, uint64_t key_hash) {
+  // `capacity`: Tuning::remembered_creations.
+  void note_creation(LogIndex index, uint64_t key_hash, size_t capacity) {
     const Creation creation{index, static_cast<uint32_t>(key_hash)};
-    if (ring.size() < limits::kRememberedCreations) return ring.push_back(creation);
+    if (ring.size() < capacity) return ring.push_back(creation);
     ring[oldest] = creation;
-    oldest = (oldest + 1) % limits::kRememberedCreations;
+    oldest = (oldest + 1) % capacity;
   }
 
-  bool may_be_created_after(LogIndex index, uint64_t key_hash) const {
+  bool may_be_created_after(LogIndex index, uint64_t key_hash, size_t capacity) const {
     for (size_t rank = ring.size(); rank-- > 0;) {
       if (nth(rank).index <= index) return false;
       if (nth(rank).hash == static_cast<uint32_t>(key_hash)) return true;
     }
-    return ring.size() == limits::kRememberedCreations;
+    return ring.size() == capacity;
   }
 };
 

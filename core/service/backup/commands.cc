@@ -7,8 +7,8 @@
 //   MNEME.BACKUP PIN group index       the manifest of a checkpoint that covers the index; null: there is none yet
 //   MNEME.BACKUP READ file offset n    n bytes of a file of that manifest; `file` is its place there, from 0
 //
-// A connection pins one checkpoint: its files stay on disk until the next PIN, the end of the connection, or kIdlePin
-// without a READ. TRYAGAIN means that another replica, or this one later, may succeed.
+// A connection pins one checkpoint: its files stay on disk until the next PIN, the end of the connection, or
+// Tuning::backup_pin without a READ. TRYAGAIN means that another replica, or this one later, may succeed.
 #include "core/service/commands.h"
 
 #include <fmt/format.h>
@@ -19,12 +19,10 @@
 namespace mneme::node {
 
 struct BackupPin : fiber::Timer {
-  // Otherwise a stopped tool would keep files that compaction has replaced for ever.
-  static constexpr Duration kIdlePin = 5min;
-
   explicit BackupPin(const storage::Version& version)
       : Timer([](Timer& timer) { static_cast<BackupPin&>(timer).files.clear(); }), files(version.files()) {}
-  void renew(env::Clock& clock) { clock.timers().arm(*this, clock.now() + kIdlePin); }
+  // Without a timeout, a stopped tool would keep files that compaction has replaced for ever.
+  void renew(const Env& env) { env.clock.timers().arm(*this, env.clock.now() + env.tuning.backup_pin); }
 
   std::vector<std::shared_ptr<storage::SortedFile>> files;
 };
@@ -92,7 +90,7 @@ Result<void> pin_backup_checkpoint(Server& server, Client& client, kv::Args args
     return {};
   }
   client.backup_pin = std::make_shared<BackupPin>(*checkpoint.files);
-  client.backup_pin->renew(server.env.clock);
+  client.backup_pin->renew(server.env);
   protocol::put_bulk(out, checkpoint.manifest());
   return {};
 }
@@ -106,7 +104,7 @@ Result<void> read_pinned_file(Server& server, Client& client, kv::Args args, std
   const uint64_t offset = TRY(backup_argument(args[3], file->info().bytes));
   const uint64_t most = std::min<uint64_t>(file->info().bytes - offset, limits::kSnapshotChunkBytes);
   const uint64_t size = TRY(backup_argument(args[4], most));
-  pin->renew(server.env.clock);
+  pin->renew(server.env);
   std::string bytes;
   TRY(file->read({offset, size}, bytes));
   protocol::put_bulk(out, bytes);

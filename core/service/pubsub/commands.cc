@@ -38,8 +38,8 @@ void subscribe(Server& server, Client& client, kv::Args args, std::string& out) 
   const kv::Args names = args.subspan(1);
   if (!are_short(topic, names, out)) return;
   if (!server.subscriptions.has_room_for(names))
-    return protocol::put_error(
-        out, fmt::format("OOM the subscriptions of this node would exceed {} bytes", limits::kMaxSubscriptionBytes));
+    return protocol::put_error(out, fmt::format("OOM the subscriptions of this node would exceed {} bytes",
+                                                server.env.tuning.subscription_bytes));
   for (const std::string_view name : names) {
     client.subscriber->add(topic, name);
     confirm(*client.subscriber, topic, "subscribe", name, out);

@@ -35,7 +35,7 @@ void Notifier::run() {
 void Notifier::publish_some() {
   if (const uint64_t dropped = events_.take_dropped())
     env::log(env_.trace, env::Level::kWarn, "node", "dropped {} keyspace events: {} bytes of them were waiting",
-             dropped, kv::EventQueue::kMaxBytes);
+             dropped, env_.tuning.event_bytes);
   std::deque<replica::Published> messages;
   std::vector<const replica::Published*> batch;
   const auto add = [&](std::string channel, std::string_view message) {

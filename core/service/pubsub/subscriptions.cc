@@ -55,7 +55,7 @@ uint64_t Subscriptions::deliver(const replica::Published& published) {
 bool Subscriptions::has_room_for(kv::Args names) const {
   size_t bytes = name_bytes_;
   for (const std::string_view name : names) bytes += bytes_of_subscription(name);
-  return bytes <= limits::kMaxSubscriptionBytes;
+  return bytes <= tuning_.subscription_bytes;
 }
 
 Subscriber::~Subscriber() {
@@ -90,8 +90,9 @@ void Subscriber::remove_all() {
 
 // When the node's bound is reached, the subscribers that lag are disconnected before those that keep up.
 bool Subscriber::has_room_for(size_t bytes) const {
-  const size_t bound_of_node = (unsent_bytes_ == 0 ? 2 : 1) * limits::kMaxAllUnsentBytes;
-  return unsent_bytes_ + messages_.size() + bytes <= limits::kMaxSubscriberBytes &&
+  constexpr size_t kFullSubscribers = limits::kMaxAllUnsentBytes / limits::kMaxSubscriberBytes;
+  const size_t bound_of_node = (unsent_bytes_ == 0 ? 2 : 1) * kFullSubscribers * all_.tuning_.subscriber_bytes;
+  return unsent_bytes_ + messages_.size() + bytes <= all_.tuning_.subscriber_bytes &&
          all_.unsent_bytes_ + all_.message_bytes_ + bytes <= bound_of_node;
 }
 

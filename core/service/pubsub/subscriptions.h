@@ -5,7 +5,7 @@
 //   subscriptions.deliver({"news", "text"});             // pubsub.h calls this for the messages of all nodes
 //   subscriber.take_messages();                          // the connection sends them between two replies
 //
-// A publisher never waits for a subscriber. A subscriber with more than limits::kMaxSubscriberBytes of unsent messages
+// A publisher never waits for a subscriber. A subscriber with more than Tuning::subscriber_bytes of unsent messages
 // is disconnected, so it never misses a message unawares because it was slow.
 #pragma once
 
@@ -15,6 +15,7 @@
 #include <set>
 #include <string>
 
+#include "core/base/tuning.h"
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
 #include "core/replica/request.h"
@@ -32,13 +33,13 @@ class Subscriptions {
   using ByName = std::map<std::string, std::map<uint64_t, Subscriber*>, std::less<>>;  // then by the client's id
 
   // `unsent_bytes`: Server::unsent_bytes.
-  Subscriptions(fiber::Scheduler& scheduler, env::Trace& trace, const size_t& unsent_bytes)
-      : scheduler_(scheduler), trace_(trace), unsent_bytes_(unsent_bytes) {}
+  Subscriptions(fiber::Scheduler& scheduler, env::Trace& trace, const Tuning& tuning, const size_t& unsent_bytes)
+      : scheduler_(scheduler), trace_(trace), tuning_(tuning), unsent_bytes_(unsent_bytes) {}
 
   // Returns the number of subscriptions that match. Does not suspend.
   uint64_t deliver(const replica::Published& published);
   const ByName& of(Topic topic) const { return by_topic_[static_cast<size_t>(topic)]; }
-  bool has_room_for(kv::Args names) const;  // within limits::kMaxSubscriptionBytes
+  bool has_room_for(kv::Args names) const;  // within Tuning::subscription_bytes
   size_t bytes() const { return name_bytes_ + message_bytes_; }
 
  private:
@@ -46,6 +47,7 @@ class Subscriptions {
 
   fiber::Scheduler& scheduler_;
   env::Trace& trace_;
+  const Tuning& tuning_;
   const size_t& unsent_bytes_;
   std::array<ByName, kTopics.size()> by_topic_;
   size_t name_bytes_ = 0;     // estimated memory of all subscriptions

@@ -8,8 +8,8 @@ namespace mneme::node {
 
 namespace {
 
-// Nothing predicts the reply of a script. Most are short; this lets 64 scripts share a batch.
-constexpr size_t kScriptReplyBytes = kFullBatchReplyBytes / 64;
+// Nothing predicts the reply of a script. Most are short, so this many may share a batch.
+constexpr size_t kScriptsPerBatch = 64;
 constexpr size_t kBytesAroundValue = 32;  // its header, and a score or an id
 
 // The sizes of the command's keys. A collection counts for at most `most` bytes, and a key that is not in memory for
@@ -31,24 +31,25 @@ size_t bytes_of_keys(const Server& server, const kv::CommandSpec& spec, kv::Args
 
 // For a command that replies with any number of elements.
 size_t bytes_of_elements(const Server& server, const kv::CommandSpec& spec, kv::Args args, uint8_t database) {
-  if (spec.most_values == nullptr) return kFullBatchReplyBytes;
-  const size_t values = std::min(spec.most_values(args), kFullBatchReplyBytes);
+  if (spec.most_values == nullptr) return server.env.tuning.batch_reply_bytes;
+  const size_t values = std::min(spec.most_values(args), server.env.tuning.batch_reply_bytes);
   const size_t most = values * (server.storage.cache->longest_value() + kBytesAroundValue);
-  if (most <= kScriptReplyBytes) return most;
+  if (most <= server.env.tuning.batch_reply_bytes / kScriptsPerBatch) return most;
   const uint16_t slot = kv::slot_of_command(spec, args);
   if (slot == kv::kNoSlot || server.replicas.find(server.map.map().owner_of(slot)) == nullptr) return most;
-  return kScriptReplyBytes + bytes_of_keys(server, spec, args, database, most, most);
+  return server.env.tuning.batch_reply_bytes / kScriptsPerBatch +
+         bytes_of_keys(server, spec, args, database, most, most);
 }
 
 }  // namespace
 
 size_t expected_reply_bytes(const Server& server, const kv::CommandSpec& spec, kv::Args args, uint8_t database) {
-  if (spec.is(kv::kScript)) return kScriptReplyBytes;
+  if (spec.is(kv::kScript)) return server.env.tuning.batch_reply_bytes / kScriptsPerBatch;
   if (spec.is(kv::kLongReply)) return bytes_of_elements(server, spec, args, database);
   if (!spec.is(kv::kReturnsValues) && !(spec.is(kv::kOptionReturnsValue) && args.size() > 3)) return 0;
   // A lookup costs several cache misses, so it is made only if values may be long.
   const size_t longest = server.storage.cache->longest_value();
-  if (longest <= kFullBatchReplyBytes / limits::kMaxBatchCommands) return longest * (args.size() - 1);
+  if (longest <= server.env.tuning.batch_reply_bytes / limits::kMaxBatchCommands) return longest * (args.size() - 1);
   const size_t unknown = longest / 16;  // few values are the longest
   return bytes_of_keys(server, spec, args, database, longest * (args.size() - 2), unknown);
 }

@@ -8,9 +8,6 @@
 
 namespace mneme::node {
 
-// A batch whose replies have this estimated size is executed before more is parsed.
-inline constexpr size_t kFullBatchReplyBytes = limits::kMiB;
-
 [[nodiscard]] size_t expected_reply_bytes(const Server& server, const kv::CommandSpec& spec, kv::Args args,
                                           uint8_t database);
 

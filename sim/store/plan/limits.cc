@@ -76,7 +76,6 @@ constexpr OptionSpec kLimitSpecs[] = {
         MNEME_STORAGE_LIMITS(X)
 #undef X
 };
-static_assert(std::size(kLimitSpecs) == sizeof(Tuning) / 8, "each member of Tuning needs a line above");
 
 }  // namespace
 

@@ -21,7 +21,7 @@ TEST_CASE("a tree agrees with a sorted array while it grows to three levels and 
     const auto rank = static_cast<size_t>(place - model.begin());
     const bool had = place != model.end() && *place == id;
     mistakes += tree.lower_bound(key) != rank || (tree.find(key) != nullptr) != had;
-    Field* old = tree.exchange(key, adds ? Field::make(heap, name, "") : nullptr);
+    Field* old = tree.exchange(key, adds ? Field::make(heap, name, "") : nullptr, heap.tree_node_items);
     mistakes += (old != nullptr) != had || (adds && tree.nth(rank).name() != name);
     Field::destroy(heap, old);
     if (adds && !had) model.insert(place, id);

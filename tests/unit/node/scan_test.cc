@@ -161,7 +161,7 @@ TEST_CASE("one call sends a limited number of requests to shards") {
   size_t calls = 0;
   do {
     cursor = parse(store.scan({cursor})).cursor;
-    CHECK(store.asks <= kMaxScanAsks);
+    CHECK(store.asks <= Tuning().scan_asks);
     ++calls;
   } while (cursor != "0");
   CHECK(calls == 3);

@@ -17,8 +17,8 @@ namespace {
 
 const GroupId kBusy{1};
 const GroupId kSlow{2};
-constexpr size_t kNoCheckpoint = 1024 * limits::kMiB;         // bytes of log that are never reached
-constexpr size_t kLongLog = LogTruncator::kLongSegments + 2;  // one more begins before the check, one is prepared
+constexpr size_t kNoCheckpoint = 1024 * limits::kMiB;        // bytes of log that are never reached
+constexpr size_t kLongLog = Tuning().long_log_segments + 2;  // one more begins before the check, one is prepared
 
 // Checks that every process applies the same entries with the same results.
 struct Watched final : Observer {

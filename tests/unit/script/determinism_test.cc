@@ -43,7 +43,7 @@ TEST_CASE("a run depends neither on earlier scripts nor on the address of the he
     CHECK(observe(used) == expected);
   }
   for (int i = 0; i < 400; ++i) used.eval("return " + std::to_string(i));  // displaces the observer from the cache
-  CHECK(used.interpreter.cached_bytes() <= ImageCache::kCapacityBytes);
+  CHECK(used.interpreter.cached_bytes() <= kMaxCompiledBytes);
   CHECK(observe(used) == expected);
 }
 

@@ -69,7 +69,7 @@ TEST_CASE("a script reaches no file, finalizer or bytecode, and changes no libra
 
 TEST_CASE("the cache drops the least recently used scripts", "[script]") {
   ImageCache cache;
-  const std::string half(ImageCache::kCapacityBytes / 2, 'x');
+  const std::string half(kMaxCompiledBytes / 2, 'x');
   cache.add({"a", {}, half});
   cache.add({"b", {}, half});
   CHECK(cache.find("a") != nullptr);

@@ -17,7 +17,7 @@ Result<void> dump_key(Args args, Reading& reading, std::string& out) {
     protocol::put_null(out);
     return {};
   }
-  if (head->size > limits::kMaxReplyBytes) return rejected(kReplyTooLong);
+  if (head->size > reading.store.tuning->reply_bytes) return rejected(kReplyTooLong);
   const std::string payload = encode(TRY(contents_of(reading, args[1], type_of(head->kind))));
   reading.store.work += kWorkOfPayloadByte * payload.size();
   protocol::put_bulk(out, payload);

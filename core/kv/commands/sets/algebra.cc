@@ -51,7 +51,7 @@ class Combination {
     std::optional<std::string_view> wrong = parse_options({keys->end(), args.end()});
     // Commands of sorted sets report a wrong type before a wrong option.
     if ((!wrong || type_ == Type::kSortedSet) && !find_operands(*keys, reading)) wrong = kWrongType;
-    if (!wrong && work_of_repetitions(*keys) > limits::kMaxCommandWork)
+    if (!wrong && work_of_repetitions(*keys) > reading.store.tuning->command_work)
       wrong = "ERR large keys are repeated too often, name each of them once";
     if (wrong) put_error(out, *wrong);
     return !wrong;
@@ -64,17 +64,17 @@ class Combination {
     return operation_ == SetOperation::kUnion ? unite() : intersect();
   }
 
-  void reply(std::string& out) {
+  void reply(const Reading& reading, std::string& out) {
     std::vector<ScoredMember> members = compute();
     if (result_ == SetResult::kCounted) return put_integer(out, std::ssize(members));
     if (type_ == Type::kSortedSet)
       std::ranges::sort(members, {}, [](const ScoredMember& member) { return std::tie(member.score, member.name); });
-    const size_t begin = out.size();
+    const ReplyBound bound(reading, out);
     (type_ == Type::kSet ? put_set : with_scores_ ? put_pairs : put_array)(out, members.size());
     for (const ScoredMember& member : members) {
       put_bulk(out, member.name);
       if (with_scores_) put_double(out, ScoreText(member.score));
-      if (too_long(out, begin)) return;
+      if (too_long(out, bound)) return;
     }
   }
 
@@ -220,7 +220,7 @@ class Combination {
 template <Type type, SetOperation operation, SetResult result = SetResult::kReturned>
 void get_combination(Args args, Reading& reading, std::string& out) {
   Combination combination(type, operation, result);
-  if (combination.prepare(args, reading, out)) combination.reply(out);
+  if (combination.prepare(args, reading, out)) combination.reply(reading, out);
 }
 
 template <Type type, SetOperation operation>

@@ -21,9 +21,10 @@ void has_set_members(Args args, Reading& reading, std::string& out) {
 void get_set_members(Args args, Reading& reading, std::string& out) {
   const auto set = collection_of(reading, args[1], Type::kSet, out);
   if (!set) return;
-  const size_t begin = out.size(), size = set->size();
+  const ReplyBound bound(reading, out);
+  const size_t size = set->size();
   put_set(out, size);
-  put_ranks(out, begin, *set, {0, size}, Direction::kForward, put_field_name);
+  put_ranks(out, bound, *set, {0, size}, Direction::kForward, put_field_name);
 }
 
 void random_set_members(Args args, Reading& reading, std::string& out) {
@@ -83,12 +84,12 @@ void pop_set_members(Args args, Store& store, std::string& out) {
     const auto header = [](std::string& reply, std::string_view, size_t popped) { put_set(reply, popped); };
     return pop_ranks(store, args[1], *set, Direction::kForward, *count, {header, put_field_name}, out);
   }
-  const size_t begin = out.size();
+  const ReplyBound bound(store, out);
   put_set(out, *count);
   std::vector<std::string> names;
   for (const size_t rank : distinct_ranks(*count, set->size(), store.pick)) {
     put_bulk(out, names.emplace_back(set->nth(rank).name));
-    if (too_long(out, begin)) return;
+    if (too_long(out, bound)) return;
   }
   for (const std::string& name : names) store.erase_field(args[1], name);
   if (!names.empty()) store.notify(EventClass::kSet, "spop", args[1]);

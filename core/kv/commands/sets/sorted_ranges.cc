@@ -119,9 +119,9 @@ void get_sorted_range(Args args, Reading& reading, std::string& out) {
   RangeQuery query{fixed...};
   const auto range = query.select(args.subspan(1), reading);
   if (!range) return put_error(out, range.error());
-  const size_t begin = out.size();
+  const ReplyBound bound(reading, out);
   (query.with_scores ? put_pairs : put_array)(out, range->ranks.size());
-  put_ranks(out, begin, range->set, range->ranks, *query.direction,
+  put_ranks(out, bound, range->set, range->ranks, *query.direction,
             query.with_scores ? put_name_and_score : put_field_name);
 }
 

@@ -209,7 +209,7 @@ Result<void> list_entries(Args args, Reading& reading, std::string& out) {
     return {};
   }
   const Ranks ranks = stream.entry_ranks(ids);
-  return stream.put_entries(out, out.size(), ranks.part(direction, 0, count), direction);
+  return stream.put_entries(out, ReplyBound(reading, out), ranks.part(direction, 0, count), direction);
 }
 
 // clang-format off

@@ -88,13 +88,13 @@ struct FullDescription {
   size_t count;  // at most so many entries in each list
   int64_t wall_minus_log_ms;
   std::string& out;
-  size_t begin = out.size();
+  ReplyBound bound;
 
   Result<void> put_stream() const {
     const Extent extent = stream.extent();
     put_map(out, kExtentPairs + 2);
     put_extent_pairs(out, extent);
-    TRY(stream.put_entries(under(out, "entries"), begin, oldest(stream.entry_ranks(), count)));
+    TRY(stream.put_entries(under(out, "entries"), bound, oldest(stream.entry_ranks(), count)));
     const std::vector<Group> groups = stream.groups();
     put_array(under(out, "groups"), groups.size());
     for (const Group& group : groups) TRY(put_group(group, extent));
@@ -129,7 +129,7 @@ struct FullDescription {
       if (with_owners) put_bulk(out, stream.owner_of(pending));
       put_integer(out, pending.delivered_ms + wall_minus_log_ms);
       put_number(out, pending.deliveries);
-      TRY(check_reply_size(out, begin));
+      TRY(check_reply_size(out, bound));
     }
     return {};
   }
@@ -149,7 +149,8 @@ Result<void> describe_stream(Args args, Reading& reading, std::string& out) {
   const Stream stream = TRY(open_for_xinfo(args, reading));
   if (args.size() > 3) {
     const size_t count = TRY(parse_full_count(args));
-    return FullDescription{stream, count, reading.store.wall_minus_log_ms(), out}.put_stream();
+    return FullDescription{stream, count, reading.store.wall_minus_log_ms(), out, ReplyBound(reading, out)}
+        .put_stream();
   }
   put_map(out, kExtentPairs + 3);
   put_extent_pairs(out, stream.extent());

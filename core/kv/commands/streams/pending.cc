@@ -79,7 +79,7 @@ Result<void> list_pending(Args args, Reading& reading, std::string& out) {
   } else if (const std::optional<Consumer> consumer = stream.consumer(group, words[3])) {
     ranks = stream.pending_ranks(*consumer, ids);
   }
-  const size_t begin = out.size();
+  const ReplyBound bound(reading, out);
   int64_t listed = 0;
   for (size_t rank = ranks.begin; rank < ranks.end && listed < count; ++rank) {
     const Pending pending = stream.pending_at(group, rank);
@@ -91,9 +91,9 @@ Result<void> list_pending(Args args, Reading& reading, std::string& out) {
     put_bulk(out, stream.owner_of(pending));
     put_integer(out, idle_ms);
     put_number(out, pending.deliveries);
-    TRY(check_reply_size(out, begin));
+    TRY(check_reply_size(out, bound));
   }
-  insert_header(out, begin, put_array, listed);
+  insert_header(out, bound.begin, put_array, listed);
   return {};
 }
 
@@ -118,7 +118,9 @@ struct Claim {
     stream.put_pending(group, pending, *owner);
     return {};
   }
-  bool is_full() const { return replies.size() + dropped.size() * kMaxIdReplyBytes >= limits::kFullDeliveryBytes; }
+  bool is_full(const Store& store) const {
+    return replies.size() + dropped.size() * kMaxIdReplyBytes >= store.tuning->delivery_bytes;
+  }
   void put_claimed(std::string& out) const {
     put_array(out, claimed);
     out += replies;
@@ -173,7 +175,7 @@ Result<void> claim_named(Args args, Store& store, std::string& out) {
   if (idle_ms >= 0 && idle_ms <= wall_ms) claim.delivered_ms -= idle_ms;
 
   for (const EntryId id : ids) {
-    if (claim.is_full()) break;
+    if (claim.is_full(store)) break;
     const std::optional<Pending> pending = stream.pending(group, id);
     if (pending || forced) TRY(claim.consider(stream, group, pending.value_or(Pending{.id = id, .deliveries = 1})));
   }
@@ -206,7 +208,7 @@ Result<void> claim_idle(Args args, Store& store, std::string& out) {
   const Group group = TRY(named_group(stream, args));
   Ranks rest = stream.pending_ranks(group, ids);
   for (size_t examined = 0; rest.size() > 0 && examined < count * kExaminedPerResult; ++examined) {
-    if (claim.claimed + claim.dropped.size() == count || claim.is_full()) break;
+    if (claim.claimed + claim.dropped.size() == count || claim.is_full(store)) break;
     const Pending pending = stream.pending_at(group, rest.begin);
     TRY(claim.consider(stream, group, pending));
     rest = stream.pending_ranks(group, ids_after(pending.id));

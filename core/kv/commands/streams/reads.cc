@@ -62,7 +62,7 @@ void finish_read(std::string& out, size_t begin, size_t streams) {
 
 Result<void> read_streams(Args args, Reading& reading, std::string& out) {
   const ReadRequest request = TRY(parse_read(args, false));
-  const size_t begin = out.size();
+  const ReplyBound bound(reading, out);
   size_t streams = 0;
   for (size_t i = 0; i < request.keys.size(); ++i) {
     const Stream stream = TRY(Stream::open(reading, request.keys[i]));
@@ -74,9 +74,9 @@ Result<void> read_streams(Args args, Reading& reading, std::string& out) {
     if (ranks.size() == 0) continue;
     ++streams;
     put_bulk(out, request.keys[i]);
-    TRY(stream.put_entries(out, begin, oldest(ranks, request.count)));
+    TRY(stream.put_entries(out, bound, oldest(ranks, request.count)));
   }
-  finish_read(out, begin, streams);
+  finish_read(out, bound.begin, streams);
   return {};
 }
 
@@ -150,7 +150,7 @@ Result<void> read_in_group(Args args, Store& store, std::string& out) {
     positions.push_back(TRY(parse_group_position(request.ids[i])));
   }
   const size_t begin = out.size();
-  const size_t full_size = begin + limits::kFullDeliveryBytes;
+  const size_t full_size = begin + store.tuning->delivery_bytes;
   size_t streams = 0;
   for (size_t i = 0; i < request.keys.size() && out.size() < full_size; ++i) {
     WritableStream stream = TRY(WritableStream::open(store, request.keys[i]));

@@ -113,13 +113,13 @@ std::optional<StreamEntry> Stream::entry(EntryId id) const {
   return StreamEntry{id, *content};
 }
 
-Result<void> Stream::put_entries(std::string& out, size_t reply_begin, Ranks ranks, Direction direction) const {
+Result<void> Stream::put_entries(std::string& out, ReplyBound bound, Ranks ranks, Direction direction) const {
   protocol::put_array(out, ranks.size());
   fields_.visit_ranks(ranks.begin, ranks.end, direction, [&](FieldView field) {
     put_entry(out, decode_entry(field));
-    return check_reply_size(out, reply_begin).has_value();
+    return check_reply_size(out, bound).has_value();
   });
-  return check_reply_size(out, reply_begin);
+  return check_reply_size(out, bound);
 }
 
 std::optional<Group> Stream::group(std::string_view name) const {

@@ -15,6 +15,7 @@
 #include "core/kv/commands/ranks.h"
 #include "core/kv/commands/replying.h"
 #include "core/kv/commands/streams/id.h"
+#include "core/kv/execute.h"
 
 namespace mneme::kv::streams {
 
@@ -76,8 +77,8 @@ class Stream {
   Ranks entry_ranks(const Interval& ids = {}) const;
   StreamEntry entry_at(size_t rank) const;
   std::optional<StreamEntry> entry(EntryId id) const;
-  // Appends an array of entries. Fails as soon as the reply, which begins at `reply_begin`, is too long.
-  Result<void> put_entries(std::string& out, size_t reply_begin, Ranks ranks,
+  // Appends an array of entries. Fails as soon as the reply is too long.
+  Result<void> put_entries(std::string& out, ReplyBound bound, Ranks ranks,
                            Direction direction = Direction::kForward) const;
 
   std::optional<Group> group(std::string_view name) const;
