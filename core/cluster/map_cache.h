@@ -22,6 +22,7 @@
 #include <string>
 #include <vector>
 
+#include "core/base/recount.h"
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
 #include "core/shard/map.h"
@@ -91,6 +92,8 @@ class MapCache {
   }
 
  private:
+  friend Recount;
+
   struct EarlierMap {
     std::shared_ptr<const shard::Map> map;
     Instant replaced_at;

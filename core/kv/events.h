@@ -13,6 +13,8 @@
 #include <string_view>
 #include <utility>
 
+#include "core/base/recount.h"
+
 namespace mneme::kv {
 
 // Each is its letter in notify-keyspace-events.
@@ -76,6 +78,8 @@ class EventQueue {
   size_t bytes() const { return bytes_; }
 
  private:
+  friend Recount;
+
   std::deque<Event> events_;
   size_t committed_ = 0;  // the first of events_
   size_t max_bytes_;

@@ -37,6 +37,7 @@
 
 #include "core/base/ids.h"
 #include "core/base/limits.h"
+#include "core/base/recount.h"
 #include "core/base/tuning.h"
 
 namespace mneme::kv {
@@ -127,6 +128,8 @@ class SessionTable {
   void restore_forgotten(SessionId id) { forgotten_ = id; }
 
  private:
+  friend Recount;
+
   using Sessions = std::map<uint64_t, Session>;
   bool idle_too_long(int64_t last_used_ms, int64_t now_ms) const { return now_ms - last_used_ms >= idle_ms_; }
   Session* find(SessionId id, int64_t now_ms);

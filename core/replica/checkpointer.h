@@ -14,6 +14,7 @@
 #include <memory>
 #include <string>
 
+#include "core/base/recount.h"
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
 #include "core/raft/raft.h"
@@ -81,6 +82,7 @@ class Checkpointer {
   bool is_pinned() const { return pins_ > 0; }
   void pin() { ++pins_; }
   void unpin();
+  const LogPin* pin_of_parent() const { return parent_.get(); }  // null: no split child, or one with a checkpoint
 
   // Makes old log segments unnecessary for this replica. If the entries after its checkpoint take at most `most_bytes`,
   // appends them again at the end of the log; otherwise asks for a checkpoint. Suspends until the entries are durable,
@@ -93,6 +95,8 @@ class Checkpointer {
   void retire();
 
  private:
+  friend Recount;
+
   // The request of leave_old_segments(), which the next turn serves.
   struct Appending {
     Appending(fiber::Scheduler& scheduler, uint64_t bytes) : most_bytes(bytes), done(scheduler) {}

@@ -8,6 +8,7 @@
 #include <functional>
 #include <memory>
 
+#include "core/base/recount.h"
 #include "core/raft/log.h"
 #include "core/replica/loader.h"
 
@@ -26,6 +27,8 @@ class LookAhead {
   bool is_loading(LogIndex index) const;
 
  private:
+  friend Recount;
+
   struct Wanted {
     LogIndex index;
     std::shared_ptr<kv::Demand> demand;

@@ -29,9 +29,8 @@ class Observer {
                        uint64_t /*digest*/) {}
   // The same replica again, for observers that look at it later.
   virtual void opened(const std::weak_ptr<const Replica>& /*replica*/) {}
-  // Follows started(). Returns an observer for each step of the replica's Raft, or null. `raft` outlives that observer.
-  virtual std::unique_ptr<RaftObserver> observe_raft(GroupId /*group*/, const raft::Config& /*config*/,
-                                                     const raft::Raft& /*raft*/) {
+  // Follows started(). Returns an observer for each step of the replica's Raft, or null. The replica owns it.
+  virtual std::unique_ptr<RaftObserver> observe_raft(const Replica& /*replica*/, const raft::Config& /*config*/) {
     return nullptr;
   }
   // The replica's Raft may have changed, by any number of steps.

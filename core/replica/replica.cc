@@ -113,7 +113,7 @@ Replica::Replica(const Shared& shared, ReplicaConfig config, const raft::Durable
   if (!observer_) return;
   observer_->started(config_.raft.id.node(), config_.group, raft_, machine().applied(), machine().digest());
   observer_->shard_changed(config_.raft.id.node(), config_.group, machine().applied(), machine().shard());
-  raft_observer_ = observer_->observe_raft(config_.group, config_.raft, raft_);
+  raft_observer_ = observer_->observe_raft(*this, config_.raft);
 }
 
 Replica::~Replica() { replica_scheduler_.forget(*this); }
@@ -161,6 +161,7 @@ void Replica::arm_timer() {
 void Replica::step(raft::Message message, LogTime time) {
   if (retired_) return;
   time_.hear(time);
+  if (raft_observer_) raft_observer_->time_heard(time);
   // A follower that applies more slowly than its leader would gather entries without bound. The leader sends them
   // again.
   if (message.type == raft::MessageType::kAppend && !message.entries.empty() &&

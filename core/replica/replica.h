@@ -30,6 +30,7 @@
 #include <string>
 #include <vector>
 
+#include "core/base/recount.h"
 #include "core/base/store_probes.h"
 #include "core/env/env.h"
 #include "core/fiber/scope.h"
@@ -174,6 +175,8 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   ReplicaId id() const { return config_.raft.id; }
   const raft::Raft& raft() const { return raft_; }
   const kv::StateMachine& machine() const { return applier_.machine(); }
+  const LogClock& clock() const { return time_.clock(); }
+  const wal::Log& shared_log() const { return log_.log(); }
   Checkpointer& checkpointer() { return checkpointer_; }
   const Checkpointer& checkpointer() const { return checkpointer_; }
   // Starts to transfer leadership to the voter on node `to`; 0: to the most suitable voter (raft::Raft::transfer()).
@@ -212,6 +215,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
     std::shared_ptr<kv::StateMachine> machine;
   };
 
+  friend Recount;
   friend class ReplicaScheduler;
   friend class LogPin;
 

@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <list>
 
+#include "core/base/recount.h"
 #include "core/env/network.h"
 
 namespace mneme::node {
@@ -35,6 +36,7 @@ class Buffers {
 
    private:
     friend class Buffers;
+    friend Recount;
     void leave();
 
     Buffers& all_;
@@ -48,6 +50,8 @@ class Buffers {
   uint64_t closed() const { return closed_; }  // number of connections that Buffers has closed
 
  private:
+  friend Recount;
+
   void change(Share& share, size_t bytes);
 
   const size_t most_;  // the bound, in bytes

@@ -24,6 +24,7 @@
 
 #include "core/base/chance.h"
 #include "core/base/ids.h"
+#include "core/base/recount.h"
 #include "core/base/tuning.h"
 #include "core/env/disk.h"
 #include "core/fiber/sync.h"
@@ -106,6 +107,7 @@ class FileStore {
   }
 
  private:
+  friend Recount;
   friend class SortedFile;
   struct Descriptor {
     uint64_t number = 0;              // of the file

@@ -16,6 +16,7 @@
 #include <string>
 #include <vector>
 
+#include "core/base/recount.h"
 #include "core/storage/entry.h"
 #include "core/storage/file_store.h"
 #include "core/storage/format.h"
@@ -79,6 +80,7 @@ class SortedFile : public std::enable_shared_from_this<SortedFile> {
   std::unexpected<Error> damaged(std::string_view what);
 
  private:
+  friend Recount;
   friend class FileStore;
   struct PageSlot {
     std::shared_ptr<const Page> page;  // null: not in memory

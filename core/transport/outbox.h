@@ -26,6 +26,7 @@ class Outbox {
   // False: the other node reads too slowly, so messages to it must be dropped.
   bool has_room() const { return bytes_.size() <= max_bytes_; }
   size_t bytes() const { return bytes_.size(); }
+  std::string_view frames() const { return bytes_; }
 
   // For the fiber that writes to the connection.
   void begin(const protocol::FrameKey& key) {  // a new connection

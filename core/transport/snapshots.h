@@ -21,6 +21,7 @@
 #include <set>
 #include <utility>
 
+#include "core/base/recount.h"
 #include "core/base/tuning.h"
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
@@ -53,6 +54,8 @@ class Snapshots {
   size_t transfers() const { return sending_.size() + receiving_; }  // under way or waiting
 
  private:
+  friend Recount;
+
   Result<void> transfer(GroupId group, const raft::Message& message, const kv::Checkpoint& checkpoint, bool& damaged);
   void limit_rate(size_t bytes);  // suspends
   void report_failure(GroupId group, ReplicaId to);

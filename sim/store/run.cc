@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "core/replica/replica.h"
 #include "sim/check/formats.h"
 #include "sim/run/brancher.h"
 #include "sim/store/audit/audit.h"
@@ -17,6 +18,7 @@
 #include "sim/store/faults/hostile.h"
 #include "sim/store/oracles/growth.h"
 #include "sim/store/oracles/progress.h"
+#include "sim/store/oracles/raft_spec.h"
 #include "sim/store/oracles/rest.h"
 #include "sim/store/oracles/service.h"
 #include "sim/store/oracles/targets.h"
@@ -64,7 +66,13 @@ class KvRun {
     oracle_.shape().after_step = [this](const shard::Shard& shard) { faults_.stepped(shard); };
     cluster_.external_node = node;
     cluster_.start_client = [this](uint32_t client) { start_client(client); };
-    oracle_.uses_specification = options[KvOption::specification] != 0;
+    if (hooks.white_box && options[KvOption::specification] != 0)
+      oracle_.observe_replica = [this](const replica::Replica& replica, const raft::Config& config) {
+        return raft_specification(config, RaftState::of(replica.raft()), [this, &replica](std::string summary) {
+          if (oracle_.last_seen(replica.id().node(), replica.group()))
+            found({.property = "raft specification", .summary = std::move(summary), .group = replica.group()});
+        });
+      };
     oracle_.max_sessions = cluster_.tuning().max_sessions;
     oracle_.world_time = [this] { return world_.now(); };
     oracle_.after_apply = [this](GroupId group, const raft::Entry& entry) {

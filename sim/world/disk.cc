@@ -105,6 +105,7 @@ Result<void> MachineDisk::sync(DiskSync what, std::string_view path, uint64_t by
     return state_.report(ErrorCode::kIo, fmt::format("syncing {}: input/output error", path));
   }
   trace.detail(machine_.actor(), "disk", "{}{}: synced", directory ? "directory " : "", path.empty() ? "/" : path);
+  if (state_.after_effect) state_.after_effect(DiskState::Effect::kSynced, path);
   return {};
 }
 
@@ -175,6 +176,7 @@ Result<void> MachineDisk::rename(const std::string& from, const std::string& to)
     return fail(ErrorCode::kInvalid, fmt::format("renaming {} to {}: into itself", from, to));
   state_.file_system().rename(old, now);
   machine_.world().trace().detail(machine_.actor(), "disk", "{}: renamed to {}", from, to);
+  if (state_.after_effect) state_.after_effect(DiskState::Effect::kRenamed, to);
   return {};
 }
 
@@ -189,6 +191,7 @@ Result<void> MachineDisk::remove(const std::string& path) {
     return fail(ErrorCode::kBusy, fmt::format("removing {}: the directory is in use", path));
   state_.file_system().remove(what);
   machine_.world().trace().detail(machine_.actor(), "disk", "{}: removed", path);
+  if (state_.after_effect) state_.after_effect(DiskState::Effect::kRemoved, path);
   return {};
 }
 

@@ -42,6 +42,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -144,6 +145,10 @@ class DiskState {
   void cancel_stray_writes() { strays_.clear(); }  // those that no sync has met yet
   // Makes durable everything that lying syncs reported as durable.
   void keep_promises();
+
+  // Called when a process has synced a file, given one the name `path`, or removed one. May be empty; only observes.
+  enum class Effect : uint8_t { kSynced, kRenamed, kRemoved };
+  std::function<void(Effect, std::string_view path)> after_effect;
 
   // How often an operation has failed with kIo or kNoSpace.
   uint64_t errors() const { return errors_; }

@@ -14,6 +14,7 @@
 #include <memory>
 
 #include "core/base/chance.h"
+#include "core/base/recount.h"
 #include "core/base/tuning.h"
 #include "core/kv/events.h"
 #include "core/kv/table/heap.h"
@@ -72,6 +73,7 @@ class Cache {
   }
 
  private:
+  friend Recount;
   friend class Table;
 
   struct PinCounts {

@@ -8,6 +8,7 @@
 #include <memory>
 #include <vector>
 
+#include "core/base/recount.h"
 #include "core/kv/spaces.h"
 #include "core/kv/table/record.h"
 #include "core/storage/memory_run.h"
@@ -36,6 +37,8 @@ class Changes {
   std::shared_ptr<const storage::MemoryRun> copy(const storage::Gauge& gauge) const;
 
  private:
+  friend Recount;
+
   struct Change {
     Record* record;
     Space space;

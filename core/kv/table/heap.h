@@ -6,6 +6,7 @@
 #include <deque>
 #include <memory>
 
+#include "core/base/recount.h"
 #include "core/base/tuning.h"
 
 namespace mneme::kv {
@@ -51,6 +52,8 @@ class Heap {
   }
 
  private:
+  friend Recount;
+
   // As glibc's allocator rounds. A formula, so that evictions in the simulator do not depend on the allocator.
   static size_t chunk_bytes(size_t size) { return (size + 8 + 15) / 16 * 16; }
   // Destroying garbage may discard more, so it must have left the queue by then.

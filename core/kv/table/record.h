@@ -9,6 +9,7 @@
 #include <cstring>
 #include <string_view>
 
+#include "core/base/recount.h"
 #include "core/kv/table/heap.h"
 #include "core/kv/table/prefetch.h"
 #include "core/kv/table/totals.h"
@@ -55,6 +56,8 @@ class Record {
   bool used = false;    // since eviction last looked at it
 
  private:
+  friend Recount;
+
   Record() = default;
   static size_t size_for(size_t key_size, size_t value_size, bool expires, Kind kind);
 

@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "core/base/recount.h"
 #include "core/kv/table/record.h"
 
 namespace mneme::kv {
@@ -45,6 +46,8 @@ class RecordMap {
   void prefetch_record(uint64_t hash) const;
 
  private:
+  friend Recount;
+
   static constexpr unsigned kPointerBits = 48;
   static Record* record_in(uint64_t bucket) {
     // NOLINTNEXTLINE(performance-no-int-to-ptr)

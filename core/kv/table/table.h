@@ -28,6 +28,7 @@
 #include <vector>
 
 #include "core/base/ids.h"
+#include "core/base/recount.h"
 #include "core/kv/store.h"
 #include "core/kv/stored/summary.h"
 #include "core/kv/table/cache.h"
@@ -207,6 +208,8 @@ class Table final : public Store {
   void split(uint16_t at, Table& to);
 
  private:
+  friend Recount;
+
   // An absent record, which is dropped when it is no longer dirty.
   struct Grave {
     uint64_t hash;

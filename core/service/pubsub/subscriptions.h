@@ -15,6 +15,7 @@
 #include <set>
 #include <string>
 
+#include "core/base/recount.h"
 #include "core/base/tuning.h"
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
@@ -43,6 +44,7 @@ class Subscriptions {
   size_t bytes() const { return name_bytes_ + message_bytes_; }
 
  private:
+  friend Recount;
   friend class Subscriber;
 
   fiber::Scheduler& scheduler_;
@@ -84,6 +86,8 @@ class Subscriber {
   }
 
  private:
+  friend Recount;
+
   bool has_room_for(size_t bytes) const;
 
   Subscriptions& all_;

@@ -47,6 +47,10 @@ class KvDamage {
   // Whether anything other than a checkpoint was damaged.
   bool is_damaged(uint32_t machine) const { return disks_[machine - 1].damaged; }
   bool is_wiped(uint32_t machine) const { return disks_[machine - 1].wiped; }
+  // The paths that damage() was given, without suffixes such as ".tmp".
+  const std::vector<std::string>& damaged_files(uint32_t machine) const { return disks_[machine - 1].damaged_files; }
+  // Whether the disk may ever have lost or misplaced a write that it reported as durable.
+  bool has_lied(uint32_t machine) const { return disks_[machine - 1].stray; }
   // Whether the machine's replica of the group has lost nothing: neither its log was damaged nor its checkpoint, nor
   // that of a group from which it may have been split off.
   bool is_intact(uint32_t machine, GroupId group) const;

@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "core/replica/replica.h"
-#include "sim/store/oracles/raft_spec.h"
 
 namespace mneme::sim {
 
@@ -61,12 +60,9 @@ void KvOracle::opened(const std::weak_ptr<const replica::Replica>& opened) {
   replicas_[{replica->id().node(), replica->group()}] = opened;
 }
 
-std::unique_ptr<replica::RaftObserver> KvOracle::observe_raft(GroupId group, const raft::Config& config,
-                                                              const raft::Raft& raft) {
-  if (!violated_ || !uses_specification) return nullptr;
-  return raft_specification(config, RaftState::of(raft), [this, group, node = config.id.node()](std::string summary) {
-    if (running_.contains(node.value)) violate(group, "raft specification", std::move(summary));
-  });
+std::unique_ptr<replica::RaftObserver> KvOracle::observe_raft(const replica::Replica& replica,
+                                                              const raft::Config& config) {
+  return observe_replica ? observe_replica(replica, config) : nullptr;
 }
 
 std::vector<std::shared_ptr<const replica::Replica>> KvOracle::replicas_on(NodeId node) const {

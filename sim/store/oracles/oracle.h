@@ -39,8 +39,8 @@ class KvOracle final : public replica::Observer {
   void sending(uint64_t stream, uint64_t nth, const kv::Origin& origin, size_t position) override;
   void started(NodeId node, GroupId group, const raft::Raft& raft, LogIndex applied, uint64_t digest) override;
   void opened(const std::weak_ptr<const replica::Replica>& replica) override;
-  std::unique_ptr<replica::RaftObserver> observe_raft(GroupId group, const raft::Config& config,
-                                                      const raft::Raft& raft) override;
+  std::unique_ptr<replica::RaftObserver> observe_raft(const replica::Replica& replica,
+                                                      const raft::Config& config) override;
   void raft_changed(NodeId node, GroupId group, const raft::Raft& raft) override;
   void applied(NodeId node, GroupId group, const raft::Entry& entry, uint64_t digest) override;
   void installed(NodeId node, GroupId group, LogIndex index, uint64_t digest) override;
@@ -56,7 +56,9 @@ class KvOracle final : public replica::Observer {
   // sentence about a violation, if there is one.
   std::function<std::optional<std::string>(NodeId leader, const raft::Entry&)> judge_proposal;
 
-  bool uses_specification = true;              // set before the first node starts
+  // Returns the observer of a replica that has just started, or null. May be empty.
+  std::function<std::unique_ptr<replica::RaftObserver>(const replica::Replica&, const raft::Config&)> observe_replica;
+
   size_t max_sessions = limits::kMaxSessions;  // as in the nodes' Tuning
   // Has leases.h judge the leases. Call before the first node starts, and only if nodes use leases.
   void watch_leases(KvLeases::Clock clock) { leases_.emplace(std::move(clock)); }
