@@ -83,6 +83,7 @@ struct Tuning {
   size_t part_records = 1536;                       // in a part of a slot's hash table, on average
   size_t tree_node_items = 64;                      // in a node of a collection's B+tree; at least 4 are
   size_t compiled_script_bytes = 8 * limits::kMiB;  // that are cached; the newest script always is
+  size_t least_collection_bytes = limits::kMiB;     // that a collection may have, however small the budget is
 
   // Checkpoints and the log.
   size_t checkpoint_fibers = 2;                  // more would only compete for the same disk
@@ -106,6 +107,8 @@ struct Tuning {
   size_t batch_reply_bytes = limits::kMiB;       // estimated replies at which a batch is executed before more is parsed
   size_t reply_piece_bytes = 64 * limits::kKiB;  // in one write, so that a slow reader still shows progress
   size_t scan_asks = 8;  // requests to shards in one SCAN, if they have fewer keys than the client wants
+  size_t transaction_commands = limits::kMaxTransactionCommands;
+  size_t awaited_bytes = limits::kMaxAwaitedBytes;
   size_t subscriber_bytes = limits::kMaxSubscriberBytes;
   size_t subscription_bytes = limits::kMaxSubscriptionBytes;
   size_t published_bytes = limits::kMaxPublishedBytes;

@@ -110,7 +110,7 @@ void Table::import(std::string_view text, const Value& value) {
     contents.expiries.add(value.expire_at_ms, key.space, text);
     contents.expiries.trim(cache_->tuning().expiry_window);
   }
-  if (entries().bytes() >= limits::kMiB) seal();
+  if (entries().bytes() >= tuning->unsealed_bytes) seal();
 }
 
 void Table::split(uint16_t at, Table& to) {

@@ -62,10 +62,10 @@ std::optional<BlockingCommand> BlockingCommand::parse(const kv::CommandSpec& spe
   return command;
 }
 
-bool BlockingCommand::exceeds_limit() const {
+size_t BlockingCommand::awaited_bytes() const {
   size_t bytes = 0;
   for (size_t i = 0; i < keys.size(); ++i) bytes += kBytesPerAwaitedKey + keys[i].size() + detail(i).size();
-  return bytes > limits::kMaxAwaitedBytes;
+  return bytes;
 }
 
 }  // namespace mneme::node

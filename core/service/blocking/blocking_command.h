@@ -25,7 +25,7 @@ struct BlockingCommand {
 
   bool reads_streams() const { return !ids.empty(); }
   std::string_view detail(size_t key) const { return source == WaitSource::kStream ? ids[key] : group; }
-  bool exceeds_limit() const;  // limits::kMaxAwaitedBytes
+  size_t awaited_bytes() const;  // see limits::kMaxAwaitedBytes
 };
 
 }  // namespace mneme::node

@@ -49,9 +49,8 @@ void Waiter::run() {
 }
 
 bool Waiter::prepare() {
-  if (command_.exceeds_limit())
-    return finish_with_error(
-        fmt::format("ERR the keys of a blocking command exceed the maximum of {} bytes", limits::kMaxAwaitedBytes));
+  if (const size_t most = server_.env.tuning.awaited_bytes; command_.awaited_bytes() > most)
+    return finish_with_error(fmt::format("ERR the keys of a blocking command exceed the maximum of {} bytes", most));
   if (!command_.reads_streams()) {
     request_.settle(Outcome::kDone, server_.waiters.reply_without_keys(request_));
     if (!is_null_reply(request_.text)) return true;

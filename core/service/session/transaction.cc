@@ -30,9 +30,9 @@ bool is_refused(const ClientRequest& request) {
          reply.starts_with("-ERR session ");
 }
 
-std::string transaction_too_large() {
+std::string transaction_too_large(const Server& server) {
   return fmt::format("ERR transaction exceeds maximum allowed size of {} commands or {} bytes",
-                     limits::kMaxTransactionCommands, limits::kMaxCommandBytes);
+                     server.env.tuning.transaction_commands, limits::kMaxCommandBytes);
 }
 
 std::string because_of(std::string_view why) {
@@ -41,9 +41,9 @@ std::string because_of(std::string_view why) {
 
 }  // namespace
 
-ClientRequest* Transaction::add(const kv::CommandSpec& spec, Args args, uint8_t in_database) {
+ClientRequest* Transaction::add(const kv::CommandSpec& spec, Args args, uint8_t in_database, size_t max_commands) {
   const size_t grown = bytes + kv::BatchBuilder::encoded_size(args);
-  if (requests.size() >= limits::kMaxTransactionCommands || grown > limits::kMaxCommandBytes) return nullptr;
+  if (requests.size() >= max_commands || grown > limits::kMaxCommandBytes) return nullptr;
   bytes = grown;
   ClientRequest& request = requests.emplace_back(spec, args, kv::CommandMeta{.database = in_database});
   request.keep_args();
@@ -80,7 +80,7 @@ std::optional<std::string> RespSession::add_guards(Args keys) {
   for (const std::string_view key : keys)
     bytes += kv::BatchBuilder::encoded_size(
         reads.emplace_back(std::vector<std::string>{"mneme.watch", std::string(key)}).args());
-  if (bytes > limits::kMaxCommandBytes) return transaction_too_large();
+  if (bytes > limits::kMaxCommandBytes) return transaction_too_large(server_);
   server_.router.read(reads, client_.database);
   const kv::CommandSpec& guard = *kv::store_commands().find("mneme.unchanged");
   for (const replica::Request& read : reads) {
@@ -89,8 +89,9 @@ std::optional<std::string> RespSession::add_guards(Args keys) {
     if (!read.succeeded() || !token) return std::string(kv::kNotServed);
     std::pair key(client_.database, std::string(read.words[1]));
     if (transaction_.watched.contains(key)) continue;
-    if (!transaction_.add(guard, std::array{guard.name, read.words[1], *token}, client_.database))
-      return transaction_too_large();
+    if (!transaction_.add(guard, std::array{guard.name, read.words[1], *token}, client_.database,
+                          server_.env.tuning.transaction_commands))
+      return transaction_too_large(server_);
     transaction_.watched.insert(std::move(key));
   }
   return std::nullopt;
@@ -144,8 +145,9 @@ void RespSession::queue(const kv::CommandSpec& spec, Args args) {
   if (!spec.is(kv::kLocal))
     if (auto why = refuse_queued(spec, args, transaction_.slot)) return refuse(*why);
   if (transaction_.state == Transaction::State::kQueueing) {
-    ClientRequest* request = transaction_.add(spec, args, transaction_.database);
-    if (request == nullptr) return refuse(transaction_too_large());
+    ClientRequest* request =
+        transaction_.add(spec, args, transaction_.database, server_.env.tuning.transaction_commands);
+    if (request == nullptr) return refuse(transaction_too_large(server_));
     request->connection = stream_.id();
     request->number = client_.commands;
   }
@@ -168,7 +170,7 @@ std::optional<std::string> RespSession::refuse_exec() {
       if (const auto refusal = refusal_for_user(server_, client_, *request.spec, request.args(), "multi"))
         return because_of(*refusal);
     transaction_.bytes += request.restrict_to(client_.login.user);
-    if (transaction_.bytes > limits::kMaxCommandBytes) return because_of(transaction_too_large());
+    if (transaction_.bytes > limits::kMaxCommandBytes) return because_of(transaction_too_large(server_));
     if (!is_for_shard(request)) continue;
     if (const auto refusal = refusal_for_room(server_, *request.spec, request.args())) return because_of(*refusal);
     const auto why = refuse_queued(*request.spec, request.args(), slot);

@@ -23,7 +23,7 @@ struct Transaction {
   size_t memory_bytes() const { return bytes + requests.size() * sizeof(ClientRequest); }
 
   // Appends a guard or a command, with a copy of its words. Null: the transaction would be too large.
-  ClientRequest* add(const kv::CommandSpec& spec, kv::Args args, uint8_t in_database);
+  ClientRequest* add(const kv::CommandSpec& spec, kv::Args args, uint8_t in_database, size_t max_commands);
   void abort();  // if it is open
   void clear();
 
