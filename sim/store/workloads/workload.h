@@ -42,6 +42,7 @@ struct Turn {
   uint32_t client;   // from 1
   uint32_t nth;      // of the client's operations
   uint64_t bits;     // the state of draw()
+  uint32_t key = 0;  // of the planned operation
 };
 
 class Workload {
@@ -54,6 +55,8 @@ class Workload {
   virtual Result<void> act(Turn& turn, Caller& caller) = 0;
   // An operation that waits for others, with a fiber and a connection of its own.
   virtual Result<void> attend(Turn& turn, Caller& caller) { return act(turn, caller); }
+  // False: all operations go to act(), so those of one client never overlap.
+  virtual bool attends() const { return true; }
   // Gives work to the clients that are blocked. Fails as long as there are any.
   virtual Result<void> release(Turn&, Machines) { return {}; }
   virtual Result<void> audit(Turn& turn, Machines machines) = 0;

@@ -17,8 +17,8 @@ Result<void> KvWorkloadClient::run(Env& env) {
       const PlannedOp& op = plan_.operations[next_++];
       env.clock.sleep_for(env.scheduler, Duration(op.at - world_.now()));
       const uint64_t bits = fold(fold(fold(mix(number_), op.nth), op.key), static_cast<uint64_t>(op.kind));
-      Turn turn{env, world_, nodes_, timeout_, number_, op.nth, bits};
-      if (turn.draw(2) == 0 && attending < kMaxAttending) {
+      Turn turn{env, world_, nodes_, timeout_, number_, op.nth, bits, op.key};
+      if (turn.draw(2) == 0 && attending < kMaxAttending && workload_.attends()) {
         ++attending;
         scope.spawn("attend", [this, &attending, turn]() mutable {
           if (auto own = turn.connect_anywhere()) {
