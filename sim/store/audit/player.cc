@@ -12,22 +12,27 @@ size_t KvPlayer::draw(size_t count) {
 }
 
 std::vector<const Transcript*> KvPlayer::draw_sample() {
-  constexpr size_t kSampleLines = 500;
+  constexpr size_t kAuditsPerPlay = 5;
+  constexpr size_t kAuditsPerCostlyPlay = 20;
   std::vector<const Transcript*> sample, last;
-  for (const Transcript& transcript : built_in_transcripts()) (transcript.last ? last : sample).push_back(&transcript);
-  size_t drawn = 0;
-  for (size_t lines = 0; drawn < sample.size() && lines < kSampleLines; ++drawn) {
-    std::swap(sample[drawn], sample[drawn + draw(sample.size() - drawn)]);
-    lines += sample[drawn]->lines.size();
+  for (const Transcript& transcript : built_in_transcripts()) {
+    if (transcript.last) {
+      last.push_back(&transcript);
+    } else if (draw(transcript.costly ? kAuditsPerCostlyPlay : kAuditsPerPlay) == 0) {
+      sample.push_back(&transcript);
+      std::swap(sample.back(), sample[draw(sample.size())]);
+    }
   }
-  sample.resize(drawn);
   sample.insert(sample.end(), last.begin(), last.end());
   return sample;
 }
 
 PlayOptions KvPlayer::draw_way() {
-  constexpr size_t kPipelines[] = {1, 4, 12, 40};
-  return {.tag = {}, .pipeline = kPipelines[draw(std::size(kPipelines))], .as_inline = draw(4) == 0};
+  constexpr size_t kPipelines[] = {1, 4, 12, 12, 40, 40, 100, 100};
+  return {.tag = {},
+          .pipeline = kPipelines[draw(std::size(kPipelines))],
+          .as_inline = draw(4) == 0,
+          .cut = draw(4) == 0 ? draw(UINT32_MAX) : 0};
 }
 
 Result<uint64_t> KvPlayer::play(const Transcript& transcript, uint32_t machine, Duration timeout) {
@@ -36,8 +41,12 @@ Result<uint64_t> KvPlayer::play(const Transcript& transcript, uint32_t machine, 
   options.tag = fmt::format("t{}.{}.{}", self, world_.machine(self).boots(), plays_);
   ++plays_;
   draws_ = 0;
-  auto connection = RespConnection::open(env_, nodes_.address(machine), timeout);
-  auto result = connection ? sim::play(*connection, transcript, options) : std::unexpected(connection.error());
+  auto connect = [&](size_t number) {
+    const std::vector<uint32_t> serving = cluster_.serving();
+    const bool elsewhere = transcript.apart && number > 1 && !serving.empty();
+    return RespConnection::open(env_, nodes_.address(elsewhere ? serving[draw(serving.size())] : machine), timeout);
+  };
+  auto result = sim::play(env_, connect, transcript, options);
   if (!result) result.error().message = fmt::format("at n{}, {}", machine, result.error().message);
   if (world_.trace().recording())
     world_.trace().record(
@@ -51,7 +60,7 @@ Result<uint64_t> KvPlayer::play(const Transcript& transcript, uint32_t machine, 
 Result<void> KvPlayer::play_during_faults() {
   std::vector<const Transcript*> usable;
   for (const Transcript& transcript : built_in_transcripts())
-    if (!transcript.alone) usable.push_back(&transcript);
+    if (!transcript.alone && !transcript.costly) usable.push_back(&transcript);
   const int64_t count = options_[KvOption::transcripts];
   for (int64_t nth = 1; nth <= count; ++nth) {
     const WorldTime at = options_[WorldOption::duration] * nth / (count + 1) * kMillisecond;
@@ -83,10 +92,12 @@ Result<void> KvPlayer::repeat(const std::function<Result<void>()>& attempt) {
   }
 }
 
-Result<void> KvPlayer::complete(const Transcript& transcript) {
+Result<void> KvPlayer::complete(const Transcript& transcript, uint32_t machine) {
   way_ = draw_way();
   Result<void> result = repeat([&]() -> Result<void> {
-    TRY(play(transcript));
+    const std::vector<uint32_t> serving = cluster_.serving();
+    if (!serving.empty() && (machine == 0 || !cluster_.is_serving(machine))) machine = serving[draw(serving.size())];
+    TRY(play(transcript, machine));
     return {};
   });
   way_.reset();

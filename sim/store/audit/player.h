@@ -1,5 +1,5 @@
-// Plays transcripts (transcript.h) against the nodes of a kv run. Each play gets a new connection and new keys, and
-// draws whether it pipelines and whether it sends inline commands.
+// Plays transcripts (transcript.h) against the nodes of a kv run. Each play gets new connections and new keys, and
+// draws whether it pipelines, sends inline commands, and pauses in the middle of requests.
 //
 // All methods but draw() and draw_sample() suspend. They run in the process whose Env the constructor got.
 #pragma once
@@ -30,9 +30,10 @@ class KvPlayer {
   // for operations that wait for a dead node. Returns its last result.
   Result<void> repeat(const std::function<Result<void>()>& attempt);
   // Repeats interrupted plays, so the transcript must complete. All attempts send it in the same way; otherwise a node
-  // that never answers a pipeline would pass with the first attempt that has none.
-  Result<void> complete(const Transcript& transcript);
-  // Built-in transcripts for an audit. Their length is bounded, so a new transcript does not make runs longer.
+  // that never answers a pipeline would pass with the first attempt that has none. They go to the same node, so the
+  // last one undoes the settings of the others.
+  Result<void> complete(const Transcript& transcript, uint32_t machine = 0);
+  // Built-in transcripts for an audit. Each has a fixed chance, so a new transcript does not make others rarer.
   std::vector<const Transcript*> draw_sample();
   // A number below `count`.
   size_t draw(size_t count);

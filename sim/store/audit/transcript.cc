@@ -4,7 +4,8 @@
 
 #include <algorithm>
 #include <charconv>
-#include <ranges>
+#include <map>
+#include <optional>
 
 #include "core/protocol/reply_reader.h"
 #include "core/protocol/request.h"
@@ -18,11 +19,22 @@ constexpr std::string_view kBuiltInTranscripts =
     ;
 constexpr std::string_view kRaw = "raw ";
 constexpr std::string_view kSexp = "sexp ";
-constexpr std::string_view kCapture = ":=&";
+constexpr std::string_view kLua = "lua ";
+constexpr std::string_view kUntil = "until ";
+constexpr std::string_view kSleep = "sleep ";
+constexpr std::string_view kHangUp = "close";
+constexpr std::string_view kCaptureNumber = ":=&";
+constexpr std::string_view kCaptureString = "'=&'";
+// Below the smallest send window. A longer pipeline could wait for a node that waits until its replies are read.
+constexpr size_t kMaxPipelineBytes = 3000;
+constexpr size_t kMaxInlineRequestBytes = 8000;  // escapes may make a line four times as long
+constexpr Duration kLongestPollPause = 4s;
 
 std::vector<std::string_view> split_at(std::string_view text, std::string_view separator) {
   std::vector<std::string_view> parts;
-  for (const auto part : std::views::split(text, separator)) parts.emplace_back(part.begin(), part.end());
+  for (size_t at; (at = text.find(separator)) != text.npos; text.remove_prefix(at + separator.size()))
+    parts.push_back(text.substr(0, at));
+  parts.push_back(text);
   return parts;
 }
 
@@ -54,16 +66,48 @@ std::string unescaped(std::string_view text) {
     } else if (text[0] == '\\') {
       length = 2;
       bytes += text[1] == 'r' ? '\r' : text[1] == 'n' ? '\n' : text[1];
-    } else if (text[0] == '<') {
-      length = text.find('>') + 1;
-      CHECK(length >= 4);  // at least <1x>
-      bytes.append(leading_number(text.substr(1)), text[length - 2]);
     } else {
       length = 1;
       bytes += text[0];
     }
   }
   return bytes;
+}
+
+// The text for "100x" or "1..3:m#"; nothing if `inside` has neither form.
+std::optional<std::string> repetition(std::string_view inside) {
+  const size_t digits = std::min(inside.find_first_not_of("0123456789"), inside.size());
+  if (digits == 0) return {};
+  const uint64_t first = leading_number(inside);
+  const std::string_view rest = inside.substr(digits);
+  if (rest.size() == 1) return std::string(first, rest[0]);
+  if (!rest.starts_with("..") || !rest.contains(':')) return {};
+  const uint64_t last = leading_number(rest.substr(2));
+  std::string text;
+  for (uint64_t number = first;; first < last ? ++number : --number) {
+    for (const char c : rest.substr(rest.find(':') + 1)) c == '#' ? text += std::to_string(number) : text += c;
+    if (number == last) return text;
+    text += ' ';
+  }
+}
+
+// Expands from the right, so repetitions may be nested.
+std::string with_repetitions(std::string text) {
+  for (size_t open = text.rfind('<'); open != text.npos; open = open == 0 ? text.npos : text.rfind('<', open - 1)) {
+    const size_t close = text.find('>', open);
+    if (close == text.npos) continue;
+    if (const auto repeated = repetition(std::string_view(text).substr(open + 1, close - open - 1)))
+      text.replace(open, close - open + 1, *repeated);
+  }
+  return text;
+}
+
+// A pattern writes the characters that filled_in() replaces as \xHH.
+std::string with_literals(std::string pattern) {
+  for (const std::string_view code : {"\\x25", "\\x26", "\\x7e"})
+    for (size_t at = pattern.find(code); at != pattern.npos; at = pattern.find(code, at))
+      pattern.replace(at, code.size(), unescaped(code));
+  return pattern;
 }
 
 std::string transcribed(const protocol::Reply& reply) {
@@ -107,84 +151,157 @@ bool may_follow_from_faults(std::string_view reply) {
          reply.contains("(Unknown ") || reply.contains("(Error ");
 }
 
+std::string as_command(const std::string& request) {
+  return request.starts_with(kLua) ? "EVAL " + escaped(request.substr(kLua.size()), "\\ '~%&<") + " 1 ~a" : request;
+}
+
+bool is_directive(const Transcript::Line& line) {
+  return line.request.starts_with(kUntil) || line.request.starts_with(kSleep) || line.request == kHangUp;
+}
+
 class Player {
  public:
-  Player(RespConnection& connection, const PlayOptions& options) : connection_(connection), options_(options) {}
+  using Lines = std::span<const Transcript::Line>;
 
-  Result<uint64_t> play(std::span<const Transcript::Line> lines) {
+  Player(Env& env, const Connect& connect, const PlayOptions& options)
+      : env_(env), connect_(connect), options_(options) {}
+
+  Result<uint64_t> play(Lines lines, size_t pipeline) {
     while (!lines.empty()) {
       size_t count = 1;
-      while (count < std::min(options_.pipeline, lines.size()) && lines[count - 1].reply != kCapture) ++count;
-      std::string out;
-      for (const Transcript::Line& line : lines.first(count)) put_request(out, filled_in(line.request));
-      if (!out.empty()) TRY(connection_.send(out));
-      for (const Transcript::Line& line : lines.first(count)) TRY(check(line));
+      if (is_directive(lines[0]))
+        TRY(follow(lines[0]));
+      else
+        count = TRY(exchange(lines.first(std::min(pipeline, lines.size()))));
       lines = lines.subspan(count);
     }
-    return number_;
+    return leading_number(captured_);
   }
 
  private:
-  std::string filled_in(std::string_view text) const {
+  struct Party {
+    RespConnection connection;
+    bool speaks_sexp = false;
+    std::string request;  // whose reply is checked
+  };
+
+  Result<void> follow(const Transcript::Line& line) {
+    if (line.request == kHangUp)
+      parties_.erase(line.connection);
+    else if (line.request.starts_with(kSleep))
+      env_.clock.sleep_for(env_.scheduler,
+                           std::chrono::milliseconds(leading_number(line.request.substr(kSleep.size()))));
+    else
+      return poll({line.request.substr(kUntil.size()), line.reply, line.connection});
+    return {};
+  }
+
+  Result<void> poll(const Transcript::Line& line) {
+    for (Duration pause = 2ms;; pause *= 2) {
+      const auto result = exchange({&line, 1});
+      if (result) return {};
+      if (result.error().code != ErrorCode::kCorrupt) return std::unexpected(result.error());
+      if (pause > kLongestPollPause) return fail(ErrorCode::kTimeout, result.error().message);
+      env_.clock.sleep_for(env_.scheduler, pause);
+    }
+  }
+
+  // Sends the first lines as one pipeline and checks their replies. Returns their number.
+  Result<size_t> exchange(Lines lines) {
+    const size_t number = lines[0].connection;
+    if (!parties_.contains(number)) parties_.emplace(number, Party{TRY(connect_(number))});
+    Party& party = parties_.at(number);
     std::string out;
-    for (const char c : text) {
+    size_t count = 0;
+    for (const Transcript::Line& line : lines) {
+      if (line.connection != number || is_directive(line)) break;
+      const std::string bytes = encoded(filled_in(as_command(line.request), "\\ '"));
+      if (count > 0 && out.size() + bytes.size() > kMaxPipelineBytes) break;
+      out += bytes;
+      ++count;
+      party.speaks_sexp |= line.request.starts_with(kSexp);
+      if (line.reply == kCaptureNumber || line.reply == kCaptureString) break;
+    }
+    // A node may close the connection before it has read everything. The next reply shows whether that is right.
+    if (const auto sent = send(party.connection, out); !sent && sent.error().code != ErrorCode::kClosed)
+      return std::unexpected(sent.error());
+    for (const Transcript::Line& line : lines.first(count)) TRY(check(party, line));
+    return count;
+  }
+
+  Result<void> send(RespConnection& connection, std::string_view bytes) {
+    if (bytes.empty()) return {};
+    const size_t first = options_.cut % bytes.size();
+    if (first != 0) {
+      TRY(connection.send(bytes.substr(0, first)));
+      env_.clock.sleep_for(env_.scheduler, 1ms);
+    }
+    return connection.send(bytes.substr(first));
+  }
+
+  // `special`: further characters of the captured text that need an escape.
+  std::string filled_in(std::string_view text, std::string_view special = {}) const {
+    std::string out;
+    for (const char c : with_repetitions(std::string(text))) {
       switch (c) {
         case '~': out += "{" + options_.tag + "}"; break;
         case '%': out += options_.tag + ":"; break;
-        case '&': out += std::to_string(number_); break;
+        case '&': out += escaped(captured_, special); break;
         default: out += c;
       }
     }
     return out;
   }
 
-  void put_request(std::string& out, std::string_view request) {
-    if (request.starts_with(kRaw)) {
-      out += unescaped(request.substr(kRaw.size()));
-    } else if (request.starts_with(kSexp)) {
-      speaks_sexp_ = true;
+  std::string encoded(std::string_view request) const {
+    if (request.empty()) return {};
+    if (request.starts_with(kRaw)) return unescaped(request.substr(kRaw.size()));
+    std::string out;
+    if (request.starts_with(kSexp)) {
       const std::string body = unescaped(request.substr(kSexp.size()));
       for (const int shift : {24, 16, 8, 0}) out += static_cast<char>(body.size() >> shift);
-      out += body;
-    } else if (!request.empty()) {
-      std::vector<std::string> words;
-      for (const std::string_view word : split_at(request, " ")) words.push_back(word == "''" ? "" : unescaped(word));
-      if (!options_.as_inline || request.contains('<'))  // repeated bytes may exceed the bound of a line
-        return protocol::put_command(out, std::vector<std::string_view>(words.begin(), words.end()));
-      out += words[0];
-      for (const std::string& word : std::span(words).subspan(1)) out += " \"" + escaped(word, "\"\\") + '"';
-      out += "\r\n";
+      return out + body;
     }
+    std::vector<std::string> words;
+    for (const std::string_view word : split_at(request, " ")) words.push_back(word == "''" ? "" : unescaped(word));
+    if (!options_.as_inline || request.size() > kMaxInlineRequestBytes) {
+      protocol::put_command(out, std::vector<std::string_view>(words.begin(), words.end()));
+      return out;
+    }
+    out = words[0];
+    for (const std::string& word : std::span(words).subspan(1)) out += " \"" + escaped(word, "\"\\") + '"';
+    return out + "\r\n";
   }
 
-  Result<std::string> receive() {
-    if (speaks_sexp_) return connection_.receive_frame();
-    return transcribed(TRY(protocol::parse_reply(TRY(connection_.receive()))));
+  Result<std::string> receive(Party& party, std::string_view pattern) {
+    if (party.speaks_sexp) return party.connection.receive_frame();
+    const protocol::Reply reply = TRY(protocol::parse_reply(TRY(party.connection.receive())));
+    if (pattern == kCaptureNumber) captured_ = std::to_string(reply.integer);
+    if (pattern == kCaptureString) captured_ = reply.text;
+    return transcribed(reply);
   }
 
-  Result<void> check(const Transcript::Line& line) {
-    if (!line.request.empty()) request_ = line.request;
+  Result<void> check(Party& party, const Transcript::Line& line) {
+    if (!line.request.empty()) party.request = line.request;
     if (line.reply.empty()) return {};
-    const Result<std::string> reply = receive();
-    if (!reply && reply.error().code == ErrorCode::kClosed && line.reply == "closed") return {};
-    if (reply && line.reply == kCapture && reply->starts_with(':')) {
-      number_ = leading_number(reply->substr(1));
-      return {};
-    }
-    const std::string pattern = line.reply == kCapture ? "an integer" : filled_in(line.reply);
-    if (reply && reply_matches(pattern, *reply)) return {};
+    const Result<std::string> reply = receive(party, line.reply);
+    if (!reply && reply.error().code == ErrorCode::kClosed && line.reply.ends_with("closed")) return {};
+    const std::string pattern = line.reply == kCaptureNumber   ? ":..."
+                                : line.reply == kCaptureString ? "'...'"
+                                                               : with_literals(filled_in(line.reply));
+    if (reply && (pattern == *reply || reply_matches(pattern, *reply))) return {};
     const ErrorCode code = !reply                           ? reply.error().code
                            : may_follow_from_faults(*reply) ? ErrorCode::kUnavailable
                                                             : ErrorCode::kCorrupt;
-    return fail(code, fmt::format("{:.100} got {:.200} instead of {:.200}", filled_in(request_),
+    return fail(code, fmt::format("{:.100} got {:.400} instead of {:.400}", filled_in(party.request),
                                   reply ? *reply : "no reply (" + reply.error().message + ")", pattern));
   }
 
-  RespConnection& connection_;
+  Env& env_;
+  const Connect& connect_;
   const PlayOptions& options_;
-  std::string_view request_;  // whose reply is checked
-  uint64_t number_ = 0;       // for &
-  bool speaks_sexp_ = false;
+  std::map<size_t, Party> parties_;  // the open connections, by number
+  std::string captured_;             // for &
 };
 
 }  // namespace
@@ -195,8 +312,14 @@ Transcript transcript_of(std::string_view lines) {
   for (const std::string_view line : split_at(lines, "\n")) {
     if (line.empty() || line.starts_with('#')) continue;
     const size_t arrow = line.find(kArrow);
-    transcript.lines.push_back({std::string(line.substr(0, arrow)),
-                                arrow == line.npos ? "" : std::string(line.substr(arrow + kArrow.size()))});
+    std::string_view request = line.substr(0, arrow);
+    size_t connection = 1;
+    if (request.starts_with('@')) {
+      connection = leading_number(request.substr(1));
+      request.remove_prefix(std::min(request.find(' '), request.size() - 1) + 1);
+    }
+    transcript.lines.push_back(
+        {std::string(request), arrow == line.npos ? "" : std::string(line.substr(arrow + kArrow.size())), connection});
   }
   return transcript;
 }
@@ -211,6 +334,9 @@ std::span<const Transcript> built_in_transcripts() {
       all.back().name = heading.substr(0, heading.find(" ["));
       all.back().alone = heading.contains("[alone]");
       all.back().last = heading.contains("[last]");
+      all.back().costly = heading.contains("[costly]");
+      all.back().apart = heading.contains("[apart]");
+      all.back().stepwise = heading.contains("[stepwise]");
     }
     return all;
   }();
@@ -222,8 +348,8 @@ bool reply_matches(std::string_view pattern, std::string_view reply) {
                              [&](std::string_view one) { return matches_alternative(one, reply); });
 }
 
-Result<uint64_t> play(RespConnection& connection, const Transcript& transcript, const PlayOptions& options) {
-  return Player(connection, options).play(transcript.lines);
+Result<uint64_t> play(Env& env, const Connect& connect, const Transcript& transcript, const PlayOptions& options) {
+  return Player(env, connect, options).play(transcript.lines, transcript.stepwise ? 1 : options.pipeline);
 }
 
 }  // namespace mneme::sim

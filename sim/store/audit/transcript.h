@@ -1,11 +1,12 @@
-// Transcripts: requests on one connection, each with the reply that it must get.
+// Transcripts: requests on one or several connections, each with the reply that it must get.
 //
 // The planned workload uses ten commands. Transcripts take all others through the same parsers, routers, logs and
 // checkpoints, also during faults. transcripts/ has the built-in ones, and its README.md specifies their format.
 //
-//   TRY(play(connection, transcript_of("SET ~a 1 -> +OK\nINCR ~a -> :2"), {.tag = "t7"}));
+//   TRY(play(env, connect, transcript_of("SET ~a 1 -> +OK\nINCR ~a -> :2"), {.tag = "t7"}));
 #pragma once
 
+#include <functional>
 #include <span>
 #include <string>
 #include <vector>
@@ -18,10 +19,14 @@ struct Transcript {
   struct Line {
     std::string request;  // empty: the line is a further reply to an earlier request
     std::string reply;    // a pattern; empty: the request has no reply
+    size_t connection = 1;
   };
   std::string name;
-  bool alone = false;  // needs a cluster without faults and without other clients
-  bool last = false;   // every audit plays it, after all others
+  bool alone = false;     // needs a cluster without faults and without other clients
+  bool last = false;      // every audit plays it, after all others
+  bool costly = false;    // is played less often
+  bool apart = false;     // its connections may go to different nodes
+  bool stepwise = false;  // is never pipelined
   std::vector<Line> lines;
 };
 
@@ -35,11 +40,15 @@ struct PlayOptions {
   std::string tag;         // for ~ and %; no earlier play may have used it, because keys must not exist yet
   size_t pipeline = 1;     // requests that are sent at once
   bool as_inline = false;  // sends inline commands instead of arrays
+  uint64_t cut = 0;        // if not 0, decides where each write is cut into two parts, with a pause between them
 };
+
+// Opens the connection with this number, from 1.
+using Connect = std::function<Result<RespConnection>(size_t)>;
 
 // Plays the transcript up to the first reply that does not match, and returns the number that & stands for at the end.
 // Suspends. kCorrupt: the reply is wrong. Any other error: the play was interrupted in a way that faults may cause.
 // The message names request and reply.
-Result<uint64_t> play(RespConnection& connection, const Transcript& transcript, const PlayOptions& options);
+Result<uint64_t> play(Env& env, const Connect& connect, const Transcript& transcript, const PlayOptions& options);
 
 }  // namespace mneme::sim

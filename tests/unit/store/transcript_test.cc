@@ -24,8 +24,8 @@ TEST_CASE("a play tells a wrong reply from an interruption", "[scenarios]") {
   cluster.run([&] {
     REQUIRE(cluster.serves());
     auto played = [&](std::string_view lines, const PlayOptions& options) {
-      auto connection = RespConnection::open(cluster.env(), {"n1", 6399}, 10s).value();
-      return play(connection, transcript_of(lines), options);
+      auto connect = [&](size_t) { return RespConnection::open(cluster.env(), {"n1", 6399}, 10s); };
+      return play(cluster.env(), connect, transcript_of(lines), options);
     };
     CHECK(played("INCRBY ~a 7 -> :=&\nAPPEND ~a &<2x> -> :4\nGET ~a -> '77xx'", {"t1", 10, true}).value() == 7);
 
@@ -33,6 +33,10 @@ TEST_CASE("a play tells a wrong reply from an interruption", "[scenarios]") {
     CHECK(wrong.code == ErrorCode::kCorrupt);
     CHECK(wrong.message == "INCR {t2}a got :2 instead of :3");
     CHECK(played("PING -> closed", {}).error().code == ErrorCode::kCorrupt);
+    CHECK(played("RPUSH ~a <3..1:m#> -> :3\n@2 LRANGE ~a 0 -1 -> ['m3' <2..1:'m#'>]", {"t4"}).has_value());
+    CHECK(played("ECHO a\\x20\\x00\\x7e -> '=&'\nECHO && -> 'a \\x00\\x7e&'", {.cut = 5}).has_value());
+    CHECK(played("MULTI -> +OK\n@2 PING -> +PONG\nclose\nuntil INCR ~a -> :3", {"t5", 10}).has_value());
+    CHECK(played("until PING -> +OK", {}).error().code == ErrorCode::kTimeout);
 
     for (const uint64_t node : {2, 3}) cluster.in_world([&] { cluster.machine(node).crash(CrashKind::kKill); });
     CHECK(played("GET ~a -> nil", {"t3"}).error().code == ErrorCode::kUnavailable);
