@@ -9,6 +9,8 @@
 #include "sim/check/formats.h"
 #include "sim/run/brancher.h"
 #include "sim/store/audit/audit.h"
+#include "sim/store/audit/service/monitor.h"
+#include "sim/store/audit/service/user_changes.h"
 #include "sim/store/backups/backups.h"
 #include "sim/store/clients/client_factory.h"
 #include "sim/store/clients/idle_clients.h"
@@ -105,6 +107,7 @@ class KvRun {
   bool backups_hold(const Result<void>& result);
   bool has_trouble();
   void sample();
+  void monitor();
   void look_for_growth();
   void look_for_leaks();
   void found(Finding finding);
@@ -193,6 +196,10 @@ void KvRun::start_other_processes() {
   if (options_[KvOption::transcripts] > 0)
     start("player",
           [this](Env& env) { return KvPlayer(env, world_, options_, nodes_, cluster_).play_during_faults(); });
+  if (options_[KvOption::transcripts] > 0 && !cluster_.external_node)
+    start("administrator", [this](Env& env) {
+      return change_users_during_faults(env, world_, options_, nodes_, oracle_.shape().map());
+    });
   if (options_[KvOption::backups] > 0)
     backups_.emplace(world_, *scope_, options_, nodes_, hooks_.white_box ? &oracle_.logs() : nullptr);
 }
@@ -280,6 +287,17 @@ void KvRun::sample() {
     if (auto waits = rest_.waits_in_vain(n)) return found(std::move(*waits));
 }
 
+// Scrapes one node during the faults, first while it starts.
+void KvRun::monitor() {
+  constexpr WorldTime kInterval = 3700 * kMillisecond;  // more than three election timeouts
+  KvMonitor monitor(world_, cluster_);
+  const auto n = static_cast<uint32_t>(world_.fate().between(1, nodes_.size(), Choice::kMachine, 0, 0, 43));
+  world_.sleep_for(kMillisecond << world_.fate().between(0, 11, Choice::kMachine, 0, 0, 44));
+  for (; cluster_.flags(n).monitored; world_.sleep_for(kInterval))
+    if (const auto right = monitor.scrape(n); !right && hooks_.white_box)
+      return found({"monitoring", fmt::format("at n{}, {}", n, right.error().message)});
+}
+
 void KvRun::look_for_growth() {
   growth_due_ = world_.now() + kGrowthInterval;
   if (auto alarm = damage_.false_alarm()) return found({"false alarm", std::move(*alarm)});
@@ -327,6 +345,7 @@ void KvRun::main(fiber::Scope& scope) {
   const WorldTime faults_end = std::min(options_[WorldOption::duration] * kMillisecond, end_);
   auto faults = fiber::with_scope(world_.scheduler(), [&](fiber::Scope& inner) {
     striking_ = &inner;
+    inner.spawn_daemon("monitor", [this] { monitor(); });
     if (backups_) inner.spawn_daemon("backups", [this] { backups_hold(backups_->take_during_faults()); });
     faults_.run(scope, plan_.faults, std::min(faults_end, hooks_.until));
   });

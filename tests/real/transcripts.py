@@ -64,6 +64,7 @@ class Player:
         self.connections = {}
 
     def filled_in(self, text, captured):
+        text = re.sub(r"\\([~%&])", lambda sign: f"\\x{ord(sign[1]):02x}", text)
         return with_repetitions(text).translate(str.maketrans({**self.names, "&": captured}))
 
     def send(self, connection, request):

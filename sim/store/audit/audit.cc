@@ -9,6 +9,8 @@
 #include "core/wal/inspect.h"
 #include "sim/store/audit/limit_audit.h"
 #include "sim/store/audit/operation_audit.h"
+#include "sim/store/audit/service/client_audit.h"
+#include "sim/store/audit/service/monitor.h"
 #include "sim/store/audit/views.h"
 #include "sim/store/cluster/stored_state.h"
 #include "sim/world/network.h"
@@ -241,9 +243,59 @@ bool KvAudit::check_commands() {
     run_.world.trace().note(Probe::commands_audited);
     return {};
   };
-  return with_player("views", views) && with_player("replies", transcripts) &&
+  return with_player("views", views) && check_clients() && with_player("replies", transcripts) &&
          holds("service", run_on(run_.machine, [&](Env& env) { return check_library(env); })) &&
          with_player("resources", [&](KvPlayer& player) { return check_expiry(player); });
+}
+
+bool KvAudit::check_clients() {
+  constexpr uint64_t kAuditsPerRarePart = 8;
+  const std::vector<uint32_t> serving = run_.cluster.serving();
+  const uint32_t n = serving[run_.world.fate().between(0, serving.size() - 1, Choice::kMachine, 0, 0, 41)];
+  auto monitor = [&](Env& env) {
+    return KvPlayer(env, run_.world, run_.options, run_.nodes, run_.cluster).repeat([&] {
+      return KvMonitor(run_.world, run_.cluster).check_at_rest(env, n, !run_.damage.is_damaged(n));
+    });
+  };
+  auto clients = [&](KvPlayer& player) {
+    return audit_clients(player, run_.options, run_.nodes, run_.cluster, run_.oracle.shape().map());
+  };
+  if (!holds("monitoring", run_on(run_.machine, monitor)) || !with_player("replies", clients)) return false;
+  const uint64_t part = run_.world.fate().between(1, kAuditsPerRarePart, Choice::kMachine, 0, 0, 42);
+  if (part > 2 || run_.damage.is_damaged(n)) return true;
+  return part == 1 ? check_vanished_client(n) : check_strict_flags(n);
+}
+
+// A machine that loses power does not close its connections, so only their silence can end them.
+bool KvAudit::check_vanished_client(uint32_t n) {
+  auto occupy = [this, n](Env& env) {
+    KvPlayer player(env, run_.world, run_.options, run_.nodes, run_.cluster);
+    return occupy_node(player, n);
+  };
+  run_.machine.boot(run_.scope, occupy, [](const Result<void>&) {});
+  run_.world.sleep_for(500 * kMillisecond);
+  run_.world.trace().record(0, "fault", "power loss of the auditor, whose connections must then end");
+  run_.machine.crash(CrashKind::kPowerLoss);
+  run_.world.sleep_for(run_.cluster.flags(n).client_silence / 1ms * kMillisecond);
+  return settle();
+}
+
+bool KvAudit::check_strict_flags(uint32_t n) {
+  auto restart_with = [&](const node::Config& flags) {
+    run_.world.trace().record(0, "fault", fmt::format("power loss of n{}, which restarts with other flags", n));
+    run_.cluster.hold_down(n);
+    run_.world.sleep_for(kMillisecond);
+    run_.cluster.flags(n) = flags;
+    run_.cluster.let_go(n);
+    run_.world.sleep_for(10 * kMillisecond);  // until the node runs again
+    return settle();
+  };
+  auto transcripts = [&](KvPlayer& player) {
+    return audit_strict_node(player, n, run_.nodes.id(n), run_.oracle.shape().map());
+  };
+  const node::Config usual = run_.cluster.flags(n);
+  return restart_with(with_strict_flags(usual)) && run_.cluster.is_serving(n) && with_player("replies", transcripts) &&
+         restart_with(usual);
 }
 
 // During faults any call of the library may fail, so only here can a run demand that calls succeed. The client

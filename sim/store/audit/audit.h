@@ -12,7 +12,8 @@
 //   audit_limits      The limits of sizes, connections and memory hold (limit_audit.h).
 //   audit_commands    All nodes describe the cluster correctly (views.h), and a sample of transcripts completes
 //                     (transcript.h). The client library writes with a session. A key that nobody reads is removed
-//                     after its expiry. Then the logs stop growing.
+//                     after its expiry. Then the logs stop growing. service/ adds the metrics, and waiting, slow and
+//                     vanishing clients.
 //
 // All methods suspend, and run in a fiber of the world.
 #pragma once
@@ -68,6 +69,9 @@ class KvAudit {
   bool check_workloads(Result<void> (Workload::*check)(Turn&, Workload::Machines));
   bool check_limits();
   bool check_commands();
+  bool check_clients();
+  bool check_vanished_client(uint32_t machine);
+  bool check_strict_flags(uint32_t machine);
   Result<void> check_library(Env& env) const;
   bool has_key(uint32_t machine, const replica::Replica& replica, std::string_view key) const;
   Result<void> check_expiry(KvPlayer& player) const;

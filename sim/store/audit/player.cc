@@ -2,13 +2,15 @@
 
 #include <fmt/format.h>
 
+#include "core/base/hash.h"
 #include "core/base/store_probes.h"
 
 namespace mneme::sim {
 
 size_t KvPlayer::draw(size_t count) {
   const uint32_t self = env_.scheduler.current().actor();
-  return Fate::scale(world_.choose(Choice::kClient, self, plays_, 100 + ++draws_), count);
+  return Fate::scale(
+      world_.choose(Choice::kClient, self, plays_, 100 + ++draws_ + (world_.machine(self).boots() << 20)), count);
 }
 
 std::vector<const Transcript*> KvPlayer::draw_sample() {
@@ -17,8 +19,8 @@ std::vector<const Transcript*> KvPlayer::draw_sample() {
   std::vector<const Transcript*> sample, last;
   for (const Transcript& transcript : built_in_transcripts()) {
     if (transcript.last) {
-      last.push_back(&transcript);
-    } else if (draw(transcript.costly ? kAuditsPerCostlyPlay : kAuditsPerPlay) == 0) {
+      if (!transcript.costly || draw(kAuditsPerPlay) == 0) last.push_back(&transcript);
+    } else if (!transcript.flags && draw(transcript.costly ? kAuditsPerCostlyPlay : kAuditsPerPlay) == 0) {
       sample.push_back(&transcript);
       std::swap(sample.back(), sample[draw(sample.size())]);
     }
@@ -27,26 +29,29 @@ std::vector<const Transcript*> KvPlayer::draw_sample() {
   return sample;
 }
 
-PlayOptions KvPlayer::draw_way() {
+KvPlayer::Way KvPlayer::draw_way() {
   constexpr size_t kPipelines[] = {1, 4, 12, 12, 40, 40, 100, 100};
-  return {.tag = {},
-          .pipeline = kPipelines[draw(std::size(kPipelines))],
-          .as_inline = draw(4) == 0,
-          .cut = draw(4) == 0 ? draw(UINT32_MAX) : 0};
+  return {{.tag = {},
+           .pipeline = kPipelines[draw(std::size(kPipelines))],
+           .as_inline = draw(4) == 0,
+           .cut = draw(4) == 0 ? draw(UINT32_MAX) : 0},
+          draw(UINT32_MAX)};
 }
 
 Result<uint64_t> KvPlayer::play(const Transcript& transcript, uint32_t machine, Duration timeout) {
   const uint32_t self = env_.scheduler.current().actor();
-  PlayOptions options = way_ ? *way_ : draw_way();
-  options.tag = fmt::format("t{}.{}.{}", self, world_.machine(self).boots(), plays_);
+  Way way = way_ ? *way_ : draw_way();
+  way.options.tag = fmt::format("t{}.{}.{}", self, world_.machine(self).boots(), plays_);
   ++plays_;
   draws_ = 0;
   auto connect = [&](size_t number) {
     const std::vector<uint32_t> serving = cluster_.serving();
     const bool elsewhere = transcript.apart && number > 1 && !serving.empty();
-    return RespConnection::open(env_, nodes_.address(elsewhere ? serving[draw(serving.size())] : machine), timeout);
+    return RespConnection::open(
+        env_, nodes_.address(elsewhere ? serving[mix(way.placement + number) % serving.size()] : machine), timeout);
   };
-  auto result = sim::play(env_, connect, transcript, options);
+  auto result = sim::play(env_, connect, transcript, way.options);
+  if (!result && transcript.retried) result.error().code = ErrorCode::kUnavailable;
   if (!result) result.error().message = fmt::format("at n{}, {}", machine, result.error().message);
   if (world_.trace().recording())
     world_.trace().record(

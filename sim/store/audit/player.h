@@ -40,15 +40,19 @@ class KvPlayer {
   void sleep_for(Duration duration) { env_.clock.sleep_for(env_.scheduler, duration); }
 
  private:
+  struct Way {
+    PlayOptions options;
+    uint64_t placement;  // decides the nodes of further connections
+  };
   Result<uint64_t> play(const Transcript& transcript, uint32_t machine, Duration timeout);
-  PlayOptions draw_way();
+  Way draw_way();
 
   Env& env_;
   World& world_;
   const Options& options_;
   const KvNodes& nodes_;
   const KvCluster& cluster_;
-  std::optional<PlayOptions> way_;  // how complete() sends all its attempts; otherwise each play draws its own
+  std::optional<Way> way_;  // how complete() sends all its attempts; otherwise each play draws its own
   uint64_t plays_ = 0;
   uint64_t draws_ = 0;  // since the last play began
 };

@@ -9,14 +9,12 @@
 
 #include "core/protocol/reply_reader.h"
 #include "core/protocol/request.h"
+#include "sim/store/audit/transcripts/text.h"
 
 namespace mneme::sim {
 
 namespace {
 
-constexpr std::string_view kBuiltInTranscripts =
-#include <transcripts.inc>  // transcripts/*.txt as one string literal; see CMakeLists.txt
-    ;
 constexpr std::string_view kRaw = "raw ";
 constexpr std::string_view kSexp = "sexp ";
 constexpr std::string_view kLua = "lua ";
@@ -243,6 +241,10 @@ class Player {
   std::string filled_in(std::string_view text, std::string_view special = {}) const {
     std::string out;
     for (const char c : with_repetitions(std::string(text))) {
+      if (out.ends_with('\\') && (c == '~' || c == '%' || c == '&')) {
+        out.back() = c;
+        continue;
+      }
       switch (c) {
         case '~': out += "{" + options_.tag + "}"; break;
         case '%': out += options_.tag + ":"; break;
@@ -327,7 +329,7 @@ Transcript transcript_of(std::string_view lines) {
 std::span<const Transcript> built_in_transcripts() {
   static const std::vector<Transcript> kAll = [] {
     std::vector<Transcript> all;
-    const std::vector<std::string_view> sections = split_at(kBuiltInTranscripts, "\n== ");
+    const std::vector<std::string_view> sections = split_at(built_in_transcript_text(), "\n== ");
     for (const std::string_view section : std::span(sections).subspan(1)) {
       const std::string_view heading = section.substr(0, section.find('\n'));
       all.push_back(transcript_of(section.substr(heading.size())));
@@ -337,6 +339,8 @@ std::span<const Transcript> built_in_transcripts() {
       all.back().costly = heading.contains("[costly]");
       all.back().apart = heading.contains("[apart]");
       all.back().stepwise = heading.contains("[stepwise]");
+      all.back().retried = heading.contains("[retried]");
+      all.back().flags = heading.contains("[flags]");
     }
     return all;
   }();

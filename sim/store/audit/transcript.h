@@ -27,6 +27,8 @@ struct Transcript {
   bool costly = false;    // is played less often
   bool apart = false;     // its connections may go to different nodes
   bool stepwise = false;  // is never pipelined
+  bool retried = false;   // a new leader or a slow node may change its replies, so one right play suffices
+  bool flags = false;     // needs a node with the flags of transcripts/flags.txt
   std::vector<Line> lines;
 };
 

@@ -43,6 +43,14 @@ INFO consensus -> '...cluster_id:{0:016x}\r\nnode_id:{5}\r\n...map_version:{1}\r
                      map.shards().size() - 1, info, map.cluster_version());
 }
 
+std::string users_view(const shard::Map& map) {
+  std::string pattern;
+  for (const auto& user : map.users().all)
+    for (const char c : fmt::format("...'user {} {}'", user->name, user->rules))
+      (pattern += std::string_view("~%&").contains(c) ? "\\" : "") += c;
+  return fmt::format("ACL LIST -> [{}...]\n", pattern);
+}
+
 // A node that does not lead a shard sends clients that have asked for the slots to the leader.
 std::string redirections(const shard::Map& map, NodeId self) {
   std::string lines;
@@ -91,7 +99,8 @@ Result<void> audit_view(KvPlayer& player, uint32_t machine, NodeId node, const s
     for (const auto& [group, shard] : map.shards())
       if (!shard.last_report.leader)
         return fail(ErrorCode::kUnavailable, fmt::format("the shard map names no leader of shard {}", group.value));
-    const auto played = player.play(transcript_of(operator_view(map, node) + client_view(map, node)), machine);
+    const auto played =
+        player.play(transcript_of(operator_view(map, node) + users_view(map) + client_view(map, node)), machine);
     if (played) return {};
     return fail(ErrorCode::kUnavailable, played.error().message);  // the node may not have the newest map yet
   });

@@ -1,0 +1,7 @@
+#include "sim/store/audit/transcripts/text.h"
+
+const char* mneme::sim::built_in_transcript_text() {
+  return
+#include <transcripts.inc>  // one string literal; see CMakeLists.txt
+      ;
+}
