@@ -93,23 +93,11 @@ void role(Server& /*server*/, Client& /*client*/, Args /*args*/, std::string& ou
   put_array(out, 0);
 }
 
-// Matches a pattern with * and ?, in lower or upper case, as CONFIG GET does. `text` is in lower case.
+// Matches a glob pattern in lower or upper case, as CONFIG GET does. `text` is in lower case.
 bool matches(std::string_view pattern, std::string_view text) {
-  while (!pattern.empty()) {
-    if (pattern[0] == '*') {
-      while (!pattern.empty() && pattern[0] == '*') pattern.remove_prefix(1);
-      for (size_t i = 0; i <= text.size(); ++i)
-        if (matches(pattern, text.substr(i))) return true;
-      return false;
-    }
-    if (text.empty()) return false;
-    char p = pattern[0];
-    if (p >= 'A' && p <= 'Z') p = static_cast<char>(p + 32);
-    if (p != '?' && p != text[0]) return false;
-    pattern.remove_prefix(1);
-    text.remove_prefix(1);
-  }
-  return text.empty();
+  std::string lowered(pattern);
+  for (char& c : lowered) c = to_lower(c);
+  return kv::glob_matches(lowered, text);
 }
 
 std::vector<std::pair<std::string, std::string>> settings(const Server& server) {
@@ -138,7 +126,7 @@ void config_get(Server& server, Client& /*client*/, Args args, std::string& out)
     auto pattern = std::find_if(args.begin() + 2, args.end(),
                                 [&](std::string_view wanted) { return matches(wanted, setting.first); });
     if (pattern == args.end()) continue;
-    if (pattern->find_first_of("*?") == std::string_view::npos) setting.first = *pattern;  // as the client wrote it
+    if (equals_ignoring_case(*pattern, setting.first)) setting.first = *pattern;  // as the client wrote it
     found.push_back(setting);
   }
   put_map(out, found.size());

@@ -43,6 +43,18 @@ TEST_CASE("a play tells a wrong reply from an interruption", "[scenarios]") {
   });
 }
 
+TEST_CASE("CONFIG GET takes classes of characters, and patterns with many stars", "[scenarios]") {
+  std::string stars;
+  for (int nth = 0; nth < 26; ++nth) stars += "*?";
+  const Transcript transcript = transcript_of("CONFIG GET <1..5000:" + stars + "> [c-e]ataBases -> ['databases' '16']");
+  node::Cluster cluster;
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    auto connect = [&](size_t) { return RespConnection::open(cluster.env(), {"n1", 6399}, 10s); };
+    CHECK(play(cluster.env(), connect, transcript, {}).has_value());
+  });
+}
+
 TEST_CASE("every command of a node occurs in a transcript", "[scenarios]") {
   // The replies to these depend on the cluster, so sim/store/audit/views.cc sends them.
   std::string requests =
