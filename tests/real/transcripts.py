@@ -123,11 +123,18 @@ class Player:
             connection.close()
 
 
+def answers_as_redis_7(port):
+    connection = harness.Connection(port)
+    info = connection.ask("INFO", "server")
+    connection.close()
+    return b"redis_version:7.0." in info
+
+
 def play_file(file, port, record):
     head, *sections = ("\n" + file.read_text()).split("\n== ")
     for number, section in enumerate(sections):
         heading, *lines = section.split("\n")
-        if "[ours]" not in heading:
+        if "[ours]" not in heading and ("[Redis 7]" not in heading or answers_as_redis_7(port)):
             player = Player(port, f"t.{file.stem}{number}", record)
             sections[number] = "\n".join([heading, *map(player.play, lines)])
             player.close()
