@@ -204,6 +204,14 @@ mneme_test_code(real_log FALSE)
 add_test(NAME runtime_replicated_log COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/real/replicated_log.py
                                              $<TARGET_FILE:mneme> $<TARGET_FILE:real_log>)
 
+# The simulator's model of the data types must agree with Redis. Not labelled `real`, for the same reasons.
+add_executable(type_model real/type_model.cc)
+target_link_libraries(type_model PRIVATE mneme_scenarios)
+mneme_test_code(type_model FALSE)
+add_test(NAME sim_type_model COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/tests/real/type_model.py
+                                     $<TARGET_FILE:mneme> $<TARGET_FILE:type_model>)
+set_tests_properties(sim_type_model PROPERTIES SKIP_RETURN_CODE 77)
+
 # What was released keeps working: commands, flags, options, JSON fields, headers, and files of every format.
 add_test(NAME released_files COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/released/files.py $<TARGET_FILE:mneme>)
 if(NOT MNEME_ASAN)

@@ -28,7 +28,6 @@ std::unique_ptr<KvClientProcess> KvClientFactory::make(const PlannedClient& plan
                                               reporter(workload.property()));
   };
   switch (plan.style) {
-    case ClientStyle::kDataTypes:
     case ClientStyle::kPlain:
     case ClientStyle::kRetrying:
     case ClientStyle::kSession: break;
@@ -57,6 +56,7 @@ std::unique_ptr<KvClientProcess> KvClientFactory::make(const PlannedClient& plan
     case ClientStyle::kBank: return client_of(make_bank());
     case ClientStyle::kConsumerGroup: return client_of(make_consumer_group());
     case ClientStyle::kSubscribers: return client_of(make_subscribers());
+    case ClientStyle::kDataTypes: return client_of(make_data_types());
   }
   return make_plain(plan, number);
 }

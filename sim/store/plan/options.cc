@@ -145,6 +145,11 @@ Result<void> reconcile(Options& drawn, const Options& asked, const Fate& fate) {
     if (asked.asked(KvOption::applications)) return contradiction("applications need memory = 0");
     drawn.fix(KvOption::applications, 0);
   }
+  // Nor does the model of the data types, which also needs all commands from the start.
+  if ((drawn[KvOption::memory] != 0 || drawn[KvOption::previous_release] != 0) && drawn[KvOption::data_types] != 0) {
+    if (asked.asked(KvOption::data_types)) return contradiction("data_types needs memory = 0 and previous_release = 0");
+    drawn.fix(KvOption::data_types, 0);
+  }
   // A slower link could hardly carry the heartbeats, or a large value would take longer than the client's timeout. The
   // value passes two links and shares them with other traffic.
   if (!asked.given(WorldOption::bandwidth) && drawn[WorldOption::bandwidth] > 0) {

@@ -99,6 +99,18 @@ PlannedClient draw_application(const Fate& fate, const Options& options, uint32_
   return {.style = static_cast<ClientStyle>(style), .operations = draw_operations(fate, options, client, false, count)};
 }
 
+// All operations get the same key, from which the workload derives its data types and sizes. So these stay the same
+// while a case shrinks.
+PlannedClient draw_data_types(const Fate& fate, const Options& options, uint32_t client, uint64_t operations) {
+  constexpr uint64_t kMaxOperations = 60;
+  constexpr uint64_t kLastKey = 99'999;
+  const auto key = static_cast<uint32_t>(fate.between(0, kLastKey, Choice::kClient, client, 41));
+  std::vector<PlannedOp> drawn =
+      draw_operations(fate, options, client, false, std::min(1 + operations / 4, kMaxOperations));
+  for (PlannedOp& op : drawn) op = {.nth = op.nth, .key = key, .at = op.at, .group = op.group};
+  return {.style = ClientStyle::kDataTypes, .operations = std::move(drawn)};
+}
+
 // Draws the clients, each with all of its operations.
 std::vector<PlannedClient> draw_clients(const Fate& fate, const Options& options) {
   std::vector<PlannedClient> all;
@@ -119,6 +131,10 @@ std::vector<PlannedClient> draw_clients(const Fate& fate, const Options& options
       continue;
     }
     const bool transfers = drawn(KvOption::transferring, 6);
+    if (c > 0 && !transfers && drawn(KvOption::data_types, 40)) {
+      all.push_back(draw_data_types(fate, options, c, each));
+      continue;
+    }
     const bool keyspace = c > 0 && drawn(KvOption::keyspace, 8);
     const bool hashes = c > 0 && drawn(KvOption::hashes, 21);
     if (drawn(KvOption::library, 3) || transfers || keyspace || hashes) {

@@ -35,6 +35,7 @@ Ensemble run(const char* max_drift, const char* drift, uint64_t seeds, const Run
                                {"operations", "4000"},
                                {"keys", "2"},
                                {"hashes", "0"},
+                               {"data_types", "0"},
                                {"mix_get", "90"},
                                {"mix_set", "15"},
                                {"mix_del", "0"},

@@ -159,6 +159,7 @@ TEST_CASE("which clients use the library, or transfer, changes nothing else of a
       REQUIRE(options.set("library", "0").has_value());
       REQUIRE(options.set("keyspace", "0").has_value());
       REQUIRE(options.set("applications", "0").has_value());
+      REQUIRE(options.set("data_types", "0").has_value());
       REQUIRE(options.set("hashes", "0").has_value());
       REQUIRE(options.set("transferring", "0").has_value());
       REQUIRE(options.set(option, share).has_value());

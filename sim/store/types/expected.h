@@ -1,0 +1,64 @@
+// The reply that the model expects, in RESP2. Most replies are exact, and convert from a value:
+//
+//   return 3;   return "text";   return Array{key, member};   return {};   // the last one is null
+#pragma once
+
+#include <concepts>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/protocol/reply_reader.h"
+
+namespace mneme::sim::types {
+
+class Expected;
+using Array = std::vector<Expected>;
+using Pairs = std::vector<std::pair<std::string, std::string>>;  // names, each with a value or an empty string
+
+// An array with `count` of the names, in any order.
+struct Selection {
+  Pairs from;
+  bool with_values = false;  // each name is followed by its value
+  size_t count = from.size();
+  bool may_repeat = false;
+};
+
+class Expected {
+ public:
+  Expected();
+  Expected(int64_t number, int64_t tolerance);
+  Expected(std::integral auto number) : Expected(static_cast<int64_t>(number), 0) {}
+  Expected(std::string text);
+  Expected(const char* text);
+  Expected(Array elements);
+  Expected(Selection selection);
+  // Not inline: hundreds of expressions make and destroy these objects.
+  Expected(const Expected&);
+  Expected(Expected&&) noexcept;
+  Expected& operator=(Expected&&) noexcept;
+  ~Expected();
+
+  static Expected status(std::string text = "OK");
+  static Expected error(std::string beginning);
+  static Expected anything();
+
+  // Empty if the reply is right. Otherwise the first difference, such as "element 2: 'a' instead of 'b'".
+  std::string difference(const protocol::Reply& reply) const;
+
+ private:
+  enum class Rule : uint8_t { kScalar, kArray, kSelection, kAnything };
+  bool matches_scalar(const protocol::Reply& reply) const;
+  std::string difference_to_selection(const protocol::Reply& reply) const;
+
+  Rule rule_ = Rule::kScalar;
+  protocol::Reply scalar_;
+  int64_t tolerance_ = 0;
+  Array elements_;
+  Selection selection_;
+};
+
+// The beginning of a word, with escapes for unprintable bytes.
+std::string shown_word(std::string_view word);
+
+}  // namespace mneme::sim::types

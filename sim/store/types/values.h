@@ -1,0 +1,51 @@
+// The state of the model: each data type as the plainest container that can hold it.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <variant>
+#include <vector>
+
+namespace mneme::sim::types {
+
+using Words = std::vector<std::string>;
+using List = std::vector<std::string>;
+using Hash = std::map<std::string, std::string>;
+using Set = std::set<std::string>;
+using SortedSet = std::map<std::string, double>;
+
+struct Stream {
+  using Id = std::pair<uint64_t, uint64_t>;
+  struct Delivery {
+    std::string consumer;
+    int64_t count = 1;
+    int64_t idle_ms = 0;
+  };
+  struct Group {
+    Id last_delivered;
+    Set consumers;
+    std::map<Id, Delivery> pending;
+  };
+
+  std::map<Id, Words> entries;
+  std::map<std::string, Group> groups;
+  Id last;
+  Id last_deleted;  // the greatest id that XDEL has removed
+  int64_t added = 0;
+};
+
+// The model has no clock. Generated times are years apart, and no run or clock fault comes near this tolerance.
+inline constexpr int64_t kTimeToleranceMs = 10'000'000'000;
+
+struct Stored {
+  using Value = std::variant<std::string, Hash, List, Set, SortedSet, Stream>;
+
+  Value value;
+  int64_t ttl_ms = 0;  // 0: never expires
+};
+
+using Keys = std::map<std::string, Stored>;
+
+}  // namespace mneme::sim::types

@@ -1,0 +1,39 @@
+#!/usr/bin/python3
+"""Compares the simulator's model of the data types (sim/store/types) with redis-server, on generated commands.
+
+    tests/real/type_model.py build/release/mneme build/release/tests/type_model [--node] [--generators N]
+
+With --node, a node takes the place of Redis.
+"""
+import argparse
+import os
+import shutil
+import socket
+import subprocess
+
+import harness
+
+
+def test(binary, arguments):
+    parser = argparse.ArgumentParser()
+    parser.add_argument("program")
+    parser.add_argument("--node", action="store_true")
+    parser.add_argument("--generators", default="100")
+    options = parser.parse_args(arguments)
+    command = [options.program, options.generators]
+    if options.node:
+        port = harness.Node(binary, harness.temporary_directory()).started().port
+    elif shutil.which("redis-server"):
+        os.environ["LC_ALL"] = "C"  # Redis sorts text by its locale
+        _, port = harness.start_redis(harness.temporary_directory())
+        if " v=7.0." not in harness.run(["redis-server", "--version"]).stdout:
+            print("streams are not compared, because the installed Redis is newer than 7.0")
+            command.append("without-streams")
+    else:
+        return "redis-server not found (apt install redis-server)"
+    with socket.create_connection(("127.0.0.1", port)) as connection:
+        harness.require(subprocess.run(command, stdin=connection).returncode == 0, "the model gives the server's replies")
+
+
+if __name__ == "__main__":
+    harness.main(test, 200)
