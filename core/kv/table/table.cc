@@ -47,9 +47,16 @@ Record* Table::look_up(const HashedKey& key, Need need) {
   const Slot* slot = find_slot(key.space, key.slot);
   Record* record = slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
   if (!suffices(key, slot, record, need)) {
-    if (misses_.empty() || misses_.back().need != need || misses_.back().key != key.key ||
+    // Loading follows the undo, so a collection that this unit has renamed must be wanted by its first name.
+    std::string_view name = key.key;
+    if (const uint64_t generation = generation_of(record); generation != 0 && record->version() == version_) {
+      const auto first =
+          std::ranges::find(steps_, generation, [](const Step& step) { return generation_of(step.old); });
+      if (first != steps_.end()) name = first->old->key();
+    }
+    if (misses_.empty() || misses_.back().need != need || misses_.back().key != name ||
         misses_.back().space != key.space)
-      misses_.push_back({std::string(key.key), need, key.space});
+      misses_.push_back({std::string(name), need, key.space});
     return nullptr;
   }
   ++cache_->counts.lookups;  // a lookup that has missed counts when it is repeated

@@ -221,6 +221,22 @@ TEST_CASE("a hash keeps its fields and expiry through COPY and RENAME, and no fi
   CHECK(verify(run.d.machine()));
 }
 
+TEST_CASE("a transaction can use a large hash that it has renamed while the fields were only in files") {
+  Driver d(tiny_tuning());
+  d.run({"HSET", "{h}1", "a", "1", "b", "2", "c", "3", "d", "4"});
+  d.flush();
+  const std::string entry =
+      d.batch().transaction({{"RENAME", "{h}1", "{h}2"}, {"RENAME", "{h}2", "{h}3"}, {"HGET", "{h}3", "b"}}).finish();
+  StateMachine& machine = d.machine();
+  Collected sink;
+  for (int attempt = 0; attempt < 10 && sink.replies.empty(); ++attempt) {
+    REQUIRE(machine.apply(machine.applied().next(), entry, sink));
+    if (machine.waiting()) run_jobs(*machine.waiting(), machine);
+  }
+  REQUIRE(sink.replies.size() == 3);
+  CHECK(sink.replies[2] == bulk("2"));
+}
+
 TEST_CASE("a hash becomes large when it has too many fields or bytes") {
   Driver d;
   const auto kind = [&](const char* key) { return d.machine().table().peek(key)->kind; };
