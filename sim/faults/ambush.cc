@@ -184,13 +184,9 @@ std::span<const Attack> StartAmbush::attacks() const { return all_attacks(); }
 // --- Gaps
 
 bool GapAmbush::draw(const FaultDraws& d) {
-  // Related ambushes wait for the same gap, in threes, so that several faults have one cause.
-  const bool related = d.chance(static_cast<uint32_t>(d.options["related"] * 10'000), 100);
-  const FaultDraws cause = d.of(related ? item - item % 1000 % 3 : item);
-  at = cause.time();
-  choice_ = cause.between(0, ~uint64_t{0}, 5);
-  on_leader = cause.chance(250'000, 11);
-  during_fault = cause.chance(250'000, 12);
+  choice_ = d.between(0, ~uint64_t{0}, 5);
+  on_leader = d.chance(250'000, 11);
+  during_fault = d.chance(250'000, 12);
   const bool survived = draw_attack(d);
   delay = d.chance(600'000, 13) ? 1 : static_cast<WorldTime>(d.magnitude(20'000, 100'000'000, 14));
   duration = static_cast<WorldTime>(d.magnitude(5, 2000, 15)) * kMillisecond;

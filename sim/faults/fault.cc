@@ -51,22 +51,9 @@ void add_options(OptionTable& table, std::span<const FaultKind> kinds) {
 
 namespace {
 
-// Makes the fault a part of an incident: it strikes 0.1 ms to 3 s after the incident begins, and mostly on the same
-// server. With the usual numbers of faults, two to five belong to one incident. Independent faults would hardly ever
-// meet within a sync, an election or a lease.
-void join_incident(Fault& fault, const FaultDraws& draws) {
-  constexpr uint64_t kFirstIncident = 100;  // items that no fault has
-  constexpr uint64_t kIncidents = 6;
-  const FaultDraws incident = draws.of(kFirstIncident + draws.between(1, kIncidents, 101));
-  const WorldTime at = incident.time() + static_cast<WorldTime>(draws.magnitude(100'000, 3'000'000'000, 102));
-  if (at < draws.targets.until) fault.at = at;
-  if (draws.chance(666'667, 103)) fault.server = incident.server(1);
-}
-
 std::vector<FaultPtr> draw_faults(std::span<const FaultKind> kinds, const Fate& fate, const Options& options,
                                   const FaultTargets& targets, const PlanEdits& edits) {
   std::vector<FaultPtr> faults;
-  const auto related_ppm = static_cast<uint32_t>(options["related"] * 10'000);
   for (const FaultKind& kind : kinds) {
     const int64_t count = kind.is_planned() ? options[kind.count.name] : 0;
     for (int64_t nth = 0; nth < count; ++nth) {
@@ -76,7 +63,6 @@ std::vector<FaultPtr> draw_faults(std::span<const FaultKind> kinds, const Fate& 
       const FaultDraws draws(fate, options, targets, fault->item);
       fault->at = draws.time();
       fault->server = draws.server(1);
-      if (draws.chance(related_ppm, 100)) join_incident(*fault, draws);
       fault->names = targets.machine_names();
       if (!fault->draw(draws) || edits.faults.contains(fault->item)) continue;
       faults.push_back(fault);

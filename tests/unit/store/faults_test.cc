@@ -49,23 +49,6 @@ TEST_CASE("an isolation ends when another node has completed a checkpoint", "[sc
   CHECK(heard.by_itself == 0);
 }
 
-TEST_CASE("related faults strike the same server within milliseconds", "[scenarios]") {
-  auto close_pairs = [](int64_t related) {
-    int pairs = 0;
-    for (uint64_t seed = 1; seed <= 50; ++seed) {
-      KvOptions options;
-      options.fix("related", related);
-      options.fix("gap_ambushes", 0);
-      options.fix("start_ambushes", 0);
-      const auto faults = make_plan(Fate(seed), *options.expand(Fate(seed)), {}).value().faults;
-      for (size_t i = 1; i < faults.size(); ++i)
-        pairs += faults[i]->server == faults[i - 1]->server && faults[i]->at - faults[i - 1]->at < 5 * kMillisecond;
-    }
-    return pairs;
-  };
-  CHECK(close_pairs(80) > 5 * close_pairs(0));
-}
-
 // Each node is paused in turn, so the leader finds the requests of many clients at once, and its disk is slow.
 TEST_CASE("forwarded requests that arrive together stay within their bound", "[scenarios]") {
   Recipe recipe = kv_recipe(1);
