@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -19,26 +18,12 @@ namespace mneme::cmd {
 
 volatile std::sig_atomic_t interrupted = 0;
 
-namespace {
-
-// Shared with the processes that this one forks, and kept until it ends.
-sim::Novelty* shared_novelty() {
-  void* memory = ::mmap(nullptr, sizeof(sim::Novelty), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-  CHECK(memory != MAP_FAILED);
-  return new (memory) sim::Novelty;
-}
-
-}  // namespace
-
 void lane_main(const LanePlan& plan, unsigned lane, bool second, int fd) {
   if (!plan.stacks) omit_stacks();
-  sim::Novelty* const novelty = plan.guided ? shared_novelty() : nullptr;
   for (uint64_t number = plan.first + lane; number <= plan.last && number >= plan.first; number += plan.lanes) {
     const Case c = plan.run(number);
     sim::RunHooks hooks = plan.hooks;
     hooks.white_box = !c.black_box_only;
-    hooks.novelty = novelty;
-    if (novelty) novelty->begin_run();
     if (plan.cut) hooks.until = c.recipe.edits.end - 1;
     const Branching branching = second ? Branching::kReplay : Branching::kFork;
     for (SeedOutcome& outcome : run_in_children(c.recipe, hooks, plan.energy, branching)) {

@@ -25,7 +25,6 @@ struct LanePlan {
   uint64_t last = 200;
   unsigned lanes = 1;                         // number of lanes, without the second ones
   uint64_t energy = 0;                        // limit of branches per seed
-  bool guided = false;                        // branch at situations that are new to the lane (sim/run/novelty.h)
   bool verify = false;                        // also start the second lanes
   std::vector<std::string> worker_arguments;  // of `sim-lane`: those that describe the recipe
   bool cut = false;                           // as in sim::Trials

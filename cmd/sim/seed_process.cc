@@ -252,7 +252,7 @@ std::vector<SeedOutcome> finish(const Child& child, uint64_t seed, const sim::Br
   sim::Energy left(energy);
   std::vector<sim::Recipe> postponed;
   auto fork_here = [&](const sim::Branch& place, std::span<const Probe> first) -> uint64_t {
-    const uint64_t branches = hooks.novelty ? left.spend_one() : left.spend(first);
+    const uint64_t branches = left.spend(first);
     for (uint64_t nth = 1; nth <= branches; ++nth) {
       sim::Branches branched = outcome.branches;
       branched.emplace_back(place).nth = nth;

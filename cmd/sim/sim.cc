@@ -36,10 +36,8 @@ LanePlan plan_lanes(const SimFlags& flags, const sim::Recipe& recipe, const Seed
   const unsigned jobs = flags.jobs ? flags.jobs : usable_cores();
   plan.lanes = static_cast<unsigned>(std::min<uint64_t>(flags.verify ? std::max(1u, jobs / 2) : jobs, seeds.count()));
   plan.energy = flags.branch;
-  plan.guided = flags.guided;
   plan.verify = flags.verify;
   plan.worker_arguments = {flags.scenario, "--branch", std::to_string(flags.branch)};
-  if (flags.guided) plan.worker_arguments.push_back("--guided");
   if (flags.black_box_only) plan.worker_arguments.push_back("--black-box-only");
   for (const std::string& setting : flags.settings)
     plan.worker_arguments.insert(plan.worker_arguments.end(), {"--set", setting});
@@ -88,7 +86,6 @@ void add_sim_lane(CLI::App& app, Run& run, const Harness& harness) {
     uint64_t last = 1;
     unsigned lanes = 1;
     uint64_t energy = 0;
-    bool guided = false;
     unsigned lane = 0;
     std::string scenario;
     bool black_box_only = false;
@@ -102,7 +99,6 @@ void add_sim_lane(CLI::App& app, Run& run, const Harness& harness) {
   worker->add_option("lane", lane->lane)->required();
   worker->add_option("scenario", lane->scenario)->required();
   worker->add_option("--branch", lane->energy);
-  worker->add_flag("--guided", lane->guided);
   worker->add_flag("--black-box-only", lane->black_box_only);
   worker->add_option("--set", lane->settings)->take_all()->allow_extra_args(false);
   worker->callback([lane, &run, &harness] {
@@ -113,8 +109,7 @@ void add_sim_lane(CLI::App& app, Run& run, const Harness& harness) {
                           .first = lane->first,
                           .last = lane->last,
                           .lanes = lane->lanes,
-                          .energy = lane->energy,
-                          .guided = lane->guided};
+                          .energy = lane->energy};
       lane_main(plan, lane->lane, true, STDOUT_FILENO);
       return +kOk;
     };
@@ -169,10 +164,7 @@ void add_sim(CLI::App& app, Run& run, const Harness& harness) {
   sim->add_flag("--verify", flags->verify, "run every seed twice and compare the trace hashes");
   sim->add_option("--branch", flags->branch, "fork up to this many more runs per seed, at rare events")
       ->capture_default_str();
-  sim->add_flag("--guided", flags->guided,
-                "branch at combinations of role, operation and fault that were rare in\nearlier seeds; the branches "
-                "then depend on the first seed and on -j")
-      ->needs("--branch");
+  sim->add_flag("--guided")->description("has no effect; accepted for older scripts")->needs("--branch");
   sim->add_flag("--black-box-only", flags->black_box_only, "check only what clients see, not the state of the servers");
   sim->add_option("--out", flags->out, "directory for the case files of failures")->capture_default_str();
   sim->add_option("--junit", flags->junit, "write a JUnit report to this file");

@@ -17,7 +17,6 @@ struct SimFlags {
   bool keep_going = false;
   bool verify = false;
   uint64_t branch = 0;
-  bool guided = false;
   bool black_box_only = false;
   std::string out = "cases";
   std::string junit;

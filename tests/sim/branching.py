@@ -57,9 +57,9 @@ def failing_branches_replay(mneme, cases):
             "a seed counts as failed once, for its own run or for its branches", done)
     require(0 < result["branches_cpu_s"] < result["cpu_s"], "the CPU time of branches is part of the total", done)
     require(result["trace_hash"] == plain["trace_hash"], "branches do not change the trace hash of own runs", done)
-    require(found(mneme, cases, "--branch", str(ENERGY), "-j3")[0]["branches_trace_hash"] ==
+    require(found(mneme, cases, "--branch", str(ENERGY), "-j3", "--guided")[0]["branches_trace_hash"] ==
             result["branches_trace_hash"],
-            "runs branch at the same events with any number of processes", done)
+            "runs branch at the same events with any number of processes, and --guided has no effect", done)
 
     for failure in branched:
         by_case = run(mneme, "replay", failure["case"])
@@ -75,15 +75,6 @@ def failing_branches_replay(mneme, cases):
             "the text output names the failed branch", text)
     require(re.search(r"^  \d+ branches, \d+ of them failed", text.stdout, re.MULTILINE),
             "the text output counts the branches", text)
-
-
-def guided_branches_replay(mneme, cases):
-    result, done = found(mneme, cases, "--branch", "3", "--guided", "--verify", "-j2")
-    branched = [failure for failure in result["failures"] if failure["branches"]]
-    require(branched and not result["diverged"], "guided branches are the same when they are run by name", done)
-    require(min(failure["seed"] for failure in branched) > 16, "the first seeds only count situations", done)
-    replayed = run(mneme, "replay", branched[0]["case"])
-    require(replayed.returncode == VIOLATED, "a guided branch replays without the seeds before it", replayed)
 
 
 def wrong_branches_are_told(mneme, cases):
@@ -162,7 +153,6 @@ def main():
     cases = tempfile.mkdtemp(prefix="mneme-branching-")
     try:
         failing_branches_replay(mneme, cases)
-        guided_branches_replay(mneme, cases)
         wrong_branches_are_told(mneme, cases)
         unsteady_branches_are_seen(mneme, unsteady, cases)
         nothing_is_left_behind(mneme, cases)
