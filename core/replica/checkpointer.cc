@@ -66,8 +66,12 @@ void Checkpointer::retire() {
 bool Checkpointer::is_due() const {
   const kv::Table& table = applier_.machine().table();
   // Deletions take little log, but free disk space only after a checkpoint.
-  const uint64_t saved = current_ && current_->content.summary ? current_->content.summary->entry_bytes : 0;
-  if (saved >= env_.tuning.least_freed_bytes && table.totals().entry_bytes < saved / 2) return true;
+  if (const kv::Summary* saved = current_ ? current_->content.summary.get() : nullptr;
+      saved != nullptr && saved->entry_bytes >= env_.tuning.least_freed_bytes) {
+    const kv::StateMachine& machine = applier_.machine();
+    const uint64_t besides_keys = machine.sessions().bytes_used() + machine.scripts().bytes() + saved->map_bytes;
+    if (table.totals().entry_bytes + besides_keys < saved->entry_bytes / 2) return true;
+  }
   return (parent_ && !taking_) || applied_bytes_ >= config_.checkpoint_log_bytes ||
          table.cold_keys() >= env_.tuning.cold_keys ||
          unsaved_bytes() >= std::max(3 * config_.checkpoint_log_bytes, env_.tuning.least_share_bytes);

@@ -2,6 +2,7 @@
 //
 // Unless a test says otherwise, nodes 1 to 3 each have a replica of groups 2 to 5, and node 4 has none (cluster.h).
 #include "core/base/store_probes.h"
+#include "core/base/tuning.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;
@@ -194,5 +195,24 @@ TEST_CASE("a node removes the files of a replica that has moved away, also if th
     cluster.in_world([&] { cluster.boot(2); });
     CHECK(cluster.within(10, [&] { return !disk.contains("group-3"); }));
     CHECK(disk.contains("group-4"));
+  });
+}
+
+TEST_CASE("a shard with megabytes of scripts and few keys takes no checkpoint for each write", "[node]") {
+  Cluster cluster([](Config& config) {
+    config.shards = 1;
+    config.replication_factor = 1;
+    config.checkpoint_log_bytes = limits::kMiB;
+    config.segment_bytes = 8 * limits::kMiB;
+  });
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    const std::string script = "--" + std::string(Tuning().least_freed_bytes, 'x');
+    const uint64_t holder = cluster.holders(4, 2).at(0);
+    REQUIRE(cluster.ask(holder, {"SCRIPT", "LOAD", script}).text.size() == 40);
+    wait_for_checkpoint(cluster, holder, 2);
+    const uint64_t before = times_reached(cluster, Probe::checkpoint_completed);
+    set_all(cluster, "value");
+    CHECK(times_reached(cluster, Probe::checkpoint_completed) == before);
   });
 }
