@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/store_probes.h"
+#include "core/base/store_sites.h"
 #include "core/base/tuning.h"
 #include "core/node/data_directory.h"
 #include "core/node/data_format.h"
@@ -359,7 +360,8 @@ Result<void> ReplicaManager::create_child(PendingChild child) {
   TRY(open_replica(std::move(state),
                    {.machine = std::move(child.machine), .parent = std::move(child.parent), .first_start = !blank}));
   note_damage();  // the child shares the files of its parent
-  if (leads) children_to_elect_[child.group] = env_.clock.now() + config_.election_timeout;
+  const bool stands_first = leads != env_.random.rarely(Site::kAnyFirstLeader, child.group.value);
+  if (stands_first) children_to_elect_[child.group] = env_.clock.now() + config_.election_timeout;
   return {};
 }
 

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "core/base/store_probes.h"
+#include "core/base/store_sites.h"
 #include "core/raft/state.h"
 
 namespace mneme::raft {
@@ -43,10 +44,11 @@ void renew_peers(Core& c) {
 
 // The voter that can take over the lead soonest: the one with the longest matching log, then the one heard from last.
 const Progress* transferee(const Core& c) {
+  const bool takes_worst = c.chance.rarely(Site::kAnyTransferee, c.term.value);
+  auto rank = [](const Progress& p) { return std::pair(p.trusted_match, p.heard); };
   const Progress* best = nullptr;
   for (const Progress& p : c.peers)
-    if (p.votes && (!best || std::pair(p.trusted_match, p.heard) > std::pair(best->trusted_match, best->heard)))
-      best = &p;
+    if (p.votes && (!best || (rank(p) > rank(*best)) != takes_worst)) best = &p;
   return best;
 }
 

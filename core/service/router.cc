@@ -295,7 +295,8 @@ NodeId Router::leader_of(GroupId group, const replica::Replica* here) {
   const shard::Shard* shard = map_.map().shard(group);
   if (!shard) return {};
   if (auto known = reported_leaders_.find(group); known != reported_leaders_.end()) return known->second;
-  if (shard->last_report.leader && failed_attempts_ % 4 != 3) return shard->last_report.leader;
+  const bool tries_any = failed_attempts_ % 4 == 3 || env_.random.rarely(Site::kAnyRoute, last_request_);
+  if (shard->last_report.leader && !tries_any) return shard->last_report.leader;
   const shard::Configuration& members = shard->configuration();
   return members[failed_attempts_ % members.size()].replica.node;
 }
