@@ -111,6 +111,7 @@ add_test(NAME same_everywhere
 # and must give the same trace hash. Together the runs must reach all mandatory probes.
 add_test(NAME sim_sweep COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/sweep.py $<TARGET_FILE:mneme> --total 1000
                                 --out /tmp/mneme-test-cases)
+add_test(NAME coverage_thresholds COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/thresholds.py)
 add_test(NAME mutants_apply COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/mutants/apply.py)
 add_test(NAME mutants_mechanical COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/mutants/mutations_test.py)
 add_test(NAME sim_scenario_files

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <set>
 
+#include "core/base/tuning.h"
+
 namespace mneme::backup {
 
 namespace {
@@ -26,13 +28,13 @@ Result<void> remove_incoming(env::Disk& disk) {
   return removed || removed.error().code == ErrorCode::kNotFound ? Result<void>() : removed;
 }
 
-Result<uint64_t> hash_of_file(env::Disk& disk, const std::string& path) {
+Result<uint64_t> hash_of_file(env::Disk& disk, const std::string& path, size_t piece_bytes) {
   const auto file = TRY(disk.open(path, env::OpenMode::kRead));
   const uint64_t size = TRY(file->size());
   storage::FileHash hash;
   Bytes piece;
   for (uint64_t offset = 0; offset < size; offset += piece.size()) {
-    piece.resize(std::min<uint64_t>(size - offset, limits::kCheckpointChunkBytes));
+    piece.resize(std::min<uint64_t>(size - offset, piece_bytes));
     TRY(env::read_exactly(*file, offset, piece));
     hash.add(as_text(piece));
   }
@@ -41,12 +43,13 @@ Result<uint64_t> hash_of_file(env::Disk& disk, const std::string& path) {
 
 }  // namespace
 
-Result<Folder> Folder::open(env::Disk& disk) {
+Result<Folder> Folder::open(const Env& env) {
+  env::Disk& disk = env.disk;
   for (const std::string& name : TRY(disk.list("")))
     if (std::ranges::find(kOwnNames, name) == std::end(kOwnNames))
       return fail(ErrorCode::kInvalid,
                   fmt::format("the folder has '{}', which is no part of a backup; choose an empty folder", name));
-  Folder folder(disk);
+  Folder folder(env);
   folder.lock_ = TRY(as_folder_error(disk.lock("")));
   if (auto earlier = Catalogue::read(disk); earlier || earlier.error().code != ErrorCode::kNotFound)
     folder.earlier_ = TRY(std::move(earlier));
@@ -55,7 +58,9 @@ Result<Folder> Folder::open(env::Disk& disk) {
   return folder;
 }
 
-bool Folder::has(const storage::FileInfo& file) { return hash_of_file(disk_, file.path()) == file.hash; }
+bool Folder::has(const storage::FileInfo& file) {
+  return hash_of_file(disk_, file.path(), tuning_.checkpoint_chunk_bytes) == file.hash;
+}
 
 Result<void> Folder::add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) {
   TRY(remove_incoming(disk_));
@@ -67,7 +72,7 @@ Result<void> Folder::add(const storage::FileInfo& file, const std::function<Resu
     TRY(incoming->write(written, as_bytes(piece)));
     written += piece.size();
     // In parts, because a node may have its log on the same disk.
-    if (written - synced >= limits::kWritebackBytes || written >= file.bytes) {
+    if (written - synced >= tuning_.writeback_bytes || written >= file.bytes) {
       TRY(incoming->sync());
       synced = written;
     }

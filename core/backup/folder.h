@@ -1,6 +1,6 @@
 // Writes a backup into the root of a disk, which may have an earlier one.
 //
-//   Folder folder = TRY(Folder::open(disk));
+//   Folder folder = TRY(Folder::open(env));
 //   if (!folder.has(file)) TRY(folder.add(file, next_piece));   // for each file
 //   TRY(folder.commit(catalogue));
 //
@@ -13,6 +13,7 @@
 #include <optional>
 
 #include "core/backup/catalogue.h"
+#include "core/env/env.h"
 
 namespace mneme::backup {
 
@@ -21,7 +22,7 @@ inline constexpr char kIncomingFile[] = "sorted/incoming";  // the file that is 
 class Folder {
  public:
   // Locks the folder. kInvalid: it has other things than a backup. kBusy. Errors of Catalogue::decode().
-  static Result<Folder> open(env::Disk& disk);
+  static Result<Folder> open(const Env& env);
   const std::optional<Catalogue>& earlier() const { return earlier_; }
 
   // Whether the file is there and intact. Reads all of it; otherwise damage would pass from backup to backup.
@@ -34,10 +35,11 @@ class Folder {
   Result<void> remove_unfinished();
 
  private:
-  explicit Folder(env::Disk& disk) : disk_(disk) {}
+  explicit Folder(const Env& env) : disk_(env.disk), tuning_(env.tuning) {}
   Result<void> keep_only(const Catalogue& catalogue);
 
   env::Disk& disk_;
+  const Tuning& tuning_;
   std::unique_ptr<env::DirectoryLock> lock_;
   std::optional<Catalogue> earlier_;
 };

@@ -192,7 +192,7 @@ void Copier::limit_rate(uint64_t bytes) {
 }  // namespace
 
 Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, const Progress& progress) {
-  Folder folder = TRY(Folder::open(env.disk));
+  Folder folder = TRY(Folder::open(env));
   return Copier(env, access, options, progress, folder).run();
 }
 

@@ -49,7 +49,7 @@ Result<void> SortedFile::verify_bytes() {
   FileHash hash;
   std::string bytes;
   for (uint64_t offset = 0; offset < info_.bytes; offset += bytes.size()) {
-    TRY(read({offset, std::min<uint64_t>(info_.bytes - offset, limits::kCheckpointChunkBytes)}, bytes));
+    TRY(read({offset, std::min<uint64_t>(info_.bytes - offset, tuning().checkpoint_chunk_bytes)}, bytes));
     hash.add(bytes);
   }
   if (hash.value() != info_.hash) return damaged("its bytes do not match the hash in its manifest");

@@ -41,7 +41,7 @@ void Notifier::publish_some() {
   const auto add = [&](std::string channel, std::string_view message) {
     batch.push_back(&messages.emplace_back(replica::Published{std::move(channel), std::string(message)}));
   };
-  for (size_t bytes = 0; events_.can_take() && bytes < limits::kFullBatchBytes;) {
+  for (size_t bytes = 0; events_.can_take() && bytes < env_.tuning.batch_bytes;) {
     const kv::Event event = events_.take();
     bytes += event.bytes();
     if (event.by_key) add(fmt::format("__keyspace@{}__:{}", event.database, event.key), event.name);

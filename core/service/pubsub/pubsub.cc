@@ -69,7 +69,8 @@ std::vector<uint64_t> PubSub::publish(std::span<const replica::Published* const>
   std::vector<uint64_t> receivers(messages.size());
   for (size_t begin = 0, end = 0; begin < messages.size(); begin = end) {
     std::string question(1, static_cast<char>(Question::kPublish));
-    while (end < messages.size() && question.size() < limits::kFullBatchBytes) messages[end++]->encode(question);
+    while (end < messages.size() && question.size() <= subscriptions_.tuning().batch_bytes)
+      messages[end++]->encode(question);
     add_up(question, std::span(receivers).subspan(begin, end - begin));
   }
   return receivers;

@@ -41,6 +41,7 @@ class Subscriptions {
   uint64_t deliver(const replica::Published& published);
   const ByName& of(Topic topic) const { return by_topic_[static_cast<size_t>(topic)]; }
   bool has_room_for(kv::Args names) const;  // within Tuning::subscription_bytes
+  const Tuning& tuning() const { return tuning_; }
   size_t bytes() const { return name_bytes_ + message_bytes_; }
 
  private:
