@@ -26,6 +26,7 @@
 #include "sim/store/oracles/targets.h"
 #include "sim/store/oracles/upgrade.h"
 #include "sim/store/oracles/verdict.h"
+#include "sim/store/plan/limits.h"
 #include "sim/world/network.h"
 
 namespace mneme::sim {
@@ -208,7 +209,12 @@ void KvRun::start_client(uint32_t c) {
   Machine& m = client_machine(c);
   if (stopping_ || m.running() || clients_[c - 1]->finished()) return;
   m.boot(
-      *scope_, [this, c](Env& env) { return clients_[c - 1]->run(env); }, [](Result<void>) {});
+      *scope_,
+      [this, c](Env& own) {
+        Env env = with_tuning(own, cluster_.tuning());
+        return clients_[c - 1]->run(env);
+      },
+      [](Result<void>) {});
 }
 
 void KvRun::heal_and_audit() {

@@ -7,6 +7,7 @@
 #include "core/backup/take.h"
 #include "core/base/store_probes.h"
 #include "core/node/node.h"
+#include "sim/store/plan/limits.h"
 
 namespace mneme::sim {
 
@@ -49,7 +50,11 @@ Result<void> KvBackups::run_tool(Machine& machine, Machine::Program program, boo
   const uint64_t most_reports = may_crash && draw(0, 1) == 0 ? draw(1, 4) : UINT64_MAX;
   reports_ = 0;
   tool_result_.reset();
-  machine.boot(scope_, std::move(program), [this](Result<void> result) { tool_result_ = std::move(result); });
+  auto tuned = [program = std::move(program), tuning = tuning_of(options_)](Env& own) mutable {
+    Env env = with_tuning(own, tuning);
+    return program(env);
+  };
+  machine.boot(scope_, std::move(tuned), [this](Result<void> result) { tool_result_ = std::move(result); });
   while (!tool_result_ && reports_ < most_reports) world_.sleep_for(kMillisecond);
   if (!tool_result_) world_.sleep_for(static_cast<WorldTime>(draw(0, 100'000ULL << draw(4, 10))));
   if (tool_result_) return *tool_result_;

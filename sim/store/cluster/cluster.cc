@@ -80,6 +80,8 @@ void KvCluster::make_config(uint32_t n) {
   config.replication_factor = static_cast<uint32_t>(std::min(options_[KvOption::copies], options_[KvOption::nodes]));
   config.balance = options_[KvOption::balance] != 0;
   config.split_bytes = static_cast<uint64_t>(options_[KvOption::split_above]) * limits::kKiB;
+  config.split_writes_per_second = static_cast<uint64_t>(options_[KvOption::split_writes]);
+  if (options_[KvOption::racks] > 0) config.rack = fmt::format("r{}", n % options_[KvOption::racks]);
   config.lost_after = std::chrono::milliseconds(options_[KvOption::lost_after]);
   config.link_all_up_to = static_cast<size_t>(options_[KvOption::link_all_up_to]);
 }
@@ -167,7 +169,7 @@ void KvCluster::boot(uint32_t n) {
   machine.boot(
       *scope_,
       [this, &server, &machine](Env& own) {
-        Env env{own.scheduler, own.clock, own.network, own.disk, own.random, own.trace, tuning_};
+        Env env = with_tuning(own, tuning_);
         node::Ending ending(env.scheduler);
         struct Known {
           node::Ending*& place;

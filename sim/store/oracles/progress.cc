@@ -125,15 +125,22 @@ std::optional<std::string> KvProgress::unsettled() const {
   return balanced ? unused_node() : std::nullopt;
 }
 
-// The planner weighs replicas by size and load. Whatever the weights, it must use a node that has no replica at all.
+// The planner weighs replicas by size and load. Whatever the weights, it must use a node that has no replica at all,
+// unless the rack of that node has another one.
 std::optional<std::string> KvProgress::unused_node() const {
+  const shard::Map& map = oracle_.shape().map();
+  auto shares_rack = [&](const auto& node) {
+    return !node.rack.empty() && std::ranges::any_of(map.nodes(), [&](const auto& other) {
+      return other.first != node.id && other.second.rack == node.rack;
+    });
+  };
   uint32_t unused = 0;
   size_t most = 0;
   for (const uint32_t n : cluster_.serving()) {
-    if (oracle_.shape().map().node(nodes_.id(n))->state != shard::NodeState::kUp) continue;
+    if (map.node(nodes_.id(n))->state != shard::NodeState::kUp) continue;
     const size_t replicas = oracle_.replicas_on(nodes_.id(n)).size();
     most = std::max(most, replicas);
-    if (replicas == 0) unused = n;
+    if (replicas == 0 && !shares_rack(*map.node(nodes_.id(n)))) unused = n;
   }
   if (unused == 0 || most < 3) return {};
   return fmt::format("n{} has no replica, although another node has {}", unused, most);
@@ -159,9 +166,25 @@ std::optional<std::string> KvProgress::unsettled(const shard::Shard& shard, bool
     if (member.role == shard::Role::kLearner) return fmt::format("shard {} has a learner", group);
     alive += is_alive(member.replica.node);
   }
-  if (alive >= wanted && shard.configuration().size() <= wanted) return {};
+  if (alive >= wanted && shard.configuration().size() <= wanted) return crowded_rack(shard);
   return fmt::format("shard {} has {} replicas, {} of them on running nodes, instead of {}", group,
                      shard.configuration().size(), alive, wanted);
+}
+
+// A replica must move if a node without one is in a rack with at least two fewer. A node without a rack is alone.
+std::optional<std::string> KvProgress::crowded_rack(const shard::Shard& shard) const {
+  const shard::Map& map = oracle_.shape().map();
+  std::map<std::string, size_t> replicas;  // by rack
+  size_t most = 0;
+  for (const shard::Member& member : shard.configuration())
+    if (const std::string& rack = map.node(member.replica.node)->rack; !rack.empty())
+      most = std::max(most, ++replicas[rack]);
+  for (const auto& [id, node] : map.nodes())
+    if (replicas[node.rack] + 2 <= most && node.state == shard::NodeState::kUp && is_alive(id) &&
+        !member_on(shard.configuration(), id))
+      return fmt::format("shard {} has {} replicas in one rack, although node {} has none", shard.group().value, most,
+                         id.value);
+  return {};
 }
 
 // A sentence about files that a running node keeps for a group of which it has no replica, if there are any. Skips

@@ -42,6 +42,7 @@ class KvProgress {
   // Whether the node's data is on a machine that is neither off nor lost.
   bool is_alive(NodeId id) const;
   std::optional<std::string> unused_node() const;
+  std::optional<std::string> crowded_rack(const shard::Shard& shard) const;
   std::optional<std::string> left_files() const;
   std::optional<std::string> unsettled(const shard::Shard& shard, bool balanced) const;
 

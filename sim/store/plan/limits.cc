@@ -45,6 +45,28 @@ namespace {
   X(unsaved_bytes, "bytes", 2048, 65536, "log and runs in memory of all replicas")                                     \
   X(backlog_bytes, "bytes", 1, 4096, "entries that a follower has not applied")                                        \
   X(script_work, "", 2000000, 10000000, "Lua instructions of one script")                                              \
+  X(listings_at_once, "", 1, 2, "commands about all keys that a transaction starts at once")                           \
+  X(loading_bytes, "bytes", 1, 4096, "records that loaders may hold together")                                         \
+  X(compiled_script_bytes, "bytes", 32768, 262144, "compiled scripts that are cached")                                 \
+  X(checkpoint_fibers, "", 1, 1, "checkpoints that are written at once")                                               \
+  X(least_share_bytes, "bytes", 1024, 16384, "runs in memory that a replica may always have")                          \
+  X(least_freed_bytes, "bytes", 512, 8192, "size from which a checkpoint is renewed after deletions")                  \
+  X(resting_bytes, "bytes", 256, 16384, "unsaved bytes for which an idle replica takes a checkpoint")                  \
+  X(long_log_segments, "", 1, 3, "segments beyond which the log may be too long")                                      \
+  X(segment_fill_bytes, "bytes", 16384, 131072, "part of a new segment between two syncs")                             \
+  X(slow_disk_calm, "ms", 500, 5000, "until a disk no longer counts as slow")                                          \
+  X(noticeable_bytes, "bytes", 64, 4096, "change of a shard's size that is reported")                                  \
+  X(caught_up_entries, "", 1, 8, "lag of a learner that may become a voter")                                           \
+  X(map_commands, "", 1, 2, "commands in one batch to the meta group")                                                 \
+  X(pending_operations, "", 1, 2, "operations that the planner allows at once")                                        \
+  X(earlier_maps, "", 1, 4, "earlier maps that are kept")                                                              \
+  X(map_change_bytes, "bytes", 64, 2048, "changes of the map that are remembered")                                     \
+  X(batch_reply_bytes, "bytes", 16, 16384, "expected replies at which a batch is executed")                            \
+  X(reply_piece_bytes, "bytes", 64, 1024, "part of queued replies in one write")                                       \
+  X(scan_asks, "", 1, 2, "requests to shards in one SCAN")                                                             \
+  X(library_write_bytes, "bytes", 1, 512, "commands in one write of the client library")                               \
+  X(library_read_bytes, "bytes", 16, 512, "replies in one read of the client library")                                 \
+  X(swept_keys, "", 1, 4, "expired keys that an entry removes, besides two for each command")                          \
   X(turn_bytes, "bytes", 1, 1024, "entries that are applied in one turn")
 
 // The same for limits that are small together, in most seeds: the few kilobytes of a run reach none of the real ones.
@@ -58,6 +80,18 @@ namespace {
   X(sealed_changes, "", 1, 256, "changes that are sorted at once")                                                     \
   X(short_value_bytes, "bytes", 1, 1024, "longest value that is loaded although a command does not need it")           \
   X(expiry_window, "", 1, 16, "keys whose expiry is in memory")                                                        \
+  X(slice_bytes, "bytes", 128, 16384, "work of a flush, merge or scan before other fibers run")                        \
+  X(read_ahead_bytes, "bytes", 256, 32768, "longest read of a cursor")                                                 \
+  X(most_merged_runs, "", 2, 8, "most runs in one merge")                                                              \
+  X(unsealed_bytes, "bytes", 256, 65536, "size of the changes that are sorted at once")                                \
+  X(small_run_bytes, "bytes", 256, 32768, "runs in memory that are merged there")                                      \
+  X(tidied_records, "", 4, 512, "records that are freed or evicted at once")                                           \
+  X(warmed_keys, "", 1, 64, "keys that are read at once to warm the cache")                                            \
+  X(prefetch_from_keys, "", 1, 256, "keys from which a table's records are prefetched")                                \
+  X(prefetched_keys, "", 1, 16, "keys that are prefetched at once")                                                    \
+  X(part_records, "", 1, 8, "records in a part of a slot's hash table")                                                \
+  X(tree_node_items, "", 4, 12, "fields in a node of a collection's tree")                                             \
+  X(packed_bytes, "bytes", 64, 1024, "size of a collection that lies in its key's record")                             \
   X(packed_fields, "", 1, 16, "fields of a hash that lies in its key's record")
 // clang-format on
 
@@ -87,6 +121,31 @@ Tuning tuning_of(const Options& options) {
   MNEME_LIMITS(X)
   MNEME_STORAGE_LIMITS(X)
 #undef X
+  return tuning;
+}
+
+Tuning with_reply_limits(Tuning tuning) {
+  tuning.reply_bytes = 2000;
+  tuning.delivery_bytes = 500;
+  tuning.scan_items = 4;
+  tuning.scan_bytes = 100;
+  tuning.command_work = 5000;
+  tuning.script_command_work = 100'000;
+  tuning.remembered_creations = 4;
+  tuning.loaded_script_bytes = tuning.eval_script_bytes = 1040;  // two scripts of eight bytes
+  tuning.session_replies = 4;
+  tuning.session_bytes = 2000;
+  tuning.kept_reply_bytes = 1013;  // a value of 1,000 bytes
+  tuning.session_idle = 5s;
+  tuning.swept_sessions = 1;
+  tuning.least_collection_bytes = 1024;
+  tuning.transaction_commands = 8;
+  tuning.awaited_bytes = 200;
+  tuning.subscriber_bytes = 1000;
+  tuning.subscription_bytes = 600;
+  tuning.published_bytes = 500;
+  tuning.event_bytes = 200;
+  tuning.backup_pin = 2s;
   return tuning;
 }
 

@@ -7,11 +7,20 @@
 #include <span>
 
 #include "core/base/tuning.h"
+#include "core/env/env.h"
 #include "sim/world/options.h"
 
 namespace mneme::sim {
 
 std::span<const OptionSpec> kv_limit_specs();
 Tuning tuning_of(const Options& options);
+// Also lowers the limits that clients see in replies. Workloads expect the replies of a real node, so only the node of
+// audit/small_node has these values, and its transcripts rely on them.
+[[nodiscard]] Tuning with_reply_limits(Tuning tuning);
+
+// `tuning` must outlive the result.
+[[nodiscard]] inline Env with_tuning(const Env& env, const Tuning& tuning) {
+  return {env.scheduler, env.clock, env.network, env.disk, env.random, env.trace, tuning};
+}
 
 }  // namespace mneme::sim

@@ -7,6 +7,7 @@
 #include "sim/faults/fault.h"
 #include "sim/store/faults/faults.h"
 #include "sim/store/plan/limits.h"
+#include "sim/store/plan/pairs.h"
 
 namespace mneme::sim {
 
@@ -27,33 +28,33 @@ constexpr OptionSpec kDuration{
     86'400'000,  4000,       40'000, "virtual time until faults end and everything is healed",
     kMagnitudes, 30'000};
 
+// An option that the user has set stays as it is.
+void leave_out(Options& drawn, const Options& asked, const OptionSpec& spec) {
+  if (!asked.asked(spec.name)) drawn.fix(spec.name, spec.benign());
+}
+
+void leave_out_section(Options& drawn, const Options& asked, std::string_view section) {
+  for (size_t i = 0; i < drawn.table().size(); ++i)
+    if (drawn.table()[i].section == section) leave_out(drawn, asked, drawn.table()[i]);
+}
+
 // Swarm testing by whole families. Without crashes, for example, a process lives long enough for a leak to show.
-// Options that the user has set stay as they are.
+// The schedule (pairs.h) returns some faults to half of these seeds.
 void leave_out_families(Options& drawn, const Options& asked, const Fate& fate) {
   uint64_t family = 0;
   auto in_percent_of_seeds = [&](uint32_t percent) { return fate.chance(percent * 10'000, Choice::kSwarm, ++family); };
-  auto leave_out = [&](const OptionSpec& spec) {
-    if (!asked.asked(spec.name)) drawn.fix(spec.name, spec.benign());
-  };
-  auto leave_out_section = [&](std::string_view section) {
-    for (size_t i = 0; i < drawn.table().size(); ++i)
-      if (drawn.table()[i].section == section) leave_out(drawn.table()[i]);
-  };
   auto leave_out_kinds = [&](std::span<const FaultKind> kinds) {
     for (const FaultKind& kind : kinds)
-      if (kind.is_planned()) leave_out(kind.count);
+      if (kind.is_planned()) leave_out(drawn, asked, kind.count);
   };
   for (const std::span<const FaultKind> kinds : {process_faults(), network_faults(), disk_faults()})
-    if (in_percent_of_seeds(10)) leave_out_kinds(kinds);
-  if (in_percent_of_seeds(25)) leave_out_section("limits");
-  // The limit of silent rollback is stated for fixed groups.
-  const bool rolls_back =
-      std::ranges::any_of(kv_rollback_kinds(), [&](const FaultKind& kind) { return drawn[kind.count.name] > 0; });
-  if (in_percent_of_seeds(60) || rolls_back || drawn[KvOption::nodes] < 3) leave_out_section("operations");
-  if (in_percent_of_seeds(8))  // nearly all that ends processes
+    if (in_percent_of_seeds(16)) leave_out_kinds(kinds);
+  if (in_percent_of_seeds(25)) leave_out_section(drawn, asked, "limits");
+  if (in_percent_of_seeds(65)) leave_out_section(drawn, asked, "operations");
+  if (in_percent_of_seeds(14))  // nearly all that ends processes
     for (const std::span<const FaultKind> kinds : {process_faults(), ambush_faults(), disk_faults()})
       leave_out_kinds(kinds);
-  if (in_percent_of_seeds(35)) leave_out_section("storage");
+  if (in_percent_of_seeds(35)) leave_out_section(drawn, asked, "storage");
 }
 
 // Keeps the load of a run of up to 40 s between 20 and 300 operations per second. A short run also gets fewer faults;
@@ -69,6 +70,18 @@ void fit_to_duration(Options& drawn, const Options& asked, const Fate& fate) {
     const auto rounding = static_cast<int64_t>(fate.between(0, 99, Choice::kSwarm, kind.number, 4));
     drawn.fix(kind.count.name, (drawn[kind.count.name] * percent + rounding) / 100);
   }
+}
+
+// Decides which faults, operations and small limits a seed has.
+void choose_features(Options& drawn, const Options& asked, const Fate& fate) {
+  leave_out_families(drawn, asked, fate);
+  fit_to_duration(drawn, asked, fate);
+  schedule_features(drawn, asked, fate);
+  // The limit of silent rollback is stated for fixed groups.
+  const bool rolls_back =
+      std::ranges::any_of(kv_rollback_kinds(), [&](const FaultKind& kind) { return drawn[kind.count.name] > 0; });
+  if (rolls_back) leave_out(drawn, asked, drawn.spec(KvOption::split_writes));
+  if (rolls_back || drawn[KvOption::nodes] < 3) leave_out_section(drawn, asked, "operations");
 }
 
 auto contradiction(std::string why) { return fail(ErrorCode::kInvalid, std::move(why)); }
@@ -99,8 +112,7 @@ Result<void> reconcile(Options& drawn, const Options& asked, const Fate& fate) {
   // An odd number of nodes: an even one has no larger minority.
   if (!asked.given(KvOption::nodes) && drawn[KvOption::nodes] < asked.range(KvOption::nodes).to)
     drawn.fix(KvOption::nodes, drawn[KvOption::nodes] | 1);
-  leave_out_families(drawn, asked, fate);
-  fit_to_duration(drawn, asked, fate);
+  choose_features(drawn, asked, fate);
   // A reply waits for a sync on the slowest disk of a majority, and for the sync before it if one is under way.
   const int64_t slowest_sync =
       drawn[WorldOption::sync_latency] * (1 + drawn[WorldOption::sync_spread]) / 1000;  // ms, at least
@@ -114,6 +126,12 @@ Result<void> reconcile(Options& drawn, const Options& asked, const Fate& fate) {
   // The syncs of a checkpoint stall a node whose disk blocks it, so not every few commands may cause one.
   if (drawn[WorldOption::disk_blocks] != 0 && !asked.given("unsaved_bytes"))
     drawn.fix("unsaved_bytes", std::max<int64_t>(drawn["unsaved_bytes"], 8192));
+  if (drawn[WorldOption::disk_blocks] != 0 && !asked.given("least_share_bytes"))
+    drawn.fix("least_share_bytes", std::max<int64_t>(drawn["least_share_bytes"], 8192));
+  // The log may have to wait for all syncs of a new segment, so there are at most three.
+  if (!asked.given("segment_fill_bytes"))
+    drawn.fix("segment_fill_bytes", std::min(std::max(drawn["segment_fill_bytes"], drawn[KvOption::segment] * 400),
+                                             drawn.spec("segment_fill_bytes").highest));
   // Each file of a merge takes four syncs, so a thousand tiny ones would not be done when the cluster must be at rest.
   if (!asked.given("file_bytes")) drawn.fix("file_bytes", std::max(drawn["file_bytes"], drawn[KvOption::bulk_keys]));
   if (drawn[KvOption::heartbeat] * 2 > drawn[KvOption::election_timeout]) {
