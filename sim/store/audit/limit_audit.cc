@@ -4,6 +4,7 @@
 
 #include "core/base/limits.h"
 #include "core/replica/replica.h"
+#include "sim/store/audit/small_node/small_node.h"
 #include "sim/world/network.h"
 
 namespace mneme::sim {
@@ -16,9 +17,9 @@ Result<void> KvLimitAudit::run(bool white_box) {
   TRY(client::with_client(env_, std::move(options), [&](client::Client& client) {
     return options_[KvOption::memory] != 0 ? check_memory(client, white_box) : check_sizes(client);
   }));
-  constexpr size_t kRunsPerFullSession = 8;  // a full session takes a thousand writes
-  if (options_[KvOption::memory] == 0 && player_.draw(kRunsPerFullSession) == 0) TRY(check_session_replies());
-  return check_connections();
+  TRY(check_connections());
+  const env::Address own{world_.machine(env_.scheduler.current().actor()).name(), nodes_.address(1).port};
+  return audit_small_node(env_, own, cluster_.tuning(), player_);
 }
 
 // Sends the command until it has a reply, which must begin with `reply`.
@@ -46,19 +47,6 @@ Result<void> KvLimitAudit::check_sizes(client::Client& client) {
   command.push_back("");
   if (client.call(command).outcome == client::Outcome::kNotDone) return {};
   return fail(ErrorCode::kCorrupt, "the client library sends a command with too many arguments");
-}
-
-Result<void> KvLimitAudit::check_session_replies() {
-  constexpr size_t kMost = limits::kMaxSessionReplies;
-  std::string lines = "SESSION OPEN -> :=&\nSESSION RESUME & -> +OK\n";
-  auto increment = [&](std::string number, std::string reply) {
-    lines += fmt::format("SESSION SEQ {} -> +OK\nINCR ~a -> {}\n", number, reply);
-  };
-  for (size_t n = 1; n <= kMost; ++n) increment(std::to_string(n), fmt::format(":{}", n));
-  increment(std::to_string(kMost + 1), "-ERR session & holds too many replies...");
-  increment("1", ":1");
-  increment(fmt::format("{} ACK 1", kMost + 1), fmt::format(":{}", kMost + 1));
-  return player_.complete(transcript_of(lines + "SESSION CLOSE & -> :1"));
 }
 
 Result<void> KvLimitAudit::check_connections() {
