@@ -262,8 +262,13 @@ Result<void> Table::salvage(ByteView records, bool summary) {
       raft::HardState& now = group_of(record.group).hard_state;
       if (record.hard_state.term >= now.term) now = record.hard_state;
     }
-    // In a summary, checkpoint index 0 means that the group has none.
-    if (record.type == RecordType::kCheckpoint || (record.type == RecordType::kSummary && record.checkpoint.index))
+    // A replica that was emptied in the lost frames has removed the files of the checkpoint that is known here.
+    if (record.type == RecordType::kSummary)
+      if (Group& group = group_of(record.group);
+          record.checkpoint.index < group.checkpoint.index || (record.checkpoint_id == 0 && group.checkpoint_id != 0))
+        group = {.generation = group.generation, .hard_state = group.hard_state};
+    // In a summary, checkpoint id 0 means that the group has none.
+    if (record.type == RecordType::kCheckpoint || (record.type == RecordType::kSummary && record.checkpoint_id != 0))
       TRY(apply_checkpoint(record, false));
     if (record.type == RecordType::kSplitOff) TRY(apply_split_off(record, false));
     if (record.type == RecordType::kSummary) present.insert(record.group);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/wal/segment_file.h"
 #include "tests/test.h"
 #include "tests/unit/wal/world.h"
 
@@ -230,4 +231,30 @@ TEST_CASE("the decoder of anchors refuses every changed or shortened one", "[wal
     CHECK_FALSE(decode_anchor(changed).has_value());
     CHECK_FALSE(decode_anchor(ByteView(bytes).first(at)).has_value());
   }
+}
+
+TEST_CASE("a repair does not bring back the checkpoint of a replica that was emptied in a lost segment", "[wal]") {
+  Harmed w(stopped_log(), true);
+  w.run([&] {
+    auto log = w.opened();
+    Batch batch;
+    batch.checkpoint(kGroup, {LogIndex(kEntries), Term(1)}, 5);
+    REQUIRE(log->append(batch).has_value());
+    const uint64_t with_checkpoint = log->segments().back().number;
+    for (uint64_t i = kEntries + 1; log->segments().back().number == with_checkpoint; ++i)
+      append_entry(*log, batch, kGroup, nth_entry(i));
+    batch.clear();
+    batch.forget(kGroup);
+    batch.hard_state(kGroup, w.vote);
+    REQUIRE(log->append(batch).has_value());
+    const std::string newest = segment_path(w.options.directory, log->segments().back().number);
+    log.reset();
+    w.lose(newest);
+    for (int start = 0; start < 2; ++start) {
+      const GroupState state = w.opened()->take_recovered().at(0);
+      CHECK(state.checkpoint_id == 0);
+      CHECK(state.entries.empty());
+      CHECK(state.hard_state == w.vote);
+    }
+  });
 }
