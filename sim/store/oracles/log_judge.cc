@@ -32,6 +32,12 @@ SessionId unknown_session_of(std::string_view refusal) {
   return SessionId(id);
 }
 
+// A command by its batch and its position there. Each node numbers its batches by itself.
+using CommandId = std::tuple<uint64_t, NodeId, Incarnation, size_t>;
+CommandId command_id(const kv::Origin& batch, size_t position) {
+  return {batch.request, batch.node, batch.incarnation, position};
+}
+
 // A record is an index into `records_`.
 class LogJudge {
  public:
@@ -71,8 +77,8 @@ class LogJudge {
   const AgreedLogs& logs_;
   KvLifetimes& lifetimes_;
   size_t max_sessions_;
-  std::map<std::pair<uint64_t, size_t>, size_t> asked_;  // by request and position in its batch: the record
-  std::vector<bool> placed_;                             // records that have a place in an order
+  std::map<CommandId, size_t> asked_;              // the record of each command
+  std::vector<bool> placed_;                       // records that have a place in an order
   std::vector<std::vector<std::string>> answers_;  // by record: the model's reply for each execution or repetition
   std::map<GroupId, KvModel> models_;
   std::map<size_t, std::vector<Executed>> repeated_;  // by record, if OpRecord::repeats: its executions in logs
@@ -86,7 +92,13 @@ std::optional<Finding> LogJudge::judge() {
   for (size_t i = 0; i < records_.size(); ++i)
     for (auto& attempt : records_[i].attempts)
       if (auto found = logs_.admitted.find(attempt); found != logs_.admitted.end())
-        for (auto& [origin, position] : found->second) asked_[{origin.request, position}] = i;
+        for (auto& [origin, position] : found->second)
+          if (const size_t other = asked_.try_emplace(command_id(origin, position), i).first->second; other != i)
+            return Finding{
+                "batch number",
+                fmt::format("n{} has given the batches of {} and {} the same number, so it can confuse their outcomes",
+                            origin.node.value, records_[other].text(), records_[i].text()),
+                {records_[other], records_[i]}};
 
   std::map<GroupId, std::vector<Place>> places;
   // A split child's id is above its parent's, so the parent is replayed first.
@@ -179,7 +191,7 @@ std::optional<Finding> LogJudge::replay(GroupId id, std::vector<Place>& places) 
     const kv::Origin origin = reader->header().origin;
     KvModel::Times times{.applied = entry.at, .called = std::vector<WorldTime>(reader->commands())};
     for (size_t position = 0; position < times.called.size(); ++position)
-      if (auto found = asked_.find({origin.request, position}); found != asked_.end())
+      if (auto found = asked_.find(command_id(origin, position)); found != asked_.end())
         times.called[position] = records_[found->second].called;
     const auto& given = model.apply(index, *entry.payload, times);
     if (auto wrong = judge_expiry(id, model)) return wrong;
@@ -191,7 +203,7 @@ std::optional<Finding> LogJudge::replay(GroupId id, std::vector<Place>& places) 
       if (given[position].reply == KvModel::kUnknownCommand)
         return Finding{"model", fmt::format("the model does not know command {} of the entry at index {} of group {}",
                                             position + 1, index.value, id.value)};
-      auto found = asked_.find({origin.request, position});
+      auto found = asked_.find(command_id(origin, position));
       if (found == asked_.end()) continue;
       const size_t record = found->second;
       answers_[record].push_back(given[position].reply);

@@ -221,6 +221,22 @@ TEST_CASE("what a node proposes again is one operation, whichever of its batches
   }
 }
 
+TEST_CASE("a batch is known by its node and its number", "[scenarios]") {
+  Story story;
+  story.executed(7);
+  story.sent(1, ClientOutcome::kOk);
+  kv::Origin of_other_node = Story::origin_of(1);
+  of_other_node.node = NodeId(2);
+  story.append({"SET", "k", "1"}, of_other_node);
+  CHECK(story.property() == "durability");
+  story.executed(1);
+  CHECK(story.property() == "");
+
+  story.sent(2, ClientOutcome::kUnknown);
+  story.oracle.sending(kStream, 2, Story::origin_of(1), 0);
+  CHECK(story.property() == "batch number");
+}
+
 TEST_CASE("what was sent again is one operation: a write may be executed once, a read several times", "[scenarios]") {
   Story story;
   story.sent(1, ClientOutcome::kOk);
