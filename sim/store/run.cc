@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <memory>
 
-#include "core/replica/replica.h"
 #include "sim/check/formats.h"
 #include "sim/run/brancher.h"
 #include "sim/store/audit/audit.h"
@@ -18,9 +17,9 @@
 #include "sim/store/cluster/inspector.h"
 #include "sim/store/faults/faults.h"
 #include "sim/store/faults/hostile.h"
+#include "sim/store/oracles/claims/claims.h"
 #include "sim/store/oracles/growth.h"
 #include "sim/store/oracles/progress.h"
-#include "sim/store/oracles/raft_spec.h"
 #include "sim/store/oracles/rest.h"
 #include "sim/store/oracles/service.h"
 #include "sim/store/oracles/targets.h"
@@ -69,13 +68,6 @@ class KvRun {
     oracle_.shape().after_step = [this](const shard::Shard& shard) { faults_.stepped(shard); };
     cluster_.external_node = node;
     cluster_.start_client = [this](uint32_t client) { start_client(client); };
-    if (hooks.white_box && options[KvOption::specification] != 0)
-      oracle_.observe_replica = [this](const replica::Replica& replica, const raft::Config& config) {
-        return raft_specification(config, RaftState::of(replica.raft()), [this, &replica](std::string summary) {
-          if (oracle_.last_seen(replica.id().node(), replica.group()))
-            found({.property = "raft specification", .summary = std::move(summary), .group = replica.group()});
-        });
-      };
     oracle_.max_sessions = cluster_.tuning().max_sessions;
     oracle_.world_time = [this] { return world_.now(); };
     oracle_.after_apply = [this](GroupId group, const raft::Entry& entry) {
@@ -136,7 +128,8 @@ class KvRun {
   const KvRest rest_{world_, options_, oracle_, nodes_, cluster_, damage_};
   const KvUpgrade upgrade_{world_, oracle_, nodes_, cluster_};
   const KvInspector inspector_{world_, oracle_, nodes_};
-  WorldTime growth_due_ = 0;  // world time of the next check
+  std::unique_ptr<KvClaims> claims_;  // null: switched off
+  WorldTime growth_due_ = 0;          // world time of the next check
   ClientHistory log_;
   KvClientFactory factory_{world_, nodes_, log_, std::chrono::milliseconds(options_[KvOption::client_timeout]),
                            [this](Finding finding) { found(std::move(finding)); }};
@@ -288,6 +281,8 @@ bool KvRun::has_trouble() {
 
 // Runs once in each heartbeat interval, in a fiber of the world.
 void KvRun::sample() {
+  if (claims_) claims_->sample();
+  if (stopping_) return;
   service_.sample(has_trouble());
   for (uint32_t n = 1; n <= nodes_.size() && hooks_.white_box; ++n)
     if (auto waits = rest_.waits_in_vain(n)) return found(std::move(*waits));
@@ -312,8 +307,6 @@ void KvRun::look_for_growth() {
     if (auto grown = growth_.check_log(n, disk.contents("wal").bytes)) return found(std::move(*grown));
     if (auto busy = growth_.check_errors(n, disk.errors(), world_.now())) return found(std::move(*busy));
     if (auto beyond = rest_.beyond_bound(n)) return found(std::move(*beyond));
-    if (const auto usage = stopping_ ? std::nullopt : cluster_.usage(n))
-      if (auto grown = growth_.check_peer_queue(n, usage->peer_queue_bytes)) return found(std::move(*grown));
     for (GroupId group : oracle_.groups()) {
       // A power loss may bring removed files back. The replica removes them again before it hears of a leader.
       const raft::View* seen = nodes_.last_seen(n, group);
@@ -341,12 +334,15 @@ void KvRun::look_for_leaks() {
 void KvRun::main(fiber::Scope& scope) {
   scope_ = &scope;
   cluster_.make_machines(scope);
+  if (hooks_.white_box && options_[KvOption::specification] != 0)
+    claims_ =
+        KvClaims::observe(world_, options_, oracle_, nodes_, cluster_, damage_, std::bind_front(&KvRun::found, this));
   make_clients();
   start_other_processes();
   for (uint32_t n = 1; n <= nodes_.size(); ++n) cluster_.boot(n);
   for (uint32_t c = 1; c <= client_count(); ++c) start_client(c);
   scope.spawn("calm", [this] {
-    for (; !stopping_; world_.sleep_for(options_[KvOption::heartbeat] * kMillisecond)) sample();
+    for (; ended_at_ == 0; world_.sleep_for(options_[KvOption::heartbeat] * kMillisecond)) sample();
   });
   const WorldTime faults_end = std::min(options_[WorldOption::duration] * kMillisecond, end_);
   auto faults = fiber::with_scope(world_.scheduler(), [&](fiber::Scope& inner) {

@@ -41,7 +41,6 @@ KvGrowth::KvGrowth(const Options& o, uint64_t largest_planned)
   checkpoint_files_ = 3 + static_cast<uint64_t>(o[KvOption::nodes] + o["joins"]);
   unstored_ = 2 * (static_cast<uint64_t>(o[KvOption::max_inflight]) + 1) *
               (static_cast<uint64_t>(o[KvOption::max_append]) / kLeastEntryBytes + 1);
-  peer_queue_bytes_ = static_cast<uint64_t>(o["peer_queue_bytes"] + o[KvOption::max_append]) + span_bytes_;
 }
 
 void KvGrowth::applied(GroupId group, const raft::Entry& entry) {
@@ -74,10 +73,6 @@ std::optional<Finding> beyond(const char* property, uint64_t node, std::string_v
 std::optional<Finding> KvGrowth::check_log(uint64_t node, uint64_t log_bytes) const {
   return beyond("disk growth", node, "bytes of log segments", log_bytes,
                 log_bytes_ * std::max<size_t>(bytes_.size(), 1));
-}
-
-std::optional<Finding> KvGrowth::check_peer_queue(uint64_t node, uint64_t bytes) const {
-  return beyond("queue growth", node, "bytes in the queue to a peer", bytes, peer_queue_bytes_);
 }
 
 std::optional<Finding> KvGrowth::check_errors(uint64_t node, uint64_t errors, WorldTime now) {

@@ -3,14 +3,13 @@
 // The bounds follow from the options. A finding names the node, the figure and its bound:
 //   disk growth    bytes of the write-ahead log's files, and the number of a group's checkpoint files
 //   memory growth  bytes of applied entries that a replica keeps in memory beyond those that keep_entries allows
-//   queue growth   entries that a follower has accepted and not yet stored; bytes that wait to be sent to a peer
+//   queue growth   entries that a follower has accepted and not yet stored
 //
 // Why there are bounds: a checkpoint begins when `checkpoint` bytes have been applied since the last one began. When it
 // is complete, the log before it and all other checkpoints are removed. So a few spans of the log exist at a time, each
 // of `checkpoint` bytes or of what was applied while a checkpoint was written, which takes long on a slow disk. A
-// leader has at most max_inflight messages of max_append bytes on their way to a follower. A queue to a peer takes
-// one more message while it is below peer_queue_bytes. That message is an append, or a forwarded batch or its reply,
-// for which the bound allows as much as for the spans of the log.
+// leader has at most max_inflight messages of max_append bytes on their way to a follower. These bounds allow for a
+// slow disk, so they are wide. claims/recount.h and claims/flow.h have the exact ones, which do not depend on time.
 //
 // Files of a group of which the node has no replica any more are not counted. They must be gone when the run settles
 // (KvProgress::unsettled()). Checks cause no events, so they do not change a run.
@@ -39,20 +38,17 @@ class KvGrowth {
   // `files`: the number of the group's checkpoint files on the node. `replica`: null if the node's replica has not
   // started.
   std::optional<Finding> check(uint64_t node, GroupId group, uint64_t files, const raft::View* replica) const;
-  // `bytes`: of the node's longest queue to a peer. Only for the planned workload; audits send larger commands.
-  std::optional<Finding> check_peer_queue(uint64_t node, uint64_t bytes) const;
   // `errors`: all that the node's disk has reported so far. A high rate means that the node retries without a pause.
   std::optional<Finding> check_errors(uint64_t node, uint64_t errors, WorldTime now);
 
  private:
   uint64_t bytes_upto(GroupId group, LogIndex index) const;
 
-  uint64_t keep_entries_;                           // KvOption::keep_entries; the next five are bounds
+  uint64_t keep_entries_;                           // KvOption::keep_entries; the next four are bounds
   uint64_t span_bytes_;                             // applied since the last checkpoint that is complete
   uint64_t log_bytes_;                              // the write-ahead log's share for one group
   uint64_t checkpoint_files_;                       // checkpoint files of one group
   uint64_t unstored_;                               // entries that a follower has not stored
-  uint64_t peer_queue_bytes_;                       // of one queue
   std::map<GroupId, std::vector<uint64_t>> bytes_;  // by index - 1: bytes applied up to there, as a replica counts them
   std::map<uint64_t, std::pair<uint64_t, WorldTime>> errors_;  // by node: the last arguments of check_errors()
 };

@@ -23,14 +23,25 @@ using enum raft::MessageType;
 
 class Specification final : public replica::RaftObserver {
  public:
-  Specification(const raft::Config& config, RaftState replica, std::function<void(std::string)> violated)
-      : config_(config), id_(config.id), real_(std::move(replica)), violated_(std::move(violated)) {
+  Specification(const raft::Config& config, RaftState replica, RaftObligations& obligations, Instant now,
+                std::function<void(std::string)> violated)
+      : config_(config),
+        id_(config.id),
+        real_(std::move(replica)),
+        obligations_(obligations),
+        violated_(std::move(violated)) {
     enter_term(real_.status.term);
     vote_ = real_.status.vote;
-    suspect_ = real_.status.suspect;
     restart_log(real_.log.base(), real_.memberships.at(real_.log.base().index));
     while (last() < real_.log.last()) put(real_.log.at(last().next()));
+    if (const char* rule = obligations.broken_by_start(real_.status, log_)) describe(rule);
+    // The replica cannot know for how long it was down.
+    if (obligations.has_followed) promised_until_ = now + config.election_timeout;
+    obligations.former_requests.merge(obligations.requests);
     commit_ = real_.status.commit;
+    obligations.commit = std::max(obligations.commit, commit_);
+    suspect_ = real_.status.suspect;
+    writes_.clear();
     disk_ = written_ = log_;
     disk_hard_ = written_hard_ = real_.status.hard_durable;
   }
@@ -64,6 +75,8 @@ class Specification final : public replica::RaftObserver {
     }
     for (uint64_t context : ready.failed_reads) reads_.erase(context);
     require(reads_.empty() || reads_.begin()->second.term == term_, "a read is answered, or fails, in its term");
+    require(config_.max_waiting_reads == 0 || reads_.size() <= config_.max_waiting_reads, "waiting reads are bounded");
+    require(role_ != Role::kPreCandidate || !is_bound(), "no campaign begins while the leader may have a lease");
     for (const DueReply& due : due_replies_) {
       auto meets = [&](const Message& m) { return due.is_met_by(m); };
       require(std::ranges::any_of(ready.messages_after_persist, meets) || std::ranges::any_of(ready.messages, meets),
@@ -100,6 +113,7 @@ class Specification final : public replica::RaftObserver {
     if (real.role == Role::kLeader && !leads()) become_leader();
     if (leads() && real.commit > commit_) commit(real.commit);
     if (leads()) append_own_entries();
+    obligations_.commit = std::max(obligations_.commit, commit_);
     role_ = real.role;  // a replica may always step down
 
     require(real.term == term_, "the term is the highest one seen");
@@ -118,7 +132,7 @@ class Specification final : public replica::RaftObserver {
   void receive(const Message& m) {
     // A pre-vote is about a future term and changes no state (thesis 9.6).
     if (m.type == kPreVote) {
-      if (m.term <= term_ || suspect_) return;
+      if (m.term <= term_ || suspect_ || is_bound()) return;
       if (is_up_to_date(m.log))
         state_of(m.term).pre_candidates.insert(m.from);
       else if (m.log.index > commit_ && !log_.has(m.log))
@@ -182,12 +196,15 @@ class Specification final : public replica::RaftObserver {
     return std::pair(candidate.term, candidate.index) >= std::pair(log_.last().term, last());
   }
 
+  bool is_bound() const {
+    return config_.lease > Duration::zero() && now_ < promised_until_ && configuration().members() != std::vector{id_};
+  }
+
   void vote(const Message& m) {
     require(!vote_, "a replica votes once in a term");
     require(!suspect_, "a suspect replica does not vote");
     require(is_up_to_date(m.log), "a vote needs a log that is at least as up to date");
-    if (config_.lease > Duration::zero() && !m.transfer && configuration().members() != std::vector{id_})
-      require(now_ >= promised_until_, "no vote is given while the leader may have a lease");
+    require(m.transfer || !is_bound(), "no vote is given while the leader may have a lease");
     vote_ = m.from;
     due_replies_.push_back({kVoteReply, m.from});
   }
@@ -367,6 +384,11 @@ class Specification final : public replica::RaftObserver {
     if (m.type == kPreVoteReply && !m.reject)
       return require(t.pre_candidates.contains(m.to), "a pre-vote is granted only where a vote could be");
     require(m.term <= disk_hard_.term, "the term of a message is durable");
+    if (m.type == kReadIndex || m.type == kRestore) {
+      require(!obligations_.former_requests.contains(m.round),
+              "a request has another number than those before a restart");
+      obligations_.requests.insert(m.round);
+    }
 
     switch (m.type) {
       case kPreVote:
@@ -397,6 +419,7 @@ class Specification final : public replica::RaftObserver {
 
   void send_reply(const Message& m, const TermState& t) {
     require(m.round <= t.round_heard, "a reply echoes a round of the term's leader");
+    if (m.to == t.leader) obligations_.has_followed = true;
     require(m.suspect || !suspect_, "a suspect replica marks its replies");
     if (m.type != kAppendReply || m.reject) return;
     require(m.to == t.leader && m.log.index <= t.matched,
@@ -482,6 +505,7 @@ class Specification final : public replica::RaftObserver {
   const raft::Config config_;
   const ReplicaId id_;
   const RaftState real_;
+  RaftObligations& obligations_;
   std::function<void(std::string)> violated_;  // null after its call
   std::string broken_;                         // the first violation; empty: none
   Message received_;                           // the last one
@@ -502,13 +526,13 @@ class Specification final : public replica::RaftObserver {
   bool blocks_election_ = false;        // see require_eligible()
   Instant promised_until_;              // a leader's lease may depend on this replica until then
   std::vector<DueReply> due_replies_;
-  bool suspect_ = false;
+  bool& suspect_ = obligations_.suspect;
   bool restored_ = false;  // the durable log has reached a restore_target
 
   // The replica's disk: as it is, and as it will be after `writes_`.
-  HardState disk_hard_;
-  Log disk_;
-  std::deque<DiskWrite> writes_;
+  HardState& disk_hard_ = obligations_.hard;
+  Log& disk_ = obligations_.log;
+  std::deque<DiskWrite>& writes_ = obligations_.writes;
   HardState written_hard_;
   Log written_;
 };
@@ -516,8 +540,9 @@ class Specification final : public replica::RaftObserver {
 }  // namespace raft_spec
 
 std::unique_ptr<replica::RaftObserver> raft_specification(const raft::Config& config, RaftState replica,
+                                                          RaftObligations& obligations, Instant now,
                                                           std::function<void(std::string)> violated) {
-  return std::make_unique<raft_spec::Specification>(config, std::move(replica), std::move(violated));
+  return std::make_unique<raft_spec::Specification>(config, std::move(replica), obligations, now, std::move(violated));
 }
 
 }  // namespace mneme::sim

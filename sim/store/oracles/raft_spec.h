@@ -1,6 +1,6 @@
 // An executable specification of Raft with pre-votes, joint configurations, snapshots, reads and suspect replicas.
 //
-// The specification follows one replica from its start to its end (trace validation). It keeps its own term, vote, log,
+// The specification follows one replica through all its restarts (trace validation). It keeps its own term, vote, log,
 // commit index and disk, and changes them by the rules of the paper for each message that the replica receives. After
 // each step the replica must have the same state. Where Raft leaves a choice (when to campaign, commit or answer), the
 // specification checks that the choice is allowed. Each message that leaves must be true, and durable if it promises
@@ -9,9 +9,9 @@
 //   node 2.1 in term 7, last index 31: breaks the rule "an acknowledgement is durable" when sending 2.1->1.1 ...
 //
 // The rules use only what this replica has received and stored. So a wrong step is reported although no other replica
-// is harmed by it yet, and faults need no exceptions: a disk that went back only gives another initial state.
+// is harmed by it yet, and faults need no exceptions: a disk that went back only ends the replica's obligations.
 //
-// Other oracles check the rest: what survives a restart and what replicas must agree on (core/raft/invariants.h), that
+// Other oracles check the rest: what replicas must agree on (core/raft/invariants.h), that
 // a new leader's read index covers the commits of earlier terms (KvOracle::judge()), and progress (progress.h).
 #pragma once
 
@@ -20,6 +20,7 @@
 #include <string>
 
 #include "core/replica/raft_observer.h"
+#include "sim/store/oracles/raft_obligations.h"
 
 namespace mneme::sim {
 
@@ -37,7 +38,9 @@ struct RaftState {
 
 // Returns the specification for a replica that has just started. `violated` gets a sentence about the first broken
 // rule. Only stepped() calls `violated`, so the invariants report first if the same step breaks one of them, too.
+// `obligations`: the same object at each start of the replica; it outlives the specification.
 std::unique_ptr<replica::RaftObserver> raft_specification(const raft::Config& config, RaftState replica,
+                                                          RaftObligations& obligations, Instant now,
                                                           std::function<void(std::string)> violated);
 
 }  // namespace mneme::sim

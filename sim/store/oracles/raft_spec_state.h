@@ -1,4 +1,4 @@
-// Private to raft_spec.cc: the variables of the specification.
+// The variables of the specification of Raft (raft_spec.h).
 //
 // They share no logic with core/raft, so that a bug there is not repeated here.
 #pragma once
@@ -34,6 +34,11 @@ struct Log {
     return true;
   }
 };
+
+// Whether a replica that has `stored` keeps all that `promised` binds it to.
+inline bool includes(raft::HardState stored, raft::HardState promised) {
+  return stored.term == promised.term ? !promised.vote || stored.vote == promised.vote : stored.term > promised.term;
+}
 
 // A Ready on its way to the disk.
 struct DiskWrite {

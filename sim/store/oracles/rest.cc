@@ -4,6 +4,7 @@
 
 #include "core/replica/replica.h"
 #include "sim/store/cluster/stored_state.h"
+#include "sim/store/oracles/claims/recount.h"
 #include "sim/world/network.h"
 
 namespace mneme::sim {
@@ -53,7 +54,7 @@ std::optional<Finding> KvRest::beyond_bound(uint32_t n) const {
 }
 
 // For each replica of the node that leads, counts the uncommitted bytes in its log. They must be within the bound,
-// unless they are a single proposal, and the replica's own counter must not be above them.
+// unless they are a single proposal.
 std::optional<Finding> KvRest::too_much_uncommitted(uint32_t n) const {
   for (const auto& replica : oracle_.replicas_on(nodes_.id(n))) {
     if (!nodes_.last_seen(n, replica->group())) continue;
@@ -67,10 +68,7 @@ std::optional<Finding> KvRest::too_much_uncommitted(uint32_t n) const {
       bytes += entry.payload_bytes();
     }
     const size_t bound = proposals > 1 ? static_cast<size_t>(options_[KvOption::uncommitted]) : bytes;
-    if (auto finding = first_beyond(n, "",
-                                    {{"uncommitted bytes in one group", bytes, bound},
-                                     {"uncommitted bytes by its own count", now.uncommitted_bytes, bytes}}))
-      return finding;
+    if (auto finding = first_beyond(n, "", {{"uncommitted bytes in one group", bytes, bound}})) return finding;
   }
   return {};
 }
@@ -179,6 +177,9 @@ std::optional<Finding> KvRest::restless(bool replicas) const {
       if (auto finding = lags(group)) return finding;
   for (uint32_t n = 1; n <= nodes_.size(); ++n)
     if (auto finding = holds_resources(n)) return finding;
+  for (uint32_t n = 1; n <= nodes_.size() && replicas; ++n)
+    if (const node::Server* node = cluster_.service(n))
+      if (auto finding = Recount(*node, Recount::kAtRest).finding()) return finding;
   return {};
 }
 

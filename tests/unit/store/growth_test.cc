@@ -29,7 +29,6 @@ struct Watched {
                                {"value_bytes", "8"},
                                {"max_inflight", "4"},
                                {"max_append", "1024"},
-                               {"peer_queue_bytes", "4096"},
                                {"rarely", "0"},
                                {"nodes", "3"}})
       REQUIRE(options.set(name, value).has_value());
@@ -87,12 +86,4 @@ TEST_CASE("a follower whose log a snapshot has replaced has no entries waiting",
   node.replica.persisted = LogIndex(kEntries - 500);
   node.replica.first = node.replica.last.next();
   CHECK(node.property() == "");
-}
-
-TEST_CASE("a queue to a peer that grows far beyond its option is found", "[scenarios]") {
-  const Watched watched;
-  CHECK_FALSE(watched.growth.check_peer_queue(2, 4096 + 1024));
-  const auto found = watched.growth.check_peer_queue(2, 4 * 1024 * 1024);
-  REQUIRE(found);
-  CHECK(found->property == "queue growth");
 }

@@ -27,6 +27,16 @@ struct PlayedReplica {
       : status{.id = kSelf, .term = Term(2), .hard_durable = {Term(2)}, .suspect = suspect},
         members({}, configuration) {}
 
+  std::unique_ptr<replica::RaftObserver> start() {
+    return raft_specification({.id = kSelf, .lease = 500ms}, {status, log, members, [this] { return lease_end; }},
+                              obligations, {}, [this](std::string text) { finding = std::move(text); });
+  }
+  void restart(std::vector<raft::Entry> found = {entry(1, 1), entry(2, 1)}) {
+    REQUIRE(finding == "");
+    log = raft::EntryLog({}, std::move(found));
+    spec = start();
+    spec->stepped();
+  }
   void receive(Message m) {
     if (!m.from) m.from = kPeer;
     if (!m.term) m.term = status.term;
@@ -102,9 +112,8 @@ struct PlayedReplica {
   uint64_t writes = 0;
   std::vector<Message> replies;  // for the next Ready
   std::string finding;
-  std::unique_ptr<replica::RaftObserver> spec =
-      raft_specification({.id = kSelf, .lease = 500ms}, {status, log, members, [this] { return lease_end; }},
-                         [this](std::string text) { finding = std::move(text); });
+  RaftObligations obligations;
+  std::unique_ptr<replica::RaftObserver> spec = start();
 };
 
 TEST_CASE("the specification accepts an election, a commit and a read", "[raft_spec]") {
@@ -134,6 +143,64 @@ TEST_CASE("the specification rejects a replica that drops a reply", "[raft_spec]
   r.replies.clear();
   r.write();
   r.breaks("gets its reply");
+}
+
+TEST_CASE("a restart may find a write that was under way, or not", "[raft_spec]") {
+  PlayedReplica r;
+  r.accept(entry(3, 2));
+  r.write();
+  SECTION("lost") { r.restart(); }
+  SECTION("kept") { r.restart({entry(1, 1), entry(2, 1), entry(3, 2)}); }
+  CHECK(r.finding == "");
+}
+
+TEST_CASE("the specification keeps a replica's obligations across its restart", "[raft_spec]") {
+  PlayedReplica r;
+  SECTION("its vote") {
+    r.vote_for(kPeer);
+    r.persist();
+    r.status.vote = r.status.hard_durable.vote = {};
+    r.restart();
+    r.breaks("keeps the durable term and vote");
+  }
+  SECTION("its entries") {
+    r.restart({entry(1, 1)});
+    r.breaks("finds the durable log");
+  }
+  SECTION("no other entries") {
+    r.restart({entry(1, 1), entry(2, 1), entry(3, 2)});
+    r.breaks("finds the durable log");
+  }
+  SECTION("its commit index") {
+    r.status.commit = LogIndex(2);
+    r.restart();
+    r.breaks("commits nothing new");
+  }
+  SECTION("that it is suspect") {
+    r.status.suspect = true;
+    r.restart({});
+    r.status.suspect = false;
+    r.restart({});
+    r.breaks("is suspect after a restart");
+  }
+  SECTION("the numbers of its requests") {
+    r.send({.type = kReadIndex, .round = 5});
+    r.restart();
+    r.send({.type = kReadIndex, .round = 5});
+    r.breaks("another number than those before a restart");
+  }
+  SECTION("its promise to a leader with a lease") {
+    r.receive({.type = kHeartbeat, .round = 1});
+    r.send({.type = kHeartbeatReply, .round = 1});
+    r.restart();
+    SECTION("a vote") { r.vote_for(kThird); }
+    SECTION("a campaign") {
+      r.status.role = Role::kPreCandidate;
+      r.spec->stepped();
+      r.write();
+    }
+    r.breaks("while the leader may have a lease");
+  }
 }
 
 TEST_CASE("the specification rejects a wrong voter", "[raft_spec]") {
