@@ -1,14 +1,20 @@
 // The options of SCAN. The node that gets the command checks them, and each shard that it asks applies them.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string_view>
 
-#include "core/base/limits.h"
+#include "core/base/tuning.h"
 #include "core/kv/text.h"
 
 namespace mneme::kv {
+
+// For all matches of one command. Each step is work, so the bound on a command's work holds here too.
+inline GlobBudget glob_budget(const Tuning& tuning) {
+  return {.most_steps = std::min<uint64_t>(GlobBudget().most_steps, tuning.command_work)};
+}
 
 struct ScanOptions {
   std::string_view pattern = "*";

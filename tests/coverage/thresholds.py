@@ -5,7 +5,8 @@ usage: thresholds.py
 
 A run has a few kilobytes of data and lasts seconds, so it may never enter the code behind a large constant. Each large
 constant must therefore be only the real value of a field of Tuning, or thresholds.toml must say why it stays. The same
-holds for a size in KiB or MiB that has no name. tests/unit/store/pairs_test.cc checks that seeds lower all of Tuning.
+holds for a large size or number that has no name.
+tests/unit/store/pairs_test.cc checks that seeds lower all of Tuning.
 """
 import fnmatch
 import re
@@ -40,7 +41,7 @@ def thresholds(sources: dict[str, str]) -> Iterator[str]:
         for kind, name, value in CONSTANT.findall(text):
             if is_large(kind, value) and not (path == "base/limits.h" and name in only_tuned):
                 yield f"{path}:{name}"
-        if re.search(r"(\d \*|[<>=,]) limits::k[KM]iB", CONSTANT.sub("", text)):
+        if re.search(r"(\d \*|[<>=,]) limits::k[KM]iB|[<>=] (\d+'\d{3}|\d+(ull)? << [23]0)", CONSTANT.sub("", text)):
             yield f"{path}:unnamed"
 
 

@@ -88,7 +88,7 @@ void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm&
     if (const auto wrong = parse_scan_options(args.subspan(3), options)) return put_error(out, *wrong);
     if (options.type) return put_error(out, kSyntaxError);
   }
-  GlobBudget glob;
+  GlobBudget glob = glob_budget(*reading.store.tuning);
   std::string fields;
   size_t count = 0;
   size_t left = std::min(static_cast<size_t>(options.count), reading.store.tuning->scan_items);

@@ -37,7 +37,7 @@ class ArrayReply {
 
 void list_keys(Args args, Listing& listing, std::string& out) {
   ArrayReply reply(listing);
-  GlobBudget glob;
+  GlobBudget glob = glob_budget(*listing.tuning);
   // Only the keys that begin as the pattern does can match.
   const std::string_view prefix = args[1].substr(0, args[1].find_first_of("*?[\\"));
   listing.visit(prefix, [&](const KeyEntry& entry) {
@@ -97,7 +97,7 @@ class ScanPage {
   ScanOptions options_;  // `count`: keys that the page may still count
   size_t seen_ = 0;      // keys of all slots
   ArrayReply keys_{listing_};
-  GlobBudget glob_;
+  GlobBudget glob_ = glob_budget(*listing_.tuning);
 };
 
 // mneme.page position begin end [COUNT n] [MATCH pattern] [TYPE type]
