@@ -31,7 +31,13 @@ bool belongs_to_connection(kv::Args args) {
                              [&](std::string_view other) { return equals_ignoring_case(args[0], other); });
 }
 
-std::string refusal(kv::Args args) {
+std::string text_of(std::string_view error_reply) {
+  return std::string(error_reply.substr(1, error_reply.find_first_of("\r\n") - 1));
+}
+
+}  // namespace
+
+std::string why_refused(std::span<const std::string_view> args) {
   if (args.empty()) return "a command needs a name";
   size_t bytes = 0;
   for (std::string_view arg : args) bytes += arg.size();
@@ -44,14 +50,6 @@ std::string refusal(kv::Args args) {
     return fmt::format("{} changes the state of a connection, but the client library shares its connections", args[0]);
   return {};
 }
-
-std::string text_of(std::string_view error_reply) {
-  return std::string(error_reply.substr(1, error_reply.find_first_of("\r\n") - 1));
-}
-
-}  // namespace
-
-std::string why_refused(std::span<const std::string_view> args) { return refusal(args); }
 
 struct Client::Call {
   // The command; constant during the call.
@@ -96,7 +94,7 @@ Answer Client::call(std::span<const std::string_view> args, const CallOptions& o
   ++counters_.calls;
   std::string ignored;  // the client sends unknown commands too, and returns the error of the node
   const kv::CommandSpec* spec = kv::store_commands().check(args, ignored);
-  if (std::string why = refusal(args); !why.empty()) return {.why = std::move(why)};
+  if (std::string why = why_refused(args); !why.empty()) return {.why = std::move(why)};
   Call call{.nth = counters_.calls,
             .deadline = options.deadline.value_or(env_.clock.now() + options_.timeout),
             .tag = options.tag};

@@ -4,6 +4,7 @@
 
 #include "core/base/limits.h"
 #include "core/replica/replica.h"
+#include "sim/store/audit/service/odd_servers.h"
 #include "sim/store/audit/small_node/small_node.h"
 #include "sim/world/network.h"
 
@@ -17,8 +18,10 @@ Result<void> KvLimitAudit::run(bool white_box) {
   TRY(client::with_client(env_, std::move(options), [&](client::Client& client) {
     return options_[KvOption::memory] != 0 ? check_memory(client, white_box) : check_sizes(client);
   }));
+  if (white_box) TRY(player_.repeat([this] { return check_planned_splits(); }));
   TRY(check_connections());
   const env::Address own{world_.machine(env_.scheduler.current().actor()).name(), nodes_.address(1).port};
+  TRY(audit_odd_servers(env_, own.host, player_));
   return audit_small_node(env_, own, cluster_.tuning(), player_);
 }
 
@@ -47,6 +50,25 @@ Result<void> KvLimitAudit::check_sizes(client::Client& client) {
   command.push_back("");
   if (client.call(command).outcome == client::Outcome::kNotDone) return {};
   return fail(ErrorCode::kCorrupt, "the client library sends a command with too many arguments");
+}
+
+Result<void> KvLimitAudit::check_planned_splits() {
+  const uint32_t planner = nodes_.leader_of(shard::kMetaGroup);
+  if (options_[KvOption::balance] != 0 || cluster_.serving().size() < 2 || planner == 0) return {};
+  RespConnection connection = TRY(RespConnection::open(env_, nodes_.address(planner), 5s));
+  const std::string plan = TRY(connection.ask({"MNEME.PLAN"}));
+  const auto limit = static_cast<uint64_t>(options_[KvOption::split_above]) * limits::kKiB;
+  for (const auto& [group, shard] : oracle_.shape().map().shards()) {
+    const shard::Report& report = shard.last_report;
+    const bool is_busy = report.writes_per_second > static_cast<uint64_t>(options_[KvOption::split_writes]);
+    const bool is_due = (report.bytes > limit || is_busy) && shard.slots.size() > 1 && shard.slots.size() < kSlots;
+    // Other operations may go first.
+    if (is_due ? plan.starts_with("*0") : plan.contains(fmt::format("split shard {} ", group.value)))
+      return fail(ErrorCode::kTimeout,
+                  fmt::format("n{} plans {} split of shard {}, which has {} bytes; the limit is {}", planner,
+                              is_due ? "no" : "a", group.value, report.bytes, limit));
+  }
+  return {};
 }
 
 Result<void> KvLimitAudit::check_connections() {

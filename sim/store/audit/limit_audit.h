@@ -3,6 +3,7 @@
 //   sizes        A command with the longest key, and one with the most arguments, reach the node's commands. With one
 //                byte or one argument more they are refused.
 //   replies      An extra node, whose limits are small, keeps to all those that decide replies (small_node/).
+//   splits       Without `balance`: the planner would split the shards above `split_above`, and no others.
 //   connections  The peers of a node lose their connections to it several times, and the node is not told. The node
 //                keeps at most one old connection of each peer.
 //   memory       With the option `memory`: a shard takes four times as much data as a node's budget, returns all of it,
@@ -33,6 +34,7 @@ class KvLimitAudit {
 
  private:
   Result<void> check_sizes(client::Client& client);
+  Result<void> check_planned_splits();
   Result<void> check_connections();
   Result<void> check_memory(client::Client& client, bool white_box);
   Result<void> expect(client::Client& client, std::string_view what, std::vector<std::string_view> command,

@@ -1,0 +1,135 @@
+#include "sim/store/audit/service/odd_servers.h"
+
+#include <fmt/format.h>
+
+#include "core/client/client.h"
+#include "core/protocol/request.h"
+
+namespace mneme::sim {
+
+namespace {
+
+constexpr uint16_t kOddPort = 7;
+
+// One call of INCR k, whose slot is 7629. In replies, `|` ends a line and `@` is the server's host.
+struct OddDialogue {
+  std::vector<std::string_view> replies = {":1|"};  // to all commands but CLUSTER SLOTS; empty: closes the connection
+  std::string_view heard = "INCR";                  // the names of those commands
+  client::Outcome outcome = client::Outcome::kDone;
+  std::string_view slots = "-ERR cluster support is disabled|";
+  bool knows_owner = false;  // the library ends with an owner of slot 0
+  bool sessions = false;
+  const char* password = "";
+};
+
+std::vector<OddDialogue> odd_dialogues() {
+  using enum client::Outcome;
+  std::vector<OddDialogue> all{
+      {{"-ASK 7629 @:7|", "+OK|", ":1|"}, "INCR ASKING INCR"},
+      {{"-ASK 7629 [@]:7|", "+OK|", "-ASK 7629 :7|", "+OK|", ":1|"}, "INCR ASKING INCR ASKING INCR"},
+      {{"-EXPIRED for other reasons|"}},
+      {{":1|:2|"}},
+      {{"?|"}, "INCR", kUnknown},
+      {.replies = {"-ERR unknown command|"}, .heard = "SESSION", .outcome = kNotDone, .sessions = true},
+      {.replies = {":0|"}, .heard = "SESSION", .outcome = kNotDone, .sessions = true},
+      {.replies = {":5|", "+OK|", "-ERR no numbers|", ":1|"},
+       .heard = "SESSION SESSION SESSION INCR",
+       .outcome = kUnknown,
+       .sessions = true},
+      {.replies = {":5|", "+OK|", "+OK|", "-UNCERTAIN EXPIRED|"},
+       .heard = "SESSION SESSION SESSION INCR",
+       .outcome = kUnknown,
+       .sessions = true},
+      {.replies = {":5|", "+OK|", "+OK|", "-UNCERTAIN|", "+OK|", "-OOM|", "+OK|",
+                   "-ERR session 5 holds too many replies|", "+OK|", ":1|"},
+       .heard = "SESSION SESSION SESSION INCR SESSION INCR SESSION INCR SESSION INCR",
+       .sessions = true},
+      {.replies = {"", "-LOADING now|", "-DENIED here|", "+OK|", ":1|"},
+       .heard = "AUTH AUTH AUTH AUTH INCR",
+       .password = "p"},
+      {.slots = "*1|*3|:0|:16383|*2|$0||:7|", .knows_owner = true},
+      {.slots = "*1|*3|:0|:0|*2|$-1|:7|", .knows_owner = true}};
+  // A library that accepted one of these would send ASKING.
+  for (const std::string_view redirection :
+       {"-ASK|", "-ASK 1|", "-ASK x @:7|", "-ASK -1 @:7|", "-ASK 16384 @:7|", "-ASK 1 @|", "-ASK 1 @:x|", "-ASK 1 @:0|",
+        "-ASK 1 @:65543|", "-ASK 1 [@ :7|"})
+    all.push_back({{redirection, ":1|"}, "INCR INCR"});
+  for (const std::string_view slots :
+       {":1|", "*1|:1|", "*1|*2|:0|:1|", "*1|*3|+a|:1|*2|$-1|:7|", "*1|*3|:0|+a|*2|$-1|:7|", "*1|*3|:-1|:1|*2|$-1|:7|",
+        "*1|*3|:2|:1|*2|$-1|:7|", "*1|*3|:0|:16384|*2|$-1|:7|", "*1|*3|:0|:1|:7|", "*1|*3|:0|:1|*1|$-1|",
+        "*1|*3|:0|:1|*2|$-1|+7|", "*1|*3|:0|:1|*2|:1|:7|", "*1|*3|:0|:1|*2|$1|\x7f|:7|", "*1|*3|:0|:1|*2|$-1|:0|"})
+    all.push_back({.slots = slots});
+  return all;
+}
+
+class OddServer {
+ public:
+  OddServer(const OddDialogue& dialogue, std::string host) : dialogue_(dialogue), host_(std::move(host)) {}
+
+  // Serves one connection after the other, until it is cancelled.
+  Result<void> run(env::Listener& listener) {
+    for (;;) serve(*TRY(listener.accept()));
+  }
+  std::string heard() const { return fmt::format("{}", fmt::join(heard_, " ")); }
+
+ private:
+  void serve(env::Stream& stream) {
+    protocol::RequestParser parser;
+    for (std::string in; env::read_more(stream, in, 1).value_or(0) > 0;) {
+      for (auto step = parser.next(in); step.progress == protocol::Progress::kDone; step = parser.next(in)) {
+        const std::string reply = reply_to(step.args[0]);
+        if (reply.empty()) return;
+        in.erase(0, step.consumed);
+        unsent_ += reply;
+      }
+      // A numbered command is answered together with its number, so the library cannot close the connection between.
+      if (heard_.size() > 1 && heard_.back() == "SESSION") continue;
+      if (!unsent_.empty() && !stream.write(as_bytes(std::exchange(unsent_, {})))) return;
+    }
+  }
+
+  std::string reply_to(std::string_view command) {
+    std::string_view script = dialogue_.slots;
+    if (command != "CLUSTER") {
+      script = heard_.size() < dialogue_.replies.size() ? dialogue_.replies[heard_.size()] : "";
+      heard_.emplace_back(command);
+    }
+    std::string reply;
+    for (const char c : script) reply += c == '|' ? "\r\n" : c == '@' ? host_ : std::string(1, c);
+    return reply;
+  }
+
+  const OddDialogue& dialogue_;
+  std::string host_;
+  std::vector<std::string> heard_;
+  std::string unsent_;
+};
+
+Result<void> check_dialogue(Env& env, const env::Address& address, const OddDialogue& dialogue) {
+  const auto listener = TRY(env.network.listen(address));
+  OddServer server(dialogue, address.host);
+  client::Client client(env, {.seeds = {address}, .sessions = dialogue.sessions, .password = dialogue.password});
+  return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) -> Result<void> {
+    scope.spawn_daemon("odd server", [&] { return server.run(*listener); });
+    client.start(scope);
+    const client::Answer answer = client.call({"INCR", "k"});
+    const bool knows_owner = client.topology().owner(0) != nullptr;
+    if (answer.outcome == dialogue.outcome && server.heard() == dialogue.heard && knows_owner == dialogue.knows_owner)
+      return {};
+    return fail(
+        ErrorCode::kCorrupt,
+        fmt::format("the client library mishandles the slots {} and the replies {}: it sends {}, and ends with '{}'",
+                    dialogue.slots, fmt::join(dialogue.replies, ""), server.heard(),
+                    answer.outcome == client::Outcome::kDone ? "done" : answer.why));
+  });
+}
+
+}  // namespace
+
+Result<void> audit_odd_servers(Env& env, const std::string& host, KvPlayer& player) {
+  for (const OddDialogue& dialogue : odd_dialogues())
+    if (player.draw(4) == 0) TRY(check_dialogue(env, {host, kOddPort}, dialogue));
+  return {};
+}
+
+}  // namespace mneme::sim
