@@ -116,7 +116,8 @@ shard::FoundCluster founding_command(const Config& config, const Identity& ident
 Result<void> load_map(Env& env, const Config& config, const Identity& identity, MapCache& map) {
   auto loaded = map.load();
   if (loaded) return check_cluster_list(config, identity, map.map());
-  if (loaded.error().code == ErrorCode::kUnsupported) return loaded;
+  // kUnavailable: memory or descriptors are short. The file is intact, and has newer users than the founding map.
+  if (loaded.error().code == ErrorCode::kUnsupported || loaded.error().code == ErrorCode::kUnavailable) return loaded;
   if (identity.data_format == 0 && loaded.error().code == ErrorCode::kNotFound)
     TRY(check_data_format(env, identity, config.segment_bytes));
   env::log(env.trace, env::Level::kWarn, "node", "{}", loaded.error().message);

@@ -44,7 +44,8 @@ void SurvivorReader::note_map(const shard::Map& map) {
 Result<void> SurvivorReader::read_map_file() {
   MapCache cache(survivor_.env);
   auto loaded = cache.load();
-  if (!loaded && loaded.error().code == ErrorCode::kUnsupported) return loaded;
+  if (!loaded && (loaded.error().code == ErrorCode::kUnsupported || loaded.error().code == ErrorCode::kUnavailable))
+    return loaded;
   if (!loaded) warn(loaded.error().message);
   note_map(cache.map());
   return {};
