@@ -26,6 +26,7 @@
 #include "sim/store/oracles/upgrade.h"
 #include "sim/store/oracles/verdict.h"
 #include "sim/store/plan/limits.h"
+#include "sim/store/recovery/recovery.h"
 #include "sim/world/network.h"
 
 namespace mneme::sim {
@@ -66,6 +67,7 @@ class KvRun {
       return targets_.proposed(leader, entry);
     };
     oracle_.shape().after_step = [this](const shard::Shard& shard) { faults_.stepped(shard); };
+    faults_.copy_for_recovery = [this](uint64_t machines, uint64_t choice) { recoveries_.copy(machines, choice); };
     cluster_.external_node = node;
     cluster_.start_client = [this](uint32_t client) { start_client(client); };
     oracle_.max_sessions = cluster_.tuning().max_sessions;
@@ -98,6 +100,8 @@ class KvRun {
   void end_clients(KvAudit& audit);
   bool back_up_healed_cluster();
   bool backups_hold(const Result<void>& result);
+  void make_new_clusters();
+  void end_processes();
   bool has_trouble();
   void sample();
   void monitor();
@@ -135,6 +139,7 @@ class KvRun {
                            [this](Finding finding) { found(std::move(finding)); }};
   std::vector<std::unique_ptr<KvClientProcess>> clients_;
   std::optional<KvBackups> backups_;
+  KvRecoveries recoveries_{world_, oracle_, nodes_, damage_, cluster_};
   PlannedClient auditor_plan_;
   std::unique_ptr<KvClient> auditor_;
   fiber::Scope* scope_ = nullptr;
@@ -195,7 +200,8 @@ void KvRun::start_other_processes() {
       return change_users_during_faults(env, world_, options_, nodes_, oracle_.shape().map());
     });
   if (options_[KvOption::backups] > 0)
-    backups_.emplace(world_, *scope_, options_, nodes_, hooks_.white_box ? &oracle_.logs() : nullptr);
+    backups_.emplace(world_, *scope_, options_, nodes_,
+                     hooks_.white_box && !cluster_.external_node ? &oracle_.logs() : nullptr);
 }
 
 void KvRun::start_client(uint32_t c) {
@@ -255,6 +261,22 @@ bool KvRun::back_up_healed_cluster() {
 bool KvRun::backups_hold(const Result<void>& result) {
   if (!result) found({"backup", result.error().message});
   return !finding_;
+}
+
+// Ends the old cluster first, whose idling would only cost CPU time.
+void KvRun::make_new_clusters() {
+  if (!backups_ && recoveries_.empty()) return;
+  end_processes();
+  world_.sleep_for(kMillisecond);  // until their fibers have ended
+  if (const Result<void> recovered = recoveries_.recover(*scope_); !recovered)
+    return found({"recovery", recovered.error().message});
+  if (backups_) backups_hold(backups_->restore());
+}
+
+void KvRun::end_processes() {
+  stopping_ = true;
+  cluster_.stop();
+  for (uint32_t m = 1; m <= world_.machine_count(); ++m) world_.machine(m).crash(CrashKind::kKill);
 }
 
 // Lets the clients finish their plans. Then ends every process that is no node.
@@ -355,13 +377,11 @@ void KvRun::main(fiber::Scope& scope) {
   CHECK(faults.has_value());
   cut_ = hooks_.until < faults_end && !finding_;
   if (!finding_ && !cut_) heal_and_audit();
-  if (!finding_ && !cut_ && backups_) backups_hold(backups_->restore());
   if (hooks_.white_box) look_for_growth();
+  if (!finding_ && !cut_) make_new_clusters();
   world_.trace().record(0, "world", "the run ends");
   ended_at_ = world_.now();
-  stopping_ = true;
-  cluster_.stop();
-  for (uint32_t m = 1; m <= world_.machine_count(); ++m) world_.machine(m).crash(CrashKind::kKill);
+  end_processes();
   world_.sleep_for(20'000 * kMillisecond);  // until both ends of all connections have noticed
   scope.cancel();                           // cancels restarts that are still to come
 }

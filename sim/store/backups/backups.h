@@ -1,10 +1,12 @@
 // Takes backups during a kv run, and restores the last one into a second cluster. oracle.h judges both.
 //
-//   take_during_faults()   backups into one folder. Their machine is often killed or loses power, during a backup or
-//                          right after it. The folder must then have the last complete backup, or the new one
-//   take_after_healing()   one more, which must succeed
+//   take_during_faults()   backups into one folder. They often meet a crash of their machine or a failed disk call.
+//                          The folder must then have the last complete backup, or the new one
+//   take_after_healing()   one more, which must succeed. Then a file of the folder is damaged: verifying must fail, and
+//                          the next backup must replace the file or refuse the folder
 //   restore()              into new nodes with another number of shards and other wall clocks. Shards split and nodes
-//                          lose power meanwhile, and the restore is interrupted and repeated
+//                          lose power meanwhile, and the restore is interrupted and repeated. Then commands that would
+//                          overwrite the new cluster or the backup must be refused
 //
 // All three run in a fiber of the world, suspend, and return an error for a violation.
 #pragma once
@@ -16,7 +18,7 @@
 #include "core/cluster/config.h"
 #include "sim/store/backups/oracle.h"
 #include "sim/store/cluster/nodes.h"
-#include "sim/world/machine.h"
+#include "sim/store/disks/tool_machine.h"
 
 namespace mneme::sim {
 
@@ -30,12 +32,13 @@ class KvBackups {
   Result<void> restore();
 
  private:
-  uint64_t draw(uint64_t lowest, uint64_t highest);
-  // Runs a process to its end. If it `may_crash`, it sometimes does so after some progress; the result is kClosed then.
-  Result<void> run_tool(Machine& machine, Machine::Program program, bool may_crash = false);
-  void crash(Machine& machine);
+  uint64_t draw(uint64_t lowest, uint64_t highest) { return tool_.draw(lowest, highest); }
+  // Runs a process to its end. If it `may_crash`, it is often interrupted; the result is kClosed then.
+  Result<void> run_tool(Machine::Program program, bool may_crash = false);
   Result<void> take(uint32_t through_machine, Duration retry_timeout, bool may_crash);
   Result<void> judge_folder();
+  Result<void> damage_folder(uint32_t through_machine);
+  Result<void> check_refusals(const backup::Access& access);
   void boot_target(size_t nth);
   void disturb_targets();
   Result<void> restore_repeatedly(const backup::Access& access);
@@ -45,15 +48,14 @@ class KvBackups {
   const Options& options_;
   const KvNodes& nodes_;
   const AgreedLogs* logs_;
-  Machine& tool_;     // its disk is the folder
-  Machine& checker_;  // takes a backup of the restored cluster
+  ToolMachine tool_;     // its disk is the folder
+  ToolMachine checker_;  // takes a backup of the restored cluster
   std::vector<Machine*> targets_;
   node::Config target_config_;
-  Result<void> target_end_;  // an error: one of those nodes has ended by itself
-  uint64_t draws_ = 0;
-  uint64_t reports_ = 0;  // of progress, by the running process
+  Result<void> target_end_;    // an error: one of those nodes has ended by itself
+  uint64_t reports_ = 0;       // of progress, by the running process
+  uint64_t fatal_report_ = 0;  // that process crashes soon after this one; 0: none
   backup::Progress progress_;
-  std::optional<Result<void>> tool_result_;
   // Of the last backup that has succeeded; nothing: none has. The folder must not be older.
   std::optional<LogEnds> promised_;
 };

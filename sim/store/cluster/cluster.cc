@@ -169,7 +169,8 @@ void KvCluster::boot(uint32_t n) {
   machine.boot(
       *scope_,
       [this, &server, &machine](Env& own) {
-        Env env = with_tuning(own, tuning_);
+        GuardedDisk disk(own, external_node ? nullptr : disk_traps_.guard_of_new_process(machine.actor()));
+        Env env = disk.env(tuning_);
         node::Ending ending(env.scheduler);
         struct Known {
           node::Ending*& place;
@@ -255,7 +256,9 @@ void KvCluster::ended(uint32_t n, Result<void> result) {
   server.last_end = result ? "it ended without an error" : result.error().message;
   const auto excuse = code == ErrorCode::kCorrupt ? damage_.excuse_for_end(n, server.last_end) : std::nullopt;
   if (excuse) world_.trace().note(*excuse);
-  if ((code == ErrorCode::kIo || code == ErrorCode::kNoSpace) && machine.disk().errors() > server.disk_errors) {
+  const bool has_disk_error =
+      (code == ErrorCode::kIo || code == ErrorCode::kNoSpace) && machine.disk().errors() > server.disk_errors;
+  if (has_disk_error || (!result && disk_traps_.explains(n, result.error()))) {
     const uint64_t pause =
         world_.fate().between(50, 2000, Choice::kMachine, n, TimedCount::window(world_.now(), TimedCount::kRarely), 1);
     boot_later(n, static_cast<WorldTime>(pause) * kMillisecond);

@@ -2,6 +2,7 @@
 //
 // A node may end by itself only for the reasons below. Every other end is a finding.
 //   kIo, kNoSpace  its disk has given this process such an error. The node is started again.
+//   kUnavailable   the same, after a disk call has failed with ENOMEM.
 //   kCorrupt       KvDamage::excuse_for_end() has a reason. The node is lost for good.
 //   kRefused       its disk was wiped, or the cluster has removed the node. The node is lost for good.
 //
@@ -20,6 +21,7 @@
 #include "sim/store/cluster/damage.h"
 #include "sim/store/cluster/external_node.h"
 #include "sim/store/cluster/nodes.h"
+#include "sim/store/disks/traps.h"
 #include "sim/store/oracles/oracle.h"
 #include "sim/store/plan/limits.h"
 #include "sim/world/machine.h"
@@ -81,6 +83,7 @@ class KvCluster final : public FaultHost {
   // Whether every node keeps a connection to every other, however many nodes join.
   bool is_fully_connected() const { return fully_connected_; }
   const Tuning& tuning() const { return tuning_; }
+  DiskTraps& disk_traps() { return disk_traps_; }
   const node::Config& config(uint32_t machine) const { return servers_[machine - 1].config; }
 
   // Starts the process of a client, from 1; set by the run.
@@ -133,6 +136,7 @@ class KvCluster final : public FaultHost {
   const Tuning tuning_;
   const bool fully_connected_;
   std::vector<Server> servers_;
+  DiskTraps disk_traps_;
   fiber::Scope* scope_ = nullptr;
   bool stopping_ = false;
 };

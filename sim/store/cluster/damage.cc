@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/base/store_probes.h"
+#include "core/replica/replica.h"
 #include "core/storage/file_store.h"
 #include "core/wal/anchor.h"
 #include "sim/world/machine.h"
@@ -19,12 +20,13 @@ bool is_member_on_disk(const DiskState& disk) {
   return std::max(disk.size("identity"), disk.size("identity-copy")) > kFoundingIdentityBytes;
 }
 
+// Also true if the next power loss may tear the file, or reveal what a failed sync has left.
 bool is_torn_anchor(const DiskState& disk, const std::string& path) {
   const auto file = disk.tree().find(path);
   if (!file) return false;
-  Bytes bytes(file->content.size());
-  file->content.cached().read(0, bytes);
-  return !wal::decode_anchor(bytes);
+  Bytes bytes(file->content.durable().size());
+  file->content.durable().read(0, bytes);
+  return !file->content.unsynced().empty() || !wal::decode_anchor(bytes);
 }
 }  // namespace
 
@@ -164,6 +166,15 @@ std::optional<std::string> KvDamage::false_alarm() const {
   return {};
 }
 
+std::optional<std::string> KvDamage::unrepaired() const {
+  for (uint32_t n = 1; n <= nodes_.size() && any_damaged_; ++n)
+    for (const auto& replica : oracle_.replicas_on(nodes_.id(n)))
+      if (const Error* damage = replica->machine().table().files()->damage())
+        return fmt::format("n{} keeps its replica of group {}, although {}", n, replica->group().value,
+                           damage->message);
+  return {};
+}
+
 // --- Hidden losses
 
 bool KvDamage::may_roll_back(uint32_t n) const {
@@ -227,6 +238,7 @@ void KvDamage::roll_back(uint32_t n) {
   disk.cancel_stray_writes();
   disks_[n - 1].has_hidden_loss = false;
   damage(n);
+  disks_[n - 1].rolled_back = true;
   oracle_.rolled_back(nodes_.id(n));
   world_.trace().record(n, "fault", "the disk returns to an earlier state");
 }

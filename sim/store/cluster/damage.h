@@ -66,6 +66,8 @@ class KvDamage {
   std::optional<Probe> excuse_for_end(uint32_t machine, std::string_view message) const;
   // A sentence if a node has begun a repair although no disk was damaged. Repairs hide the bugs that cause them.
   std::optional<std::string> false_alarm() const;
+  // A sentence if a replica uses a file that its node has found damaged.
+  std::optional<std::string> unrepaired() const;
 
   // Whether the limit allows the machine's disk to return to an earlier state now. Always true with the option
   // limit=lifted.
@@ -77,6 +79,8 @@ class KvDamage {
   void end_hidden_loss(uint32_t machine);
   // Notes that the disk returns to an earlier state now, by a power loss or an old copy.
   void roll_back(uint32_t machine);
+  // Whether what is durable on the disk may be an earlier state than its node has reported.
+  bool may_have_rolled_back(uint32_t machine) const { return has_lied(machine) || disks_[machine - 1].rolled_back; }
 
  private:
   struct Disk {
@@ -85,6 +89,7 @@ class KvDamage {
     std::vector<std::string> damaged_files;  // a path for each fault
     bool stray = false;                      // writes may have been lost or misplaced
     bool wiped = false;                      // wipe() was called
+    bool rolled_back = false;                // roll_back() was called
     bool has_hidden_loss = false;
     std::map<GroupId, Term> doubted_in;  // the terms of the node's replicas when the hidden loss began
   };

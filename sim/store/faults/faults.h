@@ -22,6 +22,7 @@ std::span<const FaultKind> kv_fault_kinds();
 std::span<const FaultKind> kv_operation_kinds();
 std::span<const FaultKind> kv_ambush_kinds();
 std::span<const FaultKind> kv_rollback_kinds();
+std::span<const FaultKind> kv_disk_kinds();  // in sim/store/disks
 
 // The store's FaultTargets::triggers.
 std::span<const Probe> kv_triggers();
@@ -47,6 +48,7 @@ class KvFaults final : public Faults {
   KvCluster& cluster() { return cluster_; }
   void operate(const PlannedOperation& operation) { operations_.begin(operation); }
   void intrude(const PlannedIntrusion& intrusion) { hostile_.begin(intrusion); }
+  std::function<void(uint64_t machines, uint64_t choice)> copy_for_recovery;  // set by the run
 
  private:
   const KvNodes& nodes_;

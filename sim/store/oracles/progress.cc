@@ -97,6 +97,7 @@ bool KvProgress::is_alive(NodeId id) const {
 std::optional<std::string> KvProgress::unsettled() const {
   if (cluster_.external_node) return {};  // their shard map is unknown
   if (auto left = left_files()) return left;
+  if (auto left = damage_.unrepaired()) return left;
   for (uint32_t n = 1; n <= nodes_.size(); ++n)
     if (cluster_.is_retired(n) && world_.machine(n).running())
       return fmt::format("n{} was removed from the cluster, but still runs after a restart", n);

@@ -47,12 +47,12 @@ void leave_out_families(Options& drawn, const Options& asked, const Fate& fate) 
     for (const FaultKind& kind : kinds)
       if (kind.is_planned()) leave_out(drawn, asked, kind.count);
   };
-  for (const std::span<const FaultKind> kinds : {process_faults(), network_faults(), disk_faults()})
+  for (const std::span<const FaultKind> kinds : {process_faults(), network_faults(), disk_faults(), kv_disk_kinds()})
     if (in_percent_of_seeds(16)) leave_out_kinds(kinds);
   if (in_percent_of_seeds(25)) leave_out_section(drawn, asked, "limits");
   if (in_percent_of_seeds(65)) leave_out_section(drawn, asked, "operations");
   if (in_percent_of_seeds(14))  // nearly all that ends processes
-    for (const std::span<const FaultKind> kinds : {process_faults(), ambush_faults(), disk_faults()})
+    for (const std::span<const FaultKind> kinds : {process_faults(), ambush_faults(), disk_faults(), kv_disk_kinds()})
       leave_out_kinds(kinds);
   if (in_percent_of_seeds(35)) leave_out_section(drawn, asked, "storage");
 }

@@ -71,7 +71,7 @@ namespace mneme::sim {
   X(workload, transactions, "percent", 0, 100, 0, 60, "pipelining clients that use MULTI, if there is one shard")      \
   X(workload, readonly, "percent", 0, 100, 0, 60, "clients that read from followers, unless they use the library")     \
   X(workload, transcripts, "", 0, 10000, 4, 20, "transcripts of all commands, played during faults", kSeldom, 0)       \
-  X(workload, backups, "", 0, 1000, 0, 0, "backups during the faults; the last one is restored into a new cluster")    \
+  X(workload, backups, "", 0, 1000, 1, 3, "backups during the faults; the last one is restored", kSeldom, 0)           \
   X(faults, regime, "recoverable|unrestricted", 0, 1, 0, 0, "disks that faults may damage: of a minority, or any")     \
   X(faults, limit, "kept|lifted", 0, 1, 0, 0, "limit of silent rollback (faults/rollback.cc); lifted: expect violations")  \
   X(properties, audit, "reads|service|restart", 0, 2, 1, 2, "how far the healed cluster is examined", kEven, 0)        \

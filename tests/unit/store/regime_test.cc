@@ -224,6 +224,8 @@ TEST_CASE("the auditor finds those who are up, however long the others keep it w
                                   {"tail_rots", "0"},
                                   {"bad_blocks", "0"},
                                   {"missing_files", "0"},
+                                  {"damaged_reads", "0"},
+                                  {"cut_files", "0"},
                                   {"checkpoint_rots", "0"}},
                                  heard);
     INFO(result.property << ": " << result.summary << "\n" << result.details);

@@ -1,0 +1,303 @@
+#include "sim/store/recovery/recovery.h"
+
+#include <fmt/format.h>
+
+#include <list>
+
+#include "core/backup/remote.h"
+#include "core/cluster/identity.h"
+#include "core/node/recover/recover.h"
+#include "core/replica/replica.h"
+#include "sim/store/cluster/stored_state.h"
+
+namespace mneme::sim {
+
+namespace {
+
+namespace recover = node::recover;
+
+constexpr uint64_t kRecoveryCallKinds = 110;  // about as many as one recovery makes
+constexpr uint64_t kMostInterruptions = 4;
+constexpr size_t kRecoveredSegmentBytes = 64 * limits::kKiB;
+
+ShardContents contents_of(const kv::StateMachine& machine) {
+  const kv::Totals totals = machine.table().totals();
+  return {machine.applied(), machine.shard().slots, totals.keys, totals.digest, machine.sessions().size()};
+}
+
+// Not founded if the file is missing or damaged.
+node::Identity identity_in(const DiskImage& image) {
+  if (!image.contains("identity")) return {};
+  Bytes bytes(image.at("identity")->size());
+  image.at("identity")->read(0, bytes);
+  return node::decode_identity(bytes).value_or(node::Identity());
+}
+
+std::string key_in(shard::SlotRange slots) {
+  for (uint64_t nth = 0;; ++nth)
+    if (std::string key = fmt::format("recovered{}", nth); slot_of(key) >= slots.begin && slot_of(key) < slots.end)
+      return key;
+}
+
+// One recovery. The survivors' disks are directories of one machine, and then the disks of new machines.
+class RecoveryDrill final : replica::Observer {
+ public:
+  RecoveryDrill(World& world, fiber::Scope& scope, ToolMachine& tool, const Tuning& tuning, const SurvivingDisks& disks)
+      : world_(world), scope_(scope), tool_(tool), tuning_(tuning), disks_(disks) {}
+
+  Result<void> run();
+
+ private:
+  static std::string directory_of(NodeId node) { return fmt::format("n{}", node.value); }
+  DiskImage files_of(NodeId node) { return image_of(tool_.disk().tree(), directory_of(node)); }
+  Result<recover::Report> command(const std::vector<std::string>& directories, const recover::Options& options,
+                                  uint64_t interruptible_kinds = 0);
+  Result<void> refuses(std::string_view mistake, const std::vector<std::string>& directories,
+                       const recover::Options& options);
+  Result<void> make_mistake();
+  Result<void> preview();
+  Result<void> recover_repeatedly();
+  bool is_finished();
+  Result<void> check_interrupted();
+  void start_nodes();
+  Result<void> use_shards(Env& env) const;
+  Result<void> check_nodes();
+  void opened(const std::weak_ptr<const replica::Replica>& replica) override;
+
+  World& world_;
+  fiber::Scope& scope_;
+  ToolMachine& tool_;
+  const Tuning& tuning_;
+  const SurvivingDisks& disks_;
+  std::vector<std::string> directories_;
+  recover::Options options_{.segment_bytes = kRecoveredSegmentBytes};
+  recover::Report report_;
+  node::Config config_;
+  std::map<NodeId, Machine*> machines_;
+  std::map<GroupId, ShardContents> started_;
+  Result<void> nodes_;  // an error: a new node has ended, or has loaded wrong files
+};
+
+Result<recover::Report> RecoveryDrill::command(const std::vector<std::string>& directories,
+                                               const recover::Options& options, uint64_t interruptible_kinds) {
+  recover::Report report;
+  auto program = [&](Env& env) -> Result<void> {
+    std::list<GuardedDisk> disks;
+    std::vector<recover::DataDirectory> mounted;
+    mounted.reserve(directories.size());
+    for (const std::string& name : directories)
+      mounted.push_back({name, disks.emplace_back(env, nullptr, name).env(tuning_)});
+    report = TRY(recover::recover_cluster(mounted, options));
+    return {};
+  };
+  TRY(tool_.run(program, interruptible_kinds));
+  if (options.dry_run && tool_.has_written()) return fail(ErrorCode::kInvalid, "a dry run writes to a directory");
+  return report;
+}
+
+Result<void> RecoveryDrill::refuses(std::string_view mistake, const std::vector<std::string>& directories,
+                                    const recover::Options& options) {
+  const auto report = command(directories, options);
+  if (!report && report.error().code == ErrorCode::kInvalid) return {};
+  return fail(ErrorCode::kCorrupt, fmt::format("a recovery with {} is not refused as a mistake", mistake));
+}
+
+Result<void> RecoveryDrill::make_mistake() {
+  const std::string& first = directories_.front();
+  switch (tool_.draw(0, 5)) {
+    case 0: return refuses("a directory twice", {first, first}, options_);
+    case 1: return refuses("a wrong path", {first, first + "/wal"}, options_);
+    case 2: return refuses("the loss of an unknown shard", directories_, {.accepted_losses = {GroupId(UINT32_MAX)}});
+    default: return {};
+  }
+}
+
+// Accepts the loss of all shards, which must have no effect on those with a survivor.
+Result<void> RecoveryDrill::preview() {
+  report_ = TRY(command(directories_, {.dry_run = true}));
+  if (!disks_.accepts_losses) return {};
+  for (recover::ShardReport& shard : report_.shards) {
+    options_.accepted_losses.insert(shard.group);
+    if (shard.verdict != recover::Verdict::kUnavailable) continue;
+    shard.verdict = recover::Verdict::kEmptied;
+    shard.node = report_.nodes.front();
+  }
+  return {};
+}
+
+bool RecoveryDrill::is_finished() {
+  return std::ranges::all_of(report_.nodes, [&](NodeId node) {
+    const DiskImage files = files_of(node);
+    const node::Identity identity = identity_in(files);
+    return !files.contains("recovery") && identity.founded() && identity.cluster != report_.old_cluster;
+  });
+}
+
+// A directory with a journal is good for nothing but a repetition.
+Result<void> RecoveryDrill::check_interrupted() {
+  for (const std::string& name : directories_) {
+    if (!tool_.disk().contains(name + "/recovery")) continue;
+    if (directories_.size() > 1) TRY(refuses("a part of the interrupted directories", {name}, options_));
+    const Result<void> ended = tool_.run([&](Env& own) {
+      GuardedDisk disk(own, nullptr, name);
+      Env env = disk.env(tuning_);
+      return fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + 10s,
+                                  [&] { return node::run_node(env, {}); });
+    });
+    if (!ended && ended.error().message.contains("interrupted")) break;
+    return fail(ErrorCode::kCorrupt, "a node does not refuse a directory whose recovery was interrupted");
+  }
+  return {};
+}
+
+Result<void> RecoveryDrill::recover_repeatedly() {
+  for (uint64_t left = tool_.draw(0, kMostInterruptions); !is_finished(); --left) {
+    const auto report = command(directories_, options_, left > 0 ? kRecoveryCallKinds : 0);
+    if (report && report->shards != report_.shards)
+      return fail(ErrorCode::kCorrupt, "a recovery reports other shards than its dry run");
+    if (report) {
+      tool_.crash(CrashKind::kPowerLoss);
+      break;
+    }
+    if (report.error().code != ErrorCode::kClosed) return std::unexpected(report.error());
+    TRY(check_interrupted());
+  }
+  return {};
+}
+
+void RecoveryDrill::start_nodes() {
+  constexpr uint16_t kPort = 7000;
+  config_.secrets = {"the secret of the recovered cluster"};
+  config_.segment_bytes = kRecoveredSegmentBytes;
+  config_.balance = false;
+  config_.observer = this;
+  for (const NodeId node : report_.nodes) {
+    Machine& machine = world_.add_machine(fmt::format("s{}", world_.machine_count()), {});
+    install(machine.disk(), files_of(node));
+    machines_[node] = &machine;
+    config_.cluster.push_back({node, {machine.name(), kPort}});
+  }
+  for (const node::Member& member : config_.cluster) {
+    config_.id = member.id;
+    config_.listen = config_.advertise = member.address;
+    machines_[member.id]->boot(
+        scope_,
+        [this, config = config_](Env& own) {
+          Env env = with_tuning(own, tuning_);
+          return node::run_node(env, config);
+        },
+        [this](Result<void> ended) { nodes_ = std::move(ended); });
+  }
+}
+
+void RecoveryDrill::opened(const std::weak_ptr<const replica::Replica>& opened) {
+  const auto replica = opened.lock();
+  if (started_.try_emplace(replica->group(), contents_of(replica->machine())).second && nodes_)
+    nodes_ = StoredState(*machines_.at(replica->id().node()), replica->machine()).verify();
+}
+
+Result<void> RecoveryDrill::use_shards(Env& env) const {
+  const backup::Access access{.node = config_.listen};
+  backup::RemoteCluster cluster(env, access);
+  TRY(cluster.retry([&] { return cluster.open(); }));
+  if (cluster.map().cluster() == report_.old_cluster) return fail(ErrorCode::kCorrupt, "the cluster has its old id");
+  for (const recover::ShardReport& shard : report_.shards) {
+    const std::string key = key_in(shard.slots);
+    if (shard.verdict != recover::Verdict::kUnavailable) {
+      TRY(cluster.call({"SET", key, "new"}));
+      if (TRY(cluster.call({"GET", key})).text != "new") return fail(ErrorCode::kCorrupt, "a new write is lost");
+    } else if (TRY(backup::NodeConnection::open(env, access, access.node)).call({"GET", key})) {
+      return fail(ErrorCode::kCorrupt, fmt::format("the unavailable shard {} answers", shard.group.value));
+    }
+  }
+  return {};
+}
+
+Result<void> RecoveryDrill::check_nodes() {
+  start_nodes();
+  Result<void> used = tool_.run([this](Env& env) { return use_shards(env); });
+  for (const auto& [node, machine] : machines_) machine->crash(CrashKind::kKill);
+  world_.sleep_for(kMillisecond);  // until their fibers have ended
+  TRY(std::move(nodes_));
+  TRY(std::move(used));
+  world_.trace().note(named_probe<"recovery_judged">);
+  return judge_recovery(disks_.old, report_, started_);
+}
+
+Result<void> RecoveryDrill::run() {
+  DiskImage all;
+  for (const auto& [node, image] : disks_.images) mount(all, directories_.emplace_back(directory_of(node)), image);
+  install(tool_.disk(), all);
+  if (Result<void> shown = preview(); !shown)
+    return disks_.is_damaged && shown.error().code == ErrorCode::kCorrupt ? Result<void>() : shown;
+  TRY(make_mistake());
+  Result<void> recovered = recover_repeatedly();
+  if (recovered) return check_nodes();
+  const bool may_refuse = disks_.is_damaged && std::ranges::count(report_.shards, recover::Verdict::kUnavailable,
+                                                                  &recover::ShardReport::verdict) > 0;
+  return may_refuse && recovered.error().code == ErrorCode::kRefused ? Result<void>() : recovered;
+}
+
+}  // namespace
+
+OldCluster KvRecoveries::describe(uint64_t undamaged_survivors) const {
+  OldCluster old{.applied = ends_of(oracle_.logs())};
+  for (uint32_t n = 1; n <= nodes_.size(); ++n) {
+    if (damage_.may_have_rolled_back(n)) old.applied.clear();
+    for (const auto& replica : oracle_.replicas_on(nodes_.id(n))) {
+      const kv::StateMachine& machine = replica->machine();
+      if (!nodes_.last_seen(n, replica->group()) || replica->is_retired() || machine.waiting()) continue;
+      const raft::View view = raft::view_of(replica->raft());
+      // A split child at index 1 has no log of its own yet.
+      const bool is_settled = !view.suspect && view.persisted == view.last && view.last_term == view.term &&
+                              machine.shard().begun() && view.last > LogIndex(1) && view.applied == machine.applied();
+      old.replicas.push_back(
+          {replica->group(), view, contents_of(machine), is_settled && (undamaged_survivors >> n & 1) != 0});
+    }
+  }
+  for (const OldCluster::Replica& replica : old.replicas)
+    if (oracle_.shape().has_majority(replica.group,
+                                     [&](ReplicaId voter) {
+                                       return std::ranges::any_of(old.replicas, [&](const OldCluster::Replica& each) {
+                                         return each.group == replica.group && each.view.id == voter &&
+                                                each.is_reliable;
+                                       });
+                                     }) &&
+        replica.is_reliable)
+      old.with_reliable_majority.insert(replica.group);
+  return old;
+}
+
+void KvRecoveries::copy(uint64_t machines, uint64_t choice) {
+  if (cluster_.external_node) return;
+  SurvivingDisks disks{.accepts_losses = choice % 2 == 0};
+  uint64_t undamaged = 0;
+  for (uint32_t n = 1; n <= nodes_.size(); ++n) {
+    if ((machines >> n & 1) == 0 || damage_.is_wiped(n)) continue;
+    DiskImage image = image_of(world_.machine(n).disk().tree().copy_of_durable());
+    const node::Identity identity = identity_in(image);
+    if (!identity.founded() || !image.contains("map") || !image.contains("identity-copy")) continue;
+    const bool gets_damage = fold(choice, n) % 4 == 0;
+    if (gets_damage)
+      world_.trace().record(n, "fault", "the copy of this file is damaged: " + damage_any_file(image, choice + n));
+    if (gets_damage || damage_.is_damaged(n) || !damage_.damaged_files(n).empty())
+      disks.is_damaged = true;
+    else
+      undamaged |= uint64_t{1} << n;
+    disks.images[identity.node] = std::move(image);
+  }
+  disks.old = describe(undamaged);
+  if (!disks.images.empty()) copies_.push_back(std::move(disks));
+}
+
+Result<void> KvRecoveries::recover(fiber::Scope& scope) {
+  if (copies_.empty()) return {};
+  ToolMachine& tool = tool_.emplace(world_, scope, "recovery", cluster_.tuning());
+  for (const SurvivingDisks& disks : copies_) {
+    world_.trace().record(0, "world", fmt::format("recovering a cluster from {} copied disks", disks.images.size()));
+    TRY(RecoveryDrill(world_, scope, tool, cluster_.tuning(), disks).run());
+  }
+  return {};
+}
+
+}  // namespace mneme::sim

@@ -1,0 +1,51 @@
+// Recovers new clusters from copies of some disks of a kv run, as if all other machines were lost for good.
+//
+//   copy()      during the faults: keeps what is durable on the survivors, sometimes with one more damaged file. The
+//               old cluster does not notice
+//   recover()   after the audit: does what docs/RECOVERY.md tells an operator, with mistakes and interruptions. Starts
+//               the new nodes, which must serve. oracle.h judges their data
+#pragma once
+
+#include <map>
+#include <vector>
+
+#include "sim/store/cluster/cluster.h"
+#include "sim/store/disks/image.h"
+#include "sim/store/disks/tool_machine.h"
+#include "sim/store/recovery/oracle.h"
+
+namespace mneme::sim {
+
+struct SurvivingDisks {
+  std::map<NodeId, DiskImage> images;
+  bool is_damaged = false;  // any of them
+  bool accepts_losses = false;
+  OldCluster old;
+};
+
+class KvRecoveries {
+ public:
+  // All references outlive this object.
+  KvRecoveries(World& world, const KvOracle& oracle, const KvNodes& nodes, const KvDamage& damage,
+               const KvCluster& cluster)
+      : world_(world), oracle_(oracle), nodes_(nodes), damage_(damage), cluster_(cluster) {}
+
+  // `machines`: bit n stands for machine n. Leaves out those that are no members yet.
+  void copy(uint64_t machines, uint64_t choice);
+  bool empty() const { return copies_.empty(); }
+  // In a fiber of the world; suspends. Returns an error for a violation.
+  Result<void> recover(fiber::Scope& scope);
+
+ private:
+  OldCluster describe(uint64_t undamaged_survivors) const;
+
+  World& world_;
+  const KvOracle& oracle_;
+  const KvNodes& nodes_;
+  const KvDamage& damage_;
+  const KvCluster& cluster_;
+  std::vector<SurvivingDisks> copies_;
+  std::optional<ToolMachine> tool_;
+};
+
+}  // namespace mneme::sim
