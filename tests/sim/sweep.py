@@ -127,4 +127,5 @@ def main():
     return 1 if sweep.wrong else 0
 
 
-sys.exit(main())
+if __name__ == "__main__":
+    sys.exit(main())
