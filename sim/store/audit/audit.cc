@@ -262,8 +262,22 @@ bool KvAudit::check_clients() {
   };
   if (!holds("monitoring", run_on(run_.machine, monitor)) || !with_player("replies", clients)) return false;
   const uint64_t part = run_.world.fate().between(1, kAuditsPerRarePart, Choice::kMachine, 0, 0, 42);
-  if (part > 2 || run_.damage.is_damaged(n)) return true;
-  return part == 1 ? check_vanished_client(n) : check_strict_flags(n);
+  if (part > 4 || run_.damage.is_damaged(n)) return true;
+  return part == 1 ? check_vanished_client(n) : part == 2 ? check_strict_flags(n) : check_full_node(n);
+}
+
+// The disk keeps less room than the node wants, but enough for a segment and a merge.
+bool KvAudit::check_full_node(uint32_t n) {
+  DiskState& disk = run_.world.machine(n).disk();
+  auto fill_disk = [&](bool full) {
+    const uint64_t merge =
+        std::min(disk.contents(std::string(storage::kSortedDirectory)).bytes, 4 * run_.cluster.tuning().file_bytes);
+    disk.failures.space = full ? disk.bytes_used() + run_.cluster.flags(n).segment_bytes * 3 / 2 + merge : UINT64_MAX;
+  };
+  auto refusals = [&](KvPlayer& player) {
+    return audit_full_node(player, n, run_.nodes.id(n), run_.oracle.shape().map(), fill_disk);
+  };
+  return with_player("limits", refusals) && settle();
 }
 
 // A machine that loses power does not close its connections, so only their silence can end them.

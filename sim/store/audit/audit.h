@@ -71,6 +71,7 @@ class KvAudit {
   bool check_commands();
   bool check_clients();
   bool check_vanished_client(uint32_t machine);
+  bool check_full_node(uint32_t machine);
   bool check_strict_flags(uint32_t machine);
   Result<void> check_library(Env& env) const;
   bool has_key(uint32_t machine, const replica::Replica& replica, std::string_view key) const;

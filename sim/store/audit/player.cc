@@ -62,18 +62,28 @@ Result<uint64_t> KvPlayer::play(const Transcript& transcript, uint32_t machine, 
   return result;
 }
 
+// False: the machine's node runs already, or does not start soon.
+bool KvPlayer::await_start(uint32_t machine) {
+  constexpr int kPolls = 400;
+  const Machine& server = world_.machine(machine);
+  if (server.running() || nodes_.is_off(machine)) return false;
+  for (int nth = 0; nth < kPolls && !server.running(); ++nth) sleep_for(4ms);
+  return server.running();
+}
+
 Result<void> KvPlayer::play_during_faults() {
-  std::vector<const Transcript*> usable;
+  std::vector<const Transcript*> usable, starting;
   for (const Transcript& transcript : built_in_transcripts())
-    if (!transcript.alone && !transcript.costly) usable.push_back(&transcript);
+    if (!transcript.alone && !transcript.costly) (transcript.starting ? starting : usable).push_back(&transcript);
   const int64_t count = options_[KvOption::transcripts];
-  for (int64_t nth = 1; nth <= count; ++nth) {
-    const WorldTime at = options_[WorldOption::duration] * nth / (count + 1) * kMillisecond;
+  for (int64_t nth = 0; nth <= count; ++nth) {
+    const WorldTime at = options_[WorldOption::duration] * nth / (count + 1) * kMillisecond + kMillisecond;
     if (at < world_.now()) continue;  // the previous play has taken too long
     sleep_for(Duration(at - world_.now()));
     plays_ = static_cast<uint64_t>(nth);
-    const Transcript& transcript = *usable[draw(usable.size())];
     const auto machine = static_cast<uint32_t>(1 + draw(nodes_.size()));
+    const auto& choices = nth == 0 || await_start(machine) ? starting : usable;
+    const Transcript& transcript = *choices[draw(choices.size())];
     const auto played = play(transcript, machine, std::chrono::milliseconds(options_[KvOption::client_timeout]));
     if (played) world_.trace().note(Probe::transcript_played);
     if (!played && played.error().code == ErrorCode::kCorrupt) return std::unexpected(played.error());

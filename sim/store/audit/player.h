@@ -46,6 +46,7 @@ class KvPlayer {
   };
   Result<uint64_t> play(const Transcript& transcript, uint32_t machine, Duration timeout);
   Way draw_way();
+  bool await_start(uint32_t machine);
 
   Env& env_;
   World& world_;

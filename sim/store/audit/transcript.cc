@@ -26,7 +26,7 @@ constexpr std::string_view kCaptureString = "'=&'";
 // Below the smallest send window. A longer pipeline could wait for a node that waits until its replies are read.
 constexpr size_t kMaxPipelineBytes = 3000;
 constexpr size_t kMaxInlineRequestBytes = 8000;  // escapes may make a line four times as long
-constexpr Duration kLongestPollPause = 4s;
+constexpr Duration kLongestPollPause = 5s;
 
 std::vector<std::string_view> split_at(std::string_view text, std::string_view separator) {
   std::vector<std::string_view> parts;
@@ -341,6 +341,7 @@ std::span<const Transcript> built_in_transcripts() {
       all.back().stepwise = heading.contains("[stepwise]");
       all.back().retried = heading.contains("[retried]");
       all.back().flags = heading.contains("[flags]");
+      all.back().starting = heading.contains("[starting]");
     }
     return all;
   }();

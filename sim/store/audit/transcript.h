@@ -29,6 +29,7 @@ struct Transcript {
   bool stepwise = false;  // is never pipelined
   bool retried = false;   // a new leader or a slow node may change its replies, so one right play suffices
   bool flags = false;     // needs a node with the flags of transcripts/flags.txt
+  bool starting = false;  // suits a node that starts
   std::vector<Line> lines;
 };
 

@@ -3,6 +3,7 @@
 
 #include "core/base/text.h"
 #include "core/service/commands.h"
+#include "sim/store/audit/service/monitor.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;
@@ -73,4 +74,16 @@ TEST_CASE("every command with sub-commands has the HELP that its errors suggest"
     INFO(spec->name);
     if (spec->is(kv::kContainer)) CHECK(node::commands().find(fmt::format("{}|help", spec->name)) != nullptr);
   }
+}
+
+TEST_CASE("the monitor refuses metrics that contradict themselves or an earlier scrape", "[scenarios]") {
+  const std::string buckets =
+      "# TYPE h histogram\nh_bucket{le=\"0.001\"} 1\nh_bucket{le=\"1\"} 3\nh_bucket{le=\"+Inf\"} 3\n";
+  CHECK(parse_metrics(buckets + "h_sum 0.500000\nh_count 3\n").value().at("h_sum") == 500'000);
+  CHECK_FALSE(parse_metrics(buckets + "h_sum 0.500000\nh_count 4\n"));
+  CHECK_FALSE(parse_metrics(buckets + "h_sum 0.000500\nh_count 3\n"));
+  CHECK_FALSE(parse_metrics(buckets + "h_sum 500.000000\nh_count 3\n"));
+  CHECK(parse_metrics("# TYPE a gauge\na 1\n", {{"a", 2}}).has_value());
+  CHECK_FALSE(parse_metrics("# TYPE a counter\na 1\n", {{"a", 2}}));
+  CHECK_FALSE(parse_metrics("# TYPE a gauge\nb 1\n"));
 }

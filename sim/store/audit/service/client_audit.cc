@@ -81,23 +81,15 @@ Transcript draw_waiters(KvPlayer& player, const Options& options, const shard::M
 
 // The replies exceed the send window. A node waits ten seconds for a client that reads nothing.
 Transcript slow_readers(const Options& options) {
-  const int64_t bytes = options[KvOption::send_window] * 600;
-  const std::string requests = fmt::format(R"(raw <1..3:EVAL_RO return(ARGV[1]:rep({})) 0 x\n>QUIT\n)", bytes);
-  Transcript transcript = transcript_of(fmt::format(R"(
-@2 CLIENT ID -> :=&
-@2 {0}
-@3 {0}
-@4 {0}
-sleep 500
-@4 close
-@3 -> '<{1}x>'
-sleep 7000
-CLIENT LIST ID & -> 'id=& ...'
-@3 -> '<{1}x>'
-@3 -> '<{1}x>'
-@3 -> +OK
-until CLIENT LIST ID & -> '')",
-                                                    requests, bytes));
+  constexpr int kReplies = 40;
+  const std::string name = fmt::format("<{}x>", options[KvOption::send_window] * 40);
+  std::string lines = "@2 CLIENT ID -> :=&\n";
+  for (const int reader : {2, 3, 4}) lines += fmt::format("@{} CLIENT SETNAME {} -> +OK\n", reader, name);
+  for (const int reader : {2, 3, 4})
+    lines += fmt::format("@{} raw <1..{}:CLIENT GETNAME\\n>QUIT\\n\n", reader, kReplies);
+  lines += "sleep 500\n@4 close\nsleep 6000\nCLIENT LIST ID & -> 'id=& ...'\n";
+  for (int nth = 0; nth < kReplies; ++nth) lines += fmt::format("@3 -> '{}'\n", name);
+  Transcript transcript = transcript_of(lines + "@3 -> +OK\nuntil CLIENT LIST ID & -> ''");
   transcript.name = "slow readers";
   transcript.retried = true;
   return transcript;
@@ -125,6 +117,9 @@ Result<void> audit_keyspace(KvPlayer& player, uint32_t machine, NodeId node, con
     const int listed = is_strict ? keys : kKeys;
     lines += fmt::format("DBSIZE -> :{}\nKEYS * -> [{}]\nSCAN 0 COUNT 10000 -> ['...' [{}]]\n", listed,
                          listed > 0 ? fmt::format("<1..{}:'...'>", listed) : "", listed > 0 ? "..." : "");
+    if (map.shards().size() == 2)
+      lines += fmt::format("MULTI -> +OK\nDBSIZE -> {}\nDISCARD -> +OK\n",
+                           listed > 0 ? "+QUEUED" : "-ERR ...--keyspace led...");
     Transcript transcript = transcript_of(lines + fmt::format("DEL <1..{0}:counted#> -> :{0}", kKeys));
     transcript.retried = true;
     TRY(player.play(transcript, machine));
@@ -161,6 +156,7 @@ node::Config with_strict_flags(node::Config flags) {
   flags.max_clients = 4;
   flags.max_buffered_bytes = 100 * limits::kKiB;
   flags.unlock_default = flags.led_keyspace = true;
+  flags.secrets = {"the next secret of the cluster", flags.secrets.front()};
   return flags;
 }
 
@@ -168,6 +164,42 @@ Result<void> audit_strict_node(KvPlayer& player, uint32_t machine, NodeId node, 
   for (const Transcript& transcript : built_in_transcripts())
     if (transcript.flags) TRY(player.complete(transcript, machine));
   return audit_keyspace(player, machine, node, map, true);
+}
+
+Result<void> audit_full_node(KvPlayer& player, uint32_t machine, NodeId node, const shard::Map& map,
+                             const std::function<void(bool)>& fill_disk) {
+  constexpr std::string_view kRefusals = R"x(
+until SET {{full}}a 1 -> -{0}
+MULTI -> +OK
+INCR {{full}}a -> -{0}
+EXEC -> -EXECABORT ...
+@2 sexp ((Set (String {{full}}a) (Num 1))) -> ((Error "{0}"))
+DEL {{full}}a -> :?
+GET {{full}}a -> nil)x";
+  const bool of_disk = player.draw(3) != 0;
+  // A session cannot leave the memory, so it fills a budget of one byte.
+  if (!of_disk) {
+    TRY(player.complete(
+        transcript_of("SESSION OPEN -> :=&\nSESSION RESUME & -> +OK\nSESSION SEQ 1 -> +OK\nDEL {full}a -> :0")));
+    TRY(player.complete(transcript_of("CONFIG SET maxmemory 1 -> +OK"), machine));
+  }
+  Transcript refusals =
+      transcript_of(fmt::format(kRefusals, of_disk ? "OOM disk full: ..." : "OOM command not allowed ..."));
+  Transcript status =
+      transcript_of(of_disk ? "INFO -> '...aof_last_write_status:err...disk_free_bytes:...disk_full:1...'"
+                            : R"(MNEME.STATUS -> '..."disk_full":false,..."full":true,...')");
+  refusals.retried = status.retried = true;
+  TRY(player.repeat([&]() -> Result<void> {
+    if (!member_on(map.shard(map.owner_of(slot_of("{full}")))->configuration(), node)) return {};
+    fill_disk(of_disk);
+    TRY(player.play(refusals, machine));
+    TRY(player.play(status, machine));
+    TRY(player.play(refusals));
+    return {};
+  }));
+  fill_disk(false);
+  TRY(player.complete(transcript_of("CONFIG SET maxmemory 0 -> +OK"), machine));
+  return player.complete(transcript_of("sleep 1200\nSET {full}a 1 -> +OK\nDEL {full}a -> :?"));
 }
 
 Result<void> occupy_node(KvPlayer& player, uint32_t machine) {

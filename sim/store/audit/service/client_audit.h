@@ -17,10 +17,15 @@ namespace mneme::sim {
 Result<void> audit_clients(KvPlayer& player, const Options& options, const KvNodes& nodes, const KvCluster& cluster,
                            const shard::Map& map);
 
-// The flags that transcripts/flags.txt describes, and --keyspace led.
+// The flags that transcripts/flags.txt describes, --keyspace led, and a second cluster secret.
 node::Config with_strict_flags(node::Config flags);
 // For a machine whose node has those flags.
 Result<void> audit_strict_node(KvPlayer& player, uint32_t machine, NodeId node, const shard::Map& map);
+
+// Fills the disk or the memory of the machine's node. Then other nodes, too, must refuse writes to a shard of that
+// node, but serve reads and deletions. `fill_disk(false)` makes room again.
+Result<void> audit_full_node(KvPlayer& player, uint32_t machine, NodeId node, const shard::Map& map,
+                             const std::function<void(bool)>& fill_disk);
 
 // Leaves connections to the machine's node in each state in which they hold resources there, until the process ends.
 Result<void> occupy_node(KvPlayer& player, uint32_t machine);
