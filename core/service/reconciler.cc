@@ -95,7 +95,7 @@ void Reconciler::raise_cluster_version() {
 std::vector<NodeId> Reconciler::silent_nodes() const {
   std::vector<NodeId> silent;
   for (const auto& [id, node] : map_.map().nodes())
-    if (id != identity_.node && liveness_.silent_for(id) >= config_.election_timeout) silent.push_back(id);
+    if (id != identity_.node && !liveness_.is_heard(id)) silent.push_back(id);
   return silent;
 }
 

@@ -222,3 +222,23 @@ TEST_CASE("the address of all interfaces is never advertised", "[node]") {
   CHECK(is_loopback({"::1", 1}));
   CHECK_FALSE(is_loopback({"127.example", 1}));
 }
+
+TEST_CASE("a leader plans again when it first hears of a node", "[node]") {
+  Cluster cluster([](Config& config) { config.election_timeout = 10s; });
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    cluster.in_world([&] {
+      for (const uint32_t n : {2, 4}) cluster.machine(n).crash(sim::CrashKind::kKill);
+    });
+    cluster.config(2).balance = true;
+    cluster.in_world([&] { cluster.boot(2); });
+    // n2 plans while it has never heard n4, which is not silent for an election timeout either.
+    for (int second = 0; second < 8; ++second) {
+      if (second < 4) cluster.ask(1, {"MNEME.TRANSFER", "1", "2"});
+      cluster.env().clock.sleep_for(cluster.env().scheduler, 1s);
+    }
+    cluster.in_world([&] { cluster.boot(4); });
+    cluster.env().clock.sleep_for(cluster.env().scheduler, 1s);
+    CHECK(cluster.within(30, [&] { return !Json::parse(cluster.ask(4, {"MNEME.STATUS"}).text)["groups"].empty(); }));
+  });
+}
