@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include "core/base/hash.h"
 #include "core/base/store_probes.h"
 
 namespace mneme::sim {
@@ -48,7 +47,7 @@ Result<uint64_t> KvPlayer::play(const Transcript& transcript, uint32_t machine, 
     const std::vector<uint32_t> serving = cluster_.serving();
     const bool elsewhere = transcript.apart && number > 1 && !serving.empty();
     return RespConnection::open(
-        env_, nodes_.address(elsewhere ? serving[mix(way.placement + number) % serving.size()] : machine), timeout);
+        env_, nodes_.address(elsewhere ? serving[(way.placement + number) % serving.size()] : machine), timeout);
   };
   auto result = sim::play(env_, connect, transcript, way.options);
   if (!result && transcript.retried) result.error().code = ErrorCode::kUnavailable;

@@ -42,7 +42,7 @@ class KvPlayer {
  private:
   struct Way {
     PlayOptions options;
-    uint64_t placement;  // decides the nodes of further connections
+    uint64_t placement;  // further connections go to the nodes in turn, from this one on
   };
   Result<uint64_t> play(const Transcript& transcript, uint32_t machine, Duration timeout);
   Way draw_way();

@@ -46,13 +46,15 @@ std::string draw_disturbance(KvPlayer& player, const Options& options, const sha
   return fmt::format("MNEME.TRANSFER {} {} -> ...\n{}", shard.group().value, to.value, sleep);
 }
 
-Transcript draw_waiters(KvPlayer& player, const Options& options, const shard::Map& map) {
+Transcript draw_waiters(KvPlayer& player, const Options& options, const shard::Map& map, size_t nodes) {
   constexpr std::string_view kKey = "{waiters}%q";
   const AwaitedType type = draw_awaited_type(player);
   const size_t last = 3 + player.draw(4);
   const size_t leaver = 2 + player.draw(2 * last);
-  // An attempt that a small limit refuses loses its turn, so then only one waiter at a time gets elements.
-  const bool has_room = options["forwards"] > 8 && options[KvOption::uncommitted] > 8192;
+  // Otherwise only one waiter at a time gets elements: an attempt that a small limit refuses loses its turn, and
+  // waiters of one node that have turns together keep their order only if fibers do, which a simulated schedule need
+  // not.
+  const bool has_room = nodes >= 3 && options["forwards"] > 8 && options[KvOption::uncommitted] > 8192;
   const std::string pause = fmt::format("sleep {}\n", 2 * options[KvOption::heartbeat]);
   std::string lines, serving, adds, replies;
   if (type.add.starts_with('X')) lines = fmt::format("XGROUP CREATE {} g 0 MKSTREAM -> +OK\n", kKey);
@@ -140,7 +142,7 @@ Result<void> audit_clients(KvPlayer& player, const Options& options, const KvNod
   constexpr int64_t kLargestFilledWindowKib = 256;
   for (int nth = 0; nth < kPayloads; ++nth)
     TRY(player.complete(transcript_of(draw_restore_lines(player.draw(UINT32_MAX)))));
-  if (player.draw(2) == 0) TRY(player.complete(draw_waiters(player, options, map)));
+  if (player.draw(2) == 0) TRY(player.complete(draw_waiters(player, options, map, cluster.serving().size())));
   const int64_t window = options[KvOption::send_window];
   if (window <= kLargestFilledWindowKib && player.draw(window < kLargestFilledWindowKib ? 3 : 20) == 0)
     TRY(player.complete(slow_readers(options)));
