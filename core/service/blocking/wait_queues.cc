@@ -179,6 +179,8 @@ void WaitQueues::serve(Queues::iterator queue, replica::Replica& replica) {
     if (queue->second.promised + set_aside >= elements) break;
     const bool is_ordered = ticket->is_blocked && ticket->count != 0;
     if (is_ordered && ticket->turn_in == queue) in_turn = ticket->id.first;
+    // This waiter has found the key empty. An attempt of a later one could take the next element out of order.
+    if (!reply && !ticket->turn_in && ticket->turn > queue->second.changed_at) break;
     if (ticket->turn_in || ticket->turn > queue->second.changed_at) continue;
     // As in Redis, a key of another type ends only the wait of a consumer group.
     if (is_error && ticket->is_blocked && name.source != WaitSource::kConsumerGroup) continue;

@@ -136,3 +136,24 @@ TEST_CASE("a timeout does not take a key of another type for an empty one", "[no
     CHECK(waiter.read().starts_with("WRONGTYPE"));
   });
 }
+
+TEST_CASE("if a key is not in memory, one attempt shows all its waiters that it is empty", "[node][blocking]") {
+  const auto without_cache = [](Config& config) {
+    one_data_shard(config);
+    config.max_memory_bytes = 1;
+  };
+  with_cluster(without_cache, [](Cluster& cluster) {
+    Talker writer(cluster, 1);
+    CHECK(writer.ask("XGROUP CREATE s g 0 MKSTREAM; XGROUP CREATECONSUMER s g c") == "OK; 1");
+    CHECK(writer.ask("SET filler " + std::string(10'000, 'x')) == "OK");
+    cluster.sleep(6s);  // until the stream is only in a file
+    const uint64_t before = entries(cluster);
+    std::vector<Talker> waiters;
+    for (const uint64_t node : {1, 2, 3, 4})
+      waiters.push_back(blocked(cluster, node, "XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS s >"));
+    // Each tries once on arrival. A turn for any but the first could take an entry that arrives meanwhile.
+    CHECK(entries(cluster) == before + waiters.size() + 1);
+    CHECK(writer.ask("XADD s 1 f v; XADD s 2 f v; XADD s 3 f v; XADD s 4 f v") == "1-0; 2-0; 3-0; 4-0");
+    for (size_t i = 0; i < waiters.size(); ++i) CHECK(waiters[i].read() == fmt::format("[[s [[{}-0 [f v]]]]]", i + 1));
+  });
+}
