@@ -1,8 +1,8 @@
 // The faults and operations that only the store has, and what they need from a run.
 //
 // Kinds of fault that fit every system are in sim/faults. The store adds: operations that an operator asks for
-// (operations.cc), more ambushes (ambushes.cc), disks that silently return to an earlier state (rollback.cc),
-// and damaged checkpoints and strangers in the network (faults.cc).
+// (operations.cc), more ambushes (ambushes.cc, exchanges.cc), disks that silently return to an earlier state
+// (rollback.cc), and damaged checkpoints and strangers in the network (faults.cc).
 #pragma once
 
 #include <functional>
@@ -23,6 +23,7 @@ std::span<const FaultKind> kv_operation_kinds();
 std::span<const FaultKind> kv_ambush_kinds();
 std::span<const FaultKind> kv_rollback_kinds();
 std::span<const FaultKind> kv_disk_kinds();  // in sim/store/disks
+std::span<const FaultKind> kv_exchange_kinds();
 
 // The store's FaultTargets::triggers.
 std::span<const Probe> kv_triggers();

@@ -54,7 +54,9 @@ void KvHostile::end() {
 }
 
 Result<void> KvHostile::run(Env& env) {
-  world_.network().overhear = [this](uint64_t connection, uint32_t from, uint32_t to, ByteView data) {
+  world_.network().overhear = [this, others = std::move(world_.network().overhear)](uint64_t connection, uint32_t from,
+                                                                                    uint32_t to, ByteView data) {
+    if (others) others(connection, from, to, data);
     hear(connection, from, to, data);
   };
   return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) -> Result<void> {

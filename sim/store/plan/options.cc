@@ -72,11 +72,33 @@ void fit_to_duration(Options& drawn, const Options& asked, const Fate& fate) {
   }
 }
 
+// Silent rollback excludes operations and wiped disks, so it is no feature of the schedule. Half of the seeds that have
+// bit rot, and neither of those, get old copies, unless the user has chosen one of these things.
+void add_old_copies(Options& drawn, const Options& asked, const Fate& fate) {
+  const bool has_operations = std::ranges::any_of(kv_fault_kinds(), [&](const FaultKind& kind) {
+    return kind.count.section == "operations" && (drawn[kind.count.name] > 0 || asked.asked(kind.count.name));
+  });
+  const bool may_split = asked.asked(KvOption::split_above) ||
+                         drawn[KvOption::split_writes] != drawn.spec(KvOption::split_writes).benign();
+  if (has_operations || may_split || drawn["wipes"] > 0 || drawn["tail_rots"] == 0) return;
+  for (const char* name : {"old_copies", "tail_rots", "regime", "limit", "previous_release"})
+    if (asked.asked(name)) return;
+  if (fate.chance(500'000, Choice::kSwarm, xxh3("old_copies"))) drawn.fix("old_copies", 2);
+}
+
 // Decides which faults, operations and small limits a seed has.
 void choose_features(Options& drawn, const Options& asked, const Fate& fate) {
   leave_out_families(drawn, asked, fate);
   fit_to_duration(drawn, asked, fate);
   schedule_features(drawn, asked, fate);
+  add_old_copies(drawn, asked, fate);
+  // With five nodes, nearly all are neighbours for good, so no connection would be closed as unused.
+  if (drawn[KvOption::link_all_up_to] == 1 && drawn["neighbour_kept"] <= 2000 && drawn[KvOption::nodes] == 5 &&
+      !asked.asked(KvOption::nodes))
+    drawn.fix(KvOption::nodes, 7);
+  // A transfer can break off within a file only if the file has several chunks.
+  if (drawn["transfer_faults"] > 1 && !asked.asked(KvOption::snapshot_chunk))
+    drawn.fix(KvOption::snapshot_chunk, drawn.spec(KvOption::snapshot_chunk).from);
   // The limit of silent rollback is stated for fixed groups.
   const bool rolls_back =
       std::ranges::any_of(kv_rollback_kinds(), [&](const FaultKind& kind) { return drawn[kind.count.name] > 0; });

@@ -71,3 +71,15 @@ TEST_CASE("forwarded requests that arrive together stay within their bound", "[s
   CHECK(result.summary == "");
   CHECK(result.probes[static_cast<size_t>(Probe::forwarded_to_leader)] > 12);
 }
+
+TEST_CASE("a changed bit in the hello of a handshake is refused, and the nodes connect again", "[scenarios]") {
+  Recipe recipe = kv_recipe(1);
+  const OptionTable& table = recipe.options.table();
+  for (size_t i = 0; i < table.size(); ++i) recipe.options.fix(table[i].name, table[i].benign());
+  WrittenPlan& plan = recipe.edits.written.emplace();
+  plan.faults.insert("4s kills on=n1 for=0.2s");
+  plan.faults.insert("4.1s handshake_faults how=change write=2 delay=0s choice=0");
+  const RunResult result = run_kv(recipe, {}).value();
+  CHECK(result.summary == "");
+  CHECK(result.probes[static_cast<size_t>(Probe::stranger_refused)] > 0);
+}
