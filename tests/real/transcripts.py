@@ -69,7 +69,7 @@ class Player:
 
     def send(self, connection, request):
         if request.startswith("lua "):
-            return connection.send(harness.request(b"EVAL", request[4:].encode(), b"1", self.names["~"].encode() + b"a"))
+            return connection.send(harness.request("EVAL", request[4:], 1, self.names["~"] + "a"))
         request = self.filled_in(request, "".join(f"\\x{byte:02x}" for byte in self.captured))
         if request.startswith("raw "):
             connection.send(unescaped(request[4:]))
