@@ -16,6 +16,7 @@
 #include "sim/store/clients/operator.h"
 #include "sim/store/cluster/inspector.h"
 #include "sim/store/faults/faults.h"
+#include "sim/store/faults/holds/holds.h"
 #include "sim/store/faults/hostile.h"
 #include "sim/store/oracles/claims/claims.h"
 #include "sim/store/oracles/growth.h"
@@ -59,7 +60,8 @@ class KvRun {
         progress_(world_, options, oracle_, nodes_, damage_, cluster_),
         operator_(world_, nodes_, cluster_, oracle_.shape(), options_, nodes_.size() + client_count() + 2),
         hostile_(world_, nodes_, oracle_.shape()),
-        faults_(world_, fault_targets(options, plan_.damageable), nodes_, damage_, cluster_, operator_, hostile_),
+        faults_(world_, fault_targets(options, plan_.damageable), nodes_, damage_, cluster_, operator_, hostile_,
+                holds_),
         brancher_(faults_, kv_fault_kinds(), options, recipe, hooks),
         growth_(options, plan_.largest_value()),
         targets_(world_, nodes_, options) {
@@ -125,6 +127,7 @@ class KvRun {
   KvOperator operator_;
   KvHostile hostile_;
   KvFaults faults_;
+  KvHolds holds_{faults_, oracle_};
   Brancher brancher_;
   KvGrowth growth_;
   KvTargets targets_;
@@ -294,7 +297,8 @@ void KvRun::end_clients(KvAudit& audit) {
 
 // Whether anything gives the cluster a reason to fail its clients now.
 bool KvRun::has_trouble() {
-  if (world_.now() <= faults_.over_at() + options_[KvOption::heartbeat] * kMillisecond) return true;
+  if (world_.now() <= std::max(faults_.over_at(), holds_.over_at()) + options_[KvOption::heartbeat] * kMillisecond)
+    return true;
   for (uint32_t n = 1; n <= nodes_.size(); ++n)
     if (!nodes_.is_off(n) && !cluster_.is_serving(n)) return true;
   const Machine* idle = world_.find_machine("idle");
@@ -371,6 +375,7 @@ void KvRun::main(fiber::Scope& scope) {
     striking_ = &inner;
     inner.spawn_daemon("monitor", [this] { monitor(); });
     if (backups_) inner.spawn_daemon("backups", [this] { backups_hold(backups_->take_during_faults()); });
+    inner.spawn_daemon("holds", [this] { holds_.run(); });
     faults_.run(scope, plan_.faults, std::min(faults_end, hooks_.until));
   });
   striking_ = nullptr;

@@ -61,6 +61,7 @@ void KvOperator::perform(Env& env, const PlannedOperation& operation) {
     case OperationKind::kDrain: return drain(env, operation);
     case OperationKind::kRemove: return remove(env, operation);
     case OperationKind::kReplace: return replace(env, operation);
+    case OperationKind::kCommand: ask(env, operation.words, operation.machine); return;
     default: return change_replicas(env, operation);
   }
 }
@@ -151,11 +152,12 @@ bool KvOperator::empty_and_forget(Env& env, NodeId node, NodeId successor) {
   return false;
 }
 
-std::string KvOperator::ask(Env& env, const std::vector<std::string>& command) {
+std::string KvOperator::ask(Env& env, const std::vector<std::string>& command, uint32_t first) {
   for (int attempt = 0; attempt < kAttempts && !ended_; ++attempt) {
     const uint64_t when = TimedCount::window(world_.now(), TimedCount::kRarely + 2);
     const uint64_t drawn = world_.choose(Choice::kClient, number_, when, static_cast<uint64_t>(attempt));
-    auto reply = ask(env, 1 + static_cast<uint32_t>(Fate::scale(drawn, nodes_.size())), command);
+    const uint32_t any = 1 + static_cast<uint32_t>(Fate::scale(drawn, nodes_.size()));
+    auto reply = ask(env, attempt == 0 && first != 0 ? first : any, command);
     std::string words;
     for (const std::string& word : command) words += (words.empty() ? "" : " ") + word;
     world_.trace().record(

@@ -17,14 +17,15 @@
 
 namespace mneme::sim {
 
-enum class OperationKind : uint8_t { kSplit, kMove, kAdd, kTake, kTransfer, kDrain, kRemove, kReplace };
+enum class OperationKind : uint8_t { kSplit, kMove, kAdd, kTake, kTransfer, kDrain, kRemove, kReplace, kCommand };
 
 struct PlannedOperation {
   OperationKind kind;
   uint64_t choice = 0;     // selects a shard, a slot and nodes among those that there are when the operation begins
-  uint32_t machine = 0;    // kDrain, kRemove, kReplace
+  uint32_t machine = 0;    // kDrain, kRemove, kReplace; kCommand: the one that is asked first
   WorldTime duration = 0;  // kDrain
   NodeId replaced;         // kReplace: the node that the machine had before
+  std::vector<std::string> words;  // kCommand
 };
 
 class KvOperator {
@@ -52,8 +53,8 @@ class KvOperator {
   bool empty_and_forget(Env& env, NodeId node, NodeId successor);
   const shard::Shard* pick_shard(const PlannedOperation& operation, bool data_only) const;
   // Sends the command to random nodes until one gives a final answer. Returns the reply in RESP; empty: there was none
-  // after several attempts.
-  std::string ask(Env& env, const std::vector<std::string>& command);
+  // after several attempts. `first`: the machine to begin with; 0: any.
+  std::string ask(Env& env, const std::vector<std::string>& command, uint32_t first = 0);
   // Sends the command to one node.
   Result<std::string> ask(Env& env, uint32_t node, const std::vector<std::string>& command);
 

@@ -1,8 +1,8 @@
 // The faults and operations that only the store has, and what they need from a run.
 //
 // Kinds of fault that fit every system are in sim/faults. The store adds: operations that an operator asks for
-// (operations.cc), more ambushes (ambushes.cc, exchanges.cc), disks that silently return to an earlier state
-// (rollback.cc), and damaged checkpoints and strangers in the network (faults.cc).
+// (operations.cc), more ambushes (ambushes.cc, exchanges.cc), held fibers (holds/), disks that silently return to an
+// earlier state (rollback.cc), and damaged checkpoints and strangers in the network (faults.cc).
 #pragma once
 
 #include <functional>
@@ -24,21 +24,25 @@ std::span<const FaultKind> kv_ambush_kinds();
 std::span<const FaultKind> kv_rollback_kinds();
 std::span<const FaultKind> kv_disk_kinds();  // in sim/store/disks
 std::span<const FaultKind> kv_exchange_kinds();
+std::span<const FaultKind> kv_hold_kinds();
 
 // The store's FaultTargets::triggers.
 std::span<const Probe> kv_triggers();
+
+class KvHolds;
 
 class KvFaults final : public Faults {
  public:
   // All references outlive this object, which sets RunTrace::after_probe.
   KvFaults(World& world, const FaultTargets& targets, const KvNodes& nodes, KvDamage& damage, KvCluster& cluster,
-           KvOperator& operations, KvHostile& hostile)
+           KvOperator& operations, KvHostile& hostile, KvHolds& holds)
       : Faults(world, cluster, targets),
         nodes_(nodes),
         damage_(damage),
         cluster_(cluster),
         operations_(operations),
-        hostile_(hostile) {}
+        hostile_(hostile),
+        holds_(holds) {}
 
   // Springs ambushes that wait for an operation: the shard's operation has begun, made a step or ended. Callable in the
   // middle of a process's work.
@@ -47,7 +51,12 @@ class KvFaults final : public Faults {
   const KvNodes& nodes() const { return nodes_; }
   KvDamage& damage() { return damage_; }
   KvCluster& cluster() { return cluster_; }
+  KvHolds& holds() { return holds_; }
   void operate(const PlannedOperation& operation) { operations_.begin(operation); }
+  // Has the operator send a command to the machine's node; 0: to any.
+  void command(uint32_t machine, std::vector<std::string> words) {
+    operate({.kind = OperationKind::kCommand, .machine = machine, .words = std::move(words)});
+  }
   void intrude(const PlannedIntrusion& intrusion) { hostile_.begin(intrusion); }
   std::function<void(uint64_t machines, uint64_t choice)> copy_for_recovery;  // set by the run
 
@@ -57,6 +66,7 @@ class KvFaults final : public Faults {
   KvCluster& cluster_;
   KvOperator& operations_;
   KvHostile& hostile_;
+  KvHolds& holds_;
 };
 
 // A fault that needs the store's run.

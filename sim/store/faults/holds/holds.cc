@@ -1,0 +1,174 @@
+#include "sim/store/faults/holds/holds.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+
+#include "core/base/text.h"
+#include "core/replica/replica.h"
+#include "sim/faults/words.h"
+
+namespace mneme::sim {
+
+namespace {
+
+// A hold waits for one in so many places.
+constexpr uint64_t kPlacesAtFiles = 32;
+constexpr uint64_t kPlacesElsewhere = 96;
+constexpr size_t kMostHeldFibers = 2;  // of different groups; with more, conflicts would hardly ever end
+constexpr WorldTime kHoldRetryPause = 20 * kMillisecond;
+constexpr WorldTime kSparedAfterHold = 500 * kMillisecond;  // so that the fiber gets to the end of its work
+
+// 2 for "group-2/checkpoint-7" and "sorted/group-2-15"; 0: the file belongs to no group.
+GroupId group_in_path(std::string_view path) {
+  constexpr std::string_view kBefore = "group-";
+  GroupId group;
+  if (const size_t at = path.find(kBefore); at != std::string_view::npos)
+    std::from_chars(path.data() + at + kBefore.size(), path.data() + path.size(), group.value);
+  return group;
+}
+
+}  // namespace
+
+// `duration` limits the conflict. The fiber is released `delay` after the conflict's end.
+class HoldAmbush final : public KvFault<Ambush> {
+ public:
+  bool draw(const FaultDraws& d) override {
+    std::vector<size_t> weighted;
+    for (size_t i = 0; i < Conflict::kinds().size(); ++i)
+      if (const Conflict::Kind& each = Conflict::kinds()[i]; each.by_operator == (kind->count.section == "operations"))
+        weighted.insert(weighted.end(), each.weight, i);
+    conflict_ = weighted[d.between(0, weighted.size() - 1, 5)];
+    choice = d.between(0, ~uint64_t{0}, 6);
+    at_file = d.chance(850'000, 7);
+    delay = static_cast<WorldTime>(d.magnitude(1, 200, 8)) * kMillisecond;
+    // Elsewhere, the conflict often needs the fiber itself.
+    duration = static_cast<WorldTime>(conflict().longest_ms / (at_file ? 1 : 2)) * kMillisecond;
+    return conflict().needs.empty() || d.options[conflict().needs] > 0;
+  }
+  void strike(KvFaults& run) const override {
+    run.holds().lay(std::static_pointer_cast<const HoldAmbush>(shared_from_this()));
+  }
+  std::string text() const override {
+    return fmt::format("ambush: hold a fiber at a suspension of class {:04x} until {}, for at most {}", choice >> 48,
+                       conflict().until, format_seconds(duration));
+  }
+  void parameters(FaultParameters& p) override {
+    static const std::vector<std::string_view> kNames = [] {
+      std::vector<std::string_view> names;
+      for (const Conflict::Kind& each : Conflict::kinds()) names.push_back(each.name);
+      return names;
+    }();
+    static constexpr std::string_view kPlaces[] = {"other", "file"};
+    p.named("conflict", conflict_, kNames);
+    p.named("place", at_file, kPlaces);
+    p.add("choice", FaultParameters::Type::kChoice, choice);
+    p.add("for", FaultParameters::Type::kTime, duration);
+    p.add("delay", FaultParameters::Type::kTime, delay);
+  }
+
+  const Conflict::Kind& conflict() const { return Conflict::kinds()[conflict_]; }
+  bool waits_for(uint64_t place) const {
+    return place * choice < (at_file ? UINT64_MAX / kPlacesAtFiles : UINT64_MAX / kPlacesElsewhere);
+  }
+
+  uint64_t choice = 0;  // selects the places; 0: all
+  bool at_file = true;  // waits for a fiber that works on a file of a group
+
+ private:
+  size_t conflict_ = 0;  // its place in Conflict::kinds()
+};
+
+std::span<const FaultKind> kv_hold_kinds() {
+  static constexpr FaultKind kKinds[] = {
+      fault_kind<HoldAmbush>(90, {"faults", "holds", "", 0, 1000, 0, 30,
+                                  "fibers held during a snapshot, checkpoint, election or shutdown"}),
+      fault_kind<HoldAmbush>(
+          91, {"operations", "operation_holds", "", 0, 1000, 0, 30, "fibers held during a move, split or transfer"}),
+  };
+  return kKinds;
+}
+
+KvHolds::KvHolds(KvFaults& faults, const KvOracle& oracle)
+    : faults_(faults), oracle_(oracle), changed_(faults.world().scheduler()) {}
+
+void KvHolds::lay(std::shared_ptr<const HoldAmbush> ambush) {
+  if (faults_.cluster().external_node) return;  // its fibers are not the simulator's
+  // Only a branch lays a hold after its time, in place of that of its parent.
+  if (ambush->at < faults_.world().now())
+    for (std::vector<Laid>* some : {&at_files_, &elsewhere_})
+      std::erase_if(*some, [&](const Laid& laid) { return laid.ambush->item == ambush->item; });
+  std::vector<Laid>& some = ambush->at_file ? at_files_ : elsewhere_;
+  some.push_back({std::move(ambush)});
+}
+
+void KvHolds::run() {
+  World& world = faults_.world();
+  waits_.emplace(world, faults_.nodes().size(), [this](const Wait& wait) { consider(wait); });
+  (void)fiber::with_scope(world.scheduler(), [&](fiber::Scope& scope) {
+    scope.on_release([&] {
+      waits_->stop();
+      released_at_ = over_at();
+      for (const Held& held : held_) world.release_fiber(held.fiber);
+      held_.clear();
+    });
+    for (;; changed_.wait())
+      for (auto held = held_.begin(); held != held_.end(); ++held)
+        if (!std::exchange(held->begun, true)) scope.spawn("conflict", [this, held] { run_conflict(held); });
+  });
+}
+
+void KvHolds::consider(const Wait& wait) {
+  const WorldTime now = faults_.world().now();
+  if (held_.size() == kMostHeldFibers || (wait.fiber.id() == released_ && now < released_at_ + kSparedAfterHold))
+    return;
+  const GroupId group = group_in_path(wait.path);
+  std::vector<Laid>& some = group ? at_files_ : elsewhere_;
+  for (auto laid = some.begin(); laid != some.end(); ++laid) {
+    if (!laid->ambush->waits_for(wait.place) || now < laid->retry_at) continue;
+    laid->retry_at = now + kHoldRetryPause;
+    if (!try_to_hold(wait, group, laid->ambush)) continue;
+    some.erase(laid);
+    return;
+  }
+}
+
+// `group`: 0 if the fiber's group is not known.
+bool KvHolds::try_to_hold(const Wait& wait, GroupId group, const std::shared_ptr<const HoldAmbush>& ambush) {
+  World& world = faults_.world();
+  const uint32_t machine = wait.fiber.actor();
+  if (world.machine(machine).unwinding() || !faults_.striking()) return false;
+  if (!group) {
+    const auto replicas = oracle_.replicas_on(faults_.nodes().id(machine));
+    if (replicas.empty()) return false;
+    group = replicas[ambush->choice % replicas.size()]->group();
+  }
+  if (std::ranges::any_of(held_, [&](const Held& held) { return held.conflict.group() == group; })) return false;
+  const Conflict conflict(ambush->conflict(), faults_, oracle_, wait.fiber, group, ambush->choice);
+  if (!conflict.is_possible()) return false;
+  held_.push_back({wait.fiber.id(), ambush, conflict,
+                   fmt::format("hold n{}'s fiber {} until {} (group {})", machine, wait.text(),
+                               ambush->conflict().until, group.value)});
+  world.hold_fiber(wait.fiber.id());
+  world.trace().record(0, "fault", held_.back().text);
+  world.trace().add_struck(words_of(*ambush));
+  changed_.notify_one();
+  return true;
+}
+
+void KvHolds::run_conflict(std::list<Held>::iterator held) {
+  World& world = faults_.world();
+  const bool ended = held->conflict.run_for(held->ambush->duration);
+  if (ended)
+    world.sleep_for(held->ambush->delay);
+  else
+    world.trace().record(0, "world", "given up: " + held->text);
+  world.trace().record_event({env::TraceEvent::kFaultOver}, 0, "world", "over: " + held->text);
+  world.release_fiber(held->fiber);
+  released_ = held->fiber;
+  released_at_ = world.now();
+  held_.erase(held);
+}
+
+}  // namespace mneme::sim
