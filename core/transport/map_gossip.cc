@@ -49,7 +49,10 @@ Result<void> MapGossip::run() {
     for (const auto& link : connections_.links()) {
       if (due && !link->connected) rollback_watch_.peer_left(link->node);
       if (!link->connected) continue;
-      if (due && liveness_.silent_for(link->node) >= config_.election_timeout) replicas_.silent(link->node);
+      if (due && liveness_.silent_for(link->node) >= config_.election_timeout) {
+        replicas_.silent(link->node);
+        offer_map(*link);
+      }
       if (due) ping(*link);
       if (Peer& peer = peer_of(*link); news && peer.map_version != 0) send_map(*link, peer);
     }
@@ -122,6 +125,15 @@ void MapGossip::send_map(Connections::Link& link, Peer& peer) {
   if (changes.empty()) link.outbox.put(FrameType::kMap, [&](std::string& out) { map_.map().encode(out); });
   peer.map_version = map_.version();
   peer.map_sent_at = env_.clock.now();
+}
+
+// A peer that has accepted the connection but sends no ping may have an old address of this node in its map. The map is
+// repeated, because a node drops frames while it starts.
+void MapGossip::offer_map(Connections::Link& link) {
+  Peer& peer = peer_of(link);
+  if (peer.map_version != 0 || env_.clock.now() < peer.map_sent_at + env_.tuning.map_repeat) return;
+  send_map(link, peer);
+  peer.map_version = 0;
 }
 
 Result<void> MapGossip::take_map(std::string_view body) {

@@ -54,6 +54,7 @@ class MapGossip {
   Peer& peer_of(const Connections::Link& link);
   void ping(Connections::Link& link);
   void send_map(Connections::Link& link, Peer& peer);
+  void offer_map(Connections::Link& link);
 
   Env& env_;
   const Config& config_;
