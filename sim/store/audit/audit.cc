@@ -11,6 +11,7 @@
 #include "sim/store/audit/operation_audit.h"
 #include "sim/store/audit/service/client_audit.h"
 #include "sim/store/audit/service/monitor.h"
+#include "sim/store/audit/start_audit.h"
 #include "sim/store/audit/views.h"
 #include "sim/store/cluster/stored_state.h"
 #include "sim/world/network.h"
@@ -180,6 +181,9 @@ bool KvAudit::check_operations() {
     if (!settle()) return false;
   }
   if (run_.cluster.is_serving(n) && !run_.nodes.is_replaced(n) && !run_.damage.is_damaged(n)) {
+    if (run_.cluster.serving().size() > 1 && run_.cluster.service(n) &&
+        !holds("starts", audit_starts(run_, n, std::bind_front(&KvAudit::run_on, this))))
+      return false;
     run_.cluster.change_address(n);
     run_.world.sleep_for(10 * kMillisecond);  // until the node runs again
   }

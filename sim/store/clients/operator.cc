@@ -14,6 +14,7 @@ namespace mneme::sim {
 namespace {
 
 constexpr int kAttempts = 8;
+constexpr uint64_t kOneCarelessIn = 6;  // operations on replicas
 constexpr Duration kPauseBetweenCommands = 100ms;
 constexpr Duration kForgetPause = 500ms;  // between attempts, while a node loses its replicas
 
@@ -89,13 +90,14 @@ void KvOperator::split(Env& env, const PlannedOperation& operation) {
 void KvOperator::change_replicas(Env& env, const PlannedOperation& operation) {
   const shard::Shard& shard = *pick_shard(operation, false);
   const std::string group = text(shard.group().value);
+  // A careless operator names any nodes, so the cluster must refuse what makes no sense.
+  const bool is_careless = Fate::scale(mix(operation.choice + 4), kOneCarelessIn) == 0;
   std::vector<NodeId> members;
   std::vector<NodeId> others;
   for (const auto& [id, node] : shape_.map().nodes()) {
-    if (member_on(shard.configuration(), id))
-      members.push_back(id);
-    else if (node.state == shard::NodeState::kUp)
-      others.push_back(id);
+    const bool is_member = member_on(shard.configuration(), id) != nullptr;
+    if (is_member || is_careless) members.push_back(id);
+    if ((!is_member && node.state == shard::NodeState::kUp) || is_careless) others.push_back(id);
   }
   const std::string member = text(nth_of(members, mix(operation.choice + 2)).value);
   const std::string other = others.empty() ? "" : text(nth_of(others, mix(operation.choice + 3)).value);

@@ -11,6 +11,14 @@ namespace mneme::sim {
 namespace {
 // How long a node may take to shut down, in election timeouts. A node waits for others for up to two.
 constexpr int64_t kEndingTimeouts = 5;
+
+// Gives a founder its --id and --cluster.
+void name_founders(node::Config& config, const KvNodes& nodes, uint32_t n) {
+  config.id = NodeId(n);
+  config.founders.clear();
+  if (nodes.founders() == 1) return;
+  for (uint32_t m = 1; m <= nodes.founders(); ++m) config.cluster.push_back({NodeId(m), nodes.address(m)});
+}
 }  // namespace
 
 KvCluster::KvCluster(World& world, const Options& options, KvOracle& oracle, KvNodes& nodes, KvDamage& damage,
@@ -45,10 +53,14 @@ void KvCluster::make_config(uint32_t n) {
   const uint32_t founders = nodes_.founders();
   node::Config& config = servers_[n - 1].config;
   config.listen = nodes_.address(n);
-  config.id = NodeId(n <= founders ? n : 0);
   if (n <= founders && options_[KvOption::previous_release] != 0) --servers_[n - 1].installed_version;
-  if (n <= founders && founders > 1)
-    for (uint32_t m = 1; m <= founders; ++m) config.cluster.push_back({NodeId(m), nodes_.address(m)});
+  config.id = NodeId();
+  if (n <= founders && options_[KvOption::discovery] != 0 && founders > 1 && !external_node) {
+    config.advertise = config.listen;
+    for (uint32_t m = 1; m <= founders; ++m) config.founders.push_back(nodes_.address(m));
+  } else if (n <= founders) {
+    name_founders(config, nodes_, n);
+  }
   config.election_timeout = std::chrono::milliseconds(options_[KvOption::election_timeout]);
   config.heartbeat_interval = std::chrono::milliseconds(options_[KvOption::heartbeat]);
   config.request_timeout = std::chrono::milliseconds(options_[KvOption::request_timeout]);
@@ -104,6 +116,11 @@ void KvCluster::replace(uint32_t n, WorldTime down, bool same_address) {
   server.config.id = NodeId();
   server.config.cluster.clear();
   server.config.listen = nodes_.address(n);
+  // A founder without an id keeps its flags. If all founders could lose their disks, they would found another cluster.
+  if (!same_address || options_[KvOption::regime] == static_cast<int64_t>(Regime::kUnrestricted)) {
+    server.config.founders.clear();
+    server.config.advertise = {};
+  }
   server.config.join = nodes_.others(n);
   boot_later(n, down);
 }
@@ -162,7 +179,11 @@ void KvCluster::boot(uint32_t n) {
   if (stopping_ || nodes_.is_off(n) || server.lost || server.held || machine.running()) return;
   oracle_.stopped(nodes_.id(n));
   // As an operator would: the nodes of the first list may be gone.
-  if (!server.config.join.empty()) server.config.join = nodes_.others(n);
+  if (n > nodes_.founders() || nodes_.is_replaced(n)) server.config.join = nodes_.others(n);
+  for (const env::Address& founder : server.config.founders) std::erase(server.config.join, founder);
+  // A wipe tests that the old id is refused. Without an id the node would join anew, as after replace().
+  if (damage_.is_wiped(n) && !nodes_.is_replaced(n) && !server.config.founders.empty())
+    name_founders(server.config, nodes_, n);
   server.config.cluster_version = server.installed_version;
   server.asked = false;
   server.disk_errors = machine.disk().errors();

@@ -89,6 +89,47 @@ class Replace final : public KvFault<> {
   bool by_command_ = false;  // an operator has the new node take over from the old one
 };
 
+// Never below the first factor, by which the plan has chosen the disks that faults may damage.
+class RaiseFactor final : public KvFault<> {
+ public:
+  bool draw(const FaultDraws& d) override {
+    duration = d.lasting(500, 8000);
+    return true;
+  }
+  void strike(KvFaults& run) const override {
+    const uint32_t first = run.cluster().config(1).replication_factor;
+    run.command(0, {"MNEME.COPIES", std::to_string(first + 1)});
+    run.later(duration, [&run, first] { run.command(0, {"MNEME.COPIES", std::to_string(first)}); });
+  }
+  std::string text() const override {
+    return fmt::format("raise the replication factor by one for {}", format_seconds(duration));
+  }
+  void parameters(FaultParameters& p) override { p.add("for", FaultParameters::Type::kTime, duration); }
+};
+
+class Rebalance final : public KvFault<> {
+ public:
+  bool draw(const FaultDraws&) override { return true; }
+  void strike(KvFaults& run) const override {
+    for (const char* command : {"MNEME.MAP", "MNEME.PLAN", "MNEME.REBALANCE"}) run.command(server, {command});
+  }
+  std::string text() const override { return fmt::format("begin the operations that n{} recommends", server); }
+  void parameters(FaultParameters& p) override { p.add("on", FaultParameters::Type::kServer, server); }
+};
+
+class ChangeAddress final : public KvFault<> {
+ public:
+  // The node tells its address to the members of the meta group that it knows, so those must not be kept down.
+  bool draw(const FaultDraws& d) override { return d.options[KvOption::heal] == static_cast<int64_t>(Heal::kAll); }
+  void strike(KvFaults& run) const override {
+    if (server > run.nodes().founders() || run.nodes().is_replaced(server) || !run.damage().founded())
+      return run.harmless(server, "only a founder of a founded cluster can be moved");
+    run.cluster().change_address(server);
+  }
+  std::string text() const override { return fmt::format("restart n{} with another address", server); }
+  void parameters(FaultParameters& p) override { p.add("on", FaultParameters::Type::kServer, server); }
+};
+
 constexpr FaultKind kOperationKinds[] = {
     fault_kind<ShardOperation<OperationKind::kSplit>>(
         39, {"operations", "splits", "", 0, 1000, 0, 3, "splits of a shard, between keys in use"}),
@@ -105,6 +146,12 @@ constexpr FaultKind kOperationKinds[] = {
     fault_kind<Remove>(46, {"operations", "removals", "", 0, 100, 0, 1, "nodes drained and then removed permanently"}),
     fault_kind<Replace>(
         47, {"operations", "replacements", "", 0, 100, 0, 1, "machines that lose their disk and join as new nodes"}),
+    fault_kind<RaiseFactor>(92, {"operations", "factor_changes", "", 0, 100, 0, 1,
+                                 "times that the replication factor is raised for a while"}),
+    fault_kind<Rebalance>(
+        93, {"operations", "rebalances", "", 0, 1000, 0, 3, "times that the recommended operations are begun"}),
+    fault_kind<ChangeAddress>(
+        94, {"operations", "address_changes", "", 0, 1, 0, 1, "founders that restart with another address"}),
 };
 
 }  // namespace

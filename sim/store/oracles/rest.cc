@@ -15,6 +15,9 @@ constexpr size_t kOwnFiles = 4;      // the current segment of the log, the next
 constexpr size_t kPassingFiles = 4;  // open for a moment: the map, the identity, the file of peers, older segments
 constexpr size_t kOwnFibers = 29;    // that Node::run() starts, and a few to spare
 
+// With --founders, one more fiber retires replaced nodes.
+size_t own_fibers(const node::Config& config) { return kOwnFibers + (config.founders.empty() ? 0 : 1); }
+
 struct Amount {
   std::string_view what;
   size_t value;
@@ -40,8 +43,8 @@ std::optional<Finding> KvRest::beyond_bound(uint32_t n) const {
   const size_t files = kOwnFiles + kPassingFiles + groups + 1 + tuning.snapshot_transfers + usage->sorted_descriptors;
   // A connection has a fiber that reads, one that writes, and one for each shard that its batch concerns. For each peer
   // there is a link, and each group may have a snapshot waiting for it.
-  const size_t fibers = kOwnFibers + world_.network().open_streams(n) * (2 + groups) + nodes_.size() * (1 + groups) +
-                        usage->forwards_served + usage->loaders;
+  const size_t fibers = own_fibers(cluster_.config(n)) + world_.network().open_streams(n) * (2 + groups) +
+                        nodes_.size() * (1 + groups) + usage->forwards_served + usage->loaders;
   if (auto finding = too_much_uncommitted(n)) return finding;
   return first_beyond(n, "",
                       {{"connections without a proof", usage->unproven_peers, tuning.unproven_peers},
@@ -122,7 +125,7 @@ std::optional<Finding> KvRest::holds_resources(uint32_t n) const {
        {"pinned keys", usage->pinned_keys},
        {"sorted files that no replica uses", unused_files(n)},
        {"connections", streams, 2 * peers},
-       {"fibers", world_.scheduler().fibers_of(n), kOwnFibers + raising + peers + streams}});
+       {"fibers", world_.scheduler().fibers_of(n), own_fibers(cluster_.config(n)) + raising + peers + streams}});
 }
 
 std::optional<Finding> KvRest::lags(GroupId group) const {
