@@ -94,6 +94,9 @@ struct Tuning {
   size_t segment_fill_bytes = limits::kWritebackBytes;  // of a new segment, zeroed between two syncs
   Duration slow_disk_calm = 30s;                        // without a slow sync, until the disk no longer counts as slow
   Duration backup_pin = 5min;  // for which a checkpoint stays pinned for a backup that reads nothing
+  // For so long an estimate of log time stays fresh (core/replica/log_clock.h). Even clocks whose rates differ by 5
+  // percent stay within half a second.
+  Duration fresh_log_time = 10s;
 
   // The shard map.
   size_t noticeable_bytes = limits::kMiB;  // a smaller change of a shard's size is not reported
@@ -106,7 +109,8 @@ struct Tuning {
   // Connections.
   size_t batch_reply_bytes = limits::kMiB;       // estimated replies at which a batch is executed before more is parsed
   size_t reply_piece_bytes = 64 * limits::kKiB;  // in one write, so that a slow reader still shows progress
-  size_t scan_asks = 8;  // requests to shards in one SCAN, if they have fewer keys than the client wants
+  size_t scan_asks = 8;         // requests to shards in one SCAN, if they have fewer keys than the client wants
+  Duration join_timeout = 10s;  // for the answer to a request to join
   size_t transaction_commands = limits::kMaxTransactionCommands;
   size_t awaited_bytes = limits::kMaxAwaitedBytes;
   size_t subscriber_bytes = limits::kMaxSubscriberBytes;

@@ -17,7 +17,7 @@ LogClock GroupTime::after_start(Env& env, const kv::StateMachine& machine, const
       break;
     }
   }
-  return LogClock(LogClock::reckon(log_ms, wall_ms, env.clock.wall()), env.clock.now());
+  return LogClock(LogClock::reckon(log_ms, wall_ms, env.clock.wall()), env.clock.now(), env.tuning.fresh_log_time);
 }
 
 bool GroupTime::is_leading() const {

@@ -20,7 +20,7 @@
 //
 // Monotonic clocks drift apart while a group is quiescent or a replica is cut off: at 100 ppm, by 8.6 s a day. If the
 // leader then adopted a follower's higher estimate, the keys that it has just written would expire early. So an
-// estimate is *stale* if, for kFreshFor, its replica has neither led nor received a fresh estimate. Among estimates
+// estimate is *stale* if, for `fresh_for`, its replica has neither led nor received a fresh estimate. Among estimates
 // that began in the same term, a fresh one may lower a stale one, and never adopts one. A leader that is elected with a
 // stale estimate keeps its value, and names its own term in it.
 //
@@ -41,6 +41,7 @@
 #include "core/base/ids.h"
 #include "core/base/limits.h"
 #include "core/base/time.h"
+#include "core/base/tuning.h"
 
 namespace mneme::replica {
 
@@ -48,15 +49,12 @@ namespace mneme::replica {
 struct LogTime {
   int64_t ms = 0;      // 0: not known
   Term begun;          // the term of the last leader that began with an unknown or stale estimate; 0: none did
-  bool stale = false;  // the sender has not compared its estimate with a fresh one for kFreshFor
+  bool stale = false;  // the sender has not compared its estimate with a fresh one for `fresh_for`
 };
 
 // All log times are in milliseconds since the Unix epoch, from 1 to limits::kMaxTimeMs.
 class LogClock {
  public:
-  // Even clocks whose rates differ by 5 percent stay within half a second for so long.
-  static constexpr Duration kFreshFor = 10s;
-
   // Estimates log time after a process start. `log_ms`, `proposed_ms`: the log time of the last entry, and the
   // proposer's wall time. `wall`: this node's wall time now.
   static int64_t reckon(int64_t log_ms, int64_t proposed_ms, WallTime wall) {
@@ -64,7 +62,8 @@ class LogClock {
     return std::clamp(log_ms + std::max<int64_t>(passed, 0), int64_t{1}, limits::kMaxTimeMs);
   }
 
-  LogClock(int64_t reckoned_ms, Instant now) : ms_(reckoned_ms), at_(now) {}
+  LogClock(int64_t reckoned_ms, Instant now, Duration fresh_for = Tuning().fresh_log_time)
+      : fresh_for_(fresh_for), ms_(reckoned_ms), at_(now) {}
 
   int64_t read(Instant now) const {
     return now <= at_ ? ms_ : std::min<int64_t>(ms_ + (now - at_) / 1ms, limits::kMaxTimeMs);
@@ -101,7 +100,7 @@ class LogClock {
     set(std::max(read(now), log_ms), now);
     refresh(now);
   }
-  // Marks the estimate as fresh for kFreshFor from `now` on.
+  // Marks the estimate as fresh for `fresh_for` from `now` on.
   void refresh(Instant now) { refreshed_at_ = now; }
   // The clock of a group that was split off, whose terms begin anew.
   LogClock for_child() const {
@@ -114,7 +113,7 @@ class LogClock {
   static constexpr int64_t kMostGainPercent = 10;  // of one monotonic clock over another
   static constexpr int64_t kMostJumpMs = 500;      // half of the error of a time to live in docs/GUARANTEES.md
 
-  bool is_stale(Instant now) const { return !refreshed_at_ || now - *refreshed_at_ >= kFreshFor; }
+  bool is_stale(Instant now) const { return !refreshed_at_ || now - *refreshed_at_ >= fresh_for_; }
   // By how much a fresh estimate may lower this one. A difference beyond what drift can cause since the last
   // refresh is the delay of the message.
   int64_t possible_gain_ms(Instant now) const {
@@ -132,6 +131,7 @@ class LogClock {
     known_ = true;
   }
 
+  Duration fresh_for_;
   int64_t ms_;  // log time at `at_`
   Instant at_;
   std::optional<Instant> refreshed_at_;  // nothing: never, or the estimate is the stale one of another replica

@@ -2,18 +2,13 @@
 
 #include <fmt/format.h>
 
+#include "core/base/tuning.h"
 #include "core/fiber/scope.h"
 #include "core/transport/frame_stream.h"
 
 namespace mneme::node {
 
 using protocol::FrameType;
-
-namespace {
-
-constexpr Duration kJoinTimeout = 10s;
-
-}  // namespace
 
 Result<NodeId> Joining::join(const env::Address& address, const std::string& own) {
   Admitted admitted = TRY(ask_in_time(address, own));
@@ -27,7 +22,7 @@ Result<NodeId> Joining::join(const env::Address& address, const std::string& own
 Result<shard::Map> Joining::fetch_map(const env::Address& address) { return TRY(ask_in_time(address, {})).map; }
 
 Result<Joining::Admitted> Joining::ask_in_time(const env::Address& address, const std::string& own) {
-  return fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + kJoinTimeout,
+  return fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + env_.tuning.join_timeout,
                               [&] { return ask(address, own); });
 }
 

@@ -17,7 +17,7 @@ from pathlib import Path
 
 CORE = Path(__file__).resolve().parents[2] / "core"
 LARGE_NUMBER = 32
-LONG_SECONDS = 11
+LONG_SECONDS = 10
 TUNING = "base/tuning.h"
 CONSTANT = re.compile(r"constexpr (size_t|ptrdiff_t|u?int(?:16|32|64)_t|int|unsigned|Duration) (k\w+)\s*[={]([^;]*);")
 

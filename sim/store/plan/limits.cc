@@ -55,6 +55,8 @@ namespace {
   X(long_log_segments, "", 1, 3, "segments beyond which the log may be too long")                                      \
   X(segment_fill_bytes, "bytes", 16384, 131072, "part of a new segment between two syncs")                             \
   X(slow_disk_calm, "ms", 500, 5000, "until a disk no longer counts as slow")                                          \
+  X(fresh_log_time, "ms", 500, 4000, "until a replica's estimate of log time is stale")                                \
+  X(join_timeout, "ms", 2000, 5000, "time for the answer to a request to join")                                        \
   X(noticeable_bytes, "bytes", 64, 4096, "change of a shard's size that is reported")                                  \
   X(caught_up_entries, "", 1, 8, "lag of a learner that may become a voter")                                           \
   X(map_commands, "", 1, 2, "commands in one batch to the meta group")                                                 \

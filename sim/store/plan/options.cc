@@ -144,7 +144,8 @@ Result<void> reconcile(Options& drawn, const Options& asked, const Fate& fate) {
   const int64_t round_trips = 20 * drawn[WorldOption::latency] / 1000;                  // ms
   // On a disk that blocks its node, a message also waits for the syncs of flushes, compaction and the map.
   const int64_t syncs = drawn[WorldOption::disk_blocks] != 0 ? 14 : 7;
-  for (const char* timeout : {"request_timeout", "election_timeout", "client_timeout", "handshake_timeout"})
+  for (const char* timeout :
+       {"request_timeout", "election_timeout", "client_timeout", "handshake_timeout", "join_timeout"})
     if (!asked.given(timeout))
       drawn.fix(timeout,
                 std::min(std::max(drawn[timeout], syncs * slowest_sync + round_trips), drawn.spec(timeout).highest));

@@ -71,7 +71,8 @@ class LogTimeObserver final : public replica::RaftObserver {
     else
       expect(last_.read(now), now, "in a message");
     if (time.ms == 0) return;
-    require(leads() || time.stale || now - fresh_at_ < replica::LogClock::kFreshFor, "sends a stale log time as fresh");
+    const Duration fresh_for = replica_.machine().table().tuning->fresh_log_time;
+    require(leads() || time.stale || now - fresh_at_ < fresh_for, "sends a stale log time as fresh");
     sent_ = {std::min(sent_.lowest_ms, time.ms), std::max(sent_.highest_ms, time.ms)};
   }
 
