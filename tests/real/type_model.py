@@ -18,7 +18,7 @@ def test(binary, arguments):
     parser = argparse.ArgumentParser()
     parser.add_argument("program")
     parser.add_argument("--node", action="store_true")
-    parser.add_argument("--generators", default="100")
+    parser.add_argument("--generators", default="60")
     options = parser.parse_args(arguments)
     command = [options.program, options.generators]
     if options.node:

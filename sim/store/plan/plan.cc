@@ -102,7 +102,7 @@ PlannedClient draw_application(const Fate& fate, const Options& options, uint32_
 // All operations get the same key, from which the workload derives its data types and sizes. So these stay the same
 // while a case shrinks.
 PlannedClient draw_data_types(const Fate& fate, const Options& options, uint32_t client, uint64_t operations) {
-  constexpr uint64_t kMaxOperations = 60;
+  constexpr uint64_t kMaxOperations = 80;
   constexpr uint64_t kLastKey = 99'999;
   const auto key = static_cast<uint32_t>(fate.between(0, kLastKey, Choice::kClient, client, 41));
   std::vector<PlannedOp> drawn =

@@ -78,11 +78,6 @@ constexpr GrammarRule kGrammar[] = {
     {"least idle", "0|0|[1]50000000000"},
 };
 
-// Tabs, because a blank would end the word.
-constexpr std::string_view kDumpAndRestore =
-    "local\tpayload=redis.call('DUMP',KEYS[1])\t"
-    "return\tpayload\tand\tredis.call('RESTORE',KEYS[2],ARGV[1],payload,'REPLACE')";
-
 // The position of the first `sign` outside of all brackets, or the end of the form.
 size_t find_outside_brackets(std::string_view form, char sign) {
   size_t at = 0;
@@ -141,8 +136,9 @@ const Row& Generator::draw_row(Access most) {
 
 Commands Generator::draw(Access most) {
   constexpr size_t kEnoughBytes = 2048;
-  constexpr uint64_t kMostRepetitions = 30;
-  const size_t enough_commands = 1 + below(most == kReads ? 8 : 24);
+  constexpr uint64_t kMostCommands = 40;
+  constexpr uint64_t kMostRepetitions = 24;
+  const size_t enough_commands = 1 + below(kMostCommands);
   Commands commands;
   for (size_t bytes = 0; commands.size() < enough_commands && bytes < kEnoughBytes;) {
     const Row& row = draw_row(most);
@@ -197,6 +193,7 @@ void Generator::expand(std::string_view form, std::string& out) {
       case '[':
         if (const std::string_view optional = take_until(']'); below(2) == 0) expand(optional, out);
         break;
+      case '`': out += take_until('`'); break;
       case '\\': out += take(); break;
       default: out += c;
     }
@@ -232,8 +229,6 @@ void Generator::expand_rule(std::string_view name, std::string& out) {
     out += tag_;
   } else if (name == "family") {
     out += kFamilies[families_[0]].name;
-  } else if (name == "dump and restore") {
-    out += kDumpAndRestore;
   } else if (name == "key" && !fixed_key_.empty()) {
     out += fixed_key_;
   } else {

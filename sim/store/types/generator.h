@@ -4,6 +4,7 @@
 //   [a]     a, or nothing                                 <name>   a rule of generator.cc
 //   {a}     a, one to three times                         ''       the empty word
 //   {+a}    the same, but sometimes very often            \(       the sign itself
+//   `a`     a as it stands, for a script; its words need tabs between them
 //
 // For example, "LPOP <key> [<1..4>]" may give LPOP {d2.1}list1 3. A generator keeps to two families of commands and to
 // one size of collections, so its commands meet the same few keys and members again and again.

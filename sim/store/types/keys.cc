@@ -90,7 +90,13 @@ Rows key_rows() {
       {kWrites, 1, "PERSIST <key>", persist_key},
       {kWrites, 2, "RENAME[NX] <own key> <key>", rename_key},
       {kWrites, 3, "COPY <own key> <key> (|REPLACE|REPLACE)", copy_key},
-      {kWrites, 2, "EVAL <dump and restore> 2 <own key> <key> (0|<seconds>000)", dump_and_restore},
+      {kWrites, 2,
+       "EVAL `local\tv=redis.call('DUMP',KEYS[1])\treturn\tv\tand\tredis.call('RESTORE',KEYS[2],ARGV[1],v,'REPLACE')` "
+       "2 <own key> <key> (0|<seconds>000)",
+       dump_and_restore},
+      {kWrites, 1,
+       "EVAL `redis.call('MOVE',KEYS[1],13)\tredis.call('SELECT',13)\treturn\tredis.call('MOVE',KEYS[1],0)` 1 <key>",
+       count_keys},
   };
   return kRows;
 }

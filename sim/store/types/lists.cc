@@ -108,14 +108,14 @@ Rows list_rows() {
       {kReads, 1, "LLEN <key>", [](Call& c) -> Expected { return c.open<List>(1).size(); }},
       {kReads, 2, "LINDEX <key> <index>", on_list_index},
       {kReads, 5, "LPOS <key> <member> [RANK [-]<1..3>] [COUNT <0..3>] [MAXLEN <count>]", find_elements},
-      {kWrites, 12, "(LPUSH|RPUSH)(|||X) <key> {+<member>}", push_elements},
+      {kWrites, 12, "(LPUSH|RPUSH)(|||X) <key> {+<member>} (|||u<last>)", push_elements},
       {kWrites, 4, "(LPOP|RPOP) <key> [<count>]|LMPOP <keys> <end> [COUNT <1..4>]", pop_elements},
       {kBlocks, 2, "(BLPOP|BRPOP) {<key>} 0|BLMPOP 0.5 <keys> <end> [COUNT <1..4>]", pop_elements},
       {kWrites, 3, "LMOVE <key> <key> <end> <end>|RPOPLPUSH <key> <key>", move_element},
       {kBlocks, 1, "BLMOVE <key> <key> <end> <end> 0|BRPOPLPUSH <key> <key> 1", move_element},
       {kWrites, 2, "LTRIM <key> (<index> <index>|<0..3> -<1..3>)", on_list_range},
       {kWrites, 2, "LSET <key> <signed count> <member>", on_list_index},
-      {kWrites, 8, "LINSERT <key> (BEFORE|AFTER) m<n> u<next>", insert_element},
+      {kWrites, 8, "LINSERT <key> (BEFORE|AFTER) (m<n>|u<last>|u<recent>) u<next>", insert_element},
       {kWrites, 4, "LREM <key> <-2..2> <member>", remove_elements},
   };
   return kRows;
