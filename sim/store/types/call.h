@@ -86,7 +86,7 @@ Rows sorted_set_rows();
 Rows stream_rows();
 
 Rows stream_group_rows();
-Rows key_rows();  // for every type; the first row reads the time to live
+Rows key_rows();  // for every type; the first row reads the time to live, and the second sets it
 // The model deletes the key at once, so the client must wait until the key has expired.
 const Row& short_expiry_row();
 

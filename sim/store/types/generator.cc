@@ -44,7 +44,7 @@ constexpr GrammarRule kGrammar[] = {
     {"key", "<own key>", "<tag>any"},
     {"own key", "<tag><family>(1|1|2)"},
     {"keys", "1 <key>|2 <key> <key>|3 <key> <key> <key>"},
-    {"member", "m<n>", "<odd member>"},
+    {"member", "m<n>|m<n>|m<0..1>", "<odd member>"},
     {"odd member", "''|<n>|0<n>|\xff<n>|z\r\n\0z|a-long-common-prefix-<n>"sv, "<long>"},
     {"value", "<member>|<-9..9>", "<huge>"},
     {"huge", "[-]9223372036854775807"},
@@ -59,7 +59,7 @@ constexpr GrammarRule kGrammar[] = {
     {"bit field", "((i|u)<1..4>|(i|u)<1..63>|(i64|u63)) (<bit>|#<0..2>)"},
     {"end", "LEFT|RIGHT"},
     {"operation", "UNION|INTER|DIFF"},
-    {"score", "<-2..2>|<signed count>|<decimal>", "[-]inf|[-]inf|-0"},
+    {"score", "<-1..1>|<0..1>|<signed count>|<decimal>", "[-]inf|[-]inf|-0"},
     {"scores", R"([\(]<score> [\(]<score>)"},
     {"name bound", R"((\(|\[)m<n>|(\(|\[)m<n>|(-|+))"},
     {"names", "<tag>names <name bound> <name bound>"},
@@ -69,7 +69,7 @@ constexpr GrammarRule kGrammar[] = {
      "(2 <key> <key> [WEIGHTS <-1..2> <-1..2>]|3 <key> <tag>unsorted <key> [WEIGHTS 1 <-1..2> -1]) [AGGREGATE "
      "(SUM|MIN|MAX)]"},
     {"sequence", "<0..2>", "<238..241>|<255..256>|18446744073709550000"},
-    {"id", "<recent>[-<sequence>]"},
+    {"id", "<recent>(||-<sequence>)"},
     {"from id", R"(-|[\(]<id>)"},
     {"to id", R"(+|[\(]<id>)"},
     {"trimming", "MAXLEN [=] <n>|MINID [=] <id>"},
@@ -128,27 +128,46 @@ const Row& Generator::draw_row(Access most) {
   for (const Rows rows : {is_generic ? key_rows() : family.rows(), is_generic ? Rows() : family.more_rows()})
     for (const Row& row : rows) {
       if (row.access > most) continue;
-      total += row.weight;
-      if (below(total) < row.weight) chosen = &row;
+      const uint64_t weight =
+          row.access == kReads ? row.weight : 2 * row.weight;  // reads also have series of their own
+      total += weight;
+      if (below(total) < weight) chosen = &row;
     }
   return *chosen;
 }
 
+// Repetitions differ only in <next>. They fill a stream, or use up the positions between two elements of a list. Other
+// commands meet exactly the values that they have just written.
+Commands Generator::draw_repeated(const Row& row) {
+  constexpr uint64_t kMostRepetitions = 24;
+  Commands commands(2 + (row.form.contains("<next>") ? below(kMostRepetitions) : 0));
+  const uint64_t start = bits_;
+  for (Command& command : commands) {
+    bits_ = start;
+    command = draw(row);
+  }
+  return commands;
+}
+
+// Shows what a write does to a value and its time to live, before further writes hide the effect.
+Commands Generator::draw_observed(const Row& row) {
+  const Command write = draw(row);
+  const std::string& key = *std::ranges::find_if(write.words, [&](const auto& word) { return word.starts_with(tag_); });
+  return {draw(key_rows()[1], key), write, draw(key_rows()[0], key), draw(kFamilies[families_[0]].rows()[0], key)};
+}
+
 Commands Generator::draw(Access most) {
   constexpr size_t kEnoughBytes = 2048;
-  constexpr uint64_t kMostCommands = 40;
-  constexpr uint64_t kMostRepetitions = 24;
+  constexpr uint64_t kMostCommands = 48;
   const size_t enough_commands = 1 + below(kMostCommands);
   Commands commands;
-  for (size_t bytes = 0; commands.size() < enough_commands && bytes < kEnoughBytes;) {
+  for (size_t bytes = 0; commands.size() < enough_commands;) {
     const Row& row = draw_row(most);
-    // Repetitions differ only in <next>. They fill a stream, or use up the positions between two elements of a list.
-    const uint64_t times = row.form.contains("<next>") && below(8) == 0 ? 1 + below(kMostRepetitions) : 1;
-    const uint64_t start = bits_;
-    for (uint64_t i = 0; i < times && bytes < kEnoughBytes; ++i) {
-      bits_ = start;
-      commands.push_back(draw(row));
-      for (const std::string& word : commands.back().words) bytes += word.size();
+    const uint64_t way = row.access == kReads ? 0 : below(8);
+    for (Command& command : way == 1 ? draw_repeated(row) : way == 2 ? draw_observed(row) : Commands{draw(row)}) {
+      for (const std::string& word : command.words) bytes += word.size();
+      commands.push_back(std::move(command));
+      if (bytes >= kEnoughBytes) return commands;
     }
   }
   return commands;

@@ -39,6 +39,8 @@ class Generator {
  private:
   uint64_t below(uint64_t count);
   const Row& draw_row(Access most);
+  Commands draw_repeated(const Row& row);
+  Commands draw_observed(const Row& row);
   // These append to `out`, with blanks between the words.
   void expand(std::string_view form, std::string& out);
   void expand_repeatedly(std::string_view form, std::string& out);

@@ -81,13 +81,14 @@ const Row& short_expiry_row() {
 Rows key_rows() {
   static constexpr Row kRows[] = {
       {kReads, 4, "[P]TTL <key>", time_to_live},
+      {kWrites, 1, "EXPIRE <key> <seconds>", expire_key},
       {kReads, 1, "TYPE <key>", type_of_key},
       {kReads, 1, "(EXISTS|TOUCH) {<key>}", count_keys},
       {kReads, 1, "SORT_RO <key> ALPHA [ASC|DESC] [<limit>]", sort_as_text},
       {kWrites, 2, "SORT <key> ALPHA [DESC] [<limit>] [STORE <tag>any]", sort_as_text},
       {kWrites, 2, "(DEL|UNLINK) [<key>] <tag>any|(EXPIRE|EXPIREAT) <key> <-1..0>", delete_keys},
-      {kWrites, 4, "(EXPIRE <key> <seconds>|PEXPIRE <key> <seconds>000) [NX|XX]", expire_key},
-      {kWrites, 1, "PERSIST <key>", persist_key},
+      {kWrites, 2, "(EXPIRE <key> <seconds>|PEXPIRE <key> <seconds>000) [NX|XX]", expire_key},
+      {kWrites, 2, "PERSIST <key>", persist_key},
       {kWrites, 2, "RENAME[NX] <own key> <key>", rename_key},
       {kWrites, 3, "COPY <own key> <key> (|REPLACE|REPLACE)", copy_key},
       {kWrites, 2,
