@@ -22,7 +22,7 @@ namespace {
 class ModelledKeys {
  public:
   ModelledKeys(std::string tag, uint64_t seed)
-      : generator_(std::move(tag), seed), uses_transactions_(mix(seed) % 4 != 0) {}
+      : seed_(seed), generator_(std::move(tag), seed), uses_transactions_(mix(seed) % 4 != 0) {}
 
   // True if the state of the keys cannot be known any more.
   bool is_lost() const { return is_lost_; }
@@ -37,10 +37,10 @@ class ModelledKeys {
     return {};
   }
 
-  Result<void> write_and_read(Turn& turn, Caller& caller) {
-    generator_.begin_turn(~turn.bits);
+  Result<void> write_and_read(Turn& turn, Caller& caller, bool lets_key_expire) {
+    generator_.begin_turn(fold(seed_, turn.bits));
     types::Commands writes = generator_.draw(uses_transactions_ ? types::kBlocks : types::kChooses);
-    if (turn.draw(20) == 0) writes.push_back(generator_.draw(types::short_expiry_row()));
+    if (lets_key_expire) writes.push_back(generator_.draw(types::short_expiry_row()));
     TRY(uses_transactions_ ? transact(caller, writes) : write_in_pipeline(caller, writes));
     if (!expiring_.empty()) return {};
 
@@ -115,6 +115,7 @@ class ModelledKeys {
     if (executed.back().row == &types::short_expiry_row()) expiring_ = executed.back().words[1];
   }
 
+  uint64_t seed_;
   types::Generator generator_;
   types::Model model_;
   bool uses_transactions_;
@@ -133,7 +134,7 @@ class DataTypes final : public Workload {
     std::optional<ModelledKeys>& keys = of_client_[turn.client];
     if (keys) TRY(keys->catch_up(caller));
     if (!keys || keys->is_lost()) keys.emplace("{" + turn.name() + "}", fold(mix(turn.key), keys ? turn.nth : 0));
-    return keys->write_and_read(turn, caller);
+    return keys->write_and_read(turn, caller, turn.draw(12) == 0);
   }
 
   Result<void> audit(Turn& turn, Machines machines) override {
@@ -142,10 +143,20 @@ class DataTypes final : public Workload {
       TRY(keys->catch_up(caller));
       if (!keys->is_lost()) TRY(keys->audit(caller));
     }
-    return {};
+    const Result<void> further = go_on(turn, caller);
+    return !further && further.error().code == ErrorCode::kCorrupt ? further : Result<void>();
   }
 
  private:
+  // Faults make most planned operations fail, so the audit adds some on the same keys. Only their replies are judged.
+  Result<void> go_on(Turn& turn, Caller& caller) {
+    constexpr size_t kOperations = 30;
+    for (auto& [client, keys] : of_client_)
+      for (size_t i = 0; i < kOperations / of_client_.size() && !keys->is_lost(); ++i)
+        TRY(keys->write_and_read(turn, caller, /*lets_key_expire=*/false));
+    return {};
+  }
+
   std::map<uint32_t, std::optional<ModelledKeys>> of_client_;
 };
 
