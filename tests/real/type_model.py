@@ -32,7 +32,8 @@ def test(binary, arguments):
     else:
         return "redis-server not found (apt install redis-server)"
     with socket.create_connection(("127.0.0.1", port)) as connection:
-        harness.require(subprocess.run(command, stdin=connection).returncode == 0, "the model gives the server's replies")
+        code = subprocess.run(command, stdin=connection).returncode
+    harness.require(code == 0, "the model gives the server's replies")
 
 
 if __name__ == "__main__":
