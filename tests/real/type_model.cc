@@ -85,7 +85,7 @@ Result<void> compare_generator(uint64_t seed, bool with_streams) {
 
 }  // namespace
 
-int main(int count, char** arguments) {
+int main(int count, char** arguments) try {
   CHECK(count >= 2);
   const bool with_streams = count == 2;
   int failures = 0;
@@ -106,4 +106,7 @@ int main(int count, char** arguments) {
     }
   std::printf("%zu commands of %zu forms, %d failures\n", compared_commands, compared_rows.size(), failures);
   return failures == 0 ? 0 : 1;
+} catch (const std::exception& error) {
+  std::puts(error.what());
+  return 1;
 }
