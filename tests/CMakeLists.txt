@@ -112,6 +112,9 @@ add_test(NAME same_everywhere
 add_test(NAME sim_sweep COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/sweep.py $<TARGET_FILE:mneme> --total 1000
                                 --out /tmp/mneme-test-cases)
 add_test(NAME coverage_thresholds COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/thresholds.py)
+# The same seeds must reach so many percent of the lines and branches of core. See docs/COVERAGE.md.
+add_test(NAME sim_coverage COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/main.py --portion 25 --at-least 98 95)
+add_test(NAME coverage_report COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/report_test.py)
 add_test(NAME mutants_apply COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/mutants/apply.py)
 add_test(NAME mutants_mechanical COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/mutants/mutations_test.py)
 add_test(NAME sim_scenario_files
@@ -253,7 +256,7 @@ foreach(test checker_mutants client_mutants core_imports guest_calls guest_machi
              released_package same_everywhere
              sanitized_history_readers sanitized_parsers sim_alike sim_branching sim_examples sim_memory sim_page
              sim_calm sim_ci_files sim_saved_cases sim_seed_parts sim_single sim_storm sim_sweep unit_store
-             sim_stories guest_disks guest_verdicts docs_commands)
+             sim_coverage sim_stories guest_disks guest_verdicts docs_commands)
   if(TEST ${test})
     set_property(TEST ${test} APPEND PROPERTY LABELS slow)
   endif()

@@ -69,6 +69,8 @@ def outcomes_at(file, line, column, last_line, last_column):
     condition = text[column - 1:last_column - 1 if last_line == line else None]
     if re.search(r"\bswitch \((.*; )?$", text[:column - 1]):
         return []  # stands for "no case", which the compiler's warning about enumerators rules out
+    if condition == ":":
+        return [Branch(file, line, column, "for", name) for name in ("runs", "ends")]
     names = ["chosen"] if re.match(r"(case|default)\b", condition) else ["true", "false"]
     return [Branch(file, line, column, condition, name) for name in names]
 

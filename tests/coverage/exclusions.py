@@ -51,6 +51,11 @@ def lines_of(entry):
         yield text, [Line(file, number) for file, first in containing(text) for number in block_at(source(file), first)]
 
 
+def is_well_formed(entry):
+    types = {"lines": list, "blocks": list, **{key: type(value) for key, value in entry.items()}}
+    return types == {"lines": list, "blocks": list, **dict.fromkeys(Exclusion._fields, str)} and entry["kind"] in KINDS
+
+
 def read(folder=ROOT / "tests/coverage/excluded"):
     """Returns the exclusion of each excluded line, and the mistakes in the files."""
     excluded, mistakes = {}, []
@@ -61,9 +66,9 @@ def read(folder=ROOT / "tests/coverage/excluded"):
             mistakes.append(f"{path.name}: {error}")
             continue
         for number, entry in enumerate(entries, 1):
-            if set(entry) - {"lines", "blocks"} != set(Exclusion._fields) or entry["kind"] not in KINDS:
+            if not is_well_formed(entry):
                 mistakes.append(f"{path.name}: entry {number} needs `file`, `why` and a `kind` of {', '.join(KINDS)}, "
-                                "and may have `lines` and `blocks`")
+                                "and may have the lists `lines` and `blocks`")
                 continue
             for text, lines in lines_of(entry):
                 excluded.update(dict.fromkeys(lines, Exclusion(*map(entry.get, Exclusion._fields))))

@@ -86,7 +86,8 @@ def measure(flags, scratch, excluded):
             branches.update(chosen(taken))
             seeds, cpu = seeds + result["seeds"], cpu + result["cpu_s"]
             growth.append({"seeds": seeds, "cpu_s": round(cpu, 2), "branches": len(+branches)})
-            failures += [f"{name} seed {one['seed']}: {one['property']}: {one['summary']}" for one in result["failures"]]
+            failures += [f"{name} seed {one['seed']}: {one['property']}: {one['summary']}"
+                         for one in result["failures"]]
             failures += [f"{name} seed {seed} is inconclusive" for seed in result["inconclusive_seeds"]]
             if time.monotonic() > told + PROGRESS_SECONDS:
                 told = time.monotonic()
