@@ -1,5 +1,6 @@
 """Turns profiles of the preset `coverage` into the lines and branches of core that runs have reached."""
 import functools
+import itertools
 import json
 import re
 import subprocess
@@ -37,23 +38,32 @@ def merge(profiles, into):
     return into
 
 
-def export(mneme, profile, form):
-    return subprocess.run(["llvm-cov-19", "export", "-j=1", f"-format={form}", "-skip-functions", mneme,
-                           f"-instr-profile={profile}", "-ignore-filename-regex=^(sim|cmd|net|disk)/"],
-                          capture_output=True, check=True).stdout
+def files_in(mneme, profile):
+    done = subprocess.run(["llvm-cov-19", "export", "-j=1", "-skip-functions", mneme, f"-instr-profile={profile}",
+                           "-ignore-filename-regex=^(sim|cmd|net|disk)/"], capture_output=True, check=True)
+    return [one for one in json.loads(done.stdout)["data"][0]["files"] if one["filename"].startswith("core/")]
+
+
+def counted_lines(exported):
+    """Yields (number of a line, count) for each piece of code in one file.
+
+    The lines of llvm-cov itself take the count of their leading blanks, which is 0 behind a TRY.
+    """
+    text = source(exported["filename"])
+    for (first, begin, count, has_count, _, is_gap), (last, end, *_) in itertools.pairwise(exported["segments"]):
+        for line in range(first, last + 1) if has_count and not is_gap else ():
+            if not NO_STATEMENT.match(text[line][begin - 1 if line == first else 0:end - 1 if line == last else None]):
+                yield line, count
 
 
 def lines_in(mneme, profile):
     """Returns for each line with a statement whether it has run."""
     found = {}
-    for row in export(mneme, profile, "lcov").decode().splitlines():
-        kind, _, rest = row.partition(":")
-        if kind == "SF":
-            file = rest
-        elif kind == "DA" and file.startswith("core/"):
-            line, count = map(int, rest.split(","))
-            if not NO_STATEMENT.match(source(file)[line]) and not is_in_macro(file, line):
-                found[Line(file, line)] = 0 < count < WRAPPED
+    for exported in files_in(mneme, profile):
+        for number, count in counted_lines(exported):
+            line = Line(exported["filename"], number)
+            if not NO_STATEMENT.match(source(line.file)[number]) and not is_in_macro(*line):
+                found[line] = found.get(line, False) or 0 < count < WRAPPED
     return found
 
 
@@ -97,8 +107,7 @@ def counted_branches(exported):
 def branches_in(mneme, profile):
     """Returns for each branch whether it was taken."""
     found = {}
-    for exported in json.loads(export(mneme, profile, "text"))["data"][0]["files"]:
-        if exported["filename"].startswith("core/"):
-            for branch, count in counted_branches(exported):
-                found[branch] = found.get(branch, False) or 0 < count < WRAPPED
+    for exported in files_in(mneme, profile):
+        for branch, count in counted_branches(exported):
+            found[branch] = found.get(branch, False) or 0 < count < WRAPPED
     return found
