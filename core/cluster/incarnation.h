@@ -23,8 +23,11 @@ inline Incarnation make_incarnation(uint32_t cluster_version, uint64_t random) {
   return Incarnation(kMark << 48 | uint64_t{cluster_version} << 40 | (random & kRandomBits));
 }
 
-inline bool was_created_with(Incarnation incarnation, uint32_t cluster_version) {
-  return incarnation == make_incarnation(cluster_version, incarnation.value);
+// Returns the version with which the directory was created; 0: not known, or above `highest`.
+inline uint32_t version_of(Incarnation incarnation, uint32_t highest) {
+  uint32_t version = highest;
+  while (version > 0 && incarnation != make_incarnation(version, incarnation.value)) --version;
+  return version;
 }
 
 }  // namespace mneme::node

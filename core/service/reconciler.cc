@@ -83,8 +83,7 @@ void Reconciler::raise_cluster_version() {
   for (const auto& [id, node] : map_.map().nodes()) {
     if (id == identity_.node || node.state == shard::NodeState::kRemoved) continue;
     const uint32_t told = liveness_.cluster_version_of(id);  // 0: the node has not been heard
-    if (told != 0 || !was_created_with(node.incarnation, config_.cluster_version))
-      supported = std::min(supported, told);
+    supported = std::min(supported, told != 0 ? told : version_of(node.incarnation, config_.cluster_version));
   }
   if (supported <= map_.map().cluster_version()) return;
   env::log(env_.trace, env::Level::kNotice, "shard", "all nodes support cluster version {}; raising it", supported);

@@ -76,7 +76,10 @@ TEST_CASE("the first command of a new cluster may be one of version 2", "[node]"
 }
 
 TEST_CASE("a new cluster reaches its version although a founder is lost before that", "[node]") {
-  Cluster cluster;
+  const uint32_t of_others = GENERATE(node::kClusterVersion, node::kClusterVersion + 1);
+  Cluster cluster([&](Config& config) {
+    if (config.id == NodeId(1) || config.id == NodeId(2)) config.cluster_version = of_others;
+  });
   cluster.run([&] {
     while (cluster.try_to_ask(1, {"PING"}).value_or(Reply()).text != "PONG") cluster.sleep(1ms);
     REQUIRE(shows_version(cluster, 1, 1));
