@@ -72,7 +72,7 @@ std::string OpRecord::text() const {
 
 std::string shown_value(std::string_view value) {
   constexpr size_t kShownBytes = 32;
-  value = value.substr(0, value.find_last_not_of('.') + 1);
+  value = value.substr(0, value.find_last_not_of(std::string_view(".\0", 2)) + 1);  // without its padding
   return value.size() <= kShownBytes ? std::string(value) : fmt::format("{}...", value.substr(0, kShownBytes - 3));
 }
 

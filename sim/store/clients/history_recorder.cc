@@ -29,6 +29,9 @@ std::vector<std::string> HistoryRecorder::arguments(const PlannedOp& op) const {
   const std::string tag = fmt::format("c{}.{}", client_, op.nth);
   std::string value = tag;
   if (value.size() < op.padding) value.append(op.padding - value.size(), '.');
+  // The log must not take a sector of zeros in a value for one that was never written.
+  constexpr size_t kZeros = 2 * limits::kSectorBytes;
+  if (value.size() > 2 * kZeros && op.nth % 2 == 0) value.replace(kZeros, kZeros, kZeros, '\0');
   switch (op.kind) {
     case OpKind::kGet: return {"GET", key};
     case OpKind::kSet: return {"SET", key, value};
