@@ -15,6 +15,7 @@
 #include <fmt/format.h>
 
 #include "core/base/text.h"
+#include "core/service/server.h"
 #include "core/storage/file_store.h"
 #include "sim/store/disks/image.h"
 #include "sim/world/file_system/file_system.h"
@@ -87,7 +88,6 @@ class FailedCall final : public CallFault {
     return how_ == How::kNoSpace ? call.needs_space() : call.reads_file() == (how_ == How::kNoMemory);
   }
   Result<void> spring(KvFaults& run, uint32_t machine, const DiskCall& call) const override {
-    run.world().trace().note(named_probe<"disk_call_failed">);
     if (call.verb == DiskCall::Verb::kSync) {
       run.machine(machine).disk().failures.next_sync = true;
       return {};
@@ -139,7 +139,6 @@ class DamagedRead final : public CallFault {
   Result<void> spring(KvFaults& run, uint32_t /*machine*/, const DiskCall& call) const override {
     run.world().trace().record(server, "fault", call.text() + ": " + damage(run.machine(server).disk(), call));
     run.host().damaged(server, call.path);
-    if (!at_start_) run.world().trace().note(named_probe<"running_node_read_damage">);
     return how_ == How::kError ? call.failure(ErrorCode::kIo) : Result<void>();
   }
   std::string damage(DiskState& disk, const DiskCall& call) const {
@@ -206,18 +205,39 @@ class CopyForRecovery final : public KvFault<> {
     survivors_ = uint64_t{1} << server;
     for (uint64_t more = d.between(0, 3, 4); more > 0; --more) survivors_ |= uint64_t{1} << d.server(10 + more);
     choice_ = d.between(0, UINT64_MAX, 5);
+    during_split_ = d.options["splits"] > 0 && d.chance(500'000, 6);
+    if (during_split_) at /= 4;
     return true;
   }
-  void strike(KvFaults& run) const override { run.copy_for_recovery(survivors_, choice_); }
+  void strike(KvFaults& run) const override {
+    if (!during_split_) return run.copy_for_recovery(survivors_, choice_);
+    constexpr uint64_t kCallsOfSplit = 16;
+    run.cluster().disk_traps().lay([&run, self = *this, left = choice_ / 2 % kCallsOfSplit](
+                                       uint32_t machine, const DiskCall&) mutable -> std::optional<Result<void>> {
+      if ((self.survivors_ >> machine & 1) == 0 || !is_splitting(run.cluster().service(machine)) || left-- > 0)
+        return std::nullopt;
+      run.later(1, [&run, self] { run.copy_for_recovery(self.survivors_, self.choice_); });
+      return Result<void>();
+    });
+  }
   std::string text() const override {
-    return fmt::format("copy the disks of {}, to recover a cluster from them", names.of_set(survivors_));
+    return fmt::format("copy the disks of {}{}, to recover a cluster from them", names.of_set(survivors_),
+                       during_split_ ? " during a split" : "");
   }
   void parameters(FaultParameters& p) override {
     p.add("survivors", FaultParameters::Type::kMachines, survivors_);
+    p.add("during_split", FaultParameters::Type::kFlag, during_split_);
     p.add("choice", FaultParameters::Type::kChoice, choice_);
   }
 
  private:
+  // Whether a split child of the node has no checkpoint yet.
+  static bool is_splitting(const node::Server* node) {
+    return node && std::ranges::any_of(node->replicas.all(),
+                                       [](const auto& each) { return each.second->checkpointer().is_pinned(); });
+  }
+
+  bool during_split_ = false;
   uint64_t survivors_ = 0;
   uint64_t choice_ = 0;  // of damage to the copies, interruptions and accepted losses
 };

@@ -56,22 +56,21 @@ uint64_t pick_offset(const SparseBytes& bytes, uint64_t begin, uint64_t end, uin
   return fold(choice, 3) % 2 == 0 ? begin + distance : end - 1 - distance;
 }
 
+void damage_bytes(SparseBytes& bytes, uint64_t choice) {
+  const uint64_t offset = pick_offset(bytes, 0, bytes.size(), choice);
+  if (fold(choice, 4) % 3 == 0) return bytes.resize(offset);
+  uint8_t byte = 0;
+  bytes.read(offset, {&byte, 1});
+  byte ^= static_cast<uint8_t>(1U << choice % 8);
+  bytes.write(offset, {&byte, 1});
+}
+
 std::string damage_any_file(DiskImage& image, uint64_t choice) {
   std::string path = pick_file(image, choice);
-  if (path.empty()) return path;
-  SparseBytes& bytes = *image[path];
-  const uint64_t offset = pick_offset(bytes, 0, bytes.size(), choice);
-  const uint64_t how = fold(choice, 4) % 4;
-  if (how == 0) {
+  if (path.empty() || fold(choice, 5) % 4 == 0)
     image.erase(path);
-  } else if (how == 1) {
-    bytes.resize(offset);
-  } else {
-    uint8_t byte = 0;
-    bytes.read(offset, {&byte, 1});
-    byte ^= static_cast<uint8_t>(1U << choice % 8);
-    bytes.write(offset, {&byte, 1});
-  }
+  else
+    damage_bytes(*image[path], choice);
   return path;
 }
 

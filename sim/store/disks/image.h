@@ -25,7 +25,9 @@ std::string pick_file(const DiskImage& image, uint64_t choice);
 // An offset in [begin, end), if possible in a sector that is not all zeros. Offsets near the first and the last such
 // sector's outer edge are likelier, because formats have their headers and footers there.
 uint64_t pick_offset(const SparseBytes& bytes, uint64_t begin, uint64_t end, uint64_t choice);
-// Flips a bit of a file, or cuts or removes one. Returns its path; "": there is no file.
+// Flips a bit, or cuts off the end. `bytes` is not empty.
+void damage_bytes(SparseBytes& bytes, uint64_t choice);
+// Does that to a file, or removes one. Returns its path; "": there is no file.
 std::string damage_any_file(DiskImage& image, uint64_t choice);
 
 }  // namespace mneme::sim

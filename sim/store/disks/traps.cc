@@ -11,7 +11,8 @@ GuardedDisk::Guard DiskTraps::guard_of_new_process(uint32_t machine) {
       const std::optional<Result<void>> result = (*trap)(machine, call);
       if (!result) continue;
       laid_.erase(trap);
-      sprung_.emplace(machine, *result ? Error{ErrorCode::kCorrupt, call.path} : result->error());
+      if (!*result || call.reads_file())
+        sprung_.emplace(machine, *result ? Error{ErrorCode::kCorrupt, call.path} : result->error());
       return *result;
     }
     return {};

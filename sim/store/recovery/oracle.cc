@@ -58,6 +58,11 @@ Result<void> judge_contents(const OldCluster& old, const ShardReport& shard, con
 
 }  // namespace
 
+ShardContents ShardContents::of(const kv::StateMachine& machine) {
+  const kv::Totals totals = machine.table().totals();
+  return {machine.applied(), machine.shard().slots, totals.keys, totals.digest, machine.sessions().size()};
+}
+
 Result<void> judge_recovery(const OldCluster& old, const node::recover::Report& report,
                             const std::map<GroupId, ShardContents>& started) {
   uint16_t next_slot = 0;

@@ -11,6 +11,7 @@
 #include <set>
 #include <vector>
 
+#include "core/kv/state_machine.h"
 #include "core/node/recover/report.h"
 #include "core/raft/invariants.h"
 #include "sim/store/backups/oracle.h"
@@ -24,6 +25,8 @@ struct ShardContents {
   uint64_t keys = 0;
   uint64_t digest = 0;  // of the keys
   uint64_t sessions = 0;
+
+  static ShardContents of(const kv::StateMachine& machine);
 };
 
 struct OldCluster {

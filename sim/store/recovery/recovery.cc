@@ -4,11 +4,10 @@
 
 #include <list>
 
-#include "core/backup/remote.h"
 #include "core/cluster/identity.h"
 #include "core/node/recover/recover.h"
 #include "core/replica/replica.h"
-#include "sim/store/cluster/stored_state.h"
+#include "sim/store/recovery/recovered_cluster.h"
 
 namespace mneme::sim {
 
@@ -17,30 +16,19 @@ namespace {
 namespace recover = node::recover;
 
 constexpr uint64_t kRecoveryCallKinds = 110;  // about as many as one recovery makes
+constexpr char kOldDirectory[] = "old";       // a copy of a survivor that is not recovered
 constexpr uint64_t kMostInterruptions = 4;
-constexpr size_t kRecoveredSegmentBytes = 64 * limits::kKiB;
-
-ShardContents contents_of(const kv::StateMachine& machine) {
-  const kv::Totals totals = machine.table().totals();
-  return {machine.applied(), machine.shard().slots, totals.keys, totals.digest, machine.sessions().size()};
-}
 
 // Not founded if the file is missing or damaged.
-node::Identity identity_in(const DiskImage& image) {
-  if (!image.contains("identity")) return {};
-  Bytes bytes(image.at("identity")->size());
-  image.at("identity")->read(0, bytes);
+node::Identity identity_in(const DiskImage& image, const std::string& file = "identity") {
+  if (!image.contains(file)) return {};
+  Bytes bytes(image.at(file)->size());
+  image.at(file)->read(0, bytes);
   return node::decode_identity(bytes).value_or(node::Identity());
 }
 
-std::string key_in(shard::SlotRange slots) {
-  for (uint64_t nth = 0;; ++nth)
-    if (std::string key = fmt::format("recovered{}", nth); slot_of(key) >= slots.begin && slot_of(key) < slots.end)
-      return key;
-}
-
 // One recovery. The survivors' disks are directories of one machine, and then the disks of new machines.
-class RecoveryDrill final : replica::Observer {
+class RecoveryDrill {
  public:
   RecoveryDrill(World& world, fiber::Scope& scope, ToolMachine& tool, const Tuning& tuning, const SurvivingDisks& disks)
       : world_(world), scope_(scope), tool_(tool), tuning_(tuning), disks_(disks) {}
@@ -59,10 +47,8 @@ class RecoveryDrill final : replica::Observer {
   Result<void> recover_repeatedly();
   bool is_finished();
   Result<void> check_interrupted();
-  void start_nodes();
-  Result<void> use_shards(Env& env) const;
+  Result<void> damage_journal(const std::string& path);
   Result<void> check_nodes();
-  void opened(const std::weak_ptr<const replica::Replica>& replica) override;
 
   World& world_;
   fiber::Scope& scope_;
@@ -72,10 +58,6 @@ class RecoveryDrill final : replica::Observer {
   std::vector<std::string> directories_;
   recover::Options options_{.segment_bytes = kRecoveredSegmentBytes};
   recover::Report report_;
-  node::Config config_;
-  std::map<NodeId, Machine*> machines_;
-  std::map<GroupId, ShardContents> started_;
-  Result<void> nodes_;  // an error: a new node has ended, or has loaded wrong files
 };
 
 Result<recover::Report> RecoveryDrill::command(const std::vector<std::string>& directories,
@@ -133,10 +115,26 @@ bool RecoveryDrill::is_finished() {
   });
 }
 
+// Afterwards the directories are as before, and durable.
+Result<void> RecoveryDrill::damage_journal(const std::string& path) {
+  const DiskImage intact = image_of(tool_.disk().tree());
+  DiskImage damaged = intact;
+  damage_bytes(*damaged[path], tool_.draw(0, UINT32_MAX));
+  install(tool_.disk(), damaged);
+  const auto report = command(directories_, options_);
+  install(tool_.disk(), intact);
+  if (!report && report.error().code == ErrorCode::kCorrupt) return {};
+  return fail(ErrorCode::kCorrupt, fmt::format("a recovery does not report that {} is damaged", path));
+}
+
 // A directory with a journal is good for nothing but a repetition.
 Result<void> RecoveryDrill::check_interrupted() {
   for (const std::string& name : directories_) {
     if (!tool_.disk().contains(name + "/recovery")) continue;
+    if (tool_.draw(0, 3) == 0) TRY(damage_journal(name + "/recovery"));
+    const recover::Options dry{.dry_run = true, .accepted_losses = options_.accepted_losses};
+    if (tool_.draw(0, 3) == 0 && TRY(command(directories_, dry)).shards != report_.shards)
+      return fail(ErrorCode::kCorrupt, "an interrupted recovery changes what a dry run reports");
     if (directories_.size() > 1) TRY(refuses("a part of the interrupted directories", {name}, options_));
     const Result<void> ended = tool_.run([&](Env& own) {
       GuardedDisk disk(own, nullptr, name);
@@ -165,68 +163,19 @@ Result<void> RecoveryDrill::recover_repeatedly() {
   return {};
 }
 
-void RecoveryDrill::start_nodes() {
-  constexpr uint16_t kPort = 7000;
-  config_.secrets = {"the secret of the recovered cluster"};
-  config_.segment_bytes = kRecoveredSegmentBytes;
-  config_.balance = false;
-  config_.observer = this;
-  for (const NodeId node : report_.nodes) {
-    Machine& machine = world_.add_machine(fmt::format("s{}", world_.machine_count()), {});
-    install(machine.disk(), files_of(node));
-    machines_[node] = &machine;
-    config_.cluster.push_back({node, {machine.name(), kPort}});
-  }
-  for (const node::Member& member : config_.cluster) {
-    config_.id = member.id;
-    config_.listen = config_.advertise = member.address;
-    machines_[member.id]->boot(
-        scope_,
-        [this, config = config_](Env& own) {
-          Env env = with_tuning(own, tuning_);
-          return node::run_node(env, config);
-        },
-        [this](Result<void> ended) { nodes_ = std::move(ended); });
-  }
-}
-
-void RecoveryDrill::opened(const std::weak_ptr<const replica::Replica>& opened) {
-  const auto replica = opened.lock();
-  if (started_.try_emplace(replica->group(), contents_of(replica->machine())).second && nodes_)
-    nodes_ = StoredState(*machines_.at(replica->id().node()), replica->machine()).verify();
-}
-
-Result<void> RecoveryDrill::use_shards(Env& env) const {
-  const backup::Access access{.node = config_.listen};
-  backup::RemoteCluster cluster(env, access);
-  TRY(cluster.retry([&] { return cluster.open(); }));
-  if (cluster.map().cluster() == report_.old_cluster) return fail(ErrorCode::kCorrupt, "the cluster has its old id");
-  for (const recover::ShardReport& shard : report_.shards) {
-    const std::string key = key_in(shard.slots);
-    if (shard.verdict != recover::Verdict::kUnavailable) {
-      TRY(cluster.call({"SET", key, "new"}));
-      if (TRY(cluster.call({"GET", key})).text != "new") return fail(ErrorCode::kCorrupt, "a new write is lost");
-    } else if (TRY(backup::NodeConnection::open(env, access, access.node)).call({"GET", key})) {
-      return fail(ErrorCode::kCorrupt, fmt::format("the unavailable shard {} answers", shard.group.value));
-    }
-  }
-  return {};
-}
-
 Result<void> RecoveryDrill::check_nodes() {
-  start_nodes();
-  Result<void> used = tool_.run([this](Env& env) { return use_shards(env); });
-  for (const auto& [node, machine] : machines_) machine->crash(CrashKind::kKill);
-  world_.sleep_for(kMillisecond);  // until their fibers have ended
-  TRY(std::move(nodes_));
-  TRY(std::move(used));
-  world_.trace().note(named_probe<"recovery_judged">);
-  return judge_recovery(disks_.old, report_, started_);
+  RecoveredCluster cluster(world_, scope_, tool_, tuning_, report_);
+  for (const NodeId node : report_.nodes) cluster.add_node(node, files_of(node));
+  TRY(refuses("a directory of the old cluster", {directories_.front(), kOldDirectory}, options_));
+  TRY(cluster.use());
+  TRY(judge_recovery(disks_.old, report_, cluster.started()));
+  return cluster.damage(report_.nodes[tool_.draw(0, report_.nodes.size() - 1)], disks_.images.begin()->second);
 }
 
 Result<void> RecoveryDrill::run() {
   DiskImage all;
   for (const auto& [node, image] : disks_.images) mount(all, directories_.emplace_back(directory_of(node)), image);
+  mount(all, kOldDirectory, disks_.images.rbegin()->second);
   install(tool_.disk(), all);
   if (Result<void> shown = preview(); !shown)
     return disks_.is_damaged && shown.error().code == ErrorCode::kCorrupt ? Result<void>() : shown;
@@ -252,7 +201,7 @@ OldCluster KvRecoveries::describe(uint64_t undamaged_survivors) const {
       const bool is_settled = !view.suspect && view.persisted == view.last && view.last_term == view.term &&
                               machine.shard().begun() && view.last > LogIndex(1) && view.applied == machine.applied();
       old.replicas.push_back(
-          {replica->group(), view, contents_of(machine), is_settled && (undamaged_survivors >> n & 1) != 0});
+          {replica->group(), view, ShardContents::of(machine), is_settled && (undamaged_survivors >> n & 1) != 0});
     }
   }
   for (const OldCluster::Replica& replica : old.replicas)
@@ -276,7 +225,7 @@ void KvRecoveries::copy(uint64_t machines, uint64_t choice) {
     if ((machines >> n & 1) == 0 || damage_.is_wiped(n)) continue;
     DiskImage image = image_of(world_.machine(n).disk().tree().copy_of_durable());
     const node::Identity identity = identity_in(image);
-    if (!identity.founded() || !image.contains("map") || !image.contains("identity-copy")) continue;
+    if (!identity.founded() || !image.contains("map") || !identity_in(image, "identity-copy").founded()) continue;
     const bool gets_damage = fold(choice, n) % 4 == 0;
     if (gets_damage)
       world_.trace().record(n, "fault", "the copy of this file is damaged: " + damage_any_file(image, choice + n));
@@ -290,10 +239,18 @@ void KvRecoveries::copy(uint64_t machines, uint64_t choice) {
   if (!disks.images.empty()) copies_.push_back(std::move(disks));
 }
 
+// An operator may copy the file from a lost node. The survivors have then missed the splits and moves since copy().
+void KvRecoveries::add_newer_map(DiskImage& image) const {
+  for (uint32_t n = 1; n <= nodes_.size(); ++n)
+    if (const auto map = world_.machine(n).disk().tree().find("map"); map && !damage_.is_damaged(n))
+      image["map"] = map->content.cached();
+}
+
 Result<void> KvRecoveries::recover(fiber::Scope& scope) {
   if (copies_.empty()) return {};
   ToolMachine& tool = tool_.emplace(world_, scope, "recovery", cluster_.tuning());
-  for (const SurvivingDisks& disks : copies_) {
+  for (SurvivingDisks& disks : copies_) {
+    if (tool.draw(0, 1) == 0) add_newer_map(disks.images.begin()->second);
     world_.trace().record(0, "world", fmt::format("recovering a cluster from {} copied disks", disks.images.size()));
     TRY(RecoveryDrill(world_, scope, tool, cluster_.tuning(), disks).run());
   }

@@ -3,7 +3,7 @@
 //   copy()      during the faults: keeps what is durable on the survivors, sometimes with one more damaged file. The
 //               old cluster does not notice
 //   recover()   after the audit: does what docs/RECOVERY.md tells an operator, with mistakes and interruptions. Starts
-//               the new nodes, which must serve. oracle.h judges their data
+//               the new nodes, which must serve (recovered_cluster.h). oracle.h judges their data
 #pragma once
 
 #include <map>
@@ -38,6 +38,7 @@ class KvRecoveries {
 
  private:
   OldCluster describe(uint64_t undamaged_survivors) const;
+  void add_newer_map(DiskImage& image) const;
 
   World& world_;
   const KvOracle& oracle_;
