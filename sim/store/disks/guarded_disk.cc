@@ -12,7 +12,7 @@ uint64_t hash_without_numbers(std::string_view path) {
   uint64_t hash = 0;
   for (const char letter : path)
     if (letter > 'f') hash = hash * 31 + static_cast<uint8_t>(letter);
-  return hash;
+  return mix(hash);
 }
 
 std::string DiskCall::text() const {
@@ -69,7 +69,7 @@ Result<void> GuardedDisk::admit(DiskCall call) {
   if (!guard_) return {};
   const uint64_t fiber = hash_without_numbers(base_.scheduler.current().name());
   const uint64_t own = fold(hash_without_numbers(call.path), static_cast<uint64_t>(call.verb));
-  call.kind = fold(fold(fiber, own), std::exchange(previous_[fiber], own));
+  call.kind = mix(fold(fold(fiber, own), std::exchange(previous_[fiber], own)));
   return guard_(call);
 }
 

@@ -36,7 +36,7 @@ void install(DiskState& disk, const DiskImage& image) {
 std::string pick_file(const DiskImage& image, uint64_t choice) {
   std::string chosen;
   auto rank = [&](const std::string& path) {
-    return std::pair(fold(choice, hash_without_numbers(path)), xxh3(path, choice));
+    return std::pair(mix(fold(choice, hash_without_numbers(path))), xxh3(path, choice));
   };
   for (const auto& [path, bytes] : image)
     if (bytes && !bytes->empty() && (chosen.empty() || rank(path) > rank(chosen))) chosen = path;
@@ -51,14 +51,14 @@ uint64_t pick_offset(const SparseBytes& bytes, uint64_t begin, uint64_t end, uin
     end = std::min(end, (written.back() + 1) * kSector);
   }
   constexpr uint64_t kMagnitudes = 16;
-  const uint64_t reach = std::min(end - begin, uint64_t{8} << fold(choice, 1) % kMagnitudes);
-  const uint64_t distance = fold(choice, 2) % reach;
-  return fold(choice, 3) % 2 == 0 ? begin + distance : end - 1 - distance;
+  const uint64_t reach = std::min(end - begin, uint64_t{8} << mix(fold(choice, 1)) % kMagnitudes);
+  const uint64_t distance = mix(fold(choice, 2)) % reach;
+  return mix(fold(choice, 3)) % 2 == 0 ? begin + distance : end - 1 - distance;
 }
 
 void damage_bytes(SparseBytes& bytes, uint64_t choice) {
   const uint64_t offset = pick_offset(bytes, 0, bytes.size(), choice);
-  if (fold(choice, 4) % 3 == 0) return bytes.resize(offset);
+  if (mix(fold(choice, 4)) % 3 == 0) return bytes.resize(offset);
   uint8_t byte = 0;
   bytes.read(offset, {&byte, 1});
   byte ^= static_cast<uint8_t>(1U << choice % 8);
@@ -67,7 +67,7 @@ void damage_bytes(SparseBytes& bytes, uint64_t choice) {
 
 std::string damage_any_file(DiskImage& image, uint64_t choice) {
   std::string path = pick_file(image, choice);
-  if (path.empty() || fold(choice, 5) % 4 == 0)
+  if (path.empty() || mix(fold(choice, 5)) % 4 == 0)
     image.erase(path);
   else
     damage_bytes(*image[path], choice);

@@ -226,7 +226,7 @@ void KvRecoveries::copy(uint64_t machines, uint64_t choice) {
     DiskImage image = image_of(world_.machine(n).disk().tree().copy_of_durable());
     const node::Identity identity = identity_in(image);
     if (!identity.founded() || !image.contains("map") || !identity_in(image, "identity-copy").founded()) continue;
-    const bool gets_damage = fold(choice, n) % 4 == 0;
+    const bool gets_damage = mix(fold(choice, n)) % 4 == 0;
     if (gets_damage)
       world_.trace().record(n, "fault", "the copy of this file is damaged: " + damage_any_file(image, choice + n));
     if (gets_damage || damage_.is_damaged(n) || !damage_.damaged_files(n).empty())
