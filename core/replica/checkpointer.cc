@@ -207,6 +207,8 @@ Result<void> Checkpointer::take(std::shared_ptr<void> owner) {
   frozen_bytes_ = 0;
   if (retired_) return taken;
   if (taken && is_manifest_old()) requests_.checkpoint();
+  // Deletions since the flush began were compared with the size of the previous checkpoint.
+  if (taken && !asked_ && !is_covered(applier_.machine().applied()) && is_due()) ask();
   requests_.turn();  // is_behind() may have changed
   return taken;
 }
