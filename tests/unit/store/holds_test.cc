@@ -68,18 +68,25 @@ TEST_CASE("each conflict reaches the node before its fiber is released", "[holds
                                          {"shutdown", "wal/anchor"},
                                          {"transfer", "leader of group"},
                                          {"split", "was split off"},
+                                         {"orphan", "MNEME.MOVE"},
                                          {"removal", "removed the replica"},
                                          {"return", "removed the replica"}}) {
     INFO(conflict);
     Recipe recipe = kv_recipe(1);
     const OptionTable& table = recipe.options.table();
     for (size_t i = 0; i < table.size(); ++i) recipe.options.fix(table[i].name, table[i].benign());
-    for (auto [name, value] : {std::pair("nodes", 4), {"checkpoint", 4}, {"duration", 8000}})
+    for (auto [name, value] : {std::pair("nodes", 4),
+                               {"checkpoint", 4},
+                               {"merge_runs", 2},
+                               {"keys", 400},
+                               {"block_bytes", 64},
+                               {"file_bytes", 512},
+                               {"duration", 8000}})
       recipe.options.fix(name, value);
     WrittenPlan& plan = recipe.edits.written.emplace();
     plan.faults.insert(fmt::format("2s holds conflict={} for=4s delay=0.1s", conflict));
     for (int nth = 0; nth < 400; ++nth)
-      plan.operations.insert(fmt::format("{}.{:02}s c1.{} SET k0", 1 + nth / 100, nth % 100, nth));
+      plan.operations.insert(fmt::format("{}.{:02}s c1.{} SET k{}", 1 + nth / 100, nth % 100, nth, nth));
     DuringHold heard;
     CHECK(run_kv(recipe, {.recorder = &heard}).value().summary == "");
     CHECK(heard.is_over);

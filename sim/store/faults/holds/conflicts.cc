@@ -41,14 +41,18 @@ class ForcedCheckpoints {
 std::span<const Conflict::Kind> Conflict::kinds() {
   using C = Conflict;
   static constexpr Kind kKinds[] = {
-      {"snapshot", "the node has installed a snapshot", false, "", 5, 3500, &C::can_install, &C::install_snapshot},
-      {"checkpoint", "the node has taken checkpoints", false, "", 4, 1200, &C::can_checkpoint, &C::take_checkpoints},
+      {"snapshot", "the node has installed a snapshot", false, "", 5, 3500, &C::can_lose_node, &C::install_snapshot,
+       "accept connection link log replicas"},
+      {"checkpoint", "the node has taken checkpoints", false, "", 4, 1200, &C::has_replica, &C::take_checkpoints,
+       "checkpoints log replicas"},
       {"election", "an isolated leader is replaced", false, "", 1, 3000, &C::can_lose_node, &C::elect},
       {"shutdown", "the node shuts down", false, "stops", 1, 2000, &C::can_shut_down, &C::shut_down},
       {"transfer", "the leadership is transferred", true, "transfers", 1, 1500, &C::can_transfer, &C::transfer},
       {"split", "the shard is split", true, "splits", 2, 1500, &C::can_split, &C::split},
       {"removal", "the replica is moved away", true, "moves", 4, 3000, &C::can_move, &C::move_away},
       {"return", "the replica is moved away and back", true, "moves", 2, 4000, &C::can_move, &C::move_away_and_back},
+      {"orphan", "the shard is split and the replica moved away", true, "splits", 1, 4000, &C::can_split_and_move,
+       &C::split_and_move},
   };
   return kKinds;
 }
@@ -66,8 +70,10 @@ Conflict::Conflict(const Kind& kind, KvFaults& run, const KvOracle& oracle, cons
 
 bool Conflict::run_for(WorldTime longest) {
   deadline_ = world().now() + longest;
-  // Another fault may have struck since the fiber was held.
-  return wait_until([this] { return is_possible(); }) && (this->*kind_.run)();
+  if (!wait_until([this] { return is_ready(); })) return false;
+  std::optional<ForcedCheckpoints> forced;  // gives the node's other fibers work, at which they may be held too
+  if (choice_ % 2 == 1) forced.emplace(run_.machine(machine_));
+  return (this->*kind_.run)();
 }
 
 // --- Preconditions
@@ -81,27 +87,19 @@ bool Conflict::is_led(GroupId group) const {
   });
 }
 
-// Whether the group has a leader, and a majority of running replicas without this one.
+bool Conflict::is_ready() const {
+  if (!is_possible() || !is_led(group_)) return false;
+  if (kind_.by_operator) return is_led(shard::kMetaGroup) && !shard()->pending();
+  return view(machine_) && view(machine_)->leader;
+}
+
 bool Conflict::can_lose_node() const {
-  return view(machine_) && view(machine_)->leader && is_led(group_) &&
-         oracle_.shape().has_majority(
-             group_, [this](ReplicaId id) { return id.node() != node() && oracle_.last_seen(id.node(), group_); });
+  return has_replica() && oracle_.shape().has_majority(group_, [this](ReplicaId id) {
+    return id.node() != node() && oracle_.last_seen(id.node(), group_);
+  });
 }
 
-bool Conflict::can_install() const {
-  const replica::Replica* here = replica();
-  return here && !here->receiving_snapshot && can_lose_node();
-}
-
-bool Conflict::can_checkpoint() const {
-  const replica::Replica* here = replica();
-  return here && is_led(group_) && std::string_view(fiber_.name()) != "checkpoints";
-}
-
-bool Conflict::can_operate() const {
-  return shard() && !shard()->pending() && member_on(shard()->configuration(), node()) && is_led(group_) &&
-         is_led(shard::kMetaGroup);
-}
+bool Conflict::can_operate() const { return shard() && member_on(shard()->configuration(), node()); }
 
 bool Conflict::can_split() const {
   return can_operate() && shard()->slots.size() > 1 && oracle_.shape().map().shards().size() <= kMostShardsToSplit;
@@ -161,7 +159,10 @@ bool Conflict::split() {
 
 bool Conflict::move_away() {
   move(node(), other_node(false));
-  return wait_until([this] { return !member_on(shard()->configuration(), node()) && !replica(); });
+  return wait_until([this] {
+    const replica::Replica* here = replica();  // stays while its log is pinned
+    return !member_on(shard()->configuration(), node()) && (!here || here->checkpointer().is_pinned());
+  });
 }
 
 // Ends when the new replica is a member. The node cannot create it while the fiber uses the old one.
@@ -170,6 +171,10 @@ bool Conflict::move_away_and_back() {
   if (!move_away() || !wait_until([this] { return !shard()->pending() && leader() != 0; })) return false;
   move(other, node());
   return wait_until([this] { return static_cast<bool>(oracle_.shape().configurations(group_).front().on(node())); });
+}
+
+bool Conflict::split_and_move() {
+  return split() && wait_until([this] { return can_move() && !shard()->pending(); }) && move_away();
 }
 
 // --- Means

@@ -9,6 +9,7 @@
 //   split       the shard is split
 //   removal     the replica is moved to another node
 //   return      the same, and then a new replica is moved back
+//   orphan      the shard is split, and the parent's replica is moved away at once
 //
 // They use only legal means: commands, faults of the network, and BUGGIFY sites.
 #pragma once
@@ -32,6 +33,7 @@ class Conflict {
     uint64_t longest_ms;     // after which it is given up
     bool (Conflict::*is_possible)() const;
     bool (Conflict::*run)();
+    std::string_view uses = {};  // names of fibers
   };
   static std::span<const Kind> kinds();
 
@@ -41,6 +43,10 @@ class Conflict {
 
   GroupId group() const { return group_; }
   bool is_possible() const { return (this->*kind_.is_possible)(); }
+  // Whether it could begin now: the groups have leaders, and no other operation is in its way.
+  bool is_ready() const;
+  // Whether it cannot end while this fiber of the node is held.
+  bool uses(const fiber::Fiber& fiber) const { return kind_.uses.contains(fiber.name()); }
   // Suspends a fiber of the world until the operation has ended. False: the time is up, or the process has crashed. The
   // fiber must be held meanwhile.
   bool run_for(WorldTime longest);
@@ -50,13 +56,13 @@ class Conflict {
 
   bool is_led(GroupId group) const;
   bool can_lose_node() const;
-  bool can_install() const;
-  bool can_checkpoint() const;
+  bool has_replica() const { return view(machine_) && replica(); }
   bool can_shut_down() const { return !fiber_.context().cancelled(); }
   bool can_operate() const;
   bool can_transfer() const { return can_operate() && other_node(true); }
   bool can_split() const;
   bool can_move() const { return can_operate() && other_node(false); }
+  bool can_split_and_move() const { return can_split() && can_move(); }
 
   bool install_snapshot();
   bool take_checkpoints();
@@ -66,6 +72,7 @@ class Conflict {
   bool split();
   bool move_away();
   bool move_away_and_back();
+  bool split_and_move();
 
   bool wait_until(const Condition& done);
   bool isolate_until(uint32_t machine, const Condition& done);

@@ -16,9 +16,26 @@ namespace {
 // A hold waits for one in so many places.
 constexpr uint64_t kPlacesAtFiles = 32;
 constexpr uint64_t kPlacesElsewhere = 96;
-constexpr size_t kMostHeldFibers = 2;  // of different groups; with more, conflicts would hardly ever end
+constexpr uint64_t kPlacesToJoin = 8;
+constexpr size_t kMostConflicts = 2;  // of different groups; with more, conflicts would hardly ever end
 constexpr WorldTime kHoldRetryPause = 20 * kMillisecond;
 constexpr WorldTime kSparedAfterHold = 500 * kMillisecond;  // so that the fiber gets to the end of its work
+
+// The node as a whole stops without these, so they join a conflict only while they work on a file of a group.
+constexpr std::string_view kVitalFibers[] = {"accept",  "connection", "groups",  "link",       "log",
+                                             "map",     "pings",      "process", "reconciler", "replicas",
+                                             "reports", "segments",   "watch"};
+
+// A young fiber may never come by again, like one that sends a snapshot. It also has fewer places than others.
+bool is_young(const fiber::Fiber& fiber) {
+  constexpr uint64_t kYoungTurns = 12;
+  return fiber.turns() <= kYoungTurns;
+}
+
+// Whether `choice` selects the place, as one in `places`; for a young fiber at a file, as one in a third as many.
+bool is_selected(const Wait& wait, uint64_t choice, uint64_t places) {
+  return wait.place * choice < UINT64_MAX / places * (is_young(wait.fiber) && !wait.path.empty() ? 3 : 1);
+}
 
 // 2 for "group-2/checkpoint-7" and "sorted/group-2-15"; 0: the file belongs to no group.
 GroupId group_in_path(std::string_view path) {
@@ -69,8 +86,8 @@ class HoldAmbush final : public KvFault<Ambush> {
   }
 
   const Conflict::Kind& conflict() const { return Conflict::kinds()[conflict_]; }
-  bool waits_for(uint64_t place) const {
-    return place * choice < (at_file ? UINT64_MAX / kPlacesAtFiles : UINT64_MAX / kPlacesElsewhere);
+  bool waits_for(const Wait& wait) const {
+    return at_file ? is_selected(wait, choice, kPlacesAtFiles) : is_selected(wait, choice, kPlacesElsewhere);
   }
 
   uint64_t choice = 0;  // selects the places; 0: all
@@ -82,10 +99,10 @@ class HoldAmbush final : public KvFault<Ambush> {
 
 std::span<const FaultKind> kv_hold_kinds() {
   static constexpr FaultKind kKinds[] = {
-      fault_kind<HoldAmbush>(90, {"faults", "holds", "", 0, 1000, 0, 30,
+      fault_kind<HoldAmbush>(90, {"faults", "holds", "", 0, 1000, 0, 50,
                                   "fibers held during a snapshot, checkpoint, election or shutdown"}),
       fault_kind<HoldAmbush>(
-          91, {"operations", "operation_holds", "", 0, 1000, 0, 30, "fibers held during a move, split or transfer"}),
+          91, {"operations", "operation_holds", "", 0, 1000, 0, 70, "fibers held during a move, split or transfer"}),
   };
   return kKinds;
 }
@@ -109,8 +126,7 @@ void KvHolds::run() {
   (void)fiber::with_scope(world.scheduler(), [&](fiber::Scope& scope) {
     scope.on_release([&] {
       waits_->stop();
-      released_at_ = over_at();
-      for (const Held& held : held_) world.release_fiber(held.fiber);
+      for (const Held& held : held_) release(held);
       held_.clear();
     });
     for (;; changed_.wait())
@@ -121,12 +137,14 @@ void KvHolds::run() {
 
 void KvHolds::consider(const Wait& wait) {
   const WorldTime now = faults_.world().now();
-  if (held_.size() == kMostHeldFibers || (wait.fiber.id() == released_ && now < released_at_ + kSparedAfterHold))
-    return;
+  if (now < released_at_ + kSparedAfterHold && std::ranges::count(released_, wait.fiber.id()) > 0) return;
   const GroupId group = group_in_path(wait.path);
+  for (Held& held : held_)
+    if (try_to_join(wait, group, held)) return;
+  if (held_.size() == kMostConflicts) return;
   std::vector<Laid>& some = group ? at_files_ : elsewhere_;
   for (auto laid = some.begin(); laid != some.end(); ++laid) {
-    if (!laid->ambush->waits_for(wait.place) || now < laid->retry_at) continue;
+    if (!laid->ambush->waits_for(wait) || now < laid->retry_at) continue;
     laid->retry_at = now + kHoldRetryPause;
     if (!try_to_hold(wait, group, laid->ambush)) continue;
     some.erase(laid);
@@ -135,6 +153,19 @@ void KvHolds::consider(const Wait& wait) {
 }
 
 // `group`: 0 if the fiber's group is not known.
+bool KvHolds::try_to_join(const Wait& wait, GroupId group, Held& held) {
+  if (wait.fiber.actor() != held.machine || !is_selected(wait, mix(held.ambush->choice + 1), kPlacesToJoin))
+    return false;
+  if (held.conflict.uses(wait.fiber) || (!group && std::ranges::count(kVitalFibers, wait.fiber.name()) > 0))
+    return false;
+  const Machine& machine = faults_.machine(held.machine);
+  if (machine.boots() != held.boots || machine.unwinding()) return false;
+  held.fibers.push_back(wait.fiber.id());
+  faults_.world().hold_fiber(wait.fiber.id());
+  faults_.world().trace().record(held.machine, "fault", "also holds its fiber " + wait.text(), env::Level::kInfo);
+  return true;
+}
+
 bool KvHolds::try_to_hold(const Wait& wait, GroupId group, const std::shared_ptr<const HoldAmbush>& ambush) {
   World& world = faults_.world();
   const uint32_t machine = wait.fiber.actor();
@@ -146,8 +177,13 @@ bool KvHolds::try_to_hold(const Wait& wait, GroupId group, const std::shared_ptr
   }
   if (std::ranges::any_of(held_, [&](const Held& held) { return held.conflict.group() == group; })) return false;
   const Conflict conflict(ambush->conflict(), faults_, oracle_, wait.fiber, group, ambush->choice);
-  if (!conflict.is_possible()) return false;
-  held_.push_back({wait.fiber.id(), ambush, conflict,
+  const bool may_wait = ambush->at_file && is_young(wait.fiber);
+  if (conflict.uses(wait.fiber) || !(may_wait ? conflict.is_possible() : conflict.is_ready())) return false;
+  held_.push_back({machine,
+                   world.machine(machine).boots(),
+                   {wait.fiber.id()},
+                   ambush,
+                   conflict,
                    fmt::format("hold n{}'s fiber {} until {} (group {})", machine, wait.text(),
                                ambush->conflict().until, group.value)});
   world.hold_fiber(wait.fiber.id());
@@ -165,10 +201,14 @@ void KvHolds::run_conflict(std::list<Held>::iterator held) {
   else
     world.trace().record(0, "world", "given up: " + held->text);
   world.trace().record_event({env::TraceEvent::kFaultOver}, 0, "world", "over: " + held->text);
-  world.release_fiber(held->fiber);
-  released_ = held->fiber;
-  released_at_ = world.now();
+  release(*held);
   held_.erase(held);
+}
+
+void KvHolds::release(const Held& held) {
+  for (const uint64_t fiber : held.fibers) faults_.world().release_fiber(fiber);
+  released_ = held.fibers;
+  released_at_ = faults_.world().now();
 }
 
 }  // namespace mneme::sim

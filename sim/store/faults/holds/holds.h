@@ -7,6 +7,9 @@
 // A hold is an ambush that waits for a random share of all places (sim/faults/waits.h), about one of them. So a rare
 // place is held as often as a frequent one, if it occurs at all. Most holds wait for a fiber that works on a file of a
 // group, and conflict with that group. The others wait for any other fiber, and choose one of its node's groups.
+//
+// A conflict costs far more than a hold, so other fibers of the node join it, each at a random place, unless the
+// conflict needs them.
 #pragma once
 
 #include <list>
@@ -38,7 +41,9 @@ class KvHolds {
     WorldTime retry_at = 0;  // after its conflict was not possible
   };
   struct Held {
-    uint64_t fiber;  // its id
+    uint32_t machine;
+    uint64_t boots;                // names the process
+    std::vector<uint64_t> fibers;  // their ids; the first has sprung the ambush
     std::shared_ptr<const HoldAmbush> ambush;
     Conflict conflict;
     std::string text;
@@ -46,6 +51,8 @@ class KvHolds {
   };
 
   void consider(const Wait& wait);
+  bool try_to_join(const Wait& wait, GroupId group, Held& held);
+  void release(const Held& held);
   bool try_to_hold(const Wait& wait, GroupId group, const std::shared_ptr<const HoldAmbush>& ambush);
   void run_conflict(std::list<Held>::iterator held);
 
@@ -55,7 +62,7 @@ class KvHolds {
   std::vector<Laid> at_files_;
   std::vector<Laid> elsewhere_;
   std::list<Held> held_;
-  uint64_t released_ = 0;  // the id of the last fiber that was released
+  std::vector<uint64_t> released_;  // the fibers of the last hold
   WorldTime released_at_ = 0;
   fiber::Condition changed_;  // a fiber is held
 };
