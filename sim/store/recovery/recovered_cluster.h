@@ -29,7 +29,7 @@ class RecoveredCluster final : replica::Observer {
   // again. Then the keys must be there, or the node must refuse. If it recommends --accept-loss, that flag must help.
   Result<void> damage(NodeId node, const DiskImage& foreign);
   // The shards as the nodes have first loaded them.
-  const std::map<GroupId, ShardContents>& started() const { return started_; }
+  const std::map<GroupId, ShardContents>& first_loaded() const { return started_; }
 
  private:
   void boot_nodes();

@@ -168,7 +168,7 @@ Result<void> RecoveryDrill::check_nodes() {
   for (const NodeId node : report_.nodes) cluster.add_node(node, files_of(node));
   TRY(refuses("a directory of the old cluster", {directories_.front(), kOldDirectory}, options_));
   TRY(cluster.use());
-  TRY(judge_recovery(disks_.old, report_, cluster.started()));
+  TRY(judge_recovery(disks_.old, report_, cluster.first_loaded()));
   return cluster.damage(report_.nodes[tool_.draw(0, report_.nodes.size() - 1)], disks_.images.begin()->second);
 }
 
