@@ -84,7 +84,7 @@ class FaultDraws {
   }
   // The draws of another fault, for faults that have something in common.
   FaultDraws of(uint64_t item) const { return {fate_, options, targets, item}; }
-  // When a fault strikes that is related to no other. Uses 0 and 10.
+  // When the fault strikes. Uses 0 and 10.
   WorldTime time() const;
   bool chance(uint32_t ppm, uint64_t what) const { return fate_.chance(ppm, Choice::kPlan, item_, what); }
   uint32_t server(uint64_t what) const { return static_cast<uint32_t>(between(1, targets.servers, what)); }

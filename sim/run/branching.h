@@ -2,7 +2,7 @@
 //
 // A moment is rare if the run reaches a rare probe for the first time. A system says which of its listed probes are
 // rare (register_rare_probes()). Named probes (core/base/chance.h) all count as rare, and share the branches of a run
-// equally. So a run's branches depend on nothing but the run. With `sim --guided`, earlier runs decide what is rare
+// equally. So a run's branches depend on nothing but the run. With RunHooks::novelty, earlier runs decide what is rare
 // instead (novelty.h).
 #pragma once
 

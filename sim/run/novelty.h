@@ -7,7 +7,8 @@
 //   novelty.begin_run();
 //   if (novelty.meet(situation)) ...   // branch here
 //
-// The object has no pointers, so the processes of consecutive runs can share it through a mapping.
+// The object has no pointers, so the processes of consecutive runs can share it through a mapping. `sim` does not use
+// this class, because new seeds reach more in the same time (docs/SEARCH.md); a caller may set RunHooks::novelty.
 #pragma once
 
 #include <array>

@@ -161,13 +161,6 @@ bool KvCluster::leads(uint32_t n) const {
                              [&](GroupId group) { return group != shard::kMetaGroup && nodes_.leader_of(group) == n; });
 }
 
-uint64_t KvCluster::operation_of(uint32_t n) const {
-  for (const auto& [group, shard] : oracle_.shape().map().shards())
-    if (shard.pending() && member_on(shard.configuration(), nodes_.id(n)))
-      return 1 + static_cast<uint64_t>(shard.pending()->step);
-  return 0;
-}
-
 std::optional<node::Usage> KvCluster::usage(uint32_t n) const {
   const auto& read = servers_[n - 1].usage;
   return read ? std::optional(read()) : std::nullopt;

@@ -103,7 +103,6 @@ class KvCluster final : public FaultHost {
   bool may_wipe(uint32_t machine) override { return damage_.founded() && may_damage(machine); }
   bool may_evict(uint32_t machine) const override { return !damage_.has_hidden_loss(machine); }
   bool leads(uint32_t machine) const override;
-  uint64_t operation_of(uint32_t machine) const override;
   void damaged(uint32_t machine, const std::string& path) override { damage_.damage(machine, path); }
 
   // What a machine runs.
