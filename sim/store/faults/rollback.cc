@@ -161,7 +161,7 @@ class StrayWrite final : public Lie {
 
 constexpr FaultKind kRollbackKinds[] = {
     fault_kind<OldCopy>(30, {"faults", "old_copies", "", 0, 1000, 0, 0,
-                             "disks replaced by an older copy; some seeds without operations have 2"}),
+                             "disks replaced by an older copy; some seeds without operations have 3"}),
     fault_kind<LyingDisk>(31, {"faults", "lying_disks", "", 0, 1000, 0, 0,
                                "disks whose syncs do nothing for a while, until a power loss"}),
     fault_kind<StrayWrite<true>>(

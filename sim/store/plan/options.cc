@@ -72,18 +72,18 @@ void fit_to_duration(Options& drawn, const Options& asked, const Fate& fate) {
   }
 }
 
-// Silent rollback excludes operations and wiped disks, so it is no feature of the schedule. Half of the seeds that have
-// bit rot, and neither of those, get old copies, unless the user has chosen one of these things.
-void add_old_copies(Options& drawn, const Options& asked, const Fate& fate) {
+// Silent rollback excludes operations and wiped disks, so it is no feature of the schedule. Seeds that have power
+// losses, and neither of those, get old copies, unless the user has chosen something that concerns them.
+void add_old_copies(Options& drawn, const Options& asked) {
   const bool has_operations = std::ranges::any_of(kv_fault_kinds(), [&](const FaultKind& kind) {
     return kind.count.section == "operations" && (drawn[kind.count.name] > 0 || asked.asked(kind.count.name));
   });
   const bool may_split = asked.asked(KvOption::split_above) ||
                          drawn[KvOption::split_writes] != drawn.spec(KvOption::split_writes).benign();
-  if (has_operations || may_split || drawn["wipes"] > 0 || drawn["tail_rots"] == 0) return;
+  if (has_operations || may_split || drawn["wipes"] > 0 || drawn["power_losses"] == 0) return;
   for (const char* name : {"old_copies", "tail_rots", "regime", "limit", "previous_release"})
     if (asked.asked(name)) return;
-  if (fate.chance(500'000, Choice::kSwarm, xxh3("old_copies"))) drawn.fix("old_copies", 2);
+  drawn.fix("old_copies", 3);
 }
 
 // Decides which faults, operations and small limits a seed has.
@@ -91,7 +91,7 @@ void choose_features(Options& drawn, const Options& asked, const Fate& fate) {
   leave_out_families(drawn, asked, fate);
   fit_to_duration(drawn, asked, fate);
   schedule_features(drawn, asked, fate);
-  add_old_copies(drawn, asked, fate);
+  add_old_copies(drawn, asked);
   // With five nodes, nearly all are neighbours for good, so no connection would be closed as unused.
   if (drawn[KvOption::link_all_up_to] == 1 && drawn["neighbour_kept"] <= 2000 && drawn[KvOption::nodes] == 5 &&
       !asked.asked(KvOption::nodes))
