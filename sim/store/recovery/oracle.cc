@@ -18,8 +18,10 @@ std::unexpected<Error> wrong_shard(const ShardReport& shard, std::string_view ho
 Result<void> judge_verdict(const OldCluster& old, const ShardReport& shard) {
   if (shard.verdict != ShardVerdict::kComplete && old.with_reliable_majority.contains(shard.group))
     return wrong_shard(shard, "is not reported as complete, although a majority has survived");
+  // An ancestor that lags behind its log may still have slots whose replica has left the node since the split.
   for (const OldCluster::Replica& replica : old.replicas)
     if (shard.verdict >= ShardVerdict::kUnavailable && replica.is_reliable &&
+        (replica.group == shard.group || replica.view.applied == replica.view.last) &&
         replica.contents.slots.contains(shard.slots.begin))
       return wrong_shard(shard, fmt::format("is reported as lost, but n{} had it", replica.view.id.node().value));
   return {};
