@@ -76,7 +76,7 @@ TEST_CASE("the first command of a new cluster may be one of version 2", "[node]"
 }
 
 TEST_CASE("a new cluster reaches its version although a founder is lost before that", "[node]") {
-  const uint32_t of_others = GENERATE(node::kClusterVersion, node::kClusterVersion + 1);
+  const uint32_t of_others = node::kClusterVersion + GENERATE(0U, 1U);
   Cluster cluster([&](Config& config) {
     if (config.id == NodeId(1) || config.id == NodeId(2)) config.cluster_version = of_others;
   });

@@ -38,10 +38,10 @@ Ended end_leader(uint64_t seed, int reachable) {
   sim::World world(seed, {}, nullptr);
   Leaders leaders;
   Ended ended;
+  std::vector<Config> configs(3);  // must outlive the nodes
   world.run([&] {
     auto done = fiber::with_scope(world.scheduler(), [&](fiber::Scope& scope) {
       std::vector<sim::Machine*> machines;
-      std::vector<Config> configs(3);
       std::vector<Ending*> endings(3);
       for (uint32_t n = 1; n <= 3; ++n) {
         machines.push_back(&world.add_machine(fmt::format("n{}", n), {}));
