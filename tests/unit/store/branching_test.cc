@@ -18,6 +18,8 @@ using namespace mneme::sim;
 
 namespace {
 
+constexpr uint64_t kSeedsWithPlaces[] = {1, 2, 3, 4, 5, 7};  // seed 6 has no leader until its faults end
+
 // The trace of a run: the hash after each event, and the faults.
 struct Seen final : Recorder {
   void line(WorldTime at, uint32_t, env::Level, std::string_view area, std::string_view text) override {
@@ -107,7 +109,7 @@ TEST_CASE("with a table of situations, a run offers branches only at new ones", 
 
 TEST_CASE("a branch keeps its place if earlier operations are left out", "[scenarios]") {
   size_t kept = 0;
-  for (uint64_t seed = 1; seed <= 6; ++seed) {
+  for (const uint64_t seed : kSeedsWithPlaces) {
     Recipe recipe = recipe_of(seed, {nth(places_of(recipe_of(seed)).back(), 1)});
     const auto [event, at] = run(recipe).branched.at(0);
     recipe.edits.operations = {{0, 0}, {1, 0}};
@@ -175,7 +177,7 @@ TEST_CASE("faults drawn anew damage no disk that the plan keeps whole, and half 
 
 TEST_CASE("a run that branches where it is asked does what the recipe of the branch does", "[scenarios]") {
   size_t branched = 0;
-  for (uint64_t seed = 1; seed <= 6; ++seed) {
+  for (const uint64_t seed : kSeedsWithPlaces) {
     std::map<Branch, std::vector<Probe>> asked;
     const Seen whole = run(recipe_of(seed), [&](const Branch& place, std::span<const Probe> first) -> uint64_t {
       asked[place].assign(first.begin(), first.end());

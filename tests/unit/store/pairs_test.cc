@@ -33,6 +33,7 @@ std::map<std::string_view, std::bitset<kSeeds>> seeds_by_feature(uint64_t first_
     const Plan plan = make_plan(fate, options, {}).value();
     for (const FaultPtr& fault : plan.faults) seeds[fault->kind->count.name][nth] = true;
   }
+  seeds.erase("old_copies");  // not scheduled: the limit of silent rollback excludes operations and wiped disks
   return seeds;
 }
 

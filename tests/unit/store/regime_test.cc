@@ -36,6 +36,7 @@ TEST_CASE("a cluster that could go on and does not is a violation in both regime
     // No leader is elected before the audit's deadline.
     const RunResult result = run(2,
                                  {{"regime", regime},
+                                  {"discovery", "0"},
                                   {"election_timeout", "60 s"},
                                   {"heartbeat", "100 ms"},
                                   {"duration", "2 s"},
@@ -215,6 +216,8 @@ TEST_CASE("the auditor finds those who are up, however long the others keep it w
                                  {{"nodes", "9"},
                                   {"heal", "quorum"},
                                   {"client_timeout", "4 s"},
+                                  {"audit_commands", "0"},
+                                  {"audit_limits", "0"},
                                   {"duration", "2 s"},
                                   {"operations", "60"},
                                   {"clients", "3"},
