@@ -23,6 +23,10 @@ seed = 1
 [options]
 duration = 2000
 operations = 100
+tamperings = 0
+intrusions = 0
+audit_commands = 0
+audit_limits = 0
 """
 
 
@@ -39,7 +43,8 @@ def settings_override_the_case(mneme, case):
     plain = run(mneme, "replay", case)
     require(plain.returncode == 0, "the case passes", plain)
     changed = run(mneme, "replay", case, "--set", "operations=50")
-    same = run(mneme, "replay", "1", "--set", "duration=2000", "--set", "operations=50")
+    same = run(mneme, "replay", "1", "--set", "duration=2000", "--set", "operations=50", "tamperings=0", "intrusions=0",
+               "audit_commands=0", "audit_limits=0")
     require(changed.returncode == 0 and changed.stdout == same.stdout != plain.stdout, "--set changes the run", changed)
     for flag, value in (("--scenario", "calm"), ("--branch", "9.1")):
         done = run(mneme, "replay", case, flag, value)
