@@ -30,6 +30,7 @@ std::span<const FaultKind> kv_hold_kinds();
 std::span<const Probe> kv_triggers();
 
 class KvHolds;
+class ToolMachine;
 
 class KvFaults final : public Faults {
  public:
@@ -59,6 +60,8 @@ class KvFaults final : public Faults {
   }
   void intrude(const PlannedIntrusion& intrusion) { hostile_.begin(intrusion); }
   std::function<void(uint64_t machines, uint64_t choice)> copy_for_recovery;  // set by the run
+  // The run calls these after its audit, with an idle machine (sim/store/drills). An error is a violation.
+  std::vector<std::function<Result<void>(ToolMachine&)>> drills;
 
  private:
   const KvNodes& nodes_;
