@@ -6,6 +6,7 @@ import os
 import random
 import shutil
 import socket
+import statistics
 import subprocess
 import threading
 import time
@@ -257,6 +258,16 @@ def longest_wait(port, work):
     return max(waits) * 1000
 
 
+def large_writes(report):
+    with Workspace() as space:
+        port, = free_ports(1)
+        start_node(space, "mneme", port)
+        value = os.urandom(100_000).hex()
+        waits = [longest_wait(port, lambda: [ask(port, "SET", f"large{i}", value) for i in range(1500)])
+                 for _ in range(3)]
+        report.add(Figure("storage", "longest wait: SETs of 200 kB", "ms", statistics.median(waits), 50, True))
+
+
 def stalls(report, keys, path):
     with Workspace() as space:
         port, = free_ports(1)
@@ -290,6 +301,7 @@ def measure(report, flags):
             else:
                 report.skip("storage", f"{peer} is not on PATH")
         stalls(report, keys, path)
+        large_writes(report)
         tenfold(report, keys, path)
     if not flags.quick:
         large_restart(report)

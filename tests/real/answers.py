@@ -7,7 +7,7 @@ disks and time.
 One node:
   - the default pipeline of redis-py
   - a client that sends a long pipeline before it reads the first reply
-  - the latency of reads during large writes
+  - reads during large writes
 
 Four nodes, of which three have a replica of the shard:
   - commands that were forwarded to a leader that hangs
@@ -16,17 +16,15 @@ Four nodes, of which three have a replica of the shard:
 
 import os
 import signal
-import statistics
 import sys
-import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
 from harness import Cluster, Connection, Node, bulk, request, require
 
 PIPELINED_GETS = 300_000
-MAX_READ_SECONDS = 0.05  # for a GET during large writes
 LARGE_VALUE_BYTES = 200_000
 LARGE_VALUES = 1500  # 300 MB
 
@@ -68,40 +66,18 @@ def long_pipeline(node):
     require(grown < 128, f"unread replies take {grown:.0f} MiB of the node's memory")
 
 
-def longest_read(node, seconds, ended):
-    """Repeats a GET until the event `ended` is set, or for `seconds`. Returns the longest time of a GET in seconds."""
-    connection = Connection(node.port, 30)
-    longest = 0.0
-    end = time.monotonic() + seconds
-    while time.monotonic() < end and not ended.is_set():
-        begun = time.monotonic()
-        connection.ask("GET", "small")
-        longest = max(longest, time.monotonic() - begun)
-        time.sleep(0.0005)
-    return longest
-
-
 def reads_during_large_writes(node):
-    """Measures three times, and judges the median, because other processes of this machine may delay a single GET."""
-    Connection(node.port).ask("SET", "small", "x")
-    writer = Connection(node.port, 60)
+    """`script/bench storage` judges how long such reads take."""
+    reader, writer = Connection(node.port, 60), Connection(node.port, 60)
+    reader.ask("SET", "small", "x")
     value = os.urandom(LARGE_VALUE_BYTES)
-    longest = []
-    for _ in range(3):
-        ended = threading.Event()
-
-        def write():
-            for i in range(LARGE_VALUES):
-                require(writer.ask("SET", f"large{i}", value) == b"+OK\r\n", "a large SET succeeds")
-            ended.set()
-
-        thread = threading.Thread(target=write, daemon=True)
-        thread.start()
-        longest.append(longest_read(node, 60, ended))
-        thread.join(60)
-    shown = ", ".join(f"{s * 1000:.0f}" for s in longest)
-    print(f"  longest GET during SETs of {LARGE_VALUE_BYTES} bytes, in three measurements: {shown} ms", flush=True)
-    require(statistics.median(longest) < MAX_READ_SECONDS, f"a GET during large writes takes up to {shown} ms")
+    with ThreadPoolExecutor(1) as pool:
+        writes = pool.submit(lambda: {writer.ask("SET", f"large{i}", value) for i in range(LARGE_VALUES)})
+        while not writes.done():
+            require(bulk(reader.ask("GET", "small")) == b"x", "a GET is answered during large writes")
+            time.sleep(0.0005)
+    require(writes.result() == {b"+OK\r\n"}, "large SETs succeed")
+    require(bulk(reader.ask("GET", "large0")) == value, "a large value is read back")
 
 
 def frozen_leader(cluster):
