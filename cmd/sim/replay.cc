@@ -114,17 +114,26 @@ struct Selection {
 struct RoutineLines {
   uint32_t servers = 0;            // machines with higher numbers are clients
   sim::WorldTime last_fault = -1;  // when the last fault struck
-  std::set<uint32_t> warned;       // machines that have reported a problem with a peer connection
+  sim::WorldTime last_of_world = -1;
+  std::set<uint32_t> struck_down;                     // machines that a fault has stopped; its line tells for how long
+  std::set<std::pair<uint32_t, std::string>> warned;  // machines and areas that have reported a failed connection
 
   bool has(env::TraceEvent::Kind kind, sim::WorldTime at, uint32_t actor, std::string_view area) {
     using enum env::TraceEvent::Kind;
+    if (actor == 0) last_of_world = at;
     if (area == "fault" && actor == 0) {
       last_fault = at;
       return kind == kAmbushLaid;  // an ambush that strikes has another line
     }
     if (area == "fault") return at == last_fault && kind != kFaultHarmless;  // details of that fault
-    if (area == "process") return kind != kProcessFailed && (actor > servers || at == 0 || at == last_fault);
-    if (kind == kPeerProblem) return !warned.insert(actor).second;
+    if (kind == kProcessFailed) return false;
+    if (area == "process") {
+      if (kind == kProcessStarted && struck_down.erase(actor) > 0) return true;
+      if (kind != kProcessStarted && at == last_fault) struck_down.insert(actor);
+      return actor > servers || at == 0 || at == last_of_world;
+    }
+    if (actor > servers && (kind == kBecameLeader || kind == kLostLeadership)) return true;  // nodes of an audit
+    if (kind == kPeerProblem) return !warned.emplace(actor, area).second;
     return kind == kRoutine || kind == kFaultOver;  // the line of a fault has its duration
   }
 };

@@ -48,16 +48,16 @@ Result<void> check_descriptors(const Server& server) {
       server.config.max_descriptors, places, own_descriptors(server), server.config.max_clients,
       own_descriptors(server) + server.config.max_clients);
   if (places == 0) return fail(ErrorCode::kInvalid, std::move(sentence));
-  env::log(server.env.trace, env::Level::kWarn, "node", "{}", sentence);
+  env::log_event(server.env.trace, {env::TraceEvent::kRoutine}, env::Level::kWarn, "node", "{}", sentence);
   return {};
 }
 
 // Logs the 1st, 2nd, 4th... refusal, because there may be millions.
 void Connection::refuse(Server& server, env::Stream& stream) {
   if (std::has_single_bit(++server.stats.rejected_connections))
-    env::log(server.env.trace, env::Level::kWarn, "node",
-             "refused the client {}, {} so far: --max-clients and the limit of open files allow {} at a time",
-             env::to_string(stream.peer()), server.stats.rejected_connections, places_for_clients(server));
+    env::log_event(server.env.trace, {env::TraceEvent::kPeerProblem}, env::Level::kWarn, "node",
+                   "refused the client {}, {} so far: --max-clients and the limit of open files allow {} at a time",
+                   env::to_string(stream.peer()), server.stats.rejected_connections, places_for_clients(server));
   (void)stream.write(as_bytes(kTooMany));
 }
 

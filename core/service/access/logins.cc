@@ -28,9 +28,10 @@ void note_denial(Server& server, const Client& client, DenialLog::Entry entry) {
 void note_refused_login(Server& server, const Client& client, std::string_view name) {
   note_denial(server, client, {DenialReason::kAuth, "toplevel", "AUTH", std::string(name)});
   if (server.access.refused_logins.raise(server.env.clock.now()))
-    env::log(server.env.trace, env::Level::kWarn, "client",
-             "refused a login from {}, {} so far (see ACL LOG), as user '{}'", env::to_string(client.stream->peer()),
-             server.stats.denials[std::to_underlying(DenialReason::kAuth)], printable(name, kLoggedNameBytes));
+    env::log_event(server.env.trace, {env::TraceEvent::kPeerProblem}, env::Level::kWarn, "client",
+                   "refused a login from {}, {} so far (see ACL LOG), as user '{}'",
+                   env::to_string(client.stream->peer()), server.stats.denials[std::to_underlying(DenialReason::kAuth)],
+                   printable(name, kLoggedNameBytes));
   (void)server.access.refused_logins.clear();
 }
 

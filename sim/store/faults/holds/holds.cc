@@ -199,7 +199,7 @@ void KvHolds::run_conflict(std::list<Held>::iterator held) {
   if (ended)
     world.sleep_for(held->ambush->delay);
   else
-    world.trace().record(0, "world", "given up: " + held->text);
+    world.trace().record_event({env::TraceEvent::kFaultOver}, 0, "world", "given up: " + held->text);
   world.trace().record_event({env::TraceEvent::kFaultOver}, 0, "world", "over: " + held->text);
   release(*held);
   held_.erase(held);
