@@ -102,18 +102,20 @@ add_test(NAME core_imports
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/symbols/core_imports.py ${CMAKE_NM}
                  ${CMAKE_SOURCE_DIR}/tests/symbols/core_imports.txt ${core_libraries})
 
-# Builds of different compilers and optimisation levels must give the same trace hashes for the same seeds. One of the
-# two has the sanitizers.
+# Builds of different compilers and optimisation levels must give the same trace hashes for the same seeds. One of
+# them has the sanitizers.
 add_test(NAME same_everywhere
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/same_everywhere.py 1..12 ${CMAKE_SOURCE_DIR}/build/release/mneme
-                 ${CMAKE_SOURCE_DIR}/build/clang/mneme)
+                 ${CMAKE_SOURCE_DIR}/build/clang/mneme ${CMAKE_SOURCE_DIR}/build/coverage/mneme)
 # Runs seeds of all scenarios. Each seed runs again in a process with another memory layout and a poisoning allocator,
-# and must give the same trace hash. Together the runs must reach all mandatory probes.
-add_test(NAME sim_sweep COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/sweep.py $<TARGET_FILE:mneme> --total 1000
-                                --out /tmp/mneme-test-cases)
+# and must give the same trace hash.
+add_test(NAME sim_sweep COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/sweep.py $<TARGET_FILE:mneme> --total 200
+                                --first 1001 --probes /dev/null --out /tmp/mneme-test-cases)
 add_test(NAME coverage_thresholds COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/thresholds.py)
-# The same seeds must reach so many percent of the lines and branches of core. See docs/COVERAGE.md.
-add_test(NAME sim_coverage COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/main.py --portion 25 --at-least 98 95)
+# The first 1,000 seeds of a sweep must pass, and reach all mandatory probes and so many percent of the lines and
+# branches of core. See docs/COVERAGE.md.
+add_test(NAME sim_coverage COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/main.py --portion 25 --at-least 98 95
+                                   --probes ${CMAKE_SOURCE_DIR}/tests/sim/mandatory_probes.txt)
 add_test(NAME coverage_report COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/report_test.py)
 add_test(NAME mutants_apply COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/mutants/apply.py)
 add_test(NAME mutants_mechanical COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/mutants/mutations_test.py)

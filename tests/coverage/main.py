@@ -1,8 +1,9 @@
 """Runs the seeds of a sweep, and reports which lines and branches of core they reach. See docs/COVERAGE.md.
 
-Exit code 1: a seed did not pass, an exclusion is wrong, or a figure is below --at-least.
+Exit code 1: a seed did not pass, an exclusion is wrong, a figure is below --at-least, or --probes are not met.
 """
 import argparse
+import contextlib
 import json
 import os
 import shutil
@@ -39,6 +40,7 @@ def arguments():
         help="so many seeds are counted together (default 5); 1 is slower, and calls no branch rare that is not")
     add("--jobs", type=int, default=len(os.sched_getaffinity(0)), metavar="N", help="default: one per core")
     add("--at-least", type=float, nargs=2, default=[0, 0], metavar=("LINES", "BRANCHES"), help="in percent")
+    add("--probes", metavar="FILE", help="judge the probes of this file, as script/sweep does")
     add("--mneme", type=Path, default=BUILD / "mneme", metavar="FILE", help="a build of the preset `coverage`")
     add("--out", type=Path, default=BUILD / "report", metavar="DIR", help="for report.txt, report.html and cases")
     add("--json", action="store_true", help="print one JSON object on stdout and nothing else")
@@ -75,15 +77,17 @@ def simulate(flags, scratch, name, seeds):
 
 
 def measure(flags, scratch, excluded):
-    """Returns the reach, its growth from portion to portion, and the seeds that did not pass."""
+    """Returns the reach, its growth from portion to portion, and sentences about what has failed."""
     def chosen(places):
         return {place: int(hit) for place, hit in places.items() if place.file.startswith(tuple(flags.under) or "")}
 
     portions, branches, growth, failures = list(portions_of(flags)), Counter(), [], []
     total, seeds, cpu, told = sum(len(one) for _, one in portions), 0, 0.0, time.monotonic()
+    probes = Counter()
     with ThreadPoolExecutor(flags.jobs) as pool:
         for (name, _), (result, taken) in zip(portions, pool.map(lambda one: simulate(flags, scratch, *one), portions)):
             branches.update(chosen(taken))
+            probes.update(result["sometimes"])
             seeds, cpu = seeds + result["seeds"], cpu + result["cpu_s"]
             growth.append({"seeds": seeds, "cpu_s": round(cpu, 2), "branches": len(+branches)})
             failures += [f"{name} seed {one['seed']}: {one['property']}: {one['summary']}"
@@ -92,6 +96,9 @@ def measure(flags, scratch, excluded):
             if time.monotonic() > told + PROGRESS_SECONDS:
                 told = time.monotonic()
                 print(f"progress: {seeds:,} of {total:,} seeds, {len(+branches):,} branches", file=sys.stderr)
+    with contextlib.redirect_stdout(sys.stderr):
+        if flags.probes and not sweep.judge_probes(flags.probes, probes, seeds, not flags.scenarios):
+            failures.append(f"the seeds do not meet {flags.probes}")
     lines = counts.lines_in(flags.mneme, counts.merge(scratch.glob("*.profile"), flags.out / "all.profile"))
     return Reach(chosen(lines), branches, excluded, seeds), growth, failures
 

@@ -94,22 +94,25 @@ class Sweep:
             print(f"{name:<18} {sums['seeds']:>6} {sums['passed']:>6} {sums['operations']:>11,} {share:>7.1f}% "
                   f"{sums['faults']:>8,} {sums['cpu_s']:>7.1f}  {self.hashes[name]:016x}")
 
-    def judge_probes(self):
-        mandatory, exceptions = probes_of(self.flags.probes)
-        unknown = [probe for probe in mandatory if probe not in self.reached]
-        missing = [probe for probe in mandatory if self.reached.get(probe) == 0]
-        for probe in unknown:
-            print(f"{self.flags.probes} names a probe that does not exist: {probe}")
-        if missing:
-            print(f"of {len(mandatory)} mandatory probes, these were never reached: {', '.join(missing)}")
-        else:
-            print(f"all {len(mandatory)} mandatory probes were reached")
-        self.wrong |= bool(unknown or missing)
-        for exception, most in exceptions.items():
-            share = 100 * self.reached[exception] / self.total("seeds")
-            too_often = share > most and not self.flags.scenarios  # the bounds are those of all scenarios together
-            print(f"{exception:<30} {share:>4.1f} % of the runs, {'MORE THAN' if too_often else 'at most'} {most} %")
-            self.wrong |= too_often
+
+def judge_probes(path, reached, seeds, all_scenarios):
+    """Returns whether the runs reached the mandatory probes, and needed exceptions rarely enough."""
+    mandatory, exceptions = probes_of(path)
+    unknown = [probe for probe in mandatory if probe not in reached]
+    missing = [probe for probe in mandatory if reached.get(probe) == 0]
+    for probe in unknown:
+        print(f"{path} names a probe that does not exist: {probe}")
+    if missing:
+        print(f"of {len(mandatory)} mandatory probes, these were never reached: {', '.join(missing)}")
+    else:
+        print(f"all {len(mandatory)} mandatory probes were reached")
+    wrong = bool(unknown or missing)
+    for exception, most in exceptions.items():
+        share = 100 * reached[exception] / seeds
+        too_often = share > most and all_scenarios  # the bounds are those of all scenarios together
+        print(f"{exception:<30} {share:>4.1f} % of the runs, {'MORE THAN' if too_often else 'at most'} {most} %")
+        wrong |= too_often
+    return not wrong
 
 
 def main():
@@ -123,7 +126,7 @@ def main():
         print(f"{sweep.total('passed')} of {sweep.total('seeds')} seeds passed in {time.monotonic() - begin:.0f} s; "
               f"the next seed is {sweep.next_seed}", flush=True)
     sweep.print_table()
-    sweep.judge_probes()
+    sweep.wrong |= not judge_probes(flags.probes, sweep.reached, sweep.total("seeds"), not flags.scenarios)
     return 1 if sweep.wrong else 0
 
 
