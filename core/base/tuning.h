@@ -133,6 +133,7 @@ struct Tuning {
   size_t delivery_bytes = limits::kFullDeliveryBytes;
   size_t command_work = limits::kMaxCommandWork;
   size_t script_command_work = limits::kMaxScriptWork;
+  size_t restored_bytes = 16 * limits::kMiB;  // of an unpacked payload of RESTORE; a change needs a new cluster version
   size_t session_replies = limits::kMaxSessionReplies;
   size_t session_bytes = 16 * limits::kMiB;  // of those replies
   // Of the replies that a session keeps for one sequence number; enough for GETSET of the largest value.

@@ -24,7 +24,7 @@ std::string changed_stream(void (*change)(dump::StreamContents&)) {
   Driver d;
   run_each(d, kSampleStream);
   const std::string payload = dump_of(d);
-  dump::Budget budget{.limit = dump::kMaxRestoredBytes};
+  dump::Budget budget{.limit = Tuning().restored_bytes};
   dump::Contents contents = dump::decode(payload, budget).value();
   change(contents.stream);
   return dump::encode(contents);
@@ -98,7 +98,7 @@ TEST_CASE("a short payload that stands for a huge value is refused", "[kv][dump]
   check_refused(dump::with_footer(body), "unpacked value exceeds");
 
   dump::Contents contents(Type::kList);
-  contents.words.resize(dump::kMaxRestoredBytes / dump::Budget::kItemBytes + 1, "");
+  contents.words.resize(Tuning().restored_bytes / dump::Budget::kItemBytes + 1, "");
   check_refused(dump::encode(contents), "unpacked value exceeds");
 }
 

@@ -68,7 +68,7 @@ Result<void> restore_key(Args args, Store& store, std::string& out) {
   if (!options.replaces && store.head(key)) return rejected("BUSYKEY Target key name already exists.");
   const std::optional<int64_t> expire_at_ms = TRY(parse_restored_expiry(args[2], options.is_absolute, store));
 
-  Budget budget{.limit = kMaxRestoredBytes};
+  Budget budget{.limit = store.tuning->restored_bytes};
   const Result<Contents> contents = decode(args[3], budget);
   store.work += kWorkOfPayloadByte * (args[3].size() + budget.decompressed + budget.unpacked);
   if (!contents) return rejected("ERR " + contents.error().message);

@@ -52,8 +52,6 @@ struct Budget {
   uint64_t decompressed = 0;  // bytes
   uint64_t unpacked = 0;      // bytes of all words, and kItemBytes for each word and other item
 };
-// The limit of RESTORE. It decides replies in the log, so a change needs a new cluster version.
-inline constexpr uint64_t kMaxRestoredBytes = 16 * limits::kMiB;
 
 // The result is a value that commands could have made, within the limits on names and values. It has views of
 // `payload`. The message of an error is a reply without its prefix:

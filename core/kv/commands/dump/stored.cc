@@ -13,9 +13,6 @@ namespace mneme::kv::dump {
 
 namespace {
 
-// An empty word takes one byte in a stream, but 16 in Contents.
-constexpr size_t kMaxDumpedWords = limits::kMaxReplyBytes / 8;
-
 void collect_group(Contents& contents, const streams::Stream& stream, const streams::Group& group,
                    int64_t wall_minus_log_ms) {
   StreamContents::Group to{contents.keep(group.name), group.last_delivered, group.entries_read};
@@ -32,18 +29,20 @@ void collect_group(Contents& contents, const streams::Stream& stream, const stre
   contents.stream.groups.push_back(std::move(to));
 }
 
-Result<void> collect_stream(Contents& contents, const streams::Stream& stream, int64_t wall_minus_log_ms) {
+Result<void> collect_stream(Contents& contents, const streams::Stream& stream, const Store& store) {
+  // An empty word takes one byte in a stream, but 16 in Contents.
+  const size_t most_words = store.tuning->reply_bytes / 8;
   contents.stream.extent = stream.extent();
   const Ranks ranks = stream.entry_ranks();
   for (size_t rank = ranks.begin; rank < ranks.end; ++rank) {
     const streams::StreamEntry entry = stream.entry_at(rank);
     streams::Decoder decoder(entry.content);
     const uint64_t words = decoder.number();
-    if (contents.words.size() + words > kMaxDumpedWords) return rejected(kReplyTooLong);
+    if (contents.words.size() + words > most_words) return rejected(kReplyTooLong);
     contents.stream.entries.push_back({entry.id, contents.words.size(), words});
     for (uint64_t i = 0; i < words; ++i) contents.words.push_back(decoder.bytes(decoder.number()));
   }
-  for (const streams::Group& group : stream.groups()) collect_group(contents, stream, group, wall_minus_log_ms);
+  for (const streams::Group& group : stream.groups()) collect_group(contents, stream, group, store.wall_minus_log_ms());
   return {};
 }
 
@@ -107,7 +106,7 @@ Result<Contents> contents_of(Reading& reading, std::string_view key, Type type) 
   if (type == Type::kString) {
     contents.words.push_back(reading.find(key).value_or(Value()).bytes);
   } else if (type == Type::kStream) {
-    TRY(collect_stream(contents, TRY(streams::Stream::open(reading, key)), reading.store.wall_minus_log_ms()));
+    TRY(collect_stream(contents, TRY(streams::Stream::open(reading, key)), reading.store));
   } else {
     reading.collection(key, type)->visit_ranks(0, SIZE_MAX, Direction::kForward, [&](FieldView field) {
       if (type != Type::kList) contents.words.push_back(field.name);
