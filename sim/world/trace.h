@@ -81,6 +81,8 @@ class RunTrace {
   void add_machine(uint32_t actor, std::string_view name) {
     if (recorder_) recorder_->machine(actor, name);
   }
+  // For a part of the run that is not about its servers: lines have at most the level kInfo, and probes do not count.
+  void set_aside(bool is_aside) { is_aside_ = is_aside; }
   bool recording() const { return recorder_ != nullptr; }
   void record(uint32_t actor, std::string_view area, std::string_view text, env::Level level = env::Level::kNotice) {
     if (recorder_) record_event({}, actor, area, text, level);
@@ -91,7 +93,10 @@ class RunTrace {
     for (; !later_.empty() && later_.begin()->first <= now_; later_.erase(later_.begin()))
       recorder_->event_line({env::TraceEvent::kFaultOver}, later_.begin()->first, 0, env::Level::kNotice, "world",
                             later_.begin()->second);
-    recorder_->event_line(event, now_, actor, level, area, text);
+    if (is_aside_)
+      recorder_->event_line({}, now_, actor, level == env::Level::kDebug ? level : env::Level::kInfo, area, text);
+    else
+      recorder_->event_line(event, now_, actor, level, area, text);
   }
   void record_loss(uint32_t actor, const DiskLoss& loss) {
     record(actor, "disk", "loses " + loss.what, env::Level::kInfo);
@@ -122,6 +127,7 @@ class RunTrace {
   std::function<void(const Step&)> after_step;  // called in the middle of a process's work, like after_probe
 
   void reached(Probe probe, uint32_t actor) {
+    if (is_aside_) return;
     ++probes_[static_cast<size_t>(probe)];
     if (after_probe) after_probe(probe, actor);
   }
@@ -152,6 +158,7 @@ class RunTrace {
   ProbeCounts probes_{};
   std::set<std::string> remarks_;
   std::vector<std::string> struck_;
+  bool is_aside_ = false;
 };
 
 }  // namespace mneme::sim
