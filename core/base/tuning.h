@@ -139,6 +139,10 @@ struct Tuning {
   // Of the replies that a session keeps for one sequence number; enough for GETSET of the largest value.
   size_t kept_reply_bytes = limits::kMaxValueBytes + 64;
   Duration session_idle = 1h;  // of log time without use, after which a session is unknown
+
+  // Sizes that only the client's node checks. Error replies may name the real ones.
+  size_t command_bytes = limits::kMaxCommandBytes;  // also of a transaction, and of the commands of one frame
+  size_t sexp_answer_bytes = limits::kMaxSexpFrameBytes;
 };
 
 }  // namespace mneme

@@ -239,7 +239,7 @@ bool RequestParser::split_inline(std::string_view line) {
     return bad(kUnauthenticatedLength);
   total_ += static_cast<size_t>(length);
   bulk_ = length;
-  if (total_ <= limits::kMaxCommandBytes) [[likely]]
+  if (total_ <= command_bytes_) [[likely]]
     return Line::kRead;
   at_ = static_cast<size_t>(p - bytes.data());
   return oversized(static_cast<size_t>(length) > limits::kMaxValueBytes ? kArgumentTooLong : kCommandTooLong);

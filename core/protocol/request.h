@@ -66,6 +66,7 @@ class RequestParser {
   };
 
   RequestParser() = default;
+  explicit RequestParser(size_t command_bytes) : command_bytes_(command_bytes) {}
   RequestParser(const RequestParser&) = delete;
   RequestParser& operator=(const RequestParser&) = delete;
 
@@ -95,6 +96,7 @@ class RequestParser {
   Step more(std::string_view bytes, size_t consumed);
   Step failed(size_t consumed);
 
+  size_t command_bytes_ = limits::kMaxCommandBytes;  // a command with more is oversized
   // Offsets count from the front of the unconsumed bytes.
   size_t at_ = 0;         // next byte to decode
   size_t scanned_ = 0;    // the line at at_ has no terminator before this offset

@@ -33,12 +33,12 @@ class Parser {
 
   // Parses a whole body. `read_one` parses one element, from after its opening to its closing parenthesis.
   template <class T, class ReadOne>
-  Result<std::vector<T>> list_of(std::string_view what, ReadOne read_one) {
+  Result<std::vector<T>> list_of(std::string_view what, size_t most, ReadOne read_one) {
     std::vector<T> items;
     if (advance(); token_ != Token::kOpen) return failure(fmt::format("a list of {} was expected", what));
     for (advance(); token_ == Token::kOpen; advance()) {
-      if (items.size() == kMaxSexpCommands) {
-        return fail(ErrorCode::kTooLarge, fmt::format("a frame holds at most {} {}", kMaxSexpCommands, what));
+      if (items.size() == most) {
+        return fail(ErrorCode::kTooLarge, fmt::format("a frame holds at most {} {}", most, what));
       }
       if (!read_one(*this, items.emplace_back())) return failure(message_);
     }
@@ -238,12 +238,13 @@ SexpFrame next_sexp_frame(std::string_view bytes) {
   return {.progress = Progress::kDone, .body = bytes.substr(kSexpLengthBytes, length), .consumed = size};
 }
 
-Result<std::vector<SexpCommand>> parse_commands(std::string_view body) {
-  return Parser(body).list_of<SexpCommand>("commands", read_command);
+Result<std::vector<SexpCommand>> parse_commands(std::string_view body, size_t answer_bytes) {
+  const size_t most = std::min(kMaxSexpCommands, (std::max<size_t>(answer_bytes, 2) - 2) / kRoomPerReply);
+  return Parser(body).list_of<SexpCommand>("commands", most, read_command);
 }
 
 Result<std::vector<SexpReply>> parse_sexp_replies(std::string_view body) {
-  return Parser(body).list_of<SexpReply>("replies", read_reply);
+  return Parser(body).list_of<SexpReply>("replies", kMaxSexpCommands, read_reply);
 }
 
 Result<void> put_sexp_commands(std::string& out, std::span<const SexpCommand> commands) {
@@ -274,8 +275,8 @@ Result<void> put_sexp_commands(std::string& out, std::span<const SexpCommand> co
   return {};
 }
 
-SexpReplyWriter::SexpReplyWriter(std::string& out, size_t commands)
-    : out_(out), begin_(out.size()), remaining_(commands) {
+SexpReplyWriter::SexpReplyWriter(std::string& out, size_t commands, size_t answer_bytes)
+    : out_(out), begin_(out.size()), remaining_(commands), answer_bytes_(answer_bytes) {
   CHECK(commands <= kMaxSexpCommands);
   out_.append(kSexpLengthBytes, '\0');
   out_ += '(';
@@ -287,7 +288,7 @@ bool SexpReplyWriter::begin_reply(size_t size) {
   --remaining_;
   if (out_.size() > begin_ + kSexpLengthBytes + 1) out_ += ' ';
   size_t used = out_.size() - begin_ - kSexpLengthBytes;
-  return used + size + remaining_ * kRoomPerReply + 1 <= limits::kMaxSexpFrameBytes;
+  return used + size + remaining_ * kRoomPerReply + 1 <= answer_bytes_;
 }
 
 void SexpReplyWriter::put(std::string_view name, const SexpValue& key, const SexpValue* value,

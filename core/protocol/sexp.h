@@ -105,9 +105,10 @@ struct SexpFrame {
 // removed. Keeps no state between calls.
 [[nodiscard]] SexpFrame next_sexp_frame(std::string_view bytes);
 
-// Parses the body of a request. Errors: kInvalid if malformed; kTooLarge if there are more than kMaxSexpCommands. Send
-// the message to the client (put_sexp_error_frame).
-[[nodiscard]] Result<std::vector<SexpCommand>> parse_commands(std::string_view body);
+// Parses the body of a request. Errors: kInvalid if malformed; kTooLarge if there are more than kMaxSexpCommands, or
+// more than an answer of `answer_bytes` has room for. Send the message to the client (put_sexp_error_frame).
+[[nodiscard]] Result<std::vector<SexpCommand>> parse_commands(std::string_view body,
+                                                              size_t answer_bytes = limits::kMaxSexpFrameBytes);
 
 // Parses the body of an answer. For clients. Errors: as for parse_commands().
 [[nodiscard]] Result<std::vector<SexpReply>> parse_sexp_replies(std::string_view body);
@@ -127,7 +128,8 @@ struct SexpFrame {
 class SexpReplyWriter {
  public:
   // `commands`: the exact number of replies that will follow. The writer reserves room for a short reply to each.
-  SexpReplyWriter(std::string& out, size_t commands);
+  // `answer_bytes`: as for parse_commands().
+  SexpReplyWriter(std::string& out, size_t commands, size_t answer_bytes = limits::kMaxSexpFrameBytes);
 
   void saved();
   void accepted();
@@ -150,6 +152,7 @@ class SexpReplyWriter {
   std::string& out_;
   size_t begin_;      // offset of the frame in out_
   size_t remaining_;  // replies still to come
+  size_t answer_bytes_;
 };
 
 // Appends a whole answer frame with one Error, in reply to a malformed frame.

@@ -47,7 +47,6 @@ class SexpReader {
   [[nodiscard]] std::string_view atom() const { return atom_; }
   // Offset of the last token in the text.
   [[nodiscard]] size_t position() const { return begin_; }
-  [[nodiscard]] size_t depth() const { return depth_; }
   // After kError: kInvalid, with the offset in its message.
   [[nodiscard]] const Error& error() const { return error_; }
 

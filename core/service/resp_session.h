@@ -118,7 +118,7 @@ class RespSession {
   Server& server_;
   Client& client_;
   env::Stream& stream_;
-  protocol::RequestParser parser_;
+  protocol::RequestParser parser_{server_.env.tuning.command_bytes};
   std::string buffer_;
   size_t consumed_ = 0;  // bytes at the beginning of `buffer_` that are parsed
   size_t need_ = 1;      // minimum number of bytes missing for the next command; 0: `buffer_` may have more commands

@@ -232,7 +232,7 @@ void Router::execute(std::span<Request* const> requests, Reads reads) {
       Work work = route({std::exchange(next, end), end});
       work.reads = reads;
       run(work, deadline);
-      for (Scatter& scatter : work.scatters) scatter.finish(mix(last_request_));
+      for (Scatter& scatter : work.scatters) scatter.finish(mix(last_request_), env_.tuning.reply_bytes);
     }
     if (next != requests.end() && env_.clock.now() + kFirstPause >= deadline) break;
   }

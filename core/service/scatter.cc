@@ -171,7 +171,7 @@ void Scatter::follow_split(size_t part, const shard::Map& map) {
   }
 }
 
-void Scatter::finish(uint64_t pick) {
+void Scatter::finish(uint64_t pick, size_t reply_bytes) {
   std::vector<Outcome> outcomes;
   std::vector<std::string_view> texts;
   for (const Part& part : parts_) {
@@ -198,6 +198,9 @@ void Scatter::finish(uint64_t pick) {
   if (auto gathered = gather(texts, pick, reply); !gathered) {
     reply.clear();
     protocol::put_error(reply, fmt::format("ERR {}", gathered.error().message));
+  } else if (reply.size() > reply_bytes) {
+    reply.clear();
+    protocol::put_error(reply, kv::kReplyTooLong);
   }
   whole_.settle(Outcome::kDone, reply);
 }
@@ -227,10 +230,6 @@ Result<void> Scatter::gather(std::span<const std::string_view> replies, uint64_t
     return fail(ErrorCode::kCorrupt, fmt::format("a shard's reply to {} is malformed: {}; the nodes may run "
                                                  "incompatible builds; compare `mneme --version` on each node",
                                                  whole_.spec->name, gathered.error().message));
-  if (out.size() > limits::kMaxReplyBytes) {
-    out.clear();
-    protocol::put_error(out, kv::kReplyTooLong);
-  }
   return {};
 }
 

@@ -31,6 +31,7 @@
 #include <string_view>
 #include <vector>
 
+#include "core/base/limits.h"
 #include "core/base/error.h"
 #include "core/base/ids.h"
 #include "core/kv/command.h"
@@ -94,7 +95,8 @@ class Scatter {
 
   // Settles the whole request, from the outcomes and replies of the parts, none of which may be kPending. The reply is
   // the first error, if there is one. `pick` selects the reply of RANDOMKEY: each shard with keys is equally likely.
-  void finish(uint64_t pick);
+  // A reply of more than `reply_bytes` becomes an error.
+  void finish(uint64_t pick, size_t reply_bytes = limits::kMaxReplyBytes);
 
  private:
   Part& add_part();

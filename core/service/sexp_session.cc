@@ -118,7 +118,7 @@ void execute(Server& server, Client& client, const std::vector<SexpCommand>& com
     bytes += kv::BatchBuilder::encoded_size(request.args());
   }
   std::string_view refusal;
-  if (bytes > limits::kMaxCommandBytes)
+  if (bytes > server.env.tuning.command_bytes)
     refusal = kFrameCommandsTooLong;
   else if (!is_ready)
     refusal = "the node is starting, or its cluster is being formed";
@@ -131,7 +131,7 @@ void execute(Server& server, Client& client, const std::vector<SexpCommand>& com
   BatchMeter meter(server, client, server.env.clock.now() - client.last_active);
   for (const Request* request : pending) meter.add(*request->spec, *request);
   meter.finish();
-  protocol::SexpReplyWriter writer(out, commands.size());
+  protocol::SexpReplyWriter writer(out, commands.size(), server.env.tuning.sexp_answer_bytes);
   for (size_t i = 0; i < commands.size(); ++i) put_reply(writer, commands[i], requests[i]);
   writer.finish();
 }
@@ -162,7 +162,7 @@ void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string
       if (stream.write(as_bytes(out))) linger(server.env, stream);
       return;
     }
-    auto commands = protocol::parse_commands(frame.body);
+    auto commands = protocol::parse_commands(frame.body, server.env.tuning.sexp_answer_bytes);
     if (commands)
       execute(server, client, *commands, out);
     else

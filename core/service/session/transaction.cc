@@ -32,7 +32,7 @@ bool is_refused(const ClientRequest& request) {
 
 std::string transaction_too_large(const Server& server) {
   return fmt::format("ERR transaction exceeds maximum allowed size of {} commands or {} bytes",
-                     server.env.tuning.transaction_commands, limits::kMaxCommandBytes);
+                     server.env.tuning.transaction_commands, server.env.tuning.command_bytes);
 }
 
 std::string because_of(std::string_view why) {
@@ -41,9 +41,9 @@ std::string because_of(std::string_view why) {
 
 }  // namespace
 
-ClientRequest* Transaction::add(const kv::CommandSpec& spec, Args args, uint8_t in_database, size_t max_commands) {
+ClientRequest* Transaction::add(const kv::CommandSpec& spec, Args args, uint8_t in_database, const Tuning& tuning) {
   const size_t grown = bytes + kv::BatchBuilder::encoded_size(args);
-  if (requests.size() >= max_commands || grown > limits::kMaxCommandBytes) return nullptr;
+  if (requests.size() >= tuning.transaction_commands || grown > tuning.command_bytes) return nullptr;
   bytes = grown;
   ClientRequest& request = requests.emplace_back(spec, args, kv::CommandMeta{.database = in_database});
   request.keep_args();
@@ -80,7 +80,7 @@ std::optional<std::string> RespSession::add_guards(Args keys) {
   for (const std::string_view key : keys)
     bytes += kv::BatchBuilder::encoded_size(
         reads.emplace_back(std::vector<std::string>{"mneme.watch", std::string(key)}).args());
-  if (bytes > limits::kMaxCommandBytes) return transaction_too_large(server_);
+  if (bytes > server_.env.tuning.command_bytes) return transaction_too_large(server_);
   server_.router.read(reads, client_.database);
   const kv::CommandSpec& guard = *kv::store_commands().find("mneme.unchanged");
   for (const replica::Request& read : reads) {
@@ -89,8 +89,7 @@ std::optional<std::string> RespSession::add_guards(Args keys) {
     if (!read.succeeded() || !token) return std::string(kv::kNotServed);
     std::pair key(client_.database, std::string(read.words[1]));
     if (transaction_.watched.contains(key)) continue;
-    if (!transaction_.add(guard, std::array{guard.name, read.words[1], *token}, client_.database,
-                          server_.env.tuning.transaction_commands))
+    if (!transaction_.add(guard, std::array{guard.name, read.words[1], *token}, client_.database, server_.env.tuning))
       return transaction_too_large(server_);
     transaction_.watched.insert(std::move(key));
   }
@@ -145,8 +144,7 @@ void RespSession::queue(const kv::CommandSpec& spec, Args args) {
   if (!spec.is(kv::kLocal))
     if (auto why = refuse_queued(spec, args, transaction_.slot)) return refuse(*why);
   if (transaction_.state == Transaction::State::kQueueing) {
-    ClientRequest* request =
-        transaction_.add(spec, args, transaction_.database, server_.env.tuning.transaction_commands);
+    ClientRequest* request = transaction_.add(spec, args, transaction_.database, server_.env.tuning);
     if (request == nullptr) return refuse(transaction_too_large(server_));
     request->connection = stream_.id();
     request->number = client_.commands;
@@ -170,7 +168,7 @@ std::optional<std::string> RespSession::refuse_exec() {
       if (const auto refusal = refusal_for_user(server_, client_, *request.spec, request.args(), "multi"))
         return because_of(*refusal);
     transaction_.bytes += request.restrict_to(client_.login.user);
-    if (transaction_.bytes > limits::kMaxCommandBytes) return because_of(transaction_too_large(server_));
+    if (transaction_.bytes > server_.env.tuning.command_bytes) return because_of(transaction_too_large(server_));
     if (!is_for_shard(request)) continue;
     if (const auto refusal = refusal_for_room(server_, *request.spec, request.args())) return because_of(*refusal);
     const auto why = refuse_queued(*request.spec, request.args(), slot);

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/base/tuning.h"
 #include "core/service/session/client_request.h"
 
 namespace mneme::node {
@@ -23,7 +24,7 @@ struct Transaction {
   size_t memory_bytes() const { return bytes + requests.size() * sizeof(ClientRequest); }
 
   // Appends a guard or a command, with a copy of its words. Null: the transaction would be too large.
-  ClientRequest* add(const kv::CommandSpec& spec, kv::Args args, uint8_t in_database, size_t max_commands);
+  ClientRequest* add(const kv::CommandSpec& spec, kv::Args args, uint8_t in_database, const Tuning& tuning);
   void abort();  // if it is open
   void clear();
 

@@ -143,6 +143,8 @@ Tuning with_reply_limits(Tuning tuning) {
   tuning.swept_sessions = 1;
   tuning.least_collection_bytes = 1024;
   tuning.transaction_commands = 8;
+  tuning.command_bytes = 70'000;
+  tuning.sexp_answer_bytes = 1000;
   tuning.awaited_bytes = 200;
   tuning.subscriber_bytes = 1000;
   tuning.subscription_bytes = 600;
