@@ -6,7 +6,7 @@
 //   map       The shard map is consistent. Its slots and replicas of a group at an epoch are those of the group's log
 //             at that epoch, and it has no epoch that the log has not reached. Epochs, versions and counters never
 //             fall. An operation on a shard begins only after the last one has ended, and only if its target node is
-//             up.
+//             up. Late commands do not change it (late_commands.h).
 //   state     The slots and epoch that each replica has are those that the log gives up to its applied index.
 //
 // The caller passes entries and replicas in. Each check returns a sentence about a violation, or nothing.
@@ -26,6 +26,7 @@
 #include "core/raft/configuration.h"
 #include "core/raft/types.h"
 #include "core/shard/map.h"
+#include "sim/store/oracles/late_commands.h"
 
 namespace mneme::sim {
 
@@ -98,6 +99,7 @@ class KvShape {
   bool whole_ = false;  // all founding groups have begun
   std::map<GroupId, Group> groups_;
   shard::Map map_;
+  LateCommands late_;
 };
 
 }  // namespace mneme::sim
