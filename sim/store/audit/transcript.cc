@@ -10,6 +10,7 @@
 #include "core/protocol/reply_reader.h"
 #include "core/protocol/request.h"
 #include "sim/store/audit/transcripts/text.h"
+#include "sim/store/audit/words.h"
 
 namespace mneme::sim {
 
@@ -27,20 +28,6 @@ constexpr std::string_view kCaptureString = "'=&'";
 constexpr size_t kMaxPipelineBytes = 3000;
 constexpr size_t kMaxInlineRequestBytes = 8000;  // escapes may make a line four times as long
 constexpr Duration kLongestPollPause = 5s;
-
-std::vector<std::string_view> split_at(std::string_view text, std::string_view separator) {
-  std::vector<std::string_view> parts;
-  for (size_t at; (at = text.find(separator)) != text.npos; text.remove_prefix(at + separator.size()))
-    parts.push_back(text.substr(0, at));
-  parts.push_back(text);
-  return parts;
-}
-
-uint64_t leading_number(std::string_view text, int base = 10) {
-  uint64_t number = 0;
-  std::from_chars(text.data(), text.data() + text.size(), number, base);
-  return number;
-}
 
 std::string escaped(std::string_view bytes, std::string_view also = {}) {
   std::string text;

@@ -78,7 +78,7 @@ namespace mneme::sim {
   X(properties, audit_commands, "", 0, 1, 1, 1, "1: the audit plays many transcripts", kSeldom, 0)                     \
   X(properties, audit_operations, "", 0, 1, 1, 1, "1: the audit splits, moves and drains", kSeldom, 0)                 \
   X(properties, audit_limits, "", 0, 1, 1, 1, "1: the audit tries the limits of sizes and memory", kSeldom, 0)         \
-  X(properties, drills, "", 0, 1000, 0, 1, "procedures and mistakes of operators, each on a new cluster", kEven, 0)    \
+  X(properties, procedures, "", 0, 1000, 0, 1, "procedures and mistakes of operators, on new clusters", kEven, 0)      \
   X(properties, bulk_keys, "", 10, 100000, 10, 300, "keys that are loaded before those operations", kMagnitudes)       \
   X(properties, specification, "", 0, 1, 1, 1, "1: each step of a replica must follow the specification of Raft")      \
   X(properties, exact_excuses, "", 0, 1, 1, 1, "0: once any disk was damaged, any node may end as corrupt")            \

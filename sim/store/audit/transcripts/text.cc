@@ -5,3 +5,9 @@ const char* mneme::sim::built_in_transcript_text() {
 #include <transcripts.inc>  // one string literal; see CMakeLists.txt
       ;
 }
+
+const char* mneme::sim::built_in_procedure_text() {
+  return
+#include <procedures.inc>
+      ;
+}

@@ -4,5 +4,6 @@
 namespace mneme::sim {
 
 const char* built_in_transcript_text();
+const char* built_in_procedure_text();  // the same for sim/store/procedures
 
 }  // namespace mneme::sim
