@@ -19,7 +19,7 @@
 // the table including forgotten(), so both shards still answer retries of what was executed before.
 //
 // The table is replicated state: it changes only by log entries, and `now_ms` is log time. Its bounds:
-//   - capacity() sessions. To add another one, the table removes the least recently used, ties by id.
+//   - Tuning::max_sessions sessions. To add another one, the table removes the least recently used, ties by id.
 //   - Tuning::session_replies replies and session_bytes in a session. Beyond that its commands are refused until
 //     the client acknowledges replies.
 //   - kept_reply_bytes for one sequence number. Of longer replies the table keeps an empty string, and a retry gets an
@@ -69,7 +69,6 @@ class SessionTable {
         max_replies_(tuning.session_replies),
         max_bytes_(tuning.session_bytes),
         idle_ms_(tuning.session_idle / 1ms) {}
-  size_t capacity() const { return capacity_; }
 
   // True if session `id` was certainly never in this table, so that open() may add it.
   bool never_seen(SessionId id) const { return id > forgotten_ && !sessions_.contains(id.value); }
