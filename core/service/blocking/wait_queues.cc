@@ -154,7 +154,7 @@ void WaitQueues::serve_due_queues() {
         queues_.erase(queue);
       } else if (replica != nullptr && replica->can_peek()) {
         queue->second.is_due = false;
-        serve(queue, *replica);
+        if (!serve(queue, *replica) && !std::exchange(queue->second.is_due, true)) later.push_back(queue);
       } else {
         later.push_back(queue);
       }
@@ -163,16 +163,31 @@ void WaitQueues::serve_due_queues() {
   due_ = std::move(later);
 }
 
-// Gives turns to the first waiters, until all elements are promised.
+// A command pops from its first key that has elements, whichever queue has given the turn. True if that may be a key
+// before the one of `queue`: an attempt could then take an element that is due to an earlier waiter for that key.
+bool WaitQueues::prefers_other_key(const Ticket& ticket, Queues::iterator queue, replica::Replica& replica) {
+  if (queue->first.source == WaitSource::kConsumerGroup) return false;  // reads all its keys
+  return std::any_of(ticket.queues.begin(), std::ranges::find(ticket.queues, queue), [&](Queues::iterator earlier) {
+    const auto& [name, state] = *earlier;
+    if (state.promised != 0) return true;
+    if (!state.is_due || ticket.turn > state.changed_at) return false;
+    const std::optional<std::string> reply = replica.peek(counting_read(name.source, name.awaited), name.database);
+    return reply && !reply->starts_with('-') && counted_elements(reply) != 0;
+  });
+}
+
+// Gives turns to the first waiters, until all elements are promised. False: a waiter depends on another key, so the
+// queue must be served again later.
 //
 // Attempts from different nodes may overtake each other. So the elements of a blocked waiter are only set aside while
 // an earlier one of another node has its turn. A new waiter that finds elements beyond those takes them at once.
-void WaitQueues::serve(Queues::iterator queue, replica::Replica& replica) {
+bool WaitQueues::serve(Queues::iterator queue, replica::Replica& replica) {
   const QueueName& name = queue->first;
   const std::optional<std::string> reply = replica.peek(counting_read(name.source, name.awaited), name.database);
   const bool is_error = reply && reply->starts_with('-');
   const uint64_t elements = is_error ? UINT64_MAX : counted_elements(reply);
   uint64_t set_aside = 0;
+  bool is_deferred = false;
   NodeId in_turn;  // the node whose blocked waiters have turns
   std::vector<TicketId> unreachable;
   for (const auto& [place, ticket] : queue->second.by_arrival) {
@@ -184,7 +199,8 @@ void WaitQueues::serve(Queues::iterator queue, replica::Replica& replica) {
     if (ticket->turn_in || ticket->turn > queue->second.changed_at) continue;
     // As in Redis, a key of another type ends only the wait of a consumer group.
     if (is_error && ticket->is_blocked && name.source != WaitSource::kConsumerGroup) continue;
-    if (is_ordered && in_turn && (in_turn != ticket->id.first || set_aside != 0)) {
+    is_deferred = is_deferred || (is_ordered && prefers_other_key(*ticket, queue, replica));
+    if (is_ordered && (is_deferred || set_aside != 0 || (in_turn && in_turn != ticket->id.first))) {
       set_aside += ticket->count;
       continue;
     }
@@ -198,6 +214,7 @@ void WaitQueues::serve(Queues::iterator queue, replica::Replica& replica) {
       if (other != queue && other->second.promised != 0) make_due(other);  // may have set elements aside for the ticket
   }
   for (const TicketId& id : unreachable) remove(id);
+  return !is_deferred;
 }
 
 }  // namespace mneme::node

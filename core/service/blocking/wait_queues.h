@@ -96,7 +96,8 @@ class WaitQueues final : public replica::KeyListener {
   void make_due(Queues::iterator queue);
   void note_change(Queues::iterator queue);
   void serve_due_queues();
-  void serve(Queues::iterator queue, replica::Replica& replica);
+  static bool prefers_other_key(const Ticket& ticket, Queues::iterator queue, replica::Replica& replica);
+  bool serve(Queues::iterator queue, replica::Replica& replica);
 
   Env& env_;
   const Config& config_;

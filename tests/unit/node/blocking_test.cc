@@ -34,6 +34,21 @@ TEST_CASE("waiters of all nodes are served in order of arrival, with one entry e
   });
 }
 
+TEST_CASE("a waiter for two keys leaves the element of its first key to an earlier waiter", "[node][blocking]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    const uint64_t leader = leader_of_data(cluster);
+    Talker pusher(cluster, leader);
+    CHECK(pusher.ask("LLEN a") == "0");
+    for (const std::string pushes : {"RPUSH a 1; RPUSH b 2", "RPUSH b 2; RPUSH a 1"}) {
+      Talker first = blocked(cluster, 4, "BLPOP a 5");
+      Talker second = blocked(cluster, leader, "BLPOP a b 5");
+      CHECK(pusher.ask("MULTI; " + pushes + "; EXEC").ends_with("[1 1]"));
+      CHECK(first.read() == "[a 1]");
+      CHECK(second.read() == "[b 2]");
+    }
+  });
+}
+
 TEST_CASE("an entry of a stream wakes all readers and one consumer of a group", "[node][blocking]") {
   with_cluster(one_data_shard, [](Cluster& cluster) {
     Talker writer(cluster, 1);
