@@ -316,13 +316,16 @@ void KvRun::sample() {
 
 // Scrapes one node during the faults, first while it starts.
 void KvRun::monitor() {
-  constexpr WorldTime kInterval = 3700 * kMillisecond;  // more than three election timeouts
+  constexpr WorldTime kInterval = 100 * kMillisecond;
+  constexpr int kLooksPerScrape = 37;  // more than three election timeouts
   KvMonitor monitor(world_, cluster_);
   const auto n = static_cast<uint32_t>(world_.fate().between(1, nodes_.size(), Choice::kMachine, 0, 0, 43));
   world_.sleep_for(kMillisecond << world_.fate().between(0, 11, Choice::kMachine, 0, 0, 44));
-  for (; cluster_.flags(n).monitored; world_.sleep_for(kInterval))
-    if (const auto right = monitor.scrape(n); !right && hooks_.white_box)
-      return found({"monitoring", fmt::format("at n{}, {}", n, right.error().message)});
+  for (int nth = 0; cluster_.flags(n).monitored; ++nth) {
+    const auto right = nth % kLooksPerScrape == 0 ? monitor.scrape(n) : monitor.scrape_in_brief_state(n);
+    if (!right && hooks_.white_box) return found({"monitoring", fmt::format("at n{}, {}", n, right.error().message)});
+    world_.sleep_for(kInterval);
+  }
 }
 
 void KvRun::look_for_growth() {

@@ -21,6 +21,7 @@ constexpr std::string_view kSexp = "sexp ";
 constexpr std::string_view kLua = "lua ";
 constexpr std::string_view kUntil = "until ";
 constexpr std::string_view kSleep = "sleep ";
+constexpr std::string_view kDoStep = "do ";
 constexpr std::string_view kHangUp = "close";
 constexpr std::string_view kCaptureNumber = ":=&";
 constexpr std::string_view kCaptureString = "'=&'";
@@ -95,27 +96,6 @@ std::string with_literals(std::string pattern) {
   return pattern;
 }
 
-std::string transcribed(const protocol::Reply& reply) {
-  using enum protocol::Reply::Kind;
-  switch (reply.kind) {
-    case kSimple: return "+" + reply.text;
-    case kError: return "-" + escaped(reply.text);
-    case kInteger: return fmt::format(":{}", reply.integer);
-    case kNull: return "nil";
-    case kDouble: return "," + reply.text;
-    case kArray:
-    case kSet:
-    case kPush:
-    case kMap: break;
-    default: return "'" + escaped(reply.text) + "'";
-  }
-  std::string elements;
-  for (const protocol::Reply& element : reply.elements)
-    (elements += elements.empty() ? "" : " ") += transcribed(element);
-  if (reply.kind == kMap) return "{" + elements + "}";
-  return (reply.kind == kSet ? "set[" : reply.kind == kPush ? "push[" : "[") + elements + "]";
-}
-
 bool matches_alternative(std::string_view pattern, std::string_view text) {
   auto same = [](char seen, char wanted) { return wanted == '?' || seen == wanted; };
   const std::vector<std::string_view> parts = split_at(pattern, "...");
@@ -141,7 +121,8 @@ std::string as_command(const std::string& request) {
 }
 
 bool is_directive(const Transcript::Line& line) {
-  return line.request.starts_with(kUntil) || line.request.starts_with(kSleep) || line.request == kHangUp;
+  return line.request.starts_with(kUntil) || line.request.starts_with(kSleep) || line.request.starts_with(kDoStep) ||
+         line.request == kHangUp;
 }
 
 class Player {
@@ -176,6 +157,8 @@ class Player {
     else if (line.request.starts_with(kSleep))
       env_.clock.sleep_for(env_.scheduler,
                            std::chrono::milliseconds(leading_number(line.request.substr(kSleep.size()))));
+    else if (line.request.starts_with(kDoStep))
+      return options_.make_step(line.request.substr(kDoStep.size()) + (line.reply.empty() ? "" : " -> " + line.reply));
     else
       return poll({line.request.substr(kUntil.size()), line.reply, line.connection});
     return {};
@@ -185,7 +168,9 @@ class Player {
     for (Duration pause = 2ms;; pause *= 2) {
       const auto result = exchange({&line, 1});
       if (result) return {};
-      if (result.error().code != ErrorCode::kCorrupt) return std::unexpected(result.error());
+      // Nobody repeats a dialogue, so its polls also outlast a start or an election.
+      const bool may_pass = options_.make_step && result.error().code == ErrorCode::kUnavailable;
+      if (result.error().code != ErrorCode::kCorrupt && !may_pass) return std::unexpected(result.error());
       if (pause > kLongestPollPause) return fail(ErrorCode::kTimeout, result.error().message);
       env_.clock.sleep_for(env_.scheduler, pause);
     }
@@ -294,6 +279,27 @@ class Player {
 };
 
 }  // namespace
+
+std::string transcribed(const protocol::Reply& reply) {
+  using enum protocol::Reply::Kind;
+  switch (reply.kind) {
+    case kSimple: return "+" + reply.text;
+    case kError: return "-" + escaped(reply.text);
+    case kInteger: return fmt::format(":{}", reply.integer);
+    case kNull: return "nil";
+    case kDouble: return "," + reply.text;
+    case kArray:
+    case kSet:
+    case kPush:
+    case kMap: break;
+    default: return "'" + escaped(reply.text) + "'";
+  }
+  std::string elements;
+  for (const protocol::Reply& element : reply.elements)
+    (elements += elements.empty() ? "" : " ") += transcribed(element);
+  if (reply.kind == kMap) return "{" + elements + "}";
+  return (reply.kind == kSet ? "set[" : reply.kind == kPush ? "push[" : "[") + elements + "]";
+}
 
 Transcript transcript_of(std::string_view lines) {
   constexpr std::string_view kArrow = " -> ";

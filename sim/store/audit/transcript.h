@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "core/protocol/reply_reader.h"
 #include "sim/store/clients/resp_connection.h"
 
 namespace mneme::sim {
@@ -36,6 +37,8 @@ struct Transcript {
 std::span<const Transcript> built_in_transcripts();
 // `lines`: as in transcripts/, without a heading.
 Transcript transcript_of(std::string_view lines);
+// The text of a reply, as a transcript writes it.
+std::string transcribed(const protocol::Reply& reply);
 // Whether the text of a reply matches a pattern of a transcript.
 bool reply_matches(std::string_view pattern, std::string_view reply);
 
@@ -44,6 +47,8 @@ struct PlayOptions {
   size_t pipeline = 1;     // requests that are sent at once
   bool as_inline = false;  // sends inline commands instead of arrays
   uint64_t cut = 0;        // if not 0, decides where each write is cut into two parts, with a pause between them
+  // Only in a dialogue (sim/store/procedures/README.md): makes the step of a line `do STEP`.
+  std::function<Result<void>(std::string_view)> make_step;
 };
 
 // Opens the connection with this number, from 1.

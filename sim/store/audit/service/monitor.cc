@@ -9,6 +9,7 @@
 #include "core/service/observe/metrics.h"
 #include "core/service/server.h"
 #include "core/service/status.h"
+#include "sim/store/audit/service/slot_views.h"
 #include "sim/store/audit/transcript.h"
 
 namespace mneme::sim {
@@ -192,13 +193,18 @@ Result<void> compare_status(const node::Server& server, MetricSeries& series) {
   return fail(ErrorCode::kCorrupt, fmt::format("MNEME.STATUS is {} instead of {}", status, pattern));
 }
 
-// `without`: the role that has no vote in this half of a joint configuration.
-bool hears_majority(const node::Server& server, const shard::Shard& shard, shard::Role without) {
-  int lead = 0;
-  for (const shard::Member& member : shard.configuration())
-    if (member.role != shard::Role::kLearner && member.role != without)
-      lead += server.peers.liveness.is_heard(member.replica.node) ? 1 : -1;
-  return lead > 0;
+// A bit for each state of the node that is usually over before the next scrape.
+uint32_t brief_states_of(const node::Server& server) {
+  enum : uint8_t { kJointMap = 1, kJointReplica = 2, kJoiningNode = 4 };
+  uint32_t states = 0;
+  for (const auto& [group, shard] : server.map.map().shards())
+    for (const shard::Member& member : shard.configuration())
+      if (member.role == shard::Role::kIncoming || member.role == shard::Role::kOutgoing) states |= kJointMap;
+  for (const auto& [group, replica] : server.replicas.all())
+    if (replica->raft().memberships().now().joint()) states |= kJointReplica;
+  for (const auto& [id, node] : server.map.map().nodes())
+    if (node.state == shard::NodeState::kJoining) states |= kJoiningNode;
+  return states;
 }
 
 }  // namespace
@@ -232,17 +238,32 @@ Result<MetricSeries> parse_metrics(std::string_view text, const MetricSeries& be
   return all;
 }
 
+Result<MetricSeries> check_shown_state(const node::Server& server, const MetricSeries& before) {
+  MetricSeries series = TRY(parse_metrics(node::metrics_text(server), before));
+  TRY(compare_series(series, series_of_replicas(server)));
+  if (server.map.version() != 0) TRY(compare_series(series, series_of_map(server)));
+  TRY(compare_info(server, series));
+  TRY(compare_status(server, series));
+  if (server.shards() != nullptr) TRY(check_slot_views(server.topology(!server.config.led_keyspace)));
+  return series;
+}
+
+Result<void> KvMonitor::scrape_in_brief_state(uint32_t machine) {
+  const node::Server* server = cluster_.service(machine);
+  if (server == nullptr || world_.machine(machine).unwinding()) return {};
+  const uint32_t states = brief_states_of(*server);
+  if ((states & ~seen_states_) == 0) return {};
+  seen_states_ |= states;
+  return scrape(machine);
+}
+
 Result<void> KvMonitor::scrape(uint32_t machine) {
   const node::Server* server = cluster_.service(machine);
   if (server == nullptr || world_.machine(machine).unwinding()) return {};
   Scrape& before = last_[machine];
   Scrape now{.boots = world_.machine(machine).boots(), .at = server->env.clock.now()};
   if (before.boots != now.boots) before = now;
-  now.series = TRY(parse_metrics(node::metrics_text(*server), before.series));
-  TRY(compare_series(now.series, series_of_replicas(*server)));
-  if (server->map.version() != 0) TRY(compare_series(now.series, series_of_map(*server)));
-  TRY(compare_info(*server, now.series));
-  TRY(compare_status(*server, now.series));
+  now.series = TRY(check_shown_state(*server, before.series));
   TRY(check_readiness(*server, before, now));
   before = std::move(now);
   return {};
@@ -260,8 +281,8 @@ Result<void> KvMonitor::check_readiness(const node::Server& server, const Scrape
     now.voters[group] = replica;
     const auto old = before.voters.find(group);
     if (!is_ready || !has_noticed || old == before.voters.end() || old->second.lock() != replica) continue;
-    if (replica->raft().status().suspect || !hears_majority(server, *shard, shard::Role::kIncoming) ||
-        !hears_majority(server, *shard, shard::Role::kOutgoing))
+    if (replica->raft().status().suspect ||
+        !has_majority(*shard, [&](NodeId id) { return server.peers.liveness.is_heard(id); }))
       return fail(ErrorCode::kCorrupt,
                   fmt::format("the node is ready, but in group {} it is suspect or hears no majority", group.value));
   }
@@ -299,6 +320,7 @@ Result<void> KvMonitor::check_census(Env& env, node::Server& server) const {
   const bool asks_all = cluster_.is_fully_connected() && server.map.map().cluster_version() == node::kClusterVersion;
   const size_t expected = asks_all ? cluster_.serving().size() : 1;
   const auto promise = server.census.request();
+  if (server.census.request() != promise) return fail(ErrorCode::kCorrupt, "two requests do not share one census");
   const auto findings = TRY(fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + 10s,
                                                  [&]() -> Result<node::Census::Findings> { return promise->wait(); }));
   const auto complete = std::ranges::count_if(findings.reports, [](const std::string& report) {

@@ -19,6 +19,9 @@ using MetricSeries = std::map<std::string, uint64_t, std::less<>>;
 // kCorrupt: the text is malformed, a histogram contradicts itself, or a counter is below its value in `before`.
 Result<MetricSeries> parse_metrics(std::string_view text, const MetricSeries& before = {});
 
+// Compares the metrics, INFO, MNEME.STATUS and the views of slot_views.h with the node's state. Returns the metrics.
+Result<MetricSeries> check_shown_state(const node::Server& server, const MetricSeries& before = {});
+
 class KvMonitor {
  public:
   // Both references outlive the monitor.
@@ -26,6 +29,8 @@ class KvMonitor {
 
   // Succeeds if the node does not run. Nobody may send CONFIG RESETSTAT between two calls. Does not suspend.
   Result<void> scrape(uint32_t machine);
+  // Scrapes only if the node is in a brief state, such as a joint configuration, that this monitor has not seen yet.
+  Result<void> scrape_in_brief_state(uint32_t machine);
   // Fails with kUnavailable, because the cluster may not be at rest yet. `is_intact`: no fault has damaged the disk.
   // Suspends.
   Result<void> check_at_rest(Env& env, uint32_t machine, bool is_intact);
@@ -43,6 +48,7 @@ class KvMonitor {
   World& world_;
   const KvCluster& cluster_;
   std::map<uint32_t, Scrape> last_;  // by machine
+  uint32_t seen_states_ = 0;
 };
 
 }  // namespace mneme::sim

@@ -20,7 +20,59 @@ struct OddDialogue {
   bool knows_owner = false;  // the library ends with an owner of slot 0
   bool sessions = false;
   const char* password = "";
+  std::string_view answer = "...";  // a pattern for the parsed reply, or for the reason why there is none
 };
+
+std::string within_arrays(size_t depth, std::string reply) {
+  for (; depth > 0; --depth) reply.insert(0, "*1|");
+  return reply;
+}
+
+// Replies of all types of RESP3, and each way in which a reply can be malformed.
+void add_odd_replies(std::vector<OddDialogue>& all) {
+  constexpr size_t kDepth = protocol::kMaxReplyDepth;
+  static const std::pair<std::string, std::string_view> kValid[] = {
+      {"*7|,nan|,-nan|,inf|,-inf|,1E+3|,-.5e-1|(-12|", "[,nan ,-nan ,inf ,-inf ,1E+3 ,-.5e-1 '-12']"},
+      {"~5|!3|a b|=4|txt:|=5|txt:a|(+1|_|", "set[-a b '' 'a' '+1' nil]"},
+      {"*4|&2|:1|:2|:3|:4|%1|+a|>1|*-1|%0|$2|||", R"([[[:1 :2] [:3 :4]] {+a push[nil]} {} '\r\n'])"},
+      {within_arrays(kDepth, ":1|"), "[...[:1]...]"},
+      {within_arrays(kDepth - 2, "&1|:1|:2|"), "[...[:1 :2]...]"}};
+  static const std::string kMalformed[] = {"|",
+                                           " |",
+                                           "\x7f|",
+                                           "+a\rb|",
+                                           "+a\nb|",
+                                           ":|",
+                                           ":1a|",
+                                           "_a|",
+                                           "#a|",
+                                           ",|",
+                                           ",e|",
+                                           ",1a|",
+                                           "(|",
+                                           "(-|",
+                                           "(1a|",
+                                           "$|",
+                                           "$-2|",
+                                           "!-1|",
+                                           "$9999999999|",
+                                           "$1|ab\n",
+                                           "$1|a\rb",
+                                           "=3|txt|",
+                                           "=4|txta|",
+                                           "*|",
+                                           "*-2|",
+                                           "%-1|",
+                                           "*9999999999|",
+                                           "%9223372036854775807|",
+                                           "&1|*0|:1|",
+                                           within_arrays(kDepth + 1, ":1|"),
+                                           within_arrays(kDepth - 1, "&1|:1|:2|"),
+                                           std::string(limits::kMaxInlineBytes + 1, '+')};
+  for (const auto& [reply, tree] : kValid) all.push_back({.replies = {reply}, .answer = tree});
+  for (const std::string& reply : kMalformed)
+    all.push_back({.replies = {reply}, .outcome = client::Outcome::kUnknown, .answer = "...malformed reply..."});
+}
 
 std::vector<OddDialogue> odd_dialogues() {
   using enum client::Outcome;
@@ -59,6 +111,7 @@ std::vector<OddDialogue> odd_dialogues() {
         "*1|*3|:2|:1|*2|$-1|:7|", "*1|*3|:0|:16384|*2|$-1|:7|", "*1|*3|:0|:1|:7|", "*1|*3|:0|:1|*1|$-1|",
         "*1|*3|:0|:1|*2|$-1|+7|", "*1|*3|:0|:1|*2|:1|:7|", "*1|*3|:0|:1|*2|$1|\x7f|:7|", "*1|*3|:0|:1|*2|$-1|:0|"})
     all.push_back({.slots = slots});
+  add_odd_replies(all);
   return all;
 }
 
@@ -114,13 +167,16 @@ Result<void> check_dialogue(Env& env, const env::Address& address, const OddDial
     client.start(scope);
     const client::Answer answer = client.call({"INCR", "k"});
     const bool knows_owner = client.topology().owner(0) != nullptr;
-    if (answer.outcome == dialogue.outcome && server.heard() == dialogue.heard && knows_owner == dialogue.knows_owner)
+    const auto tree = answer.reply();
+    const std::string ending = tree ? transcribed(*tree) : answer.why;
+    if (answer.outcome == dialogue.outcome && reply_matches(dialogue.answer, ending) &&
+        server.heard() == dialogue.heard && knows_owner == dialogue.knows_owner)
       return {};
     return fail(
         ErrorCode::kCorrupt,
-        fmt::format("the client library mishandles the slots {} and the replies {}: it sends {}, and ends with '{}'",
-                    dialogue.slots, fmt::join(dialogue.replies, ""), server.heard(),
-                    answer.outcome == client::Outcome::kDone ? "done" : answer.why));
+        fmt::format(
+            "the client library mishandles the slots {} and the replies {:.200}: it sends {}, and ends with '{}'",
+            dialogue.slots, fmt::join(dialogue.replies, ""), server.heard(), ending));
   });
 }
 
