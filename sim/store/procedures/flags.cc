@@ -52,15 +52,21 @@ constexpr ProcedureFlag kProcedureFlags[] = {
     procedure_flag<&node::Config::advertise>("--advertise"),
     procedure_flag<&node::Config::balance>("--balance"),
     procedure_flag<&node::Config::checkpoint_log_bytes>("--checkpoint"),
+    procedure_flag<&node::Config::client_silence>("--client-silence"),
     procedure_flag<&node::Config::cluster>("--cluster"),
     procedure_flag<&node::Config::cluster_version>("--cluster-version"),
     procedure_flag<&node::Config::replication_factor>("--copies"),
+    procedure_flag<&node::Config::max_descriptors>("--descriptors"),
+    procedure_flag<&node::Config::notify_keyspace_events>("--events"),
     procedure_flag<&node::Config::founders>("--founders"),
     procedure_flag<&node::Config::id>("--id"),
     procedure_flag<&node::Config::join>("--join"),
     procedure_flag<&node::Config::led_keyspace>("--led-keyspace"),
     procedure_flag<&node::Config::listen>("--listen"),
     procedure_flag<&node::Config::lost_after>("--lost-after"),
+    procedure_flag<&node::Config::max_memory_bytes>("--max-memory"),
+    procedure_flag<&node::Config::monitored>("--monitored"),
+    procedure_flag<&node::Config::password>("--password"),
     procedure_flag<&node::Config::secrets>("--secrets"),
     procedure_flag<&node::Config::shards>("--shards"),
 };
@@ -78,6 +84,10 @@ Result<node::Config> procedure_config(uint32_t machine, std::string_view flags) 
                       .segment_bytes = 64 * limits::kKiB,
                       .keep_entries = 0,
                       .snapshot_chunk_bytes = 512};
+  // These stand in for the operating system. All numbers differ, so a dialogue can tell them apart.
+  config.process_usage = [] { return node::ProcessUsage{77, {4s, 3s}, {2s, 1s}, 5 * limits::kMiB, 6 * limits::kMiB}; };
+  config.process_memory = [](size_t, size_t) { return 7 * limits::kMiB; };
+  config.certificate_expiry = [] { return 88; };
   while (!flags.empty()) {
     const std::string_view name = take_until(flags, " ");
     const auto* flag = std::ranges::find(kProcedureFlags, name, &ProcedureFlag::name);

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "core/base/tuning.h"
 #include "core/node/node.h"
 #include "sim/store/audit/transcript.h"
 
@@ -25,7 +24,8 @@ constexpr Tuning kProcedureTuning = [] {
 }  // namespace
 
 ProcedureNode::ProcedureNode(World& world, fiber::Scope& scope, std::vector<ProcedureLine>& lines, KvOracle* oracle)
-    : world_(world),
+    : tuning(kProcedureTuning),
+      world_(world),
       scope_(scope),
       machine_(world.add_machine(fmt::format("n{}", world.machine_count() + 1), {})),
       lines_(lines),
@@ -35,11 +35,12 @@ void ProcedureNode::start(node::Config config) {
   crash();
   config_ = std::move(config);
   config_.observer = oracle_;
+  config_.server = &server_;
   first_line_ = lines_.size();
   machine_.boot(
       scope_,
       [this](Env& own) {
-        Env env{own.scheduler, own.clock, own.network, own.disk, own.random, *this, kProcedureTuning};
+        Env env{own.scheduler, own.clock, own.network, own.disk, own.random, *this, tuning};
         return node::run_node(env, config_);
       },
       [this](const Result<void>& ended) {

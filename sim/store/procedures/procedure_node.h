@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "core/base/tuning.h"
 #include "core/cluster/config.h"
 #include "sim/faults/waits.h"
 #include "sim/store/oracles/oracle.h"
@@ -28,13 +29,14 @@ class ProcedureNode final : private env::Trace {
   void start(node::Config config);
   void crash();
 
+  Tuning tuning;  // change it only while no process runs
   // The error with which the process has ended by itself, until a step takes it.
   std::optional<Error> end;
   // Whether the last process has written a log line that matches.
   bool has_logged(std::string_view pattern) const;
 
   // Holds each fiber whose Wait::text() matches, until release() with the same pattern or the end of the process.
-  void hold(std::string_view pattern) { holds_.push_back({pattern}); }
+  void hold(std::string_view pattern) { holds_.push_back({std::string(pattern)}); }
   void release(std::string_view pattern);
   bool is_last_hold_met() const { return !holds_.empty() && !holds_.back().fibers.empty(); }
   void consider(const Wait& wait);
@@ -42,11 +44,12 @@ class ProcedureNode final : private env::Trace {
   uint32_t number() const { return machine_.actor(); }
   env::Address address() const { return {machine_.name(), config_.listen.port}; }
   const node::Config& config() const { return config_; }
+  const node::Server* server() const { return server_; }  // null: the node does not run
   DiskState& disk() { return machine_.disk(); }
 
  private:
   struct Hold {
-    std::string_view pattern;
+    std::string pattern;
     std::vector<uint64_t> fibers;  // their ids
   };
 
@@ -60,6 +63,7 @@ class ProcedureNode final : private env::Trace {
   std::vector<ProcedureLine>& lines_;
   KvOracle* oracle_;
   node::Config config_;
+  node::Server* server_ = nullptr;
   size_t first_line_ = 0;  // of the last process
   std::vector<Hold> holds_;
 };

@@ -6,11 +6,14 @@
 #include <deque>
 
 #include "core/base/text.h"
+#include "core/service/observe/metrics.h"
+#include "sim/store/audit/service/monitor.h"
 #include "sim/store/audit/transcript.h"
 #include "sim/store/audit/transcripts/text.h"
 #include "sim/store/audit/words.h"
 #include "sim/store/disks/image.h"
 #include "sim/store/disks/tool_machine.h"
+#include "sim/store/plan/limits.h"
 #include "sim/store/procedures/flags.h"
 #include "sim/store/procedures/procedure_node.h"
 #include "sim/world/network.h"
@@ -24,6 +27,8 @@ constexpr WorldTime kProcedureStepTimeout = 30'000 * kMillisecond;
 constexpr WorldTime kLongestProcedurePoll = 100 * kMillisecond;
 constexpr WorldTime kUntilHealed = 100 * kProcedureStepTimeout;
 constexpr size_t kShownProcedureLines = 40;
+
+bool is_dialogue(const Procedure& procedure) { return procedure.heading.contains("[dialogue]"); }
 
 class ProcedureRun {
  public:
@@ -43,15 +48,45 @@ class ProcedureRun {
     for (uint32_t n = 1; n <= kProcedureMachines; ++n)
       nodes_.emplace_back(world_, scope, lines_, procedure_.heading.contains("[unobserved]") ? nullptr : &oracle_);
     client_.emplace(world_, scope, "operator", kRealTuning);
-    for (const Text step : split_at(procedure_.steps, "\n")) {
-      if (finding_ || step.empty() || step.starts_with('#')) continue;
-      lines_.push_back({world_.now(), 0, std::string(step)});
-      if (const auto made = make_step(step); !made) found(fmt::format("at `{:.60}`, {}", step, made.error().message));
+    if (is_dialogue(procedure_)) {
+      if (const auto played = play_dialogue(scope); !played) found(played.error().message);
+    } else {
+      for (const Text step : split_at(procedure_.steps, "\n"))
+        if (!finding_ && !step.empty() && !step.starts_with('#')) judge_step(step);
     }
     for (ProcedureNode& node : nodes_) {
       if (const auto runs = has_not_ended(node); !runs) found(runs.error().message);
       node.crash();
     }
+  }
+
+  void judge_step(Text step) {
+    lines_.push_back({world_.now(), 0, std::string(step)});
+    if (const auto made = make_step(step); !made) found(fmt::format("at `{:.60}`, {}", step, made.error().message));
+  }
+
+  // The player's process keeps its connections, and waits while a fiber of the world makes a step.
+  Result<void> play_dialogue(fiber::Scope& scope) {
+    ToolMachine player(world_, scope, "player", kRealTuning);
+    fiber::Condition made(world_.scheduler());
+    PlayOptions options{.tag = "d", .pipeline = player.draw(1, 8), .as_inline = player.draw(0, 3) == 0};
+    options.make_step = [&](Text step) -> Result<void> {
+      bool is_made = false;
+      world_.later(scope, 1, [&] {
+        judge_step(step);
+        is_made = true;
+        made.notify_all();
+      });
+      made.wait_until([&] { return is_made; });
+      return finding_ ? fail(ErrorCode::kCorrupt, finding_->summary) : Result<void>();
+    };
+    return player.run([&](Env& env) -> Result<void> {
+      auto connect = [&](size_t number) {
+        return RespConnection::open(env, nodes_.at(std::max<size_t>(number / 10, 1) - 1).address(), 20s);
+      };
+      TRY(play(env, connect, transcript_of(procedure_.steps), options));
+      return {};
+    });
   }
 
   void found(Text what) {
@@ -71,7 +106,8 @@ class ProcedureRun {
                                       {"await", &R::await},   {"serves", &R::serves},   {"lead", &R::lead},
                                       {"remove", &R::remove}, {"create", &R::create},   {"clone", &R::clone},
                                       {"has", &R::has},       {"lacks", &R::lacks},     {"block", &R::block},
-                                      {"hold", &R::hold},     {"held", &R::held},       {"release", &R::release}};
+                                      {"hold", &R::hold},     {"held", &R::held},       {"release", &R::release},
+                                      {"limit", &R::limit},   {"shows", &R::shows},     {"space", &R::space}};
     const Text name = take_until(step, " ");
     if (name == "heal") {
       heal();
@@ -105,6 +141,20 @@ class ProcedureRun {
   Result<void> crash(ProcedureNode& node, Text /*rest*/) {
     node.crash();
     return has_not_ended(node);
+  }
+  Result<void> limit(ProcedureNode& node, Text command_bytes) {
+    node.tuning = with_reply_limits(node.tuning);
+    node.tuning.command_bytes = leading_number(command_bytes);
+    node.tuning.subscription_bytes = kRealTuning.subscription_bytes;  // for more than two subscribers
+    return {};
+  }
+  Result<void> shows(ProcedureNode& node, Text pattern) {
+    return repeat(node, [&]() -> Result<void> {
+      TRY(expect(node.server() != nullptr, node, "does not run"));
+      TRY(check_shown_state(*node.server()));
+      return expect(reply_matches(fmt::format("...\n{}\n...", pattern), node::metrics_text(*node.server())), node,
+                    "shows no such metric");
+    });
   }
   Result<void> ends(ProcedureNode& node, Text pattern) {
     TRY(wait_until(node, "does not end", [&] { return node.end.has_value(); }));
@@ -187,6 +237,10 @@ class ProcedureRun {
   }
   Result<void> clone(ProcedureNode& node, Text source) {
     return edit_files(node, [&](DiskImage& files) { files = image_of(nodes_in(source)[0]->disk().tree()); });
+  }
+  Result<void> space(ProcedureNode& node, Text bytes) {
+    node.disk().failures.space = node.disk().bytes_used() + leading_number(bytes);
+    return {};
   }
   Result<void> has(ProcedureNode& node, Text pattern) {
     return wait_until(node, "has no such file", [&] { return has_file(node, pattern); });
@@ -275,11 +329,15 @@ ProcedureOutcome play_procedure(const Procedure& procedure, uint64_t seed) {
 }
 
 ProcedureOutcome play_procedures(size_t count, uint64_t seed) {
-  const std::span<const Procedure> all = built_in_procedures();
   ProcedureOutcome outcome;
-  for (size_t nth = 0; nth < std::min(count, all.size()) && !outcome.finding; ++nth) {
-    ProcedureOutcome one = play_procedure(all[(seed % all.size() + nth) % all.size()], seed);
-    outcome = {std::move(one.finding), fold(outcome.trace_hash, one.trace_hash)};
+  for (const bool dialogues : {false, true}) {
+    std::vector<Procedure> all;
+    for (const Procedure& procedure : built_in_procedures())
+      if (is_dialogue(procedure) == dialogues) all.push_back(procedure);
+    for (size_t nth = 0; nth < std::min(count, all.size()) && !outcome.finding; ++nth) {
+      ProcedureOutcome one = play_procedure(all[(seed % all.size() + nth) % all.size()], seed);
+      outcome = {std::move(one.finding), fold(outcome.trace_hash, one.trace_hash)};
+    }
   }
   return outcome;
 }

@@ -28,7 +28,8 @@ struct ProcedureOutcome {
 std::span<const Procedure> built_in_procedures();
 
 ProcedureOutcome play_procedure(const Procedure& procedure, uint64_t seed);
-// Plays `count` different built-in procedures, or all, up to the first finding. The seed chooses them.
+// Plays `count` different built-in procedures and as many dialogues, or all, up to the first finding. The seed chooses
+// them.
 ProcedureOutcome play_procedures(size_t count, uint64_t seed);
 
 }  // namespace mneme::sim

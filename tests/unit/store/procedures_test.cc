@@ -31,6 +31,15 @@ TEST_CASE("a procedure fails if a node ends or loses keys") {
       violation_in({"loses", "start 1\nserves 1\nask 1 FLUSHALL -> +OK\nserves 1"}).contains("got :2 instead of :4"));
 }
 
+TEST_CASE("a dialogue keeps its connections over steps, and fails at a wrong reply or step") {
+  auto ending_with = [](const std::string& last) {
+    return violation_in({"one [dialogue]", "do start 1\ndo serves 1\nMULTI -> +OK\ndo serves 1\n" + last});
+  };
+  REQUIRE(ending_with("EXEC -> []").empty());
+  REQUIRE(ending_with("EXEC -> nil").contains("got [] instead of nil"));
+  REQUIRE(ending_with("do shows 1 mneme_keys 5").contains("shows no such metric"));
+}
+
 TEST_CASE("a seed repeats its procedures") {
   REQUIRE(play_procedures(1, 7).trace_hash == play_procedures(1, 7).trace_hash);
   REQUIRE(play_procedures(1, 7).trace_hash != play_procedures(1, 8).trace_hash);
