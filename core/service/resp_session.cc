@@ -185,7 +185,7 @@ void RespSession::dispatch(Args args) {
   std::string error;
   const kv::CommandSpec* spec = node::commands().check(args, error);
   if (!spec) {
-    if (!args.empty() && equals_ignoring_case(args[0], "exec")) {  // a malformed EXEC ends the transaction, as in Redis
+    if (equals_ignoring_case(args[0], "exec")) {  // a malformed EXEC ends the transaction, as in Redis
       transaction_.clear();
       constexpr std::string_view kPrefix = "-ERR ";
       return answer([&](std::string& out) {
