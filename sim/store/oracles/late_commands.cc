@@ -23,7 +23,9 @@ std::optional<std::string> LateCommands::changed(const shard::Map& map, const sh
     report.leader = map.shard(report.group)->operation->target.node;
     earlier_.push_back({shard::AdvanceOperation{left->operation, left->step, std::move(report)}, map.version()});
   }
-  for (const Earlier& earlier : std::span(earlier_).last(std::min(earlier_.size(), kLastCommands)))
+  const bool tries_all = std::holds_alternative<shard::RemoveNode>(command);  // any command may name the node
+  for (const Earlier& earlier :
+       std::span(earlier_).last(std::min(earlier_.size(), tries_all ? SIZE_MAX : kLastCommands)))
     if (auto wrong = try_again(map, earlier)) return wrong;
   return try_again(map, earlier_[mix(map.version()) % earlier_.size()]);
 }

@@ -251,7 +251,7 @@ std::optional<std::string> KvShape::change_map(std::string_view bytes) {
     }
     if (auto wrong = check_shard(shard)) return wrong;
   }
-  return {};
+  return late_.changed(map_, *command);
 }
 
 std::optional<std::string> KvShape::shown(NodeId node, GroupId id, LogIndex applied,

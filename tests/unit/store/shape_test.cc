@@ -141,3 +141,12 @@ TEST_CASE("what may be in force is the last committed configuration and what fol
   CHECK(story.shape.configurations(kLower) == std::vector{second});
   CHECK(story.shape.has_majority(kLower, only({1, 4})));
 }
+
+TEST_CASE("a late command that would change the map is found") {
+  shard::Map map;
+  REQUIRE(map.apply(shard::FoundCluster{ClusterId(1), 1, 1, 1, {{NodeId(1), Incarnation(1), "n1:1", "n1:1", ""}}}));
+  const shard::SetAddress command{NodeId(1), map.node(NodeId(1))->revision, "n1:2", "n1:2"};
+  REQUIRE(LateCommands().changed(map, command));
+  REQUIRE(map.apply(command));
+  REQUIRE_FALSE(LateCommands().changed(map, command));
+}
