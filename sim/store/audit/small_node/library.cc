@@ -69,6 +69,8 @@ Result<void> check_users(Env& env, client::Client& admin, const env::Address& no
   TRY(as("reader", "right", {"EXISTS", "count"}, kDone, ":1"));
   TRY(as("reader", "right", {"DEL", "count"}, kDone, "-NOPERM"));
   TRY(as("reader", "wrong", {"EXISTS", "count"}, kNotDone, ""));  // the last attempt may end with the deadline
+  TRY(expect_answer(admin, {"ACL", "SETUSER", "reader", "nopass"}, kDone, "+OK"));
+  TRY(as("reader", "", {"DEL", "count"}, kDone, "-NOPERM"));
   TRY(expect_answer(admin, {"ACL", "SETUSER", "default", "resetpass", ">own"}, kDone, "+OK"));
   TRY(as("", "own", {"EXISTS", "count"}, kDone, ":1"));
   return as("", "", {"EXISTS", "count"}, kDone, "-NOAUTH");
