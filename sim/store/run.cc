@@ -27,6 +27,7 @@
 #include "sim/store/oracles/upgrade.h"
 #include "sim/store/oracles/verdict.h"
 #include "sim/store/plan/limits.h"
+#include "sim/store/procedures/procedures.h"
 #include "sim/store/recovery/recovery.h"
 #include "sim/world/network.h"
 
@@ -109,6 +110,7 @@ class KvRun {
   void monitor();
   void look_for_growth();
   void look_for_leaks();
+  void add_procedures();
   void found(Finding finding);
   bool is_upgrade() const { return options_[KvOption::previous_release] != 0; }
   uint32_t client_count() const { return static_cast<uint32_t>(options_[KvOption::clients]); }
@@ -360,6 +362,14 @@ void KvRun::look_for_leaks() {
   }
 }
 
+void KvRun::add_procedures() {
+  const auto count = static_cast<size_t>(options_[KvOption::procedures]);
+  if (count == 0 || finding_ || cut_ || cluster_.external_node || !hooks_.white_box) return;
+  ProcedureOutcome outcome = play_procedures(count, world_.fate().draw(Choice::kMachine, 0, 0, 90));
+  world_.trace().fold_decision(outcome.trace_hash);
+  finding_ = std::move(outcome.finding);
+}
+
 void KvRun::main(fiber::Scope& scope) {
   scope_ = &scope;
   cluster_.make_machines(scope);
@@ -401,6 +411,7 @@ RunResult KvRun::run() {
   });
   look_for_leaks();
   if (!finding_) finding_ = service_.judge_calm(log_.records);
+  add_procedures();
   RunResult result;
   for (const OpRecord& record : log_.records) {
     ++result.operations;
