@@ -125,7 +125,7 @@ class Sorter {
     if (options_.destination.empty()) {
       if (result_bytes_ + bytes > reading_.store.tuning->reply_bytes) return rejected(kReplyTooLong);
     } else {
-      CollectionView list;
+      CollectionView list(Type::kList, {});
       list.bytes = result_bytes_;
       if (std::string reply; !may_grow(reading_.store, list, reply)) return rejected_as(reply);
     }

@@ -116,6 +116,8 @@ TEST_CASE("a command that meets a limit of a list or set changes nothing", "[kv]
     return d.apply(payload).replies.at(0);
   };
   const std::string filler(1100, 'f'), long_name(limits::kMaxKeyBytes + 1, 'n');
+  CHECK(run({"SADD", "unsorted", filler, "g"}) == integer(2));
+  CHECK(run({"SORT", "unsorted", "ALPHA", "STORE", "sorted"}).starts_with("-OOM the list has"));
   for (const Words& words : std::vector<Words>{{"RPUSH", "l", "a", filler},
                                                {"SADD", "s", "a", filler},
                                                {"ZADD", "z", "1", "a", "2", filler},
