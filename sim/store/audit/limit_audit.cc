@@ -6,6 +6,7 @@
 #include "core/replica/replica.h"
 #include "sim/store/audit/service/odd_servers.h"
 #include "sim/store/audit/small_node/small_node.h"
+#include "sim/store/audit/small_node/trials.h"
 #include "sim/world/network.h"
 
 namespace mneme::sim {
@@ -22,7 +23,11 @@ Result<void> KvLimitAudit::run(bool white_box) {
   TRY(check_connections());
   const env::Address own{world_.machine(env_.scheduler.current().actor()).name(), nodes_.address(1).port};
   TRY(audit_odd_servers(env_, own.host, player_));
-  return audit_small_node(env_, own, cluster_.tuning(), player_);
+  TRY(audit_small_node(env_, own, cluster_.tuning(), player_));
+  world_.trace().set_aside(true);
+  Result<void> tried = run_command_trials(env_, own, cluster_.tuning(), player_);
+  world_.trace().set_aside(false);
+  return tried;
 }
 
 // Sends the command until it has a reply, which must begin with `reply`.

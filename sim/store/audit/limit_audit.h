@@ -3,6 +3,7 @@
 //   sizes        A command with the longest key, and one with the most arguments, reach the node's commands. With one
 //                byte or one argument more they are refused.
 //   replies      An extra node, whose limits are small, keeps to all those that decide replies (small_node/).
+//   trials       Further nodes keep to the prices of scripts and the limits of values (small_node/trials.h).
 //   splits       Without `balance`: the planner would split the shards above `split_above`, and no others.
 //   connections  The peers of a node lose their connections to it several times, and the node is not told. The node
 //                keeps at most one old connection of each peer.

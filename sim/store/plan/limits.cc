@@ -133,7 +133,7 @@ Tuning with_reply_limits(Tuning tuning) {
   tuning.scan_bytes = 100;
   tuning.command_work = 5000;
   tuning.script_command_work = 100'000;
-  tuning.restored_bytes = 9600;
+  tuning.restored_bytes = 99;  // three elements of one byte
   tuning.remembered_creations = 4;
   tuning.loaded_script_bytes = tuning.eval_script_bytes = 1040;  // two scripts of eight bytes
   tuning.session_replies = 4;

@@ -90,6 +90,7 @@ void PayloadParts::compressed(std::string_view text) {
   }
   size_t size = text.size() + has_flaw("a compressed string is damaged");
   if (has_flaw("a compressed string has a wrong length")) size = draw(2) * (88 * codes.size() + 1);
+  decompressed += size;
   out += '\xc3';
   length(codes.size());
   length(size);
@@ -114,6 +115,7 @@ void PayloadParts::listpack(const Words& items) {
   for (const std::string& word : items) {
     const std::string item = listpack_item(word);
     bytes += item;
+    if (has_flaw("an item of a listpack has a wrong size")) bytes.append(5, '\0');  // a size has at most five bytes
     const size_t size = item.size() + has_flaw("an item of a listpack has a wrong size");
     bytes += size < 0x80 ? big_endian(size, 1) : big_endian(size / 0x80, 1) + big_endian(0x80 + size % 0x80, 1);
   }

@@ -41,6 +41,7 @@ class PayloadParts {
   static std::string big_endian(uint64_t number, size_t bytes);
 
   std::string out;
+  size_t decompressed = 0;  // bytes for which the compressed strings in `out` stand
 
  private:
   void compressed(std::string_view text);

@@ -30,6 +30,9 @@ class DrawnPayload : public PayloadParts {
   std::string reads;
   uint64_t version = 10;
 
+  // The least budget with which RESTORE takes the payload.
+  size_t budget() const { return std::max(unpacked_, decompressed); }
+
  private:
   struct Id {
     uint64_t ms = 0;
@@ -49,6 +52,12 @@ class DrawnPayload : public PayloadParts {
     std::string list;
     for (const std::string& word : words) add(list, word.empty() ? "''" : word);
     return list;
+  }
+
+  // An item costs its bytes and kItemBytes.
+  static constexpr size_t kItemBytes = 32;
+  void charge(const Words& words) {
+    for (const std::string& word : words) unpacked_ += kItemBytes + word.size();
   }
 
   char put_encoding(std::initializer_list<char> choices) {
@@ -72,6 +81,7 @@ class DrawnPayload : public PayloadParts {
     if (has_flaw("the collection is empty")) names.clear();
     if (!are_integers && out[0] <= 5 && has_flaw("of 65536 bytes exceeds maximum allowed size of 65535"))
       names.emplace_back(65536, 'n');
+    charge(names);
     return names;
   }
 
@@ -82,12 +92,14 @@ class DrawnPayload : public PayloadParts {
 
   void put_string() {
     const std::string word = draw_word();
+    charge({word});
     put_encoding({0});
     string(word);
     reads = fmt::format("GET ~a -> '{}'\n", word);
     if (has_flaw("values of type 23 in RDB version 10 are not supported")) out[0] = 23;
     if (has_flaw("values of the module type ABAAAAAA_ are not supported"))
       out = "\x07\x81" + big_endian(0x0010'0000'0000'fc00, 8);
+    if (has_flaw("the value ends too early")) out = "\x07\x81";
   }
 
   void put_list() {
@@ -107,6 +119,7 @@ class DrawnPayload : public PayloadParts {
         ziplist(words);
       }
     }
+    charge(all);
     reads = fmt::format("LRANGE ~a 0 -1 -> {}\n", as_reply(all));
   }
 
@@ -125,6 +138,7 @@ class DrawnPayload : public PayloadParts {
     const char encoding = put_encoding({4, 13, 16, 25});
     const Words names = draw_names();
     const Words values = draw_words(names.size());
+    charge(values);
     Words items;
     for (size_t i = 0; i < names.size(); ++i) {
       items.insert(items.end(), {names[i], values[i]});
@@ -202,6 +216,7 @@ class DrawnPayload : public PayloadParts {
     constexpr std::string_view kWrongCount = "a node of the stream has a wrong count";
     const Id base{last_.ms + 1, draw(3)};
     const Words common = draw_words(1 + draw(2));
+    unpacked_ += common.size() * kItemBytes;
     Words items{"", "", std::to_string(common.size())};
     items.insert(items.end(), common.begin(), common.end());
     items.emplace_back(has_flaw("a node of the stream has a wrong header") ? "1" : "0");
@@ -235,6 +250,7 @@ class DrawnPayload : public PayloadParts {
     }
     items.push_back(std::to_string(items.size() - begin + has_flaw(kWrongFields)));
     (is_live ? live_.emplace_back() : deleted_) = last_;
+    if (is_live) charge(pairs);
     if (is_live) add(entries_, fmt::format("[{} {}]", last_.text(), as_reply(pairs)));
   }
 
@@ -247,6 +263,8 @@ class DrawnPayload : public PayloadParts {
     const bool knows_count = draw(2) == 0;
     if (encoding != 15) length(knows_count ? pending.size() : UINT64_MAX);
     length(pending.size());
+    charge({"g0", "", "", "c0", "c1"});  // a group counts as three items
+    charge(Words(pending.size(), Id().raw()));
     std::string listed;
     for (size_t i = 0; i < pending.size(); ++i) {
       const Id previous = i == 0 ? Id() : pending[i - 1];
@@ -280,6 +298,7 @@ class DrawnPayload : public PayloadParts {
     for (const Id id : owned) out += id.raw();
   }
 
+  size_t unpacked_ = 0;
   // Of a stream.
   std::vector<Id> live_;
   Id last_;
@@ -305,11 +324,10 @@ std::string restore_line(std::string body, uint64_t version, std::string_view re
 
 }  // namespace
 
-std::string draw_restore_lines(uint64_t seed) {
-  constexpr int kRounds = 4;
+std::string draw_restore_lines(uint64_t seed, int rounds) {
   DrawnPayload intact(seed, {});
   std::string lines;
-  for (int round = 0; round < kRounds; ++round) {
+  for (int round = 0; round < rounds; ++round) {
     lines += restore_line(intact.out.substr(0, intact.draw(intact.out.size())), intact.version,
                           "-ERR Bad data format: the value ends too early");
     const auto any = std::next(intact.places().begin(), static_cast<ptrdiff_t>(intact.draw(intact.places().size())));
@@ -322,6 +340,16 @@ std::string draw_restore_lines(uint64_t seed) {
   }
   return lines + restore_line(intact.out, intact.version, "+OK") + intact.reads +
          "DUMP ~a -> '=&'\nDEL ~a -> :1\nRESTORE ~a 0 & -> +OK\n" + intact.reads + "DEL ~a -> :1\n";
+}
+
+size_t budget_of_payload(uint64_t seed) { return DrawnPayload(seed, {}).budget(); }
+
+std::string draw_budget_lines(uint64_t seed, size_t budget) {
+  const DrawnPayload payload(seed, {});
+  if (payload.budget() <= budget)
+    return restore_line(payload.out, payload.version, "+OK") + payload.reads + "DEL ~a -> :1\n";
+  return restore_line(payload.out, payload.version,
+                      fmt::format("-ERR the unpacked value exceeds maximum allowed size of {} bytes", budget));
 }
 
 }  // namespace mneme::sim

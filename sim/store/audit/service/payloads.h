@@ -11,7 +11,11 @@
 
 namespace mneme::sim {
 
-// Lines for transcript_of(), about one value. They leave no key behind.
-std::string draw_restore_lines(uint64_t seed);
+// Lines for transcript_of(), about one value. They leave no key behind. A round has up to three wrong copies.
+std::string draw_restore_lines(uint64_t seed, int rounds = 4);
+// Only the intact payload, for a node whose Tuning::restored_bytes is `budget`.
+std::string draw_budget_lines(uint64_t seed, size_t budget);
+// The least budget that suffices for that payload.
+size_t budget_of_payload(uint64_t seed);
 
 }  // namespace mneme::sim

@@ -20,4 +20,11 @@ Result<void> audit_small_node(Env& own, const env::Address& address, const Tunin
 std::span<const std::string_view> small_node_transcripts();
 Result<void> audit_library(Env& env, const env::Address& node);
 
+// Runs a node in the calling process, and calls `check` when the node has founded its cluster. Suspends.
+using NodeCheck = std::function<Result<void>(Env&, const env::Address& node)>;
+Result<void> with_single_node(Env& own, Tuning tuning, const node::Config& config, KvPlayer& player,
+                              const NodeCheck& check);
+// Plays a transcript once, with {s} for ~.
+Result<void> play_at(Env& env, const env::Address& node, std::string_view lines, size_t pipeline = 1);
+
 }  // namespace mneme::sim
