@@ -149,6 +149,7 @@ Result<void> Table::apply_checkpoint(const Record& record, bool strict) {
                 fmt::format("group {} goes back from a checkpoint at {} to one at {}", record.group.value,
                             group.checkpoint.index.value, position.index.value));
   }
+  const bool is_from_lost_frames = !strict && position != group.checkpoint;
   group.checkpoint = position;
   group.checkpoint_id = record.checkpoint_id;
   if (record.checkpoint_id != 0) group.origin = {};
@@ -159,7 +160,9 @@ Result<void> Table::apply_checkpoint(const Record& record, bool strict) {
   auto& entries = group.entries;
   auto at = std::lower_bound(entries.begin(), entries.end(), position.index,
                              [](const raft::Entry& entry, LogIndex index) { return entry.index < index; });
-  if (at != entries.end() && at->index == position.index && at->term != position.term) {
+  // Lost frames may have replaced these entries. If the checkpoint's own entry was in a segment that is gone, only an
+  // equal term proves that the next entry follows the checkpoint.
+  if (at != entries.end() && (at->index == position.index || is_from_lost_frames) && at->term != position.term) {
     if (strict)
       return fail(ErrorCode::kCorrupt,
                   fmt::format("group {} has a checkpoint at {} of term {}, but that entry is of term {}",

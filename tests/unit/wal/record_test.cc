@@ -192,3 +192,23 @@ TEST_CASE("salvage() finds the origin of a split child behind a damaged cut, and
   REQUIRE(table.salvage(split, false));
   CHECK(table.groups().at(child).entries.size() == 1);
 }
+
+TEST_CASE("a salvaged checkpoint keeps no entry that lost frames may have replaced", "[wal]") {
+  const GroupId group(2);
+  // Entry 7 of term 1 was in a freed segment, and entry 8 of term 1 is before the cut.
+  auto entries_after_checkpoint_in = [&](Term term) {
+    Bytes summary, entry, anchor;
+    wal::encode_state(summary, {.type = wal::RecordType::kSummary, .group = group, .last = {LogIndex(7), Term(1)}});
+    wal::encode_entry(entry, group, 0, {Term(1), LogIndex(8)});
+    wal::encode_state(
+        anchor,
+        {.type = wal::RecordType::kSummary, .group = group, .checkpoint = {LogIndex(7), term}, .checkpoint_id = 1});
+    wal::Table table(wal::Table::Keep::kEntries);
+    REQUIRE(table.apply_summary(summary, wal::Table::SummaryRole::kFirst).has_value());
+    REQUIRE(table.apply(entry, 2).has_value());
+    REQUIRE(table.salvage(anchor, true).has_value());
+    return table.groups().at(group).entries.size();
+  };
+  CHECK(entries_after_checkpoint_in(Term(1)) == 1);
+  CHECK(entries_after_checkpoint_in(Term(2)) == 0);
+}
