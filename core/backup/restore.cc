@@ -8,6 +8,7 @@
 
 #include "core/backup/reader.h"
 #include "core/base/store_probes.h"
+#include "core/base/tuning.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/text.h"
 #include "core/protocol/reply.h"
@@ -40,11 +41,12 @@ Result<TargetState> ask_state(RemoteCluster& cluster) {
   return state;
 }
 
-Result<void> check_memory(RemoteCluster& cluster, uint64_t largest_collection) {
-  if (largest_collection <= limits::kMiB) return {};
+Result<void> check_memory(RemoteCluster& cluster, const Tuning& tuning, uint64_t largest_collection) {
+  const uint64_t least = tuning.least_collection_bytes;
+  if (largest_collection <= least) return {};
   const std::vector<std::string> setting = texts_of(TRY(cluster.call({"CONFIG", "GET", "maxmemory"})));
   const auto budget = static_cast<uint64_t>(setting.empty() ? 0 : kv::parse_integer(setting.back()).value_or(0));
-  if (budget == 0 || largest_collection < kv::kRestoredExcess * std::max(budget / 4, limits::kMiB)) return {};
+  if (budget == 0 || largest_collection < kv::kRestoredExcess * std::max(budget / 4, least)) return {};
   const uint64_t mib = largest_collection / limits::kMiB + 1;
   return fail(
       ErrorCode::kRefused,
@@ -211,7 +213,7 @@ Result<Restored> restore(Env& env, const Access& access, const SendOptions& opti
   TRY(cluster.open());
   const TargetState target = TRY(ask_state(cluster));
   TRY(check_target(target, restored.catalogue.id()));
-  TRY(check_memory(cluster, largest_collection));
+  TRY(check_memory(cluster, env.tuning, largest_collection));
   if (target.last.is_open) env.trace.reached(Probe::restore_repeated);
 
   Result<void> done = [&]() -> Result<void> {
