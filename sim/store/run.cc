@@ -15,6 +15,7 @@
 #include "sim/store/clients/idle_clients.h"
 #include "sim/store/clients/operator.h"
 #include "sim/store/cluster/inspector.h"
+#include "sim/store/drills/drills.h"
 #include "sim/store/faults/faults.h"
 #include "sim/store/faults/holds/holds.h"
 #include "sim/store/faults/hostile.h"
@@ -270,9 +271,11 @@ bool KvRun::backups_hold(const Result<void>& result) {
 
 // Ends the old cluster first, whose idling would only cost CPU time.
 void KvRun::make_new_clusters() {
-  if (!backups_ && recoveries_.empty()) return;
+  if (!backups_ && recoveries_.empty() && faults_.drills.empty()) return;
   end_processes();
   world_.sleep_for(kMillisecond);  // until their fibers have ended
+  if (const Result<void> drilled = run_drills(world_, *scope_, cluster_.tuning(), faults_.drills); !drilled)
+    return found({"drill", drilled.error().message});
   if (const Result<void> recovered = recoveries_.recover(*scope_); !recovered)
     return found({"recovery", recovered.error().message});
   if (backups_) backups_hold(backups_->restore());

@@ -6,6 +6,7 @@
 //                   the call fails once with EIO, or a sorted file is gone.
 //   cut_files       A file has lost its end after a power loss, as after a repair of the file system.
 //   recoveries      Copies of some disks become a new cluster (sim/store/recovery/recovery.h).
+//   *_drills        After the audit, a log or a node alone gets many faults (sim/store/drills/drills.h).
 //
 // Bit rot at a random time and place seldom meets a running node: the page cache hides it, or the file is replaced
 // before its next read. So the first two wait for a call, like an ambush, and take the damage as having happened
@@ -18,11 +19,18 @@
 #include "core/service/server.h"
 #include "core/storage/file_store.h"
 #include "sim/store/disks/image.h"
+#include "sim/store/drills/drills.h"
 #include "sim/world/file_system/file_system.h"
 
 namespace mneme::sim {
 
 namespace {
+
+// Whether a split child of the node has no checkpoint yet.
+bool is_splitting(const node::Server* node) {
+  return node && std::ranges::any_of(node->replicas.all(),
+                                     [](const auto& each) { return each.second->checkpointer().is_pinned(); });
+}
 
 // Waits for a random part of all kinds of call, so a frequent kind hides a rare one only if the part has both.
 class CallFault : public KvFault<> {
@@ -31,7 +39,7 @@ class CallFault : public KvFault<> {
     run.cluster().disk_traps().lay(
         [&run, self = std::static_pointer_cast<const CallFault>(shared_from_this()), left = nth_](
             uint32_t machine, const DiskCall& call) mutable -> std::optional<Result<void>> {
-          if (call.kind * (self->choice_ | 1) > self->highest_ || !run.striking() || run.machine(machine).unwinding() ||
+          if (!self->is_of_class(call) || !run.striking() || run.machine(machine).unwinding() ||
               !self->fits(run, machine, call) || --left > 0)
             return std::nullopt;
           run.until(*self);  // the cluster has trouble now, not when the trap was laid
@@ -51,6 +59,7 @@ class CallFault : public KvFault<> {
     nth_ = d.chance(500'000, 7) ? 1 : d.magnitude(1, most_calls, 8);
   }
   std::string call_text() const { return fmt::format("disk call {} of class {:04x}", nth_, choice_ >> 48); }
+  virtual bool is_of_class(const DiskCall& call) const { return call.kind * (choice_ | 1) <= highest_; }
   virtual bool fits(KvFaults& run, uint32_t machine, const DiskCall& call) const = 0;
   virtual Result<void> spring(KvFaults& run, uint32_t machine, const DiskCall& call) const = 0;
 
@@ -107,13 +116,17 @@ class DamagedRead final : public CallFault {
   bool draw(const FaultDraws& d) override {
     how_ = static_cast<How>(d.between(0, 5, 5) % 4);
     at_start_ = how_ != How::kMissing && d.chance(250'000, 4);
+    if (!at_start_ && d.options["splits"] > 0 && d.chance(250'000, 12)) during_ = During::kSplit;
+    if (!at_start_ && d.options["backups"] > 0 && d.chance(400'000, 13)) during_ = During::kBackup;
+    if (during_ != During::kAnything) at /= 4;
     draw_calls(d, 16);
     return d.aim_at_damageable(*this);
   }
   std::string text() const override {
     static constexpr std::string_view kTexts[] = {"bit rot", "an unreadable sector", "EIO", "a missing file"};
+    static constexpr std::string_view kWork[] = {"runs", "splits a shard", "serves a backup"};
     return fmt::format("{} of {} meets {} while the node {}", call_text(), name(), kTexts[static_cast<size_t>(how_)],
-                       at_start_ ? "starts" : "runs");
+                       at_start_ ? "starts" : kWork[static_cast<size_t>(during_)]);
   }
   void parameters(FaultParameters& p) override {
     p.add("on", FaultParameters::Type::kServer, server);
@@ -121,14 +134,23 @@ class DamagedRead final : public CallFault {
     static constexpr std::string_view kNames[] = {"rot", "unreadable", "EIO", "missing"};
     p.named("how", how_, kNames);
     p.add("at_start", FaultParameters::Type::kFlag, at_start_);
+    static constexpr std::string_view kWork[] = {"anything", "split", "backup"};
+    p.named("during", during_, kWork);
   }
 
  private:
   enum class How : uint8_t { kRot, kUnreadable, kError, kMissing };
+  enum class During : uint8_t { kAnything, kSplit, kBackup };
 
+  bool is_of_class(const DiskCall& call) const override {
+    return during_ != During::kAnything || CallFault::is_of_class(call);
+  }
   bool fits(KvFaults& run, uint32_t machine, const DiskCall& call) const override {
     if (machine != server || !call.reads_file()) return false;
-    const bool starts = std::string_view(run.world().scheduler().current().name()) == "process";
+    const std::string_view fiber = run.world().scheduler().current().name();
+    if (during_ == During::kBackup && fiber != "connection") return false;  // loaders read for all other commands
+    if (during_ == During::kSplit && !is_splitting(run.cluster().service(server))) return false;
+    const bool starts = fiber == "process";
     if (starts != at_start_ || !run.host().may_damage(server) || !run.host().may_evict(server)) return false;
     const std::shared_ptr<Inode> file = run.machine(server).disk().tree().find(call.path);
     if (!file || !file->content.unsynced().empty()) return false;  // dirty pages are not read from the device
@@ -160,6 +182,7 @@ class DamagedRead final : public CallFault {
   }
 
   How how_ = How::kRot;
+  During during_ = During::kAnything;
   bool at_start_ = false;  // only reads of the process's first fiber; otherwise only those of the others
 };
 
@@ -231,15 +254,49 @@ class CopyForRecovery final : public KvFault<> {
   }
 
  private:
-  // Whether a split child of the node has no checkpoint yet.
-  static bool is_splitting(const node::Server* node) {
-    return node && std::ranges::any_of(node->replicas.all(),
-                                       [](const auto& each) { return each.second->checkpointer().is_pinned(); });
-  }
-
   bool during_split_ = false;
   uint64_t survivors_ = 0;
   uint64_t choice_ = 0;  // of damage to the copies, interruptions and accepted losses
+};
+
+struct DrillKind {
+  std::string_view subject;
+  Result<void> (*run)(ToolMachine&, uint64_t rounds);
+  uint64_t rounds;  // that cost a few milliseconds
+};
+constexpr DrillKind kLogDrill{"a write-ahead log", drill_log, 24};
+constexpr DrillKind kNodeDrill{"a lone node", drill_node, 3};
+constexpr DrillKind kBackupDrill{"backup and restore", drill_backup, 1};
+
+template <const DrillKind& kDrill>
+class PlannedDrill final : public KvFault<> {
+ public:
+  bool draw(const FaultDraws& d) override {
+    at = 0;  // any fault ends a calm stretch, in which the cluster is held to more
+    choice_ = d.between(0, UINT64_MAX, 5);
+    rounds_ = kDrill.rounds * (d.chance(200'000, 6) ? 2 : 1);
+    return true;
+  }
+  void strike(KvFaults& run) const override {
+    run.drills.emplace_back([choice = choice_, rounds = rounds_](ToolMachine& machine) {
+      machine.draw_from(choice);
+      Result<void> result = kDrill.run(machine, rounds);
+      if (!result) result.error().message.insert(0, fmt::format("in the drill of {}: ", kDrill.subject));
+      return result;
+    });
+  }
+  std::string text() const override {
+    return fmt::format("after the audit, a drill of {} with {} round{} of faults", kDrill.subject, rounds_,
+                       rounds_ == 1 ? "" : "s");
+  }
+  void parameters(FaultParameters& p) override {
+    p.number("rounds", rounds_, 1, 10'000);
+    p.add("choice", FaultParameters::Type::kChoice, choice_);
+  }
+
+ private:
+  uint64_t rounds_ = 1;
+  uint64_t choice_ = 0;
 };
 
 constexpr FaultKind kAimedDiskKinds[] = {
@@ -249,6 +306,12 @@ constexpr FaultKind kAimedDiskKinds[] = {
     fault_kind<CutFile>(112, {"faults", "cut_files", "", 0, 1000, 0, 1, "power losses after which a file is shorter"}),
     fault_kind<CopyForRecovery>(
         113, {"faults", "recoveries", "", 0, 100, 0, 1, "copies of some disks from which a new cluster is recovered"}),
+    fault_kind<PlannedDrill<kLogDrill>>(
+        114, {"faults", "log_drills", "", 0, 1000, 0, 1, "series of crashes and damage for a write-ahead log alone"}),
+    fault_kind<PlannedDrill<kNodeDrill>>(
+        115, {"faults", "node_drills", "", 0, 1000, 0, 1, "series of crashes and failed calls for a node alone"}),
+    fault_kind<PlannedDrill<kBackupDrill>>(
+        116, {"faults", "backup_drills", "", 0, 1000, 0, 1, "series of failing backups and restores of a node alone"}),
 };
 
 }  // namespace

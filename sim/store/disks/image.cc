@@ -17,6 +17,12 @@ DiskImage image_of(const DiskTree& tree, const std::string& directory) {
   return image;
 }
 
+Bytes all_bytes_of(const SparseBytes& file) {
+  Bytes bytes(file.size());
+  file.read(0, bytes);
+  return bytes;
+}
+
 void mount(DiskImage& image, const std::string& directory, const DiskImage& part) {
   image[directory] = std::nullopt;
   const std::string prefix = directory + "/";

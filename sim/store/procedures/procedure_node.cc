@@ -67,7 +67,7 @@ bool ProcedureNode::has_logged(std::string_view pattern) const {
 }
 
 void ProcedureNode::consider(const Wait& wait) {
-  for (Hold& hold : holds_) {
+  for (HeldPlace& hold : holds_) {
     if (!reply_matches(hold.pattern, wait.text())) continue;
     hold.fibers.push_back(wait.fiber.id());
     world_.hold_fiber(wait.fiber.id());
@@ -76,7 +76,7 @@ void ProcedureNode::consider(const Wait& wait) {
 }
 
 void ProcedureNode::release(std::string_view pattern) {
-  const auto hold = std::ranges::find(holds_, pattern, &Hold::pattern);
+  const auto hold = std::ranges::find(holds_, pattern, &HeldPlace::pattern);
   if (hold == holds_.end()) return;
   for (const uint64_t fiber : hold->fibers) world_.release_fiber(fiber);
   holds_.erase(hold);

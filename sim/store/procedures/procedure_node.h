@@ -48,7 +48,7 @@ class ProcedureNode final : private env::Trace {
   DiskState& disk() { return machine_.disk(); }
 
  private:
-  struct Hold {
+  struct HeldPlace {
     std::string pattern;
     std::vector<uint64_t> fibers;  // their ids
   };
@@ -65,7 +65,7 @@ class ProcedureNode final : private env::Trace {
   node::Config config_;
   node::Server* server_ = nullptr;
   size_t first_line_ = 0;  // of the last process
-  std::vector<Hold> holds_;
+  std::vector<HeldPlace> holds_;
 };
 
 }  // namespace mneme::sim

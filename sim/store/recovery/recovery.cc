@@ -17,14 +17,23 @@ namespace recover = node::recover;
 
 constexpr uint64_t kRecoveryCallKinds = 110;  // about as many as one recovery makes
 constexpr char kOldDirectory[] = "old";       // a copy of a survivor that is not recovered
+constexpr char kNewDirectory[] = "new";       // of a node that has not joined
+constexpr char kStrayDirectory[] = "wal/lost+found";
 constexpr uint64_t kMostInterruptions = 4;
+constexpr uint64_t kJournalCallKinds = 60;  // of a recovery that has only to apply its journals
 
 // Not founded if the file is missing or damaged.
 node::Identity identity_in(const DiskImage& image, const std::string& file = "identity") {
   if (!image.contains(file)) return {};
-  Bytes bytes(image.at(file)->size());
-  image.at(file)->read(0, bytes);
-  return node::decode_identity(bytes).value_or(node::Identity());
+  return node::decode_identity(all_bytes_of(*image.at(file))).value_or(node::Identity());
+}
+
+DiskImage directory_of_new_node() {
+  const Bytes bytes = encode(node::Identity{.incarnation = Incarnation(1)});
+  SparseBytes file;
+  file.resize(bytes.size());
+  file.write(0, bytes);
+  return {{"identity", file}};
 }
 
 // One recovery. The survivors' disks are directories of one machine, and then the disks of new machines.
@@ -89,7 +98,10 @@ Result<void> RecoveryDrill::make_mistake() {
   switch (tool_.draw(0, 5)) {
     case 0: return refuses("a directory twice", {first, first}, options_);
     case 1: return refuses("a wrong path", {first, first + "/wal"}, options_);
-    case 2: return refuses("the loss of an unknown shard", directories_, {.accepted_losses = {GroupId(UINT32_MAX)}});
+    case 2:
+      return refuses("the loss of an unknown shard", directories_,
+                     {.dry_run = tool_.draw(0, 1) == 0, .accepted_losses = {GroupId(UINT32_MAX)}});
+    case 3: return refuses("a node that never was a member", {first, kNewDirectory}, options_);
     default: return {};
   }
 }
@@ -149,8 +161,16 @@ Result<void> RecoveryDrill::check_interrupted() {
 }
 
 Result<void> RecoveryDrill::recover_repeatedly() {
-  for (uint64_t left = tool_.draw(0, kMostInterruptions); !is_finished(); --left) {
-    const auto report = command(directories_, options_, left > 0 ? kRecoveryCallKinds : 0);
+  for (uint64_t left = tool_.draw(0, kMostInterruptions); !is_finished();) {
+    // Applying journals is cheap, so it gets more interruptions.
+    uint64_t kinds = 0;
+    if (tool_.disk().contains(directories_.back() + "/recovery") && tool_.draw(0, 3) != 0) {
+      kinds = kJournalCallKinds;
+    } else if (left > 0) {
+      kinds = kRecoveryCallKinds;
+      --left;
+    }
+    const auto report = command(directories_, options_, kinds);
     if (report && report->shards != report_.shards)
       return fail(ErrorCode::kCorrupt, "a recovery reports other shards than its dry run");
     if (report) {
@@ -164,6 +184,8 @@ Result<void> RecoveryDrill::recover_repeatedly() {
 }
 
 Result<void> RecoveryDrill::check_nodes() {
+  if (!files_of(report_.nodes.front()).contains(kStrayDirectory))
+    return fail(ErrorCode::kCorrupt, fmt::format("a recovery removes {}", kStrayDirectory));
   RecoveredCluster cluster(world_, scope_, tool_, tuning_, report_);
   for (const NodeId node : report_.nodes) cluster.add_node(node, files_of(node));
   TRY(refuses("a directory of the old cluster", {directories_.front(), kOldDirectory}, options_));
@@ -176,6 +198,8 @@ Result<void> RecoveryDrill::run() {
   DiskImage all;
   for (const auto& [node, image] : disks_.images) mount(all, directories_.emplace_back(directory_of(node)), image);
   mount(all, kOldDirectory, disks_.images.rbegin()->second);
+  mount(all, kNewDirectory, directory_of_new_node());
+  mount(all, directories_.front(), {{"wal", std::nullopt}, {kStrayDirectory, std::nullopt}});
   install(tool_.disk(), all);
   if (Result<void> shown = preview(); !shown)
     return disks_.is_damaged && shown.error().code == ErrorCode::kCorrupt ? Result<void>() : shown;

@@ -1,7 +1,8 @@
-// Failed disk calls, and the oracle of recoveries.
+// Failed disk calls, and the oracles of recoveries and drills.
 #include "core/node/node.h"
 #include "sim/store/disks/image.h"
 #include "sim/store/disks/tool_machine.h"
+#include "sim/store/drills/log_model.h"
 #include "sim/store/recovery/oracle.h"
 #include "tests/test.h"
 
@@ -79,4 +80,25 @@ TEST_CASE("the oracle of recoveries notices wrong data and wrong reports", "[dis
   SECTION("a survivor is overlooked") { one.reported.verdict = node::recover::Verdict::kEmptied; }
   SECTION("a majority is overlooked") { one.old.with_reliable_majority = {one.group}; }
   CHECK_FALSE(one.passes());
+}
+
+TEST_CASE("the model of a log accepts a loss only of entries, after damage, and by suspect groups", "[disks]") {
+  uint64_t draws = 0;
+  LogModel model([&](uint64_t lowest, uint64_t highest) { return lowest + mix(++draws) % (highest - lowest + 1); });
+  const auto& groups = model.contents().groups;
+  for (wal::Batch batch; groups.empty() || groups.begin()->second.entries.size() < 3; model.acknowledge())
+    model.draw_batch(batch);
+  LogContents found = model.contents();
+  AllowedLoss loss{.entries = true, .makes_suspect = true};
+  wal::GroupState& group = found.groups.begin()->second;
+  group.entries.pop_back();
+  found.unknown_groups_suspect = true;
+  for (auto& [id, each] : found.groups) each.suspect = true;
+  REQUIRE(LogModel(model).recovered(found, loss).has_value());
+  SECTION("nothing was damaged") { loss.entries = false; }
+  SECTION("the group is not suspect") { group.suspect = false; }
+  SECTION("the vote differs") { ++group.hard_state.vote.value; }
+  SECTION("the log has a gap") { group.entries.erase(group.entries.begin()); }
+  SECTION("an entry has changed") { group.entries[0].payload = std::make_shared<const std::string>("other"); }
+  CHECK_FALSE(model.recovered(found, loss).has_value());
 }

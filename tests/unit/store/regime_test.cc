@@ -45,6 +45,7 @@ TEST_CASE("a cluster that could go on and does not is a violation in both regime
                                   {"rarely", "0"},
                                   {"rots", "0"},
                                   {"read_errors", "0"},
+                                  {"replacements", "0"},
                                   {"wipes", "0"}},
                                  heard);
     CHECK(result.verdict == RunVerdict::kFailed);

@@ -303,7 +303,14 @@ MNEME.REMOVE 2 1 -> -REFUSED...)",
     R"(# backup_pin
 SET ~a <5000a> -> +OK
 sleep 3000
+MNEME.BACKUP READ 0 0 1 -> -TRYAGAIN this connection has pinned no files
+MNEME.BACKUP BEGIN 0 0 -> -TRYAGAIN this node belongs to another cluster
+MNEME.BACKUP PIN 2 1000000 -> -TRYAGAIN the replica was removed from this node
+MNEME.BACKUP PIN x 1 -> -ERR value is not an integer or out of range
 MNEME.BACKUP PIN 2 1 -> '...'
+MNEME.BACKUP READ 1000 0 1 -> -ERR value is not an integer or out of range
+MNEME.BACKUP READ 0 1000000 0 -> -ERR value is not an integer or out of range
+MNEME.BACKUP READ 0 0 1000000 -> -ERR value is not an integer or out of range
 MNEME.BACKUP READ 0 0 1 -> '...'
 sleep 2500
 MNEME.BACKUP READ 0 0 1 -> -TRYAGAIN this connection has pinned no files)",

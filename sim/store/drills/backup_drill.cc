@@ -1,0 +1,172 @@
+// The drill of backup and restore. In each round a lone node gets new keys, is saved, emptied and restored. Both
+// commands are repeated with a failure at a later and later step, until they end before that step.
+//
+//   - A command fails only after such a failure, and the last repetition restores all keys, scripts and users.
+//   - An operator's mistake is refused with the advice that helps.
+#include <fmt/format.h>
+
+#include "core/backup/restore.h"
+#include "core/backup/take.h"
+#include "sim/store/disks/image.h"
+#include "sim/store/drills/drills.h"
+#include "sim/store/drills/lone_node.h"
+
+namespace mneme::sim {
+
+namespace {
+
+constexpr char kBackupDirectory[] = "backup";
+constexpr char kWeakUser[] = "weak";  // may begin a backup, but not finish it
+constexpr size_t kLargeFieldBytes = 17 * limits::kKiB;
+
+// A connection that is reset before a write, if `breaks` says so.
+class BreakingStream final : public env::Stream {
+ public:
+  BreakingStream(std::unique_ptr<env::Stream> stream, std::function<bool()> breaks)
+      : stream_(std::move(stream)), breaks_(std::move(breaks)) {}
+
+  Result<void> write(ByteView data) override {
+    if (breaks_()) close();
+    return stream_->write(data);
+  }
+  Result<size_t> write_some(ByteView data) override { return stream_->write_some(data); }
+  Result<size_t> read(std::span<uint8_t> into) override { return stream_->read(into); }
+  void close() override { stream_->close(); }
+  const env::Address& peer() const override { return stream_->peer(); }
+  uint64_t id() const override { return stream_->id(); }
+
+ private:
+  std::unique_ptr<env::Stream> stream_;
+  std::function<bool()> breaks_;
+};
+
+class BackupDrill {
+ public:
+  BackupDrill(ToolMachine& machine, LoneNode& node, Env& env, LoneNode::Connection& connection)
+      : machine_(machine), node_(node), env_(env), connection_(connection) {}
+
+  Result<void> round(uint64_t nth);
+
+ private:
+  enum class Tool : uint8_t { kBackup, kRestore };
+  enum class Failing : uint8_t { kConnection, kRead, kOtherDiskCall };
+
+  uint64_t draw(uint64_t lowest, uint64_t highest) { return machine_.draw(lowest, highest); }
+  Result<void> run_tool(Tool tool, const backup::Access& access, GuardedDisk::Guard guard = {});
+  Result<void> run_with_failures(Tool tool);
+  Result<void> refuses(Tool tool, const backup::Access& access, std::string_view advice);
+  Result<void> make_mistake(uint64_t round);
+  Result<void> restore_with_users();
+
+  ToolMachine& machine_;
+  LoneNode& node_;
+  Env& env_;
+  LoneNode::Connection& connection_;
+  const backup::Access access_ = node_.access(env_);
+  bool has_warned_ = false;  // the last command
+};
+
+Result<void> BackupDrill::run_tool(Tool tool, const backup::Access& access, GuardedDisk::Guard guard) {
+  GuardedDisk folder(env_, std::move(guard), kBackupDirectory);
+  Env env = folder.env(env_.tuning);
+  has_warned_ = false;
+  const backup::Progress progress{.warn = [this](std::string_view) { has_warned_ = true; }};
+  if (tool == Tool::kBackup)
+    TRY(backup::take(env, access, {}, progress));
+  else
+    TRY(backup::restore(env, access, {size_t{1} << draw(0, 10), size_t{1} << draw(8, 16)}, progress));
+  return {};
+}
+
+// A disk fails one call. The network stays broken, because both commands would repeat a single step.
+Result<void> BackupDrill::run_with_failures(Tool tool) {
+  const auto failing = static_cast<Failing>(draw(0, tool == Tool::kBackup ? 2 : 1));
+  const uint64_t stride = failing == Failing::kRead ? 40 : 12;
+  for (uint64_t fatal = draw(1, stride);; fatal += draw(1, stride + 2 * fatal)) {
+    uint64_t steps = 0;
+    backup::Access access = access_;
+    access.connect = [&](const env::Address& address) -> Result<std::unique_ptr<env::Stream>> {
+      return std::make_unique<BreakingStream>(TRY(access_.connect(address)), [&] {
+        if (failing != Failing::kConnection || ++steps < fatal) return false;
+        access.retry_timeout = 0s;  // saves hundreds of equal attempts
+        return true;
+      });
+    };
+    access.on_retry = [&](const Error& error) { machine_.tell("retrying after " + error.message); };
+    Result<void> ended = run_tool(tool, access, [&](const DiskCall& call) -> Result<void> {
+      if (failing != (call.reads_file() ? Failing::kRead : Failing::kOtherDiskCall) || ++steps != fatal) return {};
+      return call.failure(call.reads_file() ? ErrorCode::kUnavailable : ErrorCode::kIo);
+    });
+    if (ended || steps < fatal || ended.error().code == ErrorCode::kCorrupt) return ended;
+    machine_.tell(ended.error().message);
+  }
+}
+
+Result<void> BackupDrill::refuses(Tool tool, const backup::Access& access, std::string_view advice) {
+  const Result<void> ended = run_tool(tool, access);
+  if (!ended && ended.error().code == ErrorCode::kRefused && ended.error().message.contains(advice)) return {};
+  return fail(ErrorCode::kCorrupt, fmt::format("a mistake is not refused with '{}': {}", advice,
+                                               ended ? "the command succeeds" : ended.error().message));
+}
+
+Result<void> BackupDrill::make_mistake(uint64_t round) {
+  constexpr uint64_t kAttemptsPerRound = 1000;
+  const auto tool = static_cast<Tool>(draw(0, 1));
+  switch (draw(0, 3)) {
+    case 0: return refuses(tool, {.node = access_.node, .reply_timeout = access_.reply_timeout}, "--password");
+    case 1: return refuses(tool, node_.access(env_, kWeakUser), "a backup needs");
+    case 2:
+      TRY(connection_.call({"MNEME.RESTORE", "BEGIN", fmt::to_string(round * kAttemptsPerRound), "2"}));
+      TRY(connection_.call({"SET", "restored", "in part"}));
+      TRY(refuses(Tool::kRestore, access_, "a part of another backup"));
+      return node_.transact(connection_, {{0, {"FLUSHALL"}}});
+    default: return {};
+  }
+}
+
+// A user that is gone must return. One that has changed must stay so, with a warning.
+Result<void> BackupDrill::restore_with_users() {
+  const bool is_changed = draw(0, 2) == 0;
+  if (is_changed) TRY(connection_.call({"ACL", "SETUSER", kWeakUser, "+get"}));
+  const protocol::Reply users = TRY(connection_.call({"ACL", "LIST"}));
+  if (!is_changed) TRY(connection_.call({"ACL", "DELUSER", kWeakUser}));
+  TRY(run_with_failures(Tool::kRestore));
+  if (TRY(connection_.call({"ACL", "LIST"})) == users && has_warned_ == is_changed) return {};
+  return fail(ErrorCode::kCorrupt, "a restore leaves wrong users, or does not warn of exactly those that differ");
+}
+
+Result<void> BackupDrill::round(uint64_t nth) {
+  TRY(connection_.call(
+      {"ACL", "SETUSER", kWeakUser, "reset", "on", fmt::format(">{}", LoneNode::kPassword), "+mneme.backup"}));
+  TRY(node_.transact(connection_, KeyModel::draw_transaction(machine_)));
+  TRY(node_.transact(connection_, KeyModel::draw_filling(machine_)));
+  const bool is_large = draw(0, 3) == 0;
+  if (is_large) TRY(node_.transact(connection_, {{0, {"HSET", "huge", "f", std::string(kLargeFieldBytes, 'v')}}}));
+  TRY(run_with_failures(Tool::kBackup));
+  if (draw(0, 3) == 0) TRY(run_with_failures(Tool::kBackup));  // the folder has the files
+  const KeyModel saved = node_.keys();
+  TRY(node_.transact(connection_, {{0, {"FLUSHALL"}}, {0, {"SCRIPT", "FLUSH"}}}));
+  TRY(make_mistake(nth));
+  if (is_large) {  // a restored collection may have half of the budget
+    TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(2 * kLargeFieldBytes)}));
+    TRY(refuses(Tool::kRestore, access_, "--max-memory"));
+    TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(draw(0, 1) * 3 * kLargeFieldBytes)}));
+  }
+  TRY(restore_with_users());
+  if (is_large) TRY(connection_.call({"CONFIG", "SET", "maxmemory", "0"}));
+  return node_.expect(connection_, saved);
+}
+
+}  // namespace
+
+Result<void> drill_backup(ToolMachine& machine, uint64_t rounds) {
+  install(machine.disk(), {{kBackupDirectory, std::nullopt}, {LoneNode::kDirectory, std::nullopt}});
+  LoneNode node(machine);
+  return node.run([&](Env& env, LoneNode::Connection& connection) -> Result<void> {
+    BackupDrill drill(machine, node, env, connection);
+    for (uint64_t nth = 1; nth <= rounds; ++nth) TRY(drill.round(nth));
+    return {};
+  });
+}
+
+}  // namespace mneme::sim

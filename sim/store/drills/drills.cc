@@ -1,0 +1,18 @@
+#include "sim/store/drills/drills.h"
+
+namespace mneme::sim {
+
+Result<void> run_drills(World& world, fiber::Scope& scope, const Tuning& tuning,
+                        std::span<const std::function<Result<void>(ToolMachine&)>> drills) {
+  if (drills.empty()) return {};
+  // Reads are slow, so that a write can be committed while a key is loaded.
+  ToolMachine machine(world, scope, "drill", tuning, {.disk = {.read_ns = kMillisecond / 2}});
+  world.trace().set_aside(true);
+  Result<void> result;
+  for (size_t nth = 0; nth < drills.size() && result; ++nth) result = drills[nth](machine);
+  world.sleep_for(kMillisecond);  // until the last interruption has passed
+  world.trace().set_aside(false);
+  return result;
+}
+
+}  // namespace mneme::sim
