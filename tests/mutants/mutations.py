@@ -14,10 +14,11 @@ import re
 from collections import Counter
 from dataclasses import dataclass
 
-ORACLES = ("core/raft/invariants.cc",)
+# An oracle, and the parts of the library that the store does not use.
+NOT_THE_STORE = ("core/raft/invariants.cc", "core/message/", "core/fiber/coroutine.cc")
 NOT_CODE = re.compile(r"""//[^\n]*|/\*.*?\*/|R"(\w*)\(.*?\)\1"|"(?:\\.|[^"\\\n])*"|(?<!\w)'(?:\\.|[^'\\\n])+'"""
                       r"|^\#(?:\\\n|[^\n])*", re.S | re.M)
-OBSERVATION = re.compile(r"(?:\b(?:CHECK|check_failed|static_assert|env::log|raft_changed)"
+OBSERVATION = re.compile(r"(?:\b(?:CHECK|check_failed|static_assert|env::log(?:_event)?|raft_changed)"
                          r"|\b[\w.>-]*(?:observer_?(?:->|\.)\w+|reached(?=\([^;]*Probe::)))\(")
 ASKS_FOR_OBSERVER = re.compile(r"observer|\.wants\(|^\(\w*probes_?\)$")
 # Calls that suspend, by name: the waits of core/fiber, the I/O of core/env, and their direct wrappers.
@@ -160,5 +161,6 @@ def mutations_of(file, source):
 def drawn(root, seed):
     """Returns all mutations of core in a random order. A change of the code keeps the order of the other mutations."""
     files = [str(path.relative_to(root)) for path in root.glob("core/**/*.cc")]
-    found = [one for file in files if file not in ORACLES for one in mutations_of(file, (root / file).read_text())]
+    found = [one for file in files if not file.startswith(NOT_THE_STORE)
+             for one in mutations_of(file, (root / file).read_text())]
     return sorted(found, key=lambda one: hashlib.sha256(f"{seed} {one.id}".encode()).digest())
