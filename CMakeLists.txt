@@ -62,7 +62,6 @@ endif()
 
 option(MNEME_COVERAGE "Count the lines and branches of core that runs reach; needs Clang. See script/coverage" OFF)
 if(MNEME_COVERAGE)
-  # Not only for core: the linker may take an inline function of core from any library.
   add_compile_options(-fprofile-instr-generate=/dev/null -fcoverage-mapping -fcoverage-compilation-dir=.
                       -Xclang=-fprofile-list=counted_files.txt)  # without -Xclang, ccache would cache nothing
   file(CONFIGURE OUTPUT counted_files.txt CONTENT "source:*core/*=allow\ndefault:skip\n")
@@ -102,7 +101,7 @@ function(mneme_library name folder)
   if(folder MATCHES "^(core|sim)" AND NOT folder STREQUAL "sim/guest")
     target_compile_options(${name} PRIVATE ${profile_options})
   endif()
-  if(MNEME_COVERAGE AND folder MATCHES "^(core|sim/(world|check|store))")
+  if(MNEME_COVERAGE)
     target_compile_options(${name} PRIVATE -O1)
   endif()
   if(arg_OPTIMISE)

@@ -68,6 +68,7 @@ class TlsStream final : public env::Stream {
  public:
   TlsStream(const TlsNetwork& network, std::unique_ptr<env::Stream> below)
       : network_(network), below_(std::move(below)) {}
+  // NOLINTNEXTLINE(bugprone-exception-escape): TRY takes the value only of a result that has one
   ~TlsStream() override { close(); }
 
   Result<void> greet(const std::string& host) {

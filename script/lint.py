@@ -32,7 +32,9 @@ RELEASE = "764077c"
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "mneme-lint"
 CACHE_DAYS = 30  # an entry that is not used for so long is removed
 WORK = Path("build/lint")
-CLANG_TIDY = "clang-tidy-19"
+CLANG_TIDY = "clang-tidy-22"  # older versions also search system headers, which doubles their time
+CLANG = "clang++-22"
+PRECOMPILED = WORK / "system_headers.pch"
 FLAGS = ["-I.", f"-I{WORK}/include", "-Wno-everything", "-Wreserved-identifier",
          "-DMNEME_OWN_BUILD", '-DMNEME_SOURCE_DIR="."', '-DMNEME_VERSION="0"', '-DMNEME_REVISION="0"']
 LANGUAGE_FLAGS = {".cc": ["-std=c++23"], ".h": ["-xc++-header", "-std=c++23"], ".c": ["-std=gnu17", "-D_GNU_SOURCE="]}
@@ -128,7 +130,8 @@ def tidy_command(path: Path, reported: set[Path]) -> list[str]:
     names = "|".join(re.escape(str(name)) for name in sorted(reported))
     return [CLANG_TIDY, "--quiet", "--config-file=.clang-tidy",
             f"--header-filter=(^|/)({names})$" if names else "--header-filter=^$",
-            str(path), "--", *LANGUAGE_FLAGS[path.suffix], *FLAGS]
+            str(path), "--", *LANGUAGE_FLAGS[path.suffix], *FLAGS,
+            *(["-include-pch", str(PRECOMPILED)] if path.suffix == ".cc" else [])]
 
 
 def cache_entry(path: Path, headers: set[Path]) -> Path:
@@ -218,6 +221,9 @@ def lint(files: list[Path], jobs: int) -> bool:
         (WORK / "include" / generated).write_text('""')
     headers, sources = set(having(".h")), having(".cc", ".c")
     sources += sorted(headers.difference(*map(inputs_of, sources)))
+    if any(not cache_entry(path, headers).exists() for path in having(".cc")):
+        subprocess.run([CLANG, *LANGUAGE_FLAGS[".h"], *FLAGS, "-fpch-instantiate-templates", "cmd/cmake/precompiled.h",
+                        "-o", str(PRECOMPILED)], check=True)
     with ThreadPoolExecutor(jobs) as pool:
         runs = []
         if scripts := having(".sh"):

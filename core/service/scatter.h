@@ -31,9 +31,9 @@
 #include <string_view>
 #include <vector>
 
-#include "core/base/limits.h"
 #include "core/base/error.h"
 #include "core/base/ids.h"
+#include "core/base/limits.h"
 #include "core/kv/command.h"
 #include "core/replica/request.h"
 #include "core/shard/map.h"

@@ -59,7 +59,10 @@ Users take_users(Decoder& c, const Users& before) {
       c, limits::kMaxUsers, "users", [](const StoredUser& user) { return user.name; },
       [&](const std::string& name, StoredUser user) {
         const auto old = place_of_user(before, name);
-        users.all.push_back(old != before.all.end() && **old == user ? *old : Shared(std::move(user)));
+        if (old != before.all.end() && **old == user)
+          users.all.push_back(*old);
+        else
+          users.all.emplace_back(std::move(user));
       });
   return users;
 }

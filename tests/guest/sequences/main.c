@@ -115,15 +115,17 @@ static void run_sequence(int steps) {
   }
 }
 
+static int number_of(const char* digits) { return (int)strtol(digits, NULL, 10); }
+
 int main(int count, char** arguments) {
   if (count != 6) return 2;
   if (strcmp(arguments[1], "native") == 0) isolate();
-  settle_microseconds = atoi(arguments[5]);
-  for (seed = atoi(arguments[2]); seed <= atoi(arguments[3]); ++seed) {
+  settle_microseconds = number_of(arguments[5]);
+  for (seed = number_of(arguments[2]); seed <= number_of(arguments[3]); ++seed) {
     note("sequence %d", seed);
     const pid_t child = fork();
     if (child == 0) {
-      run_sequence(atoi(arguments[4]));
+      run_sequence(number_of(arguments[4]));
       _exit(0);
     }
     int status = 0;
