@@ -186,6 +186,7 @@ Result<void> Table::apply_split_off(const Record& record, bool strict) {
   }
   group.checkpoint = record.checkpoint;
   group.origin = record.origin;
+  group.covered = record.checkpoint.index;  // the parent's log has everything up to there
   restart(group, record.checkpoint);
   return {};
 }

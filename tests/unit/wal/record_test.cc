@@ -176,6 +176,21 @@ TEST_CASE("the origin of a split child is kept until the child has a checkpoint,
   CHECK(table.groups().at(child).last.index == LogIndex(2));
 }
 
+TEST_CASE("a split child whose entries are appended again needs no older segment", "[wal]") {
+  const GroupId child(2);
+  const Origin origin{kOne, {LogIndex(7), Term(2)}};
+  Bytes split, first;
+  encode_state(split,
+               {.type = RecordType::kSplitOff, .group = child, .checkpoint = {LogIndex(1), Term(1)}, .origin = origin});
+  encode_entry(first, child, 0, entry(2, 1, "x"));
+  Table table;
+  REQUIRE(table.apply(split, 1));
+  REQUIRE(table.apply(first, 1));
+  CHECK(table.oldest_needed(9) == 1);
+  REQUIRE(table.apply(first, 2));
+  CHECK(table.oldest_needed(9) == 2);
+}
+
 TEST_CASE("salvage() finds the origin of a split child behind a damaged cut, and does not change a known group",
           "[wal]") {
   const GroupId child(2);
