@@ -81,7 +81,8 @@ bool Client::refresh_from(const env::Address& node) {
   auto reply = protocol::parse_reply(request.reply);
   auto learnt = reply ? topology_.learn(*reply, node) : Result<void>(std::unexpected(reply.error()));
   if (!learnt) {
-    env::log(env_.trace, env::Level::kWarn, "client", "{}: {}", env::to_string(node), learnt.error().message);
+    env::log_event(env_.trace, {env::TraceEvent::kPeerProblem}, env::Level::kWarn, "client", "{}: {}",
+                   env::to_string(node), learnt.error().message);
     return false;
   }
   drop_unused_links();
