@@ -208,6 +208,14 @@ Result<void> Membership::change_address(const shard::Map& map, const shard::Node
   // Only a node of this cluster has a map with this node. Any other would admit it as a new one.
   for (const env::Address& address : config_.join)
     if (joining_.fetch_map(address) && joining_.join(address, wanted)) return {};
+  // The meta group may have members that this map does not show yet.
+  for (const auto& [id, node] : map.nodes()) {
+    if (id == own.id || node.state == shard::NodeState::kRemoved) continue;
+    const auto address = connections_.address_of(id);
+    if (address && std::ranges::count(others, *address) == 0 && joining_.fetch_map(*address) &&
+        joining_.join(*address, wanted))
+      return {};
+  }
   return std::unexpected(std::move(told).error());
 }
 
