@@ -73,7 +73,7 @@ TEST_CASE("a node is contacted at its current address, not at one from a log ent
     // Node 4 connects to node 1 while that still has the replaced entry.
     REQUIRE(cluster.within(30, [&] { return cluster.map(2)["nodes"].size() == 4; }));
     cluster.sleep(2s);
-    CHECK(cluster.map(1)["nodes"].size() == 3);
+    CHECK(cluster.map(1)["nodes"].size() == 4);  // node 4 offers its map to a silent peer
     cluster.in_world([&] { cluster.world().network().heal(); });
     REQUIRE(cluster.within(30, [&] { return cluster.map(1)["nodes"].size() == 4; }));
     REQUIRE(led_by_node_1("2"));
