@@ -93,17 +93,13 @@ struct Context {
 
 // Returns kOk if every shard has a leader.
 int show_status(Context& context) {
-  auto all = survey(context.asker);
+  auto all = settled_survey(context.asker);
   if (!all) return complain_of(context.asker, all.error());
   if (context.flags.json)
     fmt::print("{}\n", to_json(*all).dump());
   else
     print(*all, context.flags.all);
-  if (all->map.is_null()) return kUnavailable;
-  const Json& shards = all->map["shards"];
-  const bool served =
-      std::all_of(shards.begin(), shards.end(), [&](const Json& s) { return all->leader_of(s["group"]); });
-  return served ? kOk : kUnavailable;
+  return all->is_served() ? kOk : kUnavailable;
 }
 
 size_t shards_without_all_copies(const Json& map) {

@@ -149,6 +149,12 @@ const Json* Survey::leader_of(uint64_t group) const {
   return newest;
 }
 
+bool Survey::is_served() const {
+  if (map.is_null()) return false;
+  const Json& shards = map["shards"];
+  return std::all_of(shards.begin(), shards.end(), [&](const Json& shard) { return leader_of(shard["group"]); });
+}
+
 uint64_t Survey::behind(uint64_t node, uint64_t group) const {
   const Json* leader = leader_of(group);
   const Json* one = group_on(node, group);
@@ -185,6 +191,17 @@ Result<Survey> survey(Asker& asker) {
   for (const auto& [id, node] : all.nodes)
     for (const Json& group : node.value("groups", Json::array())) all.groups[group["group"]][id] = group;
   if (auto plan = asker.sentences({"MNEME.PLAN"})) all.plan = std::move(*plan);
+  return all;
+}
+
+Result<Survey> settled_survey(Asker& asker) {
+  constexpr Duration kTransferTime = 500ms, kSurveyPause = 50ms;
+  Survey all = TRY(survey(asker));
+  const Instant end = asker.now() + kTransferTime;
+  while (!all.map.is_null() && !all.is_served() && asker.now() < end) {
+    asker.sleep(kSurveyPause);
+    all = TRY(survey(asker));
+  }
   return all;
 }
 

@@ -73,6 +73,7 @@ struct Survey {
   // The status of the group's leader; null if there is none. If several replicas say that they lead, the one with the
   // latest term.
   const Json* leader_of(uint64_t group) const;
+  bool is_served() const;  // true if the asked node is ready, and every shard has a leader
   // The number of committed log entries that the node's replica of the group has not applied; 0 if unknown.
   uint64_t behind(uint64_t node, uint64_t group) const;
   // The status of the node's replica of the group; null if there is none.
@@ -81,6 +82,9 @@ struct Survey {
 
 // Asks all nodes, one after the other. Fails only if the asker's node does not answer. Suspends.
 Result<Survey> survey(Asker& asker);
+// The same, but asks again for half a second while a shard has no leader. During a transfer, a single survey may reach
+// the new leader before its election and the old one after it.
+Result<Survey> settled_survey(Asker& asker);
 
 // The problems that an operator should look into, one sentence each.
 std::vector<std::string> troubles(const Survey& all);
