@@ -336,6 +336,8 @@ void KvRun::monitor() {
 void KvRun::look_for_growth() {
   growth_due_ = world_.now() + kGrowthInterval;
   if (auto alarm = damage_.false_alarm()) return found({"false alarm", std::move(*alarm)});
+  if (const uint32_t n = hostile_.deceived())
+    return found({"authentication", fmt::format("n{} accepts the proof of a machine without the cluster secret", n)});
   for (uint32_t n = 1; n <= nodes_.size(); ++n) {
     const DiskState& disk = world_.machine(n).disk();
     if (auto grown = growth_.check_log(n, disk.contents("wal").bytes)) return found(std::move(*grown));

@@ -23,6 +23,7 @@ constexpr size_t kMostBytes = 16 * limits::kKiB;      // recorded of each connec
 constexpr int kCrowd = 300;                           // more than limits::kMaxUnprovenPeers
 constexpr uint64_t kHugeTerm = limits::kTermEnd - 2;  // the highest but one that a message may have
 
+constexpr std::string_view kNoPlace = "-ERR max";  // a full node may end any unproven connection with this reply
 const std::vector<std::string> kGuess{"a guess at the secret of the cluster"};
 
 }  // namespace
@@ -54,10 +55,12 @@ void KvHostile::end() {
 }
 
 Result<void> KvHostile::run(Env& env) {
-  world_.network().overhear = [this, others = std::move(world_.network().overhear)](uint64_t connection, uint32_t from,
-                                                                                    uint32_t to, ByteView data) {
+  const Machine* const own = world_.find_machine("attacker");
+  world_.network().overhear = [this, own, others = std::move(world_.network().overhear)](
+                                  uint64_t connection, uint32_t from, uint32_t to, ByteView data) {
     if (others) others(connection, from, to, data);
     hear(connection, from, to, data);
+    if (to > nodes_.size() && &world_.machine(to) == own) judge_answer(connection, from, data);
   };
   return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) -> Result<void> {
     busy_ = &scope;
@@ -88,6 +91,15 @@ void KvHostile::hear(uint64_t connection, uint32_t from, uint32_t to, ByteView d
   one.bytes += data.size();
   if (one.bytes > kMostBytes) return;
   one.writes.push_back({from == one.connecting, std::string(as_text(data))});
+}
+
+void KvHostile::judge_answer(uint64_t connection, uint32_t from, ByteView data) {
+  constexpr size_t kJudgedBytes = protocol::kGreetingBytes + protocol::kAnswerHeadBytes;
+  std::string& answer = answers_[connection];
+  answer += as_text(data).substr(0, kJudgedBytes - answer.size());
+  if (answer.size() < kJudgedBytes || !protocol::decode_greeting(answer.substr(0, protocol::kGreetingBytes))) return;
+  const std::string_view verdict = std::string_view(answer).substr(protocol::kGreetingBytes);
+  if (!protocol::is_refusal(verdict) && !verdict.starts_with(kNoPlace)) deceived_ = from;
 }
 
 Result<void> KvHostile::intrude(Env& env, const PlannedIntrusion& plan) {
@@ -169,7 +181,7 @@ Result<void> KvHostile::forge(Env& env, const PlannedIntrusion& plan) {
   while (TRY(env::read_more(*stream, answer)) > 0) continue;
   // An operator who has mistyped the secret gets the same refusal, so it must be readable.
   const auto refusal = protocol::decode_refusal(answer);
-  if (answer.empty() || refusal || answer.starts_with("-ERR max")) return {};
+  if (answer.empty() || refusal || answer.starts_with(kNoPlace)) return {};
   return fail(ErrorCode::kCorrupt, fmt::format("n{} refuses a wrong secret with a malformed reply: {}", plan.target,
                                                refusal.error().message));
 }

@@ -47,6 +47,9 @@ class KvHostile {
   void begin(const PlannedIntrusion& intrusion);
   // Cancels all intrusions; none begins after this call.
   void end();
+  // A machine whose node has sent the attacker more than a greeting and a refusal; 0: none. Most intrusions would do no
+  // harm even if they succeeded, so other oracles would seldom notice.
+  uint32_t deceived() const { return deceived_; }
 
  private:
   // The beginning of the traffic on a connection between two nodes.
@@ -62,6 +65,7 @@ class KvHostile {
   };
 
   void hear(uint64_t connection, uint32_t from, uint32_t to, ByteView data);
+  void judge_answer(uint64_t connection, uint32_t from, ByteView data);
   Result<void> intrude(Env& env, const PlannedIntrusion& plan);
   Result<void> forge(Env& env, const PlannedIntrusion& plan);
   Result<void> replay(Env& env, const PlannedIntrusion& plan, bool mangled);
@@ -75,6 +79,8 @@ class KvHostile {
   const KvNodes& nodes_;
   const KvShape& shape_;
   std::map<uint64_t, Overheard> overheard_;  // by connection id
+  std::map<uint64_t, std::string> answers_;  // the first bytes that nodes have sent the attacker, by connection id
+  uint32_t deceived_ = 0;
   std::deque<PlannedIntrusion> to_do_;
   fiber::Condition wanted_;
   fiber::Scope* busy_ = nullptr;  // scope of the intrusions that are running; null: the process does not run
