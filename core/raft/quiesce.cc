@@ -2,7 +2,8 @@
 //
 // The leader sends the quiesce heartbeat and becomes quiescent immediately; followers do not confirm. A follower stays
 // active if it missed this heartbeat or if its log differs from the leader's. Then it replies to the heartbeat, or its
-// election timer fires and it sends pre-vote requests. Either wakes the leader, which sends heartbeats again.
+// election timer fires and it sends pre-vote requests. Either wakes the leader, which sends heartbeats again. A
+// reply to an earlier heartbeat does not.
 //
 // A pre-vote request also wakes quiescent followers. They refuse it, like all followers that hear from their leader,
 // and restart their election timers. So if the leader is dead, they elect another one an election timeout later.

@@ -74,6 +74,9 @@ void answer_old_term(Core& c, const Message& m) {
 // message counts only if it is one that leaders send.
 bool disturbs(const Core& c, const Message& m) {
   if (m.type == MessageType::kHeartbeat && m.quiesce) return false;
+  // If a round trip takes longer than the heartbeat interval, replies from before the quiesce heartbeat always follow
+  // it.
+  if (m.type == MessageType::kHeartbeatReply && m.term == c.term && m.round < c.round && !m.suspect) return false;
   return c.members.now().has(m.from) || is_from_leader(m.type);
 }
 
