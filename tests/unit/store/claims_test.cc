@@ -2,6 +2,7 @@
 #include "core/service/server.h"
 #include "sim/store/cluster/external_node.h"
 #include "sim/store/faults/faults.h"
+#include "sim/store/oracles/claims/deliveries.h"
 #include "sim/store/oracles/claims/durability.h"
 #include "sim/store/oracles/claims/flow.h"
 #include "sim/store/run.h"
@@ -210,4 +211,17 @@ TEST_CASE("a queue to a peer may exceed its bound by one message, and by pings",
   CHECK(check_peer_queue(frames, kBound - 1));
   writer.put(frames, kRaft, "");
   CHECK(check_peer_queue(frames, kBound));
+}
+
+TEST_CASE("a Raft message may be lost or late, but not changed or repeated", "[claims]") {
+  UndeliveredMessages undelivered;
+  int violations = 0;
+  const auto observer = observe_deliveries(undelivered, [&](const std::string&) { ++violations; });
+  for (const uint64_t round : {1, 2, 2, 3}) observer->sending({.round = round});
+  for (const uint64_t round : {3, 2, 2}) observer->receiving({.round = round}, {});
+  CHECK(violations == 0);
+  observer->receiving({.round = 2}, {});
+  CHECK(violations == 1);
+  observer->receiving({.suspect = true, .round = 1}, {});
+  CHECK(violations == 2);
 }

@@ -4,6 +4,7 @@
 
 #include <deque>
 
+#include "sim/store/oracles/claims/deliveries.h"
 #include "sim/store/oracles/claims/durability.h"
 #include "sim/store/oracles/claims/flow.h"
 #include "sim/store/oracles/claims/log_time.h"
@@ -102,7 +103,7 @@ class MachineClaims {
 // Gives each step of a replica to all its observers, and has the replica's new claims compared with the disk.
 class ReplicaClaims final : public replica::RaftObserver {
  public:
-  using Observers = std::array<std::unique_ptr<replica::RaftObserver>, 3>;
+  using Observers = std::array<std::unique_ptr<replica::RaftObserver>, 4>;
 
   ReplicaClaims(const replica::Replica& replica, MachineClaims& machine, Observers observers)
       : replica_(replica), machine_(machine), observers_(std::move(observers)) {
@@ -178,6 +179,7 @@ class ClusterClaims final : public KvClaims {
     return std::make_unique<ReplicaClaims>(
         replica, machine,
         ReplicaClaims::Observers{
+            observe_deliveries(undelivered_[group], reporting("delivery")),
             raft_specification(config, RaftState::of(replica.raft()), machine.obligations_of(replica),
                                machine.clock().now(), broken),
             observe_log_time(replica, machine.clock(), sent_times_[group], reporting("log time")),
@@ -190,6 +192,7 @@ class ClusterClaims final : public KvClaims {
   const std::function<void(Finding)> found_;
   std::deque<MachineClaims> machines_;
   std::map<GroupId, SentLogTimes> sent_times_;
+  std::map<GroupId, UndeliveredMessages> undelivered_;
 };
 
 }  // namespace

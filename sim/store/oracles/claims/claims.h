@@ -2,6 +2,7 @@
 //
 //   property            what is compared                                                  see
 //   raft specification  each step of a replica, also its restart                          ../raft_spec.h
+//   delivery            each received Raft message, with the sent ones                    deliveries.h
 //   durable claim       what counts as stored, with the disk                              durability.h
 //   log time            each replica's clock, with the machine's clocks                   log_time.h
 //   account             sums of bytes and counts, with the items                          recount.h
