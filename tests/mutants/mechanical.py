@@ -199,7 +199,7 @@ def document(results, places, arguments):
         by one, or two statements swapped around a suspension. Each is hunted for {arguments.seconds} CPU seconds, by
         the simulator alone. A mutant is killed by an *oracle*, by a failed *check*, or by a *crash* or *hang* of the
         run. The kill rate leaves out the survivors that `tests/mutants/survivors.toml` explains as *equivalent*.
-        The simulator was improved with the survivors of `--seed 1` in view, so expect a lower rate with other seeds."""
+        Only a seed whose survivors that file does not list gives an unseen sample."""
     folders = {}
     for result in results:
         folders.setdefault(result["file"].rpartition("/")[0], []).append(result)
