@@ -43,7 +43,8 @@
 //
 // When a group has been idle for a few heartbeats, and all members are up to date and reply, the leader sends a last
 // heartbeat marked `quiesce` and stops its timers. A follower whose log equals the leader's does the same. Then
-// next_deadline() is kNever. Any request by the caller ends quiescence, and so does any other message from a member.
+// next_deadline() is kNever. Any request by the caller ends quiescence, and so does any other message from a member,
+// except a reply to an earlier heartbeat.
 // Quiescent replicas do not notice that a node has failed. So the nodes must watch each other, once per pair of nodes
 // and not once per group, and call wake(). Safety does not depend on quiescence: a quiesce heartbeat that is lost, late
 // or duplicated costs only a wake-up.
