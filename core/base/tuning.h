@@ -116,7 +116,8 @@ struct Tuning {
   size_t subscriber_bytes = limits::kMaxSubscriberBytes;
   size_t subscription_bytes = limits::kMaxSubscriptionBytes;
   size_t published_bytes = limits::kMaxPublishedBytes;
-  size_t event_bytes = 16 * limits::kMiB;  // of keyspace events that are not sent yet; further ones are dropped
+  size_t audience_bytes = 24 * limits::kKiB;  // of the subscriptions that the log entry of a script lists
+  size_t event_bytes = 16 * limits::kMiB;     // of keyspace events that are not sent yet; further ones are dropped
   size_t library_write_bytes = 256 * limits::kKiB;  // such a write of the client library takes no further command
   size_t library_read_bytes = 16 * limits::kKiB;    // in one read of the client library
 
