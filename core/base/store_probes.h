@@ -99,6 +99,13 @@ namespace mneme {
   X(snapshot_resumed)                \
   X(snapshot_during_merge)           \
   X(disk_full_refused)               \
+  X(entry_yielded)                   \
+  X(entry_spilled)                   \
+  X(slow_unit_run)                   \
+  X(slow_read_run)                   \
+  X(slow_unit_cancelled)             \
+  X(unit_overran)                    \
+  X(units_deferred)                  \
   X(calm_stretch_judged)             \
   X(restore_judged)                  \
   X(service_audited)                 \

@@ -79,6 +79,13 @@ struct Tuning {
   size_t prefetch_from_keys = 4096;         // a smaller table is in the CPU's caches anyway
   size_t prefetched_keys = 64;              // at once; more would evict each other from the L1 and L2 caches
 
+  // Costly units. Work is in about nanoseconds (core/kv/meter.h).
+  size_t turn_work = 2'000'000;            // of units and reads, before other fibers run
+  size_t slow_work = 16'000'000;           // of the attempts of a unit; then it restarts in the slow lane
+  size_t spill_bytes = 8 * limits::kMiB;   // that an entry may add to the runs in memory without regard to their share
+  size_t least_unit_work = 4'000'000'000;  // that a leader allows a unit, however small the voters' memory is
+  size_t least_unit_bytes = 64 * limits::kMiB;  // the same for what a unit holds
+
   // Structures in memory.
   size_t part_records = 1536;                       // in a part of a slot's hash table, on average
   size_t tree_node_items = 64;                      // in a node of a collection's B+tree; at least 4 are
@@ -134,6 +141,8 @@ struct Tuning {
   size_t delivery_bytes = limits::kFullDeliveryBytes;
   size_t command_work = limits::kMaxCommandWork;
   size_t script_command_work = limits::kMaxScriptWork;
+  size_t script_total_work = 1'500'000'000;   // of one script with its commands, from cluster version 4 on
+  size_t entry_work = 250'000'000;            // after which the remaining units go into a later entry; the same
   size_t restored_bytes = 16 * limits::kMiB;  // of an unpacked payload of RESTORE; a change needs a new cluster version
   size_t session_replies = limits::kMaxSessionReplies;
   size_t session_bytes = 16 * limits::kMiB;  // of those replies

@@ -70,7 +70,8 @@ struct ProcessUsage {
 //
 // Version 2 has the commands with kv::kVersion2, databases other than 0, and the frames from kForwardInTerm on.
 // Version 3 has the commands with kv::kVersion3, and users.
-inline constexpr uint32_t kClusterVersion = 3;
+// Version 4 has batches of format 3, whose units have a budget (core/kv/meter.h).
+inline constexpr uint32_t kClusterVersion = 4;
 
 struct Config {
   NodeId id{1};

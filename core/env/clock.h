@@ -18,6 +18,9 @@ class Clock {
   virtual WallTime wall() const = 0;
   // Timers on the monotonic clock. A timer never fires while now() is before its time.
   virtual fiber::TimerQueue& timers() = 0;
+  // Reports that the caller has just computed for about this long. A real clock has seen that itself. A simulated
+  // machine is busy for that time after the caller's turn. Does not suspend.
+  virtual void spend(Duration /*computing*/) {}
 
   // Suspends until now() >= at. If `at` has passed already, the fiber still suspends once, so that other fibers and
   // timers that are due run first. Cancellable.

@@ -11,7 +11,8 @@ namespace {
 
 constexpr size_t kLogTimeOffset = 16;
 constexpr size_t kWallTimeOffset = 56;
-constexpr size_t kFirstHeaderBytes = 56;  // format version 1
+constexpr size_t kUnitLimitsOffset = 64;
+constexpr size_t kHeaderBytes[] = {0, 56, 64, kBatchHeaderBytes};  // by format version
 constexpr size_t kCommandsAt = 48;
 constexpr size_t kCollectionLimitOffset = 52;
 constexpr size_t kLengthBytes = 4;
@@ -65,7 +66,8 @@ bool may_follow(const CommandMeta* before, const CommandMeta& meta) {
 
 BatchBuilder::BatchBuilder(const BatchHeader& header) {
   Writer out(payload_);
-  out.u8(kBatchVersion);
+  const uint8_t version = header.cluster_version >= kVersionWithBudgets ? kBatchVersion : 2;
+  out.u8(version);
   out.u8(0);
   out.u16(0);
   out.u32(header.cluster_version);
@@ -75,9 +77,13 @@ BatchBuilder::BatchBuilder(const BatchHeader& header) {
   out.id(header.origin.incarnation);
   out.u64(header.origin.request);
   out.u32(0);
-  out.u32(header.collection_limit_kib);
+  out.u32(header.limits.collection_kib);
   out.i64(header.wall_time_ms);
-  CHECK(payload_.size() == kBatchHeaderBytes);
+  if (version >= 3) {
+    out.u32(header.limits.unit_kilowork);
+    out.u32(header.limits.unit_kib);
+  }
+  CHECK(payload_.size() == kHeaderBytes[version]);
 }
 
 size_t BatchBuilder::encoded_size(Args args) {
@@ -113,14 +119,18 @@ void BatchBuilder::add(const CommandMeta& meta, Args args) {
 }
 
 void set_times(std::string& payload, int64_t log_time_ms, int64_t wall_time_ms) {
-  CHECK(payload.size() >= kBatchHeaderBytes && payload[0] == kBatchVersion);
+  CHECK(payload.size() >= kHeaderBytes[2] && payload[0] >= 2);
   store_le(reinterpret_cast<uint8_t*>(payload.data()) + kLogTimeOffset, log_time_ms);
   store_le(reinterpret_cast<uint8_t*>(payload.data()) + kWallTimeOffset, wall_time_ms);
 }
 
-void set_collection_limit(std::string& payload, uint32_t kib) {
-  CHECK(payload.size() >= kBatchHeaderBytes && payload[0] == kBatchVersion);
-  store_le(reinterpret_cast<uint8_t*>(payload.data()) + kCollectionLimitOffset, kib);
+void set_limits(std::string& payload, const EntryLimits& limits) {
+  CHECK(payload.size() >= kHeaderBytes[2] && payload[0] >= 2);
+  auto* header = reinterpret_cast<uint8_t*>(payload.data());
+  store_le(header + kCollectionLimitOffset, limits.collection_kib);
+  if (payload[0] < 3) return;
+  store_le(header + kUnitLimitsOffset, limits.unit_kilowork);
+  store_le(header + kUnitLimitsOffset + 4, limits.unit_kib);
 }
 
 std::string BatchBuilder::finish() && {
@@ -129,7 +139,7 @@ std::string BatchBuilder::finish() && {
 }
 
 Result<BatchReader> BatchReader::open(std::string_view payload) {
-  if (payload.size() < kFirstHeaderBytes || payload.size() > limits::kMaxEntryBytes) {
+  if (payload.size() < kHeaderBytes[1] || payload.size() > limits::kMaxEntryBytes) {
     return fail(ErrorCode::kCorrupt, fmt::format("log entry of {} bytes is not a batch of commands", payload.size()));
   }
   Reader in(payload);
@@ -149,12 +159,16 @@ Result<BatchReader> BatchReader::open(std::string_view payload) {
   reader.header_.origin.incarnation = in.id<Incarnation>();
   reader.header_.origin.request = in.u64();
   reader.commands_ = in.u32();
-  reader.header_.collection_limit_kib = in.u32();
+  reader.header_.limits.collection_kib = in.u32();
   reader.header_.wall_time_ms = version == 1 ? reader.header_.log_time_ms : in.i64();
-  if (!in.ok() || reserved != 0 || (version == 1 && reader.header_.collection_limit_kib != 0))
+  if (version >= 3) {
+    reader.header_.limits.unit_kilowork = in.u32();
+    reader.header_.limits.unit_kib = in.u32();
+  }
+  if (!in.ok() || reserved != 0 || (version == 1 && reader.header_.limits.collection_kib != 0))
     return fail(ErrorCode::kCorrupt, "log entry's batch header is damaged");
 
-  reader.rest_ = payload.substr(version == 1 ? kFirstHeaderBytes : kBatchHeaderBytes);
+  reader.rest_ = payload.substr(kHeaderBytes[version]);
   std::string_view rest = reader.rest_;
   CommandMeta before;
   for (uint32_t i = 0; i < reader.commands_; ++i) {

@@ -4,15 +4,15 @@
 //   builder.add(meta, args);
 //   std::string payload = std::move(builder).finish();
 //   set_times(payload, log_time_ms, wall_time_ms);         // the leader, before it appends the entry
-//   set_collection_limit(payload, kib);
+//   set_limits(payload, limits);
 //
 //   BatchReader reader = TRY(BatchReader::open(payload));  // the state machine
 //   while (reader.next(meta, args)) ...
 //
-// Format, version 2; integers are little-endian:
+// Format, version 3; integers are little-endian:
 //
 //   offset size
-//        0    1  format version (2)
+//        0    1  format version (3)
 //        1    1  flags: none defined, 0
 //        2    2  reserved, 0
 //        4    4  the cluster version in the origin's map, but at least 2; 0 in entries of earlier releases
@@ -24,9 +24,13 @@
 //       48    4  number of commands; 0: the entry only advances log time ("time entry")
 //       52    4  size in KiB from which a collection may not grow, by the leader's memory; 0: no limit
 //       56    8  wall clock of the leader, milliseconds since the Unix epoch (store.h); 0: not known
-//       64       the commands
+//       64    4  work that one unit may do (meter.h), in thousands; 0: no limit
+//       68    4  KiB that one unit may hold; 0: no limit
+//       72       the commands
 //
-// In version 1 the commands begin at offset 56, and the log time is also the wall time. Version 1 is read, not written.
+// Version 3 is written if the cluster version is at least 4, and otherwise version 2, whose commands begin at
+// offset 64. In version 1 they begin at offset 56, and the log time is also the wall time. Version 1 is read, not
+// written.
 //
 //   A command:
 //        0    1  flags: 1 in a transaction, 2 first command of it, 4 last command of it, 8 has permissions
@@ -56,10 +60,11 @@
 
 namespace mneme::kv {
 
-inline constexpr uint8_t kBatchVersion = 2;
+inline constexpr uint8_t kBatchVersion = 3;
 inline constexpr uint32_t kVersionWithDatabases = 2;  // a cluster version
-inline constexpr size_t kBatchHeaderBytes = 64;
-inline constexpr size_t kBatchCommandBytes = 32;  // of a command, without its arguments
+inline constexpr uint32_t kVersionWithBudgets = 4;    // the same
+inline constexpr size_t kBatchHeaderBytes = 72;       // at most
+inline constexpr size_t kBatchCommandBytes = 32;      // of a command, without its arguments
 
 // Identifies the call that waits for a batch's replies. All fields are 0 in batches that no client waits for.
 struct Origin {
@@ -70,6 +75,15 @@ struct Origin {
   bool operator==(const Origin&) const = default;
 };
 
+// The limits that a leader stamps on an entry, so that all replicas refuse the same commands. 0: no limit.
+struct EntryLimits {
+  uint32_t collection_kib = 0;
+  uint32_t unit_kilowork = 0;  // these two only from kVersionWithBudgets on
+  uint32_t unit_kib = 0;
+
+  bool operator==(const EntryLimits&) const = default;
+};
+
 // The header fields, as in the format above.
 struct BatchHeader {
   uint32_t cluster_version = kVersionWithDatabases;
@@ -77,7 +91,7 @@ struct BatchHeader {
   int64_t log_time_ms = 0;
   int64_t wall_time_ms = 0;
   Origin origin;
-  uint32_t collection_limit_kib = 0;
+  EntryLimits limits;
 
   bool operator==(const BatchHeader&) const = default;
 };
@@ -119,9 +133,9 @@ class BatchBuilder {
   uint32_t commands_ = 0;
 };
 
-// These overwrite fields in the header of an encoded payload of the current version.
+// These overwrite fields in the header of an encoded payload of version 2 or later.
 void set_times(std::string& payload, int64_t log_time_ms, int64_t wall_time_ms);
-void set_collection_limit(std::string& payload, uint32_t kib);
+void set_limits(std::string& payload, const EntryLimits& limits);
 
 // Reads the commands of a validated payload. Arguments are views into the payload.
 class BatchReader {

@@ -104,7 +104,7 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
     progress_ = {.digest = map_.cluster() ? 0 : digest(),
                  .keys_to_sweep = table_.tuning->swept_keys + 2 * reader.commands()};
     table_.begin_entry(index, reader.header().log_time_ms);
-    table_.collection_limit = reader.header().collection_limit_kib * limits::kKiB;
+    table_.collection_limit = reader.header().limits.collection_kib * limits::kKiB;
     table_.databases = reader.header().cluster_version >= kVersionWithDatabases ? limits::kDatabases : 1;
     unit_.begin_entry();
     unit_.cluster_version = reader.header().cluster_version;

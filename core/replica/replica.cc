@@ -190,7 +190,7 @@ void Replica::propose(Call& call) {
   // Refuse here: the state machine would answer with an error reply, but parts of a multi-slot command need kNotDone.
   if (!machine().shard().begun()) return refuse(call, kNotBegun);
   std::string payload = call.payload.empty() ? call.encoded() : call.payload;
-  kv::set_collection_limit(payload, storage_.collection_limit_kib);
+  kv::set_limits(payload, storage_.limits);
   auto position = raft_.propose(std::make_shared<const std::string>(time_.stamp(std::move(payload))), env_.clock.now());
   raft_changed();
   if (!position) return refuse(call, position.error().message);

@@ -46,7 +46,7 @@ class Storage {
   Loader loader;
   Activity activity;
   uint64_t review_step = UINT64_MAX;  // growth that asks for a review
-  uint32_t collection_limit_kib = 0;  // for the entries that this node proposes; 0: no limit
+  kv::EntryLimits limits;             // for the entries that this node proposes
   bool is_short_of_space = false;     // the disk is nearly full, so compaction is worth more effort
 
  private:

@@ -122,7 +122,7 @@ void MemoryUse::set_cache_limit(const Server& server) {
   limit = server.env.tuning.cache_bytes;
   const size_t collection =
       budget == 0 ? 0 : std::max(budget / kCollectionShare, server.env.tuning.least_collection_bytes);
-  server.storage.collection_limit_kib = static_cast<uint32_t>(std::min<size_t>(collection / limits::kKiB, UINT32_MAX));
+  server.storage.limits.collection_kib = static_cast<uint32_t>(std::min<size_t>(collection / limits::kKiB, UINT32_MAX));
   if (budget == 0) return;
   if (const size_t process = bytes(server); std::exchange(adjusted_at_, measured_at_) != measured_at_) {
     const size_t target = measured_target(budget);

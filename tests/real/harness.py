@@ -23,7 +23,7 @@ import time
 
 SKIPPED = 77  # ctest: SKIP_RETURN_CODE
 FIRST_SHARD = 2  # group 1 holds the shard map
-CLUSTER_VERSION = 3  # kClusterVersion of core/cluster/config.h
+CLUSTER_VERSION = 4  # kClusterVersion of core/cluster/config.h
 
 # The cluster secret of all nodes that a test starts without --secret-file.
 os.environ["MNEME_SECRET"] = "what the nodes of these tests know"

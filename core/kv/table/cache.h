@@ -57,7 +57,9 @@ class Cache {
   struct Counts {
     uint64_t applied_bytes = 0;  // of log entries, and of the runs that they have made; paces flushes and compactions
     uint64_t lookups = 0;
-    uint64_t misses = 0;  // reads of a key from the files because a command needs it
+    uint64_t misses = 0;         // reads of a key from the files because a command needs it
+    uint64_t keyspace_hits = 0;  // lookups by commands that read, as in Redis
+    uint64_t keyspace_misses = 0;
     uint64_t loaded_keys = 0;
     uint64_t evicted_keys = 0;
   } counts;

@@ -53,7 +53,7 @@ void KvCluster::make_config(uint32_t n) {
   const uint32_t founders = nodes_.founders();
   node::Config& config = servers_[n - 1].config;
   config.listen = nodes_.address(n);
-  if (n <= founders && options_[KvOption::previous_release] != 0) --servers_[n - 1].installed_version;
+  if (n <= founders) servers_[n - 1].installed_version -= static_cast<uint32_t>(options_[KvOption::previous_release]);
   config.id = NodeId();
   if (n <= founders && options_[KvOption::discovery] != 0 && founders > 1 && !external_node) {
     config.advertise = config.listen;

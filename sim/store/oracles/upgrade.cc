@@ -11,9 +11,9 @@ namespace mneme::sim {
 
 namespace {
 
-static_assert(node::kClusterVersion == 3, "name the commands of the new version in the next two functions");
+static_assert(node::kClusterVersion == 4, "name the commands of the new version in the next two functions");
 
-// Each succeeds once the cluster has the new version.
+// Each succeeds once the cluster has version 3. Version 4 has no new command.
 std::vector<std::vector<std::string>> new_commands() {
   using namespace std::string_literals;
   const std::string payload = "\x00\x01\x76\x0a\x00\x91\x08\xce\xb2\x19\x38\x8a\xce"s;  // the string "v"
@@ -23,8 +23,8 @@ std::vector<std::vector<std::string>> new_commands() {
           {"ACL", "SETUSER", "upgraded"}};
 }
 
-// Names the part of the entry that the previous release would execute differently, if there is one.
-std::optional<std::string> new_part_of(const raft::Entry& entry) {
+// Names the part of the entry that a release of this cluster version would execute differently, if there is one.
+std::optional<std::string> new_part_of(const raft::Entry& entry, uint32_t version) {
   if (entry.kind == raft::EntryKind::kConfig || !entry.payload) return {};
   auto batch = kv::BatchReader::open(*entry.payload);
   if (!batch) return {};
@@ -33,7 +33,7 @@ std::optional<std::string> new_part_of(const raft::Entry& entry) {
   for (std::vector<std::string_view> args; batch->next(meta, args);) {
     std::string error;
     const kv::CommandSpec* spec = kv::store_commands().check(args, error, kv::Sender::kNode);
-    if (spec && spec->is(kv::kVersion3)) return fmt::format("the command {}", spec->name);
+    if (spec && version < 3 && spec->is(kv::kVersion3)) return fmt::format("the command {}", spec->name);
   }
   return {};
 }
@@ -42,7 +42,7 @@ std::optional<std::string> new_part_of(const raft::Entry& entry) {
 
 std::optional<Finding> KvUpgrade::applied(GroupId group, const raft::Entry& entry) const {
   if (!has_risen()) {
-    const std::optional<std::string> part = new_part_of(entry);
+    const std::optional<std::string> part = new_part_of(entry, version());
     if (!part) return {};
     return Finding{.property = "upgrade",
                    .summary = fmt::format("entry {} of group {} has {} before the cluster version has risen",
@@ -68,7 +68,7 @@ Finding KvUpgrade::try_new_commands(Env& env, Duration timeout) const {
     if (!reply) continue;
     if (reply->contains("needs cluster version")) world_.trace().note(Probe::command_waited_for_upgrade);
     if (reply->starts_with('-')) continue;
-    if (!has_risen())
+    if (version() < 3)
       return {"upgrade",
               fmt::format("n{} executes {} {} before the cluster version has risen", n, command[0], command[1])};
     world_.trace().note(Probe::command_followed_upgrade);

@@ -25,7 +25,8 @@ class KvUpgrade {
   Finding try_new_commands(Env& env, Duration timeout) const;
 
  private:
-  bool has_risen() const { return oracle_.shape().map().cluster_version() >= node::kClusterVersion; }
+  uint32_t version() const { return oracle_.shape().map().cluster_version(); }
+  bool has_risen() const { return version() >= node::kClusterVersion; }
 
   World& world_;
   const KvOracle& oracle_;

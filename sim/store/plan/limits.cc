@@ -69,6 +69,7 @@ namespace {
   X(library_write_bytes, "bytes", 1, 512, "commands in one write of the client library")                               \
   X(library_read_bytes, "bytes", 16, 512, "replies in one read of the client library")                                 \
   X(swept_keys, "", 1, 4, "expired keys that an entry removes, besides two for each command")                          \
+  X(turn_work, "", 100, 100000, "work of units before other fibers run")                                               \
   X(turn_bytes, "bytes", 1, 1024, "entries that are applied in one turn")
 
 // The same for limits that are small together, in most seeds: the few kilobytes of a run reach none of the real ones.
@@ -89,6 +90,8 @@ namespace {
   X(small_run_bytes, "bytes", 256, 32768, "runs in memory that are merged there")                                      \
   X(tidied_records, "", 4, 512, "records that are freed or evicted at once")                                           \
   X(warmed_keys, "", 1, 64, "keys that are read at once to warm the cache")                                            \
+  X(slow_work, "", 500, 4000000, "work of a unit from which it runs in the slow lane")                                 \
+  X(spill_bytes, "bytes", 16, 65536, "runs in memory that an entry may add before it waits for a flush")               \
   X(prefetch_from_keys, "", 1, 256, "keys from which a table's records are prefetched")                                \
   X(prefetched_keys, "", 1, 16, "keys that are prefetched at once")                                                    \
   X(part_records, "", 1, 8, "records in a part of a slot's hash table")                                                \

@@ -35,7 +35,7 @@ namespace mneme::sim {
   X(cluster, split_above, "KiB", 16, 8388608, 8388608, 8388608, "size above which a shard is split automatically")     \
   X(cluster, discovery, "", 0, 1, 1, 1, "1: founders have no ids, and find each other as with --founders", kSeldom, 0) \
   X(cluster, racks, "", 0, 9, 1, 2, "racks over which the nodes that join are spread; 0: they have none", kEven, 0)    \
-  X(cluster, previous_release, "", 0, 1, 0, 0, "1: founders have the previous cluster version until an upgrade")       \
+  X(cluster, previous_release, "", 0, 2, 0, 0, "founders are so many cluster versions behind until an upgrade")        \
   X(limits, uncommitted, "bytes", 1, 67108864, 256, 65536, "proposals that are not committed", kSeldom, 67108864)      \
   X(limits, snapshot_chunk, "bytes", 64, 262144, 512, 262144, "part of a snapshot in one frame", kMagnitudes, 4096)    \
   X(limits, split_writes, "", 1, 20000, 10, 100, "writes per second above which a shard is split", kSeldom, 20000)     \

@@ -10,6 +10,8 @@ using namespace mneme::kv::testing;
 
 namespace {
 
+constexpr size_t kSecondHeaderBytes = 64;  // of format version 2, which kHeader gets
+
 const BatchHeader kHeader{.cluster_version = 3,
                           .epoch = Epoch(4),
                           .log_time_ms = -5,
@@ -58,7 +60,7 @@ std::string first_version(std::string payload) {
 
 TEST_CASE("the batch format does not change") {
   std::string payload = sample();
-  CHECK(payload.size() == kBatchHeaderBytes + 4 * kBatchCommandBytes + 8 * 4 + 21);
+  CHECK(payload.size() == kSecondHeaderBytes + 4 * kBatchCommandBytes + 8 * 4 + 21);
   CHECK(xxh3(payload) == 0xd8d803c6198300c0);
   CHECK(xxh3(first_version(payload)) == 0x79fce26ff2aa8186);
 }
@@ -73,9 +75,19 @@ TEST_CASE("a batch of format version 1 is read, with its log time as wall clock"
   for (size_t size = 0; size < payload.size(); ++size) CHECK(!BatchReader::open(payload.substr(0, size)));
 }
 
+TEST_CASE("only a batch of cluster version 4 has the limits of units") {
+  const EntryLimits limits{.collection_kib = 1, .unit_kilowork = 2, .unit_kib = 3};
+  const uint32_t version = GENERATE(3U, 4U);
+  std::string payload = BatchBuilder({.cluster_version = version}).finish();
+  set_limits(payload, limits);
+  CHECK(payload.size() == (version == 4 ? kBatchHeaderBytes : kSecondHeaderBytes));
+  CHECK(BatchReader::open(payload)->header().limits == (version == 4 ? limits : EntryLimits{.collection_kib = 1}));
+  for (size_t size = 0; size < payload.size(); ++size) CHECK(!BatchReader::open(payload.substr(0, size)));
+}
+
 TEST_CASE("encoded_size is the number of bytes that add appends") {
   BatchBuilder builder(kHeader);
-  CHECK(builder.size() == kBatchHeaderBytes);
+  CHECK(builder.size() == kSecondHeaderBytes);
   Words words = {"SET", "key", std::string(1000, 'x')};
   size_t before = builder.size();
   builder.add({}, views(words));
@@ -102,16 +114,16 @@ TEST_CASE("unknown versions and flags are kUnsupported; reserved bytes and broke
   std::string unsupported(name_of(ErrorCode::kUnsupported));
   std::string corrupt(name_of(ErrorCode::kCorrupt));
   CHECK(code(sample()) == "none");
-  CHECK(code(with(0, 3)) == unsupported);
+  CHECK(code(with(0, 4)) == unsupported);
   CHECK(code(with(1, 1)) == unsupported);
   CHECK(code(with(2, 1)) == corrupt);
-  CHECK(code(with(kBatchHeaderBytes, 16)) == unsupported);
-  CHECK(code(with(kBatchHeaderBytes, 8)) == corrupt);  // announces permissions
-  CHECK(code(with(kBatchHeaderBytes + 1, limits::kDatabases)) == corrupt);
-  CHECK(code(with(kBatchHeaderBytes + 2, 1)) == corrupt);
-  CHECK(code(with(kBatchHeaderBytes, kInTransaction)) == corrupt);
-  CHECK(code(with(kBatchHeaderBytes, kFirstOfTransaction)) == corrupt);
-  CHECK(code(with(kBatchHeaderBytes, kInTransaction | kFirstOfTransaction)) ==
+  CHECK(code(with(kSecondHeaderBytes, 16)) == unsupported);
+  CHECK(code(with(kSecondHeaderBytes, 8)) == corrupt);  // announces permissions
+  CHECK(code(with(kSecondHeaderBytes + 1, limits::kDatabases)) == corrupt);
+  CHECK(code(with(kSecondHeaderBytes + 2, 1)) == corrupt);
+  CHECK(code(with(kSecondHeaderBytes, kInTransaction)) == corrupt);
+  CHECK(code(with(kSecondHeaderBytes, kFirstOfTransaction)) == corrupt);
+  CHECK(code(with(kSecondHeaderBytes, kInTransaction | kFirstOfTransaction)) ==
         corrupt);  // the next command begins a transaction, too
   auto transaction = [](CommandMeta first, CommandMeta second) {
     BatchBuilder builder(kHeader);

@@ -110,7 +110,7 @@ TEST_CASE("RESTORE writes all of a stream or nothing, whatever the limit on coll
     Driver d;
     run_each(d, "XADD k * f v");
     std::string entry = d.batch().add({"RESTORE", "k", "0", payload, "REPLACE"}).finish();
-    set_collection_limit(entry, kib);
+    set_limits(entry, {.collection_kib = kib});
     CHECK(d.apply(entry).replies.at(0).starts_with(kib < 14 ? "-OOM" : "+OK"));
     CHECK(d.read({"XLEN", "k"}) == integer(kib < 14 ? 1 : 400));
   }

@@ -302,7 +302,7 @@ TEST_CASE("a hash at the limit of its entry cannot grow, but can change and shri
   auto run = [&](const Words& words) {
     if (hashes.is_in_files) hashes.d.flush();
     std::string payload = hashes.d.batch().add(words).finish();
-    set_collection_limit(payload, 1);
+    set_limits(payload, {.collection_kib = 1});
     return hashes.d.apply(payload).replies.at(0);
   };
   CHECK(run({"HSET", "h", "long", std::string(1100, 'v'), "n", "10"}) == integer(2));

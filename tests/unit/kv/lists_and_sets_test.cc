@@ -112,7 +112,7 @@ TEST_CASE("a command that meets a limit of a list or set changes nothing", "[kv]
   Driver d;
   const auto run = [&](const Words& words) {
     std::string payload = d.batch().add(words).finish();
-    set_collection_limit(payload, 1);
+    set_limits(payload, {.collection_kib = 1});
     return d.apply(payload).replies.at(0);
   };
   const std::string filler(1100, 'f'), long_name(limits::kMaxKeyBytes + 1, 'n');

@@ -105,7 +105,7 @@ TEST_CASE("a script may count more collections than fit into memory, but not use
   for (int i = 1; i <= 20; ++i) d.run({"RPUSH", std::to_string(i), std::string(5000, 'v')});
   auto for_all = [&](const std::string& call) {
     std::string payload = d.batch().add(eval("for i = 1, 20 do redis.call(" + call + ") end")).finish();
-    set_collection_limit(payload, 10);
+    set_limits(payload, {.collection_kib = 10});
     return d.apply(payload).replies.at(0);
   };
   CHECK(for_all("'llen', i") == kNull);
