@@ -5,6 +5,7 @@ import sys
 
 import checker
 import cluster
+import costly
 import data_types
 import echo
 import guests
@@ -19,7 +20,7 @@ from common import Problem, Report
 PARTS = {"sim": simulator.measure, "checker": checker.measure, "single": single.measure,
          "cluster": cluster.measure, "sharding": sharding.measure, "hashmap": hashmap.measure,
          "storage": storage.measure, "types": data_types.measure, "operations": operations.measure,
-         "guests": guests.measure, "echo": echo.measure}
+         "costly": costly.measure, "guests": guests.measure, "echo": echo.measure}
 
 
 def main():

@@ -1,0 +1,138 @@
+#!/usr/bin/python3
+"""Tests requests that have ended or stalled release 0bb4e8c, on nodes with little memory (capped_nodes.py).
+
+    tests/real/costly_inputs.py build/release/mneme [NAME...]
+
+Each must get its right result, and the nodes must start again. script/bench measures the seconds of the same inputs.
+"""
+
+import dataclasses
+import os
+import shutil
+import tarfile
+from collections.abc import Callable
+from pathlib import Path
+
+import harness
+from capped_nodes import PATIENCE, CappedNodes, cannot_be_capped
+from costly_commands import MAX_VALUE, NAMES_A_LIMIT, Recipe, key, long_word
+from harness import request, require
+
+# The data directory of a single node of 0bb4e8c that has died of setbits(150), and again at each start.
+WEDGED = Path(__file__).parents[1] / "golden" / "wedged" / "setbits-0bb4e8c.tar.xz"
+LAST_BIT = 8 * MAX_VALUE - 1
+COLD_KEYS = 10_000
+
+
+def setbits(count):
+    return request("SETBIT", "b", LAST_BIT, 1) + b"".join(request("SETBIT", "b", bit, 1) for bit in range(count))
+
+
+def script(source):
+    return request("EVAL", source, 1, key(""))
+
+
+def replies(expected):
+    def judge(cost):
+        require(cost.answer.head == expected, f"the replies are {cost.answer.head[:300]!r}")
+    return judge
+
+
+def replies_or_names_a_limit(cost):
+    errors = cost.answer.errors
+    require(all(NAMES_A_LIMIT.search(error) for error in errors), f"an error names no limit: {errors}")
+
+
+def done_or_undone(cost):
+    replies_or_names_a_limit(cost)
+    require(cost.changed != bool(cost.answer.errors), f"changed: {cost.changed}, errors: {cost.answer.errors}")
+
+
+def undone(cost):
+    done_or_undone(cost)
+    require(cost.answer.errors, f"the reply is {cost.answer.head[:300]!r}")
+
+
+@dataclasses.dataclass(frozen=True)
+class Input:
+    name: str
+    request: Callable[[], bytes]
+    judge: Callable
+    data: tuple = ()
+    cold: bool = False
+    nodes: int = 1
+    target: float | None = None  # CPU seconds, for script/bench
+
+
+def endless(name, step, data=()):
+    source = f"redis.call('SET', KEYS[1] .. 'new', 1) while true do {step} end"
+    return Input(name, lambda: script(source), undone, data, target=2)
+
+
+INPUTS = [
+    Input("setbit-pipeline", lambda: setbits(150), replies(b":0\r\n" * 151), nodes=3),
+    Input("many-copies", lambda: Recipe("COPY @string @new%").request("multi", 100), done_or_undone, ("string",)),
+    Input("set-union", lambda: Recipe("SUNIONSTORE @new {12 @sets#}").request("alone"), done_or_undone, ("sets",)),
+    Input("many-commands", lambda: Recipe("COMMAND").request("multi", 5000), replies_or_names_a_limit),
+    Input("command-info", lambda: request("COMMAND", "INFO", *["xgroup"] * 60_000), replies_or_names_a_limit),
+    Input("script-replies", lambda: script(long_word("long_reply")) * 20, replies_or_names_a_limit),
+    Input("command-pattern", lambda: request("COMMAND", "LIST", "FILTERBY", "PATTERN", long_word("long_pattern")),
+          replies_or_names_a_limit, target=2),
+    Input("endless-length", lambda: script(long_word("sparse")), undone, target=2),
+    endless("endless-packed-read", "redis.call('HGET', KEYS[1] .. 'packed_hash', 'absent')", ("packed_hash",)),
+    endless("endless-packed-write", "redis.call('HINCRBY', KEYS[1] .. 'packed_hash', 1, 1)", ("packed_hash",)),
+    endless("endless-packed-union", "redis.call('SINTERCARD', 2, KEYS[1] .. 'packed_set', KEYS[1] .. 'packed_set')",
+            ("packed_set",)),
+    endless("endless-keys", "redis.pcall('KEYS', '*[ab]')", ("keys",)),
+    Input("cold-script",
+          lambda: script(f"local sum = 0 for n = 1, {COLD_KEYS} do "
+                         "sum = sum + redis.call('GET', KEYS[1] .. 'keys' .. n) end return sum"),
+          replies(b":%d\r\n" % sum(range(COLD_KEYS + 1))), ("keys",), cold=True, target=1),
+]
+
+
+def try_inputs(binary, inputs):
+    """Yields each input with its Cost."""
+    clusters = {count: CappedNodes(binary, count, stall_limit=30) for count in {one.nodes for one in inputs}}
+    try:
+        for one in inputs:
+            nodes = clusters[one.nodes]
+            nodes.load(one.data)
+            if one.cold:
+                nodes.evict()
+            cost = nodes.measure(one.request())
+            require(not cost.answer.closed and cost.answer.size > 0, f"{one.name} gets no reply")
+            one.judge(cost)
+            if cost.has_written:
+                nodes.restart()
+            yield one, cost
+    finally:
+        for nodes in clusters.values():
+            nodes.kill()
+
+
+def wedged_directory_opens(binary):
+    nodes = CappedNodes(binary)
+    node = nodes.nodes[0]
+    with tarfile.open(WEDGED) as archive:
+        archive.extractall(nodes.directory)
+    shutil.move(os.path.join(nodes.directory, "wedged"), node.data)
+    nodes.start()
+    require(node.connect(PATIENCE).ask("BITCOUNT", "b") == b":151\r\n", "the wedged directory has all its bits")
+    nodes.kill()
+
+
+def test(binary, names):
+    if reason := cannot_be_capped(binary):
+        return reason
+    unknown = set(names) - {"wedged", *(one.name for one in INPUTS)}
+    require(not unknown, f"there are no inputs {unknown}")
+    for one, cost in try_inputs(binary, [one for one in INPUTS if one.name in names or not names]):
+        print(f"  {one.name:24} {cost.cpu:6.2f} CPU s, {cost.stall:5.2f} without /livez, {cost.peak_mib:4} MiB",
+              *(error[:100].decode() for error in cost.answer.errors[:1]), flush=True)
+    if "wedged" in names or not names:
+        wedged_directory_opens(binary)
+
+
+if __name__ == "__main__":
+    harness.main(test, 230)
