@@ -16,6 +16,7 @@ constexpr size_t kHeaderBytes[] = {0, 56, 64, kBatchHeaderBytes};  // by format 
 constexpr size_t kCommandsAt = 48;
 constexpr size_t kCollectionLimitOffset = 52;
 constexpr size_t kLengthBytes = 4;
+constexpr uint8_t kHasAudience = 1;     // of the header
 constexpr uint8_t kHasPermissions = 8;  // only in the encoding, never in CommandMeta::flags
 constexpr uint8_t kKnownFlags = kInTransaction | kFirstOfTransaction | kLastOfTransaction;
 
@@ -67,8 +68,9 @@ bool may_follow(const CommandMeta* before, const CommandMeta& meta) {
 BatchBuilder::BatchBuilder(const BatchHeader& header) {
   Writer out(payload_);
   const uint8_t version = header.cluster_version >= kVersionWithBudgets ? kBatchVersion : 2;
+  const bool has_audience = version >= 3 && !header.audience.empty();
   out.u8(version);
-  out.u8(0);
+  out.u8(has_audience ? kHasAudience : 0);
   out.u16(0);
   out.u32(header.cluster_version);
   out.id(header.epoch);
@@ -84,6 +86,7 @@ BatchBuilder::BatchBuilder(const BatchHeader& header) {
     out.u32(header.limits.unit_kib);
   }
   CHECK(payload_.size() == kHeaderBytes[version]);
+  if (has_audience) out.blob(header.audience);
 }
 
 size_t BatchBuilder::encoded_size(Args args) {
@@ -146,7 +149,7 @@ Result<BatchReader> BatchReader::open(std::string_view payload) {
   uint8_t version = in.u8();
   uint8_t flags = in.u8();
   uint16_t reserved = in.u16();
-  if (version == 0 || version > kBatchVersion || flags != 0) {
+  if (version == 0 || version > kBatchVersion || flags > (version >= 3 ? kHasAudience : 0)) {
     return fail(ErrorCode::kUnsupported,
                 fmt::format("log entry has batch format {} with flags {}; this build reads formats up to {}", version,
                             flags, kBatchVersion));
@@ -165,10 +168,11 @@ Result<BatchReader> BatchReader::open(std::string_view payload) {
     reader.header_.limits.unit_kilowork = in.u32();
     reader.header_.limits.unit_kib = in.u32();
   }
+  if (flags == kHasAudience) reader.header_.audience = in.blob();
   if (!in.ok() || reserved != 0 || (version == 1 && reader.header_.limits.collection_kib != 0))
     return fail(ErrorCode::kCorrupt, "log entry's batch header is damaged");
 
-  reader.rest_ = payload.substr(kHeaderBytes[version]);
+  reader.rest_ = as_text(in.raw(in.remaining()));
   std::string_view rest = reader.rest_;
   CommandMeta before;
   for (uint32_t i = 0; i < reader.commands_; ++i) {

@@ -13,7 +13,7 @@
 //
 //   offset size
 //        0    1  format version (3)
-//        1    1  flags: none defined, 0
+//        1    1  flags: 1 has an audience; only from version 3 on
 //        2    2  reserved, 0
 //        4    4  the cluster version in the origin's map, but at least 2; 0 in entries of earlier releases
 //        8    8  shard epoch at which the commands were routed
@@ -26,7 +26,8 @@
 //       56    8  wall clock of the leader, milliseconds since the Unix epoch (store.h); 0: not known
 //       64    4  work that one unit may do (meter.h), in thousands; 0: no limit
 //       68    4  KiB that one unit may hold; 0: no limit
-//       72       the commands
+//       72       with flag 1: the subscriptions for PUBLISH in scripts (audience.h), with a 4-byte length in front
+//                the commands
 //
 // Version 3 is written if the cluster version is at least 4, and otherwise version 2, whose commands begin at
 // offset 64. In version 1 they begin at offset 56, and the log time is also the wall time. Version 1 is read, not
@@ -92,6 +93,7 @@ struct BatchHeader {
   int64_t wall_time_ms = 0;
   Origin origin;
   EntryLimits limits;
+  std::string_view audience;  // only from kVersionWithBudgets on; a view, like the arguments
 
   bool operator==(const BatchHeader&) const = default;
 };

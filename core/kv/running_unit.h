@@ -48,6 +48,7 @@ class RunningUnit {
   Table& table;
   ScriptTable& scripts;
   uint32_t cluster_version = 0;  // of the entry
+  std::string_view audience;     // of the entry; see audience.h
   std::string_view permissions;  // of the current command; see CommandMeta
   bool is_aborted = false;       // a watched key has changed, so no more commands of the transaction are executed
   bool lacks_writes = false;     // a script must wait and has not run to its end, so a later listing would be wrong

@@ -1,6 +1,7 @@
 #include "core/kv/script_host.h"
 
 #include "core/base/text.h"
+#include "core/kv/audience.h"
 #include "core/kv/commands/databases.h"
 #include "core/kv/commands/streams/read_arguments.h"
 #include "core/kv/scan_options.h"
@@ -40,6 +41,11 @@ void select_in_script(Args args, RunningUnit& unit, std::string& out) {
 
 void echo_in_script(Args args, RunningUnit& /*unit*/, std::string& out) {
   args.size() == 1 ? put_simple(out, "PONG") : put_bulk(out, args[1]);
+}
+
+void publish_in_script(Args args, bool is_sharded, RunningUnit& unit, std::string& out) {
+  unit.publish({std::string(args[1]), std::string(args[2]), is_sharded});
+  put_integer(out, static_cast<int64_t>(receivers_in(unit.audience, args[1], is_sharded, unit.table.work)));
 }
 
 // The commands of connections that scripts have too, with a row for each arity.
@@ -90,6 +96,8 @@ void ScriptHost::execute(Args args, std::string& reply) {
     return put_error(reply, fmt::format("ERR {} command is not allowed with BLOCK option from scripts", args[0]));
   if (spec->gather == Gather::kCursor) return scan(args, reply);
   if (spec->lists()) return list(*spec, args, reply);
+  if (spec->group == "pubsub" && unit_.cluster_version >= kVersionWithBudgets)
+    return publish_in_script(args, spec->name == "spublish", unit_, reply);
   unit_.execute(*spec, args, reply);
 }
 

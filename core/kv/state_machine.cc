@@ -109,6 +109,7 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
     unit_.begin_entry();
     unit_.cluster_version = reader.header().cluster_version;
   }
+  unit_.audience = reader.header().audience;
   if (!progress_->has_begun) {
     if (!sweep_keys()) return {};
     progress_->has_begun = true;

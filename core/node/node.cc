@@ -65,6 +65,7 @@ class Node {
         manager_(env, config, identity, map, replicas_, storage_, peers_.raft, peers_.liveness,
                  server_.waiters.queues()) {
     storage_.activity.syncs.on_sync = [this](Duration taken) { server_.latency.note(kSyncEvent, taken); };
+    server_.reply_memory.set_budget(config.max_memory_bytes, env.tuning);
     if (config.usage) *config.usage = [this] { return usage(); };
     if (config.server) *config.server = &server_;
   }
@@ -173,6 +174,7 @@ void Node::serve(Connection& connection) {
 Result<std::string> Node::answer(std::string_view question) {
   if (question.starts_with(Census::kQuestion)) return Census::report(server_);
   if (question.starts_with(Notifier::kFilterQuestion)) return server_.notifier.answer(question);
+  if (question.starts_with(Survey::kQuestion)) return Survey::answer(server_.subscriptions, question);
   if (question.starts_with(kUsersQuestion)) return answer_about_users(server_);
   return answer_pubsub(server_.subscriptions, question);
 }

@@ -112,18 +112,32 @@ void Applier::published(const kv::Publication& publication) {
 void Applier::reply(size_t position, kv::Execution outcome, std::string_view reply) {
   if (!replying_) return;
   Request& request = *replying_->requests[position];
-  if (!published_.empty()) request.published = std::exchange(published_, {});
+  ReplyMemory& memory = forwards_.reply_memory;
+  request.held = {};
   request.text.clear();
-  // A read changes nothing, so an error may replace its oversized reply. The reply of a write must be delivered,
-  // but scripts can make up replies of any size.
-  if (reply_bytes_ > env_.tuning.reply_bytes && request.spec->is(kv::kRead))
+  // A read changes nothing, so an error may replace its oversized reply. The reply of a write must be delivered while
+  // the node has room, but scripts can make up replies of any size.
+  if (reply_bytes_ > env_.tuning.reply_bytes && request.spec->is(kv::kRead)) {
     protocol::put_error(request.text, kv::kReplyTooLong);
-  else if (request.spec->is(kv::kScript) && kv::drops_reply(reply_bytes_, reply.size(), env_.tuning.reply_bytes))
+  } else if (request.spec->is(kv::kScript) && kv::drops_reply(reply_bytes_, reply.size(), env_.tuning.reply_bytes)) {
     protocol::put_error(request.text, kv::kReplyDropped);
-  else
+  } else if (!memory.has_room(*request.spec, reply.size(), reply_bytes_)) {
+    memory.refuse(*request.spec, request.text);
+  } else {
     request.text = reply;
-  if (request.spec->is(kv::kScript) && imitates_refusal(outcome, reply)) request.text.insert(1, "ERR script: ");
+    if (request.spec->is(kv::kScript) && imitates_refusal(outcome, reply)) request.text.insert(1, "ERR script: ");
+    request.held = memory.hold(reply.size());
+  }
   reply_bytes_ += request.text.size();
+  if (published_.empty()) return;
+  std::vector<Published> messages = std::exchange(published_, {});
+  size_t bytes = 0;
+  for (const Published& one : messages) bytes += sizeof one + one.channel.size() + one.message.size();
+  if (!memory.has_room_for_messages(bytes, published_bytes_ - bytes))
+    return env::log(env_.trace, env::Level::kWarn, "replica", "dropped messages: replies take {} bytes on this node",
+                    memory.bytes());
+  request.published = std::move(messages);
+  request.held.add(memory.hold(bytes));
 }
 
 }  // namespace mneme::replica

@@ -49,6 +49,7 @@ class Applier final : private kv::ReplySink {
   // Replaces the state by that of a snapshot, whose last entry has `term`.
   void replace(std::shared_ptr<kv::StateMachine> machine, Term term);
 
+  ReplyMemory& reply_memory() const { return forwards_.reply_memory; }
   kv::StateMachine& machine() const { return *machine_; }
   const std::shared_ptr<kv::StateMachine>& shared_machine() const { return machine_; }  // replace() changes it
   Term term() const { return term_; }                                                   // of the last applied entry

@@ -16,14 +16,19 @@ Call* PendingForwards::find(const kv::Origin& origin) const {
   return found != waiting_.end() && found->second->origin == origin ? found->second : nullptr;
 }
 
-bool PendingForwards::answered(uint64_t request, Outcome outcome, std::span<const std::string_view> replies,
-                               std::string_view reason, NodeId leader) {
+bool PendingForwards::answered(uint64_t request, Outcome outcome, std::span<Reply> replies, std::string_view reason,
+                               NodeId leader) {
   auto found = waiting_.find(request);
   if (found == waiting_.end()) return true;
   Call& call = *found->second;
   if (outcome == Outcome::kDone) {
     if (replies.size() != call.requests.size()) return false;
-    for (size_t i = 0; i < replies.size(); ++i) call.requests[i]->text = replies[i];
+    // These replace what the replica here has set, if it has applied a part of the entry.
+    for (size_t i = 0; i < replies.size(); ++i) {
+      call.requests[i]->text.swap(replies[i].text);
+      call.requests[i]->published = std::move(replies[i].published);
+      call.requests[i]->held = std::move(replies[i].held);
+    }
   }
   call.leader = leader;
   call.settle(outcome, reason);

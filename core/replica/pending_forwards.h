@@ -18,6 +18,15 @@ namespace mneme::replica {
 
 class PendingForwards final : private Call::Register {
  public:
+  // What the node that was asked returns for one request.
+  struct Reply {
+    std::string text;
+    std::vector<Published> published;
+    ReplyMemory::Hold held;
+  };
+
+  ReplyMemory reply_memory;  // of the node; both sources of an outcome put their replies there
+
   // Adds a call that was just forwarded. The call removes itself when it is settled or destroyed.
   void watch(Call& call) {
     waiting_[call.origin.request] = &call;
@@ -38,8 +47,7 @@ class PendingForwards final : private Call::Register {
 
   // The reply of the node that was asked; ignored if the call is settled already. `leader`: the group's leader, as that
   // node knows it; 0: not known. False: the number of replies is not that of the requests, and nothing has changed.
-  bool answered(uint64_t request, Outcome outcome, std::span<const std::string_view> replies, std::string_view reason,
-                NodeId leader);
+  bool answered(uint64_t request, Outcome outcome, std::span<Reply> replies, std::string_view reason, NodeId leader);
   // The connection to `node` broke, or nothing was heard of the node for an election timeout. Settles its reads with
   // kNotDone. Settles a write with kUnknown if this node has no replica of the group, or after later_term_applied();
   // other writes wait until this node applies their entry, or an entry of a later term.

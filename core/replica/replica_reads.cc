@@ -38,7 +38,7 @@ Read Replica::answer_reads(Call& call) {
                                                   request.meta.database};
       read = applier_.machine().read(*request.spec, request.args(), options, reads.demand, request.text);
     }
-    reply_bytes += request.text.size();
+    applier_.reply_memory().keep(request, std::exchange(reply_bytes, reply_bytes + request.text.size()));
     if (stop == Read::kDone) stop = read;
     if (stop != Read::kDone || continues_transaction(request)) continue;
     reads.answered = position + 1;

@@ -45,7 +45,10 @@ bool writes(std::span<Request* const> requests) {
 }
 
 std::string encode(std::span<Request* const> requests, const kv::BatchHeader& header) {
-  kv::BatchBuilder builder(header);
+  kv::BatchHeader completed = header;
+  for (const Request* request : requests)
+    if (!request->audience.empty()) completed.audience = request->audience;
+  kv::BatchBuilder builder(completed);
   for (const Request* request : requests) builder.add(request->meta, request->args());
   return std::move(builder).finish();
 }

@@ -16,6 +16,7 @@
 #include "core/base/ids.h"
 #include "core/kv/batch.h"
 #include "core/kv/command.h"
+#include "core/replica/reply_memory.h"
 
 namespace mneme::replica {
 
@@ -56,6 +57,7 @@ struct Request {
   boost::container::small_vector<std::string_view, 4> words;  // most commands need no allocation
   kv::Args args() const { return {words.data(), words.size()}; }
   kv::CommandMeta meta;
+  std::string_view audience;  // for the header of its batch (core/kv/audience.h); owned like the words
 
   // Set by the router.
   uint16_t slot = kv::kNoSlot;     // the owner of this slot executes the request
@@ -66,6 +68,7 @@ struct Request {
   std::string text;  // kDone: the canonical reply; kNotDone, kUnknown: the reason, for the client
   // kDone: the messages that the client's node must send. The first request of a transaction has all of them.
   std::vector<Published> published;
+  ReplyMemory::Hold held;  // for `text` and `published`
 
   // For Config::observer: the connection, and the number of the command on it, from 1. 0: not a client's command.
   uint64_t connection = 0;

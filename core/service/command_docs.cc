@@ -1,11 +1,13 @@
 // COMMAND and its sub-commands, which describe all commands in the reply formats of Redis 7.0.
 #include <bit>
+#include <map>
 
 #include "core/kv/acl/categories.h"
 #include "core/kv/commands/replying.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
 #include "core/service/commands.h"
+#include "core/service/pattern_budget.h"
 
 namespace mneme::node {
 
@@ -121,6 +123,7 @@ bool is_subcommand_of(const CommandSpec& spec, const CommandSpec& container) {
 
 template <class Fn>
 void for_each_subcommand(const CommandSpec& container, Fn fn) {
+  if (!container.is(kContainer)) return;
   for (const CommandSpec* spec : commands().all()) {
     if (is_subcommand_of(*spec, container)) fn(*spec);
   }
@@ -170,7 +173,27 @@ void put_docs(std::string& out, const CommandSpec& spec) {
   for_each_subcommand(spec, [&](const CommandSpec& sub) { put_docs(out, sub); });
 }
 
-void command_docs(Server& /*server*/, Client& /*client*/, Args args, std::string& out) {
+// Appends describe(spec) for each name, or `unknown`. A name may occur thousands of times, so each command is described
+// once, and the reply is built only if its size is allowed.
+void put_named(const Server& server, Args names, void (*describe)(std::string&, const CommandSpec&),
+               std::string_view unknown, std::string& out) {
+  std::map<std::string_view, std::string> texts;
+  std::vector<std::string_view> parts;
+  size_t bytes = 0;
+  for (const std::string_view name : names) {
+    const CommandSpec* spec = find_public(name);
+    if (spec != nullptr && !texts.contains(spec->name)) describe(texts[spec->name], *spec);
+    bytes += parts.emplace_back(spec != nullptr ? texts[spec->name] : unknown).size();
+  }
+  if (bytes > server.env.tuning.reply_bytes) {
+    out.clear();
+    return put_error(out, kReplyTooLong);
+  }
+  out.reserve(out.size() + bytes);
+  for (const std::string_view part : parts) out += part;
+}
+
+void command_docs(Server& server, Client& /*client*/, Args args, std::string& out) {
   if (args.size() == 2) {
     put_map(out, top_level_count());
     for (const CommandSpec* spec : commands().all()) {
@@ -181,9 +204,7 @@ void command_docs(Server& /*server*/, Client& /*client*/, Args args, std::string
   size_t known = 0;
   for (std::string_view name : args.subspan(2)) known += find_public(name) != nullptr;
   put_map(out, known);
-  for (std::string_view name : args.subspan(2)) {
-    if (const CommandSpec* spec = find_public(name)) put_docs(out, *spec);
-  }
+  put_named(server, args.subspan(2), put_docs, "", out);
 }
 
 void command(Server& /*server*/, Client& /*client*/, Args /*args*/, std::string& out) {
@@ -197,13 +218,7 @@ void command_info(Server& server, Client& client, Args args, std::string& out) {
   if (args.size() == 2) return command(server, client, args, out);
   const Args names = args.subspan(2);
   put_array(out, names.size());
-  for (std::string_view name : names) {
-    if (const CommandSpec* spec = find_public(name)) {
-      put_info(out, *spec);
-    } else {
-      put_null(out);
-    }
-  }
+  put_named(server, names, put_info, "_\r\n", out);
 }
 
 void command_getkeys(Server& /*server*/, Client& /*client*/, Args args, std::string& out) {
@@ -225,22 +240,21 @@ void command_getkeys(Server& /*server*/, Client& /*client*/, Args args, std::str
 }
 
 // COMMAND LIST [FILTERBY PATTERN glob | FILTERBY ACLCAT category]. The filter MODULE is a syntax error.
-void command_list(Server& /*server*/, Client& /*client*/, Args args, std::string& out) {
+void command_list(Server& server, Client& client, Args args, std::string& out) {
   const auto has_filter = [&](std::string_view name) {
     return args.size() == 5 && equals_ignoring_case(args[2], "filterby") && equals_ignoring_case(args[3], name);
   };
   if (args.size() != 2 && !has_filter("pattern") && !has_filter("aclcat")) return put_error(out, kSyntaxError);
   const std::string_view pattern = has_filter("pattern") ? args[4] : "*";
   const acl::Categories categories = has_filter("aclcat") ? acl::find_category(args[4]) : ~acl::Categories();
-  auto listed = [&](const CommandSpec& spec) {
-    return !spec.is(kInternal) && glob_matches(pattern, spec.name) && (acl::categories_of(spec) & categories) != 0;
-  };
-  size_t count = 0;
-  for (const CommandSpec* spec : commands().all()) count += listed(*spec);
-  put_array(out, count);
-  for (const CommandSpec* spec : commands().all()) {
-    if (listed(*spec)) put_bulk(out, spec->name);
-  }
+  PatternBudget budget(server.env.tuning, client.pattern_steps);
+  std::vector<std::string_view> names;
+  for (const CommandSpec* spec : commands().all())
+    if (!spec->is(kInternal) && budget.matches(pattern, spec->name) && (acl::categories_of(*spec) & categories) != 0)
+      names.push_back(spec->name);
+  if (budget.is_spent()) return put_error(out, budget.error());
+  put_array(out, names.size());
+  for (const std::string_view name : names) put_bulk(out, name);
 }
 
 void command_count(Server& /*server*/, Client& /*client*/, Args /*args*/, std::string& out) {

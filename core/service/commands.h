@@ -26,7 +26,10 @@ namespace mneme::node {
 // Appends the reply for a change of the cluster that has failed. operator.cc explains the prefixes.
 void put_operator_error(std::string& out, const Error& error);
 
-// Executes a command that has a kv::LocalFunction, and appends one canonical reply.
+// Executes a command that has a kv::LocalFunction, and puts its canonical reply into `out`, which is empty.
 void execute_local(Server& server, Client& client, const kv::CommandSpec& spec, kv::Args args, std::string& out);
+// Replaces the reply of a local command by an error, and returns false, if it is too long after `earlier` bytes of
+// replies, or the node has no room for it.
+bool bound_local_reply(Server& server, const kv::CommandSpec& spec, size_t earlier, std::string& reply);
 
 }  // namespace mneme::node

@@ -13,6 +13,7 @@
 #include "core/service/access/replication.h"
 #include "core/service/commands.h"
 #include "core/service/connection.h"
+#include "core/service/pattern_budget.h"
 #include "core/service/resp_session.h"
 #include "core/service/session/version_gate.h"
 #include "core/service/status.h"
@@ -93,13 +94,6 @@ void role(Server& /*server*/, Client& /*client*/, Args /*args*/, std::string& ou
   put_array(out, 0);
 }
 
-// Matches a glob pattern in lower or upper case, as CONFIG GET does. `text` is in lower case.
-bool matches(std::string_view pattern, std::string_view text) {
-  std::string lowered(pattern);
-  for (char& c : lowered) c = to_lower(c);
-  return kv::glob_matches(lowered, text);
-}
-
 std::vector<std::pair<std::string, std::string>> settings(const Server& server) {
   auto all = server.latency.settings.list();
   all.insert(all.begin(), {{"appendfsync", "always"},
@@ -120,15 +114,20 @@ std::vector<std::pair<std::string, std::string>> settings(const Server& server) 
   return all;
 }
 
-void config_get(Server& server, Client& /*client*/, Args args, std::string& out) {
+void config_get(Server& server, Client& client, Args args, std::string& out) {
+  std::vector<std::string> patterns(args.begin() + 2, args.end());  // in lower case, like the settings
+  for (std::string& pattern : patterns) std::ranges::transform(pattern, pattern.begin(), to_lower);
+  PatternBudget budget(server.env.tuning, client.pattern_steps);
   std::vector<std::pair<std::string, std::string>> found;
   for (auto& setting : settings(server)) {
-    auto pattern = std::find_if(args.begin() + 2, args.end(),
-                                [&](std::string_view wanted) { return matches(wanted, setting.first); });
-    if (pattern == args.end()) continue;
-    if (equals_ignoring_case(*pattern, setting.first)) setting.first = *pattern;  // as the client wrote it
+    const auto pattern =
+        std::ranges::find_if(patterns, [&](std::string_view wanted) { return budget.matches(wanted, setting.first); });
+    if (pattern == patterns.end()) continue;
+    // As the client wrote it.
+    if (*pattern == setting.first) setting.first = args[2 + static_cast<size_t>(pattern - patterns.begin())];
     found.push_back(setting);
   }
+  if (budget.is_spent()) return put_error(out, budget.error());
   put_map(out, found.size());
   for (auto& [name, value] : found) {
     put_bulk(out, name);
@@ -189,6 +188,7 @@ void config_set(Server& server, Client& /*client*/, Args args, std::string& out)
   }
   server.max_memory_bytes = max_memory;
   server.memory.set_cache_limit(server);
+  server.reply_memory.set_budget(max_memory, server.env.tuning);
   server.storage.ask_for_review();
   server.access.users.set_password(std::move(password));
   review_logins(server, GivenPasswords::kKeep);
@@ -383,6 +383,21 @@ void execute_local(Server& server, Client& client, const kv::CommandSpec& spec, 
     std::replace_if(
         out.begin() + static_cast<std::ptrdiff_t>(begin), out.end() - 2, [](char c) { return c == '\r' || c == '\n'; },
         ' ');
+}
+
+bool bound_local_reply(Server& server, const kv::CommandSpec& spec, size_t earlier, std::string& reply) {
+  // Errors and confirmations are about as long as the client's words. A backup asks for one part of a file at a time.
+  if (reply.size() <= replica::ReplyMemory::kShortBytes || reply.starts_with('-') || reply.starts_with('>') ||
+      spec.is(kv::kLongReply))
+    return true;
+  if (earlier > server.env.tuning.reply_bytes) {
+    reuse(reply, 0);
+    put_error(reply, kv::kReplyTooLong);
+    return false;
+  }
+  if (server.reply_memory.has_room(spec, reply.size(), earlier)) return true;
+  server.reply_memory.refuse(spec, reply);
+  return false;
 }
 
 }  // namespace mneme::node

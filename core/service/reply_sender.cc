@@ -23,17 +23,26 @@ bool ReplySender::send(fiber::Scope& scope, std::string& replies) {
     }
     begin_ = *sent;
   }
-  const size_t bytes = replies.capacity();
-  queue_.push_back(std::exchange(replies, {}));
-  unsent_ += bytes;
-  server_.unsent_bytes += bytes;
+  enqueue(replies);
   if (!std::exchange(writing_, true)) scope.spawn("replies", [this] { write_queue(); });
   return wait_for([this] { return fits(); });
 }
 
+void ReplySender::add(std::string& replies) {
+  server_.stats.sent.add(replies.size());
+  enqueue(replies);
+}
+
+void ReplySender::enqueue(std::string& replies) {
+  const size_t bytes = replies.capacity();
+  queue_.push_back(std::exchange(replies, {}));
+  unsent_ += bytes;
+  server_.unsent_bytes += bytes;
+}
+
 bool ReplySender::fits() const {
-  return queue_.empty() ||
-         (unsent_ <= server_.env.tuning.unsent_bytes && server_.unsent_bytes <= server_.env.tuning.all_unsent_bytes);
+  const size_t of_node = std::min(server_.env.tuning.all_unsent_bytes, server_.reply_memory.most_unsent_bytes());
+  return queue_.empty() || (unsent_ <= server_.env.tuning.unsent_bytes && server_.unsent_bytes <= of_node);
 }
 
 template <class Condition>

@@ -8,9 +8,10 @@
 //   while (...) if (!sender.send(scope, replies)) break;   // after each batch
 //   sender.finish();                                       // before the stream is closed
 //
-// Bounds: limits::kMaxUnsentBytes per connection, kMaxAllUnsentBytes per node. Above them send() waits until the client
-// has read some replies, so the session reads no more commands. If a client reads nothing for kStalledClientTimeout,
-// its connection is closed and the log says why, as in Redis at client-output-buffer-limit.
+// Bounds: limits::kMaxUnsentBytes per connection, kMaxAllUnsentBytes per node, or less by its budget
+// (core/replica/reply_memory.h). Above them send() waits until the client has read some replies, so the session reads
+// no more commands. If a client reads nothing for kStalledClientTimeout, its connection is closed and the log says why,
+// as in Redis at client-output-buffer-limit.
 #pragma once
 
 #include <deque>
@@ -34,11 +35,14 @@ class ReplySender {
   // Sends or queues `replies` and leaves it empty. The fiber that writes the queue runs in `scope`. Suspends only above
   // the bounds. False: the connection is closed.
   bool send(fiber::Scope& scope, std::string& replies);
+  // Only queues `replies`, so a send() must follow. Does not suspend.
+  void add(std::string& replies);
   // Suspends until everything is sent or the connection is closed.
   void finish();
   const size_t& unsent_bytes() const { return unsent_; }
 
  private:
+  void enqueue(std::string& replies);
   bool fits() const;
   template <class Condition>
   bool wait_for(Condition&& condition);

@@ -29,7 +29,7 @@ using replica::Outcome;
 namespace {
 
 static_assert(limits::kFullBatchBytes + limits::kMaxCommandBytes + limits::kMaxCommandArgs * 4 + limits::kMaxUserBytes +
-                  4096 <=
+                  2 * Tuning().audience_bytes + 4096 <=
               limits::kMaxEntryBytes);
 
 // True for local commands that show or reset the effects of data commands, or that change which messages the client
@@ -66,6 +66,7 @@ void RespSession::serve() {
   for (;;) {
     batch_begun_ = client_.last_active = server_.env.clock.now();
     const uint64_t commands_before = client_.commands;
+    client_.pattern_steps = 0;
     const AfterBatch after = fill_batch();
     server_.stats.command_rate.add(client_.last_active, client_.commands - commands_before);
     client_.queued = transaction_.is_open() ? static_cast<int64_t>(transaction_.commands()) : -1;
@@ -85,6 +86,7 @@ void RespSession::serve() {
       buffer_.erase(0, consumed_);
     }
     consumed_ = 0;
+    slow_commands_ = 0;
     report_memory();
     auto got = env::read_more(
         stream_, buffer_,
@@ -204,8 +206,18 @@ void RespSession::dispatch(Args args) {
   if (!spec->is(kv::kLocal)) return add_data_command(*spec, args);
   if (const auto* function = std::get_if<kv::SessionFunction>(&spec->execute)) return (this->**function)(args);
   if (needs_earlier_results(*spec)) execute_batch();
-  answer([&](std::string& out) { execute_local(server_, client_, *spec, args, out); });
+  let_others_run(*spec);
+  answer([&](std::string& out) {
+    execute_local(server_, client_, *spec, args, out);
+    bound_local_reply(server_, *spec, reply_bytes_, out);
+  });
   if (spec->is(kv::kLongReply)) execute_batch();  // ends the batch, so a pipeline cannot gather many such replies
+}
+
+// A pipeline or transaction of thousands of commands such as INFO would otherwise delay heartbeats.
+void RespSession::let_others_run(const kv::CommandSpec& spec) {
+  constexpr size_t kSlowCommandsAtOnce = 4;
+  if (!spec.is(kv::kFast) && ++slow_commands_ > kSlowCommandsAtOnce) server_.env.scheduler.yield();
 }
 
 std::optional<std::string> RespSession::refuse_command(const kv::CommandSpec& spec, Args args) {
@@ -312,6 +324,9 @@ void RespSession::execute_batch() {
   std::vector<replica::Request*> pending;
   for (ClientRequest& request : requests_)
     if (request.outcome == Outcome::kPending) pending.push_back(&request);
+  const std::string audience = server_.survey.before(pending);
+  for (replica::Request* request : pending)
+    if (request->spec->is(kv::kScript)) request->audience = audience;
   server_.waiters.let_turns_finish(pending);
   if (!pending.empty())
     server_.router.execute(pending, client_.readonly ? Router::Reads::kHere : Router::Reads::kLeader);
@@ -320,9 +335,11 @@ void RespSession::execute_batch() {
     if (!request->meta.permissions.empty()) note_script_reply(server_, client_, *request);
     if (request->outcome == Outcome::kDone) server_.stats.count_lookups(*request->spec, request->args(), request->text);
   }
+  server_.survey.after(pending);
   publish_batch();
-  assemble_replies();
+  complete_replies();
   measure_batch();
+  append_replies();
   append_messages();
   reuse(requests_, kKeptRequests);
   batch_bytes_ = 0;

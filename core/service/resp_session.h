@@ -73,15 +73,17 @@ class RespSession {
   // Returns the session and the sequence number for the next command, and marks the number as used.
   kv::CommandMeta take_session_fields();
   void execute_batch();
-  bool send_replies();  // false: the connection is closed
+  void let_others_run(const kv::CommandSpec& spec);  // before a local command
+  bool send_replies();                               // false: the connection is closed
 
   // session/replies.cc
-  void assemble_replies();  // appends the replies of the executed batch to `out_`
+  void complete_replies();  // gives each request of the executed batch its text
+  void append_replies();    // moves these texts to `out_`
   void append_reply(std::string_view canonical, int version);
   // The reply to a request, as the client gets it: an error if it was not executed, or if that is unknown.
   std::string_view reply_to(ClientRequest& request);
   void count_error(std::string_view reply);
-  void measure_batch();  // after assemble_replies()
+  void measure_batch();  // between these two
   void explain_cross_slot();
 
   // session/transaction.cc
@@ -97,6 +99,7 @@ class RespSession {
   void answer_refusal(const kv::CommandSpec& spec, std::string_view why);  // also makes the transaction fail
   void add_transaction();                                                  // to the batch
   std::string finish_transaction(std::span<ClientRequest> requests);
+  void execute_queued_here(std::span<ClientRequest> commands);
 
   // session/numbering.cc
   void session_resume(kv::Args args);
@@ -129,6 +132,7 @@ class RespSession {
   size_t batch_bytes_ = 0;  // of the requests for shards, when they are encoded
   size_t reply_bytes_ = 0;  // estimated size of the replies
   Instant batch_begun_;
+  size_t slow_commands_ = 0;  // local commands without the flag kFast, since the connection was last read
 
   // The command that is being dispatched, until add_request() has taken it; otherwise null.
   const kv::CommandSpec* command_ = nullptr;
@@ -160,6 +164,8 @@ void RespSession::answer(F&& fn) {
   request.outcome = replica::Outcome::kDone;
   fn(request.text);
   if (request.text[0] == '-') count_error(request.text);
+  reply_bytes_ += request.text.size();
+  request.held = server_.reply_memory.hold(request.text.size());
   add_request(std::move(request));  // after fn(): the reply to HELLO has the version that HELLO selects
 }
 

@@ -194,7 +194,10 @@ void Scatter::finish(uint64_t pick, size_t reply_bytes) {
       refusal != texts.end() && !whole_.spec->is(kv::kRead) && !std::ranges::all_of(texts, session_refuses))
     return whole_.settle(Outcome::kUnknown,
                          fmt::format("only some parts were executed: {}", refusal->substr(1, refusal->find('\r') - 1)));
+  size_t bytes = 0;
+  for (const std::string_view text : texts) bytes += text.size();
   std::string reply;
+  reply.reserve(std::min(bytes, reply_bytes));
   if (auto gathered = gather(texts, pick, reply); !gathered) {
     reply.clear();
     protocol::put_error(reply, fmt::format("ERR {}", gathered.error().message));
@@ -202,7 +205,13 @@ void Scatter::finish(uint64_t pick, size_t reply_bytes) {
     reply.clear();
     protocol::put_error(reply, kv::kReplyTooLong);
   }
-  whole_.settle(Outcome::kDone, reply);
+  if (reply.capacity() > 2 * reply.size()) reply.shrink_to_fit();
+  whole_.outcome = Outcome::kDone;
+  whole_.text = std::move(reply);
+  for (Part& part : parts_) {
+    reuse(part.text, 0);
+    whole_.held.add(std::move(part.held));
+  }
 }
 
 Result<void> Scatter::gather(std::span<const std::string_view> replies, uint64_t pick, std::string& out) const {

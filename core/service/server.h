@@ -22,6 +22,7 @@
 #include "core/service/observe/latency.h"
 #include "core/service/pubsub/notifier.h"
 #include "core/service/pubsub/pubsub.h"
+#include "core/service/pubsub/survey.h"
 #include "core/service/router.h"
 #include "core/service/stats.h"
 #include "core/service/topology.h"
@@ -58,6 +59,7 @@ struct Client {
   Instant last_active = since;  // when its last commands arrived
   int64_t queued = -1;          // commands of its open transaction; -1: there is none
   uint8_t database = 0;
+  uint64_t pattern_steps = 0;             // of its current batch (pattern_budget.h)
   Waiter* waiter = nullptr;               // during a blocking command
   Subscriber* subscriber = nullptr;       // of each Redis client
   std::shared_ptr<BackupPin> backup_pin;  // of MNEME.BACKUP PIN
@@ -105,15 +107,17 @@ struct Server {
   std::vector<std::shared_ptr<env::Stream>> unplaced;
   uint64_t clients_made = 0;
   Buffers buffers{config.max_buffered_bytes};
-  size_t unsent_bytes = 0;  // replies that wait for slow clients, on all connections (reply_sender.h)
+  replica::ReplyMemory& reply_memory = replicas.forwards().reply_memory;
+  size_t& unsent_bytes = reply_memory.unsent_bytes;
   Stats stats;
   Latency latency{env.clock};
   Health health{env, config, identity, map, replicas, peers.liveness};
   Census census{env.scheduler};
   std::optional<Instant> cross_slot_logged_at;
   Waiters waiters{env, config, identity, replicas, peers};
-  Subscriptions subscriptions{env.scheduler, env.trace, env.tuning, unsent_bytes};
+  Subscriptions subscriptions{env.scheduler, env.trace, env.tuning, reply_memory};
   PubSub pubsub{subscriptions, peers.broadcast};
+  Survey survey{subscriptions, peers.broadcast, map, replicas};
   Notifier notifier{env, config, map, storage.cache->events, pubsub, peers.broadcast};
 };
 

@@ -5,7 +5,6 @@
 #include "core/base/store_probes.h"
 #include "core/base/tuning.h"
 #include "core/fiber/scope.h"
-#include "core/protocol/reply_reader.h"
 
 namespace mneme::node {
 
@@ -15,66 +14,10 @@ using replica::Request;
 
 namespace {
 
-// Bodies of the frames that carry requests to a leader and their outcomes back. `blob`: a 4-byte length and the bytes.
+// Bodies of the frames that carry requests to a leader. forward_reply.h has the answer.
 //
 //   kForward       request number u64, group u64, batch (core/kv/batch.h) whose origin is the sender
 //   kForwardInTerm the same, with a term u64 before the batch; in any other term the receiver refuses it
-//   kForwardReply  request number u64, outcome u8, 1 if the next frame continues this reply u8, content
-//
-//   content        of kDone: number of replies u32, a blob for each reply; then for each published message
-//                  the position of its request u32, and the message (replica::Published)
-//                  otherwise: node id of the leader u64 (0: unknown), the reason as a blob
-//
-// Long content goes into several kForwardReply frames in a row, because a frame has a bound.
-constexpr size_t kMaxForwardReplyBytes = 3 * limits::kMaxReplyBytes + limits::kMaxPublishedBytes;
-constexpr size_t kMaxReplies = limits::kMaxEntryBytes / kv::kBatchCommandBytes;  // no batch has more commands
-
-void put_reply(Outbox& outbox, uint64_t request, const replica::Call& call, size_t piece_bytes) {
-  std::string content;
-  Writer content_writer(content);
-  if (call.outcome == Outcome::kDone) {
-    content_writer.u32(static_cast<uint32_t>(call.requests.size()));
-    for (const Request* request : call.requests) content_writer.blob(request->text);
-    for (size_t position = 0; position < call.requests.size(); ++position) {
-      for (const replica::Published& message : call.requests[position]->published) {
-        content_writer.u32(static_cast<uint32_t>(position));
-        message.encode(content);
-      }
-    }
-  } else {
-    content_writer.id(call.leader);
-    content_writer.blob(std::string_view(call.reason).substr(0, limits::kMaxReasonBytes));
-  }
-  std::string_view rest = content;
-  do {
-    const std::string_view piece = rest.substr(0, piece_bytes);
-    rest.remove_prefix(piece.size());
-    outbox.put(FrameType::kForwardReply, [&](std::string& out) {
-      Writer writer(out);
-      writer.u64(request);
-      writer.u8(static_cast<uint8_t>(call.outcome));
-      writer.u8(rest.empty() ? 0 : 1);
-      writer.raw(piece);
-    });
-  } while (!rest.empty());
-}
-
-// Reads the messages at the end of a reply into the requests of `call`, which may be null. False: they are malformed.
-bool take_published(Reader& reader, const replica::Call* call) {
-  // The replica here may have applied a part of the entry, and so have added some of the same messages.
-  if (call && !reader.at_end())
-    for (Request* request : call->requests) request->published.clear();
-  while (!reader.at_end()) {
-    const uint32_t position = reader.u32();
-    replica::Published message = replica::Published::decode(reader);
-    if (!call) continue;
-    if (!reader.ok() || position >= call->requests.size() ||
-        message.channel.size() + message.message.size() > limits::kMaxCommandBytes)
-      return false;
-    call->requests[position]->published.push_back(std::move(message));
-  }
-  return true;
-}
 
 // A batch of another node. Owns the payload, because the requests refer to it and the connection's buffer changes.
 struct Served {
@@ -126,46 +69,13 @@ bool Forwarding::send(NodeId to, replica::Call& call) {
   return true;
 }
 
-Result<void> Forwarding::take_reply(std::string_view body, std::string& pieces) {
-  Reader reader(body);
-  const uint64_t request = reader.u64();
-  const auto outcome = static_cast<Outcome>(reader.u8());
-  const uint8_t more = reader.u8();
-  if (!reader.ok() || more > 1) return fail(ErrorCode::kCorrupt, "a forwarded reply is malformed");
-  if (more == 1 || !pieces.empty()) {
-    if (pieces.size() + reader.remaining() > kMaxForwardReplyBytes)
-      return fail(ErrorCode::kTooLarge, "a forwarded reply is too long");
-    pieces += as_text(reader.raw(reader.remaining()));
-    if (more == 1) return {};
-  }
-  const std::string whole = std::exchange(pieces, {});
-  if (!whole.empty()) reader = Reader(whole);
-  std::vector<std::string_view> replies;
-  std::string_view reason;
-  NodeId leader;
-  if (outcome == Outcome::kDone) {
-    const uint32_t count = reader.u32();
-    if (count > kMaxReplies) return fail(ErrorCode::kTooLarge, "a forwarded reply has too many parts");
-    for (uint32_t i = 0; i < count && reader.ok(); ++i) {
-      std::string_view reply = reader.blob();
-      auto length = protocol::reply_length(reply);
-      if (!length || *length != reply.size()) return fail(ErrorCode::kCorrupt, "a forwarded reply is malformed");
-      replies.push_back(reply);
-    }
-    if (!take_published(reader, replicas_.forwards().find(request)))
-      return fail(ErrorCode::kCorrupt, "a forwarded reply is malformed");
-  } else if (outcome == Outcome::kNotDone || outcome == Outcome::kUnknown) {
-    leader = reader.id<NodeId>();
-    reason = reader.blob().substr(0, limits::kMaxReasonBytes);  // each request gets a copy
-  } else {
-    return fail(ErrorCode::kCorrupt, "a forwarded reply has no known outcome");
-  }
-  if (!reader.ok() || !reader.at_end()) return fail(ErrorCode::kCorrupt, "a forwarded reply is malformed");
-  if (const replica::Call* call = replicas_.forwards().find(request))
+Result<void> Forwarding::take_reply(std::string_view body, ForwardReplyReader& reader) {
+  const uint64_t request = Reader(body).u64();
+  const replica::Call* call = replicas_.forwards().find(request);
+  TRY(reader.take(body));
+  if (call && call->outcome != Outcome::kPending)
     env::log(env_.trace, env::Level::kDebug, "peers", "group {}: n{}->here forward-reply", call->group.value,
              call->forwarded_to.value);
-  if (!replicas_.forwards().answered(request, outcome, replies, reason, leader))
-    return fail(ErrorCode::kCorrupt, "a forwarded reply has another number of replies than the request");
   return {};
 }
 
@@ -176,7 +86,8 @@ void Forwarding::take_request(fiber::Scope& scope, NodeId from, FrameType type, 
   const Term term = type == FrameType::kForwardInTerm ? reader.id<Term>() : Term();
   env::log(env_.trace, env::Level::kDebug, "peers", "group {}: n{}->here forward", group.value, from.value);
   auto answer = [this, from, request](const replica::Call& call) {
-    if (Outbox* outbox = connections_.outbox(from)) put_reply(*outbox, request, call, env_.tuning.forward_piece_bytes);
+    if (Outbox* outbox = connections_.outbox(from))
+      put_forward_reply(*outbox, request, call, env_.tuning.forward_piece_bytes);
   };
   auto served = std::make_shared<Served>(served_);
   served->payload = as_text(reader.raw(reader.remaining()));

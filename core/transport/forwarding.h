@@ -8,6 +8,7 @@
 
 #include "core/fiber/scope.h"
 #include "core/transport/connections.h"
+#include "core/transport/forward_reply.h"
 
 namespace mneme::node {
 
@@ -23,9 +24,10 @@ class Forwarding {
 
   // Serves a batch that the node `from` has forwarded, in a fiber of `scope`, and sends back its outcome.
   void take_request(fiber::Scope& scope, NodeId from, protocol::FrameType type, std::string_view body);
-  // Takes the outcome of a batch that was sent by send(), or a piece of it. `pieces` collects an outcome that arrives
-  // in several frames; one string per connection. kCorrupt, kTooLarge: the frame is malformed.
-  Result<void> take_reply(std::string_view body, std::string& pieces);
+  // Takes the outcome of a batch that was sent by send(), or a piece of it. Each connection has a reader of its own.
+  // kCorrupt, kTooLarge: the frame is malformed.
+  Result<void> take_reply(std::string_view body, ForwardReplyReader& reader);
+  ForwardReplyReader reply_reader() { return ForwardReplyReader(replicas_.forwards()); }
   size_t served() const { return served_; }
 
  private:

@@ -7,6 +7,7 @@
 #include "core/base/limits.h"
 #include "core/fiber/sync.h"
 #include "core/protocol/peer.h"
+#include "core/replica/reply_memory.h"
 
 namespace mneme::node {
 
@@ -23,6 +24,9 @@ class Outbox {
     writer_->end(bytes_, frame, type);
     filled_.notify_one();
   }
+  void reserve(size_t more) { bytes_.reserve(bytes_.size() + more); }
+  // Keeps `held` until the frames that were put so far are written.
+  void keep(replica::ReplyMemory::Hold held) { held_.add(std::move(held)); }
   // False: the other node reads too slowly, so messages to it must be dropped.
   bool has_room() const { return bytes_.size() <= max_bytes_; }
   size_t bytes() const { return bytes_.size(); }
@@ -33,19 +37,29 @@ class Outbox {
     writer_.emplace(key);
     bytes_.clear();
   }
-  void end() { reuse(bytes_, limits::kKeptPeerBufferBytes); }  // the connection has ended
+  void end() {  // the connection has ended
+    reuse(bytes_, limits::kKeptPeerBufferBytes);
+    held_ = {};
+    held_by_writer_ = {};
+  }
   // Suspends until there are bytes, or wake() was called and `done` returns true.
   template <class F>
   void wait(F&& done) {
+    held_by_writer_ = {};
     filled_.wait_until([&] { return !bytes_.empty() || done(); });
   }
   void wake() { filled_.notify_one(); }
-  void take(std::string& bytes) { std::swap(bytes, bytes_); }  // `bytes` must be empty
+  void take(std::string& bytes) {  // `bytes` must be empty
+    std::swap(bytes, bytes_);
+    held_by_writer_ = std::move(held_);
+  }
 
  private:
   const size_t max_bytes_;
   std::optional<protocol::PeerFrameWriter> writer_;  // numbers and authenticates the frames of one connection
   std::string bytes_;
+  replica::ReplyMemory::Hold held_;            // for replies in `bytes_`
+  replica::ReplyMemory::Hold held_by_writer_;  // for those of the last take()
   fiber::Condition filled_;
 };
 

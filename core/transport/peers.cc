@@ -38,7 +38,7 @@ void Peers::serve(env::Stream& stream, std::string first, const PeerServices& se
 
 Result<void> Peers::serve_control(env::Stream& stream, const Handshakes::Accepted& peer, const PeerServices& services) {
   const NodeId from = peer.hello.sender;
-  std::string pieces;  // of a forwarded reply
+  ForwardReplyReader replies = forwarding.reply_reader();
   return fiber::with_scope(env_.scheduler, [&](fiber::Scope& scope) {
     auto take = [&](FrameType type, std::string_view body) -> Result<void> {
       if (!open_ && type != FrameType::kQuestion) return {};
@@ -47,7 +47,7 @@ Result<void> Peers::serve_control(env::Stream& stream, const Handshakes::Accepte
         case FrameType::kRaft: return raft.take(from, body);
         case FrameType::kForward:
         case FrameType::kForwardInTerm: forwarding.take_request(scope, from, type, body); return {};
-        case FrameType::kForwardReply: return forwarding.take_reply(body, pieces);
+        case FrameType::kForwardReply: return forwarding.take_reply(body, replies);
         case FrameType::kPing: return map_gossip.take_ping(from, body);
         case FrameType::kMap: return map_gossip.take_map(body);
         case FrameType::kMapChange: return map_gossip.take_change(body);

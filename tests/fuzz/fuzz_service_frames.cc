@@ -1,6 +1,8 @@
 // Fuzz target for the frames of blocking commands and channels: any body is refused, or is read as it was written.
+#include "core/kv/audience.h"
 #include "core/service/blocking/messages.h"
 #include "core/service/pubsub/pubsub.h"
+#include "core/service/pubsub/survey.h"
 #include "tests/fuzz/target.h"
 
 using namespace mneme;
@@ -37,10 +39,15 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   read_back<WaitNotice>(body);
   static fiber::Scheduler scheduler;
   SilentTrace trace;
-  const size_t unsent_bytes = 0;
-  Subscriptions subscriptions(scheduler, trace, kRealTuning, unsent_bytes);
+  const replica::ReplyMemory replies;
+  Subscriptions subscriptions(scheduler, trace, kRealTuning, replies);
   if (const auto answer = answer_pubsub(subscriptions, body))
     require(answer->size() <= 2 * size && is_zero(as_bytes(*answer)), "a node without subscribers counts none");
+  if (size > 0) (void)Survey::answer(subscriptions, body);
+  kv::Audience audience;
+  uint64_t work = 0;
+  kv::receivers_in(body, "news", false, work);
+  if (audience.add(body)) require(kv::Audience().add(audience.encode()), "a list of subscriptions is read back");
   return 0;
 }
 

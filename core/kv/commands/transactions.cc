@@ -34,7 +34,7 @@ void check_token(Args args, RunningUnit& unit, std::string& out) {
   protocol::put_ok(out);
 }
 
-// The number of receivers is no function of the log, so the reply here is 0.
+// The client's node replaces the reply by the number of receivers. Scripts take theirs from the entry (audience.h).
 template <bool is_sharded>
 void publish_at_commit(Args args, RunningUnit& unit, std::string& out) {
   unit.publish({std::string(args[1]), std::string(args[2]), is_sharded});

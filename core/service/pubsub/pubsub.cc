@@ -1,12 +1,16 @@
 #include "core/service/pubsub/pubsub.h"
 
+#include <algorithm>
+
 #include "core/base/limits.h"
+#include "core/kv/errors.h"
+#include "core/service/pattern_budget.h"
 
 namespace mneme::node {
 
 namespace {
 
-enum class Question : uint8_t { kPublish, kCount, kList };
+enum class Question : uint8_t { kPublish, kCount, kList, kCheckedList = 5 };
 
 std::string question_about(Question kind, Topic topic) { return {static_cast<char>(kind), static_cast<char>(topic)}; }
 
@@ -23,12 +27,18 @@ void answer_count(const Subscriptions::ByName& subscribers, Reader& question, Wr
   }
 }
 
-void answer_list(const Subscriptions::ByName& subscribers, Reader& question, Writer<std::string>& answer) {
+// Returns why the list is incomplete; empty: it is complete.
+std::string answer_list(const Subscriptions& subscriptions, Topic topic, Reader& question,
+                        Writer<std::string>& answer) {
   const std::string_view pattern = as_text(question.raw(question.remaining()));
-  kv::GlobBudget budget;
-  for (const auto& [name, clients] : subscribers)
-    if (answer.size() + name.size() < limits::kMaxCommandBytes && kv::glob_matches(pattern, name, &budget))
-      answer.blob(name);
+  uint64_t steps = 0;
+  PatternBudget budget(subscriptions.tuning(), steps);
+  for (const auto& [name, clients] : subscriptions.of(topic)) {
+    if (!budget.matches(pattern, name)) continue;
+    if (answer.size() + name.size() >= subscriptions.tuning().command_bytes) return std::string(kv::kReplyTooLong);
+    answer.blob(name);
+  }
+  return budget.is_spent() ? budget.error() : std::string();
 }
 
 }  // namespace
@@ -38,13 +48,19 @@ Result<std::string> answer_pubsub(Subscriptions& subscriptions, std::string_view
   Reader reader(question);
   const auto kind = static_cast<Question>(reader.u8());
   const auto topic = kind == Question::kPublish ? Topic::kChannel : static_cast<Topic>(reader.u8());
-  if (kind > Question::kList || topic > Topic::kShardChannel) return malformed();
+  if ((kind > Question::kList && kind != Question::kCheckedList) || topic > Topic::kShardChannel) return malformed();
   std::string answer;
   Writer writer(answer);
   switch (kind) {
     case Question::kPublish: answer_publish(subscriptions, reader, writer); break;
     case Question::kCount: answer_count(subscriptions.of(topic), reader, writer); break;
-    case Question::kList: answer_list(subscriptions.of(topic), reader, writer); break;
+    case Question::kList: answer_list(subscriptions, topic, reader, writer); break;
+    case Question::kCheckedList: {
+      std::string error;
+      Writer(error).blob(answer_list(subscriptions, topic, reader, writer));
+      answer.insert(0, error);
+      break;
+    }
   }
   if (!reader.ok() || !reader.at_end()) return malformed();
   return answer;
@@ -84,10 +100,15 @@ std::vector<uint64_t> PubSub::count_subscribers(Topic topic, kv::Args names) {
   return subscribers;
 }
 
-Subscriber::Names PubSub::list(Topic topic, std::string_view pattern) {
+Result<Subscriber::Names> PubSub::list(Topic topic, std::string_view pattern, uint32_t cluster_version) {
+  const Question kind = cluster_version >= kv::kVersionWithBudgets ? Question::kCheckedList : Question::kList;
   Subscriber::Names names;
-  for (const std::string& answer : ask_all(question_about(Question::kList, topic).append(pattern)))
-    for (Reader reader(answer); !reader.at_end();) names.emplace(reader.blob());
+  for (const std::string& answer : ask_all(question_about(kind, topic).append(pattern))) {
+    Reader reader(answer);
+    std::string error(kind == Question::kCheckedList ? reader.blob() : "");
+    if (!error.empty()) return fail(ErrorCode::kTooLarge, std::move(error));
+    while (!reader.at_end()) names.emplace(reader.blob());
+  }
   return names;
 }
 

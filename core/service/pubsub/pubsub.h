@@ -13,6 +13,8 @@
 //   1 count    topic u8, a blob for each name                subscribers u64, for each name
 //   2 list     topic u8, a pattern                           a blob for each matching name that has subscribers
 //   3 filter   see notifier.h
+//   5 list     as 2, from cluster version 4 on               a blob with an error (empty: none), then as for 2
+//   6 survey   see survey.h
 #pragma once
 
 #include <span>
@@ -32,8 +34,9 @@ class PubSub {
   // Sends the messages in order, and returns the number of receivers of each.
   std::vector<uint64_t> publish(std::span<const replica::Published* const> messages);
   std::vector<uint64_t> count_subscribers(Topic topic, kv::Args names);
-  // Each node names at most limits::kMaxCommandBytes.
-  Subscriber::Names list(Topic topic, std::string_view pattern);
+  // kTooLarge, with an error for the client: a node has more than limits::kMaxCommandBytes of such names, or the
+  // pattern is too slow. Before cluster version 4 the list is incomplete then.
+  Result<Subscriber::Names> list(Topic topic, std::string_view pattern, uint32_t cluster_version);
 
  private:
   std::vector<std::string> ask_all(std::string_view question);

@@ -91,9 +91,10 @@ void Subscriber::remove_all() {
 // When the node's bound is reached, the subscribers that lag are disconnected before those that keep up.
 bool Subscriber::has_room_for(size_t bytes) const {
   constexpr size_t kFullSubscribers = limits::kMaxAllUnsentBytes / limits::kMaxSubscriberBytes;
-  const size_t bound_of_node = (unsent_bytes_ == 0 ? 2 : 1) * kFullSubscribers * all_.tuning_.subscriber_bytes;
+  const size_t bound_of_node = (unsent_bytes_ == 0 ? 2 : 1) * std::min(kFullSubscribers * all_.tuning_.subscriber_bytes,
+                                                                       all_.replies_.most_unsent_bytes());
   return unsent_bytes_ + messages_.size() + bytes <= all_.tuning_.subscriber_bytes &&
-         all_.unsent_bytes_ + all_.message_bytes_ + bytes <= bound_of_node;
+         all_.replies_.unsent_bytes + all_.message_bytes_ + bytes <= bound_of_node;
 }
 
 void Subscriber::push(std::string_view message) {

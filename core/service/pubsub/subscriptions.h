@@ -33,9 +33,9 @@ class Subscriptions {
  public:
   using ByName = std::map<std::string, std::map<uint64_t, Subscriber*>, std::less<>>;  // then by the client's id
 
-  // `unsent_bytes`: Server::unsent_bytes.
-  Subscriptions(fiber::Scheduler& scheduler, env::Trace& trace, const Tuning& tuning, const size_t& unsent_bytes)
-      : scheduler_(scheduler), trace_(trace), tuning_(tuning), unsent_bytes_(unsent_bytes) {}
+  Subscriptions(fiber::Scheduler& scheduler, env::Trace& trace, const Tuning& tuning,
+                const replica::ReplyMemory& replies)
+      : scheduler_(scheduler), trace_(trace), tuning_(tuning), replies_(replies) {}
 
   // Returns the number of subscriptions that match. Does not suspend.
   uint64_t deliver(const replica::Published& published);
@@ -51,7 +51,7 @@ class Subscriptions {
   fiber::Scheduler& scheduler_;
   env::Trace& trace_;
   const Tuning& tuning_;
-  const size_t& unsent_bytes_;
+  const replica::ReplyMemory& replies_;
   std::array<ByName, kTopics.size()> by_topic_;
   size_t name_bytes_ = 0;     // estimated memory of all subscriptions
   size_t message_bytes_ = 0;  // that no connection has taken yet

@@ -55,9 +55,12 @@ void client_list(Server& server, Client& /*client*/, Args args, std::string& out
   if (args.size() > 3 && equals_ignoring_case(args[2], "id")) ids.insert(args.begin() + 3, args.end());
   if (args.size() > 2 && !by_type && ids.empty()) return put_error(out, kv::kSyntaxError);
   std::string list;
-  for (const auto& [id, other] : server.clients)
-    if (by_type ? is_of_type(*other, args[3]) : ids.empty() || ids.contains(std::to_string(id)))
-      list += describe_client(server, *other);
+  for (const auto& [id, other] : server.clients) {
+    if (by_type ? !is_of_type(*other, args[3]) : !ids.empty() && !ids.contains(std::to_string(id))) continue;
+    const std::string line = describe_client(server, *other);
+    if (list.size() + line.size() > server.env.tuning.reply_bytes) return put_error(out, kv::kReplyTooLong);
+    list += line;
+  }
   protocol::put_verbatim(out, "txt", list);
 }
 

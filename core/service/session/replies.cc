@@ -11,6 +11,14 @@ namespace mneme::node {
 using protocol::put_error;
 using replica::Outcome;
 
+namespace {
+
+bool is_executed_transaction(const ClientRequest& request) {
+  return request.transaction && request.text.starts_with('*') && !is_null_reply(request.text);
+}
+
+}  // namespace
+
 std::string_view RespSession::reply_to(ClientRequest& request) {
   if (request.outcome == Outcome::kNotDone) {
     request.settle(Outcome::kDone, {});
@@ -23,7 +31,7 @@ std::string_view RespSession::reply_to(ClientRequest& request) {
   return request.text;
 }
 
-void RespSession::assemble_replies() {
+void RespSession::complete_replies() {
   for (size_t i = 0; i < requests_.size(); ++i) {
     ClientRequest& request = requests_[i];
     if (request.spec) {
@@ -33,7 +41,23 @@ void RespSession::assemble_replies() {
       if (request.text[0] == '-') count_error(request.text);
       i += *request.transaction;
     }
-    if (!request.silent) append_reply(request.text, request.protocol);
+  }
+}
+
+void RespSession::append_replies() {
+  const auto append = [&](ClientRequest& request, int version) {
+    append_reply(request.text, version);
+    if (request.text.size() > replica::ReplyMemory::kShortBytes) reuse(request.text, 0);
+  };
+  for (size_t i = 0; i < requests_.size(); ++i) {
+    ClientRequest& request = requests_[i];
+    const std::span queued = std::span(requests_).subspan(i + 1, request.transaction.value_or(0));
+    i += queued.size();
+    if (request.silent) continue;
+    const bool has_elements = is_executed_transaction(request);
+    append(request, request.protocol);
+    for (ClientRequest& element : queued)
+      if (has_elements && !element.spec->is(kv::kInternal)) append(element, request.protocol);
   }
 }
 
@@ -41,7 +65,7 @@ void RespSession::measure_batch() {
   const Instant now = server_.env.clock.now();
   BatchMeter meter(server_, client_, now - std::exchange(batch_begun_, now));
   for (const ClientRequest& request : requests_) {
-    if (request.transaction && request.text.starts_with('*') && !is_null_reply(request.text))
+    if (is_executed_transaction(request))
       for (const ClientRequest& queued : std::span(&request + 1, *request.transaction))
         if (!queued.spec->is(kv::kInternal)) meter.add(*queued.spec, queued);
     if (request.command != nullptr) meter.add(*request.command, request);
@@ -50,6 +74,11 @@ void RespSession::measure_batch() {
 }
 
 void RespSession::append_reply(std::string_view canonical, int version) {
+  // A string that grows takes up to three times its size, so long replies get one of their own.
+  if (out_.size() + canonical.size() > 4 * server_.env.tuning.batch_reply_bytes) {
+    if (!out_.empty()) replies_.add(out_);
+    out_.reserve(canonical.size() + canonical.size() / 64);
+  }
   if (version == 3)
     protocol::to_resp3(canonical, out_);
   else

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 
 #include "core/kv/commands/databases.h"
 #include "core/kv/errors.h"
@@ -225,8 +226,9 @@ void RespSession::add_transaction() {
   if (has_local_commands) execute_batch();  // the next command may depend on them, as on SELECT
 }
 
-// Returns the reply to EXEC. A transaction has one outcome, so it has a single error if it was refused as a whole. Its
-// local commands are executed here, because they must have no effect unless the shard has executed the others.
+// Returns the reply to EXEC, without the elements if it is an array. A transaction has one outcome, so it has a single
+// error if it was refused as a whole. Its local commands are executed here, because they must have no effect unless the
+// shard has executed the others.
 std::string RespSession::finish_transaction(std::span<ClientRequest> requests) {
   if (const auto first = std::ranges::find_if(requests, is_for_shard); first != requests.end()) {
     if (first->outcome != Outcome::kDone) return std::string(reply_to(*first));
@@ -235,17 +237,32 @@ std::string RespSession::finish_transaction(std::span<ClientRequest> requests) {
     if (refused || (is_guard(*first) && is_null_reply(first->text))) return first->text;
   }
   const std::span commands(std::ranges::find_if_not(requests, is_guard), requests.end());
-  std::string array;
-  protocol::put_array(array, commands.size());
-  for (const ClientRequest& request : commands) {
-    if (is_for_shard(request))
-      array += request.text;
-    else if (request.spec->name == "unwatch")
-      put_ok(array);
-    else
-      execute_local(server_, client_, *request.spec, request.args(), array);
+  execute_queued_here(commands);
+  std::string header;
+  protocol::put_array(header, commands.size());
+  return header;
+}
+
+// Executes the local commands among those of a transaction.
+void RespSession::execute_queued_here(std::span<ClientRequest> commands) {
+  // Such a command only describes the node, so it is not executed again once its reply has been too long.
+  std::map<std::string_view, std::string> errors;
+  size_t bytes = 0;
+  for (ClientRequest& request : commands) {
+    const kv::CommandSpec& spec = *request.spec;
+    if (is_for_shard(request)) continue;
+    if (spec.name == "unwatch") {
+      put_ok(request.text);
+    } else if (const auto error = errors.find(spec.name); error != errors.end()) {
+      request.text = error->second;
+    } else {
+      let_others_run(spec);
+      execute_local(server_, client_, spec, request.args(), request.text);
+      if (!bound_local_reply(server_, spec, bytes, request.text)) errors[spec.name] = request.text;
+      bytes += request.text.size();
+      request.held = server_.reply_memory.hold(request.text.size());
+    }
   }
-  return array;
 }
 
 }  // namespace mneme::node

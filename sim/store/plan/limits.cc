@@ -152,6 +152,7 @@ Tuning with_reply_limits(Tuning tuning) {
   tuning.subscriber_bytes = 1000;
   tuning.subscription_bytes = 600;
   tuning.published_bytes = 500;
+  tuning.audience_bytes = 24;  // one channel, or one word
   tuning.event_bytes = 200;
   tuning.backup_pin = 2s;
   return tuning;

@@ -66,12 +66,12 @@ TEST_CASE("the reply of another node settles a forwarded call only if each reque
   PendingForwards forwarded;
   Sent read({"GET", "k"}, 1, NodeId(2), GroupId(2));
   forwarded.watch(*read.call);
-  const std::string_view replies[] = {"$1\r\na\r\n", "_\r\n"};
+  PendingForwards::Reply replies[] = {{"$1\r\na\r\n"}, {"_\r\n"}};
   CHECK_FALSE(forwarded.answered(1, Outcome::kDone, replies, {}, {}));
   CHECK(read.request.outcome == Outcome::kPending);
   CHECK(forwarded.answered(1, Outcome::kDone, std::span(replies).first(1), {}, {}));
   CHECK(read.request.outcome == Outcome::kDone);
-  CHECK(read.request.text == replies[0]);
+  CHECK(read.request.text == "$1\r\na\r\n");
   CHECK(forwarded.answered(1, Outcome::kDone, replies, {}, {}));  // settled already, so the reply is ignored
 }
 

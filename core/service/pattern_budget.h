@@ -1,0 +1,40 @@
+// Bounds the steps that a node spends on glob patterns for one batch of a client, or one question of a peer.
+//
+// kv::GlobBudget grows with the texts, which is right for the keys of a shard. Here a client may send thousands of
+// long patterns for the same few names, so the bound is fixed, apart from the steps of a pattern that never backtracks.
+#pragma once
+
+#include <fmt/format.h>
+
+#include <string>
+#include <string_view>
+
+#include "core/base/tuning.h"
+#include "core/kv/text.h"
+
+namespace mneme::node {
+
+class PatternBudget {
+ public:
+  explicit PatternBudget(const Tuning& tuning, uint64_t& used) : most_(tuning.command_work / 4), used_(used) {}
+
+  // False also if is_spent().
+  bool matches(std::string_view pattern, std::string_view text) {
+    if (is_spent()) return false;
+    const uint64_t free_steps = kFreeStepsPerByte * (text.size() + 1);
+    kv::GlobBudget budget{.most_steps = most_ - used_ + free_steps};
+    const bool is_match = kv::glob_matches(pattern, text, &budget);
+    used_ += budget.steps - std::min(budget.steps, free_steps);
+    return is_match;
+  }
+  bool is_spent() const { return used_ > most_; }
+  std::string error() const { return fmt::format("ERR patterns exceed {} steps; use shorter ones", most_); }
+
+ private:
+  static constexpr uint64_t kFreeStepsPerByte = 4;
+
+  const uint64_t most_;
+  uint64_t& used_;
+};
+
+}  // namespace mneme::node

@@ -1,0 +1,171 @@
+#include "core/transport/forward_reply.h"
+
+#include <algorithm>
+
+#include "core/protocol/reply_reader.h"
+
+namespace mneme::node {
+
+using replica::Outcome;
+using replica::Request;
+
+namespace {
+
+constexpr size_t kMaxForwardReplyBytes = 3 * limits::kMaxReplyBytes + limits::kMaxPublishedBytes;
+constexpr size_t kMaxReplies = limits::kMaxEntryBytes / kv::kBatchCommandBytes;  // no batch has more commands
+constexpr size_t kBytesAroundPiece = 128;  // more than the frame's header and authentication code
+
+std::unexpected<Error> malformed_reply() { return fail(ErrorCode::kCorrupt, "a forwarded reply is malformed"); }
+
+// Calls put(bytes) for the parts of the content, in order.
+template <class Put>
+void for_each_content_part(const replica::Call& call, Put put) {
+  const auto put_number = [&](auto number) { put({reinterpret_cast<const char*>(&number), sizeof number}); };
+  const auto put_blob = [&](std::string_view text) {
+    put_number(static_cast<uint32_t>(text.size()));
+    put(text);
+  };
+  if (call.outcome != Outcome::kDone) {
+    put_number(call.leader.value);
+    return put_blob(std::string_view(call.reason).substr(0, limits::kMaxReasonBytes));
+  }
+  put_number(static_cast<uint32_t>(call.requests.size()));
+  for (const Request* request : call.requests) put_blob(request->text);
+  for (uint32_t position = 0; position < call.requests.size(); ++position) {
+    for (const replica::Published& message : call.requests[position]->published) {
+      put_number(position);
+      put_number(static_cast<uint8_t>(message.is_sharded));
+      put_blob(message.channel);
+      put_blob(message.message);
+    }
+  }
+}
+
+std::optional<uint32_t> take_u32(std::string_view& rest) {
+  if (rest.size() < sizeof(uint32_t)) return std::nullopt;
+  const uint32_t number = Reader(rest).u32();
+  rest.remove_prefix(sizeof number);
+  return number;
+}
+
+}  // namespace
+
+void put_forward_reply(Outbox& outbox, uint64_t request, const replica::Call& call, size_t piece_bytes) {
+  size_t left = 0;
+  for_each_content_part(call, [&](std::string_view part) { left += part.size(); });
+  outbox.reserve(left + (left / piece_bytes + 1) * kBytesAroundPiece);
+  std::string piece;
+  piece.reserve(std::min(left, piece_bytes));
+  for_each_content_part(call, [&](std::string_view part) {
+    while (!part.empty()) {
+      const size_t bytes = std::min(part.size(), piece_bytes - piece.size());
+      piece += part.substr(0, bytes);
+      part.remove_prefix(bytes);
+      left -= bytes;
+      if (left > 0 && piece.size() < piece_bytes) continue;
+      outbox.put(protocol::FrameType::kForwardReply, [&](std::string& out) {
+        Writer writer(out);
+        writer.u64(request);
+        writer.u8(static_cast<uint8_t>(call.outcome));
+        writer.u8(left == 0 ? 0 : 1);
+        writer.raw(piece);
+      });
+      piece.clear();
+    }
+  });
+  for (Request* one : call.requests) outbox.keep(std::move(one->held));
+}
+
+Result<void> ForwardReplyReader::take(std::string_view body) {
+  Reader reader(body);
+  const uint64_t request = reader.u64();
+  const auto outcome = static_cast<Outcome>(reader.u8());
+  const uint8_t more = reader.u8();
+  if (!reader.ok() || more > 1) return malformed_reply();
+  std::string_view rest = as_text(reader.raw(reader.remaining()));
+  content_.bytes += rest.size();
+  if (content_.bytes > kMaxForwardReplyBytes) return fail(ErrorCode::kTooLarge, "a forwarded reply is too long");
+  std::string joined = std::exchange(content_.unread, {});
+  if (!joined.empty()) rest = joined += rest;
+  if (outcome == Outcome::kDone) {
+    TRY(read_replies(rest, forwards_.find(request)));
+    if (has_all_replies()) TRY(read_messages(rest));
+  }
+  if (more == 0) return finish(request, outcome, rest);
+  content_.unread = rest.size() == joined.size() ? std::move(joined) : std::string(rest);
+  return {};
+}
+
+Result<void> ForwardReplyReader::read_replies(std::string_view& rest, const replica::Call* call) {
+  if (!content_.count) content_.count = take_u32(rest);
+  if (content_.count > kMaxReplies) return fail(ErrorCode::kTooLarge, "a forwarded reply has too many parts");
+  while (!rest.empty() && !has_all_replies()) {
+    if (content_.missing == 0) {
+      const std::optional<uint32_t> bytes = take_u32(rest);
+      if (!bytes) return {};
+      if (*bytes > kMaxForwardReplyBytes) return malformed_reply();
+      begin_reply(*bytes, call);
+    }
+    const std::string_view part = rest.substr(0, content_.missing);
+    rest.remove_prefix(part.size());
+    content_.missing -= part.size();
+    if (!content_.is_kept) continue;
+    std::string& text = content_.replies.back().text += part;
+    if (content_.missing == 0 && protocol::reply_length(text).value_or(SIZE_MAX) != text.size())
+      return malformed_reply();
+  }
+  return {};
+}
+
+void ForwardReplyReader::begin_reply(size_t bytes, const replica::Call* call) {
+  replica::ReplyMemory& memory = forwards_.reply_memory;
+  const size_t position = content_.replies.size();
+  const kv::CommandSpec* spec = call && position < call->requests.size() ? call->requests[position]->spec : nullptr;
+  replica::PendingForwards::Reply& reply = content_.replies.emplace_back();
+  content_.missing = bytes;
+  content_.is_kept = spec ? memory.has_room(*spec, bytes, content_.reply_bytes) : bytes <= memory.kShortBytes;
+  content_.reply_bytes += bytes;
+  if (content_.is_kept) {
+    reply.text.reserve(bytes);
+    reply.held = memory.hold(bytes);
+  } else if (spec) {
+    memory.refuse(*spec, reply.text);
+  }
+}
+
+Result<void> ForwardReplyReader::read_messages(std::string_view& rest) {
+  replica::ReplyMemory& memory = forwards_.reply_memory;
+  for (Reader reader(rest); !reader.at_end(); rest = rest.substr(rest.size() - reader.remaining())) {
+    const uint32_t position = reader.u32();
+    const bool is_sharded = reader.u8() != 0;
+    const std::string_view channel = reader.blob();
+    const std::string_view message = reader.blob();
+    if (!reader.ok()) break;  // the next frame has the rest
+    const size_t bytes = channel.size() + message.size();
+    if (position >= content_.replies.size() || bytes > limits::kMaxCommandBytes) return malformed_reply();
+    const size_t earlier = std::exchange(content_.message_bytes, content_.message_bytes + bytes);
+    if (!memory.has_room_for_messages(bytes, earlier)) continue;
+    content_.replies[position].published.push_back({std::string(channel), std::string(message), is_sharded});
+    content_.replies[position].held.add(memory.hold(bytes));
+  }
+  return {};
+}
+
+Result<void> ForwardReplyReader::finish(uint64_t request, Outcome outcome, std::string_view rest) {
+  Reader reader(rest);
+  std::string_view reason;
+  NodeId leader;
+  if (outcome == Outcome::kNotDone || outcome == Outcome::kUnknown) {
+    leader = reader.id<NodeId>();
+    reason = reader.blob().substr(0, limits::kMaxReasonBytes);  // each request gets a copy
+  } else if (outcome != Outcome::kDone) {
+    return fail(ErrorCode::kCorrupt, "a forwarded reply has no known outcome");
+  }
+  if (!reader.ok() || !reader.at_end() || (outcome == Outcome::kDone && !has_all_replies())) return malformed_reply();
+  Content content = std::exchange(content_, {});
+  if (!forwards_.answered(request, outcome, content.replies, reason, leader))
+    return fail(ErrorCode::kCorrupt, "a forwarded reply has another number of replies than the request");
+  return {};
+}
+
+}  // namespace mneme::node
