@@ -1,5 +1,7 @@
 #include "sim/world/cpu.h"
 
+#include <utility>
+
 #include "sim/world/world.h"
 
 namespace mneme::sim {
@@ -30,7 +32,19 @@ void Cpu::begin_turn() {
   if (compute_ns_ > 0) keep_busy_until(world_.now() + compute_ns_);
 }
 
-void Cpu::release() { busy_until_ = paused_until_ = world_.now(); }
+// No other turn begins at the same time as one with work, because the work holds the machine.
+void Cpu::work(int64_t ns) {
+  if (ns <= 0) return;
+  if (std::exchange(worked_at_, world_.now()) != world_.now()) turn_work_ = 0;
+  turn_work_ += ns;
+  longest_work_ = std::max(longest_work_, turn_work_);
+  keep_busy_until(std::max(busy_until_, world_.now()) + ns);
+}
+
+void Cpu::release() {
+  busy_until_ = paused_until_ = world_.now();
+  worked_at_ = -1;
+}
 
 void Cpu::expect_release() {
   if (!release_.scheduled() || release_.at() != held_until()) world_.events().schedule(release_, held_until());

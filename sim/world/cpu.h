@@ -3,6 +3,7 @@
 // A machine can be held:
 //   pause     A fault. Clocks continue meanwhile.
 //   slow CPU  Every turn of a fiber, from one suspension to the next, keeps the process busy for a while.
+//   work      The process reports what it has computed (env::Clock::spend()), and is busy for so long after its turn.
 //   disk      Disk operations that block the process keep it busy, too (MachineOptions::disk_blocks).
 //
 // Events that become due during a hold happen when it ends, before any fiber of the process runs.
@@ -33,6 +34,10 @@ class Cpu {
   WorldTime held_until() const { return std::max(busy_until_, paused_until_); }
   // The process computes or is blocked until then.
   void keep_busy_until(WorldTime until) { hold(busy_until_, until); }
+  // Adds to the time for which the present turn keeps the process busy.
+  void work(int64_t ns);
+  // The most work in one turn, of all processes so far.
+  int64_t longest_work() const { return longest_work_; }
   // Called when a fiber of the process begins a turn.
   void begin_turn();
   // Ends all holds. Called at a crash, because fibers of a held machine could not unwind.
@@ -54,6 +59,9 @@ class Cpu {
   int64_t compute_ns_ = 0;
   WorldTime busy_until_ = 0;
   WorldTime paused_until_ = 0;
+  WorldTime worked_at_ = -1;  // when the last turn with work began
+  int64_t turn_work_ = 0;     // of that turn
+  int64_t longest_work_ = 0;
   struct Release : Event {
     explicit Release(uint32_t actor) : Event(EventKind::kTimer, actor) {}
     void happen() override {}

@@ -45,6 +45,7 @@ struct MachineOptions {
   int64_t wall_offset_ms = 0;
   size_t max_descriptors = 0;  // per process; 0: no limit
   DiskOptions disk;
+  int64_t work_percent = 100;  // of the time that a process reports to env::Clock::spend(), for which it is busy
 };
 
 enum class CrashKind : uint8_t { kKill, kPowerLoss };

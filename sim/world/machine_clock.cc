@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "sim/world/machine.h"
+
 namespace mneme::sim {
 
 namespace {
@@ -31,6 +33,12 @@ Instant MachineClock::local(WorldTime at) const {
 }
 
 WallTime MachineClock::wall() const { return {kEpochMs + world_.now() / 1'000'000 + wall_offset_ms_}; }
+
+void MachineClock::spend(Duration work) {
+  Machine& machine = world_.machine(due_.actor());
+  // Unwinding after a crash takes no time.
+  if (!machine.unwinding()) machine.cpu().work(work.count() * machine.options().work_percent / 100);
+}
 
 void MachineClock::set_drift(int32_t ppm) {
   CHECK(ppm >= -kPpm);

@@ -31,6 +31,8 @@ class MachineClock final : public env::Clock, private fiber::TimerQueue {
   Instant now() const override { return local(world_.now()); }
   WallTime wall() const override;
   fiber::TimerQueue& timers() override { return *this; }
+  // Keeps the machine busy; see MachineOptions::work_percent.
+  void spend(Duration work) override;
 
   void set_drift(int32_t ppm);  // at least -1,000,000, at which the clock stands still
   // From now on timers fire only at the ticks of the machine, which are `ns` of the world's time apart.

@@ -12,8 +12,8 @@
 // A World lives on one thread and has one scheduler. The seed, the options and the programs on its machines determine
 // everything that happens. The World does not know what the programs do. trace.h has the record of the run.
 //
-// Time: computing takes none, unless the machine's CPU is slow or its disk blocks the reactor (MachineOptions), or a
-// fault pauses the process.
+// Time: computing takes none, unless the process reports its work, the machine's CPU is slow, its disk blocks the
+// reactor (MachineOptions), or a fault pauses the process.
 //
 // Order: the Schedule decides which of several ready fibers runs, and which of several due events happens.
 //   - FIFO: time passes only when no fiber is ready, and every event happens at its time.

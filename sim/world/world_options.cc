@@ -53,6 +53,7 @@ MachineOptions server_options(const Options& o, const Fate& fate, uint32_t n) {
   MachineOptions machine;
   machine.disk_blocks = o[WorldOption::disk_blocks] != 0;
   machine.compute_ns = o[WorldOption::compute] * 1000;
+  machine.work_percent = o[WorldOption::work_time];
   machine.drift_ppm = static_cast<int32_t>(fate.between(0, 2000, Choice::kClockDrift, n, 2)) - 1000;
   machine.wall_offset_ms = static_cast<int64_t>(fate.between(0, 2000, Choice::kWallOffset, n)) - 1000;
   const uint64_t slower = fate.between(0, static_cast<uint64_t>(o[WorldOption::sync_spread]), Choice::kMachine, n, 0);

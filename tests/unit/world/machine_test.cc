@@ -255,3 +255,30 @@ TEST_CASE("draws at the same time differ", "[machine]") {
     CHECK(done.has_value());
   });
 }
+
+TEST_CASE("reported work keeps the machine busy after the turn, and delays its timers", "[machine]") {
+  for (const int64_t percent : {0, 100, 3000}) {
+    OneMachine one(1, {.work_percent = percent});
+    WorldTime woken = -1;
+    one.run([&] {
+      const WorldTime begin = one.world().now();
+      CHECK(one.process([&](Env& env) {
+                 return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+                   scope.spawn("heartbeat", [&] {
+                     env.clock.sleep_for(env.scheduler, 1ms);
+                     woken = one.world().now() - begin;
+                   });
+                   scope.spawn("work", [&] {
+                     env.clock.spend(2ms);
+                     env.clock.spend(3ms);
+                     env.scheduler.yield();
+                     env.clock.sleep_for(env.scheduler, 1ms);
+                     env.clock.spend(4ms);
+                   });
+                 });
+               }).has_value());
+    });
+    CHECK(woken == std::max(kMs, 5 * kMs * percent / 100));
+    CHECK(one.machine().cpu().longest_work() == 5 * kMs * percent / 100);
+  }
+}
