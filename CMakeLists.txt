@@ -274,6 +274,8 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   target_include_directories(mneme_guest PRIVATE ${PROJECT_BINARY_DIR}/generated)
   target_link_libraries(mneme_guest_readers PUBLIC mneme_guest)
 endif()
+# See cmd/systems/counted_memory.cc.
+target_link_options(mneme PRIVATE -Wl,--wrap=mmap,--wrap=munmap,--wrap=madvise)
 mneme_command_code(mneme)
 mneme_command_code(mneme_guest_readers)
 add_dependencies(mneme mneme_runtime)  # so that the package can be installed after script/build

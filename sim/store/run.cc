@@ -14,6 +14,7 @@
 #include "sim/store/clients/client_factory.h"
 #include "sim/store/clients/idle_clients.h"
 #include "sim/store/clients/operator.h"
+#include "sim/store/cluster/costs.h"
 #include "sim/store/cluster/inspector.h"
 #include "sim/store/drills/drills.h"
 #include "sim/store/faults/faults.h"
@@ -72,6 +73,7 @@ class KvRun {
     };
     oracle_.shape().after_step = [this](const shard::Shard& shard) { faults_.stepped(shard); };
     faults_.copy_for_recovery = [this](uint64_t machines, uint64_t choice) { recoveries_.copy(machines, choice); };
+    factory_.memory_bytes = static_cast<size_t>(options[KvOption::memory]) * limits::kKiB;
     cluster_.external_node = node;
     cluster_.start_client = [this](uint32_t client) { start_client(client); };
     oracle_.max_sessions = cluster_.tuning().max_sessions;
@@ -139,6 +141,7 @@ class KvRun {
   const KvUpgrade upgrade_{world_, oracle_, nodes_, cluster_};
   const KvInspector inspector_{world_, oracle_, nodes_};
   std::unique_ptr<KvClaims> claims_;  // null: switched off
+  std::optional<KvCosts> costs_;      // while the world runs
   WorldTime growth_due_ = 0;          // world time of the next check
   ClientHistory log_;
   KvClientFactory factory_{world_, nodes_, log_, std::chrono::milliseconds(options_[KvOption::client_timeout]),
@@ -313,6 +316,7 @@ bool KvRun::has_trouble() {
 // Runs once in each heartbeat interval, in a fiber of the world.
 void KvRun::sample() {
   if (claims_) claims_->sample();
+  if (auto excess = costs_->check()) return found(std::move(*excess));
   if (stopping_) return;
   service_.sample(has_trouble());
   for (uint32_t n = 1; n <= nodes_.size() && hooks_.white_box; ++n)
@@ -410,10 +414,13 @@ void KvRun::main(fiber::Scope& scope) {
 }
 
 RunResult KvRun::run() {
+  costs_.emplace(world_, options_, nodes_.size());
   world_.run([&] {
     auto ended = fiber::with_scope(world_.scheduler(), [&](fiber::Scope& scope) { main(scope); });
     CHECK(ended.has_value());
   });
+  if (auto excess = costs_->check()) found(std::move(*excess));
+  costs_.reset();
   look_for_leaks();
   if (!finding_) finding_ = service_.judge_calm(log_.records);
   add_procedures();

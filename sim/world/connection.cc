@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "sim/world/memory_ledger.h"
 #include "sim/world/network.h"
 
 namespace mneme::sim {
@@ -104,6 +105,7 @@ void Connection::push(int from, Segment segment) {
 }
 
 void Connection::send(int from, ByteView data) {
+  const NotCounted not_counted;
   if (network_.overhear) network_.overhear(id_, sides_[from].actor, sides_[1 - from].actor, data);
   Pipe& pipe = pipes_[from];
   switch (std::exchange(pipe.tampering, Tampering::kNone)) {

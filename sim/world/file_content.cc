@@ -4,6 +4,7 @@
 #include <map>
 
 #include "core/base/check.h"
+#include "sim/world/memory_ledger.h"
 
 namespace mneme::sim {
 
@@ -26,6 +27,7 @@ uint64_t FileContent::Operation::size_steps() const {
 }
 
 void FileContent::write(uint64_t offset, ByteView data) {
+  const NotCounted not_counted;
   CHECK(!data.empty());
   const uint64_t old_size = size();
   const Operation operation{offset, offset + data.size(), old_size, std::max(old_size, offset + data.size())};
@@ -37,6 +39,7 @@ void FileContent::write(uint64_t offset, ByteView data) {
 }
 
 void FileContent::truncate(uint64_t size) {
+  const NotCounted not_counted;
   const uint64_t old_size = cached_.size();
   if (size == old_size) return;
   if (size < old_size) keep_versions(size / kSector, sectors_of(old_size));
@@ -64,6 +67,7 @@ SparseBytes::Content FileContent::version(uint64_t operation, uint64_t sector) c
 }
 
 void FileContent::sync(uint64_t operations) {
+  const NotCounted not_counted;
   if (operations <= done_) return;
   const size_t count = operations - done_;
   CHECK(count <= pending_.size());

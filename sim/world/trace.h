@@ -20,6 +20,7 @@
 #include "core/base/hash.h"
 #include "core/env/trace.h"
 #include "sim/world/event.h"
+#include "sim/world/memory_ledger.h"
 
 namespace mneme::sim {
 
@@ -90,6 +91,7 @@ class RunTrace {
   void record_event(const env::TraceEvent& event, uint32_t actor, std::string_view area, std::string_view text,
                     env::Level level = env::Level::kNotice) {
     if (!recorder_) return;
+    const NotCounted not_counted;
     for (; !later_.empty() && later_.begin()->first <= now_; later_.erase(later_.begin()))
       recorder_->event_line({env::TraceEvent::kFaultOver}, later_.begin()->first, 0, env::Level::kNotice, "world",
                             later_.begin()->second);
@@ -122,11 +124,13 @@ class RunTrace {
     size_t bytes = 0;
   };
   void step(const Step& step) {
+    const NotCounted not_counted;
     if (after_step) after_step(step);
   }
   std::function<void(const Step&)> after_step;  // called in the middle of a process's work, like after_probe
 
   void reached(Probe probe, uint32_t actor) {
+    const NotCounted not_counted;
     if (is_aside_) return;
     ++probes_[static_cast<size_t>(probe)];
     if (after_probe) after_probe(probe, actor);

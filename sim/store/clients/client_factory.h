@@ -26,6 +26,8 @@ class KvClientFactory {
   std::unique_ptr<KvClient> make_plain(const PlannedClient& plan, uint32_t number);
   Workloads& workloads() { return workloads_; }  // those that have a client
 
+  size_t memory_bytes = 0;  // a node's budget, by which costly clients choose their sizes
+
  private:
   World& world_;
   const KvNodes& nodes_;

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/replica/replica.h"
+#include "sim/world/memory_ledger.h"
 
 namespace mneme::sim {
 
@@ -15,11 +16,13 @@ void KvOracle::violate(GroupId group, std::string property, std::string summary)
 }
 
 void KvOracle::sending(uint64_t stream, uint64_t nth, const kv::Origin& origin, size_t position) {
+  const NotCounted not_counted;
   if (!violated_) return;
   logs_.admitted[{stream, nth}].emplace_back(origin, position);
 }
 
 void KvOracle::started(NodeId node, GroupId id, const raft::Raft& raft, LogIndex applied, uint64_t digest) {
+  const NotCounted not_counted;
   Group& group = groups_[id];
   replica_removed(node, id);
   group.replica[node.value] = raft.status().id;
@@ -62,6 +65,7 @@ void KvOracle::opened(const std::weak_ptr<const replica::Replica>& opened) {
 
 std::unique_ptr<replica::RaftObserver> KvOracle::observe_raft(const replica::Replica& replica,
                                                               const raft::Config& config) {
+  const NotCounted not_counted;
   return observe_replica ? observe_replica(replica, config) : nullptr;
 }
 
@@ -73,6 +77,7 @@ std::vector<std::shared_ptr<const replica::Replica>> KvOracle::replicas_on(NodeI
 }
 
 void KvOracle::raft_changed(NodeId node, GroupId id, const raft::Raft& raft) {
+  const NotCounted not_counted;
   // Fibers that a crash unwinds may still change their replica.
   if (found_ || !running_.contains(node.value)) return;
   const raft::View now = raft::view_of(raft);
@@ -152,6 +157,7 @@ void KvOracle::compare_digest(NodeId node, GroupId group, LogIndex index, uint64
 }
 
 void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& entry, uint64_t digest) {
+  const NotCounted not_counted;
   if (auto wrong = shape_.applied(group, entry); wrong && violated_) violate(group, "shape", *wrong);
   if (!violated_) return;
   if (auto wrong = leases_ ? leases_->applied(group, entry.index) : std::nullopt)
@@ -160,7 +166,9 @@ void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& entry, uin
   AgreedLogs::Applied& slot = logs_.at(group, entry.index);
   if (!slot.known) {
     const uint64_t known = slot.digest;
-    slot = {true, entry.kind, entry.payload, known == 0 ? digest : known, world_time(), node, entry.term};
+    // A copy, so that the node's memory is free when the node drops the entry.
+    auto payload = entry.payload ? std::make_shared<const std::string>(*entry.payload) : nullptr;
+    slot = {true, entry.kind, std::move(payload), known == 0 ? digest : known, world_time(), node, entry.term};
   }
   compare_digest(node, group, entry.index, digest);
 }
@@ -176,6 +184,7 @@ void KvOracle::shard_changed(NodeId node, GroupId group, LogIndex applied, const
 
 void KvOracle::read_served(NodeId node, GroupId group, const kv::Origin& origin, LogIndex applied, size_t begin,
                            size_t end) {
+  const NotCounted not_counted;
   if (!violated_) return;
   Execution& read = logs_.reads[origin].emplace_back(Execution{
       .at = world_time(), .node = node, .group = group, .index = applied, .read = true, .begin = begin, .end = end});

@@ -1,5 +1,7 @@
 #include "sim/store/plan/limits.h"
 
+#include "sim/store/plan/options.h"
+
 namespace mneme::sim {
 
 namespace {
@@ -126,6 +128,15 @@ Tuning tuning_of(const Options& options) {
   MNEME_LIMITS(X)
   MNEME_STORAGE_LIMITS(X)
 #undef X
+  for (size_t* limit : {&tuning.reply_bytes, &tuning.delivery_bytes, &tuning.command_work, &tuning.script_command_work,
+                        &tuning.least_collection_bytes, &tuning.least_unit_work, &tuning.least_unit_bytes,
+                        &tuning.script_total_work, &tuning.entry_work})
+    *limit /= static_cast<size_t>(options[KvOption::scale]);
+  // These are options, too, so they may be smaller still.
+  for (size_t Tuning::*limit :
+       {&Tuning::script_work, &Tuning::unsent_bytes, &Tuning::all_unsent_bytes, &Tuning::batch_reply_bytes,
+        &Tuning::loading_bytes, &Tuning::unsealed_bytes, &Tuning::turn_work, &Tuning::slow_work, &Tuning::spill_bytes})
+    tuning.*limit = std::min(tuning.*limit, Tuning().*limit / static_cast<size_t>(options[KvOption::scale]));
   return tuning;
 }
 

@@ -28,6 +28,13 @@ constexpr OptionSpec kDuration{
     86'400'000,  4000,       40'000, "virtual time until faults end and everything is healed",
     kMagnitudes, 30'000};
 
+// Cases of releases without this option list no value. If they have a written plan, their work takes no time, as then.
+constexpr OptionSpec kWorkTime{"schedule", "work_time",
+                               "percent",  0,
+                               1'000'000,  100,
+                               100,        "share of its reported work for which a server is busy",
+                               kEven,      0};
+
 // An option that the user has set stays as it is.
 void leave_out(Options& drawn, const Options& asked, const OptionSpec& spec) {
   if (!asked.asked(spec.name)) drawn.fix(spec.name, spec.benign());
@@ -189,6 +196,8 @@ Result<void> reconcile(Options& drawn, const Options& asked, const Fate& fate) {
     if (asked.asked(KvOption::applications)) return contradiction("applications need memory = 0");
     drawn.fix(KvOption::applications, 0);
   }
+  if (drawn[KvOption::costly] != 0 && (drawn[KvOption::memory] < 256 || drawn[KvOption::memory] > 32'768))
+    return contradiction("costly needs memory from 256 KiB to 32 MiB");
   // Nor does the model of the data types, which also needs all commands from the start.
   if ((drawn[KvOption::memory] != 0 || drawn[KvOption::previous_release] != 0) && drawn[KvOption::data_types] != 0) {
     if (asked.asked(KvOption::data_types)) return contradiction("data_types needs memory = 0 and previous_release = 0");
@@ -236,6 +245,7 @@ const OptionTable& kv_option_table() {
   static const OptionTable kTable = [] {
     OptionTable table({specs_of(KvOption{}), kv_limit_specs(), specs_of(WorldOption{})}, reconcile);
     table.replace(kDuration);
+    table.replace(kWorkTime);
     add_options(table, kv_fault_kinds());
     table.add_former_name("delusions", "isolations_with_slow_clock");
     table.add_former_name("exiles", "isolations_until_checkpoint");

@@ -36,6 +36,7 @@ namespace mneme::sim {
   X(cluster, discovery, "", 0, 1, 1, 1, "1: founders have no ids, and find each other as with --founders", kSeldom, 0) \
   X(cluster, racks, "", 0, 9, 1, 2, "racks over which the nodes that join are spread; 0: they have none", kEven, 0)    \
   X(cluster, previous_release, "", 0, 2, 0, 0, "founders are so many cluster versions behind until an upgrade")        \
+  X(cluster, scale, "", 1, 256, 1, 1, "divides the limits of a command, transaction or script, and of replies")        \
   X(limits, uncommitted, "bytes", 1, 67108864, 256, 65536, "proposals that are not committed", kSeldom, 67108864)      \
   X(limits, snapshot_chunk, "bytes", 64, 262144, 512, 262144, "part of a snapshot in one frame", kMagnitudes, 4096)    \
   X(limits, split_writes, "", 1, 20000, 10, 100, "writes per second above which a shard is split", kSeldom, 20000)     \
@@ -66,6 +67,7 @@ namespace mneme::sim {
   X(workload, applications, "percent", 0, 100, 25, 50, "clients that imitate applications", kSeldom, 0)                \
   X(workload, application, "any|collections|work_queue|bank|consumer_group|subscribers", 0, 5, 0, 0, "their workload") \
   X(workload, data_types, "percent", 0, 100, 0, 30, "clients that send generated commands of all data types")          \
+  X(workload, costly, "", 0, 8, 0, 0, "clients whose commands need much time and much of the memory")                  \
   X(workload, pipelining, "percent", 0, 100, 0, 60, "clients that pipeline, except for retrying ones")                 \
   X(workload, pipeline, "", 2, 1000, 2, 16, "maximum number of commands in a pipeline")                                \
   X(workload, transactions, "percent", 0, 100, 0, 60, "pipelining clients that use MULTI, if there is one shard")      \
@@ -82,6 +84,8 @@ namespace mneme::sim {
   X(properties, bulk_keys, "", 10, 100000, 10, 300, "keys that are loaded before those operations", kMagnitudes)       \
   X(properties, specification, "", 0, 1, 1, 1, "1: each step of a replica must follow the specification of Raft")      \
   X(properties, exact_excuses, "", 0, 1, 1, 1, "0: once any disk was damaged, any node may end as corrupt")            \
+  X(properties, memory_allowance, "KiB", 0, 1048576, 8192, 8192, "what a node may allocate beyond twice its memory")   \
+  X(properties, longest_turn, "ms", 0, 600000, 0, 0, "time for which a node may compute without a break; 0: any")      \
   X(properties, heal, "all|quorum", 0, 1, 0, 1, "nodes that must recover first when faults end; then all")
 // clang-format on
 

@@ -126,6 +126,12 @@ std::vector<PlannedClient> draw_clients(const Fate& fate, const Options& options
     auto drawn = [&](KvOption share, uint64_t what) {
       return static_cast<int64_t>(fate.between(0, 99, Choice::kClient, c, what)) < options[share];
     };
+    if (clients - c <= options[KvOption::costly]) {
+      constexpr uint64_t kCostlyOperations = 16;
+      all.push_back({.style = ClientStyle::kCostly,
+                     .operations = draw_operations(fate, options, c, false, std::min(each, kCostlyOperations))});
+      continue;
+    }
     if (c > 0 && drawn(KvOption::applications, 22)) {
       all.push_back(draw_application(fate, options, c, each));
       continue;

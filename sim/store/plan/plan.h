@@ -47,7 +47,8 @@ enum class ClientStyle : uint8_t {
   kBank,
   kConsumerGroup,
   kSubscribers,
-  kDataTypes  // also a workload, with an option of its own
+  kDataTypes,  // also workloads, each with an option of its own
+  kCostly
 };
 
 struct PlannedClient {

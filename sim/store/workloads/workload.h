@@ -71,6 +71,7 @@ std::unique_ptr<Workload> make_bank();
 std::unique_ptr<Workload> make_consumer_group();
 std::unique_ptr<Workload> make_subscribers();
 std::unique_ptr<Workload> make_data_types();
+std::unique_ptr<Workload> make_costly(size_t memory_bytes);
 
 // Counts the connections with this name (CLIENT SETNAME) that are in a blocking command. Only a node can tell: a client
 // also waits for ever if the network has lost its connection. Skips nodes that do not answer. Suspends.

@@ -10,6 +10,7 @@
 #include "sim/store/oracles/claims/log_time.h"
 #include "sim/store/oracles/claims/recount.h"
 #include "sim/store/oracles/raft_spec.h"
+#include "sim/world/memory_ledger.h"
 
 namespace mneme::sim {
 
@@ -44,6 +45,7 @@ class MachineClaims {
 
   template <class Check>
   void check_disk(Check check) {
+    const NotCounted not_counted;
     if (!node() || damage_.has_lied(number_)) return;
     note_process();
     if (const Durability::Violation wrong = check(*disk_)) report("durable claim", *wrong);
@@ -132,6 +134,7 @@ class ReplicaClaims final : public replica::RaftObserver {
  private:
   template <auto kEvent>
   void tell(const auto&... arguments) {
+    const NotCounted not_counted;
     for (const auto& observer : observers_) (observer.get()->*kEvent)(arguments...);
   }
 
