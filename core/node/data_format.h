@@ -6,8 +6,8 @@
 //      a generation from 1 on.
 //   3  the log has an anchor (core/wal/anchor.h), and the identity has a second copy. A node adds both to a directory
 //      of format 2 at its first start, and then writes the new format into the identity.
-//   4  a checkpoint is a manifest, and the keys are in the files under `sorted`. A node converts each checkpoint
-//      when it first loads it (core/replica/checkpoint_store.h).
+//   4  release 0bb4e8c: a checkpoint is a manifest, and the keys are in the files under `sorted`. A node converts each
+//      checkpoint when it first loads it (core/replica/checkpoint_store.h).
 //
 // The file `identity` names the format. In format 1, and in format 2 as 3ccb7c5 wrote it, that field is 0.
 //

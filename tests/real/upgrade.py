@@ -16,13 +16,14 @@ CONFIGURATION = 78
 SECONDS = 230
 OLD_VERSION = CLUSTER_VERSION - 1
 HOLD = ["--cluster-version", str(OLD_VERSION)]
-NEW_COMMANDS = [["DUMP", "upgraded"], ["ACL", "SETUSER", "upgraded"]]
 # Stores what scripts can see of the release, so the replicas' digests differ unless all releases show the same.
 INQUISITIVE_SCRIPT = """
 local seen = {redis.pcall('DUMP', KEYS[1]), redis.pcall('RESTORE'), redis.pcall('ACL', 'LIST'), redis.pcall('ROLE'),
-              tostring(pcall(function() return redis.acl_check_cmd('GET', KEYS[1]) end)), tostring({})}
+              tostring(pcall(function() return redis.acl_check_cmd('GET', KEYS[1]) end)), tostring({}),
+              redis.call('TIME'), redis.call('PUBLISH', 'news', 'x'), redis.pcall('MNEME.CENSUS')}
 for name in pairs(redis) do seen[#seen + 1] = name end
 return redis.call('RPUSH', KEYS[1], redis.sha1hex(cjson.encode(seen)))"""
+COUNT_LISTENERS = ["EVAL", "return redis.call('PUBLISH', 'news', 'x')", 0]  # 0 before version 4
 
 Release = collections.namedtuple("Release", "binary flags")
 
@@ -37,6 +38,12 @@ def ask(node, *words):
     reply = wait_until(answer, PATIENCE, f"node {node.id} answers {words[0]}")
     connection.close()
     return reply
+
+
+def listen(node):
+    connection = Connection(node.port, PATIENCE)
+    wait_until(lambda: b"subscribe" in connection.ask("SUBSCRIBE", "news"), PATIENCE, f"node {node.id} subscribes")
+    return connection
 
 
 class Upgrade:
@@ -68,10 +75,12 @@ class Upgrade:
         self.cluster.wait_for_version(OLD_VERSION)  # a node may start with an older copy of the shard map
         for node in self.nodes:
             require(int(node.info()["cluster_version"]) <= OLD_VERSION, f"the version has risen at node {node.id}")
-            for words in NEW_COMMANDS:
-                require(ask(node, *words).startswith(b"-ERR"), f"node {node.id} does not refuse {words}")
+            listener = listen(node)
             reply = ask(node, "EVAL", INQUISITIVE_SCRIPT, 1, "seen")
             require(reply.startswith(b":"), f"node {node.id} answers the script with {reply}")
+            Connection(node.port, PATIENCE).ask_all([["EVAL", INQUISITIVE_SCRIPT, 1, "seen"]] * 3)  # in one entry
+            require(ask(node, *COUNT_LISTENERS) == b":0\r\n", f"scripts through node {node.id} have the new version")
+            listener.close()
         ask(self.nodes[0], "SET", "{seen}large", bytes(1 << 20))  # so each release takes checkpoints
 
     def status(self):
@@ -123,8 +132,7 @@ def test(binary, arguments):
     print("the last node", flush=True)
     upgrade.restart(last, new)
     upgrade.cluster.wait_for_version()
-    for words in NEW_COMMANDS:
-        require(not ask(last, *words).startswith(b"-"), f"{words} fails after the upgrade")
+    require(ask(last, "ACL", "SETUSER", "upgraded") == b"+OK\r\n", "the shard map takes a user after the upgrade")
     wait_until(lambda: b"upgraded" in Path(last.data, "map").read_bytes(), PATIENCE, "the node has saved the user")
     upgrade.require_refusal(last, old)
     upgrade.judge()

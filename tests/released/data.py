@@ -5,7 +5,7 @@ usage: data.py MNEME SHIFTED_CLOCK
 
 SHIFTED_CLOCK is the library of shifted_clock.cc. The nodes start on a copy: first a minute after it was written, then
 again a year later, on the files as this release has left them. `mneme verify` must pass before and after each start.
-write_data.py describes the archives.
+An archive's backup is restored into a new node. write_data.py describes the archives.
 """
 import hashlib
 import json
@@ -42,7 +42,11 @@ def compare_keys(node, contents, shift):
         ttl = int(connection.ask("TTL", key)[1:])
         require(ttl == -1 if left is None else abs(ttl - left) < 30, f"{key} lives for {left} s, not {ttl}")
     alive = sorted(name for name, one in keys.items() if one.get("expires_at", float("inf")) > time.time() + shift)
+    alive = sorted(alive + contents.get("other_keys", []))
     harness.wait_until(lambda: all_keys(connection) == alive, 10, f"node {node} has no other keys")
+    for words, expected in contents.get("dialogue", []):
+        reply = connection.ask(*words)
+        require(hashlib.sha256(reply).hexdigest() == expected, f"node {node} answers {words} with {reply!r:.300}")
     connection.close()
 
 
@@ -55,6 +59,15 @@ def retries_get_their_first_reply(sessions):
         connection.close()
 
 
+def backup_is_restored(binary, library, folder, contents):
+    shift = contents["written_at"] + MINUTE - round(time.time())
+    harness.require_intact(binary, f"{folder}/backup")
+    nodes = Nodes(binary, harness.temporary_directory(), 1, {"LD_PRELOAD": library, "SHIFT_WALL_CLOCK_S": str(shift)})
+    nodes.tool("restore", f"{folder}/backup")
+    compare_keys(1, {**contents, "nodes": 1}, shift)
+    nodes.stop()
+
+
 def opens_whole(binary, library, archive):
     folder = harness.temporary_directory()
     with tarfile.open(archive) as tar:
@@ -63,6 +76,8 @@ def opens_whole(binary, library, archive):
     directories = [f"{folder}/n{node}" for node in range(1, contents["nodes"] + 1)]
     for directory in directories:
         harness.require_intact(binary, directory)
+    if pathlib.Path(folder, "backup").exists():
+        backup_is_restored(binary, library, folder, contents)
     for later in (MINUTE, YEAR):
         shift = contents["written_at"] + later - round(time.time())
         nodes = Nodes(binary, folder, contents["nodes"], {"LD_PRELOAD": library, "SHIFT_WALL_CLOCK_S": str(shift)})
@@ -86,7 +101,7 @@ def opens_whole(binary, library, archive):
 def test(binary, arguments):
     reserve_addresses()
     archives = sorted(GOLDEN.glob("*/*.tar.xz"))
-    require(len(archives) >= 4, "the golden directories exist")
+    require(len(archives) >= 6, "the golden directories exist")
     for archive in archives:
         print(archive.relative_to(GOLDEN), flush=True)
         opens_whole(binary, arguments[0], archive)

@@ -20,7 +20,7 @@ import sys
 import tempfile
 from typing import Any, Iterator
 
-from nodes import PORT, Nodes, harness, host_of, reserve_addresses
+from nodes import PORT, Connection, Nodes, harness, host_of, reserve_addresses
 
 HERE = pathlib.Path(__file__).resolve().parent
 MNEME = os.path.abspath(sys.argv[1])
@@ -29,7 +29,7 @@ FAILING = ["--set", "latency=500ms", "--set", "heal_timeout=1s", "--set", "durat
 # Whether these fields are null depends on the run.
 OPTIONAL = {"decided", "neighbour"}
 # Whether these lists are empty depends on the run.
-MAY_BE_EMPTY = {"plan", "wrong", "warnings", "probability"}
+MAY_BE_EMPTY = {"plan", "wrong", "warnings", "sick", "probability"}
 FAULT = 'faults = ["0.3s power_losses on=n1 for=0.2s"]'
 
 
@@ -143,7 +143,11 @@ def json_of_nodes() -> Iterator[str]:
                     "drain 3 --dry-run", "remove 3 --dry-run"):
         yield from json_of(f"cluster {command.split()[0]}", "cluster", *command.split(), *node)
     yield from json_of("bench", "bench", "-h", host_of(1), "-p", str(PORT), "--requests", "20", "--clients", "1")
+    yield from json_of("backup", "backup", "saved", *node)
+    Connection(1).require(b"+OK", "FLUSHALL")
+    yield from json_of("restore", "restore", "saved", *node)
     nodes.stop()
+    yield from json_of("cluster recover", "cluster", "recover", "n1", "n2", "n3", "--dry-run")
 
 
 def headers(source: pathlib.Path) -> Iterator[str]:

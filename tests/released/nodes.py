@@ -64,11 +64,14 @@ class Nodes:
         except (OSError, harness.Closed):
             return False
 
-    def cluster(self, *arguments: str) -> str:
-        """Runs `mneme cluster`, which must succeed, and returns its output."""
-        done = harness.run([self.binary, "cluster", *arguments, "--node", f"{host_of(1)}:{PORT}"])
-        harness.require(done.returncode == 0, f"cluster {arguments}: {done.stdout}{done.stderr}")
+    def tool(self, *arguments: str) -> str:
+        """Runs a command of mneme on these nodes, which must succeed, and returns its output."""
+        done = harness.run([self.binary, *arguments, "--node", f"{host_of(1)}:{PORT}"])
+        harness.require(done.returncode == 0, f"{arguments}: {done.stdout}{done.stderr}")
         return str(done.stdout)
+
+    def cluster(self, *arguments: str) -> str:
+        return self.tool("cluster", *arguments)
 
     def stop(self, killed: int = 0) -> None:
         """Kills the node `killed`, and ends the others with SIGTERM."""

@@ -3,11 +3,13 @@
 
 usage: write_data.py MNEME NODES FILE.tar.xz
 
-The archive has the directories n1, n2... and contents.json, which says what they must have:
+The archive has the directories n1, n2..., a backup of them, and contents.json, which says what both must have:
 
     written_at   Unix time at which the nodes were stopped
     keys         by key in hex: the value's SHA-256, and "expires_at" (Unix time) if the key has a time to live
     sessions     the last command of each session: id, sequence number, the key that it increments, and its reply
+    other_keys   in hex: the keys of database 0 that are not in `keys`
+    dialogue     commands that read all data types, scripts and users, each with the SHA-256 of its reply
 
 Some of each are in checkpoints from before a split, some in checkpoints from after it, and some only in the log.
 """
@@ -15,6 +17,7 @@ import glob
 import hashlib
 import json
 import os
+import shutil
 import tarfile
 import time
 from typing import Any, Optional
@@ -22,6 +25,10 @@ from typing import Any, Optional
 from nodes import Connection, Nodes, harness, reserve_addresses
 
 YEAR = 365 * 86400
+# Its result depends on the release that runs it, so a later release must replay it as this one has run it.
+INQUISITIVE_SCRIPT = """
+for _ = 1, 2 do redis.call('RPUSH', KEYS[1], table.concat(redis.call('TIME'), '.'), math.random(1e9)) end
+return redis.call('RPUSH', KEYS[1], redis.call('PUBLISH', 'news', 'x'), redis.call('SPOP', KEYS[2]))"""
 
 
 class Writer:
@@ -31,6 +38,8 @@ class Writer:
         self.connection = Connection(1)
         self.keys: dict[str, dict[str, Any]] = {}
         self.sessions: list[dict[str, Any]] = []
+        self.other_keys: set[bytes] = set()
+        self.reads: list[list[object]] = []
 
     def note(self, key: bytes, value: bytes, seconds: Optional[int] = None) -> None:
         self.keys[key.hex()] = {"sha256": hashlib.sha256(value).hexdigest()}
@@ -54,6 +63,46 @@ class Writer:
         self.connection.require(b":", "APPEND", prefix + b":1", " and more")
         self.note(prefix + b":1", b"value 1 and more")
         self.increment_in_session(prefix + b":counter")
+        self.write_all_types(prefix.decode())
+        self.write_scripts_and_users(prefix.decode())
+
+    def run(self, *commands: list[object]) -> None:
+        for reply in self.connection.ask_all(commands):
+            harness.require(not reply.startswith(b"-"), f"{commands!r:.200} is answered by {reply[:200]!r}")
+
+    def read_later(self, command: str, key: str, *words: object) -> None:
+        self.other_keys.add(key.encode())
+        self.reads.append([command, key, *words])
+
+    def write_all_types(self, prefix: str) -> None:
+        for size in (3, 300):  # packed, and large
+            key = f"{{{prefix} {size}}}"
+            self.run(["HSET", f"{key}hash", *range(2 * size)], ["HDEL", f"{key}hash", 0],
+                     ["RPUSH", f"{key}list", *range(size)], ["EXPIRE", f"{key}list", 10 * YEAR],
+                     ["SADD", f"{key}set", *range(size)], ["ZADD", f"{key}zset", "-inf", "low", *range(2 * size)],
+                     *(["XADD", f"{key}stream", "*", "field", n] for n in range(size)),
+                     ["XGROUP", "CREATE", f"{key}stream", "group", 0],
+                     ["XREADGROUP", "GROUP", "group", "consumer", "COUNT", 2, "STREAMS", f"{key}stream", ">"],
+                     ["PFADD", f"{key}hll", *range(size)], ["SETBIT", f"{key}bits", 100 * size, 1],
+                     ["MULTI"], ["COPY", f"{key}hash", f"{key}copy"], ["LPOP", f"{key}list"], ["EXEC"],
+                     ["EVAL", INQUISITIVE_SCRIPT, 2, f"{key}seen", f"{key}set"])
+            for command, name, *words in (("HGETALL", "hash"), ("HGETALL", "copy"), ("LRANGE", "list", 0, -1),
+                                          ("LRANGE", "seen", 0, -1), ("SMEMBERS", "set"), ("PFCOUNT", "hll"),
+                                          ("ZRANGE", "zset", 0, -1, "WITHSCORES"), ("XRANGE", "stream", "-", "+"),
+                                          ("XPENDING", "stream", "group"), ("GET", "bits")):
+                self.read_later(str(command), f"{key}{name}", *words)
+        self.run(["MNEME.SETNUM", f"{prefix}:number", 7], ["SELECT", 5], ["SET", prefix, "elsewhere"], ["SELECT", 0])
+        self.read_later("MNEME.GETTYPED", f"{prefix}:number")
+        self.reads += [["SELECT", 5], ["GET", prefix], ["DBSIZE"], ["SELECT", 0]]
+
+    def write_scripts_and_users(self, prefix: str) -> None:
+        script = f"return '{prefix}'"
+        self.run(["SCRIPT", "LOAD", script], ["ACL", "SETUSER", prefix, "on", ">sesame", f"~{prefix}:*", "+@read"])
+        self.reads += [["EVALSHA_RO", hashlib.sha1(script.encode()).hexdigest(), 0], ["ACL", "GETUSER", prefix]]
+
+    def dialogue(self) -> list[tuple[list[object], str]]:
+        self.run(*self.reads)
+        return [(words, hashlib.sha256(self.connection.ask(*words)).hexdigest()) for words in self.reads]
 
     def increment_in_session(self, key: bytes) -> None:
         connection = Connection(1)
@@ -81,11 +130,22 @@ def anonymous(entry: tarfile.TarInfo) -> tarfile.TarInfo:
     return entry
 
 
+def back_up(binary: str, folder: str, count: int) -> None:
+    """Uses a copy of the directories, because a backup takes checkpoints, after which no log is left to replay."""
+    copy = shutil.copytree(folder, harness.temporary_directory(), dirs_exist_ok=True)
+    nodes = Nodes(binary, copy, count)
+    nodes.tool("backup", f"{folder}/backup")
+    nodes.stop()
+
+
 def write(binary: str, arguments: list[str]) -> None:
     count, archive = int(arguments[0]), arguments[1]
     folder = harness.temporary_directory()
     reserve_addresses()
     nodes = Nodes(binary, folder, count)
+    harness.wait_until(lambda: Connection(1).ask("ACL", "SETUSER", "first") == b"+OK\r\n", 30, "the version has risen")
+    listener = Connection(1)
+    listener.require(b"*3", "SUBSCRIBE", "news")
     writer = Writer()
     writer.write_all_kinds(b"first")
     writer.force_checkpoints()
@@ -96,15 +156,18 @@ def write(binary: str, arguments: list[str]) -> None:
     writer.write_all_kinds(b"last")
     time.sleep(2)  # until the checkpoints are complete
     shards = len(json.loads(nodes.cluster("status", "--json"))["shards"])  # with the meta group
+    dialogue = writer.dialogue()
     nodes.stop(killed=3)
     for node in nodes.processes:
         checkpoints = {os.path.dirname(path) for path in glob.glob(f"{folder}/n{node}/group-*/checkpoint-*")}
         harness.require(len(checkpoints) >= shards - 1, f"node {node} has checkpoints of all shards: {checkpoints}")
+    back_up(binary, folder, count)
     with open(f"{folder}/contents.json", "w", encoding="utf-8") as file:
         json.dump({"written_at": round(time.time()), "nodes": count, "shards": shards, "keys": writer.keys,
-                   "sessions": writer.sessions}, file, indent=1)
+                   "sessions": writer.sessions, "other_keys": sorted(key.hex() for key in writer.other_keys),
+                   "dialogue": dialogue}, file, indent=1)
     with tarfile.open(archive, "x:xz", preset=9) as tar:
-        for name in ("contents.json", *(f"n{node}" for node in nodes.processes)):
+        for name in ("contents.json", "backup", *(f"n{node}" for node in nodes.processes)):
             tar.add(f"{folder}/{name}", name, filter=anonymous)
 
 
