@@ -11,6 +11,7 @@
 #include <set>
 
 #include "cmd/common/flags.h"
+#include "cmd/common/local_path.h"
 #include "cmd/common/plain_text.h"
 #include "cmd/common/process.h"
 #include "cmd/common/program_build.h"
@@ -317,7 +318,7 @@ void add_corpus(CLI::App& app, Run& run, const Harness& harness) {
   auto add = [&](const char* name, const char* what, const char* examples,
                  int (*execute)(const CorpusFlags&, const Harness&)) {
     CLI::App* one = corpus->add_subcommand(name, what);
-    one->add_option("--dir", flags->folder, "folder of the corpus")->capture_default_str();
+    one->add_option("--dir", flags->folder, "folder of the corpus")->check(local_path())->capture_default_str();
     one->footer(fmt::format(fmt::runtime(examples), program, harness.systems.front().name, harness.failing_seed));
     one->callback(
         [flags, execute, &run, &harness] { run = [flags, execute, &harness] { return execute(*flags, harness); }; });

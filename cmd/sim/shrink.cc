@@ -13,6 +13,7 @@
 #include <set>
 
 #include "cmd/common/flags.h"
+#include "cmd/common/local_path.h"
 #include "cmd/common/plain_text.h"
 #include "cmd/common/program_build.h"
 #include "cmd/explain/calls.h"
@@ -230,7 +231,7 @@ void add_shrink_flags(CLI::App& command, ShrinkFlags& flags, const Harness& harn
   command.add_option("--for", flags.limit,
                      "stop shrinking after this time, such as 60s, with the smallest case so far");
   command.add_option("-j,--jobs", flags.jobs, "number of processes; default: one per core")->check(CLI::Range(1, 1024));
-  command.add_option("--out", flags.folder, "directory for the small case")->capture_default_str();
+  command.add_option("--out", flags.folder, "directory for the small case")->check(local_path())->capture_default_str();
   command.add_flag("--json", flags.json, "print one JSON object on stdout and nothing else");
 }
 

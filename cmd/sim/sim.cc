@@ -9,6 +9,7 @@
 #include <optional>
 
 #include "cmd/common/flags.h"
+#include "cmd/common/local_path.h"
 #include "cmd/common/process.h"
 #include "cmd/sim/case_file.h"
 #include "cmd/sim/corpus.h"
@@ -166,7 +167,9 @@ void add_sim(CLI::App& app, Run& run, const Harness& harness) {
       ->capture_default_str();
   sim->add_flag("--guided")->description("has no effect; accepted for older scripts")->needs("--branch");
   sim->add_flag("--black-box-only", flags->black_box_only, "check only what clients see, not the state of the servers");
-  sim->add_option("--out", flags->out, "directory for the case files of failures")->capture_default_str();
+  sim->add_option("--out", flags->out, "directory for the case files of failures")
+      ->check(local_path())
+      ->capture_default_str();
   sim->add_option("--junit", flags->junit, "write a JUnit report to this file");
   sim->add_option("--history", flags->history,
                   "write what the clients of the first failure did to this file, for\n`check`; if nothing fails: "

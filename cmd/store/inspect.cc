@@ -8,6 +8,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/local_path.h"
 #include "core/node/inspect.h"
 #include "disk/real_disk.h"
 #include "net/event_loop.h"
@@ -78,7 +79,7 @@ int inspect_path(const std::string& path, const InspectedKind& kind) {
 // Adds the argument PATH to `command`, and makes it run inspect_path().
 void describe_path(CLI::App& command, Run& run, const std::string& help, InspectedKind kind) {
   auto path = std::make_shared<std::string>();
-  command.add_option("PATH", *path, help)->required();
+  command.add_option("PATH", *path, help)->required()->check(local_path());
   command.callback([path, kind = std::move(kind), &run] { run = [path, kind] { return inspect_path(*path, kind); }; });
 }
 

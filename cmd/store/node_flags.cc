@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include "cmd/common/flags.h"
+#include "cmd/common/local_path.h"
 #include "cmd/store/observe/json_errors.h"
 #include "core/base/hash.h"
 
@@ -26,7 +27,9 @@ void add_membership_options(CLI::App& app, NodeFlags& flags) {
   app.add_option("--advertise", flags.advertise,
                  "HOST:PORT where others reach this node, if it differs from --listen;\n"
                  "to change it, restart the node with the new one");
-  app.add_option("--data", flags.data, "data directory; created if it is missing")->capture_default_str();
+  app.add_option("--data", flags.data, "data directory; created if it is missing")
+      ->check(local_path())
+      ->capture_default_str();
   app.add_option("--cluster", flags.cluster,
                  "1=HOST:PORT,2=HOST:PORT,...: found a cluster of these nodes; give the\n"
                  "same list to each of them, and a new one if their addresses change");
@@ -137,7 +140,7 @@ void add_client_options(CLI::App& app, NodeFlags& flags) {
                  fmt::format("memory that the node may use, such as 512mb or 2G; below 100mb it may\n"
                              "need more. Keys that do not fit are read from disk, and a collection\n"
                              "may take a quarter. Without a unit: MiB; 0: no limit; default: {} % of\n"
-                             "the memory of the machine or container",
+                             "the memory of the machine, or of a lower limit of a cgroup or ulimit",
                              kDefaultMemoryPercent))
       ->type_name("SIZE");
   app.add_option("--max-clients", flags.max_clients,

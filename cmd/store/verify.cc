@@ -7,6 +7,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/local_path.h"
 #include "cmd/store/backup/commands.h"
 #include "cmd/store/directory_tools.h"
 #include "disk/real_disk.h"
@@ -81,7 +82,9 @@ int run_verify(const std::string& directory) {
 void add_verify(CLI::App& app, Run& run) {
   CLI::App* verify = app.add_subcommand("verify", "Check all files of a stopped node, or of a backup; never writes");
   auto directory = std::make_shared<std::string>();
-  verify->add_option("DIR", *directory, "the data directory, or the folder of the backup")->required();
+  verify->add_option("DIR", *directory, "the data directory, or the folder of the backup")
+      ->required()
+      ->check(local_path());
   verify->footer(
       "Exit codes: 0 intact, 69 a node uses the directory, 74 a file is damaged, missing or of another\n"
       "node, 78 a newer release has written a file.\n\n"

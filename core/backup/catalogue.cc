@@ -72,6 +72,15 @@ uint64_t Catalogue::bytes() const {
   return sum;
 }
 
+Result<void> Catalogue::check_complete() const {
+  for (const SavedShard& saved : shards)
+    if (saved.manifest.summary.restore_mark.is_open)
+      return fail(ErrorCode::kCorrupt, fmt::format("shard {} was saved in the middle of a restore, so keys may be "
+                                                   "missing (`mneme restore --accept-partial` takes the rest)",
+                                                   saved.group.value));
+  return {};
+}
+
 std::string Catalogue::encode() const {
   std::string body;
   Writer out(body);

@@ -50,6 +50,8 @@ struct Catalogue {
   const SavedShard& shard_of(uint16_t slot) const;
   std::vector<storage::FileInfo> files() const;  // each once, although the halves of a split share files
   uint64_t bytes() const;                        // of those
+  // kCorrupt: the backup was taken before a restore into its cluster had ended, which release 0bb4e8c allows.
+  Result<void> check_complete() const;
 
   std::string encode() const;
   // kCorrupt; kUnsupported: a later release has written it.

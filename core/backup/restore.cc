@@ -209,6 +209,7 @@ Result<void> Sender::send_users(const std::vector<std::string>& existing) {
 Result<Restored> restore(Env& env, const Access& access, const SendOptions& options, const Progress& progress) {
   uint64_t largest_collection = 0;
   Restored restored{TRY(verify(env.disk, env.scheduler, progress, &largest_collection))};
+  if (!options.accepts_partial) TRY(restored.catalogue.check_complete());
   RemoteCluster cluster(env, access);
   TRY(cluster.open());
   const TargetState target = TRY(ask_state(cluster));

@@ -18,6 +18,7 @@ namespace mneme::backup {
 struct SendOptions {
   size_t command_bytes = 64 * limits::kKiB;  // a command of this size takes no further field of its collection
   size_t window_bytes = limits::kMiB;        // of commands that are sent, and if need be repeated, together
+  bool accepts_partial = false;              // skip Catalogue::check_complete()
 };
 
 struct Restored {

@@ -86,7 +86,7 @@ Result<void> Copier::try_next_shard() {
   Result<void> copied = copy_shard(node);
   if (copied) return {};
   const auto& [code, message] = copied.error();
-  if (code != ErrorCode::kUnavailable && code != ErrorCode::kRefused) return copied;  // of the folder's disk
+  if (code != ErrorCode::kUnavailable && code != ErrorCode::kRefused) return copied;  // no replica can help
   std::erase(failed_, node);
   failed_.push_back(node);
   if (code == ErrorCode::kRefused) unusable_.insert(node);
@@ -121,6 +121,11 @@ Result<SavedShard> Copier::pin(NodeConnection& connection, NodeId node) {
 Result<void> Copier::copy_shard(NodeId node) {
   NodeConnection connection = TRY(cluster_.connect(node));
   SavedShard saved = TRY(pin(connection, node));
+  if (const kv::RestoreMark& mark = saved.manifest.summary.restore_mark; mark.is_open)
+    return fail(ErrorCode::kBusy,
+                fmt::format("shard {} has only a part of a backup; let `mneme restore` finish, or repeat it; to keep "
+                            "the cluster as it is, send MNEME.RESTORE END {}",
+                            saved.group.value, mark.attempt));
   shard::SlotSet still_missing = missing_;
   if (!cover_slots(still_missing, saved.manifest.summary.shard.slots))
     return fail(ErrorCode::kUnavailable, fmt::format("node {} has not made the shard's last split", node.value));

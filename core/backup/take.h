@@ -23,7 +23,8 @@ struct Taken {
   uint64_t copied_bytes = 0;
 };
 
-// Suspends. kInvalid: the folder has a backup of another cluster. Also the errors of folder.h and remote.h.
+// Suspends. kInvalid: the folder has a backup of another cluster. kBusy: a restore into the cluster has not ended. Also
+// the errors of folder.h and remote.h.
 Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, const Progress& progress);
 
 }  // namespace mneme::backup

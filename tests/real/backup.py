@@ -148,6 +148,14 @@ def check_bad_input(tool, folder, source, target):
     left = ask_all(target, [("DBSIZE",), ("SELECT", 9), ("DEL", "mine")])
     require(left == [b":0\r\n", b"+OK\r\n", b":1\r\n"], f"a refused restore has changed the cluster: {left}")
 
+    for words in (["backup"], ["restore"], ["verify"], ["inspect", "wal"], ["node", "--data"], ["sim", "--out"]):
+        for remote in "s3://bucket/x", "user@host:/x":
+            done = harness.run([tool.binary, *words, remote], cwd=folder.parent,
+                               env=harness.surroundings({"MNEME_NODE": f"127.0.0.1:{source.port}",
+                                                         "MNEME_LISTEN": "127.0.0.1:0"}))
+            require(done.returncode == 2 and "only local folders" in done.stderr, f"{words} takes {remote}: {done}")
+    require(not list(folder.parent.glob("*:")), "a URL has become a folder")
+
     before = files_of(folder)
     tool.fails("backup", folder, target, 2, "another cluster")
     mistaken = harness.run([tool.binary, "node", "--data", folder, "--listen", "127.0.0.1:0"])
@@ -166,12 +174,24 @@ def check_interrupted_restore(tool, folder, source, target):
     target.started()
     status = harness.run([tool.binary, "cluster", "status", "--node", f"127.0.0.1:{target.port}"]).stdout
     require("has a part of a backup" in status, f"the status overlooks the restore: {status}")
+    tool.fails("backup", folder.with_name("half"), target, 69, "has only a part of a backup")
+    require(not (folder.with_name("half") / "catalogue").exists(), "a half-restored cluster was saved")
     tool.fails("restore", GOLDEN / "1", target, 69, "a part of another backup")
     tool.succeeds("restore", folder, target)
     require_equal(source, target)
     tool.fails("restore", folder, target, 69, "restored into it completely")
     ask_all(target, [("FLUSHALL",), ("SET", "mine", 1)])
     tool.fails("restore", folder, target, 69, "it has 1 key")
+
+
+def check_partial_backup(tool, node):
+    """An earlier release has saved a cluster whose restore had not ended."""
+    folder = shutil.copytree(GOLDEN.parent / "released/0bb4e8c/partial-backup", harness.temporary_directory() + "/copy")
+    done = harness.run([tool.binary, "verify", folder])
+    require(done.returncode == 74 and "in the middle of a restore" in done.stderr, f"verify accepts it: {done}")
+    ask_all(node, [("FLUSHALL",)])
+    tool.fails("restore", folder, node, 74, "--accept-partial")
+    require(tool.succeeds("restore", folder, node, "--accept-partial")["keys"] == 1, "its key is restored on request")
 
 
 def check_full_collection(tool, folder, node):
@@ -224,6 +244,7 @@ def test(binary, arguments):
     check_later_backups(tool, folder, source)
     check_bad_input(tool, folder, source, target)
     check_interrupted_restore(tool, folder, source, target)
+    check_partial_backup(tool, target)
     check_full_collection(tool, folder.with_name("full"), target)
     check_passwords(tool, GOLDEN / "1", target)
     check_lost_source(tool, folder, cluster)

@@ -9,6 +9,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/local_path.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/directory_tools.h"
 #include "core/backup/folder.h"
@@ -31,6 +32,7 @@ struct BackupFlags {
   std::string node = "127.0.0.1:6399";
   int64_t timeout_ms = backup::Access().retry_timeout / 1ms;
   backup::CopyOptions copying;
+  backup::SendOptions sending;
   bool json = false;
 };
 
@@ -154,7 +156,7 @@ Result<std::string> take_backup(Env& env, const backup::Access& access, const Ba
 
 Result<std::string> restore_backup(Env& env, const backup::Access& access, const BackupFlags& flags) {
   const Instant began = env.clock.now();
-  const auto [catalogue, expired, scripts, users] = TRY(backup::restore(env, access, {}, backup_progress()));
+  const auto [catalogue, expired, scripts, users] = TRY(backup::restore(env, access, flags.sending, backup_progress()));
   const Duration took = env.clock.now() - began;
   if (flags.json)
     return backup_json(
@@ -167,11 +169,12 @@ Result<std::string> restore_backup(Env& env, const backup::Access& access, const
 
 Result<std::string> check_backup(Env& env, const backup::Access& /*access*/, const BackupFlags& flags) {
   const backup::Catalogue catalogue = TRY(backup::verify(env.disk, env.scheduler, backup_progress()));
+  TRY(catalogue.check_complete());
   return fmt::format("{}{} is intact", describe_backup(catalogue), safe_line(flags.directory));
 }
 
 void add_backup_flags(CLI::App& command, BackupFlags& flags) {
-  command.add_option("DIR", flags.directory, "the folder of the backup")->required();
+  command.add_option("DIR", flags.directory, "the folder of the backup")->required()->check(local_path());
   command.add_option("--node", flags.node, "HOST:PORT of any node of the cluster")
       ->envname("MNEME_NODE")
       ->capture_default_str();
@@ -216,6 +219,8 @@ void add_backup_and_restore(CLI::App& app, Run& run) {
 
   CLI::App* restore = app.add_subcommand("restore", "Verify a backup, and write it into a running, empty cluster");
   add_backup_flags(*restore, *flags);
+  restore->add_flag("--accept-partial", flags->sending.accepts_partial,
+                    "also take a backup of a cluster whose own restore had not ended");
   restore->footer(
       "The cluster may have any number of nodes and shards. Repeat the command after an interruption.\n"
       "Exit codes: 0 done, 2 the folder has no backup, 69 the cluster is unavailable or not empty,\n"

@@ -119,6 +119,8 @@ Result<void> BackupDrill::make_mistake(uint64_t round) {
       TRY(connection_.call({"MNEME.RESTORE", "BEGIN", fmt::to_string(round * kAttemptsPerRound), "2"}));
       TRY(connection_.call({"SET", "restored", "in part"}));
       TRY(refuses(Tool::kRestore, access_, "a part of another backup"));
+      if (const Result<void> taken = run_tool(Tool::kBackup, access_); taken || taken.error().code != ErrorCode::kBusy)
+        return fail(ErrorCode::kCorrupt, "a backup of a half-restored node is not refused as such");
       return node_.transact(connection_, {{0, {"FLUSHALL"}}});
     default: return {};
   }
