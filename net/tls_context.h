@@ -1,7 +1,9 @@
 // The certificates with which a process speaks TLS 1.2 or 1.3, as a server and as a client.
 //
 // load() finds what would otherwise fail in every handshake: a key of another certificate, a certificate that has
-// expired. A context never changes; to renew a certificate, load another context and give it to the TlsNetwork.
+// expired and that the chain needs. It ignores other expired certificates.
+//
+// A context never changes; to renew a certificate, load another context and give it to the TlsNetwork.
 // Sessions are never resumed, so each connection is judged by the certificates of its time.
 #pragma once
 
@@ -11,6 +13,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "core/base/error.h"
 
@@ -35,17 +38,21 @@ class TlsContext {
   Result<void> check_as_server(const std::string& host) const;
   Result<void> check_as_client() const;
 
-  int64_t expiry() const { return expiry_; }  // of the certificate or its chain, in seconds since 1970
+  // When the first certificate expires that this process's chain needs, up to the root; in seconds since 1970.
+  int64_t expiry() const { return expiry_; }
+  // Names that certificate: "node.crt", or "the authority /CN=Root of node.crt".
+  const std::string& expiring() const { return expiring_; }
   SSL_CTX* get() const { return context_.get(); }
 
  private:
-  Result<void> take_certificate(const std::string& text);
+  Result<void> take_certificate(const std::string& text, const std::vector<std::shared_ptr<X509>>& authorities);
   Result<void> take_key(const std::string& text, const std::string& path);
   Result<void> check(const char* role, const std::string& host) const;
 
   TlsFiles files_;
   std::shared_ptr<SSL_CTX> context_;
   int64_t expiry_ = INT64_MAX;
+  std::string expiring_;
 };
 
 // Makes a verification expect this name or IP address. Returns whether `host` is a name.

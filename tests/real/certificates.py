@@ -17,12 +17,12 @@ def openssl(*words):
 
 
 class Authority:
-    def __init__(self, directory, name="authority"):
-        self.directory = directory
+    def __init__(self, directory, name="authority", days=30):
+        self.directory, self.name = directory, name
         self.certificate, self.key, self.config = (os.path.join(directory, f"{name}.{end}")
                                                    for end in ("crt", "key", "cnf"))
         openssl("req", "-x509", *NEW_KEY, "-subj", f"/CN={name}", "-addext", "keyUsage=keyCertSign",
-                "-keyout", self.key, "-out", self.certificate)
+                "-days", str(days), "-keyout", self.key, "-out", self.certificate)
         open(f"{self.config}.index", "w").close()
         with open(self.config, "w") as config:
             config.write(f"[ca]\ndefault_ca = own\n[own]\ndatabase = {self.config}.index\nunique_subject = no\n"
@@ -34,9 +34,20 @@ class Authority:
         certificate, key, request = (os.path.join(self.directory, f"{name}.{end}") for end in ("crt", "key", "csr"))
         openssl("req", *NEW_KEY, "-subj", f"/CN={name}", "-addext", f"subjectAltName={hosts}",
                 "-addext", f"extendedKeyUsage={usage}", "-keyout", key, "-out", request)
+        self._sign(request, certificate, validity)
+        return certificate, key
+
+    def certify(self, other, name, validity):
+        """Returns the path of a new certificate that makes the authority `other` an intermediate of this one."""
+        certificate, request = (os.path.join(self.directory, f"{name}.{end}") for end in ("crt", "csr"))
+        openssl("req", "-new", "-key", other.key, "-subj", f"/CN={other.name}", "-out", request,
+                "-addext", "basicConstraints=critical,CA:true", "-addext", "keyUsage=keyCertSign")
+        self._sign(request, certificate, validity)
+        return certificate
+
+    def _sign(self, request, certificate, validity):
         openssl("ca", "-batch", "-notext", "-rand_serial", "-config", self.config, "-cert", self.certificate,
                 "-keyfile", self.key, *validity, "-in", request, "-out", certificate)
-        return certificate, key
 
     def flags(self, issued):
         """For a node or a tool."""

@@ -7,10 +7,12 @@ import signal
 import socket
 import ssl
 import struct
+import time
 from pathlib import Path
 
 import harness
 import redis
+from admin_port import metric
 from certificates import Authority, openssl
 from harness import Cluster, Connection, Node, bulk, request, require, run, wait_until
 
@@ -128,9 +130,41 @@ def a_key_from_a_pipe_is_kept(binary, authority):
 
 def the_expiry_is_a_metric(node, authority, admin):
     expiry = ssl.cert_time_to_seconds(secure(node.port, authority).socket.getpeercert()["notAfter"])
-    scrape = Connection(admin)
-    scrape.send(b"GET /metrics HTTP/1.0\r\n\r\n")
-    require(b"mneme_tls_certificate_expiry_timestamp_seconds %d" % expiry in scrape.rest(), "/metrics has the expiry")
+    require(metric(admin, "mneme_tls_certificate_expiry_timestamp_seconds") == expiry, "/metrics has the expiry")
+
+
+def only_the_needed_chain_counts(binary, directory):
+    """The node's certificate lasts 29 days. An intermediate authority has issued it."""
+    root, middle, other = Authority(directory, "root", 10), Authority(directory, "middle"), Authority(directory, "old")
+    own, key = middle.issue("leaf")
+    short, long = (root.certify(middle, f"{days} days", ("-days", days)) for days in ("5", "20"))
+    expired, crossed = root.certify(middle, "lapsed", EXPIRED), other.certify(root, "crossed", EXPIRED)
+    unrelated = other.issue("unrelated", validity=EXPIRED)[0]
+
+    def node_with(chain, authorities):
+        files = [saved(root, name, b"".join(Path(one).read_bytes() for one in paths))
+                 for name, paths in (("chain", [own, *chain]), ("authorities", authorities))]
+        return Node(binary, harness.temporary_directory(), flags=[
+            "--tls-cert", files[0], "--tls-key", key, "--tls-ca", files[1], "--admin", f"127.0.0.1:{admin}"])
+
+    admin = harness.free_ports(1)[0]
+    for chain, authorities, days, name in (
+        ([short], [root.certificate], 5, "middle"),
+        ([short, long], [root.certificate], 10, "root"),
+        ([expired, unrelated, long, crossed], [expired, unrelated, root.certificate], 10, "root"),
+        ([expired, unrelated, short], [other.certificate], 5, "middle"),  # only the clients know the root
+    ):
+        node = node_with(chain, authorities)
+        node.environment = {"MNEME_SECRET": None} if root.certificate not in authorities else {}
+        node.start()
+        wait_until(lambda: serves(node.port, root) or not node.alive(), 20, "the node serves with TLS")
+        require(node.alive(), f"an expired certificate that no chain needs prevents the start: {node.output()}")
+        left = metric(admin, "mneme_tls_certificate_expiry_timestamp_seconds") - time.time()
+        require(round(left / 86400) == days, f"with {chain}, the metric gives {left} s instead of {days} days")
+        wait_until(lambda: f"the authority /CN={name} of" in node.output(), 20, "the warning names the authority")
+        node.kill()
+    done = run(node_with([expired], [root.certificate]).command, 20)
+    require(done.returncode == 78 and "expired on 2020-02-01" in done.stderr, f"a needed one is refused: {done}")
 
 
 def wrong_files_are_refused(binary, authority, foreign):
@@ -201,6 +235,7 @@ def test(binary, _arguments):
     the_expiry_is_a_metric(node, authority, admin)
     require(node.terminate() == 0, "the node ends in order")
     a_key_from_a_pipe_is_kept(binary, authority)
+    only_the_needed_chain_counts(binary, harness.temporary_directory())
     a_cluster_turns_tls_on_while_it_serves(binary, authority, foreign)
 
 

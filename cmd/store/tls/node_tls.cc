@@ -124,7 +124,7 @@ void NodeTls::warn_of_expiry() {
   const int64_t expiry = network_->context().expiry();
   if (loop_.now() < next_warning_ || expiry - loop_.wall().ms / 1000 > kExpiryNotice.count()) return;
   next_warning_ = loop_.now() + std::chrono::days(1);
-  env::log(trace_, env::Level::kWarn, "tls", "{} is valid only until {}; replace the file", flags_.files.certificate,
+  env::log(trace_, env::Level::kWarn, "tls", "{} is valid only until {}; renew it", network_->context().expiring(),
            net::format_date(expiry));
 }
 

@@ -44,7 +44,7 @@ class NodeTls {
   env::Network& network() { return network_ ? *network_ : tcp_; }
 
   // Loads the files again when they change, or after ask_to_reload(). Keeps the old certificates if the new ones are
-  // unusable. Warns before the certificate expires. Suspends until it is cancelled.
+  // unusable. Warns before the certificate or one of its authorities expires. Suspends until it is cancelled.
   void watch();
   void ask_to_reload();
 
