@@ -3,6 +3,7 @@
 import http.client
 import json
 import os
+import re
 
 import harness
 from harness import Cluster, Connection, Node, require, wait_until
@@ -19,6 +20,12 @@ def get(port, path):
         return 0, ""
     finally:
         connection.close()
+
+
+def metric(port, series):
+    """Returns None if there is no such series."""
+    found = re.search(rf"(?m)^{re.escape(series)} (\S+)$", get(port, "/metrics")[1])
+    return found and float(found[1])
 
 
 def add_admin_ports(nodes):
@@ -42,6 +49,9 @@ def overview(node):
 
 def check_bad_requests(node):
     for request, status in ((b"GET /../identity HTTP/1.1\r\n\r\n", b"404"),
+                            (b"GET http://127.0.0.1:1/livez?x HTTP/1.1\r\n\r\n", b"200"),
+                            (b"GET HTTP://127.0.0.1?x/y HTTP/1.1\r\n\r\n", b"200"),
+                            (b"GET /x://y/livez HTTP/1.1\r\n\r\n", b"404"),
                             (b"DELETE / HTTP/1.1\r\n\r\n", b"405"),
                             (b"GET /" + b"x" * 5_000_000, b"431"),
                             (harness.request("GET", "key"), b"400")):

@@ -5,9 +5,26 @@
 #include <boost/beast/http/empty_body.hpp>
 #include <boost/beast/http/parser.hpp>
 
+#include "core/base/text.h"
+
 namespace mneme::cmd::http {
 
 namespace beast = boost::beast::http;
+
+namespace {
+
+// Takes "/metrics?x" and also the absolute form "http://host:9399/metrics?x" (RFC 9112, 3.2.2).
+std::string path_of(std::string_view target) {
+  target = target.substr(0, target.find('?'));
+  const size_t scheme_end = target.find("://");
+  const std::string_view scheme = target.substr(0, scheme_end);
+  if (scheme_end == target.npos || !(equals_ignoring_case(scheme, "http") || equals_ignoring_case(scheme, "https")))
+    return std::string(target);
+  const size_t path = target.find('/', scheme_end + 3);
+  return path == target.npos ? "/" : std::string(target.substr(path));
+}
+
+}  // namespace
 
 std::variant<Incomplete, Request, Response> parse_request(std::string_view bytes) {
   bytes = bytes.substr(0, kMaxRequestBytes);
@@ -29,7 +46,7 @@ std::variant<Incomplete, Request, Response> parse_request(std::string_view bytes
     return Response{Status::kMethodNotAllowed, "this port is read-only; use GET or HEAD\n"};
   if (!parser.is_done()) return Response{Status::kContentTooLarge, "a request must not have a body\n"};
   const auto target = parser.get().target();
-  return Request{std::string(target.substr(0, target.find('?'))), method == beast::verb::get};
+  return Request{path_of({target.data(), target.size()}), method == beast::verb::get};
 }
 
 std::string head_of(const Response& response) {
