@@ -94,11 +94,13 @@ size_t memory_of_machine() {
                         static_cast<size_t>(std::max(0L, ::sysconf(_SC_PAGESIZE)));
   size_t least = physical == 0 ? std::numeric_limits<size_t>::max() : physical;
   for (const std::string& group : control_groups("memory"))
-    for (const char* limit : {"/memory.max", "/memory.limit_in_bytes"}) {  // of version 2 and of version 1
+    for (const char* limit : {"/memory.max", "/memory.high", "/memory.limit_in_bytes"}) {  // the last of version 1
       size_t bytes = 0;
       // The file may contain "max" instead of a number, which means that there is no limit.
       if (std::ifstream file(group + limit); file >> bytes) least = std::min(least, bytes);
     }
+  for (const auto resource : {RLIMIT_DATA, RLIMIT_AS})
+    if (rlimit limit{}; ::getrlimit(resource, &limit) == 0) least = std::min<size_t>(least, limit.rlim_cur);
   return least == std::numeric_limits<size_t>::max() ? 0 : least;
 }
 

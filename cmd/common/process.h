@@ -27,8 +27,8 @@ void restart_with_allocator_settings(const char* tunables, char** argv);
 // Raises the limit of open files to the hard limit, and returns it. 0: the limit is unknown.
 size_t raise_descriptor_limit();
 
-// The memory that this process may use, in bytes: the physical memory, or the lowest limit of its control groups if
-// that is less. 0: unknown.
+// The memory that this process may use, in bytes: the least of the physical memory, the limits of its control groups
+// (memory.max, and memory.high, above which the kernel throttles it), `ulimit -d` and `ulimit -v`. 0: unknown.
 size_t memory_of_machine();
 
 // The number of cores that this process may use, at least 1: those of its CPU affinity, or the lowest CPU quota of its

@@ -138,7 +138,7 @@ Result<uint64_t> memory_limit(const std::string& text) {
   const auto bytes = parse_size_within(text, {limits::kMiB, 0, kLargestMiB * limits::kMiB});
   if (!bytes) return impossible("--max-memory: " + bytes.error().message);
   if (machine == 0 || *bytes <= machine) return *bytes;
-  const std::string excess = fmt::format("--max-memory {} is {}, but this machine or container has {}",
+  const std::string excess = fmt::format("--max-memory {} is {}, but the machine, a cgroup or ulimit allows only {}",
                                          without_blanks(text), format_size(*bytes), format_size(machine));
   if (is_bare_number(text) && *bytes >= kLooksLikeBytes * limits::kMiB)
     return impossible(fmt::format("{}: a number without a unit counts MiB; write {}b for bytes, or 0 for no limit",

@@ -84,6 +84,11 @@ spec:
           ports:
             - {name: resp, containerPort: 6399}
             - {name: admin, containerPort: 9399}
+          startupProbe:  # a node that replays a long log on a slow machine gets 30 minutes
+            httpGet: {path: /livez, port: admin}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 900
           livenessProbe:
             httpGet: {path: /livez, port: admin}
             timeoutSeconds: 5

@@ -182,6 +182,10 @@ def default_memory(binary, directory):
         machine = int(meminfo.readline().split()[1]) * 1024  # MemTotal; a container may have less
     require(0 < bound < machine / 2, f"the default of --max-memory is {bound} bytes of {machine}")
     node.terminate()
+    for limit in "--data", "--as":
+        node = Node(binary, directory, wrapper=["prlimit", f"{limit}={1 << 30}"]).started()
+        require(int(node.info("memory")["maxmemory"]) == min(bound, (1 << 30) // 100 * 45), f"it ignores {limit}")
+        node.terminate()
 
 
 def test(binary, arguments):

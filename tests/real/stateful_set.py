@@ -68,7 +68,7 @@ class Pod:
         (self.volume("data") / "lost+found").mkdir(parents=True, exist_ok=True)
         self.process = harness.start([*self.host.wrapper, self.binary, *map(self.expanded, CONTAINER["args"])],
                                      self.root / "log", {**self.variables, **FASTER, "MNEME_SECRET": None})
-        wait_until(lambda: self.passes("livenessProbe"), SECONDS, f"{self.name} is alive")
+        wait_until(lambda: self.passes("startupProbe"), SECONDS, f"{self.name} has started")
 
     def vanish(self):
         self.host.drop("meta l4proto tcp")
@@ -129,6 +129,19 @@ def mistakes_are_named(binary):
         require(done.returncode == 2 and cause in done.stderr, f"{flags}: {done.stderr}")
 
 
+def the_budget_follows_the_control_group(binary):
+    for files, mib in (({"memory.max": 600 << 20, "memory.high": "max"}, 600),
+                       ({"memory.max": 600 << 20, "memory.high": 400 << 20}, 400)):
+        group = Path(harness.temporary_directory())
+        (group / "memory").symlink_to(".")  # where version 1 of cgroups has the files
+        for name, value in files.items():
+            (group / name).write_text(f"{value}\n")
+        wrapper = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /sys/fs/cgroup && exec "$@"', group]
+        node = harness.Node(binary, harness.temporary_directory(), wrapper=wrapper).started()
+        require(int(node.info("memory")["maxmemory"]) == (mib << 20) // 100 * 45, f"the default ignores {files}")
+        node.kill()
+
+
 def test(binary, arguments):
     if why := namespace.enter():
         return why
@@ -136,6 +149,7 @@ def test(binary, arguments):
     namespace.own_file("/etc/nsswitch.conf", directory, "hosts: files\n")
     hosts = namespace.own_file("/etc/hosts", directory, "")
     mistakes_are_named(binary)
+    the_budget_follows_the_control_group(binary)
     service = next(one for one in MANIFEST if one["metadata"]["name"] == SET["spec"]["serviceName"])
     require(service["spec"]["publishNotReadyAddresses"] and SET["spec"]["podManagementPolicy"] == "Parallel",
             "pods start and get names before any is ready, as they do here")
