@@ -101,6 +101,33 @@ def tools(binary, node):
     require(re.search(r"Got .*Error .NOPERM", replies, re.S), f"so do S-expressions: {replies}")
 
 
+def hidden_names(node, admin):
+    """With the manual's rules, no command shows the name of a key, even to a user who may read all keys."""
+    manual = (pathlib.Path(__file__).parents[2] / "docs/USERS.md").read_text()
+    rules = re.search(r"ACL SETUSER blind (.*)", manual)[1].split()
+    admin.ask_all([["ACL", "SETUSER", "blind", "on", "nopass", "~*", "&*", "+@all", *rules], ["SET", "hidden name", 1]])
+    slot = int(admin.ask("CLUSTER", "KEYSLOT", "hidden name")[1:])
+    arguments = [[], ["*"], [0], [-1], ["", ""], [slot, 9]]
+
+    def showing(*login):
+        found = set()
+        for name in texts(admin, "COMMAND", "LIST"):
+            if re.match(r"flush|quit|reset|multi|auth|hello|client\|(reply|kill)|b[lrz]|wait|.*subscribe|.*\|(reset|flush)|"
+                        r"acl\|(set|del)|swapdb|select|mneme\.(rebalance|restore)", name):
+                continue  # they would change the connection or the cluster, or wait
+            connection = node.connect(20)
+            if b"hidden name" in b"".join(connection.ask_all([login, *([*name.split("|"), *rest]
+                                                                       for rest in arguments)])):
+                found.add(name)
+            connection.close()
+        return found
+
+    shown = showing("PING")
+    require({"keys", "scan", "range", "cluster|getkeysinslot"} <= shown, f"the search finds only {shown}")
+    shown = showing("AUTH", "blind", "any")
+    require(not shown, f"{shown} show the names of keys")
+
+
 def refused_logins(node, admin):
     node.connect(20).ask_all([["AUTH", "x\n\x1b[2Jforged", "plain-guess"]] * 100)
     require(b"acl_access_denied_auth:100\r\n" in admin.ask("INFO", "stats"), "refused logins are counted")
@@ -159,6 +186,7 @@ def test(binary, arguments):
     admin.ask_all([["CONFIG", "SET", "slowlog-log-slower-than", 0],
                    "ACL SETUSER app on >plain-app ~app:* +@all -@dangerous".split()])
     tools(binary, cluster.nodes[2])
+    hidden_names(node, admin)
     refused_logins(node, admin)
     no_secret_shows(node, admin, directory)
     lock_out(cluster, admin)
