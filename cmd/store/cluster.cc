@@ -20,6 +20,7 @@
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/recover/command.h"
 #include "cmd/store/secret.h"
+#include "cmd/store/sickness.h"
 #include "core/fiber/scope.h"
 
 namespace mneme::cmd {
@@ -91,7 +92,7 @@ struct Context {
 
 // --- Status
 
-// Returns kOk if every shard has a leader.
+// Returns kOk if every shard has a leader, and no node is sick.
 int show_status(Context& context) {
   auto all = settled_survey(context.asker);
   if (!all) return complain_of(context.asker, all.error());
@@ -99,7 +100,8 @@ int show_status(Context& context) {
     fmt::print("{}\n", to_json(*all).dump());
   else
     print(*all, context.flags.all);
-  return all->is_served() ? kOk : kUnavailable;
+  if (!all->is_served()) return kUnavailable;
+  return sicknesses(*all).empty() ? kOk : kViolated;
 }
 
 size_t shards_without_all_copies(const Json& map) {
@@ -637,7 +639,10 @@ constexpr Command kCommands[] = {
        add_timeout(app, flags);
      }},
     {"status", "Show nodes, shards, leaders, lag, pending operations and problems",
-     "Examples:\n  mneme cluster status\n  mneme cluster status --node 127.0.0.1:7001 --json", show_status,
+     "Exit codes: 0 all shards have a leader, 1 the same, but a node that runs is sick or its data differs,\n"
+     "69 the node is not ready or a shard has no leader.\n\n"
+     "Examples:\n  mneme cluster status\n  mneme cluster status --node 127.0.0.1:7001 --json",
+     show_status,
      [](CLI::App& app, ClusterFlags& flags) {
        add_common(app, flags);
        app.add_flag("--all", flags.all, "list every shard, even if there are more than 40");

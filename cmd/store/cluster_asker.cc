@@ -4,6 +4,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/store/connect.h"
+#include "cmd/store/relayed_status.h"
 #include "core/fiber/scope.h"
 #include "core/protocol/request.h"
 #include "core/shard/types.h"
@@ -63,6 +64,28 @@ Json parse_safe_json(const std::string& text) {
   return json;
 }
 
+// `node`: an entry of the map.
+Result<Json> status_of_member(Asker& asker, const Json& node) {
+  if (node["address"] == shard::kNoAddress)
+    return fail(ErrorCode::kNotFound, "another node has joined with its address");
+  Json status = TRY(asker.status(node["address"]));
+  if (status["incarnation"] == node["incarnation"]) return status;
+  return fail(ErrorCode::kNotFound,
+              fmt::format("a node with another data directory listens on {}", node["address"].get<std::string>()));
+}
+
+void ask_about_unreachable(Asker& asker, Survey& all) {
+  Json census = asker.census();
+  const bool asked_peers = census.value("asked_peers", false);
+  const RelayedStatus relayed(std::move(census["reports"]), asked_peers);
+  for (const Json& node : all.map["nodes"]) {
+    const uint64_t id = node["id"];
+    if (!all.unreachable.contains(id)) continue;
+    std::optional<Json> status = relayed.status_of(all, node);
+    all.add(id, status ? std::move(*status) : Json{{"error", all.unreachable.extract(id).mapped()}});
+  }
+}
+
 }  // namespace
 
 Result<protocol::Reply> Asker::ask(const std::string& address, const std::vector<std::string>& command,
@@ -113,6 +136,12 @@ Result<Json> Asker::status(const std::string& address) {
 
 Result<Json> Asker::map() { return map_of(node_); }
 
+Json Asker::census() {
+  const auto reply = ask(node_, {"MNEME.CENSUS"}, 2 * timeout_);  // the node waits for its peers
+  Json census = reply ? parse_safe_json(reply->text) : Json();
+  return census.is_object() ? census : Json::object();
+}
+
 Result<Json> Asker::leaders_map() {
   const Json known = TRY(map());
   for (const Json& node : known["nodes"])
@@ -131,6 +160,12 @@ Result<std::vector<std::string>> Asker::sentences(const std::vector<std::string>
   std::vector<std::string> sentences;
   for (protocol::Reply& one : TRY(change(command)).elements) sentences.push_back(std::move(one.text));
   return sentences;
+}
+
+void Survey::add(uint64_t node, Json status) {
+  if (status.contains("groups"))
+    for (const Json& group : status["groups"]) groups[group["group"]][node] = group;
+  nodes[node] = std::move(status);
 }
 
 const Json* Survey::group_on(uint64_t node, uint64_t group) const {
@@ -171,25 +206,13 @@ Result<Survey> survey(Asker& asker) {
   for (const Json& node : all.map["nodes"]) {
     if (node["state"] == "removed") continue;
     const uint64_t id = node["id"];
-    if (all.asked["node"] == id) {
-      all.nodes[id] = all.asked;
-      continue;
-    }
-    if (node["address"] == shard::kNoAddress) {
-      all.nodes[id] = Json{{"error", "another node has joined with its address"}};
-      continue;
-    }
-    auto status = asker.status(node["address"]);
-    if (status && (*status)["incarnation"] == node["incarnation"])
-      all.nodes[id] = std::move(*status);
-    else if (status)
-      all.nodes[id] = Json{{"error", fmt::format("a node with another data directory listens on {}",
-                                                 node["address"].get<std::string>())}};
+    Result<Json> status = all.asked["node"] == id ? all.asked : status_of_member(asker, node);
+    if (status)
+      all.add(id, std::move(*status));
     else
-      all.nodes[id] = Json{{"error", safe_line(status.error().message)}};
+      all.unreachable[id] = safe_line(status.error().message);
   }
-  for (const auto& [id, node] : all.nodes)
-    for (const Json& group : node.value("groups", Json::array())) all.groups[group["group"]][id] = group;
+  if (!all.unreachable.empty()) ask_about_unreachable(asker, all);
   if (auto plan = asker.sentences({"MNEME.PLAN"})) all.plan = std::move(*plan);
   return all;
 }

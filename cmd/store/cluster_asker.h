@@ -41,6 +41,8 @@ class Asker {
   // a Mneme node, or an incompatible version.
   Result<Json> status(const std::string& address);
   Result<Json> map();
+  // MNEME.CENSUS (core/service/census/census.h); an empty object if the node does not answer it, as older releases do.
+  Json census();
   // MNEME.MAP from the leader of the shard map. In a large cluster only that node is connected to all others, so only
   // its map shows which nodes are alive.
   Result<Json> leaders_map();
@@ -69,7 +71,9 @@ struct Survey {
   std::map<uint64_t, Json> nodes;  // status by node id, without removed nodes; {"error": ...} if there was no answer
   std::map<uint64_t, std::map<uint64_t, Json>> groups;  // status of each replica, by group and node
   std::vector<std::string> plan;                        // MNEME.PLAN; empty while the node is not ready
+  std::map<uint64_t, std::string> unreachable;          // why, of nodes whose status has come through the asked node
 
+  void add(uint64_t node, Json status);  // to `nodes` and `groups`
   // The status of the group's leader; null if there is none. If several replicas say that they lead, the one with the
   // latest term.
   const Json* leader_of(uint64_t group) const;
@@ -80,7 +84,8 @@ struct Survey {
   const Json* group_on(uint64_t node, uint64_t group) const;
 };
 
-// Asks all nodes, one after the other. Fails only if the asker's node does not answer. Suspends.
+// Asks all nodes, one after the other, and then the asker's node about those that have not answered. Fails only if that
+// node does not answer. Suspends.
 Result<Survey> survey(Asker& asker);
 // The same, but asks again for half a second while a shard has no leader. During a transfer, a single survey may reach
 // the new leader before its election and the old one after it.

@@ -6,6 +6,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/store/cluster_asker.h"
+#include "cmd/store/sickness.h"
 #include "core/node/recover/report.h"
 
 namespace mneme::cmd {
@@ -97,8 +98,6 @@ void add_node_troubles(const Survey& all, const Json& node, std::vector<std::str
   if (own.value("full", false))
     out.push_back(
         fmt::format("sessions take half of --max-memory on n{}: its shards refuse all writes except deletions", id));
-  if (own.value("disk_full", false))
-    out.push_back(fmt::format("the disk of n{} is nearly full: its shards refuse all writes except deletions", id));
   if (own.value("older_copy", false))
     out.push_back(fmt::format(
         "n{} was started with an older copy of its data directory, or its disk has lost synced writes: acknowledged "
@@ -111,15 +110,14 @@ void add_node_troubles(const Survey& all, const Json& node, std::vector<std::str
                       name_of_shard(group)));
 }
 
-// Unlike troubles, these concern only speed, and may pass by themselves.
-std::vector<std::string> slow_disks(const Survey& all) {
+// Unlike troubles, these need no action, or may pass by themselves.
+std::vector<std::string> warnings(const Survey& all) {
   std::vector<std::string> out;
-  for (const auto& [id, own] : all.nodes)
-    if (own.value("disk_slow", false))
-      out.push_back(
-          fmt::format("the disk of n{} is slow: a sync has taken {} ms, and writes may wait as long; check the "
-                      "device, and other programs that use it",
-                      id, grouped(own.value("slow_sync_ms", uint64_t{0}))));
+  for (const auto& [id, why] : all.unreachable)
+    out.push_back(fmt::format("n{} is shown as n{} sees it, because this program cannot ask it: {}", id,
+                              all.asked["node"].get<uint64_t>(), why));
+  for (const Sickness& sickness : sicknesses(all))
+    if (sickness.concerns_only_speed) out.push_back(sickness.sentence);
   return out;
 }
 
@@ -167,18 +165,33 @@ void add_shard_troubles(const Survey& all, const Json& shard, std::vector<std::s
     out.push_back(fmt::format("{} has {} of {} replicas", name, voters, copies));
 }
 
+void add_recovery_trouble(const Json& map, std::vector<std::string>& out) {
+  const uint64_t copies = map["copies"];
+  if (const uint64_t wanted = map.value("wanted_copies", copies); wanted > copies)
+    out.push_back(
+        fmt::format("since the recovery, each shard has only {0} of {1} replicas; add nodes and run `mneme "
+                    "cluster copies {1}`, or accept that with `mneme cluster copies {0}`",
+                    copies, wanted));
+}
+
 void print_nodes(const Survey& all, const Colors& colors) {
+  const std::vector<Sickness> sick = sicknesses(all);
   fmt::print("  {:<6} {:<24} {:<10} {:<10} {:>8} {:>6} {:>12} {:>9}\n", "node", "address", "rack", "state", "replicas",
              "leads", "behind", "supports");
   for (const Json& node : all.map["nodes"]) {
     const uint64_t id = node["id"];
     if (node["state"] == "removed") continue;
     const bool answers = !all.nodes.at(id).contains("error");
+    const auto own = std::ranges::find_if(sick, [&](const Sickness& one) { return one.node == id || one.peer == id; });
+    const bool is_well = answers && own == sick.end();
     const Held held = held_by(all, id);
     fmt::print("  {:<6} {:<24} {:<10} {}{:<10}{} {:>8} {:>6} {:>12} {:>9}\n", fmt::format("n{}", id),
-               clipped(text(node, "address"), 24), clipped(text(node, "rack"), 10), answers ? "" : colors.red,
-               answers ? text(node, "state") : "no answer", answers ? "" : colors.reset, held.replicas, held.leads,
-               answers ? grouped(held.behind) : "-", version_in(all.nodes.at(id), "supported_version"));
+               clipped(text(node, "address"), 24), clipped(text(node, "rack"), 10), is_well ? "" : colors.red,
+               is_well   ? text(node, "state")
+               : answers ? "sick"
+                         : "no answer",
+               is_well ? "" : colors.reset, held.replicas, held.leads, answers ? grouped(held.behind) : "-",
+               version_in(all.nodes.at(id), "supported_version"));
   }
 }
 
@@ -218,6 +231,9 @@ std::vector<std::string> troubles(const Survey& all) {
     return out;
   }
   for (const Json& node : all.map["nodes"]) add_node_troubles(all, node, out);
+  for (const Sickness& sickness : sicknesses(all))
+    if (!sickness.concerns_only_speed) out.push_back(sickness.sentence);
+  add_recovery_trouble(all.map, out);
   for (const Json& shard : all.map["shards"]) add_shard_troubles(all, shard, out);
   for (const std::string& sentence : all.plan)
     if (!is_plan_of_change(sentence)) out.push_back(sentence.substr(sentence.find(' ') + 1));
@@ -242,7 +258,7 @@ void print(const Survey& all, bool every_shard) {
                  changes == 1 ? "" : "s");
   }
   auto wrong = troubles(all);
-  std::ranges::move(slow_disks(all), std::back_inserter(wrong));
+  std::ranges::move(warnings(all), std::back_inserter(wrong));
   if (!wrong.empty()) fmt::print("\n");
   for (size_t i = 0; i < std::min(wrong.size(), kShownTroubles); ++i)
     fmt::print("{}{}{}\n", colors.yellow, wrapped(wrong[i], 3), colors.reset);
@@ -255,7 +271,8 @@ Json to_json(const Survey& all) {
   Json out{{"cluster", text(all.asked, "cluster")}, {"ready", !all.map.is_null()}};
   if (!all.map.is_null()) {
     for (const char* key : {"version", "copies", "balance"}) out[key] = all.map[key];
-    if (all.map.contains("cluster_version")) out["cluster_version"] = all.map["cluster_version"];
+    for (const char* key : {"cluster_version", "wanted_copies"})
+      if (all.map.contains(key)) out[key] = all.map[key];
     out["nodes"] = Json::array();
     for (const Json& node : all.map["nodes"]) {
       Json& shown = out["nodes"].emplace_back(node);
@@ -264,6 +281,7 @@ Json to_json(const Survey& all) {
       const Held held = held_by(all, node["id"]);
       shown["answers"] = !own->second.contains("error");
       if (own->second.contains("error")) shown["error"] = own->second["error"];
+      if (all.unreachable.contains(node["id"])) shown["relayed"] = true;
       for (const char* key : {"supported_version", "disk_full", "disk_slow", "disk_free_bytes"})
         if (own->second.contains(key)) shown[key] = own->second[key];
       shown["replicas"] = held.replicas;
@@ -279,8 +297,10 @@ Json to_json(const Survey& all) {
     }
     out["plan"] = all.plan;
   }
+  out["sick"] = Json::array();
+  for (const Sickness& sickness : sicknesses(all)) out["sick"].push_back(to_json(sickness));
   out["wrong"] = troubles(all);
-  out["warnings"] = slow_disks(all);
+  out["warnings"] = warnings(all);
   return out;
 }
 

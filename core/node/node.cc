@@ -173,6 +173,7 @@ void Node::serve(Connection& connection) {
 
 Result<std::string> Node::answer(std::string_view question) {
   if (question.starts_with(Census::kQuestion)) return Census::report(server_);
+  if (question.starts_with(DigestWatch::kQuestion)) return DigestWatch::answer(server_, question);
   if (question.starts_with(Notifier::kFilterQuestion)) return server_.notifier.answer(question);
   if (question.starts_with(Survey::kQuestion)) return Survey::answer(server_.subscriptions, question);
   if (question.starts_with(kUsersQuestion)) return answer_about_users(server_);
@@ -254,6 +255,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     reconciler_.start(scope);
     scope.spawn("users", [this] { follow_users(server_); });
     if (config_.monitored) scope.spawn("health", [this] { server_.health.run(); });
+    if (config_.monitored) scope.spawn("digests", [this] { server_.digest_watch.run(server_); });
     scope.spawn("waiters", [this] { server_.waiters.run(); });
     scope.spawn("events", [this] { server_.notifier.run(); });
     scope.spawn("memory", [this] { return keep_memory_free(server_); });

@@ -47,6 +47,8 @@ class Observer {
   virtual void replica_removed(NodeId /*node*/, GroupId /*group*/) {}
   // The node cannot use a frame that is known to come from `peer` unchanged.
   virtual void frame_refused(NodeId /*node*/, NodeId /*peer*/, const Error& /*why*/) {}
+  // The node reports to its operators that the replicas of the group differ at `index`.
+  virtual void digests_differ(NodeId /*node*/, GroupId /*group*/, LogIndex /*index*/) {}
   // The state at index `applied` answered the reads of a batch from position `begin` up to `end`.
   virtual void read_served(NodeId /*node*/, GroupId /*group*/, const kv::Origin& /*origin*/, LogIndex /*applied*/,
                            size_t /*begin*/, size_t /*end*/) {}

@@ -410,6 +410,7 @@ Result<void> Replica::apply_backlog() {
 
 void Replica::note_applied(const raft::Entry& entry) {
   checkpointer_.applied(entry);
+  digest_marks_.note(machine());
   if (time_entry_ && entry.index >= time_entry_) time_entry_ = LogIndex();
   raft_.applied(entry.index);
   const bool new_epoch = std::exchange(epoch_seen_, machine().shard().epoch) != machine().shard().epoch;

@@ -40,6 +40,7 @@
 #include "core/replica/applier.h"
 #include "core/replica/call.h"
 #include "core/replica/checkpointer.h"
+#include "core/replica/digest_marks.h"
 #include "core/replica/group_time.h"
 #include "core/replica/log_writer.h"
 #include "core/replica/look_ahead.h"
@@ -175,6 +176,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   ReplicaId id() const { return config_.raft.id; }
   const raft::Raft& raft() const { return raft_; }
   const kv::StateMachine& machine() const { return applier_.machine(); }
+  Digests digests() const { return digest_marks_.with_current(machine()); }
   const LogClock& clock() const { return time_.clock(); }
   const wal::Log& shared_log() const { return log_.log(); }
   Checkpointer& checkpointer() { return checkpointer_; }
@@ -265,6 +267,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   GroupTime time_;
   Checkpointer checkpointer_;
   LookAhead look_ahead_;
+  DigestMarks digest_marks_;
   std::function<void()> wake_if_alive_;  // for the loader, which may outlive the replica
   std::deque<raft::Entry> backlog_;      // committed, and not applied yet
   size_t backlog_bytes_ = 0;

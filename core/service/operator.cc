@@ -28,7 +28,7 @@
 //                                          FROM: only those that take replicas from that node. TO: preferably to
 //                                          this one
 //
-// MNEME.MAP and MNEME.STATUS are described in status.h.
+// MNEME.MAP and MNEME.STATUS are described in status.h, and MNEME.CENSUS in census/census.h.
 //
 // With DRYRUN as the last word, the commands that begin an operation or reply +OK change nothing. +OK then means that
 // the command would be accepted.
@@ -42,6 +42,7 @@
 //   LOADING      this node is still starting
 //   UNCERTAIN    the outcome is unknown; sending the command again is harmless
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <optional>
@@ -95,6 +96,12 @@ class Operator {
     protocol::put_bulk(out_, map_json(server_));
     return {};
   }
+  Result<void> take_census(Args /*args*/) {
+    const Census::Findings findings = Census::take(server_);
+    protocol::put_bulk(out_, fmt::format(R"({{"asked_peers":{},"reports":[{}]}})", findings.asked_peers,
+                                         fmt::join(findings.reports, ",")));
+    return {};
+  }
   Result<void> split(Args args) {
     const bool has_slot = args.size() == 4 && equals_ignoring_case(args[2], "at");
     TRY(expect(args.size() == 2 || has_slot, "MNEME.SPLIT group, or MNEME.SPLIT group AT slot"));
@@ -134,7 +141,7 @@ class Operator {
       return fail(ErrorCode::kInvalid,
                   fmt::format("the replication factor must be from 1 to {}, not {}", limits::kMaxReplicas - 1, copies));
     return tell_and_confirm(shard::SetReplicationFactor{map().replication_factor(), static_cast<uint32_t>(copies)},
-                            [&] { return map().replication_factor() == copies; });
+                            [&] { return map().wanted_replicas() == copies; });
   }
 
   Result<void> show_operation(Args args) {
@@ -335,6 +342,7 @@ std::span<const kv::CommandSpec> operator_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.add", -3, kOperator, 0, 0, 0, "mneme", "0.1.0", "Begins to add a replica of a shard on a node", execute<&Operator::add>},
+    {"mneme.census", 1, kOperator, 0, 0, 0, "mneme", "0.2.0", "Describes all nodes that this one reaches, as JSON", execute<&Operator::take_census, false>},
     {"mneme.copies", -2, kOperator, 0, 0, 0, "mneme", "0.1.0", "Sets the replication factor", execute<&Operator::set_replication_factor>},
     {"mneme.drain", -2, kOperator, 0, 0, 0, "mneme", "0.1.0", "Moves all replicas of a node to others, or stops that", execute<&Operator::drain>},
     {"mneme.forget", -2, kOperator, 0, 0, 0, "mneme", "0.1.0", "Removes a node without replicas from the cluster permanently", execute<&Operator::forget>},

@@ -19,6 +19,7 @@
 #include "core/service/census/census.h"
 #include "core/service/health.h"
 #include "core/service/memory.h"
+#include "core/service/observe/digest_watch.h"
 #include "core/service/observe/latency.h"
 #include "core/service/pubsub/notifier.h"
 #include "core/service/pubsub/pubsub.h"
@@ -113,6 +114,7 @@ struct Server {
   Latency latency{env.clock};
   Health health{env, config, identity, map, replicas, peers.liveness};
   Census census{env.scheduler};
+  DigestWatch digest_watch;
   std::optional<Instant> cross_slot_logged_at;
   Waiters waiters{env, config, identity, replicas, peers};
   Subscriptions subscriptions{env.scheduler, env.trace, env.tuning, reply_memory};

@@ -75,6 +75,17 @@ std::string group_json(const replica::Replica& replica) {
                            machine.bytes_used(), members(raft));
 }
 
+std::string digest_mismatches(const Server& server) {
+  List list;
+  for (const auto& [group, mismatch] : server.digest_watch.mismatches()) {
+    List odd;
+    for (const NodeId node : mismatch.odd) odd.add(std::to_string(node.value));
+    list.add(fmt::format(R"({{"group":{},"index":{},"odd":{},"has_majority":{}}})", group.value, mismatch.index.value,
+                         odd.text(), mismatch.has_majority));
+  }
+  return list.text();
+}
+
 std::string node_json(const Server& server, const shard::Node& node) {
   std::string silent;
   if (node.state != shard::NodeState::kRemoved) {
@@ -124,6 +135,7 @@ std::string status_json(const Server& server) {
   out += fmt::format(",\"disk_full\":{},\"disk_slow\":{},\"slow_sync_ms\":{},\"disk_free_bytes\":{}", disk.is_full,
                      disk.slow_sync > 0s, disk.slow_sync / 1ms,
                      disk.free_bytes ? std::to_string(*disk.free_bytes) : "null");
+  out += ",\"digest_mismatches\":" + digest_mismatches(server);
   List groups;
   for (const auto& [group, replica] : server.replicas.all()) groups.add(group_json(*replica));
   return out + fmt::format(",\"map_version\":{},\"full\":{},\"older_copy\":{},\"groups\":{}}}", server.map.version(),
@@ -137,10 +149,11 @@ std::string map_json(const Server& server) {
   for (const auto& [id, node] : map->nodes()) nodes.add(node_json(server, node));
   for (const auto& [group, shard] : map->shards()) shards.add(shard_json(shard));
   return fmt::format(
-      "{{\"cluster\":\"{:016x}\",\"version\":{},\"cluster_version\":{},\"copies\":{},\"balance\":{},\"nodes\":{},"
-      "\"shards\":{}}}",
-      map->cluster().value, map->version(), map->cluster_version(), map->replication_factor(), server.config.balance,
-      nodes.text(), shards.text());
+      "{{\"cluster\":\"{:016x}\",\"version\":{},\"cluster_version\":{},\"copies\":{},\"wanted_copies\":{},\"balance\":{"
+      "},"
+      "\"nodes\":{},\"shards\":{}}}",
+      map->cluster().value, map->version(), map->cluster_version(), map->replication_factor(), map->wanted_replicas(),
+      server.config.balance, nodes.text(), shards.text());
 }
 
 }  // namespace mneme::node

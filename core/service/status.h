@@ -12,6 +12,7 @@
 //   disk_full, disk_slow   only when ready; see memory.h and core/replica/sync_watch.h
 //   slow_sync_ms           only when ready: the longest sync since the disk became slow; 0: it is not slow
 //   disk_free_bytes        only when ready; null: unknown
+//   digest_mismatches      only when ready; of each: group, index, odd, has_majority (observe/digest_comparison.h)
 //   older_copy             only when ready: a peer has heard of more of this node's log than the process found at its
 //                          start (core/transport/rollback_watch.h)
 //   groups                 only when ready: the replicas on this node; of each:
@@ -26,6 +27,7 @@
 //
 //   cluster, version, cluster_version
 //   copies                 replication factor
+//   wanted_copies          the same, unless a recovery has lowered it and no operator has set it since
 //   balance                true: this node, while it leads the meta group, repairs and balances the cluster by itself
 //   nodes                  of each: id, address, rack, state, incarnation; unless removed also silent_ms (time since
 //                          the last contact) and alive (silent_ms is below the election timeout)

@@ -65,7 +65,10 @@ Result<Map> Map::successor(ClusterId cluster, const std::vector<Node>& nodes, co
     map.give_slots(shard.slots, shard.group());
     map.next_ids_.group = std::max(map.next_ids_.group, shard.group().next());
   }
-  map.replication_factor_ = std::min(replication_factor_, static_cast<uint32_t>(map.nodes_up()));
+  map.replication_factor_ = static_cast<uint16_t>(std::min<size_t>(replication_factor_, map.nodes_up()));
+  constexpr uint32_t kVersionWithWantedReplicas = 4;
+  if (cluster_version_ >= kVersionWithWantedReplicas && map.replication_factor_ < wanted_replicas())
+    map.factor_before_recovery_ = static_cast<uint16_t>(wanted_replicas());
   if (auto wrong = map.check()) return fail(ErrorCode::kCorrupt, fmt::format("{}: {}", kMapName, *wrong));
   return map;
 }
@@ -113,6 +116,9 @@ std::optional<std::string> Map::check_nodes() const {
   if (members > limits::kMaxClusterNodes) return fmt::format("{} nodes are too many", members);
   if (replication_factor_ < 1 || replication_factor_ >= limits::kMaxReplicas)
     return fmt::format("the replication factor is {}", replication_factor_);
+  if (factor_before_recovery_ != 0 &&
+      (factor_before_recovery_ <= replication_factor_ || factor_before_recovery_ >= limits::kMaxReplicas))
+    return fmt::format("the replication factor before the recovery is {}", factor_before_recovery_);
   if (nodes_up() < replication_factor_)
     return fmt::format("only {} nodes are up for a replication factor of {}", nodes_up(), replication_factor_);
   return {};
@@ -162,6 +168,7 @@ void Map::encode(std::string& out) const {
   c.number(founding_);
   c.number(cluster_version_);
   c.number(replication_factor_);
+  c.number(factor_before_recovery_);
   c.number(version_);
   fields(c, next_ids_);
   c.number(static_cast<uint32_t>(nodes_.size()));
@@ -185,6 +192,7 @@ Result<Map> Map::decode(std::string_view bytes) {
   c.number(map.founding_);
   c.number(map.cluster_version_);
   c.number(map.replication_factor_);
+  c.number(map.factor_before_recovery_);
   c.number(map.version_);
   fields(c, map.next_ids_);
   list_of_nodes(c, [&](NodeId id, Node node) { map.nodes_.set(id, std::move(node)); });

@@ -76,6 +76,10 @@ class Map {
   // The command that created this map. Call it only if no other command was applied since.
   [[nodiscard]] FoundCluster founding() const;
   uint32_t replication_factor() const { return replication_factor_; }
+  // The replication factor; but if successor() has lowered it, the one before, until the next SetReplicationFactor.
+  uint32_t wanted_replicas() const {
+    return factor_before_recovery_ != 0 ? factor_before_recovery_ : replication_factor_;
+  }
   const Table<NodeId, Node>& nodes() const { return nodes_; }
   const Table<GroupId, Shard>& shards() const { return shards_; }  // includes the meta group
   // Null if unknown. Valid until the next apply().
@@ -148,7 +152,9 @@ class Map {
   ClusterId cluster_;
   uint64_t founding_ = 0;  // XXH3 of the FoundCluster that made this map
   uint32_t cluster_version_ = 0;
-  uint32_t replication_factor_ = 0;
+  // Both have 16 bits in the encoding, where older releases read 32 bits of the first.
+  uint16_t replication_factor_ = 0;
+  uint16_t factor_before_recovery_ = 0;  // 0, or higher than replication_factor_; always 0 below cluster version 4
   uint64_t version_ = 0;
   NextIds next_ids_;
   Table<NodeId, Node> nodes_;

@@ -34,6 +34,7 @@ void Map::encode_change_since(const Map& before, std::string& out) const {
   c.number(before.version_);
   c.number(cluster_version_);
   c.number(replication_factor_);
+  c.number(factor_before_recovery_);
   c.number(version_);
   fields(c, next_ids_);
   put_list(c, changes(before.nodes_, nodes_));
@@ -61,6 +62,7 @@ Result<Map> Map::with_change(std::string_view bytes) const {
   Map map = *this;
   c.number(map.cluster_version_);
   c.number(map.replication_factor_);
+  c.number(map.factor_before_recovery_);
   c.number(map.version_);
   fields(c, map.next_ids_);
   if (c.ok() && (map.version_ <= version_ || !map.next_ids_.may_follow(next_ids_)))
@@ -85,7 +87,7 @@ Result<Map> Map::with_change(std::string_view bytes) const {
     return fail(ErrorCode::kCorrupt, fmt::format("{}: {}", kMapChangeName, why));
   };
   TRY(map.take_slots(shards_, changed));
-  if (nodes || map.replication_factor_ != replication_factor_)
+  if (nodes || map.replication_factor_ != replication_factor_ || map.factor_before_recovery_ != factor_before_recovery_)
     if (auto wrong = map.check_nodes()) return corrupt(*wrong);
   for (GroupId group : changed) {
     const Shard& shard = map.shards_.at(group);

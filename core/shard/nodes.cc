@@ -101,7 +101,7 @@ Result<Answer> Map::on(const FoundCluster& command) {
   cluster_ = command.cluster;
   founding_ = founding;
   cluster_version_ = command.cluster_version;
-  replication_factor_ = command.replication_factor;
+  replication_factor_ = static_cast<uint16_t>(command.replication_factor);
   for (const Founder& f : command.nodes)
     nodes_.set(f.id, {f.id, f.incarnation, f.peer_address, f.client_address, f.rack, NodeState::kUp, 0});
   next_ids_.node = command.nodes.back().id.next();
@@ -271,7 +271,7 @@ Result<Answer> Map::on(const SetAddress& command) {
 }
 
 Result<Answer> Map::on(const SetReplicationFactor& command) {
-  if (replication_factor_ == command.to) return Answer{};
+  if (replication_factor_ == command.to && factor_before_recovery_ == 0) return Answer{};
   if (replication_factor_ != command.from)
     return fail(ErrorCode::kRefused,
                 fmt::format("the replication factor is {} by now, not {}; check `mneme cluster status` and try again",
@@ -283,7 +283,8 @@ Result<Answer> Map::on(const SetReplicationFactor& command) {
     return fail(
         ErrorCode::kRefused,
         fmt::format("{} nodes are up, too few for {} replicas of each shard; add nodes first", nodes_up(), command.to));
-  replication_factor_ = command.to;
+  replication_factor_ = static_cast<uint16_t>(command.to);
+  factor_before_recovery_ = 0;
   ++version_;
   return Answer{};
 }

@@ -35,10 +35,11 @@ Broadcast::Broadcast(Env& env, const Config& config, const Identity& identity, c
       liveness_(liveness),
       last_number_(env.random.draw(Site::kRequestNumbers, identity.node.value, 2) / 2) {}
 
-std::vector<std::string> Broadcast::ask(std::string_view question) {
+std::vector<std::string> Broadcast::ask(std::string_view question, const std::set<NodeId>* only) {
   Round round{*this, fiber::Condition(env_.scheduler)};
   for (const auto& [id, node] : map_.map().nodes())
-    if (id != identity_.node && node.state != shard::NodeState::kRemoved) round.recipients.push_back({id});
+    if (id != identity_.node && node.state != shard::NodeState::kRemoved && (!only || only->contains(id)))
+      round.recipients.push_back({id});
   const Instant deadline = env_.clock.now() + 2 * config_.election_timeout;
   for (;;) {
     size_t expected = round.answers.size();

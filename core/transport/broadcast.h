@@ -8,6 +8,7 @@
 
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -24,7 +25,8 @@ class Broadcast {
 
   // Suspends until each node has answered, has lost its connection or is silent; at most for two election timeouts.
   // Needs cluster version 2. Questions and answers have at most limits::kMaxEntryBytes.
-  std::vector<std::string> ask(std::string_view question);
+  // `only`: if not null, no other nodes are asked.
+  std::vector<std::string> ask(std::string_view question, const std::set<NodeId>* only = nullptr);
 
   // Computes the answer to a question, without suspending.
   using Respond = std::function<Result<std::string>(std::string_view question)>;

@@ -58,6 +58,13 @@ groups:
           summary: "{{ $labels.instance }} has lost log entries, and no leader has restored them"
           description: "Its log names the damaged file. Check the disk."
 
+      - alert: MnemeReplicasDiffer
+        expr: max by (job, peer) (max_over_time(mneme_digest_mismatches[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The data on n{{ $labels.peer }} differs from that of other replicas, or did within the last hour"
+          description: "`mneme cluster status` and the logs name the shard. Stop the node, and replace it."
+
       - alert: MnemeDiskFull
         expr: mneme_disk_full == 1
         for: 30s
@@ -103,5 +110,5 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} expires within two weeks"
-          description: "Replace its files, and send SIGHUP to the node."
+          summary: "The certificate of {{ $labels.instance }}, or one of its authorities, expires within two weeks"
+          description: "The log says which. Replace the files, and send SIGHUP to the node."

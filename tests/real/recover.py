@@ -57,11 +57,13 @@ def one_survivor_of_three(binary):
 
     require(has_all_keys(survivor.started()), "the survivor has all keys")
     require(700 < int(Connection(survivor.port).ask("TTL", KEYS[0])[1:]) <= 1000, "keys keep their time to live")
+    require("each shard has only 1 of 3 replicas" in str(operator.status()["wrong"]), "single replicas are a problem")
     second.start()
     require(second.process.wait(30) == CONFIGURATION and "was removed" in second.output(), second.output())
     new = [empty_node(binary, directory, old.id + 2, old.port, survivor) for old in (second, third)]
     wait_until(lambda: operator.run("copies", "3").returncode == 0, 60, "the cluster has three copies")
     wait_until(lambda: serves_with(operator, [1, 4, 5]) and not has_learners(operator), 60, "each node has every shard")
+    require("since the recovery" not in str(operator.status()["wrong"]), "three replicas are no problem")
     survivor.kill()
     new[0].wait_ready()
     require(has_all_keys(new[0]), "the new nodes have all keys")

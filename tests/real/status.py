@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Tests that `mneme cluster status` tells a transfer of leadership from a shard without a leader.
+"""Tests that `mneme cluster status` tells a transfer of leadership from a shard without a leader, and that it
+works through a single node.
 
 usage: status.py MNEME
 
@@ -8,6 +9,8 @@ A real transfer takes milliseconds, so a proxy in front of a node hides the lead
 
 import itertools
 import json
+import re
+import socket
 import socketserver
 import threading
 
@@ -15,29 +18,71 @@ import harness
 from harness import Connection, Node, require
 
 
+def read_words(file):
+    return [file.readline().strip() for _ in range(2 * int(file.readline()[1:]))][1::2]
+
+
+def as_bulk(text):
+    return b"$%d\r\n%s\r\n" % (len(text), text)
+
+
+def status_through(binary, handler, *flags):
+    with socketserver.TCPServer(("127.0.0.1", 0), handler) as proxy:
+        threading.Thread(target=proxy.serve_forever, args=[0.05], daemon=True).start()
+        done = harness.run([binary, "cluster", "status", "--node", f"127.0.0.1:{proxy.server_address[1]}", *flags])
+        proxy.shutdown()
+    return done
+
+
 def status_with_hidden_leaders(binary, node, times):
     asked = itertools.count()
 
     class Proxy(socketserver.StreamRequestHandler):
         def handle(self):
-            words = [self.rfile.readline().strip() for _ in range(2 * int(self.rfile.readline()[1:]))][1::2]
+            words = read_words(self.rfile)
             reply = Connection(node.port).ask(*words)
             if words == [b"MNEME.STATUS"] and next(asked) < times:
                 status = json.loads(harness.bulk(reply))
                 for group in status["groups"]:
                     group["role"] = "follower"
-                text = json.dumps(status).encode()
-                reply = b"$%d\r\n%s\r\n" % (len(text), text)
+                reply = as_bulk(json.dumps(status).encode())
             self.wfile.write(reply)
 
-    with socketserver.TCPServer(("127.0.0.1", 0), Proxy) as proxy:
-        threading.Thread(target=proxy.serve_forever, args=[0.05], daemon=True).start()
-        done = harness.run([binary, "cluster", "status", "--node", f"127.0.0.1:{proxy.server_address[1]}"])
-        proxy.shutdown()
-    return done
+    return status_through(binary, Proxy)
+
+
+def only_one_node_is_reachable(binary, version):
+    """The tool's copy of the shard map has a closed port for each node, as if it ran behind a port-forward."""
+    cluster = harness.Cluster(binary, harness.temporary_directory(), shards=3, flags=["--cluster-version", str(version)])
+    cluster.start(version)
+    first, _, third = cluster.nodes
+
+    class Forward(socketserver.StreamRequestHandler):
+        def handle(self):
+            words = read_words(self.rfile)
+            reply = Connection(first.port).ask(*words)
+            if words == [b"MNEME.MAP"]:
+                reply = as_bulk(re.sub(rb"127.0.0.1:\d+", b"127.0.0.1:%d" % closed.getsockname()[1], harness.bulk(reply)))
+            self.wfile.write(reply)
+
+    def status():
+        done = status_through(binary, Forward, "--json")
+        return done.returncode, json.loads(done.stdout)
+
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        harness.wait_until(lambda: (now := status())[0] == 0 and not now[1]["wrong"], 30, "a healthy cluster has no problem")
+        shown = status()[1]
+        require([node.get("relayed") for node in shown["nodes"]] == [None, True, True]
+                and "n2 is shown as n1 sees it" in str(shown["warnings"]), f"status says where it has looked: {shown}")
+        third.kill()
+        harness.wait_until(lambda: [node["answers"] for node in status()[1]["nodes"]] == [True, True, False], 30,
+                           "a dead node is still reported")
 
 
 def test(binary, arguments):
+    for version in 2, harness.CLUSTER_VERSION:  # nodes ask each other for their status from version 3 on
+        only_one_node_is_reachable(binary, version)
     node = Node(binary, harness.temporary_directory()).started()
     require(harness.run([binary, "cluster", "init", "--node", f"127.0.0.1:{node.port}"]).returncode == 0, "it serves")
     done = status_with_hidden_leaders(binary, node, 1)
@@ -47,4 +92,4 @@ def test(binary, arguments):
 
 
 if __name__ == "__main__":
-    harness.main(test, 60)
+    harness.main(test, 150)

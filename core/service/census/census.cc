@@ -17,18 +17,23 @@ std::shared_ptr<fiber::Promise<Census::Findings>> Census::request() {
 void Census::run(Server& server) {
   for (;;) {
     requested_.wait_until([this] { return pending_ != nullptr; });
-    // All that describes this node comes before the wait for peers, so that log indexes are from nearly one moment.
-    Findings findings{.status = status_json(server), .reports = {report(server)}};
-    if (server.ready) {
-      findings.map = map_json(server);
-      findings.obstacles = server.reconciler.plan().obstacles;
-      findings.asked_peers = server.map.map().cluster_version() >= kSinceClusterVersion;
-    }
-    if (findings.asked_peers)
-      for (std::string& answer : server.peers.broadcast.ask({&kQuestion, 1}))
-        findings.reports.push_back(std::move(answer));
+    Findings findings = take(server);
     std::exchange(pending_, nullptr)->set(std::move(findings));
   }
+}
+
+Census::Findings Census::take(Server& server) {
+  // All that describes this node comes before the wait for peers, so that log indexes are from nearly one moment.
+  Findings findings{.status = status_json(server), .reports = {report(server)}};
+  if (server.ready) {
+    findings.map = map_json(server);
+    findings.obstacles = server.reconciler.plan().obstacles;
+    findings.asked_peers = server.map.map().cluster_version() >= kSinceClusterVersion;
+  }
+  if (findings.asked_peers)
+    for (std::string& answer : server.peers.broadcast.ask({&kQuestion, 1}))
+      findings.reports.push_back(std::move(answer));
+  return findings;
 }
 
 std::string Census::report(const Server& server) {

@@ -1,4 +1,4 @@
-// Gathers the state of all nodes over the connections between nodes, for the status page.
+// Gathers the state of all nodes over the connections between nodes, for the status page and MNEME.CENSUS.
 //
 //   const auto findings = server.census.request();
 //   show(findings->wait());   // with a deadline: the promise is never set if the node ends first
@@ -9,6 +9,8 @@
 //   status   its MNEME.STATUS (core/service/status.h); null if that exceeds kMaxStatusBytes
 //   vitals   release, uptime_s, clients, commands_per_second, memory_bytes, memory_limit_bytes (0: none), disk_bytes,
 //            obstacle (core/service/health.h; null: the node is ready)
+//
+// MNEME.CENSUS replies with a JSON object that has asked_peers and reports, as in Findings.
 #pragma once
 
 #include <memory>
@@ -43,6 +45,8 @@ class Census {
   // Serves requests until the fiber is cancelled.
   void run(Server& server);
 
+  // Suspends for at most two election timeouts.
+  static Findings take(Server& server);
   static std::string report(const Server& server);
 
  private:

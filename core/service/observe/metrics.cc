@@ -111,6 +111,16 @@ void expose_raft(const Server& server, const Readings& readings, Exposition& out
   for (const auto& [peer, lag] : readings.follower_lag) out.add(lag, metric_label("peer", peer.value));
 }
 
+void expose_digests(const Server& server, Exposition& out) {
+  std::map<NodeId, uint64_t> odd_replicas{{server.identity.node, 0}};
+  for (const auto& [group, mismatch] : server.digest_watch.mismatches())
+    for (const NodeId node : mismatch.odd) ++odd_replicas[node];
+  out.counter("mneme_digest_comparisons_total", "Times that a replica here was compared with others.")
+      .add(server.digest_watch.comparisons());
+  out.gauge("mneme_digest_mismatches", "Groups of this node in which the peer's data is not that of a majority.");
+  for (const auto& [node, count] : odd_replicas) out.add(count, metric_label("peer", node.value));
+}
+
 void expose_map(const Server& server, Exposition& out) {
   const shard::Map& map = server.map.map();
   size_t underreplicated = 0;
@@ -119,7 +129,7 @@ void expose_map(const Server& server, Exposition& out) {
     size_t voters = 0;
     for (const shard::Member& member : shard.configuration())
       voters += member.role != shard::Role::kLearner && server.peers.liveness.seems_alive(member.replica.node);
-    underreplicated += voters < map.replication_factor();
+    underreplicated += voters < map.wanted_replicas();
     pending += shard.pending() != nullptr;
   }
   size_t nodes = 0;
@@ -199,7 +209,8 @@ void expose_process(const Server& server, Exposition& out) {
   const Config& config = server.config;
   out.gauge("mneme_build_info", "The release of this node.").add(1, metric_label("version", MNEME_VERSION));
   if (config.certificate_expiry)
-    out.gauge("mneme_tls_certificate_expiry_timestamp_seconds", "When the certificate expires, in Unix time.")
+    out.gauge("mneme_tls_certificate_expiry_timestamp_seconds",
+              "When the certificate or one of its authorities expires, in Unix time.")
         .add(config.certificate_expiry());
   out.gauge("process_start_time_seconds", "When the node started, in Unix time.").add(server.started_wall_ms / 1000);
   if (config.max_descriptors != 0) out.gauge("process_max_fds", "The limit of open files.").add(config.max_descriptors);
@@ -217,6 +228,7 @@ std::string metrics_text(const Server& server) {
   expose_commands(server, out);
   expose_clients(server, out);
   expose_raft(server, readings, out);
+  expose_digests(server, out);
   if (server.map.version() != 0) expose_map(server, out);
   expose_storage(server, readings, out);
   expose_disk(server, out);

@@ -58,6 +58,13 @@ void KvOracle::frame_refused(NodeId node, NodeId peer, const Error& why) {
             fmt::format("n{} refuses an authentic frame of n{}: {}", node.value, peer.value, why.message));
 }
 
+// compare_digest() would have found a true difference earlier.
+void KvOracle::digests_differ(NodeId node, GroupId group, LogIndex index) {
+  if (violated_)
+    violate(group, "false alarm",
+            fmt::format("n{} reports different digests of group {} at index {}", node.value, group.value, index.value));
+}
+
 void KvOracle::opened(const std::weak_ptr<const replica::Replica>& opened) {
   const auto replica = opened.lock();
   replicas_[{replica->id().node(), replica->group()}] = opened;

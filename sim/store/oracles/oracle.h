@@ -47,6 +47,7 @@ class KvOracle final : public replica::Observer {
   void replica_removed(NodeId node, GroupId group) override;
   void shard_changed(NodeId node, GroupId group, LogIndex applied, const kv::ShardState& shard) override;
   void frame_refused(NodeId node, NodeId peer, const Error& why) override;
+  void digests_differ(NodeId node, GroupId group, LogIndex index) override;
   void read_served(NodeId node, GroupId group, const kv::Origin& origin, LogIndex applied, size_t begin,
                    size_t end) override;
   // Called after each step of a replica without a violation, and for each entry that a replica applies.

@@ -13,7 +13,7 @@ namespace {
 
 constexpr size_t kOwnFiles = 4;      // the current segment of the log, the next one, and the two anchors
 constexpr size_t kPassingFiles = 4;  // open for a moment: the map, the identity, the file of peers, older segments
-constexpr size_t kOwnFibers = 29;    // that Node::run() starts, and a few to spare
+constexpr size_t kOwnFibers = 30;    // that Node::run() starts, and a few to spare
 
 // With --founders, one more fiber retires replaced nodes.
 size_t own_fibers(const node::Config& config) { return kOwnFibers + (config.founders.empty() ? 0 : 1); }

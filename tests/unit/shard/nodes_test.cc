@@ -178,6 +178,24 @@ TEST_CASE("the replication factor changes only from the value that the command n
   refuse(map, SetReplicationFactor{5, 6}, "5 nodes are up");
 }
 
+TEST_CASE("from cluster version 4 on, a recovered map wants its former replicas until an operator decides", "[shard]") {
+  const uint32_t version = GENERATE(3, 4);
+  Map old = founded();
+  accept(old, RaiseClusterVersion{version});
+  std::vector<Shard> shards;
+  for (const auto& [group, shard] : old.shards())
+    shards.emplace_back(shard).last_report.configuration = {{{NodeId(1), 1}, Role::kVoter}};
+  for (Shard& shard : shards) shard.last_report.leader = NodeId();
+  const Map recovered = old.successor(ClusterId(99), {*old.node(NodeId(1))}, shards).value();
+  std::string bytes;
+  recovered.successor(ClusterId(100), {*old.node(NodeId(1))}, shards).value().encode(bytes);
+  Map map = Map::decode(bytes).value();
+  CHECK(map.replication_factor() == 1);
+  CHECK(map.wanted_replicas() == (version == 4 ? 3 : 1));
+  REQUIRE(map.apply(SetReplicationFactor{1, 1}));
+  CHECK(map.wanted_replicas() == 1);
+}
+
 TEST_CASE("the cluster version never falls", "[shard]") {
   Map map = founded();
   accept(map, RaiseClusterVersion{4});

@@ -37,7 +37,9 @@ function lacksMajority(shard) {
 }
 
 function clusterOf(overview) {
-  const nodes = (overview.nodes ?? []).filter((node) => node.state !== "removed");
+  const sickStates = ({id}) => overview.sick.filter(({node, peer}) => node === id || peer === id).map(({state}) => state);
+  const nodes = (overview.nodes ?? []).filter((node) => node.state !== "removed")
+                    .map((node) => ({...node, sick: sickStates(node)}));
   const nodeById = new Map(nodes.map((node) => [node.id, node]));
   const shards = (overview.shards ?? []).map((shard) => shardOf(shard, nodeById));
   shards.sort((a, b) => firstSlot(a) - firstSlot(b));
@@ -46,7 +48,8 @@ function clusterOf(overview) {
 
 function nodeState(node) {
   if (!node.answers) return {tone: "bad", text: "no answer"};
-  if (node.disk_full) return {tone: "bad", text: "disk full"};
+  const sick = node.sick.find((state) => state !== "disk_slow");
+  if (sick) return {tone: "bad", text: sick.replace("_", " ")};
   const obstacle = node.vitals?.obstacle?.split(":")[0];
   if (obstacle) return {tone: obstacle.startsWith("no ") ? "bad" : "warn", text: obstacle};
   if (node.disk_slow) return {tone: "warn", text: "disk slow"};
@@ -90,6 +93,8 @@ function verdictOf(cluster) {
   if (leaderless) return down(`No leader in ${leaderless} of ${all}`);
   if (silent.length === 1) return degraded(`n${silent[0].id} does not answer`);
   if (silent.length) return degraded(`${silent.length} nodes do not answer`);
+  const sick = cluster.nodes.filter((node) => node.sick.length);
+  if (sick.length === 1) return degraded(`n${sick[0].id} is sick: ${nodeState(sick[0]).text}`);
   if (problems) return degraded(`${counted(problems, "problem needs", "problems need")} attention`);
   const text = changing ? `${counted(changing, "shard is", "shards are")} changing` : "All nodes and shards serve";
   return {tone: "good", badge: "HEALTHY", text};

@@ -130,7 +130,7 @@ MetricSeries series_of_map(const node::Server& server) {
       return member.role != shard::Role::kLearner && server.peers.liveness.seems_alive(member.replica.node);
     });
     truth["mneme_shards"] += group != shard::kMetaGroup;
-    truth["mneme_shards_underreplicated"] += std::cmp_less(voters, map.replication_factor());
+    truth["mneme_shards_underreplicated"] += std::cmp_less(voters, map.wanted_replicas());
     truth["mneme_shard_operations_pending"] += shard.pending() != nullptr;
   }
   for (const auto& [id, node] : map.nodes()) {

@@ -1,0 +1,97 @@
+#include "cmd/store/sickness.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+#include <set>
+
+#include "cmd/common/common.h"
+#include "core/shard/types.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+struct Symptom {
+  const char* state;  // also the field of MNEME.STATUS
+  const char* sentence;
+};
+
+constexpr Symptom kSymptoms[] = {
+    {"disk_stalled",
+     "the disk of n{0} is stalled: a call has not returned for an election timeout; check the device, "
+     "or stop n{0}"},
+    {"disk_full",
+     "the disk of n{0} is full or nearly so; free space there. A shard refuses writes if a majority of its "
+     "disks is full"},
+};
+
+void add_symptoms(uint64_t node, const Json& own, std::vector<Sickness>& out) {
+  for (const auto& [state, sentence] : kSymptoms)
+    if (own.value(state, false)) out.push_back({state, node, 0, 0, fmt::format(fmt::runtime(sentence), node)});
+  if (own.value("disk_slow", false))
+    out.push_back(
+        {.state = "disk_slow",
+         .node = node,
+         .sentence = fmt::format("the disk of n{} is slow: a sync has taken {} ms; check the device, and other "
+                                 "programs that use it",
+                                 node, grouped(own.value("slow_sync_ms", uint64_t{0}))),
+         .concerns_only_speed = true});
+}
+
+// Either end may report a link, or both. A link to a node that does not answer is no news.
+void add_broken_links(const Survey& all, std::vector<Sickness>& out) {
+  std::set<std::pair<uint64_t, uint64_t>> links;
+  for (const auto& [id, own] : all.nodes)
+    for (const uint64_t peer : own.value("cut_off", Json::array()))
+      if (const auto other = all.nodes.find(peer); other != all.nodes.end() && !other->second.contains("error"))
+        links.insert(std::minmax(id, peer));
+  for (const auto& [node, peer] : links)
+    out.push_back({"link_broken", node, peer, 0,
+                   fmt::format("the link between n{} and n{} fails in one direction or both, although both nodes run; "
+                               "check routes and firewalls",
+                               node, peer)});
+}
+
+std::string advice_on_mismatch(const Json& mismatch, uint64_t node) {
+  const uint64_t group = mismatch["group"];
+  const std::string fact = fmt::format("the data of {} on n{} differs", shard::name_of_shard(GroupId(group)), node);
+  if (!mismatch["has_majority"])
+    return fact +
+           " from another replica's, and no majority shows which is right; take a backup, and check the machines";
+  return fact + fmt::format(
+                    " from that of the other replicas; stop n{0}, check its memory, and run `mneme cluster "
+                    "replace n{0}`",
+                    node);
+}
+
+// Each node of a group reports the mismatch. The report of one that has heard a majority is the best.
+void add_odd_replicas(const Survey& all, std::vector<Sickness>& out) {
+  std::map<uint64_t, Json> by_group;
+  for (const auto& [id, own] : all.nodes)
+    for (const Json& mismatch : own.value("digest_mismatches", Json::array()))
+      if (mismatch["has_majority"] || !by_group.contains(mismatch["group"])) by_group[mismatch["group"]] = mismatch;
+  for (const auto& [group, mismatch] : by_group)
+    for (const uint64_t node : mismatch["odd"])
+      out.push_back({"data_differs", node, 0, group, advice_on_mismatch(mismatch, node)});
+}
+
+}  // namespace
+
+std::vector<Sickness> sicknesses(const Survey& all) {
+  std::vector<Sickness> out;
+  for (const auto& [id, own] : all.nodes) add_symptoms(id, own, out);
+  add_broken_links(all, out);
+  add_odd_replicas(all, out);
+  return out;
+}
+
+Json to_json(const Sickness& sickness) {
+  Json out{{"state", sickness.state}, {"node", sickness.node}};
+  if (sickness.peer != 0) out["peer"] = sickness.peer;
+  if (sickness.group != 0) out["group"] = sickness.group;
+  return out;
+}
+
+}  // namespace mneme::cmd

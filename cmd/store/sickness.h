@@ -1,0 +1,26 @@
+// Finds the nodes that run but are sick, for `mneme cluster status` and the status page. docs/MONITORING.md lists the
+// states.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "cmd/store/cluster_asker.h"
+
+namespace mneme::cmd {
+
+struct Sickness {
+  std::string state;  // such as "disk_full"; scripts depend on these names
+  uint64_t node = 0;
+  uint64_t peer = 0;     // of a link: its other end; otherwise 0
+  uint64_t group = 0;    // of a single replica; otherwise 0
+  std::string sentence;  // for operators, with the remedy
+  bool concerns_only_speed = false;
+};
+
+std::vector<Sickness> sicknesses(const Survey& all);
+
+// Has state and node, and peer and group unless they are 0.
+Json to_json(const Sickness& sickness);
+
+}  // namespace mneme::cmd

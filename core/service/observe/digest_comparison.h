@@ -1,0 +1,33 @@
+// Compares the digests of the replicas of one group, and finds the odd replica. Pure.
+//
+// Replicas differ if two of them have different digests at the newest index of which both know a digest. Older indexes
+// do not count, because the difference may have been overwritten since.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "core/base/ids.h"
+#include "core/replica/digest_marks.h"
+
+namespace mneme::node {
+
+struct DigestMismatch {
+  LogIndex index;
+  // The nodes that differ from the majority of those with a digest at `index`; all of them if there is no majority.
+  std::vector<NodeId> odd;
+  bool has_majority = false;
+};
+
+struct DigestComparison {
+  std::set<NodeId> compared;  // the nodes that have an index in common with another one
+  std::optional<DigestMismatch> mismatch;
+};
+
+using GroupDigests = std::map<NodeId, replica::Digests>;
+
+[[nodiscard]] DigestComparison compare_digests(const GroupDigests& replicas);
+
+}  // namespace mneme::node

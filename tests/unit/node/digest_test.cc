@@ -1,0 +1,45 @@
+// Tests how the odd replica of a group is found (core/service/observe/digest_comparison.h).
+#include <fmt/format.h>
+
+#include "core/service/observe/digest_comparison.h"
+#include "tests/test.h"
+
+using namespace mneme;
+
+namespace {
+
+using Marks = std::vector<std::pair<uint64_t, uint64_t>>;  // index, digest
+
+// The replicas are on nodes 1, 2...
+std::string verdict_on(const std::vector<Marks>& replicas) {
+  node::GroupDigests group;
+  for (size_t i = 0; i < replicas.size(); ++i)
+    for (const auto& [index, digest] : replicas[i]) group[NodeId(i + 1)][LogIndex(index)] = digest;
+  const auto [compared, mismatch] = node::compare_digests(group);
+  if (!mismatch) return fmt::format("{} agree", compared.size());
+  std::string text = fmt::format("{} at {}:", mismatch->has_majority ? "odd" : "undecided", mismatch->index.value);
+  for (const NodeId node : mismatch->odd) text += fmt::format(" n{}", node.value);
+  return text;
+}
+
+}  // namespace
+
+TEST_CASE("replicas are compared only at equal indexes", "[digests]") {
+  CHECK(verdict_on({{{70, 1}}, {{71, 2}}}) == "0 agree");
+  CHECK(verdict_on({{{64, 9}, {70, 1}}, {{64, 9}, {71, 2}}, {{5, 3}}}) == "2 agree");
+}
+
+TEST_CASE("a difference that was overwritten is no mismatch", "[digests]") {
+  CHECK(verdict_on({{{64, 1}, {70, 5}}, {{64, 2}, {70, 5}}}) == "2 agree");
+}
+
+TEST_CASE("only a majority makes a replica the odd one", "[digests]") {
+  CHECK(verdict_on({{{70, 1}}, {{70, 2}}, {{70, 1}}}) == "odd at 70: n2");
+  CHECK(verdict_on({{{70, 1}}, {{70, 2}}}) == "undecided at 70: n1 n2");
+  CHECK(verdict_on({{{70, 1}}, {{70, 2}}, {{70, 3}}}) == "undecided at 70: n1 n2 n3");
+}
+
+TEST_CASE("a replica that lags neither hides a mismatch nor loses its say", "[digests]") {
+  CHECK(verdict_on({{{64, 9}, {70, 1}}, {{64, 9}, {70, 2}}, {{64, 9}}}) == "undecided at 70: n1 n2");
+  CHECK(verdict_on({{{64, 8}, {70, 1}}, {{64, 9}, {70, 2}}, {{64, 9}}}) == "odd at 64: n1");
+}
