@@ -62,7 +62,7 @@ class Node {
                 .peers = peers_,
                 .router = router_,
                 .reconciler = reconciler_},
-        manager_(env, config, identity, map, replicas_, storage_, peers_.raft, peers_.liveness,
+        manager_(storage_.disk.env(), config, identity, map, replicas_, storage_, peers_.raft, peers_.liveness,
                  server_.waiters.queues()) {
     storage_.activity.syncs.on_sync = [this](Duration taken) { server_.latency.note(kSyncEvent, taken); };
     server_.reply_memory.set_budget(config.max_memory_bytes, env.tuning);

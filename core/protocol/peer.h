@@ -44,6 +44,7 @@ enum class FrameType : uint8_t {
   // Number drawn at process start u64, version of the sender's shard map u64, memory flags u8, supported cluster
   // version u32. For core/transport/rollback_watch.h: segment u64 and sequence u64 at which the sender's log ends, 1 if
   // it was rolled back u8, the receiver's previous process u64 and its end. If the map has users: their revision u64.
+  // From cluster version 4 on, that revision is always there, and the report of core/transport/sickness.h follows.
   kPing = 8,
   kMap = 9,         // a whole shard map: shard::Map::encode()
   kJoin = 10,       // a new node asks to join: address blob, rack blob

@@ -14,6 +14,9 @@ namespace mneme::raft {
 
 namespace {
 
+// For so many election timeouts a reluctant replica does not stand for election. The others do within two.
+constexpr int kReluctantTimeouts = 3;
+
 Tally tally(const Core& c, const std::vector<ReplicaId>& voters) {
   Tally t{.voters = voters.size()};
   for (const Ballot& b : c.ballots) {
@@ -140,6 +143,8 @@ void start_pre_vote(Core& c) {
     c.election_at = c.leader_heard + c.config.election_timeout;
     return;
   }
+  if (c.reluctant && c.now - c.leader_heard < kReluctantTimeouts * c.config.election_timeout)
+    return rearm_election_timer(c);
   if (c.role == Role::kCandidate) c.probes.reached(Probe::election_lost);
   if (c.term.value + 2 >= kMaxNumber) return;
   c.role = Role::kPreCandidate;

@@ -265,6 +265,8 @@ void Raft::leader_gone(ReplicaId leader, Instant now) {
   stand_soon(c);
 }
 
+void Raft::set_reluctant(bool reluctant) { state_->reluctant = reluctant; }
+
 void Raft::campaign(Instant now) {
   Core& c = *state_;
   c.now = std::max(c.now, now);
@@ -416,6 +418,11 @@ LogIndex Raft::match_index(ReplicaId member) const {
   if (member == state_->id) return state_->log.persisted();
   const Progress* p = state_->peer(member);
   return p ? p->match : LogIndex();
+}
+
+bool Raft::can_take_over(ReplicaId member, uint64_t lag) const {
+  const Progress* p = state_->peer(member);
+  return p && !p->suspect && p->trusted_match && p->trusted_match.value + lag >= state_->commit.value;
 }
 
 std::string_view name_of(Role role) {

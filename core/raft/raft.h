@@ -161,6 +161,7 @@ struct Status {
   LogIndex applied;        // the last entry applied; at most `commit`
   bool suspect = false;    // see Suspect replicas
   bool quiescent = false;  // see Quiescence
+  bool reluctant = false;  // see Raft::set_reluctant()
 
   // Leaders only.
   bool committed_in_term = false;  // an entry of this term is committed
@@ -224,11 +225,14 @@ class Raft {
   void snapshot_failed(ReplicaId to);
   // The connection to `to` broke. Messages in flight are lost, so the leader probes where the follower's log ends.
   void unreachable(ReplicaId to);
-  // The process of `leader` has ended: its machine refuses connections, or runs another process. A follower of `leader`
-  // stands for election within half a heartbeat interval instead of after its election timeout. Safe even if wrong:
-  // voters that hear from the leader refuse their votes, and the promises behind a lease still hold.
+  // The process of `leader` has ended: its machine refuses connections, runs another process, or is silent. A follower
+  // of `leader` stands for election within half a heartbeat interval instead of after its election timeout. Safe even
+  // if wrong: voters that hear from the leader refuse their votes, and the promises behind a lease still hold.
   void leader_gone(ReplicaId leader, Instant now);
 
+  // A reluctant replica stands for election only when it has heard no leader for three election timeouts, so another
+  // voter wins if one can. It votes as always.
+  void set_reluctant(bool reluctant);
   // Stands for election now, as if the election timeout had passed.
   void campaign(Instant now);
   // Ends quiescence and restarts the timers, so that a dead leader or majority is noticed an election timeout later. No
@@ -245,6 +249,8 @@ class Raft {
   const Memberships& memberships() const;  // the configuration in force, and the earlier ones in the log
   // On the leader: the last entry that `member` is known to have durably. Otherwise 0.
   LogIndex match_index(ReplicaId member) const;
+  // On the leader: true if `member` is not suspect, and lacks at most `lag` committed entries.
+  bool can_take_over(ReplicaId member, uint64_t lag) const;
   // When the lease ends if no further reply arrives, by this replica's clock. A read that starts earlier needs no round
   // of heartbeats. 0: no lease.
   Instant lease_end() const;

@@ -9,6 +9,7 @@ namespace mneme::replica {
 namespace {
 constexpr Duration kAppendRetryPause = 200ms;
 constexpr Duration kLatestFlush = 20ms;  // upper bound of the pause that Site::kLateFlush draws
+constexpr size_t kCallbackBytes = 256;   // with a message that it sends
 
 Result<void> watched(SyncWatch* watch, size_t bytes, auto sync) {
   if (watch) watch->begin();
@@ -45,6 +46,17 @@ void LogWriter::when_durable(Durable durable) {
   work_.notify_one();
 }
 
+size_t LogWriter::waiting_bytes() const {
+  size_t bytes = 0;
+  for (const auto& frame : waiting_) bytes += frame->batch.bytes() + frame->completions.size() * kCallbackBytes;
+  return bytes;
+}
+
+bool LogWriter::is_congested(Duration patience) const {
+  return appending_since_ && env_.clock.now() - *appending_since_ >= patience &&
+         waiting_bytes() > env_.tuning.group_commit_bytes;
+}
+
 void LogWriter::wait_until_durable() {
   // Shared, because this fiber may be cancelled before the callback runs.
   auto done = std::make_shared<fiber::Promise<bool>>(env_.scheduler);
@@ -66,7 +78,9 @@ void LogWriter::wait_for_frame() {
 
 Result<void> LogWriter::run() {
   for (;;) {
+    appending_since_.reset();
     wait_for_frame();
+    appending_since_ = env_.clock.now();
     if (env_.random.rarely(Site::kLateFlush, frames_))
       env_.clock.sleep_for(env_.scheduler, env_.random.draw_below(kLatestFlush, Site::kLateFlush, frames_, 0));
     std::unique_ptr<Frame> frame = std::move(waiting_.front());

@@ -10,6 +10,7 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
@@ -39,6 +40,12 @@ class LogWriter {
   wal::Batch& batch_of_its_own();
   // Runs `durable` when all records encoded so far are durable.
   void when_durable(Durable durable);
+
+  // About the memory of the records and callbacks that wait behind the batch that is being appended.
+  size_t waiting_bytes() const;
+  // True if the present append has taken `patience`, and a full batch waits behind it. Callers should then add only
+  // what must be stored: the disk may never answer.
+  bool is_congested(Duration patience) const;
 
   // Suspends until all records encoded so far are durable.
   void wait_until_durable();
@@ -74,6 +81,7 @@ class LogWriter {
   fiber::Condition segment_begun_;
   std::deque<std::unique_ptr<Frame>> waiting_;  // not yet appended, oldest first
   std::unique_ptr<Frame> spare_;                // an appended frame, kept for its memory
+  std::optional<Instant> appending_since_;      // nothing: run() waits for a frame
   uint64_t frames_ = 0;                         // begun so far
 };
 

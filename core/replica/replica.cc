@@ -18,6 +18,7 @@ namespace mneme::replica {
 namespace {
 
 constexpr std::string_view kNotBegun = "the shard is not ready yet";
+constexpr std::string_view kDisabled = "the disk of a node does not answer, or is full";
 constexpr std::string_view kGone = "this node no longer has a replica of the shard";
 
 raft::LogPosition last_position(const raft::Durable& durable) {
@@ -168,6 +169,8 @@ void Replica::step(raft::Message message, LogTime time) {
       backlog_bytes_ >
           std::min(env_.tuning.backlog_bytes, std::max(storage_.cache->limit / 8, limits::kMaxAppendBytes)))
     return env_.trace.reached(Probe::append_dropped_for_backlog);
+  // The same for a follower whose disk hangs.
+  if (message.type == raft::MessageType::kAppend && log_.is_congested(config_.raft.heartbeat_interval)) return;
   if (!heard_leader_ && message.term >= recovered_term_ &&
       (message.type == raft::MessageType::kAppend || message.type == raft::MessageType::kHeartbeat)) {
     heard_leader_ = true;
@@ -202,6 +205,8 @@ void Replica::refuse(Call& call, std::string_view why) {
   call.leader = raft_.status().leader.node();
   call.settle(Outcome::kNotDone, why);
 }
+
+void Replica::give_up_calls() { calls_.settle_all(kDisabled, kDisabled); }
 
 Result<void> Replica::hand_over(NodeId to) {
   const ReplicaId transferee = raft_.memberships().now().on(to);
@@ -307,6 +312,8 @@ void Replica::send(const raft::Message& message, LogTime time) {
 }
 
 void Replica::persist(raft::Ready& ready) {
+  // Replies would gather without bound behind a sync that hangs. Raft tolerates their loss.
+  if (!ready.needs_persisting() && log_.is_congested(config_.raft.heartbeat_interval)) return;
   wal::Batch& batch = log_.batch();
   std::shared_ptr<CheckpointStore::Keep> checkpoint;
   if (ready.hard_state) batch.hard_state(config_.group, *ready.hard_state);

@@ -159,6 +159,9 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   void propose(Call& call);
   // The same for a batch that only reads. A follower accepts it, too.
   void read(Call& call);
+  // Settles the calls that wait here, reads with kNotDone and proposals with kUnknown. For a replica that does not lead
+  // and cannot apply entries.
+  void give_up_calls();
   // Answers a read of keys at once from the applied state, so the reply is only a hint. Nothing: a key is not in
   // memory, or is due to expire. Only if can_peek().
   std::optional<std::string> peek(kv::Args args, uint8_t database);
@@ -179,6 +182,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   Digests digests() const { return digest_marks_.with_current(machine()); }
   const LogClock& clock() const { return time_.clock(); }
   const wal::Log& shared_log() const { return log_.log(); }
+  const LogWriter& log_writer() const { return log_; }
   Checkpointer& checkpointer() { return checkpointer_; }
   const Checkpointer& checkpointer() const { return checkpointer_; }
   // Starts to transfer leadership to the voter on node `to`; 0: to the most suitable voter (raft::Raft::transfer()).

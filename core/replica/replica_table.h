@@ -39,6 +39,7 @@ class ReplicaTable {
   // What happened to another node. The replicas and the waiting calls react to it:
   void connection_lost(NodeId node);
   void silent(NodeId node);             // nothing was heard of it for an election timeout
+  void fell_silent(NodeId node);        // the same, for the first time since it was heard
   void process_ended(NodeId node);      // its process has ended
   void process_restarted(NodeId node);  // another process than before runs on it
 

@@ -9,6 +9,8 @@
 #include "core/env/env.h"
 #include "core/kv/table/cache.h"
 #include "core/replica/activity.h"
+#include "core/replica/budgets.h"
+#include "core/replica/disk_watch.h"
 #include "core/replica/loader.h"
 #include "core/storage/file_store.h"
 
@@ -17,7 +19,8 @@ namespace mneme::replica {
 class Storage {
  public:
   Storage(Env& env, storage::FileStore::Options options)
-      : files(env.disk, env.scheduler, env.tuning, std::move(options)),
+      : disk(env),
+        files(disk, env.scheduler, env.tuning, std::move(options)),
         cache(std::make_shared<kv::Cache>(env.tuning, &files, &env.trace)),
         loader(env, [this] { tidy(); }),
         activity(env),
@@ -41,10 +44,12 @@ class Storage {
   // For a flush or a compaction.
   storage::Pace pace() const { return storage::Pace(env_, &cache->counts.applied_bytes); }
 
+  DiskWatch disk;  // for the log and all files of replicas
   storage::FileStore files;
   const std::shared_ptr<kv::Cache> cache;
   Loader loader;
   Activity activity;
+  Budgets budgets;
   uint64_t review_step = UINT64_MAX;  // growth that asks for a review
   kv::EntryLimits limits;             // for the entries that this node proposes
   bool is_short_of_space = false;     // the disk is nearly full, so compaction is worth more effort

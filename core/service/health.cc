@@ -34,7 +34,8 @@ void Health::update(replica::Replica& replica, Watch& watch) {
     watch.caught_up = watch.proof->outcome == replica::Outcome::kDone && now <= watch.proof_due;
     watch.proof.reset();
   }
-  if (has_lost_leader(watch) || replica.receiving_snapshot) watch.caught_up = false;
+  if (has_lost_leader(watch) || replica.receiving_snapshot || liveness_.symptoms_of(identity_.node).is_disabled())
+    watch.caught_up = false;
   const NodeId leader = replica.raft().status().leader.node();
   if (!leader || !liveness_.is_heard(leader)) return;
   watch.led_at = now;
@@ -62,6 +63,9 @@ std::optional<std::string> Health::obstacle() const {
   if (!started_) return "starting: the node is opening its data";
   if (const shard::Node* own = map_.map().node(identity_.node); !own || own->state == shard::NodeState::kJoining)
     return "starting: the node is joining its cluster";
+  const Symptoms symptoms = liveness_.symptoms_of(identity_.node);
+  if (symptoms.disk_stalled) return "disk stalled: the disk has not answered for an election timeout";
+  if (symptoms.log_full) return "disk full: the log has no room";
   if (watches_.empty())
     if (auto sentence = missing_majority(shard::kMetaGroup)) return sentence;
   for (const auto& [group, watch] : watches_)

@@ -1,6 +1,7 @@
 // Judges whether this node is ready: clients may be sent to it, and a rolling update may go on to the next node.
 //
-// A node is ready if it has started and is not stopping, and if in each group in which it votes
+// A node is ready if it has started and is not stopping, if its disk answers and has room for the log, and if in each
+// group in which it votes
 //   - it hears the nodes of a majority. Pings decide that, so it works for quiescent groups too;
 //   - its replica knows a leader, or has known one within kGraceTimeouts election timeouts;
 //   - its replica has caught up, and is not suspect.
@@ -8,9 +9,9 @@
 // would make all nodes of a large cluster unready.
 //
 // Heartbeats do not tell a follower how far it lags. So a replica proves that it has caught up with an empty
-// linearizable read. It needs that proof after the start, after it was without a leader for too long, and after it has
-// needed a snapshot. A healthy node sends nothing, so groups still quiesce. Lag under load does not count, because
-// the clients of an unready node would add to the load of the others.
+// linearizable read. It needs that proof after the start, after it was without a leader or a working disk for too long,
+// and after it has needed a snapshot. A healthy node sends nothing, so groups still quiesce. Lag under load does not
+// count, because the clients of an unready node would add to the load of the others.
 #pragma once
 
 #include <map>

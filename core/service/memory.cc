@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 
 #include "core/base/store_probes.h"
 #include "core/kv/errors.h"
@@ -35,12 +36,40 @@ size_t session_bytes(const Server& server) {
   return bytes;
 }
 
-// kMemoryFull and kDiskFull of the shard's voters on other nodes.
+// In a joint configuration, of both the old and the new voters.
+bool is_majority(const shard::Shard& shard, const auto& counts) {
+  return std::ranges::all_of(std::array{shard::Role::kOutgoing, shard::Role::kIncoming}, [&](shard::Role side) {
+    int margin = 0;
+    for (const shard::Member& member : shard.configuration())
+      if (member.role == shard::Role::kVoter || member.role == side) margin += counts(member.replica.node) ? 1 : -1;
+    return margin > 0;
+  });
+}
+
+// kMemoryFull if a voter of the shard has that flag. kDiskFull if one has that, and the voters that are alive and have
+// room are no majority.
 uint8_t flags_of_voters(const Server& server, const shard::Shard& shard) {
+  const auto flags_of = [&](NodeId node) {
+    return node == server.identity.node ? server.memory.own_flags(server)
+                                        : server.peers.map_gossip.memory_flags_of(node);
+  };
+  const auto has_room = [&](NodeId node) {
+    return (flags_of(node) & kDiskFull) == 0 && server.peers.liveness.seems_alive(node);
+  };
   uint8_t flags = 0;
   for (const shard::Member& member : shard.configuration())
-    if (member.role != shard::Role::kLearner) flags |= server.peers.map_gossip.memory_flags_of(member.replica.node);
-  return flags & (kMemoryFull | kDiskFull);
+    if (member.role != shard::Role::kLearner) flags |= flags_of(member.replica.node);
+  return flags & (is_majority(shard, has_room) ? kMemoryFull : kMemoryFull | kDiskFull);
+}
+
+// The same by the pings of the shard's leader, which speak of all shards that it leads. So its kVoterDiskFull counts
+// only if this node gets no pings from some member.
+uint8_t flags_by_leader(const Server& server, const shard::Shard& shard) {
+  const bool hears_all = std::ranges::all_of(shard.configuration(), [&](const shard::Member& member) {
+    return member.replica.node == server.identity.node || server.peers.liveness.is_neighbour(member.replica.node);
+  });
+  const uint8_t flags = server.peers.map_gossip.memory_flags_of(shard.last_report.leader);
+  return (flags & (hears_all ? kVoterFull : kVoterFull | kVoterDiskFull)) >> 1;
 }
 static_assert(kVoterFull == kMemoryFull << 1 && kVoterDiskFull == kDiskFull << 1);
 
@@ -83,7 +112,8 @@ void note_disk(const Server& server, Alarm& full) {
     env::log(server.env.trace, env::Level::kNotice, "storage", "the disk has room for writes again");
   if (!is_full || !full.raise(server.env.clock.now())) return;
   env::log(server.env.trace, env::Level::kWarn, "storage",
-           "disk full: {} KiB are free, and the log and compaction need {} KiB; refusing all writes except deletions",
+           "disk full: {} KiB are free, and the log and compaction need {} KiB; shards that need this node for a "
+           "majority refuse all writes except deletions",
            server.env.disk.free_bytes() / limits::kKiB, needed_room(server) / limits::kKiB);
 }
 
@@ -118,6 +148,7 @@ void MemoryUse::set_cache_limit(const Server& server) {
   flagged_at_ = Instant{INT64_MIN};
   server.storage.review_step = most_unsaved_bytes(server) / 16;
   const size_t budget = server.max_memory_bytes;
+  server.storage.budgets.note(server.identity.node, budget);
   size_t& limit = server.storage.cache->limit;
   limit = server.env.tuning.cache_bytes;
   const size_t collection =
@@ -177,15 +208,12 @@ std::optional<std::string> refusal_for_room(const Server& server, const kv::Comm
   const uint8_t own = server.memory.own_flags(server);
   // Without writes, the review that logs the full disk and makes room would come only seconds later.
   if ((own & kDiskFull) != 0 && !server.storage.is_short_of_space) server.storage.ask_for_review();
-  const bool others = server.peers.map_gossip.hears_of_full_node();
-  if (own == 0 && !others) return std::nullopt;
+  if (own == 0 && !server.peers.map_gossip.hears_of_full_node()) return std::nullopt;
   uint8_t flags = 0;
   auto look_at = [&](GroupId group) {
-    if (server.replicas.find(group)) flags |= own;
-    const shard::Shard* shard = others ? server.map.map().shard(group) : nullptr;
-    if (shard == nullptr) return;
-    flags |= flags_of_voters(server, *shard);
-    flags |= (server.peers.map_gossip.memory_flags_of(shard->last_report.leader) & (kVoterFull | kVoterDiskFull)) >> 1;
+    if (server.replicas.find(group)) flags |= own & kMemoryFull;
+    if (const shard::Shard* shard = server.map.map().shard(group))
+      flags |= flags_of_voters(server, *shard) | flags_by_leader(server, *shard);
   };
   if (kv::slot_of_command(spec, args) == kv::kNoSlot)
     look_at(spec.is(kv::kMeta) ? shard::kMetaGroup : server.map.map().owner_of(0));

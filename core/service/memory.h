@@ -6,7 +6,8 @@
 // early.
 //
 // A node must apply committed entries whatever they cost, so writes are refused before they are proposed:
-//   - while the disk of a voter has only the room left that flushes and compaction need;
+//   - while the shard has no majority without voters whose disks have only the room left that flushes and compaction
+//     need. A minority of such voters goes on until its disks have no room at all, and catches up later;
 //   - while the sessions of a voter, which always stay in memory, take half of its budget.
 // Every ping tells both, so the node that receives a write knows them of all voters. Deletions are never refused.
 //
@@ -30,7 +31,8 @@ struct Server;
 enum MemoryFlag : uint8_t {
   kMemoryFull = 1,  // of the sender
   kVoterFull = 2,   // of a voter of a shard that the sender leads; for nodes that get no pings from that voter
-  kDiskFull = 4,    // the same two for the disk
+  kDiskFull = 4,    // of the sender
+  // A shard that the sender leads has no majority with room on its disks.
   kVoterDiskFull = 8,
 };
 

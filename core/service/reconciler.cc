@@ -41,15 +41,16 @@ void Reconciler::wait(bool busy, uint64_t version) {
 
 // --- Planning
 
-// A plan depends only on the meta group's state and on the nodes that are silent. If a plan was empty, there is no new
-// one until one of these changes. With Config::balance off, the planner still gives up operations that cannot end.
+// A plan depends only on the meta group's state and on the nodes that are silent or sick. If a plan was empty, there is
+// no new one until one of these changes. With Config::balance off, the planner still gives up operations that cannot
+// end.
 Result<void> Reconciler::keep_planning() {
   std::optional<std::pair<LogIndex, std::vector<NodeId>>> last_without_work;
   for (;;) {
     env_.clock.sleep_for(env_.scheduler, env_.tuning.plan_interval);
     const replica::Replica* meta = replicas_.find(shard::kMetaGroup);
     if (!meta || !meta->leads() || meta->machine().map().version() != map_.version()) continue;
-    std::pair seen(meta->machine().applied(), silent_nodes());
+    std::pair seen(meta->machine().applied(), unhealthy_nodes());
     if (last_without_work == seen) continue;
     shard::Plan plan = this->plan();
     if (!config_.balance) plan.operations.clear();
@@ -91,11 +92,11 @@ void Reconciler::raise_cluster_version() {
   tell_and_log(raise, 2 * config_.election_timeout);
 }
 
-std::vector<NodeId> Reconciler::silent_nodes() const {
-  std::vector<NodeId> silent;
+std::vector<NodeId> Reconciler::unhealthy_nodes() const {
+  std::vector<NodeId> unhealthy;
   for (const auto& [id, node] : map_.map().nodes())
-    if (id != identity_.node && !liveness_.is_heard(id)) silent.push_back(id);
-  return silent;
+    if (!liveness_.is_heard(id) || liveness_.symptoms_of(id).severity() > 0) unhealthy.push_back(id);
+  return unhealthy;
 }
 
 shard::Plan Reconciler::plan(NodeId preferred) const {
@@ -104,9 +105,14 @@ shard::Plan Reconciler::plan(NodeId preferred) const {
   options.suspect_after_ms = static_cast<uint64_t>(config_.election_timeout / 1ms);
   std::vector<shard::Liveness> liveness;
   for (const auto& [id, node] : map_.map().nodes()) {
-    const auto silent_ms = static_cast<uint64_t>(liveness_.silent_for(id) / 1ms);
-    // A node that this process has never heard of may have been dead for long.
-    liveness.push_back({id, liveness_.is_heard(id) ? 0 : std::max(silent_ms, options.suspect_after_ms + 1)});
+    // A node that this process has never heard of may have been dead for long. A disabled node counts as silent.
+    const Symptoms symptoms = liveness_.symptoms_of(id);
+    const bool works = liveness_.is_heard(id) && !symptoms.is_disabled();
+    const auto silent_ms = static_cast<uint64_t>(std::max(liveness_.silent_for(id), liveness_.disabled_for(id)) / 1ms);
+    liveness.push_back({.node = id,
+                        .silent_ms = works ? 0 : std::max(silent_ms, options.suspect_after_ms + 1),
+                        .sickness = symptoms.severity(),
+                        .is_full = symptoms.disk_full});
   }
   options.max_pending = std::min(shard::pending_for(liveness.size()), env_.tuning.pending_operations);
   options.lost_after_ms = static_cast<uint64_t>(config_.lost_after / 1ms);
@@ -188,7 +194,8 @@ Reconciler::Prospect Reconciler::prospect(const raft::Raft& raft, ReplicaId with
   auto count = [&](ReplicaId id) {
     const Duration silence = id.node() == identity_.node ? Duration(0) : liveness_.silent_for(id.node());
     ++voters;
-    heard += id.node() == identity_.node || (raft.match_index(id) && silence < config_.election_timeout);
+    const bool answers = id.node() == identity_.node || (raft.match_index(id) && silence < config_.election_timeout);
+    heard += answers && !liveness_.symptoms_of(id.node()).is_disabled();
     not_lost += silence < config_.lost_after;
   };
   for (ReplicaId id : raft.memberships().now().voters)
@@ -224,9 +231,10 @@ void Reconciler::make_step(replica::Replica& replica, const shard::Operation& op
     case shard::Step::kRemove: made = replica.change({.remove = {source}}); break;
     case shard::Step::kTransfer:
       // During a transfer a leader accepts no proposals. In the meta group these include the one that abandons the
-      // transfer, so the target must be alive.
+      // transfer, so the target must be alive. A target that is sicker would hand the leadership back.
       if (operation.target.node != identity_.node && !replica.raft().status().transfer.to &&
-          liveness_.silent_for(operation.target.node) < config_.election_timeout)
+          liveness_.silent_for(operation.target.node) < config_.election_timeout &&
+          liveness_.symptoms_of(operation.target.node).severity() <= liveness_.symptoms_of(identity_.node).severity())
         made = replica.hand_over(operation.target.node);
       break;
     case shard::Step::kSplit:

@@ -66,7 +66,7 @@ class Reconciler {
   Result<void> keep_planning();
   void keep_raising_version();
   void raise_cluster_version();
-  std::vector<NodeId> silent_nodes() const;
+  std::vector<NodeId> unhealthy_nodes() const;
   void give_up(const shard::GiveUp& what);
   Result<void> keep_carrying_out();
   void carry_out(replica::Replica& replica, const shard::Shard& shard);

@@ -38,7 +38,7 @@ Placement::Placement(const Map& map, std::span<const Liveness> liveness, const P
     if (leader && nodes_[*leader].reachable) lead(i, leader);
   }
   for (size_t i = 0; i < nodes_.size(); ++i) {
-    if (nodes_[i].up) up_in_rack_[nodes_[i].rack].push_back(i);
+    if (nodes_[i].up && !nodes_[i].is_full) up_in_rack_[nodes_[i].rack].push_back(i);
     enlist(i);
   }
   for (size_t i = 0; i < shards_.size(); ++i)
@@ -65,6 +65,8 @@ void Placement::add_nodes(std::span<const Liveness> liveness) {
     // A draining node will be removed, so there is no reason to wait until it returns.
     node.lost = heard.silent_ms > std::max(options_.lost_after_ms, options_.suspect_after_ms) ||
                 (node.draining && !node.reachable);
+    node.is_full = heard.is_full;
+    node.sickness = heard.sickness;
     node.up = node.reachable && map_.node(node.id)->state == NodeState::kUp;
   }
 }
@@ -239,7 +241,7 @@ void Placement::enlist(size_t node) {
   const NodeView& view = nodes_[node];
   auto add_weight = [this](uint64_t sum, size_t shard) { return sum + shards_[shard].weight; };
   CHECK(view.weight == std::accumulate(view.shards.begin(), view.shards.end(), uint64_t{0}, add_weight));
-  if (!view.up || !free(node)) return;
+  if (!view.up || view.is_full || !free(node)) return;
   auto& rack = racks_[view.rack];
   if (!rack.empty()) by_lightest_.erase({rack.begin()->first, view.rack});
   rack.emplace(view.weight, node);

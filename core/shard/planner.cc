@@ -82,6 +82,12 @@ class Planner {
     return place_for(shard, without, voters(shard).size());
   }
 
+  // True if the shard has a voter that is up and less sick. The node would hand the leadership over to that one.
+  bool is_too_sick(const ShardView& view, size_t leader) const {
+    return std::ranges::any_of(view.voters,
+                               [&](size_t n) { return node(n).up && node(n).sickness < node(leader).sickness; });
+  }
+
   void give_up() {
     for (const ShardView& view : at_.shards()) {
       const Operation* operation = view.shard->pending();
@@ -90,11 +96,13 @@ class Planner {
       if (!target) continue;
       const NodeView& to = node(*target);
       const bool silent = operation->step == Step::kTransfer ? !to.reachable : to.lost;
-      if (!silent && !to.draining) continue;
+      const bool sick = operation->step == Step::kTransfer && is_too_sick(view, *target);
+      if (!silent && !to.draining && !sick) continue;
+      const std::string_view state = silent ? "is silent" : "is sick";
       plan_.give_up.push_back({view.shard->group(), operation->id, operation->step,
                                fmt::format("abandon operation {} on {} ({}): n{} {}", operation->id.value,
                                            name_of_shard(view.shard->group()), text_of(operation->action), to.id.value,
-                                           to.draining ? "is draining" : "is silent")});
+                                           to.draining ? "is draining" : state)});
     }
   }
 
@@ -316,11 +324,12 @@ class Planner {
                        node(to).weight * 100 / std::max<uint64_t>(mean.value, 1));
   }
 
-  // The best new leader: the free voter that is up and has the smallest leader weight.
+  // The best new leader: the free voter that is up and not too sick, and has the smallest leader weight.
   std::optional<size_t> lightest_leader(size_t shard) const {
     std::optional<size_t> best;
     for (size_t voter : voters(shard)) {
       if (!node(voter).up || !at_.free(voter) || at_.shards()[shard].leader == voter) continue;
+      if (is_too_sick(at_.shards()[shard], voter)) continue;
       if (!best || node(voter).leader_weight < node(*best).leader_weight) best = voter;
     }
     return best;

@@ -23,6 +23,25 @@ uint32_t Liveness::cluster_version_of(NodeId node) const {
   return found == neighbours_.end() ? 0 : found->second.cluster_version;
 }
 
+void Liveness::note_symptoms(NodeId node, const Symptoms& symptoms) {
+  if (symptoms == Symptoms()) {
+    sick_.erase(node);
+    return;
+  }
+  Sick& sick = sick_[node];
+  if (!sick.symptoms.is_disabled()) sick.disabled_since = env_.clock.now();
+  sick.symptoms = symptoms;
+}
+
+Symptoms Liveness::symptoms_of(NodeId node) const {
+  const auto found = sick_.find(node);
+  return found == sick_.end() ? Symptoms() : found->second.symptoms;
+}
+
+Duration Liveness::disabled_for(NodeId node) const {
+  return symptoms_of(node).is_disabled() ? env_.clock.now() - sick_.at(node).disabled_since : Duration(0);
+}
+
 Duration Liveness::silent_for(NodeId node) const {
   const auto found = neighbours_.find(node);
   return found != neighbours_.end() && found->second.watched ? env_.clock.now() - found->second.heard_at : Duration(0);
@@ -68,8 +87,7 @@ bool Liveness::refuse(const replica::Replica& replica, replica::Call& call) cons
     // In a large cluster, a node that has just got its replica of the map is not connected to all others yet.
     const auto* begin = std::get_if<shard::BeginOperation>(&*command);
     const NodeId target = begin ? begin->action.target : NodeId();
-    const bool watched = neighbours_.contains(target) && neighbours_.at(target).watched;
-    if (allowed && map.node(target) && target != replica.id().node() && !watched)
+    if (allowed && map.node(target) && target != replica.id().node() && !is_neighbour(target))
       allowed =
           fail(ErrorCode::kRefused,
                fmt::format("the new leader of the shard map has not heard from node {} yet; try again in a few seconds",

@@ -1,4 +1,5 @@
-// Tracks which nodes are alive. Refuses shard map commands that need a dead node or take the address of a live one.
+// Tracks which nodes are alive, and which are sick. Refuses shard map commands that need a dead node or take the
+// address of a live one.
 //
 // A neighbour is a node that this one keeps a connection to, or tries to (connections.h). Only neighbours are watched
 // for silence.
@@ -19,6 +20,7 @@
 #include "core/env/env.h"
 #include "core/replica/replica.h"
 #include "core/shard/map.h"
+#include "core/transport/symptoms.h"
 
 namespace mneme::node {
 
@@ -28,13 +30,23 @@ class Liveness {
 
   // Call watch() when the node becomes a neighbour, and ignore() when it stops being one. Silence counts from watch().
   void watch(NodeId node);
-  void ignore(NodeId node) { neighbours_[node].watched = false; }
+  void ignore(NodeId node) {
+    neighbours_[node].watched = false;
+    sick_.erase(node);
+  }
   // Bytes of the node have arrived.
   void heard(NodeId node);
   // The cluster version that the node supports, by its last ping; 0: it has sent none to this process.
   void note_cluster_version(NodeId node, uint32_t version) { neighbours_[node].cluster_version = version; }
   uint32_t cluster_version_of(NodeId node) const;
 
+  // The symptoms in the node's last ping; of this node, those that Sickness has found last.
+  void note_symptoms(NodeId node, const Symptoms& symptoms);
+  Symptoms symptoms_of(NodeId node) const;
+  // For how long Symptoms::is_disabled() has held; 0: it does not.
+  Duration disabled_for(NodeId node) const;
+
+  bool is_neighbour(NodeId node) const { return neighbours_.contains(node) && neighbours_.at(node).watched; }
   // Time since the last bytes from the node, or since it became a neighbour; 0 for nodes that are not neighbours.
   Duration silent_for(NodeId node) const;
   // True if this process received anything from the node within the last election timeout, or if it is no neighbour.
@@ -56,10 +68,15 @@ class Liveness {
     bool ever_heard = false;  // by this process
     bool watched = false;     // the node is a neighbour now
   };
+  struct Sick {
+    Symptoms symptoms;
+    Instant disabled_since;  // only if symptoms.is_disabled()
+  };
 
   const Env& env_;
   const Config& config_;
   std::map<NodeId, Neighbour> neighbours_;
+  std::map<NodeId, Sick> sick_;  // only nodes with a symptom
 };
 
 }  // namespace mneme::node

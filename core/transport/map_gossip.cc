@@ -19,14 +19,16 @@ constexpr int64_t kNewsPerSecond = 5000;
 }  // namespace
 
 MapGossip::MapGossip(Env& env, const Config& config, const Identity& identity, MapCache& map, Connections& connections,
-                     Liveness& liveness, RollbackWatch& rollback_watch, replica::ReplicaTable& replicas,
-                     std::function<uint8_t()> memory_flags)
+                     Liveness& liveness, RollbackWatch& rollback_watch, Sickness& sickness, HandOver& hand_over,
+                     replica::ReplicaTable& replicas, std::function<uint8_t()> memory_flags)
     : env_(env),
       config_(config),
       map_(map),
       connections_(connections),
       liveness_(liveness),
       rollback_watch_(rollback_watch),
+      sickness_(sickness),
+      hand_over_(hand_over),
       replicas_(replicas),
       memory_flags_(std::move(memory_flags)),
       process_id_(std::max<uint64_t>(1, env.random.draw(Site::kProcessStart, identity.incarnation.value, 0))) {}
@@ -46,11 +48,14 @@ Result<void> MapGossip::run() {
     const bool due = now >= next_ping;
     const bool leads = replicas_.has_leader_of(shard::kMetaGroup);
     const bool news = leads && spread_version_ != version && now >= next_news;
+    const bool is_on_time = due && sickness_.review(now - next_ping);
+    if (due) hand_over_.review();
     for (const auto& link : connections_.links()) {
       if (due && !link->connected) rollback_watch_.peer_left(link->node);
       if (!link->connected) continue;
       if (due && liveness_.silent_for(link->node) >= config_.election_timeout) {
         replicas_.silent(link->node);
+        if (is_on_time && !std::exchange(peer_of(*link).is_silent, true)) replicas_.fell_silent(link->node);
         offer_map(*link);
       }
       if (due) ping(*link);
@@ -75,7 +80,9 @@ void MapGossip::ping(Connections::Link& link) {
     writer.u8(memory_flags_());
     writer.u32(config_.cluster_version);
     rollback_watch_.put(link.node, writer);
-    if (const uint64_t users = map_.map().users().revision; users != 0) writer.u64(users);
+    const bool reports = map_.map().cluster_version() >= kVersionWithSymptoms;
+    if (const uint64_t users = map_.map().users().revision; users != 0 || reports) writer.u64(users);
+    if (reports) sickness_.put_report(link.node, writer);
   });
 }
 
@@ -87,11 +94,13 @@ Result<void> MapGossip::take_ping(NodeId from, std::string_view body) {
   const uint32_t cluster_version = reader.u32();
   if (!reader.at_end()) rollback_watch_.take(from, process_id, process_id_, reader);
   const uint64_t users = reader.at_end() ? 0 : reader.u64();
-  if (!reader.ok() || !reader.at_end()) return fail(ErrorCode::kCorrupt, "a ping is malformed");
+  sickness_.take_report(from, reader);
+  if (!reader.ok()) return fail(ErrorCode::kCorrupt, "a ping is malformed");
   map_.note_users_of_peer(users);
   liveness_.note_cluster_version(from, cluster_version);
   Connections::Link& link = connections_.link(from);
   Peer& peer = peer_of(link);
+  peer.is_silent = false;
   if (std::exchange(peer.memory_flags, memory_flags) != memory_flags) {
     std::erase(full_nodes_, from);
     if (memory_flags != 0) full_nodes_.push_back(from);

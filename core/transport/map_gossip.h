@@ -1,8 +1,8 @@
 // Sends a ping to each neighbour in each heartbeat interval, and distributes the shard map.
 //
 // A ping shows that the node is alive, which version of the shard map it has, whether it has room for writes, which
-// cluster version it supports, where its log ends (rollback_watch.h), and its revision of the users. A peer whose map
-// is older gets the changes, or the whole map.
+// cluster version it supports, where its log ends (rollback_watch.h), its revision of the users, and how it is sick
+// (sickness.h). A peer whose map is older gets the changes, or the whole map.
 //
 // The leader of the meta group sends each change of the map to all its neighbours. Any other node helps only a peer
 // whose map is still old after a second (MapCache::settled_version()). Otherwise, in a large cluster, all nodes would
@@ -15,6 +15,7 @@
 
 #include "core/cluster/map_cache.h"
 #include "core/transport/connections.h"
+#include "core/transport/hand_over.h"
 #include "core/transport/rollback_watch.h"
 
 namespace mneme::node {
@@ -23,8 +24,8 @@ class MapGossip {
  public:
   // All references outlive the MapGossip. `memory_flags` returns those of this node (core/service/memory.h).
   MapGossip(Env& env, const Config& config, const Identity& identity, MapCache& map, Connections& connections,
-            Liveness& liveness, RollbackWatch& rollback_watch, replica::ReplicaTable& replicas,
-            std::function<uint8_t()> memory_flags);
+            Liveness& liveness, RollbackWatch& rollback_watch, Sickness& sickness, HandOver& hand_over,
+            replica::ReplicaTable& replicas, std::function<uint8_t()> memory_flags);
 
   // The fiber that sends. Runs until cancelled.
   Result<void> run();
@@ -44,6 +45,7 @@ class MapGossip {
   struct Peer {
     uint64_t process_id = 0;   // random id of the node's process; 0: no ping yet
     uint8_t memory_flags = 0;  // in its last ping
+    bool is_silent = false;    // ReplicaTable::fell_silent() was called since its last ping
     uint64_t connection = 0;   // Link::made of the connection that `map_version` is about
     // The version of the map that the peer has, or will have when everything sent to it has arrived. A change can be
     // lost only with the connection; then this is 0 until the next ping of the peer.
@@ -62,6 +64,8 @@ class MapGossip {
   Connections& connections_;
   Liveness& liveness_;
   RollbackWatch& rollback_watch_;
+  Sickness& sickness_;
+  HandOver& hand_over_;
   replica::ReplicaTable& replicas_;
   std::function<uint8_t()> memory_flags_;
   const uint64_t process_id_;  // random id of this process; in pings, so that peers notice a restart

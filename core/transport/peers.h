@@ -7,6 +7,7 @@
 //   joining       lets new nodes join
 //   directory     finds other nodes in the shard map
 //   liveness      knows which of them are alive
+//   sickness      finds out how this node is sick, and hand_over gives its leaderships to healthier nodes
 //   connections   keeps a connection to each neighbour, over which these parts send:
 //     map_gossip    pings, with the ends of logs for rollback_watch, and the shard map
 //     forwarding    clients' batches, to the leaders of their groups
@@ -50,7 +51,9 @@ class Peers {
         connections(env, config, identity, map, directory, handshakes, liveness, replicas),
         joining(env, config, identity, map, handshakes, std::move(admit)),
         rollback_watch(env),
-        map_gossip(env, config, identity, map, connections, liveness, rollback_watch, replicas,
+        sickness(env, config, identity, map, connections, liveness, storage),
+        hand_over(env, config, liveness, sickness, replicas),
+        map_gossip(env, config, identity, map, connections, liveness, rollback_watch, sickness, hand_over, replicas,
                    std::move(memory_flags)),
         forwarding(env, config, connections, liveness, replicas),
         broadcast(env, config, identity, map, connections, liveness),
@@ -75,6 +78,8 @@ class Peers {
   Connections connections;
   Joining joining;
   RollbackWatch rollback_watch;
+  Sickness sickness;
+  HandOver hand_over;
   MapGossip map_gossip;
   Forwarding forwarding;
   Broadcast broadcast;

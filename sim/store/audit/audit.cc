@@ -270,13 +270,15 @@ bool KvAudit::check_clients() {
   return part == 1 ? check_vanished_client(n) : part == 2 ? check_strict_flags(n) : check_full_node(n);
 }
 
-// The disk keeps less room than the node wants, but enough for a segment and a merge.
+// Each disk keeps less room than its node wants, but enough for a segment and a merge.
 bool KvAudit::check_full_node(uint32_t n) {
-  DiskState& disk = run_.world.machine(n).disk();
   auto fill_disk = [&](bool full) {
-    const uint64_t merge =
-        std::min(disk.contents(std::string(storage::kSortedDirectory)).bytes, 4 * run_.cluster.tuning().file_bytes);
-    disk.failures.space = full ? disk.bytes_used() + run_.cluster.flags(n).segment_bytes * 3 / 2 + merge : UINT64_MAX;
+    for (uint32_t m = 1; m <= run_.nodes.size(); ++m) {
+      DiskState& disk = run_.world.machine(m).disk();
+      const uint64_t merge =
+          std::min(disk.contents(std::string(storage::kSortedDirectory)).bytes, 4 * run_.cluster.tuning().file_bytes);
+      disk.failures.space = full ? disk.bytes_used() + run_.cluster.flags(m).segment_bytes * 3 / 2 + merge : UINT64_MAX;
+    }
   };
   auto refusals = [&](KvPlayer& player) {
     return audit_full_node(player, n, run_.nodes.id(n), run_.oracle.shape().map(), fill_disk);

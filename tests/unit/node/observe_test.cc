@@ -131,12 +131,14 @@ TEST_CASE("a full disk is reported once, and so is its end", "[observe]") {
     CHECK(seen.metric(3, "disk_full") == 1);
     CHECK(seen.metric(3, "disk_free_bytes") < seen.metric(3, "disk_needed_bytes"));
     CHECK(Talker(seen.cluster, 3).ask("INFO persistence").contains("aof_last_write_status:err"));
-    CHECK(Talker(seen.cluster, 3).ask("SET k v;INFO commandstats").contains("rejected_calls=1"));
     seen.disk(3).space = UINT64_MAX;
     seen.cluster.sleep(5s);
     CHECK(seen.metric(3, "disk_full") == 0);
     CHECK(seen.logged("disk full") == 1);
     CHECK(seen.logged("room for writes again") == 1);
+    for (const uint64_t node : {2, 3}) seen.disk(node).space = seen.cluster.machine(node).disk().bytes_used();
+    seen.cluster.sleep(1s);
+    CHECK(Talker(seen.cluster, 3).ask("SET k v;INFO commandstats").contains("rejected_calls=1"));
   });
 }
 

@@ -146,7 +146,7 @@ TEST_CASE("CONFIG SET maxmemory accepts units, and a lower bound holds for the n
   });
 }
 
-TEST_CASE("writes are refused while a voter of the shard lacks memory or disk space, reads and deletions are not",
+TEST_CASE("writes are refused while a voter lacks memory or a majority lacks disk space, reads and deletions are not",
           "[node]") {
   const bool is_disk = GENERATE(false, true);
   INFO("disk: " << is_disk);
@@ -163,6 +163,11 @@ TEST_CASE("writes are refused while a voter of the shard lacks memory or disk sp
     REQUIRE(cluster.serves());
     REQUIRE(cluster.ask(1, {"SET", "k", "v"}).text == "OK");
     open_session(cluster);
+    if (is_disk) {
+      leave_little_space(cluster, 2);
+      cluster.sleep(1s);
+      for (uint64_t node : {1, 2, 3, 4}) CHECK(cluster.ask(node, {"SET", "k", "v"}).text == "OK");
+    }
     set_full(true);
     const std::string_view refusal =
         is_disk ? "OOM disk full: a node of this shard is nearly out of space; reads and deletions still work"
@@ -176,10 +181,15 @@ TEST_CASE("writes are refused while a voter of the shard lacks memory or disk sp
     CHECK(cluster.ask(1, {"DEL", "k"}).integer == 1);
     set_full(false);
     CHECK(cluster.within(5, [&] { return cluster.ask(1, {"SET", "k", "w"}).text == "OK"; }));
-    // A full node that is down does not prevent writes.
+    // A full node that is down does not prevent writes, but neither does it make a majority with room.
     set_full(true);
     CHECK(cluster.within(5, [&] { return cluster.ask(1, {"SET", "k", "w"}).text == refusal; }));
     cluster.in_world([&] { cluster.machine(3).crash(sim::CrashKind::kPowerLoss); });
+    if (is_disk) {
+      cluster.sleep(5s);
+      CHECK(cluster.ask(1, {"SET", "k", "w"}).text == refusal);
+      cluster.in_world([&] { cluster.machine(2).disk().failures.space = UINT64_MAX; });
+    }
     CHECK(cluster.within(20, [&] { return cluster.ask(1, {"SET", "k", "w"}).text == "OK"; }));
   });
 }

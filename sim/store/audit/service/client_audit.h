@@ -22,7 +22,7 @@ node::Config with_strict_flags(node::Config flags);
 // For a machine whose node has those flags.
 Result<void> audit_strict_node(KvPlayer& player, uint32_t machine, NodeId node, const shard::Map& map);
 
-// Fills the disk or the memory of the machine's node. Then other nodes, too, must refuse writes to a shard of that
+// Fills all disks, or the memory of the machine's node. Then other nodes, too, must refuse writes to a shard of that
 // node, but serve reads and deletions. `fill_disk(false)` makes room again.
 Result<void> audit_full_node(KvPlayer& player, uint32_t machine, NodeId node, const shard::Map& map,
                              const std::function<void(bool)>& fill_disk);

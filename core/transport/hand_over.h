@@ -1,0 +1,40 @@
+// Moves the leadership of groups away from this node while it is sick.
+//
+// A sick leader still sends heartbeats, so Raft alone would never replace it. For each group in which another voter's
+// node is less sick (Symptoms::severity()):
+//   - a leader transfers its leadership to the least sick voter that has caught up;
+//   - a follower lets the others stand for election first (raft::Raft::set_reluctant()).
+// Leadership only moves to a lower severity, so it comes to rest. If all voters are equally sick, nothing changes.
+#pragma once
+
+#include <map>
+
+#include "core/transport/sickness.h"
+
+namespace mneme::node {
+
+class HandOver {
+ public:
+  // All references outlive the HandOver.
+  HandOver(Env& env, const Config& config, const Liveness& liveness, const Sickness& sickness,
+           const replica::ReplicaTable& replicas)
+      : env_(env), config_(config), liveness_(liveness), sickness_(sickness), replicas_(replicas) {}
+
+  // Call after each Sickness::review(). Does not suspend.
+  void review();
+
+ private:
+  bool is_less_sick(ReplicaId voter) const;
+  ReplicaId transferee(const raft::Raft& raft) const;
+  void transfer(replica::Replica& replica);
+
+  Env& env_;
+  const Config& config_;
+  const Liveness& liveness_;
+  const Sickness& sickness_;
+  const replica::ReplicaTable& replicas_;
+  bool was_sick_ = false;                // at the last review()
+  std::map<GroupId, Instant> retry_at_;  // of groups whose transfer has begun during this sickness
+};
+
+}  // namespace mneme::node
