@@ -228,6 +228,20 @@ class LinkFault : public MachineFault {
   }
 };
 
+// For kinds that make one server sick, or break one link, for many timeouts (lasting.cc).
+class LastingFault : public Fault {
+ public:
+  // Draws the duration. Uses 2.
+  bool draw(const FaultDraws& d) override;
+  // Does nothing while another lasting fault is under way.
+  void strike(Faults& run) const final;
+
+  uint32_t peer = 0;  // not 0: only the link between `server` and this server fails, and both are healthy
+
+ private:
+  virtual void begin(Faults& run) const = 0;
+};
+
 struct FaultKind {
   uint64_t number;  // unique among all kinds; part of every recorded seed, so it never changes
   // The option that says how many faults of the kind a run has. Only a name: ambushes alone end in this kind.
@@ -252,6 +266,7 @@ std::span<const FaultKind> process_faults();
 std::span<const FaultKind> network_faults();
 std::span<const FaultKind> disk_faults();
 std::span<const FaultKind> clock_faults();
+std::span<const FaultKind> lasting_faults();
 std::span<const FaultKind> ambush_faults();  // wait for FaultTargets::triggers, or for any step of a server
 
 // The faults of a run, by time: drawn, or as `edits` says. kInvalid: a written fault does not fit the run.

@@ -114,7 +114,7 @@ void Faults::apply(const Fault& fault) {
   if (ended_) return;
   if (!dynamic_cast<const Ambush*>(&fault)) {
     world_.trace().add_struck(words_of(fault, world_.now()));
-    over_at_ = std::max(over_at_, world_.now() + fault.duration);
+    if (!dynamic_cast<const LastingFault*>(&fault) || !lasting_fault()) note_end(fault);
     std::erase_if(lasting_, [this](const auto& one) { return one.first <= world_.now(); });
     lasting_.emplace_back(world_.now() + fault.duration, fault.kind);
   }
@@ -126,6 +126,17 @@ void Faults::apply(const Fault& fault) {
   fault.strike(*this);
 }
 
+void Faults::note_end(const Fault& fault) {
+  const WorldTime end = world_.now() + fault.duration;
+  over_at_ = std::max(over_at_, end);
+  if (!dynamic_cast<const LastingFault*>(&fault)) others_over_at_ = std::max(others_over_at_, end);
+}
+
+void Faults::begin_lasting(const LastingFault& fault) {
+  sick_ = std::static_pointer_cast<const LastingFault>(fault.shared_from_this());
+  sick_until_ = world_.now() + fault.duration;
+}
+
 const FaultKind* Faults::under_way() const {
   const FaultKind* newest = nullptr;
   for (const auto& [end, kind] : lasting_)
@@ -135,7 +146,7 @@ const FaultKind* Faults::under_way() const {
 
 WorldTime Faults::until(const Fault& fault) {
   const WorldTime end = world_.now() + fault.duration;
-  over_at_ = std::max(over_at_, end);
+  note_end(fault);
   if (world_.trace().recording()) world_.trace().record_later(end, "over: " + fault.text());
   return end;
 }

@@ -138,6 +138,10 @@ class Faults {
   const std::vector<std::string>& struck() const { return world_.trace().struck(); }
   // When the faults that have struck so far are all over.
   WorldTime over_at() const { return over_at_; }
+  // The same without lasting faults.
+  WorldTime others_over_at() const { return others_over_at_; }
+  // The lasting fault that is under way; null: there is none.
+  const LastingFault* lasting_fault() const { return !ended_ && world_.now() <= sick_until_ ? sick_.get() : nullptr; }
   // The kind of the newest fault that is not over; null: there is none.
   const FaultKind* under_way() const;
 
@@ -153,6 +157,7 @@ class Faults {
   WorldTime down_for(const Fault& fault, uint32_t server) const;
   // Cuts the servers in `set` (bit n: server n) off from the others.
   void cut_off(uint64_t set, WorldTime until);
+  void begin_lasting(const LastingFault& fault);
   void drift(const Fault& fault, int32_t ppm);
   // Reports damage that was just done to the server's disk; `what` is empty if there was nothing to damage.
   void damaged(uint32_t server, const std::string& what);
@@ -198,6 +203,7 @@ class Faults {
   };
 
   void apply(const Fault& fault);
+  void note_end(const Fault& fault);
   void disk_operation_begins();
   void gap_opens(const RunTrace::Step& step);
   void strike_from_ambush();
@@ -211,6 +217,9 @@ class Faults {
   fiber::Scope* striking_ = nullptr;  // run() goes through the planned faults in it
   bool replaced_ = false;             // planned_ is new, so run() begins with it again
   WorldTime over_at_ = 0;
+  WorldTime others_over_at_ = 0;
+  std::shared_ptr<const LastingFault> sick_;  // the last one that has begun
+  WorldTime sick_until_ = 0;
   std::vector<std::pair<WorldTime, const FaultKind*>> lasting_;  // ends and kinds of faults, the newest last
   std::vector<Started> started_;                                 // by server
   std::vector<Laid> ambushes_;

@@ -30,7 +30,7 @@ const std::vector<FaultKind>& kinds() {
   static const std::vector<FaultKind> kAll = [] {
     std::vector<FaultKind> all;
     for (std::span<const FaultKind> family :
-         {process_faults(), network_faults(), disk_faults(), clock_faults(), ambush_faults()})
+         {process_faults(), network_faults(), disk_faults(), clock_faults(), ambush_faults(), lasting_faults()})
       for (const FaultKind& kind : family)
         if (kind.count.name != "vanishing_clients") {
           all.push_back(kind);

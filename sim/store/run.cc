@@ -20,6 +20,7 @@
 #include "sim/store/faults/faults.h"
 #include "sim/store/faults/holds/holds.h"
 #include "sim/store/faults/hostile.h"
+#include "sim/store/oracles/availability.h"
 #include "sim/store/oracles/claims/claims.h"
 #include "sim/store/oracles/growth.h"
 #include "sim/store/oracles/progress.h"
@@ -137,6 +138,7 @@ class KvRun {
   KvGrowth growth_;
   KvTargets targets_;
   KvService service_{world_, options_};
+  KvAvailability availability_{world_, options_, oracle_, nodes_, cluster_, damage_, faults_};
   const KvRest rest_{world_, options_, oracle_, nodes_, cluster_, damage_};
   const KvUpgrade upgrade_{world_, oracle_, nodes_, cluster_};
   const KvInspector inspector_{world_, oracle_, nodes_};
@@ -208,6 +210,8 @@ void KvRun::start_other_processes() {
     start("administrator", [this](Env& env) {
       return change_users_during_faults(env, world_, options_, nodes_, oracle_.shape().map());
     });
+  if (std::ranges::any_of(plan_.faults, [](const FaultPtr& f) { return dynamic_cast<const LastingFault*>(f.get()); }))
+    start("visitor", [this](Env& env) { return availability_.run(env); });
   if (options_[KvOption::backups] > 0)
     backups_.emplace(world_, *scope_, options_, nodes_,
                      hooks_.white_box && !cluster_.external_node ? &oracle_.logs() : nullptr);
@@ -319,6 +323,7 @@ void KvRun::sample() {
   if (auto excess = costs_->check()) return found(std::move(*excess));
   if (stopping_) return;
   service_.sample(has_trouble());
+  if (auto unavailable = availability_.sample(holds_.over_at())) return found(std::move(*unavailable));
   for (uint32_t n = 1; n <= nodes_.size() && hooks_.white_box; ++n)
     if (auto waits = rest_.waits_in_vain(n)) return found(std::move(*waits));
 }

@@ -35,10 +35,15 @@ class RunningSync {
 }  // namespace
 
 struct MachineDisk::Operation : Event {
-  Operation(Machine& m, const DiskState& s)
-      : Event(EventKind::kDisk, m.actor()), machine(m), state(s), fiber(m.world().scheduler().current()) {}
+  Operation(MachineDisk& d, Kind k)
+      : Event(EventKind::kDisk, d.machine_.actor()),
+        disk(d),
+        machine(d.machine_),
+        fiber(machine.world().scheduler().current()),
+        operation_kind(k),
+        begun(machine.world().now()) {}
   void happen() override {
-    if (state.failures.hung)
+    if (disk.hangs(*this))
       wait_until(machine.world().now() + kHungPollNs);
     else
       machine.world().scheduler().wake(fiber);
@@ -47,10 +52,30 @@ struct MachineDisk::Operation : Event {
     machine.world().events().schedule(*this, at);
     if (machine.options().disk_blocks) machine.cpu().keep_busy_until(at);
   }
+  const MachineDisk& disk;
   Machine& machine;
-  const DiskState& state;
   fiber::Fiber& fiber;
+  const Kind operation_kind;
+  const WorldTime begun;
 };
+
+bool MachineDisk::hangs(const Operation& operation) const {
+  if (state_.failures.hung) return true;
+  switch (state_.failures.hang) {
+    case DiskFailures::Hang::kNone: break;
+    case DiskFailures::Hang::kReads: return operation.operation_kind == Kind::kRead;
+    case DiskFailures::Hang::kSyncs: return operation.operation_kind == Kind::kSync;
+    case DiskFailures::Hang::kSyncsAndLater:
+      return std::ranges::any_of(pending_, [&](const Operation* other) {
+        return other->operation_kind == Kind::kSync && other->begun <= operation.begun;
+      });
+  }
+  return false;
+}
+
+WorldTime MachineDisk::longest_pending() const {
+  return pending_.empty() ? 0 : machine_.world().now() - pending_.front()->begun;
+}
 
 MachineDisk::MachineDisk(Machine& machine, DiskState& state) : machine_(machine), state_(state) {}
 MachineDisk::~MachineDisk() { CHECK(pending_.empty()); }
@@ -68,7 +93,7 @@ Result<uint64_t> MachineDisk::take_time(Kind kind, uint64_t bytes, const RunTrac
   time += static_cast<int64_t>(bytes / 2);  // 2 GB/s
   time += world.hiccup(options.tail_ppm, options.tail_ns, Choice::kDiskTail, machine_.actor());
   time *= state_.failures.slowness;
-  Operation operation(machine_, state_);
+  Operation operation(*this, kind);
   operation.wait_until(next_instant(world.now() + time));
   pending_.push_back(&operation);
   world.trace().step(step);

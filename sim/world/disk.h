@@ -39,6 +39,8 @@ class MachineDisk final : public env::Disk {
   void crashed();
   // Delays the pending operation that began last, if there is one. Others overtake it.
   void stall_last(WorldTime until);
+  // For how long the oldest pending operation has run; 0: there is none.
+  WorldTime longest_pending() const;
   size_t open_files() const { return open_files_; }
 
   enum class Kind : uint8_t { kRead, kWrite, kSync, kMeta };
@@ -52,6 +54,7 @@ class MachineDisk final : public env::Disk {
  private:
   friend class MachineFile;
   struct Operation;
+  bool hangs(const Operation& operation) const;
   Result<std::shared_ptr<Inode>> directory(const std::string& path, const char* operation);
 
   Machine& machine_;

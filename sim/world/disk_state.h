@@ -36,8 +36,9 @@
 //   - Full disk: the part of a write that needs no new page succeeds, and the rest fails with kNoSpace. A file takes
 //     all pages of its size, holes included; a removed file takes none, even while it is open. Either no file
 //     can grow, even if others are removed, or the sum of all files has a limit.
-//   - Slow disk: latencies are multiplied. Hung disk: no operation completes until the fault ends; a crash cancels
-//     the waiting ones. Stall: one operation takes long, and later ones overtake it.
+//   - Slow disk: latencies are multiplied. Hung disk: no operation completes until the fault ends, or no sync, or no
+//     read, not even from the page cache; a crash cancels the waiting ones. Stall: one operation takes long, and later
+//     ones overtake it.
 //   - Wiped disk: empty. Old copy: everything as it was durable when the copy was taken.
 #pragma once
 
@@ -99,6 +100,9 @@ struct DiskFailures {
   uint32_t short_reads_ppm = 0;  // reads that return fewer bytes than there are
   uint32_t slowness = 1;         // multiplies all latencies
   bool hung = false;             // no operation completes
+  // Only these operations do not complete. kSyncsAndLater: a sync that hangs holds up all later operations.
+  enum class Hang : uint8_t { kNone, kReads, kSyncs, kSyncsAndLater };
+  Hang hang = Hang::kNone;
 };
 
 // Methods do not suspend; MachineDisk adds the latencies. `cause` is the number of the fault plan's item and names the

@@ -114,7 +114,7 @@ std::span<const FaultKind> kv_fault_kinds() {
     for (std::span<const FaultKind> family :
          {process_faults(), network_faults(), disk_faults(), clock_faults(), std::span<const FaultKind>(kStoreKinds),
           ambush_faults(), kv_ambush_kinds(), kv_rollback_kinds(), kv_exchange_kinds(), kv_disk_kinds(),
-          kv_operation_kinds(), kv_hold_kinds()})
+          kv_operation_kinds(), kv_hold_kinds(), lasting_faults()})
       all.insert(all.end(), family.begin(), family.end());
     // Other systems get these kinds only if their scenario asks for them.
     for (FaultKind& kind : all)

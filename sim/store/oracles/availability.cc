@@ -1,0 +1,176 @@
+#include "sim/store/oracles/availability.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+
+#include "core/base/hash.h"
+#include "core/base/text.h"
+#include "core/service/server.h"
+#include "sim/store/clients/resp_connection.h"
+
+namespace mneme::sim {
+
+namespace {
+
+constexpr int kServedTimeouts = 8;
+constexpr int kHungTimeouts = 6;
+constexpr size_t kVoteBytes = 16 * limits::kKiB;  // by which votes and checkpoints may lengthen a congested queue
+
+// Empty: the shard has too few slots.
+std::string key_in(const shard::SlotSet& slots) {
+  for (int number = 0; number < 10'000; ++number)
+    if (std::string key = fmt::format("available{}", number); slots.contains(slot_of(key))) return key;
+  return {};
+}
+
+}  // namespace
+
+KvAvailability::KvAvailability(World& world, const Options& options, const KvOracle& oracle, const KvNodes& nodes,
+                               const KvCluster& cluster, const KvDamage& damage, const Faults& faults)
+    : world_(world),
+      oracle_(oracle),
+      nodes_(nodes),
+      cluster_(cluster),
+      damage_(damage),
+      faults_(faults),
+      election_timeout_(options[KvOption::election_timeout] * kMillisecond),
+      request_timeout_(options[KvOption::request_timeout] * kMillisecond) {}
+
+// --- Commands
+
+Result<void> KvAvailability::run(Env& env) {
+  return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+    for (std::set<GroupId> visited;; env.clock.sleep_for(env.scheduler, Duration(election_timeout_))) {
+      for (const auto& entry : oracle_.shape().map().shards()) {
+        const GroupId group = entry.first;
+        if (group == shard::kMetaGroup || !visited.insert(group).second) continue;
+        for (uint32_t n = 1; n <= nodes_.size(); ++n)
+          scope.spawn("visits", [this, &env, n, group] { keep_visiting(env, n, group); });
+      }
+    }
+  });
+}
+
+void KvAvailability::keep_visiting(Env& env, uint32_t machine, GroupId group) {
+  for (;; env.clock.sleep_for(env.scheduler, Duration(election_timeout_ / 2))) {
+    if (!episode_.fault) continue;
+    const std::string key = key_in(oracle_.shape().map().shard(group)->slots);
+    const Result<void> visited = key.empty() ? Result<void>() : visit(env, machine, key);
+    if (visited)
+      episode_.served[{machine, group}] = world_.now();
+    else
+      episode_.failure[{machine, group}] = visited.error().message;
+  }
+}
+
+// The key expires, because the audit counts on knowing all keys.
+Result<void> KvAvailability::visit(Env& env, uint32_t machine, const std::string& key) const {
+  const Duration timeout(election_timeout_ + (is_sick(machine) ? request_timeout_ : 0));
+  RespConnection connection = TRY(RespConnection::open(env, nodes_.address(machine), timeout));
+  for (const std::vector<std::string>& command :
+       {std::vector<std::string>{"SET", key, "1", "PX", "1000"}, std::vector<std::string>{"GET", key}}) {
+    const Result<std::string> reply = connection.ask(command);
+    if (!reply) return fail(reply.error().code, fmt::format("{}: {}", command[0], reply.error().message));
+    if (reply->starts_with('-'))
+      return fail(ErrorCode::kRefused, fmt::format("{}: {}", command[0], shown_reply(*reply)));
+  }
+  return {};
+}
+
+// --- Judging
+
+// A process that is blocked does not answer a probe.
+bool KvAvailability::is_ready(uint32_t machine) const {
+  const node::Server* server = cluster_.service(machine);
+  return server && !server->health.obstacle() && world_.machine(machine).cpu().held_until() <= world_.now();
+}
+
+bool KvAvailability::can_judge(const LastingFault& fault, WorldTime trouble_until) const {
+  if (world_.now() <= std::max(trouble_until, faults_.others_over_at()) || !oracle_.shape().map().cluster())
+    return false;
+  if (const Machine* idle = world_.find_machine("idle"); idle && idle->running()) return false;  // takes all places
+  for (uint32_t n = 1; n <= nodes_.size(); ++n) {
+    const bool was_seen = n == fault.server && episode_.fault == &fault;
+    if (!nodes_.is_off(n) && ((!cluster_.is_serving(n) && !was_seen) || damage_.is_damaged(n))) return false;
+  }
+  return std::ranges::all_of(oracle_.groups(), [&](GroupId group) {
+    return std::ranges::all_of(std::array{fault.server, fault.peer}, [&](uint32_t without) {
+      return oracle_.shape().has_majority(group, [&](ReplicaId voter) {
+        const uint32_t n = nodes_.machine_of(voter.node());
+        return n != 0 && n != without;
+      });
+    });
+  });
+}
+
+std::optional<Finding> KvAvailability::sample(WorldTime trouble_until) {
+  const LastingFault* fault = faults_.lasting_fault();
+  if (!fault || !can_judge(*fault, trouble_until)) {
+    episode_ = {};
+    return {};
+  }
+  if (episode_.fault != fault)
+    episode_ = {.fault = fault, .begun = world_.now(), .boots = world_.machine(fault->server).boots()};
+  for (uint32_t n = 1; n <= nodes_.size(); ++n) {
+    if (nodes_.is_off(n)) continue;
+    if (const auto wrong = is_sick(n) ? judge_sick(n) : judge_healthy(n))
+      return Finding{"availability", fmt::format("n{} {}, while {}", n, *wrong, fault->text())};
+  }
+  return {};
+}
+
+// Describes a shard that the machine has not served for so long.
+std::optional<std::string> KvAvailability::unserved(uint32_t machine, WorldTime within) const {
+  for (const auto& [place, failure] : episode_.failure) {
+    const auto served = episode_.served.find(place);
+    const WorldTime since = served == episode_.served.end() ? episode_.begun : served->second;
+    if (place.first == machine && world_.now() - since > within)
+      return fmt::format("has not served shard {} for {} ({})", place.second.value, format_seconds(within), failure);
+  }
+  return {};
+}
+
+std::optional<std::string> KvAvailability::judge_healthy(uint32_t machine) {
+  const WorldTime within = kServedTimeouts * election_timeout_;
+  if (auto wrong = unserved(machine, within)) return wrong;
+  const node::Server* server = cluster_.service(machine);
+  if (!server || !server->config.monitored) return {};
+  const std::optional<std::string> obstacle = server->health.obstacle();
+  WorldTime& ready_at = episode_.ready_at.try_emplace(machine, episode_.begun).first->second;
+  if (!obstacle) ready_at = world_.now();
+  if (world_.now() - ready_at <= within) return {};
+  return fmt::format("has not been ready for {} ({})", format_seconds(within), *obstacle);
+}
+
+std::optional<std::string> KvAvailability::judge_sick(uint32_t machine) {
+  if (!cluster_.is_serving(machine) || world_.machine(machine).boots() != episode_.boots)
+    return fmt::format("has ended ({})", cluster_.state(machine));
+  if (!is_ready(machine)) episode_.unready_at = world_.now();
+  const WorldTime within = kServedTimeouts * election_timeout_ + request_timeout_;
+  if (world_.now() - std::max(episode_.unready_at, episode_.begun) > within)
+    if (const auto wrong = unserved(machine, within)) return "is ready, but " + *wrong;
+  return judge_hung(machine);
+}
+
+std::optional<std::string> KvAvailability::judge_hung(uint32_t machine) {
+  Machine& sick = world_.machine(machine);
+  const WorldTime within = kHungTimeouts * election_timeout_;
+  if (!sick.process() || sick.options().disk_blocks || world_.now() - episode_.begun < within ||
+      sick.process()->disk->longest_pending() < within)
+    return {};
+  const std::string hangs = fmt::format("although its disk has not answered for {}", format_seconds(within));
+  if (is_ready(machine)) return "is ready, " + hangs;
+  for (const auto& replica : oracle_.replicas_on(nodes_.id(machine))) {
+    if (replica->raft().status().role == raft::Role::kLeader)
+      return fmt::format("leads group {}, {}", replica->group().value, hangs);
+    const size_t queued = replica->log_writer().waiting_bytes();
+    if (!episode_.full_queue && queued > cluster_.tuning().group_commit_bytes) episode_.full_queue = queued;
+    if (episode_.full_queue && queued > *episode_.full_queue + kVoteBytes)
+      return fmt::format("lets the queue of its log grow from {} to {} bytes, {}", *episode_.full_queue, queued, hangs);
+  }
+  return {};
+}
+
+}  // namespace mneme::sim
