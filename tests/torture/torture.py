@@ -15,6 +15,8 @@ from pathlib import Path
 
 import harness
 import namespace
+import sick
+import sickness
 from faults import FAULTS
 from operations import OPERATIONS
 from run import Run, name_of
@@ -27,6 +29,7 @@ EPILOG = """Exit code 0: nothing found; 1: a finding; 2: usage; 77: this machine
 
 Examples:
   script/torture --for 10m --tls
+  script/torture --for 10m --sick
   script/torture --for 10s --plant-loss"""
 
 
@@ -50,7 +53,8 @@ def program(path):
 
 
 def parse_flags():
-    kinds = [name_of(kind) for kind in FAULTS + OPERATIONS]
+    sicknesses = [sick.name_of(kind) for kind in sickness.SICKNESSES]
+    kinds = list(dict.fromkeys([*(name_of(kind) for kind in FAULTS + OPERATIONS), *sicknesses, "costly"]))
     parser = argparse.ArgumentParser("script/torture", description=__doc__, epilog=EPILOG,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     add = parser.add_argument
@@ -63,7 +67,12 @@ def parse_flags():
     add("--tls", action="store_true", help="nodes, clients and tools speak TLS")
     add("--without", nargs="+", default=[], choices=kinds, metavar="KIND", help="leave out: " + ", ".join(kinds))
     add("--plant-loss", action="store_true", help="in the end all disks lose acknowledged writes, which must be found")
-    return parser.parse_args()
+    add("--sick", action="store_true", help="instead: one of three nodes after the other is sick, and the others must "
+        "run job queues without a gap over 5 s, under a memory cap and beside the costliest commands")
+    flags = parser.parse_args()
+    if flags.sick and (flags.tls or flags.plant_loss or set(sicknesses) <= set(flags.without)):
+        parser.error("--sick needs at least one sickness, and takes neither --tls nor --plant-loss")
+    return flags
 
 
 def torture(flags, hosts, seed, seconds):
@@ -102,10 +111,12 @@ def on_signals(handler):
 
 def main():
     flags = parse_flags()
-    if why := namespace.enter():
+    if why := namespace.enter() or (flags.sick and sickness.why_strace_fails()):
         print(f"torture cannot run: {why}", file=sys.stderr)
         return harness.SKIPPED
     on_signals(interrupt)
+    if flags.sick:
+        return 0 if sick.torture(flags) else FOUND
     hosts = [namespace.Host(number) for number in range(1, MACHINES + 2)]
     runs = math.ceil(flags.seconds / LONGEST_RUN)
     return 0 if all(torture(flags, hosts, flags.seed + nth, flags.seconds / runs) for nth in range(runs)) else FOUND

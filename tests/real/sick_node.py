@@ -1,0 +1,114 @@
+#!/usr/bin/python3
+"""Tests that three nodes go on serving while one has syncs that hang, a full disk, or a link that fails one way.
+
+    tests/real/sick_node.py MNEME [--json] [CASE...]
+
+Prints the seconds from the fault until all healthy nodes serve all shards; with --json as one object, by case. No time
+fails the test: tests/unit/node/sickness_test.cc holds the nodes to seconds, in virtual time.
+"""
+
+import json
+import os
+
+import harness
+import namespace
+import sickness
+from harness import require, wait_until
+from sickness import OK, PATIENCE, Ward
+
+SMALL = ["--segment", "2", "--checkpoint", "4", "--max-memory", "200mb"]
+
+
+def write_much(node, mebibytes):
+    for number in range(mebibytes * 4):
+        value = os.urandom(256 << 10)
+        wait_until(lambda: node.ask("SET", f"large{number % 16}", value) == OK, PATIENCE, "a write succeeds")
+
+
+def require_recovery(ward):
+    ward.wait_until_healthy()
+    wait_until(lambda: harness.replicas_agree(ward.nodes), PATIENCE, "all replicas have caught up")
+
+
+def syncs_hang(binary, io):
+    with Ward(binary, harness.temporary_directory(), lambda _: [*SMALL, "--io", io]) as ward:
+        sick = ward.leader()
+        with sickness.hung_syncs(ward, sick) as healthy:
+            # With io_uring, syncs escape strace until the next one runs on the reactor's thread.
+            wait_until(lambda: not sick.serves(0.2), PATIENCE, "a sync hangs")
+            seconds = 0.2 + ward.seconds_until_service(healthy)
+            wait_until(lambda: not sick.is_ready(), PATIENCE, "the sick node is not ready")
+            before = sick.resident_kib()
+            write_much(healthy[0], 64)
+            growth = sick.resident_kib() - before
+            require(growth < 48 << 10, f"the sick node grows by {growth} KiB while the others take 64 MiB")
+            if io == "thread":
+                require(sick.readiness().startswith("disk stalled"), f"/readyz says {sick.readiness()!r}")
+                require(not sick.led_groups(), "the sick node leads nothing")
+        require_recovery(ward)
+    return seconds
+
+
+def disk_is_full(binary):
+    with Ward(binary, harness.temporary_directory(), lambda _: SMALL) as ward:
+        sick = ward.leader()
+        with sickness.full_disk(ward, sick) as healthy:
+            wait_until(lambda: sick.info("storage").get("disk_full") == "1", PATIENCE, "the node notices")
+            seconds = ward.seconds_until_service(healthy)
+            write_much(healthy[0], 8)
+            wait_until(lambda: sick.readiness().startswith("disk full"), PATIENCE, "the full node is not ready")
+            wait_until(lambda: not sick.led_groups(), PATIENCE, "the full node leads nothing")
+            spare = harness.Node(binary, ward.directory, 4, join=healthy[0].address, flags=[*SMALL, "--no-auth"])
+            spare.command[spare.command.index("--listen") + 1] = f"{sickness.BRIDGE}:{spare.port}"
+            with sickness.full_disk(ward, healthy[1]):
+                wait_until(lambda: healthy[0].ask("SET", "k", "v").startswith(b"-OOM disk full"), PATIENCE,
+                           "writes are refused while two disks of three are full")
+            ward.seconds_until_service(healthy)
+        require_recovery(ward)
+
+        spare.start()
+        wait_until(lambda: healthy[0].ask("MNEME.MAP").count(b'"state":"up"') == 4, PATIENCE, "a fourth node is up")
+        with sickness.full_disk(ward, sick):
+            wait_until(lambda: sick.info("storage").get("disk_full") == "1", PATIENCE, "the node notices")
+            done = harness.run([binary, "cluster", "drain", f"n{sick.id}", "--node", healthy[0].address], 2 * PATIENCE)
+            require(done.returncode == 0, f"the full node is drained: {done.stdout}{done.stderr}")
+        spare.kill()
+    return seconds
+
+
+def link_fails(binary):
+    with Ward(binary, harness.temporary_directory(), lambda _: SMALL) as ward:
+        sender = ward.leader()
+        third = ward.nodes[(sender.id + 1) % 3]
+        with sickness.one_way(ward, sender) as healthy:
+            seconds = ward.seconds_until_service(healthy)
+            wait_until(lambda: len(third.led_groups()) == 5, PATIENCE, "the node that both reach leads all groups")
+            ward.wait_until_healthy()
+        require_recovery(ward)
+    return seconds
+
+
+# Each takes the binary, and returns the seconds until service.
+CASES = {
+    "hung-syncs-thread": lambda binary: syncs_hang(binary, "thread"),
+    "hung-syncs": lambda binary: syncs_hang(binary, "adaptive"),
+    "full-disk": disk_is_full,
+    "one-way": link_fails,
+}
+
+
+def test(binary, arguments):
+    if why := namespace.enter() or sickness.why_strace_fails():
+        return why
+    seconds = {}
+    for name in [word for word in arguments if word != "--json"] or CASES:
+        seconds[name] = round(CASES[name](binary), 2)
+        if "--json" not in arguments:
+            print(f"{seconds[name]:5.1f} s until service: {name}", flush=True)
+    if "--json" in arguments:
+        print(json.dumps(seconds), flush=True)
+    return None
+
+
+if __name__ == "__main__":
+    harness.main(test, 230)

@@ -1,0 +1,230 @@
+"""Three real nodes, and the means to make one of them sick. Call namespace.enter() first.
+
+    with Ward(binary, directory) as ward:
+        sick = ward.leader()
+        with hung_syncs(ward, sick):
+            seconds = ward.seconds_until_service(ward.others(sick))
+
+Each node has a network namespace and a tmpfs of its own. Each sickness is a context manager, which yields the nodes
+that are healthy meanwhile. strace delays system calls, which io_uring does not make: with the default `--io`, the
+first sync on the reactor's thread hangs, and so the whole process does.
+"""
+
+import contextlib
+import errno
+import http.client
+import itertools
+import os
+import shutil
+import signal
+import subprocess
+import tempfile
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import harness
+import namespace
+from harness import Closed, Connection, Node, require, wait_until
+
+PORT, ADMIN_PORT = 6399, 6398
+BRIDGE = "10.77.0.254"  # the address of the test itself; see namespace.Host
+PATIENCE = 60  # seconds for anything that a sound cluster does within a few
+OK = b"+OK\r\n"
+KEYS = [f"probe{n}" for n in range(32)]  # on all shards
+_host_numbers = itertools.count(101)
+
+
+class Patient(Node):
+    def __init__(self, binary, directory, number, hosts, flags, wrapper):
+        self.host = hosts[number - 1]
+        members = ",".join(f"{n}={host.address}:{PORT}" for n, host in enumerate(hosts, 1))
+        self.disk = os.path.join(directory, f"disk{number}")
+        self.address = f"{self.host.address}:{PORT}"
+        flags = ["--no-auth", "--admin", f"{self.host.address}:{ADMIN_PORT}", *flags]
+        super().__init__(binary, self.disk, number, PORT, members, flags=flags, wrapper=[*self.host.wrapper, *wrapper])
+        self.log = os.path.join(directory, f"n{number}.log")
+
+    def connect(self, seconds):
+        return Connection(PORT, seconds, self.host.address)
+
+    def ask(self, *words, seconds=PATIENCE):
+        """The reply; empty if there is none in time."""
+        try:
+            connection = self.connect(seconds)
+            with connection.socket:
+                return connection.ask(*words)
+        except (OSError, Closed):
+            return b""
+
+    def serves(self, seconds=0.5):
+        """Whether all shards take a write and answer a read, each within so many seconds."""
+        pairs = [word for key in KEYS for word in (key, "x")]
+        return self.ask("MSET", *pairs, seconds=seconds) == OK and self.ask("MGET", *KEYS, seconds=seconds)[:1] == b"*"
+
+    def readiness(self):
+        """The body of /readyz, which begins with 'ready' or with the obstacle; empty: no answer within two seconds."""
+        connection = http.client.HTTPConnection(self.host.address, ADMIN_PORT, timeout=2)
+        try:
+            connection.request("GET", "/readyz")
+            return connection.getresponse().read().decode()
+        except OSError:
+            return ""
+        finally:
+            connection.close()
+
+    def is_ready(self):
+        return self.readiness().startswith("ready")
+
+    def led_groups(self):
+        return [group for group, state in self.groups().items() if state["role"] == "leader"]
+
+
+class Ward:
+    """`flags_of(number)`: further flags of that node. `wrapper`: a command that runs each node."""
+
+    def __init__(self, binary, directory, flags_of=lambda number: (), disk_bytes=128 << 20, wrapper=()):
+        self.binary, self.directory, self.disk_bytes = binary, directory, disk_bytes
+        hosts = [namespace.Host(next(_host_numbers)) for _ in range(3)]
+        self.nodes = [Patient(binary, directory, n, hosts, ["--shards", "4", *flags_of(n)], wrapper) for n in (1, 2, 3)]
+
+    def __enter__(self):
+        with contextlib.ExitStack() as undo:
+            for node in self.nodes:
+                os.mkdir(node.disk)
+                namespace.small_disk(node.disk, self.disk_bytes)
+                undo.callback(subprocess.run, ["umount", "--lazy", node.disk], check=True)
+                node.start()
+                undo.callback(node.kill)
+            self.wait_until_healthy()
+            # Nodes tell each other their symptoms only at the newest cluster version.
+            wait_until(lambda: all(int(node.info().get("cluster_version", 1)) > 1 for node in self.nodes), PATIENCE,
+                       "the cluster version has risen")
+            self._undo = undo.pop_all()
+        return self
+
+    def __exit__(self, *_):
+        self._undo.close()
+
+    def others(self, node):
+        return [other for other in self.nodes if other is not node]
+
+    def leader(self):
+        """The node that leads most shards."""
+        return max(self.nodes, key=lambda node: sum(group >= harness.FIRST_SHARD for group in node.led_groups()))
+
+    def require_alive(self):
+        for node in self.nodes:
+            require(node.alive(), f"n{node.id} has ended with {node.process.returncode}: {node.output()}")
+
+    def wait_until_healthy(self):
+        def is_healthy():
+            self.require_alive()
+            return all(node.is_ready() and node.serves(PATIENCE) for node in self.nodes)
+
+        wait_until(is_healthy, PATIENCE, "all nodes are ready and serve")
+
+    def seconds_until_service(self, nodes):
+        """From now until each of the nodes has served all shards."""
+        began = time.monotonic()
+
+        def seconds_of(node):
+            # The patience grows, because a busy machine may never answer within half a second.
+            wait_until(lambda: node.serves(max(0.5, (time.monotonic() - began) / 10)), PATIENCE, f"n{node.id} serves")
+            return time.monotonic() - began
+
+        with ThreadPoolExecutor() as pool:
+            return max(pool.map(seconds_of, nodes))
+
+
+def why_strace_fails():
+    """None if strace can delay the system calls of a running process."""
+    if not shutil.which("strace"):
+        return "strace is not installed"
+    if harness.run(["strace", "-o", os.devnull, "true"]).returncode != 0:
+        return "strace is not permitted to trace processes here"
+    return None
+
+
+@contextlib.contextmanager
+def _delayed(ward, node, calls, delay):
+    def is_traced(thread):
+        with open(f"/proc/{node.process.pid}/task/{thread}/status") as status:
+            return "TracerPid:\t0\n" not in status.read()
+
+    strace = harness.start(["strace", "-f", "-o", os.devnull, "-e", f"trace={calls}",
+                            "-e", f"inject={calls}:delay_enter={delay}", "-p", str(node.process.pid)],
+                           os.path.join(ward.directory, "strace.log"))
+    try:
+        wait_until(lambda: is_traced(node.process.pid), PATIENCE, "strace has attached")
+        yield ward.others(node)
+    finally:
+        strace.kill()  # the kernel lets the delayed calls go on
+        strace.wait()
+
+
+def hung_syncs(ward, node):
+    return _delayed(ward, node, "fdatasync,fsync", "3600s")
+
+
+def hung_reads(ward, node):
+    return _delayed(ward, node, "pread64,preadv2", "3600s")
+
+
+def slow_disk(ward, node):
+    return _delayed(ward, node, "fdatasync,fsync", "400ms")
+
+
+@contextlib.contextmanager
+def full_disk(ward, node):
+    """Shrinks the file system first, so that little memory is needed to fill it."""
+    def resize(size):
+        return harness.run(["mount", "-t", "tmpfs", "-o", f"remount,size={size}", "--options-mode", "ignore", "tmpfs",
+                            node.disk]).returncode == 0
+
+    wait_until(lambda: resize(shutil.disk_usage(node.disk).used + (8 << 20)), PATIENCE, "the disk can be shrunk")
+    try:
+        with tempfile.TemporaryFile(dir=node.disk) as ballast:
+            while (free := shutil.disk_usage(node.disk).free) > 0:
+                try:
+                    os.posix_fallocate(ballast.fileno(), ballast.seek(0, os.SEEK_END), free)
+                except OSError as error:  # the node may have taken some of the room meanwhile
+                    if error.errno != errno.ENOSPC:
+                        raise
+            yield ward.others(node)
+    finally:
+        require(resize(ward.disk_bytes), "the disk gets its size back")
+
+
+@contextlib.contextmanager
+def one_way(ward, node):
+    """Drops the packets from the node to the next one. All nodes count as healthy."""
+    deaf = ward.nodes[node.id % len(ward.nodes)]
+    deaf.host.drop(f"ip saddr {node.host.address}")
+    try:
+        yield ward.nodes
+    finally:
+        deaf.host.drop()
+
+
+@contextlib.contextmanager
+def starved(ward, node):
+    """The process runs for 10 ms of every 700."""
+    over = threading.Event()
+
+    def throttle():
+        while not over.wait(0.01):
+            node.process.send_signal(signal.SIGSTOP)
+            over.wait(0.69)
+            node.process.send_signal(signal.SIGCONT)
+
+    thread = threading.Thread(target=throttle, daemon=True)
+    thread.start()
+    try:
+        yield ward.others(node)
+    finally:
+        over.set()
+        thread.join()
+
+
+SICKNESSES = [hung_syncs, hung_reads, slow_disk, full_disk, one_way, starved]
