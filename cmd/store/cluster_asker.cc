@@ -8,6 +8,7 @@
 #include "core/fiber/scope.h"
 #include "core/protocol/request.h"
 #include "core/shard/types.h"
+#include "net/tcp.h"
 
 namespace mneme::cmd {
 
@@ -74,15 +75,22 @@ Result<Json> status_of_member(Asker& asker, const Json& node) {
               fmt::format("a node with another data directory listens on {}", node["address"].get<std::string>()));
 }
 
-void ask_about_unreachable(Asker& asker, Survey& all) {
+// `errors`: of the nodes that have not answered.
+void ask_about_unreachable(Asker& asker, const std::map<uint64_t, Error>& errors, Survey& all) {
   Json census = asker.census();
   const bool asked_peers = census.value("asked_peers", false);
   const RelayedStatus relayed(std::move(census["reports"]), asked_peers);
   for (const Json& node : all.map["nodes"]) {
-    const uint64_t id = node["id"];
-    if (!all.unreachable.contains(id)) continue;
-    std::optional<Json> status = relayed.status_of(all, node);
-    all.add(id, status ? std::move(*status) : Json{{"error", all.unreachable.extract(id).mapped()}});
+    const auto failed = errors.find(node["id"]);
+    if (failed == errors.end()) continue;
+    const auto& [id, error] = *failed;
+    if (std::optional<Json> status = relayed.status_of(all, node)) {
+      all.add(id, std::move(*status));
+      all.unreachable[id] = safe_line(error.message);
+    } else {
+      const bool is_hung = error.code == ErrorCode::kTimeout && asker.is_listening(node["address"]);
+      all.add(id, {{"error", safe_line(error.message)}, {"hung", is_hung}});
+    }
   }
 }
 
@@ -135,6 +143,15 @@ Result<Json> Asker::status(const std::string& address) {
 }
 
 Result<Json> Asker::map() { return map_of(node_); }
+
+bool Asker::is_listening(const std::string& address) {
+  net::TcpNetwork tcp(loop_);
+  const auto connect = [&]() -> Result<void> {
+    TRY(tcp.connect(TRY(env::parse_address(address))));
+    return {};
+  };
+  return fiber::with_deadline(scheduler_, loop_.timers(), loop_.now() + timeout_ / 4, connect).has_value();
+}
 
 Json Asker::census() {
   const auto reply = ask(node_, {"MNEME.CENSUS"}, 2 * timeout_);  // the node waits for its peers
@@ -203,6 +220,7 @@ Result<Survey> survey(Asker& asker) {
   all.asked = TRY(asker.status(asker.node()));
   if (!all.asked["ready"]) return all;
   all.map = TRY(asker.map());
+  std::map<uint64_t, Error> errors;
   for (const Json& node : all.map["nodes"]) {
     if (node["state"] == "removed") continue;
     const uint64_t id = node["id"];
@@ -210,9 +228,9 @@ Result<Survey> survey(Asker& asker) {
     if (status)
       all.add(id, std::move(*status));
     else
-      all.unreachable[id] = safe_line(status.error().message);
+      errors.emplace(id, status.error());
   }
-  if (!all.unreachable.empty()) ask_about_unreachable(asker, all);
+  if (!errors.empty()) ask_about_unreachable(asker, errors, all);
   if (auto plan = asker.sentences({"MNEME.PLAN"})) all.plan = std::move(*plan);
   return all;
 }

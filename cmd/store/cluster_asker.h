@@ -41,6 +41,8 @@ class Asker {
   // a Mneme node, or an incompatible version.
   Result<Json> status(const std::string& address);
   Result<Json> map();
+  // True if something at `address` takes a TCP connection. The kernel does so for a process that hangs.
+  bool is_listening(const std::string& address);
   // MNEME.CENSUS (core/service/census/census.h); an empty object if the node does not answer it, as older releases do.
   Json census();
   // MNEME.MAP from the leader of the shard map. In a large cluster only that node is connected to all others, so only
@@ -66,9 +68,11 @@ class Asker {
 
 // The state of a cluster: the shard map of the asked node, and the status of every node.
 struct Survey {
-  Json asked;                      // status of the asked node
-  Json map;                        // its MNEME.MAP; null while that node is not ready
-  std::map<uint64_t, Json> nodes;  // status by node id, without removed nodes; {"error": ...} if there was no answer
+  Json asked;  // status of the asked node
+  Json map;    // its MNEME.MAP; null while that node is not ready
+  // The status by node id, without removed nodes. If there was no answer: "error", and "hung" if the node still
+  // listens.
+  std::map<uint64_t, Json> nodes;
   std::map<uint64_t, std::map<uint64_t, Json>> groups;  // status of each replica, by group and node
   std::vector<std::string> plan;                        // MNEME.PLAN; empty while the node is not ready
   std::map<uint64_t, std::string> unreachable;          // why, of nodes whose status has come through the asked node

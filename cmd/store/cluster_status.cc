@@ -116,8 +116,12 @@ std::vector<std::string> warnings(const Survey& all) {
   for (const auto& [id, why] : all.unreachable)
     out.push_back(fmt::format("n{} is shown as n{} sees it, because this program cannot ask it: {}", id,
                               all.asked["node"].get<uint64_t>(), why));
-  for (const Sickness& sickness : sicknesses(all))
-    if (sickness.concerns_only_speed) out.push_back(sickness.sentence);
+  for (const auto& [id, own] : all.nodes)
+    if (own.value("disk_slow", false))
+      out.push_back(
+          fmt::format("the disk of n{} is slow: a sync has taken {} ms, and writes may wait as long; check the "
+                      "device, and other programs that use it",
+                      id, grouped(own.value("slow_sync_ms", uint64_t{0}))));
   return out;
 }
 
@@ -231,8 +235,7 @@ std::vector<std::string> troubles(const Survey& all) {
     return out;
   }
   for (const Json& node : all.map["nodes"]) add_node_troubles(all, node, out);
-  for (const Sickness& sickness : sicknesses(all))
-    if (!sickness.concerns_only_speed) out.push_back(sickness.sentence);
+  for (const Sickness& sickness : sicknesses(all)) out.push_back(sickness.sentence);
   add_recovery_trouble(all.map, out);
   for (const Json& shard : all.map["shards"]) add_shard_troubles(all, shard, out);
   for (const std::string& sentence : all.plan)

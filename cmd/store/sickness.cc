@@ -6,7 +6,6 @@
 #include <map>
 #include <set>
 
-#include "cmd/common/common.h"
 #include "core/shard/types.h"
 
 namespace mneme::cmd {
@@ -14,30 +13,30 @@ namespace mneme::cmd {
 namespace {
 
 struct Symptom {
-  const char* state;  // also the field of MNEME.STATUS
+  const char* state;  // as MNEME.STATUS names it
   const char* sentence;
 };
 
 constexpr Symptom kSymptoms[] = {
-    {"disk_stalled",
-     "the disk of n{0} is stalled: a call has not returned for an election timeout; check the device, "
-     "or stop n{0}"},
+    {"disk_stalled", "the disk of n{0} is stalled, so the node stores nothing; check the device, or stop n{0}"},
     {"disk_full",
-     "the disk of n{0} is full or nearly so; free space there. A shard refuses writes if a majority of its "
-     "disks is full"},
+     "the disk of n{0} is full or nearly so; free space there, because a shard refuses writes when a "
+     "majority of its disks is full"},
+    {"disk_slow", "the disk of n{0} keeps being slow; check the device, and other programs that use it"},
+    {"starved", "the process of n{0} is starved: its timers keep firing late; check its CPU limit, and for swapping"},
 };
 
 void add_symptoms(uint64_t node, const Json& own, std::vector<Sickness>& out) {
+  Json states = own.value("sick", Json::array());
+  if (own.value("disk_full", false)) states.push_back("disk_full");  // older releases tell only this
   for (const auto& [state, sentence] : kSymptoms)
-    if (own.value(state, false)) out.push_back({state, node, 0, 0, fmt::format(fmt::runtime(sentence), node)});
-  if (own.value("disk_slow", false))
-    out.push_back(
-        {.state = "disk_slow",
-         .node = node,
-         .sentence = fmt::format("the disk of n{} is slow: a sync has taken {} ms; check the device, and other "
-                                 "programs that use it",
-                                 node, grouped(own.value("slow_sync_ms", uint64_t{0}))),
-         .concerns_only_speed = true});
+    if (std::ranges::count(states, Json(state)) != 0)
+      out.push_back({state, node, 0, 0, fmt::format(fmt::runtime(sentence), node)});
+  if (own.value("hung", false))
+    out.push_back({"hung", node, 0, 0,
+                   fmt::format("n{} accepts connections, but answers nothing: its process is paused, or waits for a "
+                               "stalled disk; check the machine, or kill the process",
+                               node)});
 }
 
 // Either end may report a link, or both. A link to a node that does not answer is no news.

@@ -15,7 +15,6 @@ struct Sickness {
   uint64_t peer = 0;     // of a link: its other end; otherwise 0
   uint64_t group = 0;    // of a single replica; otherwise 0
   std::string sentence;  // for operators, with the remedy
-  bool concerns_only_speed = false;
 };
 
 std::vector<Sickness> sicknesses(const Survey& all);

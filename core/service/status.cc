@@ -75,14 +75,24 @@ std::string group_json(const replica::Replica& replica) {
                            machine.bytes_used(), members(raft));
 }
 
+std::string node_list(const std::vector<NodeId>& nodes) {
+  List list;
+  for (const NodeId node : nodes) list.add(std::to_string(node.value));
+  return list.text();
+}
+
+std::string sick_list(const Server& server) {
+  List list;
+  for (const auto& [state, holds] : sick_states(server))
+    if (holds) list.add(json_string(state));
+  return list.text();
+}
+
 std::string digest_mismatches(const Server& server) {
   List list;
-  for (const auto& [group, mismatch] : server.digest_watch.mismatches()) {
-    List odd;
-    for (const NodeId node : mismatch.odd) odd.add(std::to_string(node.value));
+  for (const auto& [group, mismatch] : server.digest_watch.mismatches())
     list.add(fmt::format(R"({{"group":{},"index":{},"odd":{},"has_majority":{}}})", group.value, mismatch.index.value,
-                         odd.text(), mismatch.has_majority));
-  }
+                         node_list(mismatch.odd), mismatch.has_majority));
   return list.text();
 }
 
@@ -135,7 +145,8 @@ std::string status_json(const Server& server) {
   out += fmt::format(",\"disk_full\":{},\"disk_slow\":{},\"slow_sync_ms\":{},\"disk_free_bytes\":{}", disk.is_full,
                      disk.slow_sync > 0s, disk.slow_sync / 1ms,
                      disk.free_bytes ? std::to_string(*disk.free_bytes) : "null");
-  out += ",\"digest_mismatches\":" + digest_mismatches(server);
+  out += fmt::format(R"(,"sick":{},"cut_off":{},"digest_mismatches":{})", sick_list(server),
+                     node_list(server.peers.sickness.cut_off()), digest_mismatches(server));
   List groups;
   for (const auto& [group, replica] : server.replicas.all()) groups.add(group_json(*replica));
   return out + fmt::format(",\"map_version\":{},\"full\":{},\"older_copy\":{},\"groups\":{}}}", server.map.version(),

@@ -12,6 +12,8 @@
 //   disk_full, disk_slow   only when ready; see memory.h and core/replica/sync_watch.h
 //   slow_sync_ms           only when ready: the longest sync since the disk became slow; 0: it is not slow
 //   disk_free_bytes        only when ready; null: unknown
+//   sick                   only when ready: the names of the sick_states() that hold (observe/readings.h)
+//   cut_off                only when ready: the nodes that others reach, and this one does not
 //   digest_mismatches      only when ready; of each: group, index, odd, has_majority (observe/digest_comparison.h)
 //   older_copy             only when ready: a peer has heard of more of this node's log than the process found at its
 //                          start (core/transport/rollback_watch.h)

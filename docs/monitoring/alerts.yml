@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: "Start the node. If it is lost forever, run `mneme cluster replace`."
+          description: "Start the node; if it runs, it may wait for a stalled disk. If it is lost forever, run `mneme cluster replace`."
 
       - alert: MnemeNodeNotReady
         expr: mneme_ready == 0
@@ -65,13 +65,37 @@ groups:
           summary: "The data on n{{ $labels.peer }} differs from that of other replicas, or did within the last hour"
           description: "`mneme cluster status` and the logs name the shard. Stop the node, and replace it."
 
+      - alert: MnemeLinkBroken
+        expr: mneme_sick{state="link_broken"} == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not reach a node that others reach"
+          description: "`mneme cluster status` names both ends. Check routes and firewalls, in both directions."
+
+      - alert: MnemeStarved
+        expr: mneme_sick{state="starved"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The process of {{ $labels.instance }} gets too little CPU time"
+          description: "Check its CPU limit, other programs on its machine, and swapping."
+
+      - alert: MnemeDiskStalled
+        expr: mneme_sick{state="disk_stalled"} == 1
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} does not answer"
+          description: "The node stores nothing, so one more failure may stop its shards. Check the device."
+
       - alert: MnemeDiskFull
-        expr: mneme_disk_full == 1
+        expr: mneme_sick{state="disk_full"} == 1
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is full"
-          description: "Its shards refuse all writes except deletions. Free space, or add a node."
+          description: "A shard refuses writes when a majority of its disks is full. Free space, or add a node."
 
       - alert: MnemeDiskFilling
         expr: predict_linear(mneme_disk_free_bytes[1h], 6 * 3600) < mneme_disk_needed_bytes
@@ -82,11 +106,11 @@ groups:
           description: "Free space, or add a node."
 
       - alert: MnemeDiskSlow
-        expr: mneme_disk_slow == 1
+        expr: mneme_disk_slow == 1 or ignoring (state) mneme_sick{state="disk_slow"} == 1
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Syncs on {{ $labels.instance }} take more than 500 ms"
+          summary: "The disk of {{ $labels.instance }} is slow"
           description: "Check the device, and other programs that use it."
 
       - alert: MnemeMemoryFull

@@ -46,7 +46,8 @@ mneme_real_test(bench bench.py)
 mneme_real_test(beyond_memory beyond_memory.py)
 mneme_real_test(full_disk full_disk.py)
 mneme_real_test(sick_node sick_node.py)
-set_tests_properties(real_sick_node PROPERTIES RUN_SERIAL OFF)
+mneme_real_test(sick_states sick_states.py)
+set_tests_properties(real_sick_node real_sick_states PROPERTIES RUN_SERIAL OFF)
 mneme_real_test(damaged_files damaged_files.py)
 mneme_real_test(backup backup.py)
 mneme_real_test(upgrade upgrade.py)
@@ -60,7 +61,7 @@ mneme_real_test(apps_failover ../apps/run.py --on failover)
 
 # These wait for timeouts, or try many cases of one kind.
 set(slow answers beyond_memory exhaustion expiry full_disk hostile keyspace mishaps outside packet_loss replace
-         sick_node strangers syncs typed_input)
+         sick_node sick_states strangers syncs typed_input)
 list(APPEND slow apps apps_failover package stateful_set exporter monitoring)  # these need large packages
 list(APPEND slow torture torture_itself)
 list(TRANSFORM slow PREPEND real_)

@@ -9,9 +9,9 @@ import harness
 from harness import Cluster, Connection, Node, require, wait_until
 
 
-def get(port, path):
+def get(port, path, host="127.0.0.1"):
     """Returns the status and body; status 0 if nothing answers."""
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=20)
+    connection = http.client.HTTPConnection(host, port, timeout=20)
     try:
         connection.request("GET", path)
         response = connection.getresponse()

@@ -14,6 +14,7 @@ from urllib.parse import urlencode
 
 import harness
 from admin_port import add_admin_ports, get, wait_for_readiness
+from digests import make_odd
 from harness import Cluster, Connection, Node, require, wait_until
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -63,12 +64,27 @@ def check_queries(prometheus, node):
     require(unknown == ONLY_WITH_TLS, f"the rules use metrics that no node has: {unknown}")
     wait_until(lambda: all(rule["health"] == "ok" for rule in prometheus.ask("rules")["groups"][0]["rules"]), 30,
                "all rules can be evaluated")
-    # Other programs may use the disk.
-    wait_until(lambda: prometheus.firing() <= {"MnemeDiskFilling", "MnemeDiskSlow"}, 30, "no alert fires")
+    # Other programs may use the disk and the CPU.
+    wait_until(lambda: prometheus.firing() <= {"MnemeDiskFilling", "MnemeDiskSlow", "MnemeStarved"}, 30,
+               "no alert fires")
     for arguments in (["metrics"], ["rules", RULES]):
         done = subprocess.run(["promtool", "check", *arguments], input=get(node.admin, "/metrics")[1], text=True,
                               capture_output=True, timeout=60)
         require(done.returncode == 0, str(done))
+
+
+def check_alerts_of_sick_states(directory, node):
+    """Gives the rules each of the node's series of mneme_sick with the value 1. sick_states.py causes the states."""
+    alerts = {"disk_stalled": "MnemeDiskStalled", "disk_full": "MnemeDiskFull", "disk_slow": "MnemeDiskSlow",
+              "starved": "MnemeStarved", "link_broken": "MnemeLinkBroken"}
+    tests = [{"interval": "1m", "input_series": [{"series": series, "values": "1x10"}],
+              "promql_expr_test": [{"expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "5m",
+                                    "exp_samples": [{"labels": f'{{alertname="{alerts[state]}"}}', "value": 1}]}]}
+             for series, state in re.findall(r'(mneme_sick{state="(\w+)"})', get(node.admin, "/metrics")[1])]
+    require(len(tests) == len(alerts), f"the node has other states than {alerts}")
+    Path(directory, "test.yml").write_text(json.dumps({"rule_files": [str(RULES)], "tests": tests}))
+    done = harness.run(["promtool", "test", "rules", f"{directory}/test.yml"])
+    require(done.returncode == 0, f"a sick state has no alert: {done.stdout}{done.stderr}")
 
 
 class Page:
@@ -116,6 +132,17 @@ def check_move(page, binary, node):
     page.wait_for("#changes", "shard 3: move n2 to n4, done")
 
 
+def check_odd_replica(page, prometheus, writer, odd):
+    try:
+        make_odd(writer, odd)
+    except PermissionError:
+        return print("no odd replica: this machine does not let a process write to the memory of its child")
+    page.wait_for("#nodes", "data differs")
+    page.wait_for("#problems", f"on n{odd.id} differs from that of the other replicas")
+    page.check("odd")
+    wait_until(lambda: "MnemeReplicasDiffer" in prometheus.firing(), 30, "the alert fires")
+
+
 def test(binary, arguments):
     if not all(map(shutil.which, ("prometheus", "promtool", "chromium"))):
         return "Prometheus or Chromium is missing; run script/bootstrap slow"
@@ -133,6 +160,8 @@ def test(binary, arguments):
         check_healthy_page(page, address)
         check_move(page, binary, first)
         check_queries(prometheus, first)
+        check_alerts_of_sick_states(directory, first)
+        check_odd_replica(page, prometheus, first, third)
 
         third.kill()
         page.wait_for("#verdict", "n3 does not answer")

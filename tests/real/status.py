@@ -53,7 +53,8 @@ def status_with_hidden_leaders(binary, node, times):
 
 def only_one_node_is_reachable(binary, version):
     """The tool's copy of the shard map has a closed port for each node, as if it ran behind a port-forward."""
-    cluster = harness.Cluster(binary, harness.temporary_directory(), shards=3, flags=["--cluster-version", str(version)])
+    flags = ["--cluster-version", str(version)]
+    cluster = harness.Cluster(binary, harness.temporary_directory(), shards=3, flags=flags)
     cluster.start(version)
     first, _, third = cluster.nodes
 
@@ -62,7 +63,8 @@ def only_one_node_is_reachable(binary, version):
             words = read_words(self.rfile)
             reply = Connection(first.port).ask(*words)
             if words == [b"MNEME.MAP"]:
-                reply = as_bulk(re.sub(rb"127.0.0.1:\d+", b"127.0.0.1:%d" % closed.getsockname()[1], harness.bulk(reply)))
+                address = b"127.0.0.1:%d" % closed.getsockname()[1]
+                reply = as_bulk(re.sub(rb"127.0.0.1:\d+", address, harness.bulk(reply)))
             self.wfile.write(reply)
 
     def status():
@@ -71,7 +73,8 @@ def only_one_node_is_reachable(binary, version):
 
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
-        harness.wait_until(lambda: (now := status())[0] == 0 and not now[1]["wrong"], 30, "a healthy cluster has no problem")
+        harness.wait_until(lambda: (now := status())[0] == 0 and not now[1]["wrong"], 30,
+                           "a healthy cluster has no problem")
         shown = status()[1]
         require([node.get("relayed") for node in shown["nodes"]] == [None, True, True]
                 and "n2 is shown as n1 sees it" in str(shown["warnings"]), f"status says where it has looked: {shown}")

@@ -111,6 +111,11 @@ void expose_raft(const Server& server, const Readings& readings, Exposition& out
   for (const auto& [peer, lag] : readings.follower_lag) out.add(lag, metric_label("peer", peer.value));
 }
 
+void expose_sickness(const Server& server, Exposition& out) {
+  out.gauge("mneme_sick", "1 if the node runs, but is sick in this way.");
+  for (const auto& [state, holds] : sick_states(server)) out.add(holds, metric_label("state", state));
+}
+
 void expose_digests(const Server& server, Exposition& out) {
   std::map<NodeId, uint64_t> odd_replicas{{server.identity.node, 0}};
   for (const auto& [group, mismatch] : server.digest_watch.mismatches())
@@ -228,6 +233,7 @@ std::string metrics_text(const Server& server) {
   expose_commands(server, out);
   expose_clients(server, out);
   expose_raft(server, readings, out);
+  expose_sickness(server, out);
   expose_digests(server, out);
   if (server.map.version() != 0) expose_map(server, out);
   expose_storage(server, readings, out);

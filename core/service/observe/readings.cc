@@ -47,6 +47,15 @@ DiskHealth disk_health(const Server& server) {
           .free_bytes = free_bytes != UINT64_MAX ? std::optional(free_bytes) : std::nullopt};
 }
 
+std::vector<SickState> sick_states(const Server& server) {
+  const Symptoms& own = server.peers.sickness.own();
+  return {{"disk_stalled", own.disk_stalled},
+          {"disk_full", disk_health(server).is_full},
+          {"disk_slow", own.disk_slow && !own.disk_stalled},
+          {"starved", own.starved},
+          {"link_broken", own.cut_links != 0}};
+}
+
 size_t blocked_clients(const Server& server) {
   size_t blocked = 0;
   for (const auto& [id, client] : server.clients) blocked += client->waiter != nullptr && client->waiter->is_blocked();

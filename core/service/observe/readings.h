@@ -3,6 +3,8 @@
 
 #include <map>
 #include <optional>
+#include <string_view>
+#include <vector>
 
 #include "core/service/server.h"
 
@@ -33,6 +35,13 @@ struct DiskHealth {
   std::optional<uint64_t> free_bytes;  // nothing: unknown
 };
 [[nodiscard]] DiskHealth disk_health(const Server& server);
+
+// A way in which a running node can be sick (core/transport/symptoms.h), by its name in MNEME.STATUS and the metrics.
+struct SickState {
+  std::string_view name;
+  bool holds = false;
+};
+[[nodiscard]] std::vector<SickState> sick_states(const Server& server);
 
 [[nodiscard]] size_t blocked_clients(const Server& server);
 // The memory of messages that wait to be sent to other nodes.

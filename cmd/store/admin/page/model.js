@@ -48,8 +48,8 @@ function clusterOf(overview) {
 
 function nodeState(node) {
   if (!node.answers) return {tone: "bad", text: "no answer"};
-  const sick = node.sick.find((state) => state !== "disk_slow");
-  if (sick) return {tone: "bad", text: sick.replace("_", " ")};
+  const [sick] = node.sick;
+  if (sick) return {tone: ["disk_slow", "starved"].includes(sick) ? "warn" : "bad", text: sick.replace("_", " ")};
   const obstacle = node.vitals?.obstacle?.split(":")[0];
   if (obstacle) return {tone: obstacle.startsWith("no ") ? "bad" : "warn", text: obstacle};
   if (node.disk_slow) return {tone: "warn", text: "disk slow"};
@@ -95,6 +95,7 @@ function verdictOf(cluster) {
   if (silent.length) return degraded(`${silent.length} nodes do not answer`);
   const sick = cluster.nodes.filter((node) => node.sick.length);
   if (sick.length === 1) return degraded(`n${sick[0].id} is sick: ${nodeState(sick[0]).text}`);
+  if (sick.length) return degraded(`${sick.length} nodes are sick`);
   if (problems) return degraded(`${counted(problems, "problem needs", "problems need")} attention`);
   const text = changing ? `${counted(changing, "shard is", "shards are")} changing` : "All nodes and shards serve";
   return {tone: "good", badge: "HEALTHY", text};
