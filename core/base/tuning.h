@@ -83,7 +83,7 @@ struct Tuning {
   size_t turn_work = 2'000'000;            // of units and reads, before other fibers run
   size_t slow_work = 16'000'000;           // of the attempts of a unit; then it restarts in the slow lane
   size_t spill_bytes = 8 * limits::kMiB;   // that an entry may add to the runs in memory without regard to their share
-  size_t least_unit_work = 4'000'000'000;  // that a leader allows a unit, however small the voters' memory is
+  size_t least_unit_work = 3'000'000'000;  // that a leader allows a unit, however small the voters' memory is
   size_t least_unit_bytes = 64 * limits::kMiB;  // the same for what a unit holds
 
   // Structures in memory.

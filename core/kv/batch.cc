@@ -169,7 +169,8 @@ Result<BatchReader> BatchReader::open(std::string_view payload) {
     reader.header_.limits.unit_kib = in.u32();
   }
   if (flags == kHasAudience) reader.header_.audience = in.blob();
-  if (!in.ok() || reserved != 0 || (version == 1 && reader.header_.limits.collection_kib != 0))
+  const bool has_right_format = (version >= 3) == (reader.header_.cluster_version >= kVersionWithBudgets);
+  if (!in.ok() || reserved != 0 || !has_right_format || (version == 1 && reader.header_.limits.collection_kib != 0))
     return fail(ErrorCode::kCorrupt, "log entry's batch header is damaged");
 
   reader.rest_ = as_text(in.raw(in.remaining()));

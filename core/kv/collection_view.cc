@@ -3,6 +3,7 @@
 #include <boost/container/small_vector.hpp>
 #include <tuple>
 
+#include "core/kv/meter.h"
 #include "core/kv/table/fields.h"
 #include "core/kv/text.h"
 #include "core/kv/work.h"
@@ -23,8 +24,16 @@ bool packs_before(Type type, FieldView a, FieldView b) {
 CollectionView::CollectionView(const Fields& fields) : type_(fields.type()), fields_(&fields) {}
 
 FieldView CollectionView::counted(FieldView field) const {
-  if (work != nullptr) *work += kWorkOfVisit + work_of_reading(field.name.size() + field.value.size());
+  if (meter == nullptr) return field;
+  meter->spend(kWorkOfVisit + work_of_reading(field.name.size() + field.value.size()));
+  meter->check();
   return field;
+}
+
+void CollectionView::count_unpriced(size_t passed, size_t visited) const {
+  if (meter == nullptr) return;
+  meter->spend_unpriced(kWorkOfPackedField * (1 + passed) + kWorkOfVisit * visited);
+  meter->check();
 }
 
 size_t CollectionView::size() const {
@@ -32,6 +41,7 @@ size_t CollectionView::size() const {
   size_t count = 0;
   storage::Entry entry;
   for (std::string_view rest = packed_; take_entry(rest, entry);) ++count;
+  count_unpriced(count, 0);
   return count;
 }
 
@@ -42,26 +52,34 @@ std::optional<std::string_view> CollectionView::find(std::string_view name) cons
     return field != nullptr ? std::optional(field->value()) : std::nullopt;
   }
   storage::Entry entry;
-  for (std::string_view rest = packed_; take_entry(rest, entry);)
-    if (entry.key == name) return entry.value;
-  return std::nullopt;
+  std::optional<std::string_view> value;
+  size_t passed = 0;
+  for (std::string_view rest = packed_; !value && take_entry(rest, entry); ++passed)
+    if (entry.key == name) value = entry.value;
+  count_unpriced(passed, 0);
+  return value;
 }
 
 FieldView CollectionView::nth(size_t rank) const {
   if (fields_ != nullptr) return counted(fields_->ranked().nth(rank).view());
-  if (work != nullptr) *work += kWorkOfVisit + 4 * rank;
+  if (meter != nullptr) meter->spend(kWorkOfVisit + 4 * rank);
+  count_unpriced(rank / 2, 0);
   storage::Entry entry;
   for (std::string_view rest = packed_; take_entry(rest, entry) && rank > 0;) --rank;
   return {entry.key, entry.value};
 }
 
 size_t CollectionView::lower_bound(FieldView field) const {
-  if (fields_ != nullptr) return fields_->lower_bound(field);
+  if (fields_ != nullptr) {
+    count_unpriced(0, 2);  // about as much as the search
+    return fields_->lower_bound(field);
+  }
   size_t rank = 0;
   storage::Entry entry;
   for (std::string_view rest = packed_;
        take_entry(rest, entry) && packs_before(type_, {entry.key, entry.value}, field);)
     ++rank;
+  count_unpriced(rank, 0);
   return rank;
 }
 
@@ -73,6 +91,7 @@ void CollectionView::visit_ranks(size_t begin, size_t end, Direction direction, 
   storage::Entry entry;
   std::string_view rest = packed_;
   for (size_t rank = 0; rank < end && take_entry(rest, entry); ++rank) {
+    count_unpriced(0, rank < begin ? 0 : 1);
     if (rank < begin) continue;
     if (direction == Direction::kBackward)
       reversed.push_back({entry.key, entry.value});
@@ -85,7 +104,10 @@ void CollectionView::visit_ranks(size_t begin, size_t end, Direction direction, 
 uint64_t CollectionView::visit(uint64_t from, const Visitor& visitor) const {
   if (fields_ != nullptr) return fields_->visit(from, [&](FieldView field) { return visitor(counted(field)); });
   storage::Entry entry;
-  for (std::string_view rest = packed_; take_entry(rest, entry);) visitor({entry.key, entry.value});
+  for (std::string_view rest = packed_; take_entry(rest, entry);) {
+    count_unpriced(0, 1);
+    visitor({entry.key, entry.value});
+  }
   return 0;
 }
 

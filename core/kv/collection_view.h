@@ -22,6 +22,7 @@
 namespace mneme::kv {
 
 class Fields;
+class Meter;
 
 struct FieldView {
   std::string_view name;
@@ -42,7 +43,7 @@ class CollectionView {
 
   int64_t expire_at_ms = 0;  // of the key
   uint64_t bytes = 0;        // about what the fields take
-  uint64_t* work = nullptr;  // if not null, reading adds to it (work.h)
+  Meter* meter = nullptr;    // if not null, reading tells it, so each function may throw or suspend
 
   Type type() const { return type_; }
   size_t size() const;
@@ -61,6 +62,7 @@ class CollectionView {
 
  private:
   FieldView counted(FieldView field) const;
+  void count_unpriced(size_t passed, size_t visited) const;
 
   Type type_ = Type::kHash;
   std::string_view packed_;

@@ -37,6 +37,20 @@ void EventQueue::commit() {
   if (can_take() && on_commit) on_commit();
 }
 
+void EventQueue::commit_from(EventQueue& other) {
+  dropped_ += other.take_dropped();
+  while (other.can_take()) {
+    Event event = other.take();
+    if (bytes_ >= max_bytes_) {
+      ++dropped_;
+      continue;
+    }
+    bytes_ += event.bytes();
+    events_.push_back(std::move(event));
+  }
+  commit();
+}
+
 Event EventQueue::take() {
   Event event = std::move(events_.front());
   events_.pop_front();

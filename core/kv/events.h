@@ -1,8 +1,8 @@
 // Keyspace notifications: which events are wanted, and those that wait to be published.
 //
-// A node has one queue, because only one unit runs at a time. Commands add to it with Store::notify(), and
-// core/service/pubsub/notifier.h empties it. Events are no replicated state: only a leader collects them, so nothing
-// here may influence a reply, the work of a script or a digest.
+// A node has one queue; only a unit in a lane, which other units overtake, has its own. Commands add to it with
+// Store::notify(), and core/service/pubsub/notifier.h empties it. Events are no replicated state: only a leader
+// collects them, so nothing here may influence a reply, the work of a script or a digest.
 #pragma once
 
 #include <cstdint>
@@ -71,6 +71,7 @@ class EventQueue {
   size_t savepoint() const { return events_.size() - committed_; }
   void undo(size_t savepoint);
   void commit();
+  void commit_from(EventQueue& other);  // takes all its committed events
 
   bool can_take() const { return committed_ > 0; }
   Event take();

@@ -29,11 +29,15 @@ struct Reading {
   uint64_t pick = 0;        // random number from which HRANDFIELD derives its choice
   bool expiry_due = false;  // set if the command met a key that exists in the store but expires at or before now_ms
 
-  // Those of Store, which also set expiry_due.
+  const char* counted_key = nullptr;  // the argument that Store::lookups has counted last
+
+  // Those of Store, which also set expiry_due, and count the lookup unless the one before it had the same argument.
   std::optional<Head> head(std::string_view key);
   std::optional<Value> find(std::string_view key);
   std::optional<CollectionView> collection(std::string_view key, Type type);
   void note(int64_t expire_at_ms);
+  void next_key() { counted_key = nullptr; }  // for a command that builds one key after the other in one buffer
+  void count(std::string_view key, bool found);
 };
 
 // Appends the string as a bulk string, or a null, or the error for another type.

@@ -32,6 +32,8 @@ class ReplySink {
   virtual void begin(const BatchHeader& /*header*/, size_t /*commands*/) {}
   // False if nobody waits for the replies. Reads are then not executed, unless a session keeps their replies.
   virtual bool listens() const { return true; }
+  // Whether the lookups of these commands count as keyspace hits and misses of this node.
+  virtual bool counts_lookups() const { return false; }
   // `position`: number of the command in the batch, from 0. `reply` is canonical and valid during the call.
   virtual void reply(size_t position, Execution outcome, std::string_view reply) = 0;
   // No command of the batch was executed, because the shard's slots have changed since the batch was routed.

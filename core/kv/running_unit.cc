@@ -1,5 +1,7 @@
 #include "core/kv/running_unit.h"
 
+#include <algorithm>
+
 #include "core/kv/execute.h"
 #include "core/kv/work.h"
 
@@ -9,9 +11,18 @@ void RunningUnit::begin_command(uint8_t database, size_t position, uint64_t pick
   table.database = database;
   table.pick = pick;
   next_listing_ = position * limits::kMaxScriptListings;
+  has_script_time_ = false;
 }
 
 void RunningUnit::execute(const CommandSpec& spec, Args args, std::string& out) {
+  const size_t begin = out.size();
+  table.meter.check();
+  run(spec, args, out);
+  table.meter.spend_unpriced(work_of_command(args.size()) + work_of_reading(out.size() - begin));
+  table.end_command();
+}
+
+void RunningUnit::run(const CommandSpec& spec, Args args, std::string& out) {
   if (const auto* write = std::get_if<WriteFunction>(&spec.execute)) return (*write)(args, table, out);
   if (const auto* function = std::get_if<UnitFunction>(&spec.execute)) return (*function)(args, *this, out);
   if (spec.lists()) return list(spec, args, out);
@@ -23,21 +34,44 @@ void RunningUnit::execute(const CommandSpec& spec, Args args, std::string& out) 
 void RunningUnit::list(const CommandSpec& spec, Args args, std::string& out) {
   const size_t position = next_listing_++;
   if (!demand_) demand_ = std::make_shared<Demand>(table.cache());
-  if (const auto listed = demand_->listed.find(position); listed != demand_->listed.end())
-    out += listed->second.reply;
-  else if (!table.has_missed() && !lacks_writes && demand_->wanted() < table.tuning->listings_at_once)
+  Meter& meter = table.meter;
+  meter.spend_unpriced(kWorkOfListing + meter.held());  // its snapshot has a copy of the unit's changes
+  meter.borrow(meter.held());
+  meter.check();
+  while (!demand_->listed.contains(position)) {
+    if (table.has_missed() || lacks_writes || demand_->wanted() >= table.tuning->listings_at_once) return;
     demand_->want(Demand::ListCommand::of(table, spec, args, position, table.log_time_ms(), table.pick));
+    if (meter.lane() == nullptr) return;
+    meter.lane()->wait_for(demand_);
+  }
+  const Demand::Listed& listed = demand_->listed.at(position);
+  meter.spend_unpriced(listed.work);
+  meter.check();
+  out += listed.reply;
+  if (meter.lane() != nullptr) demand_->listed.erase(position);  // there is no further attempt
 }
 
 void RunningUnit::publish(Publication publication) {
-  table.work += work_of_keeping(publication.channel.size() + publication.message.size());
+  const size_t bytes = publication.channel.size() + publication.message.size();
+  table.meter.spend(work_of_keeping(bytes));
+  table.meter.hold(bytes_of_writing(bytes));
   publications_.push_back(std::move(publication));
+}
+
+int64_t RunningUnit::script_time_us() {
+  const int64_t now_us = table.log_time_ms() * 1000;
+  if (cluster_version < kVersionWithBudgets) return now_us;
+  if (!std::exchange(has_script_time_, true))
+    script_time_us_ = std::max({now_us, last_script_time_us + 1, script_time_us_ + 1});
+  return script_time_us_;
 }
 
 void RunningUnit::commit(ReplySink& sink) {
   if (sink.wants_changes() && table.for_each_written([&](uint64_t hash) { sink.changed(hash); })) sink.changed_all();
   table.commit();
   scripts.commit();
+  last_script_time_us = std::max(last_script_time_us, std::exchange(script_time_us_, 0));
+  if (Lane* lane = table.meter.lane()) lane->throw_if_cancelled();  // the sink may have another machine by now
   for (const Publication& publication : std::exchange(publications_, {})) sink.published(publication);
   committed_overruns_ = overruns;
   is_aborted = false;
@@ -52,6 +86,7 @@ void RunningUnit::undo_to(Savepoint savepoint) {
 void RunningUnit::undo() {
   undo_to({});
   scripts.undo();
+  script_time_us_ = 0;
   overruns = committed_overruns_;
   is_aborted = lacks_writes = false;
 }

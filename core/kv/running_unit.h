@@ -6,7 +6,8 @@
 //   if (unit.must_wait()) unit.undo();              // something is only in files; a later attempt gets further
 //   else unit.commit(sink);
 //
-// A unit has effects on keys, on the known scripts and on channels. None of them is seen before commit().
+// A unit has effects on keys, on the known scripts, on channels and on the time that scripts see. None of them is seen
+// before commit(). execute() throws what the table's meter does (meter.h).
 #pragma once
 
 #include "core/kv/reply_sink.h"
@@ -28,6 +29,9 @@ class RunningUnit {
   // For all commands but those with a MachineFunction. `args` passed check().
   void execute(const CommandSpec& spec, Args args, std::string& out);
   void publish(Publication publication);
+  // The log time in microseconds that TIME shows to the current script. From kVersionWithBudgets on, each script that
+  // asks gets a later one than all before it.
+  int64_t script_time_us();
 
   // If true, the replies since the first missing piece are wrong, or absent.
   bool must_wait() const { return table.has_missed() || (demand_ && demand_->wanted() > 0); }
@@ -47,20 +51,24 @@ class RunningUnit {
 
   Table& table;
   ScriptTable& scripts;
-  uint32_t cluster_version = 0;  // of the entry
-  std::string_view audience;     // of the entry; see audience.h
-  std::string_view permissions;  // of the current command; see CommandMeta
-  bool is_aborted = false;       // a watched key has changed, so no more commands of the transaction are executed
-  bool lacks_writes = false;     // a script must wait and has not run to its end, so a later listing would be wrong
-  size_t overruns = 0;           // scripts of the entry that have exceeded their budget
+  uint32_t cluster_version = 0;     // of the entry
+  std::string_view audience;        // of the entry; see audience.h
+  std::string_view permissions;     // of the current command; see CommandMeta
+  bool is_aborted = false;          // a watched key has changed, so no more commands of the transaction are executed
+  bool lacks_writes = false;        // a script must wait and has not run to its end, so a later listing would be wrong
+  size_t overruns = 0;              // scripts of the entry that have exceeded their budget
+  int64_t last_script_time_us = 0;  // of a committed unit; replicated state
 
  private:
+  void run(const CommandSpec& spec, Args args, std::string& out);
   void list(const CommandSpec& spec, Args args, std::string& out);
 
   std::shared_ptr<Demand>& demand_;
   std::vector<Publication> publications_;
   size_t next_listing_ = 0;  // its ListCommand::position
   size_t committed_overruns_ = 0;
+  int64_t script_time_us_ = 0;    // the last one of this attempt; 0: none
+  bool has_script_time_ = false;  // it is that of the current command
 };
 
 }  // namespace mneme::kv

@@ -26,10 +26,10 @@ constexpr std::string_view kOfConnections[] = {
 constexpr std::string_view kOfConnectionsInVersion3[] = {"acl", "latency", "slowlog"};
 
 void time_in_script(Args /*args*/, RunningUnit& unit, std::string& out) {
-  const int64_t ms = unit.table.log_time_ms() + unit.table.wall_minus_log_ms();
+  const int64_t us = unit.script_time_us() + unit.table.wall_minus_log_ms() * 1000;
   put_array(out, 2);
-  put_bulk(out, std::to_string(ms / 1000));
-  put_bulk(out, std::to_string(ms % 1000 * 1000));
+  put_bulk(out, std::to_string(us / 1'000'000));
+  put_bulk(out, std::to_string(us % 1'000'000));
 }
 
 void select_in_script(Args args, RunningUnit& unit, std::string& out) {
@@ -45,7 +45,9 @@ void echo_in_script(Args args, RunningUnit& /*unit*/, std::string& out) {
 
 void publish_in_script(Args args, bool is_sharded, RunningUnit& unit, std::string& out) {
   unit.publish({std::string(args[1]), std::string(args[2]), is_sharded});
-  put_integer(out, static_cast<int64_t>(receivers_in(unit.audience, args[1], is_sharded, unit.table.work)));
+  uint64_t work = 0;
+  put_integer(out, static_cast<int64_t>(receivers_in(unit.audience, args[1], is_sharded, work)));
+  unit.table.meter.spend(work);
 }
 
 // The commands of connections that scripts have too, with a row for each arity.
@@ -60,7 +62,10 @@ constexpr CommandSpec kAlsoInScripts[] = {
 }  // namespace
 
 ScriptHost::ScriptHost(RunningUnit& unit, bool may_write)
-    : unit_(unit), may_write_(may_write), work_before_(unit.table.work) {
+    : unit_(unit),
+      may_write_(may_write),
+      priced_before_(unit.table.meter.priced()),
+      work_before_(unit.table.meter.work()) {
   unit.table.footprint = &footprint_;
   // Unreadable permissions allow nothing.
   if (!unit.permissions.empty()) permissions_ = acl::Permissions::parse(unit.permissions).value_or(acl::Permissions());
@@ -69,8 +74,20 @@ ScriptHost::ScriptHost(RunningUnit& unit, bool may_write)
 // All collections that the script uses must be in memory at once. They may take three quarters of it.
 bool ScriptHost::is_over_budget() const {
   const Table& table = unit_.table;
-  return table.work - work_before_ > table.tuning->script_command_work ||
-         (table.collection_limit != 0 && footprint_.bytes > 3 * table.collection_limit);
+  return table.meter.priced() - priced_before_ > table.tuning->script_command_work ||
+         (table.collection_limit != 0 && footprint_.bytes > 3 * table.collection_limit) || has_run_too_long();
+}
+
+bool ScriptHost::has_run_too_long() const {
+  const Table& table = unit_.table;
+  return unit_.cluster_version >= kVersionWithBudgets &&
+         table.meter.work() - work_before_ > table.tuning->script_total_work;
+}
+
+bool ScriptHost::spend(uint64_t lua_work) {
+  unit_.table.meter.spend_unpriced(kWorkOfLuaUnit * lua_work);
+  unit_.table.meter.check();
+  return !has_run_too_long();
 }
 
 bool ScriptHost::call(Args args, std::string& reply) {
@@ -80,7 +97,7 @@ bool ScriptHost::call(Args args, std::string& reply) {
   if (reply.size() == begin) return false;
   // The command has built a long reply and discarded it.
   if (std::string_view(reply).substr(begin + 1).starts_with(kReplyTooLong))
-    unit_.table.work += 2 * unit_.table.tuning->reply_bytes;
+    unit_.table.meter.spend(2 * unit_.table.tuning->reply_bytes);
   if (is_over_budget()) return false;
   calls_after_miss_ = unit_.must_wait() ? calls_after_miss_ - 1 : calls_after_miss_ + 1;
   return calls_after_miss_ > 0;
@@ -134,8 +151,10 @@ bool ScriptHost::is_of_connections(std::string_view name) const {
 
 std::optional<acl::Denial> ScriptHost::denial_of(const CommandSpec& spec, Args args) {
   if (!permissions_) return std::nullopt;
-  unit_.table.work += unit_.permissions.size();
-  return permissions_->check(spec, args, &unit_.table.work);
+  uint64_t work = unit_.permissions.size();
+  std::optional<acl::Denial> denial = permissions_->check(spec, args, &work);
+  unit_.table.meter.spend(work);
+  return denial;
 }
 
 ScriptHost::Permission ScriptHost::check(Args args) {
@@ -165,7 +184,7 @@ void ScriptHost::list(const CommandSpec& spec, Args args, std::string& reply) {
   if (++listings_ > limits::kMaxScriptListings) return;
   const size_t begin = reply.size();
   unit_.execute(spec, args, reply);
-  unit_.table.work += work_of_keeping(reply.size() - begin);
+  unit_.table.meter.spend(work_of_keeping(reply.size() - begin));
 }
 
 // The shard has all slots, so the cursor is a scan position. COUNT is only a hint, and few calls are allowed, so each

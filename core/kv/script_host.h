@@ -2,7 +2,8 @@
 //
 // If a command needs a key that is only in files, the unit is undone and the script runs again. Until then the script
 // may go on for as many commands as it has called already, with the key absent and without effects. That finds more
-// missing keys, so a script over n cold keys usually runs log n times and not n times.
+// missing keys, so a script over n cold keys usually runs log n times and not n times. If
+// the runs take long all the same, the unit restarts in a lane (lane.h).
 #pragma once
 
 #include "core/kv/acl/permissions.h"
@@ -21,9 +22,11 @@ class ScriptHost final : public script::Host {
   // Abandons the script if the unit must wait, or if the commands have exceeded their budget.
   bool call(Args args, std::string& reply) override;
   Permission check(Args args) override;
+  bool spend(uint64_t lua_work) override;
 
  private:
   bool is_over_budget() const;
+  bool has_run_too_long() const;
   void execute(Args args, std::string& reply);
   const CommandSpec* find(Args args,
                           std::string& error) const;  // null, and an error reply: scripts have no such command
@@ -36,6 +39,7 @@ class ScriptHost final : public script::Host {
   RunningUnit& unit_;
   bool may_write_;
   std::optional<acl::Permissions> permissions_;  // nothing: everything is allowed
+  uint64_t priced_before_;                       // of the meter, when the script began
   uint64_t work_before_;
   Table::Footprint footprint_;
   size_t listings_ = 0;

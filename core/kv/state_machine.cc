@@ -7,6 +7,7 @@
 #include "core/base/store_probes.h"
 #include "core/kv/errors.h"
 #include "core/kv/session_id.h"
+#include "core/kv/work.h"
 
 namespace mneme::kv {
 
@@ -39,6 +40,41 @@ const CommandSpec* find_spec(Args args) {
 bool needs_no_shard(const CommandSpec& spec) { return spec.is(kMeta) || (spec.is(kInternal) && spec.is(kWrite)); }
 
 bool ends_unit(const CommandMeta& meta) { return !(meta.flags & kInTransaction) || (meta.flags & kLastOfTransaction); }
+
+Meter::Budget budget_in(const EntryLimits& limits) {
+  return {.work = limits.unit_kilowork != 0 ? uint64_t{limits.unit_kilowork} * 1000 : Meter::kNoLimit,
+          .bytes = limits.unit_kib != 0 ? limits.unit_kib * limits::kKiB : Meter::kNoLimit};
+}
+
+void put_overrun(std::string& out, Meter::Limit limit, const Meter::Budget& budget) {
+  put_error(
+      out, fmt::format("{}{}, and had no effect; ask for less at once, or raise --max-memory on all nodes", kOverBudget,
+                       limit == Meter::Limit::kWork ? fmt::format("{} units of work", budget.work)
+                                                    : fmt::format("{} bytes of memory", budget.bytes)));
+}
+
+// A unit in a lane is overtaken by those of other shards, so it gathers its events apart from theirs.
+class LaneScope {
+ public:
+  explicit LaneScope(Table& table) : table_(table), shared_(table.events), own_(table.tuning->event_bytes) {
+    table.seal();
+    if (shared_ == nullptr) return;
+    own_.filter = shared_->filter;
+    table.events = &own_;
+  }
+  ~LaneScope() {
+    table_.undo();  // of a cancelled unit
+    table_.events = shared_;
+    if (shared_ != nullptr) shared_->commit_from(own_);
+  }
+  LaneScope(const LaneScope&) = delete;
+  LaneScope& operator=(const LaneScope&) = delete;
+
+ private:
+  Table& table_;
+  EventQueue* shared_;
+  EventQueue own_;
+};
 
 }  // namespace
 
@@ -74,6 +110,7 @@ uint64_t StateMachine::digest() const {
   if (table_.wall_minus_log_ms() != 0) digest = fold(digest, static_cast<uint64_t>(table_.wall_minus_log_ms()));
   if (sessions_.forgotten()) digest = fold(digest, sessions_.forgotten().value);
   if (scripts_.digest() != 0) digest = fold(digest, scripts_.digest());
+  if (unit_.last_script_time_us != 0) digest = fold(digest, static_cast<uint64_t>(unit_.last_script_time_us));
   return digest;
 }
 
@@ -96,13 +133,14 @@ void StateMachine::set_configuration(std::string_view configuration) {
   configuration_digest_ = configuration.empty() ? 0 : xxh3(configuration, kStateSeed);
 }
 
-Result<void> StateMachine::apply(LogIndex index, std::string_view payload, ReplySink& sink) {
+Result<void> StateMachine::apply(LogIndex index, std::string_view payload, ReplySink& sink, Lane* lane) {
   BatchReader reader = TRY(BatchReader::open(payload));
   CHECK(index == applied_.next());
   if (!progress_) {
     // The digest of a shard map takes long, and its group has no keys for which an entry could wait.
     progress_ = {.digest = map_.cluster() ? 0 : digest(),
-                 .keys_to_sweep = table_.tuning->swept_keys + 2 * reader.commands()};
+                 .keys_to_sweep = table_.tuning->swept_keys + 2 * reader.commands(),
+                 .budget = budget_in(reader.header().limits)};
     table_.begin_entry(index, reader.header().log_time_ms);
     table_.collection_limit = reader.header().limits.collection_kib * limits::kKiB;
     table_.databases = reader.header().cluster_version >= kVersionWithDatabases ? limits::kDatabases : 1;
@@ -110,6 +148,8 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
     unit_.cluster_version = reader.header().cluster_version;
   }
   unit_.audience = reader.header().audience;
+  if (waits_for(Wait::kTurn) || waits_for(Wait::kSpill)) waiting_ = nullptr;
+  wait_ = Wait::kJobs;
   if (!progress_->has_begun) {
     if (!sweep_keys()) return {};
     progress_->has_begun = true;
@@ -124,16 +164,40 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
     sink.begin(reader.header(), reader.commands());
   }
   for (size_t done = 0; done < progress_->position; ++done) reader.next(command_.meta, command_.args);
+  const uint64_t turn_begun = table_.meter.total();
   for (size_t prefetched = Prefetcher::is_long(table_, reader, payload) ? 0 : SIZE_MAX;;) {
     if (progress_->position >= prefetched) prefetched = progress_->position + prefetcher_.fetch_next(table_, reader);
     if (!reader.next(command_.meta, command_.args)) break;
-    const size_t commands = apply_unit(reader, progress_->position, sink);
+    if (!waiting_ && pauses(turn_begun)) return {};
+    const size_t commands = apply_unit(reader, progress_->position, sink, lane);
     if (commands == 0) return {};
     progress_->position += commands;
+    progress_->wasted_work = 0;
+    progress_->is_slow = false;
     waiting_ = nullptr;
+    if (lane == nullptr) continue;
+    wait(Wait::kTurn);
+    return {};
   }
   end_entry();
   return {};
+}
+
+void StateMachine::wait(Wait reason) {
+  demand_in(waiting_);
+  wait_ = reason;
+}
+
+bool StateMachine::pauses(uint64_t turn_begun) {
+  const Cache& cache = *table_.cache();
+  if (progress_->unspilled_bytes > cache.tuning().spill_bytes && *cache.run_bytes() > cache.share_of_runs()) {
+    progress_->unspilled_bytes = 0;
+    wait(Wait::kSpill);
+  } else if (table_.meter.total() - turn_begun > cache.tuning().turn_work) {
+    reached(Probe::entry_yielded);
+    wait(Wait::kTurn);
+  }
+  return waiting_ != nullptr;
 }
 
 void StateMachine::end_entry() {
@@ -207,15 +271,19 @@ void StateMachine::open_session(SessionId id) {
   if (sessions_.open(id, log_time_ms()) > 0) reached(Probe::session_expired);
 }
 
-size_t StateMachine::apply_unit(BatchReader& reader, size_t position, ReplySink& sink) {
+size_t StateMachine::apply_unit(BatchReader& reader, size_t position, ReplySink& sink, Lane* lane) {
   CommandMeta meta = command_.meta;
   auto refuse = [&](std::string_view text) {
     return answer_unit(reader, position, sink, Execution::kRefused, kNoReplies, text);
   };
+  if (unit_.cluster_version >= kVersionWithBudgets && progress_->work > table_.tuning->entry_work) {
+    reached(Probe::units_deferred);
+    return refuse(kDeferred);
+  }
   const std::string_view refusal = refusal_of_unit(reader);
   // A unit that crosses slots now may have been executed before the shard was split, so look in the session first.
   if (!refusal.empty() && !(meta.session && refusal == kCrossSlot)) return refuse(refusal);
-  if (!meta.session) return execute_unit(reader, position, sink, nullptr);
+  if (!meta.session) return execute_unit(reader, position, sink, lane, nullptr);
   if (shard_.begun() && sessions_.never_seen(meta.session)) open_session(meta.session);
   const uint16_t slot = slots_of_unit(reader).first_key();
   auto [verdict, kept] = sessions_.admit(meta.session, meta.sequence, slot, meta.ack, log_time_ms());
@@ -238,7 +306,7 @@ size_t StateMachine::apply_unit(BatchReader& reader, size_t position, ReplySink&
       break;
   }
   std::string replies;
-  size_t commands = execute_unit(reader, position, sink, &replies);
+  size_t commands = execute_unit(reader, position, sink, lane, &replies);
   if (commands == 0) return 0;  // admit() has changed nothing that it would not change again
   if (replies.size() > table_.tuning->kept_reply_bytes) replies = kNoReplies;
   sessions_.keep(meta.session, meta.sequence, slot, std::move(replies));
@@ -285,29 +353,75 @@ std::string_view StateMachine::refusal_of_unit(BatchReader reader) const {
   return all_served ? std::string_view() : kNotServed;
 }
 
-size_t StateMachine::execute_unit(BatchReader& reader, size_t position, ReplySink& sink, std::string* kept) {
-  const bool is_heard = kept != nullptr || sink.listens();
+bool StateMachine::execute_commands(BatchReader& reader, Attempt& attempt, ReplySink& sink) {
   reply_.clear();
   reply_ends_.clear();
-  for (;;) {
-    const size_t at = position + reply_ends_.size();
-    const bool transaction = (command_.meta.flags & kInTransaction) != 0;
-    execute(command_.args, at, transaction, !is_heard || reply_.size() > table_.tuning->reply_bytes,
-            {id_at(at), sink, reply_});
+  for (bool is_stopped = false;;) {
+    try {
+      if (!is_stopped) execute(attempt, {id_at(attempt.position + reply_ends_.size()), sink, reply_});
+    } catch (const Meter::Stop&) {
+      is_stopped = true;
+    }
     reply_ends_.push_back(reply_.size());
-    if (ends_unit(command_.meta)) break;
+    if (ends_unit(command_.meta)) return !is_stopped;
     CHECK(reader.next(command_.meta, command_.args));
   }
-  if (unit_.must_wait()) {
-    take_misses(waiting_);
+}
+
+// `work`: of the attempt that has failed.
+void StateMachine::plan_next_attempt(bool was_stopped, uint64_t work) {
+  take_misses(waiting_);
+  progress_->wasted_work += work;
+  if (progress_->is_slow) return;  // the caller has no lane
+  if (!was_stopped && progress_->wasted_work <= table_.tuning->slow_work && !waiting_->has_pinned_enough()) return;
+  progress_->is_slow = true;
+  wait(Wait::kLane);
+  waiting_->release();
+}
+
+void StateMachine::replace_replies(std::string_view reply) {
+  reply_.clear();
+  for (size_t& end : reply_ends_) end = (reply_ += reply).size();
+}
+
+size_t StateMachine::execute_unit(BatchReader& reader, size_t position, ReplySink& sink, Lane* lane,
+                                  std::string* kept) {
+  Meter& meter = table_.meter;
+  const Tuning& tuning = *table_.tuning;
+  const uint64_t total_before = meter.total();
+  const size_t overruns_before = unit_.overruns;
+  std::optional<LaneScope> in_lane;
+  if (lane != nullptr) in_lane.emplace(table_);
+  const Meter::Attempt metered(
+      meter, {progress_->budget, progress_->is_slow ? Meter::kNoLimit : tuning.slow_work, lane, tuning.turn_work});
+  Attempt attempt{position, kept != nullptr, kept != nullptr || sink.listens(), kept ? 0 : progress_->read_work};
+  table_.lookups = {};
+  const bool has_ended = execute_commands(reader, attempt, sink);
+  const Meter::Limit exceeded = meter.exceeded();
+  const bool must_repeat = unit_.must_wait() || (!has_ended && exceeded == Meter::Limit::kNone);
+  if (must_repeat) {
     unit_.undo();
+    plan_next_attempt(!has_ended, meter.total() - total_before);
     return 0;
   }
-  if (unit_.is_aborted) {
-    reply_.clear();
-    for (size_t& end : reply_ends_) {
-      put_null_array(reply_);
-      end = reply_.size();
+  if (sink.counts_lookups()) table_.cache()->counts.add(table_.lookups);
+  if (kept == nullptr) progress_->read_work = attempt.read_work;
+  // Where a unit is stopped depends on the pauses, so only its budget counts.
+  if (exceeded != Meter::Limit::kNone) {
+    progress_->work += tuning.entry_work + 1;
+    unit_.undo();
+    reached(Probe::unit_overran);
+    std::string error;
+    put_overrun(error, exceeded, progress_->budget);
+    replace_replies(error);
+  } else {
+    // After a few endless scripts the later ones are refused, which is better than running each in a later entry.
+    if (unit_.overruns == overruns_before) progress_->work += meter.work();
+    progress_->unspilled_bytes += meter.held();
+    if (unit_.is_aborted) {
+      std::string null;
+      put_null_array(null);
+      replace_replies(null);
     }
   }
   unit_.commit(sink);
@@ -336,19 +450,52 @@ size_t StateMachine::answer_unit(BatchReader& reader, size_t position, ReplySink
   }
 }
 
-void StateMachine::execute(Args args, size_t position, bool transaction, bool only_writes, const MachineCall& call) {
+void StateMachine::execute(Attempt& attempt, const MachineCall& call) {
+  const Args args = command_.args;
+  const Tuning& tuning = *table_.tuning;
   const CommandSpec* spec = store_commands().check(args, call.out, Sender::kNode);
   if (spec == nullptr || unit_.is_aborted) return;
-  if (transaction && spec->is(kNoMulti)) return put_error(call.out, kNotInTransaction);
+  if ((command_.meta.flags & kInTransaction) && spec->is(kNoMulti)) return put_error(call.out, kNotInTransaction);
   if (const auto* function = std::get_if<MachineFunction>(&spec->execute)) return (this->**function)(args, call);
-  if (only_writes && spec->is(kRead)) return put_error(call.out, kReplyTooLong);
-  unit_.begin_command(command_.meta.database, position, mix(call.own_id.value));
-  unit_.permissions = command_.meta.permissions;
   const size_t begin = call.out.size();
-  unit_.execute(*spec, args, call.out);
-  if (!drops_reply(begin, call.out.size() - begin, table_.tuning->reply_bytes)) return;
+  unit_.begin_command(command_.meta.database, attempt.position + reply_ends_.size(), mix(call.own_id.value));
+  unit_.permissions = command_.meta.permissions;
+  if (!spec->is(kRead))
+    unit_.execute(*spec, args, call.out);
+  else if (attempt.is_heard && begin <= tuning.reply_bytes)
+    execute_read(*spec, attempt, call.out);
+  else
+    return put_error(call.out, kReplyTooLong);
+  // A session keeps no replies of that size, so it does not matter that replicas differ in their limits.
+  const size_t bytes = call.out.size() - begin;
+  const bool lacks_room =
+      spec->is(kScript) && begin > tuning.kept_reply_bytes && call.out.size() > table_.cache()->reply_limit;
+  if (!drops_reply(begin, bytes, tuning.reply_bytes) && (bytes <= limits::kKiB || (attempt.is_heard && !lacks_room)))
+    return;
   call.out.resize(begin);
-  put_error(call.out, kReplyDropped);
+  put_error(call.out, spec->is(kRead) ? kReplyTooLong : kReplyDropped);
+}
+
+// Not all replicas execute a read, so it cannot undo its unit. All reads of an entry share one budget.
+void StateMachine::execute_read(const CommandSpec& spec, Attempt& attempt, std::string& out) {
+  Meter& meter = table_.meter;
+  const Meter::Budget& budget = progress_->budget;
+  const size_t begin = out.size();
+  meter.check();
+  const Meter::Aside aside(meter, budget.work - std::min(budget.work, attempt.read_work));
+  try {
+    unit_.execute(spec, command_.args, out);
+  } catch (const Meter::Stop&) {
+    if (meter.exceeded() == Meter::Limit::kNone) throw;
+  }
+  const Meter::Limit exceeded = meter.exceeded();
+  if (exceeded == Meter::Limit::kNone) {
+    attempt.read_work += aside.work();
+    return;
+  }
+  attempt.read_work = budget.work;
+  out.resize(begin);
+  put_overrun(out, exceeded, budget);
 }
 
 StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const ReadOptions& options,
@@ -361,9 +508,26 @@ StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const 
   table_.database = options.database;
   if (const auto* read = std::get_if<ReadFunction>(&spec.execute)) {
     Reading reading{.store = table_, .now_ms = std::max(options.now_ms, log_time_ms()), .pick = options.pick};
-    (*read)(args, reading, out);
-    if (take_misses(demand)) return Read::kWaiting;
-    return reading.expiry_due ? Read::kExpiryDue : Read::kDone;
+    const size_t begin = out.size();
+    const Meter::Attempt metered(table_.meter, options.terms);
+    table_.lookups = options.lookups != nullptr ? *options.lookups : Lookups();
+    bool has_ended = true;
+    try {
+      (*read)(args, reading, out);
+      table_.meter.spend_unpriced(work_of_command(args.size()) + work_of_reading(out.size() - begin));
+    } catch (const Meter::Stop&) {
+      has_ended = false;
+      out.resize(begin);
+    }
+    const bool has_missed = take_misses(demand);
+    const Meter::Limit exceeded = has_missed ? Meter::Limit::kNone : table_.meter.exceeded();
+    const Read result = !has_ended && exceeded == Meter::Limit::kNone ? Read::kTooSlow
+                        : has_missed                                  ? Read::kWaiting
+                        : reading.expiry_due                          ? Read::kExpiryDue
+                                                                      : Read::kDone;
+    if (options.lookups != nullptr && !spec.is(kInternal)) *options.lookups = table_.lookups;
+    if (!has_ended && exceeded != Meter::Limit::kNone) put_overrun(out, exceeded, options.terms.budget);
+    return result;
   }
   const auto listed = demand_in(demand).listed.extract(options.position);
   if (!listed) {

@@ -5,9 +5,14 @@
 //   machine.skip(index);                     // a leader's no-op
 //   machine.read(spec, args, options, ...);  // a read that bypasses the log
 //
-// Keys that are not in memory. No function suspends. If a unit (a command or a transaction) needs something from the
-// files, apply() undoes the unit and returns; waiting() then says what is lacking (stored/demand.h). The caller has
-// that loaded, and calls apply() with the same entry again, which continues with that unit.
+// Keys that are not in memory. No function suspends, unless it gets a lane. If a unit (a command or a transaction)
+// needs something from the files, apply() undoes the unit and returns; waiting() then says what is lacking
+// (stored/demand.h). The caller has that loaded, and calls apply() with the same entry again, which continues with that
+// unit.
+//
+// Costly entries. Each unit has a budget (meter.h), and is undone with an error if it exceeds that. Once the units of
+// an entry have done Tuning::entry_work, the rest are refused with kDeferred, so other clients' entries come between.
+// apply() also returns, with waiting() set, for the reasons that Wait names. These are choices of one replica.
 //
 // Determinism. apply() depends only on the state and the entry, never on clocks, options, randomness or caches.
 // Replicas that have applied the same entries have the same digest, and give the same replies, although their files
@@ -79,10 +84,25 @@ class StateMachine {
 
   // Applies the next entry, so `index` is applied() + 1. An error means that this build cannot read the payload. The
   // state is then unchanged, and the replica must stop.
-  Result<void> apply(LogIndex index, std::string_view payload, ReplySink& sink);
+  // With a lane, it executes only the next unit, and may suspend.
+  Result<void> apply(LogIndex index, std::string_view payload, ReplySink& sink, Lane* lane = nullptr);
   // What the entry that apply() has begun waits for. Null: the machine is between two entries, and only then may any
   // other function read or change it.
   const std::shared_ptr<Demand>& waiting() const { return waiting_; }
+  // Why it waits. A caller may ignore the last three, and call apply() again at once.
+  enum class Wait : uint8_t {
+    kJobs,   // of waiting()
+    kTurn,   // it has worked for Tuning::turn_work, so other fibers should run
+    kSpill,  // the runs in memory have outgrown their share (stored/checkpoint.h)
+    kLane,   // the next unit is slow
+  };
+  bool waits_for(Wait reason) const { return waiting_ && wait_ == reason; }
+  // An entry waits, or a read is suspended in a lane.
+  bool is_busy() const { return waiting_ || table_.meter.lane() != nullptr; }
+  // The work of entries and reads since the last call.
+  Duration take_work() { return Duration(table_.meter.total() - std::exchange(reported_work_, table_.meter.total())); }
+  // Tells the cache what the suspended unit takes.
+  void note_unit_bytes() { table_.cache()->slow_unit_bytes = table_.unit_bytes() + reply_.size(); }
   // Wants the keys that a later entry names, so that apply() will not wait for them one after the other. Null: there is
   // nothing to load.
   std::shared_ptr<Demand> look_ahead(std::string_view payload) const;
@@ -102,11 +122,14 @@ class StateMachine {
     uint64_t pick = 0;    // random number for RANDOMKEY and HRANDFIELD
     size_t position = 0;  // of the command among those that share a Demand
     uint8_t database = 0;
+    Meter::Terms terms;          // by default it has no limit
+    Lookups* lookups = nullptr;  // if not null, those of the command are added
   };
   enum class Read : uint8_t {
     kDone,
     kExpiryDue,  // advance log time, and read again (see above)
     kWaiting,    // run the jobs of the demand, and read again
+    kTooSlow,    // read again in a lane
   };
   // Executes a command with the flag kRead and appends its reply, which counts only with kDone. The reply is an error
   // if the shard lacks the slot of a key. The caller first asks shard().accepts() whether the read reached the right
@@ -119,7 +142,7 @@ class StateMachine {
   // A hash of the state: equal states have equal digests. Takes constant time, except after a change of the shard map,
   // whose encoding is then hashed.
   uint64_t digest() const;
-  // The same, but while an entry waits: the digest before that entry.
+  // The same, but while an entry waits or a unit is suspended: the digest before that entry.
   uint64_t applied_digest() const { return progress_ ? progress_->digest : digest(); }
   size_t bytes_used() const { return table_.totals().bytes + sessions_.bytes_used(); }  // the same on all replicas
   const Table& table() const { return table_; }                                         // also has the log time
@@ -147,6 +170,13 @@ class StateMachine {
     size_t keys_to_sweep = 0;
     bool has_begun = false;  // the sweep is done, and the sink has got begin()
     size_t position = 0;     // of the next unit
+    Meter::Budget budget;    // of each unit
+    uint64_t work = 0;       // of the units so far; the same on all replicas
+    // The rest differs between replicas.
+    uint64_t read_work = 0;        // of the reads so far that no session keeps
+    uint64_t unspilled_bytes = 0;  // that units have held since the last look at the runs
+    uint64_t wasted_work = 0;      // in attempts of the next unit
+    bool is_slow = false;          // the next unit
   };
   struct Command {
     CommandMeta meta;
@@ -159,13 +189,26 @@ class StateMachine {
   bool is_stale(BatchReader reader);
   bool sweep_keys();  // false: the entry must wait
   void end_entry();
+  void wait(Wait reason);
+  // Makes the entry wait before its next unit, if there is a reason.
+  bool pauses(uint64_t turn_begun);
   Demand& demand_in(std::shared_ptr<Demand>& demand) const;
   // Moves the table's misses into the demand. False: there are none.
   bool take_misses(std::shared_ptr<Demand>& demand);
   void open_session(SessionId id);
-  // Executes one command. `only_writes`: refuse reads, because the transaction's replies are too long already or nobody
-  // gets them.
-  void execute(Args args, size_t position, bool transaction, bool only_writes, const MachineCall& call);
+  // How far an attempt of a unit has come.
+  struct Attempt {
+    size_t position;  // of the unit
+    bool is_kept;     // in a session, so all replicas need its replies
+    bool is_heard;    // false: nobody gets its replies
+    uint64_t read_work;
+  };
+  // Executes the commands of the unit until the meter stops it, and consumes all of them. False: it was stopped.
+  bool execute_commands(BatchReader& reader, Attempt& attempt, ReplySink& sink);
+  void execute(Attempt& attempt, const MachineCall& call);  // command_
+  void execute_read(const CommandSpec& spec, Attempt& attempt, std::string& out);
+  void plan_next_attempt(bool was_stopped, uint64_t work);
+  void replace_replies(std::string_view reply);
   // The functions of commands().
   void session_open(Args args, const MachineCall& call);
   void session_open_for(Args args, const MachineCall& call);
@@ -182,9 +225,9 @@ class StateMachine {
   // A unit is a whole transaction, or one command outside of transactions. command_ is its first command, and `reader`
   // has read up to there. The three functions below consume the unit and return the number of its commands;
   // 0: the unit was undone, and must wait.
-  size_t apply_unit(BatchReader& reader, size_t position, ReplySink& sink);
+  size_t apply_unit(BatchReader& reader, size_t position, ReplySink& sink, Lane* lane);
   // Executes the unit and passes its replies to the sink. Appends them to `kept` if it is not null.
-  size_t execute_unit(BatchReader& reader, size_t position, ReplySink& sink, std::string* kept);
+  size_t execute_unit(BatchReader& reader, size_t position, ReplySink& sink, Lane* lane, std::string* kept);
   // Answers the unit without executing it: from `kept`, and with `error` for commands that have no reply there.
   size_t answer_unit(BatchReader& reader, size_t position, ReplySink& sink, Execution outcome, std::string_view kept,
                      std::string_view error);
@@ -210,6 +253,8 @@ class StateMachine {
   uint64_t expired_keys_ = 0;
   std::optional<Progress> progress_;  // nothing: between two entries
   std::shared_ptr<Demand> waiting_;   // of the current unit
+  Wait wait_ = Wait::kJobs;
+  uint64_t reported_work_ = 0;
   RunningUnit unit_{table_, scripts_, waiting_};
   // What the runs have of the sessions and the shard map.
   uint64_t saved_lineage_ = 0;  // Table::lineage() of the runs that have them

@@ -1,9 +1,12 @@
 // The interface through which commands read and change single keys of a shard. Table (table/table.h) implements it.
 // Commands on all keys use a Listing (stored/listing.h).
 //
-// Keys that are not in memory. No function suspends. If one needs a key that is only in files, it behaves as if the key
-// were absent, and all later writes do nothing. The state machine then undoes the unit, discards its replies, and runs
-// it again when the key is loaded. Commands need no code for that, but no loop may wait for the effect of a write.
+// Keys that are not in memory. If a function needs a key that is only in files, it behaves as if the key were absent,
+// and all later writes do nothing. The state machine then undoes the unit, discards its replies, and runs it again when
+// the key is loaded. Commands need no code for that, but no loop may wait for the effect of a write.
+//
+// Budget. Each function, also of a CollectionView, may throw because the unit is too costly, and in a lane it may
+// suspend (meter.h). A command tells the meter only what it computes and allocates beyond reading and writing.
 //
 // Databases. All functions are about the keys of `database`, unless they take another.
 //
@@ -27,12 +30,19 @@
 #include "core/base/tuning.h"
 #include "core/kv/collection_view.h"
 #include "core/kv/events.h"
+#include "core/kv/meter.h"
 #include "core/kv/shard_state.h"
 #include "core/kv/value.h"
 
 namespace mneme::kv {
 
 inline constexpr int64_t kMaxWallDeviationMs = 250;
+
+// The keys that commands have looked up in order to read them.
+struct Lookups {
+  uint64_t hits = 0;
+  uint64_t misses = 0;
+};
 
 // Views of bytes that the store returns stay valid until their key is written.
 class Store {
@@ -98,7 +108,10 @@ class Store {
   int64_t log_time_ms() const { return log_time_ms_; }
   int64_t wall_minus_log_ms() const { return wall_minus_log_ms_; }
 
-  uint64_t work = 0;  // see work.h; a command adds what it computes beyond reading and writing
+  Meter meter;
+
+  Lookups lookups;  // of the current attempt
+  void count_lookup(bool found) { ++(found ? lookups.hits : lookups.misses); }
 
   EventQueue* events = nullptr;  // null: nobody wants the events of this entry
 

@@ -26,10 +26,10 @@ bool imitates_refusal(kv::Execution execution, std::string_view reply) {
 
 }  // namespace
 
-Result<void> apply_entry(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink) {
+Result<void> apply_entry(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink, kv::Lane* lane) {
   switch (entry.kind) {
     case raft::EntryKind::kData:
-      if (auto applied = machine.apply(entry.index, *entry.payload, sink); !applied)
+      if (auto applied = machine.apply(entry.index, *entry.payload, sink, lane); !applied)
         return fail(ErrorCode::kCorrupt,
                     fmt::format("log entry {} cannot be applied: {}", entry.index.value, applied.error().message));
       return {};
@@ -54,14 +54,21 @@ void Applier::prefetch(std::span<Request* const> reads) {
   prefetcher_.finish();
 }
 
-Result<void> Applier::apply(const raft::Entry& entry) {
-  // A call may have gone while the entry waited, so it is looked up again.
+void Applier::leave_call() {
+  if (const Call* call = std::exchange(replying_, nullptr)) interrupted_ = call->origin;
+}
+
+void Applier::find_call(const raft::Entry& entry) {
   replying_ = calls_.find_proposal({entry.index, entry.term});
   if (const auto origin = std::exchange(interrupted_, std::nullopt); origin && !replying_)
     replying_ = forwards_.find(*origin);
-  TRY(apply_entry(*machine_, entry, *this));
+}
+
+Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {
+  find_call(entry);  // it may have gone while the entry waited
+  TRY(apply_entry(*machine_, entry, *this, lane));
   if (machine_->waiting()) {
-    if (const Call* call = std::exchange(replying_, nullptr)) interrupted_ = call->origin;
+    leave_call();
     return {};
   }
   const bool new_term = std::exchange(term_, entry.term) < entry.term;

@@ -23,7 +23,8 @@ namespace mneme::replica {
 inline constexpr std::string_view kSlotsChanged = "the shard's slots have changed";
 
 // Applies one entry of any kind. kCorrupt: the entry cannot be applied, so the log is damaged.
-Result<void> apply_entry(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink);
+Result<void> apply_entry(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink,
+                         kv::Lane* lane = nullptr);
 
 class Applier final : private kv::ReplySink {
  public:
@@ -45,9 +46,15 @@ class Applier final : private kv::ReplySink {
   void prefetch(std::span<Request* const> reads);
   // Applies the next entry and settles all proposals up to it, unless the machine is waiting() afterwards; then call it
   // with the same entry again. kCorrupt: as apply_entry(); ends the node.
-  Result<void> apply(const raft::Entry& entry);
+  // With a lane: only its next unit.
+  Result<void> apply(const raft::Entry& entry, kv::Lane* lane = nullptr);
+  // For a lane, before and after each suspension, during which the entry's call may go.
+  void leave_call();
+  void find_call(const raft::Entry& entry);
   // Replaces the state by that of a snapshot, whose last entry has `term`.
   void replace(std::shared_ptr<kv::StateMachine> machine, Term term);
+
+  bool leads = false;  // the replica; set before apply()
 
   ReplyMemory& reply_memory() const { return forwards_.reply_memory; }
   kv::StateMachine& machine() const { return *machine_; }
@@ -59,6 +66,7 @@ class Applier final : private kv::ReplySink {
  private:
   void begin(const kv::BatchHeader& header, size_t commands) override;  // kv::ReplySink
   bool listens() const override { return replying_ != nullptr; }
+  bool counts_lookups() const override { return leads; }
   void reply(size_t position, kv::Execution outcome, std::string_view reply) override;
   void published(const kv::Publication& publication) override;
   bool wants_changes() const override { return keys_ != nullptr && keys_->has_waiters(); }

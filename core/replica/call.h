@@ -98,6 +98,9 @@ class Call {
     int64_t now_ms = 0;        // log time when the batch was first served; 0: not yet
     bool awaits_time = false;  // a key was due to expire
     std::shared_ptr<kv::Demand> demand;
+    uint64_t wasted_work = 0;        // in attempts of the next unit
+    bool is_slow = false;            // that unit
+    std::shared_ptr<Call*> in_lane;  // the lane has a weak_ptr, by which it sees that the call has gone
   } reads;
 
  private:

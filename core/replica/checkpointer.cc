@@ -13,6 +13,7 @@ namespace mneme::replica {
 namespace {
 
 constexpr Duration kSlowestCheckpoint = 1s;  // upper bound of the pause that Site::kSlowCheckpoint draws
+constexpr size_t kSharesWithoutRoom = 3;     // of the runs in memory; the whole cache
 
 // About the size of the entry's record in the log.
 size_t bytes_in_log(const raft::Entry& entry) { return entry.payload_bytes() + 64; }
@@ -84,9 +85,18 @@ size_t Checkpointer::unsaved_bytes() const {
 
 bool Checkpointer::is_behind() const {
   if (!(taking_ || asked_) || failing_ || is_pinned()) return false;
-  const kv::Cache& cache = *storage_.cache;
-  return *cache.run_bytes() >
-         std::max(std::min(cache.limit / 3, env_.tuning.unsaved_bytes), env_.tuning.least_share_bytes);
+  return *storage_.cache->run_bytes() > storage_.cache->share_of_runs();
+}
+
+void Checkpointer::ask_for_spill() {
+  spill_asked_ = true;
+  requests_.checkpoint();
+}
+
+// On a full disk the entry goes on while the memory lasts, because later ones may delete something.
+bool Checkpointer::is_spilling() const {
+  if (!spill_asked_) return false;
+  return taking_ || !failing_ || *storage_.cache->run_bytes() > kSharesWithoutRoom * storage_.cache->share_of_runs();
 }
 
 void Checkpointer::ask() {
@@ -101,6 +111,7 @@ void Checkpointer::applied(const raft::Entry& entry) {
 
 void Checkpointer::entries_applied() {
   if (applier_.machine().waiting()) return;
+  spill_asked_ = false;  // left over from a full disk
   if (asked_ || is_due() || doubtful_ == id_ ||
       env_.random.rarely(Site::kEarlyCheckpoint, applier_.machine().applied().value))
     ask();
@@ -118,7 +129,7 @@ void Checkpointer::installed(const raft::LogPosition& position, std::shared_ptr<
   id_ = checkpoint->id();
   current_ = std::move(checkpoint);
   applied_bytes_ = kept_bytes_ = frozen_bytes_ = 0;
-  asked_ = false;  // take() may have left it for the end of an entry that the snapshot has replaced
+  spill_asked_ = asked_ = false;  // take() may have left it for the end of an entry that the snapshot has replaced
   requests_.compaction();
 }
 
@@ -192,7 +203,10 @@ Result<void> Checkpointer::take(std::shared_ptr<void> owner) {
   if (can_take && is_covered(machine.applied())) asked_ = false;
   Result<void> taken;
   taking_ = true;
-  if (can_take && std::exchange(asked_, false)) {
+  spill_asked_ = spill_asked_ && machine.waits_for(kv::StateMachine::Wait::kSpill);
+  if (spill_asked_) {
+    taken = spill();
+  } else if (can_take && std::exchange(asked_, false)) {
     const Instant begun = env_.clock.now();
     taken = write(std::move(owner));
     if (taken) storage_.activity.checkpoints.add(env_.clock.now() - begun);
@@ -211,6 +225,20 @@ Result<void> Checkpointer::take(std::shared_ptr<void> owner) {
   if (taken && !asked_ && !is_covered(applier_.machine().applied()) && is_due()) ask();
   requests_.turn();  // is_behind() may have changed
   return taken;
+}
+
+Result<void> Checkpointer::spill() {
+  const std::shared_ptr<kv::StateMachine> machine = applier_.shared_machine();  // a snapshot may replace it meanwhile
+  // A checkpoint that has just ended may have made room.
+  if (*storage_.cache->run_bytes() > storage_.cache->share_of_runs()) {
+    frozen_bytes_ = machine->table().unflushed_bytes();
+    storage::Pace pace = storage_.pace();
+    TRY(kv::spill(machine->table(), storage_.files, config_.group, pace));
+    storage_.tidy();
+    asked_ = true;  // until then the files are not compacted
+  }
+  spill_asked_ = false;
+  return {};
 }
 
 Result<void> Checkpointer::compact() {

@@ -7,7 +7,8 @@
 //   flush  ->  write the manifest  ->  record it in the log  ->  forget the entries that it covers
 //
 // A crash at any point leaves the checkpoint that the durable log names. After a step of compaction, take() replaces
-// the manifest of that checkpoint, which frees the files that were merged.
+// the manifest of that checkpoint, which frees the files that were merged. In the middle of an entry it can only
+// spill: flush without a manifest.
 #pragma once
 
 #include <functional>
@@ -61,6 +62,9 @@ class Checkpointer {
   // True if the runs in memory have outgrown their share, so the replica must not apply entries until its flush is
   // done.
   bool is_behind() const;
+  // For an entry that waits for a spill. It may go on when is_spilling() is false.
+  void ask_for_spill();
+  bool is_spilling() const;
 
   // To be called for each applied entry, then entries_applied() for the whole batch, which may ask for a checkpoint.
   void applied(const raft::Entry& entry);
@@ -104,6 +108,7 @@ class Checkpointer {
     fiber::Promise<bool> done;
   };
   Result<void> write(std::shared_ptr<void> owner);
+  Result<void> spill();
   bool is_manifest_old() const;
   bool is_covered(LogIndex index) const;
   void forget_covered(const raft::LogPosition& position);
@@ -129,6 +134,7 @@ class Checkpointer {
   std::unique_ptr<LogPin> parent_;  // pins the parent's log until this split child has a recorded checkpoint
   std::shared_ptr<Appending> appending_again_;
   bool asked_ = false;  // for a new checkpoint
+  bool spill_asked_ = false;
   bool taking_ = false;
   bool failing_ = false;  // the last take() has found no room
   bool retired_ = false;

@@ -1,6 +1,7 @@
 // The calls that wait at this replica: proposals until their entry is applied, and reads until their read index is.
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <map>
 #include <utility>
@@ -42,6 +43,11 @@ class PendingCalls final : private Call::Register {
       const auto [call, ready_at] = confirmed_[i];
       if (applied < ready_at || !serve(*call)) ++i;  // a settled call has removed itself
     }
+  }
+
+  // The other confirmed reads are served before the first one again.
+  void rotate_reads() {
+    if (!confirmed_.empty()) std::rotate(confirmed_.begin(), confirmed_.begin() + 1, confirmed_.end());
   }
 
   // Settles all calls: the replica was removed.

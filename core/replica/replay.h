@@ -1,6 +1,7 @@
 // Applies log entries to a state machine that no running Replica has.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <vector>
 
@@ -26,13 +27,16 @@ struct Splits final : kv::ReplySink {
   std::vector<Split> all;
 };
 
-// Applies the entry, and loads in this fiber what it needs. Suspends.
-inline Result<void> replay(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink) {
+// Applies the entry, and loads in this fiber what it needs. Suspends. `between_units` is called whenever the entry
+// waits, and may spill.
+inline Result<void> replay(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink,
+                           const std::function<Result<void>()>& between_units = {}) {
   storage::Pace pace;
   for (;;) {
     TRY(apply_entry(machine, entry, sink));
     const std::shared_ptr<kv::Demand> demand = machine.waiting();
     if (!demand) return {};
+    if (between_units) TRY(between_units());
     for (kv::Demand::Job& job : demand->take_jobs()) TRY(demand->run(job, machine.table(), pace));
   }
 }

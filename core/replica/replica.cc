@@ -11,6 +11,7 @@
 #include "core/base/tuning.h"
 #include "core/raft/text.h"
 #include "core/replica/replay.h"
+#include "core/replica/unit_budget.h"
 #include "core/wal/record.h"
 
 namespace mneme::replica {
@@ -54,7 +55,13 @@ Result<std::shared_ptr<Replica>> Replica::open(const Shared& shared, ReplicaConf
   for (const raft::Entry& entry : durable.entries) {
     if (entry.index > beginning.committed) break;
     splits.now = {entry.index, entry.term};
-    TRY(replay(*machine, entry, splits));
+    TRY(replay(*machine, entry, splits, [&]() -> Result<void> {
+      storage::Pace pace = shared.storage.pace();
+      if (machine->waits_for(kv::StateMachine::Wait::kSpill))
+        TRY(kv::spill(machine->table(), shared.storage.files, config.group, pace));
+      shared.storage.tidy();
+      return {};
+    }));
     shared.storage.tidy();
     ++applied;
   }
@@ -135,6 +142,7 @@ Result<void> Replica::turn() {
   raft_.tick(now);
   if (due) raft_changed();  // otherwise only Raft's clock has moved
   TRY(process());
+  if (!in_lane_) env_.clock.spend(applier_.machine().take_work());
   checkpointer_.append_again();
   arm_timer();
   return {};
@@ -193,7 +201,8 @@ void Replica::propose(Call& call) {
   // Refuse here: the state machine would answer with an error reply, but parts of a multi-slot command need kNotDone.
   if (!machine().shard().begun()) return refuse(call, kNotBegun);
   std::string payload = call.payload.empty() ? call.encoded() : call.payload;
-  kv::set_limits(payload, storage_.limits);
+  const size_t memory = storage_.budgets.smallest_of(raft_.memberships().now());
+  kv::set_limits(payload, entry_limits(storage_.collection_limit_kib, memory, env_.tuning));
   auto position = raft_.propose(std::make_shared<const std::string>(time_.stamp(std::move(payload))), env_.clock.now());
   raft_changed();
   if (!position) return refuse(call, position.error().message);
@@ -274,7 +283,7 @@ Result<void> Replica::process() {
       raft_changed();
     }
     TRY(apply_backlog());
-    if (!machine().waiting()) calls_.serve_reads(machine().applied(), [this](Call& call) { return serve(call); });
+    if (!machine().is_busy()) serve_reads();
     if (raft_.status().role == raft::Role::kLeader && !time_entry_ &&
         (machine().table().first_expiry_ms() <= time_.now() || time_.wall_has_moved()))
       propose_time();
@@ -370,7 +379,8 @@ void Replica::install(const raft::LogPosition& position) {
 }
 
 bool Replica::can_apply(const raft::Entry& entry) const {
-  if (machine().waiting()) return machine().waiting()->running == 0;
+  if (in_lane_) return false;
+  if (machine().waiting()) return machine().waiting()->running == 0 && !checkpointer_.is_spilling();
   if (look_ahead_.is_loading(entry.index)) return false;
   if (!checkpointer_.is_behind()) return true;
   env_.trace.reached(Probe::applying_waited_for_flush);
@@ -381,6 +391,7 @@ Result<void> Replica::apply_backlog() {
   look_ahead_.advance(raft_.log(), applier_.shared_machine(), wake_if_alive_);
   size_t entries = 0;
   size_t bytes = 0;
+  const uint64_t work_before = machine().table().meter.total();
   for (size_t prefetched = 0; !backlog_.empty() && can_apply(backlog_.front());) {
     const raft::Entry& entry = backlog_.front();
     const bool has_waited = machine().waiting() != nullptr;
@@ -388,10 +399,10 @@ Result<void> Replica::apply_backlog() {
     // Only the leader that appended an entry collects its events, so neither a failover nor a replay repeats them.
     kv::EventQueue& events = storage_.cache->events;
     applier_.machine().table().events = events.filter.is_on() && leads() ? &events : nullptr;
+    applier_.leads = leads();
     TRY(applier_.apply(entry));
     if (machine().waiting()) {
-      env_.trace.reached(Probe::entry_waited_for_files);
-      storage_.loader.load(machine().waiting(), applier_.shared_machine(), wake_if_alive_);
+      wait_in_entry();
       break;
     }
     note_applied(entry);
@@ -400,9 +411,9 @@ Result<void> Replica::apply_backlog() {
     backlog_bytes_ -= entry.payload_bytes();
     backlog_.pop_front();
     // Reads and flushes need a moment between two entries, which the next entry that waits would not leave them.
-    if ((has_waited || bytes >= env_.tuning.turn_bytes) && !backlog_.empty()) {
-      replica_scheduler_.yield_after_turn();
-      wake();
+    const bool has_worked = machine().table().meter.total() - work_before > env_.tuning.turn_work;
+    if ((has_waited || has_worked || bytes >= env_.tuning.turn_bytes) && !backlog_.empty()) {
+      take_another_turn();
       break;
     }
   }
@@ -413,6 +424,41 @@ Result<void> Replica::apply_backlog() {
   storage_.tidy();
   if (!receiving_snapshot) received_files.clear();  // the log has brought the replica further
   return {};
+}
+
+void Replica::take_another_turn() {
+  replica_scheduler_.yield_after_turn();
+  wake();
+}
+
+// Gets what the first entry of the backlog waits for.
+void Replica::wait_in_entry() {
+  using Wait = kv::StateMachine::Wait;
+  if (machine().waits_for(Wait::kJobs)) {
+    env_.trace.reached(Probe::entry_waited_for_files);
+    return storage_.loader.load(machine().waiting(), applier_.shared_machine(), wake_if_alive_);
+  }
+  storage_.tidy();
+  if (machine().waits_for(Wait::kTurn)) return take_another_turn();
+  if (machine().waits_for(Wait::kSpill)) return checkpointer_.ask_for_spill();
+  in_lane_ = true;
+  const raft::Entry entry = backlog_.front();  // a snapshot may empty the backlog meanwhile
+  storage_.slow_lane.add({
+      .machine = applier_.shared_machine(),
+      .is_wanted = [this, begun = &machine()] { return !retired_ && &machine() == begun; },
+      .run =
+          [this, entry](kv::Lane& lane) {
+            env_.trace.reached(Probe::slow_unit_run);
+            return applier_.apply(entry, &lane);
+          },
+      .suspending = [this] { applier_.leave_call(); },
+      .resumed = [this, entry] { applier_.find_call(entry); },
+      .ended =
+          [self = shared_from_this()] {
+            self->in_lane_ = false;
+            self->wake();
+          },
+  });
 }
 
 void Replica::note_applied(const raft::Entry& entry) {

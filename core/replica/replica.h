@@ -4,8 +4,8 @@
 // Its parts: Applier gives entries to the state machine, PendingCalls has the calls that wait for them, GroupTime keeps
 // log time, LookAhead has the keys of entries loaded, and Checkpointer saves the state.
 //
-// Committed entries wait in a backlog while the next one needs keys from files. Raft goes on meanwhile, and so do all
-// other replicas.
+// Committed entries wait in a backlog while the next one needs keys from files, a flush or the slow lane. Raft goes on
+// meanwhile, and so do all other replicas.
 //
 //   auto replica = Replica::open(shared, config, recovered);   // `recovered`: from wal::Log::take_recovered()
 //   replica->step(message, time);                              // a message from another replica
@@ -165,7 +165,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   // Answers a read of keys at once from the applied state, so the reply is only a hint. Nothing: a key is not in
   // memory, or is due to expire. Only if can_peek().
   std::optional<std::string> peek(kv::Args args, uint8_t database);
-  bool can_peek() const { return leads() && !machine().waiting(); }
+  bool can_peek() const { return leads() && !machine().is_busy(); }
 
   // Offers a snapshot whose files are durable and loaded. It replaces the state if Raft accepts `message`.
   void snapshot_received(raft::Message message, std::shared_ptr<CheckpointStore::Keep> checkpoint,
@@ -250,9 +250,13 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   void note_applied(const raft::Entry& entry);
   void install(const raft::LogPosition& position);
   void split(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child);
-  // Settles the call. False: it waits for keys from files, or for an entry that moves log time.
-  bool serve(Call& call);
-  kv::StateMachine::Read answer_reads(Call& call);
+  void wait_in_entry();
+  void take_another_turn();
+  void serve_reads();
+  // Settles the call. False: it waits for keys from files, an entry that moves log time, the lane or another turn.
+  bool serve(Call& call, kv::Lane* lane = nullptr);
+  kv::StateMachine::Read answer_reads(Call& call, kv::Lane* lane);
+  void read_in_lane(Call& call);
   void propose_time();
   void note_leader();
 
@@ -287,7 +291,9 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   LogIndex internal_entry_;  // the last entry of propose_internal() since this replica began to lead
   ReplicaId leader_seen_;    // the leader that host_ was last told of
   std::vector<Staged> staged_;
-  Term recovered_term_;  // when the process started; for Probe::election_during_recovery
+  Term recovered_term_;        // when the process started; for Probe::election_during_recovery
+  bool in_lane_ = false;       // the slow lane has a task of this replica, so no entry is applied here
+  uint64_t turn_ends_at_ = 0;  // the total of the machine's meter at which entries or reads wait for another turn
   bool heard_leader_ = false;
   bool retired_ = false;
   // The state of this replica in ReplicaScheduler.

@@ -2,6 +2,8 @@
 //
 // The requests are answered in order, each transaction in one step. If one must wait for files, those before it keep
 // their replies, and the rest see a later state. That is as linearizable as if the client had sent them one by one.
+// The same holds if the turn ends between two of them, or if one is slow: it then runs in the slow lane, and no entry
+// is applied meanwhile.
 #include "core/base/hash.h"
 #include "core/base/store_probes.h"
 #include "core/kv/errors.h"
@@ -19,45 +21,104 @@ bool continues_transaction(const Request& request) {
 
 }  // namespace
 
-// Answers as many requests as it can, and returns why it has stopped.
-Read Replica::answer_reads(Call& call) {
+// Answers as many requests as it can, or in a lane those of one unit, and returns why it has stopped.
+Read Replica::answer_reads(Call& call, kv::Lane* lane) {
   Call::Reads& reads = call.reads;
+  const kv::Meter& meter = machine().table().meter;
+  const kv::Meter::Budget budget = storage_.read_budget;
   if (call.requests.size() - reads.answered > 1) applier_.prefetch(std::span(call.requests).subspan(reads.answered));
   Read stop = Read::kDone;
   size_t reply_bytes = reads.reply_bytes;
+  uint64_t unit_begun = meter.total();
+  kv::Lookups lookups;
   for (size_t position = reads.answered; position < call.requests.size(); ++position) {
     Request& request = *call.requests[position];
+    const uint64_t work = meter.total() - unit_begun;
     // After a stop this only gathers the keys that the rest will need.
-    if (stop != Read::kDone && request.spec->lists()) break;
+    if (stop != Read::kDone && (request.spec->lists() || work > env_.tuning.slow_work)) break;
+    if (lane == nullptr && work > env_.tuning.slow_work) return Read::kTooSlow;
     request.text.clear();
     Read read = Read::kDone;
     if (reply_bytes > env_.tuning.reply_bytes) {
       protocol::put_error(request.text, kv::kReplyTooLong);
     } else {
-      const kv::StateMachine::ReadOptions options{reads.now_ms, mix(mix(calls_.contexts()) + position), position,
-                                                  request.meta.database};
+      const kv::Meter::Terms terms{{budget.work - std::min(budget.work, work), budget.bytes},
+                                   env_.tuning.slow_work,
+                                   lane,
+                                   env_.tuning.turn_work};
+      const kv::StateMachine::ReadOptions options{
+          reads.now_ms, mix(mix(calls_.contexts()) + position), position, request.meta.database, terms, &lookups};
       read = applier_.machine().read(*request.spec, request.args(), options, reads.demand, request.text);
     }
     applier_.reply_memory().keep(request, std::exchange(reply_bytes, reply_bytes + request.text.size()));
     if (stop == Read::kDone) stop = read;
+    if (stop == Read::kTooSlow) break;
     if (stop != Read::kDone || continues_transaction(request)) continue;
     reads.answered = position + 1;
     reads.reply_bytes = reply_bytes;
     reads.demand = nullptr;  // unpins, or a batch would hold all its keys; no key is evicted before this call ends
+    reads.wasted_work = 0;
+    storage_.cache->counts.add(std::exchange(lookups, {}));
+    unit_begun = meter.total();
+    if (lane != nullptr || meter.total() > turn_ends_at_) break;
   }
-  return stop;
+  reads.wasted_work += meter.total() - unit_begun;
+  const bool has_tried_enough = stop == Read::kWaiting && !call.requests[reads.answered]->spec->lists() &&
+                                (reads.wasted_work > 4 * env_.tuning.slow_work || reads.demand->has_pinned_enough());
+  return has_tried_enough ? Read::kTooSlow : stop;
 }
 
 std::optional<std::string> Replica::peek(kv::Args args, uint8_t database) {
   std::shared_ptr<kv::Demand> demand;
   std::string reply;
-  const Read read = applier_.machine().read(*kv::store_commands().find(args[0]), args,
-                                            {.now_ms = time_.now(), .database = database}, demand, reply);
+  const kv::StateMachine::ReadOptions options{
+      .now_ms = time_.now(), .database = database, .terms = {.slow_work = env_.tuning.slow_work}};
+  const Read read = applier_.machine().read(*kv::store_commands().find(args[0]), args, options, demand, reply);
   return read == Read::kDone ? std::optional(std::move(reply)) : std::nullopt;
 }
 
-bool Replica::serve(Call& call) {
+void Replica::serve_reads() {
+  const kv::Meter& meter = machine().table().meter;
+  turn_ends_at_ = meter.total() + env_.tuning.turn_work;
+  bool has_left_work = false;
+  calls_.serve_reads(machine().applied(), [&](Call& call) {
+    if (meter.total() <= turn_ends_at_ && serve(call)) return true;
+    has_left_work |= meter.total() > turn_ends_at_;
+    return false;
+  });
+  if (!has_left_work) return;
+  calls_.rotate_reads();
+  take_another_turn();
+}
+
+void Replica::read_in_lane(Call& call) {
+  if (std::exchange(in_lane_, true)) return;  // the turn after that task comes here again
+  call.reads.in_lane = std::make_shared<Call*>(&call);
+  const std::weak_ptr<Call*> waiting = call.reads.in_lane;
+  storage_.slow_lane.add({
+      .machine = applier_.shared_machine(),
+      .is_wanted = [this, waiting, begun = &machine()] { return !waiting.expired() && &machine() == begun; },
+      .run = [this, &call](kv::Lane& lane) -> Result<void> {
+        env_.trace.reached(Probe::slow_read_run);
+        call.reads.is_slow = false;
+        serve(call, &lane);
+        return {};
+      },
+      .ended =
+          [self = shared_from_this(), waiting] {
+            if (const auto still = waiting.lock()) (*still)->reads.in_lane = nullptr;
+            self->in_lane_ = false;
+            self->wake();
+          },
+  });
+}
+
+bool Replica::serve(Call& call, kv::Lane* lane) {
   Call::Reads& reads = call.reads;
+  if (reads.is_slow) {
+    read_in_lane(call);
+    return false;
+  }
   if (reads.demand && reads.demand->running > 0) return false;
   if (!machine().shard().accepts(call.epoch)) {
     env_.trace.reached(Probe::stale_epoch_refused);
@@ -68,12 +129,18 @@ bool Replica::serve(Call& call) {
   if (reads.now_ms == 0) reads.now_ms = time_.now();
   if (reads.awaits_time && time_entry_) return false;
   const size_t first = reads.answered;
-  const Read stop = answer_reads(call);
+  const Read stop = answer_reads(call, lane);
   if (observer_ && reads.answered > first)
     observer_->read_served(id().node(), config_.group, call.origin, machine().applied(), first, reads.answered);
   if (stop == Read::kDone) {
-    call.settle(Outcome::kDone);
-    return true;
+    const bool is_answered = reads.answered == call.requests.size();
+    if (is_answered) call.settle(Outcome::kDone);
+    return is_answered;
+  }
+  if (stop == Read::kTooSlow) {
+    reads.demand = nullptr;
+    reads.is_slow = true;
+    return serve(call);
   }
   if (reads.demand) storage_.loader.load(reads.demand, applier_.shared_machine(), wake_if_alive_);
   reads.awaits_time = stop == Read::kExpiryDue;

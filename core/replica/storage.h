@@ -1,4 +1,4 @@
-// What the replicas of a node share to store their keys: the sorted files, the cache, and the loader.
+// What the replicas of a node share to store their keys: the sorted files, the cache, the loader and the slow lane.
 //
 // It outlives all replicas and state machines. core/service/memory.h sets the cache's limit.
 #pragma once
@@ -12,6 +12,7 @@
 #include "core/replica/budgets.h"
 #include "core/replica/disk_watch.h"
 #include "core/replica/loader.h"
+#include "core/replica/slow_lane.h"
 #include "core/storage/file_store.h"
 
 namespace mneme::replica {
@@ -23,11 +24,18 @@ class Storage {
         files(disk, env.scheduler, env.tuning, std::move(options)),
         cache(std::make_shared<kv::Cache>(env.tuning, &files, &env.trace)),
         loader(env, [this] { tidy(); }),
+        slow_lane(env, loader, [this] { tidy(); }),
         activity(env),
         env_(env),
         review_(env.scheduler) {}
 
-  // Call after the cache may have grown, while no unit runs. Evicts, and ends wait_for_review() if much has changed.
+  // The loader and the slow lane run in fibers of `scope`.
+  void start(fiber::Scope& scope) {
+    loader.start(scope);
+    slow_lane.start(scope);
+  }
+  // Call after the cache may have grown, between two units or for a suspended one. Evicts, and ends wait_for_review()
+  // if much has changed.
   void tidy() {
     if (cache->tidy() || growth() - reviewed_growth_ > review_step) ask_for_review();
   }
@@ -48,10 +56,12 @@ class Storage {
   storage::FileStore files;
   const std::shared_ptr<kv::Cache> cache;
   Loader loader;
+  SlowLane slow_lane;
   Activity activity;
   Budgets budgets;
   uint64_t review_step = UINT64_MAX;  // growth that asks for a review
-  kv::EntryLimits limits;             // for the entries that this node proposes
+  uint32_t collection_limit_kib = 0;  // for the entries that this node proposes; 0: no limit
+  kv::Meter::Budget read_budget;      // for each unit of reads outside the log
   bool is_short_of_space = false;     // the disk is nearly full, so compaction is worth more effort
 
  private:

@@ -82,7 +82,7 @@ int append_bytecode(lua_State*, const void* bytes, size_t size, void* bytecode) 
 class Interpreter::Engine {
  public:
   explicit Engine(size_t cache_bytes) : cache_(cache_bytes) {
-    const Stop stop = sandbox_.enter(kDefaultWork, [this](lua_State* lua) {
+    const Stop stop = sandbox_.enter(kDefaultWork, nullptr, [this](lua_State* lua) {
       open_standard(lua, state_.run);
       open_redis(lua, state_);
       for (const auto open : {open_patterns, open_cjson, open_cmsgpack, open_struct, open_bit}) open(lua);
@@ -110,31 +110,40 @@ class Interpreter::Engine {
   }
 
   Stop run(const CompiledScript& script, const Invocation& invocation, Host& host, uint64_t work, std::string& out) {
+    struct Trim {
+      Engine& engine;
+      ~Trim() { engine.trim(); }
+    } const trim{*this};
     state_.run = {.host = &host, .random = mix(invocation.seed)};
     sandbox_.restore(script.image);
-    const Stop stop = sandbox_.enter(work, [&](lua_State* lua) {
+    const Stop stop = sandbox_.enter(work, &host, [&](lua_State* lua) {
       set_global_list(lua, "KEYS", invocation.keys);
       set_global_list(lua, "ARGV", invocation.arguments);
       if (lua_pcall(lua, 0, 1, kHandlerIndex) != 0) return put_script_error(lua, invocation.sha, out);
       pop_reply(lua, state_.run.resp, out);
     });
+    host.spend(sandbox_.take_work());  // the script has ended anyway
+    return stop;
+  }
+
+  uint64_t take_work() { return sandbox_.take_work(); }
+  size_t cached_bytes() const { return cache_.bytes(); }
+
+ private:
+  void trim() {
     sandbox_.trim();
     for (std::string* buffer : {&state_.buffers.reply, &state_.buffers.translated}) {
       if (buffer->capacity() > kKeptBufferBytes) std::string().swap(*buffer);
     }
-    return stop;
   }
 
-  size_t cached_bytes() const { return cache_.bytes(); }
-
- private:
   // Returns the image or an error. The function moves to a fresh heap as bytecode; otherwise every run would copy the
   // garbage of the parser.
   std::expected<std::string, std::string> compile(std::string_view source) {
     std::string bytecode;
     std::string error;
     sandbox_.restore(libraries_);
-    const Stop stop = sandbox_.enter(kDefaultWork, [&](lua_State* lua) {
+    const Stop stop = sandbox_.enter(kDefaultWork, nullptr, [&](lua_State* lua) {
       if (sandbox_.load(lua, source, kChunkName)) {
         lua_dump(lua, append_bytecode, &bytecode);
         sandbox_.restore(libraries_);
@@ -169,6 +178,7 @@ Interpreter::Engine& Interpreter::engine() {
 
 std::optional<Traits> Interpreter::compile(std::string_view sha, std::string_view source, std::string& error_reply) {
   const CompiledScript* script = engine().find_or_compile(sha, source, error_reply);
+  work_of_compiling_ += engine_->take_work();
   return script != nullptr ? std::optional(script->traits) : std::nullopt;
 }
 
@@ -176,7 +186,13 @@ Ending Interpreter::run(const Invocation& invocation, Host& host, std::string& o
   const CompiledScript* script = engine().find_or_compile(invocation.sha, invocation.source, out);
   if (script == nullptr) return Ending::kReturned;
   const size_t size_before = out.size();
-  const Stop stop = engine().run(*script, invocation, host, work_, out);
+  // The host may suspend, so the run takes the engine with it. Another run then makes a second one, which ends here.
+  struct Borrowed {
+    std::unique_ptr<Engine>& place;
+    std::unique_ptr<Engine> engine = std::move(place);
+    ~Borrowed() { place = std::move(engine); }
+  } borrowed{engine_};
+  const Stop stop = borrowed.engine->run(*script, invocation, host, work_, out);
   if (stop == Stop::kNone) return Ending::kReturned;
   out.resize(size_before);
   if (stop == Stop::kAbandoned) return Ending::kAbandoned;

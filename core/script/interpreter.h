@@ -5,7 +5,7 @@
 // Every replica runs a script itself. So the commands, the reply and the ending of a run depend only on the invocation
 // and on the host's replies, never on earlier runs or on the cache of compiled scripts. docs/SCRIPTS.md explains how.
 //
-// No function suspends. Scripts run on a stack of their own, so they need little of the caller's.
+// Scripts run on a stack of their own, so they need little of the caller's. The host is called on the caller's stack.
 #pragma once
 
 #include <cstdint>
@@ -14,19 +14,24 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace mneme::script {
 
+// Each function may suspend, and may throw. The script then ends as if it were abandoned, and run() throws.
 class Host {
  public:
   virtual ~Host() = default;
   // Executes redis.call(args) and appends one canonical reply, which may be an error. `args` is not empty. Returns
-  // false to abandon the script at once; pcall cannot catch that. Must not suspend, throw or use an interpreter.
+  // false to abandon the script at once; pcall cannot catch that.
   virtual bool call(std::span<const std::string_view> args, std::string& reply) = 0;
 
   // For redis.acl_check_cmd(args). kAbandon: as if call() had returned false.
   enum class Permission : uint8_t { kGranted, kDenied, kInvalidCommand, kAbandon };
   virtual Permission check(std::span<const std::string_view> /*args*/) { return Permission::kGranted; }
+  // Called several times in each millisecond of a script, and at its end, with the work (vm/costs.h) since the last
+  // call. Returns false to abandon the script.
+  virtual bool spend(uint64_t /*work*/) { return true; }
 };
 
 struct Invocation {
@@ -49,7 +54,8 @@ struct Traits {
   bool has_shebang = false;
 };
 
-// One per node, shared by all its shards. Takes no memory until the first script.
+// One per node, shared by all its shards. Takes no memory until the first script. While a script is suspended, others
+// run in a second heap.
 class Interpreter {
  public:
   // For one run, in units of about one Lua instruction (vm/costs.h).
@@ -65,6 +71,7 @@ class Interpreter {
   // Compiles the script if necessary, runs it, and appends one canonical reply.
   Ending run(const Invocation& invocation, Host& host, std::string& out);
 
+  uint64_t take_work_of_compiling() { return std::exchange(work_of_compiling_, 0); }
   size_t cached_bytes() const;  // of compiled scripts
 
  private:
@@ -73,6 +80,7 @@ class Interpreter {
 
   uint64_t work_;
   size_t cache_bytes_;
+  uint64_t work_of_compiling_ = 0;
   std::unique_ptr<Engine> engine_;
 };
 

@@ -160,8 +160,8 @@ void put_stats(const Server& server, Fields field) {
   field("evicted_clients", server.buffers.closed() - server.stats.evicted_clients_at_reset);
   field("expired_keys", expired - std::min(expired, server.stats.expired_keys_at_reset));
   field("evicted_keys", 0);  // no key is ever deleted for lack of memory
-  field("keyspace_hits", server.stats.keyspace_hits);
-  field("keyspace_misses", server.stats.keyspace_misses);
+  field("keyspace_hits", server.storage.cache->counts.keyspace_hits);
+  field("keyspace_misses", server.storage.cache->counts.keyspace_misses);
   field("pubsub_channels", server.subscriptions.of(Topic::kChannel).size());
   field("pubsub_patterns", server.subscriptions.of(Topic::kPattern).size());
   field("pubsubshard_channels", server.subscriptions.of(Topic::kShardChannel).size());
@@ -305,6 +305,7 @@ constexpr Section kSections[] = {
 
 void reset_stats(Server& server) {
   server.stats = {.expired_keys_at_reset = expired_keys(server), .evicted_clients_at_reset = server.buffers.closed()};
+  server.storage.cache->counts.keyspace_hits = server.storage.cache->counts.keyspace_misses = 0;
 }
 
 std::string info_text(const Server& server, kv::Args sections) {

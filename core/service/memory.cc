@@ -7,6 +7,7 @@
 
 #include "core/base/store_probes.h"
 #include "core/kv/errors.h"
+#include "core/replica/unit_budget.h"
 #include "core/service/server.h"
 
 namespace mneme::node {
@@ -153,7 +154,9 @@ void MemoryUse::set_cache_limit(const Server& server) {
   limit = server.env.tuning.cache_bytes;
   const size_t collection =
       budget == 0 ? 0 : std::max(budget / kCollectionShare, server.env.tuning.least_collection_bytes);
-  server.storage.limits.collection_kib = static_cast<uint32_t>(std::min<size_t>(collection / limits::kKiB, UINT32_MAX));
+  server.storage.collection_limit_kib = static_cast<uint32_t>(std::min<size_t>(collection / limits::kKiB, UINT32_MAX));
+  server.storage.read_budget = replica::unit_budget(budget, server.env.tuning);
+  server.storage.cache->reply_limit = budget == 0 ? SIZE_MAX : std::max(budget / 3, server.env.tuning.reply_bytes);
   if (budget == 0) return;
   if (const size_t process = bytes(server); std::exchange(adjusted_at_, measured_at_) != measured_at_) {
     const size_t target = measured_target(budget);

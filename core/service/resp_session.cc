@@ -331,10 +331,8 @@ void RespSession::execute_batch() {
   if (!pending.empty())
     server_.router.execute(pending, client_.readonly ? Router::Reads::kHere : Router::Reads::kLeader);
   if (std::exchange(checking_session_, false)) take_session_check(requests_.back());
-  for (const replica::Request* request : pending) {
+  for (const replica::Request* request : pending)
     if (!request->meta.permissions.empty()) note_script_reply(server_, client_, *request);
-    if (request->outcome == Outcome::kDone) server_.stats.count_lookups(*request->spec, request->args(), request->text);
-  }
   server_.survey.after(pending);
   publish_batch();
   complete_replies();

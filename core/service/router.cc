@@ -44,6 +44,19 @@ class Backoff {
   Duration next_ = kFirstPause;
 };
 
+// An entry whose first units take long leaves the rest to a later one. Returns whether there are such requests.
+bool take_back_deferred(const std::vector<Request*>& requests) {
+  bool has_deferred = false;
+  for (Request* request : requests) {
+    const std::string_view reply = request->text;
+    if (request->outcome != Outcome::kDone || !reply.starts_with('-') || !reply.substr(1).starts_with(kv::kDeferred))
+      continue;
+    request->settle(Outcome::kNotDone, "earlier commands took too long");
+    has_deferred = true;
+  }
+  return has_deferred;
+}
+
 // The slots of the transaction that begins with the first of the requests.
 kv::SlotUse slots_of_transaction(std::span<Request* const> requests) {
   kv::SlotUse slots;
@@ -172,6 +185,11 @@ void Router::run(Work& work, Instant deadline) {
     attempt_all(calls, work.reads, deadline);
     // Retries go to the leader, because a follower cannot answer every read, such as that of an expired key.
     work.reads = Reads::kLeader;
+    // That entry has executed some of them, so the time begins again.
+    if (take_back_deferred(unfinished)) {
+      deadline = env_.clock.now() + config_.request_timeout;
+      backoff = {};
+    }
     remove_finished();
     if (unfinished.empty() || !backoff.sleep(env_, deadline)) return;
     if (std::exchange(version, map_.version()) != map_.version()) follow_splits(work, unfinished);

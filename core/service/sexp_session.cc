@@ -126,8 +126,6 @@ void execute(Server& server, Client& client, const std::vector<SexpCommand>& com
     for (Request* request : pending) request->settle(Outcome::kNotDone, refusal);
   else if (!pending.empty())
     server.router.execute(pending);
-  for (const Request* request : pending)
-    if (request->outcome == Outcome::kDone) server.stats.count_lookups(*request->spec, request->args(), request->text);
   BatchMeter meter(server, client, server.env.clock.now() - client.last_active);
   for (const Request* request : pending) meter.add(*request->spec, *request);
   meter.finish();

@@ -45,10 +45,6 @@ struct ClientTraffic {
 };
 
 struct Stats {
-  // Counts the keys that a client's command has found and missed, by its canonical reply. The reply does not tell an
-  // empty string from a missing key for STRLEN and GETRANGE, so both count as a miss.
-  void count_lookups(const kv::CommandSpec& spec, kv::Args args, std::string_view reply);
-
   uint64_t connections = 0;
   uint64_t rejected_connections = 0;
   uint64_t commands = 0;
@@ -56,8 +52,6 @@ struct Stats {
   CommandStats by_command;
   ClientTraffic received;
   ClientTraffic sent;
-  uint64_t keyspace_hits = 0;
-  uint64_t keyspace_misses = 0;
   uint64_t unknown_outcomes = 0;
   std::array<uint64_t, kDenialReasons.size()> denials{};  // by DenialReason
   uint64_t error_replies = 0;

@@ -85,9 +85,8 @@ void MemoryRunBuilder::add(Parts key, Parts value, EntryKind kind) {
   items_.push_back(item);
 }
 
-void MemoryRunBuilder::add(const MemoryRun& run) {
-  Entry entry;
-  for (std::string_view rest = run.encoded(); take_entry(rest, entry);) add({entry.key}, {entry.value}, entry.kind);
+void MemoryRunBuilder::add_encoded(std::string_view entries) {
+  for (Entry entry; take_entry(entries, entry);) add({entry.key}, {entry.value}, entry.kind);
 }
 
 void MemoryRunBuilder::truncate(size_t entries) {

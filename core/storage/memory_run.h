@@ -46,7 +46,8 @@ class MemoryRunBuilder {
 
   // Replaces earlier entries of the same key.
   void add(Parts key, Parts value, EntryKind kind = EntryKind::kValue);
-  void add(const MemoryRun& run);
+  void add(const MemoryRun& run) { add_encoded(run.encoded()); }
+  void add(const MemoryRunBuilder& other) { add_encoded(other.bytes_); }
 
   size_t entries() const { return items_.size(); }
   size_t bytes() const { return bytes_.size(); }
@@ -65,6 +66,7 @@ class MemoryRunBuilder {
     void take_digits(std::string_view key);
   };
 
+  void add_encoded(std::string_view entries);
   void sort(std::span<Item> items, size_t equal_bytes) const;
 
   std::string bytes_;  // the entries in the order of add()

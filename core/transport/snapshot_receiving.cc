@@ -138,7 +138,7 @@ Result<Offer> decode_offer(std::string_view body, NodeId from) {
   if (message.type != raft::MessageType::kSnapshot || message.from.node() != from || message.entries.size() != 1)
     return fail(ErrorCode::kCorrupt, "a snapshot's message is of another kind");
   const auto& configuration = message.entries.front().payload;
-  if (offer.manifest.version != kv::kManifestVersion || message.log != raft::LogPosition{summary.index, summary.term} ||
+  if (offer.manifest.version < kv::kManifestVersion || message.log != raft::LogPosition{summary.index, summary.term} ||
       !configuration || summary.configuration != *configuration)
     return fail(ErrorCode::kCorrupt, "a snapshot and its message have different positions or configurations");
   return offer;

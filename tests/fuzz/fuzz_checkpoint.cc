@@ -77,7 +77,7 @@ Driver data_shard() {
 
 void check_manifest(const std::string& bytes) {
   const auto manifest = decode_manifest(bytes);
-  if (!manifest || manifest->version != kManifestVersion) return;
+  if (!manifest || manifest->version < kManifestVersion) return;
   const std::string encoded = encode_manifest(manifest->summary, manifest->runs);
   const auto again = decode_manifest(encoded);
   require(again && encode_manifest(again->summary, again->runs) == encoded, "a decoded manifest can be encoded");

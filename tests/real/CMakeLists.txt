@@ -11,6 +11,7 @@ mneme_real_test(differential_follower differential.py --follower --seed 2 --comm
 mneme_real_test(transcripts transcripts.py)
 mneme_real_test(scripts scripts.py)
 mneme_real_test(events events.py)
+mneme_real_test(units units.py)
 mneme_real_test(cluster cluster.py)
 mneme_real_test(shards shards.py)
 mneme_real_test(replace replace.py)

@@ -142,8 +142,9 @@ Result<void> combine_bits(Args args, Store& store, std::string& out) {
   if (is("not") && args.size() > 4) return rejected("ERR BITOP NOT must be called with a single source key.");
   std::vector<std::string_view> sources;
   WorkLimit work(store);
+  Reading reading{store, store.log_time_ms()};
   for (const std::string_view key : args.subspan(3)) {
-    sources.push_back(TRY(checked_string(store.find(key))).value_or(Value()).bytes);
+    sources.push_back(TRY(checked_string(reading.find(key))).value_or(Value()).bytes);
     TRY(work.spend(sources.back().size() / 8));
   }
   const auto [shortest, longest] = std::ranges::minmax(sources, {}, &std::string_view::size);
@@ -152,8 +153,10 @@ Result<void> combine_bits(Args args, Store& store, std::string& out) {
   std::string result(is("and") || is("not") ? shortest.size() : 0, '\xff');
   result.resize(longest.size());
   const auto fold_with = [&](auto operation) {
-    for (const std::string_view source : sources)
+    for (const std::string_view source : sources) {
       std::transform(source.begin(), source.end(), result.begin(), result.begin(), operation);
+      store.meter.spend_aside(source.size() / 8);
+    }
   };
   if (is("and")) {
     fold_with(std::bit_and<char>());

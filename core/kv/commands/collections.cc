@@ -101,7 +101,7 @@ void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm&
     left -= left > 0 ? 1 : 0;
     return left > 0 && fields.size() <= reading.store.tuning->scan_bytes;
   });
-  reading.store.work += 4 * glob.steps;
+  reading.store.meter.spend(4 * glob.steps);
   if (glob.is_spent()) return put_error(out, kPatternTooSlow);
   put_array(out, 2);
   put_bulk(out, std::to_string(next));

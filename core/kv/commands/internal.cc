@@ -99,6 +99,7 @@ Result<void> StateMachine::shard_divide(Args args, const MachineCall& call) {
   table_.split(request.at, child->table_);
   sessions_.split(request.at, child->sessions_);
   child->scripts_ = scripts_;
+  child->unit_.last_script_time_us = unit_.last_script_time_us;
   set_shard(std::move(lower));
   call.sink.split(request, std::move(child));
   return {};

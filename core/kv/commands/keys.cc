@@ -167,6 +167,7 @@ void copy(Args args, Store& store, std::string& out) {
   }
   if (args[1] == args[2] && database == store.database) return put_error(out, kSameObjects);
   auto value = store.head(args[1]);
+  store.count_lookup(value.has_value());
   if (!value || (!replace && exists_in(store, *database, args[2]))) return put_integer(out, 0);
   store.copy(args[1], args[2], *database);
   store.notify(EventClass::kGeneric, "copy_to", args[2], *database);

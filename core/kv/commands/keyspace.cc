@@ -42,7 +42,7 @@ void list_keys(Args args, Listing& listing, std::string& out) {
   const std::string_view prefix = args[1].substr(0, args[1].find_first_of("*?[\\"));
   listing.visit(prefix, [&](const KeyEntry& entry) {
     if (!entry.key.starts_with(prefix)) return false;
-    if (glob_matches(args[1], entry.key, &glob)) {
+    if (listing.matches(args[1], entry.key, glob)) {
       listing.note(entry);
       reply.add(entry.key);
     }
@@ -74,7 +74,7 @@ class ScanPage {
     --options_.count;
     listing_.note(entry);
     if (options_.type && !equals_ignoring_case(*options_.type, type_name(entry.value.kind))) return;
-    if (glob_matches(options_.pattern, entry.key, &glob_)) keys_.add(entry.key);
+    if (listing_.matches(options_.pattern, entry.key, glob_)) keys_.add(entry.key);
   }
 
   bool full() const {

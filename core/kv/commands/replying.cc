@@ -36,9 +36,10 @@ Result<void> check_reply_size(const std::string& out, ReplyBound bound) {
 }
 
 Result<void> WorkLimit::spend(uint64_t work) {
-  store_.work += work;
-  if (store_.work - before_ > store_.tuning->command_work)
+  store_.meter.spend(work);
+  if (store_.meter.priced() - before_ > store_.tuning->command_work)
     return rejected("ERR command exceeds maximum allowed work, ask for less at once");
+  store_.meter.check();
   return {};
 }
 

@@ -36,7 +36,7 @@ namespace mneme::kv {
 // Bounds the work (core/kv/work.h) of a command that may read the same keys again and again.
 class WorkLimit {
  public:
-  explicit WorkLimit(Store& store) : store_(store), before_(store.work) {}
+  explicit WorkLimit(Store& store) : store_(store), before_(store.meter.priced()) {}
   [[nodiscard]] Result<void> spend(uint64_t work);
 
  private:

@@ -3,6 +3,7 @@
 #include "core/kv/commands/rows.h"
 #include "core/kv/execute.h"
 #include "core/kv/script_host.h"
+#include "core/kv/work.h"
 
 namespace mneme::kv {
 
@@ -39,6 +40,15 @@ bool parse_invocation(Args args, script::Invocation& invocation, std::string& ou
   return false;
 }
 
+// Whether a script must be compiled depends on the node's cache, so that work is set aside.
+std::optional<script::Traits> compile_script(std::string_view sha, std::string_view source, RunningUnit& unit,
+                                             std::string& out) {
+  script::Interpreter& interpreter = unit.table.cache()->interpreter();
+  const std::optional<script::Traits> traits = interpreter.compile(sha, source, out);
+  unit.table.meter.spend_aside(kWorkOfLuaUnit * interpreter.take_work_of_compiling());
+  return traits;
+}
+
 void run_script(const script::Invocation& invocation, script::Traits traits, bool read_only, RunningUnit& unit,
                 std::string& out) {
   if (read_only && traits.has_shebang && !traits.no_writes)
@@ -62,7 +72,7 @@ void eval_source(Args args, RunningUnit& unit, std::string& out) {
   const std::string sha = script::sha1_hex(args[1]);
   script::Invocation invocation{.sha = sha, .source = args[1], .seed = unit.table.pick};
   if (!parse_invocation(args, invocation, out)) return;
-  const auto traits = unit.table.cache()->interpreter().compile(sha, args[1], out);
+  const auto traits = compile_script(sha, args[1], unit, out);
   if (!traits) return;
   unit.scripts.remember(sha, args[1], unit.table.tuning->eval_script_bytes);
   run_script(invocation, *traits, read_only, unit, out);
@@ -76,13 +86,13 @@ void eval_known(Args args, RunningUnit& unit, std::string& out) {
   if (known == nullptr) return put_error(out, kUnknownScript);
   invocation.sha = known->first;
   invocation.source = *known->second.source;
-  if (const auto traits = unit.table.cache()->interpreter().compile(invocation.sha, invocation.source, out))
+  if (const auto traits = compile_script(invocation.sha, invocation.source, unit, out))
     run_script(invocation, *traits, read_only, unit, out);
 }
 
 void load_script(Args args, RunningUnit& unit, std::string& out) {
   const std::string sha = script::sha1_hex(args[2]);
-  if (!unit.table.cache()->interpreter().compile(sha, args[2], out)) return;
+  if (!compile_script(sha, args[2], unit, out)) return;
   if (unit.scripts.load(sha, args[2], unit.table.tuning->loaded_script_bytes)) return put_bulk(out, sha);
   put_error(out, fmt::format("ERR loaded scripts exceed {} bytes; remove them with SCRIPT FLUSH",
                              unit.table.tuning->loaded_script_bytes));

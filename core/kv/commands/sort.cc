@@ -7,6 +7,7 @@
 #include "core/kv/commands/replying.h"
 #include "core/kv/commands/rows.h"
 #include "core/kv/commands/score.h"
+#include "core/kv/commands/sort_in_steps.h"
 #include "core/kv/work.h"
 
 namespace mneme::kv::sorting {
@@ -98,6 +99,7 @@ class Sorter {
     const Direction direction =
         options_.keeps_order && options_.descending ? Direction::kBackward : Direction::kForward;
     const Ranks wanted = Ranks{0, size}.part(direction, options_.offset, options_.count);
+    reading_.store.meter.borrow((options_.keeps_order ? wanted.size() : size) * kBytesOfMember);
     std::vector<Item> items;
     const auto collect = [&](FieldView field) {
       items.push_back({type == Type::kList ? field.value : field.name});
@@ -109,8 +111,8 @@ class Sorter {
     }
     source.visit_ranks(0, size, Direction::kForward, collect);
     for (Item& item : items) TRY(weigh(item));
-    TRY(work_.spend(kWorkOfComparison * size * std::bit_width(size)));
-    std::stable_sort(items.begin(), items.end(), [&](const Item& a, const Item& b) {
+    TRY(work_.spend(kPriceOfComparison * size * std::bit_width(size)));
+    sort_in_steps(items, reading_.store.meter, [&](const Item& a, const Item& b) {
       const auto order = std::tie(a.number, a.text) <=> std::tie(b.number, b.text);
       return options_.descending ? order > 0 : order < 0;
     });
@@ -134,6 +136,8 @@ class Sorter {
   }
 
   Result<void> weigh(Item& item) {
+    reading_.store.meter.spend_unpriced(kWorkOfMember + (options_.as_text ? 0 : item.element.size()));
+    reading_.store.meter.check();
     const Found weight = TRY(look_up(options_.by, item.element));
     item.text = options_.as_text ? weight : item.element;
     if (options_.as_text || !weight) return {};
@@ -154,13 +158,15 @@ class Sorter {
     key_.assign(has_field ? pattern.substr(0, arrow) : pattern).replace(star, 1, element);
     if (key_.size() > limits::kMaxKeyBytes) return std::nullopt;
     if (!reading_.store.serves(key_)) return rejected(kCrossSlot);
+    reading_.store.meter.spend_unpriced(kWorkOfMember);
+    reading_.next_key();
     if (has_field)
       return reading_.collection(key_, Type::kHash).value_or(CollectionView()).find(pattern.substr(arrow + 2));
     const std::optional<Value> value = reading_.find(key_);
     return value && is_string(value->kind) ? Found(value->bytes) : std::nullopt;
   }
 
-  static constexpr uint64_t kWorkOfComparison = 8;
+  static constexpr uint64_t kPriceOfComparison = 8;
 
   Reading& reading_;
   SortOptions options_;

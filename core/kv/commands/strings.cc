@@ -19,6 +19,11 @@ void set_and_notify(Store& store, std::string_view key, const Value& value) {
   store.notify(EventClass::kString, "set", key);
 }
 
+// For the writes that Redis counts as reads, too.
+std::optional<Value> find_counted(Store& store, std::string_view key) {
+  return Reading{store, store.log_time_ms()}.find(key);
+}
+
 void get(Args args, Reading& reading, std::string& out) { put_value_or_null(out, reading.find(args[1])); }
 
 void get_many(Args args, Reading& reading, std::string& out) {
@@ -153,6 +158,7 @@ void set(Args args, Store& store, std::string& out) {
     deadline = *ms;
   }
   auto before = store.head(key);
+  if (o.get) store.count_lookup(before.has_value());
   if (o.get && is_no_string(before, out)) return;
   bool done = !(o.only_new && before) && !(o.only_existing && !before);
   if (o.get) {
@@ -185,14 +191,14 @@ void set_if_new(Args args, Store& store, std::string& out) {
 }
 
 void get_and_set(Args args, Store& store, std::string& out) {
-  auto value = store.find(args[1]);
+  auto value = find_counted(store, args[1]);
   if (is_no_string(value, out)) return;
   put_value_or_null(out, value);
   set_and_notify(store, args[1], {Kind::kString, args[2], 0});
 }
 
 void get_and_delete(Args args, Store& store, std::string& out) {
-  auto value = store.find(args[1]);
+  auto value = find_counted(store, args[1]);
   if (is_no_string(value, out)) return;
   put_value_or_null(out, value);
   if (value) store.erase_and_notify(args[1]);
@@ -201,7 +207,7 @@ void get_and_delete(Args args, Store& store, std::string& out) {
 void get_and_expire(Args args, Store& store, std::string& out) {
   Options o;
   if (!parse_options(args.subspan(2), false, o)) return put_error(out, kSyntaxError);
-  auto value = store.find(args[1]);
+  auto value = find_counted(store, args[1]);
   if (!value) return put_null(out);
   if (is_no_string(value, out)) return;
   if (o.expiry != Options::Expiry::kNone) {

@@ -30,6 +30,13 @@ Result<Checkpoint> flush(StateMachine& machine, Term term, storage::FileStore& s
   return Checkpoint{summary, machine.table().flushed(frozen, std::move(run), summary)};
 }
 
+Result<void> spill(Table& table, storage::FileStore& store, GroupId group, storage::Pace& pace) {
+  const Frozen frozen = table.freeze_for_spill();
+  table.flushed(frozen, TRY(storage::flush(frozen.layers, {store, group, pace})), nullptr);
+  store.reached(Probe::entry_spilled);
+  return {};
+}
+
 Result<bool> compact(Table& table, storage::Compactor& compactor, storage::FileStore& store, GroupId group,
                      storage::Pace& pace) {
   const std::shared_ptr<const Summary> summary = table.summary();

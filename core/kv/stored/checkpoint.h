@@ -33,6 +33,10 @@ struct Checkpoint {
 Result<Checkpoint> flush(StateMachine& machine, Term term, storage::FileStore& store, GroupId group,
                          storage::Pace& pace);
 
+// The same between two units of an entry, which must not go on meanwhile. Frees memory, but no manifest can name the
+// files, so they are not compacted until the next flush().
+Result<void> spill(Table& table, storage::FileStore& store, GroupId group, storage::Pace& pace);
+
 // Makes one step of compaction (core/storage/merge.h), which changes Table::files() but not Table::summary(). False:
 // none is needed.
 Result<bool> compact(Table& table, storage::Compactor& compactor, storage::FileStore& store, GroupId group,

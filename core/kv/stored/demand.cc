@@ -17,7 +17,7 @@ Result<std::unique_ptr<Fields>> read_fields(Table& table, const HashedKey& key, 
   auto fields = std::make_unique<Fields>(table.cache()->heap(), type);
   const std::string prefix = element_prefix(key.space, key.slot, head.generation);
   CollectionHead found{.generation = head.generation};
-  storage::MergeCursor cursor = table.snapshot().cursor();
+  storage::MergeCursor cursor = table.layers_for_loading().cursor();
   TRY(cursor.seek(prefix));
   while (cursor.valid() && cursor.entry().key.starts_with(prefix)) {
     const storage::Entry& entry = cursor.entry();
@@ -70,12 +70,17 @@ Demand::ListCommand Demand::ListCommand::of(Table& table, const CommandSpec& spe
                   .pick = pick,
                   .first_expiry_ms = table.first_expiry_ms(),
                   .keys = keys,
-                  .tuning = table.tuning};
+                  .tuning = table.tuning,
+                  .most_work = table.meter.budget().work};
   return {position, std::get<ListFunction>(spec.execute), {args.begin(), args.end()}, std::move(listing)};
 }
 
-Demand::~Demand() {
-  for (const Cache::Pin pin : pinned_) cache_->unpin(pin);
+Demand::~Demand() { release(); }
+
+void Demand::release() {
+  for (const Cache::Pin pin : std::exchange(pinned_, {})) cache_->unpin(pin);
+  take_jobs();
+  earlier_loaded_bytes_ = 0;
 }
 
 void Demand::want(Job job) {
@@ -94,15 +99,14 @@ void Demand::want(ListCommand command) {
 }
 
 std::vector<Demand::Job> Demand::take_jobs() {
+  earlier_loaded_bytes_ += loaded_bytes_;
   wanted_ = loaded_bytes_ = 0;
   return std::exchange(jobs_, {});
 }
 
 // The unit may not need the rest: a batch of reads answers its first requests and frees their keys, and a reply of too
 // many values is refused.
-bool Demand::has_loaded_enough() const {
-  return loaded_bytes_ > std::min(cache_->tuning().reply_bytes, cache_->limit / 4);
-}
+size_t Demand::most_loaded_bytes() const { return std::min(cache_->tuning().reply_bytes, cache_->limit / 4); }
 
 Result<void> Demand::load_key(const Miss& miss, Table& table, storage::Pace& pace) {
   const HashedKey key(miss.key, miss.space);
@@ -117,7 +121,8 @@ Result<void> Demand::load_key(const Miss& miss, Table& table, storage::Pace& pac
     if (const std::optional<std::string_view> bytes = TRY(files->find(head_key.view(), buffers))) {
       head = decode_key_entry({head_key.view(), *bytes});
       if (!head) return fail(ErrorCode::kInvalid, "a sorted file has a malformed entry");
-      if (miss.need != Need::kHead && !is_large(head->value.kind)) loaded_bytes_ += bytes->size();
+      const bool is_partial = miss.need == Need::kHead && bytes->size() > cache_->tuning().short_value_bytes;
+      if (!is_partial && !is_large(head->value.kind)) loaded_bytes_ += bytes->size();
     }
     if (table.lineage() != lineage) return {};
     cache_->reached(Probe::key_loaded);
@@ -151,7 +156,7 @@ Result<void> Demand::list(Listings& commands, storage::Pace& pace) {
     std::string reply;
     command.function(args, command.listing, reply);
     if (command.listing.error) return std::unexpected(std::move(*command.listing.error));
-    listed[command.position] = {std::move(reply), command.listing.expiry_due};
+    listed[command.position] = {std::move(reply), command.listing.expiry_due, command.listing.work};
   }
   return {};
 }

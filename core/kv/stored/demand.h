@@ -45,6 +45,7 @@ class Demand {
   struct Listed {
     std::string reply;
     bool expiry_due = false;
+    uint64_t work = 0;
   };
 
   explicit Demand(std::shared_ptr<Cache> cache) : cache_(std::move(cache)) {}
@@ -56,6 +57,10 @@ class Demand {
   void want(ListCommand command);
   size_t wanted() const { return wanted_; }  // since take_jobs()
   size_t pinned_keys() const { return pinned_.size(); }
+  // True if jobs have loaded more than one unit should pin, so the unit belongs in a lane (core/kv/lane.h).
+  bool has_pinned_enough() const { return earlier_loaded_bytes_ + loaded_bytes_ > most_loaded_bytes(); }
+  // Unpins the keys, and forgets the jobs that were not taken. No job may be running.
+  void release();
   std::vector<Job> take_jobs();
   // Suspends. After an error of a file (core/storage/sorted_file.h) the unit misses again. kInvalid: the files are
   // intact, but their entries contradict each other.
@@ -68,13 +73,15 @@ class Demand {
  private:
   Result<void> load_key(const Miss& miss, Table& table, storage::Pace& pace);
   Result<void> list(Listings& commands, storage::Pace& pace);
-  bool has_loaded_enough() const;
+  size_t most_loaded_bytes() const;
+  bool has_loaded_enough() const { return loaded_bytes_ > most_loaded_bytes(); }
 
   std::shared_ptr<Cache> cache_;
   std::vector<Job> jobs_;
   size_t wanted_ = 0;
   std::vector<Cache::Pin> pinned_;
   size_t loaded_bytes_ = 0;  // of values and collections, since take_jobs()
+  size_t earlier_loaded_bytes_ = 0;
 };
 
 // Loads the keys of the table in the order of the files, until the cache is nearly full. Much faster than loading each

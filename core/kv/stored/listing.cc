@@ -1,5 +1,7 @@
 #include "core/kv/stored/listing.h"
 
+#include "core/kv/work.h"
+
 namespace mneme::kv {
 
 Result<void> visit_key_entries(const storage::Layers& layers, const Ownership& ownership, std::string_view prefix,
@@ -28,20 +30,30 @@ void list_entries(Listing& listing, std::string_view prefix, std::string_view fr
   if (!visited) listing.error = std::move(visited).error();
 }
 
-Listing::Visitor without_expired(int64_t log_time_ms, const Listing::Visitor& visitor) {
-  return [log_time_ms, &visitor](const KeyEntry& entry) {
-    return (entry.value.expire_at_ms != 0 && entry.value.expire_at_ms <= log_time_ms) || visitor(entry);
+Listing::Visitor without_expired(Listing& listing, const Listing::Visitor& visitor) {
+  return [&listing, &visitor](const KeyEntry& entry) {
+    listing.work += work_of_listing_key(entry.key.size() + entry.value.bytes.size());
+    if (listing.work > listing.most_work) return false;
+    return (entry.value.expire_at_ms != 0 && entry.value.expire_at_ms <= listing.log_time_ms) || visitor(entry);
   };
 }
 
 }  // namespace
 
 void Listing::visit(std::string_view from, const Visitor& visitor) {
-  list_entries(*this, HeadKey(space, {}).view(), HeadKey(space, from).view(), without_expired(log_time_ms, visitor));
+  list_entries(*this, HeadKey(space, {}).view(), HeadKey(space, from).view(), without_expired(*this, visitor));
 }
 
 void Listing::visit_positions(uint32_t from, const Visitor& visitor) {
-  list_entries(*this, scan_prefix(space), scan_key(space, from), without_expired(log_time_ms, visitor));
+  list_entries(*this, scan_prefix(space), scan_key(space, from), without_expired(*this, visitor));
+}
+
+bool Listing::matches(std::string_view pattern, std::string_view key, GlobBudget& glob) {
+  const uint64_t before = glob.steps;
+  const bool is_match = glob_matches(pattern, key, &glob);
+  work += 4 * (glob.steps - before);
+  pace.spend(glob.steps - before);
+  return is_match;
 }
 
 uint64_t Listing::count(std::optional<uint16_t> slot) {
@@ -52,6 +64,7 @@ uint64_t Listing::count(std::optional<uint16_t> slot) {
       note(entry);
       return false;
     }
+    work += work_of_listing_key(entry.key.size());
     if (entry.space == space && (!slot || slot_of(entry.key) == *slot)) ++expired;
     return true;
   });

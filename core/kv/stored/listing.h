@@ -13,6 +13,7 @@
 #include <string_view>
 
 #include "core/kv/stored/layout.h"
+#include "core/kv/text.h"
 #include "core/shard/slot_set.h"
 #include "core/storage/pace.h"
 #include "core/storage/version.h"
@@ -32,6 +33,10 @@ struct Listing {
   storage::Pace pace;
   std::optional<Error> error;
   const Tuning* tuning = &kRealTuning;
+  // The work (core/kv/work.h) so far, which is the same on all replicas. Beyond `most_work` the functions find no more
+  // keys, and the reply must be discarded.
+  uint64_t work = 0;
+  uint64_t most_work = UINT64_MAX;
 
   // Each visitor returns false to stop.
   using Visitor = std::function<bool(const KeyEntry& entry)>;
@@ -41,6 +46,8 @@ struct Listing {
   void visit_positions(uint32_t from, const Visitor& visitor);
   // `keys` without the expired ones. `slot`: the one that `keys` is about, if any.
   uint64_t count(std::optional<uint16_t> slot);
+  // As glob_matches(), whose steps are work. May suspend.
+  bool matches(std::string_view pattern, std::string_view key, GlobBudget& glob);
   // Sets expiry_due if the key expires by now_ms. For each key that a reply shows.
   void note(const KeyEntry& entry) {
     if (entry.value.expire_at_ms != 0 && entry.value.expire_at_ms <= now_ms) expiry_due = true;

@@ -43,7 +43,8 @@ Frozen StateMachine::freeze(Summary& summary) {
              .shard = shard_,
              .forgotten = sessions_.forgotten(),
              .map_bytes = saved_map_bytes_,
-             .scripts = scripts_.all().size()};
+             .scripts = scripts_.all().size(),
+             .script_time_us = unit_.last_script_time_us};
   Frozen frozen = table_.freeze(summary);
   summary.entry_bytes += sessions_.bytes_used() + scripts_.bytes() + saved_map_bytes_;
   return frozen;
@@ -54,6 +55,7 @@ void StateMachine::restore(const std::shared_ptr<const Summary>& summary,
   applied_ = summary->index;
   set_shard(summary->shard);
   set_configuration(summary->configuration);
+  unit_.last_script_time_us = summary->script_time_us;
   sessions_.restore_forgotten(summary->forgotten);
   table_.restore(summary, std::move(files));
 }

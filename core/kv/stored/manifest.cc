@@ -146,7 +146,7 @@ std::string encode_manifest(const Summary& summary, const std::vector<storage::R
   std::string payload;
   Writer out(payload);
   out.raw(kCheckpointMagic);
-  out.u32(kManifestVersion);
+  out.u32(summary.script_time_us != 0 ? kManifestVersionWithTime : kManifestVersion);
   out.u32(0);
   out.id(summary.index);
   out.id(summary.term);
@@ -175,6 +175,7 @@ std::string encode_manifest(const Summary& summary, const std::vector<storage::R
       for (const uint64_t number : {file.group.value, file.number, file.identity, file.bytes, file.hash})
         out.u64(number);
   }
+  if (summary.script_time_us != 0) out.i64(summary.script_time_us);
   encode_tail(summary, payload);
 
   std::string bytes;
@@ -200,13 +201,13 @@ Result<Manifest> decode_manifest(std::string_view bytes) {
   Manifest manifest{.version = in.u32()};
   const uint32_t reserved = in.u32();
   if (!in.ok() || type != 0 || magic != kCheckpointMagic) return damaged_manifest("its magic number is wrong");
-  if (manifest.version == 0 || manifest.version > kManifestVersion)
+  if (manifest.version == 0 || manifest.version > kManifestVersionWithTime)
     return fail(ErrorCode::kUnsupported,
                 fmt::format("checkpoint has format version {}; this build reads up to version {}", manifest.version,
-                            kManifestVersion));
+                            kManifestVersionWithTime));
   Summary& summary = manifest.summary;
   TRY(decode_head(in, manifest.version, summary));
-  if (manifest.version == kManifestVersion) {
+  if (manifest.version >= kManifestVersion) {
     summary.owner = in.id<Incarnation>();
     summary.version_base = in.u64();
     summary.generations = in.u64();
@@ -215,6 +216,9 @@ Result<Manifest> decode_manifest(std::string_view bytes) {
     summary.longest_value = std::min<uint64_t>(in.u64(), limits::kMaxValueBytes);
     TRY(decode_totals(in, summary));
     TRY(decode_runs(in, manifest.runs));
+    if (manifest.version >= kManifestVersionWithTime) summary.script_time_us = in.i64();
+    if (static_cast<uint64_t>(summary.script_time_us) / 2000 > limits::kMaxTimeMs)
+      return damaged_manifest("its time of scripts is not valid");
     if (!in.at_end()) TRY(decode_tail(in, summary));
     if (!block.at_end()) return damaged_manifest("it has bytes after its end");
   }

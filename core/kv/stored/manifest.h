@@ -1,6 +1,6 @@
 // A manifest: the content of a checkpoint file. It has a Summary, and names the sorted files with everything else.
 //
-// Format, version 5; integers are little-endian. The file is one block:
+// Format, versions 5 and 6; integers are little-endian. The file is one block:
 //
 //   offset size
 //        0    4  length of the payload
@@ -24,12 +24,14 @@
 //             8  wall clock minus log time, milliseconds, signed
 //             8  length of the shard map; 0: none
 //                the shard's slots, as encoded by core/shard/slot_set.h
-//   from here on only in version 5:
+//   from here on only from version 5 on:
 //          6x 8  owner, version base, generations, first expiry, entry bytes, longest value (summary.h)
 //             4  number of totals. Each: database u8, slot u16, digest u64; then as varints keys, bytes,
 //                entry bytes, expiring keys, and the lower and upper 64 bits of the sum of their expiries
 //             4  number of runs, newest first. Each: its first key with a 4-byte length, and the number of its
 //                files u32. Each file: group, number, identity, bytes and hash, 8 bytes each
+//   only in version 6, which is written if this is not 0:
+//             8  the last time that a script has seen, microseconds of log time
 //   the rest is optional, and in varints:
 //                number of scripts; the spaces of the 16 databases (core/kv/spaces.h); index of the last SWAPDB
 //                number of creations (core/kv/table/watch_history.h). Each: its index minus the one before, hash u32
@@ -52,7 +54,8 @@
 namespace mneme::kv {
 
 inline constexpr std::string_view kCheckpointMagic = "MNEMECKP";
-inline constexpr uint32_t kManifestVersion = 5;
+inline constexpr uint32_t kManifestVersion = 5;  // the first one that is a manifest
+inline constexpr uint32_t kManifestVersionWithTime = 6;
 inline constexpr size_t kBlockHeadBytes = 16;
 inline constexpr size_t kMaxManifestBytes = 15 * limits::kMiB;  // 100,000 files, and all slots of all databases
 

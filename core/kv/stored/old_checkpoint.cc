@@ -62,7 +62,7 @@ Result<void> OldCheckpointReader::take_block(uint8_t type, std::string_view bloc
 
 Result<void> OldCheckpointReader::take_header(std::string_view block) {
   Manifest manifest = TRY(decode_manifest(block));
-  if (manifest.version == kManifestVersion) return corrupt("it is a manifest, which needs no conversion");
+  if (manifest.version >= kManifestVersion) return corrupt("it is a manifest, which needs no conversion");
   header_ = std::move(manifest.summary);
   machine_.restore(std::make_shared<const Summary>(header_), std::make_shared<const storage::Version>());
   identity_ = xxh3(block.substr(kBlockHeadBytes));

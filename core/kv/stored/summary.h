@@ -28,6 +28,7 @@ struct Summary {
   SessionId forgotten;     // SessionTable::forgotten()
   uint64_t map_bytes = 0;  // of the encoded shard map; 0: there is none
   uint64_t scripts = 0;
+  int64_t script_time_us = 0;  // RunningUnit::last_script_time_us
   Spaces spaces;
   RestoreMark restore_mark;
 

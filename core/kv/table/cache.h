@@ -17,6 +17,7 @@
 #include "core/base/recount.h"
 #include "core/base/tuning.h"
 #include "core/kv/events.h"
+#include "core/kv/store.h"
 #include "core/kv/table/heap.h"
 #include "core/script/interpreter.h"
 #include "core/storage/file_store.h"
@@ -32,12 +33,18 @@ class Cache {
   explicit Cache(const Tuning& tuning = {}, storage::FileStore* files = nullptr, Probes* probes = nullptr)
       : events(tuning.event_bytes), tuning_(tuning), files_(files), probes_(probes) {}
 
-  size_t limit = SIZE_MAX;  // for bytes(); the node lowers it by the memory that it needs otherwise
+  size_t limit = SIZE_MAX;        // for bytes(); the node lowers it by the memory that it needs otherwise
+  size_t reply_limit = SIZE_MAX;  // for the replies of one unit; a further long reply is dropped
+  size_t slow_unit_bytes = 0;     // that the unit in the lane (core/kv/lane.h) takes outside the heap
 
-  size_t bytes() const { return heap_.bytes() + *run_bytes_ + page_bytes() + events.bytes(); }
+  size_t bytes() const { return heap_.bytes() + *run_bytes_ + page_bytes() + events.bytes() + slow_unit_bytes; }
+  // What the runs in memory should take at most.
+  size_t share_of_runs() const {
+    return std::max(std::min(limit / 3, tuning_.unsaved_bytes), tuning_.least_share_bytes);
+  }
   size_t page_bytes() const { return files_ != nullptr ? files_->page_bytes() : 0; }
   // Frees garbage and evicts, for at most about a millisecond. True if another call would achieve more. Never call it
-  // while a unit runs.
+  // while a unit runs, unless that unit is suspended.
   bool tidy();
 
   // No record whose key has this hash is evicted until each pin() has had its unpin().
@@ -58,10 +65,15 @@ class Cache {
     uint64_t applied_bytes = 0;  // of log entries, and of the runs that they have made; paces flushes and compactions
     uint64_t lookups = 0;
     uint64_t misses = 0;         // reads of a key from the files because a command needs it
-    uint64_t keyspace_hits = 0;  // lookups by commands that read, as in Redis
+    uint64_t keyspace_hits = 0;  // lookups by commands that read, as in Redis; CONFIG RESETSTAT clears both
     uint64_t keyspace_misses = 0;
     uint64_t loaded_keys = 0;
     uint64_t evicted_keys = 0;
+
+    void add(const Lookups& unit) {
+      keyspace_hits += unit.hits;
+      keyspace_misses += unit.misses;
+    }
   } counts;
 
   EventQueue events;  // of all shards

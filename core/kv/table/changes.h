@@ -3,8 +3,12 @@
 // A write only notes its record here. When a few thousand have gathered, the table seals them: it encodes and sorts
 // their entries as a run in memory, while they are still in the CPU's caches. A key that was written several times
 // until then is encoded once, and its scan and expiry entries are written only if they have changed.
+//
+// One unit may change far more. Its changes become several runs, so no step of sealing takes long or doubles the
+// memory.
 #pragma once
 
+#include <list>
 #include <memory>
 #include <vector>
 
@@ -17,6 +21,8 @@ namespace mneme::kv {
 
 class Changes {
  public:
+  explicit Changes(size_t part_bytes) : part_bytes_(part_bytes) {}  // about the size of the largest run
+
   // `record` takes the place of `old`, which is null if the key was absent. take_back() reverses the last such call
   // that is not reversed yet.
   void note(const Record* old, Record& record, Space space, uint64_t key_hash);
@@ -27,13 +33,15 @@ class Changes {
   uint32_t& step_of(const Record& record) { return changes_[record.change - 1].step; }
 
   // Entries that belong to no record: elements, sessions and the shard map.
-  storage::MemoryRunBuilder& entries() { return entries_; }
+  storage::MemoryRunBuilder& entries();
+  size_t entry_count() const { return full_entries_ + entries_.entries(); }
+  void truncate_entries(size_t count);  // takes back the later ones
 
-  size_t size() const { return changes_.size() + entries_.entries(); }
-  size_t bytes() const { return bytes_ + entries_.bytes(); }
+  size_t size() const { return changes_.size() + entry_count(); }
+  size_t bytes() const { return bytes_ + full_bytes_ + entries_.bytes(); }
 
-  // Both return null if there are no entries. seal() also forgets the changes.
-  std::shared_ptr<const storage::MemoryRun> seal(const storage::Gauge& gauge);
+  // Both return null if there are no entries. seal_part() forgets the changes of its run, which precedes the rest.
+  std::shared_ptr<const storage::MemoryRun> seal_part(const storage::Gauge& gauge);
   std::shared_ptr<const storage::MemoryRun> copy(const storage::Gauge& gauge) const;
 
  private:
@@ -50,10 +58,14 @@ class Changes {
     Kind kind;
     bool existed;
   };
-  void encode(storage::MemoryRunBuilder& out) const;
+  static void encode(const Change& change, storage::MemoryRunBuilder& out);
 
+  size_t part_bytes_;
   std::vector<Change> changes_;
-  size_t bytes_ = 0;  // of their keys and values, when they were first noted
+  size_t bytes_ = 0;                           // of their keys and values
+  std::list<storage::MemoryRunBuilder> full_;  // the entries before those of entries_, oldest first
+  size_t full_entries_ = 0;
+  size_t full_bytes_ = 0;
   storage::MemoryRunBuilder entries_;
 };
 

@@ -28,7 +28,11 @@ class Fields final : public Garbage {
   Field* exchange(std::string_view name, Field* field);
   bool free_some(ptrdiff_t& work) override;
 
-  uint32_t records = 0;  // that point here; the last one discards the object
+  uint32_t records = 0;  // and steps of a unit, that point here
+  // One of them goes. The last one discards the object.
+  void release() {
+    if (--records == 0) heap_.discard(std::unique_ptr<Garbage>(this));
+  }
 
  private:
   FieldTree::Key key_of(std::string_view name) const;

@@ -46,17 +46,26 @@ Record* Record::make_absent(Heap& heap, std::string_view key, uint64_t version) 
   return record;
 }
 
-void Record::drop_fields(Heap& heap) {
+void Record::set_fields(Fields* fields) {
+  std::memcpy(reinterpret_cast<char*>(this) + size_for(key_size_, value_size_, expires_, kind_) - sizeof(void*),
+              static_cast<const void*>(&fields), sizeof(void*));
+}
+
+void Record::attach_fields(Fields& fields) {
+  ++fields.records;
+  set_fields(&fields);
+}
+
+void Record::drop_fields() {
   Fields* const dropped = fields();
   if (dropped == nullptr) return;
-  if (--dropped->records == 0) heap.discard(std::unique_ptr<Garbage>(dropped));
-  std::memset(reinterpret_cast<char*>(this) + size_for(key_size_, value_size_, expires_, kind_) - sizeof(void*), 0,
-              sizeof(void*));
+  dropped->release();
+  set_fields(nullptr);
 }
 
 void Record::destroy(Heap& heap, Record* record) {
   if (record == nullptr) return;
-  record->drop_fields(heap);
+  record->drop_fields();
   heap.release(record, size_for(record->key_size_, record->value_size_, record->expires_, record->kind_));
 }
 

@@ -45,15 +45,17 @@ class Record {
     return is_large(kind_) ? static_cast<Fields*>(behind_value<void*>(expires_ ? sizeof(int64_t) : 0)) : nullptr;
   }
 
-  void drop_fields(Heap& heap);  // they are then only in the runs
+  void attach_fields(Fields& fields);  // it has none
+  void drop_fields();                  // they are then only in the runs
 
   // Brings a short record into the CPU's caches.
   void prefetch() const {
     for (size_t offset = 0; offset < 192; offset += 64) prefetch_line(reinterpret_cast<const char*>(this) + offset);
   }
 
-  uint32_t change = 0;  // 1 + its place in the list of Changes; 0: not there
-  bool used = false;    // since eviction last looked at it
+  uint32_t change = 0;    // 1 + its place in the list of Changes; 0: not there
+  bool used : 1 = false;  // since eviction last looked at it
+  uint8_t spill : 7 = 0;  // the table's count of spills when a unit wrote the record (table.h); 0: it was loaded
 
  private:
   friend Recount;
@@ -61,6 +63,7 @@ class Record {
   Record() = default;
   static size_t size_for(size_t key_size, size_t value_size, bool expires, Kind kind);
 
+  void set_fields(Fields* fields);
   const char* data() const { return reinterpret_cast<const char*>(this + 1); }
   std::string_view bytes() const { return {data() + key_size_, value_size_}; }
   template <class T>

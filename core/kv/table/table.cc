@@ -13,8 +13,6 @@ namespace mneme::kv {
 
 namespace {
 
-constexpr size_t kKeptSteps = 64;  // capacity between units
-
 bool is_key(const Record* record) { return record != nullptr && !record->is_absent(); }
 
 // 0: the record has no elements of its own in the runs.
@@ -43,22 +41,35 @@ bool Table::is_live(const Record* record) const {
   return is_key(record) && (record->expire_at_ms() == 0 || record->expire_at_ms() > log_time_ms_);
 }
 
+void Table::note_miss(const HashedKey& key, const Record* record, Need need) {
+  // Loading follows the undo, so a collection that this unit has renamed must be wanted by its first name.
+  std::string_view name = key.key;
+  if (const uint64_t generation = generation_of(record); generation != 0 && record->version() == version_) {
+    const auto first = std::ranges::find(steps_, generation, [](const Step& step) { return generation_of(step.old); });
+    if (first != steps_.end()) name = first->old->key();
+  }
+  if (misses_.empty() || misses_.back().need != need || misses_.back().key != name || misses_.back().space != key.space)
+    misses_.push_back({std::string(name), need, key.space});
+}
+
+void Table::use(const HashedKey& key, const Record* record, Need need) {
+  if (need == Need::kHead) return;
+  if (!is_live(record) || (is_large(record->kind()) && need != Need::kElements)) return meter.pin(key.hash);
+  meter.use({key.hash, key.space}, record->head().size, is_large(record->kind()));
+}
+
 Record* Table::look_up(const HashedKey& key, Need need) {
+  meter.check();
   const Slot* slot = find_slot(key.space, key.slot);
   Record* record = slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
   if (!suffices(key, slot, record, need)) {
-    // Loading follows the undo, so a collection that this unit has renamed must be wanted by its first name.
-    std::string_view name = key.key;
-    if (const uint64_t generation = generation_of(record); generation != 0 && record->version() == version_) {
-      const auto first =
-          std::ranges::find(steps_, generation, [](const Step& step) { return generation_of(step.old); });
-      if (first != steps_.end()) name = first->old->key();
+    if (meter.lane() == nullptr) {
+      note_miss(key, record, need);
+      return nullptr;
     }
-    if (misses_.empty() || misses_.back().need != need || misses_.back().key != name ||
-        misses_.back().space != key.space)
-      misses_.push_back({std::string(name), need, key.space});
-    return nullptr;
+    record = load_in_lane(key, need);
   }
+  use(key, record, need);
   ++cache_->counts.lookups;  // a lookup that has missed counts when it is repeated
   if (record == nullptr) return nullptr;
   if (!record->used) record->used = true;  // a store would make the CPU write the cache line back
@@ -80,7 +91,7 @@ std::optional<Head> Table::head(std::string_view key) {
 std::optional<Value> Table::find(std::string_view key) {
   const Record* record = live_record(hashed(key), Need::kValue);
   if (record == nullptr) return std::nullopt;
-  work += work_of_reading(record->value().bytes.size());
+  meter.spend(work_of_reading(record->value().bytes.size()));
   return record->value();
 }
 
@@ -127,8 +138,9 @@ void Table::notify_replacement(const HashedKey& key, const Record* old, const Re
 void Table::replace(const HashedKey& key, Record* old, Record* record, Elements elements) {
   if (events != nullptr) notify_replacement(key, old, record);
   Changes& changes = contents_->changes;
-  const size_t entries_before = entries().entries();
+  const size_t entries_before = changes.entry_count();
   record->used = true;
+  record->spill = contents_->spill;
   exchange(key.space, key.slot, key.hash, old, record);
   changes.note(old, *record, key.space, key.hash);
   if (record->fields() != nullptr) contents_->find(key.space)->slots->mark(key.slot);
@@ -139,10 +151,15 @@ void Table::replace(const HashedKey& key, Record* old, Record* record, Elements 
   uint32_t& step = changes.step_of(*record);
   const size_t bytes = record->key().size() + record->value().bytes.size();
   if (old != nullptr && step >= saved_steps_ && step < steps_.size() && steps_[step].record == old) {
-    work += bytes + work_of_growing(old->key().size() + old->value().bytes.size(), bytes);
+    const size_t old_bytes = old->key().size() + old->value().bytes.size();
+    meter.spend(bytes + work_of_growing(old_bytes, bytes));
+    meter.hold(bytes_of_writing(bytes) - bytes_of_writing(old_bytes));
     return Record::destroy(heap_, std::exchange(steps_[step].record, record));
   }
-  work += work_of_keeping(bytes);
+  meter.spend(work_of_keeping(bytes));
+  // Of a longer value that is replaced, end_command() keeps only the head.
+  meter.hold(bytes_of_writing(bytes_of(bytes, 0)) +
+             static_cast<int64_t>(is_key(old) ? std::min<uint64_t>(old->head().size, kShortBytes) : 0));
   step = static_cast<uint32_t>(steps_.size());
   steps_.push_back({.database = spaces().database_of(key.space),
                     .slot = key.slot,
@@ -179,6 +196,7 @@ void Table::set_expiry(std::string_view text, int64_t expire_at_ms) {
 void Table::copy(std::string_view from, std::string_view to, uint8_t to_database) {
   const HashedKey target(to, spaces()[to_database]);
   const Record* source = live_record(hashed(from), Need::kElements);
+  meter.pin(target.hash);
   Record* old = look_up(target, Need::kHead);
   if (source == nullptr) return;
   if (is_live(old)) notify(EventClass::kNew, "new", to, to_database);  // as in Redis, which deletes the target first
@@ -225,6 +243,24 @@ void Table::note_wall(int64_t wall_ms) {
   if (std::abs(ahead - wall_minus_log_ms_) > kMaxWallDeviationMs) wall_minus_log_ms_ = ahead;
 }
 
+// Outside a lane a unit is too short to replace much. In a lane it may load and replace one long value after the other.
+void Table::end_command() {
+  meter.end_command();
+  if (meter.lane() == nullptr) return;
+  for (; lightened_steps_ < steps_.size(); ++lightened_steps_) {
+    Record*& old = steps_[lightened_steps_].old;
+    if (!is_key(old)) continue;
+    if (old->fields() != nullptr && old->fields()->records == 1) old->drop_fields();
+    if (!is_string(old->kind()) || old->is_partial() || old->head().size <= tuning->short_value_bytes || is_dirty(*old))
+      continue;
+    Record::destroy(heap_, std::exchange(old, Record::make_partial(heap_, old->key(), old->value(), old->version())));
+  }
+}
+
+void Table::spend_on_step() {
+  if (meter.lane() != nullptr) meter.spend_aside(kWorkOfStep);
+}
+
 void Table::commit() {
   if (events != nullptr) events->commit();
   if (steps_.empty()) return;
@@ -237,9 +273,11 @@ void Table::commit() {
       watch_history_.note_creation(entry_index(), step.hash + step.database, tuning->remembered_creations);
     Record::destroy(heap_, step.old);
     Field::destroy(heap_, step.old_field);
+    if (step.fields != nullptr) step.fields->release();
+    spend_on_step();
   }
-  reuse(steps_, kKeptSteps);
-  saved_steps_ = 0;
+  steps_.clear();
+  saved_steps_ = lightened_steps_ = 0;
   if (!replaced_.empty()) commit_replacing();
   if (contents.totals.expiring == 0) contents.expiries.horizon.reset();
   contents.expiries.trim(cache_->tuning().expiry_window);
@@ -252,7 +290,9 @@ void Table::commit() {
 void Table::undo(size_t savepoint) {
   saved_steps_ = savepoint;
   if (steps_.size() > savepoint) cache_->reached(Probe::unit_undone);
+  lightened_steps_ = std::min(lightened_steps_, savepoint);
   for (; steps_.size() > savepoint; steps_.pop_back()) {
+    spend_on_step();
     const Step& step = steps_.back();
     switch (step.what) {
       case Step::What::kRecord:
@@ -263,10 +303,11 @@ void Table::undo(size_t savepoint) {
       case Step::What::kField:
         step.fields->exchange((step.field != nullptr ? step.field : step.old_field)->name(), step.old_field);
         Field::destroy(heap_, step.field);
+        step.fields->release();
         break;
       case Step::What::kDatabases: undo_replacing(); break;
     }
-    entries().truncate(step.entries);
+    contents_->changes.truncate_entries(step.entries);
   }
 }
 

@@ -17,7 +17,12 @@
 //
 // Determinism. Replicas that commit the same calls have the same totals, whatever they have in memory and in files.
 //
-// No function suspends.
+// Lanes. No function suspends, except for a unit in a lane (core/kv/lane.h), whose lookups wait for the files and never
+// miss. While that unit is suspended, flushes, merges, loading and eviction go on: they see the files of the committed
+// state, and leave the records that the unit has written or pinned (Meter::pin()) where they are.
+//
+// Spills. A flush in the middle of an entry has some of the records of that entry's version. So each record also names
+// the spill that it precedes. The number wraps around, which can only make a clean record seem dirty.
 #pragma once
 
 #include <deque>
@@ -65,11 +70,12 @@ struct Miss {
   Space space = 0;
 };
 
-// The state of a table between two entries, on its way into files.
+// The state of a table between two units, on its way into files.
 struct Frozen {
   storage::Layers layers;
   uint64_t lineage = 0;
   uint64_t version = 0;
+  bool is_spill = false;  // the entry of that version has not ended
 };
 
 class Table final : public Store {
@@ -104,6 +110,8 @@ class Table final : public Store {
   void note_wall(int64_t wall_ms);
   bool has_missed() const { return !misses_.empty(); }
   std::vector<Miss> take_misses() { return std::exchange(misses_, {}); }
+  // After each command, also of a script. Ends all views.
+  void end_command();
   void commit();
   void undo(size_t savepoint = 0);
   // The large collections that collection() has returned, whether or not they had to be loaded.
@@ -112,7 +120,8 @@ class Table final : public Store {
     uint64_t bytes = 0;
   };
   Footprint* footprint = nullptr;  // null: they are not noted
-                                   // The running unit as it is now, for undo().
+
+  // The running unit as it is now, for undo().
   size_t savepoint() { return saved_steps_ = steps_.size(); }
   // Calls fn(hash_of_key()) for the keys that the running unit has written. True: it has also replaced a whole
   // database.
@@ -154,14 +163,15 @@ class Table final : public Store {
   // The slot at which a split gives two shards of about equal bytes; nothing if `slots` has fewer than two.
   std::optional<uint16_t> middle_slot(const shard::SlotSet& slots) const;
 
-  // --- The cache (table_cache.cc). Never call these while a unit runs.
+  // --- The cache (table_cache.cc). Never call these while a unit runs, unless it is suspended.
 
   const std::shared_ptr<Cache>& cache() const { return cache_; }
   uint64_t resident_keys() const { return contents_->resident_keys; }
   bool is_resident() const { return resident_keys() == totals().keys; }
   // Whether a unit could use the key now without a miss.
   bool has(const HashedKey& key, Need need) const;
-  const Record* record_of(const HashedKey& key) const;  // null: there is none
+  Record* record_of(const HashedKey& key) const;  // null: there is none
+  bool is_dirty(const Record& record) const;
   // Adds what the files say of a key, unless the table knows more. Between the look at has() and this call, lineage()
   // must be the same and the key must not have been evicted. `value`: nothing if the key is absent.
   void offer(const HashedKey& key, const std::optional<Value>& value, uint64_t version, Need need);
@@ -179,26 +189,34 @@ class Table final : public Store {
   // --- The runs (table_runs.cc)
 
   // Changes when the runs stop being the continuation of earlier ones, as by clear().
-  uint64_t lineage() const { return contents_->lineage; }
-  const std::shared_ptr<const storage::Version>& files() const { return contents_->layers.files; }
+  uint64_t lineage() const { return committed().lineage; }
+  const std::shared_ptr<const storage::Version>& files() const { return committed().layers.files; }
   // The state that files() hold; null: none that a manifest could name.
-  const std::shared_ptr<const Summary>& summary() const { return contents_->summary; }
+  const std::shared_ptr<const Summary>& summary() const { return committed().summary; }
   // All entries as they are now, including those of the running unit. The second function changes nothing at all.
   storage::Layers snapshot();
   storage::Layers observed_snapshot() const;
+  // Has all elements of the collections whose fields are not in memory.
+  storage::Layers layers_for_loading() { return steps_.empty() ? snapshot() : committed().layers; }
+  // Puts the changes into runs. Between two units; a unit in a lane needs that first.
+  void seal();
   // For entries that belong to no key. Never while a unit runs.
   storage::MemoryRunBuilder& entries() { return contents_->changes.entries(); }
+  // Memory of the running unit that the heap does not count.
+  size_t unit_bytes() const { return contents_->changes.bytes() + steps_.size() * sizeof(Step); }
   size_t unflushed_bytes() const { return contents_->run_bytes + contents_->changes.bytes(); }
   // Keys that entries have used since the last freeze(), and that a replay of these entries would have to load.
   size_t cold_keys() const { return cold_keys_; }
 
   // Between two entries. Fills in the table's part of `summary`.
   Frozen freeze(Summary& summary);
+  // Between two units of an entry. No unit may run until flushed(), which gets no summary.
+  Frozen freeze_for_spill();
   // `run` has the frozen runs from memory; nothing: they had no entry to keep. Returns the files of the frozen state.
   std::shared_ptr<const storage::Version> flushed(const Frozen& frozen, std::optional<storage::Run> run,
                                                   std::shared_ptr<const Summary> summary);
   // `files` have the same keys as files().
-  void compacted(std::shared_ptr<const storage::Version> files) { contents_->layers.files = std::move(files); }
+  void compacted(std::shared_ptr<const storage::Version> files) { committed().layers.files = std::move(files); }
   // Gives a new table the state of a checkpoint.
   void restore(std::shared_ptr<const Summary> summary, std::shared_ptr<const storage::Version> files);
   // Adds a key to the runs, but not to the cache. For conversions: flush the table before it is used.
@@ -254,7 +272,9 @@ class Table final : public Store {
     storage::Layers layers;
     size_t run_bytes = 0;          // of layers.recent
     size_t frozen_runs = 0;        // so many of layers.recent are being flushed
-    uint64_t flushed_version = 0;  // records with a higher version are dirty
+    uint64_t flushed_version = 0;  // records with a higher version are dirty, except:
+    uint64_t spilled_version = 0;  // of these, only the ones that have the current `spill`
+    uint8_t spill = 1;             // see Record::spill
     size_t longest_value = 0;
     std::shared_ptr<const Summary> summary;
   };
@@ -279,7 +299,7 @@ class Table final : public Store {
     size_t entries = 0;     // in Changes::entries() before the step
     Record* old = nullptr;  // may be null
     Record* record = nullptr;
-    Fields* fields = nullptr;
+    Fields* fields = nullptr;    // counts as one of its records
     Field* old_field = nullptr;  // one of the two may be null
     Field* field = nullptr;
   };
@@ -288,8 +308,13 @@ class Table final : public Store {
   void notify_replacement(const HashedKey& key, const Record* old, const Record* record);
   HashedKey hashed(std::string_view key) const { return HashedKey(key, spaces()[database]); }
   LogIndex entry_index() const { return LogIndex(version_ - version_base_); }
-  // Null: the key has no record. Notes a miss unless has(key, need).
+  Contents& committed() const;  // contents_ before a clear() of the running unit
+  // Null: the key has no record. Notes a miss unless has(key, need). Checks the meter first.
   Record* look_up(const HashedKey& key, Need need);
+  void note_miss(const HashedKey& key, const Record* record, Need need);
+  Record* load_in_lane(const HashedKey& key, Need need);
+  void use(const HashedKey& key, const Record* record, Need need);
+  void spend_on_step();
   // Null also if the key is absent or expired, or after a miss of this key.
   Record* live_record(const HashedKey& key, Need need);
   bool is_live(const Record* record) const;
@@ -307,7 +332,6 @@ class Table final : public Store {
   void undo_replacing();
   void commit_replacing();
   void drop_graves(size_t most);
-  void seal();
 
   std::shared_ptr<Cache> cache_;
   Heap& heap_;
@@ -319,7 +343,8 @@ class Table final : public Store {
   bool in_entry_ = false;
   WatchHistory watch_history_;
   // The running unit.
-  std::vector<Step> steps_;
+  std::deque<Step> steps_;
+  size_t lightened_steps_ = 0;      // that end_command() has seen
   size_t saved_steps_ = 0;          // at the last savepoint(); these steps must stay as they are
   std::vector<Replaced> replaced_;  // one for each kDatabases
   std::vector<Miss> misses_;

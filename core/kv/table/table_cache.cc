@@ -1,18 +1,19 @@
 // The table's functions as a cache: what it has in memory, adding keys from the files, and eviction.
 #include "core/base/store_probes.h"
+#include "core/kv/stored/demand.h"
 #include "core/kv/stored/layout.h"
 #include "core/kv/table/table.h"
 
 namespace mneme::kv {
 
-const Record* Table::record_of(const HashedKey& key) const {
+Record* Table::record_of(const HashedKey& key) const {
   const Slot* slot = contents_->find_slot(key.space, key.slot);
   return slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
 }
 
 bool Table::suffices(const HashedKey& key, const Slot* slot, const Record* record, Need need) const {
   if (record == nullptr)
-    return slot == nullptr || slot->is_resident() || files()->lacks(HeadKey(key.space, key.key).view());
+    return slot == nullptr || slot->is_resident() || contents_->layers.files->lacks(HeadKey(key.space, key.key).view());
   if (need == Need::kHead || !is_live(record)) return true;
   if (is_large(record->kind())) return need == Need::kValue || record->fields() != nullptr;
   return !record->is_partial();
@@ -20,6 +21,26 @@ bool Table::suffices(const HashedKey& key, const Slot* slot, const Record* recor
 
 bool Table::has(const HashedKey& key, Need need) const {
   return suffices(key, contents_->find_slot(key.space, key.slot), record_of(key), need);
+}
+
+bool Table::is_dirty(const Record& record) const {
+  if (record.version() <= contents_->flushed_version) return false;
+  return record.version() != contents_->spilled_version || record.spill == contents_->spill;
+}
+
+// Loads the head before the elements, so a collection that the unit cannot hold is never read.
+Record* Table::load_in_lane(const HashedKey& key, Need need) {
+  const auto demand = std::make_shared<Demand>(cache_);
+  while (!has(key, need)) {
+    const bool has_head = need == Need::kElements && has(key, Need::kValue);
+    if (has_head) {
+      use(key, record_of(key), need);
+      meter.check();
+    }
+    demand->want(Miss{std::string(key.key), has_head ? need : std::min(need, Need::kValue), key.space});
+    meter.lane()->wait_for(demand);
+  }
+  return record_of(key);
 }
 
 // Puts a record in the place of `old`, which has the same value or is null. The totals stay as they are.
@@ -57,7 +78,9 @@ void Table::offer(const HashedKey& key, const CollectionHead& head, std::unique_
   Record* old = slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
   if (old == nullptr || !is_large(old->kind()) || old->collection() != head || old->fields() != nullptr)
     return heap_.discard(std::move(fields));
-  cache_record(key, old, Record::make(heap_, key.key, old->value(), old->version(), fields.release()));
+  old->attach_fields(*fields.release());  // in place, because a step of a suspended unit may point to the record
+  old->used = true;
+  contents_->find(key.space)->slots->mark(key.slot);
 }
 
 // Without this, a node with memory to spare would keep a record for every key that was ever deleted.
@@ -101,18 +124,26 @@ bool Table::evict(Eviction& eviction) {
   bool keeps_clean = slot.records.parts() > 1;
   if (evicted_part_ < slot.records.parts())
     eviction.work -= static_cast<ptrdiff_t>(slot.records.erase_if(heap_, evicted_part_, [&](Record& record) {
-      const bool is_dirty = record.version() > contents_->flushed_version;
+      const bool is_dirty = this->is_dirty(record);
       if (is_dirty && record.fields() == nullptr) return false;
+      if (meter.lane() != nullptr && (record.version() == version_ || meter.is_pinned(hash_of_key(record.key())))) {
+        keeps_clean = true;
+        return false;
+      }
       const uint64_t hash = cache_->pinned_keys() > 0 ? hash_of_key(record.key()) : 0;
       const bool is_pinned = cache_->is_pinned({hash});
       const bool is_kept = is_pinned && (record.fields() == nullptr || cache_->is_pinned({hash, true}));
       eviction.progress |= !is_kept;
       keeps_clean |= is_pinned || record.used;
-      if (is_kept || std::exchange(record.used, false)) return false;
+      if (is_kept) return false;
+      if (record.used) {
+        record.used = false;
+        return false;
+      }
       // One changed field must not keep a large collection in memory until the next flush, nor a pipeline of writes all
       // its hashes. The runs have all fields.
       if (is_dirty || is_pinned) {
-        record.drop_fields(heap_);
+        record.drop_fields();
         return false;
       }
       keys += record.is_absent() ? 0 : 1;

@@ -56,10 +56,10 @@ std::optional<CollectionView> Table::collection(std::string_view text, Type type
       is_large(record->kind()) ? CollectionView(*record->fields()) : CollectionView(type, record->value().bytes);
   view.expire_at_ms = record->expire_at_ms();
   view.bytes = record->head().size;
-  view.work = &work;
+  view.meter = &meter;
   if (footprint != nullptr && is_large(record->kind()) && footprint->keys.insert(key.hash + key.space).second)
     footprint->bytes += view.bytes;
-  work += record->value().bytes.size();
+  meter.spend(record->value().bytes.size());
   return view;
 }
 
@@ -86,6 +86,7 @@ bool Table::change_packed(const HashedKey& key, Record* old, Type type, std::str
                           std::optional<std::string_view> value) {
   const Value before = is_live(old) ? old->value() : Value();
   const Repacked after = repack(type, before.bytes, name, value);
+  meter.spend_unpriced(kWorkOfRepackedField * after.count);
   if (!value && !after.had_name) return false;
   if (after.count == 0)
     erase(key.key);
@@ -101,17 +102,22 @@ void Table::write_large(const HashedKey& key, Record* old, const CollectionView&
   if (has_missed()) return;
   cache_->reached(Probe::large_hash_made);
   CollectionHead head{.generation = ++generations_};
-  auto* fields = new Fields(heap_, source.type());  // its records own it
+  auto unowned = std::make_unique<Fields>(heap_, source.type());
+  Fields* const fields = unowned.get();
   source.visit(0, [&](FieldView field) {
     head.add(field.name, field.value);
-    work += work_of_keeping(field.name.size() + field.value.size());
+    meter.spend(work_of_keeping(field.name.size() + field.value.size()));
+    meter.hold(bytes_of_writing(field.name.size() + field.value.size()));
+    meter.check();
     fields->exchange(field.name, Field::make(heap_, field.name, field.value));
     return true;
   });
-  write(key, old, {large_kind(fields->type()), head.encoded(), expire_at_ms}, fields);
+  if (meter.lane() != nullptr) old = record_of(key);  // its value may have been loaded meanwhile
+  write(key, old, {large_kind(fields->type()), head.encoded(), expire_at_ms}, unowned.release());
   // After write(), so that undoing its step takes these entries back, too.
   fields->visit(0, [&](FieldView field) {
     put_element(entries(), key.space, key.slot, head.generation, field.name, field.value);
+    spend_on_step();
     return true;
   });
 }
@@ -123,10 +129,16 @@ bool Table::change_field(const HashedKey& key, Record& record, std::string_view 
   Field* field = value ? Field::make(heap_, name, *value) : nullptr;
   Field* old = fields->exchange(name, field);
   if (old == nullptr && field == nullptr) return false;
-  steps_.push_back(
-      {.what = Step::What::kField, .entries = entries().entries(), .fields = fields, .old_field = old, .field = field});
-  work += work_of_keeping(name.size() + value.value_or("").size());
+  ++fields->records;
+  steps_.push_back({.what = Step::What::kField,
+                    .entries = contents_->changes.entry_count(),
+                    .fields = fields,
+                    .old_field = old,
+                    .field = field});
   CollectionHead head = record.collection();
+  meter.spend(work_of_keeping(name.size() + value.value_or("").size()));
+  meter.keep({key.hash, key.space}, head.bytes);
+  meter.hold(bytes_of_writing(name.size() + value.value_or("").size()));
   if (old != nullptr) head.remove(name, old->value());
   if (value) head.add(name, *value);
   put_element(entries(), key.space, key.slot, head.generation, name, value);

@@ -4,7 +4,8 @@
 
 namespace mneme::kv {
 
-Table::Contents::Contents(Cache& cache) : heap(cache.heap()), lineage(++cache.lineages_) {}
+Table::Contents::Contents(Cache& cache)
+    : heap(cache.heap()), lineage(++cache.lineages_), changes(4 * cache.tuning().unsealed_bytes) {}
 
 Table::Contents::~Contents() {
   for (Keyspace& keyspace : keyspaces)
@@ -53,9 +54,17 @@ uint64_t Table::digest() const {
 }
 
 Table::Replaced& Table::begin_replacing() {
-  work += work_of_keeping(32 * limits::kKiB);  // about an empty table of slots
-  steps_.push_back({.what = Step::What::kDatabases, .entries = entries().entries()});
+  constexpr size_t kSlotsBytes = 32 * limits::kKiB;  // about an empty table of slots
+  meter.spend(work_of_keeping(kSlotsBytes));
+  meter.hold(kSlotsBytes);
+  steps_.push_back({.what = Step::What::kDatabases, .entries = contents_->changes.entry_count()});
   return replaced_.emplace_back(Replaced{.spaces = spaces(), .swapped = watch_history_.swapped});
+}
+
+Table::Contents& Table::committed() const {
+  for (const Replaced& replaced : replaced_)
+    if (replaced.contents) return *replaced.contents;
+  return *contents_;
 }
 
 void Table::clear() {
@@ -93,6 +102,7 @@ void Table::undo_replacing() {
   contents_->spaces = replaced.spaces;
   watch_history_.swapped = replaced.swapped;
   if (replaced.keyspace.slots) {
+    if (meter.lane() != nullptr) replaced.keyspace.slots->mark_all();  // a flush may have ended meanwhile
     contents_->totals += replaced.keyspace.totals;
     contents_->resident_keys += replaced.resident_keys;
     contents_->expiries.items.merge(replaced.expiries);

@@ -9,22 +9,24 @@ namespace mneme::kv {
 
 void Table::seal() {
   Contents& contents = *contents_;
-  std::shared_ptr<const storage::MemoryRun> run = contents.changes.seal(cache_->run_bytes());
-  if (!run) return;
-  cache_->counts.applied_bytes += run->bytes();
-  auto& recent = contents.layers.recent;
-  const size_t small = cache_->tuning().small_run_bytes;
-  while (recent.size() > contents.frozen_runs && run->bytes() < small &&
-         recent.back()->bytes() <= std::min(2 * run->bytes(), small)) {
-    storage::MemoryRunBuilder both;
-    both.add(*recent.back());
-    both.add(*run);
-    contents.run_bytes -= recent.back()->bytes();
-    recent.pop_back();
-    run = both.build(cache_->run_bytes());
+  while (std::shared_ptr<const storage::MemoryRun> run = contents.changes.seal_part(cache_->run_bytes())) {
+    const size_t bytes = run->bytes();
+    cache_->counts.applied_bytes += bytes;
+    auto& recent = contents.layers.recent;
+    const size_t small = cache_->tuning().small_run_bytes;
+    while (recent.size() > contents.frozen_runs && run->bytes() < small &&
+           recent.back()->bytes() <= std::min(2 * run->bytes(), small)) {
+      storage::MemoryRunBuilder both;
+      both.add(*recent.back());
+      both.add(*run);
+      contents.run_bytes -= recent.back()->bytes();
+      recent.pop_back();
+      run = both.build(cache_->run_bytes());
+    }
+    contents.run_bytes += run->bytes();
+    recent.push_back(std::move(run));
+    if (contents.changes.size() > 0) meter.spend_aside(bytes);
   }
-  contents.run_bytes += run->bytes();
-  recent.push_back(std::move(run));
 }
 
 storage::Layers Table::snapshot() {
@@ -60,9 +62,17 @@ Frozen Table::freeze(Summary& summary) {
   return {contents.layers, contents.lineage, version_};
 }
 
+Frozen Table::freeze_for_spill() {
+  CHECK(in_entry_ && steps_.empty());
+  seal();
+  contents_->frozen_runs = contents_->layers.recent.size();
+  return {contents_->layers, contents_->lineage, version_, true};
+}
+
 std::shared_ptr<const storage::Version> Table::flushed(const Frozen& frozen, std::optional<storage::Run> run,
                                                        std::shared_ptr<const Summary> summary) {
-  Contents& contents = *contents_;
+  constexpr uint8_t kLastSpill = 127;
+  Contents& contents = committed();
   const bool continues = frozen.lineage == contents.lineage;
   auto files = std::make_shared<storage::Version>(continues ? *contents.layers.files : *frozen.layers.files);
   if (run) files->runs.insert(files->runs.begin(), std::move(*run));
@@ -72,7 +82,11 @@ std::shared_ptr<const storage::Version> Table::flushed(const Frozen& frozen, std
                                contents.layers.recent.begin() + std::ssize(frozen.layers.recent));
   contents.frozen_runs = 0;
   contents.layers.files = files;
-  contents.flushed_version = frozen.version;
+  contents.flushed_version = frozen.is_spill ? frozen.version - 1 : frozen.version;
+  if (frozen.is_spill) {
+    contents.spilled_version = frozen.version;
+    contents.spill = contents.spill % kLastSpill + 1;
+  }
   for (const Keyspace& keyspace : contents.keyspaces)
     if (keyspace.slots) keyspace.slots->mark_all();
   contents.summary = std::move(summary);
@@ -128,6 +142,8 @@ void Table::split(uint16_t at, Table& to) {
   upper.layers = lower.layers;
   upper.run_bytes = lower.run_bytes;
   upper.flushed_version = lower.flushed_version;
+  upper.spilled_version = lower.spilled_version;
+  upper.spill = lower.spill;
 
   upper.spaces = lower.spaces;
   for (Keyspace& from : lower.keyspaces) {

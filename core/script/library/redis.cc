@@ -36,13 +36,16 @@ std::string_view read_command(lua_State* lua, std::vector<std::string_view>& arg
 
 // Pushes the reply of the command on the stack. False if the reply is an error.
 bool call_host(lua_State* lua) {
-  auto& [run, buffers] = upvalue_of<LibraryState>(lua);
+  auto& state = upvalue_of<LibraryState>(lua);
+  auto& [run, buffers] = state;
   if (const std::string_view error = read_command(lua, buffers.args); !error.empty()) {
     push_error_table(lua, error);
     return false;
   }
   buffers.reply.clear();
-  if (!run.host->call(buffers.args, buffers.reply)) Sandbox::current().stop(Stop::kAbandoned);
+  bool goes_on = true;
+  Sandbox::current().outside([&] { goes_on = state.run.host->call(state.buffers.args, state.buffers.reply); });
+  if (!goes_on) Sandbox::current().stop(Stop::kAbandoned);
   charge(cost::of_copying(buffers.reply.size()));
   lua_settop(lua, 0);
   push_reply(lua, buffers.reply, run.resp, buffers.translated);

@@ -4,12 +4,15 @@
 #include <array>
 #include <bit>
 #include <charconv>
+#include <climits>
 #include <cmath>
 #include <cstring>
 #include <new>
+#include <utility>
 
 #include "core/base/hash.h"
 #include "core/script/vm/internals.h"
+#include "core/script/vm/rehash.h"
 #include "core/script/vm/sandbox.h"
 
 namespace mneme::script::intercept {
@@ -37,23 +40,15 @@ abi::String* intern(lua_State*, const char*, size_t) INTERCEPTS(luaS_newlstr);
 
 namespace {
 
-constexpr size_t kSmallTableSlots = 32;  // up to here, operations have a flat price
+constexpr size_t kSmallTableSlots = 32;        // up to here, operations have a flat price
+constexpr uint32_t kLargestKey = INT_MAX - 2;  // Lua's MAX_INT
 
 // The nodes that a lookup of `key` may visit.
 uint64_t collisions(const Table& table, const Value& key) {
   const auto mask = static_cast<uint32_t>(table.node_count() - 1);
-  uint32_t first = 0;
-  if (key.type == LUA_TSTRING) {
-    first = key.string->hash & mask;
-  } else if (key.type == LUA_TNUMBER) {
-    if (std::isnan(key.number)) return mask;  // the price must not depend on the bits of a NaN
-    const auto halves = std::bit_cast<std::array<uint32_t, 2>>(key.number);
-    if (key.number != 0) first = (halves[0] + halves[1]) % mask;
-  } else if (key.type > LUA_TSTRING) {
-    first = Heap::offset_of(key.string) % mask;
-  }
+  if (key.type == LUA_TNUMBER && std::isnan(key.number)) return mask;  // the price must not depend on the bits of a NaN
   uint64_t count = 0;
-  for (const abi::Node* node = table.nodes + first; node != nullptr; node = node->next) ++count;
+  for (const abi::Node* node = table.nodes + main_position(key, mask); node != nullptr; node = node->next) ++count;
   return count;
 }
 
@@ -62,6 +57,29 @@ void charge_lookup(const Table& table, const Value& key) {
 }
 
 Value number_value(int number) { return {.number = static_cast<double>(number), .type = LUA_TNUMBER}; }
+
+// What luaH_getn() returns for a table whose array is full. It doubles the key until there is no value, and then
+// bisects. If the key overflows first, it counts from 1.
+int length_beyond_array(Table& table) {
+  const auto has = [&](uint32_t key) {
+    const auto number = static_cast<int>(key);
+    Sandbox::current().charge_host(number <= table.array_size ? 1 : collisions(table, number_value(number)));
+    return luaH_getnum(&table, number)->type != LUA_TNIL;
+  };
+  auto present = static_cast<uint32_t>(table.array_size);
+  uint32_t absent = present + 1;
+  while (has(absent)) {
+    present = std::exchange(absent, 2 * absent);
+    if (absent <= kLargestKey) continue;
+    for (present = 0; has(present + 1);) ++present;
+    return static_cast<int>(present);
+  }
+  while (absent - present > 1) {
+    const uint32_t middle = (present + absent) / 2;
+    (has(middle) ? present : absent) = middle;
+  }
+  return static_cast<int>(present);
+}
 
 void require_writable(lua_State* lua, const void* table) {
   if (Sandbox::current().is_read_only(table)) luaG_runerror(lua, "Attempt to modify a readonly table");
@@ -107,6 +125,7 @@ const Value* get_at(Table* table, int key) {
 Value* set(lua_State* lua, Table* table, const Value* key) {
   require_writable(lua, table);
   charge_lookup(*table, *key);
+  if (table->node_count() > kSmallTableSlots) Sandbox::current().charge_host(steps_of_rehashing(*table, *key));
   const abi::Node* nodes = table->nodes;
   Value* slot = luaH_set(lua, table, key);
   if (table->nodes != nodes) charge(cost::of_moving(table->slots()) + cost::kLookup * table->node_count());  // rehashed
@@ -125,7 +144,8 @@ int set_metatable(lua_State* lua, int index) {
 
 int length(Table* table) {
   charge(std::bit_width(table->slots()) + cost::kLookup * table->log2_nodes);  // a binary search
-  return luaH_getn(table);
+  const bool ends_in_array = table->array_size > 0 && table->array[table->array_size - 1].type == LUA_TNIL;
+  return ends_in_array || table->log2_nodes == 0 ? luaH_getn(table) : length_beyond_array(*table);
 }
 
 // Skips empty slots, of which a table may have millions.

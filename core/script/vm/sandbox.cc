@@ -55,23 +55,74 @@ struct SandboxEntry {
 
 Sandbox::Sandbox() : stacks_(kSandboxStackBytes) {}
 
-Stop Sandbox::enter(uint64_t work, void* argument, ErasedBody body) {
+// Runs the sandbox's stack until it leaves, and returns its registers.
+void* Sandbox::resume(void* registers, [[maybe_unused]] const fiber::Stack& stack, void* argument) {
   CHECK(current_ == nullptr);
   current_ = this;
-  work_left_ = work;
-  SandboxEntry entry{argument, body};
-  const fiber::Stack stack = stacks_.take();
 #if MNEME_ADDRESS_SANITIZER
   void* fake_stack = nullptr;
   __sanitizer_start_switch_fiber(&fake_stack, stack.base, stack.size);
 #endif
-  context::jump_fcontext(context::make_fcontext(stack.top(), stack.size, &SandboxEntry::run), &entry);
+  registers = context::jump_fcontext(registers, argument).fctx;
 #if MNEME_ADDRESS_SANITIZER
   __sanitizer_finish_switch_fiber(fake_stack, nullptr, nullptr);
 #endif
-  stacks_.give_back(stack);
   current_ = nullptr;
+  return registers;
+}
+
+Stop Sandbox::enter(uint64_t work, Host* host, void* argument, ErasedBody body) {
+  host_ = host;
+  work_left_ = work;
+  unreported_ = 0;
+  stop_ = Stop::kNone;
+  begin_slice();
+  SandboxEntry entry{argument, body};
+  const fiber::Stack stack = stacks_.take();
+  void* registers = resume(context::make_fcontext(stack.top(), stack.size, &SandboxEntry::run), stack, &entry);
+  while (errand_.run != nullptr) {
+    const Errand errand = std::exchange(errand_, {});
+    try {
+      errand.run(errand.argument);
+    } catch (...) {
+      stop_ = Stop::kAbandoned;
+      resume(registers, stack, nullptr);
+      stacks_.give_back(stack);
+      throw;
+    }
+    registers = resume(registers, stack, nullptr);
+  }
+  stacks_.give_back(stack);
   return stop_;
+}
+
+void Sandbox::leave_for_errand() {
+#if MNEME_ADDRESS_SANITIZER
+  void* fake_stack = nullptr;
+  __sanitizer_start_switch_fiber(&fake_stack, caller_stack_, caller_stack_bytes_);
+#endif
+  caller_ = context::jump_fcontext(caller_, nullptr).fctx;
+#if MNEME_ADDRESS_SANITIZER
+  __sanitizer_finish_switch_fiber(fake_stack, &caller_stack_, &caller_stack_bytes_);
+#endif
+  if (stop_ != Stop::kNone) stop(stop_);
+}
+
+void Sandbox::begin_slice() {
+  slice_ = slice_left_ = std::min(work_left_, kSliceWork);
+  work_left_ -= slice_;
+}
+
+// `work` is charged, too.
+void Sandbox::end_slice(uint64_t work) {
+  if (work > work_left_ + slice_left_) stop(Stop::kOutOfWork);
+  work_left_ = work_left_ + slice_left_ - work;
+  unreported_ += slice_ - slice_left_ + work;
+  begin_slice();
+  if (host_ == nullptr) return;
+  bool goes_on = true;
+  outside([&] { goes_on = host_->spend(std::exchange(unreported_, 0)); });
+  if (!goes_on) stop(Stop::kAbandoned);
 }
 
 // Not instrumented, because AddressSanitizer frees the frames of this stack before the jump.

@@ -1,20 +1,22 @@
 // A Lua state with its own heap, its own stack and a budget of work.
 //
 //   sandbox.restore(image);
-//   Stop stop = sandbox.enter(work, [&](lua_State* lua) { ... });
+//   Stop stop = sandbox.enter(work, host, [&](lua_State* lua) { ... });
 //
 // Lua may be used only inside enter(). There, stop() ends the call from any depth: it leaves the stack without telling
 // Lua, so pcall and coroutines cannot catch it. The state is then unusable until the next restore().
 //
 // Neither stop() nor Lua's errors run destructors. So code inside enter() has no local variable with a destructor while
-// it calls Lua or charge().
+// it calls Lua, charge() or outside().
 #pragma once
 
 #include <cstdint>
 #include <lua5.1/lua.hpp>
 #include <string_view>
+#include <utility>
 
 #include "core/fiber/stack.h"
+#include "core/script/interpreter.h"
 #include "core/script/vm/costs.h"
 #include "core/script/vm/heap.h"
 
@@ -29,10 +31,13 @@ class Sandbox {
   // The sandbox that this thread has entered. Calls from Lua to the C library have no other way to find it.
   static Sandbox& current() { return *current_; }
 
+  // `host`: hears of the work (Host::spend()); may be null.
   template <class Body>
-  Stop enter(uint64_t work, Body body) {
-    return enter(work, &body, [](void* erased, lua_State* lua) { (*static_cast<Body*>(erased))(lua); });
+  Stop enter(uint64_t work, Host* host, Body body) {
+    return enter(work, host, &body, [](void* erased, lua_State* lua) { (*static_cast<Body*>(erased))(lua); });
   }
+  // The work that no host has heard of, since the last call or enter().
+  uint64_t take_work() { return std::exchange(slice_, slice_left_) - slice_left_ + std::exchange(unreported_, 0); }
   std::string_view image() const { return heap_.image(); }
   void restore(std::string_view image);
   void trim() { heap_.trim(); }
@@ -40,8 +45,19 @@ class Sandbox {
   // Only inside enter():
   [[noreturn]] void stop(Stop reason);
   void charge(uint64_t work) {
-    if (work > work_left_) stop(Stop::kOutOfWork);
-    work_left_ -= work;
+    if (work > slice_left_) return end_slice(work);
+    slice_left_ -= work;
+  }
+  // For work that the budget of enter() does not count, because old logs must run as they did. The host does count it.
+  void charge_host(uint64_t work) {
+    unreported_ += work;
+    if (host_ != nullptr && unreported_ > kSliceWork) end_slice(0);
+  }
+  // Calls fn() as the caller of enter() would, so fn() may suspend. If it throws, enter() ends with that exception.
+  template <class Fn>
+  void outside(Fn fn) {
+    errand_ = {&fn, [](void* erased) { (*static_cast<Fn*>(erased))(); }};
+    leave_for_errand();
   }
   // For the name of a variable in an error message, Lua reads the code of the function from its beginning.
   void charge_for_error() { charge(cost::kError + code_bytes_ / 16); }
@@ -58,7 +74,17 @@ class Sandbox {
  private:
   friend struct SandboxEntry;
   using ErasedBody = void (*)(void*, lua_State*);
-  Stop enter(uint64_t work, void* argument, ErasedBody body);
+  struct Errand {
+    void* argument = nullptr;
+    void (*run)(void*) = nullptr;  // null: there is none
+  };
+  static constexpr uint64_t kSliceWork = 1 << 14;  // between two calls of Host::spend()
+
+  Stop enter(uint64_t work, Host* host, void* argument, ErasedBody body);
+  void* resume(void* registers, const fiber::Stack& stack, void* argument);
+  void leave_for_errand();
+  void begin_slice();
+  void end_slice(uint64_t work);
   void create_state();
   void schedule_collection();
 
@@ -67,7 +93,12 @@ class Sandbox {
   Heap heap_;
   fiber::StackPool stacks_;
   lua_State* lua_ = nullptr;  // the main thread, which lies in the heap
-  uint64_t work_left_ = 0;
+  Host* host_ = nullptr;
+  uint64_t work_left_ = 0;  // after the current slice
+  uint64_t slice_ = 0;
+  uint64_t slice_left_ = 0;
+  uint64_t unreported_ = 0;  // beside that of the current slice
+  Errand errand_;
   size_t collect_at_ = SIZE_MAX;  // used bytes of the heap
   size_t code_bytes_ = 0;         // estimates the size of the largest function, or of its name
   bool sets_global_ = false;

@@ -75,8 +75,9 @@ void expose_commands(const Server& server, Exposition& out) {
   for (const auto& [name, counts] : used) out.add(counts->durations, metric_label("command", name));
   out.counter("mneme_slow_commands_total", "Entries added to SLOWLOG.").add(server.latency.slow_commands());
   out.counter("mneme_unknown_outcomes_total", "Commands answered with UNCERTAIN.").add(stats.unknown_outcomes);
-  out.counter("mneme_keyspace_hits_total", "Keys that reads have found.").add(stats.keyspace_hits);
-  out.counter("mneme_keyspace_misses_total", "Keys that reads have not found.").add(stats.keyspace_misses);
+  const kv::Cache::Counts& lookups = server.storage.cache->counts;
+  out.counter("mneme_keyspace_hits_total", "Keys that reads have found.").add(lookups.keyspace_hits);
+  out.counter("mneme_keyspace_misses_total", "Keys that reads have not found.").add(lookups.keyspace_misses);
 }
 
 void expose_clients(const Server& server, Exposition& out) {

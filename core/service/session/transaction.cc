@@ -28,7 +28,7 @@ bool is_guard(const ClientRequest& request) { return request.spec->is(kv::kInter
 bool is_refused(const ClientRequest& request) {
   const std::string_view reply = request.text;
   return reply.starts_with("-CROSSSLOT ") || reply.starts_with("-CLUSTERDOWN ") || reply.starts_with("-EXPIRED ") ||
-         reply.starts_with("-ERR session ");
+         reply.starts_with("-ERR session ") || (reply.starts_with('-') && reply.substr(1).starts_with(kv::kOverBudget));
 }
 
 std::string transaction_too_large(const Server& server) {

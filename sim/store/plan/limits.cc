@@ -147,6 +147,10 @@ Tuning with_reply_limits(Tuning tuning) {
   tuning.scan_bytes = 100;
   tuning.command_work = 5000;
   tuning.script_command_work = 100'000;
+  tuning.script_total_work = 20'000'000;
+  tuning.entry_work = 1'000'000;
+  tuning.least_unit_work = 100'000'000;
+  tuning.least_unit_bytes = 256 * limits::kKiB;
   tuning.restored_bytes = 99;  // three elements of one byte
   tuning.remembered_creations = 4;
   tuning.loaded_script_bytes = tuning.eval_script_bytes = 1040;  // two scripts of eight bytes

@@ -19,7 +19,7 @@ Result<void> dump_key(Args args, Reading& reading, std::string& out) {
   }
   if (head->size > reading.store.tuning->reply_bytes) return rejected(kReplyTooLong);
   const std::string payload = encode(TRY(contents_of(reading, args[1], type_of(head->kind))));
-  reading.store.work += kWorkOfPayloadByte * payload.size();
+  reading.store.meter.spend(kWorkOfPayloadByte * payload.size());
   protocol::put_bulk(out, payload);
   return {};
 }
@@ -70,7 +70,7 @@ Result<void> restore_key(Args args, Store& store, std::string& out) {
 
   Budget budget{.limit = store.tuning->restored_bytes};
   const Result<Contents> contents = decode(args[3], budget);
-  store.work += kWorkOfPayloadByte * (args[3].size() + budget.decompressed + budget.unpacked);
+  store.meter.spend(kWorkOfPayloadByte * (args[3].size() + budget.decompressed + budget.unpacked));
   if (!contents) return rejected("ERR " + contents.error().message);
 
   if (expire_at_ms && *expire_at_ms <= store.log_time_ms()) {

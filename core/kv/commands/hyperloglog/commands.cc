@@ -10,6 +10,7 @@ using namespace protocol;
 namespace {
 
 constexpr uint64_t kWorkOfSketchByte = 8;
+constexpr uint64_t kWorkOfSketch = 16'384;  // one pass over all registers, however short their encoding is
 
 // A key that does not exist has an empty sketch.
 Result<Sketch> sketch_of(const std::optional<Value>& found) {
@@ -18,11 +19,13 @@ Result<Sketch> sketch_of(const std::optional<Value>& found) {
 
 Result<Sketch> union_of(Args keys, Reading& reading) {
   Sketch all;
+  reading.store.meter.spend_unpriced(kWorkOfSketch);
   WorkLimit work(reading.store);
   for (const std::string_view key : keys) {
     const std::optional<Value> value = reading.find(key);
     if (!value) continue;
     TRY(work.spend(kWorkOfSketchByte * value->bytes.size()));
+    reading.store.meter.spend_unpriced(kWorkOfSketch);
     all.merge(TRY(sketch_of(value)));
   }
   return all;
@@ -36,6 +39,7 @@ void put_sketch(Store& store, std::string_view key, const Sketch& sketch) {
 
 Result<void> add_elements(Args args, Store& store, std::string& out) {
   const std::optional<Value> value = store.find(args[1]);
+  store.meter.spend_unpriced(2 * kWorkOfSketch);
   Sketch sketch = TRY(sketch_of(value));
   bool changed = !value;
   for (const std::string_view element : args.subspan(2)) changed |= sketch.add(element);

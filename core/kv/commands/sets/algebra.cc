@@ -8,6 +8,7 @@
 #include "core/kv/commands/replying.h"
 #include "core/kv/commands/rows.h"
 #include "core/kv/commands/sets/members.h"
+#include "core/kv/commands/sort_in_steps.h"
 #include "core/kv/work.h"
 
 namespace mneme::kv {
@@ -40,8 +41,8 @@ double zero_if_nan(double score) { return std::isnan(score) ? 0 : score; }
 // One command of this file. The names in its result are valid until one of the operands is written.
 class Combination {
  public:
-  Combination(Type type, SetOperation operation, SetResult result)
-      : type_(type), operation_(operation), result_(result) {}
+  Combination(Meter& meter, Type type, SetOperation operation, SetResult result)
+      : meter_(meter), type_(type), operation_(operation), result_(result) {}
 
   // Reads the arguments and finds the operands. False: appends an error reply.
   bool prepare(Args args, Reading& reading, std::string& out) {
@@ -68,10 +69,14 @@ class Combination {
     std::vector<ScoredMember> members = compute();
     if (result_ == SetResult::kCounted) return put_integer(out, std::ssize(members));
     if (type_ == Type::kSortedSet)
-      std::ranges::sort(members, {}, [](const ScoredMember& member) { return std::tie(member.score, member.name); });
+      sort_in_steps(members, meter_, [](const ScoredMember& a, const ScoredMember& b) {
+        return std::tie(a.score, a.name) < std::tie(b.score, b.name);
+      });
     const ReplyBound bound(reading, out);
     (type_ == Type::kSet ? put_set : with_scores_ ? put_pairs : put_array)(out, members.size());
     for (const ScoredMember& member : members) {
+      meter_.spend_unpriced(with_scores_ ? kWorkOfMember : kWorkOfVisit);
+      meter_.check();
       put_bulk(out, member.name);
       if (with_scores_) put_double(out, ScoreText(member.score));
       if (too_long(out, bound)) return;
@@ -156,11 +161,18 @@ class Combination {
     return (aggregate_ == Aggregate::kMin ? score < total : score > total) ? score : total;
   }
 
+  // For each lookup in a NameIndex, and each member of a result. `members`: that these have now.
+  void count_member(size_t members) const {
+    meter_.spend_unpriced(kWorkOfMember);
+    meter_.borrow(members * kBytesOfMember);
+  }
+
   std::vector<ScoredMember> unite() const {
     std::vector<ScoredMember> members;
     NameIndex index(operands_.back().size);
     for (const SetOperand& operand : operands_) {
       operand.visit([&](FieldView field) {
+        count_member(members.size());
         const double score = zero_if_nan(operand.score(field.value));
         if (const auto [place, is_new] = index.try_emplace(field.name, members.size()); is_new)
           members.push_back({field.name, score});
@@ -177,6 +189,7 @@ class Combination {
     operands_[0].visit([&](FieldView field) {
       double score = zero_if_nan(operands_[0].score(field.value));
       for (const SetOperand& other : std::span(operands_).subspan(1)) {
+        count_member(members.size());
         const std::optional<std::string_view> value = other.view.find(field.name);
         if (!value) return true;
         score = aggregated(score, other.score(*value));
@@ -193,6 +206,7 @@ class Combination {
     NameIndex excluded;
     std::vector<const CollectionView*> searched;
     const auto exclude = [&](FieldView field) {
+      count_member(excluded.size());
       excluded.try_emplace(field.name);
       return true;
     };
@@ -200,7 +214,11 @@ class Combination {
       other.size < operands_[0].size ? other.visit(exclude) : searched.push_back(&other.view);
     std::vector<ScoredMember> members;
     operands_[0].visit([&](FieldView field) {
-      const auto has_it = [&](const CollectionView* view) { return view->find(field.name).has_value(); };
+      const auto has_it = [&](const CollectionView* view) {
+        count_member(0);
+        return view->find(field.name).has_value();
+      };
+      count_member(excluded.size() + members.size());
       if (!excluded.contains(field.name) && std::ranges::none_of(searched, has_it))
         members.push_back({field.name, operands_[0].score(field.value)});
       return true;
@@ -208,6 +226,7 @@ class Combination {
     return members;
   }
 
+  Meter& meter_;
   Type type_;
   SetOperation operation_;
   SetResult result_;
@@ -219,7 +238,7 @@ class Combination {
 
 template <Type type, SetOperation operation, SetResult result = SetResult::kReturned>
 void get_combination(Args args, Reading& reading, std::string& out) {
-  Combination combination(type, operation, result);
+  Combination combination(reading.store.meter, type, operation, result);
   if (combination.prepare(args, reading, out)) combination.reply(reading, out);
 }
 
@@ -228,7 +247,7 @@ void store_combination(Args args, Store& store, std::string& out) {
   constexpr std::string_view kEvents[][2] = {
       {"sunionstore", "zunionstore"}, {"sinterstore", "zinterstore"}, {"sdiffstore", "zdiffstore"}};
   const std::string_view event = kEvents[static_cast<size_t>(operation)][type == Type::kSet ? 0 : 1];
-  Combination combination(type, operation, SetResult::kStored);
+  Combination combination(store.meter, type, operation, SetResult::kStored);
   Reading reading{store, store.log_time_ms()};
   if (combination.prepare(args, reading, out)) store_members(store, args[1], type, combination.compute(), event, out);
 }

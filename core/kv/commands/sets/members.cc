@@ -16,6 +16,8 @@ void store_members(Store& store, std::string_view key, Type type, std::span<cons
   CollectionView result(type, {});
   result.bytes = head.bytes;
   if (!may_grow(store, result, out)) return;
+  store.meter.borrow(head.bytes);
+  store.meter.check();
   std::string names;
   for (const ScoredMember& member : members) names += member.name;
   const bool existed = store.erase(key);

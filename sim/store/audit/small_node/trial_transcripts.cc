@@ -87,6 +87,37 @@ INCR a -> :2
 SESSION SEQ 11 -> +OK
 INCR d -> :1)"},
 
+    {R"(# Lookups count at the node that makes them, and once, however often a unit is attempted.
+MSET a 1 b 2 -> +OK
+CONFIG RESETSTAT -> +OK
+MGET a b c -> ['1' '2' nil]
+EXISTS a c d -> :1
+GET a -> '1'
+GET c -> nil
+TTL c -> :-2
+INFO stats -> '...keyspace_hits:4\r\nkeyspace_misses:5\r\n...'
+CONFIG RESETSTAT -> +OK
+INCR a -> :2
+LLEN a -> -WRONGTYPE ...
+STRLEN a -> :1
+SET a 1 GET -> '2'
+TYPE c -> +none
+HGETALL c -> []
+GETDEL c -> nil
+COPY c d -> :0
+lua return redis.call('mget', 'b', 'c') -> ['2' nil]
+INFO stats -> '...keyspace_hits:4\r\nkeyspace_misses:5\r\n...'
+# Each script has a later time than the one before it, and keeps it.
+MULTI -> +OK
+lua local now = redis.call('time') return redis.call('rpush', 'times', now[1] * 1e6 + now[2]) -> +QUEUED
+lua local now = redis.call('time') return now[1] * 1e6 + now[2] - redis.call('lpop', 'times') -> +QUEUED
+lua return redis.call('time')[2] - redis.call('time')[2] -> +QUEUED
+EXEC -> [:1 :1 :0]
+# The prices of Lua's tables. The keys make # double its key until that overflows; the last ones collide after a rehash.
+lua local t = {} for i = 1, 99 do t[-i] = 1 end for i = 0, 30 do t[2^i] = 1 end t[3] = 1 return #t -> :4
+lua local t = {1, 2, x = 1, y = 1, z = 1} t[3] = 1 return #t -> :3
+lua local t = {} for i = 99, 1, -1 do t[i] = 1 end for i = 1, 257 do t[2^52 + i * 511] = 1 end return #t -> :99)"},
+
     {R"(# Listings in a cluster with one shard. The first two keys have the same scan position, so one page has both.
 MSET k9411 1 k10588 1 -> +OK
 SCAN 0 COUNT 1 -> ['0' ['k10588' 'k9411']]

@@ -6,6 +6,9 @@
 namespace mneme {
 
 void Recount::count_cache(const kv::Cache& cache) {
+  // The steps of a suspended unit own records and events, and its changes are not sealed yet.
+  if (std::ranges::any_of(cache.tables_, [](const kv::Table* table) { return table->meter.lane() != nullptr; })) return;
+  compare("bytes of a unit in the slow lane", cache.slow_unit_bytes, 0);
   for (const kv::Table* table : cache.tables_) count_table(*table);
   // Garbage, and collections that are being loaded, belong to no table.
   if (cache.heap_.bytes() < heap_bytes_ || (!cache.heap_.has_garbage() && node_.storage.loader.fibers() == 0))
@@ -72,7 +75,7 @@ void Recount::count_slot(const kv::Table& table, const kv::Slots& slots, uint16_
       count_record(record);
       ++records;
       keys += record.is_absent() ? 0 : 1;
-      clean += record.version() <= table.contents_->flushed_version ? 1 : 0;
+      clean += table.is_dirty(record) ? 0 : 1;
     }
   }
   compare("records in a slot", slot.records.size(), records);

@@ -1,0 +1,30 @@
+// A stable sort during which a unit in a lane can pause (core/kv/meter.h).
+#pragma once
+
+#include <algorithm>
+#include <vector>
+
+#include "core/kv/meter.h"
+#include "core/kv/work.h"
+
+namespace mneme::kv {
+
+// Each library makes other comparisons, so they are not counted. Instead the function sorts short stretches, and merges
+// them pairwise.
+template <class Item, class Less>
+void sort_in_steps(std::vector<Item>& items, Meter& meter, Less less) {
+  constexpr size_t kStretch = 16;
+  const auto at = [&](size_t rank) { return items.begin() + static_cast<ptrdiff_t>(std::min(rank, items.size())); };
+  for (size_t length = kStretch; length == kStretch || length / 2 < items.size(); length *= 2) {
+    for (size_t begin = 0; begin < items.size(); begin += length) {
+      meter.spend_unpriced(kWorkOfComparison * static_cast<uint64_t>(at(begin + length) - at(begin)));
+      meter.check();
+      if (length == kStretch)
+        std::stable_sort(at(begin), at(begin + length), less);
+      else
+        std::inplace_merge(at(begin), at(begin + length / 2), at(begin + length), less);
+    }
+  }
+}
+
+}  // namespace mneme::kv

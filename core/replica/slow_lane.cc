@@ -1,0 +1,79 @@
+#include "core/replica/slow_lane.h"
+
+#include "core/base/store_probes.h"
+
+namespace mneme::replica {
+
+void SlowLane::start(fiber::Scope& scope) {
+  scope_ = &scope;
+  add_fiber();
+}
+
+void SlowLane::add(Task task) {
+  tasks_.push_back(std::move(task));
+  add_fiber();
+}
+
+void SlowLane::add_fiber() {
+  if (scope_ == nullptr || tasks_.empty() || std::exchange(has_fiber_, true)) return;
+  scope_->spawn("slow lane", [this] { return work(); });
+}
+
+Result<void> SlowLane::work() {
+  // Tasks keep their replicas, which must not outlive the node's fibers.
+  const fiber::Finally end(env_.scheduler, [this] {
+    tasks_.clear();
+    has_fiber_ = false;
+  });
+  for (; !tasks_.empty(); tasks_.pop_front()) {
+    const Task& task = tasks_.front();
+    is_cancelled_ = !task.is_wanted();
+    try {
+      throw_if_cancelled();
+      TRY(task.run(*this));
+    } catch (const fiber::Cancelled&) {
+      env_.scheduler.throw_if_cancelled();
+      env_.trace.reached(Probe::slow_unit_cancelled);
+    }
+    task.machine->table().cache()->slow_unit_bytes = 0;
+    task.ended();
+    paused_();
+    env_.scheduler.yield();
+  }
+  return {};
+}
+
+void SlowLane::before_suspension() {
+  const Task& task = tasks_.front();
+  env_.clock.spend(task.machine->take_work());
+  if (!is_cancelled_ && task.suspending) task.suspending();
+}
+
+void SlowLane::after_suspension() {
+  const Task& task = tasks_.front();
+  is_cancelled_ = is_cancelled_ || env_.scheduler.cancelled() || !task.is_wanted();
+  if (!is_cancelled_ && task.resumed) task.resumed();
+}
+
+void SlowLane::pause() {
+  before_suspension();
+  tasks_.front().machine->note_unit_bytes();
+  paused_();
+  env_.scheduler.yield();
+  after_suspension();
+}
+
+void SlowLane::throw_if_cancelled() {
+  if (is_cancelled_) throw fiber::Cancelled();
+  env_.scheduler.throw_if_cancelled();
+}
+
+void SlowLane::wait_for(const std::shared_ptr<kv::Demand>& demand) {
+  before_suspension();
+  loader_.load(demand, tasks_.front().machine, [this] { loaded_.notify_one(); });
+  loaded_.wait_until([&] { return demand->running == 0; });
+  after_suspension();
+  throw_if_cancelled();
+}
+
+}  // namespace mneme::replica

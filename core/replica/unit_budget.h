@@ -1,0 +1,32 @@
+// The budget of a unit (core/kv/meter.h) on nodes with a given memory.
+#pragma once
+
+#include <algorithm>
+
+#include "core/base/tuning.h"
+#include "core/kv/batch.h"
+#include "core/kv/meter.h"
+
+namespace mneme::replica {
+
+// `memory`: the smallest Config::max_memory_bytes of the nodes that execute the unit; 0: none has a bound.
+//
+// A unit may hold all of it, because the cache makes room. A collection may take a quarter, and copying or trimming one
+// of the smallest fields costs about 32 for each of its bytes, so a unit can always do that.
+inline kv::Meter::Budget unit_budget(size_t memory, const Tuning& tuning) {
+  constexpr uint64_t kWorkPerByte = 12;
+  if (memory == 0) return {};
+  return {.work = std::max<uint64_t>(tuning.least_unit_work, kWorkPerByte * memory),
+          .bytes = std::max(tuning.least_unit_bytes, memory)};
+}
+
+inline kv::EntryLimits entry_limits(uint32_t collection_kib, size_t memory, const Tuning& tuning) {
+  if (memory == 0) return {.collection_kib = collection_kib};
+  const auto in_units_of = [](uint64_t unit, uint64_t amount) {
+    return static_cast<uint32_t>(std::clamp<uint64_t>(amount / unit, 1, UINT32_MAX));
+  };
+  const kv::Meter::Budget budget = unit_budget(memory, tuning);
+  return {collection_kib, in_units_of(1000, budget.work), in_units_of(limits::kKiB, budget.bytes)};
+}
+
+}  // namespace mneme::replica

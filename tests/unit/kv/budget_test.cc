@@ -1,0 +1,268 @@
+// The budget of a unit, and the ways in which a costly entry lets the node go on: pauses, spills and the lane.
+#include "core/kv/errors.h"
+#include "tests/test.h"
+#include "tests/unit/kv/support.h"
+
+using namespace mneme;
+using namespace mneme::kv;
+using namespace mneme::kv::testing;
+
+namespace {
+
+using Wait = StateMachine::Wait;
+using Units = std::vector<std::vector<Words>>;  // several commands: a transaction
+
+const std::string kOverrun = "-" + std::string(kOverBudget);
+
+Words script(const std::string& source) { return {"EVAL", source, "0"}; }
+
+// Applies entries as a replica does, and evicts all that it may whenever a unit is suspended.
+struct Host final : Lane {
+  explicit Host(const Tuning& tuning = {}) : driver(tuning) {}
+
+  void pause() override {
+    ++pauses;
+    driver.engine().tidy_fully();
+    if (on_pause) on_pause();
+  }
+  void throw_if_cancelled() override {
+    if (is_cancelled) throw fiber::Cancelled();
+  }
+  void wait_for(const std::shared_ptr<Demand>& demand) override { run_jobs(*demand, driver.machine()); }
+
+  std::string payload_of(const Units& units, uint32_t version = kVersionWithBudgets) const {
+    Batch batch;
+    batch.builder = BatchBuilder({version, Epoch(1), driver.now, driver.now, {}, limits});
+    for (const std::vector<Words>& unit : units) unit.size() == 1 ? batch.add(unit[0]) : batch.transaction(unit);
+    return batch.finish();
+  }
+  void apply(std::string_view payload, ReplySink& sink) {
+    StateMachine& machine = driver.machine();
+    Engine& engine = driver.engine();
+    do {
+      const bool is_slow = machine.waits_for(Wait::kLane);
+      machine.apply(machine.applied().next(), payload, sink, is_slow ? this : nullptr).value();
+      slow_units += is_slow ? 1 : 0;
+      most_bytes = std::max(most_bytes, engine.bytes());
+      if (machine.waits_for(Wait::kSpill)) {
+        spill(machine.table(), engine.store, storage::testing::kWritingGroup, engine.pace).value();
+        ++spills;
+      }
+      if (machine.waiting()) run_jobs(*machine.waiting(), machine);
+    } while (machine.waiting());
+  }
+  Words run(const Units& units, uint32_t version = kVersionWithBudgets) {
+    Collected done;
+    apply(payload_of(units, version), done);
+    return done.replies;
+  }
+
+  Driver driver;
+  EntryLimits limits;
+  std::function<void()> on_pause;
+  bool is_cancelled = false;
+  size_t pauses = 0;
+  size_t spills = 0;
+  size_t slow_units = 0;
+  size_t most_bytes = 0;  // of the cache, between two units
+};
+
+// As on a follower.
+struct Deaf final : ReplySink {
+  bool listens() const override { return false; }
+  void reply(size_t, Execution, std::string_view) override {}
+};
+
+Words draw_command(SplitMix& random) {
+  const auto pick = [&](size_t bound) { return static_cast<size_t>(random.next() % bound); };
+  const auto key = [&](char type) { return fmt::format("{{k}}{}{}", type, pick(3)); };
+  const auto any = [&] { return key("slzv"[pick(4)]); };
+  const auto number = [&](size_t bound) { return std::to_string(pick(bound)); };
+  const auto loop = [&](const std::string& body) {
+    return script(fmt::format("for i = 1, {} do {} end", pick(30), body));
+  };
+  switch (pick(24)) {
+    case 0: return {"SETBIT", key('v'), number(80'000), "1"};
+    case 1: return {"APPEND", key('v'), std::string(pick(300), 'a')};
+    case 2: return {"GETDEL", key('v')};
+    case 3: return {"COPY", any(), any(), "REPLACE"};
+    case 4: return {"RENAME", any(), any()};
+    case 5: return {"DEL", any(), any()};
+    case 6: return {"PEXPIRE", any(), number(2000)};
+    case 7: return {"SUNIONSTORE", key('s'), key('s'), key('s')};
+    case 8: return {"ZUNION", "2", key('z'), key('s'), "WITHSCORES"};
+    case 9: return {"SORT", key('l'), "ALPHA", "GET", "{k}v*", "GET", "#", "STORE", key('l')};
+    case 10: return {"LTRIM", key('l'), number(9), "-2"};
+    case 11: return {"SPOP", key('s'), number(20)};
+    case 12: return {"MGET", key('v'), key('v'), key('v')};
+    case 13: return {"KEYS", "*" + number(3)};
+    case 14: return {"BITOP", "XOR", key('v'), key('v'), key('v')};
+    case 15: return pick(8) == 0 ? Words{pick(2) == 0 ? "FLUSHALL" : "FLUSHDB"} : Words{"MOVE", any(), "1"};
+    case 16: return loop(fmt::format("redis.pcall('copy', '{}', 'c' .. i % 3, 'replace') redis.call('dbsize')", any()));
+    case 17: return script(fmt::format("redis.pcall('del', '{}') redis.call('time') while true do end", any()));
+    case 18:
+    case 19: return loop(fmt::format("redis.pcall('sadd', '{}', i * {})", key('s'), pick(9)));
+    case 20:
+    case 21: return loop(fmt::format("redis.pcall('zadd', '{}', redis.call('time')[2], i * {})", key('z'), pick(9)));
+    default: return loop(fmt::format("redis.pcall('rpush', '{}', i % 4)", key('l')));
+  }
+}
+
+}  // namespace
+
+TEST_CASE("replicas agree, whichever of them pauses, spills, runs in a lane or skips reads", "[kv][budget]") {
+  size_t overruns = 0, deferred = 0, spills = 0, slow_units = 0;
+  for (uint64_t seed = 1; seed <= 12; ++seed) {
+    CAPTURE(seed);
+    SplitMix random{seed};
+    Tuning roomy{.packed_fields = 3, .script_work = 40'000, .script_total_work = 400'000, .entry_work = 500'000};
+    Tuning tiny = tiny_tuning();
+    tiny.script_work = roomy.script_work;
+    tiny.script_total_work = roomy.script_total_work;
+    tiny.entry_work = roomy.entry_work;
+    tiny.turn_work = 1 + random.next() % 20'000;
+    tiny.slow_work = 1 + random.next() % 50'000;
+    tiny.spill_bytes = tiny.least_share_bytes = tiny.unsealed_bytes = 200;
+    Host plain(roomy), strained(tiny), follower(tiny);
+    plain.limits = {.unit_kilowork = 450, .unit_kib = 40};
+    for (int entry = 0; entry < 40; ++entry) {
+      Units units(1 + random.next() % 5);
+      for (std::vector<Words>& unit : units)
+        for (size_t left = random.next() % 3 == 0 ? 5 : 1; left > 0; --left) unit.push_back(draw_command(random));
+      plain.driver.now += 100;
+      const std::string payload = plain.payload_of(units);
+      Collected expected, got;
+      Deaf deaf;
+      plain.apply(payload, expected);
+      strained.apply(payload, got);
+      follower.apply(payload, deaf);
+      REQUIRE(got.replies == expected.replies);
+      REQUIRE(strained.driver.machine().digest() == plain.driver.machine().digest());
+      REQUIRE(follower.driver.machine().digest() == plain.driver.machine().digest());
+      if (random.next() % 3 == 0) strained.driver.flush();
+      if (random.next() % 9 == 0) follower.driver.replace(load(checkpoint_of(follower.driver.machine()), tiny).value());
+      for (const std::string& reply : expected.replies) {
+        overruns += reply.starts_with(kOverrun) ? 1 : 0;
+        deferred += reply == error(kDeferred) ? 1 : 0;
+      }
+    }
+    CHECK(verify(strained.driver.machine()).has_value());
+    CHECK(stored_keys(strained.driver.machine()) == stored_keys(plain.driver.machine()));
+    spills += strained.spills;
+    slow_units += strained.slow_units;
+  }
+  CHECK(std::min({overruns, deferred, spills, slow_units}) >= 20);
+}
+
+TEST_CASE("a transaction that holds too much is undone, with an error that names the limit", "[kv][budget]") {
+  Host host;
+  host.limits.unit_kib = 100;
+  host.run({{{"SET", "long", std::string(10'000, 'x')}}});
+  std::vector<Words> copies{{"PUBLISH", "c", "lost"}};
+  for (int i = 0; i < 4; ++i) copies.push_back({"COPY", "long", fmt::format("copy{}", i)});
+  CHECK(host.run({copies}).back() == integer(1));
+  for (int i = 4; i < 10; ++i) copies.push_back({"COPY", "long", fmt::format("copy{}", i)});
+  Collected done;
+  host.apply(host.payload_of({copies}), done);
+  for (const std::string& reply : done.replies) CHECK(reply.starts_with(kOverrun + "102400 bytes of memory"));
+  CHECK(done.messages.empty());
+  CHECK(host.driver.read({"DBSIZE"}) == integer(5));
+  CHECK(host.run({copies}, 3).back() == integer(1));  // as that version has run it
+}
+
+TEST_CASE("a costly read fails alone, and the writes of its transaction stay", "[kv][budget]") {
+  Host host;
+  host.run({{{"SET", "long", std::string(100'000, 'x')}}});
+  host.limits.unit_kib = 50;
+  const Words replies = host.run({{{"INCR", "n"}, {"BITCOUNT", "long"}, {"INCR", "n"}}});
+  CHECK(replies.at(1).starts_with(kOverrun));
+  CHECK(replies.at(2) == integer(2));
+}
+
+TEST_CASE("the budget admits copying and trimming a collection of a quarter of it", "[kv][budget]") {
+  Host host;
+  host.limits = {.collection_kib = 256, .unit_kilowork = 12 * 1024 * 1024 / 1000, .unit_kib = 1024};
+  const size_t element_bytes = GENERATE(0, 1000);
+  while (host.run({{{"RPUSH", "list", std::string(element_bytes, 'x')}}}).at(0).starts_with(':')) continue;
+  CHECK(host.run({{{"COPY", "list", "copy"}}}).at(0) == integer(1));
+  CHECK(host.run({{{"LTRIM", "list", "0", "0"}}}).at(0) == kOk);
+}
+
+TEST_CASE("an old log's pipeline on long values stays within the cache", "[kv][budget]") {
+  Host host(Tuning{.cache_bytes = 1 << 20, .unsealed_bytes = 1 << 16, .spill_bytes = 1 << 16});
+  const int keys = GENERATE(1, 100);
+  Units pipeline;
+  for (int i = 0; i < 100; ++i) {
+    pipeline.push_back({{"SETBIT", fmt::format("k{}", i % keys), std::to_string(i), "1"}});
+    pipeline.push_back({{"SETBIT", fmt::format("k{}", i % keys), std::to_string(800'000 - i), "1"}});
+  }
+  CHECK(host.run(pipeline, 3) == Words(200, integer(0)));
+  CHECK(host.most_bytes < 2 << 20);
+  CHECK(host.driver.read({"BITCOUNT", "k0"}) == integer(200 / keys));
+  CHECK(load(checkpoint_of(host.driver.machine())).has_value());
+}
+
+TEST_CASE("a script that follows a chain of cold keys reads each once, and does not keep them", "[kv][budget]") {
+  Host host(Tuning{.cache_bytes = 1 << 18, .slow_work = 200'000});
+  for (int i = 0; i < 1000; ++i)
+    host.run({{{"SET", fmt::format("k{}", i), fmt::format("{:<5000}", fmt::format("k{}", i + 1))}}});
+  host.driver.flush();
+  size_t most_bytes = 0;
+  host.on_pause = [&] { most_bytes = std::max(most_bytes, host.driver.engine().heap().bytes()); };
+  const uint64_t lookups = host.driver.engine().counts.lookups;
+  const Words chain = script("local k = 'k0' for i = 1, 1000 do k = redis.call('getdel', k):match('%w+') end return k");
+  CHECK(host.run({{chain}}).at(0) == bulk("k1000"));
+  CHECK(host.driver.engine().counts.lookups - lookups < 3000);
+  CHECK(most_bytes > 0);
+  CHECK(most_bytes < 1 << 20);
+}
+
+TEST_CASE("work that version 3 did not count ends an endless script, but not in an old log", "[kv][budget]") {
+  const std::string body = GENERATE("redis.call('sintercard', 2, 's', 's')", "redis.call('keys', '*none')", "n = #t");
+  Host host(Tuning{.script_total_work = 8'000'000});
+  for (int i = 0; i < 100; ++i) host.run({{{"SADD", "s", std::to_string(i)}}, {{"SET", std::to_string(i), "v"}}});
+  // The keys of t make # double its key until that overflows, and then count from 1.
+  const Words loop = script(
+      "local t, n = {} for i = 1, 40000 do t[-i] = 1 end for i = 1, 40000 do t[-i] = nil end "
+      "for i = 0, 30 do t[2^i] = 1 end for i = 1, 10000 do t[i] = 1 end "
+      "for i = 1, 250 do " +
+      body + " end return #t");
+  CHECK(host.run({{loop}}).at(0).starts_with("-ERR script exceeded its budget"));
+  CHECK(host.run({{loop}}, 3).at(0) == integer(10'000));
+}
+
+TEST_CASE("a script pays for a rehash of colliding keys before it begins", "[kv][budget]") {
+  Host host(Tuning{.script_total_work = 30'000'000});
+  // Lua takes the sum of a number's halves modulo the nodes minus 1. So with a step of 16,383, the keys collide only
+  // when the table grows to 16,384 nodes.
+  const auto filling = [](int step) {
+    return script(fmt::format("local t = {{}} for i = 1, 8193 do t[2^52 + i * {}] = 1 end return 1", step));
+  };
+  CHECK(host.run({{filling(1)}}).at(0) == integer(1));
+  CHECK(host.run({{filling(16'383)}}).at(0).starts_with("-ERR script exceeded its budget"));
+}
+
+TEST_CASE("another shard runs scripts while one is suspended, and a cancelled unit leaves nothing", "[kv][budget]") {
+  Host host(Tuning{.turn_work = 100'000, .slow_work = 100'000});
+  Driver other(std::make_unique<StateMachine>(host.driver.machine().table().cache(), ShardState::whole()));
+  host.on_pause = [&] { CHECK(other.run(script("return redis.call('incr', 'n')")) == integer(host.pauses)); };
+  const Words sum = script("redis.call('incr', 'n') local n = 0 for i = 1, 1e5 do n = n + 1 end return n");
+  CHECK(host.run({{sum}}).at(0) == integer(100'000));
+  CHECK(host.pauses > 3);
+  const uint64_t digest = host.driver.machine().table().digest();
+  host.is_cancelled = true;
+  CHECK_THROWS_AS(host.run({{sum}}), fiber::Cancelled);
+  CHECK(host.driver.machine().table().digest() == digest);
+  CHECK(other.run(script("return 7")) == integer(7));
+}
+
+TEST_CASE("TIME rises from script to script, also after a checkpoint", "[kv][budget]") {
+  Host host;
+  const Words time = script("local a, b = redis.call('time'), redis.call('time') return a[2] + b[2]");
+  CHECK(host.run({{time}, {time, time}}) == Words{integer(0), integer(2), integer(4)});
+  host.driver.replace(load(checkpoint_of(host.driver.machine())).value());
+  CHECK(host.run({{time}}) == Words{integer(6)});
+  CHECK(host.run({{time}, {time}}, 3) == Words{integer(0), integer(0)});
+  ++host.driver.now;
+  CHECK(host.run({{time}}) == Words{integer(2000)});
+}
