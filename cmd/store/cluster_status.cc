@@ -88,6 +88,8 @@ void add_node_troubles(const Survey& all, const Json& node, std::vector<std::str
   if (node["state"] == "removed" || is_placeholder(node)) return;
   const Json& own = all.nodes.at(id);
   if (own.contains("error")) {
+    // Behind a broken link the node runs, so it must not be replaced.
+    if (std::ranges::count(all.asked.value("cut_off", Json::array()), Json(id)) != 0) return;
     out.push_back(
         fmt::format("n{} does not answer: {}; if it is lost forever, `mneme cluster replace n{}` recreates its "
                     "replicas on other nodes",

@@ -39,13 +39,11 @@ void add_symptoms(uint64_t node, const Json& own, std::vector<Sickness>& out) {
                                node)});
 }
 
-// Either end may report a link, or both. A link to a node that does not answer is no news.
+// Either end may report a link, or both.
 void add_broken_links(const Survey& all, std::vector<Sickness>& out) {
   std::set<std::pair<uint64_t, uint64_t>> links;
   for (const auto& [id, own] : all.nodes)
-    for (const uint64_t peer : own.value("cut_off", Json::array()))
-      if (const auto other = all.nodes.find(peer); other != all.nodes.end() && !other->second.contains("error"))
-        links.insert(std::minmax(id, peer));
+    for (const uint64_t peer : own.value("cut_off", Json::array())) links.insert(std::minmax(id, peer));
   for (const auto& [node, peer] : links)
     out.push_back({"link_broken", node, peer, 0,
                    fmt::format("the link between n{} and n{} fails in one direction or both, although both nodes run; "

@@ -54,7 +54,9 @@ def require_named(ward, sick, state, words):
     wait_until(command_names_it, PATIENCE, f"status ends with 1 and names {state}")
     if state == "hung":  # the node has no metrics, and for its peers it is silent
         return
-    wait_until(lambda: names_it(json.loads(admin_get(asked, "/status.json"))), PATIENCE, f"the page names {state}")
+    for node in asked, sick:
+        wait_until(lambda: names_it(json.loads(admin_get(node, "/status.json"))), PATIENCE,
+                   f"the page of n{node.id} names {state}")
     wait_until(lambda: f'mneme_sick{{state="{state}"}} 1' in admin_get(sick, "/metrics"), PATIENCE, f"{state} is 1")
 
 

@@ -47,8 +47,8 @@ function clusterOf(overview) {
 }
 
 function nodeState(node) {
-  if (!node.answers) return {tone: "bad", text: "no answer"};
   const [sick] = node.sick;
+  if (!node.answers && sick !== "link_broken") return {tone: "bad", text: "no answer"};
   if (sick) return {tone: ["disk_slow", "starved"].includes(sick) ? "warn" : "bad", text: sick.replace("_", " ")};
   const obstacle = node.vitals?.obstacle?.split(":")[0];
   if (obstacle) return {tone: obstacle.startsWith("no ") ? "bad" : "warn", text: obstacle};
