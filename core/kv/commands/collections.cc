@@ -5,6 +5,7 @@
 #include "core/base/hash.h"
 #include "core/kv/scan_options.h"
 #include "core/kv/table/totals.h"
+#include "core/kv/work.h"
 
 namespace mneme::kv {
 
@@ -34,10 +35,14 @@ void count_fields_of(Type type, Args args, Reading& reading, std::string& out) {
 }
 
 // By Floyd's algorithm.
-std::set<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick) {
+std::set<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick, Meter& meter) {
+  meter.borrow(count * kBytesOfMember);
   std::set<size_t> ranks;
-  for (size_t bound = size - count; bound < size; ++bound)
+  for (size_t bound = size - count; bound < size; ++bound) {
+    meter.spend_unpriced(kWorkOfMember);
+    meter.check();
     if (!ranks.insert(mix(pick + bound) % (bound + 1)).second) ranks.insert(bound);
+  }
   return ranks;
 }
 
@@ -72,7 +77,7 @@ void random_fields(Args args, Reading& reading, std::string& out, const FieldFor
   } else if (returned == size) {
     view->visit(0, put);
   } else {
-    for (const size_t rank : distinct_ranks(returned, size, reading.pick))
+    for (const size_t rank : distinct_ranks(returned, size, reading.pick, reading.store.meter))
       if (!put(view->nth(rank))) break;
   }
   too_long(out, bound);

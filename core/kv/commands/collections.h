@@ -25,7 +25,7 @@ bool may_grow(const Store& store, const CollectionView& view, std::string& out);
 bool is_short_name(std::string_view name, std::string& out);
 
 // `count` different ranks below `size`.
-std::set<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick);
+std::set<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick, Meter& meter);
 
 // COMMAND key. Loads no large collection.
 void count_fields_of(Type type, Args args, Reading& reading, std::string& out);

@@ -87,7 +87,7 @@ void pop_set_members(Args args, Store& store, std::string& out) {
   const ReplyBound bound(store, out);
   put_set(out, *count);
   std::vector<std::string> names;
-  for (const size_t rank : distinct_ranks(*count, set->size(), store.pick)) {
+  for (const size_t rank : distinct_ranks(*count, set->size(), store.pick, store.meter)) {
     put_bulk(out, names.emplace_back(set->nth(rank).name));
     if (too_long(out, bound)) return;
   }
