@@ -235,7 +235,8 @@ Result<void> Checkpointer::spill() {
     storage::Pace pace = storage_.pace();
     TRY(kv::spill(machine->table(), storage_.files, config_.group, pace));
     storage_.tidy();
-    asked_ = true;  // until then the files are not compacted
+    asked_ = true;  // until then the files of the last checkpoint stay, also if they are merged
+    requests_.compaction();
   }
   spill_asked_ = false;
   return {};

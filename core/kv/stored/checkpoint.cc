@@ -31,8 +31,9 @@ Result<Checkpoint> flush(StateMachine& machine, Term term, storage::FileStore& s
 }
 
 Result<void> spill(Table& table, storage::FileStore& store, GroupId group, storage::Pace& pace) {
-  const Frozen frozen = table.freeze_for_spill();
-  table.flushed(frozen, TRY(storage::flush(frozen.layers, {store, group, pace})), nullptr);
+  const auto summary = std::make_shared<Summary>();
+  const Frozen frozen = table.freeze_for_spill(*summary);
+  table.flushed(frozen, TRY(storage::flush(frozen.layers, output_for(*summary, store, group, pace))), summary);
   store.reached(Probe::entry_spilled);
   return {};
 }

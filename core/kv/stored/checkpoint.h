@@ -34,7 +34,7 @@ Result<Checkpoint> flush(StateMachine& machine, Term term, storage::FileStore& s
                          storage::Pace& pace);
 
 // The same between two units of an entry, which must not go on meanwhile. Frees memory, but no manifest can name the
-// files, so they are not compacted until the next flush().
+// files until the next flush().
 Result<void> spill(Table& table, storage::FileStore& store, GroupId group, storage::Pace& pace);
 
 // Makes one step of compaction (core/storage/merge.h), which changes Table::files() but not Table::summary(). False:

@@ -284,7 +284,7 @@ void Table::commit() {
   if (!contents.graves.empty()) drop_graves(2 * steps);
   if (contents.changes.size() >= cache_->tuning().sealed_changes ||
       contents.changes.bytes() >= cache_->tuning().unsealed_bytes)
-    seal();
+    while (const size_t bytes = seal_part()) meter.spend_aside(bytes);  // seal() cannot pause: other fibers call it
 }
 
 void Table::undo(size_t savepoint) {

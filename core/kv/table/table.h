@@ -191,7 +191,7 @@ class Table final : public Store {
   // Changes when the runs stop being the continuation of earlier ones, as by clear().
   uint64_t lineage() const { return committed().lineage; }
   const std::shared_ptr<const storage::Version>& files() const { return committed().layers.files; }
-  // The state that files() hold; null: none that a manifest could name.
+  // The state that files() hold; null: none. No manifest may have the summary of a spill.
   const std::shared_ptr<const Summary>& summary() const { return committed().summary; }
   // All entries as they are now, including those of the running unit. The second function changes nothing at all.
   storage::Layers snapshot();
@@ -210,8 +210,8 @@ class Table final : public Store {
 
   // Between two entries. Fills in the table's part of `summary`.
   Frozen freeze(Summary& summary);
-  // Between two units of an entry. No unit may run until flushed(), which gets no summary.
-  Frozen freeze_for_spill();
+  // Between two units of an entry. No unit may run until flushed(). Fills in only what compaction needs.
+  Frozen freeze_for_spill(Summary& summary);
   // `run` has the frozen runs from memory; nothing: they had no entry to keep. Returns the files of the frozen state.
   std::shared_ptr<const storage::Version> flushed(const Frozen& frozen, std::optional<storage::Run> run,
                                                   std::shared_ptr<const Summary> summary);
@@ -332,6 +332,7 @@ class Table final : public Store {
   void undo_replacing();
   void commit_replacing();
   void drop_graves(size_t most);
+  size_t seal_part();  // returns its bytes; 0: there are no changes
 
   std::shared_ptr<Cache> cache_;
   Heap& heap_;

@@ -7,26 +7,30 @@
 
 namespace mneme::kv {
 
-void Table::seal() {
+size_t Table::seal_part() {
   Contents& contents = *contents_;
-  while (std::shared_ptr<const storage::MemoryRun> run = contents.changes.seal_part(cache_->run_bytes())) {
-    const size_t bytes = run->bytes();
-    cache_->counts.applied_bytes += bytes;
-    auto& recent = contents.layers.recent;
-    const size_t small = cache_->tuning().small_run_bytes;
-    while (recent.size() > contents.frozen_runs && run->bytes() < small &&
-           recent.back()->bytes() <= std::min(2 * run->bytes(), small)) {
-      storage::MemoryRunBuilder both;
-      both.add(*recent.back());
-      both.add(*run);
-      contents.run_bytes -= recent.back()->bytes();
-      recent.pop_back();
-      run = both.build(cache_->run_bytes());
-    }
-    contents.run_bytes += run->bytes();
-    recent.push_back(std::move(run));
-    if (contents.changes.size() > 0) meter.spend_aside(bytes);
+  std::shared_ptr<const storage::MemoryRun> run = contents.changes.seal_part(cache_->run_bytes());
+  if (!run) return 0;
+  const size_t bytes = run->bytes();
+  cache_->counts.applied_bytes += bytes;
+  auto& recent = contents.layers.recent;
+  const size_t small = cache_->tuning().small_run_bytes;
+  while (recent.size() > contents.frozen_runs && run->bytes() < small &&
+         recent.back()->bytes() <= std::min(2 * run->bytes(), small)) {
+    storage::MemoryRunBuilder both;
+    both.add(*recent.back());
+    both.add(*run);
+    contents.run_bytes -= recent.back()->bytes();
+    recent.pop_back();
+    run = both.build(cache_->run_bytes());
   }
+  contents.run_bytes += run->bytes();
+  recent.push_back(std::move(run));
+  return bytes;
+}
+
+void Table::seal() {
+  while (seal_part() > 0) continue;
 }
 
 storage::Layers Table::snapshot() {
@@ -62,10 +66,13 @@ Frozen Table::freeze(Summary& summary) {
   return {contents.layers, contents.lineage, version_};
 }
 
-Frozen Table::freeze_for_spill() {
+Frozen Table::freeze_for_spill(Summary& summary) {
   CHECK(in_entry_ && steps_.empty());
   seal();
   contents_->frozen_runs = contents_->layers.recent.size();
+  summary.shard = *shard;
+  summary.spaces = spaces();
+  summary.entry_bytes = totals().entry_bytes;
   return {contents_->layers, contents_->lineage, version_, true};
 }
 
