@@ -124,12 +124,13 @@ bool Table::evict(Eviction& eviction) {
   bool keeps_clean = slot.records.parts() > 1;
   if (evicted_part_ < slot.records.parts())
     eviction.work -= static_cast<ptrdiff_t>(slot.records.erase_if(heap_, evicted_part_, [&](Record& record) {
-      const bool is_dirty = this->is_dirty(record);
-      if (is_dirty && record.fields() == nullptr) return false;
+      // Also for a dirty record, because undoing the unit may bring a clean one back.
       if (meter.lane() != nullptr && (record.version() == version_ || meter.is_pinned(hash_of_key(record.key())))) {
         keeps_clean = true;
         return false;
       }
+      const bool is_dirty = this->is_dirty(record);
+      if (is_dirty && record.fields() == nullptr) return false;
       const uint64_t hash = cache_->pinned_keys() > 0 ? hash_of_key(record.key()) : 0;
       const bool is_pinned = cache_->is_pinned({hash});
       const bool is_kept = is_pinned && (record.fields() == nullptr || cache_->is_pinned({hash, true}));
