@@ -12,6 +12,9 @@ namespace {
 // Runs below this share of a file's size count as equally large. Otherwise a replica with few writes would have many
 // tiers of tiny runs.
 constexpr uint64_t kTinyRunShare = 128;
+// A merge holds a block of each run, which may be a value of 8 MiB. One entry can spill hundreds of runs, so the newest
+// are merged first until so few are left.
+constexpr size_t kMostRunsOfWholeMerge = 16;
 // All runs are merged when the files hold more than this, in percent of the live data. Below 200, so that the halves of
 // a split stop sharing files.
 constexpr uint64_t kMostStoredPercent = 180;
@@ -115,6 +118,7 @@ void Compactor::begin_merges(const Version& version, uint64_t live_bytes) {
   const bool is_whole = runs.size() == 1 && runs[0].id == whole_run_id_ && live_bytes >= whole_live_bytes_;
   const uint64_t percent = is_short_of_space ? kMostStoredPercentIfShort : kMostStoredPercent;
   if (merges_.empty() && !is_whole && version.entry_bytes() > live_bytes * percent / 100 + tiny) {
+    if (runs.size() > kMostRunsOfWholeMerge) return begin_merge(version, 0, kMostRunsOfWholeMerge);
     store_.reached(Probe::all_runs_merged);
     begin_merge(version, 0, runs.size());
     whole_run_id_ = merges_.back().output_id;
