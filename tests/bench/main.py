@@ -12,6 +12,7 @@ import guests
 import hashmap
 import operations
 import sharding
+import sick
 import simulator
 import single
 import storage
@@ -20,7 +21,7 @@ from common import Problem, Report
 PARTS = {"sim": simulator.measure, "checker": checker.measure, "single": single.measure,
          "cluster": cluster.measure, "sharding": sharding.measure, "hashmap": hashmap.measure,
          "storage": storage.measure, "types": data_types.measure, "operations": operations.measure,
-         "costly": costly.measure, "guests": guests.measure, "echo": echo.measure}
+         "costly": costly.measure, "sick": sick.measure, "guests": guests.measure, "echo": echo.measure}
 
 
 def main():

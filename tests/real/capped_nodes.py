@@ -19,12 +19,12 @@ import time
 
 import costly_commands
 import harness
-from harness import FIRST_SHARD, Cluster, require, wait_until
+from harness import CLUSTER_VERSION, FIRST_SHARD, Cluster, require, wait_until
 
 MEMORY = "230mb"
 CAP_KIB = 512 * 1024
 PATIENCE = 120  # seconds
-# No reply is UNCERTAIN and no leader changes merely because the machine is busy.
+# No reply is UNCERTAIN merely because the machine is busy.
 FLAGS = ["--max-memory", MEMORY, "--request-timeout", "60000"]
 
 
@@ -90,10 +90,10 @@ class Prober(threading.Thread):
 class CappedNodes:
     """`share`: as in costly_commands.build(). `stall_limit`: as in Prober."""
 
-    def __init__(self, binary, count=1, share=1.0, stall_limit=10):
+    def __init__(self, binary, count=1, share=1.0, stall_limit=10, version=CLUSTER_VERSION):
         self.directory = harness.temporary_directory()
-        self.share, self.stall_limit = share, stall_limit
-        self.cluster = Cluster(binary, self.directory, count, flags=FLAGS,
+        self.share, self.stall_limit, self.version = share, stall_limit, version
+        self.cluster = Cluster(binary, self.directory, count, flags=[*FLAGS, "--cluster-version", str(version)],
                                wrapper=lambda _: ["sh", "-c", f'ulimit -c 0 && ulimit -d {CAP_KIB} && exec "$@"', "sh"])
         self.nodes = self.cluster.nodes
         taken = {node.port for node in self.nodes}
@@ -110,7 +110,7 @@ class CappedNodes:
             node.start()
         for node in self.nodes:
             node.wait_ready(PATIENCE)
-        self.cluster.wait_for_version()
+        self.cluster.wait_for_version(self.version)
 
     def kill(self):
         self.is_unchanged = False

@@ -4,6 +4,7 @@
     tests/real/costly_inputs.py build/release/mneme [NAME...]
 
 Each must get its right result, and the nodes must start again. script/bench measures the seconds of the same inputs.
+`old-pipeline` takes long, and runs only if it is named.
 """
 
 import dataclasses
@@ -20,6 +21,7 @@ from harness import request, require
 
 # The data directory of a single node of 0bb4e8c that has died of setbits(150), and again at each start.
 WEDGED = Path(__file__).parents[1] / "golden" / "wedged" / "setbits-0bb4e8c.tar.xz"
+WEDGED_BITS = 107  # its log has so many SETBIT; the node died before it proposed the others
 LAST_BIT = 8 * MAX_VALUE - 1
 COLD_KEYS = 10_000
 
@@ -118,20 +120,39 @@ def wedged_directory_opens(binary):
         archive.extractall(nodes.directory)
     shutil.move(os.path.join(nodes.directory, "wedged"), node.data)
     nodes.start()
-    require(node.connect(PATIENCE).ask("BITCOUNT", "b") == b":151\r\n", "the wedged directory has all its bits")
+    bits = node.connect(PATIENCE).ask("BITCOUNT", "b")
+    require(bits == b":%d\r\n" % WEDGED_BITS, f"BITCOUNT in the wedged directory -> {bits!r}")
     nodes.kill()
+
+
+def old_pipeline_is_merged(binary):
+    """Before cluster version 4 a pipeline is one entry, which spills a run after every few copies of the value."""
+    nodes = CappedNodes(binary, version=3)
+    nodes.load([])
+    require(not nodes.measure(setbits(500)).answer.errors, "all SETBIT succeed")
+
+    def is_merged():
+        nodes.require_alive()
+        return len(os.listdir(os.path.join(nodes.nodes[0].data, "sorted"))) < 10
+
+    harness.wait_until(is_merged, PATIENCE, "the spilled runs are merged")
+    nodes.kill()
+
+
+OTHERS = {"wedged": wedged_directory_opens, "old-pipeline": old_pipeline_is_merged}
 
 
 def test(binary, names):
     if reason := cannot_be_capped(binary):
         return reason
-    unknown = set(names) - {"wedged", *(one.name for one in INPUTS)}
+    unknown = set(names) - {*OTHERS, *(one.name for one in INPUTS)}
     require(not unknown, f"there are no inputs {unknown}")
     for one, cost in try_inputs(binary, [one for one in INPUTS if one.name in names or not names]):
         print(f"  {one.name:24} {cost.cpu:6.2f} CPU s, {cost.stall:5.2f} without /livez, {cost.peak_mib:4} MiB",
               *(error[:100].decode() for error in cost.answer.errors[:1]), flush=True)
-    if "wedged" in names or not names:
-        wedged_directory_opens(binary)
+    for name, other in OTHERS.items():
+        if name in (names or ["wedged"]):
+            other(binary)
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ from capped_nodes import CappedNodes, cannot_be_capped
 from costly_commands import MAX_QUEUED, MODES, NAMES_A_LIMIT, command_table, recipes_of
 from harness import Closed, Failed, require
 
-SAMPLE = ["GETRANGE", "HGET", "ECHO"]
+SAMPLE = ["LSET", "SETNX", "ECHO"]
 # No limit ends a pipeline, so it has as many commands as take about this CPU time, or return so many bytes.
 PIPELINE_SECONDS, PIPELINE_REPLY_BYTES = 3, 600 << 20
 
