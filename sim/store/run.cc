@@ -74,7 +74,7 @@ class KvRun {
     };
     oracle_.shape().after_step = [this](const shard::Shard& shard) { faults_.stepped(shard); };
     faults_.copy_for_recovery = [this](uint64_t machines, uint64_t choice) { recoveries_.copy(machines, choice); };
-    factory_.memory_bytes = static_cast<size_t>(options[KvOption::memory]) * limits::kKiB;
+    factory_.run_options = &options;
     cluster_.external_node = node;
     cluster_.start_client = [this](uint32_t client) { start_client(client); };
     oracle_.max_sessions = cluster_.tuning().max_sessions;

@@ -57,7 +57,7 @@ std::unique_ptr<KvClientProcess> KvClientFactory::make(const PlannedClient& plan
     case ClientStyle::kConsumerGroup: return client_of(make_consumer_group());
     case ClientStyle::kSubscribers: return client_of(make_subscribers());
     case ClientStyle::kDataTypes: return client_of(make_data_types());
-    case ClientStyle::kCostly: return client_of(make_costly(memory_bytes));
+    case ClientStyle::kCostly: return client_of(make_costly(*run_options));
   }
   return make_plain(plan, number);
 }

@@ -26,7 +26,7 @@ class KvClientFactory {
   std::unique_ptr<KvClient> make_plain(const PlannedClient& plan, uint32_t number);
   Workloads& workloads() { return workloads_; }  // those that have a client
 
-  size_t memory_bytes = 0;  // a node's budget, by which costly clients choose their sizes
+  const Options* run_options = nullptr;  // only costly clients need them
 
  private:
   World& world_;

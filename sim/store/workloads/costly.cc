@@ -7,7 +7,8 @@
 //     refused.
 //   - A refusal names a limit. A script that reads many small keys is not refused, and an endless one always is.
 //
-// Each client has its own keys, in one slot.
+// Each client has its own keys, in one slot. A cluster of an earlier version has no budget for a unit, so it gets only
+// pipelines; all commands of a pipeline are then in one entry.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -24,14 +25,16 @@ using protocol::Reply;
 
 class Costly final : public Workload {
  public:
-  explicit Costly(size_t memory_bytes) : value_bytes_(memory_bytes / 29) {}  // as 8 MiB are to 230
+  Costly(size_t memory_bytes, bool has_budgets)
+      : value_bytes_(memory_bytes / 29),  // as 8 MiB are to 230
+        has_budgets_(has_budgets) {}
   const char* property() const override { return "costly"; }
   bool attends() const override { return false; }
 
   Result<void> act(Turn& turn, Caller& caller) override {
     Client& client = clients_.try_emplace(turn.client, fmt::format("{{costly.{}}}", turn.client)).first->second;
     TRY(caller.call({"SETRANGE", client.key("long"), std::to_string(value_bytes_ - 1), "x"}));
-    switch (turn.draw(8)) {
+    switch (has_budgets_ ? turn.draw(8) : 0) {
       case 0: return change_long_value(turn, caller, client);
       case 1: return copy(turn, caller, client);
       case 2: return combine_sets(turn, caller, client);
@@ -213,11 +216,15 @@ class Costly final : public Workload {
   }
 
   const size_t value_bytes_;
+  const bool has_budgets_;
   std::map<uint32_t, Client> clients_;
 };
 
 }  // namespace
 
-std::unique_ptr<Workload> make_costly(size_t memory_bytes) { return std::make_unique<Costly>(memory_bytes); }
+std::unique_ptr<Workload> make_costly(const Options& options) {
+  return std::make_unique<Costly>(static_cast<size_t>(options[KvOption::memory]) * limits::kKiB,
+                                  options[KvOption::previous_release] == 0);
+}
 
 }  // namespace mneme::sim

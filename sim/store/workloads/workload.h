@@ -17,6 +17,7 @@
 
 #include "sim/store/clients/history_recorder.h"
 #include "sim/store/cluster/nodes.h"
+#include "sim/store/plan/options.h"
 #include "sim/store/workloads/caller.h"
 #include "sim/store/workloads/job_ledger.h"
 
@@ -71,7 +72,7 @@ std::unique_ptr<Workload> make_bank();
 std::unique_ptr<Workload> make_consumer_group();
 std::unique_ptr<Workload> make_subscribers();
 std::unique_ptr<Workload> make_data_types();
-std::unique_ptr<Workload> make_costly(size_t memory_bytes);
+std::unique_ptr<Workload> make_costly(const Options& options);
 
 // Counts the connections with this name (CLIENT SETNAME) that are in a blocking command. Only a node can tell: a client
 // also waits for ever if the network has lost its connection. Skips nodes that do not answer. Suspends.
