@@ -23,6 +23,9 @@ constexpr Symptom kSymptoms[] = {
      "the disk of n{0} is full or nearly so; free space there, because a shard refuses writes when a "
      "majority of its disks is full"},
     {"disk_slow", "the disk of n{0} keeps being slow; check the device, and other programs that use it"},
+    {"halted",
+     "a replica on n{0} is halted before a log entry at which the node has died; its log and /readyz name the entry, "
+     "and docs/RECOVERY.md the way out"},
     {"starved", "the process of n{0} is starved: its timers keep firing late; check its CPU limit, and for swapping"},
 };
 

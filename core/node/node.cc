@@ -11,6 +11,7 @@
 #include "core/node/discovery.h"
 #include "core/node/membership.h"
 #include "core/node/replica_manager.h"
+#include "core/node/rescue.h"
 #include "core/protocol/first_byte.h"
 #include "core/service/access/replication.h"
 #include "core/service/connection.h"
@@ -176,6 +177,7 @@ Result<std::string> Node::answer(std::string_view question) {
   if (question.starts_with(DigestWatch::kQuestion)) return DigestWatch::answer(server_, question);
   if (question.starts_with(Notifier::kFilterQuestion)) return server_.notifier.answer(question);
   if (question.starts_with(Survey::kQuestion)) return Survey::answer(server_.subscriptions, question);
+  if (question.starts_with(kRescueQuestion)) return answer_halted_replica(server_, question);
   if (question.starts_with(kUsersQuestion)) return answer_about_users(server_);
   return answer_pubsub(server_.subscriptions, question);
 }
@@ -210,6 +212,7 @@ void Node::note_ends() {
   if (!server_.ready) return;
   (void)fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + config_.election_timeout,
                              [this]() -> Result<void> {
+                               manager_.replay_guard().close();
                                manager_.log_writer().wait_until_anchored();
                                peers_.rollback_watch.wait_until_saved();
                                return {};
@@ -253,6 +256,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     server_.ready = true;
     manager_.start(scope);
     reconciler_.start(scope);
+    scope.spawn("rescue", [this] { rescue_halted_replicas(server_); });
     scope.spawn("users", [this] { follow_users(server_); });
     if (config_.monitored) scope.spawn("health", [this] { server_.health.run(); });
     if (config_.monitored) scope.spawn("digests", [this] { server_.digest_watch.run(server_); });

@@ -37,6 +37,7 @@ ReplicaManager::ReplicaManager(Env& env, const Config& config, const Identity& i
       liveness_(liveness),
       keys_(keys),
       replica_scheduler_(env),
+      replay_guard_(env, replicas, config.election_timeout),
       work_(env.scheduler) {}
 
 // Replicas use the log and the scheduler of this object.
@@ -97,6 +98,7 @@ Result<void> ReplicaManager::open(bool newly_founded) {
   TRY(storage_.files.open());
   TRY(open_recovered(log_->take_recovered()));
   TRY(find_left_files());
+  replay_guard_.open();
   // keep_replicas() makes the changes that the map asks for: removing a replica waits for the log writer, which does
   // not run yet.
   return {};
@@ -130,7 +132,7 @@ replica::ReplicaConfig ReplicaManager::config_for(GroupId group, uint32_t genera
 Result<void> ReplicaManager::open_replica(wal::GroupState state, replica::Beginning beginning) {
   const GroupId group = state.group;
   const replica::Shared shared{env_,  *log_writer_,     storage_, replica_scheduler_, transport_, replicas_.forwards(),
-                               *this, config_.observer, &keys_};
+                               *this, config_.observer, &keys_,   &replay_guard_};
   replica::ReplicaConfig config = config_for(group, state.generation);
   auto replica = TRY(replica::Replica::open(shared, std::move(config), std::move(state), std::move(beginning)));
   // The replica may have a newer shard map than map_, whose file is written only now and then. After a power loss of
@@ -150,6 +152,7 @@ void ReplicaManager::start(fiber::Scope& scope) {
   scope.spawn("warming", [this] { replica_scheduler_.run_warming(); });
   scope.spawn("files", [this] { return storage_.files.run(); });
   storage_.start(scope);
+  scope.spawn("replay", [this] { replay_guard_.run(); });
   scope.spawn("log truncator", [this] { return log_truncator_->run(); });
   scope.spawn("groups", [this] { return keep_replicas(); });
   scope.spawn("watch", [this] { return keep_watch(); });

@@ -55,6 +55,7 @@ class ReplicaManager final : private replica::Host {
   void note_damage();
   // After open().
   replica::LogWriter& log_writer() { return *log_writer_; }
+  replica::ReplayGuard& replay_guard() { return replay_guard_; }
 
  private:
   // A split child whose replica is still to be created.
@@ -118,6 +119,7 @@ class ReplicaManager final : private replica::Host {
   const Liveness& liveness_;
   replica::KeyListener& keys_;
   replica::ReplicaScheduler replica_scheduler_;  // outlives log_writer_, whose callbacks hold replicas
+  replica::ReplayGuard replay_guard_;
   std::unique_ptr<wal::Log> log_;
   std::unique_ptr<replica::LogWriter> log_writer_;
   std::unique_ptr<replica::LogTruncator> log_truncator_;

@@ -43,7 +43,7 @@ uint64_t id_of_checkpoint(std::string_view name) { return number_after("checkpoi
 bool is_written_by_node(std::string_view name) {
   if (name.ends_with(".tmp")) name.remove_suffix(4);
   return std::ranges::find(kSmallFiles, name) != kSmallFiles.end() || name == kLogDirectory ||
-         name == storage::kSortedDirectory || group_of_directory(name);
+         name == replica::kReplayFile || name == storage::kSortedDirectory || group_of_directory(name);
 }
 
 class DirectoryVerifier {

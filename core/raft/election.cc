@@ -119,6 +119,7 @@ void stand_soon(Core& c) {
 // Any replica, such as a learner, may stand once it has refused a diverged candidate (on_pre_vote()). If it wins, it
 // replicates its log and then hands the lead to a voter, as a removed leader does (membership.cc).
 bool may_campaign(const Core& c) {
+  if (c.abstains) return false;
   if (c.votes || c.votes_outgoing) return true;
   if (c.blocks_election) return true;
   return c.members.index() > c.commit && c.members.at(c.members.index().prev()).votes(c.id);

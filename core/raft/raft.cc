@@ -267,6 +267,8 @@ void Raft::leader_gone(ReplicaId leader, Instant now) {
 
 void Raft::set_reluctant(bool reluctant) { state_->reluctant = reluctant; }
 
+void Raft::abstain(bool abstains) { state_->abstains = abstains; }
+
 void Raft::campaign(Instant now) {
   Core& c = *state_;
   c.now = std::max(c.now, now);

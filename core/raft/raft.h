@@ -162,6 +162,7 @@ struct Status {
   bool suspect = false;    // see Suspect replicas
   bool quiescent = false;  // see Quiescence
   bool reluctant = false;  // see Raft::set_reluctant()
+  bool abstains = false;   // see Raft::abstain()
 
   // Leaders only.
   bool committed_in_term = false;  // an entry of this term is committed
@@ -233,6 +234,8 @@ class Raft {
   // A reluctant replica stands for election only when it has heard no leader for three election timeouts, so another
   // voter wins if one can. It votes as always.
   void set_reluctant(bool reluctant);
+  // A follower that abstains neither stands for election nor accepts a transfer. It votes as always.
+  void abstain(bool abstains);
   // Stands for election now, as if the election timeout had passed.
   void campaign(Instant now);
   // Ends quiescence and restarts the timers, so that a dead leader or majority is noticed an election timeout later. No

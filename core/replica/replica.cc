@@ -96,6 +96,7 @@ Replica::Replica(const Shared& shared, ReplicaConfig config, const raft::Durable
       transport_(shared.transport),
       host_(shared.host),
       observer_(shared.observer),
+      guard_(shared.guard),
       config_(std::move(config)),
       calls_(env_.scheduler),
       applier_(env_, config_.group, std::move(beginning.machine), calls_, shared.forwarded, shared.keys,
@@ -259,6 +260,7 @@ Result<void> Replica::change(const raft::Change& change) {
 
 void Replica::read(Call& call) {
   if (retired_) return call.settle(Outcome::kNotDone, kGone);
+  if (halt() != nullptr) return refuse(call, "this node's replica of the shard is halted");
   const uint64_t context = calls_.next_context();
   const Instant now = env_.clock.now();
   if (auto asked = raft_.read_index(context, now); !asked) return refuse(call, asked.error().message);
@@ -289,6 +291,7 @@ Result<void> Replica::process() {
       propose_time();
     if (!raft_.has_ready()) break;
   }
+  pass_fatal_entry();
   staged_.clear();  // Raft did not need these snapshots
   note_leader();
   return {};
@@ -382,7 +385,7 @@ bool Replica::can_apply(const raft::Entry& entry) const {
   if (in_lane_) return false;
   if (machine().waiting()) return machine().waiting()->running == 0 && !checkpointer_.is_spilling();
   if (look_ahead_.is_loading(entry.index)) return false;
-  if (!checkpointer_.is_behind()) return true;
+  if (!checkpointer_.is_behind()) return guard_ == nullptr || guard_->allows(config_.group, entry.index);
   env_.trace.reached(Probe::applying_waited_for_flush);
   return false;
 }
@@ -462,6 +465,7 @@ void Replica::wait_in_entry() {
 }
 
 void Replica::note_applied(const raft::Entry& entry) {
+  if (guard_ != nullptr) guard_->applied(config_.group);
   checkpointer_.applied(entry);
   digest_marks_.note(machine());
   if (time_entry_ && entry.index >= time_entry_) time_entry_ = LogIndex();

@@ -47,6 +47,7 @@
 #include "core/replica/observer.h"
 #include "core/replica/pending_calls.h"
 #include "core/replica/pending_forwards.h"
+#include "core/replica/replay_guard.h"
 #include "core/replica/replica_scheduler.h"
 #include "core/storage/file_writer.h"
 
@@ -98,6 +99,7 @@ struct Shared {
   Host& host;
   Observer* observer = nullptr;  // may be null
   KeyListener* keys = nullptr;   // may be null
+  ReplayGuard* guard = nullptr;  // may be null
 };
 
 // Pins a replica's log: while a LogPin exists, the replica takes no checkpoint and keeps its entries where they are in
@@ -202,6 +204,9 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   void wait_for_proposals() { calls_.wait_for_proposals(); }
   // Suspends until the known leader changes. May also return without a change.
   void wait_for_leader_change() { leader_changed_.wait(); }
+  // The entry before which this replica is halted (replay_guard.h); null: none. Such a replica does not lead or read.
+  const FatalEntry* halt() const;
+  void review_halt();  // halt() has changed, or the guard allows the next entry
   uint64_t applied_entries() const { return applier_.entries(); }
 
   // For Snapshots: whether it is receiving one for this replica; and by their identity, the files of transfers that
@@ -257,6 +262,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   bool serve(Call& call, kv::Lane* lane = nullptr);
   kv::StateMachine::Read answer_reads(Call& call, kv::Lane* lane);
   void read_in_lane(Call& call);
+  void pass_fatal_entry();
   void propose_time();
   void note_leader();
 
@@ -267,6 +273,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   Transport& transport_;
   Host& host_;
   Observer* observer_;
+  ReplayGuard* guard_;
   ReplicaConfig config_;
   PendingCalls calls_;
   Applier applier_;

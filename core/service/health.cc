@@ -66,6 +66,8 @@ std::optional<std::string> Health::obstacle() const {
   const Symptoms symptoms = liveness_.symptoms_of(identity_.node);
   if (symptoms.disk_stalled) return "disk stalled: the disk has not answered for an election timeout";
   if (symptoms.log_full) return "disk full: the log has no room";
+  for (const auto& [group, replica] : replicas_.all())
+    if (replica->halt() != nullptr) return replica->halt()->sentence(group, env_.clock.now());
   if (watches_.empty())
     if (auto sentence = missing_majority(shard::kMetaGroup)) return sentence;
   for (const auto& [group, watch] : watches_)

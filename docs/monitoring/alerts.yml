@@ -73,6 +73,14 @@ groups:
           summary: "{{ $labels.instance }} does not reach a node that others reach"
           description: "`mneme cluster status` names both ends. Check routes and firewalls, in both directions."
 
+      - alert: MnemeReplicaHalted
+        expr: mneme_sick{state="halted"} == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has died at a log entry, and has halted that replica"
+          description: "Its log and /readyz name the entry. See Fatal entries in docs/RECOVERY.md."
+
       - alert: MnemeStarved
         expr: mneme_sick{state="starved"} == 1
         for: 2m

@@ -36,7 +36,7 @@ def receive(connection):
         size += len(got)
         rest += got
         while (begin := rest.find(b"\r\n-E")) >= 0 and (end := rest.find(b"\r\n", begin + 2)) >= 0:
-            require(rest[begin + 2 :].startswith(LIMITS), f"an error names the limit: {rest[begin:end][:200]!r}")
+            require(rest.startswith(LIMITS, begin + 2), f"an error names the limit: {rest[begin:end][:200]!r}")
             errors += 1
             rest = rest[end:]
         rest = rest[-300:]

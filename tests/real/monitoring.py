@@ -76,7 +76,7 @@ def check_queries(prometheus, node):
 def check_alerts_of_sick_states(directory, node):
     """Gives the rules each of the node's series of mneme_sick with the value 1. sick_states.py causes the states."""
     alerts = {"disk_stalled": "MnemeDiskStalled", "disk_full": "MnemeDiskFull", "disk_slow": "MnemeDiskSlow",
-              "starved": "MnemeStarved", "link_broken": "MnemeLinkBroken"}
+              "starved": "MnemeStarved", "link_broken": "MnemeLinkBroken", "halted": "MnemeReplicaHalted"}
     tests = [{"interval": "1m", "input_series": [{"series": series, "values": "1x10"}],
               "promql_expr_test": [{"expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "5m",
                                     "exp_samples": [{"labels": f'{{alertname="{alerts[state]}"}}', "value": 1}]}]}

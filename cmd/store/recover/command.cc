@@ -9,6 +9,7 @@
 
 #include "cmd/common/flags.h"
 #include "cmd/store/directory_tools.h"
+#include "core/kv/text.h"
 #include "core/node/recover/recover.h"
 #include "disk/real_disk.h"
 #include "net/event_loop.h"
@@ -25,6 +26,7 @@ namespace recover = node::recover;
 struct RecoverFlags {
   std::vector<std::string> directories;
   std::vector<uint64_t> accepted_losses;
+  std::vector<std::string> skipped;
   bool dry_run = false;
   bool json = false;
 };
@@ -37,6 +39,7 @@ struct VerdictText {
 VerdictText verdict_text(const recover::ShardReport& shard) {
   using enum recover::Verdict;
   if (shard.verdict == kComplete) return {"complete", "nothing: a majority has survived"};
+  if (shard.verdict == kSkipped) return {"skipped", "the skipped entry, and what has depended on it"};
   if (shard.verdict == kUnavailable) return {"unavailable", "ALL KEYS: no survivor, so it stays unavailable"};
   if (shard.verdict == kEmptied) return {"emptied", "ALL KEYS: the loss is accepted, so it starts empty"};
   return {"may_lack_writes", shard.last_entry_ms > 0 ? "writes since " + utc_text(shard.last_entry_ms) : "all writes"};
@@ -110,6 +113,16 @@ Result<void> check_recovery_directory(const std::string& path, bool will_write) 
   return {};
 }
 
+Result<recover::EntryName> parse_entry_name(std::string_view text) {
+  const size_t colon = text.find(':');
+  const auto group = kv::parse_integer(text.substr(0, colon));
+  const auto index = kv::parse_integer(colon == std::string_view::npos ? "" : text.substr(colon + 1));
+  if (group < 1 || index < 1)
+    return fail(ErrorCode::kInvalid,
+                fmt::format("--skip needs GROUP:INDEX, such as 2:1045, not '{}'", safe_line(text)));
+  return recover::EntryName(static_cast<uint64_t>(*group), static_cast<uint64_t>(*index));
+}
+
 Result<recover::Report> recover_directories(const RecoverFlags& flags, fiber::Scheduler& scheduler,
                                             net::EventLoop& loop) {
   net::TcpNetwork network(loop);
@@ -127,6 +140,7 @@ Result<recover::Report> recover_directories(const RecoverFlags& flags, fiber::Sc
   }
   recover::Options options{.dry_run = flags.dry_run, .progress = [](auto text) { show_progress(safe_line(text)); }};
   for (const uint64_t group : flags.accepted_losses) options.accepted_losses.emplace(group);
+  for (const std::string& entry : flags.skipped) options.skipped.insert(TRY(parse_entry_name(entry)));
   return recover::recover_cluster(directories, options);
 }
 
@@ -154,6 +168,9 @@ void add_recover(CLI::App& cluster, Run& run) {
   add_config(*command, "MNEME_CLUSTER_", Configurable::kFlagsOnly);
   // After add_config(), so that a forgotten variable never gives up a shard.
   command->add_option("--accept-loss", flags->accepted_losses, "shards without a survivor that start again empty: 3,7")
+      ->delimiter(',')
+      ->allow_extra_args(false);
+  command->add_option("--skip", flags->skipped, "log entries that no node can apply, as GROUP:INDEX: 2:1045")
       ->delimiter(',')
       ->allow_extra_args(false);
   command->footer(

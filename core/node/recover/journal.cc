@@ -61,7 +61,7 @@ Report take_report(Reader& in) {
 }
 
 bool is_valid(const ShardReport& shard) {
-  return shard.slots.begin < shard.slots.end && shard.slots.end <= kSlots && shard.verdict <= Verdict::kEmptied;
+  return shard.slots.begin < shard.slots.end && shard.slots.end <= kSlots && shard.verdict <= Verdict::kSkipped;
 }
 
 // The directory of the log stays, because it may be a mount point.
@@ -72,6 +72,7 @@ Result<void> remove_old_state(Env& env) {
   TRY(env.disk.sync_dir(kLogDirectory));
   for (const std::string& name : TRY(env.disk.list(""))) {
     if (name == "peers") TRY(env.disk.remove(name));  // it says how long the old logs of the other nodes were
+    if (name == replica::kReplayFile) TRY(env.disk.remove(name));
     if (name.starts_with("group-") && env.disk.list(name)) TRY(replica::CheckpointStore::remove_all(env, name));
   }
   return env.disk.sync_dir("");

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <tuple>
 
 #include "core/base/check.h"
 #include "core/kv/session_id.h"
@@ -15,11 +16,13 @@ namespace {
 
 // Null for slots without a survivor. Learners and suspect replicas take part: their logs are prefixes of a leader's.
 std::vector<SurvivingReplica*> best_replica_by_slot(Remains& remains) {
+  // A replica that has applied a fatal entry goes before longer logs: its later replies may have been acknowledged.
+  const auto order = [](const SurvivingReplica& one) { return std::tie(one.rank.log, one.passed, one.rank); };
   std::vector<SurvivingReplica*> best(kSlots);
   for (SurvivingReplica& replica : remains.replicas)
     for (const shard::SlotRange range : replica.machine->shard().slots.ranges())
       for (uint16_t slot = range.begin; slot < range.end; ++slot)
-        if (!best[slot] || best[slot]->rank < replica.rank) best[slot] = &replica;
+        if (!best[slot] || order(*best[slot]) < order(replica)) best[slot] = &replica;
   return best;
 }
 
@@ -86,6 +89,18 @@ Result<std::shared_ptr<kv::StateMachine>> take_slots(SurvivingReplica& replica, 
   return machine;
 }
 
+void note_skipping(const SurvivingReplica& replica, ShardReport& shard, Report& report) {
+  if (replica.passed > 0)
+    report.warnings.push_back(fmt::format("shard {} continues from n{}, which has applied the entry of --skip",
+                                          shard.group.value, replica.id.node().value));
+  if (!replica.has_skipped) return;
+  if (shard.verdict == Verdict::kComplete) shard.verdict = Verdict::kSkipped;
+  report.warnings.push_back(
+      fmt::format("shard {} lacks the commands of the skipped entry; if a replica has ever applied it, acknowledged "
+                  "writes may be missing or have other results",
+                  shard.group.value));
+}
+
 // The id of a session has the index of the entry that opened it.
 LogIndex last_meta_index(const Remains& remains) {
   uint64_t last = 0;
@@ -137,6 +152,7 @@ Result<Plan> make_plan(Remains& remains, const Survivors& survivors, const std::
     std::shared_ptr<kv::StateMachine> machine;
     if (SurvivingReplica* replica = best[begin]) {
       shard.verdict = has_intact_majority(remains, *replica) ? Verdict::kComplete : Verdict::kMayLackWrites;
+      note_skipping(*replica, shard, plan.report);
       machine = TRY(take_slots(*replica, shard));
     }
     plan.report.shards.push_back(shard);

@@ -96,11 +96,17 @@ Result<Remains> ClusterRecovery::read_survivors() {
   for (const auto& [node, survivor] : survivors_)
     if (survivor.identity.cluster != first.identity.cluster) return different_clusters(first.name, survivor.name);
   Remains remains;
-  for (auto& [node, survivor] : survivors_) TRY(in_directory(survivor.name, survivor.read(remains, options_.progress)));
+  for (auto& [node, survivor] : survivors_) TRY(in_directory(survivor.name, survivor.read(remains, options_)));
   if (!remains.map.cluster())
     return fail(ErrorCode::kCorrupt,
                 "no directory has a usable shard map; copy the file map from any node of the cluster");
   TRY(check_cluster_version(Config(), remains.map));
+  for (const auto& [group, index] : options_.skipped)
+    if (!remains.found.contains({group, index}))
+      return fail(ErrorCode::kInvalid,
+                  fmt::format("--skip {}:{}: the survivors have no batch of a client there; give the entry that a "
+                              "halted node names",
+                              group.value, index.value));
   return remains;
 }
 

@@ -29,16 +29,20 @@ struct DataDirectory {
 
 using ShowProgress = std::function<void(std::string_view)>;
 
+using EntryName = std::pair<GroupId, LogIndex>;
+
 struct Options {
   bool dry_run = false;                          // neither writes nor locks anything
   std::set<GroupId> accepted_losses;             // shards without a survivor that start again without keys
+  std::set<EntryName> skipped;                   // entries whose commands are left out (skip.h)
   size_t segment_bytes = limits::kSegmentBytes;  // of the first segment of the new logs
   ShowProgress progress = [](std::string_view) {};
 };
 
 // `directories`: at least one. Suspends. The first five errors precede any change:
 //
-//   kInvalid       the directories are not those of different members of one cluster, or a loss names no shard
+//   kInvalid       the directories are not those of different members of one cluster, a loss names no shard, or
+//                  no survivor has a client's batch that is to be skipped
 //   kBusy          a process uses a directory
 //   kRefused       the only replica of a shard is damaged, and its loss was not accepted
 //   kUnsupported   a directory has another format

@@ -19,6 +19,7 @@ enum class Verdict : uint8_t {
   kMayLackWrites,  // the lost replicas may have acknowledged later writes
   kUnavailable,    // no replica has survived
   kEmptied,        // no replica has survived, and the operator has accepted the loss
+  kSkipped,        // as kComplete, but without the commands of an entry, so later commands may have had other effects
 };
 
 struct ShardReport {

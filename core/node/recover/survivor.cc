@@ -4,6 +4,7 @@
 
 #include "core/base/store_sites.h"
 #include "core/cluster/map_cache.h"
+#include "core/node/recover/skip.h"
 #include "core/node/replica_manager.h"
 #include "core/node/verify_log.h"
 #include "core/replica/checkpoint_store.h"
@@ -19,8 +20,8 @@ constexpr size_t kCacheBytesPerSurvivor = 256 * limits::kMiB;  // changed record
 
 class SurvivorReader {
  public:
-  SurvivorReader(Survivor& survivor, Remains& remains, const ShowProgress& progress)
-      : survivor_(survivor), remains_(remains), progress_(progress) {}
+  SurvivorReader(Survivor& survivor, Remains& remains, const Options& options)
+      : survivor_(survivor), remains_(remains), progress_(options.progress), skipped_(options.skipped) {}
 
   Result<void> run();
 
@@ -34,6 +35,7 @@ class SurvivorReader {
   Survivor& survivor_;
   Remains& remains_;
   const ShowProgress& progress_;
+  const std::set<EntryName>& skipped_;
   std::map<GroupId, SurvivingReplica> replicas_;  // a split child is here before its own log is read
 };
 
@@ -73,18 +75,30 @@ Result<void> SurvivorReader::read_replica(const wal::GroupState& state) {
   progress_(fmt::format("{}: applying the log of {}", survivor_.name, shard::name_of_shard(state.group)));
   replica::Splits splits;
   splits.now = state.checkpoint;
+  size_t passed = 0;
+  for (const EntryName& name : skipped_) {
+    if (name.first != state.group || name.second > state.checkpoint.index) continue;
+    remains_.found.insert(name);
+    ++passed;
+  }
+  bool has_skipped = false;
   for (const raft::Entry& entry : state.entries) {
     splits.now = {entry.index, entry.term};
-    TRY(replica::replay(*machine, entry, splits));
+    const auto emptied = skipped_.contains({state.group, entry.index}) ? without_commands(entry) : std::nullopt;
+    if (emptied) remains_.found.emplace(state.group, entry.index);
+    has_skipped |= emptied.has_value();
+    TRY(replica::replay(*machine, emptied ? *emptied : entry, splits));
     survivor_.storage.tidy();
   }
   if (!machine->shard().begun()) return {};  // the replica was waiting for its first entries or a snapshot
   note_map(machine->map());
   const NodeId node = survivor_.identity.node;
   const Rank rank{state.group, splits.now.term, splits.now.index};
-  replicas_[state.group] = {state.group, ReplicaId(node, state.generation), rank, !state.suspect, machine};
+  replicas_[state.group] = {state.group, ReplicaId(node, state.generation), rank, !state.suspect, machine, has_skipped,
+                            passed};
   for (replica::Splits::Split& split : splits.all)
-    replicas_[split.request.child] = {split.request.child, ReplicaId(node), rank, false, std::move(split.child)};
+    replicas_[split.request.child] = {split.request.child,    ReplicaId(node), rank,  false,
+                                      std::move(split.child), has_skipped,     passed};
   return {};
 }
 
@@ -122,8 +136,8 @@ Survivor::Survivor(const DataDirectory& directory, const Identity& loaded)
   storage.cache->limit = kCacheBytesPerSurvivor;
 }
 
-Result<void> Survivor::read(Remains& remains, const ShowProgress& progress) {
-  return SurvivorReader(*this, remains, progress).run();
+Result<void> Survivor::read(Remains& remains, const Options& options) {
+  return SurvivorReader(*this, remains, options).run();
 }
 
 }  // namespace mneme::node::recover

@@ -32,6 +32,8 @@ struct SurvivingReplica {
   Rank rank;
   bool is_intact = false;  // has a log of its own, with all entries that it has acknowledged
   std::shared_ptr<kv::StateMachine> machine;
+  bool has_skipped = false;  // its state lacks the commands of an entry
+  size_t passed = 0;         // entries that are to be skipped, but that its checkpoint covers
 };
 
 // What the directories that were read have together.
@@ -41,6 +43,7 @@ struct Remains {
   std::string damaged_log;                 // a warning about a log, whose unread part may hold any replica
   shard::Map map;                          // the newest, from a file `map` or a replica of the meta group
   std::vector<std::string> warnings;
+  std::set<EntryName> found;  // of the entries that are to be skipped
 };
 
 // Outlives the machines of its replicas.
@@ -48,7 +51,7 @@ struct Survivor {
   Survivor(const DataDirectory& directory, const Identity& loaded);
 
   // Adds to `remains`. Verifies all bytes of the sorted files, because each replica may become the only one. Suspends.
-  Result<void> read(Remains& remains, const ShowProgress& progress);
+  Result<void> read(Remains& remains, const Options& options);
 
   std::string name;
   Env env;

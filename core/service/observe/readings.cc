@@ -53,6 +53,8 @@ std::vector<SickState> sick_states(const Server& server) {
           {"disk_full", disk_health(server).is_full},
           {"disk_slow", own.disk_slow && !own.disk_stalled},
           {"starved", own.starved},
+          {"halted",
+           std::ranges::any_of(server.replicas.all(), [](const auto& one) { return one.second->halt() != nullptr; })},
           {"link_broken", own.cut_links != 0}};
 }
 

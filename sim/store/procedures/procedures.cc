@@ -101,13 +101,13 @@ class ProcedureRun {
   Result<void> make_step(Text step) {
     using R = ProcedureRun;
     using Verb = std::pair<Text, Result<void> (R::*)(ProcedureNode&, Text)>;
-    static constexpr Verb kVerbs[] = {{"start", &R::start},   {"restart", &R::restart}, {"crash", &R::crash},
-                                      {"logs", &R::logs},     {"omits", &R::omits},     {"ask", &R::ask},
-                                      {"await", &R::await},   {"serves", &R::serves},   {"lead", &R::lead},
-                                      {"remove", &R::remove}, {"create", &R::create},   {"clone", &R::clone},
-                                      {"has", &R::has},       {"lacks", &R::lacks},     {"block", &R::block},
-                                      {"hold", &R::hold},     {"held", &R::held},       {"release", &R::release},
-                                      {"limit", &R::limit},   {"shows", &R::shows},     {"space", &R::space}};
+    static constexpr Verb kVerbs[] = {
+        {"start", &R::start}, {"restart", &R::restart}, {"crash", &R::crash},   {"logs", &R::logs},
+        {"omits", &R::omits}, {"ask", &R::ask},         {"await", &R::await},   {"serves", &R::serves},
+        {"lead", &R::lead},   {"remove", &R::remove},   {"create", &R::create}, {"clone", &R::clone},
+        {"has", &R::has},     {"lacks", &R::lacks},     {"block", &R::block},   {"hold", &R::hold},
+        {"held", &R::held},   {"release", &R::release}, {"died", &R::died},     {"limit", &R::limit},
+        {"shows", &R::shows}, {"space", &R::space}};
     const Text name = take_until(step, " ");
     if (name == "heal") {
       heal();
@@ -233,6 +233,18 @@ class ProcedureRun {
           files.try_emplace(std::string(path.substr(0, path.size() - 1)));
         else
           files[std::string(path)].emplace();
+    });
+  }
+  Result<void> died(ProcedureNode& node, Text rest) {
+    const GroupId group(leading_number(take_until(rest, " ")));
+    TRY(expect(node.server() != nullptr && node.server()->replicas.find(group), node, "has no such replica"));
+    const LogIndex index = node.server()->replicas.find(group)->machine().applied();
+    const std::string bytes =
+        replica::encode_fatal_entries({{group, {index, static_cast<uint32_t>(leading_number(rest))}}});
+    return edit_files(node, [&](DiskImage& files) {
+      SparseBytes& file = files[replica::kReplayFile].emplace();
+      file.resize(bytes.size());
+      file.write(0, as_bytes(bytes));
     });
   }
   Result<void> clone(ProcedureNode& node, Text source) {

@@ -53,6 +53,7 @@ class RecoveryDrill {
                        const recover::Options& options);
   Result<void> make_mistake();
   Result<void> preview();
+  Result<void> preview_skipping();
   Result<void> recover_repeatedly();
   bool is_finished();
   Result<void> check_interrupted();
@@ -102,8 +103,30 @@ Result<void> RecoveryDrill::make_mistake() {
       return refuses("the loss of an unknown shard", directories_,
                      {.dry_run = tool_.draw(0, 1) == 0, .accepted_losses = {GroupId(UINT32_MAX)}});
     case 3: return refuses("a node that never was a member", {first, kNewDirectory}, options_);
-    default: return {};
+    case 4: return refuses("an entry that no log has", directories_, {.skipped = {{GroupId(2), LogIndex(UINT32_MAX)}}});
+    default: return preview_skipping();
   }
+}
+
+// Skipping one of the last entries of a shard is refused, or warns and changes no other shard.
+Result<void> RecoveryDrill::preview_skipping() {
+  if (disks_.old.replicas.empty()) return {};
+  const OldCluster::Replica& replica = disks_.old.replicas[tool_.draw(0, disks_.old.replicas.size() - 1)];
+  const LogIndex index(replica.view.last.value - tool_.draw(0, std::min<uint64_t>(replica.view.last.value, 8)));
+  const auto report =
+      command(directories_,
+              {.dry_run = true, .accepted_losses = options_.accepted_losses, .skipped = {{replica.group, index}}});
+  if (!report) return report.error().code == ErrorCode::kInvalid ? Result<void>() : std::unexpected(report.error());
+  for (const recover::ShardReport& shard : report->shards) {
+    const auto names_shard = [&](const std::string& warning) {
+      return warning.starts_with(fmt::format("shard {} ", shard.group.value));
+    };
+    // The slots of a split child may come from the replica of its parent, whose group has a lower id.
+    if (std::ranges::count(report_.shards, shard) == 0 && shard.group <= replica.group &&
+        std::ranges::none_of(report->warnings, names_shard))
+      return fail(ErrorCode::kCorrupt, fmt::format("--skip changes shard {} without a warning", shard.group.value));
+  }
+  return {};
 }
 
 // Accepts the loss of all shards, which must have no effect on those with a survivor.

@@ -1,0 +1,48 @@
+#include "core/node/rescue.h"
+
+namespace mneme::node {
+
+void rescue_halted_replicas(Server& server) {
+  for (;; server.env.clock.sleep_for(server.env.scheduler, server.config.election_timeout / 2)) {
+    std::vector<std::string> questions;
+    for (const auto& [group, replica] : server.replicas.all()) {
+      if (replica->halt() == nullptr) continue;
+      Writer question(questions.emplace_back(1, kRescueQuestion));
+      question.id(group);
+      question.id(replica->id());
+      question.id(replica->halt()->index);
+    }
+    if (questions.empty()) return;
+    if (server.map.map().cluster_version() < kv::kVersionWithBudgets) continue;
+    for (const std::string& question : questions) server.peers.broadcast.ask(question);
+  }
+}
+
+Result<std::string> answer_halted_replica(Server& server, std::string_view question) {
+  Reader in(question.substr(1));
+  const auto group = in.id<GroupId>();
+  const auto halted = in.id<ReplicaId>();
+  const auto index = in.id<LogIndex>();
+  if (!in.ok() || !in.at_end()) return fail(ErrorCode::kCorrupt, "the question of a halted replica is malformed");
+  replica::Replica* replica = server.replicas.find(group);
+  if (replica == nullptr || !replica->leads() || replica->machine().applied() < index) return std::string();
+  kv::Checkpoint checkpoint = replica->checkpointer().content();
+  if (!checkpoint.summary || checkpoint.summary->index < index) {
+    replica->checkpointer().ask();
+    return std::string();
+  }
+  const kv::Summary& summary = *checkpoint.summary;
+  raft::Message message;
+  message.type = raft::MessageType::kSnapshot;
+  message.from = replica->id();
+  message.to = halted;
+  message.term = replica->raft().status().term;
+  message.log = {summary.index, summary.term};
+  message.commit = replica->raft().status().commit;
+  message.entries.push_back({summary.term, summary.index, raft::EntryKind::kConfig,
+                             std::make_shared<const std::string>(summary.configuration)});
+  server.peers.raft.send_snapshot(group, message, std::move(checkpoint));
+  return std::string();
+}
+
+}  // namespace mneme::node

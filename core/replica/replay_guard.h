@@ -1,0 +1,98 @@
+// Finds a log entry that ends the process whenever it is applied, and halts only the replica that has it.
+//
+// The file `replay` exists from a start until the replicas have applied the entries that the log had then. If a start
+// finds the file, the last process has died in its replay. So this one applies one such entry at a time, and counts a
+// death for the entry in the file before, which it takes back afterwards:
+//
+//   start 1   dies at entry 7       the file is empty
+//   start 2   dies at entry 7       the file has (group 2, entry 7, 1 death)
+//   start 3   dies at entry 7       (2, 7, 2 deaths)
+//   start 4   halts group 2 before entry 7, and serves all other groups
+//
+// The deaths may have been kills, so a halted replica tries again after a pause that grows with their number. A
+// snapshot beyond the entry also ends the halt (core/node/rescue.h). The file is never synced, and an error in writing
+// it is ignored: a lost or damaged file only costs further deaths.
+//
+// Format; integers are little-endian: number of entries u32; for each: group u64, index u64, deaths u32; XXH3 of all
+// that.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "core/base/ids.h"
+#include "core/env/env.h"
+#include "core/fiber/sync.h"
+
+namespace mneme::replica {
+
+class ReplicaTable;
+
+inline constexpr char kReplayFile[] = "replay";
+
+// An entry during which processes have died.
+struct FatalEntry {
+  LogIndex index;
+  uint32_t deaths = 0;
+  std::string commands;                 // their names, for people; only of a halted replica
+  std::optional<Instant> halted_until;  // nothing: the replica may try the entry
+
+  // "halted: ...", for the log and for readiness.
+  std::string sentence(GroupId group, Instant now) const;
+};
+using FatalEntries = std::map<GroupId, FatalEntry>;
+
+std::string encode_fatal_entries(const FatalEntries& entries);
+
+class ReplayGuard {
+ public:
+  // All references outlive the ReplayGuard.
+  ReplayGuard(Env& env, ReplicaTable& replicas, Duration election_timeout)
+      : env_(env), replicas_(replicas), election_timeout_(election_timeout), changed_(env.scheduler) {}
+
+  // After the replicas are opened, and before their first turn. Suspends.
+  void open();
+  // The fiber that writes the file. Returns when the replay is over, or after close().
+  void run();
+  // For an orderly end, which is no death. Suspends until run() has returned.
+  void close();
+
+  // Whether the replica may apply its next entry now. If not, it gets a turn when it may.
+  bool allows(GroupId group, LogIndex index);
+  void applied(GroupId group);
+  const FatalEntry* halt_of(GroupId group) const;  // null: the replica is not halted
+
+ private:
+  // The entry that the file counts one more death for.
+  struct Attempt {
+    GroupId group;
+    LogIndex index;
+    std::optional<Instant> noted_at;  // nothing: the file is being written
+    bool has_begun = false;
+  };
+
+  void load();
+  void halt(GroupId group, FatalEntry& entry);
+  void review();
+  void count_death(FatalEntries& entries) const;  // for the attempt
+  void save();
+  void wake(GroupId group);
+
+  Env& env_;
+  ReplicaTable& replicas_;
+  const Duration election_timeout_;
+  std::unique_ptr<env::File> file_;     // null: it cannot be opened, or the replay is over
+  bool is_careful_ = false;             // the last process has died in its replay
+  std::map<GroupId, LogIndex> ends_;    // of the logs at the start, for replicas that have not got there yet
+  FatalEntries fatal_;                  // with the deaths of earlier processes
+  std::map<GroupId, LogIndex> asking_;  // replicas that wait for their attempt
+  std::optional<Attempt> attempt_;
+  bool is_file_old_ = false;
+  bool is_closed_ = false;
+  bool is_running_ = false;
+  fiber::Condition changed_;
+};
+
+}  // namespace mneme::replica

@@ -1,0 +1,102 @@
+#!/usr/bin/python3
+"""Tests a log entry that ends every node that applies it, and follows "Fatal entries" in docs/RECOVERY.md. The nodes
+are told that they have 4 GiB, but may allocate far less, and a transaction holds more than that.
+
+    tests/real/fatal_entry.py build/release/mneme
+"""
+
+import json
+import os
+import re
+import sys
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import harness  # noqa: E402
+from harness import Closed, Cluster, Connection, require, wait_until  # noqa: E402
+
+CAPPED = ["sh", "-c", f'ulimit -c 0 && ulimit -d {250 * 1024} && exec "$@"', "sh"]
+COPIES = [f"{{b}}{i}" for i in range(40)]
+COSTLY = [["MULTI"], ["SET", "{b}during", 1], *(["COPY", "{b}", key] for key in COPIES), ["DEL", *COPIES], ["EXEC"]]
+HALTED = re.compile(r"halted: .* entry (\d+) of group (\d+) \(42 commands: set, copy, del\).* --skip (\d+:\d+)")
+USAGE = 2
+
+
+def halt_of(node):
+    """Restarts the node if it has died, as a service manager does. Returns the match of HALTED in its readiness."""
+    if not node.alive():
+        node.start()
+    return HALTED.match(node.info().get("not_ready_reason", ""))
+
+
+def wedged_cluster(binary, count, wrapper):
+    """Returns a cluster with two shards, whose first one has the fatal entry. The key `before` is in that shard."""
+    cluster = Cluster(binary, harness.temporary_directory(), count, shards=2, flags=["--max-memory", "4gb"],
+                      wrapper=wrapper)
+    cluster.start()
+    client = Connection(cluster.nodes[0].port, 60)
+    require(int(client.ask("CLUSTER", "KEYSLOT", "b")[1:]) < 8192 < int(client.ask("CLUSTER", "KEYSLOT", "a")[1:]),
+            "the keys are in different shards")
+    client.ask_all([("SET", "a", 1), ("SET", "{b}before", 1), ("SETRANGE", "{b}", 8_000_000, "x")])
+    try:
+        Connection(cluster.nodes[0].port, 60).ask_all(COSTLY)
+    except Closed:
+        pass
+    return cluster
+
+
+def recover(binary, *words, code=0):
+    done = harness.run([binary, "cluster", "recover", *words])
+    require(done.returncode == code, f"recover {words}: exit code {done.returncode}: {done.stderr}")
+    return done
+
+
+def one_node_takes_a_snapshot(binary):
+    cluster = wedged_cluster(binary, 3, lambda id: CAPPED if id == 3 else ())
+    small = cluster.nodes[2]
+
+    def has_passed():
+        halt_of(small)
+        with open(small.log, errors="replace") as log:
+            return "its replica has got beyond" in log.read() and small.info().get("ready") == "1"
+
+    wait_until(has_passed, 90, "the small node gets beyond the entry")
+    wait_until(lambda: harness.replicas_agree(cluster.nodes), 30, "it has the state of the others")
+    for node in cluster.nodes:
+        node.kill()
+
+
+def no_node_can_apply(binary):
+    cluster = wedged_cluster(binary, 3, lambda id: CAPPED)
+    halt = wait_until(lambda: max((halt_of(node) for node in cluster.nodes), key=bool), 120, "a node names the entry")
+    require(halt[3] == f"{halt[2]}:{halt[1]}" and halt[2] == "2", "the advice names the group and the index")
+
+    def other_shard_serves():
+        for node in cluster.nodes:
+            halt_of(node)
+        try:
+            return Connection(cluster.nodes[0].port).ask("GET", "a") == b"$1\r\n1\r\n"
+        except (OSError, Closed):
+            return False
+
+    wait_until(other_shard_serves, 60, "the other shard serves")
+    for node in cluster.nodes:
+        if node.alive():
+            node.terminate()
+    directories = [node.data for node in cluster.nodes]
+    require("no batch of a client" in recover(binary, *directories, "--skip", "1:1", "--dry-run", code=USAGE).stderr,
+            "only the batches of clients are skipped")
+    recover(binary, *directories, "--skip", "2", code=USAGE)
+    preview = json.loads(recover(binary, *directories, "--skip", halt[3], "--dry-run", "--json").stdout)
+    require([shard["state"] for shard in preview["shards"]] == ["skipped", "complete"], f"the dry run tells: {preview}")
+    require("acknowledged" in recover(binary, *directories, "--skip", halt[3]).stderr, "the command warns")
+    cluster.start()
+    replies = Connection(cluster.nodes[1].port).ask_all([("EXISTS", "a", "{b}before", "{b}"), ("EXISTS", "{b}during")])
+    require(replies == [b":3\r\n", b":0\r\n"], f"only the fatal entry is missing: {replies}")
+
+
+def test(binary, arguments):
+    one_node_takes_a_snapshot(binary)
+    no_node_can_apply(binary)
+
+
+harness.main(test, 230)
