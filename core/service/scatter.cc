@@ -209,7 +209,7 @@ void Scatter::finish(uint64_t pick, size_t reply_bytes) {
   whole_.outcome = Outcome::kDone;
   whole_.text = std::move(reply);
   for (Part& part : parts_) {
-    reuse(part.text, 0);
+    if (part.text.size() > replica::ReplyMemory::kShortBytes) reuse(part.text, 0);
     whole_.held.add(std::move(part.held));
   }
 }
