@@ -65,6 +65,7 @@ TEST_CASE("a restarted node shows its last shard map before its groups are open"
       world.sleep_for(60'000 * kMs);
       client.crash(sim::CrashKind::kKill);
       node.crash(sim::CrashKind::kKill);
+      world.sleep_for(1);  // the node uses `bare` until it has unwound
     });
     CHECK(done.has_value());
   });

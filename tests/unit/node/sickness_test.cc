@@ -1,4 +1,5 @@
 // Tests that a node with a sick disk, a starved process or a broken link does no more harm than a dead one.
+#include "core/shard/map.h"
 #include "core/transport/delay_meter.h"
 #include "tests/unit/node/cluster.h"
 
@@ -26,7 +27,7 @@ uint64_t start(Cluster& cluster) {
   REQUIRE(cluster.serves());
   REQUIRE(cluster.ask(1, {"SET", "k", "v"}).text == "OK");
   cluster.sleep(3s);
-  return leader_of(cluster, 1);
+  return cluster.shard(1, kShard)["leader"];
 }
 
 bool is_ready(Cluster& cluster, uint64_t node) { return cluster.ask(node, {"INFO"}).text.contains("\nready:1"); }

@@ -72,7 +72,8 @@ TEST_CASE("a snapshot that breaks off is continued where it ended", "[node]") {
     const uint64_t whole = sorted_bytes(cluster, leader);
     cluster.begin(1, {"MNEME.ADD", "2", "4"});
     REQUIRE(cluster.within(60, [&] { return sorted_bytes(cluster, 4) > whole * 2 / 3; }));
-    cluster.in_world([&] { cluster.cut(leader, 4); });
+    // From all nodes; otherwise one that reaches node 4 would take the lead, and complete the snapshot.
+    for (const uint64_t node : {1, 2, 3}) cluster.in_world([&] { cluster.cut(node, 4); });
     cluster.sleep(30s);  // both sides give the transfer up
     const uint64_t received = sorted_bytes(cluster, 4);
     REQUIRE(received > whole * 2 / 3);
