@@ -129,7 +129,7 @@ class BrokenLink final : public LastingFault {
 class Starvation final : public LastingFault {
  public:
   bool draw(const FaultDraws& d) override {
-    period_ = static_cast<WorldTime>(d.magnitude(100, 2000, 5)) * kMillisecond;
+    period_ = static_cast<WorldTime>(d.magnitude(200, 1500, 5)) * kMillisecond;
     return LastingFault::draw(d);
   }
   std::string text() const override {

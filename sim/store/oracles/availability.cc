@@ -8,6 +8,7 @@
 #include "core/base/hash.h"
 #include "core/base/text.h"
 #include "core/service/server.h"
+#include "sim/faults/words.h"
 #include "sim/store/clients/resp_connection.h"
 
 namespace mneme::sim {
@@ -23,6 +24,19 @@ std::string key_in(const shard::SlotSet& slots) {
   for (int number = 0; number < 10'000; ++number)
     if (std::string key = fmt::format("available{}", number); slots.contains(slot_of(key))) return key;
   return {};
+}
+
+// True if the fault is so bad that the node must notice it, although its disk answers.
+bool is_evident(const LastingFault& fault, Machine& machine, const node::Config& config) {
+  const DiskFailures& disk = machine.disk().failures;
+  if (disk.space == 0) return true;
+  if (machine.options().disk_blocks) return false;
+  const Duration timeout = config.election_timeout;
+  // A longer period makes the node silent, so Raft itself replaces it.
+  for (const FaultParameter& parameter : parameters_of(fault))
+    if (const Duration period(parameter.value); parameter.name == "period")
+      return period >= timeout / 4 + config.heartbeat_interval * 3 / 2 && period < timeout * 9 / 10;
+  return Duration(machine.options().disk.sync_ns * disk.slowness) >= timeout / 3;
 }
 
 }  // namespace
@@ -151,6 +165,11 @@ std::optional<std::string> KvAvailability::judge_sick(uint32_t machine) {
   const WorldTime within = kServedTimeouts * election_timeout_ + request_timeout_;
   if (world_.now() - std::max(episode_.unready_at, episode_.begun) > within)
     if (const auto wrong = unserved(machine, within)) return "is ready, but " + *wrong;
+  if (world_.now() - episode_.begun > kServedTimeouts * election_timeout_ &&
+      is_evident(*episode_.fault, world_.machine(machine), cluster_.config(machine)))
+    for (const GroupId group : oracle_.groups())
+      if (group != shard::kMetaGroup && nodes_.leader_of(group) == machine)
+        return fmt::format("leads shard {} after {}", group.value, format_seconds(world_.now() - episode_.begun));
   return judge_hung(machine);
 }
 

@@ -10,6 +10,7 @@
 //                 once in every 8 T. Both ends of a broken link are healthy.
 //   sick node     Does not end. Is not ready all the time if it does not serve a shard at all. When a call to its disk
 //                 has hung for 6 T, it is not ready, leads no group, and the queue of its log has stopped growing.
+//                 If it is clearly slow, or its disk is full, it leads no shard after 8 T.
 #pragma once
 
 #include <map>
