@@ -29,9 +29,10 @@ void Snapshots::send(GroupId group, const raft::Message& message, kv::Checkpoint
       ~Release() { places.release(); }
     } release{places_};
     // A transfer to a dead node keeps its place until it times out. Many such transfers in a row would delay snapshots
-    // for live nodes, and a group may have no majority until its snapshot arrives.
+    // for live nodes, and a group may have no majority until its snapshot arrives. A disabled node cannot store one.
     const bool others_wait = sending_.size() > env_.tuning.snapshot_transfers;
-    if (others_wait && !liveness_.seems_alive(to)) return report_failure(group, message.to);
+    if (others_wait && (!liveness_.seems_alive(to) || liveness_.symptoms_of(to).is_disabled()))
+      return report_failure(group, message.to);
     env_.trace.reached(Probe::snapshot_sent);
     bool damaged = false;
     auto sent = transfer(group, message, checkpoint, damaged);
