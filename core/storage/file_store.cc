@@ -88,8 +88,10 @@ Result<void> FileStore::remove_next() {
 
 Result<void> FileStore::run() {
   for (;;) {
-    // Throws if the node is ending. Fibers then drop files that durable manifests still name.
     has_unused_.wait_until([this] { return !unused_.empty(); });
+    // Throws if the node is ending, which a wait that was also notified does not. Fibers then drop files that durable
+    // manifests still name.
+    has_unused_.wait_until([] { return true; });
     TRY(remove_next());
   }
 }
