@@ -14,7 +14,7 @@ RELEASE, COVERAGE = ROOT / "build/release", ROOT / "build/coverage"
 
 def inputs_of_release():
     commands = subprocess.check_output(["ninja", "-t", "commands", "-s", "mneme"], cwd=RELEASE, text=True)
-    return [word for word in shlex.split(commands) if word.startswith(("-l", "-fuse-ld", "/")) or
+    return [word for word in shlex.split(commands) if word.startswith(("-l", "-fuse-ld", "-Wl,--wrap", "/")) or
             word.endswith((".o", ".a"))][1:]  # the first is the compiler
 
 
