@@ -141,7 +141,8 @@ add_test(NAME sim_ci_files COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/ci_file
 # `mneme sim --verify` must detect runs that differ. `unsteady` is a mneme with such runs.
 add_executable(unsteady sim/unsteady.cc $<TARGET_OBJECTS:mneme>)
 target_link_libraries(unsteady PRIVATE $<TARGET_PROPERTY:mneme,LINK_LIBRARIES>)
-target_link_options(unsteady PRIVATE -Wl,--wrap=_ZN5mneme3sim6run_kvERKNS0_6RecipeERKNS0_8RunHooksE)
+target_link_options(unsteady PRIVATE $<TARGET_PROPERTY:mneme,LINK_OPTIONS>
+                    -Wl,--wrap=_ZN5mneme3sim6run_kvERKNS0_6RecipeERKNS0_8RunHooksE)
 add_test(NAME sim_verify_finds
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/verify_finds.py $<TARGET_FILE:mneme> $<TARGET_FILE:unsteady>)
 add_test(NAME sim_branching

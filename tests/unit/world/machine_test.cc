@@ -276,7 +276,8 @@ TEST_CASE("reported work keeps the machine busy after the turn, and delays its t
                      env.clock.spend(4ms);
                    });
                  });
-               }).has_value());
+               })
+                .has_value());
     });
     CHECK(woken == std::max(kMs, 5 * kMs * percent / 100));
     CHECK(one.machine().cpu().longest_work() == 5 * kMs * percent / 100);

@@ -19,7 +19,8 @@ void in_process(OneMachine& one, const std::function<void()>& body) {
              env.scheduler.yield();
              body();
              return {};
-           }).has_value());
+           })
+            .has_value());
 }
 
 }  // namespace
