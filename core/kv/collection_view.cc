@@ -61,7 +61,10 @@ std::optional<std::string_view> CollectionView::find(std::string_view name) cons
 }
 
 FieldView CollectionView::nth(size_t rank) const {
-  if (fields_ != nullptr) return counted(fields_->ranked().nth(rank).view());
+  if (fields_ != nullptr) {
+    count_unpriced(0, 4);  // a random rank misses the CPU's caches on each level
+    return counted(fields_->ranked().nth(rank).view());
+  }
   if (meter != nullptr) meter->spend(kWorkOfVisit + 4 * rank);
   count_unpriced(rank / 2, 0);
   storage::Entry entry;
