@@ -1,11 +1,11 @@
 // Applies log entries to a state machine that no running Replica has.
 #pragma once
 
-#include <functional>
 #include <memory>
 #include <vector>
 
 #include "core/replica/applier.h"
+#include "core/replica/storage.h"
 
 namespace mneme::replica {
 
@@ -27,18 +27,12 @@ struct Splits final : kv::ReplySink {
   std::vector<Split> all;
 };
 
-// Applies the entry, and loads in this fiber what it needs. Suspends. `between_units` is called whenever the entry
-// waits, and may spill.
-inline Result<void> replay(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink,
-                           const std::function<Result<void>()>& between_units = {}) {
-  storage::Pace pace;
-  for (;;) {
-    TRY(apply_entry(machine, entry, sink));
-    const std::shared_ptr<kv::Demand> demand = machine.waiting();
-    if (!demand) return {};
-    if (between_units) TRY(between_units());
-    for (kv::Demand::Job& job : demand->take_jobs()) TRY(demand->run(job, machine.table(), pace));
-  }
-}
+// Applies the entry, and loads in this fiber what it needs. Suspends. Writes no file, so it suits tools.
+Result<void> replay(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink);
+
+// The same for a node that starts. Like a running replica it lets other fibers run, evicts and spills; this fiber is
+// the lane of slow units.
+Result<void> replay(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink, Env& env,
+                    Storage& storage, GroupId group);
 
 }  // namespace mneme::replica

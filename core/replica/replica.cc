@@ -55,14 +55,7 @@ Result<std::shared_ptr<Replica>> Replica::open(const Shared& shared, ReplicaConf
   for (const raft::Entry& entry : durable.entries) {
     if (entry.index > beginning.committed) break;
     splits.now = {entry.index, entry.term};
-    TRY(replay(*machine, entry, splits, [&]() -> Result<void> {
-      storage::Pace pace = shared.storage.pace();
-      if (machine->waits_for(kv::StateMachine::Wait::kSpill))
-        TRY(kv::spill(machine->table(), shared.storage.files, config.group, pace));
-      shared.storage.tidy();
-      return {};
-    }));
-    shared.storage.tidy();
+    TRY(replay(*machine, entry, splits, env, shared.storage, config.group));
     ++applied;
   }
   env::log(env.trace, env::Level::kInfo, "replica", "opened group {}: term {}, checkpoint {}, last log {}{}",
