@@ -52,8 +52,8 @@ size_t LogWriter::waiting_bytes() const {
   return bytes;
 }
 
-bool LogWriter::is_congested(Duration patience) const {
-  return appending_since_ && env_.clock.now() - *appending_since_ >= patience &&
+bool LogWriter::is_congested(Duration timeout) const {
+  return appending_since_ && env_.clock.now() - *appending_since_ >= timeout &&
          waiting_bytes() > env_.tuning.group_commit_bytes;
 }
 

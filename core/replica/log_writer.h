@@ -43,9 +43,9 @@ class LogWriter {
 
   // About the memory of the records and callbacks that wait behind the batch that is being appended.
   size_t waiting_bytes() const;
-  // True if the present append has taken `patience`, and a full batch waits behind it. Callers should then add only
+  // True if the present append has taken `timeout`, and a full batch waits behind it. Callers should then add only
   // what must be stored: the disk may never answer.
-  bool is_congested(Duration patience) const;
+  bool is_congested(Duration timeout) const;
 
   // Suspends until all records encoded so far are durable.
   void wait_until_durable();

@@ -22,7 +22,7 @@ class PendingForwards final : private Call::Register {
   struct Reply {
     std::string text;
     std::vector<Published> published;
-    ReplyMemory::Hold held;
+    ReplyMemory::Share held;
   };
 
   ReplyMemory reply_memory;  // of the node; both sources of an outcome put their replies there

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "core/protocol/reply.h"
+#include "core/kv/errors.h"
 #include "core/replica/request.h"
 
 namespace mneme::replica {
@@ -18,7 +18,7 @@ bool may_have_effects(const kv::CommandSpec& spec) { return !spec.is(kv::kRead) 
 
 }  // namespace
 
-void ReplyMemory::Hold::add(Hold other) {
+void ReplyMemory::Share::add(Share other) {
   if (!other.all_) return;
   all_ = std::move(other.all_);
   bytes_ += other.bytes_;
@@ -44,13 +44,13 @@ bool ReplyMemory::has_room(const kv::CommandSpec& spec, size_t bytes, size_t ear
 
 bool ReplyMemory::has_room_for_messages(size_t bytes, size_t earlier) const { return fits(bytes, earlier, true); }
 
-ReplyMemory::Hold ReplyMemory::hold(size_t bytes) {
-  Hold hold;
-  if (bytes <= kShortBytes) return hold;
-  hold.all_ = held_;
-  hold.bytes_ = bytes;
+ReplyMemory::Share ReplyMemory::hold(size_t bytes) {
+  Share share;
+  if (bytes <= kShortBytes) return share;
+  share.all_ = held_;
+  share.bytes_ = bytes;
   *held_ += bytes;
-  return hold;
+  return share;
 }
 
 void ReplyMemory::refuse(const kv::CommandSpec& spec, std::string& text) const {

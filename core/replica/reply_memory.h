@@ -27,19 +27,19 @@ class ReplyMemory {
   static constexpr size_t kShortBytes = limits::kKiB;  // such a reply is neither counted nor refused
 
   // Counts bytes until it is destroyed. May outlive the ReplyMemory.
-  class Hold {
+  class Share {
    public:
-    Hold() = default;
-    Hold(Hold&& other) noexcept : all_(std::move(other.all_)), bytes_(std::exchange(other.bytes_, 0)) {}
-    Hold& operator=(Hold other) noexcept {
+    Share() = default;
+    Share(Share&& other) noexcept : all_(std::move(other.all_)), bytes_(std::exchange(other.bytes_, 0)) {}
+    Share& operator=(Share other) noexcept {
       std::swap(all_, other.all_);
       std::swap(bytes_, other.bytes_);
       return *this;
     }
-    ~Hold() {
+    ~Share() {
       if (all_) *all_ -= bytes_;
     }
-    void add(Hold other);
+    void add(Share other);
 
    private:
     friend ReplyMemory;
@@ -53,7 +53,7 @@ class ReplyMemory {
   // Whether the node can keep a reply of `bytes`, after `earlier` bytes of replies to the same batch.
   bool has_room(const kv::CommandSpec& spec, size_t bytes, size_t earlier) const;
   bool has_room_for_messages(size_t bytes, size_t earlier) const;  // that a unit has published
-  Hold hold(size_t bytes);
+  Share hold(size_t bytes);
   // Replaces `text` by the error for a reply without room.
   void refuse(const kv::CommandSpec& spec, std::string& text) const;
   // Holds the request's text, or refuses it.

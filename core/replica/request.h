@@ -68,7 +68,7 @@ struct Request {
   std::string text;  // kDone: the canonical reply; kNotDone, kUnknown: the reason, for the client
   // kDone: the messages that the client's node must send. The first request of a transaction has all of them.
   std::vector<Published> published;
-  ReplyMemory::Hold held;  // for `text` and `published`
+  ReplyMemory::Share held;  // for `text` and `published`
 
   // For Config::observer: the connection, and the number of the command on it, from 1. 0: not a client's command.
   uint64_t connection = 0;

@@ -26,7 +26,7 @@ class Outbox {
   }
   void reserve(size_t more) { bytes_.reserve(bytes_.size() + more); }
   // Keeps `held` until the frames that were put so far are written.
-  void keep(replica::ReplyMemory::Hold held) { held_.add(std::move(held)); }
+  void keep(replica::ReplyMemory::Share held) { held_.add(std::move(held)); }
   // False: the other node reads too slowly, so messages to it must be dropped.
   bool has_room() const { return bytes_.size() <= max_bytes_; }
   size_t bytes() const { return bytes_.size(); }
@@ -58,8 +58,8 @@ class Outbox {
   const size_t max_bytes_;
   std::optional<protocol::PeerFrameWriter> writer_;  // numbers and authenticates the frames of one connection
   std::string bytes_;
-  replica::ReplyMemory::Hold held_;            // for replies in `bytes_`
-  replica::ReplyMemory::Hold held_by_writer_;  // for those of the last take()
+  replica::ReplyMemory::Share held_;            // for replies in `bytes_`
+  replica::ReplyMemory::Share held_by_writer_;  // for those of the last take()
   fiber::Condition filled_;
 };
 
