@@ -151,7 +151,7 @@ void ReplicaManager::start(fiber::Scope& scope) {
   scope.spawn("compactions", [this] { return replica_scheduler_.run_compactions(); });
   scope.spawn("warming", [this] { replica_scheduler_.run_warming(); });
   scope.spawn("files", [this] { return storage_.files.run(); });
-  storage_.start(scope);
+  storage_.start_loading(scope);
   scope.spawn("replay", [this] { replay_guard_.run(); });
   scope.spawn("log truncator", [this] { return log_truncator_->run(); });
   scope.spawn("groups", [this] { return keep_replicas(); });

@@ -58,7 +58,10 @@ Result<void> replay(kv::StateMachine& machine, const raft::Entry& entry, kv::Rep
     }
     lane.pause();
     storage::Pace pace = storage.pace();
-    if (machine.waits_for(Wait::kSpill)) TRY(kv::spill(machine.table(), storage.files, group, pace));
+    if (machine.waits_for(Wait::kSpill)) {
+      const Result<void> spilled = kv::spill(machine.table(), storage.files, group, pace);
+      if (!spilled && spilled.error().code != ErrorCode::kNoSpace) return spilled;  // a node starts on a full disk
+    }
     if (machine.waits_for(Wait::kJobs)) TRY(run_jobs_here(*machine.waiting(), machine.table(), pace));
   } while (machine.waiting());
   return {};

@@ -22,6 +22,7 @@ void SlowLane::add_fiber() {
 Result<void> SlowLane::work() {
   // Tasks keep their replicas, which must not outlive the node's fibers.
   const fiber::Finally end(env_.scheduler, [this] {
+    if (!tasks_.empty()) tasks_.front().machine->table().cache()->slow_unit_bytes = 0;
     tasks_.clear();
     has_fiber_ = false;
   });

@@ -30,7 +30,7 @@ class Storage {
         review_(env.scheduler) {}
 
   // The loader and the slow lane run in fibers of `scope`.
-  void start(fiber::Scope& scope) {
+  void start_loading(fiber::Scope& scope) {
     loader.start(scope);
     slow_lane.start(scope);
   }

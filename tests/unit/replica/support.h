@@ -69,7 +69,7 @@ struct OpenStorage : Storage {
   // Starts the fibers that read and remove files.
   void start(fiber::Scope& scope) {
     scope.spawn_daemon("files", [this] { return files.run(); });
-    Storage::start(scope);
+    start_loading(scope);
   }
 };
 
