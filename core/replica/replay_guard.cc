@@ -206,7 +206,8 @@ void ReplayGuard::save() {
   is_file_old_ = false;
   FatalEntries entries = fatal_;
   if (attempt_) count_death(entries);
-  (void)file_->write(0, as_bytes(encode_fatal_entries(entries)));
+  if (env_.clock.now() < write_again_at_ || file_->write(0, as_bytes(encode_fatal_entries(entries)))) return;
+  write_again_at_ = env_.clock.now() + election_timeout_ / kReviewsPerTimeout;
 }
 
 void ReplayGuard::wake(GroupId group) {

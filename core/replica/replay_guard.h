@@ -90,6 +90,7 @@ class ReplayGuard {
   std::map<GroupId, LogIndex> asking_;  // replicas that wait for their attempt
   std::optional<Attempt> attempt_;
   bool is_file_old_ = false;
+  Instant write_again_at_{INT64_MIN};  // after an error, such as a full disk
   bool is_closed_ = false;
   bool is_running_ = false;
   fiber::Condition changed_;
