@@ -49,7 +49,8 @@ void HandOver::transfer(replica::Replica& replica) {
   if (!to) return;
   const Instant now = env_.clock.now();
   Instant& retry_at = retry_at_.try_emplace(replica.group(), now).first->second;
-  if ((now < retry_at && !sickness_.own().is_disabled()) || !replica.hand_over(to.node())) return;
+  const bool still_serves = !sickness_.own().is_disabled() && !sickness_.own().starved;
+  if ((now < retry_at && still_serves) || !replica.hand_over(to.node())) return;
   retry_at = now + kRetryTimeouts * config_.election_timeout;
   env::log(env_.trace, env::Level::kNotice, "health", "this node is sick, so it hands group {} over to n{}",
            replica.group().value, to.node().value);
