@@ -10,10 +10,21 @@ namespace {
 // A transfer that fails has stopped writes for an election timeout. So a leader that still serves tries only once in
 // so many election timeouts.
 constexpr int kRetryTimeouts = 4;
+
+// A starved leader may run often enough for heartbeats, and too seldom to complete a transfer. So healthy followers
+// elect another one without its help.
+void leave_starved_leaders(const replica::ReplicaTable& replicas, const Liveness& liveness) {
+  for (const auto& [group, replica] : replicas.all()) {
+    const ReplicaId leader = replica->raft().status().leader;
+    if (leader && liveness.symptoms_of(leader.node()).starved)
+      replica->notify_raft([leader](raft::Raft& raft, Instant now) { raft.leader_gone(leader, now); });
+  }
+}
 }  // namespace
 
 void HandOver::review() {
   const bool is_sick = sickness_.own().severity() > 0;
+  if (!is_sick) leave_starved_leaders(replicas_, liveness_);
   if (!std::exchange(was_sick_, is_sick) && !is_sick) return;
   if (!is_sick) retry_at_.clear();
   for (const auto& [group, replica] : replicas_.all()) {
