@@ -13,7 +13,11 @@ namespace mneme::replica {
 namespace {
 
 constexpr Duration kSlowestCheckpoint = 1s;  // upper bound of the pause that Site::kSlowCheckpoint draws
-constexpr size_t kSharesWithoutRoom = 3;     // of the runs in memory; the whole cache
+
+// On a full disk a replica goes on applying while the memory lasts, because later entries may delete something.
+bool has_memory_for_runs(const Storage& storage) {
+  return *storage.cache->run_bytes() <= storage.read_budget.bytes / 2;
+}
 
 // About the size of the entry's record in the log.
 size_t bytes_in_log(const raft::Entry& entry) { return entry.payload_bytes() + 64; }
@@ -84,7 +88,8 @@ size_t Checkpointer::unsaved_bytes() const {
 }
 
 bool Checkpointer::is_behind() const {
-  if (!(taking_ || asked_) || failing_ || is_pinned()) return false;
+  if (!(taking_ || asked_) || is_pinned()) return false;
+  if (failing_) return !has_memory_for_runs(storage_);
   return *storage_.cache->run_bytes() > storage_.cache->share_of_runs();
 }
 
@@ -93,10 +98,9 @@ void Checkpointer::ask_for_spill() {
   requests_.checkpoint();
 }
 
-// On a full disk the entry goes on while the memory lasts, because later ones may delete something.
 bool Checkpointer::is_spilling() const {
   if (!spill_asked_) return false;
-  return taking_ || !failing_ || *storage_.cache->run_bytes() > kSharesWithoutRoom * storage_.cache->share_of_runs();
+  return taking_ || !failing_ || !has_memory_for_runs(storage_);
 }
 
 void Checkpointer::ask() {
