@@ -117,9 +117,11 @@ struct RoutineLines {
   sim::WorldTime last_of_world = -1;
   std::set<uint32_t> struck_down;                     // machines that a fault has stopped; its line tells for how long
   std::set<std::pair<uint32_t, std::string>> warned;  // machines and areas that have reported a failed connection
+  std::map<std::pair<uint32_t, std::string>, uint64_t> led;  // by machine and part: the term in which it was elected
 
-  bool has(env::TraceEvent::Kind kind, sim::WorldTime at, uint32_t actor, std::string_view area) {
+  bool has(const env::TraceEvent& reported, sim::WorldTime at, uint32_t actor, std::string_view area) {
     using enum env::TraceEvent::Kind;
+    const env::TraceEvent::Kind kind = reported.kind;
     if (actor == 0) last_of_world = at;
     if (area == "fault" && actor == 0) {
       last_fault = at;
@@ -133,6 +135,9 @@ struct RoutineLines {
       return actor > servers || at == 0 || at == last_of_world;
     }
     if (actor > servers && (kind == kBecameLeader || kind == kLostLeadership)) return true;  // nodes of an audit
+    if (kind == kBecameLeader) led[{actor, reported.part}] = reported.term;
+    // The winner of a later term has its own line.
+    if (kind == kLostLeadership) return reported.term > led[{actor, reported.part}];
     if (kind == kPeerProblem) return !warned.emplace(actor, area).second;
     return kind == kRoutine || kind == kFaultOver;  // the line of a fault has its duration
   }
@@ -149,7 +154,7 @@ class Printer final : public sim::Recorder {
   void event_line(const env::TraceEvent& reported, sim::WorldTime at, uint32_t actor, env::Level level,
                   std::string_view area, std::string_view text) override {
     if (std::ferror(stdout) || !selection.has(at, actor, level, area, text)) return;
-    if (selection.level == env::Level::kNotice && routine.has(reported.kind, at, actor, area)) return;
+    if (selection.level == env::Level::kNotice && routine.has(reported, at, actor, area)) return;
     if (break_at != 0 && (event + kContext < break_at || event > break_at + kContext)) return;
     print(fmt::format("{:>7} {:>3}.{:06}  {:<8} {:<8} {}\n", event, at / 1'000'000'000, at / 1000 % 1'000'000,
                       printable(machines_.at(actor)), printable(area), printable(text)));

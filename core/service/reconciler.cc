@@ -87,7 +87,8 @@ void Reconciler::raise_cluster_version() {
     supported = std::min(supported, told != 0 ? told : version_of(node.incarnation, config_.cluster_version));
   }
   if (supported <= map_.map().cluster_version()) return;
-  env::log(env_.trace, env::Level::kNotice, "shard", "all nodes support cluster version {}; raising it", supported);
+  env::log_event(env_.trace, {env::TraceEvent::kRoutine}, env::Level::kNotice, "shard",
+                 "all nodes support cluster version {}; raising it", supported);
   const std::vector<shard::Command> raise{shard::RaiseClusterVersion{supported}};
   tell_and_log(raise, 2 * config_.election_timeout);
 }

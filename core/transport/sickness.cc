@@ -79,8 +79,10 @@ void Sickness::review_links() {
 // SyncWatch and keep_memory_free() log the other symptoms.
 void Sickness::log_changes() {
   const auto tell = [this](Alarm& alarm, bool is_sick, std::string_view sick, std::string_view cured) {
-    if (is_sick && alarm.raise(env_.clock.now())) env::log(env_.trace, env::Level::kWarn, "health", "{}", sick);
-    if (!is_sick && alarm.clear()) env::log(env_.trace, env::Level::kNotice, "health", "{}", cured);
+    const env::TraceEvent event{env::TraceEvent::kRoutine};  // in a simulation, the fault has a line already
+    if (is_sick && alarm.raise(env_.clock.now()))
+      env::log_event(env_.trace, event, env::Level::kWarn, "health", "{}", sick);
+    if (!is_sick && alarm.clear()) env::log_event(env_.trace, event, env::Level::kNotice, "health", "{}", cured);
   };
   tell(stall_alarm_, own_.disk_stalled, "the disk has not answered for an election timeout; other nodes take the lead",
        "the disk answers again");
