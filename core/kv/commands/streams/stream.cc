@@ -31,7 +31,9 @@ template <class T>
 std::vector<T> decode_all(const CollectionView& fields, std::string_view prefix,
                           T (*decode)(std::string_view, std::string_view)) {
   std::vector<T> all;
-  fields.visit_ranks(fields.lower_bound({prefix, {}}), fields.size(), Direction::kForward, [&](FieldView field) {
+  // Apart from size(): the unit can pause in either call, and compilers evaluate arguments in different orders.
+  const size_t begin = fields.lower_bound({prefix, {}});
+  fields.visit_ranks(begin, fields.size(), Direction::kForward, [&](FieldView field) {
     if (!field.name.starts_with(prefix)) return false;
     all.push_back(decode(field.name.substr(prefix.size()), field.value));
     return true;
