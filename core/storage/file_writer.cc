@@ -52,10 +52,13 @@ void FileWriter::put_indexed(std::string_view content, std::string_view key, std
   append_entry(index, {key, place});
 }
 
+// The top block is always in memory, and has a key of each page. So pages grow with their keys; otherwise it would be
+// as large as the data if long keys differ only at their ends.
 void FileWriter::end_block(std::string_view key, bool is_last) {
+  constexpr size_t kLongKeyBytes = 64;
   footer_.entry_bytes += block_.size();
   put_indexed(block_, key, index_);
-  if (is_last || index_.size() >= tuning_.block_bytes) {
+  if (is_last || index_.size() >= tuning_.block_bytes * (1 + key.size() / kLongKeyBytes)) {
     put_indexed(index_, key, top_);
     index_.clear();
   }

@@ -99,6 +99,16 @@ TEST_CASE("a sorted file returns its entries by key and in order, whatever their
   CHECK(!cursor->valid());
 }
 
+TEST_CASE("little of a file stays in memory, even if its long keys differ only at their ends") {
+  Files files;
+  Model model;
+  for (int i = 1000; i < 2000; ++i) model[std::string(5000, 'k') + std::to_string(i)] = "";
+  const auto file = file_of(files, model);
+  CHECK((read_all(file).value() == model));
+  files.store.evict_pages(0);
+  CHECK(files.store.page_bytes() < 5000 * model.size() / 40);
+}
+
 TEST_CASE("the filter saves the read for nearly all absent keys") {
   Files files;
   const auto file = file_of(files, numbered(10'000, "v"));
