@@ -16,6 +16,7 @@
 #include "cmd/store/admin/admin_port.h"
 #include "cmd/store/deploy/founders.h"
 #include "cmd/store/deploy/systemd.h"
+#include "cmd/store/heap_holes.h"
 #include "cmd/store/node_flags.h"
 #include "cmd/store/observe/process_usage.h"
 #include "cmd/store/secret.h"
@@ -223,10 +224,14 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   config.split_writes_per_second = flags.split_writes;
   config.snapshot_bytes_per_second = flags.snapshot_bytes_per_second;
   config.max_memory_bytes = TRY(memory_limit(flags.max_memory));
-  config.process_memory = [](size_t, size_t bound) { return process_memory(bound); };
+  config.process_memory = [](size_t, size_t bound) {
+    review_heap_holes();
+    return process_memory(bound);
+  };
   config.monitored = true;
   config.process_usage = process_usage;
   avoid_allocator_pauses();
+  watch_heap_holes();
   config.max_descriptors = raise_descriptor_limit();
   config.max_clients = flags.max_clients;
   config.client_silence = std::chrono::milliseconds(flags.client_silence_ms);

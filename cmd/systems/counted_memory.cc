@@ -15,9 +15,12 @@ using mneme::sim::MemoryLedger;
 #if !MNEME_ADDRESS_SANITIZER
 // The library's other forms, for arrays and without exceptions, call these.
 [[gnu::noinline]] void* operator new(size_t bytes) {
-  void* block = MemoryLedger::allocate(bytes);
-  if (block == nullptr) throw std::bad_alloc();
-  return block;
+  for (;;) {
+    if (void* block = MemoryLedger::allocate(bytes)) return block;
+    const std::new_handler make_room = std::get_new_handler();
+    if (make_room == nullptr) throw std::bad_alloc();
+    make_room();
+  }
 }
 [[gnu::noinline]] void operator delete(void* block) noexcept { MemoryLedger::release(block); }
 [[gnu::noinline]] void operator delete(void* block, size_t /*bytes*/) noexcept { MemoryLedger::release(block); }

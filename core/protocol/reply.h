@@ -35,6 +35,8 @@
 #include <string>
 #include <string_view>
 
+#include "core/base/limits.h"
+
 namespace mneme::protocol {
 
 inline void put_header(std::string& out, char type, int64_t number) {
@@ -55,6 +57,9 @@ inline void put_integer(std::string& out, int64_t number) { put_header(out, ':',
 inline void put_bulk(std::string& out, std::string_view bytes) {
   // A reply with one value needs one allocation.
   if (out.empty() && bytes.size() > out.capacity()) out.reserve(bytes.size() + 16);
+  // Doubling would take three times the longest reply at its last step. Pages that stay unused cost no memory.
+  constexpr size_t kLongestReply = limits::kMaxReplyBytes + limits::kMaxCommandBytes;
+  if (out.size() > limits::kMaxCommandBytes && out.capacity() <= kLongestReply / 2) out.reserve(kLongestReply);
   put_header(out, '$', static_cast<int64_t>(bytes.size()));
   (out += bytes) += "\r\n";
 }

@@ -24,7 +24,8 @@ class Outbox {
     writer_->end(bytes_, frame, type);
     filled_.notify_one();
   }
-  void reserve(size_t more) { bytes_.reserve(bytes_.size() + more); }
+  // With room for the heartbeats behind a long reply, which would otherwise double the buffer.
+  void reserve(size_t more) { bytes_.reserve(bytes_.size() + more + more / 16); }
   // Keeps `held` until the frames that were put so far are written.
   void keep(replica::ReplyMemory::Share held) { held_.add(std::move(held)); }
   // False: the other node reads too slowly, so messages to it must be dropped.

@@ -17,7 +17,7 @@ namespace {
 constexpr uint32_t kResidentHeapBytes = 2 * limits::kMiB;  // stay mapped between runs
 
 char* map_near(char* hint) {
-  void* mapped = ::mmap(hint, kHeapBytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+  void* mapped = ::mmap(hint, kHeapBytes, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
   CHECK(mapped != MAP_FAILED);
   return static_cast<char*>(mapped);
 }
@@ -46,6 +46,13 @@ int bin_of(uint32_t size) { return 31 - std::countl_zero(size); }
 Heap::Heap() : base_(map_aligned()) {}
 Heap::~Heap() { ::munmap(base_, kHeapBytes); }
 
+// `ulimit -d` counts all writable pages, also those that were never touched.
+void Heap::make_writable() {
+  writable_ = (top_ + kResidentHeapBytes - 1) / kResidentHeapBytes * kResidentHeapBytes;
+  const bool has_memory_for_script = ::mprotect(base_, writable_, PROT_READ | PROT_WRITE) == 0;
+  CHECK(has_memory_for_script);
+}
+
 void Heap::add_hole(uint32_t offset, uint32_t size) {
   const int bin = bin_of(size);
   hole_at(offset) = {bins_[bin], size};
@@ -70,7 +77,7 @@ void* Heap::allocate(uint32_t size) {
   } else {
     if (size > kHeapBytes - top_) return nullptr;
     top_ += size;
-    touched_ = std::max(touched_, top_);
+    if (top_ > writable_) make_writable();
   }
   used_ += size;
   return base_ + offset;
@@ -125,17 +132,18 @@ void Heap::coalesce() {
 }
 
 void Heap::restore(std::string_view image) {
-  std::memcpy(base_, image.data(), image.size());
   top_ = used_ = static_cast<uint32_t>(image.size());
-  touched_ = std::max(touched_, top_);
+  if (top_ > writable_) make_writable();
+  std::memcpy(base_, image.data(), image.size());
   bins_.fill(0);
   filled_bins_ = 0;
 }
 
 void Heap::trim() {
-  if (touched_ <= kResidentHeapBytes) return;
-  ::madvise(base_ + kResidentHeapBytes, touched_ - kResidentHeapBytes, MADV_DONTNEED);
-  touched_ = 0;
+  if (writable_ <= kResidentHeapBytes) return;
+  ::madvise(base_ + kResidentHeapBytes, writable_ - kResidentHeapBytes, MADV_DONTNEED);
+  ::mprotect(base_ + kResidentHeapBytes, writable_ - kResidentHeapBytes, PROT_NONE);
+  writable_ = kResidentHeapBytes;
 }
 
 }  // namespace mneme::script

@@ -47,6 +47,7 @@ class Heap {
 
   void* allocate(uint32_t size);
   void release(uint32_t offset, uint32_t size);
+  void make_writable();  // up to top_
   void add_hole(uint32_t offset, uint32_t size);
   uint32_t take_hole(int bin);
   Hole& hole_at(uint32_t offset) const { return *reinterpret_cast<Hole*>(base_ + offset); }
@@ -54,7 +55,7 @@ class Heap {
   char* base_;
   uint32_t frozen_ = 0;
   uint32_t top_ = kGranule;
-  uint32_t touched_ = 0;  // the highest top_ since pages were returned
+  uint32_t writable_ = 0;  // at least the highest top_ since pages were returned
   uint32_t used_ = 0;
   std::array<uint32_t, 32> bins_{};  // bin n lists the holes of at least 2^n and less than 2^(n+1) bytes
   uint32_t filled_bins_ = 0;         // one bit for each bin that is not empty
