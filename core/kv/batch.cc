@@ -17,6 +17,7 @@ constexpr size_t kCommandsAt = 48;
 constexpr size_t kCollectionLimitOffset = 52;
 constexpr size_t kLengthBytes = 4;
 constexpr uint8_t kHasAudience = 1;     // of the header
+constexpr uint8_t kIsCached = 2;        // the same
 constexpr uint8_t kHasPermissions = 8;  // only in the encoding, never in CommandMeta::flags
 constexpr uint8_t kKnownFlags = kInTransaction | kFirstOfTransaction | kLastOfTransaction;
 
@@ -70,7 +71,7 @@ BatchBuilder::BatchBuilder(const BatchHeader& header) {
   const uint8_t version = header.cluster_version >= kVersionWithBudgets ? kBatchVersion : 2;
   const bool has_audience = version >= 3 && !header.audience.empty();
   out.u8(version);
-  out.u8(has_audience ? kHasAudience : 0);
+  out.u8((has_audience ? kHasAudience : 0) | (version >= 3 && header.limits.is_cached ? kIsCached : 0));
   out.u16(0);
   out.u32(header.cluster_version);
   out.id(header.epoch);
@@ -132,6 +133,7 @@ void set_limits(std::string& payload, const EntryLimits& limits) {
   auto* header = reinterpret_cast<uint8_t*>(payload.data());
   store_le(header + kCollectionLimitOffset, limits.collection_kib);
   if (payload[0] < 3) return;
+  header[1] = (header[1] & ~kIsCached) | (limits.is_cached ? kIsCached : 0);
   store_le(header + kUnitLimitsOffset, limits.unit_kilowork);
   store_le(header + kUnitLimitsOffset + 4, limits.unit_kib);
 }
@@ -149,7 +151,7 @@ Result<BatchReader> BatchReader::open(std::string_view payload) {
   uint8_t version = in.u8();
   uint8_t flags = in.u8();
   uint16_t reserved = in.u16();
-  if (version == 0 || version > kBatchVersion || flags > (version >= 3 ? kHasAudience : 0)) {
+  if (version == 0 || version > kBatchVersion || flags > (version >= 3 ? kHasAudience | kIsCached : 0)) {
     return fail(ErrorCode::kUnsupported,
                 fmt::format("log entry has batch format {} with flags {}; this build reads formats up to {}", version,
                             flags, kBatchVersion));
@@ -167,8 +169,9 @@ Result<BatchReader> BatchReader::open(std::string_view payload) {
   if (version >= 3) {
     reader.header_.limits.unit_kilowork = in.u32();
     reader.header_.limits.unit_kib = in.u32();
+    reader.header_.limits.is_cached = (flags & kIsCached) != 0;
   }
-  if (flags == kHasAudience) reader.header_.audience = in.blob();
+  if (flags & kHasAudience) reader.header_.audience = in.blob();
   const bool has_right_format = (version >= 3) == (reader.header_.cluster_version >= kVersionWithBudgets);
   if (!in.ok() || reserved != 0 || !has_right_format || (version == 1 && reader.header_.limits.collection_kib != 0))
     return fail(ErrorCode::kCorrupt, "log entry's batch header is damaged");

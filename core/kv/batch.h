@@ -13,7 +13,7 @@
 //
 //   offset size
 //        0    1  format version (3)
-//        1    1  flags: 1 has an audience; only from version 3 on
+//        1    1  flags: 1 has an audience, 2 the leader had the long values in its cache; only from version 3 on
 //        2    2  reserved, 0
 //        4    4  the cluster version in the origin's map, but at least 2; 0 in entries of earlier releases
 //        8    8  shard epoch at which the commands were routed
@@ -79,8 +79,9 @@ struct Origin {
 // The limits that a leader stamps on an entry, so that all replicas refuse the same commands. 0: no limit.
 struct EntryLimits {
   uint32_t collection_kib = 0;
-  uint32_t unit_kilowork = 0;  // these two only from kVersionWithBudgets on
+  uint32_t unit_kilowork = 0;  // from here on: only from kVersionWithBudgets on
   uint32_t unit_kib = 0;
+  bool is_cached = false;  // see StateMachine::has_cached()
 
   bool operator==(const EntryLimits&) const = default;
 };

@@ -48,6 +48,7 @@ void put_value_or_null(std::string& out, const std::optional<Value>& value) {
 
 bool too_long(std::string& out, ReplyBound bound) {
   if (bound.holds(out)) return false;
+  bound.meter->spend_unpriced(2 * bound.max_bytes);
   out.resize(bound.begin);
   put_error(out, kReplyTooLong);
   return true;

@@ -45,10 +45,12 @@ void put_value_or_null(std::string& out, const std::optional<Value>& value);
 
 // The bound on the size of a reply that begins at the present end of `out`.
 struct ReplyBound {
-  ReplyBound(const Store& store, const std::string& out) : begin(out.size()), max_bytes(store.tuning->reply_bytes) {}
+  ReplyBound(Store& store, const std::string& out)
+      : meter(&store.meter), begin(out.size()), max_bytes(store.tuning->reply_bytes) {}
   ReplyBound(const Reading& reading, const std::string& out) : ReplyBound(reading.store, out) {}
   bool holds(const std::string& out) const { return out.size() - begin <= max_bytes; }
 
+  Meter* meter;  // gets the work of a reply that is discarded
   size_t begin;
   size_t max_bytes;
 };

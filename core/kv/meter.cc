@@ -1,74 +1,90 @@
 #include "core/kv/meter.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "core/kv/work.h"
 
 namespace mneme::kv {
 
-Meter::Aside::Aside(Meter& meter, uint64_t most_work) : meter_(meter), work_(meter.work()) {
-  meter_.work_end_ = meter_.total_ + most_work;
+Meter::Aside::Aside(Meter& meter, uint64_t earlier_work)
+    : meter_(meter), work_(meter.work()), allowed_work_(meter.allowed_work_) {
+  meter_.is_aside_ = true;
+  meter_.borrow(0);
+  meter_.begun_ = meter_.total_ - earlier_work;
   meter_.plan_check();
 }
 
 Meter::Aside::~Aside() {
   meter_.end_command();
+  meter_.is_aside_ = meter_.has_too_many_bytes_ = false;
   meter_.begun_ = meter_.total_ - work_;
-  meter_.work_end_ = meter_.begun_ + meter_.terms_.budget.work;
-  meter_.has_too_many_bytes_ = false;
+  meter_.allowed_work_ = allowed_work_;
   meter_.plan_check();
 }
 
 void Meter::begin(const Terms& terms) {
   terms_ = terms;
   begun_ = total_;
-  work_end_ = total_ + terms.budget.work;
+  allowed_work_ = std::min(terms.budget.work, terms.budget.base_work);
   pause_at_ = terms.lane != nullptr ? paused_at_ + terms.pause_work : total_ + terms.slow_work;
-  held_ = 0;
+  written_ = 0;
   has_too_many_bytes_ = false;
-  if (!kept_keys_.empty()) kept_keys_.clear();
+  kept_.clear();
+  kept_aside_.clear();
   end_command();
   plan_check();
 }
 
-void Meter::plan_check() { check_at_ = has_too_many_bytes_ ? 0 : std::min(work_end_ + 1, pause_at_); }
+void Meter::plan_check() {
+  check_at_ = exceeded() != Limit::kNone ? 0 : std::min(begun_ + allowed_work_ + 1, pause_at_);
+}
 
 void Meter::spend_aside(uint64_t work) {
   total_ += work;
   begun_ += work;
-  work_end_ += work;
   if (terms_.lane != nullptr && total_ >= pause_at_) pause();
   plan_check();
 }
 
-// The limit that is exceeded first names the error, wherever the next check() is.
-void Meter::exceed_bytes() {
-  has_too_many_bytes_ |= total_ <= work_end_;
+void Meter::charge(uint64_t work) {
+  begun_ -= work;
   plan_check();
 }
 
+// Changes nothing once a limit is exceeded. So that limit names the error, wherever the next check() is.
+void Meter::borrow(uint64_t bytes) {
+  if (exceeded() != Limit::kNone) return;
+  borrowed_ = std::max(borrowed_, bytes);
+  const Budget& budget = terms_.budget;
+  const uint64_t kept = kept_.bytes() + (is_aside_ ? kept_aside_.bytes() : 0);
+  const uint64_t all = kept + written_ + reserved_ + bytes;
+  allowed_work_ = std::clamp(budget.base_work + kWorkForHeldByte * all, allowed_work_, budget.work);
+  has_too_many_bytes_ = all > budget.bytes || kept > most_kept_bytes(budget.bytes);
+  if (has_too_many_bytes_) check_at_ = 0;
+}
+
 void Meter::use(Key key, uint64_t bytes, bool is_large) {
-  const uint64_t id = key.hash + key.space;
-  if (std::exchange(last_used_, id) == id) return;
+  if (std::exchange(last_used_, key.id()) == key.id()) return;
   pin(key.hash);
-  if ((is_large || bytes > kShortBytes) && (kept_keys_.contains(id) || !used_keys_.try_emplace(id, bytes).second))
-    return;
-  used_ += bytes;
-  borrow(0);
+  if (is_large || bytes > kShortBytes) return keep(key, bytes);
+  reserve(bytes);
 }
 
 void Meter::keep(Key key, uint64_t bytes) {
-  const uint64_t id = key.hash + key.space;
-  if (!kept_keys_.insert(id).second) return;
-  if (const auto used = used_keys_.extract(id)) used_ -= used.mapped();
-  hold(static_cast<int64_t>(bytes));
+  if (kept_.contains(key.id())) return;
+  (is_aside_ ? kept_aside_ : kept_).add(key.id(), bytes);
+  borrow(0);
 }
 
 void Meter::end_command() {
-  used_ = last_used_ = 0;
-  if (!used_keys_.empty()) used_keys_.clear();
+  reserved_ = borrowed_ = last_used_ = 0;
   if (!pinned_.empty()) pinned_.clear();
+}
+
+bool Meter::is_pinned(Key key, uint64_t room) const {
+  if (terms_.budget.bytes != kNoLimit) room = terms_.budget.bytes;
+  return pinned_.contains(key.hash) || (held() <= room && kept_.contains(key.id())) ||
+         (held() + kept_aside_.bytes() <= room && kept_aside_.contains(key.id()));
 }
 
 void Meter::pause() {
@@ -78,9 +94,12 @@ void Meter::pause() {
 }
 
 void Meter::stop_or_pause() {
-  if (exceeded() != Limit::kNone || terms_.lane == nullptr) throw Stop();
-  pause();
-  terms_.lane->throw_if_cancelled();
+  if (exceeded() != Limit::kNone) throw Stop();
+  if (total_ >= pause_at_) {
+    if (terms_.lane == nullptr) throw Stop();
+    pause();
+    terms_.lane->throw_if_cancelled();
+  }
   plan_check();
 }
 

@@ -13,15 +13,19 @@
 // same limit on all replicas. Work that not all replicas do, such as a transaction's reads, is set aside: it counts for
 // pauses, but not against the budget.
 //
+// Long values. A long string or a large collection counts, and stays in memory, from its first use until the unit ends.
+// So a unit loads each of them once at most, and loading needs no price.
+//
 // Pauses. In a lane (lane.h), check() lets other fibers run from time to time. Outside a lane it stops the attempt
 // after `slow_work`, so that the unit can restart in a lane.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
-#include <map>
 #include <set>
 
 #include "core/kv/lane.h"
+#include "core/kv/value_set.h"
 
 namespace mneme::kv {
 
@@ -32,6 +36,9 @@ class Meter {
   struct Budget {
     uint64_t work = kNoLimit;
     uint64_t bytes = kNoLimit;
+    // A unit may do so much, and more for each byte that it holds, up to `work`. So only a unit with much data can keep
+    // a node with much memory busy for long.
+    uint64_t base_work = kNoLimit;
   };
   enum class Limit : uint8_t { kNone, kWork, kBytes };
   struct Stop {};
@@ -53,48 +60,55 @@ class Meter {
    private:
     Meter& meter_;
   };
-  // While this object exists, all work is set aside, and has a limit of its own. exceeded() forgets it afterwards.
-  // Call check() first.
+  // While this object exists, work and values are set aside, and have a budget of their own, of which `earlier_work` is
+  // used. work() and exceeded() are about that budget meanwhile. Call check() first.
   class Aside {
    public:
-    Aside(Meter& meter, uint64_t most_work);
+    Aside(Meter& meter, uint64_t earlier_work);
     ~Aside();
     Aside(const Aside&) = delete;
     Aside& operator=(const Aside&) = delete;
-    uint64_t work() const { return meter_.work() - work_; }  // so far
 
    private:
     Meter& meter_;
     uint64_t work_;  // of the unit
+    uint64_t allowed_work_;
   };
 
-  // Work. The bounds of cluster version 3 on scripts and single commands (priced()) decide what old logs do, so work
-  // that this version did not know is `unpriced`.
-  void spend(uint64_t work) {
-    priced_ += work;
+  // Work. The bounds of cluster version 3 on scripts and single commands (priced()) decide what old logs do. So work
+  // has a `price` for these bounds, and work that this version did not know is `unpriced`.
+  void spend(uint64_t work, uint64_t price) {
     total_ += work;
+    priced_ += price;
   }
+  void spend(uint64_t work) { spend(work, work); }
   void spend_unpriced(uint64_t work) { total_ += work; }
   // Work that is set aside. May pause, but never throws.
   void spend_aside(uint64_t work);
+  // The opposite: counts against the budget, but takes no time. For work that a cache may have saved.
+  void charge(uint64_t work);
 
-  // Bytes. hold(): until the unit ends; may be negative. borrow(): a temporary of the command, which is not remembered.
+  // Bytes. hold(): written, until the unit ends; may be negative. reserve(): until end_command(). borrow(): a
+  // temporary.
   void hold(int64_t bytes) {
-    held_ += static_cast<uint64_t>(bytes);
+    written_ += static_cast<uint64_t>(bytes);
     borrow(0);
   }
-  void borrow(uint64_t bytes) {
-    if (held_ + used_ + bytes > terms_.budget.bytes) exceed_bytes();
+  void reserve(uint64_t bytes) {
+    reserved_ += bytes;
+    borrow(0);
   }
-  // The value of a key must be in memory until end_command(); after keep(), until the unit ends. A long one counts only
-  // once.
+  void borrow(uint64_t bytes);
+  // The value of a key must be in memory until end_command(); if it is long, or after keep(), until the unit ends.
   struct Key {
     uint64_t hash;
     uint64_t space;
+    uint64_t id() const { return hash + space; }
   };
   void use(Key key, uint64_t bytes, bool is_large);
   void keep(Key key, uint64_t bytes);
   void end_command();
+  void move_kept_to(ValueSet& values) { values.take(kept_); }  // when the unit has ended
 
   // Throws Stop if a limit is exceeded, or if the attempt needs a lane. In a lane it may suspend, and throws what the
   // lane does.
@@ -103,12 +117,14 @@ class Meter {
   }
 
   Limit exceeded() const {
-    return !has_too_many_bytes_ ? total_ > work_end_ ? Limit::kWork : Limit::kNone : Limit::kBytes;
+    if (has_too_many_bytes_) return Limit::kBytes;
+    return work() > allowed_work_ ? Limit::kWork : Limit::kNone;
   }
-  const Budget& budget() const { return terms_.budget; }
-  Lane* lane() const { return terms_.lane; }         // null: the table has no unit in a lane
-  uint64_t work() const { return total_ - begun_; }  // of the attempt, without what was set aside
-  uint64_t held() const { return held_; }
+  Budget allowed() const { return {allowed_work_, terms_.budget.bytes}; }  // so far
+  Lane* lane() const { return terms_.lane; }                               // null: the table has no unit in a lane
+  uint64_t work() const { return total_ - begun_; }                        // of the attempt, without what was set aside
+  uint64_t written() const { return written_; }
+  uint64_t borrowed() const { return borrowed_; }  // at most, by the current command
   // These two only grow. total() has all work, so it differs between replicas.
   uint64_t total() const { return total_; }
   uint64_t priced() const { return priced_; }
@@ -117,11 +133,12 @@ class Meter {
   void pin(uint64_t key_hash) {
     if (terms_.lane != nullptr) pinned_.insert(key_hash);
   }
-  bool is_pinned(uint64_t key_hash) const { return pinned_.contains(key_hash); }
+  // Also true for the long values of the unit while they fit into its budget, or without a budget into `room`.
+  bool is_pinned(Key key, uint64_t room) const;
 
  private:
   void begin(const Terms& terms);
-  void exceed_bytes();
+  uint64_t held() const { return written_ + kept_.bytes(); }
   void plan_check();
   void pause();
   void stop_or_pause();
@@ -129,19 +146,21 @@ class Meter {
   Terms terms_;
   uint64_t total_ = 0;
   uint64_t priced_ = 0;
+  uint64_t allowed_work_ = kNoLimit;
   // Values of total_:
-  uint64_t begun_ = 0;  // moves with the work that is set aside
-  uint64_t work_end_ = kNoLimit;
-  uint64_t paused_at_ = 0;        // in any attempt, because each read of a transaction is one
+  uint64_t begun_ = 0;            // moves with the work that is set aside or charged, and may wrap around
+  uint64_t paused_at_ = 0;        // in any attempt
   uint64_t pause_at_ = kNoLimit;  // outside a lane: the attempt is too slow
   uint64_t check_at_ = kNoLimit;
 
-  uint64_t held_ = 0;
-  uint64_t used_ = 0;  // by the current command
+  bool is_aside_ = false;
   bool has_too_many_bytes_ = false;
-  // By hash plus space:
-  std::map<uint64_t, uint64_t> used_keys_;  // the long ones, with their share of used_
-  std::set<uint64_t> kept_keys_;
+  uint64_t written_ = 0;
+  ValueSet kept_;
+  ValueSet kept_aside_;
+  // Of the current command:
+  uint64_t reserved_ = 0;
+  uint64_t borrowed_ = 0;
   uint64_t last_used_ = 0;
   std::set<uint64_t> pinned_;
 };

@@ -35,12 +35,14 @@ void RunningUnit::list(const CommandSpec& spec, Args args, std::string& out) {
   const size_t position = next_listing_++;
   if (!demand_) demand_ = std::make_shared<Demand>(table.cache());
   Meter& meter = table.meter;
-  meter.spend_unpriced(kWorkOfListing + meter.held());  // its snapshot has a copy of the unit's changes
-  meter.borrow(meter.held());
+  meter.spend_unpriced(kWorkOfListing + meter.written());  // its snapshot has a copy of the unit's changes
+  meter.borrow(meter.written());
   meter.check();
   while (!demand_->listed.contains(position)) {
     if (table.has_missed() || lacks_writes || demand_->wanted() >= table.tuning->listings_at_once) return;
-    demand_->want(Demand::ListCommand::of(table, spec, args, position, table.log_time_ms(), table.pick));
+    auto command = Demand::ListCommand::of(table, spec, args, position, table.log_time_ms(), table.pick);
+    command.listing.most_work = meter.allowed().work;
+    demand_->want(std::move(command));
     if (meter.lane() == nullptr) return;
     meter.lane()->wait_for(demand_);
   }
@@ -74,6 +76,7 @@ void RunningUnit::commit(ReplySink& sink) {
   if (Lane* lane = table.meter.lane()) lane->throw_if_cancelled();  // the sink may have another machine by now
   for (const Publication& publication : std::exchange(publications_, {})) sink.published(publication);
   committed_overruns_ = overruns;
+  compiled.clear();
   is_aborted = false;
 }
 
@@ -88,6 +91,7 @@ void RunningUnit::undo() {
   scripts.undo();
   script_time_us_ = 0;
   overruns = committed_overruns_;
+  compiled.clear();
   is_aborted = lacks_writes = false;
 }
 

@@ -57,6 +57,7 @@ class RunningUnit {
   bool is_aborted = false;          // a watched key has changed, so no more commands of the transaction are executed
   bool lacks_writes = false;        // a script must wait and has not run to its end, so a later listing would be wrong
   size_t overruns = 0;              // scripts of the entry that have exceeded their budget
+  ValueSet compiled;                // the scripts for whose compilation this attempt has paid
   int64_t last_script_time_us = 0;  // of a committed unit; replicated state
 
  private:

@@ -97,7 +97,7 @@ bool ScriptHost::call(Args args, std::string& reply) {
   if (reply.size() == begin) return false;
   // The command has built a long reply and discarded it.
   if (std::string_view(reply).substr(begin + 1).starts_with(kReplyTooLong))
-    unit_.table.meter.spend(2 * unit_.table.tuning->reply_bytes);
+    unit_.table.meter.spend(0, 2 * unit_.table.tuning->reply_bytes);
   if (is_over_budget()) return false;
   calls_after_miss_ = unit_.must_wait() ? calls_after_miss_ - 1 : calls_after_miss_ + 1;
   return calls_after_miss_ > 0;

@@ -41,16 +41,15 @@ bool needs_no_shard(const CommandSpec& spec) { return spec.is(kMeta) || (spec.is
 
 bool ends_unit(const CommandMeta& meta) { return !(meta.flags & kInTransaction) || (meta.flags & kLastOfTransaction); }
 
-Meter::Budget budget_in(const EntryLimits& limits) {
-  return {.work = limits.unit_kilowork != 0 ? uint64_t{limits.unit_kilowork} * 1000 : Meter::kNoLimit,
-          .bytes = limits.unit_kib != 0 ? limits.unit_kib * limits::kKiB : Meter::kNoLimit};
-}
-
-void put_overrun(std::string& out, Meter::Limit limit, const Meter::Budget& budget) {
+void put_overrun(std::string& out, const Meter& meter) {
+  const Meter::Budget allowed = meter.allowed();
+  if (meter.exceeded() == Meter::Limit::kWork)
+    return put_error(
+        out, fmt::format("{}{} units of work, and had no effect; ask for less at once", kOverBudget, allowed.work));
   put_error(
-      out, fmt::format("{}{}, and had no effect; ask for less at once, or raise --max-memory on all nodes", kOverBudget,
-                       limit == Meter::Limit::kWork ? fmt::format("{} units of work", budget.work)
-                                                    : fmt::format("{} bytes of memory", budget.bytes)));
+      out,
+      fmt::format("{}{} bytes of memory, and had no effect; ask for less at once, or raise --max-memory on all nodes",
+                  kOverBudget, allowed.bytes));
 }
 
 // A unit in a lane is overtaken by those of other shards, so it gathers its events apart from theirs.
@@ -140,7 +139,7 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
     // The digest of a shard map takes long, and its group has no keys for which an entry could wait.
     progress_ = {.digest = map_.cluster() ? 0 : digest(),
                  .keys_to_sweep = table_.tuning->swept_keys + 2 * reader.commands(),
-                 .budget = budget_in(reader.header().limits)};
+                 .budget = EntryBudget(reader.header(), table_)};
     table_.begin_entry(index, reader.header().log_time_ms);
     table_.collection_limit = reader.header().limits.collection_kib * limits::kKiB;
     table_.databases = reader.header().cluster_version >= kVersionWithDatabases ? limits::kDatabases : 1;
@@ -202,6 +201,7 @@ bool StateMachine::pauses(uint64_t turn_begun) {
 
 void StateMachine::end_entry() {
   table_.end_entry();
+  if (progress_->budget.has_many_values()) had_values_cached_ = progress_->budget.has_loaded_little();
   progress_.reset();
   applied_ = applied_.next();
   reuse(reply_, kKeptReplyBufferBytes);
@@ -233,6 +233,10 @@ std::shared_ptr<Demand> StateMachine::look_ahead(std::string_view payload) const
     });
   }
   return demand;
+}
+
+bool StateMachine::has_cached(std::string_view payload, uint64_t memory) const {
+  return had_values_cached_ && EntryBudget::names_cached_values(payload, table_, memory);
 }
 
 bool StateMachine::is_stale(BatchReader reader) {
@@ -276,7 +280,7 @@ size_t StateMachine::apply_unit(BatchReader& reader, size_t position, ReplySink&
   auto refuse = [&](std::string_view text) {
     return answer_unit(reader, position, sink, Execution::kRefused, kNoReplies, text);
   };
-  if (unit_.cluster_version >= kVersionWithBudgets && progress_->work > table_.tuning->entry_work) {
+  if (progress_->budget.is_used_up()) {
     reached(Probe::units_deferred);
     return refuse(kDeferred);
   }
@@ -393,8 +397,10 @@ size_t StateMachine::execute_unit(BatchReader& reader, size_t position, ReplySin
   std::optional<LaneScope> in_lane;
   if (lane != nullptr) in_lane.emplace(table_);
   const Meter::Attempt metered(
-      meter, {progress_->budget, progress_->is_slow ? Meter::kNoLimit : tuning.slow_work, lane, tuning.turn_work});
-  Attempt attempt{position, kept != nullptr, kept != nullptr || sink.listens(), kept ? 0 : progress_->read_work};
+      meter,
+      {progress_->budget.of_unit(), progress_->is_slow ? Meter::kNoLimit : tuning.slow_work, lane, tuning.turn_work});
+  Attempt attempt{position, kept != nullptr, kept != nullptr || sink.listens(),
+                  kept ? 0 : progress_->budget.read_work()};
   table_.lookups = {};
   const bool has_ended = execute_commands(reader, attempt, sink);
   const Meter::Limit exceeded = meter.exceeded();
@@ -405,19 +411,19 @@ size_t StateMachine::execute_unit(BatchReader& reader, size_t position, ReplySin
     return 0;
   }
   if (sink.counts_lookups()) table_.cache()->counts.add(table_.lookups);
-  if (kept == nullptr) progress_->read_work = attempt.read_work;
+  if (kept == nullptr) progress_->budget.note_reads(attempt.read_work);
   // Where a unit is stopped depends on the pauses, so only its budget counts.
   if (exceeded != Meter::Limit::kNone) {
-    progress_->work += tuning.entry_work + 1;
+    progress_->budget.add_overrun();
+    std::string error;
+    put_overrun(error, meter);
     unit_.undo();
     reached(Probe::unit_overran);
-    std::string error;
-    put_overrun(error, exceeded, progress_->budget);
     replace_replies(error);
   } else {
     // After a few endless scripts the later ones are refused, which is better than running each in a later entry.
-    if (unit_.overruns == overruns_before) progress_->work += meter.work();
-    progress_->unspilled_bytes += meter.held();
+    progress_->budget.add_unit(meter, unit_.overruns == overruns_before);
+    progress_->unspilled_bytes += meter.written();
     if (unit_.is_aborted) {
       std::string null;
       put_null_array(null);
@@ -461,7 +467,7 @@ void StateMachine::execute(Attempt& attempt, const MachineCall& call) {
   unit_.begin_command(command_.meta.database, attempt.position + reply_ends_.size(), mix(call.own_id.value));
   unit_.permissions = command_.meta.permissions;
   if (!spec->is(kRead))
-    unit_.execute(*spec, args, call.out);
+    execute_write(*spec, attempt, call.out);
   else if (attempt.is_heard && begin <= tuning.reply_bytes)
     execute_read(*spec, attempt, call.out);
   else
@@ -476,26 +482,33 @@ void StateMachine::execute(Attempt& attempt, const MachineCall& call) {
   put_error(call.out, spec->is(kRead) ? kReplyTooLong : kReplyDropped);
 }
 
+// The reply of a write should not be dropped, so it counts against the budget of the commands after it. Those of
+// scripts have a local bound.
+void StateMachine::execute_write(const CommandSpec& spec, Attempt& attempt, std::string& out) {
+  const size_t begin = out.size();
+  if (attempt.reply_bytes > 0) table_.meter.reserve(bytes_of_replying(attempt.reply_bytes));
+  unit_.execute(spec, command_.args, out);
+  if (!spec.is(kScript)) attempt.reply_bytes += out.size() - begin;
+}
+
 // Not all replicas execute a read, so it cannot undo its unit. All reads of an entry share one budget.
 void StateMachine::execute_read(const CommandSpec& spec, Attempt& attempt, std::string& out) {
   Meter& meter = table_.meter;
-  const Meter::Budget& budget = progress_->budget;
   const size_t begin = out.size();
   meter.check();
-  const Meter::Aside aside(meter, budget.work - std::min(budget.work, attempt.read_work));
+  const Meter::Aside aside(meter, attempt.read_work);
   try {
     unit_.execute(spec, command_.args, out);
   } catch (const Meter::Stop&) {
     if (meter.exceeded() == Meter::Limit::kNone) throw;
   }
-  const Meter::Limit exceeded = meter.exceeded();
-  if (exceeded == Meter::Limit::kNone) {
-    attempt.read_work += aside.work();
+  if (meter.exceeded() == Meter::Limit::kNone) {
+    attempt.read_work = meter.work();
     return;
   }
-  attempt.read_work = budget.work;
+  attempt.read_work = Meter::kNoLimit + 1;
   out.resize(begin);
-  put_overrun(out, exceeded, budget);
+  put_overrun(out, meter);
 }
 
 StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const ReadOptions& options,
@@ -509,7 +522,6 @@ StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const 
   if (const auto* read = std::get_if<ReadFunction>(&spec.execute)) {
     Reading reading{.store = table_, .now_ms = std::max(options.now_ms, log_time_ms()), .pick = options.pick};
     const size_t begin = out.size();
-    const Meter::Attempt metered(table_.meter, options.terms);
     table_.lookups = options.lookups != nullptr ? *options.lookups : Lookups();
     bool has_ended = true;
     try {
@@ -519,6 +531,7 @@ StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const 
       has_ended = false;
       out.resize(begin);
     }
+    table_.meter.end_command();
     const bool has_missed = take_misses(demand);
     const Meter::Limit exceeded = has_missed ? Meter::Limit::kNone : table_.meter.exceeded();
     const Read result = !has_ended && exceeded == Meter::Limit::kNone ? Read::kTooSlow
@@ -526,7 +539,7 @@ StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const 
                         : reading.expiry_due                          ? Read::kExpiryDue
                                                                       : Read::kDone;
     if (options.lookups != nullptr && !spec.is(kInternal)) *options.lookups = table_.lookups;
-    if (!has_ended && exceeded != Meter::Limit::kNone) put_overrun(out, exceeded, options.terms.budget);
+    if (!has_ended && exceeded != Meter::Limit::kNone) put_overrun(out, table_.meter);
     return result;
   }
   const auto listed = demand_in(demand).listed.extract(options.position);

@@ -10,9 +10,9 @@
 // (stored/demand.h). The caller has that loaded, and calls apply() with the same entry again, which continues with that
 // unit.
 //
-// Costly entries. Each unit has a budget (meter.h), and is undone with an error if it exceeds that. Once the units of
-// an entry have done Tuning::entry_work, the rest are refused with kDeferred, so other clients' entries come between.
-// apply() also returns, with waiting() set, for the reasons that Wait names. These are choices of one replica.
+// Costly entries. Each unit has a budget (meter.h), and is undone with an error if it exceeds that. Once the budget of
+// the entry is used up (entry_budget.h), its other units are refused with kDeferred. apply() also returns, with
+// waiting() set, for the reasons that Wait names. These are choices of one replica.
 //
 // Determinism. apply() depends only on the state and the entry, never on clocks, options, randomness or caches.
 // Replicas that have applied the same entries have the same digest, and give the same replies, although their files
@@ -52,6 +52,7 @@
 #include "core/base/ids.h"
 #include "core/kv/batch.h"
 #include "core/kv/command.h"
+#include "core/kv/entry_budget.h"
 #include "core/kv/execute.h"
 #include "core/kv/internal.h"
 #include "core/kv/prefetcher.h"
@@ -99,13 +100,16 @@ class StateMachine {
   bool waits_for(Wait reason) const { return waiting_ && wait_ == reason; }
   // An entry waits, or a read is suspended in a lane.
   bool is_busy() const { return waiting_ || table_.meter.lane() != nullptr; }
-  // The work of entries and reads since the last call.
-  Duration take_work() { return Duration(table_.meter.total() - std::exchange(reported_work_, table_.meter.total())); }
+  // The work of entries, reads and their loading: so far, and since the last take_work().
+  uint64_t work() const { return table_.work(); }
+  Duration take_work() { return Duration(work() - std::exchange(reported_work_, work())); }
   // Tells the cache what the suspended unit takes.
   void note_unit_bytes() { table_.cache()->slow_unit_bytes = table_.unit_bytes() + reply_.size(); }
   // Wants the keys that a later entry names, so that apply() will not wait for them one after the other. Null: there is
   // nothing to load.
   std::shared_ptr<Demand> look_ahead(std::string_view payload) const;
+  // For EntryLimits::is_cached: the batch is unlikely to load long values here. `memory`: the budget of a unit.
+  bool has_cached(std::string_view payload, uint64_t memory) const;
   // The next entry is a leader's no-op.
   void skip(LogIndex index);
   // The next entry changes the group's Raft configuration. The machine only stores the configuration, so that
@@ -122,7 +126,6 @@ class StateMachine {
     uint64_t pick = 0;    // random number for RANDOMKEY and HRANDFIELD
     size_t position = 0;  // of the command among those that share a Demand
     uint8_t database = 0;
-    Meter::Terms terms;          // by default it has no limit
     Lookups* lookups = nullptr;  // if not null, those of the command are added
   };
   enum class Read : uint8_t {
@@ -134,7 +137,7 @@ class StateMachine {
   // Executes a command with the flag kRead and appends its reply, which counts only with kDone. The reply is an error
   // if the shard lacks the slot of a key. The caller first asks shard().accepts() whether the read reached the right
   // shard. `demand` is null at first. A command about all keys replies with the state in which it first returned
-  // kWaiting.
+  // kWaiting. A Meter::Attempt of the caller bounds the read, or all reads of a transaction.
   Read read(const CommandSpec& spec, Args args, const ReadOptions& options, std::shared_ptr<Demand>& demand,
             std::string& out);
 
@@ -170,11 +173,9 @@ class StateMachine {
     size_t keys_to_sweep = 0;
     bool has_begun = false;  // the sweep is done, and the sink has got begin()
     size_t position = 0;     // of the next unit
-    Meter::Budget budget;    // of each unit
-    uint64_t work = 0;       // of the units so far; the same on all replicas
+    EntryBudget budget;
     // The rest differs between replicas.
-    uint64_t read_work = 0;        // of the reads so far that no session keeps
-    uint64_t unspilled_bytes = 0;  // that units have held since the last look at the runs
+    uint64_t unspilled_bytes = 0;  // that units have written since the last look at the runs
     uint64_t wasted_work = 0;      // in attempts of the next unit
     bool is_slow = false;          // the next unit
   };
@@ -202,10 +203,12 @@ class StateMachine {
     bool is_kept;     // in a session, so all replicas need its replies
     bool is_heard;    // false: nobody gets its replies
     uint64_t read_work;
+    size_t reply_bytes = 0;  // of its writes
   };
   // Executes the commands of the unit until the meter stops it, and consumes all of them. False: it was stopped.
   bool execute_commands(BatchReader& reader, Attempt& attempt, ReplySink& sink);
   void execute(Attempt& attempt, const MachineCall& call);  // command_
+  void execute_write(const CommandSpec& spec, Attempt& attempt, std::string& out);
   void execute_read(const CommandSpec& spec, Attempt& attempt, std::string& out);
   void plan_next_attempt(bool was_stopped, uint64_t work);
   void replace_replies(std::string_view reply);
@@ -255,6 +258,7 @@ class StateMachine {
   std::shared_ptr<Demand> waiting_;   // of the current unit
   Wait wait_ = Wait::kJobs;
   uint64_t reported_work_ = 0;
+  bool had_values_cached_ = false;  // for the last entry with many long values; scripts do not name all their keys
   RunningUnit unit_{table_, scripts_, waiting_};
   // What the runs have of the sessions and the shard map.
   uint64_t saved_lineage_ = 0;  // Table::lineage() of the runs that have them

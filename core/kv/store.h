@@ -21,6 +21,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -52,6 +53,8 @@ class Store {
   // Prefer head() to find(): it loads no long value from a file.
   virtual std::optional<Head> head(std::string_view key) = 0;
   virtual std::optional<Value> find(std::string_view key) = 0;
+  // A hint that the command will find() the keys name(0) to name(count - 1). A unit in a lane then loads them together.
+  virtual void expect(size_t count, const std::function<std::string_view(size_t)>& name) = 0;
 
   // Sets a string and its expiry, whatever the key held before.
   virtual void put(std::string_view key, const Value& value) = 0;

@@ -4,6 +4,7 @@
 // log entry does, so a change needs a new cluster version.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 
@@ -20,16 +21,40 @@ inline constexpr uint64_t kWorkOfPackedField = 8;     // that a walk through a p
 inline constexpr uint64_t kWorkOfRepackedField = 24;  // that a write of such a collection passes
 inline constexpr uint64_t kWorkOfLuaUnit = 5;         // core/script/vm/costs.h
 inline constexpr uint64_t kWorkOfMember = 256;        // in a temporary hash table, or whose number is parsed
-inline constexpr uint64_t kWorkOfComparison = 24;     // in a sort
 inline constexpr uint64_t kWorkOfListing = 20'000;    // before its first key
 inline constexpr uint64_t kWorkOfStep = 256;          // that is committed or undone
+inline constexpr uint64_t kWorkOfComputedKey =
+    1536;                                           // whose name is built and looked up, perhaps in the files' filters
+inline constexpr uint64_t kWorkOfDrawnRank = 1024;  // that is drawn among the unused ones
+// Beyond so many items, each access misses the CPU's caches.
+inline constexpr size_t kCachedItems = 32'768;
+constexpr uint64_t work_of_merging(size_t items) { return items * (items > kCachedItems ? 160 : 40); }  // in a sort
+constexpr uint64_t work_of_ranking(size_t members) {
+  return members > kCachedItems ? 1024 : 0;
+}  // one, in a sorted set
+constexpr uint64_t work_of_copying(size_t bytes) { return bytes / 3; }
+// A small image is in the CPU's caches, and the heap keeps its pages.
+constexpr uint64_t work_of_starting_script(size_t image_bytes) {
+  return image_bytes / (image_bytes < 2 << 20 ? 16 : 2);
+}
+constexpr uint64_t work_of_loading(size_t bytes, size_t fields) { return bytes + 384 * fields; }
 constexpr uint64_t work_of_command(size_t arguments) { return 256 + 64 * arguments; }
 constexpr uint64_t work_of_listing_key(size_t bytes) { return 160 + bytes / 2; }
 
+// The work that a unit may do for each byte that it holds; see Meter::Budget.
+inline constexpr uint64_t kWorkForHeldByte = 32;
+
+// Of a budget, for long values. A unit loads them faster than flushes and merges give their memory back.
+constexpr uint64_t most_kept_bytes(uint64_t budget) { return budget - std::min<uint64_t>(budget / 4, 64 << 20); }
+
 // A value of up to this size is in memory wherever its key is.
 inline constexpr uint64_t kShortBytes = 4096;
-// A written key or field exists twice until it is flushed: where commands find it, and in a run. The rest is for undo.
+// A written key or field exists twice until it is flushed: where commands find it, and in a run.
 constexpr int64_t bytes_of_writing(size_t bytes) { return 64 + 2 * static_cast<int64_t>(bytes); }
-inline constexpr uint64_t kBytesOfMember = 80;  // in a temporary list and hash table
+inline constexpr int64_t kBytesOfPlace = 24;  // of a new field in its collection
+inline constexpr int64_t kBytesOfStep = 64;   // by which the change of a field can be undone
+constexpr int64_t bytes_of_erasing(size_t name_bytes) { return 32 + static_cast<int64_t>(name_bytes); }
+constexpr uint64_t bytes_of_replying(size_t bytes) { return 3 * bytes; }  // as a string takes while it grows
+inline constexpr uint64_t kBytesOfMember = 80;                            // in a temporary list and hash table
 
 }  // namespace mneme::kv

@@ -13,6 +13,7 @@ namespace mneme::replica {
 namespace {
 
 constexpr Duration kSlowestCheckpoint = 1s;  // upper bound of the pause that Site::kSlowCheckpoint draws
+constexpr size_t kMergeShare = 6;  // a merge may take this fraction of the memory, which the cache does not count
 
 // On a full disk a replica goes on applying while the memory lasts, because later entries may delete something.
 bool has_memory_for_runs(const Storage& storage) {
@@ -251,6 +252,7 @@ Result<void> Checkpointer::compact() {
   const std::shared_ptr<kv::StateMachine> machine = applier_.shared_machine();  // a snapshot may replace it meanwhile
   storage::Pace pace = storage_.pace();
   compactor_.is_short_of_space = storage_.is_short_of_space;
+  compactor_.affordable_runs = storage_.read_budget.bytes / kMergeShare / (storage_.cache->longest_value() + 1);
   const Instant begun = env_.clock.now();
   if (!TRY(kv::compact(machine->table(), compactor_, storage_.files, config_.group, pace)) || retired_) return {};
   storage_.activity.compaction_steps.add(env_.clock.now() - begun);

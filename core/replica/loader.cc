@@ -97,6 +97,7 @@ Result<void> Loader::run(Task& task, storage::Pace& pace) {
     env::log(env_.trace, env::Level::kWarn, "storage", "{}", done.error().message);
     env_.clock.sleep_for(env_.scheduler, kPauseAfterFailedJob);
   }
+  env_.clock.spend(task.machine->take_work());
   loaded_();
   if (--demand->running == 0) task.done();
   return {};

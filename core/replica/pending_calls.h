@@ -23,6 +23,7 @@ class PendingCalls final : private Call::Register {
   Call* find_proposal(const raft::LogPosition& position) const;
   // The oldest proposal; null: none with an index up to `last`.
   Call* first_proposal(LogIndex last) const;
+  bool has_proposals() const { return !proposals_.empty(); }
   // Suspends until every proposal is settled.
   void wait_for_proposals() {
     proposals_settled_.wait_until([this] { return proposals_.empty(); });

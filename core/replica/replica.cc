@@ -135,15 +135,28 @@ Result<void> Replica::turn() {
   const bool due = now >= raft_.next_deadline();
   raft_.tick(now);
   if (due) raft_changed();  // otherwise only Raft's clock has moved
+  if (next_slow_read_.at <= now) next_slow_read_.at.reset();
   TRY(process());
-  if (!in_lane_) env_.clock.spend(applier_.machine().take_work());
+  const Duration work = in_lane_ ? Duration() : applier_.machine().take_work();
+  env_.clock.spend(work);
+  // The reactor polls only once in many turns while fibers keep waking each other, as a pipeline's do.
+  if (work > Duration(env_.tuning.turn_work)) replica_scheduler_.yield_after_turn();
+  if (!backlog_.empty()) note_lag(now);
   checkpointer_.append_again();
   arm_timer();
   return {};
 }
 
+void Replica::note_lag(Instant now) {
+  if (machine().applied() >= timed_entry_) {
+    timed_entry_ = backlog_.back().index;
+    timed_at_ = now;
+  }
+  if (now - timed_at_ > config_.raft.election_timeout) storage_.lagged_at = now;
+}
+
 void Replica::arm_timer() {
-  Instant at = raft_.next_deadline();
+  Instant at = std::min(raft_.next_deadline(), next_slow_read_.at.value_or(kNever));
   if (raft_.status().role == raft::Role::kLeader && !time_entry_) {
     // Wake up to remove expired keys that nobody reads. This replica's clock only estimates when that is; log time
     // decides.
@@ -196,7 +209,9 @@ void Replica::propose(Call& call) {
   if (!machine().shard().begun()) return refuse(call, kNotBegun);
   std::string payload = call.payload.empty() ? call.encoded() : call.payload;
   const size_t memory = storage_.budgets.smallest_of(raft_.memberships().now());
-  kv::set_limits(payload, entry_limits(storage_.collection_limit_kib, memory, env_.tuning));
+  kv::EntryLimits stamped = entry_limits(storage_.collection_limit_kib, memory, env_.tuning);
+  stamped.is_cached = machine().has_cached(payload, stamped.unit_kib * limits::kKiB);
+  kv::set_limits(payload, stamped);
   auto position = raft_.propose(std::make_shared<const std::string>(time_.stamp(std::move(payload))), env_.clock.now());
   raft_changed();
   if (!position) return refuse(call, position.error().message);

@@ -200,6 +200,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   void propose_internal(const std::vector<std::string>& words);
   // Starts a change of the group's members (raft::Raft::propose_change()).
   Result<void> change(const raft::Change& change);
+  bool has_proposals() const { return calls_.has_proposals(); }  // that are not settled
   // Suspends until every call that was proposed here is settled.
   void wait_for_proposals() { calls_.wait_for_proposals(); }
   // Suspends until the known leader changes. May also return without a change.
@@ -244,6 +245,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   }
   // Does all pending work. Does not suspend.
   Result<void> turn();
+  void note_lag(Instant now);
   void arm_timer();
   void refuse(Call& call, std::string_view why);
   Result<void> process();
@@ -286,6 +288,8 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   std::function<void()> wake_if_alive_;  // for the loader, which may outlive the replica
   std::deque<raft::Entry> backlog_;      // committed, and not applied yet
   size_t backlog_bytes_ = 0;
+  LogIndex timed_entry_;  // the last one of the backlog at timed_at_
+  Instant timed_at_;
   Epoch epoch_seen_;  // of the shard, and the version of the map, when host_ last heard of them
   uint64_t map_seen_ = 0;
   fiber::Condition leader_changed_;
@@ -301,6 +305,10 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   Term recovered_term_;        // when the process started; for Probe::election_during_recovery
   bool in_lane_ = false;       // the slow lane has a task of this replica, so no entry is applied here
   uint64_t turn_ends_at_ = 0;  // the total of the machine's meter at which entries or reads wait for another turn
+  struct {
+    LogIndex index;
+    std::optional<Instant> at;
+  } next_slow_read_;  // waits until that entry is applied, and for that time
   bool heard_leader_ = false;
   bool retired_ = false;
   // The state of this replica in ReplicaScheduler.

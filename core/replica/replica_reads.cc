@@ -3,11 +3,12 @@
 // The requests are answered in order, each transaction in one step. If one must wait for files, those before it keep
 // their replies, and the rest see a later state. That is as linearizable as if the client had sent them one by one.
 // The same holds if the turn ends between two of them, or if one is slow: it then runs in the slow lane, and no entry
-// is applied meanwhile.
+// is applied meanwhile. These entries, and a pause, come before the next slow read.
 #include "core/base/hash.h"
 #include "core/base/store_probes.h"
 #include "core/kv/errors.h"
 #include "core/replica/replica.h"
+#include "core/replica/unit_budget.h"
 
 namespace mneme::replica {
 
@@ -24,8 +25,9 @@ bool continues_transaction(const Request& request) {
 // Answers as many requests as it can, or in a lane those of one unit, and returns why it has stopped.
 Read Replica::answer_reads(Call& call, kv::Lane* lane) {
   Call::Reads& reads = call.reads;
-  const kv::Meter& meter = machine().table().meter;
-  const kv::Meter::Budget budget = storage_.read_budget;
+  kv::Meter& meter = applier_.machine().table().meter;
+  const kv::Meter::Terms terms{storage_.read_budget, env_.tuning.slow_work, lane, env_.tuning.turn_work};
+  std::optional<kv::Meter::Attempt> unit;
   if (call.requests.size() - reads.answered > 1) applier_.prefetch(std::span(call.requests).subspan(reads.answered));
   Read stop = Read::kDone;
   size_t reply_bytes = reads.reply_bytes;
@@ -33,21 +35,16 @@ Read Replica::answer_reads(Call& call, kv::Lane* lane) {
   kv::Lookups lookups;
   for (size_t position = reads.answered; position < call.requests.size(); ++position) {
     Request& request = *call.requests[position];
-    const uint64_t work = meter.total() - unit_begun;
+    if (!unit) unit.emplace(meter, terms);
     // After a stop this only gathers the keys that the rest will need.
-    if (stop != Read::kDone && (request.spec->lists() || work > env_.tuning.slow_work)) break;
-    if (lane == nullptr && work > env_.tuning.slow_work) return Read::kTooSlow;
+    if (stop != Read::kDone && (request.spec->lists() || meter.total() - unit_begun > env_.tuning.slow_work)) break;
     request.text.clear();
     Read read = Read::kDone;
     if (reply_bytes > env_.tuning.reply_bytes) {
       protocol::put_error(request.text, kv::kReplyTooLong);
     } else {
-      const kv::Meter::Terms terms{{budget.work - std::min(budget.work, work), budget.bytes},
-                                   env_.tuning.slow_work,
-                                   lane,
-                                   env_.tuning.turn_work};
-      const kv::StateMachine::ReadOptions options{
-          reads.now_ms, mix(mix(calls_.contexts()) + position), position, request.meta.database, terms, &lookups};
+      const kv::StateMachine::ReadOptions options{reads.now_ms, mix(mix(calls_.contexts()) + position), position,
+                                                  request.meta.database, &lookups};
       read = applier_.machine().read(*request.spec, request.args(), options, reads.demand, request.text);
     }
     applier_.reply_memory().keep(request, std::exchange(reply_bytes, reply_bytes + request.text.size()));
@@ -59,6 +56,7 @@ Read Replica::answer_reads(Call& call, kv::Lane* lane) {
     reads.demand = nullptr;  // unpins, or a batch would hold all its keys; no key is evicted before this call ends
     reads.wasted_work = 0;
     storage_.cache->counts.add(std::exchange(lookups, {}));
+    unit.reset();
     unit_begun = meter.total();
     if (lane != nullptr || meter.total() > turn_ends_at_) break;
   }
@@ -71,8 +69,8 @@ Read Replica::answer_reads(Call& call, kv::Lane* lane) {
 std::optional<std::string> Replica::peek(kv::Args args, uint8_t database) {
   std::shared_ptr<kv::Demand> demand;
   std::string reply;
-  const kv::StateMachine::ReadOptions options{
-      .now_ms = time_.now(), .database = database, .terms = {.slow_work = env_.tuning.slow_work}};
+  const kv::StateMachine::ReadOptions options{.now_ms = time_.now(), .database = database};
+  const kv::Meter::Attempt attempt(applier_.machine().table().meter, {.slow_work = env_.tuning.slow_work});
   const Read read = applier_.machine().read(*kv::store_commands().find(args[0]), args, options, demand, reply);
   return read == Read::kDone ? std::optional(std::move(reply)) : std::nullopt;
 }
@@ -92,6 +90,7 @@ void Replica::serve_reads() {
 }
 
 void Replica::read_in_lane(Call& call) {
+  if (machine().applied() < next_slow_read_.index || next_slow_read_.at) return;
   if (std::exchange(in_lane_, true)) return;  // the turn after that task comes here again
   call.reads.in_lane = std::make_shared<Call*>(&call);
   const std::weak_ptr<Call*> waiting = call.reads.in_lane;
@@ -101,6 +100,11 @@ void Replica::read_in_lane(Call& call) {
       .run = [this, &call](kv::Lane& lane) -> Result<void> {
         env_.trace.reached(Probe::slow_read_run);
         call.reads.is_slow = false;
+        const Instant begun = env_.clock.now();
+        const fiber::Finally end(env_.scheduler, [&] {
+          const Instant now = env_.clock.now();
+          next_slow_read_ = {raft_.status().commit, now + pause_after_costly_unit(now - begun)};
+        });
         serve(call, &lane);
         return {};
       },

@@ -56,10 +56,20 @@ void SlowLane::after_suspension() {
   if (!is_cancelled_ && task.resumed) task.resumed();
 }
 
+// Freeing a large collection takes hundreds of steps, in which a unit could load all that its budget allows.
+void SlowLane::make_room() {
+  kv::Cache& cache = *tasks_.front().machine->table().cache();
+  paused_();
+  while (cache.is_overfull() && cache.heap().has_garbage() && !env_.scheduler.cancelled()) {
+    env_.scheduler.yield();
+    paused_();
+  }
+}
+
 void SlowLane::pause() {
   before_suspension();
   tasks_.front().machine->note_unit_bytes();
-  paused_();
+  make_room();
   env_.scheduler.yield();
   after_suspension();
 }
@@ -71,6 +81,7 @@ void SlowLane::throw_if_cancelled() {
 
 void SlowLane::wait_for(const std::shared_ptr<kv::Demand>& demand) {
   before_suspension();
+  make_room();
   loader_.load(demand, tasks_.front().machine, [this] { loaded_.notify_one(); });
   loaded_.wait_until([&] { return demand->running == 0; });
   after_suspension();

@@ -49,6 +49,7 @@ class SlowLane final : private kv::Lane {
 
   void add_fiber();
   Result<void> work();
+  void make_room();  // may suspend
   void before_suspension();
   void after_suspension();
 

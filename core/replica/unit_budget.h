@@ -15,10 +15,15 @@ namespace mneme::replica {
 // of the smallest fields costs about 32 for each of its bytes, so a unit can always do that.
 inline kv::Meter::Budget unit_budget(size_t memory, const Tuning& tuning) {
   constexpr uint64_t kWorkPerByte = 12;
-  if (memory == 0) return {};
+  if (memory == 0) return {.base_work = tuning.base_unit_work};
   return {.work = std::max<uint64_t>(tuning.least_unit_work, kWorkPerByte * memory),
-          .bytes = std::max(tuning.least_unit_bytes, memory)};
+          .bytes = std::max(tuning.least_unit_bytes, memory),
+          .base_work = tuning.base_unit_work};
 }
+
+// For how long the next costly unit of a pipeline waits. Other clients often need several round trips, and each of
+// these would otherwise wait for a costly unit.
+inline Duration pause_after_costly_unit(Duration taken) { return std::min<Duration>(taken / 8, 500ms); }
 
 inline kv::EntryLimits entry_limits(uint32_t collection_kib, size_t memory, const Tuning& tuning) {
   if (memory == 0) return {.collection_kib = collection_kib};

@@ -14,6 +14,7 @@ struct CompiledScript {
   std::string sha;
   Traits traits;
   std::string image;  // the heap just before a run
+  uint64_t work = 0;  // of its compilation
 };
 
 // A returned script is valid until the next add().

@@ -95,8 +95,13 @@ class Interpreter::Engine {
     libraries_ = sandbox_.image();
   }
 
-  const CompiledScript* find_or_compile(std::string_view sha, std::string_view source, std::string& error_reply) {
-    if (const CompiledScript* known = cache_.find(sha)) return known;
+  const CompiledScript* find_or_compile(std::string_view sha, std::string_view source, Compilation& costs,
+                                        std::string& error_reply) {
+    if (const CompiledScript* known = cache_.find(sha)) {
+      costs = {known->work, known->image.size(), true};
+      return known;
+    }
+    costs = {};
     const auto traits = take_shebang(source);
     if (!traits) {
       put_line(error_reply, '-', traits.error());
@@ -104,7 +109,8 @@ class Interpreter::Engine {
     }
     auto image = compile(source);
     sandbox_.trim();
-    if (image) return cache_.add({std::string(sha), *traits, std::move(*image)});
+    costs = {sandbox_.take_work(), image ? image->size() : 0};
+    if (image) return cache_.add({std::string(sha), *traits, std::move(*image), costs.work});
     put_line(error_reply, '-', "ERR Error compiling script (new function): " + image.error());
     return nullptr;
   }
@@ -126,7 +132,6 @@ class Interpreter::Engine {
     return stop;
   }
 
-  uint64_t take_work() { return sandbox_.take_work(); }
   size_t cached_bytes() const { return cache_.bytes(); }
 
  private:
@@ -177,13 +182,12 @@ Interpreter::Engine& Interpreter::engine() {
 }
 
 std::optional<Traits> Interpreter::compile(std::string_view sha, std::string_view source, std::string& error_reply) {
-  const CompiledScript* script = engine().find_or_compile(sha, source, error_reply);
-  work_of_compiling_ += engine_->take_work();
+  const CompiledScript* script = engine().find_or_compile(sha, source, last_compilation_, error_reply);
   return script != nullptr ? std::optional(script->traits) : std::nullopt;
 }
 
 Ending Interpreter::run(const Invocation& invocation, Host& host, std::string& out) {
-  const CompiledScript* script = engine().find_or_compile(invocation.sha, invocation.source, out);
+  const CompiledScript* script = engine().find_or_compile(invocation.sha, invocation.source, last_compilation_, out);
   if (script == nullptr) return Ending::kReturned;
   const size_t size_before = out.size();
   // The host may suspend, so the run takes the engine with it. Another run then makes a second one, which ends here.

@@ -14,7 +14,6 @@
 #include <span>
 #include <string>
 #include <string_view>
-#include <utility>
 
 namespace mneme::script {
 
@@ -54,6 +53,13 @@ struct Traits {
   bool has_shebang = false;
 };
 
+// What a script costs before it runs. Only `was_cached` differs between replicas.
+struct Compilation {
+  uint64_t work = 0;
+  size_t image_bytes = 0;  // each run copies them; 0: the script is invalid
+  bool was_cached = false;
+};
+
 // One per node, shared by all its shards. Takes no memory until the first script. While a script is suspended, others
 // run in a second heap.
 class Interpreter {
@@ -71,8 +77,8 @@ class Interpreter {
   // Compiles the script if necessary, runs it, and appends one canonical reply.
   Ending run(const Invocation& invocation, Host& host, std::string& out);
 
-  uint64_t take_work_of_compiling() { return std::exchange(work_of_compiling_, 0); }
-  size_t cached_bytes() const;  // of compiled scripts
+  const Compilation& last_compilation() const { return last_compilation_; }  // of compile()
+  size_t cached_bytes() const;                                               // of compiled scripts
 
  private:
   class Engine;
@@ -80,7 +86,7 @@ class Interpreter {
 
   uint64_t work_;
   size_t cache_bytes_;
-  uint64_t work_of_compiling_ = 0;
+  Compilation last_compilation_;
   std::unique_ptr<Engine> engine_;
 };
 

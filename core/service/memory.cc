@@ -79,13 +79,17 @@ size_t most_unsaved_bytes(const Server& server) {
   return std::max(std::min(server.env.tuning.unsaved_bytes, share), kLeastUnsavedBytes);
 }
 
-void flush_early(const Server& server) {
+void flush_early(const Server& server, bool makes_room) {
   size_t all = 0;
   replica::Checkpointer* largest = nullptr;
   for (const auto& [group, replica] : server.replicas.all()) {
     replica::Checkpointer& checkpointer = replica->checkpointer();
     // Deletions free room only when they have reached the files.
-    if (server.storage.is_short_of_space && checkpointer.unsaved_bytes() > 0) checkpointer.ask();
+    if (makes_room && checkpointer.unsaved_bytes() > 0) checkpointer.ask();
+    // Old log entries lie all over the allocator's heap, and keep its free parts too small for long values.
+    if (server.storage.slow_lane.is_busy() && server.storage.cache->is_overfull() &&
+        checkpointer.unsaved_bytes() > server.env.tuning.resting_bytes / 16 && !replica->machine().is_busy())
+      checkpointer.ask();
     all += checkpointer.unsaved_bytes();
     if (largest == nullptr || checkpointer.unsaved_bytes() > largest->unsaved_bytes()) largest = &checkpointer;
   }
@@ -189,10 +193,13 @@ uint8_t memory_flags(const Server& server) {
 Result<void> keep_memory_free(Server& server) {
   const uint64_t& applied = server.storage.cache->counts.applied_bytes;
   Alarm full_disk;
+  Instant make_room_at{INT64_MIN};  // each flush adds a run, and reviews may follow each other at once
   for (uint64_t rested_at = applied;;) {
     server.memory.set_cache_limit(server);
     note_disk(server, full_disk);
-    flush_early(server);
+    const bool makes_room = server.storage.is_short_of_space && server.env.clock.now() >= make_room_at;
+    if (makes_room) make_room_at = server.env.clock.now() + kShortReviewInterval / 2;
+    flush_early(server, makes_room);
     if (server.storage.cache->tidy()) {
       server.env.scheduler.yield();
       server.storage.ask_for_review();

@@ -96,7 +96,7 @@ void Reconciler::raise_cluster_version() {
 std::vector<NodeId> Reconciler::unhealthy_nodes() const {
   std::vector<NodeId> unhealthy;
   for (const auto& [id, node] : map_.map().nodes())
-    if (!liveness_.is_heard(id) || liveness_.symptoms_of(id).severity() > 0) unhealthy.push_back(id);
+    if (!liveness_.is_heard(id) || liveness_.symptoms_of(id) != Symptoms()) unhealthy.push_back(id);
   return unhealthy;
 }
 
@@ -113,7 +113,8 @@ shard::Plan Reconciler::plan(NodeId preferred) const {
     liveness.push_back({.node = id,
                         .silent_ms = works ? 0 : std::max(silent_ms, options.suspect_after_ms + 1),
                         .sickness = symptoms.severity(),
-                        .is_full = symptoms.disk_full});
+                        .is_full = symptoms.disk_full,
+                        .is_lagging = symptoms.lagging});
   }
   options.max_pending = std::min(shard::pending_for(liveness.size()), env_.tuning.pending_operations);
   options.lost_after_ms = static_cast<uint64_t>(config_.lost_after / 1ms);

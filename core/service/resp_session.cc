@@ -71,6 +71,10 @@ void RespSession::serve() {
     server_.stats.command_rate.add(client_.last_active, client_.commands - commands_before);
     client_.queued = transaction_.is_open() ? static_cast<int64_t>(transaction_.commands()) : -1;
     execute_batch();
+    if (client_.pattern_steps > server_.env.tuning.turn_work) {
+      server_.env.clock.spend(Duration(client_.pattern_steps));
+      server_.env.scheduler.yield();
+    }
     if (!send_replies()) return;
     if (after == AfterBatch::kClose) return;
     if (after == AfterBatch::kLingerAndClose) {

@@ -9,6 +9,7 @@
 #include "core/base/store_sites.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
+#include "core/replica/unit_budget.h"
 #include "core/service/topology.h"
 
 namespace mneme::node {
@@ -182,11 +183,13 @@ void Router::run(Work& work, Instant deadline) {
     remove_finished();
     if (unfinished.empty()) return;
     std::list<replica::Call> calls = calls_for(unfinished);
+    const Instant sent_at = env_.clock.now();
     attempt_all(calls, work.reads, deadline);
     // Retries go to the leader, because a follower cannot answer every read, such as that of an expired key.
     work.reads = Reads::kLeader;
     // That entry has executed some of them, so the time begins again.
     if (take_back_deferred(unfinished)) {
+      env_.clock.sleep_for(env_.scheduler, replica::pause_after_costly_unit(env_.clock.now() - sent_at));
       deadline = env_.clock.now() + config_.request_timeout;
       backoff = {};
     }

@@ -66,6 +66,7 @@ void Placement::add_nodes(std::span<const Liveness> liveness) {
     node.lost = heard.silent_ms > std::max(options_.lost_after_ms, options_.suspect_after_ms) ||
                 (node.draining && !node.reachable);
     node.is_full = heard.is_full;
+    node.is_lagging = heard.is_lagging;
     node.sickness = heard.sickness;
     node.up = node.reachable && map_.node(node.id)->state == NodeState::kUp;
   }

@@ -25,6 +25,7 @@ struct NodeView {
   bool lost = false;           // silent for so long that its replicas are replaced
   bool draining = false;       // kDraining in the map
   bool is_full = false;        // see Liveness
+  bool is_lagging = false;     // see Liveness
   uint32_t sickness = 0;       // see Liveness
   size_t leads = 0;            // number of shards that it leads
   uint64_t weight = 0;         // sum over the shards of which it holds a voter

@@ -324,13 +324,15 @@ class Planner {
                        node(to).weight * 100 / std::max<uint64_t>(mean.value, 1));
   }
 
-  // The best new leader: the free voter that is up and not too sick, and has the smallest leader weight.
+  // The best new leader: the free voter that is up and not too sick, if possible does not lag, and has the smallest
+  // leader weight.
   std::optional<size_t> lightest_leader(size_t shard) const {
+    const auto burden = [this](size_t n) { return std::pair(node(n).is_lagging, node(n).leader_weight); };
     std::optional<size_t> best;
     for (size_t voter : voters(shard)) {
       if (!node(voter).up || !at_.free(voter) || at_.shards()[shard].leader == voter) continue;
       if (is_too_sick(at_.shards()[shard], voter)) continue;
-      if (!best || node(voter).leader_weight < node(*best).leader_weight) best = voter;
+      if (!best || burden(voter) < burden(*best)) best = voter;
     }
     return best;
   }
@@ -342,7 +344,8 @@ class Planner {
         if (!room(Urgency::kOther)) return;
         if (at_.shards()[shard].leader != from || !may_change(shard)) continue;
         auto to = lightest_leader(shard);
-        if (!to || !worth(mean, node(from).leader_weight, node(*to).leader_weight, at_.shards()[shard].leader_weight))
+        if (!to || node(*to).is_lagging ||
+            !worth(mean, node(from).leader_weight, node(*to).leader_weight, at_.shards()[shard].leader_weight))
           continue;
         std::string reason =
             fmt::format("make n{} the leader of {} instead of n{}: n{} leads {}, n{} leads {}, the mean is {}", id(*to),

@@ -36,8 +36,9 @@ namespace mneme::shard {
 struct Liveness {
   NodeId node;
   uint64_t silent_ms = 0;
-  uint32_t sickness = 0;  // a shard's leadership only goes to its least sick voters; 0: healthy
-  bool is_full = false;   // the node gets no further replicas
+  uint32_t sickness = 0;    // a shard's leadership only goes to its least sick voters; 0: healthy
+  bool is_full = false;     // the node gets no further replicas
+  bool is_lagging = false;  // it gets no leadership merely for the balance
 };
 
 inline constexpr size_t kLeastPending = 64;

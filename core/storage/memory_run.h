@@ -43,6 +43,7 @@ class MemoryRun {
 class MemoryRunBuilder {
  public:
   using Parts = std::initializer_list<std::string_view>;  // stand for their concatenation
+  static constexpr size_t kBytesPerEntry = 24;            // of memory, beside bytes()
 
   // Replaces earlier entries of the same key.
   void add(Parts key, Parts value, EntryKind kind = EntryKind::kValue);
@@ -53,6 +54,10 @@ class MemoryRunBuilder {
   size_t bytes() const { return bytes_.size(); }
   // Takes back all entries but the first `entries`.
   void truncate(size_t entries);
+  void shrink_to_fit() {
+    bytes_.shrink_to_fit();
+    items_.shrink_to_fit();
+  }
 
   // Empties the builder. Null: it had no entries.
   std::shared_ptr<const MemoryRun> build(const Gauge& gauge);

@@ -114,11 +114,12 @@ void Compactor::begin_merges(const Version& version, uint64_t live_bytes) {
   const std::vector<Run>& runs = version.runs;
   const uint64_t tiny = store_.tuning().file_bytes / kTinyRunShare;
   const size_t least_runs = std::max<size_t>(store_.tuning().merge_runs, 2);
-  const size_t most_runs = std::max(store_.tuning().most_merged_runs, least_runs);
+  const size_t most_runs = std::max(std::min(store_.tuning().most_merged_runs, affordable_runs), least_runs);
   const bool is_whole = runs.size() == 1 && runs[0].id == whole_run_id_ && live_bytes >= whole_live_bytes_;
   const uint64_t percent = is_short_of_space ? kMostStoredPercentIfShort : kMostStoredPercent;
   if (merges_.empty() && !is_whole && version.entry_bytes() > live_bytes * percent / 100 + tiny) {
-    if (runs.size() > kMostRunsOfWholeMerge) return begin_merge(version, 0, kMostRunsOfWholeMerge);
+    const size_t most_of_whole = std::max(std::min(kMostRunsOfWholeMerge, affordable_runs), least_runs);
+    if (runs.size() > most_of_whole) return begin_merge(version, 0, most_of_whole);
     store_.reached(Probe::all_runs_merged);
     begin_merge(version, 0, runs.size());
     whole_run_id_ = merges_.back().output_id;

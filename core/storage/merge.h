@@ -63,7 +63,8 @@ class Compactor {
  public:
   explicit Compactor(FileStore& store) : store_(store) {}
 
-  bool is_short_of_space = false;  // less dead data is then enough for a merge of all runs
+  bool is_short_of_space = false;     // less dead data is then enough for a merge of all runs
+  size_t affordable_runs = SIZE_MAX;  // the memory has room for the longest block of so many runs
 
   // `live_bytes`: at least the entry bytes of a single run with the same keys. Nothing: no merge is needed.
   std::optional<MergeStep> plan(const Version& version, uint64_t live_bytes);

@@ -25,6 +25,7 @@ class DelayMeter {
     if (++streak_delays_ >= kLeastDelays && now - streak_begun_ >= 2 * timeout_) raise(now);
   }
   void raise(Instant now) { raised_until_ = now + kRaisedTimeouts * timeout_; }
+  Instant last_end() const { return last_end_; }  // of a delay that counts
   bool is_raised(Instant now) const { return now < raised_until_; }
 
  private:

@@ -46,11 +46,14 @@ bool HandOver::is_less_sick(ReplicaId voter) const {
 
 // 0: there is none.
 ReplicaId HandOver::transferee(const raft::Raft& raft) const {
-  const auto severity = [this](ReplicaId voter) { return liveness_.symptoms_of(voter.node()).severity(); };
+  const auto unfitness = [this](ReplicaId voter) {
+    const Symptoms symptoms = liveness_.symptoms_of(voter.node());
+    return std::pair(symptoms.severity(), symptoms.lagging);
+  };
   ReplicaId best;
   for (const ReplicaId voter : raft.memberships().now().voters) {
     if (!is_less_sick(voter) || !raft.can_take_over(voter, env_.tuning.caught_up_entries)) continue;
-    if (!best || severity(voter) < severity(best)) best = voter;
+    if (!best || unfitness(voter) < unfitness(best)) best = voter;
   }
   return best;
 }

@@ -12,7 +12,7 @@ constexpr size_t kMaxReportedPeers = 16;  // that a report names as unreachable
 
 // Bit n of a report's flags.
 constexpr bool Symptoms::*kFlags[] = {&Symptoms::disk_stalled, &Symptoms::log_full, &Symptoms::disk_full,
-                                      &Symptoms::disk_slow, &Symptoms::starved};
+                                      &Symptoms::disk_slow,    &Symptoms::starved,  &Symptoms::lagging};
 
 }  // namespace
 
@@ -48,6 +48,7 @@ bool Sickness::review(Duration late) {
   if (own_.disk_stalled) disk_delays_.raise(now);
   own_.disk_slow = disk_delays_.is_raised(now);
   own_.log_full = storage_.activity.syncs.lacks_space();
+  own_.lagging = now < std::max(storage_.lagged_at, timer_delays_.last_end()) + 2 * config_.election_timeout;
   own_.disk_full = storage_.is_short_of_space;
   review_links();
   liveness_.note_symptoms(identity_.node, own_);

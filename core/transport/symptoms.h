@@ -12,6 +12,9 @@ struct Symptoms {
   bool disk_slow = false;     // reads or syncs of the log keep taking long, or the disk has stalled lately
   bool starved = false;       // the node's timers keep firing late
   uint8_t cut_links = 0;      // peers that the node does not reach, although one of its neighbours does
+  // Lately a timer was late, or committed entries have waited for long. That is no sickness, because a costly unit
+  // delays all replicas. But if the node became a leader now, clients would wait until it has caught up.
+  bool lagging = false;
 
   // True if the node's replicas cannot store or apply entries, so they are of as little use as those of a dead node.
   bool is_disabled() const { return disk_stalled || log_full; }

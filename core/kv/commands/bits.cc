@@ -6,6 +6,7 @@
 #include "core/base/bytes.h"
 #include "core/kv/commands/replying.h"
 #include "core/kv/commands/rows.h"
+#include "core/kv/work.h"
 
 namespace mneme::kv::bitmaps {
 
@@ -84,7 +85,7 @@ Result<size_t> parse_unit(std::string_view word) {
 }
 
 // `words`: the arguments after the key.
-Result<int64_t> count_ones(std::string_view bytes, Args words) {
+Result<int64_t> count_ones(std::string_view bytes, Args words, Meter& meter) {
   if (words.size() == 1 || words.size() > 3) return rejected(kSyntaxError);
   BitRange range;
   if (!words.empty()) {
@@ -94,7 +95,9 @@ Result<int64_t> count_ones(std::string_view bytes, Args words) {
   }
   if (words.size() == 3) range.unit_bits = TRY(parse_unit(words[2]));
   int64_t ones = 0;
-  for (auto [at, end] = range.bits_of(bytes); at < end;) {
+  const auto [begin, end] = range.bits_of(bytes);
+  meter.spend_unpriced(work_of_reading((end - std::min(begin, end)) / 8));
+  for (size_t at = begin; at < end;) {
     const bool has_word = at % 8 == 0 && at + 64 <= end;
     ones += std::popcount(has_word ? word_at(bytes, at) : uint64_t{bit_at(bytes, at)});
     at += has_word ? 64 : 1;
@@ -104,12 +107,12 @@ Result<int64_t> count_ones(std::string_view bytes, Args words) {
 
 Result<void> count_bits(Args args, Reading& reading, std::string& out) {
   const std::optional<Value> value = TRY(checked_string(reading.find(args[1])));
-  put_integer(out, value ? TRY(count_ones(value->bytes, args.subspan(2))) : 0);
+  put_integer(out, value ? TRY(count_ones(value->bytes, args.subspan(2), reading.store.meter)) : 0);
   return {};
 }
 
 // `words`: the arguments after the bit. Without a last index, the string counts as followed by zeros.
-Result<int64_t> position_of(bool bit, std::string_view bytes, Args words) {
+Result<int64_t> position_of(bool bit, std::string_view bytes, Args words, Meter& meter) {
   if (words.size() > 3) return rejected(kSyntaxError);
   const bool has_last = words.size() >= 2;
   BitRange range;
@@ -118,10 +121,11 @@ Result<int64_t> position_of(bool bit, std::string_view bytes, Args words) {
   if (has_last) range.last = TRY(checked_integer(words[1]));
   const auto [begin, end] = range.bits_of(bytes);
   const uint64_t word_without_bit = bit ? 0 : UINT64_MAX;
-  for (size_t at = begin; at < end;) {
-    if (bit_at(bytes, at) == bit) return at;
+  size_t at = begin;
+  while (at < end && bit_at(bytes, at) != bit)
     at += at % 8 == 0 && at + 64 <= end && word_at(bytes, at) == word_without_bit ? 64 : 1;
-  }
+  meter.spend_unpriced(work_of_copying((at - begin) / 8));
+  if (at < end) return at;
   return bit || has_last || begin >= end ? -1 : static_cast<int64_t>(end);
 }
 
@@ -129,7 +133,7 @@ Result<void> find_bit(Args args, Reading& reading, std::string& out) {
   const int64_t bit = TRY(checked_integer(args[2]));
   if (bit != 0 && bit != 1) return rejected("ERR The bit argument must be 1 or 0.");
   if (const std::optional<Value> value = TRY(checked_string(reading.find(args[1])))) {
-    put_integer(out, TRY(position_of(bit == 1, value->bytes, args.subspan(3))));
+    put_integer(out, TRY(position_of(bit == 1, value->bytes, args.subspan(3), reading.store.meter)));
   } else {
     put_integer(out, bit == 1 ? -1 : 0);
   }
@@ -293,6 +297,7 @@ Result<void> access_bit_fields(Args args, Store& store, std::string& out) {
   const Value old = TRY(checked_string(store.find(args[1]))).value_or(Value());
   if (accesses.written_bits > 8 * limits::kMaxValueBytes) return rejected(kStringTooLong);
   std::string bytes = padded(old.bytes, accesses.written_bits);
+  store.meter.spend_unpriced(work_of_copying(bytes.size()));
   put_array(out, accesses.list.size());
   for (const FieldAccess& access : accesses.list) {
     const std::optional<int64_t> reply = access.apply(bytes);

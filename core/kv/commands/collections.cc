@@ -39,7 +39,7 @@ std::set<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick, Meter&
   meter.borrow(count * kBytesOfMember);
   std::set<size_t> ranks;
   for (size_t bound = size - count; bound < size; ++bound) {
-    meter.spend_unpriced(kWorkOfMember);
+    meter.spend_unpriced(kWorkOfDrawnRank);
     meter.check();
     if (!ranks.insert(mix(pick + bound) % (bound + 1)).second) ranks.insert(bound);
   }

@@ -93,7 +93,7 @@ Result<void> common_subsequence(Args args, Reading& reading, std::string& out) {
   const size_t cells = (a.bytes.size() + 1) * (b.bytes.size() + 1);
   if (cells > limits::kMaxLcsCells)
     return rejected("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
-  reading.store.meter.spend(2 * cells);
+  reading.store.meter.spend(3 * cells, 2 * cells);
   reading.store.meter.check();
   std::vector<Match> matches = find_matches(a.bytes, b.bytes);
   std::string common;

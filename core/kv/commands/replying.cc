@@ -31,8 +31,9 @@ Result<std::optional<Value>> checked_string(const std::optional<Value>& found) {
 }
 
 Result<void> check_reply_size(const std::string& out, ReplyBound bound) {
-  if (!bound.holds(out)) return rejected(kReplyTooLong);
-  return {};
+  if (bound.holds(out)) return {};
+  bound.meter->spend_unpriced(2 * bound.max_bytes);
+  return rejected(kReplyTooLong);
 }
 
 Result<void> WorkLimit::spend(uint64_t work) {

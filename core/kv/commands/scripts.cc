@@ -4,6 +4,7 @@
 #include "core/kv/execute.h"
 #include "core/kv/script_host.h"
 #include "core/kv/work.h"
+#include "core/script/vm/costs.h"
 
 namespace mneme::kv {
 
@@ -40,12 +41,22 @@ bool parse_invocation(Args args, script::Invocation& invocation, std::string& ou
   return false;
 }
 
-// Whether a script must be compiled depends on the node's cache, so that work is set aside.
+// Whether a script must be compiled depends on the node's cache. So a unit pays once for each of its scripts, and again
+// when they are more than a cache holds.
 std::optional<script::Traits> compile_script(std::string_view sha, std::string_view source, RunningUnit& unit,
                                              std::string& out) {
   script::Interpreter& interpreter = unit.table.cache()->interpreter();
   const std::optional<script::Traits> traits = interpreter.compile(sha, source, out);
-  unit.table.meter.spend_aside(kWorkOfLuaUnit * interpreter.take_work_of_compiling());
+  const script::Compilation costs = interpreter.last_compilation();
+  Meter& meter = unit.table.meter;
+  const uint64_t id = hash_of_key(sha);
+  if (!traits || !unit.compiled.contains(id)) {
+    meter.charge(kWorkOfLuaUnit * costs.work);
+    if (unit.compiled.bytes() + costs.image_bytes > script::kMaxCompiledBytes) unit.compiled.clear();
+    unit.compiled.add(id, costs.image_bytes);
+  }
+  meter.spend_unpriced(work_of_starting_script(costs.image_bytes));
+  if (!costs.was_cached) meter.spend_aside(kWorkOfLuaUnit * costs.work);
   return traits;
 }
 

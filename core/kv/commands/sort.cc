@@ -76,8 +76,10 @@ class Sorter {
     }
     const std::vector<Item> items = TRY(select(*reading_.collection(key, type), type));
     std::vector<Found> results;
+    results.reserve(items.size());
     for (const Item& item : items) {
-      for (const std::string_view pattern : options_.gets) {
+      for (const std::string_view& pattern : options_.gets) {
+        if (&pattern - options_.gets.data() < kMostExpectedPatterns) expect_keys(pattern, items, item);
         results.push_back(TRY(look_up(pattern, item.element)));
         TRY(count_result(results.back().value_or("").size()));
       }
@@ -100,7 +102,14 @@ class Sorter {
         options_.keeps_order && options_.descending ? Direction::kBackward : Direction::kForward;
     const Ranks wanted = Ranks{0, size}.part(direction, options_.offset, options_.count);
     reading_.store.meter.borrow((options_.keeps_order ? wanted.size() : size) * kBytesOfMember);
+    // In advance, so that a command with too many lookups fails before it has loaded any of their keys.
+    const auto has_key = [](std::string_view pattern) { return pattern.contains('*'); };
+    const auto gets = static_cast<size_t>(std::ranges::count_if(options_.gets, has_key));
+    const size_t weights = !options_.keeps_order && has_key(options_.by) ? size : 0;
+    reading_.store.meter.charge(kWorkOfComputedKey * (weights + gets * wanted.size()));
+    reading_.store.meter.check();
     std::vector<Item> items;
+    items.reserve(options_.keeps_order ? wanted.size() : size);
     const auto collect = [&](FieldView field) {
       items.push_back({type == Type::kList ? field.value : field.name});
       return true;
@@ -110,7 +119,10 @@ class Sorter {
       return items;
     }
     source.visit_ranks(0, size, Direction::kForward, collect);
-    for (Item& item : items) TRY(weigh(item));
+    for (Item& item : items) {
+      expect_keys(options_.by, items, item);
+      TRY(weigh(item));
+    }
     TRY(work_.spend(kPriceOfComparison * size * std::bit_width(size)));
     sort_in_steps(items, reading_.store.meter, [&](const Item& a, const Item& b) {
       const auto order = std::tie(a.number, a.text) <=> std::tie(b.number, b.text);
@@ -139,6 +151,7 @@ class Sorter {
     reading_.store.meter.spend_unpriced(kWorkOfMember + (options_.as_text ? 0 : item.element.size()));
     reading_.store.meter.check();
     const Found weight = TRY(look_up(options_.by, item.element));
+    reading_.store.meter.spend_unpriced(weight.value_or("").size());
     item.text = options_.as_text ? weight : item.element;
     if (options_.as_text || !weight) return {};
     const std::optional<double> number = parse_loose_score(*weight, OutOfRange::kRefuse);
@@ -147,26 +160,43 @@ class Sorter {
     return {};
   }
 
+  // Sets key_, and returns the field; empty: the pattern names a string.
+  std::string_view make_key(std::string_view pattern, size_t star, std::string_view element) {
+    const size_t arrow = pattern.find("->", star);
+    const bool has_field = arrow != std::string_view::npos && arrow + 2 < pattern.size();
+    key_.assign(has_field ? pattern.substr(0, arrow) : pattern).replace(star, 1, element);
+    return has_field ? pattern.substr(arrow + 2) : "";
+  }
+
+  // Announces the keys of many items, at the first of them.
+  void expect_keys(std::string_view pattern, std::span<const Item> items, const Item& item) {
+    const size_t step = reading_.store.tuning->look_ahead_keys;
+    const auto first = static_cast<size_t>(&item - items.data());
+    if (first % step != 0 || pattern.size() > kShortBytes || !pattern.contains('*')) return;
+    reading_.store.expect(std::min(step, items.size() - first), [&](size_t i) -> std::string_view {
+      make_key(pattern, pattern.find('*'), items[first + i].element);
+      return key_;
+    });
+  }
+
   // For the element "7", the pattern "#" is "7", "w*" is the string w7, and "w*->f" is the field f of the hash w7.
   Result<Found> look_up(std::string_view pattern, std::string_view element) {
     if (pattern == "#") return element;
     TRY(work_.spend(kWorkOfVisit + pattern.size() + element.size()));
     const size_t star = pattern.find('*');
     if (star == std::string_view::npos) return std::nullopt;
-    const size_t arrow = pattern.find("->", star);
-    const bool has_field = arrow != std::string_view::npos && arrow + 2 < pattern.size();
-    key_.assign(has_field ? pattern.substr(0, arrow) : pattern).replace(star, 1, element);
+    const std::string_view field = make_key(pattern, star, element);
     if (key_.size() > limits::kMaxKeyBytes) return std::nullopt;
     if (!reading_.store.serves(key_)) return rejected(kCrossSlot);
-    reading_.store.meter.spend_unpriced(kWorkOfMember);
+    reading_.store.meter.spend_aside(kWorkOfComputedKey);  // charged by select()
     reading_.next_key();
-    if (has_field)
-      return reading_.collection(key_, Type::kHash).value_or(CollectionView()).find(pattern.substr(arrow + 2));
+    if (!field.empty()) return reading_.collection(key_, Type::kHash).value_or(CollectionView()).find(field);
     const std::optional<Value> value = reading_.find(key_);
     return value && is_string(value->kind) ? Found(value->bytes) : std::nullopt;
   }
 
   static constexpr uint64_t kPriceOfComparison = 8;
+  static constexpr ptrdiff_t kMostExpectedPatterns = 2;  // of GET; their values are in memory before they count
 
   Reading& reading_;
   SortOptions options_;

@@ -17,7 +17,7 @@ void sort_in_steps(std::vector<Item>& items, Meter& meter, Less less) {
   const auto at = [&](size_t rank) { return items.begin() + static_cast<ptrdiff_t>(std::min(rank, items.size())); };
   for (size_t length = kStretch; length == kStretch || length / 2 < items.size(); length *= 2) {
     for (size_t begin = 0; begin < items.size(); begin += length) {
-      meter.spend_unpriced(kWorkOfComparison * static_cast<uint64_t>(at(begin + length) - at(begin)));
+      meter.spend_unpriced(work_of_merging(static_cast<size_t>(at(begin + length) - at(begin))));
       meter.check();
       if (length == kStretch)
         std::stable_sort(at(begin), at(begin + length), less);

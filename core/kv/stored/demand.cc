@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/store_probes.h"
+#include "core/kv/work.h"
 
 namespace mneme::kv {
 
@@ -70,8 +71,7 @@ Demand::ListCommand Demand::ListCommand::of(Table& table, const CommandSpec& spe
                   .pick = pick,
                   .first_expiry_ms = table.first_expiry_ms(),
                   .keys = keys,
-                  .tuning = table.tuning,
-                  .most_work = table.meter.budget().work};
+                  .tuning = table.tuning};
   return {position, std::get<ListFunction>(spec.execute), {args.begin(), args.end()}, std::move(listing)};
 }
 
@@ -121,6 +121,7 @@ Result<void> Demand::load_key(const Miss& miss, Table& table, storage::Pace& pac
     if (const std::optional<std::string_view> bytes = TRY(files->find(head_key.view(), buffers))) {
       head = decode_key_entry({head_key.view(), *bytes});
       if (!head) return fail(ErrorCode::kInvalid, "a sorted file has a malformed entry");
+      table.loading_work += work_of_loading(bytes->size(), 0);
       const bool is_partial = miss.need == Need::kHead && bytes->size() > cache_->tuning().short_value_bytes;
       if (!is_partial && !is_large(head->value.kind)) loaded_bytes_ += bytes->size();
     }
@@ -133,6 +134,7 @@ Result<void> Demand::load_key(const Miss& miss, Table& table, storage::Pace& pac
   const CollectionHead head = record->collection();
   loaded_bytes_ += head.bytes;
   std::unique_ptr<Fields> fields = TRY(read_fields(table, key, type_of(record->kind()), head, pace));
+  table.loading_work += work_of_loading(head.bytes, head.count);
   cache_->reached(Probe::large_hash_loaded);
   table.offer(key, head, std::move(fields));
   return {};
@@ -145,7 +147,9 @@ Result<void> Demand::run(Job& job, Table& table, storage::Pace& pace) {
 }
 
 Result<void> Demand::list(Listings& commands, storage::Pace& pace) {
+  uint64_t work = 0;
   for (ListCommand& command : commands) {
+    if (work > command.listing.most_work / 16) break;  // the unit must first pay for these, and may not need the rest
     size_t earlier_bytes = 0;
     for (const auto& [position, earlier] : listed)
       earlier_bytes += position < command.position ? earlier.reply.size() : 0;
@@ -156,6 +160,7 @@ Result<void> Demand::list(Listings& commands, storage::Pace& pace) {
     std::string reply;
     command.function(args, command.listing, reply);
     if (command.listing.error) return std::unexpected(std::move(*command.listing.error));
+    work += command.listing.work;
     listed[command.position] = {std::move(reply), command.listing.expiry_due, command.listing.work};
   }
   return {};

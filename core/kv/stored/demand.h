@@ -38,7 +38,7 @@ class Demand {
     static ListCommand of(Table& table, const CommandSpec& spec, Args args, size_t position, int64_t now_ms,
                           uint64_t pick);
   };
-  // They run one after the other, and only until their replies exceed what a unit may answer.
+  // They run one after the other, and only until their replies exceed what a unit may answer, or they are slow.
   using Listings = std::vector<ListCommand>;
   using Job = std::variant<Miss, Expiries, Listings>;
 

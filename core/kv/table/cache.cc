@@ -27,8 +27,10 @@ bool Cache::tidy() {
   heap_.collect(bytes() <= limit ? (records + 7) / 8 : records);
   if (heap_.has_garbage()) return true;
   if (bytes() <= limit) return false;
-  // A page saves a read for thousands of keys, so pages go only if they take most of the memory.
-  if (files_ != nullptr) files_->evict_pages(limit / 2);
+  // A page saves a read for thousands of keys, so pages go only if they take most of the memory, or if a unit has
+  // pinned far more than the limit.
+  if (files_ != nullptr)
+    files_->evict_pages(heap_.bytes() + slow_unit_bytes > limit + limit / 8 ? limit / 8 : limit / 2);
   Table::Eviction eviction{.work = records};
   // The first round may only find that all records were used.
   for (size_t rounds = 0; bytes() > limit && eviction.work > 0 && rounds <= 2 * tables_.size() && !tables_.empty();) {

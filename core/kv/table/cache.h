@@ -38,6 +38,8 @@ class Cache {
   size_t slow_unit_bytes = 0;     // that the unit in the lane (core/kv/lane.h) takes outside the heap
 
   size_t bytes() const { return heap_.bytes() + *run_bytes_ + page_bytes() + events.bytes() + slow_unit_bytes; }
+  // A slow unit takes memory faster than eviction frees it, or needs more than the limit.
+  bool is_overfull() const { return bytes() / 9 * 8 > limit; }
   // What the runs in memory should take at most.
   size_t share_of_runs() const {
     return std::max(std::min(limit / 3, tuning_.unsaved_bytes), tuning_.least_share_bytes);

@@ -44,6 +44,7 @@ storage::MemoryRunBuilder& Changes::entries() {
   if (entries_.bytes() >= part_bytes_) {
     full_entries_ += entries_.entries();
     full_bytes_ += entries_.bytes();
+    entries_.shrink_to_fit();
     full_.push_back(std::exchange(entries_, {}));
   }
   return entries_;

@@ -39,6 +39,7 @@ class Changes {
 
   size_t size() const { return changes_.size() + entry_count(); }
   size_t bytes() const { return bytes_ + full_bytes_ + entries_.bytes(); }
+  size_t memory_bytes() const { return bytes() + entry_count() * storage::MemoryRunBuilder::kBytesPerEntry; }
 
   // Both return null if there are no entries. seal_part() forgets the changes of its run, which precedes the rest.
   std::shared_ptr<const storage::MemoryRun> seal_part(const storage::Gauge& gauge);

@@ -53,7 +53,7 @@ void Table::note_miss(const HashedKey& key, const Record* record, Need need) {
 }
 
 void Table::use(const HashedKey& key, const Record* record, Need need) {
-  if (need == Need::kHead) return;
+  if (need == Need::kHead || record == nullptr) return;
   if (!is_live(record) || (is_large(record->kind()) && need != Need::kElements)) return meter.pin(key.hash);
   meter.use({key.hash, key.space}, record->head().size, is_large(record->kind()));
 }
@@ -91,7 +91,7 @@ std::optional<Head> Table::head(std::string_view key) {
 std::optional<Value> Table::find(std::string_view key) {
   const Record* record = live_record(hashed(key), Need::kValue);
   if (record == nullptr) return std::nullopt;
-  meter.spend(work_of_reading(record->value().bytes.size()));
+  meter.spend(kWorkOfVisit, work_of_reading(record->value().bytes.size()));  // a command may need only a part
   return record->value();
 }
 
@@ -152,7 +152,7 @@ void Table::replace(const HashedKey& key, Record* old, Record* record, Elements 
   const size_t bytes = record->key().size() + record->value().bytes.size();
   if (old != nullptr && step >= saved_steps_ && step < steps_.size() && steps_[step].record == old) {
     const size_t old_bytes = old->key().size() + old->value().bytes.size();
-    meter.spend(bytes + work_of_growing(old_bytes, bytes));
+    meter.spend(work_of_copying(bytes), bytes + work_of_growing(old_bytes, bytes));
     meter.hold(bytes_of_writing(bytes) - bytes_of_writing(old_bytes));
     return Record::destroy(heap_, std::exchange(steps_[step].record, record));
   }
@@ -235,6 +235,7 @@ void Table::begin_entry(LogIndex index, int64_t log_time_ms) {
   log_time_ms_ = std::max(log_time_ms_, log_time_ms);
   version_ = version_base_ + index.value;
   in_entry_ = true;
+  saved_generations_ = generations_;
 }
 
 void Table::note_wall(int64_t wall_ms) {
@@ -278,6 +279,7 @@ void Table::commit() {
   }
   steps_.clear();
   saved_steps_ = lightened_steps_ = 0;
+  saved_generations_ = generations_;
   if (!replaced_.empty()) commit_replacing();
   if (contents.totals.expiring == 0) contents.expiries.horizon.reset();
   contents.expiries.trim(cache_->tuning().expiry_window);
@@ -300,11 +302,12 @@ void Table::undo(size_t savepoint) {
         exchange(step.space, step.slot, step.hash, step.record, step.old);
         Record::destroy(heap_, step.record);
         break;
-      case Step::What::kField:
-        step.fields->exchange((step.field != nullptr ? step.field : step.old_field)->name(), step.old_field);
-        Field::destroy(heap_, step.field);
+      case Step::What::kField: {
+        const std::string_view name = (step.field != nullptr ? step.field : step.old_field)->name();
+        Field::destroy(heap_, step.fields->exchange(name, step.old_field));
         step.fields->release();
         break;
+      }
       case Step::What::kDatabases: undo_replacing(); break;
     }
     contents_->changes.truncate_entries(step.entries);

@@ -89,6 +89,7 @@ class Table final : public Store {
 
   std::optional<Head> head(std::string_view key) override;
   std::optional<Value> find(std::string_view key) override;
+  void expect(size_t count, const std::function<std::string_view(size_t)>& name) override;
   void put(std::string_view key, const Value& value) override;
   void set_expiry(std::string_view key, int64_t expire_at_ms) override;
   void copy(std::string_view from, std::string_view to, uint8_t to_database) override;
@@ -122,7 +123,10 @@ class Table final : public Store {
   Footprint* footprint = nullptr;  // null: they are not noted
 
   // The running unit as it is now, for undo().
-  size_t savepoint() { return saved_steps_ = steps_.size(); }
+  size_t savepoint() {
+    saved_generations_ = generations_;
+    return saved_steps_ = steps_.size();
+  }
   // Calls fn(hash_of_key()) for the keys that the running unit has written. True: it has also replaced a whole
   // database.
   template <class Fn>
@@ -177,6 +181,8 @@ class Table final : public Store {
   void offer(const HashedKey& key, const std::optional<Value>& value, uint64_t version, Need need);
   // Adds the fields of a large collection, if the key still has this head.
   void offer(const HashedKey& key, const CollectionHead& head, std::unique_ptr<Fields> fields);
+  uint64_t loading_work = 0;  // of all that was read for offer() on demand (work.h); differs between replicas
+  uint64_t work() const { return meter.total() + loading_work; }
   void offer(ExpiryWindow next) { contents_->expiries = std::move(next); }
 
   struct Eviction {
@@ -203,7 +209,9 @@ class Table final : public Store {
   // For entries that belong to no key. Never while a unit runs.
   storage::MemoryRunBuilder& entries() { return contents_->changes.entries(); }
   // Memory of the running unit that the heap does not count.
-  size_t unit_bytes() const { return contents_->changes.bytes() + steps_.size() * sizeof(Step); }
+  size_t unit_bytes() const {
+    return contents_->changes.memory_bytes() + steps_.size() * sizeof(Step) + meter.borrowed();
+  }
   size_t unflushed_bytes() const { return contents_->run_bytes + contents_->changes.bytes(); }
   // Keys that entries have used since the last freeze(), and that a replay of these entries would have to load.
   size_t cold_keys() const { return cold_keys_; }
@@ -347,6 +355,7 @@ class Table final : public Store {
   std::deque<Step> steps_;
   size_t lightened_steps_ = 0;      // that end_command() has seen
   size_t saved_steps_ = 0;          // at the last savepoint(); these steps must stay as they are
+  uint64_t saved_generations_ = 0;  // a collection of a later generation is undone as a whole
   std::vector<Replaced> replaced_;  // one for each kDatabases
   std::vector<Miss> misses_;
   // For cold_keys().
@@ -357,6 +366,8 @@ class Table final : public Store {
   size_t evicted_place_ = 0;
   size_t evicted_slot_ = 0;
   size_t evicted_part_ = 0;
+  size_t pinned_met_ = 0;        // records of a suspended unit, since the hand last rested or began a round
+  uint64_t evict_again_at_ = 0;  // a value of work()
 };
 
 }  // namespace mneme::kv

@@ -3,6 +3,7 @@
 #include "core/kv/stored/demand.h"
 #include "core/kv/stored/layout.h"
 #include "core/kv/table/table.h"
+#include "core/kv/work.h"
 
 namespace mneme::kv {
 
@@ -41,6 +42,18 @@ Record* Table::load_in_lane(const HashedKey& key, Need need) {
     meter.lane()->wait_for(demand);
   }
   return record_of(key);
+}
+
+void Table::expect(size_t count, const std::function<std::string_view(size_t)>& name) {
+  if (meter.lane() == nullptr || is_resident()) return;
+  const auto demand = std::make_shared<Demand>(cache_);
+  for (size_t i = 0; i < count; ++i) {
+    const HashedKey key = hashed(name(i));
+    if (key.key.size() > kShortBytes || has(key, Need::kValue)) continue;
+    meter.pin(key.hash);
+    demand->want(Miss{std::string(key.key), Need::kValue, key.space});
+  }
+  if (demand->wanted() > 0) meter.lane()->wait_for(demand);
 }
 
 // Puts a record in the place of `old`, which has the same value or is null. The totals stay as they are.
@@ -104,11 +117,15 @@ void Table::drop_graves(size_t most) {
   }
 }
 
+// A suspended unit may have pinned more than the cache's limit, in many records. Searching among them is in vain, so it
+// gets only a small share of the unit's time.
 bool Table::evict(Eviction& eviction) {
+  constexpr uint64_t kWorkPerPinnedRecord = 4000;
+  if (meter.lane() != nullptr && work() < evict_again_at_) return false;
   const std::vector<Keyspace>& keyspaces = contents_->keyspaces;
   while (evicted_place_ < keyspaces.size() && !keyspaces[evicted_place_].slots) ++evicted_place_;
   if (evicted_place_ >= keyspaces.size()) {
-    evicted_place_ = 0;
+    evicted_place_ = pinned_met_ = 0;
     return false;
   }
   Slots& slots = *keyspaces[evicted_place_].slots;
@@ -120,12 +137,16 @@ bool Table::evict(Eviction& eviction) {
     return true;
   }
   Slot& slot = *slots.find(evicted_slot_);
+  const Space space = keyspaces[evicted_place_].space;
+  const uint64_t leaders_memory = 4 * collection_limit;  // for entries without a budget
   size_t keys = 0;
   bool keeps_clean = slot.records.parts() > 1;
   if (evicted_part_ < slot.records.parts())
     eviction.work -= static_cast<ptrdiff_t>(slot.records.erase_if(heap_, evicted_part_, [&](Record& record) {
       // Also for a dirty record, because undoing the unit may bring a clean one back.
-      if (meter.lane() != nullptr && (record.version() == version_ || meter.is_pinned(hash_of_key(record.key())))) {
+      if (meter.lane() != nullptr &&
+          (record.version() == version_ || meter.is_pinned({hash_of_key(record.key()), space}, leaders_memory))) {
+        ++pinned_met_;
         keeps_clean = true;
         return false;
       }
@@ -150,6 +171,8 @@ bool Table::evict(Eviction& eviction) {
       keys += record.is_absent() ? 0 : 1;
       return true;
     }));
+  if (pinned_met_ > tuning->tidied_records / 8)
+    evict_again_at_ = work() + kWorkPerPinnedRecord * std::exchange(pinned_met_, 0);
   if (!keeps_clean) slots.unmark(evicted_slot_);
   if (++evicted_part_ >= slot.records.parts()) {
     ++evicted_slot_;

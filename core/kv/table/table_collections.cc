@@ -107,7 +107,7 @@ void Table::write_large(const HashedKey& key, Record* old, const CollectionView&
   source.visit(0, [&](FieldView field) {
     head.add(field.name, field.value);
     meter.spend(work_of_keeping(field.name.size() + field.value.size()));
-    meter.hold(bytes_of_writing(field.name.size() + field.value.size()));
+    meter.hold(bytes_of_writing(field.name.size() + field.value.size()) + kBytesOfPlace);
     meter.check();
     fields->exchange(field.name, Field::make(heap_, field.name, field.value));
     return true;
@@ -129,16 +129,21 @@ bool Table::change_field(const HashedKey& key, Record& record, std::string_view 
   Field* field = value ? Field::make(heap_, name, *value) : nullptr;
   Field* old = fields->exchange(name, field);
   if (old == nullptr && field == nullptr) return false;
-  ++fields->records;
-  steps_.push_back({.what = Step::What::kField,
-                    .entries = contents_->changes.entry_count(),
-                    .fields = fields,
-                    .old_field = old,
-                    .field = field});
   CollectionHead head = record.collection();
+  const bool needs_step = old != nullptr || head.generation <= saved_generations_;
+  if (needs_step) {
+    ++fields->records;
+    steps_.push_back({.what = Step::What::kField,
+                      .entries = contents_->changes.entry_count(),
+                      .fields = fields,
+                      .old_field = old,
+                      .field = field});
+  }
   meter.spend(work_of_keeping(name.size() + value.value_or("").size()));
+  if (value && fields->type() == Type::kSortedSet) meter.spend_unpriced(work_of_ranking(head.count));
   meter.keep({key.hash, key.space}, head.bytes);
-  meter.hold(bytes_of_writing(name.size() + value.value_or("").size()));
+  meter.hold((value ? bytes_of_writing(name.size() + value->size()) : bytes_of_erasing(name.size())) +
+             (old == nullptr ? kBytesOfPlace : 0) + (needs_step ? kBytesOfStep : 0));
   if (old != nullptr) head.remove(name, old->value());
   if (value) head.add(name, *value);
   put_element(entries(), key.space, key.slot, head.generation, name, value);

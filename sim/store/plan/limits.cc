@@ -130,7 +130,7 @@ Tuning tuning_of(const Options& options) {
 #undef X
   for (size_t* limit : {&tuning.reply_bytes, &tuning.delivery_bytes, &tuning.command_work, &tuning.script_command_work,
                         &tuning.least_collection_bytes, &tuning.least_unit_work, &tuning.least_unit_bytes,
-                        &tuning.script_total_work, &tuning.entry_work})
+                        &tuning.script_total_work, &tuning.base_unit_work, &tuning.entry_work})
     *limit /= static_cast<size_t>(options[KvOption::scale]);
   // These are options, too, so they may be smaller still.
   for (size_t Tuning::*limit :

@@ -76,7 +76,7 @@ TEST_CASE("a batch of format version 1 is read, with its log time as wall clock"
 }
 
 TEST_CASE("only a batch of cluster version 4 has the limits of units") {
-  const EntryLimits limits{.collection_kib = 1, .unit_kilowork = 2, .unit_kib = 3};
+  const EntryLimits limits{.collection_kib = 1, .unit_kilowork = 2, .unit_kib = 3, .is_cached = true};
   const uint32_t version = GENERATE(3U, 4U);
   std::string payload = BatchBuilder({.cluster_version = version}).finish();
   set_limits(payload, limits);

@@ -28,7 +28,10 @@ struct Host final : Lane {
   void throw_if_cancelled() override {
     if (is_cancelled) throw fiber::Cancelled();
   }
-  void wait_for(const std::shared_ptr<Demand>& demand) override { run_jobs(*demand, driver.machine()); }
+  void wait_for(const std::shared_ptr<Demand>& demand) override {
+    ++waits;
+    run_jobs(*demand, driver.machine());
+  }
 
   std::string payload_of(const Units& units, uint32_t version = kVersionWithBudgets) const {
     Batch batch;
@@ -62,6 +65,7 @@ struct Host final : Lane {
   std::function<void()> on_pause;
   bool is_cancelled = false;
   size_t pauses = 0;
+  size_t waits = 0;
   size_t spills = 0;
   size_t slow_units = 0;
   size_t most_bytes = 0;  // of the cache, between two units
@@ -72,6 +76,25 @@ struct Deaf final : ReplySink {
   bool listens() const override { return false; }
   void reply(size_t, Execution, std::string_view) override {}
 };
+
+// Makes the sets s0, s1 and so on, of 100 KiB each, and leaves them in files.
+void make_sets(Host& host, int count) {
+  for (int i = 0; i < count; ++i)
+    host.run({{script(fmt::format("for i = 1, 100 do redis.call('sadd', 's{}', ('m'):rep(990) .. i) end", i))}});
+  host.driver.flush();
+}
+
+std::vector<Words> going_round(const std::string& name, int sets, int commands) {
+  std::vector<Words> all(commands);
+  for (int i = 0; i < commands; ++i) all[i] = {name, fmt::format("s{}", i % sets), "absent"};
+  return all;
+}
+
+Units pipeline_of(const std::vector<Words>& commands) {
+  Units units;
+  for (const Words& command : commands) units.push_back({command});
+  return units;
+}
 
 Words draw_command(SplitMix& random) {
   const auto pick = [&](size_t bound) { return static_cast<size_t>(random.next() % bound); };
@@ -115,10 +138,15 @@ TEST_CASE("replicas agree, whichever of them pauses, spills, runs in a lane or s
   for (uint64_t seed = 1; seed <= 12; ++seed) {
     CAPTURE(seed);
     SplitMix random{seed};
-    Tuning roomy{.packed_fields = 3, .script_work = 40'000, .script_total_work = 400'000, .entry_work = 500'000};
+    Tuning roomy{.packed_fields = 3,
+                 .script_work = 40'000,
+                 .script_total_work = 400'000,
+                 .base_unit_work = 300'000,
+                 .entry_work = 500'000};
     Tuning tiny = tiny_tuning();
     tiny.script_work = roomy.script_work;
     tiny.script_total_work = roomy.script_total_work;
+    tiny.base_unit_work = roomy.base_unit_work;
     tiny.entry_work = roomy.entry_work;
     tiny.turn_work = 1 + random.next() % 20'000;
     tiny.slow_work = 1 + random.next() % 50'000;
@@ -186,6 +214,112 @@ TEST_CASE("the budget admits copying and trimming a collection of a quarter of i
   while (host.run({{{"RPUSH", "list", std::string(element_bytes, 'x')}}}).at(0).starts_with(':')) continue;
   CHECK(host.run({{{"COPY", "list", "copy"}}}).at(0) == integer(1));
   CHECK(host.run({{{"LTRIM", "list", "0", "0"}}}).at(0) == kOk);
+}
+
+TEST_CASE("a unit loads each collection once, and is refused if they exceed its budget together", "[kv][budget]") {
+  const std::string name = GENERATE("SREM", "SISMEMBER");
+  Host host(Tuning{.cache_bytes = 1000, .turn_work = 100, .slow_work = 100});
+  make_sets(host, 5);
+  host.limits = {.collection_kib = 150, .unit_kib = 600};
+  for (const uint32_t version : {4, 3}) {
+    const uint64_t before = host.driver.engine().counts.misses;
+    CHECK(host.run({going_round(name, 4, 200)}, version) == Words(200, integer(0)));
+    CHECK(host.driver.engine().counts.misses - before <= 8);  // the head and the members of each
+  }
+  CHECK(host.run({going_round(name, 5, 200)}).back().starts_with(kOverrun));
+}
+
+TEST_CASE("a pipeline over large collections is cut, unless the leader has them in its cache", "[kv][budget]") {
+  Host host;
+  make_sets(host, 3);
+  host.driver.replace(load(checkpoint_of(host.driver.machine())).value());
+  host.limits.unit_kib = 440;
+  const Units pipeline = pipeline_of(going_round("SREM", 2, 10));
+  const auto is_cached = [&](const Units& units) {
+    return host.driver.machine().has_cached(host.payload_of(units), 440 * limits::kKiB);
+  };
+  CHECK(host.run(pipeline_of(going_round("SREM", 1, 10))) == Words(10, integer(0)));
+  CHECK(std::ranges::count(host.run(pipeline), error(kDeferred)) == 8);
+  CHECK(!is_cached(pipeline));  // that entry had to load
+  host.run(pipeline);
+  CHECK(is_cached(pipeline));
+  CHECK(!is_cached(pipeline_of(going_round("SREM", 3, 10))));
+  host.limits.is_cached = true;
+  CHECK(host.run(pipeline) == Words(10, integer(0)));
+}
+
+TEST_CASE("with any memory, only a unit with much data may work for long", "[kv][budget]") {
+  Host host(Tuning{.base_unit_work = 200'000});
+  make_sets(host, 1);
+  CHECK(host.run({{{"COPY", "s0", "copy"}}}).at(0) == integer(1));
+  CHECK(host.run({std::vector(100, script("for i = 1, 1000 do end"))}).at(0).starts_with(kOverrun));
+}
+
+TEST_CASE("a command on a part of a long value pays for that part", "[kv][budget]") {
+  Host host;
+  host.run({{{"SETBIT", "long", "8000000", "1"}}});
+  host.limits.unit_kilowork = 2000;
+  const Words cheap = GENERATE(Words{"GETBIT", "long", "1"}, Words{"BITCOUNT", "long", "0", "9"},
+                               Words{"BITPOS", "long", "0"}, Words{"SETBIT", "long", "1", "0"});
+  CHECK(host.run({std::vector(1000, cheap)}) == Words(1000, integer(0)));
+  CHECK(host.run({std::vector(1000, Words{"BITCOUNT", "long"})}).back().starts_with(kOverrun));
+}
+
+TEST_CASE("a unit pays once for compiling each script, whether or not the node has it compiled", "[kv][budget]") {
+  Host host;
+  host.limits.unit_kilowork = 5000;
+  std::vector<Words> different(50);
+  for (int i = 0; i < 50; ++i) different[i] = script(fmt::format("return {:<10000}", i));
+  CHECK(host.run({std::vector(50, different[1])}) == Words(50, integer(1)));
+  CHECK(host.run({different}).at(0).starts_with(kOverrun));
+  CHECK(host.run(pipeline_of(different)).back() == integer(49));
+  CHECK(host.run({different}).at(0).starts_with(kOverrun));
+}
+
+TEST_CASE("the replies of a transaction's writes count against its budget", "[kv][budget]") {
+  Host host;
+  host.run({{{"SET", "long", std::string(10'000, 'x')}}});
+  host.limits.unit_kib = 200;
+  CHECK(host.run({std::vector(5, Words{"GETEX", "long"})}).back().starts_with('$'));
+  CHECK(host.run({std::vector(20, Words{"GETEX", "long"})}).at(0).starts_with(kOverrun));
+}
+
+TEST_CASE("a script is undone alone, also in a collection that its transaction has made", "[kv][budget]") {
+  Host host(Tuning{.packed_fields = 2, .script_work = 10'000});
+  const Words endless = script(
+      "for _, k in ipairs{'s', 't'} do redis.call('sadd', k, 5, 6, 7, 8) redis.call('srem', k, 1, 8) "
+      "redis.call('sadd', k, 8) end while true do end");
+  const Words replies =
+      host.run({{{"SADD", "s", "1", "2", "3", "4"}, endless, {"SINTERCARD", "1", "s"}, {"EXISTS", "t"}}});
+  CHECK(replies.at(2) == integer(4));
+  CHECK(replies.at(3) == integer(0));
+  CHECK(verify(host.driver.machine()).has_value());
+}
+
+TEST_CASE("SORT in a lane loads the keys of its pattern together, and the cache stops searching among them",
+          "[kv][budget]") {
+  Host host(Tuning{.cache_bytes = 200'000, .slow_work = 100});
+  host.run({{script("for i = 1, 3000 do redis.call('rpush', 'l', i) redis.call('set', 'w' .. i, -i) end")}});
+  host.driver.flush();
+  ptrdiff_t most_searched = 0;
+  host.on_pause = [&] {
+    Table::Eviction eviction;
+    while (host.driver.machine().table().evict(eviction)) continue;
+    most_searched = std::max(most_searched, -eviction.work);
+  };
+  host.waits = 0;
+  CHECK(host.run({{{"SORT", "l", "BY", "w*", "LIMIT", "0", "1"}}}).at(0) == "*1\r\n" + bulk("3000"));
+  CHECK(host.waits < 10);
+  CHECK(most_searched < 2000);
+}
+
+TEST_CASE("a key that an undone slow unit has written is evicted again", "[kv][budget]") {
+  Host host(Tuning{.cache_bytes = 1, .script_work = 400'000, .turn_work = 100, .slow_work = 100});
+  host.run({{{"SET", "k", "v"}}});
+  host.driver.flush();
+  host.run({{script("redis.call('set', 'k', 'w') while true do end")}});
+  host.driver.engine().tidy_fully();
+  CHECK(host.driver.machine().table().resident_keys() == 0);
 }
 
 TEST_CASE("an old log's pipeline on long values stays within the cache", "[kv][budget]") {

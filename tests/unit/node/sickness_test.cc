@@ -89,6 +89,19 @@ TEST_CASE("a leader with a slow disk hands over, and neither the planner nor an 
   });
 }
 
+TEST_CASE("a starved leader is replaced, although it runs often enough for heartbeats", "[sickness]") {
+  Cluster cluster(one_monitored_shard, {.disk_blocks = true});
+  cluster.run([&] {
+    const uint64_t sick = start(cluster), healthy = sick % 3 + 1;
+    for (int period = 0; period < 10; ++period) {
+      cluster.in_world([&] { cluster.machine(sick).cpu().pause_until(cluster.world().now() + 599'900'000); });
+      cluster.sleep(600ms);
+    }
+    CHECK(leader_of(cluster, healthy) != sick);
+    CHECK(time_to_serve(cluster, healthy) < 100ms);
+  });
+}
+
 TEST_CASE("if all disks are equally slow, the leader stays", "[sickness]") {
   Cluster cluster(one_monitored_shard);
   cluster.run([&] {

@@ -419,6 +419,22 @@ TEST_CASE("leaderships are balanced over the nodes that hold replicas", "[shard]
   CHECK(plan(map, heard(map)).operations.empty());
 }
 
+TEST_CASE("a node that lags gets no leadership for the balance", "[shard]") {
+  Map map = founded({.nodes = 3, .shards = 8});
+  for (GroupId group{1}; group < map.next_ids().group; group = group.next()) {
+    Report report = report_of(map, group);
+    report.term = Term(1);
+    report.leader = NodeId(2);
+    accept(map, report);
+  }
+  std::vector<Liveness> liveness = heard(map);
+  CHECK(plan(map, liveness).operations.at(0).command.action.target == NodeId(1));
+  liveness[0].is_lagging = true;
+  const Plan planned = plan(map, liveness);
+  REQUIRE(!planned.operations.empty());
+  for (const Proposal& proposal : planned.operations) CHECK(proposal.command.action.target == NodeId(3));
+}
+
 TEST_CASE("the plan respects its limits, and reserves operations for repair", "[shard]") {
   Map map = tidy({.nodes = 20, .shards = 200});
   add_nodes(map, 10);

@@ -1,6 +1,7 @@
 #include "core/kv/commands/sets/members.h"
 
 #include "core/kv/table/totals.h"
+#include "core/kv/work.h"
 
 namespace mneme::kv {
 
@@ -12,7 +13,11 @@ void store_members(Store& store, std::string_view key, Type type, std::span<cons
                    std::string_view event, std::string& out) {
   const auto value_of = [type](std::string_view score) { return type == Type::kSortedSet ? score : ""; };
   CollectionHead head;
-  for (const ScoredMember& member : members) head.add(member.name, value_of(encode_score(member.score)));
+  for (const ScoredMember& member : members) {
+    store.meter.spend_unpriced(kWorkOfVisit + work_of_reading(member.name.size()));
+    store.meter.check();
+    head.add(member.name, value_of(encode_score(member.score)));
+  }
   CollectionView result(type, {});
   result.bytes = head.bytes;
   if (!may_grow(store, result, out)) return;
