@@ -419,7 +419,7 @@ void KvRun::main(fiber::Scope& scope) {
 }
 
 RunResult KvRun::run() {
-  costs_.emplace(world_, options_, nodes_.size());
+  costs_.emplace(world_, options_, oracle_, nodes_);
   world_.run([&] {
     auto ended = fiber::with_scope(world_.scheduler(), [&](fiber::Scope& scope) { main(scope); });
     CHECK(ended.has_value());

@@ -50,7 +50,8 @@ KvAvailability::KvAvailability(World& world, const Options& options, const KvOra
       damage_(damage),
       faults_(faults),
       election_timeout_(options[KvOption::election_timeout] * kMillisecond),
-      request_timeout_(options[KvOption::request_timeout] * kMillisecond) {}
+      request_timeout_(options[KvOption::request_timeout] * kMillisecond),
+      has_late_timers_(options["rarely"] != 0) {}
 
 // --- Commands
 
@@ -150,7 +151,9 @@ std::optional<std::string> KvAvailability::judge_healthy(uint32_t machine) {
   const WorldTime within = kServedTimeouts * election_timeout_;
   if (auto wrong = unserved(machine, within)) return wrong;
   const node::Server* server = cluster_.service(machine);
-  if (!server || !server->config.monitored) return {};
+  if (!server) return {};
+  if (auto wrong = judge_leaders_of(*server)) return wrong;
+  if (!server->config.monitored) return {};
   const std::optional<std::string> obstacle = server->health.obstacle();
   WorldTime& ready_at = episode_.ready_at.try_emplace(machine, episode_.begun).first->second;
   if (!obstacle) ready_at = world_.now();
@@ -158,9 +161,37 @@ std::optional<std::string> KvAvailability::judge_healthy(uint32_t machine) {
   return fmt::format("has not been ready for {} ({})", format_seconds(within), *obstacle);
 }
 
+std::optional<std::string> KvAvailability::judge_leaders_of(const node::Server& server) const {
+  const Duration most = (has_late_timers_ ? 3 : 2) * server.config.election_timeout + server.config.heartbeat_interval;
+  const NodeId sick = nodes_.id(episode_.fault->server);
+  if (episode_.fault->peer != 0 || Duration(world_.now() - episode_.begun) <= most ||
+      server.peers.liveness.silent_for(sick) <= most)
+    return {};
+  for (const auto& [group, replica] : server.replicas.all()) {
+    const raft::Status& status = replica->raft().status();
+    const bool may_stand = replica->raft().memberships().now().votes(status.id) && !status.reluctant && !status.suspect;
+    if (may_stand && status.leader.node() == sick)
+      return fmt::format("still follows a leader of group {} that has been silent for {}", group.value,
+                         format_seconds(most.count()));
+  }
+  return {};
+}
+
+bool KvAvailability::has_stuck_write(uint32_t machine) const {
+  const node::Server* server = cluster_.service(machine);
+  if (!server || !server->peers.sickness.own().is_disabled() || world_.machine(machine).options().disk_blocks)
+    return false;
+  return std::ranges::any_of(oracle_.replicas_on(nodes_.id(machine)), [](const auto& replica) {
+    return replica->raft().status().role != raft::Role::kLeader && replica->has_proposals();
+  });
+}
+
 std::optional<std::string> KvAvailability::judge_sick(uint32_t machine) {
   if (!cluster_.is_serving(machine) || world_.machine(machine).boots() != episode_.boots)
     return fmt::format("has ended ({})", cluster_.state(machine));
+  if (!has_stuck_write(machine)) episode_.no_stuck_write_at = world_.now();
+  if (world_.now() - std::max(episode_.no_stuck_write_at, episode_.begun) > election_timeout_)
+    return "lets a write wait at a replica that cannot apply it";
   if (!is_ready(machine)) episode_.unready_at = world_.now();
   const WorldTime within = kServedTimeouts * election_timeout_ + request_timeout_;
   if (world_.now() - std::max(episode_.unready_at, episode_.begun) > within)
@@ -188,6 +219,10 @@ std::optional<std::string> KvAvailability::judge_hung(uint32_t machine) {
     if (!episode_.full_queue && queued > cluster_.tuning().group_commit_bytes) episode_.full_queue = queued;
     if (episode_.full_queue && queued > *episode_.full_queue + kVoteBytes)
       return fmt::format("lets the queue of its log grow from {} to {} bytes, {}", *episode_.full_queue, queued, hangs);
+    if (!episode_.full_queue) continue;
+    const LogIndex last = replica->raft().log().last();
+    if (last > episode_.last_entry.try_emplace(replica->group(), last).first->second)
+      return fmt::format("goes on taking entries of group {}, {}", replica->group().value, hangs);
   }
   return {};
 }

@@ -7,10 +7,12 @@
 // election timeout:
 //
 //   healthy node  Serves each shard, a write and a read within T each, at least once in every 8 T. Is ready at least
-//                 once in every 8 T. Both ends of a broken link are healthy.
+//                 once in every 8 T. Both ends of a broken link are healthy. Follows no leader that has been silent for
+//                 more than 2 T and a heartbeat interval, also in a quiescent group.
 //   sick node     Does not end. Is not ready all the time if it does not serve a shard at all. When a call to its disk
 //                 has hung for 6 T, it is not ready, leads no group, and the queue of its log has stopped growing.
-//                 If it is clearly slow, or its disk is full, it leads no shard after 8 T.
+//                 If it is clearly slow, or its disk is full, it leads no shard after 8 T. Once it knows that it
+//                 cannot store entries, no write waits for more than T at a replica that does not lead.
 #pragma once
 
 #include <map>
@@ -42,6 +44,8 @@ class KvAvailability {
     std::map<uint32_t, WorldTime> ready_at;  // by machine
     WorldTime unready_at = 0;                // of the sick machine
     std::optional<size_t> full_queue;        // bytes in the sick node's queue when it was first seen congested
+    std::map<GroupId, LogIndex> last_entry;  // of its replicas at that time
+    WorldTime no_stuck_write_at = 0;
   };
 
   bool is_sick(uint32_t machine) const { return machine == episode_.fault->server && episode_.fault->peer == 0; }
@@ -52,6 +56,8 @@ class KvAvailability {
   std::optional<std::string> unserved(uint32_t machine, WorldTime within) const;
   std::optional<std::string> judge_healthy(uint32_t machine);
   std::optional<std::string> judge_sick(uint32_t machine);
+  std::optional<std::string> judge_leaders_of(const node::Server& server) const;
+  bool has_stuck_write(uint32_t machine) const;
   std::optional<std::string> judge_hung(uint32_t machine);
 
   World& world_;
@@ -62,7 +68,8 @@ class KvAvailability {
   const Faults& faults_;
   const WorldTime election_timeout_;
   const WorldTime request_timeout_;
-  Episode episode_;  // without a fault: the oracle does not judge now
+  const bool has_late_timers_;  // by BUGGIFY
+  Episode episode_;             // without a fault: the oracle does not judge now
 };
 
 }  // namespace mneme::sim

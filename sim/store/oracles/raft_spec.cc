@@ -77,6 +77,8 @@ class Specification final : public replica::RaftObserver {
     require(reads_.empty() || reads_.begin()->second.term == term_, "a read is answered, or fails, in its term");
     require(config_.max_waiting_reads == 0 || reads_.size() <= config_.max_waiting_reads, "waiting reads are bounded");
     require(role_ != Role::kPreCandidate || !is_bound(), "no campaign begins while the leader may have a lease");
+    if (std::exchange(stands_reluctantly_, false) && role_ == Role::kPreCandidate)
+      require(now >= promised_until_ + 2 * config_.election_timeout, "a reluctant replica lets the others stand first");
     for (const DueReply& due : due_replies_) {
       auto meets = [&](const Message& m) { return due.is_met_by(m); };
       require(std::ranges::any_of(ready.messages_after_persist, meets) || std::ranges::any_of(ready.messages, meets),
@@ -108,7 +110,10 @@ class Specification final : public replica::RaftObserver {
     const raft::Status& real = real_.status;
     if (message_) receive(*message_);
 
-    if (real.role == Role::kPreCandidate && role_ != Role::kPreCandidate) require_eligible();
+    if (real.role == Role::kPreCandidate && role_ != Role::kPreCandidate) {
+      require_eligible();
+      stands_reluctantly_ = real.reluctant;
+    }
     if (real.role == Role::kCandidate && (role_ != Role::kCandidate || real.term != term_)) campaign();
     if (real.role == Role::kLeader && !leads()) become_leader();
     if (leads() && real.commit > commit_) commit(real.commit);
@@ -524,6 +529,7 @@ class Specification final : public replica::RaftObserver {
   TermState* current_ = nullptr;        // of term_
   std::map<uint64_t, Question> reads_;  // this replica's own unanswered reads, by context
   bool blocks_election_ = false;        // see require_eligible()
+  bool stands_reluctantly_ = false;     // has become a pre-candidate since the last Ready
   Instant promised_until_;              // a leader's lease may depend on this replica until then
   std::vector<DueReply> due_replies_;
   bool& suspect_ = obligations_.suspect;

@@ -86,6 +86,7 @@ namespace mneme::sim {
   X(properties, exact_excuses, "", 0, 1, 1, 1, "0: once any disk was damaged, any node may end as corrupt")            \
   X(properties, memory_allowance, "KiB", 0, 1048576, 8192, 8192, "what a node may allocate beyond twice its memory")   \
   X(properties, longest_turn, "ms", 0, 600000, 0, 0, "time for which a node may compute without a break; 0: any")      \
+  X(properties, longest_wait, "ms", 0, 600000, 0, 0, "work of a replica until it applies the next entry; 0: any")      \
   X(properties, heal, "all|quorum", 0, 1, 0, 1, "nodes that must recover first when faults end; then all")
 // clang-format on
 

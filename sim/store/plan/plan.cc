@@ -127,7 +127,7 @@ std::vector<PlannedClient> draw_clients(const Fate& fate, const Options& options
       return static_cast<int64_t>(fate.between(0, 99, Choice::kClient, c, what)) < options[share];
     };
     if (clients - c <= options[KvOption::costly]) {
-      constexpr uint64_t kCostlyOperations = 16;
+      constexpr uint64_t kCostlyOperations = 32;
       all.push_back({.style = ClientStyle::kCostly,
                      .operations = draw_operations(fate, options, c, false, std::min(each, kCostlyOperations))});
       continue;

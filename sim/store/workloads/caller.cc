@@ -44,7 +44,9 @@ Result<protocol::Reply> Caller::receive(std::string_view request, const Expected
   if (!bytes && bytes.error().code == ErrorCode::kCorrupt) return fail(ErrorCode::kCorrupt, told());
   if (!bytes || bytes->starts_with("-UNCERTAIN")) return fail(ErrorCode::kTimeout, told());
   if (is_temporary_error(*bytes) || is_refusal_for_disk(*bytes)) return fail(ErrorCode::kUnavailable, told());
-  protocol::Reply reply = protocol::parse_reply(*bytes).value();
+  Result<protocol::Reply> parsed = protocol::parse_reply(*bytes);
+  if (!parsed) return fail(ErrorCode::kCorrupt, fmt::format("{} -> {}", request, parsed.error().message));
+  protocol::Reply reply = std::move(*parsed);
   const bool has_error = is_error_reply(reply) || std::ranges::any_of(reply.elements, is_error_reply);
   if (has_error && !(expected.error && bytes->contains(*expected.error)))
     return fail(ErrorCode::kCorrupt, "no fault explains " + told());

@@ -5,7 +5,8 @@
 //   - A transaction or script is done or undone whole. Each increments one counter before its costly part and another
 //     one after it, so the two are always equal. They count every unit that was acknowledged, and none that was
 //     refused.
-//   - A refusal names a limit. A script that reads many small keys is not refused, and an endless one always is.
+//   - A refusal names a limit. An endless script is always refused. A script that reads many small keys never
+//     is, nor is a transaction that reads single bits of a long value.
 //
 // Each client has its own keys, in one slot. A cluster of an earlier version has no budget for a unit, so it gets only
 // pipelines; all commands of a pipeline are then in one entry.
@@ -34,14 +35,23 @@ class Costly final : public Workload {
   Result<void> act(Turn& turn, Caller& caller) override {
     Client& client = clients_.try_emplace(turn.client, fmt::format("{{costly.{}}}", turn.client)).first->second;
     TRY(caller.call({"SETRANGE", client.key("long"), std::to_string(value_bytes_ - 1), "x"}));
-    switch (has_budgets_ ? turn.draw(8) : 0) {
-      case 0: return change_long_value(turn, caller, client);
-      case 1: return copy(turn, caller, client);
-      case 2: return combine_sets(turn, caller, client);
-      case 3: return read_small_keys(turn, caller, client);
-      case 4: return run_endless_script(turn, caller, client);
-      case 5: return ask_for_long_replies(turn, caller, client);
-      case 6: return transact(caller, client, repeated(turn, {"SETBIT", client.key("long"), "0", "1"}));
+    switch (has_budgets_ ? turn.draw(17) : turn.draw(3)) {
+      case 0:
+      case 1: return change_long_value(turn, caller, client);
+      case 2: return run_many_scripts(turn, caller, client);
+      case 3: return copy(turn, caller, client);
+      case 4:
+      case 5:
+      case 6: return visit_sets(turn, caller, client);
+      case 7:
+      case 8: return read_slowly(turn, caller, client);
+      case 9: return read_bits(turn, caller, client);
+      case 10: return describe_commands(turn, caller, client);
+      case 11: return combine_sets(turn, caller, client);
+      case 12: return read_small_keys(turn, caller, client);
+      case 13: return run_endless_script(turn, caller, client);
+      case 14: return ask_for_long_replies(turn, caller, client);
+      case 15: return transact(caller, client, repeated(turn, {"SETBIT", client.key("long"), "0", "1"}));
       default: return check_counters(caller, client);
     }
   }
@@ -62,7 +72,7 @@ class Costly final : public Workload {
   static constexpr uint64_t kMostRepeats = 150;  // so many long values take five times the budget
   static constexpr size_t kSets = 24;            // of four long values each: more than three times the budget
   static constexpr size_t kMembers = 32;
-  static constexpr int64_t kSmallKeys = 400;
+  static constexpr int64_t kSmallKeys = 800;
   static constexpr char kMark = 1;  // a byte whose last bit is set
 
   struct Client {
@@ -80,13 +90,13 @@ class Costly final : public Workload {
   static bool is_error(const Reply& reply) { return reply.kind == Reply::Kind::kError; }
   static Result<void> check_errors(const Reply& reply) {
     for (const Reply& element : reply.elements) TRY(check_errors(element));
-    constexpr std::string_view kLimits[] = {"exceed", "OOM"};
+    constexpr std::string_view kLimits[] = {"exceed", "OOM", "too often"};
     if (!is_error(reply) || std::ranges::any_of(kLimits, [&](auto word) { return reply.text.contains(word); }))
       return {};
     return fail(ErrorCode::kCorrupt, "a costly command gets an error that names no limit: " + reply.text);
   }
-  static std::vector<Words> repeated(Turn& turn, const Words& command) {
-    std::vector<Words> commands(1 + turn.draw(kMostRepeats), command);
+  static std::vector<Words> repeated(Turn& turn, const Words& command, uint64_t most = kMostRepeats) {
+    std::vector<Words> commands(1 + turn.draw(most), command);
     return commands;
   }
 
@@ -107,6 +117,23 @@ class Costly final : public Workload {
     TRY(caller.queue(commands));
     TRY(end_unit(caller, client, {"EXEC"}));
     return check_counters(caller, client);
+  }
+  static Result<void> send_pipeline(Caller& caller, const std::vector<Words>& commands) {
+    TRY(caller.send(commands));
+    for (const Words& command : commands)
+      TRY(check_errors(TRY(caller.receive(command[0], {.error = "", .wait = 20s}))));
+    return {};
+  }
+  // As a transaction or a pipeline, with or without a write that sends reads through the log.
+  static Result<void> send_in_any_way(Turn& turn, Caller& caller, Client& client, std::vector<Words> commands) {
+    const uint64_t way = turn.draw(4);
+    if (way == 0) return transact(caller, client, std::move(commands));
+    if (way == 1) {
+      TRY(caller.queue(commands));
+      return send_pipeline(caller, {{"EXEC"}});
+    }
+    if (way == 2) commands.insert(commands.begin(), {"DEL", client.key("result")});
+    return send_pipeline(caller, commands);
   }
   // `body` finds the client's hash tag in `tag`, and may set `result`.
   static Words script(const Client& client, std::string_view body) {
@@ -154,13 +181,71 @@ class Costly final : public Workload {
     return error_of(caller.call(removal));
   }
 
+  Result<void> make_sets(Caller& caller, Client& client, size_t count) const {
+    for (; client.sets < count; ++client.sets) {
+      for (size_t member = 0; member < kMembers;) {
+        Words command{"SADD", client.key(fmt::format("set{}", client.sets))};
+        while (command.size() - 2 < kMembers / 4)
+          command.push_back(fmt::format("{}.{:m<{}}", client.sets, member++, 4 * value_bytes_ / kMembers));
+        TRY(caller.call(command));
+      }
+    }
+    return {};
+  }
+
+  // Cheap commands, but each needs a set that the others may have pushed out of the cache.
+  Result<void> visit_sets(Turn& turn, Caller& caller, Client& client) const {
+    const uint64_t sets = 4 + turn.draw(5);
+    TRY(make_sets(caller, client, sets));
+    const char* name = turn.draw(2) == 0 ? "SREM" : "SISMEMBER";
+    std::vector<Words> commands(kMostRepeats * (1 + turn.draw(6)));
+    for (size_t i = 0; i < commands.size(); ++i) commands[i] = {name, client.key(fmt::format("set{}", i % sets)), "-"};
+    return send_in_any_way(turn, caller, client, std::move(commands));
+  }
+
+  Result<void> read_slowly(Turn& turn, Caller& caller, Client& client) const {
+    TRY(make_sets(caller, client, 1));
+    const uint64_t operands = 1 + turn.draw(16);
+    Words command{"SINTERCARD", std::to_string(operands)};
+    command.insert(command.end(), operands, client.key("set0"));
+    return send_in_any_way(turn, caller, client, repeated(turn, command));
+  }
+
+  static Result<void> read_bits(Turn& turn, Caller& caller, const Client& client) {
+    const Reply reply = TRY(caller.transact(repeated(turn, {"GETBIT", client.key("long"), "1"}, 8 * kMostRepeats)));
+    const auto refused = std::ranges::find_if(reply.elements, is_error);
+    if (refused == reply.elements.end()) return {};
+    return fail(ErrorCode::kCorrupt, "GETBIT in a transaction -> " + refused->text);
+  }
+
+  // Compiling costs the square of the number of `or`, but fails at the first. So this work takes only virtual time.
+  Result<void> run_many_scripts(Turn& turn, Caller& caller, Client& client) const {
+    const uint64_t words = turn.draw(has_budgets_ ? 1000 : 200);
+    const Words command{"EVAL", fmt::format("loadstring(('or '):rep({}))", words), "1", client.tag};
+    std::vector<Words> commands = repeated(turn, command);
+    if (!has_budgets_) return send_pipeline(caller, commands);
+    if (turn.draw(3) == 0) {  // the same for the scripts themselves, which no cache has
+      std::string comment = "--";
+      for (uint64_t i = 0; i < words; ++i) comment += " or";
+      for (Words& one : commands) one[1] = comment + std::to_string(turn.draw(1'000'000));
+    }
+    return send_in_any_way(turn, caller, client, std::move(commands));
+  }
+
+  // The client's node answers these itself.
+  Result<void> describe_commands(Turn& turn, Caller& caller, Client& client) const {
+    if (turn.draw(3) == 0) return send_in_any_way(turn, caller, client, repeated(turn, {"COMMAND"}, 2 * kMostRepeats));
+    Words command{"COMMAND", "INFO"};
+    if (turn.draw(2) == 0)
+      command.insert(command.end(), turn.draw(12'000), "xgroup");
+    else
+      command = {"COMMAND", "LIST", "FILTERBY", "PATTERN", "*[" + std::string(turn.draw(value_bytes_), 'z') + "]b"};
+    return send_pipeline(caller, {command});
+  }
+
   Result<void> combine_sets(Turn& turn, Caller& caller, Client& client) const {
-    constexpr const char* kFill =
-        "for n = 1, ARGV[1] do redis.call('SADD', KEYS[1], KEYS[1] .. n .. ('m'):rep(ARGV[2])) end";
-    for (; client.sets < kSets; ++client.sets)
-      TRY(caller.call({"EVAL", kFill, "1", client.key(fmt::format("set{}", client.sets)), std::to_string(kMembers),
-                       std::to_string(4 * value_bytes_ / kMembers)}));
     const size_t count = 1 + turn.draw(kSets);
+    TRY(make_sets(caller, client, count));
     const Words kinds[] = {{"SUNIONSTORE", client.key("result")},
                            {"SDIFFSTORE", client.key("result")},
                            {"ZUNIONSTORE", client.key("result"), std::to_string(count)},
@@ -196,6 +281,7 @@ class Costly final : public Workload {
         "redis.pcall('BITCOUNT', tag .. 'long')",
         "redis.pcall('COPY', tag .. 'long', tag .. 'endless' .. result)",
         "redis.pcall('SISMEMBER', tag .. 'set' .. result % 24, 1)",
+        "redis.pcall('SISMEMBER', tag .. 'set' .. result % 5, 1)",
     };
     const std::string loop = fmt::format(
         "for n = 1, 100 do redis.call('HSET', tag .. 'packed', n, 1) end while true do result = result + 1 {} end",
@@ -208,11 +294,8 @@ class Costly final : public Workload {
   static Result<void> ask_for_long_replies(Turn& turn, Caller& caller, Client& client) {
     const Words get{"GET", client.key("long")};
     const Words from_script{"EVAL", "local v = redis.call('GET', KEYS[1]) return {v, v, v}", "1", client.key("long")};
-    const std::vector<Words> commands = repeated(turn, turn.draw(2) == 0 ? get : from_script);
-    if (turn.draw(2) == 0) return transact(caller, client, commands);
-    TRY(caller.send(commands));
-    for (const Words& command : commands) TRY(check_errors(TRY(caller.receive(command[0], {.error = ""}))));
-    return {};
+    const Words kinds[] = {get, from_script, {"GETEX", client.key("long")}};
+    return send_in_any_way(turn, caller, client, repeated(turn, kinds[turn.draw(std::size(kinds))]));
   }
 
   const size_t value_bytes_;
