@@ -8,6 +8,7 @@ Each must get its right result, and the nodes must start again. script/bench mea
 """
 
 import dataclasses
+import hashlib
 import os
 import shutil
 import tarfile
@@ -32,6 +33,16 @@ def setbits(count):
 
 def script(source):
     return request("EVAL", source, 1, key(""))
+
+
+def large_scripts():
+    source = "if true then return end local a " + "a = {} " * 330_000
+    runs = Recipe(f"EVALSHA {hashlib.sha1(source.encode()).hexdigest()} 0").request("multi")
+    return request("SCRIPT", "LOAD", source) + runs
+
+
+def succeeds(cost):
+    require(not cost.answer.errors, f"the errors are {cost.answer.errors}")
 
 
 def replies(expected):
@@ -75,6 +86,13 @@ INPUTS = [
     Input("setbit-pipeline", lambda: setbits(150), replies(b":0\r\n" * 151), nodes=3),
     Input("many-copies", lambda: Recipe("COPY @string @new%").request("multi", 100), done_or_undone, ("string",)),
     Input("set-union", lambda: Recipe("SUNIONSTORE @new {12 @sets#}").request("alone"), done_or_undone, ("sets",)),
+    endless("endless-sets", "for n = 0, 2 do redis.call('SISMEMBER', KEYS[1] .. 'sets' .. n, 1) end", ("sets",)),
+    Input("many-claims", lambda: Recipe("XREADGROUP GROUP group consumer STREAMS @stream 0").request("multi"),
+          done_or_undone, ("stream",)),
+    Input("many-bits", lambda: request("DEL", "x") + Recipe("GETBIT @string %").request("pipelined"), succeeds,
+          ("string",)),
+    Input("many-counts", lambda: Recipe("BITCOUNT @string").request("multi"), replies_or_names_a_limit, ("string",)),
+    Input("large-scripts", large_scripts, undone),
     Input("many-commands", lambda: Recipe("COMMAND").request("multi", 5000), replies_or_names_a_limit),
     Input("command-info", lambda: request("COMMAND", "INFO", *["xgroup"] * 60_000), replies_or_names_a_limit),
     Input("script-replies", lambda: script(long_word("long_reply")) * 20, replies_or_names_a_limit),

@@ -6,7 +6,7 @@ and in a script, with the keys in the cache and only on disk.
 
 The nodes must live, answer /livez meanwhile, and start again. Each error must name a limit, and a refused command,
 transaction or script must change nothing. Without --all and --rows, only a sample runs, but every row must have a
-recipe (costly_commands.py). --all takes hours.
+recipe (costly_recipes.py). --all takes hours.
 """
 
 import argparse
@@ -46,6 +46,8 @@ def try_recipe(nodes, recipe):
         for mode in options.modes:
             case = mode + (", cold" if cold else "")
             try:
+                if cold:
+                    nodes.kill()  # a key that was written back to its old value stays in memory until a flush
                 nodes.load(recipe.data)
                 (nodes.evict if cold else nodes.warm)()
                 cost = nodes.measure(recipe.request(mode, most if mode == "pipelined" else MAX_QUEUED))

@@ -59,7 +59,8 @@ class Jobs:
         node, queue, _ = place
         if node in self._judged_since:
             gap = time.monotonic() - max(self._served_at[place], self._judged_since[node])
-            self.longest_gap = max(self.longest_gap, (gap, f"{queue} through n{node.id}, {self.occasion}"))
+            where = f"{queue} through n{node.id}, {self.occasion}, until {time.strftime('%H:%M:%S', time.gmtime())}"
+            self.longest_gap = max(self.longest_gap, (gap, where))
 
     def _repeat(self, node, queue, step):
         place, connection = (node, queue, step), None

@@ -19,7 +19,7 @@ SICK_SECONDS = (8, 15)
 DISK_BYTES = 4 << 30  # of a tmpfs, which takes only the memory that it uses
 MEMORY_CAP = ["prlimit", f"--data={512 << 20}"]  # as `ulimit -d`
 IO_WAYS = ["thread", "adaptive", "thread"]
-COSTLY_SHARE = 0.1  # of the full size of the costly commands' data
+PIPELINE_SECONDS = 5  # no limit ends a pipeline, and a single one should not take the whole run
 
 
 def name_of(sickness):
@@ -29,11 +29,12 @@ def name_of(sickness):
 class CostlyClient(threading.Thread):
     """Faults may fail any of its commands, so their replies are not judged."""
 
-    def __init__(self, nodes, seed):
+    def __init__(self, nodes, seed, log):
         super().__init__(daemon=True)
         self.answered = 0
         self.over = threading.Event()
-        self._nodes = nodes
+        self._nodes, self._log = nodes, log
+        self._built = {}  # _size_of() by the name of the data, which is built again when a recipe has changed it
         self._random = random.Random(seed)
 
     def run(self):
@@ -42,12 +43,32 @@ class CostlyClient(threading.Thread):
             try:
                 connection = self._random.choice(self._nodes).connect(PATIENCE)
                 with connection.socket:
-                    costly_commands.build(connection, recipe.data, COSTLY_SHARE)
-                    request = recipe.request(self._random.choice(costly_commands.MODES))
-                    self.answered += not costly_commands.exchange(connection, request).closed
-                    costly_commands.remove_results(connection)
+                    self._try(connection, recipe)
             except (OSError, Closed, Failed):
                 pass
+
+    def _try(self, connection, recipe):
+        self._note(f"data for {recipe.text}")
+        for name in recipe.data:
+            if self._size_of(connection, name) != self._built.get(name):
+                costly_commands.build(connection, [name])
+                self._built[name] = self._size_of(connection, name)
+        mode, most = self._random.choice(costly_commands.MODES), costly_commands.MAX_QUEUED
+        self._note(f"{recipe.text} ({mode})")
+        if mode == "pipelined":
+            began = time.monotonic()
+            costly_commands.exchange(connection, recipe.request("alone"))
+            most = int(PIPELINE_SECONDS / (time.monotonic() - began))
+        self.answered += not costly_commands.exchange(connection, recipe.request(mode, most)).closed
+        costly_commands.remove_results(connection)
+
+    def _note(self, text):
+        with open(self._log, "a") as log:
+            print(time.strftime("%H:%M:%S", time.gmtime()), text, file=log)
+
+    @staticmethod
+    def _size_of(connection, name):
+        return connection.ask("MEMORY", "USAGE", costly_commands.keys_of(name)[0])
 
 
 def make_sick(ward, jobs, sicknesses, seconds, chance):
@@ -72,7 +93,7 @@ def perform(flags, directory, lines, findings):
         return ["--max-memory", "230mb", "--segment", "16", "--io", IO_WAYS[number - 1]]
 
     with Ward(flags.binary, directory, flags_of, DISK_BYTES, MEMORY_CAP) as ward:
-        jobs, costly = Jobs(ward.nodes), CostlyClient(ward.nodes, flags.seed)
+        jobs, costly = Jobs(ward.nodes), CostlyClient(ward.nodes, flags.seed, f"{directory}/costly.log")
         if "costly" not in flags.without:
             costly.start()
         try:
