@@ -44,6 +44,7 @@ function(mneme_unit_test folder)
 endfunction()
 
 mneme_unit_test(base LIBRARIES mneme_base)
+mneme_unit_test(common LIBRARIES mneme_common)
 mneme_unit_test(input LIBRARIES mneme_input)
 mneme_unit_test(tidy LOOPS LIBRARIES mneme_base)
 mneme_unit_test(fiber LIBRARIES mneme_fiber)

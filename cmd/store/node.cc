@@ -13,10 +13,10 @@
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
 #include "cmd/common/process.h"
+#include "cmd/common/small_blocks.h"
 #include "cmd/store/admin/admin_port.h"
 #include "cmd/store/deploy/founders.h"
 #include "cmd/store/deploy/systemd.h"
-#include "cmd/store/heap_holes.h"
 #include "cmd/store/node_flags.h"
 #include "cmd/store/observe/process_usage.h"
 #include "cmd/store/secret.h"
@@ -224,14 +224,11 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   config.split_writes_per_second = flags.split_writes;
   config.snapshot_bytes_per_second = flags.snapshot_bytes_per_second;
   config.max_memory_bytes = TRY(memory_limit(flags.max_memory));
-  config.process_memory = [](size_t, size_t bound) {
-    review_heap_holes();
-    return process_memory(bound);
-  };
+  config.process_memory = [](size_t, size_t bound) { return process_memory(bound); };
   config.monitored = true;
   config.process_usage = process_usage;
   avoid_allocator_pauses();
-  watch_heap_holes();
+  SmallBlocks::use_under_data_limit();
   config.max_descriptors = raise_descriptor_limit();
   config.max_clients = flags.max_clients;
   config.client_silence = std::chrono::milliseconds(flags.client_silence_ms);

@@ -1,5 +1,6 @@
 // Sends the allocations of the program `mneme` through sim::MemoryLedger. Outside a simulation that has a ledger, they
-// go straight to the C library. The linker sends the program's own calls of mmap(), munmap() and madvise() here
+// go to the C library, or for a node under `ulimit -d` to SmallBlocks. The linker sends the program's own calls of
+// mmap(), munmap() and madvise() here
 // (--wrap).
 //
 // AddressSanitizer keeps its `operator new`, which finds more errors, so its builds count only mappings.
@@ -7,23 +8,26 @@
 
 #include <new>
 
+#include "cmd/common/small_blocks.h"
 #include "core/fiber/stack.h"
 #include "sim/world/memory_ledger.h"
 
+using mneme::cmd::SmallBlocks;
 using mneme::sim::MemoryLedger;
 
 #if !MNEME_ADDRESS_SANITIZER
 // The library's other forms, for arrays and without exceptions, call these.
 [[gnu::noinline]] void* operator new(size_t bytes) {
-  for (;;) {
-    if (void* block = MemoryLedger::allocate(bytes)) return block;
-    const std::new_handler make_room = std::get_new_handler();
-    if (make_room == nullptr) throw std::bad_alloc();
-    make_room();
-  }
+  void* block = SmallBlocks::of_process != nullptr ? SmallBlocks::of_process->allocate(bytes) : nullptr;
+  if (block == nullptr) block = MemoryLedger::allocate(bytes);
+  if (block == nullptr) throw std::bad_alloc();
+  return block;
 }
-[[gnu::noinline]] void operator delete(void* block) noexcept { MemoryLedger::release(block); }
-[[gnu::noinline]] void operator delete(void* block, size_t /*bytes*/) noexcept { MemoryLedger::release(block); }
+[[gnu::noinline]] void operator delete(void* block) noexcept {
+  SmallBlocks* const small = SmallBlocks::of_process;
+  small != nullptr && small->owns(block) ? small->release(block) : MemoryLedger::release(block);
+}
+[[gnu::noinline]] void operator delete(void* block, size_t /*bytes*/) noexcept { operator delete(block); }
 #endif
 
 extern "C" {

@@ -1,0 +1,108 @@
+#include "cmd/common/small_blocks.h"
+
+#include <malloc.h>
+#include <sys/mman.h>
+#include <sys/resource.h>
+
+#include <algorithm>
+#include <bit>
+#include <cstdlib>
+#include <utility>
+
+#include "core/base/limits.h"
+
+namespace mneme::cmd {
+
+SmallBlocks::SmallBlocks(size_t capacity) {
+  const size_t count = capacity / kSlabBytes;
+  slabs_ = static_cast<Slab*>(std::calloc(count, sizeof(Slab)));
+  if (slabs_ == nullptr) return;
+  void* mapped = ::mmap(nullptr, count * kSlabBytes, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+  if (mapped == MAP_FAILED) return;
+  base_ = static_cast<char*>(mapped);
+  capacity_ = count * kSlabBytes;
+  for (size_t i = count; i-- > 0;) slabs_[i].next = std::exchange(closed_, &slabs_[i]);
+}
+
+SmallBlocks::~SmallBlocks() {
+  if (base_ != nullptr) ::munmap(base_, capacity_);
+  std::free(slabs_);
+}
+
+void SmallBlocks::use_under_data_limit() {
+  // Each slab and each long block can be a mapping, of which Linux allows 65,530 by default.
+  constexpr size_t kLargestLimit = 2048 * limits::kMiB;
+  constexpr int kLongBlockBytes = 256 * limits::kKiB;
+  rlimit data{};
+  rlimit addresses{};  // would count the reserved ones
+  ::getrlimit(RLIMIT_DATA, &data);
+  ::getrlimit(RLIMIT_AS, &addresses);
+  if (data.rlim_cur > kLargestLimit || addresses.rlim_cur != RLIM_INFINITY) return;
+  ::mallopt(M_MMAP_THRESHOLD, kLongBlockBytes);
+  of_process = new SmallBlocks(data.rlim_cur);  // blocks are released until the process ends
+}
+
+void* SmallBlocks::allocate(size_t bytes) {
+  if (bytes > kMostBytes) return nullptr;
+  const size_t step = std::max(kGranule, std::bit_floor(bytes) / 16);
+  const auto block_bytes = static_cast<uint32_t>(std::max((bytes + step - 1) & ~(step - 1), kGranule));
+  const std::scoped_lock lock(mutex_);
+  Slab* slab = with_room_[block_bytes / kGranule];
+  if (slab == nullptr) {
+    slab = take_empty();
+    if (slab == nullptr) return nullptr;
+    *slab = {};
+    slab->block_bytes = block_bytes;
+    link(*slab);
+  }
+  void* block = slab->freed != nullptr
+                    ? std::exchange(slab->freed, *static_cast<void**>(slab->freed))
+                    : memory_of(*slab) + std::exchange(slab->untouched, slab->untouched + block_bytes);
+  ++slab->used;
+  if (slab->is_full()) unlink(*slab);
+  return block;
+}
+
+void SmallBlocks::release(void* block) {
+  const std::scoped_lock lock(mutex_);
+  Slab& slab = slabs_[static_cast<size_t>(static_cast<char*>(block) - base_) / kSlabBytes];
+  if (slab.is_full()) link(slab);
+  *static_cast<void**>(block) = std::exchange(slab.freed, block);
+  if (--slab.used > 0) return;
+  unlink(slab);
+  give_back(slab);
+}
+
+SmallBlocks::Slab* SmallBlocks::take_empty() {
+  if (spare_ != nullptr) {
+    --spares_;
+    return std::exchange(spare_, spare_->next);
+  }
+  if (closed_ == nullptr || ::mprotect(memory_of(*closed_), kSlabBytes, PROT_READ | PROT_WRITE) != 0) return nullptr;
+  ++writable_slabs_;
+  return std::exchange(closed_, closed_->next);
+}
+
+void SmallBlocks::give_back(Slab& slab) {
+  if (spares_ < kMostSpares || ::mprotect(memory_of(slab), kSlabBytes, PROT_NONE) != 0) {
+    ++spares_;
+    slab.next = std::exchange(spare_, &slab);
+    return;
+  }
+  ::madvise(memory_of(slab), kSlabBytes, MADV_DONTNEED);
+  --writable_slabs_;
+  slab.next = std::exchange(closed_, &slab);
+}
+
+void SmallBlocks::link(Slab& slab) {
+  slab.previous = nullptr;
+  slab.next = std::exchange(with_room_[slab.block_bytes / kGranule], &slab);
+  if (slab.next != nullptr) slab.next->previous = &slab;
+}
+
+void SmallBlocks::unlink(Slab& slab) {
+  (slab.previous != nullptr ? slab.previous->next : with_room_[slab.block_bytes / kGranule]) = slab.next;
+  if (slab.next != nullptr) slab.next->previous = slab.previous;
+}
+
+}  // namespace mneme::cmd

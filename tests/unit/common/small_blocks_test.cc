@@ -1,0 +1,45 @@
+#include "cmd/common/small_blocks.h"
+
+#include <algorithm>
+#include <span>
+#include <vector>
+
+#include "core/base/hash.h"
+#include "core/base/limits.h"
+#include "tests/test.h"
+
+using namespace mneme;
+using cmd::SmallBlocks;
+
+TEST_CASE("blocks of any size are aligned, and keep their bytes while others come and go") {
+  SmallBlocks blocks(32 * limits::kMiB);
+  std::vector<std::span<char>> held(3000);
+  for (uint64_t step = 0; step < 30'000; ++step) {
+    const size_t place = mix(step) % held.size();
+    const auto mark = static_cast<char>(place);
+    std::span<char>& block = held[place];
+    REQUIRE(std::ranges::count(block, mark) == std::ssize(block));
+    if (block.data() != nullptr) blocks.release(block.data());
+    const size_t bytes = mix(~step) % (SmallBlocks::kMostBytes + 1) >> step % 8;
+    block = {static_cast<char*>(blocks.allocate(bytes)), bytes};
+    REQUIRE(blocks.owns(block.data()));
+    REQUIRE(reinterpret_cast<uintptr_t>(block.data()) % alignof(std::max_align_t) == 0);
+    std::ranges::fill(block, mark);
+  }
+  CHECK(blocks.allocate(SmallBlocks::kMostBytes + 1) == nullptr);
+  CHECK(!blocks.owns(held.data()));
+  CHECK(!blocks.owns(nullptr));
+}
+
+TEST_CASE("freed memory is given back, although blocks of another size were allocated in between") {
+  SmallBlocks blocks(32 * limits::kMiB);
+  std::vector<void*> fields;
+  while (void* field = blocks.allocate(32)) {
+    fields.push_back(field);
+    if (fields.size() % 500 == 0) blocks.allocate(300);
+  }
+  CHECK(blocks.writable_bytes() == 32 * limits::kMiB);
+  for (void* field : fields) blocks.release(field);
+  CHECK(blocks.writable_bytes() < 3 * limits::kMiB);
+  for (int i = 0; i < 7000; ++i) REQUIRE(blocks.allocate(4096) != nullptr);
+}
