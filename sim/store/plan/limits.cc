@@ -148,6 +148,7 @@ Tuning with_reply_limits(Tuning tuning) {
   tuning.command_work = 5000;
   tuning.script_command_work = 100'000;
   tuning.script_total_work = 20'000'000;
+  tuning.base_unit_work = 1'000'000'000;
   tuning.entry_work = 1'000'000;
   tuning.least_unit_work = 100'000'000;
   tuning.least_unit_bytes = 256 * limits::kKiB;

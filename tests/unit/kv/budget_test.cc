@@ -14,7 +14,7 @@ using Units = std::vector<std::vector<Words>>;  // several commands: a transacti
 
 const std::string kOverrun = "-" + std::string(kOverBudget);
 
-Words script(const std::string& source) { return {"EVAL", source, "0"}; }
+Words lua(const std::string& source) { return {"EVAL", source, "0"}; }
 
 // Applies entries as a replica does, and evicts all that it may whenever a unit is suspended.
 struct Host final : Lane {
@@ -80,7 +80,7 @@ struct Deaf final : ReplySink {
 // Makes the sets s0, s1 and so on, of 100 KiB each, and leaves them in files.
 void make_sets(Host& host, int count) {
   for (int i = 0; i < count; ++i)
-    host.run({{script(fmt::format("for i = 1, 100 do redis.call('sadd', 's{}', ('m'):rep(990) .. i) end", i))}});
+    host.run({{lua(fmt::format("for i = 1, 100 do redis.call('sadd', 's{}', ('m'):rep(990) .. i) end", i))}});
   host.driver.flush();
 }
 
@@ -102,7 +102,7 @@ Words draw_command(SplitMix& random) {
   const auto any = [&] { return key("slzv"[pick(4)]); };
   const auto number = [&](size_t bound) { return std::to_string(pick(bound)); };
   const auto loop = [&](const std::string& body) {
-    return script(fmt::format("for i = 1, {} do {} end", pick(30), body));
+    return lua(fmt::format("for i = 1, {} do {} end", pick(30), body));
   };
   switch (pick(24)) {
     case 0: return {"SETBIT", key('v'), number(80'000), "1"};
@@ -122,7 +122,7 @@ Words draw_command(SplitMix& random) {
     case 14: return {"BITOP", "XOR", key('v'), key('v'), key('v')};
     case 15: return pick(8) == 0 ? Words{pick(2) == 0 ? "FLUSHALL" : "FLUSHDB"} : Words{"MOVE", any(), "1"};
     case 16: return loop(fmt::format("redis.pcall('copy', '{}', 'c' .. i % 3, 'replace') redis.call('dbsize')", any()));
-    case 17: return script(fmt::format("redis.pcall('del', '{}') redis.call('time') while true do end", any()));
+    case 17: return lua(fmt::format("redis.pcall('del', '{}') redis.call('time') while true do end", any()));
     case 18:
     case 19: return loop(fmt::format("redis.pcall('sadd', '{}', i * {})", key('s'), pick(9)));
     case 20:
@@ -252,7 +252,7 @@ TEST_CASE("with any memory, only a unit with much data may work for long", "[kv]
   Host host(Tuning{.base_unit_work = 200'000});
   make_sets(host, 1);
   CHECK(host.run({{{"COPY", "s0", "copy"}}}).at(0) == integer(1));
-  CHECK(host.run({std::vector(100, script("for i = 1, 1000 do end"))}).at(0).starts_with(kOverrun));
+  CHECK(host.run({std::vector(100, lua("for i = 1, 1000 do end"))}).at(0).starts_with(kOverrun));
 }
 
 TEST_CASE("a command on a part of a long value pays for that part", "[kv][budget]") {
@@ -269,7 +269,7 @@ TEST_CASE("a unit pays once for compiling each script, whether or not the node h
   Host host;
   host.limits.unit_kilowork = 5000;
   std::vector<Words> different(50);
-  for (int i = 0; i < 50; ++i) different[i] = script(fmt::format("return {:<10000}", i));
+  for (int i = 0; i < 50; ++i) different[i] = lua(fmt::format("return {:<10000}", i));
   CHECK(host.run({std::vector(50, different[1])}) == Words(50, integer(1)));
   CHECK(host.run({different}).at(0).starts_with(kOverrun));
   CHECK(host.run(pipeline_of(different)).back() == integer(49));
@@ -286,9 +286,9 @@ TEST_CASE("the replies of a transaction's writes count against its budget", "[kv
 
 TEST_CASE("a script is undone alone, also in a collection that its transaction has made", "[kv][budget]") {
   Host host(Tuning{.packed_fields = 2, .script_work = 10'000});
-  const Words endless = script(
-      "for _, k in ipairs{'s', 't'} do redis.call('sadd', k, 5, 6, 7, 8) redis.call('srem', k, 1, 8) "
-      "redis.call('sadd', k, 8) end while true do end");
+  const Words endless =
+      lua("for _, k in ipairs{'s', 't'} do redis.call('sadd', k, 5, 6, 7, 8) redis.call('srem', k, 1, 8) "
+          "redis.call('sadd', k, 8) end while true do end");
   const Words replies =
       host.run({{{"SADD", "s", "1", "2", "3", "4"}, endless, {"SINTERCARD", "1", "s"}, {"EXISTS", "t"}}});
   CHECK(replies.at(2) == integer(4));
@@ -298,9 +298,10 @@ TEST_CASE("a script is undone alone, also in a collection that its transaction h
 
 TEST_CASE("SORT in a lane loads the keys of its pattern together, and the cache stops searching among them",
           "[kv][budget]") {
-  Host host(Tuning{.cache_bytes = 200'000, .slow_work = 100});
-  host.run({{script("for i = 1, 3000 do redis.call('rpush', 'l', i) redis.call('set', 'w' .. i, -i) end")}});
-  host.driver.flush();
+  const Tuning tuning{.cache_bytes = 200'000, .look_ahead_keys = 1000, .slow_work = 100};
+  Host host(tuning);
+  host.run({{lua("for i = 1, 3000 do redis.call('rpush', 'l', i) redis.call('set', 'w' .. i, -i) end")}});
+  host.driver.replace(load(checkpoint_of(host.driver.machine()), tuning).value());
   ptrdiff_t most_searched = 0;
   host.on_pause = [&] {
     Table::Eviction eviction;
@@ -317,7 +318,7 @@ TEST_CASE("a key that an undone slow unit has written is evicted again", "[kv][b
   Host host(Tuning{.cache_bytes = 1, .script_work = 400'000, .turn_work = 100, .slow_work = 100});
   host.run({{{"SET", "k", "v"}}});
   host.driver.flush();
-  host.run({{script("redis.call('set', 'k', 'w') while true do end")}});
+  host.run({{lua("redis.call('set', 'k', 'w') while true do end")}});
   host.driver.engine().tidy_fully();
   CHECK(host.driver.machine().table().resident_keys() == 0);
 }
@@ -344,7 +345,7 @@ TEST_CASE("a script that follows a chain of cold keys reads each once, and does 
   size_t most_bytes = 0;
   host.on_pause = [&] { most_bytes = std::max(most_bytes, host.driver.engine().heap().bytes()); };
   const uint64_t lookups = host.driver.engine().counts.lookups;
-  const Words chain = script("local k = 'k0' for i = 1, 1000 do k = redis.call('getdel', k):match('%w+') end return k");
+  const Words chain = lua("local k = 'k0' for i = 1, 1000 do k = redis.call('getdel', k):match('%w+') end return k");
   CHECK(host.run({{chain}}).at(0) == bulk("k1000"));
   CHECK(host.driver.engine().counts.lookups - lookups < 3000);
   CHECK(most_bytes > 0);
@@ -356,11 +357,11 @@ TEST_CASE("work that version 3 did not count ends an endless script, but not in 
   Host host(Tuning{.script_total_work = 8'000'000});
   for (int i = 0; i < 100; ++i) host.run({{{"SADD", "s", std::to_string(i)}}, {{"SET", std::to_string(i), "v"}}});
   // The keys of t make # double its key until that overflows, and then count from 1.
-  const Words loop = script(
-      "local t, n = {} for i = 1, 40000 do t[-i] = 1 end for i = 1, 40000 do t[-i] = nil end "
-      "for i = 0, 30 do t[2^i] = 1 end for i = 1, 10000 do t[i] = 1 end "
-      "for i = 1, 250 do " +
-      body + " end return #t");
+  const Words loop =
+      lua("local t, n = {} for i = 1, 40000 do t[-i] = 1 end for i = 1, 40000 do t[-i] = nil end "
+          "for i = 0, 30 do t[2^i] = 1 end for i = 1, 10000 do t[i] = 1 end "
+          "for i = 1, 250 do " +
+          body + " end return #t");
   CHECK(host.run({{loop}}).at(0).starts_with("-ERR script exceeded its budget"));
   CHECK(host.run({{loop}}, 3).at(0) == integer(10'000));
 }
@@ -370,7 +371,7 @@ TEST_CASE("a script pays for a rehash of colliding keys before it begins", "[kv]
   // Lua takes the sum of a number's halves modulo the nodes minus 1. So with a step of 16,383, the keys collide only
   // when the table grows to 16,384 nodes.
   const auto filling = [](int step) {
-    return script(fmt::format("local t = {{}} for i = 1, 8193 do t[2^52 + i * {}] = 1 end return 1", step));
+    return lua(fmt::format("local t = {{}} for i = 1, 8193 do t[2^52 + i * {}] = 1 end return 1", step));
   };
   CHECK(host.run({{filling(1)}}).at(0) == integer(1));
   CHECK(host.run({{filling(16'383)}}).at(0).starts_with("-ERR script exceeded its budget"));
@@ -379,20 +380,20 @@ TEST_CASE("a script pays for a rehash of colliding keys before it begins", "[kv]
 TEST_CASE("another shard runs scripts while one is suspended, and a cancelled unit leaves nothing", "[kv][budget]") {
   Host host(Tuning{.turn_work = 100'000, .slow_work = 100'000});
   Driver other(std::make_unique<StateMachine>(host.driver.machine().table().cache(), ShardState::whole()));
-  host.on_pause = [&] { CHECK(other.run(script("return redis.call('incr', 'n')")) == integer(host.pauses)); };
-  const Words sum = script("redis.call('incr', 'n') local n = 0 for i = 1, 1e5 do n = n + 1 end return n");
+  host.on_pause = [&] { CHECK(other.run(lua("return redis.call('incr', 'n')")) == integer(host.pauses)); };
+  const Words sum = lua("redis.call('incr', 'n') local n = 0 for i = 1, 1e5 do n = n + 1 end return n");
   CHECK(host.run({{sum}}).at(0) == integer(100'000));
   CHECK(host.pauses > 3);
   const uint64_t digest = host.driver.machine().table().digest();
   host.is_cancelled = true;
   CHECK_THROWS_AS(host.run({{sum}}), fiber::Cancelled);
   CHECK(host.driver.machine().table().digest() == digest);
-  CHECK(other.run(script("return 7")) == integer(7));
+  CHECK(other.run(lua("return 7")) == integer(7));
 }
 
 TEST_CASE("TIME rises from script to script, also after a checkpoint", "[kv][budget]") {
   Host host;
-  const Words time = script("local a, b = redis.call('time'), redis.call('time') return a[2] + b[2]");
+  const Words time = lua("local a, b = redis.call('time'), redis.call('time') return a[2] + b[2]");
   CHECK(host.run({{time}, {time, time}}) == Words{integer(0), integer(2), integer(4)});
   host.driver.replace(load(checkpoint_of(host.driver.machine())).value());
   CHECK(host.run({{time}}) == Words{integer(6)});
