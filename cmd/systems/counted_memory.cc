@@ -1,7 +1,6 @@
 // Sends the allocations of the program `mneme` through sim::MemoryLedger. Outside a simulation that has a ledger, they
 // go to the C library, or for a node under `ulimit -d` to SmallBlocks. The linker sends the program's own calls of
-// mmap(), munmap() and madvise() here
-// (--wrap).
+// mmap(), munmap() and madvise() here (--wrap).
 //
 // AddressSanitizer keeps its `operator new`, which finds more errors, so its builds count only mappings.
 #include <sys/mman.h>

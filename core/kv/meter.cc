@@ -72,6 +72,7 @@ void Meter::use(Key key, uint64_t bytes, bool is_large) {
 
 void Meter::keep(Key key, uint64_t bytes) {
   if (kept_.contains(key.id())) return;
+  if (!is_aside_) kept_aside_.remove(key.id());
   (is_aside_ ? kept_aside_ : kept_).add(key.id(), bytes);
   borrow(0);
 }

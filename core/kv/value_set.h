@@ -12,6 +12,9 @@ class ValueSet {
   void add(uint64_t id, uint64_t bytes) {
     if (values_.try_emplace(id, bytes).second) bytes_ += bytes;
   }
+  void remove(uint64_t id) {
+    if (const auto value = values_.extract(id)) bytes_ -= value.mapped();
+  }
   // Adds the values of `other`, and empties it.
   void take(ValueSet& other) {
     if (other.values_.empty()) return;

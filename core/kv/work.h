@@ -23,9 +23,8 @@ inline constexpr uint64_t kWorkOfLuaUnit = 5;         // core/script/vm/costs.h
 inline constexpr uint64_t kWorkOfMember = 256;        // in a temporary hash table, or whose number is parsed
 inline constexpr uint64_t kWorkOfListing = 20'000;    // before its first key
 inline constexpr uint64_t kWorkOfStep = 256;          // that is committed or undone
-inline constexpr uint64_t kWorkOfComputedKey =
-    1536;                                           // whose name is built and looked up, perhaps in the files' filters
-inline constexpr uint64_t kWorkOfDrawnRank = 1024;  // that is drawn among the unused ones
+inline constexpr uint64_t kWorkOfComputedKey = 1536;  // whose name is built and looked up
+inline constexpr uint64_t kWorkOfDrawnRank = 1024;    // that is drawn among the unused ones
 // Beyond so many items, each access misses the CPU's caches.
 inline constexpr size_t kCachedItems = 32'768;
 constexpr uint64_t work_of_merging(size_t items) { return items * (items > kCachedItems ? 160 : 40); }  // in a sort

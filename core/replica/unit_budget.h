@@ -23,7 +23,10 @@ inline kv::Meter::Budget unit_budget(size_t memory, const Tuning& tuning) {
 
 // For how long the next costly unit of a pipeline waits. Other clients often need several round trips, and each of
 // these would otherwise wait for a costly unit.
-inline Duration pause_after_costly_unit(Duration taken) { return std::min<Duration>(taken / 8, 500ms); }
+inline Duration pause_after_costly_unit(Duration taken) {
+  constexpr Duration kLongestPause = 500ms;
+  return std::min(taken / 8, kLongestPause);
+}
 
 inline kv::EntryLimits entry_limits(uint32_t collection_kib, size_t memory, const Tuning& tuning) {
   if (memory == 0) return {.collection_kib = collection_kib};

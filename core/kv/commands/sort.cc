@@ -188,7 +188,8 @@ class Sorter {
     const std::string_view field = make_key(pattern, star, element);
     if (key_.size() > limits::kMaxKeyBytes) return std::nullopt;
     if (!reading_.store.serves(key_)) return rejected(kCrossSlot);
-    reading_.store.meter.spend_aside(kWorkOfComputedKey);  // charged by select()
+    reading_.store.meter.spend_aside(kWorkOfComputedKey);                      // charged by select()
+    if (Lane* lane = reading_.store.meter.lane()) lane->throw_if_cancelled();  // a read has lost its arguments then
     reading_.next_key();
     if (!field.empty()) return reading_.collection(key_, Type::kHash).value_or(CollectionView()).find(field);
     const std::optional<Value> value = reading_.find(key_);

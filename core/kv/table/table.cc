@@ -251,7 +251,8 @@ void Table::end_command() {
   for (; lightened_steps_ < steps_.size(); ++lightened_steps_) {
     Record*& old = steps_[lightened_steps_].old;
     if (!is_key(old)) continue;
-    if (old->fields() != nullptr && old->fields()->records == 1) old->drop_fields();
+    // Undoing a script can bring back a collection that this unit has made, whose fields are in no run yet.
+    if (old->fields() != nullptr && old->fields()->records == 1 && old->version() != version_) old->drop_fields();
     if (!is_string(old->kind()) || old->is_partial() || old->head().size <= tuning->short_value_bytes || is_dirty(*old))
       continue;
     Record::destroy(heap_, std::exchange(old, Record::make_partial(heap_, old->key(), old->value(), old->version())));

@@ -314,6 +314,34 @@ TEST_CASE("SORT in a lane loads the keys of its pattern together, and the cache 
   CHECK(most_searched < 2000);
 }
 
+TEST_CASE("a collection that a slow transaction has made is whole after a script has deleted it in vain",
+          "[kv][budget]") {
+  Host host(Tuning{.packed_fields = 2, .script_work = 10'000, .slow_work = 100});
+  host.run({{{"SADD", "old", "1", "2", "3", "4"}}});
+  const Words making = GENERATE(Words{"COPY", "old", "s"}, Words{"SADD", "s", "1", "2", "3", "4"});
+  CHECK(host.run({{making, lua("redis.call('del', 's') while true do end"), {"SREM", "s", "1", "4"}}}).at(2) ==
+        integer(2));
+}
+
+TEST_CASE("a cancelled SORT ends at that pause, because its arguments may be gone", "[kv][budget]") {
+  Host host(Tuning{.turn_work = 20'000, .slow_work = 100});
+  host.run({{lua("for i = 1, 300 do redis.call('rpush', 'l', i) end")}});
+  const size_t last_pause = host.pauses + GENERATE(5, 6, 7, 8);
+  host.on_pause = [&] { host.is_cancelled = host.pauses >= last_pause; };
+  CHECK_THROWS_AS(host.run({{{"SORT_RO", "l", "BY", "w*"}}}), fiber::Cancelled);
+  CHECK(host.pauses == last_pause);
+}
+
+TEST_CASE("a collection that a transaction reads and then writes counts once", "[kv][budget]") {
+  Host host;
+  make_sets(host, 2);
+  host.limits.unit_kib = 440;
+  std::vector<Words> commands;
+  for (const char* name : {"SISMEMBER", "SREM", "SISMEMBER"})
+    for (const Words& command : going_round(name, 2, 2)) commands.push_back(command);
+  CHECK(host.run({commands}) == Words(6, integer(0)));
+}
+
 TEST_CASE("a key that an undone slow unit has written is evicted again", "[kv][budget]") {
   Host host(Tuning{.cache_bytes = 1, .script_work = 400'000, .turn_work = 100, .slow_work = 100});
   host.run({{{"SET", "k", "v"}}});
