@@ -1,15 +1,11 @@
 #include "cmd/common/small_blocks.h"
 
-#include <malloc.h>
 #include <sys/mman.h>
-#include <sys/resource.h>
 
 #include <algorithm>
 #include <bit>
 #include <cstdlib>
 #include <utility>
-
-#include "core/base/limits.h"
 
 namespace mneme::cmd {
 
@@ -27,19 +23,6 @@ SmallBlocks::SmallBlocks(size_t capacity) {
 SmallBlocks::~SmallBlocks() {
   if (base_ != nullptr) ::munmap(base_, capacity_);
   std::free(slabs_);
-}
-
-void SmallBlocks::use_under_data_limit() {
-  // Each slab and each long block can be a mapping, of which Linux allows 65,530 by default.
-  constexpr size_t kLargestLimit = 2048 * limits::kMiB;
-  constexpr int kLongBlockBytes = 256 * limits::kKiB;
-  rlimit data{};
-  rlimit addresses{};  // would count the reserved ones
-  ::getrlimit(RLIMIT_DATA, &data);
-  ::getrlimit(RLIMIT_AS, &addresses);
-  if (data.rlim_cur > kLargestLimit || addresses.rlim_cur != RLIM_INFINITY) return;
-  ::mallopt(M_MMAP_THRESHOLD, kLongBlockBytes);
-  of_process = new SmallBlocks(data.rlim_cur);  // blocks are released until the process ends
 }
 
 void* SmallBlocks::allocate(size_t bytes) {

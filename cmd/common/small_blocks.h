@@ -31,11 +31,6 @@ class SmallBlocks {
   void release(void* block);
   size_t writable_bytes() const { return writable_slabs_ * kSlabBytes; }
 
-  // For `operator new`. Null unless use_under_data_limit() has found a limit.
-  static inline SmallBlocks* of_process = nullptr;
-  // Under such a limit, also makes glibc map each long block on its own. Call it before there are threads.
-  static void use_under_data_limit();
-
  private:
   static constexpr size_t kSlabBytes = 65'536;
   static constexpr size_t kGranule = alignof(std::max_align_t);

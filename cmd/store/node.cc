@@ -10,10 +10,10 @@
 #include <filesystem>
 #include <optional>
 
+#include "cmd/common/capped_heap.h"
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
 #include "cmd/common/process.h"
-#include "cmd/common/small_blocks.h"
 #include "cmd/store/admin/admin_port.h"
 #include "cmd/store/deploy/founders.h"
 #include "cmd/store/deploy/systemd.h"
@@ -228,7 +228,7 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   config.monitored = true;
   config.process_usage = process_usage;
   avoid_allocator_pauses();
-  SmallBlocks::use_under_data_limit();
+  CappedHeap::use_under_data_limit();
   config.max_descriptors = raise_descriptor_limit();
   config.max_clients = flags.max_clients;
   config.client_silence = std::chrono::milliseconds(flags.client_silence_ms);
