@@ -120,6 +120,7 @@ class Meter {
     if (has_too_many_bytes_) return Limit::kBytes;
     return work() > allowed_work_ ? Limit::kWork : Limit::kNone;
   }
+  bool has_budget() const { return terms_.budget.base_work != kNoLimit; }
   Budget allowed() const { return {allowed_work_, terms_.budget.bytes}; }  // so far
   Lane* lane() const { return terms_.lane; }                               // null: the table has no unit in a lane
   uint64_t work() const { return total_ - begun_; }                        // of the attempt, without what was set aside

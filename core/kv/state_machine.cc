@@ -189,7 +189,7 @@ void StateMachine::wait(Wait reason) {
 
 bool StateMachine::pauses(uint64_t turn_begun) {
   const Cache& cache = *table_.cache();
-  if (progress_->unspilled_bytes > cache.tuning().spill_bytes && *cache.run_bytes() > cache.share_of_runs()) {
+  if (progress_->unspilled_bytes > cache.tuning().spill_bytes && cache.has_too_many_runs()) {
     progress_->unspilled_bytes = 0;
     wait(Wait::kSpill);
   } else if (table_.meter.total() - turn_begun > cache.tuning().turn_work) {

@@ -76,6 +76,12 @@ class Store {
   // long as it has a field.
   virtual bool set_field(std::string_view key, Type type, std::string_view name, std::string_view value) = 0;
   virtual bool erase_field(std::string_view key, std::string_view name) = 0;
+  // For a key that does not exist: as set_field() of field(0) to field(count - 1), whose names differ, but faster. It
+  // asks for them in this order, and each must stay valid until the next call.
+  virtual void fill(std::string_view key, Type type, size_t count, const std::function<FieldView(size_t)>& field) = 0;
+  // Removes the ranks [begin, end) by making the collection anew of the other fields. False, and no change: that would
+  // not be much faster than erase_field().
+  virtual bool erase_most_fields(std::string_view key, size_t begin, size_t end) = 0;
 
   // For WATCH. The index of the last entry that has ended.
   virtual LogIndex last_index() const = 0;

@@ -47,7 +47,7 @@ void Loader::add_fiber(Queue& queue) {
 
 Result<void> Loader::work(Queue& queue) {
   queue.has_new_fiber = false;
-  storage::Pace pace(env_);
+  storage::Pace pace = &queue == &keys_ ? storage::Pace::urgent(env_) : storage::Pace(env_);
   while (!queue.tasks.empty()) {
     env_.scheduler.throw_if_cancelled();
     Task task = std::move(queue.tasks.front());

@@ -23,6 +23,13 @@ class Pace {
         seen_(applied_bytes != nullptr ? *applied_bytes : 0),
         short_slice_(env.tuning.slice_bytes) {}
 
+  // For work that clients wait for. Its slices are longer, so it goes before flushes and merges.
+  static Pace urgent(const Env& env) {
+    Pace pace(env);
+    pace.short_slice_ *= kUrgentSliceFactor;
+    return pace;
+  }
+
   // Counts the work for one entry of this size. May suspend, and may throw Cancelled.
   void spend(size_t bytes) {
     credit_ -= static_cast<int64_t>(bytes + kEntryCost);
@@ -32,6 +39,7 @@ class Pace {
  private:
   static constexpr size_t kEntryCost = 64;
   static constexpr uint64_t kLongSliceFactor = 32;  // times a short slice
+  static constexpr uint64_t kUrgentSliceFactor = 8;
   static constexpr uint64_t kBytesPerAppliedByte = 6;
 
   void end_slice() {

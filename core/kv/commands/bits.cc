@@ -84,6 +84,13 @@ Result<size_t> parse_unit(std::string_view word) {
   return rejected(kSyntaxError);
 }
 
+// For processors of any age, GCC makes a function call of std::popcount().
+int64_t ones_of(uint64_t word) {
+  word -= word >> 1 & 0x5555'5555'5555'5555;
+  word = (word & 0x3333'3333'3333'3333) + (word >> 2 & 0x3333'3333'3333'3333);
+  return static_cast<int64_t>(((word + (word >> 4)) & 0x0f0f'0f0f'0f0f'0f0f) * 0x0101'0101'0101'0101 >> 56);
+}
+
 // `words`: the arguments after the key.
 Result<int64_t> count_ones(std::string_view bytes, Args words, Meter& meter) {
   if (words.size() == 1 || words.size() > 3) return rejected(kSyntaxError);
@@ -97,11 +104,10 @@ Result<int64_t> count_ones(std::string_view bytes, Args words, Meter& meter) {
   int64_t ones = 0;
   const auto [begin, end] = range.bits_of(bytes);
   meter.spend_unpriced(work_of_reading((end - std::min(begin, end)) / 8));
-  for (size_t at = begin; at < end;) {
-    const bool has_word = at % 8 == 0 && at + 64 <= end;
-    ones += std::popcount(has_word ? word_at(bytes, at) : uint64_t{bit_at(bytes, at)});
-    at += has_word ? 64 : 1;
-  }
+  size_t at = begin;
+  for (; at < end && at % 8 != 0; ++at) ones += bit_at(bytes, at) ? 1 : 0;
+  for (; at + 64 <= end; at += 64) ones += ones_of(word_at(bytes, at));
+  for (; at < end; ++at) ones += bit_at(bytes, at) ? 1 : 0;
   return ones;
 }
 

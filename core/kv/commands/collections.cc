@@ -1,6 +1,8 @@
 #include "core/kv/commands/collections.h"
 
 #include <algorithm>
+#include <bit>
+#include <map>
 
 #include "core/base/hash.h"
 #include "core/kv/scan_options.h"
@@ -34,15 +36,24 @@ void count_fields_of(Type type, Args args, Reading& reading, std::string& out) {
   put_integer(out, static_cast<int64_t>(count));
 }
 
-// By Floyd's algorithm.
-std::set<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick, Meter& meter) {
+// By Floyd's algorithm. The drawn ranks are bits in words, of which only those in use exist.
+std::vector<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick, Meter& meter) {
   meter.borrow(count * kBytesOfMember);
-  std::set<size_t> ranks;
+  std::map<size_t, uint64_t> words;
+  const auto add = [&](size_t rank) {
+    const uint64_t bit = uint64_t{1} << rank % 64;
+    uint64_t& word = words[rank / 64];
+    return (std::exchange(word, word | bit) & bit) == 0;
+  };
   for (size_t bound = size - count; bound < size; ++bound) {
     meter.spend_unpriced(kWorkOfDrawnRank);
     meter.check();
-    if (!ranks.insert(mix(pick + bound) % (bound + 1)).second) ranks.insert(bound);
+    if (!add(mix(pick + bound) % (bound + 1))) add(bound);
   }
+  std::vector<size_t> ranks;
+  ranks.reserve(count);
+  for (auto [place, word] : words)
+    for (; word != 0; word &= word - 1) ranks.push_back(64 * place + static_cast<size_t>(std::countr_zero(word)));
   return ranks;
 }
 

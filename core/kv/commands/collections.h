@@ -1,7 +1,7 @@
 // What the commands of hashes, lists, sets, sorted sets and streams have in common.
 #pragma once
 
-#include <set>
+#include <vector>
 
 #include "core/kv/errors.h"
 #include "core/kv/execute.h"
@@ -25,7 +25,7 @@ bool may_grow(const Store& store, const CollectionView& view, std::string& out);
 bool is_short_name(std::string_view name, std::string& out);
 
 // `count` different ranks below `size`.
-std::set<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick, Meter& meter);
+std::vector<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick, Meter& meter);
 
 // COMMAND key. Loads no large collection.
 void count_fields_of(Type type, Args args, Reading& reading, std::string& out);

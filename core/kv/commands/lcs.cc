@@ -23,9 +23,13 @@ std::vector<Match> find_matches(std::string_view a, std::string_view b) {
   std::vector<uint16_t> cells((a.size() + 1) * (b.size() + 1));
   // The length of the result for the first i bytes of a and the first j of b.
   const auto best = [&](size_t i, size_t j) -> uint16_t& { return cells[i * (b.size() + 1) + j]; };
-  for (size_t i = 0; i < a.size(); ++i)
+  for (size_t i = 0; i < a.size(); ++i) {
+    // Two passes, because the compiler can use vector instructions for the first.
     for (size_t j = 0; j < b.size(); ++j)
-      best(i + 1, j + 1) = a[i] == b[j] ? best(i, j) + 1 : std::max(best(i, j + 1), best(i + 1, j));
+      best(i + 1, j + 1) = std::max<uint16_t>(best(i, j) + (a[i] == b[j] ? 1 : 0), best(i, j + 1));
+    for (uint16_t left = 0; uint16_t & cell : std::span(&best(i + 1, 0), b.size() + 1))
+      cell = left = std::max(left, cell);
+  }
 
   std::vector<Match> matches;
   for (size_t i = a.size(), j = b.size(); i > 0 && j > 0;) {

@@ -50,6 +50,7 @@ void erase_ranks(Store& store, std::string_view key, CollectionView view, Ranks 
     store.erase(key);
     return;
   }
+  if (store.erase_most_fields(key, ranks.begin, ranks.end)) return;
   while (store.erase_field(key, view.nth(ranks.end - 1).name)) {
     if (--ranks.end == ranks.begin) return;
     view = *store.collection(key, view.type());

@@ -224,8 +224,10 @@ Result<void> sort_or_store(Args args, Store& store, std::string& out) {
   for (const Found& found : results) elements.emplace_back(found.value_or(""));
   const std::string_view key = options.destination[0];
   const bool existed = store.erase(key);
-  for (size_t i = 0; i < elements.size(); ++i)
-    store.set_field(key, Type::kList, SortableBytes(kMiddlePosition + i * kPositionGap), elements[i]);
+  SortableBytes position(0);
+  store.fill(key, Type::kList, elements.size(), [&](size_t i) {
+    return FieldView{position = SortableBytes(kMiddlePosition + i * kPositionGap), elements[i]};
+  });
   store.notify_stored(EventClass::kList, "sortstore", key, existed);
   put_number(out, elements.size());
   return {};

@@ -15,7 +15,7 @@ namespace {
 // its fields.
 Result<std::unique_ptr<Fields>> read_fields(Table& table, const HashedKey& key, Type type, const CollectionHead& head,
                                             storage::Pace& pace) {
-  auto fields = std::make_unique<Fields>(table.cache()->heap(), type);
+  FieldsBuilder fields(table.cache()->heap(), type);
   const std::string prefix = element_prefix(key.space, key.slot, head.generation);
   CollectionHead found{.generation = head.generation};
   storage::MergeCursor cursor = table.layers_for_loading().cursor();
@@ -24,7 +24,7 @@ Result<std::unique_ptr<Fields>> read_fields(Table& table, const HashedKey& key, 
     const storage::Entry& entry = cursor.entry();
     if (entry.kind == storage::EntryKind::kValue) {
       const std::string_view name = entry.key.substr(prefix.size());
-      fields->exchange(name, Field::make(table.cache()->heap(), name, entry.value));
+      fields.add({name, entry.value});
       found.add(name, entry.value);
     }
     pace.spend(entry.key.size() + entry.value.size());
@@ -34,7 +34,7 @@ Result<std::unique_ptr<Fields>> read_fields(Table& table, const HashedKey& key, 
     return fail(
         ErrorCode::kInvalid,
         fmt::format("the sorted files have {} fields of a collection of {}, or other fields", found.count, head.count));
-  return fields;
+  return fields.finish([&] { pace.spend(0); });
 }
 
 Result<void> load_expiries(Table& table, storage::Pace& pace) {

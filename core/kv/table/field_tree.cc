@@ -165,15 +165,32 @@ void FieldTree::Node::erase_child(size_t at) {
   counts.erase(iterator_at(counts, at));
 }
 
+void FieldTree::split_root() {
+  Node above{.items = {root_.items.front()}, .counts = {static_cast<uint32_t>(size_)}};
+  above.children.push_back(std::move(root_));
+  above.split_child(0);
+  root_ = std::move(above);
+}
+
+void FieldTree::Node::append(Item item, size_t node_items) {
+  if (is_leaf()) return items.push_back(item);
+  children.back().append(item, node_items);
+  ++counts.back();
+  if (children.back().items.size() > node_items) split_child(children.size() - 1);
+}
+
+void FieldTree::append(Item item, size_t node_items) {
+  root_.append(item, node_items);
+  ++size_;
+  if (root_.items.size() > node_items) split_root();
+}
+
 Field* FieldTree::exchange(Key key, Field* field, size_t node_items) {
   Field* const old = root_.exchange(key, field, node_items);
   size_ += field != nullptr ? 1 : 0;
   size_ -= old != nullptr ? 1 : 0;
   if (root_.items.size() > node_items) {
-    Node above{.items = {root_.items.front()}, .counts = {static_cast<uint32_t>(size_)}};
-    above.children.push_back(std::move(root_));
-    above.split_child(0);
-    root_ = std::move(above);
+    split_root();
   } else if (root_.children.size() == 1) {
     Node only = std::move(root_.children.front());
     root_ = std::move(only);

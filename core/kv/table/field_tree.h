@@ -52,6 +52,8 @@ class FieldTree {
   // Gives the key the field `field`; null removes the key. Returns the earlier field; null: there was none.
   // A node with more than `node_items`, which is at least 4, is split; one with less than a quarter joins a neighbour.
   Field* exchange(Key key, Field* field, size_t node_items);
+  // Adds an item that follows all others, without a search.
+  void append(Item item, size_t node_items);
   // Takes the tree apart: removes some items and returns them. Afterwards only this function and size() may be used.
   std::vector<Item> take_leaf();
 
@@ -68,6 +70,7 @@ class FieldTree {
     bool has_at(size_t place, Key key) const;
     Field* exchange(Key key, Field* field, size_t node_items);
     Field* exchange_in_leaf(Key key, Field* field);
+    void append(Item item, size_t node_items);
     void split_child(size_t at);
     void join_children(size_t at);
     void erase_child(size_t at);
@@ -76,6 +79,7 @@ class FieldTree {
 
   // The leaf that has the item with this rank. Changes `rank` to the item's place there.
   std::span<const Item> leaf_with(size_t& rank) const;
+  void split_root();
 
   Node root_;
   size_t size_ = 0;

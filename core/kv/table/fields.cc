@@ -23,6 +23,29 @@ uint64_t leading_number(std::string_view bytes) {
 
 FieldTree::Key key_by_value(FieldView field) { return {leading_number(field.value), field.name}; }
 
+// What an unfinished FieldsBuilder leaves.
+class UnsortedFields final : public Garbage {
+ public:
+  UnsortedFields(Heap& heap, ItemSorter items) : heap_(heap), items_(std::move(items)) {}
+  ~UnsortedFields() override {
+    ptrdiff_t work = std::numeric_limits<ptrdiff_t>::max();
+    UnsortedFields::free_some(work);
+  }
+
+  bool free_some(ptrdiff_t& work) override {
+    for (; work > 0; --work) {
+      const std::optional<FieldTree::Item> item = items_.take();
+      if (!item) return true;
+      Field::destroy(heap_, item->field);
+    }
+    return false;
+  }
+
+ private:
+  Heap& heap_;
+  ItemSorter items_;
+};
+
 }  // namespace
 
 Fields::~Fields() {
@@ -76,6 +99,33 @@ Field* Fields::exchange(std::string_view name, Field* field) {
   }
   heap_.resized(before, tree_bytes());
   return old;
+}
+
+FieldsBuilder::FieldsBuilder(Heap& heap, Type type)
+    : heap_(heap),
+      fields_(std::make_unique<Fields>(heap, type)),
+      by_name_(heap.tree_node_items * heap.tree_node_items),
+      by_value_(heap.tree_node_items * heap.tree_node_items) {}
+
+FieldsBuilder::~FieldsBuilder() {
+  if (!fields_) return;
+  heap_.resized(count_ * fields_->item_bytes(), fields_->tree_bytes());
+  heap_.discard(std::make_unique<UnsortedFields>(heap_, std::move(by_name_)));
+  heap_.discard(std::move(fields_));
+}
+
+void FieldsBuilder::add(FieldView field) {
+  Field* const made = Field::make(heap_, field.name, field.value);
+  by_name_.add({fields_->key_of(field.name).number, made});
+  if (fields_->type() == Type::kSortedSet) by_value_.add({key_by_value(field).number, made});
+  heap_.resized(0, fields_->item_bytes());
+  ++count_;
+}
+
+std::unique_ptr<Fields> FieldsBuilder::finish(const std::function<void()>& step) {
+  for (; const auto item = by_value_.take(); step()) fields_->by_value_.append(*item, heap_.tree_node_items);
+  for (; const auto item = by_name_.take(); step()) fields_->by_name_.append(*item, heap_.tree_node_items);
+  return std::move(fields_);
 }
 
 }  // namespace mneme::kv

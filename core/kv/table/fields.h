@@ -5,6 +5,7 @@
 #pragma once
 
 #include "core/kv/table/field_tree.h"
+#include "core/kv/table/item_sorter.h"
 
 namespace mneme::kv {
 
@@ -35,13 +36,36 @@ class Fields final : public Garbage {
   }
 
  private:
+  friend class FieldsBuilder;
+
   FieldTree::Key key_of(std::string_view name) const;
+  size_t item_bytes() const { return (type_ == Type::kSortedSet ? 2 : 1) * FieldTree::kItemBytes; }  // of one field
   size_t tree_bytes() const { return (by_name_.size() + by_value_.size()) * FieldTree::kItemBytes; }
 
   Heap& heap_;
   Type type_;
   FieldTree by_name_;
   FieldTree by_value_;  // only of a sorted set
+};
+
+// Makes Fields of many fields in any order, several times faster than by exchange().
+class FieldsBuilder {
+ public:
+  FieldsBuilder(Heap& heap, Type type);
+  ~FieldsBuilder();
+  FieldsBuilder(const FieldsBuilder&) = delete;
+  FieldsBuilder& operator=(const FieldsBuilder&) = delete;
+
+  void add(FieldView field);  // with a new name
+  // Calls step() once or twice for each field. That may suspend or throw.
+  std::unique_ptr<Fields> finish(const std::function<void()>& step);
+
+ private:
+  Heap& heap_;
+  std::unique_ptr<Fields> fields_;
+  ItemSorter by_name_;  // owns its fields
+  ItemSorter by_value_;
+  size_t count_ = 0;
 };
 
 }  // namespace mneme::kv

@@ -6,12 +6,17 @@
 #include "core/base/check.h"
 #include "core/base/limits.h"
 #include "core/kv/table/fields.h"
+#include "core/kv/work.h"
 
 namespace mneme::kv {
 
+namespace {
+bool keeps_hash(size_t value_size) { return value_size > kShortBytes; }
+}  // namespace
+
 size_t Record::size_for(size_t key_size, size_t value_size, bool expires, Kind kind) {
   return sizeof(Record) + key_size + value_size + (expires ? sizeof(int64_t) : 0) +
-         (is_large(kind) ? sizeof(void*) : 0);
+         (is_large(kind) ? sizeof(void*) : 0) + (keeps_hash(value_size) ? sizeof(uint64_t) : 0);
 }
 
 Record* Record::make(Heap& heap, std::string_view key, const Value& value, uint64_t version, Fields* fields) {
@@ -28,7 +33,15 @@ Record* Record::make(Heap& heap, std::string_view key, const Value& value, uint6
   to = std::copy_n(value.bytes.data(), value.bytes.size(), to);
   if (expires) to = std::copy_n(reinterpret_cast<const char*>(&value.expire_at_ms), sizeof(int64_t), to);
   if (is_large(value.kind)) std::memcpy(to, static_cast<const void*>(&fields), sizeof(void*));
+  if (keeps_hash(value.bytes.size())) record->keep_hash(0);
   if (fields != nullptr) ++fields->records;
+  return record;
+}
+
+Record* Record::make_copy(Heap& heap, std::string_view key, const Record& source, int64_t expire_at_ms,
+                          uint64_t version) {
+  Record* record = make(heap, key, {source.kind_, source.value().bytes, expire_at_ms}, version, source.fields());
+  if (keeps_hash(source.value_size_)) record->keep_hash(source.content().hash);
   return record;
 }
 
@@ -69,7 +82,19 @@ void Record::destroy(Heap& heap, Record* record) {
   heap.release(record, size_for(record->key_size_, record->value_size_, record->expires_, record->kind_));
 }
 
+char* Record::place_of_hash() const {
+  return const_cast<char*>(bytes().data()) + value_size_ + (expires_ ? sizeof(int64_t) : 0);
+}
+
+void Record::keep_hash(uint64_t hash) const { std::memcpy(place_of_hash(), &hash, sizeof hash); }
+
 Content Record::content() const {
+  if (keeps_hash(value_size_)) {
+    uint64_t hash = 0;
+    std::memcpy(&hash, place_of_hash(), sizeof hash);
+    if (hash == 0) keep_hash(hash = content_of(kind_, bytes()).hash);
+    return {value_size_, hash};
+  }
   if (!partial_) return content_of(kind_, bytes());
   Content content;
   std::memcpy(&content, bytes().data(), sizeof content);

@@ -25,6 +25,8 @@ class Record {
   static Record* make(Heap& heap, std::string_view key, const Value& value, uint64_t version, Fields* fields = nullptr);
   // Keeps only the size and hash of the value.
   static Record* make_partial(Heap& heap, std::string_view key, const Value& value, uint64_t version);
+  static Record* make_copy(Heap& heap, std::string_view key, const Record& source, int64_t expire_at_ms,
+                           uint64_t version);
   static Record* make_absent(Heap& heap, std::string_view key, uint64_t version);
   static void destroy(Heap& heap, Record* record);  // may be null
 
@@ -63,6 +65,9 @@ class Record {
   Record() = default;
   static size_t size_for(size_t key_size, size_t value_size, bool expires, Kind kind);
 
+  // A long value ends with its hash; 0: not computed yet.
+  char* place_of_hash() const;
+  void keep_hash(uint64_t hash) const;
   void set_fields(Fields* fields);
   const char* data() const { return reinterpret_cast<const char*>(this + 1); }
   std::string_view bytes() const { return {data() + key_size_, value_size_}; }

@@ -174,6 +174,10 @@ void Table::write(const HashedKey& key, Record* old, const Value& value, Fields*
   if (!has_missed()) replace(key, old, Record::make(heap_, key.key, value, version_, fields));
 }
 
+void Table::write_copy(const HashedKey& key, Record* old, const Record& source, int64_t expire_at_ms) {
+  if (!has_missed()) replace(key, old, Record::make_copy(heap_, key.key, source, expire_at_ms, version_));
+}
+
 void Table::note_value(size_t bytes) {
   contents_->longest_value = std::max(contents_->longest_value, bytes);
   cache_->longest_value_ = std::max(cache_->longest_value_, bytes);
@@ -190,7 +194,7 @@ void Table::set_expiry(std::string_view text, int64_t expire_at_ms) {
   const HashedKey key = hashed(text);
   Record* record = live_record(key, Need::kValue);
   if (record == nullptr || record->expire_at_ms() == expire_at_ms) return;
-  write(key, record, {record->kind(), record->value().bytes, expire_at_ms}, record->fields());
+  write_copy(key, record, *record, expire_at_ms);
 }
 
 void Table::copy(std::string_view from, std::string_view to, uint8_t to_database) {
@@ -200,7 +204,7 @@ void Table::copy(std::string_view from, std::string_view to, uint8_t to_database
   Record* old = look_up(target, Need::kHead);
   if (source == nullptr) return;
   if (is_live(old)) notify(EventClass::kNew, "new", to, to_database);  // as in Redis, which deletes the target first
-  if (!is_large(source->kind())) return write(target, old, source->value());
+  if (!is_large(source->kind())) return write_copy(target, old, *source, source->expire_at_ms());
   write_large(target, old, CollectionView(*source->fields()), source->expire_at_ms());
 }
 
@@ -217,7 +221,7 @@ void Table::rename(std::string_view from, std::string_view to) {
   Record* old = look_up(target, Need::kHead);
   if (record == nullptr || has_missed()) return;
   if (is_live(old)) notify(EventClass::kNew, "new", to);  // as in copy()
-  write(target, old, record->value(), record->fields());
+  write_copy(target, old, *record, record->expire_at_ms());
   replace(source, record, Record::make_absent(heap_, from, version_), Elements::kKeep);
 }
 

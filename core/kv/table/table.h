@@ -103,6 +103,8 @@ class Table final : public Store {
   std::optional<CollectionView> collection(std::string_view key, Type type) override;
   bool set_field(std::string_view key, Type type, std::string_view name, std::string_view value) override;
   bool erase_field(std::string_view key, std::string_view name) override;
+  void fill(std::string_view key, Type type, size_t count, const std::function<FieldView(size_t)>& field) override;
+  bool erase_most_fields(std::string_view key, size_t begin, size_t end) override;
 
   // Moves log time forward, never back. Writes until end_entry() get a version that stands for `index`.
   void begin_entry(LogIndex index, int64_t log_time_ms);
@@ -329,11 +331,15 @@ class Table final : public Store {
   bool suffices(const HashedKey& key, const Slot* slot, const Record* record, Need need) const;
   void note_value(size_t bytes);
   void write(const HashedKey& key, Record* old, const Value& value, Fields* fields = nullptr);
+  void write_copy(const HashedKey& key, Record* old, const Record& source, int64_t expire_at_ms);
   void replace(const HashedKey& key, Record* old, Record* record, Elements elements = Elements::kDrop);
   void exchange(Space space, uint16_t slot, uint64_t hash, const Record* old, Record* record);
   bool change_packed(const HashedKey& key, Record* old, Type type, std::string_view name,
                      std::optional<std::string_view> value);
-  void write_large(const HashedKey& key, Record* old, const CollectionView& source, int64_t expire_at_ms);
+  void add_field(FieldsBuilder& fields, CollectionHead& head, FieldView field);
+  Fields* finish(FieldsBuilder& fields);
+  void write_large(const HashedKey& key, Record* old, const CollectionView& source, int64_t expire_at_ms,
+                   std::pair<size_t, size_t> left_out = {});
   bool change_field(const HashedKey& key, Record& record, std::string_view name, std::optional<std::string_view> value);
   void cache_record(const HashedKey& key, Record* old, Record* record);
   Replaced& begin_replacing();

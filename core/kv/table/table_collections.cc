@@ -45,6 +45,15 @@ Repacked repack(Type type, std::string_view packed, std::string_view name, std::
   return to;
 }
 
+void visit_around(const CollectionView& view, std::pair<size_t, size_t> left_out, auto fn) {
+  const auto visitor = [&](FieldView field) {
+    fn(field);
+    return true;
+  };
+  view.visit_ranks(0, left_out.first, Direction::kForward, visitor);
+  view.visit_ranks(left_out.second, SIZE_MAX, Direction::kForward, visitor);
+}
+
 }  // namespace
 
 std::optional<CollectionView> Table::collection(std::string_view text, Type type) {
@@ -81,6 +90,23 @@ bool Table::erase_field(std::string_view text, std::string_view name) {
   return change_packed(key, old, type_of(old->kind()), name, std::nullopt);
 }
 
+// Entries without a budget keep their prices.
+bool Table::erase_most_fields(std::string_view text, size_t begin, size_t end) {
+  constexpr size_t kLeastGain = 2;
+  if (end - begin <= tuning->packed_fields || !meter.has_budget()) return false;
+  const HashedKey key = hashed(text);
+  Record* old = live_record(key, Need::kElements);
+  if (old == nullptr || !is_large(old->kind()) || old->fields()->size() / 2 > end - begin) return false;
+  CollectionView view(*old->fields());
+  view.meter = &meter;
+  uint64_t work = 0;
+  visit_around(view, {begin, end},
+               [&](FieldView field) { work += work_of_keeping(field.name.size() + field.value.size()); });
+  if (work == 0 || kLeastGain * work > (end - begin) * work_of_keeping(0)) return false;
+  write_large(key, old, view, old->expire_at_ms(), {begin, end});
+  return true;
+}
+
 // As change_field(), for a key that is packed or does not exist.
 bool Table::change_packed(const HashedKey& key, Record* old, Type type, std::string_view name,
                           std::optional<std::string_view> value) {
@@ -97,25 +123,61 @@ bool Table::change_packed(const HashedKey& key, Record* old, Type type, std::str
   return after.had_name != value.has_value();
 }
 
-// Makes a large collection of a new generation, with the fields of `source`.
-void Table::write_large(const HashedKey& key, Record* old, const CollectionView& source, int64_t expire_at_ms) {
+void Table::add_field(FieldsBuilder& fields, CollectionHead& head, FieldView field) {
+  meter.spend(work_of_keeping(field.name.size() + field.value.size()));
+  meter.hold(bytes_of_writing(field.name.size() + field.value.size()) + kBytesOfPlace);
+  meter.check();
+  head.add(field.name, field.value);
+  fields.add(field);
+}
+
+// The caller must give the result to a record.
+Fields* Table::finish(FieldsBuilder& fields) {
+  return fields.finish([this] { spend_on_step(); }).release();
+}
+
+// The first fields decide when the collection becomes large. The rest have the price of set_field(), too, because it
+// decides where the scripts in old logs end.
+void Table::fill(std::string_view text, Type type, size_t count, const std::function<FieldView(size_t)>& field) {
+  const HashedKey key = hashed(text);
+  size_t next = 0;
+  Record* record = nullptr;
+  for (; next < count && (record == nullptr || !is_large(record->kind())); record = record_of(key)) {
+    const FieldView first = field(next++);
+    set_field(text, type, first.name, first.value);
+    if (has_missed()) return;
+  }
+  if (next == count) return;
+  CollectionHead head = record->collection();
+  meter.keep({key.hash, key.space}, head.bytes);
+  meter.spend(0, (count - next - 1) * (text.size() + sizeof head));
+  FieldsBuilder builder(heap_, type);
+  record->fields()->visit(0, [&](FieldView first) {
+    builder.add(first);
+    return true;
+  });
+  for (; next < count; ++next) {
+    const FieldView later = field(next);
+    note_value(std::max(later.name.size(), later.value.size()));
+    add_field(builder, head, later);
+    put_element(entries(), key.space, key.slot, head.generation, later.name, later.value);
+  }
+  write(key, record, {large_kind(type), head.encoded()}, finish(builder));
+}
+
+// Makes a large collection of a new generation, with the fields of `source` outside a range of ranks.
+void Table::write_large(const HashedKey& key, Record* old, const CollectionView& source, int64_t expire_at_ms,
+                        std::pair<size_t, size_t> left_out) {
   if (has_missed()) return;
   cache_->reached(Probe::large_hash_made);
   CollectionHead head{.generation = ++generations_};
-  auto unowned = std::make_unique<Fields>(heap_, source.type());
-  Fields* const fields = unowned.get();
-  source.visit(0, [&](FieldView field) {
-    head.add(field.name, field.value);
-    meter.spend(work_of_keeping(field.name.size() + field.value.size()));
-    meter.hold(bytes_of_writing(field.name.size() + field.value.size()) + kBytesOfPlace);
-    meter.check();
-    fields->exchange(field.name, Field::make(heap_, field.name, field.value));
-    return true;
-  });
+  FieldsBuilder builder(heap_, source.type());
+  visit_around(source, left_out, [&](FieldView field) { add_field(builder, head, field); });
+  Fields* const fields = finish(builder);
   if (meter.lane() != nullptr) old = record_of(key);  // its value may have been loaded meanwhile
-  write(key, old, {large_kind(fields->type()), head.encoded(), expire_at_ms}, unowned.release());
+  write(key, old, {large_kind(fields->type()), head.encoded(), expire_at_ms}, fields);
   // After write(), so that undoing its step takes these entries back, too.
-  fields->visit(0, [&](FieldView field) {
+  CollectionView(*fields).visit_ranks(0, SIZE_MAX, Direction::kForward, [&](FieldView field) {
     put_element(entries(), key.space, key.slot, head.generation, field.name, field.value);
     spend_on_step();
     return true;

@@ -63,7 +63,8 @@ Value number_value(int number) { return {.number = static_cast<double>(number), 
 int length_beyond_array(Table& table) {
   const auto has = [&](uint32_t key) {
     const auto number = static_cast<int>(key);
-    Sandbox::current().charge_host(number <= table.array_size ? 1 : collisions(table, number_value(number)));
+    Sandbox::current().charge_host(
+        number <= table.array_size ? 1 : cost::kLookup * collisions(table, number_value(number)));
     return luaH_getnum(&table, number)->type != LUA_TNIL;
   };
   auto present = static_cast<uint32_t>(table.array_size);

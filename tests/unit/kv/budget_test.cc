@@ -429,3 +429,20 @@ TEST_CASE("TIME rises from script to script, also after a checkpoint", "[kv][bud
   ++host.driver.now;
   CHECK(host.run({{time}}) == Words{integer(2000)});
 }
+
+TEST_CASE("removing most of a collection leaves the same state as removing the fields one by one") {
+  const Words removal = GENERATE(Words{"ZREMRANGEBYRANK", "z", "3", "-5"}, Words{"LTRIM", "l", "700", "705"},
+                                 Words{"ZPOPMAX", "z", "999"});
+  Host at_once, singly;
+  std::vector<Words> seen;
+  for (Host* host : {&at_once, &singly}) {
+    host->run({{lua("for i = 1, 1000 do redis.call('zadd', 'z', i % 7, i) redis.call('rpush', 'l', i) end")},
+               {{"EXPIRE", removal[1], "100"}}});
+    host->run({{removal}}, host == &at_once ? kVersionWithBudgets : kVersionWithBudgets - 1);
+    host->driver.flush();
+    seen.push_back(host->run({{{"ZRANGE", "z", "0", "-1"}}, {{"LRANGE", "l", "0", "-1"}}}));
+  }
+  CHECK(seen[0] == seen[1]);
+  CHECK(at_once.driver.machine().digest() == singly.driver.machine().digest());
+  CHECK(at_once.driver.machine().table().meter.priced() < singly.driver.machine().table().meter.priced());
+}

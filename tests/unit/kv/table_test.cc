@@ -70,3 +70,52 @@ TEST_CASE("the totals count the keys with a time to live through changes, expiry
   table.clear();
   CHECK(has(table, 0, 0));
 }
+
+TEST_CASE("fill() has the result and the price of set_field(), and frees everything if it is stopped") {
+  const Type type = GENERATE(Type::kSet, Type::kSortedSet);
+  const size_t count = GENERATE(0, 5, 129, 130, 10'000);
+  std::string name, score;
+  const auto field = [&](size_t i) {
+    score = type == Type::kSet ? "" : fmt::format("{:08}", mix(~i) % 50);
+    return FieldView{name = std::to_string(mix(i)), score};
+  };
+  const auto names_of = [&](Table& table) {
+    const CollectionView view = *table.collection("k", type);
+    std::vector<std::string_view> names;
+    for (size_t rank = 0; rank < view.size(); ++rank)
+      if (view.find(view.nth(rank).name)) names.push_back(view.nth(rank).name);
+    return names;
+  };
+  Table filled(new_engine()), grown(new_engine());
+  filled.fill("k", type, count, field);
+  for (size_t i = 0; i < count; ++i) {
+    const FieldView next = field(i);
+    grown.set_field("k", type, next.name, next.value);
+  }
+  CHECK(filled.meter.priced() == grown.meter.priced());
+  CHECK((filled.totals() == grown.totals()));
+  CHECK(names_of(filled).size() == count);
+  CHECK(names_of(filled) == names_of(grown));
+
+  {
+    const Meter::Attempt attempt(filled.meter, {.budget = {.bytes = 1'000'000}});
+    CHECK_THROWS_AS(filled.fill("{k}2", type, 20'000, field), Meter::Stop);
+  }
+  grown.put("{k}2", {Kind::kString, "v"});
+  for (Table* table : {&filled, &grown}) {
+    table->undo();
+    table->cache()->heap().collect(PTRDIFF_MAX);
+  }
+  CHECK(filled.cache()->heap().bytes() == grown.cache()->heap().bytes());
+}
+
+TEST_CASE("a long value has the same digest, whether it was written, copied or renamed") {
+  const std::string value(10'000, 'v');
+  Table moved(new_engine()), written(new_engine());
+  moved.put("{k}a", {Kind::kString, value});
+  moved.set_expiry("{k}a", 5);
+  moved.copy("{k}a", "{k}b", 0);
+  moved.rename("{k}a", "{k}c");
+  for (const char* key : {"{k}b", "{k}c"}) written.put(key, {Kind::kString, value, 5});
+  CHECK((moved.totals() == written.totals()));
+}

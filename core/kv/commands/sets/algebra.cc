@@ -1,13 +1,11 @@
 // The commands that combine sets or sorted sets: union, intersection and difference.
 #include <cmath>
 #include <tuple>
-#include <unordered_map>
 #include <vector>
 
-#include "core/base/hash.h"
 #include "core/kv/commands/replying.h"
 #include "core/kv/commands/rows.h"
-#include "core/kv/commands/sets/members.h"
+#include "core/kv/commands/sets/member_table.h"
 #include "core/kv/commands/sort_in_steps.h"
 #include "core/kv/work.h"
 
@@ -84,11 +82,6 @@ class Combination {
   }
 
  private:
-  struct NameHash {
-    size_t operator()(std::string_view name) const { return xxh3(name); }
-  };
-  using NameIndex = std::unordered_map<std::string_view, size_t, NameHash>;  // only for lookups; never iterated
-
   std::optional<Args> parse_keys(Args args, std::string& out) const {
     const Args rest = args.subspan(result_ == SetResult::kStored ? 2 : 1);
     if (type_ == Type::kSet && result_ != SetResult::kCounted) return rest;
@@ -147,10 +140,12 @@ class Combination {
 
   // Memory bounds the work for different keys, but a short command can name one large key thousands of times.
   uint64_t work_of_repetitions(Args keys) const {
-    NameIndex seen;
+    MemberTable seen;
     uint64_t work = 0;
     for (size_t i = 0; i < keys.size(); ++i)
-      if (!seen.try_emplace(keys[i]).second)
+      if (seen.find(keys[i]) == nullptr)
+        seen.add({keys[i]});
+      else
         work += operands_[i].size * kWorkOfVisit + work_of_reading(operands_[i].view.bytes);
     return work;
   }
@@ -161,27 +156,26 @@ class Combination {
     return (aggregate_ == Aggregate::kMin ? score < total : score > total) ? score : total;
   }
 
-  // For each lookup in a NameIndex, and each member of a result. `members`: that these have now.
+  // For each lookup in a MemberTable, and each member of a result. `members`: that these have now.
   void count_member(size_t members) const {
     meter_.spend_unpriced(kWorkOfMember);
     meter_.borrow(members * kBytesOfMember);
   }
 
   std::vector<ScoredMember> unite() const {
-    std::vector<ScoredMember> members;
-    NameIndex index(operands_.back().size);
+    MemberTable members(operands_.back().size);
     for (const SetOperand& operand : operands_) {
       operand.visit([&](FieldView field) {
         count_member(members.size());
         const double score = zero_if_nan(operand.score(field.value));
-        if (const auto [place, is_new] = index.try_emplace(field.name, members.size()); is_new)
-          members.push_back({field.name, score});
+        if (ScoredMember* known = members.find(field.name))
+          known->score = aggregated(known->score, score);
         else
-          members[place->second].score = aggregated(members[place->second].score, score);
+          members.add({field.name, score}, &operand != &operands_.back());
         return true;
       });
     }
-    return members;
+    return std::move(members).members();
   }
 
   std::vector<ScoredMember> intersect() const {
@@ -203,11 +197,11 @@ class Combination {
   // Operands that are smaller than the first are read, and the others are searched. So each costs only as many steps as
   // the smaller of the two has members.
   std::vector<ScoredMember> subtract() const {
-    NameIndex excluded;
+    MemberTable excluded;
     std::vector<const CollectionView*> searched;
     const auto exclude = [&](FieldView field) {
       count_member(excluded.size());
-      excluded.try_emplace(field.name);
+      if (excluded.find(field.name) == nullptr) excluded.add({field.name});
       return true;
     };
     for (const SetOperand& other : std::span(operands_).subspan(1))
@@ -219,7 +213,7 @@ class Combination {
         return view->find(field.name).has_value();
       };
       count_member(excluded.size() + members.size());
-      if (!excluded.contains(field.name) && std::ranges::none_of(searched, has_it))
+      if (excluded.find(field.name) == nullptr && std::ranges::none_of(searched, has_it))
         members.push_back({field.name, operands_[0].score(field.value)});
       return true;
     });

@@ -13,10 +13,12 @@ void store_members(Store& store, std::string_view key, Type type, std::span<cons
                    std::string_view event, std::string& out) {
   const auto value_of = [type](std::string_view score) { return type == Type::kSortedSet ? score : ""; };
   CollectionHead head;
+  size_t name_bytes = 0;
   for (const ScoredMember& member : members) {
     store.meter.spend_unpriced(kWorkOfVisit + work_of_reading(member.name.size()));
     store.meter.check();
     head.add(member.name, value_of(encode_score(member.score)));
+    name_bytes += member.name.size();
   }
   CollectionView result(type, {});
   result.bytes = head.bytes;
@@ -24,13 +26,16 @@ void store_members(Store& store, std::string_view key, Type type, std::span<cons
   store.meter.borrow(head.bytes);
   store.meter.check();
   std::string names;
+  names.reserve(name_bytes);
   for (const ScoredMember& member : members) names += member.name;
   const bool existed = store.erase(key);
   std::string_view left = names;
-  for (const ScoredMember& member : members) {
-    store.set_field(key, type, left.substr(0, member.name.size()), value_of(encode_score(member.score)));
-    left.remove_prefix(member.name.size());
-  }
+  SortableBytes score(0);
+  store.fill(key, type, members.size(), [&](size_t i) {
+    const std::string_view name = left.substr(0, members[i].name.size());
+    left.remove_prefix(name.size());
+    return FieldView{name, value_of(score = encode_score(members[i].score))};
+  });
   store.notify_stored(type == Type::kSortedSet ? EventClass::kSortedSet : EventClass::kSet, event, key, existed);
   protocol::put_integer(out, std::ssize(members));
 }

@@ -1,0 +1,43 @@
+// Puts any number of items into the order of a FieldTree. No call takes long, so the caller can pause between them.
+//
+//   for (...) sorter.add(item);
+//   while (const auto item = sorter.take()) tree.append(*item, node_items);
+//
+// Inserting into a large tree misses the CPU's caches on each level. The sorter orders a few thousand items at a time
+// and merges these runs, which give their memory back as the tree grows.
+#pragma once
+
+#include <deque>
+#include <optional>
+#include <vector>
+
+#include "core/kv/table/field_tree.h"
+
+namespace mneme::kv {
+
+class ItemSorter {
+ public:
+  using Item = FieldTree::Item;
+
+  explicit ItemSorter(size_t run_items) : run_items_(run_items) {}
+  ItemSorter(ItemSorter&&) = default;
+
+  void add(Item item);  // never after take()
+  // Removes the least item. Nothing: none is left.
+  std::optional<Item> take();
+
+ private:
+  struct Head {
+    Item item;  // the first of the run
+    std::deque<Item>* run;
+  };
+
+  void end_run();
+
+  const size_t run_items_;
+  std::vector<Item> unsorted_;
+  std::deque<std::deque<Item>> runs_;
+  std::vector<Head> heads_;  // a heap, of the runs that are not empty
+};
+
+}  // namespace mneme::kv
