@@ -144,7 +144,7 @@ void start_pre_vote(Core& c) {
     c.election_at = c.leader_heard + c.config.election_timeout;
     return;
   }
-  if (c.reluctant && c.now - c.leader_heard < kReluctantTimeouts * c.config.election_timeout)
+  if (c.reluctant && !c.has_longer_log && c.now - c.leader_heard < kReluctantTimeouts * c.config.election_timeout)
     return rearm_election_timer(c);
   if (c.role == Role::kCandidate) c.probes.reached(Probe::election_lost);
   if (c.term.value + 2 >= kMaxNumber) return;
@@ -166,7 +166,7 @@ bool follow(Core& c, ReplicaId from) {
   c.leader = c.term_leader = from;
   c.leader_heard = c.now;
   c.election_at = c.now + c.election_timeout;
-  c.blocks_election = false;
+  c.blocks_election = c.has_longer_log = false;
   return true;
 }
 
@@ -182,6 +182,8 @@ void on_pre_vote(Core& c, const Message& m) {
     // The candidate may have a promotion of this replica that a later leader has overwritten here. Then it needs a vote
     // that it cannot get, and refuses the voters with shorter logs in turn: perhaps only this replica can win.
     if (m.log.index > c.commit && c.log.term_at(m.log.index) != m.log.term) c.blocks_election = true;
+    // Without the leader, the others may have no majority for a shorter log.
+    if (c.reluctant && c.term_leader && c.term_leader != c.id && !std::exchange(c.has_longer_log, true)) stand_soon(c);
     return;
   }
   reply.term = m.term;

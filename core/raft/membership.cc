@@ -125,8 +125,9 @@ void send_timeout_now(Core& c) {
   send(c, message_to(c, c.transfer.to, MessageType::kTimeoutNow));
 }
 
+// The replica may have given up on the sender already (Raft::leader_gone()).
 void on_timeout_now(Core& c, const Message& m) {
-  if (c.role != Role::kFollower || c.leader != m.from || c.suspect || !may_campaign(c)) return;
+  if (c.role == Role::kLeader || c.term_leader != m.from || c.suspect || !may_campaign(c)) return;
   if (c.term.value + 2 >= kMaxNumber) return;
   c.transferred = true;
   start_election(c);

@@ -232,7 +232,7 @@ class Raft {
   void leader_gone(ReplicaId leader, Instant now);
 
   // A reluctant replica stands for election only when it has heard no leader for three election timeouts, so another
-  // voter wins if one can. It votes as always.
+  // voter wins if one can; or when it has refused a pre-vote for a shorter log. It votes as always.
   void set_reluctant(bool reluctant);
   // A follower that abstains neither stands for election nor accepts a transfer. It votes as always.
   void abstain(bool abstains);

@@ -86,6 +86,12 @@ struct Message {
   LogIndex commit;     // the leader's commit index, except in kHeartbeat and kReadIndexReply
   uint64_t round = 0;  // the leader's read round (read_index.cc), echoed by replies; other uses: see MessageType
   std::vector<Entry> entries;
+
+  size_t payload_bytes() const {
+    size_t bytes = 0;
+    for (const Entry& entry : entries) bytes += entry.payload_bytes();
+    return bytes;
+  }
 };
 
 }  // namespace mneme::raft

@@ -50,6 +50,8 @@ class Specification final : public replica::RaftObserver {
     now_ = now;
     received_ = message;
     if (message.to == id_) message_ = &received_;
+    if (const raft::LogPosition last = log_.last(); message_ != nullptr && message.type == raft::MessageType::kPreVote)
+      knows_shorter_log_ |= std::pair(message.log.term, message.log.index) < std::pair(last.term, last.index);
   }
 
   void stepped() override {
@@ -112,7 +114,7 @@ class Specification final : public replica::RaftObserver {
 
     if (real.role == Role::kPreCandidate && role_ != Role::kPreCandidate) {
       require_eligible();
-      stands_reluctantly_ = real.reluctant;
+      stands_reluctantly_ = real.reluctant && !knows_shorter_log_;
     }
     if (real.role == Role::kCandidate && (role_ != Role::kCandidate || real.term != term_)) campaign();
     if (real.role == Role::kLeader && !leads()) become_leader();
@@ -250,7 +252,7 @@ class Specification final : public replica::RaftObserver {
     current_->round_heard = std::max(current_->round_heard, m.round);
     role_ = Role::kFollower;
     promised_until_ = now_ + config_.election_timeout;
-    blocks_election_ = false;
+    blocks_election_ = knows_shorter_log_ = false;
     return true;
   }
 
@@ -529,6 +531,7 @@ class Specification final : public replica::RaftObserver {
   TermState* current_ = nullptr;        // of term_
   std::map<uint64_t, Question> reads_;  // this replica's own unanswered reads, by context
   bool blocks_election_ = false;        // see require_eligible()
+  bool knows_shorter_log_ = false;      // of a pre-candidate, since the last message of a leader
   bool stands_reluctantly_ = false;     // has become a pre-candidate since the last Ready
   Instant promised_until_;              // a leader's lease may depend on this replica until then
   std::vector<DueReply> due_replies_;
