@@ -114,6 +114,7 @@ struct Tuning {
   size_t map_change_bytes = 64 * limits::kKiB;  // of remembered changes from other nodes
 
   // Connections.
+  size_t long_request_bytes = 64 * limits::kKiB;  // longer requests and entries wait while a node has too many
   size_t batch_reply_bytes = limits::kMiB;       // estimated replies at which a batch is executed before more is parsed
   size_t reply_piece_bytes = 64 * limits::kKiB;  // in one write, so that a slow reader still shows progress
   size_t scan_asks = 8;         // requests to shards in one SCAN, if they have fewer keys than the client wants

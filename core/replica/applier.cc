@@ -58,10 +58,11 @@ void Applier::leave_call() {
   if (const Call* call = std::exchange(replying_, nullptr)) interrupted_ = call->origin;
 }
 
-void Applier::find_call(const raft::Entry& entry) {
+Call* Applier::find_call(const raft::Entry& entry) {
   replying_ = calls_.find_proposal({entry.index, entry.term});
   if (const auto origin = std::exchange(interrupted_, std::nullopt); origin && !replying_)
     replying_ = forwards_.find(*origin);
+  return replying_;
 }
 
 Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {

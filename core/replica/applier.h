@@ -50,7 +50,7 @@ class Applier final : private kv::ReplySink {
   Result<void> apply(const raft::Entry& entry, kv::Lane* lane = nullptr);
   // For a lane, before and after each suspension, during which the entry's call may go.
   void leave_call();
-  void find_call(const raft::Entry& entry);
+  Call* find_call(const raft::Entry& entry);
   // Replaces the state by that of a snapshot, whose last entry has `term`.
   void replace(std::shared_ptr<kv::StateMachine> machine, Term term);
 

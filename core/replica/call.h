@@ -79,16 +79,17 @@ class Call {
   const bool writes;             // the batch must go through the log
   Epoch epoch;                   // the shard's epoch in the map by which the batch was routed
   uint32_t cluster_version = 0;  // in that map
-  std::string payload;           // the encoded batch, if it arrived encoded; empty: encode `requests`
+  std::string_view payload;      // the encoded batch, if it arrived encoded; empty: encode `requests`
   NodeId forwarded_to;           // the node that was asked to propose or read; 0: this one
   Term forwarded_at;             // the group's term when the batch was forwarded; 0: not known here
   bool bound_to_term = false;    // the batch can have an entry only of that term, and the replica here would apply it
   bool cut_off = false;          // the connection to `forwarded_to` broke, or that node is silent
   bool later_term_applied = false;  // this node has applied an entry of a term after `forwarded_at`
   Outcome outcome = Outcome::kPending;
-  std::string reason;  // why the outcome is kNotDone or kUnknown, for the client
-  NodeId leader;       // with kNotDone: the group's leader, as the refusing node knows it; 0: not known
-  uint64_t key_a = 0;  // chosen by the Register
+  std::string reason;      // why the outcome is kNotDone or kUnknown, for the client
+  NodeId leader;           // with kNotDone: the group's leader, as the refusing node knows it; 0: not known
+  Duration reply_delay{};  // see reply_delay_after() in unit_budget.h
+  uint64_t key_a = 0;      // chosen by the Register
   uint64_t key_b = 0;
 
   // How far a replica has come with a batch of reads.

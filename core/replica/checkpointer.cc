@@ -13,6 +13,7 @@ namespace mneme::replica {
 namespace {
 
 constexpr Duration kSlowestCheckpoint = 1s;  // upper bound of the pause that Site::kSlowCheckpoint draws
+constexpr size_t kCrowdingShare = 8;
 constexpr size_t kMergeShare = 6;  // a merge may take this fraction of the memory, which the cache does not count
 
 // On a full disk a replica goes on applying while the memory lasts, because later entries may delete something.
@@ -88,10 +89,16 @@ size_t Checkpointer::unsaved_bytes() const {
   return applied_bytes_ + in_runs - std::min(in_runs, frozen_bytes_);
 }
 
+// What is being flushed does not count as unsaved, so short commands go on beside the flush of a costly unit.
+bool Checkpointer::crowds_memory() const {
+  const kv::Cache& cache = *storage_.cache;
+  return cache.has_too_many_runs() && unsaved_bytes() > cache.share_of_runs() / kCrowdingShare;
+}
+
 bool Checkpointer::is_behind() const {
   if (!(taking_ || asked_) || is_pinned()) return false;
   if (failing_) return !has_memory_for_runs(storage_);
-  return *storage_.cache->run_bytes() > storage_.cache->share_of_runs();
+  return crowds_memory();
 }
 
 void Checkpointer::ask_for_spill() {
@@ -117,7 +124,7 @@ void Checkpointer::applied(const raft::Entry& entry) {
 void Checkpointer::entries_applied() {
   if (applier_.machine().waiting()) return;
   spill_asked_ = false;  // left over from a full disk
-  if (asked_ || is_due() || doubtful_ == id_ ||
+  if (asked_ || is_due() || crowds_memory() || doubtful_ == id_ ||
       env_.random.rarely(Site::kEarlyCheckpoint, applier_.machine().applied().value))
     ask();
 }
@@ -208,6 +215,7 @@ Result<void> Checkpointer::take(std::shared_ptr<void> owner) {
   if (can_take && is_covered(machine.applied())) asked_ = false;
   Result<void> taken;
   taking_ = true;
+  storage_.pressure.begin_flush();
   spill_asked_ = spill_asked_ && machine.waits_for(kv::StateMachine::Wait::kSpill);
   if (spill_asked_) {
     taken = spill();
@@ -222,6 +230,7 @@ Result<void> Checkpointer::take(std::shared_ptr<void> owner) {
     if (taken) env_.trace.reached(Probe::manifest_replaced);
   }
   taking_ = false;
+  storage_.pressure.end_flush();
   failing_ = !taken;
   frozen_bytes_ = 0;
   if (retired_) return taken;
@@ -235,7 +244,7 @@ Result<void> Checkpointer::take(std::shared_ptr<void> owner) {
 Result<void> Checkpointer::spill() {
   const std::shared_ptr<kv::StateMachine> machine = applier_.shared_machine();  // a snapshot may replace it meanwhile
   // A checkpoint that has just ended may have made room.
-  if (*storage_.cache->run_bytes() > storage_.cache->share_of_runs()) {
+  if (storage_.cache->has_too_many_runs()) {
     frozen_bytes_ = machine->table().unflushed_bytes();
     storage::Pace pace = storage_.pace();
     TRY(kv::spill(machine->table(), storage_.files, config_.group, pace));

@@ -59,8 +59,8 @@ class Checkpointer {
   size_t unsaved_bytes() const;
   // Memory of the applied entries that Raft still has.
   size_t log_bytes() const { return kept_bytes_ + applied_bytes_; }
-  // True if the runs in memory have outgrown their share, so the replica must not apply entries until its flush is
-  // done.
+  // True if the runs in memory have outgrown their share, and the replica has added much to them, so it must not apply
+  // entries until its flush is done.
   bool is_behind() const;
   // For an entry that waits for a spill. It may go on when is_spilling() is false.
   void ask_for_spill();
@@ -109,6 +109,7 @@ class Checkpointer {
   };
   Result<void> write(std::shared_ptr<void> owner);
   Result<void> spill();
+  bool crowds_memory() const;
   bool is_manifest_old() const;
   bool is_covered(LogIndex index) const;
   void forget_covered(const raft::LogPosition& position);

@@ -122,6 +122,7 @@ Replica::~Replica() { replica_scheduler_.forget(*this); }
 
 void Replica::retire() {
   if (std::exchange(retired_, true)) return;
+  note_pressure();
   raft_observer_.reset();
   replica_scheduler_.forget(*this);
   if (tick_.armed()) env_.clock.timers().disarm(tick_);
@@ -142,6 +143,7 @@ Result<void> Replica::turn() {
   // The reactor polls only once in many turns while fibers keep waking each other, as a pipeline's do.
   if (work > Duration(env_.tuning.turn_work)) replica_scheduler_.yield_after_turn();
   if (!backlog_.empty()) note_lag(now);
+  note_pressure();
   checkpointer_.append_again();
   arm_timer();
   return {};
@@ -153,6 +155,12 @@ void Replica::note_lag(Instant now) {
     timed_at_ = now;
   }
   if (now - timed_at_ > config_.raft.election_timeout) storage_.lagged_at = now;
+}
+
+// The backlog of a halted replica may stay for good, and must not stop the others.
+void Replica::note_pressure() {
+  const WritePressure::Load load{raft_.status().uncommitted_bytes, backlog_bytes_};
+  storage_.pressure.change(load_, retired_ || halt() != nullptr ? WritePressure::Load() : load);
 }
 
 void Replica::arm_timer() {
@@ -174,17 +182,22 @@ void Replica::arm_timer() {
 
 // --- Input
 
+// A follower that applies more slowly than its leader would gather entries without bound. The leader sends them again.
+bool Replica::has_room_for(const raft::Message& append) const {
+  if (storage_.pressure.is_too_high_to_follow() &&
+      backlog_bytes_ + append.payload_bytes() > env_.tuning.long_request_bytes)
+    return false;
+  return backlog_bytes_ <=
+         std::min(env_.tuning.backlog_bytes, std::max(storage_.cache->limit / 8, limits::kMaxAppendBytes));
+}
+
 void Replica::step(raft::Message message, LogTime time) {
   if (retired_) return;
   time_.hear(time);
   if (raft_observer_) raft_observer_->time_heard(time);
-  // A follower that applies more slowly than its leader would gather entries without bound. The leader sends them
-  // again.
-  if (message.type == raft::MessageType::kAppend && !message.entries.empty() &&
-      backlog_bytes_ >
-          std::min(env_.tuning.backlog_bytes, std::max(storage_.cache->limit / 8, limits::kMaxAppendBytes)))
+  if (message.type == raft::MessageType::kAppend && !message.entries.empty() && !has_room_for(message))
     return env_.trace.reached(Probe::append_dropped_for_backlog);
-  // The same for a follower whose disk hangs.
+  // A follower whose disk hangs would gather entries, too.
   if (message.type == raft::MessageType::kAppend && log_.is_congested(config_.raft.heartbeat_interval)) return;
   if (!heard_leader_ && message.term >= recovered_term_ &&
       (message.type == raft::MessageType::kAppend || message.type == raft::MessageType::kHeartbeat)) {
@@ -207,7 +220,9 @@ void Replica::propose(Call& call) {
   if (retired_) return call.settle(Outcome::kNotDone, kGone);
   // Refuse here: the state machine would answer with an error reply, but parts of a multi-slot command need kNotDone.
   if (!machine().shard().begun()) return refuse(call, kNotBegun);
-  std::string payload = call.payload.empty() ? call.encoded() : call.payload;
+  std::string payload = call.payload.empty() ? call.encoded() : std::string(call.payload);
+  if (payload.size() > env_.tuning.long_request_bytes && storage_.pressure.is_too_high_to_lead())
+    return refuse(call, "the leader has too many long writes to apply");
   const size_t memory = storage_.budgets.smallest_of(raft_.memberships().now());
   kv::EntryLimits stamped = entry_limits(storage_.collection_limit_kib, memory, env_.tuning);
   stamped.is_cached = machine().has_cached(payload, stamped.unit_kib * limits::kKiB);
@@ -216,6 +231,7 @@ void Replica::propose(Call& call) {
   raft_changed();
   if (!position) return refuse(call, position.error().message);
   calls_.add_proposal(call, *position);
+  note_pressure();
   wake();
 }
 
@@ -389,11 +405,18 @@ void Replica::install(const raft::LogPosition& position) {
     call->settle(Outcome::kUnknown, "a snapshot replaced the log");
 }
 
+// Before work that takes much memory. Any replica's flush makes room.
+bool Replica::waits_for_flush() const {
+  return storage_.cache->has_too_many_runs() && storage_.pressure.wait_for_flush(config_.group, wake_if_alive_);
+}
+
 bool Replica::can_apply(const raft::Entry& entry) const {
   if (in_lane_) return false;
   if (machine().waiting()) return machine().waiting()->running == 0 && !checkpointer_.is_spilling();
   if (look_ahead_.is_loading(entry.index)) return false;
-  if (!checkpointer_.is_behind()) return guard_ == nullptr || guard_->allows(config_.group, entry.index);
+  const bool is_long = entry.payload_bytes() > env_.tuning.long_request_bytes;
+  if (!checkpointer_.is_behind() && !(is_long && waits_for_flush()))
+    return guard_ == nullptr || guard_->allows(config_.group, entry.index);
   env_.trace.reached(Probe::applying_waited_for_flush);
   return false;
 }
@@ -411,8 +434,9 @@ Result<void> Replica::apply_backlog() {
     kv::EventQueue& events = storage_.cache->events;
     applier_.machine().table().events = events.filter.is_on() && leads() ? &events : nullptr;
     applier_.leads = leads();
-    TRY(applier_.apply(entry));
+    if (!machine().waits_for(kv::StateMachine::Wait::kLane)) TRY(applier_.apply(entry));
     if (machine().waiting()) {
+      if (!has_waited) entry_waits_since_ = env_.clock.now();
       wait_in_entry();
       break;
     }
@@ -452,6 +476,7 @@ void Replica::wait_in_entry() {
   storage_.tidy();
   if (machine().waits_for(Wait::kTurn)) return take_another_turn();
   if (machine().waits_for(Wait::kSpill)) return checkpointer_.ask_for_spill();
+  if (waits_for_flush()) return;
   in_lane_ = true;
   const raft::Entry entry = backlog_.front();  // a snapshot may empty the backlog meanwhile
   storage_.slow_lane.add({
@@ -463,7 +488,12 @@ void Replica::wait_in_entry() {
             return applier_.apply(entry, &lane);
           },
       .suspending = [this] { applier_.leave_call(); },
-      .resumed = [this, entry] { applier_.find_call(entry); },
+      .resumed =
+          [this, entry] {
+            Call* const call = applier_.find_call(entry);
+            if (call != nullptr && backlog_.size() > 1)
+              call->reply_delay = reply_delay_after(env_.clock.now() - entry_waits_since_);
+          },
       .ended =
           [self = shared_from_this()] {
             self->in_lane_ = false;

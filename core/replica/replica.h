@@ -246,6 +246,8 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   // Does all pending work. Does not suspend.
   Result<void> turn();
   void note_lag(Instant now);
+  void note_pressure();
+  bool has_room_for(const raft::Message& append) const;
   void arm_timer();
   void refuse(Call& call, std::string_view why);
   Result<void> process();
@@ -253,6 +255,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   void send(const raft::Message& message, LogTime time);
   void persist(raft::Ready& ready);
   Result<void> apply_backlog();
+  bool waits_for_flush() const;
   bool can_apply(const raft::Entry& entry) const;
   void note_applied(const raft::Entry& entry);
   void install(const raft::LogPosition& position);
@@ -288,9 +291,11 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   std::function<void()> wake_if_alive_;  // for the loader, which may outlive the replica
   std::deque<raft::Entry> backlog_;      // committed, and not applied yet
   size_t backlog_bytes_ = 0;
+  WritePressure::Load load_;
   LogIndex timed_entry_;  // the last one of the backlog at timed_at_
   Instant timed_at_;
-  Epoch epoch_seen_;  // of the shard, and the version of the map, when host_ last heard of them
+  Instant entry_waits_since_;  // the first one of the backlog, while the machine is waiting()
+  Epoch epoch_seen_;           // of the shard, and the version of the map, when host_ last heard of them
   uint64_t map_seen_ = 0;
   fiber::Condition leader_changed_;
   struct Tick : fiber::Timer {

@@ -106,6 +106,7 @@ void Replica::read_in_lane(Call& call) {
           next_slow_read_ = {raft_.status().commit, now + pause_after_costly_unit(now - begun)};
         });
         serve(call, &lane);
+        if (!backlog_.empty()) call.reply_delay = reply_delay_after(env_.clock.now() - begun);
         return {};
       },
       .ended =

@@ -42,14 +42,9 @@ void ReplicaTable::silent(NodeId node) {
   forwards_.lost(node, [this](GroupId group) { return find(group) != nullptr; });
 }
 
-// A quiescent follower has no election timer, and the silence has lasted an election timeout already.
-void ReplicaTable::fell_silent(NodeId node) {
-  for (const auto& [group, replica] : replicas_) {
-    const ReplicaId leader = replica->raft().status().leader;
-    if (leader.node() == node && replica->raft().status().quiescent)
-      replica->notify_raft([leader](raft::Raft& raft, Instant now) { raft.leader_gone(leader, now); });
-  }
-}
+// A quiescent follower has no election timer, or has only just started it, and the silence has lasted an election
+// timeout already.
+void ReplicaTable::fell_silent(NodeId node) { process_ended(node); }
 
 void ReplicaTable::process_ended(NodeId node) {
   for (const auto& [group, replica] : replicas_) {

@@ -13,6 +13,7 @@
 #include "core/replica/disk_watch.h"
 #include "core/replica/loader.h"
 #include "core/replica/slow_lane.h"
+#include "core/replica/write_pressure.h"
 #include "core/storage/file_store.h"
 
 namespace mneme::replica {
@@ -59,6 +60,7 @@ class Storage {
   SlowLane slow_lane;
   Activity activity;
   Budgets budgets;
+  WritePressure pressure;
   uint64_t review_step = UINT64_MAX;  // growth that asks for a review
   uint32_t collection_limit_kib = 0;  // for the entries that this node proposes; 0: no limit
   kv::Meter::Budget read_budget;      // for each unit of reads outside the log

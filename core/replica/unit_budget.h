@@ -28,6 +28,14 @@ inline Duration pause_after_costly_unit(Duration taken) {
   return std::min(taken / 8, kLongestPause);
 }
 
+// For how long the reply of a slow unit is held back if entries have waited for it. The client's next command may be as
+// costly, and would enter the log before the others have had a second round trip.
+inline Duration reply_delay_after(Duration taken) {
+  constexpr Duration kHarmless = 500ms;
+  constexpr Duration kLongestDelay = 1s;
+  return std::clamp((taken - kHarmless) / 2, Duration(), kLongestDelay);
+}
+
 inline kv::EntryLimits entry_limits(uint32_t collection_kib, size_t memory, const Tuning& tuning) {
   if (memory == 0) return {.collection_kib = collection_kib};
   const auto in_units_of = [](uint64_t unit, uint64_t amount) {

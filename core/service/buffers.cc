@@ -1,5 +1,8 @@
 #include "core/service/buffers.h"
 
+#include "core/base/bytes.h"
+#include "core/base/limits.h"
+
 namespace mneme::node {
 
 void Buffers::Share::leave() {
@@ -22,6 +25,12 @@ void Buffers::change(Share& share, size_t bytes) {
     ++closed_;
     idle.stream_.close();
   }
+}
+
+void drop_consumed(std::string& buffer, size_t bytes) {
+  if (bytes == buffer.size()) return reuse(buffer, limits::kKeptClientBufferBytes);
+  buffer.erase(0, bytes);
+  if (bytes > 2 * limits::kReadChunkBytes) buffer.shrink_to_fit();
 }
 
 }  // namespace mneme::node

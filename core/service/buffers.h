@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <list>
+#include <string>
 
 #include "core/base/recount.h"
 #include "core/env/network.h"
@@ -19,6 +20,7 @@ namespace mneme::node {
 class Buffers {
  public:
   explicit Buffers(size_t most) : most_(most) {}
+  void set_bound(size_t most) { most_ = most; }
 
   // The part of one connection. Both arguments outlive it.
   class Share {
@@ -54,10 +56,13 @@ class Buffers {
 
   void change(Share& share, size_t bytes);
 
-  const size_t most_;  // the bound, in bytes
+  size_t most_;  // the bound, in bytes
   size_t bytes_ = 0;
   uint64_t closed_ = 0;
   std::list<Share*> by_progress_;  // shares with bytes; the first has gone longest without progress
 };
+
+// Removes the first bytes of a client's read buffer, and frees the memory of a long request.
+void drop_consumed(std::string& buffer, size_t bytes);
 
 }  // namespace mneme::node

@@ -24,6 +24,8 @@ constexpr size_t kUnmeasuredBytes = 22 * limits::kMiB;
 // Less is not worth a flush, however small the budget is.
 constexpr size_t kLeastUnsavedBytes = 2 * limits::kKiB;
 constexpr size_t kCollectionShare = 4;
+constexpr size_t kIntakeShare = 32;
+constexpr size_t kLeastBufferedBytes = 4 * limits::kMaxCommandBytes;
 
 // Begins with OOM, because clients know that prefix to mean that nothing was executed.
 constexpr std::string_view kDiskIsFull =
@@ -86,10 +88,6 @@ void flush_early(const Server& server, bool makes_room) {
     replica::Checkpointer& checkpointer = replica->checkpointer();
     // Deletions free room only when they have reached the files.
     if (makes_room && checkpointer.unsaved_bytes() > 0) checkpointer.ask();
-    // Old log entries lie all over the allocator's heap, and keep its free parts too small for long values.
-    if (server.storage.slow_lane.is_busy() && server.storage.cache->is_overfull() &&
-        checkpointer.unsaved_bytes() > server.env.tuning.resting_bytes / 16 && !replica->machine().is_busy())
-      checkpointer.ask();
     all += checkpointer.unsaved_bytes();
     if (largest == nullptr || checkpointer.unsaved_bytes() > largest->unsaved_bytes()) largest = &checkpointer;
   }
@@ -107,6 +105,14 @@ bool rest(const Server& server) {
   }
   if (is_done && server.config.process_memory) server.config.process_memory(0, 1);
   return is_done;
+}
+
+void bound_requests(Server& server) {
+  const size_t budget = server.max_memory_bytes;
+  const size_t of_unit = server.storage.read_budget.bytes;  // has a floor, and is huge without a budget
+  server.storage.pressure.budget = budget;
+  server.intake.most_bytes = of_unit / kIntakeShare;
+  server.buffers.set_bound(std::min(server.config.max_buffered_bytes, std::max(of_unit / 2, kLeastBufferedBytes)));
 }
 
 void note_disk(const Server& server, Alarm& full) {
@@ -196,6 +202,7 @@ Result<void> keep_memory_free(Server& server) {
   Instant make_room_at{INT64_MIN};  // each flush adds a run, and reviews may follow each other at once
   for (uint64_t rested_at = applied;;) {
     server.memory.set_cache_limit(server);
+    bound_requests(server);
     note_disk(server, full_disk);
     const bool makes_room = server.storage.is_short_of_space && server.env.clock.now() >= make_room_at;
     if (makes_room) make_room_at = server.env.clock.now() + kShortReviewInterval / 2;

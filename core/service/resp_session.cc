@@ -75,6 +75,7 @@ void RespSession::serve() {
       server_.env.clock.spend(Duration(client_.pattern_steps));
       server_.env.scheduler.yield();
     }
+    if (client_.commands != commands_before && !transaction_.is_open()) ticket_.leave();
     if (!send_replies()) return;
     if (after == AfterBatch::kClose) return;
     if (after == AfterBatch::kLingerAndClose) {
@@ -84,14 +85,10 @@ void RespSession::serve() {
       return linger(server_.env, stream_);
     }
     if (need_ == 0) continue;  // more commands are in the buffer
-    if (consumed_ == buffer_.size()) {
-      reuse(buffer_, limits::kKeptClientBufferBytes);
-    } else {
-      buffer_.erase(0, consumed_);
-    }
-    consumed_ = 0;
+    drop_consumed(buffer_, std::exchange(consumed_, 0));
     slow_commands_ = 0;
     report_memory();
+    ticket_.wait_for_room(buffer_.size() + need_ + transaction_.memory_bytes());
     auto got = env::read_more(
         stream_, buffer_,
         std::max(need_,

@@ -126,6 +126,7 @@ class RespSession {
   size_t consumed_ = 0;  // bytes at the beginning of `buffer_` that are parsed
   size_t need_ = 1;      // minimum number of bytes missing for the next command; 0: `buffer_` may have more commands
   Buffers::Share memory_share_;  // of Server::buffers
+  Intake::Ticket ticket_{server_.intake};
 
   // The current batch. execute_batch() empties all of this.
   std::vector<ClientRequest> requests_;

@@ -308,18 +308,27 @@ void Router::attempt_all(std::list<replica::Call>& calls, Reads reads, Instant d
 //
 //   1. The leader that the replica here knows. If that replica is a voter and knows none: 0, so the caller waits until
 //      an election is won.
-//   2. Otherwise a guess: the leader that another node named in its last reply; or the leader in the map; or, in every
-//      fourth attempt and if the map names no leader, one of the group's members in turn.
+//   2. Otherwise a guess: that of note_failure(), or else the leader in the map. If that node is silent, the next
+//   member.
 NodeId Router::leader_of(GroupId group, const replica::Replica* here) {
   if (here && here->raft().status().leader) return here->raft().status().leader.node();
   if (here && here->raft().memberships().now().votes(here->id())) return {};
   const shard::Shard* shard = map_.map().shard(group);
   if (!shard) return {};
-  if (auto known = reported_leaders_.find(group); known != reported_leaders_.end()) return known->second;
-  const bool tries_any = failed_attempts_ % 4 == 3 || env_.random.rarely(Site::kAnyRoute, last_request_);
-  if (shard->last_report.leader && !tries_any) return shard->last_report.leader;
-  const shard::Configuration& members = shard->configuration();
-  return members[failed_attempts_ % members.size()].replica.node;
+  const auto known = guessed_leaders_.find(group);
+  const NodeId guess = known != guessed_leaders_.end() ? known->second : shard->last_report.leader;
+  const bool tries_any = known == guessed_leaders_.end() && env_.random.rarely(Site::kAnyRoute, last_request_);
+  if (guess && liveness_.is_heard(guess) && !tries_any) return guess;
+  return guessed_leaders_[group] = member_after(*shard, guess);
+}
+
+// Goes round. Skips silent and sick nodes if there are others.
+NodeId Router::member_after(const shard::Shard& shard, NodeId node) const {
+  const auto distance = [&](const shard::Member& member) {
+    const NodeId id = member.replica.node;
+    return std::tuple(!liveness_.is_heard(id), id == node, liveness_.symptoms_of(id).severity(), id.value - node.value);
+  };
+  return std::ranges::min(shard.configuration(), {}, distance).replica.node;
 }
 
 // Sends the batch once, to the replica here or to another node, and settles `call`.
@@ -356,18 +365,25 @@ void Router::attempt(replica::Call& call, Reads reads, Instant deadline) {
     else
       call.settle(Outcome::kNotDone, "no answer in time");
   }
-  if (call.outcome == Outcome::kDone) return;
+  if (call.outcome == Outcome::kDone) {
+    if (call.reply_delay > Duration())
+      env_.clock.sleep_until(env_.scheduler, std::min(env_.clock.now() + call.reply_delay, deadline));
+    return;
+  }
   if (call.outcome == Outcome::kUnknown) env_.trace.reached(Probe::outcome_unknown);
   note_failure(group, leader, call.leader);
 }
 
+// Calls to a sick node go on failing for a while, and must not displace what the router has learnt since.
 void Router::note_failure(GroupId group, NodeId asked, NodeId named) {
-  if (named && named != asked) {
-    reported_leaders_[group] = named;
-  } else {
-    reported_leaders_.erase(group);
-    ++failed_attempts_;
-  }
+  const shard::Shard* shard = map_.map().shard(group);
+  const auto known = guessed_leaders_.find(group);
+  if (!shard || (known != guessed_leaders_.end() && known->second != asked)) return;
+  const NodeId next = named ? named : member_after(*shard, asked);
+  if (next == shard->last_report.leader)
+    guessed_leaders_.erase(group);
+  else
+    guessed_leaders_[group] = next;
 }
 
 }  // namespace mneme::node

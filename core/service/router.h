@@ -72,6 +72,7 @@ class Router {
   kv::Origin next_origin();
   Epoch epoch_of(GroupId group) const;  // in this node's map; 0: the map does not have the group
   NodeId leader_of(GroupId group, const replica::Replica* here);
+  NodeId member_after(const shard::Shard& shard, NodeId node) const;
   Work route(std::span<replica::Request* const> requests) const;
   void refuse_crossing(const std::vector<replica::Request*>& requests) const;
   // One call per group, in the order in which the groups first occur.
@@ -91,9 +92,8 @@ class Router {
   MapCache& map_;
   const Liveness& liveness_;
   Forwarding& forwarding_;
-  uint64_t last_request_;                       // number of the last batch that was sent
-  std::map<GroupId, NodeId> reported_leaders_;  // named in replies of other nodes; used if no replica here knows better
-  uint64_t failed_attempts_ = 0;                // selects the next guess of leader_of()
+  uint64_t last_request_;                      // number of the last batch that was sent
+  std::map<GroupId, NodeId> guessed_leaders_;  // used if no replica here knows better
 };
 
 }  // namespace mneme::node

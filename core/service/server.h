@@ -18,6 +18,7 @@
 #include "core/service/buffers.h"
 #include "core/service/census/census.h"
 #include "core/service/health.h"
+#include "core/service/intake.h"
 #include "core/service/memory.h"
 #include "core/service/observe/digest_watch.h"
 #include "core/service/observe/latency.h"
@@ -108,6 +109,7 @@ struct Server {
   std::vector<std::shared_ptr<env::Stream>> unplaced;
   uint64_t clients_made = 0;
   Buffers buffers{config.max_buffered_bytes};
+  Intake intake{env};
   replica::ReplyMemory& reply_memory = replicas.forwards().reply_memory;
   size_t& unsent_bytes = reply_memory.unsent_bytes;
   Stats stats;

@@ -139,6 +139,7 @@ void execute(Server& server, Client& client, const std::vector<SexpCommand>& com
 void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string buffer) {
   std::string out;
   Buffers::Share held(server.buffers, stream);
+  Intake::Ticket ticket(server.intake);
   client.last_command = "sexp";
   for (;;) {
     auto frame = protocol::next_sexp_frame(buffer);
@@ -147,6 +148,7 @@ void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string
       frame = {.progress = Progress::kError, .error = kTooLongBeforeAuth};
     if (frame.progress == Progress::kMore) {
       held.hold(buffer.empty() ? 0 : buffer.size() + std::min(frame.need, limits::kReadChunkBytes));
+      ticket.wait_for_room(frame_bytes);
       auto got = env::read_more(stream, buffer, frame.need);
       if (!got || *got == 0) return;
       server.stats.received.add(*got);
@@ -165,10 +167,8 @@ void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string
       execute(server, client, *commands, out);
     else
       protocol::put_sexp_error_frame(out, commands.error().message);
-    if (buffer.size() == frame.consumed)
-      reuse(buffer, limits::kKeptClientBufferBytes);
-    else
-      buffer.erase(0, frame.consumed);
+    ticket.leave();
+    drop_consumed(buffer, frame.consumed);
     held.hold(buffer.size() + out.size());  // the answer counts until it is written
     server.stats.sent.add(out.size());
     if (!stream.write(as_bytes(out))) return;

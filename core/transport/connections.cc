@@ -88,6 +88,11 @@ void Connections::wait_for_connection(NodeId to) {
   link.came.wait_until([&] { return link.connected; });
 }
 
+void Connections::wait_for_room(NodeId to, Instant until) {
+  Link& link = this->link(to);
+  link.came.wait_until(env_.clock.timers(), until, [&] { return !link.connected || link.outbox.has_room(); });
+}
+
 void Connections::keep(Link& link) {
   if (link.kept) return;
   link.kept = true;
@@ -232,6 +237,7 @@ Result<void> Connections::write_outbox(Link& link, env::Stream& stream) {
       link.outbox.wait([&] { return !link.kept; });
       if (!link.kept) return {};
       link.outbox.take(sending);
+      link.came.notify_all();
       TRY(stream.write(as_bytes(sending)));
       reuse(sending, limits::kKeptPeerBufferBytes);
     }

@@ -35,14 +35,14 @@ class Connections {
  public:
   // Another node, and the connection to it.
   struct Link {
-    Link(Env& env, NodeId id) : node(id), came(env.scheduler), outbox(env.scheduler, env.tuning.peer_queue_bytes) {}
+    Link(Env& env, NodeId id) : node(id), came(env.scheduler), outbox(env.scheduler, env.tuning) {}
     const NodeId node;
     Incarnation incarnation;  // as the node reported it last
     ClusterId cluster;        // likewise; 0: the node has not founded or joined one
     bool kept = false;        // the node is a neighbour: keep_connected() keeps a connection to it
     bool running = false;     // the fiber of keep_connected() exists; it may be about to end
     bool connected = false;
-    fiber::Condition came;  // notified when `connected` becomes true
+    fiber::Condition came;  // notified when `connected` becomes true, and when the outbox gets room
     uint64_t made = 0;      // number of connections so far
     Instant used_at;        // last message to or from the node, pings excluded
     Outbox outbox;
@@ -66,6 +66,8 @@ class Connections {
   Outbox* outbox(NodeId to);
   // Makes the node a neighbour, and suspends until there is a connection to it. It must be a node that use() accepts.
   void wait_for_connection(NodeId to);
+  // Suspends while the outbox for the node is full, but not beyond `until`.
+  void wait_for_room(NodeId to, Instant until);
   // The link to a node that a message comes from or goes to. Connects if there is no connection. Null: no such node.
   Link* use(NodeId peer);
   const std::vector<std::unique_ptr<Link>>& links() const { return links_; }  // by ascending node

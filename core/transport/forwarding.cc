@@ -57,12 +57,14 @@ bool Forwarding::send(NodeId to, replica::Call& call) {
   const replica::Replica* here = replicas_.find(call.group);
   call.forwarded_at = here ? here->raft().status().term : Term();
   call.bound_to_term = call.cluster_version >= 2 && call.writes && here && here->raft().status().leader.node() == to;
+  const std::string batch = call.encoded();
+  outbox->reserve(batch.size());
   outbox->put(call.bound_to_term ? FrameType::kForwardInTerm : FrameType::kForward, [&](std::string& out) {
     Writer writer(out);
     writer.u64(call.origin.request);
     writer.id(call.group);
     if (call.bound_to_term) writer.id(call.forwarded_at);
-    writer.raw(call.encoded());
+    writer.raw(batch);
   });
   replicas_.forwards().watch(call);
   env_.trace.reached(Probe::forwarded_to_leader);
@@ -96,6 +98,8 @@ void Forwarding::take_request(fiber::Scope& scope, NodeId from, FrameType type, 
   if (why.empty() && !replicas_.find(group)) why = "this node has no replica of the shard";
   if (!why.empty()) {
     replica::Call refused(env_.scheduler, group, {}, {});
+    if (const replica::Replica* replica = replicas_.find(group))
+      refused.leader = replica->raft().status().leader.node();
     refused.settle(Outcome::kNotDone, why);
     return answer(refused);
   }
@@ -116,6 +120,7 @@ void Forwarding::take_request(fiber::Scope& scope, NodeId from, FrameType type, 
     } else {
       replica->read(call);
     }
+    const Instant answer_by = env_.clock.now() + config_.request_timeout - config_.election_timeout;
     // The sender has a deadline of its own; this one only bounds how long the call is kept here.
     auto waited = fiber::with_deadline(env_.scheduler, env_.clock.timers(),
                                        env_.clock.now() + 2 * config_.request_timeout, [&]() -> Result<void> {
@@ -123,12 +128,16 @@ void Forwarding::take_request(fiber::Scope& scope, NodeId from, FrameType type, 
                                          return {};
                                        });
     if (!waited) call.settle(call.writes ? Outcome::kUnknown : Outcome::kNotDone, "the leader reached its time limit");
+    if (call.reply_delay > Duration())
+      env_.clock.sleep_until(env_.scheduler, std::min(env_.clock.now() + call.reply_delay, answer_by));
     // The connection back to the sender may be new, because this request was the first use of it.
     (void)fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + config_.heartbeat_interval,
                                [&]() -> Result<void> {
                                  connections_.wait_for_connection(from);
                                  return {};
                                });
+    // Long replies of other clients may have filled the outbox. This client would wait for its whole timeout.
+    connections_.wait_for_room(from, env_.clock.now() + config_.election_timeout);
     answer(call);
   });
 }

@@ -5,6 +5,7 @@
 //   - a leader transfers its leadership to the least sick voter that has caught up;
 //   - a follower lets the others stand for election first (raft::Raft::set_reluctant()).
 // Leadership only moves to a lower severity, so it comes to rest. If all voters are equally sick, nothing changes.
+// A new leader that lags in applying also gives way to a voter that does not.
 #pragma once
 
 #include <map>
@@ -25,7 +26,7 @@ class HandOver {
 
  private:
   bool is_less_sick(ReplicaId voter) const;
-  ReplicaId transferee(const raft::Raft& raft) const;
+  ReplicaId transferee(const replica::Replica& replica) const;
   void transfer(replica::Replica& replica);
 
   Env& env_;
@@ -33,7 +34,7 @@ class HandOver {
   const Liveness& liveness_;
   const Sickness& sickness_;
   const replica::ReplicaTable& replicas_;
-  bool was_sick_ = false;                // at the last review()
+  bool was_unfit_ = false;               // sick or lagging at the last review()
   std::map<GroupId, Instant> retry_at_;  // of groups whose transfer has begun during this sickness
 };
 

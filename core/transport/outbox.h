@@ -1,10 +1,13 @@
 // The frames that wait to be written to the connection with another node.
+//
+// They are kept in chunks, because one buffer would double as it grows, and stay whole until its last byte is written.
 #pragma once
 
+#include <list>
 #include <optional>
 #include <string>
 
-#include "core/base/limits.h"
+#include "core/base/tuning.h"
 #include "core/fiber/sync.h"
 #include "core/protocol/peer.h"
 #include "core/replica/reply_memory.h"
@@ -13,53 +16,91 @@ namespace mneme::node {
 
 class Outbox {
  public:
-  Outbox(fiber::Scheduler& scheduler, size_t max_bytes) : max_bytes_(max_bytes), filled_(scheduler) {}
+  Outbox(fiber::Scheduler& scheduler, const Tuning& tuning)
+      : max_bytes_(tuning.peer_queue_bytes), chunk_bytes_(tuning.long_request_bytes), filled_(scheduler) {}
 
   // Appends a frame. `put_body` appends the body to the string that it gets. Only while there is a connection. Does not
   // suspend.
   template <class F>
   void put(protocol::FrameType type, F&& put_body) {
-    const size_t frame = protocol::PeerFrameWriter::begin(bytes_);
-    put_body(bytes_);
-    writer_->end(bytes_, frame, type);
+    std::string& bytes = open_chunk();
+    const size_t frame = protocol::PeerFrameWriter::begin(bytes);
+    put_body(bytes);
+    writer_->end(bytes, frame, type);
     filled_.notify_one();
   }
-  // With room for the heartbeats behind a long reply, which would otherwise double the buffer.
-  void reserve(size_t more) { bytes_.reserve(bytes_.size() + more + more / 16); }
+  // Before the frames of a message of about so many bytes. They then share a chunk, which does not double at their end.
+  // Once the writer has taken it, other messages have room again, however long it is.
+  void reserve(size_t more) {
+    if (more < chunk_bytes_) return;
+    reserved_ = 0;
+    std::string& bytes = open_chunk();
+    reserved_ = bytes.size() + more;
+    bytes.reserve(reserved_ + more / 32);
+  }
   // Keeps `held` until the frames that were put so far are written.
-  void keep(replica::ReplyMemory::Share held) { held_.add(std::move(held)); }
+  void keep(replica::ReplyMemory::Share held) { last_.held.add(std::move(held)); }
   // False: the other node reads too slowly, so messages to it must be dropped.
-  bool has_room() const { return bytes_.size() <= max_bytes_; }
-  size_t bytes() const { return bytes_.size(); }
-  std::string_view frames() const { return bytes_; }
+  bool has_room() const { return bytes() <= max_bytes_; }
+  size_t bytes() const { return full_bytes_ + last_.bytes.size(); }
+  std::string frames() const {
+    std::string all;
+    for (const Chunk& chunk : full_) all += chunk.bytes;
+    return all + last_.bytes;
+  }
 
   // For the fiber that writes to the connection.
   void begin(const protocol::FrameKey& key) {  // a new connection
     writer_.emplace(key);
-    bytes_.clear();
+    end();
   }
   void end() {  // the connection has ended
-    reuse(bytes_, limits::kKeptPeerBufferBytes);
-    held_ = {};
+    full_.clear();
+    full_bytes_ = reserved_ = 0;
+    reuse(last_.bytes, limits::kKeptPeerBufferBytes);
+    last_.held = {};
     held_by_writer_ = {};
   }
   // Suspends until there are bytes, or wake() was called and `done` returns true.
   template <class F>
   void wait(F&& done) {
     held_by_writer_ = {};
-    filled_.wait_until([&] { return !bytes_.empty() || done(); });
+    filled_.wait_until([&] { return bytes() > 0 || done(); });
   }
   void wake() { filled_.notify_one(); }
-  void take(std::string& bytes) {  // `bytes` must be empty
-    std::swap(bytes, bytes_);
-    held_by_writer_ = std::move(held_);
+  // Swaps the oldest chunk with `bytes`, which must be empty.
+  void take(std::string& bytes) {
+    reserved_ = 0;
+    Chunk& oldest = full_.empty() ? last_ : full_.front();
+    std::swap(bytes, oldest.bytes);
+    held_by_writer_ = std::move(oldest.held);
+    if (full_.empty()) return;
+    full_bytes_ -= bytes.size();
+    full_.pop_front();
   }
 
  private:
+  struct Chunk {
+    std::string bytes;
+    replica::ReplyMemory::Share held;  // for the replies that end in it
+  };
+
+  std::string& open_chunk() {
+    if (last_.bytes.size() >= std::max(chunk_bytes_, reserved_)) {
+      reserved_ = 0;
+      full_bytes_ += last_.bytes.size();
+      full_.push_back(std::exchange(last_, {}));
+    }
+    return last_.bytes;
+  }
+
   const size_t max_bytes_;
+  const size_t chunk_bytes_;                         // a chunk of this size takes no further frame
   std::optional<protocol::PeerFrameWriter> writer_;  // numbers and authenticates the frames of one connection
-  std::string bytes_;
-  replica::ReplyMemory::Share held_;            // for replies in `bytes_`
+  std::list<Chunk> full_;
+  size_t full_bytes_ = 0;
+  Chunk last_;
+  size_t reserved_ = 0;                         // bytes of it
   replica::ReplyMemory::Share held_by_writer_;  // for those of the last take()
   fiber::Condition filled_;
 };

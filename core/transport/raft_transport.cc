@@ -11,6 +11,7 @@ constexpr uint64_t kStaleTimeBit = uint64_t{1} << 63;  // in the term of a LogTi
 void RaftTransport::send(GroupId group, const raft::Message& message, replica::LogTime time) {
   Outbox* outbox = connections_.outbox(message.to.node());
   if (!outbox) return;
+  outbox->reserve(message.payload_bytes());
   outbox->put(protocol::FrameType::kRaft, [&](std::string& out) {
     Writer writer(out);
     writer.id(group);

@@ -67,7 +67,7 @@ class KvRun {
         faults_(world_, fault_targets(options, plan_.damageable), nodes_, damage_, cluster_, operator_, hostile_,
                 holds_),
         brancher_(faults_, kv_fault_kinds(), options, recipe, hooks),
-        growth_(options, plan_.largest_value()),
+        growth_(options, std::max(plan_.largest_value(), longest_costly_value(options))),
         targets_(world_, nodes_, options) {
     oracle_.judge_proposal = [this](NodeId leader, const raft::Entry& entry) {
       return targets_.proposed(leader, entry);

@@ -90,10 +90,10 @@ class Prober(threading.Thread):
 class CappedNodes:
     """`share`: as in costly_commands.build(). `stall_limit`: as in Prober."""
 
-    def __init__(self, binary, count=1, share=1.0, stall_limit=10, version=CLUSTER_VERSION):
+    def __init__(self, binary, count=1, share=1.0, stall_limit=10, version=CLUSTER_VERSION, shards=1):
         self.directory = harness.temporary_directory()
         self.share, self.stall_limit, self.version = share, stall_limit, version
-        self.cluster = Cluster(binary, self.directory, count, flags=[*FLAGS, "--cluster-version", str(version)],
+        self.cluster = Cluster(binary, self.directory, count, shards, [*FLAGS, "--cluster-version", str(version)],
                                wrapper=lambda _: ["sh", "-c", f'ulimit -c 0 && ulimit -d {CAP_KIB} && exec "$@"', "sh"])
         self.nodes = self.cluster.nodes
         taken = {node.port for node in self.nodes}

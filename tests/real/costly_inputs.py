@@ -13,6 +13,7 @@ import os
 import shutil
 import tarfile
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import harness
@@ -157,7 +158,23 @@ def old_pipeline_is_merged(binary):
     nodes.kill()
 
 
-OTHERS = {"wedged": wedged_directory_opens, "old-pipeline": old_pipeline_is_merged}
+def crowd_is_served(binary):
+    """48 clients write long values at once, through three nodes and into 16 shards."""
+    nodes = CappedNodes(binary, 3, shards=16)
+    nodes.start()
+
+    def write(number):
+        connection = nodes.nodes[number % 3].connect(PATIENCE)
+        return connection.ask("SET", number, long_word("value")[:MAX_VALUE >> number % 2])
+
+    with ThreadPoolExecutor(48) as clients:
+        replies = set(clients.map(write, range(48)))
+    nodes.require_alive()
+    require(replies == {b"+OK\r\n"}, f"the replies are {replies}")
+    nodes.kill()
+
+
+OTHERS = {"wedged": wedged_directory_opens, "crowd": crowd_is_served, "old-pipeline": old_pipeline_is_merged}
 
 
 def test(binary, names):
@@ -169,7 +186,7 @@ def test(binary, names):
         print(f"  {one.name:24} {cost.cpu:6.2f} CPU s, {cost.stall:5.2f} without /livez, {cost.peak_mib:4} MiB",
               *(error[:100].decode() for error in cost.answer.errors[:1]), flush=True)
     for name, other in OTHERS.items():
-        if name in (names or ["wedged"]):
+        if name in (names or ["wedged", "crowd"]):
             other(binary)
 
 

@@ -24,10 +24,21 @@ NodeId older_node(const Server& server, uint32_t needed) {
   return {};
 }
 
+bool all_support_budgets(const Server& server) {
+  return std::ranges::all_of(server.map.map().nodes(), [&](const auto& entry) {
+    return version_of(entry.second.incarnation, server.config.cluster_version) >= kv::kVersionWithBudgets;
+  });
+}
+
 }  // namespace
 
 std::optional<std::string> refusal_for_version(Server& server, const kv::CommandSpec& spec, kv::Args args,
                                                uint8_t database, Instant deadline) {
+  // In the first moments of a new cluster, a transaction would have no budget.
+  while (spec.name == "exec" && server.ready && server.map.map().cluster_version() < kv::kVersionWithBudgets &&
+         all_support_budgets(server) && !older_node(server, kv::kVersionWithBudgets) &&
+         server.env.clock.now() < deadline)
+    server.map.wait_for_change(server.map.version(), deadline);
   if (!spec.is(kv::kVersion3) && !needs_version_2(spec, args, database)) return std::nullopt;
   const uint32_t needed = spec.is(kv::kVersion3) ? 3 : 2;
   if (!server.ready) return std::string(kStarting);

@@ -17,6 +17,7 @@ namespace {
 
 constexpr int kServedTimeouts = 8;
 constexpr int kHungTimeouts = 6;
+constexpr int kStarvedTimeouts = 3;
 constexpr size_t kVoteBytes = 16 * limits::kKiB;  // by which votes and checkpoints may lengthen a congested queue
 
 // Empty: the shard has too few slots.
@@ -51,7 +52,8 @@ KvAvailability::KvAvailability(World& world, const Options& options, const KvOra
       faults_(faults),
       election_timeout_(options[KvOption::election_timeout] * kMillisecond),
       request_timeout_(options[KvOption::request_timeout] * kMillisecond),
-      has_late_timers_(options["rarely"] != 0) {}
+      has_late_timers_(options["rarely"] != 0),
+      has_leases_(options[KvOption::leases] != 0) {}
 
 // --- Commands
 
@@ -201,7 +203,25 @@ std::optional<std::string> KvAvailability::judge_sick(uint32_t machine) {
     for (const GroupId group : oracle_.groups())
       if (group != shard::kMetaGroup && nodes_.leader_of(group) == machine)
         return fmt::format("leads shard {} after {}", group.value, format_seconds(world_.now() - episode_.begun));
+  if (auto wrong = judge_starved(machine)) return wrong;
   return judge_hung(machine);
+}
+
+// A lease binds the followers for as long as heartbeats come, and BUGGIFY delays their elections.
+std::optional<std::string> KvAvailability::judge_starved(uint32_t machine) {
+  bool is_known = !has_late_timers_ && !has_leases_;
+  for (uint32_t n = 1; n <= nodes_.size(); ++n)
+    if (const node::Server* other = cluster_.service(n); other && n != machine)
+      is_known &=
+          other->peers.liveness.symptoms_of(nodes_.id(machine)).starved && other->peers.sickness.own().severity() == 0;
+  if (!is_known) episode_.starvation_unknown_at = world_.now();
+  const WorldTime within = kStarvedTimeouts * election_timeout_;
+  if (world_.now() - std::max(episode_.starvation_unknown_at, episode_.begun) <= within) return {};
+  for (const GroupId group : oracle_.groups())
+    if (nodes_.leader_of(group) == machine)
+      return fmt::format("leads group {}, {} after it has told all that it is starved", group.value,
+                         format_seconds(within));
+  return {};
 }
 
 std::optional<std::string> KvAvailability::judge_hung(uint32_t machine) {
@@ -216,6 +236,12 @@ std::optional<std::string> KvAvailability::judge_hung(uint32_t machine) {
     if (replica->raft().status().role == raft::Role::kLeader)
       return fmt::format("leads group {}, {}", replica->group().value, hangs);
     const size_t queued = replica->log_writer().waiting_bytes();
+    // While only reads hang, the log goes on, and its queue is full for moments.
+    if (const uint64_t frame = replica->log_writer().durable_frames();
+        std::exchange(episode_.durable_frames, frame) != frame) {
+      episode_.full_queue.reset();
+      episode_.last_entry.clear();
+    }
     if (!episode_.full_queue && queued > cluster_.tuning().group_commit_bytes) episode_.full_queue = queued;
     if (episode_.full_queue && queued > *episode_.full_queue + kVoteBytes)
       return fmt::format("lets the queue of its log grow from {} to {} bytes, {}", *episode_.full_queue, queued, hangs);

@@ -12,7 +12,8 @@
 //   sick node     Does not end. Is not ready all the time if it does not serve a shard at all. When a call to its disk
 //                 has hung for 6 T, it is not ready, leads no group, and the queue of its log has stopped growing.
 //                 If it is clearly slow, or its disk is full, it leads no shard after 8 T. Once it knows that it
-//                 cannot store entries, no write waits for more than T at a replica that does not lead.
+//                 cannot store entries, no write waits for more than T at a replica that does not lead. Without
+//                 leases, it leads no group 3 T after all others have heard that it is starved.
 #pragma once
 
 #include <map>
@@ -45,6 +46,8 @@ class KvAvailability {
     WorldTime unready_at = 0;                // of the sick machine
     std::optional<size_t> full_queue;        // bytes in the sick node's queue when it was first seen congested
     std::map<GroupId, LogIndex> last_entry;  // of its replicas at that time
+    uint64_t durable_frames = 0;             // of its log
+    WorldTime starvation_unknown_at = 0;
     WorldTime no_stuck_write_at = 0;
   };
 
@@ -58,6 +61,7 @@ class KvAvailability {
   std::optional<std::string> judge_sick(uint32_t machine);
   std::optional<std::string> judge_leaders_of(const node::Server& server) const;
   bool has_stuck_write(uint32_t machine) const;
+  std::optional<std::string> judge_starved(uint32_t machine);
   std::optional<std::string> judge_hung(uint32_t machine);
 
   World& world_;
@@ -69,7 +73,8 @@ class KvAvailability {
   const WorldTime election_timeout_;
   const WorldTime request_timeout_;
   const bool has_late_timers_;  // by BUGGIFY
-  Episode episode_;             // without a fault: the oracle does not judge now
+  const bool has_leases_;
+  Episode episode_;  // without a fault: the oracle does not judge now
 };
 
 }  // namespace mneme::sim

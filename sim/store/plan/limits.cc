@@ -95,6 +95,7 @@ namespace {
   X(slow_work, "", 500, 4000000, "work of a unit from which it runs in the slow lane")                                 \
   X(spill_bytes, "bytes", 16, 65536, "runs in memory that an entry may add before it waits for a flush")               \
   X(prefetch_from_keys, "", 1, 256, "keys from which a table's records are prefetched")                                \
+  X(long_request_bytes, "bytes", 64, 4096, "longer requests wait while a node has too many") \
   X(prefetched_keys, "", 1, 16, "keys that are prefetched at once")                                                    \
   X(part_records, "", 1, 8, "records in a part of a slot's hash table")                                                \
   X(tree_node_items, "", 4, 12, "fields in a node of a collection's tree")                                             \
@@ -135,7 +136,9 @@ Tuning tuning_of(const Options& options) {
   // These are options, too, so they may be smaller still.
   for (size_t Tuning::*limit :
        {&Tuning::script_work, &Tuning::unsent_bytes, &Tuning::all_unsent_bytes, &Tuning::batch_reply_bytes,
-        &Tuning::loading_bytes, &Tuning::unsealed_bytes, &Tuning::turn_work, &Tuning::slow_work, &Tuning::spill_bytes})
+        &Tuning::loading_bytes, &Tuning::unsealed_bytes, &Tuning::turn_work, &Tuning::slow_work, &Tuning::spill_bytes,
+        &Tuning::compiled_script_bytes, &Tuning::peer_queue_bytes, &Tuning::forward_piece_bytes,
+        &Tuning::long_request_bytes, &Tuning::backlog_bytes})
     tuning.*limit = std::min(tuning.*limit, Tuning().*limit / static_cast<size_t>(options[KvOption::scale]));
   return tuning;
 }

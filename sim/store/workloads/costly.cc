@@ -26,16 +26,14 @@ using protocol::Reply;
 
 class Costly final : public Workload {
  public:
-  Costly(size_t memory_bytes, bool has_budgets)
-      : value_bytes_(memory_bytes / 29),  // as 8 MiB are to 230
-        has_budgets_(has_budgets) {}
+  Costly(size_t value_bytes, bool has_budgets) : value_bytes_(value_bytes), has_budgets_(has_budgets) {}
   const char* property() const override { return "costly"; }
   bool attends() const override { return false; }
 
   Result<void> act(Turn& turn, Caller& caller) override {
     Client& client = clients_.try_emplace(turn.client, fmt::format("{{costly.{}}}", turn.client)).first->second;
     TRY(caller.call({"SETRANGE", client.key("long"), std::to_string(value_bytes_ - 1), "x"}));
-    switch (has_budgets_ ? turn.draw(17) : turn.draw(3)) {
+    switch (has_budgets_ ? turn.draw(19) : turn.draw(3)) {
       case 0:
       case 1: return change_long_value(turn, caller, client);
       case 2: return run_many_scripts(turn, caller, client);
@@ -52,6 +50,8 @@ class Costly final : public Workload {
       case 13: return run_endless_script(turn, caller, client);
       case 14: return ask_for_long_replies(turn, caller, client);
       case 15: return transact(caller, client, repeated(turn, {"SETBIT", client.key("long"), "0", "1"}));
+      case 16:
+      case 17: return write_in_crowd(turn, caller);
       default: return check_counters(caller, client);
     }
   }
@@ -71,6 +71,7 @@ class Costly final : public Workload {
  private:
   static constexpr uint64_t kMostRepeats = 150;  // so many long values take five times the budget
   static constexpr size_t kSets = 24;            // of four long values each: more than three times the budget
+  static constexpr uint64_t kMostConnections = 64;
   static constexpr size_t kMembers = 32;
   static constexpr int64_t kSmallKeys = 800;
   static constexpr char kMark = 1;  // a byte whose last bit is set
@@ -169,6 +170,22 @@ class Costly final : public Workload {
       if (commands[i][0] != "APPEND") client.marked.insert(places[i]);
     }
     return {};
+  }
+
+  // Many connections write long values at once, into all shards.
+  Result<void> write_in_crowd(Turn& turn, Caller& caller) const {
+    std::vector<Caller> crowd;
+    const bool has_one_node = turn.draw(2) == 0;
+    for (uint64_t n = turn.draw(kMostConnections); n-- > 0;) {
+      if (!has_one_node) turn.draw(2);  // connect_anywhere() follows the last draw
+      crowd.push_back(TRY(turn.connect_anywhere()));
+    }
+    const std::string value(value_bytes_ >> turn.draw(2), 'v');
+    const auto key_of = [](size_t n) { return fmt::format("crowd{}", n); };
+    for (size_t n = 0; n < crowd.size(); ++n) TRY(crowd[n].send({{"SET", key_of(n), value}}));
+    for (Caller& one : crowd) TRY(one.receive("SET", {.wait = 20s}));
+    if (crowd.empty() || TRY(caller.call({"STRLEN", key_of(crowd.size() - 1)})).integer > 0) return {};
+    return fail(ErrorCode::kCorrupt, "a long value is lost");
   }
 
   static Result<void> copy(Turn& turn, Caller& caller, Client& client) {
@@ -305,9 +322,14 @@ class Costly final : public Workload {
 
 }  // namespace
 
+uint64_t longest_costly_value(const Options& options) {
+  constexpr uint64_t kValuesInMemory = 29;  // as of 8 MiB in 230
+  if (options[KvOption::costly] == 0) return 0;
+  return static_cast<uint64_t>(options[KvOption::memory]) * limits::kKiB / kValuesInMemory;
+}
+
 std::unique_ptr<Workload> make_costly(const Options& options) {
-  return std::make_unique<Costly>(static_cast<size_t>(options[KvOption::memory]) * limits::kKiB,
-                                  options[KvOption::previous_release] == 0);
+  return std::make_unique<Costly>(longest_costly_value(options), options[KvOption::previous_release] == 0);
 }
 
 }  // namespace mneme::sim

@@ -73,6 +73,7 @@ std::unique_ptr<Workload> make_consumer_group();
 std::unique_ptr<Workload> make_subscribers();
 std::unique_ptr<Workload> make_data_types();
 std::unique_ptr<Workload> make_costly(const Options& options);
+uint64_t longest_costly_value(const Options& options);  // in bytes; 0: no client sends costly commands
 
 // Counts the connections with this name (CLIENT SETNAME) that are in a blocking command. Only a node can tell: a client
 // also waits for ever if the network has lost its connection. Skips nodes that do not answer. Suspends.

@@ -56,7 +56,8 @@ class MachineClaims {
     if (!server) return;
     const size_t most = cluster_.tuning().peer_queue_bytes;
     for (const auto& link : server->peers.connections.links()) {
-      const std::string_view frames = link->outbox.frames();
+      const std::string queued = link->outbox.frames();
+      const std::string_view frames = queued;
       if (frames.size() <= most || std::exchange(checked_queues_[link->node], frames.size()) == frames.size()) continue;
       if (const auto wrong = check_peer_queue(frames, most)) report("queue growth", *wrong);
     }

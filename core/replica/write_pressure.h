@@ -1,0 +1,56 @@
+// What the replicas of a node hold together of writes that are not in files yet.
+//
+// Bounds for each replica are not enough: sixteen of them, with a few entries of 8 MiB each, take more than a small
+// node has. Only long entries are held back, so clients with short values are served meanwhile. No function suspends.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <map>
+#include <utility>
+
+#include "core/base/ids.h"
+
+namespace mneme::replica {
+
+class WritePressure {
+ public:
+  // Bytes of entries.
+  struct Load {
+    size_t proposed = 0;   // here, and not committed
+    size_t committed = 0;  // and not applied
+  };
+
+  size_t budget = 0;  // of the node; 0: none
+
+  // Sets `own`, the load of one replica.
+  void change(Load& own, Load to) {
+    all_.proposed += to.proposed - own.proposed;
+    all_.committed += to.committed - own.committed;
+    own = to;
+  }
+  // Followers ignore proposals. Otherwise each node could wait for the others to take its entries first.
+  bool is_too_high_to_follow() const { return budget != 0 && all_.committed > budget / kFollowingShare; }
+  bool is_too_high_to_lead() const { return budget != 0 && all_.proposed + all_.committed > budget / kLeadingShare; }
+
+  void begin_flush() { ++flushes_; }
+  void end_flush() {
+    --flushes_;
+    for (const auto& [group, wake] : std::exchange(waiting_, {})) wake();
+  }
+  // Calls `wake` when the next flush ends. False: none is running.
+  bool wait_for_flush(GroupId group, const std::function<void()>& wake) {
+    if (flushes_ > 0) waiting_[group] = wake;
+    return flushes_ > 0;
+  }
+
+ private:
+  static constexpr size_t kFollowingShare = 8;
+  static constexpr size_t kLeadingShare = 6;
+
+  Load all_;
+  size_t flushes_ = 0;
+  std::map<GroupId, std::function<void()>> waiting_;
+};
+
+}  // namespace mneme::replica
