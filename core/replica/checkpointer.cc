@@ -92,7 +92,8 @@ size_t Checkpointer::unsaved_bytes() const {
 // What is being flushed does not count as unsaved, so short commands go on beside the flush of a costly unit.
 bool Checkpointer::crowds_memory() const {
   const kv::Cache& cache = *storage_.cache;
-  return cache.has_too_many_runs() && unsaved_bytes() > cache.share_of_runs() / kCrowdingShare;
+  return cache.has_too_many_runs() &&
+         unsaved_bytes() > cache.share_of_runs() / std::max(kCrowdingShare, cache.tables());
 }
 
 bool Checkpointer::is_behind() const {

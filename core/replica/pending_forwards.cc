@@ -64,7 +64,7 @@ void PendingForwards::lost(NodeId node, const std::function<bool(GroupId)>& has_
 void PendingForwards::later_term_applied(GroupId group, Term term) {
   for_each([&](Call& call) {
     if (call.group != group || call.forwarded_at >= term) return;
-    if (call.bound_to_term)
+    if (call.bound_to_term || !call.writes)  // the former leader may be too sick to refuse a read
       call.settle(Outcome::kNotDone, kReplaced);
     else if (call.cut_off)
       call.settle(Outcome::kUnknown, kReplaced);

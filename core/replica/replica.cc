@@ -18,6 +18,9 @@ namespace mneme::replica {
 
 namespace {
 
+// A follower takes so many bytes, in long requests, whatever the other shards of its node have to apply.
+constexpr size_t kHarmlessRequests = 16;
+
 constexpr std::string_view kNotBegun = "the shard is not ready yet";
 constexpr std::string_view kDisabled = "the disk of a node does not answer, or is full";
 constexpr std::string_view kGone = "this node no longer has a replica of the shard";
@@ -185,7 +188,7 @@ void Replica::arm_timer() {
 // A follower that applies more slowly than its leader would gather entries without bound. The leader sends them again.
 bool Replica::has_room_for(const raft::Message& append) const {
   if (storage_.pressure.is_too_high_to_follow() &&
-      backlog_bytes_ + append.payload_bytes() > env_.tuning.long_request_bytes)
+      backlog_bytes_ + append.payload_bytes() > kHarmlessRequests * env_.tuning.long_request_bytes)
     return false;
   return backlog_bytes_ <=
          std::min(env_.tuning.backlog_bytes, std::max(storage_.cache->limit / 8, limits::kMaxAppendBytes));
@@ -407,6 +410,7 @@ void Replica::install(const raft::LogPosition& position) {
 
 // Before work that takes much memory. Any replica's flush makes room.
 bool Replica::waits_for_flush() const {
+  if (!checkpointer_.taking() && storage_.pressure.take_turn(config_.group)) return false;
   return storage_.cache->has_too_many_runs() && storage_.pressure.wait_for_flush(config_.group, wake_if_alive_);
 }
 

@@ -1,7 +1,7 @@
 // What the replicas of a node hold together of writes that are not in files yet.
 //
 // Bounds for each replica are not enough: sixteen of them, with a few entries of 8 MiB each, take more than a small
-// node has. Only long entries are held back, so clients with short values are served meanwhile. No function suspends.
+// node has. Only long entries are held back, and what follows them in their shard. No function suspends.
 #pragma once
 
 #include <cstddef>
@@ -31,11 +31,16 @@ class WritePressure {
   }
   // Followers ignore proposals. Otherwise each node could wait for the others to take its entries first.
   bool is_too_high_to_follow() const { return budget != 0 && all_.committed > budget / kFollowingShare; }
-  bool is_too_high_to_lead() const { return budget != 0 && all_.proposed + all_.committed > budget / kLeadingShare; }
+  bool is_too_high_to_lead() const {
+    return is_too_high_to_follow() || (budget != 0 && all_.proposed + all_.committed > budget / kLeadingShare);
+  }
 
   void begin_flush() { ++flushes_; }
   void end_flush() {
     --flushes_;
+    if (waiting_.empty()) return;
+    const auto next = waiting_.upper_bound(last_turn_);
+    turn_ = last_turn_ = (next != waiting_.end() ? next : waiting_.begin())->first;
     for (const auto& [group, wake] : std::exchange(waiting_, {})) wake();
   }
   // Calls `wake` when the next flush ends. False: none is running.
@@ -43,6 +48,8 @@ class WritePressure {
     if (flushes_ > 0) waiting_[group] = wake;
     return flushes_ > 0;
   }
+  // Flushes may follow each other without end. So after each, one of the waiting groups may take one step anyway.
+  bool take_turn(GroupId group) { return group == turn_ && std::exchange(turn_, {}); }
 
  private:
   static constexpr size_t kFollowingShare = 8;
@@ -51,6 +58,8 @@ class WritePressure {
   Load all_;
   size_t flushes_ = 0;
   std::map<GroupId, std::function<void()>> waiting_;
+  GroupId turn_;  // 0: it is taken
+  GroupId last_turn_;
 };
 
 }  // namespace mneme::replica

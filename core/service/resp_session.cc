@@ -87,8 +87,10 @@ void RespSession::serve() {
     if (need_ == 0) continue;  // more commands are in the buffer
     drop_consumed(buffer_, std::exchange(consumed_, 0));
     slow_commands_ = 0;
+    const size_t held = buffer_.size() + transaction_.memory_bytes();
+    memory_share_.hold(held);
+    ticket_.wait_for_room(held + need_);
     report_memory();
-    ticket_.wait_for_room(buffer_.size() + need_ + transaction_.memory_bytes());
     auto got = env::read_more(
         stream_, buffer_,
         std::max(need_,

@@ -367,7 +367,8 @@ void Router::attempt(replica::Call& call, Reads reads, Instant deadline) {
   }
   if (call.outcome == Outcome::kDone) {
     if (call.reply_delay > Duration())
-      env_.clock.sleep_until(env_.scheduler, std::min(env_.clock.now() + call.reply_delay, deadline));
+      env_.clock.sleep_until(env_.scheduler,
+                             std::min(env_.clock.now() + call.reply_delay, deadline - config_.election_timeout));
     return;
   }
   if (call.outcome == Outcome::kUnknown) env_.trace.reached(Probe::outcome_unknown);

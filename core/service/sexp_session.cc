@@ -147,8 +147,9 @@ void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string
     if (server.must_authenticate(client) && frame_bytes > limits::kMaxUnauthenticatedBytes)
       frame = {.progress = Progress::kError, .error = kTooLongBeforeAuth};
     if (frame.progress == Progress::kMore) {
-      held.hold(buffer.empty() ? 0 : buffer.size() + std::min(frame.need, limits::kReadChunkBytes));
+      held.hold(buffer.size());
       ticket.wait_for_room(frame_bytes);
+      held.hold(buffer.empty() ? 0 : buffer.size() + std::min(frame.need, limits::kReadChunkBytes));
       auto got = env::read_more(stream, buffer, frame.need);
       if (!got || *got == 0) return;
       server.stats.received.add(*got);

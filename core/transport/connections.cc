@@ -88,9 +88,10 @@ void Connections::wait_for_connection(NodeId to) {
   link.came.wait_until([&] { return link.connected; });
 }
 
-void Connections::wait_for_room(NodeId to, Instant until) {
+void Connections::wait_for_room(NodeId to, size_t reply_bytes, Instant until) {
   Link& link = this->link(to);
-  link.came.wait_until(env_.clock.timers(), until, [&] { return !link.connected || link.outbox.has_room(); });
+  link.came.wait_until(env_.clock.timers(), until,
+                       [&] { return !link.connected || link.outbox.has_room_for_reply(reply_bytes); });
 }
 
 void Connections::keep(Link& link) {

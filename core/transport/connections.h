@@ -66,8 +66,8 @@ class Connections {
   Outbox* outbox(NodeId to);
   // Makes the node a neighbour, and suspends until there is a connection to it. It must be a node that use() accepts.
   void wait_for_connection(NodeId to);
-  // Suspends while the outbox for the node is full, but not beyond `until`.
-  void wait_for_room(NodeId to, Instant until);
+  // Suspends while the outbox for the node has no room for such a reply, but not beyond `until`.
+  void wait_for_room(NodeId to, size_t reply_bytes, Instant until);
   // The link to a node that a message comes from or goes to. Connects if there is no connection. Null: no such node.
   Link* use(NodeId peer);
   const std::vector<std::unique_ptr<Link>>& links() const { return links_; }  // by ascending node

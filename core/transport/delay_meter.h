@@ -1,7 +1,7 @@
 // Tells delays that keep recurring from a single one, such as a paused process or one slow sync.
 //
 // A delay counts from a quarter of the election timeout on. Delays with at most one election timeout between them form
-// a streak. A streak of three delays and two election timeouts raises the meter, for ten election timeouts after its
+// a streak. A streak of three delays and 1.5 election timeouts raises the meter, for ten election timeouts after its
 // last delay.
 #pragma once
 
@@ -22,7 +22,7 @@ class DelayMeter {
       streak_delays_ = 0;
     }
     last_end_ = now;
-    if (++streak_delays_ >= kLeastDelays && now - streak_begun_ >= 2 * timeout_) raise(now);
+    if (++streak_delays_ >= kLeastDelays && now - streak_begun_ >= timeout_ * 3 / 2) raise(now);
   }
   void raise(Instant now) { raised_until_ = now + kRaisedTimeouts * timeout_; }
   Instant last_end() const { return last_end_; }  // of a delay that counts

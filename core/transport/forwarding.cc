@@ -137,7 +137,9 @@ void Forwarding::take_request(fiber::Scope& scope, NodeId from, FrameType type, 
                                  return {};
                                });
     // Long replies of other clients may have filled the outbox. This client would wait for its whole timeout.
-    connections_.wait_for_room(from, env_.clock.now() + config_.election_timeout);
+    size_t reply_bytes = 0;
+    for (const Request& one : served->requests) reply_bytes += one.text.size();
+    connections_.wait_for_room(from, reply_bytes, answer_by);
     answer(call);
   });
 }

@@ -42,6 +42,10 @@ class Outbox {
   void keep(replica::ReplyMemory::Share held) { last_.held.add(std::move(held)); }
   // False: the other node reads too slowly, so messages to it must be dropped.
   bool has_room() const { return bytes() <= max_bytes_; }
+  // A long reply can wait, so it leaves room for the messages of Raft, which would be dropped.
+  bool has_room_for_reply(size_t reply_bytes) const {
+    return bytes() <= max_bytes_ / (reply_bytes < chunk_bytes_ ? 1 : 2);
+  }
   size_t bytes() const { return full_bytes_ + last_.bytes.size(); }
   std::string frames() const {
     std::string all;

@@ -45,6 +45,7 @@ class Cache {
     return std::max(std::min(limit / 3, tuning_.unsaved_bytes), tuning_.least_share_bytes);
   }
   bool has_too_many_runs() const { return *run_bytes_ > share_of_runs(); }
+  size_t tables() const { return tables_.size(); }
   size_t page_bytes() const { return files_ != nullptr ? files_->page_bytes() : 0; }
   // Frees garbage and evicts, for at most about a millisecond. True if another call would achieve more. Never call it
   // while a unit runs, unless that unit is suspended.

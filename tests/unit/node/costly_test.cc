@@ -31,7 +31,7 @@ TEST_CASE("a client with several round trips waits for one costly unit of a pipe
   });
 }
 
-TEST_CASE("a long request that is never finished delays the next one for a second, and short ones not at all",
+TEST_CASE("a long request that is never finished delays the next one for a second, and shorter ones not at all",
           "[costly]") {
   Cluster cluster([](Config& config) { config.max_memory_bytes = 64 * limits::kMiB; });
   cluster.run([&] {
@@ -40,9 +40,9 @@ TEST_CASE("a long request that is never finished delays the next one for a secon
     REQUIRE(stuck.send_bytes("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$8000000\r\n"));
     cluster.sleep(50ms);
     const Instant begun = cluster.now();
-    CHECK(cluster.ask(1, {"SET", "k", "v"}).text == "OK");
+    CHECK(cluster.ask(1, {"SET", "k", std::string(70'000, 'v')}).text == "OK");
     CHECK(cluster.now() - begun < 100ms);
-    CHECK(cluster.ask(1, {"SET", "k", std::string(100'000, 'v')}).text == "OK");
+    CHECK(cluster.ask(1, {"SET", "k", std::string(600'000, 'v')}).text == "OK");
     CHECK(cluster.now() - begun > 900ms);
     CHECK(cluster.now() - begun < 1600ms);
   });

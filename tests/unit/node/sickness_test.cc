@@ -174,8 +174,8 @@ TEST_CASE("a DelayMeter is raised by recurring delays, but not by one long delay
   for (int overlapping = 0; overlapping < 5; ++overlapping) meter.note(now, 19s);
   for (int i = 0; i < 10; ++i) CHECK(!delay(2s, 900ms));
   for (int i = 0; i < 100; ++i) CHECK(!delay(0s, 200ms));
-  for (int i = 0; i < 3; ++i) CHECK(!delay(0s, 500ms));
-  CHECK(delay(0s, 500ms));
+  for (int i = 0; i < 3; ++i) CHECK(!delay(0s, 400ms));
+  CHECK(delay(0s, 400ms));
   CHECK(meter.is_raised(now + 9s));
   CHECK(!meter.is_raised(now + 10s));
 }

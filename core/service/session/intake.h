@@ -7,9 +7,9 @@
 // A write is copied several times on its way: into an entry, for the log, for each peer. So fifty clients with values
 // of a megabyte would take more than a small node has.
 //
-// Requests are admitted in the order of their arrival, and the first one always. An admitted request counts for only a
-// second, so a client that sends slowly, or a shard without a leader, does not hold the others up for long. Buffers
-// bounds what gathers that way.
+// Requests are admitted in the order of their arrival, and the first one always. Smaller ones may pass within a quarter
+// more. An admitted request counts for only a second, so a client that sends slowly, or a shard without a leader, does
+// not hold the others up for long. Buffers bounds what gathers that way.
 #pragma once
 
 #include <list>

@@ -1,4 +1,4 @@
-#include "core/service/intake.h"
+#include "core/service/session/intake.h"
 
 #include <utility>
 
@@ -6,7 +6,8 @@ namespace mneme::node {
 
 namespace {
 constexpr Duration kAdmissionCounts = 1s;
-}
+constexpr size_t kPassingShare = 4;
+}  // namespace
 
 // A request of many arguments, or a transaction, shows its size only bit by bit. It keeps its place while it grows, so
 // it ends before later ones have taken much.
@@ -28,20 +29,22 @@ void Intake::remove(Ticket& ticket) {
 void Intake::admit() {
   const Instant now = env_.clock.now();
   size_t ahead = 0;
+  size_t reserve = most_bytes / kPassingShare;
   for (auto next = queue_.begin(); next != queue_.end();) {
-    Ticket& ticket = **next;
+    Ticket& ticket = **next++;
     if (!ticket.waits_ && now >= ticket.counts_until_) {
-      ticket.place_.reset();
-      next = queue_.erase(next);
+      queue_.erase(*std::exchange(ticket.place_, std::nullopt));
       continue;
     }
-    if (ahead > 0 && ahead + ticket.bytes_ > most_bytes) return;
-    if (std::exchange(ticket.waits_, false)) {
-      ticket.counts_until_ = now + kAdmissionCounts;
-      ticket.admitted_.notify_one();
+    const bool is_first = std::exchange(ahead, ahead + ticket.bytes_) == 0;
+    if (!is_first && ahead > most_bytes) {
+      if (reserve < most_bytes / kPassingShare / 2) return;  // saves going through a long queue
+      if (ticket.bytes_ > reserve) continue;
+      reserve -= ticket.bytes_;
     }
-    ahead += ticket.bytes_;
-    ++next;
+    if (!std::exchange(ticket.waits_, false)) continue;
+    ticket.counts_until_ = now + kAdmissionCounts;
+    ticket.admitted_.notify_one();
   }
 }
 
