@@ -17,6 +17,11 @@ namespace {
 // For so many election timeouts a reluctant replica does not stand for election. The others do within two.
 constexpr int kReluctantTimeouts = 3;
 
+bool lets_others_stand(const Core& c) {
+  return c.reluctant && !c.has_longer_log &&
+         c.now < std::max(c.leader_heard, c.led_until) + kReluctantTimeouts * c.config.election_timeout;
+}
+
 Tally tally(const Core& c, const std::vector<ReplicaId>& voters) {
   Tally t{.voters = voters.size()};
   for (const Ballot& b : c.ballots) {
@@ -65,7 +70,8 @@ void ask_for_pre_votes(Core& c) {
 
 void decide(Core& c) {
   if (has_won(c)) {
-    if (c.role == Role::kPreCandidate) return start_election(c);
+    // A starved replica may learn that it is sick only while it waits for the answers.
+    if (c.role == Role::kPreCandidate) return lets_others_stand(c) ? void() : start_election(c);
     c.blocks_election = false;
     return start_leading(c);
   }
@@ -144,8 +150,7 @@ void start_pre_vote(Core& c) {
     c.election_at = c.leader_heard + c.config.election_timeout;
     return;
   }
-  if (c.reluctant && !c.has_longer_log && c.now - c.leader_heard < kReluctantTimeouts * c.config.election_timeout)
-    return rearm_election_timer(c);
+  if (lets_others_stand(c)) return rearm_election_timer(c);
   if (c.role == Role::kCandidate) c.probes.reached(Probe::election_lost);
   if (c.term.value + 2 >= kMaxNumber) return;
   c.role = Role::kPreCandidate;

@@ -189,6 +189,7 @@ void become_follower(Core& c, ReplicaId leader) {
     c.committed_in_term = false;
     c.flush_due = false;
     c.uncommitted_bytes = 0;
+    c.led_until = c.now;
     rearm_election_timer(c);
   }
   c.role = Role::kFollower;

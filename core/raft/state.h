@@ -119,6 +119,7 @@ struct Core : Status {
   bool transferred = false;     // the old leader requested this election with kTimeoutNow
   // Since it last knew a leader, this replica has refused a candidate whose log is older and has other entries.
   bool blocks_election = false;
+  Instant led_until{INT64_MIN};
   bool has_longer_log = false;  // than a pre-candidate since the last leader, so the replica stands although reluctant
 
   // Leaders only.

@@ -260,7 +260,7 @@ Result<void> Checkpointer::spill() {
 Result<void> Checkpointer::compact() {
   if (retired_) return {};
   const std::shared_ptr<kv::StateMachine> machine = applier_.shared_machine();  // a snapshot may replace it meanwhile
-  storage::Pace pace = storage_.pace();
+  storage::Pace pace = storage_.pace_of_merge();
   compactor_.is_short_of_space = storage_.is_short_of_space;
   compactor_.affordable_runs = storage_.read_budget.bytes / kMergeShare / (storage_.cache->longest_value() + 1);
   const Instant begun = env_.clock.now();

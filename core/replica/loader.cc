@@ -82,10 +82,14 @@ Result<void> Loader::run_job(kv::Demand& demand, Task& task, storage::Pace& pace
   if (!head || head->size <= loading_bytes(*table.cache()) / keys_.most_fibers)
     return demand.run(task.job, table, pace);
   large_.acquire();
+  has_large_job_ = true;
   struct Release {
-    fiber::Semaphore& semaphore;
-    ~Release() { semaphore.release(); }
-  } const release{large_};
+    Loader& loader;
+    ~Release() {
+      loader.has_large_job_ = false;
+      loader.large_.release();
+    }
+  } const release{*this};
   return demand.run(task.job, table, pace);
 }
 

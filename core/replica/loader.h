@@ -30,6 +30,7 @@ class Loader {
   void load(const std::shared_ptr<kv::Demand>& demand, const std::shared_ptr<kv::StateMachine>& machine,
             const std::function<void()>& done);
   size_t fibers() const { return keys_.fibers + listings_.fibers; }
+  bool has_large_job() const { return has_large_job_; }
 
  private:
   struct Task {
@@ -58,6 +59,7 @@ class Loader {
   fiber::Semaphore large_;  // held while a large collection is loaded
   // By the hash of a key whose elements are being loaded: other tasks for it. Each would build the collection again.
   std::map<uint64_t, std::vector<Task>> followers_;
+  bool has_large_job_ = false;
 };
 
 }  // namespace mneme::replica

@@ -224,7 +224,7 @@ void Replica::propose(Call& call) {
   // Refuse here: the state machine would answer with an error reply, but parts of a multi-slot command need kNotDone.
   if (!machine().shard().begun()) return refuse(call, kNotBegun);
   std::string payload = call.payload.empty() ? call.encoded() : std::string(call.payload);
-  if (payload.size() > env_.tuning.long_request_bytes && storage_.pressure.is_too_high_to_lead())
+  if (payload.size() > env_.tuning.long_request_bytes && storage_.pressure.is_too_high_to_lead(log_.waiting_bytes()))
     return refuse(call, "the leader has too many long writes to apply");
   const size_t memory = storage_.budgets.smallest_of(raft_.memberships().now());
   kv::EntryLimits stamped = entry_limits(storage_.collection_limit_kib, memory, env_.tuning);

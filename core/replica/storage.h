@@ -50,8 +50,18 @@ class Storage {
     review_due_ = false;
     reviewed_growth_ = growth();
   }
-  // For a flush or a compaction.
+  // For a flush.
   storage::Pace pace() const { return storage::Pace(env_, &cache->counts.applied_bytes); }
+  // A slice of a merge can be a value of 8 MiB. Taking turns with it, a shard's slow unit would wait for all of the
+  // merge.
+  storage::Pace pace_of_merge() const {
+    storage::Pace merging = pace();
+    merging.after_slice = [this] {
+      if (slow_lane.is_busy() || loader.has_large_job() || pressure.has_waiters())
+        env_.clock.sleep_for(env_.scheduler, Duration(kTurnsBetweenSlices * env_.tuning.turn_work));
+    };
+    return merging;
+  }
 
   DiskWatch disk;  // for the log and all files of replicas
   storage::FileStore files;
@@ -68,6 +78,8 @@ class Storage {
   bool is_short_of_space = false;     // the disk is nearly full, so compaction is worth more effort
 
  private:
+  static constexpr size_t kTurnsBetweenSlices = 16;
+
   uint64_t growth() const { return cache->counts.applied_bytes + cache->counts.loaded_keys * kv::bytes_of(0, 0); }
 
   Env& env_;

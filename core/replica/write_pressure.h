@@ -4,6 +4,7 @@
 // node has. Only long entries are held back, and what follows them in their shard. No function suspends.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <functional>
 #include <map>
@@ -31,10 +32,13 @@ class WritePressure {
   }
   // Followers ignore proposals. Otherwise each node could wait for the others to take its entries first.
   bool is_too_high_to_follow() const { return budget != 0 && all_.committed > budget / kFollowingShare; }
-  bool is_too_high_to_lead() const {
-    return is_too_high_to_follow() || (budget != 0 && all_.proposed + all_.committed > budget / kLeadingShare);
+  // `unstored`: bytes that wait for the log. Followers may have committed them, and then no Load has them.
+  bool is_too_high_to_lead(size_t unstored) const {
+    return is_too_high_to_follow() ||
+           (budget != 0 && std::max(all_.proposed, unstored) + all_.committed > budget / kLeadingShare);
   }
 
+  bool has_waiters() const { return !waiting_.empty(); }
   void begin_flush() { ++flushes_; }
   void end_flush() {
     --flushes_;

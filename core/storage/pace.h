@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <utility>
 
 #include "core/base/tuning.h"
@@ -30,6 +31,8 @@ class Pace {
     return pace;
   }
 
+  std::function<void()> after_slice;  // may be empty, and may suspend
+
   // Counts the work for one entry of this size. May suspend, and may throw Cancelled.
   void spend(size_t bytes) {
     credit_ -= static_cast<int64_t>(bytes + kEntryCost);
@@ -47,6 +50,7 @@ class Pace {
     if (scheduler_ == nullptr) return;
     scheduler_->yield();
     scheduler_->throw_if_cancelled();
+    if (after_slice) after_slice();
     if (applied_bytes_ == nullptr) return;
     const uint64_t applied = *applied_bytes_ - std::exchange(seen_, *applied_bytes_);
     credit_ =

@@ -81,7 +81,7 @@ std::optional<Finding> KvGrowth::check_errors(uint64_t node, uint64_t errors, Wo
   return beyond("resources", node, "failed disk operations since the last check", errors - before, bound);
 }
 
-std::optional<Finding> KvGrowth::check(uint64_t node, GroupId group, uint64_t files, const raft::View* replica) const {
+std::optional<Finding> KvGrowth::check(uint64_t node, GroupId group, uint64_t files, const raft::View* replica) {
   if (auto found = beyond("disk growth", node, "files of checkpoints", files, checkpoint_files_, group)) return found;
   if (!replica) return std::nullopt;
   const LogIndex wanted(replica->first.prev().value + keep_entries_);
@@ -91,7 +91,10 @@ std::optional<Finding> KvGrowth::check(uint64_t node, GroupId group, uint64_t fi
       return found;
   }
   // An installed snapshot replaces entries, although its record may not be stored yet.
-  const LogIndex stored = std::max(replica->persisted, replica->first.prev());
+  // What a former leader has proposed itself came in no message, so the bound says nothing about it.
+  LogIndex& proposed = proposed_[{node, group}];
+  proposed = replica->role == raft::Role::kLeader ? replica->last : std::min(proposed, replica->last);
+  const LogIndex stored = std::max({replica->persisted, replica->first.prev(), proposed});
   if (replica->role != raft::Role::kFollower || replica->last <= stored) return std::nullopt;
   return beyond("queue growth", node, "entries that are not stored yet", replica->last.value - stored.value, unstored_,
                 group);

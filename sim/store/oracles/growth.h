@@ -37,7 +37,7 @@ class KvGrowth {
   std::optional<Finding> check_log(uint64_t node, uint64_t log_bytes) const;
   // `files`: the number of the group's checkpoint files on the node. `replica`: null if the node's replica has not
   // started.
-  std::optional<Finding> check(uint64_t node, GroupId group, uint64_t files, const raft::View* replica) const;
+  std::optional<Finding> check(uint64_t node, GroupId group, uint64_t files, const raft::View* replica);
   // `errors`: all that the node's disk has reported so far. A high rate means that the node retries without a pause.
   std::optional<Finding> check_errors(uint64_t node, uint64_t errors, WorldTime now);
 
@@ -51,6 +51,7 @@ class KvGrowth {
   uint64_t unstored_;                               // entries that a follower has not stored
   std::map<GroupId, std::vector<uint64_t>> bytes_;  // by index - 1: bytes applied up to there, as a replica counts them
   std::map<uint64_t, std::pair<uint64_t, WorldTime>> errors_;  // by node: the last arguments of check_errors()
+  std::map<std::pair<uint64_t, GroupId>, LogIndex> proposed_;  // the last entry of each replica when it last led
 };
 
 }  // namespace mneme::sim

@@ -34,7 +34,7 @@ struct Watched {
       REQUIRE(options.set(name, value).has_value());
     return *options.expand(Fate(1));
   }
-  std::string property() const {
+  std::string property() {
     auto found = growth.check_log(2, log_bytes);
     if (!found) found = growth.check(2, kGroup, checkpoint_files, &replica);
     return found ? found->property : "";
