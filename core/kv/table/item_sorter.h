@@ -20,7 +20,7 @@ class ItemSorter {
   using Item = FieldTree::Item;
 
   explicit ItemSorter(size_t run_items) : run_items_(run_items) {}
-  ItemSorter(ItemSorter&&) = default;
+  ItemSorter(ItemSorter&&) noexcept = default;
 
   void add(Item item);  // never after take()
   // Removes the least item. Nothing: none is left.

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "core/cluster/incarnation.h"
+
 namespace mneme::node {
 
 namespace {
