@@ -155,6 +155,19 @@ uint8_t MemoryUse::own_flags(const Server& server) const {
   return flags_;
 }
 
+// A collection that does not fit into the cache is loaded again for each command. Short fields take about twice their
+// size, and the runs in memory need room beside them.
+size_t MemoryUse::least_cache_limit(const Server& server) {
+  size_t& largest_used = server.storage.cache->largest_used;
+  if (const Instant now = server.env.clock.now(); now >= period_ends_) {
+    largest_used_ = std::exchange(largest_used, 0);
+    period_ends_ = now + kReviewInterval;
+  }
+  const size_t budget = server.max_memory_bytes;
+  const size_t in_use = std::min(std::max(largest_used, largest_used_), budget / kCollectionShare);
+  return std::max(budget / 4, in_use * 5 / 2);
+}
+
 void MemoryUse::set_cache_limit(const Server& server) {
   flagged_at_ = Instant{INT64_MIN};
   server.storage.review_step = most_unsaved_bytes(server) / 16;
@@ -177,7 +190,7 @@ void MemoryUse::set_cache_limit(const Server& server) {
   const size_t logs = std::max(log_bytes(server), most_unsaved_bytes(server) / 2);
   const size_t others = std::min(kFixedMargin, budget / 8 * 3) + budget / 32 + extra_margin_ + logs +
                         session_bytes(server) + server.buffers.bytes() + server.unsent_bytes;
-  limit = std::min(limit, std::max(budget - std::min(budget, others), budget / 4));
+  limit = std::min(limit, std::max(budget - std::min(budget, others), least_cache_limit(server)));
 }
 
 uint64_t needed_room(const Server& server) {

@@ -47,12 +47,16 @@ class MemoryUse {
   void set_cache_limit(const Server& server);
 
  private:
+  size_t least_cache_limit(const Server& server);
+
   mutable Instant measured_at_{INT64_MIN};
   mutable size_t process_ = 0;  // bytes of the process at `measured_at_`
   mutable Instant flagged_at_{INT64_MIN};
   mutable uint8_t flags_ = 0;
   Instant adjusted_at_{INT64_MIN};  // the measurement by which extra_margin_ was last changed
   size_t extra_margin_ = 0;
+  size_t largest_used_ = 0;  // Cache::largest_used of the previous period
+  Instant period_ends_{INT64_MIN};
 };
 
 // The room that the log, a flush and a step of compaction need, whose inputs stay until their manifest is replaced.

@@ -36,6 +36,7 @@ class Cache {
   size_t limit = SIZE_MAX;        // for bytes(); the node lowers it by the memory that it needs otherwise
   size_t reply_limit = SIZE_MAX;  // for the replies of one unit; a further long reply is dropped
   size_t slow_unit_bytes = 0;     // that the unit in the lane (core/kv/lane.h) takes outside the heap
+  size_t largest_used = 0;        // the size of the largest value that a command has used since the node cleared this
 
   size_t bytes() const { return heap_.bytes() + *run_bytes_ + page_bytes() + events.bytes() + slow_unit_bytes; }
   // A slow unit takes memory faster than eviction frees it, or needs more than the limit.
