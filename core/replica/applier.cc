@@ -8,6 +8,7 @@
 #include "core/base/limits.h"
 #include "core/base/store_probes.h"
 #include "core/kv/errors.h"
+#include "core/replica/unit_budget.h"
 
 namespace mneme::replica {
 
@@ -58,14 +59,14 @@ void Applier::leave_call() {
   if (const Call* call = std::exchange(replying_, nullptr)) interrupted_ = call->origin;
 }
 
-Call* Applier::find_call(const raft::Entry& entry) {
+void Applier::find_call(const raft::Entry& entry) {
   replying_ = calls_.find_proposal({entry.index, entry.term});
   if (const auto origin = std::exchange(interrupted_, std::nullopt); origin && !replying_)
     replying_ = forwards_.find(*origin);
-  return replying_;
 }
 
 Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {
+  if (!machine_->waiting()) work_before_entry_ = machine_->table().work();
   find_call(entry);  // it may have gone while the entry waited
   TRY(apply_entry(*machine_, entry, *this, lane));
   if (machine_->waiting()) {
@@ -75,7 +76,10 @@ Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {
   const bool new_term = std::exchange(term_, entry.term) < entry.term;
   ++entries_;
   if (wants_changes()) keys_->entry_applied();
-  if (Call* call = std::exchange(replying_, nullptr)) call->settle(Outcome::kDone);
+  if (Call* call = std::exchange(replying_, nullptr)) {
+    call->was_costly = is_costly(machine_->table().work() - work_before_entry_, env_.tuning);
+    call->settle(Outcome::kDone);
+  }
   // Entries of other terms took the places of these proposals in the log, so they were not executed and never will be.
   while (Call* call = calls_.first_proposal(entry.index)) {
     env_.trace.reached(Probe::outcome_certain_after_overwrite);
@@ -83,6 +87,21 @@ Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {
   }
   if (new_term) forwards_.later_term_applied(group_, entry.term);
   return {};
+}
+
+void Applier::review_forwards(const std::deque<raft::Entry>& backlog, Duration patience) {
+  const Term term = backlog.back().term;
+  if (term == term_) return;
+  if (std::exchange(committed_term_, term) != term) settle_forwards_at_ = env_.clock.now() + patience;
+  if (env_.clock.now() < settle_forwards_at_) return;
+  settle_forwards_at_ = kNever;
+  // These will be executed, so they must not be sent again.
+  for (const raft::Entry& entry : backlog) {
+    if (entry.kind != raft::EntryKind::kData || entry.term == term) continue;
+    const auto batch = kv::BatchReader::open(*entry.payload);
+    if (Call* call = batch ? forwards_.find(batch->header().origin) : nullptr) call->bound_to_term = false;
+  }
+  forwards_.later_term_applied(group_, term);
 }
 
 void Applier::replace(std::shared_ptr<kv::StateMachine> machine, Term term) {

@@ -50,7 +50,10 @@ class Applier final : private kv::ReplySink {
   Result<void> apply(const raft::Entry& entry, kv::Lane* lane = nullptr);
   // For a lane, before and after each suspension, during which the entry's call may go.
   void leave_call();
-  Call* find_call(const raft::Entry& entry);
+  void find_call(const raft::Entry& entry);
+  // A write whose leader is lost gets its outcome when an entry of a later term is applied. If such an entry has been
+  // in the backlog for `patience`, this settles the writes without it, which would otherwise wait for their timeout.
+  void review_forwards(const std::deque<raft::Entry>& backlog, Duration patience);
   // Replaces the state by that of a snapshot, whose last entry has `term`.
   void replace(std::shared_ptr<kv::StateMachine> machine, Term term);
 
@@ -86,7 +89,10 @@ class Applier final : private kv::ReplySink {
   OnSplit on_split_;
   kv::Prefetcher prefetcher_;
   Term term_;
+  Term committed_term_;  // the latest that review_forwards() has seen
+  Instant settle_forwards_at_ = kNever;
   uint64_t entries_ = 0;
+  uint64_t work_before_entry_ = 0;         // of the table
   Call* replying_ = nullptr;               // gets the replies of the entry that is being applied
   std::optional<kv::Origin> interrupted_;  // of the forwarded call that was replying_ when the entry began to wait
   size_t reply_bytes_ = 0;                 // of these replies so far

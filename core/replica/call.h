@@ -86,10 +86,10 @@ class Call {
   bool cut_off = false;          // the connection to `forwarded_to` broke, or that node is silent
   bool later_term_applied = false;  // this node has applied an entry of a term after `forwarded_at`
   Outcome outcome = Outcome::kPending;
-  std::string reason;      // why the outcome is kNotDone or kUnknown, for the client
-  NodeId leader;           // with kNotDone: the group's leader, as the refusing node knows it; 0: not known
-  Duration reply_delay{};  // see reply_delay_after() in unit_budget.h
-  uint64_t key_a = 0;      // chosen by the Register
+  std::string reason;       // why the outcome is kNotDone or kUnknown, for the client
+  NodeId leader;            // with kNotDone: the group's leader, as the refusing node knows it; 0: not known
+  bool was_costly = false;  // the router then pauses before its client goes on
+  uint64_t key_a = 0;       // chosen by the Register
   uint64_t key_b = 0;
 
   // How far a replica has come with a batch of reads.

@@ -56,6 +56,7 @@ class PendingForwards final : private Call::Register {
   // applied yet can now be executed only if the node that was asked proposes it in a later term. So if contact with
   // that node is lost, before or after this call, the batch is settled with kUnknown.
   // A batch that is bound to its term is settled with kNotDone at once, so its client gets no error in a failover.
+  // Applier::review_forwards() calls this early for a replica that is far behind.
   void later_term_applied(GroupId group, Term term);
   // The replica on this node is a new one or has installed a snapshot, so it may never apply entries that are
   // committed.

@@ -255,8 +255,9 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   void send(const raft::Message& message, LogTime time);
   void persist(raft::Ready& ready);
   Result<void> apply_backlog();
-  bool waits_for_flush() const;
-  bool can_apply(const raft::Entry& entry) const;
+  // If these say that the replica must wait, it is woken later.
+  bool waits_for_flush();
+  bool may_begin(const raft::Entry& entry);
   void note_applied(const raft::Entry& entry);
   void install(const raft::LogPosition& position);
   void split(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child);
@@ -294,8 +295,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   WritePressure::Load load_;
   LogIndex timed_entry_;  // the last one of the backlog at timed_at_
   Instant timed_at_;
-  Instant entry_waits_since_;  // the first one of the backlog, while the machine is waiting()
-  Epoch epoch_seen_;           // of the shard, and the version of the map, when host_ last heard of them
+  Epoch epoch_seen_;  // of the shard, and the version of the map, when host_ last heard of them
   uint64_t map_seen_ = 0;
   fiber::Condition leader_changed_;
   struct Tick : fiber::Timer {

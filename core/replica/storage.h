@@ -11,6 +11,7 @@
 #include "core/replica/activity.h"
 #include "core/replica/budgets.h"
 #include "core/replica/disk_watch.h"
+#include "core/replica/flush_queue.h"
 #include "core/replica/loader.h"
 #include "core/replica/slow_lane.h"
 #include "core/replica/write_pressure.h"
@@ -57,7 +58,7 @@ class Storage {
   storage::Pace pace_of_merge() const {
     storage::Pace merging = pace();
     merging.after_slice = [this] {
-      if (slow_lane.is_busy() || loader.has_large_job() || pressure.has_waiters())
+      if (slow_lane.is_busy() || loader.has_large_job() || flush_queue.has_waiters())
         env_.clock.sleep_for(env_.scheduler, Duration(kTurnsBetweenSlices * env_.tuning.turn_work));
     };
     return merging;
@@ -71,6 +72,7 @@ class Storage {
   Activity activity;
   Budgets budgets;
   WritePressure pressure;
+  FlushQueue flush_queue;
   uint64_t review_step = UINT64_MAX;  // growth that asks for a review
   uint32_t collection_limit_kib = 0;  // for the entries that this node proposes; 0: no limit
   kv::Meter::Budget read_budget;      // for each unit of reads outside the log

@@ -21,20 +21,12 @@ inline kv::Meter::Budget unit_budget(size_t memory, const Tuning& tuning) {
           .base_work = tuning.base_unit_work};
 }
 
-// For how long the next costly unit of a pipeline waits. Other clients often need several round trips, and each of
-// these would otherwise wait for a costly unit.
-inline Duration pause_after_costly_unit(Duration taken) {
-  constexpr Duration kLongestPause = 500ms;
-  return std::min(taken / 8, kLongestPause);
-}
+// `work`: of an entry or a read, with its loading. See Call::was_costly.
+inline bool is_costly(uint64_t work, const Tuning& tuning) { return work > tuning.entry_work / 2; }
 
-// For how long the reply of a slow unit is held back if entries have waited for it. The client's next command may be as
-// costly, and would enter the log before the others have had a second round trip.
-inline Duration reply_delay_after(Duration taken) {
-  constexpr Duration kHarmless = 500ms;
-  constexpr Duration kLongestDelay = 1s;
-  return std::clamp((taken - kHarmless) / 2, Duration(), kLongestDelay);
-}
+// For how long a client waits after costly work. Other clients often need several round trips, and each of these would
+// otherwise wait for a further costly unit.
+inline Duration pause_after(Duration taken, Duration election_timeout) { return std::min(taken / 6, election_timeout); }
 
 inline kv::EntryLimits entry_limits(uint32_t collection_kib, size_t memory, const Tuning& tuning) {
   if (memory == 0) return {.collection_kib = collection_kib};

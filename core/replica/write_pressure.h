@@ -1,4 +1,4 @@
-// What the replicas of a node hold together of writes that are not in files yet.
+// What the replicas of a node hold together of entries that they have not applied.
 //
 // Bounds for each replica are not enough: sixteen of them, with a few entries of 8 MiB each, take more than a small
 // node has. Only long entries are held back, and what follows them in their shard. No function suspends.
@@ -6,11 +6,6 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <functional>
-#include <map>
-#include <utility>
-
-#include "core/base/ids.h"
 
 namespace mneme::replica {
 
@@ -38,32 +33,11 @@ class WritePressure {
            (budget != 0 && std::max(all_.proposed, unstored) + all_.committed > budget / kLeadingShare);
   }
 
-  bool has_waiters() const { return !waiting_.empty(); }
-  void begin_flush() { ++flushes_; }
-  void end_flush() {
-    --flushes_;
-    if (waiting_.empty()) return;
-    const auto next = waiting_.upper_bound(last_turn_);
-    turn_ = last_turn_ = (next != waiting_.end() ? next : waiting_.begin())->first;
-    for (const auto& [group, wake] : std::exchange(waiting_, {})) wake();
-  }
-  // Calls `wake` when the next flush ends. False: none is running.
-  bool wait_for_flush(GroupId group, const std::function<void()>& wake) {
-    if (flushes_ > 0) waiting_[group] = wake;
-    return flushes_ > 0;
-  }
-  // Flushes may follow each other without end. So after each, one of the waiting groups may take one step anyway.
-  bool take_turn(GroupId group) { return group == turn_ && std::exchange(turn_, {}); }
-
  private:
   static constexpr size_t kFollowingShare = 8;
   static constexpr size_t kLeadingShare = 6;
 
   Load all_;
-  size_t flushes_ = 0;
-  std::map<GroupId, std::function<void()>> waiting_;
-  GroupId turn_;  // 0: it is taken
-  GroupId last_turn_;
 };
 
 }  // namespace mneme::replica

@@ -80,10 +80,11 @@ class Router {
   void follow_splits(Work& work, std::vector<replica::Request*>& unfinished);
 
   // These functions suspend. run() and scan() try again until `deadline`; the others make one attempt.
-  void run(Work& work, Instant deadline);
+  void run(Work& work, Instant& deadline);  // moves it after costly units
   void scan(replica::Request& request, Instant deadline);
   void attempt_all(std::list<replica::Call>& calls, Reads reads, Instant deadline);
   void attempt(replica::Call& call, Reads reads, Instant deadline);
+  Duration let_others_pass(const replica::Call& costly, Instant sent_at);  // returns the time that it took
 
   Env& env_;
   const Config& config_;

@@ -15,6 +15,9 @@ constexpr size_t kMaxForwardReplyBytes = 3 * limits::kMaxReplyBytes + limits::kM
 constexpr size_t kMaxReplies = limits::kMaxEntryBytes / kv::kBatchCommandBytes;  // no batch has more commands
 constexpr size_t kBytesAroundPiece = 128;  // more than the frame's header and authentication code
 
+constexpr uint8_t kContinues = 1;
+constexpr uint8_t kWasCostly = 2;
+
 std::unexpected<Error> malformed_reply() { return fail(ErrorCode::kCorrupt, "a forwarded reply is malformed"); }
 
 // Calls put(bytes) for the parts of the content, in order.
@@ -54,6 +57,7 @@ void put_forward_reply(Outbox& outbox, uint64_t request, const replica::Call& ca
   size_t left = 0;
   for_each_content_part(call, [&](std::string_view part) { left += part.size(); });
   outbox.reserve(left + (left / piece_bytes + 1) * kBytesAroundPiece);
+  const uint8_t flags = call.was_costly && call.cluster_version >= kv::kVersionWithBudgets ? kWasCostly : 0;
   std::string piece;
   piece.reserve(std::min(left, piece_bytes));
   for_each_content_part(call, [&](std::string_view part) {
@@ -67,7 +71,7 @@ void put_forward_reply(Outbox& outbox, uint64_t request, const replica::Call& ca
         Writer writer(out);
         writer.u64(request);
         writer.u8(static_cast<uint8_t>(call.outcome));
-        writer.u8(left == 0 ? 0 : 1);
+        writer.u8(left == 0 ? flags : kContinues);
         writer.raw(piece);
       });
       piece.clear();
@@ -80,18 +84,20 @@ Result<void> ForwardReplyReader::take(std::string_view body) {
   Reader reader(body);
   const uint64_t request = reader.u64();
   const auto outcome = static_cast<Outcome>(reader.u8());
-  const uint8_t more = reader.u8();
-  if (!reader.ok() || more > 1) return malformed_reply();
+  const uint8_t flags = reader.u8();
+  if (!reader.ok() || flags > kWasCostly) return malformed_reply();
   std::string_view rest = as_text(reader.raw(reader.remaining()));
   content_.bytes += rest.size();
   if (content_.bytes > kMaxForwardReplyBytes) return fail(ErrorCode::kTooLarge, "a forwarded reply is too long");
   std::string joined = std::exchange(content_.unread, {});
   if (!joined.empty()) rest = joined += rest;
   if (outcome == Outcome::kDone) {
-    TRY(read_replies(rest, forwards_.find(request)));
+    replica::Call* const call = forwards_.find(request);
+    if (call != nullptr) call->was_costly = flags == kWasCostly;
+    TRY(read_replies(rest, call));
     if (has_all_replies()) TRY(read_messages(rest));
   }
-  if (more == 0) return finish(request, outcome, rest);
+  if (flags != kContinues) return finish(request, outcome, rest);
   content_.unread = rest.size() == joined.size() ? std::move(joined) : std::string(rest);
   return {};
 }

@@ -1,7 +1,9 @@
 // The outcome of a forwarded batch, on its way back to the client's node. `blob`: a 4-byte length and the bytes.
 //
-//   kForwardReply  request number u64, outcome u8, 1 if the next frame continues this reply u8, content
+//   kForwardReply  request number u64, outcome u8, flags u8, content
 //
+//   flags          1 the next frame continues this reply
+//                  2 Call::was_costly; only for batches from cluster version 4 on
 //   content        of kDone: number of replies u32, a blob for each reply; then for each published message
 //                  the position of its request u32, and the message (replica::Published)
 //                  otherwise: node id of the leader u64 (0: unknown), the reason as a blob

@@ -74,6 +74,7 @@ class Machine {
   uint32_t actor() const { return actor_; }
   const std::string& name() const { return name_; }
   const MachineOptions& options() const { return options_; }
+  void set_work_percent(int64_t percent) { options_.work_percent = percent; }
   Cpu& cpu() { return cpu_; }
   DiskState& disk() { return disk_; }
   uint64_t boots() const { return boots_; }  // process starts so far

@@ -31,6 +31,86 @@ TEST_CASE("a client with several round trips waits for one costly unit of a pipe
   });
 }
 
+TEST_CASE("a worker waits for one costly unit, also if the costly client's node is faster than the leader",
+          "[costly]") {
+  const bool has_replica = GENERATE(false, true);
+  Cluster cluster([](Config& config) { config.shards = 1; });
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    const uint32_t leader = cluster.shard(1, 2)["leader"];
+    cluster.in_world([&] { cluster.machine(leader).set_work_percent(200); });
+    ClientConnection greedy = cluster.connect(has_replica ? leader % 3 + 1 : 4), worker = cluster.connect(leader);
+    REQUIRE(worker.ask({"EVAL", "for i = 1, 10000 do redis.call('sadd', 's', i) end", "0"}));
+    std::vector<std::string_view> costly{"SINTERSTORE", "result"};
+    costly.insert(costly.end(), 100, "s");
+    Instant begun = cluster.now();
+    REQUIRE(worker.ask(costly)->integer == 10000);
+    const Duration one_unit = cluster.now() - begun;
+    REQUIRE(one_unit > 400ms);
+    std::string pipeline;
+    for (int i = 0; i < 8; ++i) protocol::put_command(pipeline, costly);
+    REQUIRE(greedy.send_bytes(pipeline));
+    Duration longest{};
+    for (const Instant end = cluster.now() + 8 * one_unit; (begun = cluster.now()) < end;) {
+      REQUIRE(worker.ask({"LPUSH", "waiting", "job"})->integer == 1);
+      REQUIRE(worker.ask({"BLMOVE", "waiting", "taken", "RIGHT", "LEFT", "0"})->text == "job");
+      REQUIRE(worker.ask({"LREM", "taken", "1", "job"})->integer == 1);
+      longest = std::max(longest, cluster.now() - begun);
+    }
+    CHECK(longest > one_unit / 2);
+    CHECK(longest < one_unit * 3 / 2);
+    for (int i = 0; i < 8; ++i) CHECK(greedy.reply()->integer == 10000);
+  });
+}
+
+TEST_CASE("a node that is far behind does not let writes wait for its replica when their leader is lost", "[costly]") {
+  Cluster cluster([](Config& config) { config.shards = 1; });
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    const uint32_t leader = cluster.shard(1, 2)["leader"], slow = leader % 3 + 1;
+    cluster.ask(leader, {"EVAL", "for i = 1, 10000 do redis.call('sadd', 's', i) end", "0"});
+    cluster.in_world([&] { cluster.machine(slow).set_work_percent(500); });
+    std::vector<std::string_view> costly{"SINTERSTORE", "result"};
+    costly.insert(costly.end(), 100, "s");
+    for (int i = 0; i < 10; ++i) cluster.ask(leader, costly);
+    ClientConnection greedy = cluster.connect(leader), logged = cluster.connect(slow), lost = cluster.connect(slow);
+    REQUIRE(greedy.send(costly));
+    cluster.sleep(10ms);
+    REQUIRE(logged.send({"INCR", "logged"}));
+    cluster.sleep(200ms);
+    cluster.in_world([&] { cluster.machine(leader).cpu().pause_until(Duration(600s).count()); });
+    CHECK(lost.ask({"INCR", "lost"})->integer == 1);
+    CHECK(logged.reply()->text.contains("has been replaced"));
+    CHECK(cluster.ask(slow, {"GET", "logged"}).text == "1");
+  });
+}
+
+TEST_CASE("the cache has room for the largest collection while it is in use, however large the process is",
+          "[costly]") {
+  constexpr size_t kBudget = 16 * limits::kMiB;
+  Cluster cluster([](Config& config) {
+    config.max_memory_bytes = kBudget;
+    config.process_memory = [](size_t, size_t) { return 2 * kBudget; };
+  });
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    const auto has_least_cache = [&] {
+      return cluster.ask(1, {"INFO", "storage"}).text.contains(fmt::format("cache_limit:{}\r", kBudget / 4));
+    };
+    REQUIRE(cluster.within(90, has_least_cache));
+    cluster.ask(1, {"EVAL", "for i = 1, 80000 do redis.call('zadd', KEYS[1], i, i) end", "1", "z"});
+    Duration taken{};
+    for (int i = 0; i < 60; ++i, cluster.sleep(200ms)) {
+      const Instant begun = cluster.now();
+      REQUIRE(cluster.ask(1, {"ZADD", "z", std::to_string(i), "1"}).kind == Reply::Kind::kInteger);
+      taken = cluster.now() - begun;
+    }
+    CHECK(taken < 20ms);  // loading takes 35
+    CHECK(!has_least_cache());
+    CHECK(cluster.within(20, has_least_cache));
+  });
+}
+
 TEST_CASE("a long request that is never finished delays the next one for a second, and shorter ones not at all",
           "[costly]") {
   Cluster cluster([](Config& config) { config.max_memory_bytes = 64 * limits::kMiB; });

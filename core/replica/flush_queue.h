@@ -1,0 +1,39 @@
+// The replicas of a node that wait until a flush of any of them has made room in memory. No function suspends.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <map>
+#include <utility>
+
+#include "core/base/ids.h"
+
+namespace mneme::replica {
+
+class FlushQueue {
+ public:
+  bool has_waiters() const { return !waiting_.empty(); }
+  void begin_flush() { ++flushes_; }
+  void end_flush() {
+    --flushes_;
+    if (waiting_.empty()) return;
+    const auto next = waiting_.upper_bound(last_turn_);
+    turn_ = last_turn_ = (next != waiting_.end() ? next : waiting_.begin())->first;
+    for (const auto& [group, wake] : std::exchange(waiting_, {})) wake();
+  }
+  // Calls `wake` when the next flush ends. False: none is running.
+  bool wait(GroupId group, const std::function<void()>& wake) {
+    if (flushes_ > 0) waiting_[group] = wake;
+    return flushes_ > 0;
+  }
+  // Flushes may follow each other without end. So after each, one of the waiting groups may take one step anyway.
+  bool take_turn(GroupId group) { return group == turn_ && std::exchange(turn_, {}); }
+
+ private:
+  size_t flushes_ = 0;
+  std::map<GroupId, std::function<void()>> waiting_;
+  GroupId turn_;  // 0: it is taken
+  GroupId last_turn_;
+};
+
+}  // namespace mneme::replica
