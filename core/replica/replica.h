@@ -42,6 +42,7 @@
 #include "core/replica/checkpointer.h"
 #include "core/replica/digest_marks.h"
 #include "core/replica/group_time.h"
+#include "core/replica/lag_meter.h"
 #include "core/replica/log_writer.h"
 #include "core/replica/look_ahead.h"
 #include "core/replica/observer.h"
@@ -190,9 +191,15 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   // Starts to transfer leadership to the voter on node `to`; 0: to the most suitable voter (raft::Raft::transfer()).
   // kUnavailable: this replica does not lead, or a transfer is under way. kInvalid: no such voter.
   Result<void> hand_over(NodeId to = {});
+  // This follower takes its leader for dead, and drops its entries and heartbeats for a few election timeouts.
+  void ignore_leader();
+  // A transfer that fails has stopped writes for an election timeout, so the next one should not follow at once.
+  bool has_just_tried_transfer() const;
   // True if this replica leads and has applied all entries of earlier leaders. Its machine then has the current state
   // of the shard, except for changes that has_change_pending() reports.
   bool leads() const;
+  // True if clients of this leader wait for entries that other replicas may have applied long ago.
+  bool is_behind() const;
   // True if the log may have an entry that changes the shard's epoch and is not applied yet.
   bool has_change_pending() const;
   // Proposes a command of core/kv/internal.h without waiting for the outcome. The caller looks at the state machine
@@ -293,8 +300,11 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   std::deque<raft::Entry> backlog_;      // committed, and not applied yet
   size_t backlog_bytes_ = 0;
   WritePressure::Load load_;
-  LogIndex timed_entry_;  // the last one of the backlog at timed_at_
-  Instant timed_at_;
+  LagMeter lag_;
+  Term ignored_term_;
+  Instant ignored_until_{INT64_MIN};
+  Term transfer_term_;  // in which hand_over() last began a transfer
+  Instant transfer_begun_;
   Epoch epoch_seen_;  // of the shard, and the version of the map, when host_ last heard of them
   uint64_t map_seen_ = 0;
   fiber::Condition leader_changed_;

@@ -76,7 +76,7 @@ class Storage {
   uint64_t review_step = UINT64_MAX;  // growth that asks for a review
   uint32_t collection_limit_kib = 0;  // for the entries that this node proposes; 0: no limit
   kv::Meter::Budget read_budget;      // for each unit of reads outside the log
-  Instant lagged_at{INT64_MIN};       // when a committed entry was last seen waiting for over an election timeout
+  Instant lagged_at{INT64_MIN};       // when a committed entry was last seen waiting for half an election timeout
   bool is_short_of_space = false;     // the disk is nearly full, so compaction is worth more effort
 
  private:

@@ -12,7 +12,25 @@ namespace {
 constexpr int kRetryTimeouts = 4;
 }  // namespace
 
+// Such a leader may run often enough for heartbeats, and too seldom to complete a transfer.
+void HandOver::leave_starved_leaders() {
+  const auto is_healthy = [this](NodeId node) {
+    return liveness_.is_heard(node) && liveness_.symptoms_of(node).severity() == 0;
+  };
+  const Instant now = env_.clock.now();
+  const std::map<GroupId, Instant> before = std::exchange(leave_at_, {});
+  for (const auto& [group, replica] : replicas_.all()) {
+    const raft::Status& status = replica->raft().status();
+    if (!status.leader || status.leader == status.id || !liveness_.symptoms_of(status.leader.node()).starved) continue;
+    const auto& voters = replica->raft().memberships().now().voters;
+    if (2 * std::ranges::count_if(voters, is_healthy, &ReplicaId::node) <= std::ssize(voters)) continue;
+    const Instant at = leave_at_[group] = before.contains(group) ? before.at(group) : now + config_.election_timeout;
+    if (now >= at) replica->ignore_leader();
+  }
+}
+
 void HandOver::review() {
+  leave_starved_leaders();
   const bool is_unfit = sickness_.own().severity() > 0 || sickness_.own().lagging;
   if (!std::exchange(was_unfit_, is_unfit) && !is_unfit) return;
   if (!is_unfit) retry_at_.clear();
@@ -36,9 +54,7 @@ bool HandOver::is_less_sick(ReplicaId voter) const {
 // 0: there is none.
 ReplicaId HandOver::transferee(const replica::Replica& replica) const {
   const raft::Raft& raft = replica.raft();
-  // Raft elects by the log alone, and a new leader serves nothing until it has applied the entries of earlier terms.
-  const bool is_behind = sickness_.own().lagging && raft.status().committed_in_term && !replica.leads();
-  const std::pair own(sickness_.own().severity(), is_behind);
+  const std::pair own(sickness_.own().severity(), sickness_.own().lagging && replica.is_behind());
   const auto unfitness = [this](ReplicaId voter) {
     const Symptoms symptoms = liveness_.symptoms_of(voter.node());
     return std::pair(symptoms.severity(), symptoms.lagging);

@@ -5,7 +5,8 @@
 //   - a leader transfers its leadership to the least sick voter that has caught up;
 //   - a follower lets the others stand for election first (raft::Raft::set_reluctant()).
 // Leadership only moves to a lower severity, so it comes to rest. If all voters are equally sick, nothing changes.
-// A new leader that lags in applying also gives way to a voter that does not.
+// A leader that is behind in applying (Replica::is_behind()) also gives way to a voter that does not lag.
+// If a starved leader has not given way after an election timeout, a healthy majority elects another one without it.
 #pragma once
 
 #include <map>
@@ -25,6 +26,7 @@ class HandOver {
   void review();
 
  private:
+  void leave_starved_leaders();
   bool is_less_sick(ReplicaId voter) const;
   ReplicaId transferee(const replica::Replica& replica) const;
   void transfer(replica::Replica& replica);
@@ -36,6 +38,7 @@ class HandOver {
   const replica::ReplicaTable& replicas_;
   bool was_unfit_ = false;               // sick or lagging at the last review()
   std::map<GroupId, Instant> retry_at_;  // of groups whose transfer has begun during this sickness
+  std::map<GroupId, Instant> leave_at_;  // groups whose leader is starved
 };
 
 }  // namespace mneme::node

@@ -57,6 +57,7 @@ class Snapshots {
   friend Recount;
 
   Result<void> transfer(GroupId group, const raft::Message& message, const kv::Checkpoint& checkpoint, bool& damaged);
+  bool must_give_way(NodeId to) const;
   void limit_rate(size_t bytes);  // suspends
   void report_failure(GroupId group, ReplicaId to);
 
