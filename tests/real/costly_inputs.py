@@ -17,7 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import harness
-from capped_nodes import PATIENCE, CappedNodes, cannot_be_capped
+from capped_nodes import PATIENCE, CappedNodes, cannot_be_capped, cpu_seconds
 from costly_commands import MAX_VALUE, NAMES_A_LIMIT, Recipe, key, long_word
 from harness import request, require
 
@@ -114,7 +114,7 @@ INPUTS = [
 
 def try_inputs(binary, inputs):
     """Yields each input with its Cost."""
-    clusters = {count: CappedNodes(binary, count, stall_limit=30) for count in {one.nodes for one in inputs}}
+    clusters = {count: CappedNodes(binary, count, stall_limit=5) for count in {one.nodes for one in inputs}}
     try:
         for one in inputs:
             nodes = clusters[one.nodes]
@@ -174,7 +174,22 @@ def crowd_is_served(binary):
     nodes.kill()
 
 
-OTHERS = {"wedged": wedged_directory_opens, "crowd": crowd_is_served, "old-pipeline": old_pipeline_is_merged}
+def signal_is_handled(binary):
+    """SIGTERM ends a node in the midst of an endless script. The script has no effect, also after the next start."""
+    nodes = CappedNodes(binary)
+    nodes.start()
+    node, connection = nodes.nodes[0], nodes.connect()
+    before = cpu_seconds(node)
+    connection.send(script(b"redis.call('SET', 'begun', 1) " + long_word("sparse")) * 3)
+    harness.wait_until(lambda: cpu_seconds(node) > before + 0.1, PATIENCE, "the script runs")
+    require(node.terminate() == 0, "SIGTERM ends the node with exit code 0")
+    nodes.start()
+    require(nodes.connect().ask("EXISTS", "begun") == b":0\r\n", "the script is undone")
+    nodes.kill()
+
+
+OTHERS = {"wedged": wedged_directory_opens, "crowd": crowd_is_served, "signal": signal_is_handled,
+          "old-pipeline": old_pipeline_is_merged}
 
 
 def test(binary, names):
@@ -186,7 +201,7 @@ def test(binary, names):
         print(f"  {one.name:24} {cost.cpu:6.2f} CPU s, {cost.stall:5.2f} without /livez, {cost.peak_mib:4} MiB",
               *(error[:100].decode() for error in cost.answer.errors[:1]), flush=True)
     for name, other in OTHERS.items():
-        if name in (names or ["wedged", "crowd"]):
+        if name in (names or ["wedged", "crowd", "signal"]):
             other(binary)
 
 
