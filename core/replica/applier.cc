@@ -89,10 +89,10 @@ Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {
   return {};
 }
 
-void Applier::review_forwards(const std::deque<raft::Entry>& backlog, Duration patience) {
+void Applier::review_forwards(const std::deque<raft::Entry>& backlog, Duration timeout) {
   const Term term = backlog.back().term;
   if (term == term_) return;
-  if (std::exchange(committed_term_, term) != term) settle_forwards_at_ = env_.clock.now() + patience;
+  if (std::exchange(committed_term_, term) != term) settle_forwards_at_ = env_.clock.now() + timeout;
   if (env_.clock.now() < settle_forwards_at_) return;
   settle_forwards_at_ = kNever;
   // These will be executed, so they must not be sent again.

@@ -52,8 +52,8 @@ class Applier final : private kv::ReplySink {
   void leave_call();
   void find_call(const raft::Entry& entry);
   // A write whose leader is lost gets its outcome when an entry of a later term is applied. If such an entry has been
-  // in the backlog for `patience`, this settles the writes without it, which would otherwise wait for their timeout.
-  void review_forwards(const std::deque<raft::Entry>& backlog, Duration patience);
+  // in the backlog for `timeout`, this settles the writes without it, which would otherwise wait for their timeout.
+  void review_forwards(const std::deque<raft::Entry>& backlog, Duration timeout);
   // Replaces the state by that of a snapshot, whose last entry has `term`.
   void replace(std::shared_ptr<kv::StateMachine> machine, Term term);
 
