@@ -6,7 +6,7 @@ A mutant is a patch with a header of `key: value` lines:
     mistake   the bug
     expected  the properties that may catch it, separated by "|"
     source    where the bug is known from: an issue of a real system, a paper, or "first principles"
-    scenario  the scenario to run; default: kv
+    scenario  the scenario to run, or a file of scenarios/ here; default: kv
     needs     only if the simulator cannot catch the bug yet: what is missing
 
 The patch is applied to a copy of the tracked files in build/mutants/tree. All mutants share the build directory there,
@@ -260,6 +260,7 @@ def built_with(mutant, files):
 
 
 def simulate(command, scenario, first, last, cases, flags=()):
+    scenario = str(PATCHES / "scenarios" / scenario) if scenario.endswith(".toml") else scenario
     line = [str(command), "sim", scenario, "--json", "--keep-going", "--seeds", f"{first}..{last}", "--out", str(cases), *flags]
     run = subprocess.run(line, capture_output=True, text=True, cwd=SCRATCH)
     try:

@@ -124,6 +124,7 @@ bool KvAvailability::can_judge(const LastingFault& fault, WorldTime trouble_unti
 
 std::optional<Finding> KvAvailability::sample(WorldTime trouble_until) {
   const LastingFault* fault = faults_.lasting_fault();
+  if (faults_.others_over_at() > episode_.begun) episode_ = {};  // a fault may begin and end between two samples
   if (!fault || !can_judge(*fault, trouble_until)) {
     episode_ = {};
     return {};

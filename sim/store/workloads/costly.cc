@@ -33,7 +33,7 @@ class Costly final : public Workload {
   Result<void> act(Turn& turn, Caller& caller) override {
     Client& client = clients_.try_emplace(turn.client, fmt::format("{{costly.{}}}", turn.client)).first->second;
     TRY(caller.call({"SETRANGE", client.key("long"), std::to_string(value_bytes_ - 1), "x"}));
-    switch (has_budgets_ ? turn.draw(19) : turn.draw(3)) {
+    switch (has_budgets_ ? turn.draw(20) : turn.draw(3)) {
       case 0:
       case 1: return change_long_value(turn, caller, client);
       case 2: return run_many_scripts(turn, caller, client);
@@ -52,6 +52,7 @@ class Costly final : public Workload {
       case 15: return transact(caller, client, repeated(turn, {"SETBIT", client.key("long"), "0", "1"}));
       case 16:
       case 17: return write_in_crowd(turn, caller);
+      case 18: return multiply(turn, caller, client);
       default: return check_counters(caller, client);
     }
   }
@@ -72,6 +73,7 @@ class Costly final : public Workload {
   static constexpr uint64_t kMostRepeats = 150;  // so many long values take five times the budget
   static constexpr size_t kSets = 24;            // of four long values each: more than three times the budget
   static constexpr uint64_t kMostConnections = 64;
+  static constexpr uint64_t kMostRounds = 4;  // of a crowd
   static constexpr size_t kMembers = 32;
   static constexpr int64_t kSmallKeys = 800;
   static constexpr char kMark = 1;  // a byte whose last bit is set
@@ -182,8 +184,10 @@ class Costly final : public Workload {
     }
     const std::string value(value_bytes_ >> turn.draw(2), 'v');
     const auto key_of = [](size_t n) { return fmt::format("crowd{}", n); };
-    for (size_t n = 0; n < crowd.size(); ++n) TRY(crowd[n].send({{"SET", key_of(n), value}}));
-    for (Caller& one : crowd) TRY(one.receive("SET", {.wait = 20s}));
+    for (uint64_t rounds = 1 + turn.draw(kMostRounds); rounds > 0; --rounds) {
+      for (size_t n = 0; n < crowd.size(); ++n) TRY(crowd[n].send({{"SET", key_of(n), value}}));
+      for (Caller& one : crowd) TRY(one.receive("SET", {.wait = 20s}));
+    }
     if (crowd.empty() || TRY(caller.call({"STRLEN", key_of(crowd.size() - 1)})).integer > 0) return {};
     return fail(ErrorCode::kCorrupt, "a long value is lost");
   }
@@ -272,6 +276,17 @@ class Costly final : public Workload {
     for (size_t i = 0; i < count; ++i) command.push_back(client.key(fmt::format("set{}", i)));
     if (turn.draw(2) == 0) return transact(caller, client, {command});
     return check_errors(TRY(caller.call(command, {.error = ""})));
+  }
+
+  // One short command whose result has a value many times.
+  Result<void> multiply(Turn& turn, Caller& caller, Client& client) const {
+    TRY(make_sets(caller, client, 1));
+    const uint64_t times = 1 + turn.draw(kMostRepeats);
+    Words get{"MGET"}, sort{"SORT", client.key("set0"), "ALPHA", "STORE", client.key("result")};
+    get.insert(get.end(), times, client.key("long"));
+    for (uint64_t i = 0; i < times; ++i) sort.insert(sort.end(), {"GET", "#"});
+    const Words kinds[] = {get, sort, {"SRANDMEMBER", client.key("set0"), fmt::format("-{}", times * kMembers)}};
+    return send_in_any_way(turn, caller, client, {kinds[turn.draw(std::size(kinds))]});
   }
 
   // The script computes the names, so it meets one key after the other that is only on disk.
