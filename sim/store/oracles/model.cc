@@ -246,7 +246,8 @@ std::string KvModel::execute(const Command& args, uint8_t database, size_t posit
   const std::string_view name = args[0];
   if (name == "SESSION" || name == "mneme.touch") return manage_sessions(args, position, times.applied);
   if (name.starts_with("mneme.")) return change_shard(args);
-  if (name == "FLUSHDB") collections_.flush(last_, database);
+  if (name == "FLUSHDB" && (args.size() == 1 || (args.size() == 2 && (args[1] == "SYNC" || args[1] == "ASYNC"))))
+    collections_.flush(last_, database);
   if (args.size() < 2) return kOtherKey;
   if (args[1].starts_with(CollectionModel::kPrefix))
     return collections_.execute(last_, database, args).value_or(kUnknownCommand);
