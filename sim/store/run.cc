@@ -5,23 +5,25 @@
 #include <algorithm>
 #include <memory>
 
+#include "core/base/store_probes.h"
 #include "sim/check/formats.h"
 #include "sim/run/brancher.h"
-#include "sim/store/audit/audit.h"
-#include "sim/store/audit/service/monitor.h"
-#include "sim/store/audit/service/user_changes.h"
-#include "sim/store/backups/backups.h"
+#include "sim/store/clients/backups/backups.h"
 #include "sim/store/clients/client_factory.h"
 #include "sim/store/clients/idle_clients.h"
 #include "sim/store/clients/operator.h"
-#include "sim/store/cluster/costs.h"
+#include "sim/store/clients/recovery/recovery.h"
+#include "sim/store/clients/user_changes.h"
 #include "sim/store/cluster/inspector.h"
 #include "sim/store/drills/drills.h"
 #include "sim/store/faults/faults.h"
 #include "sim/store/faults/holds/holds.h"
 #include "sim/store/faults/hostile.h"
+#include "sim/store/oracles/audit/audit.h"
+#include "sim/store/oracles/audit/monitor.h"
 #include "sim/store/oracles/availability.h"
 #include "sim/store/oracles/claims/claims.h"
+#include "sim/store/oracles/costs.h"
 #include "sim/store/oracles/growth.h"
 #include "sim/store/oracles/progress.h"
 #include "sim/store/oracles/rest.h"
@@ -31,7 +33,6 @@
 #include "sim/store/oracles/verdict.h"
 #include "sim/store/plan/limits.h"
 #include "sim/store/procedures/procedures.h"
-#include "sim/store/recovery/recovery.h"
 #include "sim/world/network.h"
 
 namespace mneme::sim {
@@ -64,14 +65,21 @@ class KvRun {
         progress_(world_, options, oracle_, nodes_, damage_, cluster_),
         operator_(world_, nodes_, cluster_, oracle_.shape(), options_, nodes_.size() + client_count() + 2),
         hostile_(world_, nodes_, oracle_.shape()),
-        faults_(world_, fault_targets(options, plan_.damageable), nodes_, damage_, cluster_, operator_, hostile_,
-                holds_),
+        faults_(world_, fault_targets(options, plan_.damageable), nodes_, damage_, cluster_, hostile_, holds_),
         brancher_(faults_, kv_fault_kinds(), options, recipe, hooks),
         growth_(options, std::max(plan_.largest_value(), longest_costly_value(options))),
         targets_(world_, nodes_, options) {
     oracle_.judge_proposal = [this](NodeId leader, const raft::Entry& entry) {
       return targets_.proposed(leader, entry);
     };
+    oracle_.damaged_logs_found = [&trace = world_.trace()] {
+      return trace.times_reached(Probe::damaged_tail_found) + trace.times_reached(Probe::damaged_middle_found);
+    };
+    oracle_.has_damaged_checkpoint = [this](NodeId id, GroupId group) {
+      const uint32_t n = nodes_.machine_of(id);
+      return n != 0 && damage_.has_damaged_checkpoint(n, group);
+    };
+    faults_.operate = std::bind_front(&KvOperator::begin, &operator_);
     oracle_.shape().after_step = [this](const shard::Shard& shard) { faults_.stepped(shard); };
     faults_.copy_for_recovery = [this](uint64_t machines, uint64_t choice) { recoveries_.copy(machines, choice); };
     factory_.run_options = &options;

@@ -1,11 +1,10 @@
 // Simulates the store: a cluster of nodes, its clients and its operators, under faults.
 //
-// When the faults end, the cluster is healed and examined (audit/audit.h).
+// When the faults end, the cluster is healed and examined (oracles/audit/audit.h).
 #pragma once
 
 #include "sim/run/run.h"
-#include "sim/store/plan/options.h"
-#include "sim/store/plan/plan.h"
+#include "sim/store/faults/swarm.h"
 
 namespace mneme::sim {
 

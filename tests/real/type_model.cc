@@ -7,7 +7,7 @@
 #include "core/base/check.h"
 #include "core/base/hash.h"
 #include "core/protocol/request.h"
-#include "sim/store/types/model.h"
+#include "sim/store/model/model.h"
 
 using namespace mneme;
 using namespace mneme::sim::types;

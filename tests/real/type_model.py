@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Compares the simulator's model of the data types (sim/store/types) with redis-server, on generated commands.
+"""Compares the simulator's model of the data types (sim/store/model/commands) with redis-server, on generated commands.
 
     tests/real/type_model.py build/release/mneme build/release/tests/type_model [--node] [--generators N]
 

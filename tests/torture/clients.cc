@@ -1,4 +1,4 @@
-// Runs the simulator's clients and workloads (sim/store/clients, sim/store/workloads) against real nodes.
+// Runs the simulator's clients and workloads (sim/store/clients, sim/store/clients/workloads) against real nodes.
 //
 //   torture_clients SEED LONGEST HISTORY HOST:PORT...        with MNEME_TLS_CA: over TLS
 //
@@ -30,6 +30,8 @@
 #include "net/trace.h"
 #include "sim/check/formats.h"
 #include "sim/store/clients/client_factory.h"
+#include "sim/store/faults/swarm.h"
+#include "sim/store/oracles/oracle.h"
 #include "sim/world/world.h"
 
 namespace mneme::sim {

@@ -12,8 +12,9 @@
 #pragma once
 
 #include "core/client/client.h"
-#include "sim/store/audit/player.h"
+#include "sim/store/clients/player.h"
 #include "sim/store/cluster/cluster.h"
+#include "sim/store/oracles/oracle.h"
 
 namespace mneme::sim {
 

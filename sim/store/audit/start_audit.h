@@ -7,7 +7,7 @@
 // The later steps of the audit show that none of this has harmed the member or the cluster.
 #pragma once
 
-#include "sim/store/audit/audit.h"
+#include "sim/store/oracles/audit/audit.h"
 
 namespace mneme::sim {
 

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "sim/store/clients/history.h"
 #include "sim/store/clients/resp_connection.h"
+#include "sim/store/model/history.h"
 #include "sim/world/world.h"
 
 namespace mneme::sim {

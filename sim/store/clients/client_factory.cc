@@ -4,7 +4,7 @@
 #include "sim/store/clients/keyspace_client.h"
 #include "sim/store/clients/library_client.h"
 #include "sim/store/clients/transfer_client.h"
-#include "sim/store/workloads/workload_client.h"
+#include "sim/store/clients/workloads/workload_client.h"
 
 namespace mneme::sim {
 

@@ -7,8 +7,8 @@
 #include <memory>
 
 #include "sim/store/clients/client.h"
-#include "sim/store/oracles/finding.h"
-#include "sim/store/workloads/workload.h"
+#include "sim/store/clients/workloads/workload.h"
+#include "sim/store/model/finding.h"
 
 namespace mneme::sim {
 

@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include "core/base/hash.h"
-#include "sim/store/clients/history.h"
 #include "sim/store/clients/resp_connection.h"
+#include "sim/store/model/history.h"
 #include "sim/world/world.h"
 
 namespace mneme::sim {

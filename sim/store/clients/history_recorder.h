@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "core/env/trace.h"
-#include "sim/store/clients/history.h"
+#include "sim/store/model/history.h"
 #include "sim/store/plan/plan.h"
 
 namespace mneme::sim {
@@ -46,7 +46,7 @@ class HistoryRecorder {
   size_t begin(const PlannedOp& op);
   // Records the call of a GET that is not in the plan.
   size_t begin_read(const std::string& key);
-  // Records the call of a command of oracles/collection_model.h.
+  // Records the call of a command of model/collection_model.h.
   size_t begin_on_collection(uint32_t nth, uint8_t database, std::vector<std::string> command);
   // Records an attempt: the command is the nth that the client writes to `stream`, its own end of the connection.
   void sent(size_t record, uint64_t stream, uint64_t nth, SessionNumber number = {});

@@ -2,7 +2,7 @@
 // connection pool that has grown too large does the same, and so does an attacker.
 //
 // In runs with idle clients a node's process has few descriptors: those that the node reserves for itself, and
-// kPlacesForClients. A node that needs a descriptor for a file and gets none is a finding.
+// some for clients. A node that needs a descriptor for a file and gets none is a finding.
 #pragma once
 
 #include <cstdint>
@@ -10,8 +10,6 @@
 #include "core/env/env.h"
 
 namespace mneme::sim {
-
-inline constexpr size_t kPlacesForClients = 40;  // more than all other clients need
 
 // Opens `count` connections to the node after a third of `duration`, and keeps them for another third. Connections that
 // the node closes are opened again. Suspends until all are closed.

@@ -6,8 +6,8 @@
 #include <charconv>
 #include <ranges>
 
-#include "sim/store/clients/history.h"
 #include "sim/store/clients/resp_connection.h"
+#include "sim/store/model/history.h"
 #include "sim/world/world.h"
 
 namespace mneme::sim {

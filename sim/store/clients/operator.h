@@ -12,21 +12,10 @@
 
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
-#include "sim/store/cluster/cluster.h"
+#include "sim/store/faults/faults.h"
 #include "sim/store/plan/options.h"
 
 namespace mneme::sim {
-
-enum class OperationKind : uint8_t { kSplit, kMove, kAdd, kTake, kTransfer, kDrain, kRemove, kReplace, kCommand };
-
-struct PlannedOperation {
-  OperationKind kind;
-  uint64_t choice = 0;     // selects a shard, a slot and nodes among those that there are when the operation begins
-  uint32_t machine = 0;    // kDrain, kRemove, kReplace; kCommand: the one that is asked first
-  WorldTime duration = 0;  // kDrain
-  NodeId replaced;         // kReplace: the node that the machine had before
-  std::vector<std::string> words;  // kCommand
-};
 
 class KvOperator {
  public:

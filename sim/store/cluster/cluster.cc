@@ -4,13 +4,12 @@
 
 #include <algorithm>
 
-#include "sim/store/clients/idle_clients.h"
-
 namespace mneme::sim {
 
 namespace {
 // How long a node may take to shut down, in election timeouts. A node waits for others for up to two.
 constexpr int64_t kEndingTimeouts = 5;
+constexpr size_t kPlacesForClients = 40;  // with idle clients; more than all other clients need
 
 // Gives a founder its --id and --cluster.
 void name_founders(node::Config& config, const KvNodes& nodes, uint32_t n) {
@@ -21,11 +20,11 @@ void name_founders(node::Config& config, const KvNodes& nodes, uint32_t n) {
 }
 }  // namespace
 
-KvCluster::KvCluster(World& world, const Options& options, KvOracle& oracle, KvNodes& nodes, KvDamage& damage,
+KvCluster::KvCluster(World& world, const Options& options, KvReplicas& replicas, KvNodes& nodes, KvDamage& damage,
                      std::function<void(Finding)> found)
     : world_(world),
       options_(options),
-      oracle_(oracle),
+      replicas_(replicas),
       nodes_(nodes),
       damage_(damage),
       found_(std::move(found)),
@@ -86,7 +85,7 @@ void KvCluster::make_config(uint32_t n) {
   }
   // Real nodes always judge their readiness. Its reads wake groups, which would hide a lost wake-up in all runs.
   config.monitored = world_.fate().between(0, 1, Choice::kMachine, 0, 0, 7) == 1;
-  config.observer = &oracle_;
+  config.observer = &replicas_;
   config.secrets = {"the secret of the cluster"};
   config.shards = static_cast<uint32_t>(options_[KvOption::shards]);
   config.replication_factor = static_cast<uint32_t>(std::min(options_[KvOption::copies], options_[KvOption::nodes]));
@@ -141,7 +140,7 @@ void KvCluster::retire(uint32_t n) {
 }
 
 bool KvCluster::is_removed(uint32_t n) const {
-  const shard::Node* node = oracle_.shape().map().node(nodes_.id(n));
+  const shard::Node* node = replicas_.shape().map().node(nodes_.id(n));
   return node && node->state == shard::NodeState::kRemoved;
 }
 
@@ -157,7 +156,7 @@ std::vector<uint32_t> KvCluster::serving() const {
 }
 
 bool KvCluster::leads(uint32_t n) const {
-  return std::ranges::any_of(oracle_.groups(),
+  return std::ranges::any_of(replicas_.groups(),
                              [&](GroupId group) { return group != shard::kMetaGroup && nodes_.leader_of(group) == n; });
 }
 
@@ -170,7 +169,7 @@ void KvCluster::boot(uint32_t n) {
   Server& server = servers_[n - 1];
   Machine& machine = world_.machine(n);
   if (stopping_ || nodes_.is_off(n) || server.lost || server.held || machine.running()) return;
-  oracle_.stopped(nodes_.id(n));
+  replicas_.stopped(nodes_.id(n));
   // As an operator would: the nodes of the first list may be gone.
   if (n > nodes_.founders() || nodes_.is_replaced(n)) server.config.join = nodes_.others(n);
   for (const env::Address& founder : server.config.founders) std::erase(server.config.join, founder);
@@ -209,7 +208,7 @@ void KvCluster::crash(uint32_t n, CrashKind kind) {
       kind = CrashKind::kKill;
   }
   world_.machine(n).crash(kind);
-  oracle_.stopped(nodes_.id(n));
+  replicas_.stopped(nodes_.id(n));
 }
 
 void KvCluster::crash_for(uint32_t n, CrashKind kind, WorldTime down) {
@@ -261,7 +260,7 @@ void KvCluster::let_go(uint32_t n) {
 void KvCluster::ended(uint32_t n, Result<void> result) {
   Server& server = servers_[n - 1];
   Machine& machine = world_.machine(n);
-  oracle_.stopped(nodes_.id(n));
+  replicas_.stopped(nodes_.id(n));
   if (result && server.asked) return boot_later(n, server.down);
   if (machine.refused_files() > 0)
     return found_({"descriptors", fmt::format("n{} had no descriptor left for a file, and ended: {}", n,

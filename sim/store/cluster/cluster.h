@@ -19,10 +19,10 @@
 #include "core/node/node.h"
 #include "sim/faults/faults.h"
 #include "sim/store/cluster/damage.h"
+#include "sim/store/cluster/disks/traps.h"
 #include "sim/store/cluster/external_node.h"
 #include "sim/store/cluster/nodes.h"
-#include "sim/store/disks/traps.h"
-#include "sim/store/oracles/oracle.h"
+#include "sim/store/model/finding.h"
 #include "sim/store/plan/limits.h"
 #include "sim/world/machine.h"
 
@@ -31,7 +31,7 @@ namespace mneme::sim {
 class KvCluster final : public FaultHost {
  public:
   // All references outlive the cluster. `found` is called for each finding.
-  KvCluster(World& world, const Options& options, KvOracle& oracle, KvNodes& nodes, KvDamage& damage,
+  KvCluster(World& world, const Options& options, KvReplicas& replicas, KvNodes& nodes, KvDamage& damage,
             std::function<void(Finding)> found);
 
   // Adds the machines of all nodes to the world. `scope` is the world's and outlives the run; later restarts are
@@ -128,7 +128,7 @@ class KvCluster final : public FaultHost {
 
   World& world_;
   const Options& options_;
-  KvOracle& oracle_;
+  KvReplicas& replicas_;
   KvNodes& nodes_;
   KvDamage& damage_;
   std::function<void(Finding)> found_;

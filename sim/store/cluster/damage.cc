@@ -30,16 +30,8 @@ bool is_torn_anchor(const DiskState& disk, const std::string& path) {
 }
 }  // namespace
 
-KvDamage::KvDamage(World& world, const Options& options, KvOracle& oracle, const KvNodes& nodes)
-    : world_(world), options_(options), oracle_(oracle), nodes_(nodes), disks_(nodes.size()) {
-  oracle.damaged_logs_found = [&trace = world.trace()] {
-    return trace.times_reached(Probe::damaged_tail_found) + trace.times_reached(Probe::damaged_middle_found);
-  };
-  oracle.has_damaged_checkpoint = [this](NodeId node, GroupId group) {
-    const uint32_t n = nodes_.machine_of(node);
-    return n != 0 && has_damaged_checkpoint(n, group);
-  };
-}
+KvDamage::KvDamage(World& world, const Options& options, KvReplicas& replicas, const KvNodes& nodes)
+    : world_(world), options_(options), replicas_(replicas), nodes_(nodes), disks_(nodes.size()) {}
 
 bool KvDamage::may_damage(uint32_t n) const {
   if (nodes_.is_off(n)) return false;
@@ -49,8 +41,8 @@ bool KvDamage::may_damage(uint32_t n) const {
   // members.
   if (has_first_disk(n)) return true;
   auto is_here = [&](ReplicaId replica) { return nodes_.machine_of(replica.node()) != 0; };
-  for (GroupId group : oracle_.groups())
-    for (const raft::Configuration& configuration : oracle_.shape().configurations(group)) {
+  for (GroupId group : replicas_.groups())
+    for (const raft::Configuration& configuration : replicas_.shape().configurations(group)) {
       const auto members = configuration.members();
       if (!std::all_of(members.begin(), members.end(), is_here)) return false;
     }
@@ -75,7 +67,7 @@ bool KvDamage::has_other_member(uint32_t n) const {
 
 void KvDamage::damage(uint32_t n) {
   disks_[n - 1].damaged = any_damaged_ = true;
-  oracle_.damaged(nodes_.id(n));
+  replicas_.damaged(nodes_.id(n));
 }
 
 void KvDamage::damage(uint32_t n, const std::string& path) {
@@ -136,7 +128,7 @@ std::optional<Probe> KvDamage::excuse_for_end(uint32_t n, std::string_view messa
   const Disk& disk = disks_[n - 1];
   auto is_here = [&](ReplicaId replica) { return nodes_.machine_of(replica.node()) == n; };
   auto is_only_copy = [&](GroupId group) {
-    return std::ranges::any_of(oracle_.shape().configurations(group), [&](const raft::Configuration& configuration) {
+    return std::ranges::any_of(replicas_.shape().configurations(group), [&](const raft::Configuration& configuration) {
       return std::ranges::all_of(configuration.voters, is_here);
     });
   };
@@ -148,7 +140,7 @@ std::optional<Probe> KvDamage::excuse_for_end(uint32_t n, std::string_view messa
   if (message.contains("the log is missing") && lost_anchor) return Probe::excused_log_damaged_twice;
   for (const std::string& path : disk.damaged_files) {
     if (!path.contains('/') || !message.contains(path)) continue;
-    if (nodes_.founders() == 1 || (is_log(path) ? std::ranges::any_of(oracle_.groups(), is_only_copy)
+    if (nodes_.founders() == 1 || (is_log(path) ? std::ranges::any_of(replicas_.groups(), is_only_copy)
                                                 : std::ranges::any_of(disk.damaged_checkpoints, is_only_copy)))
       return Probe::excused_only_copy_damaged;
     if (is_log(path) && lost_anchor) return Probe::excused_log_damaged_twice;
@@ -168,7 +160,7 @@ std::optional<std::string> KvDamage::false_alarm() const {
 
 std::optional<std::string> KvDamage::unrepaired() const {
   for (uint32_t n = 1; n <= nodes_.size() && any_damaged_; ++n)
-    for (const auto& replica : oracle_.replicas_on(nodes_.id(n)))
+    for (const auto& replica : replicas_.replicas_on(nodes_.id(n)))
       if (const Error* damage = replica->machine().table().files()->damage())
         return fmt::format("n{} keeps its replica of group {}, although {}", n, replica->group().value,
                            damage->message);
@@ -188,7 +180,7 @@ bool KvDamage::may_roll_back(uint32_t n) const {
 // While a node starts, the oracle has not seen all of its replicas; then the limit does not hold.
 bool KvDamage::is_dispensable(uint32_t n) const {
   bool has_any = false;
-  for (GroupId group : oracle_.groups()) {
+  for (GroupId group : replicas_.groups()) {
     const raft::View* own = nodes_.last_seen(n, group);
     if (!own && is_member(n, group)) return false;
     if (!own) continue;
@@ -200,13 +192,13 @@ bool KvDamage::is_dispensable(uint32_t n) const {
       if (m == n || !seen || seen->id != replica || seen->suspect || has_hidden_loss(m)) return false;
       return seen->term == own->term && seen->last_term == own->term && seen->persisted >= own->last;
     };
-    if (!oracle_.shape().has_majority(group, holds)) return false;
+    if (!replicas_.shape().has_majority(group, holds)) return false;
   }
   return has_any;
 }
 
 bool KvDamage::is_member(uint32_t n, GroupId group) const {
-  for (const raft::Configuration& configuration : oracle_.shape().configurations(group))
+  for (const raft::Configuration& configuration : replicas_.shape().configurations(group))
     for (ReplicaId member : configuration.members())
       if (member.node() == nodes_.id(n)) return true;
   return false;
@@ -214,7 +206,7 @@ bool KvDamage::is_member(uint32_t n, GroupId group) const {
 
 std::map<GroupId, Term> KvDamage::terms(uint32_t n) const {
   std::map<GroupId, Term> terms;
-  for (GroupId group : oracle_.groups())
+  for (GroupId group : replicas_.groups())
     if (const raft::View* seen = nodes_.last_seen(n, group)) terms[group] = seen->term;
   return terms;
 }
@@ -239,7 +231,7 @@ void KvDamage::roll_back(uint32_t n) {
   disks_[n - 1].has_hidden_loss = false;
   damage(n);
   disks_[n - 1].rolled_back = true;
-  oracle_.rolled_back(nodes_.id(n));
+  replicas_.rolled_back(nodes_.id(n));
   world_.trace().record(n, "fault", "the disk returns to an earlier state");
 }
 

@@ -25,7 +25,7 @@ namespace mneme::sim {
 class KvDamage {
  public:
   // All references outlive this object.
-  KvDamage(World& world, const Options& options, KvOracle& oracle, const KvNodes& nodes);
+  KvDamage(World& world, const Options& options, KvReplicas& replicas, const KvNodes& nodes);
 
   // Whether a fault may damage the machine's disk. Not if the machine is off. In the recoverable regime, not if the
   // machine's disk was replaced or wiped and a group still has the former node as a member: the group would lose two
@@ -54,6 +54,8 @@ class KvDamage {
   // Whether the machine's replica of the group has lost nothing: neither its log was damaged nor its checkpoint, nor
   // that of a group from which it may have been split off.
   bool is_intact(uint32_t machine, GroupId group) const;
+  // Also true if a checkpoint was damaged of a group from which this one may have been split off.
+  bool has_damaged_checkpoint(uint32_t machine, GroupId group) const;
   // Whether the machine still has a sorted file that was damaged. Its node notices that only when it reads the block.
   bool has_latent_damage(uint32_t machine) const;
   // The exception under which the node may end with kCorrupt and this message; nothing: the node must go on. The
@@ -94,8 +96,6 @@ class KvDamage {
     std::map<GroupId, Term> doubted_in;  // the terms of the node's replicas when the hidden loss began
   };
   bool has_first_disk(uint32_t machine) const { return !nodes_.is_replaced(machine) && !is_wiped(machine); }
-  // Also true if a checkpoint was damaged of a group from which this one may have been split off.
-  bool has_damaged_checkpoint(uint32_t machine, GroupId group) const;
   bool has_other_member(uint32_t n) const;
   bool is_dispensable(uint32_t machine) const;
   // Whether a configuration that may be in force has the machine's node as a member.
@@ -104,7 +104,7 @@ class KvDamage {
 
   World& world_;
   const Options& options_;
-  KvOracle& oracle_;
+  KvReplicas& replicas_;
   const KvNodes& nodes_;
   std::vector<Disk> disks_;
   bool any_damaged_ = false;  // in this run; replaced disks count, too

@@ -60,7 +60,7 @@ std::string shown_value(const kv::Value& value) {
 
 std::string KvInspector::role_of(uint32_t machine) const {
   std::string text;
-  for (const auto& replica : oracle_.replicas_on(nodes_.id(machine))) {
+  for (const auto& replica : replicas_.replicas_on(nodes_.id(machine))) {
     const raft::Status& raft = replica->raft().status();
     text += fmt::format("{}{} {} (term {}, commit {})", text.empty() ? "" : ", ", verb(raft.role),
                         replica->group().value, raft.term.value, raft.commit.value);
@@ -70,7 +70,7 @@ std::string KvInspector::role_of(uint32_t machine) const {
 
 std::string KvInspector::state_of(uint32_t machine) const {
   std::string text;
-  for (const auto& replica : oracle_.replicas_on(nodes_.id(machine))) {
+  for (const auto& replica : replicas_.replicas_on(nodes_.id(machine))) {
     const raft::Raft& raft = replica->raft();
     const raft::Status& status = raft.status();
     const raft::EntryLog& log = raft.log();
@@ -92,7 +92,7 @@ std::string KvInspector::state_of(uint32_t machine) const {
 }
 
 std::string KvInspector::value_of(uint32_t machine, std::string_view key) const {
-  for (const auto& replica : oracle_.replicas_on(nodes_.id(machine))) {
+  for (const auto& replica : replicas_.replicas_on(nodes_.id(machine))) {
     const kv::StateMachine& state = replica->machine();
     if (!state.shard().slots.contains(slot_of(key))) continue;
     std::string text = fmt::format("absent, in group {}", replica->group().value);
@@ -112,7 +112,7 @@ std::string KvInspector::value_of(uint32_t machine, std::string_view key) const 
 
 std::string KvInspector::table_of(uint32_t machine) const {
   std::string text;
-  for (const auto& replica : oracle_.replicas_on(nodes_.id(machine))) {
+  for (const auto& replica : replicas_.replicas_on(nodes_.id(machine))) {
     std::string lines;
     size_t keys = 0;
     const auto visited =
@@ -131,7 +131,7 @@ std::string KvInspector::table_of(uint32_t machine) const {
 
 std::string KvInspector::log_of(uint32_t machine, uint64_t count) const {
   std::string text;
-  for (const auto& replica : oracle_.replicas_on(nodes_.id(machine))) {
+  for (const auto& replica : replicas_.replicas_on(nodes_.id(machine))) {
     const raft::EntryLog& log = replica->raft().log();
     const uint64_t kept = log.last().value - log.base().index.value;
     const uint64_t shown = std::min(count, kept);

@@ -3,7 +3,7 @@
 
 #include "sim/run/inspector.h"
 #include "sim/store/cluster/nodes.h"
-#include "sim/store/oracles/oracle.h"
+#include "sim/store/cluster/replicas.h"
 #include "sim/world/world.h"
 
 namespace mneme::sim {
@@ -11,8 +11,8 @@ namespace mneme::sim {
 class KvInspector final : public Inspector {
  public:
   // All references outlive this object.
-  KvInspector(World& world, const KvOracle& oracle, const KvNodes& nodes)
-      : world_(world), oracle_(oracle), nodes_(nodes) {}
+  KvInspector(World& world, const KvReplicas& replicas, const KvNodes& nodes)
+      : world_(world), replicas_(replicas), nodes_(nodes) {}
 
   std::string role_of(uint32_t machine) const override;
   std::string state_of(uint32_t machine) const override;
@@ -22,7 +22,7 @@ class KvInspector final : public Inspector {
 
  private:
   World& world_;
-  const KvOracle& oracle_;
+  const KvReplicas& replicas_;
   const KvNodes& nodes_;
 };
 

@@ -10,8 +10,8 @@ namespace {
 constexpr uint16_t kPort = 6399;
 }
 
-KvNodes::KvNodes(const Options& options, const KvOracle& oracle)
-    : oracle_(oracle), founders_(static_cast<uint32_t>(options[KvOption::nodes])) {
+KvNodes::KvNodes(const Options& options, const KvReplicas& replicas)
+    : replicas_(replicas), founders_(static_cast<uint32_t>(options[KvOption::nodes])) {
   const uint32_t size = founders_ + static_cast<uint32_t>(options["joins"]);
   for (uint32_t n = 1; n <= size; ++n)
     places_.push_back({.address = {fmt::format("n{}", n), kPort}, .off = n > founders_});
@@ -28,7 +28,7 @@ NodeId KvNodes::id(uint32_t n) const {
   if (n <= founders_ && !is_replaced(n)) return NodeId(n);
   const std::string address = env::to_string(this->address(n));
   NodeId id;
-  for (const auto& [known, node] : oracle_.shape().map().nodes())
+  for (const auto& [known, node] : replicas_.shape().map().nodes())
     if (node.peer_address == address && known > places_[n - 1].before) id = known;
   return id;
 }

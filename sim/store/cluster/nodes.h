@@ -11,7 +11,7 @@
 
 #include "core/env/env.h"
 #include "core/raft/types.h"
-#include "sim/store/oracles/oracle.h"
+#include "sim/store/cluster/replicas.h"
 #include "sim/store/plan/options.h"
 
 namespace mneme::sim {
@@ -19,7 +19,7 @@ namespace mneme::sim {
 class KvNodes {
  public:
   // Both references outlive this object.
-  KvNodes(const Options& options, const KvOracle& oracle);
+  KvNodes(const Options& options, const KvReplicas& replicas);
 
   uint32_t founders() const { return founders_; }
   uint32_t size() const { return static_cast<uint32_t>(places_.size()); }
@@ -45,8 +45,8 @@ class KvNodes {
   // Whether replace() was called for the machine.
   bool is_replaced(uint32_t machine) const { return places_[machine - 1].replaced; }
 
-  // The last view of the replica of the machine's node; null: see KvOracle::last_seen().
-  const raft::View* last_seen(uint32_t machine, GroupId group) const { return oracle_.last_seen(id(machine), group); }
+  // The last view of the replica of the machine's node; null: see KvReplicas::last_seen().
+  const raft::View* last_seen(uint32_t machine, GroupId group) const { return replicas_.last_seen(id(machine), group); }
   // The machine that leads the group in the highest term that the oracle has seen; 0: none.
   uint32_t leader_of(GroupId group) const;
 
@@ -58,7 +58,7 @@ class KvNodes {
     NodeId before;  // the last node that the machine had before replace()
   };
 
-  const KvOracle& oracle_;
+  const KvReplicas& replicas_;
   uint32_t founders_;
   std::vector<Place> places_;  // by machine
 };

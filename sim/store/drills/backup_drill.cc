@@ -7,7 +7,7 @@
 
 #include "core/backup/restore.h"
 #include "core/backup/take.h"
-#include "sim/store/disks/image.h"
+#include "sim/store/cluster/disks/image.h"
 #include "sim/store/drills/drills.h"
 #include "sim/store/drills/lone_node.h"
 

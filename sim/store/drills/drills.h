@@ -8,7 +8,8 @@
 
 #include <span>
 
-#include "sim/store/disks/tool_machine.h"
+#include "sim/store/cluster/disks/tool_machine.h"
+#include "sim/store/faults/faults.h"
 
 namespace mneme::sim {
 
@@ -17,7 +18,6 @@ Result<void> drill_node(ToolMachine& machine, uint64_t rounds);
 Result<void> drill_backup(ToolMachine& machine, uint64_t rounds);
 
 // Adds a machine to the world, and runs the drills on it. `scope` is the world's.
-Result<void> run_drills(World& world, fiber::Scope& scope, const Tuning& tuning,
-                        std::span<const std::function<Result<void>(ToolMachine&)>> drills);
+Result<void> run_drills(World& world, fiber::Scope& scope, const Tuning& tuning, std::span<const PlannedDrill> drills);
 
 }  // namespace mneme::sim

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "core/protocol/reply_reader.h"
-#include "sim/store/disks/tool_machine.h"
+#include "sim/store/cluster/disks/tool_machine.h"
 
 namespace mneme::sim {
 

@@ -9,8 +9,8 @@
 //   - Files that are no part of the log appear beside it.
 #pragma once
 
-#include "sim/store/disks/image.h"
-#include "sim/store/disks/tool_machine.h"
+#include "sim/store/cluster/disks/image.h"
+#include "sim/store/cluster/disks/tool_machine.h"
 
 namespace mneme::sim {
 

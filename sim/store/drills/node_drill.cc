@@ -8,7 +8,7 @@
 //   - Files that are not the node's stay where they are.
 #include <fmt/format.h>
 
-#include "sim/store/disks/image.h"
+#include "sim/store/cluster/disks/image.h"
 #include "sim/store/drills/drills.h"
 #include "sim/store/drills/lone_node.h"
 

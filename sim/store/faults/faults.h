@@ -9,7 +9,6 @@
 #include <span>
 
 #include "sim/faults/faults.h"
-#include "sim/store/clients/operator.h"
 #include "sim/store/cluster/cluster.h"
 #include "sim/store/faults/hostile.h"
 
@@ -22,26 +21,44 @@ std::span<const FaultKind> kv_fault_kinds();
 std::span<const FaultKind> kv_operation_kinds();
 std::span<const FaultKind> kv_ambush_kinds();
 std::span<const FaultKind> kv_rollback_kinds();
-std::span<const FaultKind> kv_disk_kinds();  // in sim/store/disks
+std::span<const FaultKind> kv_disk_kinds();
 std::span<const FaultKind> kv_exchange_kinds();
 std::span<const FaultKind> kv_hold_kinds();
 
 // The store's FaultTargets::triggers.
 std::span<const Probe> kv_triggers();
 
+enum class OperationKind : uint8_t { kSplit, kMove, kAdd, kTake, kTransfer, kDrain, kRemove, kReplace, kCommand };
+
+struct PlannedOperation {
+  OperationKind kind;
+  uint64_t choice = 0;     // selects a shard, a slot and nodes among those that there are when the operation begins
+  uint32_t machine = 0;    // kDrain, kRemove, kReplace; kCommand: the one that is asked first
+  WorldTime duration = 0;  // kDrain
+  NodeId replaced;         // kReplace: the node that the machine had before
+  std::vector<std::string> words;  // kCommand
+};
+
+// See drills/drills.h.
+struct PlannedDrill {
+  enum Subject : uint8_t { kLog, kNode, kBackup };
+  Subject subject;
+  std::string_view name;  // of the subject
+  uint64_t rounds;
+  uint64_t choice = 0;
+};
+
 class KvHolds;
-class ToolMachine;
 
 class KvFaults final : public Faults {
  public:
   // All references outlive this object, which sets RunTrace::after_probe.
   KvFaults(World& world, const FaultTargets& targets, const KvNodes& nodes, KvDamage& damage, KvCluster& cluster,
-           KvOperator& operations, KvHostile& hostile, KvHolds& holds)
+           KvHostile& hostile, KvHolds& holds)
       : Faults(world, cluster, targets),
         nodes_(nodes),
         damage_(damage),
         cluster_(cluster),
-        operations_(operations),
         hostile_(hostile),
         holds_(holds) {}
 
@@ -53,21 +70,19 @@ class KvFaults final : public Faults {
   KvDamage& damage() { return damage_; }
   KvCluster& cluster() { return cluster_; }
   KvHolds& holds() { return holds_; }
-  void operate(const PlannedOperation& operation) { operations_.begin(operation); }
+  std::function<void(const PlannedOperation&)> operate;  // set by the run
   // Has the operator send a command to the machine's node; 0: to any.
-  void command(uint32_t machine, std::vector<std::string> words) {
+  void command(uint32_t machine, std::vector<std::string> words) const {
     operate({.kind = OperationKind::kCommand, .machine = machine, .words = std::move(words)});
   }
   void intrude(const PlannedIntrusion& intrusion) { hostile_.begin(intrusion); }
   std::function<void(uint64_t machines, uint64_t choice)> copy_for_recovery;  // set by the run
-  // The run calls these after its audit, with an idle machine (sim/store/drills). An error is a violation.
-  std::vector<std::function<Result<void>(ToolMachine&)>> drills;
+  std::vector<PlannedDrill> drills;                                           // for the end of the run
 
  private:
   const KvNodes& nodes_;
   KvDamage& damage_;
   KvCluster& cluster_;
-  KvOperator& operations_;
   KvHostile& hostile_;
   KvHolds& holds_;
 };

@@ -20,6 +20,7 @@
 
 #include "sim/faults/faults.h"
 #include "sim/store/cluster/cluster.h"
+#include "sim/store/oracles/oracle.h"
 
 namespace mneme::sim {
 

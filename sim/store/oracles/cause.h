@@ -8,36 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "core/base/ids.h"
-#include "core/kv/batch.h"
-#include "sim/store/clients/history.h"
+#include "sim/store/cluster/agreed_logs.h"
 
 namespace mneme::sim {
-
-// A replica has answered a read from its state, or has been the first to apply an entry with a client's command.
-struct Execution {
-  WorldTime at = 0;
-  NodeId node;
-  GroupId group;
-  LogIndex index;  // the entry; of a read, the replica's applied index
-  Term term;       // of the entry; of a read, of the replica
-  bool read = false;
-
-  // Reads only.
-  size_t begin = 0;  // the positions in the batch that were answered
-  size_t end = 0;
-  bool leads = false;
-  bool committed_in_term = false;
-  bool lease = false;
-  Term newest_term;  // the highest term in which a replica of the group had applied an entry
-
-  // Entries only.
-  kv::Origin origin;
-  kv::CommandMeta command;
-  uint64_t highest_sequence = 0;  // of the command's session, in the log before this command
-
-  bool answers(size_t position) const { return begin <= position && position < end; }
-};
 
 // What the replica did, without its name: "answers GET k3 from its state at index 5".
 std::string text_of(const Execution& execution, const OpRecord& operation);

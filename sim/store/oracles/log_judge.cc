@@ -10,7 +10,7 @@
 #include "core/protocol/resp.h"
 #include "core/shard/types.h"
 #include "sim/check/commit_order.h"
-#include "sim/store/oracles/model.h"
+#include "sim/store/model/log_model.h"
 
 namespace mneme::sim {
 

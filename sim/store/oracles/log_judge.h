@@ -10,9 +10,9 @@
 #include <optional>
 #include <vector>
 
-#include "sim/store/oracles/agreed_logs.h"
-#include "sim/store/oracles/finding.h"
-#include "sim/store/oracles/lifetimes.h"
+#include "sim/store/cluster/agreed_logs.h"
+#include "sim/store/model/finding.h"
+#include "sim/store/model/lifetimes.h"
 
 namespace mneme::sim {
 

@@ -19,17 +19,14 @@
 #include <string>
 #include <vector>
 
-#include "core/raft/invariants.h"
-#include "core/replica/observer.h"
-#include "sim/store/oracles/agreed_logs.h"
-#include "sim/store/oracles/finding.h"
+#include "sim/store/cluster/replicas.h"
+#include "sim/store/model/finding.h"
+#include "sim/store/model/lifetimes.h"
 #include "sim/store/oracles/leases.h"
-#include "sim/store/oracles/lifetimes.h"
-#include "sim/store/oracles/shape.h"
 
 namespace mneme::sim {
 
-class KvOracle final : public replica::Observer {
+class KvOracle final : public KvReplicas {
  public:
   // `violated` is called at the first violation only; the caller then ends the run. If `violated` is empty, the oracle
   // judges nothing, and only keeps the last view of each replica and the cluster's shape. `shards`: data shards that
@@ -68,27 +65,19 @@ class KvOracle final : public replica::Observer {
   std::function<WorldTime()> world_time = [] { return WorldTime(0); };
   KvLifetimes& lifetimes() { return lifetimes_; }
 
-  // The node's process has ended. The next one may begin with an earlier commit and applied index.
-  void stopped(NodeId node);
-  // The node's disk has returned to an earlier state without its knowledge, so its former promises no longer count.
-  void rolled_back(NodeId node);
-
-  // The node's log is, or may be, damaged, so its replicas may be suspect from the next start on.
-  void damaged(NodeId node) { damaged_.insert(node.value); }
-  // The only other reason for which a replica may be suspect.
+  void stopped(NodeId node) override;
+  void rolled_back(NodeId node) override;
+  void damaged(NodeId node) override { damaged_.insert(node.value); }
+  // Besides damaged(), the only reason for which a replica may be suspect.
   std::function<bool(NodeId, GroupId)> has_damaged_checkpoint = [](NodeId, GroupId) { return false; };
   // How often any node has found its log damaged so far.
   std::function<uint64_t()> damaged_logs_found = [] { return 0; };
 
-  // The last view of the node's replica; null: the process has ended, or the replica has not started.
-  const raft::View* last_seen(NodeId node, GroupId group) const;
-  // The replicas that the node has now, by group. None while its process does not run.
-  std::vector<std::shared_ptr<const replica::Replica>> replicas_on(NodeId node) const;
-  // All groups that have existed, by id.
-  std::vector<GroupId> groups() const { return shape_.groups(); }
+  const raft::View* last_seen(NodeId node, GroupId group) const override;
+  std::vector<std::shared_ptr<const replica::Replica>> replicas_on(NodeId node) const override;
   KvShape& shape() { return shape_; }
-  const KvShape& shape() const { return shape_; }
-  const AgreedLogs& logs() const { return logs_; }
+  const KvShape& shape() const override { return shape_; }
+  const AgreedLogs& logs() const override { return logs_; }
 
  private:
   // A replica at the end of its process.

@@ -9,6 +9,7 @@
 
 #include "core/shard/map.h"
 #include "sim/store/cluster/cluster.h"
+#include "sim/store/oracles/oracle.h"
 
 namespace mneme::sim {
 

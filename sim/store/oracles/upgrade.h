@@ -10,6 +10,7 @@
 #include <optional>
 
 #include "sim/store/cluster/cluster.h"
+#include "sim/store/oracles/oracle.h"
 
 namespace mneme::sim {
 

@@ -3,10 +3,10 @@
 
 #include <optional>
 
+#include "sim/run/run.h"
 #include "sim/store/clients/client.h"
 #include "sim/store/cluster/nodes.h"
 #include "sim/store/oracles/oracle.h"
-#include "sim/store/run.h"
 
 namespace mneme::sim {
 

@@ -4,11 +4,6 @@
 
 #include <algorithm>
 
-#include "sim/faults/fault.h"
-#include "sim/store/faults/faults.h"
-#include "sim/store/plan/limits.h"
-#include "sim/store/plan/pairs.h"
-
 namespace mneme::sim {
 
 namespace {
@@ -20,101 +15,6 @@ constexpr OptionSpec kSpecs[] = {
     MNEME_KV_OPTIONS(X)
 #undef X
 };
-
-// The store's runs differ more in length than those of other systems: many short ones try many options, and a few long
-// ones build up state.
-constexpr OptionSpec kDuration{
-    "workload",  "duration", "ms",   100,
-    86'400'000,  4000,       40'000, "virtual time until faults end and everything is healed",
-    kMagnitudes, 30'000};
-
-// Cases of releases without this option list no value. If they have a written plan, their work takes no time, as then.
-constexpr OptionSpec kWorkTime{"schedule", "work_time",
-                               "percent",  0,
-                               1'000'000,  100,
-                               100,        "share of its reported work for which a server is busy",
-                               kEven,      0};
-
-// An option that the user has set stays as it is.
-void leave_out(Options& drawn, const Options& asked, const OptionSpec& spec) {
-  if (!asked.asked(spec.name)) drawn.fix(spec.name, spec.benign());
-}
-
-void leave_out_section(Options& drawn, const Options& asked, std::string_view section) {
-  for (size_t i = 0; i < drawn.table().size(); ++i)
-    if (drawn.table()[i].section == section) leave_out(drawn, asked, drawn.table()[i]);
-}
-
-// Swarm testing by whole families. Without crashes, for example, a process lives long enough for a leak to show.
-// The schedule (pairs.h) returns some faults to half of these seeds.
-void leave_out_families(Options& drawn, const Options& asked, const Fate& fate) {
-  uint64_t family = 0;
-  auto in_percent_of_seeds = [&](uint32_t percent) { return fate.chance(percent * 10'000, Choice::kSwarm, ++family); };
-  auto leave_out_kinds = [&](std::span<const FaultKind> kinds) {
-    for (const FaultKind& kind : kinds)
-      if (kind.is_planned()) leave_out(drawn, asked, kind.count);
-  };
-  for (const std::span<const FaultKind> kinds : {process_faults(), network_faults(), disk_faults(), kv_disk_kinds()})
-    if (in_percent_of_seeds(16)) leave_out_kinds(kinds);
-  if (in_percent_of_seeds(25)) leave_out_section(drawn, asked, "limits");
-  if (in_percent_of_seeds(65)) leave_out_section(drawn, asked, "operations");
-  if (in_percent_of_seeds(14))  // nearly all that ends processes
-    for (const std::span<const FaultKind> kinds : {process_faults(), ambush_faults(), disk_faults(), kv_disk_kinds()})
-      leave_out_kinds(kinds);
-  if (in_percent_of_seeds(35)) leave_out_section(drawn, asked, "storage");
-}
-
-// Keeps the load of a run of up to 40 s between 20 and 300 operations per second. A short run also gets fewer faults;
-// otherwise its cluster would hardly ever be up.
-void fit_to_duration(Options& drawn, const Options& asked, const Fate& fate) {
-  const int64_t ms = std::min(drawn[WorldOption::duration], kDuration.to);
-  if (!asked.asked(KvOption::operations))
-    drawn.fix(KvOption::operations, std::clamp(drawn[KvOption::operations], ms / 50, ms * 3 / 10));
-  if (asked.asked(WorldOption::duration)) return;
-  const int64_t percent = std::min<int64_t>(20 + ms / 300, 100);
-  for (const FaultKind& kind : kv_fault_kinds()) {
-    if (kind.count.section != "faults" || asked.asked(kind.count.name)) continue;
-    const auto rounding = static_cast<int64_t>(fate.between(0, 99, Choice::kSwarm, kind.number, 4));
-    drawn.fix(kind.count.name, (drawn[kind.count.name] * percent + rounding) / 100);
-  }
-}
-
-// Silent rollback excludes operations and wiped disks, so it is no feature of the schedule. Seeds that have power
-// losses, and neither of those, get old copies, unless the user has chosen something that concerns them.
-void add_old_copies(Options& drawn, const Options& asked) {
-  const bool has_operations = std::ranges::any_of(kv_fault_kinds(), [&](const FaultKind& kind) {
-    return kind.count.section == "operations" && (drawn[kind.count.name] > 0 || asked.asked(kind.count.name));
-  });
-  const bool may_split = asked.asked(KvOption::split_above) ||
-                         drawn[KvOption::split_writes] != drawn.spec(KvOption::split_writes).benign();
-  if (has_operations || may_split || drawn["wipes"] > 0 || drawn["power_losses"] == 0) return;
-  for (const char* name : {"old_copies", "tail_rots", "regime", "limit", "previous_release"})
-    if (asked.asked(name)) return;
-  drawn.fix("old_copies", 3);
-}
-
-// Decides which faults, operations and small limits a seed has.
-void choose_features(Options& drawn, const Options& asked, const Fate& fate) {
-  leave_out_families(drawn, asked, fate);
-  fit_to_duration(drawn, asked, fate);
-  schedule_features(drawn, asked, fate);
-  add_old_copies(drawn, asked);
-  // With five nodes, nearly all are neighbours for good, so no connection would be closed as unused.
-  if (drawn[KvOption::link_all_up_to] == 1 && drawn["neighbour_kept"] <= 2000 && drawn[KvOption::nodes] == 5 &&
-      !asked.asked(KvOption::nodes))
-    drawn.fix(KvOption::nodes, 7);
-  // A transfer can break off within a file only if the file has several chunks.
-  if (drawn["transfer_faults"] > 1 && !asked.asked(KvOption::snapshot_chunk))
-    drawn.fix(KvOption::snapshot_chunk, drawn.spec(KvOption::snapshot_chunk).from);
-  // The limit of silent rollback is stated for fixed groups.
-  const bool rolls_back =
-      std::ranges::any_of(kv_rollback_kinds(), [&](const FaultKind& kind) { return drawn[kind.count.name] > 0; });
-  // One large key would make a cluster that balances split fourteen times. Other clusters only plan such splits.
-  if (drawn[KvOption::balance] == 0 && !asked.asked(KvOption::split_above) && drawn[KvOption::audit_limits] != 0)
-    drawn.fix(KvOption::split_above, drawn.spec(KvOption::split_above).lowest);
-  if (rolls_back || asked.range("splits").to == 0) leave_out(drawn, asked, drawn.spec(KvOption::split_writes));
-  if (rolls_back || drawn[KvOption::nodes] < 3) leave_out_section(drawn, asked, "operations");
-}
 
 auto contradiction(std::string why) { return fail(ErrorCode::kInvalid, std::move(why)); }
 
@@ -137,14 +37,9 @@ Result<void> bound_drift(Options& drawn, const Options& asked) {
   return {};
 }
 
-// If a drawn option contradicts a given one, the drawn one changes. If two given options contradict each other, the
-// user is told.
-Result<void> reconcile(Options& drawn, const Options& asked, const Fate& fate) {
-  reconcile_world(drawn, asked, fate);
-  // An odd number of nodes: an even one has no larger minority.
-  if (!asked.given(KvOption::nodes) && drawn[KvOption::nodes] < asked.range(KvOption::nodes).to)
-    drawn.fix(KvOption::nodes, drawn[KvOption::nodes] | 1);
-  choose_features(drawn, asked, fate);
+}  // namespace
+
+Result<void> fit_options(Options& drawn, const Options& asked) {
   // A reply waits for a sync on the slowest disk of a majority, and for the sync before it if one is under way.
   const int64_t slowest_sync =
       drawn[WorldOption::sync_latency] * (1 + drawn[WorldOption::sync_spread]) / 1000;  // ms, at least
@@ -220,39 +115,10 @@ Result<void> reconcile(Options& drawn, const Options& asked, const Fate& fate) {
   if (!asked.given(KvOption::tick))
     drawn.fix(KvOption::tick, std::min(drawn[KvOption::tick], drawn[KvOption::heartbeat] * 250));
   TRY(bound_drift(drawn, asked));
-  // A damaged disk may be lost for good, so in the recoverable regime a majority must have disks that are never
-  // damaged.
-  const KvOption fewest = drawn[KvOption::nodes] < 3 ? KvOption::nodes : KvOption::copies;
-  const bool minority = drawn[fewest] >= 3;
-  const bool recoverable = drawn[KvOption::regime] == static_cast<int64_t>(Regime::kRecoverable);
-  for (const FaultKind& kind : kv_fault_kinds()) {
-    const std::string_view damage = kind.count.name;
-    if (!kind.damages_disk || minority || drawn[damage] == 0 || (!recoverable && asked.asked(damage))) continue;
-    if (asked.given(damage) && recoverable)
-      return contradiction(
-          fmt::format("{} = {} leaves no replica that {} = {} may damage: use {} = 3 or more, or regime = unrestricted",
-                      drawn.spec(fewest).name, drawn[fewest], damage, drawn[damage], drawn.spec(fewest).name));
-    if (!asked.given(damage)) drawn.fix(damage, 0);
-  }
   return {};
 }
 
-}  // namespace
-
 std::span<const OptionSpec> specs_of(KvOption) { return kSpecs; }
-
-const OptionTable& kv_option_table() {
-  static const OptionTable kTable = [] {
-    OptionTable table({specs_of(KvOption{}), kv_limit_specs(), specs_of(WorldOption{})}, reconcile);
-    table.replace(kDuration);
-    table.replace(kWorkTime);
-    add_options(table, kv_fault_kinds());
-    table.add_former_name("delusions", "isolations_with_slow_clock");
-    table.add_former_name("exiles", "isolations_until_checkpoint");
-    return table;
-  }();
-  return kTable;
-}
 
 int32_t slowest_clock(const Options& options) {
   return options[KvOption::leases] != 0 ? -static_cast<int32_t>(options["drift"]) : -1'000'000;

@@ -98,21 +98,21 @@ enum class KvOption : uint8_t {
 
 std::span<const OptionSpec> specs_of(KvOption);
 
-// All options of the store, those of its faults included.
-const OptionTable& kv_option_table();
-
-class KvOptions : public Options {
- public:
-  KvOptions() : Options(kv_option_table()) {}
-};
+// Makes timeouts, sizes and shares fit together. If a drawn option contradicts a given one, the drawn one changes.
+// kInvalid: two given options contradict each other.
+Result<void> fit_options(Options& drawn, const Options& asked);
 
 // The lowest rate error, in ppm, that faults may give a clock. With leases the error stays within the option `drift`;
 // otherwise a clock may stand still.
 int32_t slowest_clock(const Options& options);
 
-enum class Regime : int64_t { kRecoverable = 0, kUnrestricted = 1 };    // whose disks may be damaged: a minority's, any
-enum class Limit : int64_t { kKept = 0, kLifted = 1 };                  // of silent rollback; see faults/rollback.cc
-enum class Audit : int64_t { kReads = 0, kService = 1, kRestart = 2 };  // each includes those before; see audit/audit.h
+enum class Regime : int64_t { kRecoverable = 0, kUnrestricted = 1 };  // whose disks may be damaged: a minority's, any
+enum class Limit : int64_t { kKept = 0, kLifted = 1 };                // of silent rollback; see faults/rollback.cc
+enum class Audit : int64_t {
+  kReads = 0,
+  kService = 1,
+  kRestart = 2
+};                                                    // each includes those before; see oracles/audit/audit.h
 enum class Heal : int64_t { kAll = 0, kQuorum = 1 };  // which machines are healed first at the end of a run
 
 }  // namespace mneme::sim

@@ -4,8 +4,6 @@
 
 #include <algorithm>
 
-#include "sim/store/faults/faults.h"
-
 namespace mneme::sim {
 
 namespace {
@@ -207,33 +205,15 @@ WorldTime Plan::last_operation_at() const {
   return last;
 }
 
-FaultTargets fault_targets(const Options& options, uint64_t damageable) {
-  return {.servers = static_cast<uint32_t>(options[KvOption::nodes] + options["joins"]),
-          .clients = static_cast<uint32_t>(options[KvOption::clients]),
-          .damageable = damageable,
-          .until = options[WorldOption::duration] * kMillisecond,
-          .slowest_clock = slowest_clock(options),
-          .triggers = kv_triggers()};
-}
-
-Result<Plan> make_plan(const Fate& fate, const Options& options, const PlanEdits& edits) {
-  Plan plan;
-  const auto nodes = static_cast<uint64_t>(options[KvOption::nodes] + options["joins"]);
-  // So few machines that no group can have a majority of its replicas on them.
-  const int64_t copies = std::min(options[KvOption::nodes], options[KvOption::copies]);
-  for (uint64_t i = 0; i < static_cast<uint64_t>(copies - 1) / 2; ++i)
-    plan.damageable |= uint64_t{1} << fate.between(1, nodes, Choice::kPlan, 1, i);
-  if (options[KvOption::regime] == static_cast<int64_t>(Regime::kUnrestricted))
-    plan.damageable = ((uint64_t{1} << nodes) - 1) << 1;
-  plan.faults = TRY(plan_faults(kv_fault_kinds(), fate, options, fault_targets(options, plan.damageable), edits));
-
-  plan.clients = edits.written ? TRY(clients_from(*edits.written, static_cast<uint32_t>(options[KvOption::clients])))
-                               : draw_clients(fate, options);
-  for (uint32_t c = 0; c < plan.clients.size(); ++c)
-    std::erase_if(plan.clients[c].operations, [&](const PlannedOp& op) {
+Result<std::vector<PlannedClient>> plan_clients(const Fate& fate, const Options& options, const PlanEdits& edits) {
+  std::vector<PlannedClient> clients =
+      edits.written ? TRY(clients_from(*edits.written, static_cast<uint32_t>(options[KvOption::clients])))
+                    : draw_clients(fate, options);
+  for (uint32_t c = 0; c < clients.size(); ++c)
+    std::erase_if(clients[c].operations, [&](const PlannedOp& op) {
       return edits.operations.contains({c, op.nth}) || op.at >= edits.end;
     });
-  return plan;
+  return clients;
 }
 
 }  // namespace mneme::sim

@@ -94,11 +94,7 @@ ClientOperation combine_writes(std::span<const ClientOperation> operations);
 // kInvalid: the plan has an unknown word, or a client beyond these.
 Result<std::vector<PlannedClient>> clients_from(const WrittenPlan& plan, uint32_t clients);
 
-// The machines that faults may strike.
-FaultTargets fault_targets(const Options& options, uint64_t damageable);
-
-// Draws the whole plan, or reads it if it is written. Store nodes are the machines from 1 on. kInvalid: what is written
-// does not fit the run.
-Result<Plan> make_plan(const Fate& fate, const Options& options, const PlanEdits& edits);
+// Draws the clients, or reads them if the plan is written.
+Result<std::vector<PlannedClient>> plan_clients(const Fate& fate, const Options& options, const PlanEdits& edits);
 
 }  // namespace mneme::sim

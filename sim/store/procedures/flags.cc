@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "sim/store/audit/words.h"
+#include "sim/store/clients/words.h"
 
 namespace mneme::sim {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "core/node/node.h"
-#include "sim/store/audit/transcript.h"
+#include "sim/store/clients/transcript.h"
 
 namespace mneme::sim {
 

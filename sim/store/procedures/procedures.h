@@ -11,7 +11,7 @@
 #include <span>
 #include <string_view>
 
-#include "sim/store/oracles/finding.h"
+#include "sim/store/model/finding.h"
 
 namespace mneme::sim {
 

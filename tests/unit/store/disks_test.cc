@@ -1,9 +1,9 @@
 // Failed disk calls, and the oracles of recoveries and drills.
 #include "core/node/node.h"
-#include "sim/store/disks/image.h"
-#include "sim/store/disks/tool_machine.h"
+#include "sim/store/clients/recovery/oracle.h"
+#include "sim/store/cluster/disks/image.h"
+#include "sim/store/cluster/disks/tool_machine.h"
 #include "sim/store/drills/log_model.h"
-#include "sim/store/recovery/oracle.h"
 #include "tests/test.h"
 
 using namespace mneme;

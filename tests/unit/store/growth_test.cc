@@ -1,6 +1,7 @@
 // The bounds of KvGrowth: a store that cleans up stays below them, and one that does not exceeds them.
 #include "sim/store/oracles/growth.h"
 
+#include "sim/store/faults/swarm.h"
 #include "tests/test.h"
 
 using namespace mneme;

@@ -1,5 +1,5 @@
 // What the plans of consecutive seeds cover. No test here makes a run.
-#include "sim/store/plan/pairs.h"
+#include "sim/store/faults/pairs.h"
 
 #include <fmt/format.h>
 
@@ -9,6 +9,7 @@
 #include <map>
 
 #include "sim/store/faults/faults.h"
+#include "sim/store/faults/swarm.h"
 #include "sim/store/plan/limits.h"
 #include "sim/store/plan/plan.h"
 #include "tests/test.h"

@@ -7,6 +7,7 @@
 
 #include "sim/faults/words.h"
 #include "sim/store/faults/faults.h"
+#include "sim/store/faults/swarm.h"
 #include "tests/test.h"
 #include "tests/unit/store/plans.h"
 

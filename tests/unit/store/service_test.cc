@@ -1,6 +1,7 @@
 // Operations in calm stretches must mostly succeed, and promptly.
 #include "sim/store/oracles/service.h"
 
+#include "sim/store/faults/swarm.h"
 #include "sim/world/world.h"
 #include "tests/test.h"
 

@@ -1,5 +1,5 @@
 // KvShape: logs of a correct cluster pass, and each kind of mistake in them is found.
-#include "sim/store/oracles/shape.h"
+#include "sim/store/model/shape.h"
 
 #include "core/kv/internal.h"
 #include "tests/test.h"

@@ -1,9 +1,9 @@
 // Tests the player of transcripts, and that the built-in ones leave out no command.
-#include "sim/store/audit/transcript.h"
+#include "sim/store/clients/transcript.h"
 
 #include "core/base/text.h"
 #include "core/service/commands.h"
-#include "sim/store/audit/service/monitor.h"
+#include "sim/store/oracles/audit/monitor.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;
@@ -57,7 +57,7 @@ TEST_CASE("CONFIG GET takes classes of characters, and patterns with many stars"
 }
 
 TEST_CASE("every command of a node occurs in a transcript", "[scenarios]") {
-  // The replies to these depend on the cluster, so sim/store/audit/views.cc sends them.
+  // The replies to these depend on the cluster, so sim/store/oracles/audit/views.cc sends them.
   std::string requests =
       "\ncluster|info|\ncluster|myid|\ncluster|nodes|\ncluster|shards|\ncluster|slots|\nmneme.map|\nmneme.status|";
   for (const Transcript& transcript : built_in_transcripts())

@@ -1,7 +1,8 @@
 // The oracles of the workloads reject wrong histories, and accept what unknown outcomes explain.
-#include "sim/store/oracles/collection_model.h"
-#include "sim/store/workloads/job_ledger.h"
-#include "sim/store/workloads/message_ledger.h"
+#include "sim/store/clients/workloads/job_ledger.h"
+#include "sim/store/clients/workloads/message_ledger.h"
+#include "sim/store/faults/swarm.h"
+#include "sim/store/model/collection_model.h"
 #include "tests/test.h"
 
 using namespace mneme;

@@ -2,7 +2,9 @@
 #include <fmt/format.h>
 
 #include "core/fiber/scope.h"
-#include "sim/store/workloads/workload.h"
+#include "sim/store/clients/workloads/workload.h"
+#include "sim/store/faults/swarm.h"
+#include "sim/store/oracles/oracle.h"
 #include "sim/world/machine.h"
 #include "sim/world/world.h"
 #include "tests/test.h"

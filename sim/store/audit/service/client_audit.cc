@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "core/base/hash.h"
-#include "sim/store/audit/service/payloads.h"
+#include "sim/store/drills/payloads.h"
 
 namespace mneme::sim {
 

@@ -9,7 +9,7 @@
 // All functions that return a Result suspend.
 #pragma once
 
-#include "sim/store/audit/player.h"
+#include "sim/store/clients/player.h"
 
 namespace mneme::sim {
 

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "sim/store/audit/player.h"
+#include "sim/store/clients/player.h"
 
 namespace mneme::sim {
 

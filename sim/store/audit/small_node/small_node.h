@@ -8,7 +8,7 @@
 #include <span>
 #include <string_view>
 
-#include "sim/store/audit/player.h"
+#include "sim/store/clients/player.h"
 
 namespace mneme::sim {
 

@@ -1,8 +1,8 @@
 #include "sim/store/audit/small_node/trials.h"
 
 #include "core/base/hash.h"
-#include "sim/store/audit/service/payloads.h"
-#include "sim/store/disks/guarded_disk.h"
+#include "sim/store/cluster/disks/guarded_disk.h"
+#include "sim/store/drills/payloads.h"
 
 namespace mneme::sim {
 

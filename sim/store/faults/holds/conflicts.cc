@@ -57,11 +57,11 @@ std::span<const Conflict::Kind> Conflict::kinds() {
   return kKinds;
 }
 
-Conflict::Conflict(const Kind& kind, KvFaults& run, const KvOracle& oracle, const fiber::Fiber& fiber, GroupId group,
-                   uint64_t choice)
+Conflict::Conflict(const Kind& kind, KvFaults& run, const KvReplicas& replicas, const fiber::Fiber& fiber,
+                   GroupId group, uint64_t choice)
     : kind_(kind),
       run_(run),
-      oracle_(oracle),
+      replicas_(replicas),
       fiber_(fiber),
       machine_(fiber.actor()),
       boots_(run.machine(machine_).boots()),
@@ -81,8 +81,8 @@ bool Conflict::run_for(WorldTime longest) {
 // Whether a majority follows the group's leader.
 bool Conflict::is_led(GroupId group) const {
   const uint32_t machine = run_.nodes().leader_of(group);
-  return machine != 0 && oracle_.shape().has_majority(group, [&](ReplicaId id) {
-    const raft::View* seen = oracle_.last_seen(id.node(), group);
+  return machine != 0 && replicas_.shape().has_majority(group, [&](ReplicaId id) {
+    const raft::View* seen = replicas_.last_seen(id.node(), group);
     return seen && seen->leader == run_.nodes().last_seen(machine, group)->id;
   });
 }
@@ -94,15 +94,15 @@ bool Conflict::is_ready() const {
 }
 
 bool Conflict::can_lose_node() const {
-  return has_replica() && oracle_.shape().has_majority(group_, [this](ReplicaId id) {
-    return id.node() != node() && oracle_.last_seen(id.node(), group_);
+  return has_replica() && replicas_.shape().has_majority(group_, [this](ReplicaId id) {
+    return id.node() != node() && replicas_.last_seen(id.node(), group_);
   });
 }
 
 bool Conflict::can_operate() const { return shard() && member_on(shard()->configuration(), node()); }
 
 bool Conflict::can_split() const {
-  return can_operate() && shard()->slots.size() > 1 && oracle_.shape().map().shards().size() <= kMostShardsToSplit;
+  return can_operate() && shard()->slots.size() > 1 && replicas_.shape().map().shards().size() <= kMostShardsToSplit;
 }
 
 // --- Operations
@@ -170,7 +170,7 @@ bool Conflict::move_away_and_back() {
   const NodeId other = other_node(false);
   if (!move_away() || !wait_until([this] { return !shard()->pending() && leader() != 0; })) return false;
   move(other, node());
-  return wait_until([this] { return static_cast<bool>(oracle_.shape().configurations(group_).front().on(node())); });
+  return wait_until([this] { return static_cast<bool>(replicas_.shape().configurations(group_).front().on(node())); });
 }
 
 bool Conflict::split_and_move() {
@@ -210,7 +210,7 @@ void Conflict::keep_writing() {
   if (world().now() < write_due_ || leader() == 0 || !shard()) return;
   write_due_ = world().now() + kConflictWritePause;
   if (group_ == shard::kMetaGroup)
-    return run_.command(leader(), {"MNEME.COPIES", std::to_string(oracle_.shape().map().replication_factor())});
+    return run_.command(leader(), {"MNEME.COPIES", std::to_string(replicas_.shape().map().replication_factor())});
   for (int nth = 0; nth < kTriedKeys; ++nth)
     if (const std::string key = fmt::format("absent{}", nth); shard()->slots.contains(slot_of(key)))
       return run_.command(leader(), {"DEL", key});
@@ -222,7 +222,7 @@ void Conflict::move(NodeId from, NodeId to) {
 }
 
 const replica::Replica* Conflict::replica() const {
-  for (const auto& each : oracle_.replicas_on(node()))
+  for (const auto& each : replicas_.replicas_on(node()))
     if (each->group() == group_ && !each->is_retired()) return each.get();
   return nullptr;
 }
@@ -230,7 +230,7 @@ const replica::Replica* Conflict::replica() const {
 NodeId Conflict::other_node(bool member) const {
   std::vector<NodeId> fitting;
   for (const uint32_t machine : run_.cluster().serving()) {
-    const shard::Node* other = oracle_.shape().map().node(run_.nodes().id(machine));
+    const shard::Node* other = replicas_.shape().map().node(run_.nodes().id(machine));
     if (machine != machine_ && other && other->state == shard::NodeState::kUp &&
         member == (member_on(shard()->configuration(), other->id) != nullptr))
       fitting.push_back(other->id);

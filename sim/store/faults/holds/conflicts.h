@@ -38,7 +38,7 @@ class Conflict {
   static std::span<const Kind> kinds();
 
   // With the replica of `group` on the fiber's machine. `choice` selects nodes.
-  Conflict(const Kind& kind, KvFaults& run, const KvOracle& oracle, const fiber::Fiber& fiber, GroupId group,
+  Conflict(const Kind& kind, KvFaults& run, const KvReplicas& replicas, const fiber::Fiber& fiber, GroupId group,
            uint64_t choice);
 
   GroupId group() const { return group_; }
@@ -86,13 +86,13 @@ class Conflict {
   // Null if there is none. Valid until the next suspension.
   const raft::View* view(uint32_t machine) const { return run_.nodes().last_seen(machine, group_); }
   const replica::Replica* replica() const;
-  const shard::Shard* shard() const { return oracle_.shape().map().shard(group_); }
+  const shard::Shard* shard() const { return replicas_.shape().map().shard(group_); }
   // Another running node, with a replica of the group or without; 0: there is none.
   NodeId other_node(bool member) const;
 
   const Kind& kind_;
   KvFaults& run_;
-  const KvOracle& oracle_;
+  const KvReplicas& replicas_;
   const fiber::Fiber& fiber_;  // dangles after a crash
   uint32_t machine_;
   uint64_t boots_;  // names the fiber's process

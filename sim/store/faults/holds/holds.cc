@@ -107,8 +107,8 @@ std::span<const FaultKind> kv_hold_kinds() {
   return kKinds;
 }
 
-KvHolds::KvHolds(KvFaults& faults, const KvOracle& oracle)
-    : faults_(faults), oracle_(oracle), changed_(faults.world().scheduler()) {}
+KvHolds::KvHolds(KvFaults& faults, const KvReplicas& replicas)
+    : faults_(faults), replicas_(replicas), changed_(faults.world().scheduler()) {}
 
 void KvHolds::lay(std::shared_ptr<const HoldAmbush> ambush) {
   if (faults_.cluster().external_node) return;  // its fibers are not the simulator's
@@ -171,12 +171,12 @@ bool KvHolds::try_to_hold(const Wait& wait, GroupId group, const std::shared_ptr
   const uint32_t machine = wait.fiber.actor();
   if (world.machine(machine).unwinding() || !faults_.striking()) return false;
   if (!group) {
-    const auto replicas = oracle_.replicas_on(faults_.nodes().id(machine));
+    const auto replicas = replicas_.replicas_on(faults_.nodes().id(machine));
     if (replicas.empty()) return false;
     group = replicas[ambush->choice % replicas.size()]->group();
   }
   if (std::ranges::any_of(held_, [&](const Held& held) { return held.conflict.group() == group; })) return false;
-  const Conflict conflict(ambush->conflict(), faults_, oracle_, wait.fiber, group, ambush->choice);
+  const Conflict conflict(ambush->conflict(), faults_, replicas_, wait.fiber, group, ambush->choice);
   const bool may_wait = ambush->at_file && is_young(wait.fiber);
   if (conflict.uses(wait.fiber) || !(may_wait ? conflict.is_possible() : conflict.is_ready())) return false;
   held_.push_back({machine,

@@ -27,7 +27,7 @@ class HoldAmbush;
 class KvHolds {
  public:
   // Both references outlive this object.
-  KvHolds(KvFaults& faults, const KvOracle& oracle);
+  KvHolds(KvFaults& faults, const KvReplicas& replicas);
 
   // Runs in a fiber of the world until it is cancelled, which releases all fibers.
   void run();
@@ -57,7 +57,7 @@ class KvHolds {
   void run_conflict(std::list<Held>::iterator held);
 
   KvFaults& faults_;
-  const KvOracle& oracle_;
+  const KvReplicas& replicas_;
   std::optional<Waits> waits_;  // from run() on
   std::vector<Laid> at_files_;
   std::vector<Laid> elsewhere_;

@@ -17,6 +17,7 @@
 #include <memory>
 
 #include "sim/store/cluster/cluster.h"
+#include "sim/store/oracles/oracle.h"
 
 namespace mneme::sim {
 

@@ -13,7 +13,7 @@
 #include <string_view>
 
 #include "core/service/server.h"
-#include "sim/store/oracles/finding.h"
+#include "sim/store/model/finding.h"
 
 namespace mneme {
 

@@ -1,0 +1,101 @@
+#include "sim/store/clients/backups/oracle.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/backup/reader.h"
+#include "core/kv/commands/restore/stored_form.h"
+
+namespace mneme::sim {
+
+namespace {
+
+// A restored shard has converted all times by its mark, whatever wall clocks have shown since.
+int64_t unix_minus_log_ms(const kv::Summary& summary) {
+  return summary.restore_mark.attempt != 0 ? summary.restore_mark.wall_minus_log_ms : summary.wall_minus_log_ms;
+}
+
+Result<uint64_t> hash_of_saved(backup::ShardReader& reader, const backup::SavedKey& key, int64_t to_unix_ms) {
+  if (kv::is_string(key.value.kind)) return xxh3(key.value.bytes, static_cast<uint64_t>(key.value.kind));
+  const kv::Type type = kv::type_of(key.value.kind);
+  auto sum = static_cast<uint64_t>(type);
+  std::string buffer;
+  TRY(reader.visit_fields(key, [&](kv::FieldView field) -> Result<void> {
+    sum += xxh3(kv::shifted_value(type, field, to_unix_ms, buffer), xxh3(field.name));
+    return {};
+  }));
+  return sum;
+}
+
+}  // namespace
+
+LogEnds ends_of(const AgreedLogs& logs) {
+  LogEnds ends;
+  for (const auto& [group, log] : logs.groups) ends[group] = LogIndex(log.size());
+  return ends;
+}
+
+Result<void> judge_backup(const backup::Catalogue& catalogue, const AgreedLogs& logs, const LogEnds& at_start) {
+  for (const backup::SavedShard& saved : catalogue.shards) {
+    const kv::Summary& summary = saved.manifest.summary;
+    const std::string what = fmt::format("the backup has shard {} at index {}", saved.group.value, summary.index.value);
+    const auto log = logs.groups.find(saved.group);
+    if (log == logs.groups.end() || summary.index.value - 1 >= log->second.size() ||
+        log->second[summary.index.value - 1].digest != summary.digest)
+      return fail(ErrorCode::kCorrupt, what + ", but no replica had that state there");
+    if (const auto end = at_start.find(saved.group); end != at_start.end() && summary.index < end->second)
+      return fail(ErrorCode::kCorrupt,
+                  fmt::format("{}, but index {} was applied before the backup began", what, end->second.value));
+  }
+  return {};
+}
+
+Result<BackupContents> read_contents(Env& env) {
+  BackupContents contents{.catalogue = TRY(backup::Catalogue::read(env.disk))};
+  uint64_t visited = 0;
+  for (const backup::SavedShard& saved : contents.catalogue.shards) {
+    const int64_t to_unix_ms = unix_minus_log_ms(saved.manifest.summary);
+    backup::ShardReader reader(env.disk, env.scheduler, saved);
+    TRY(reader.open());
+    TRY(reader.visit_keys([&](const backup::SavedKey& key) -> Result<void> {
+      ++visited;
+      const int64_t expiry = key.value.expire_at_ms;
+      if (expiry != 0 && expiry <= saved.manifest.summary.log_time_ms) return {};
+      const uint64_t hash = TRY(hash_of_saved(reader, key, to_unix_ms));
+      contents.keys[{key.database, std::string(key.name)}] = {hash, kv::shifted_expiry(expiry, to_unix_ms)};
+      return {};
+    }));
+    for (const auto& [sha, script] : reader.scripts())
+      if (script.order == 0) ++contents.loaded_scripts[sha];
+  }
+  if (visited != contents.catalogue.keys()) return fail(ErrorCode::kCorrupt, "the reader of a backup leaves out keys");
+  return contents;
+}
+
+Result<void> judge_restore(const BackupContents& saved, const BackupContents& restored) {
+  auto wrong_key = [](std::string_view how, const std::pair<int, std::string>& name) {
+    return fail(ErrorCode::kCorrupt,
+                fmt::format("the restored cluster {} {:?} in database {}", how, name.second, name.first));
+  };
+  for (const auto& [name, key] : restored.keys)
+    if (const auto old = saved.keys.find(name); old == saved.keys.end() || old->second != key)
+      return wrong_key("differs from the backup at", name);
+  for (const auto& [name, key] : saved.keys) {
+    const kv::Summary& shard = restored.catalogue.shard_of(slot_of(name.second)).manifest.summary;
+    const bool has_expired = key.expiry_ms != 0 && key.expiry_ms <= shard.log_time_ms + unix_minus_log_ms(shard);
+    if (!has_expired && !restored.keys.contains(name)) return wrong_key("lacks", name);
+  }
+  std::map<std::string, size_t> scripts = saved.loaded_scripts;
+  for (auto& [sha, shards] : scripts) shards = restored.catalogue.shards.size();
+  if (scripts != restored.loaded_scripts) return fail(ErrorCode::kCorrupt, "the restored cluster has other scripts");
+  for (const std::string& user : saved.catalogue.users)
+    if (!user.starts_with("user default ") && std::ranges::count(restored.catalogue.users, user) == 0)
+      return fail(ErrorCode::kCorrupt, "the restored cluster lacks the " + user);
+  for (const backup::SavedShard& shard : restored.catalogue.shards)
+    if (shard.manifest.summary.restore_mark.is_open)
+      return fail(ErrorCode::kCorrupt, fmt::format("shard {} still accepts the restore", shard.group.value));
+  return {};
+}
+
+}  // namespace mneme::sim

@@ -1,0 +1,83 @@
+#include "sim/store/clients/recovery/oracle.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace mneme::sim {
+
+namespace {
+
+using node::recover::ShardReport;
+using ShardVerdict = node::recover::Verdict;
+
+std::unexpected<Error> wrong_shard(const ShardReport& shard, std::string_view how) {
+  return fail(ErrorCode::kCorrupt, fmt::format("the recovered shard {} {}", shard.group.value, how));
+}
+
+Result<void> judge_verdict(const OldCluster& old, const ShardReport& shard) {
+  if (shard.verdict != ShardVerdict::kComplete && old.with_reliable_majority.contains(shard.group))
+    return wrong_shard(shard, "is not reported as complete, although a majority has survived");
+  // An ancestor that lags behind its log may still have slots whose replica has left the node since the split.
+  for (const OldCluster::Replica& replica : old.replicas)
+    if (shard.verdict >= ShardVerdict::kUnavailable && replica.is_reliable &&
+        (replica.group == shard.group || replica.view.applied == replica.view.last) &&
+        replica.contents.slots.contains(shard.slots.begin))
+      return wrong_shard(shard, fmt::format("is reported as lost, but n{} had it", replica.view.id.node().value));
+  return {};
+}
+
+// `source`: the replica from which the shard was made.
+Result<void> judge_keys(const OldCluster& old, const OldCluster::Replica& source, const ShardReport& shard,
+                        const ShardContents& now) {
+  for (const OldCluster::Replica& other : old.replicas)
+    if (other.group == shard.group && other.contents.applied == source.view.last &&
+        other.view.commit == source.view.last && other.view.commit_term == source.view.last_term &&
+        other.contents.slots == now.slots && (other.contents.digest != now.digest || other.contents.keys != now.keys))
+      return wrong_shard(shard, fmt::format("has other keys than n{} had at index {}", other.view.id.node().value,
+                                            source.view.last.value));
+  return {};
+}
+
+Result<void> judge_contents(const OldCluster& old, const ShardReport& shard, const ShardContents& now) {
+  if (now.slots != shard::SlotSet(shard.slots) || now.keys != shard.keys)
+    return wrong_shard(shard, "has other slots or keys than the report says");
+  if (now.sessions != 0) return wrong_shard(shard, "has a session of the old cluster");
+  const LogIndex last = now.applied.prev();  // recovery adds an entry with the new configuration
+  LogIndex needed;
+  if (shard.verdict == ShardVerdict::kComplete && old.applied.contains(shard.group))
+    needed = old.applied.at(shard.group);
+  for (const OldCluster::Replica& replica : old.replicas) {
+    if (replica.group != shard.group || !replica.is_reliable) continue;
+    const bool is_source = replica.view.id.node() == shard.node;
+    needed = std::max(needed, is_source ? replica.view.last : replica.contents.applied);
+    if (is_source) TRY(judge_keys(old, replica, shard, now));
+  }
+  if (last < needed)
+    return wrong_shard(shard, fmt::format("ends at index {}, but must reach index {}", last.value, needed.value));
+  return {};
+}
+
+}  // namespace
+
+ShardContents ShardContents::of(const kv::StateMachine& machine) {
+  const kv::Totals totals = machine.table().totals();
+  return {machine.applied(), machine.shard().slots, totals.keys, totals.digest, machine.sessions().size()};
+}
+
+Result<void> judge_recovery(const OldCluster& old, const node::recover::Report& report,
+                            const std::map<GroupId, ShardContents>& started) {
+  uint16_t next_slot = 0;
+  for (const ShardReport& shard : report.shards) {
+    if (std::exchange(next_slot, shard.slots.end) != shard.slots.begin)
+      return wrong_shard(shard, "does not begin where the previous one ends");
+    TRY(judge_verdict(old, shard));
+    if (started.contains(shard.group) != (shard.verdict != ShardVerdict::kUnavailable))
+      return wrong_shard(shard, "must have a replica unless it is reported as unavailable");
+    if (started.contains(shard.group)) TRY(judge_contents(old, shard, started.at(shard.group)));
+  }
+  if (next_slot != kSlots) return fail(ErrorCode::kCorrupt, fmt::format("no recovered shard has slot {}", next_slot));
+  return {};
+}
+
+}  // namespace mneme::sim

@@ -1,0 +1,135 @@
+// Scripts and transactions with WATCH move amounts between accounts, whose total must stay 0 (property "bank").
+//
+// A transfer is executed as a whole or not at all, so unknown outcomes do not matter. Besides:
+//   - EXEC must fail if a write to a watched key was sent after WATCH and acknowledged before EXEC.
+//   - A script is loaded once. From then on, EVALSHA must find it through every node, after restarts and splits.
+//   - A script that exceeds its memory between debit and credit must have no effect.
+#include <fmt/format.h>
+
+#include "core/base/store_probes.h"
+#include "core/kv/text.h"
+#include "sim/store/clients/transfer_client.h"
+#include "sim/store/clients/workloads/workload.h"
+#include "sim/world/world.h"
+
+namespace mneme::sim {
+
+namespace {
+
+// Arguments: the bank; the numbers of two accounts; an amount, 'random' or 'greedy'.
+//
+// The names of keys are computed, so the script meets keys that are not in memory after it has written others, and is
+// undone. The receipt has what stock Lua computes differently from one process or C library to another. It is stored
+// and returned, so that digests compare it between replicas, and trace hashes between builds.
+constexpr std::string_view kTransferLua = R"(local bank = KEYS[1]
+local function add(account, amount)
+  if redis.call('INCRBY', bank .. account, amount) == 0 then redis.call('DEL', bank .. account) end
+end
+local amount = tonumber(ARGV[3]) or math.random(3)
+local receipt = {{math.random() ^ 0.3, math.exp(amount / 7), redis.call('TIME')[1]}}
+for key in pairs({{[{{}}] = 1, [add] = 2, [bank] = 3}}) do receipt[#receipt + 1] = tostring(key) end
+receipt = cjson.encode(receipt)
+redis.call('LPUSH', bank .. 'receipts', receipt)
+redis.call('LTRIM', bank .. 'receipts', 0, 5)
+add(ARGV[1], -amount)
+redis.call('ZINCRBY', bank .. 'turnover', amount, math.random(20))
+if ARGV[3] == 'greedy' then {} end
+add(ARGV[2], amount)
+return receipt)";
+constexpr const char* kBalancesLua = "return redis.call('MGET', KEYS[1] .. 0, KEYS[1] .. 1, KEYS[1] .. 2)";
+
+class Bank final : public Workload {
+ public:
+  const char* property() const override { return "bank"; }
+
+  Result<void> act(Turn& turn, Caller& caller) override {
+    const Transfer transfer = draw_transfer(turn);
+    const uint64_t choice = turn.draw(32);
+    if (choice < 4) return error_of(balances(caller, reading(transfer.bank)));
+    if (choice < 8) return error_of(balances(caller, {"EVAL_RO", kBalancesLua, "1", transfer.bank}));
+    TRY(load_script(caller));
+    if (choice == 8) return call_greedy_script(turn, caller, by_script(transfer, "greedy"));
+    const Caller::Words command = by_script(transfer, "random");
+    TRY(choice < 14 ? caller.transact({command, command}) : caller.call(command));
+    turn.world.trace().note(Probe::script_moved_amount);
+    return {};
+  }
+
+  // Moves all of one account to another, by values that were read before the transaction.
+  Result<void> attend(Turn& turn, Caller& caller) override {
+    const Transfer transfer = draw_transfer(turn);
+    const std::string from = transfer.bank + std::to_string(transfer.from);
+    const std::string to = transfer.bank + std::to_string(transfer.to);
+    TRY(caller.call({"WATCH", from, to}));
+    const protocol::Reply read = TRY(balances(caller, reading(transfer.bank)));
+    auto balance = [&](uint64_t account) { return kv::parse_integer(read.elements[account].text).value_or(0); };
+    const int64_t sum = balance(transfer.from) + balance(transfer.to);
+    const bool interferes = turn.draw(4) == 0;
+    if (interferes) TRY(move_and_return(turn, {transfer.bank, transfer.from, third_account(transfer)}));
+    turn.env.clock.sleep_for(turn.env.scheduler, std::chrono::milliseconds(uint64_t{1} << turn.draw(11)));
+    if (is_null(TRY(caller.transact({{"DEL", from}, {"SET", to, std::to_string(sum)}})))) return {};
+    if (interferes)
+      return fail(ErrorCode::kCorrupt, fmt::format("EXEC of {} ignores a write to the watched {}", turn.name(), from));
+    turn.world.trace().note(Probe::watcher_moved_amount);
+    return {};
+  }
+
+  Result<void> audit(Turn& turn, Machines machines) override {
+    Caller caller = TRY(turn.connect_to_one_of(machines));
+    TRY(load_script(caller));
+    for (const char* bank : kNames) {
+      TRY(caller.call(by_script({bank, 0, 1}, "random")));
+      TRY(balances(caller, reading(bank)));
+    }
+    return {};
+  }
+
+ private:
+  static constexpr const char* kNames[] = {"{north}", "{south}"};  // each has the accounts 0, 1 and 2
+  struct Transfer {
+    std::string bank;
+    uint64_t from;
+    uint64_t to;
+  };
+
+  static Transfer draw_transfer(Turn& turn) {
+    const uint64_t from = turn.draw(3);
+    const uint64_t to = (from + 1 + turn.draw(2)) % 3;
+    return {kNames[turn.draw(std::size(kNames))], from, to};
+  }
+  static uint64_t third_account(const Transfer& transfer) { return 3 - transfer.from - transfer.to; }
+  static Caller::Words reading(const std::string& bank) { return {"MGET", bank + "0", bank + "1", bank + "2"}; }
+  Caller::Words by_script(const Transfer& transfer, const char* amount) const {
+    return {"EVALSHA", sha_, "1", transfer.bank, std::to_string(transfer.from), std::to_string(transfer.to), amount};
+  }
+
+  // Sends a command that reads all accounts of a bank, and checks their total.
+  static Result<protocol::Reply> balances(Caller& caller, const Caller::Words& command) {
+    protocol::Reply reply = TRY(caller.call(command));
+    const Result<int64_t> total = total_of(reply);
+    if (!total) return fail(ErrorCode::kCorrupt, total.error().message);
+    if (*total == 0) return reply;
+    return fail(ErrorCode::kCorrupt, fmt::format("the bank of {} has a total of {}, not 0", command.back(), *total));
+  }
+
+  Result<void> load_script(Caller& caller) {
+    if (sha_.empty()) sha_ = TRY(caller.call({"SCRIPT", "LOAD", fmt::format(kTransferLua, kGreedyLua)})).text;
+    return {};
+  }
+
+  // Leaves the values as they were, so only versions show the writes. An empty account is created and deleted again.
+  Result<void> move_and_return(const Turn& turn, const Transfer& transfer) {
+    Caller other = TRY(turn.connect_anywhere());
+    TRY(load_script(other));
+    for (const char* amount : {"1", "-1"}) TRY(other.call(by_script(transfer, amount)));
+    return {};
+  }
+
+  std::string sha_;  // of kTransferLua; empty until a SCRIPT LOAD is acknowledged
+};
+
+}  // namespace
+
+std::unique_ptr<Workload> make_bank() { return std::make_unique<Bank>(); }
+
+}  // namespace mneme::sim

@@ -1,0 +1,116 @@
+// Producers add jobs to a stream, and the consumers of one group share them (property "consumer group").
+//
+// A consumer waits with XREADGROUP, and acknowledges most jobs. The others stay pending, as do those whose reply was
+// lost, until a client takes them over with XAUTOCLAIM. A JobLedger demands that XREADGROUP delivers no job twice, that
+// XACK succeeds at most once for a job, and that each job without an XACK is pending or unread in the end.
+#include <fmt/format.h>
+
+#include "core/base/store_probes.h"
+#include "sim/store/clients/workloads/job_ledger.h"
+#include "sim/store/clients/workloads/workload.h"
+#include "sim/world/world.h"
+
+namespace mneme::sim {
+
+namespace {
+
+class ConsumerGroup final : public Workload {
+ public:
+  const char* property() const override { return "consumer group"; }
+
+  Result<void> act(Turn& turn, Caller& caller) override {
+    TRY(create_group(caller));
+    if (turn.draw(6) != 0) return submit(turn, caller);
+    const protocol::Reply claimed = TRY(caller.call(claim(turn, 3)));
+    for (const Entry& entry : entries_of(claimed)) {
+      turn.world.trace().note(Probe::pending_job_claimed);
+      TRY(acknowledge(caller, entry));
+    }
+    return {};
+  }
+
+  Result<void> attend(Turn& turn, Caller& caller) override {
+    TRY(create_group(caller));
+    TRY(caller.call({"CLIENT", "SETNAME", kStream}));
+    const uint64_t timeout_ms = turn.draw(2) == 0 ? 0 : uint64_t{1} << turn.draw(12);
+    const protocol::Reply reply = TRY(caller.call({"XREADGROUP", "GROUP", kGroup, consumer(turn), "COUNT", "3", "BLOCK",
+                                                   std::to_string(timeout_ms), "STREAMS", kStream, ">"},
+                                                  blocking_for(timeout_ms)));
+    const std::vector<Entry> entries = entries_of(reply);
+    if (entries.empty() && (timeout_ms == 0 || !is_null(reply)))
+      return fail(ErrorCode::kCorrupt, fmt::format("XREADGROUP of {} ends early, without a job", turn.name()));
+    for (const Entry& entry : entries) TRY(ledger_.delivered(entry.job));
+    for (const Entry& entry : entries)
+      if (turn.draw(4) != 0) TRY(acknowledge(caller, entry));
+    return {};
+  }
+
+  Result<void> release(Turn& turn, Machines machines) override {
+    const size_t blocked = count_blocked(turn, machines, kStream);
+    if (blocked == 0) return {};
+    Caller caller = TRY(turn.connect_to_one_of(machines));
+    for (size_t nth = 0; nth < blocked; ++nth) TRY(submit(turn, caller, nth));
+    return fail(ErrorCode::kTimeout, fmt::format("{} consumers stay blocked, although jobs are added", blocked));
+  }
+
+  // Reading the unread jobs makes them pending, too.
+  Result<void> audit(Turn& turn, Machines machines) override {
+    constexpr int kAll = 1'000'000;
+    Caller caller = TRY(turn.connect_to_one_of(machines));
+    TRY(create_group(caller));
+    const auto unread = TRY(caller.call({"XREADGROUP", "GROUP", kGroup, consumer(turn), "STREAMS", kStream, ">"}));
+    for (const Entry& entry : entries_of(unread)) TRY(ledger_.delivered(entry.job));
+    const protocol::Reply claimed = TRY(caller.call(claim(turn, kAll)));
+    std::vector<std::string> pending;
+    for (const Entry& entry : entries_of(claimed)) pending.push_back(entry.job);
+    return ledger_.check_stored(pending);
+  }
+
+ private:
+  static constexpr const char* kStream = "{events}";
+  static constexpr const char* kGroup = "workers";
+  static constexpr const char* kField = "job";  // the only one of an entry
+  struct Entry {
+    std::string id;
+    std::string job;
+  };
+
+  static std::vector<Entry> entries_of(const protocol::Reply& reply) {
+    const std::vector<std::string> texts = texts_of(reply);
+    std::vector<Entry> entries;
+    for (size_t i = 1; i + 1 < texts.size(); ++i)
+      if (texts[i] == kField) entries.push_back({texts[i - 1], texts[i + 1]});
+    return entries;
+  }
+  static std::string consumer(const Turn& turn) { return fmt::format("c{}", turn.client); }
+  static Caller::Words claim(const Turn& turn, int count) {
+    return {"XAUTOCLAIM", kStream, kGroup, consumer(turn), "0", "0", "COUNT", std::to_string(count)};
+  }
+
+  Result<void> create_group(Caller& caller) {
+    if (!has_group_) TRY(caller.call({"XGROUP", "CREATE", kStream, kGroup, "0", "MKSTREAM"}, {.error = "BUSYGROUP"}));
+    has_group_ = true;
+    return {};
+  }
+
+  Result<void> submit(const Turn& turn, Caller& caller, size_t nth = 0) {
+    const std::string job = fmt::format("{}.{}", turn.name(), nth);
+    TRY(ledger_.submitted(job, ClientOutcome::kOpen));
+    const auto reply = caller.call({"XADD", kStream, "*", kField, job});
+    TRY(ledger_.submitted(job, outcome_of(reply)));
+    return error_of(reply);
+  }
+
+  Result<void> acknowledge(Caller& caller, const Entry& entry) {
+    return remove_job(caller, ledger_, entry.job, {"XACK", kStream, kGroup, entry.id});
+  }
+
+  JobLedger ledger_;
+  bool has_group_ = false;  // a reply has said so
+};
+
+}  // namespace
+
+std::unique_ptr<Workload> make_consumer_group() { return std::make_unique<ConsumerGroup>(); }
+
+}  // namespace mneme::sim

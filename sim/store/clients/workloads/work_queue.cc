@@ -1,0 +1,118 @@
+// Producers push jobs, and workers wait for them with blocking pops (property "work queue").
+//
+// There are three queues: a list for BLPOP, a sorted set for BZPOPMIN, and a list from which BLMOVE moves each job to a
+// list of started jobs, until the worker removes it there. A JobLedger judges each queue. Half of the workers wait
+// without a timeout, so they stay blocked through elections, splits and moves; release() demands that they still wake.
+#include <fmt/format.h>
+
+#include <array>
+
+#include "core/base/store_probes.h"
+#include "sim/store/clients/workloads/job_ledger.h"
+#include "sim/store/clients/workloads/workload.h"
+#include "sim/world/world.h"
+
+namespace mneme::sim {
+
+namespace {
+
+class WorkQueue final : public Workload {
+ public:
+  const char* property() const override { return "work queue"; }
+
+  Result<void> act(Turn& turn, Caller& caller) override {
+    Queue& queue = queues_[turn.draw(queues_.size())];
+    return submit(turn, caller, queue, 1 + turn.draw(2));
+  }
+
+  Result<void> attend(Turn& turn, Caller& caller) override {
+    Queue& queue = queues_[turn.draw(queues_.size())];
+    const uint64_t timeout_ms = turn.draw(2) == 0 ? 0 : uint64_t{1} << turn.draw(12);
+    TRY(caller.call({"CLIENT", "SETNAME", queue.key}));
+    for (uint64_t left = 1 + turn.draw(4); left > 0 && !releasing_; --left) TRY(work(turn, caller, queue, timeout_ms));
+    return {};
+  }
+
+  // Pushes only to an empty queue, because each push gives a node another chance to notice the jobs.
+  Result<void> release(Turn& turn, Machines machines) override {
+    releasing_ = true;
+    for (Queue& queue : queues_) {
+      const size_t blocked = count_blocked(turn, machines, queue.key);
+      if (blocked == 0) continue;
+      Caller caller = TRY(turn.connect_to_one_of(machines));
+      const size_t jobs = TRY(caller.call(queue.listing())).elements.size();
+      if (jobs == 0) TRY(submit(turn, caller, queue, blocked));
+      return fail(ErrorCode::kTimeout,
+                  fmt::format("{} workers stay blocked on {}, which has {} jobs", blocked, queue.key, jobs));
+    }
+    return {};
+  }
+
+  Result<void> audit(Turn& turn, Machines machines) override {
+    Caller caller = TRY(turn.connect_to_one_of(machines));
+    for (const Queue& queue : queues_) {
+      const protocol::Reply stored = TRY(caller.transact({queue.listing(), {"LRANGE", queue.started(), "0", "-1"}}));
+      TRY(queue.ledger.check_stored(texts_of(stored)));
+    }
+    return {};
+  }
+
+ private:
+  struct Queue {
+    bool is_sorted() const { return pop == "BZPOPMIN"; }
+    bool keeps_started() const { return pop == "BLMOVE"; }
+    std::string started() const { return key + "started"; }
+    Caller::Words listing() const { return {is_sorted() ? "ZRANGE" : "LRANGE", key, "0", "-1"}; }
+
+    std::string key;
+    std::string pop;
+    JobLedger ledger = {};
+  };
+
+  static Result<void> submit(Turn& turn, Caller& caller, Queue& queue, size_t count) {
+    const std::string push = queue.is_sorted() ? "ZADD" : "RPUSH";
+    Caller::Words command{push, queue.key};
+    if (turn.draw(4) == 0)
+      command = {"EVAL", "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))", "1", queue.key, push};
+    std::vector<std::string> jobs;
+    while (jobs.size() < count) {
+      jobs.push_back(fmt::format("{}.{}", turn.name(), jobs.size()));
+      if (queue.is_sorted()) command.push_back(std::to_string(turn.draw(3)));
+      command.push_back(jobs.back());
+      TRY(queue.ledger.submitted(jobs.back(), ClientOutcome::kOpen));
+    }
+    const auto reply = caller.call(command);
+    for (const std::string& job : jobs) TRY(queue.ledger.submitted(job, outcome_of(reply)));
+    return error_of(reply);
+  }
+
+  // Waits for one job, and finishes it. `timeout_ms`: 0 is none.
+  static Result<void> work(const Turn& turn, Caller& caller, Queue& queue, uint64_t timeout_ms) {
+    Caller::Words command{queue.pop, queue.key};
+    if (queue.keeps_started()) command.insert(command.end(), {queue.started(), "LEFT", "RIGHT"});
+    command.push_back(fmt::format("{}.{:03}", timeout_ms / 1000, timeout_ms % 1000));
+    if (!queue.keeps_started()) queue.ledger.begin_removal(JobLedger::kAnyJob);
+    const auto reply = caller.call(command, blocking_for(timeout_ms));
+    if (!queue.keeps_started()) queue.ledger.end_removal(JobLedger::kAnyJob, outcome_of(reply));
+    if (!reply || (is_null(*reply) && timeout_ms != 0)) return error_of(reply);
+
+    const std::vector<std::string> texts = texts_of(*reply);
+    const size_t place = queue.keeps_started() ? 0 : 1;  // the others name the key first
+    if (place >= texts.size())
+      return fail(ErrorCode::kCorrupt, fmt::format("{} of {} ends early, without a job", queue.pop, turn.name()));
+    const std::string& job = texts[place];
+    TRY(queue.ledger.delivered(job));
+    turn.world.trace().note(Probe::job_delivered);
+    if (!queue.keeps_started()) return queue.ledger.removed(job);
+    return remove_job(caller, queue.ledger, job, {"LREM", queue.started(), "1", job});
+  }
+
+  std::array<Queue, 3> queues_{{{"{jobs}", "BLPOP"}, {"{ranked}", "BZPOPMIN"}, {"{reliable}", "BLMOVE"}}};
+  bool releasing_ = false;  // workers begin no further pop
+};
+
+}  // namespace
+
+std::unique_ptr<Workload> make_work_queue() { return std::make_unique<WorkQueue>(); }
+
+}  // namespace mneme::sim

@@ -1,0 +1,90 @@
+// A workload imitates one kind of application, such as a work queue, and judges the replies that its clients get.
+//
+// A run has one object for each workload, which all its clients share and which outlives their processes:
+//
+//   act(), attend()   during the faults, one call for each planned operation (workload_client.h)
+//   release()         when faults and plans have ended, while blocked clients still wait
+//   audit()           when all clients have ended and the cluster is at rest; before any transcript deletes keys
+//
+// All four suspend, and return the errors of caller.h; kCorrupt is a violation of property(). The audit repeats the
+// last two until they succeed. A process may be killed in any call, so a workload notes a write before it sends the
+// write.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <span>
+
+#include "sim/store/clients/history_recorder.h"
+#include "sim/store/clients/workloads/caller.h"
+#include "sim/store/clients/workloads/job_ledger.h"
+#include "sim/store/cluster/nodes.h"
+#include "sim/store/plan/options.h"
+
+namespace mneme::sim {
+
+// One operation of a client or of the auditor.
+struct Turn {
+  // A number below `count`. Follows from the planned operation alone, so it stays the same while a case shrinks.
+  uint64_t draw(uint64_t count);
+  // "c3.17", unique in the run.
+  std::string name() const;
+  // These suspend.
+  Result<Caller> connect(uint32_t machine) const;
+  Result<Caller> connect_to_one_of(std::span<const uint32_t> machines) {
+    return connect(machines[draw(machines.size())]);
+  }
+  Result<Caller> connect_anywhere() const;
+
+  Env& env;
+  World& world;
+  const KvNodes& nodes;
+  Duration timeout;  // for a reply
+  uint32_t client;   // from 1
+  uint32_t nth;      // of the client's operations
+  uint64_t bits;     // the state of draw()
+  uint32_t key = 0;  // of the planned operation
+};
+
+class Workload {
+ public:
+  using Machines = std::span<const uint32_t>;  // those whose nodes serve; at least one
+
+  virtual ~Workload() = default;
+  virtual const char* property() const = 0;
+  // A short operation, on the connection that the client keeps.
+  virtual Result<void> act(Turn& turn, Caller& caller) = 0;
+  // An operation that waits for others, with a fiber and a connection of its own.
+  virtual Result<void> attend(Turn& turn, Caller& caller) { return act(turn, caller); }
+  // False: all operations go to act(), so those of one client never overlap.
+  virtual bool attends() const { return true; }
+  // Gives work to the clients that are blocked. Fails as long as there are any.
+  virtual Result<void> release(Turn&, Machines) { return {}; }
+  virtual Result<void> audit(Turn& turn, Machines machines) = 0;
+};
+
+using Workloads = std::map<ClientStyle, std::unique_ptr<Workload>>;
+
+// Each is described in its file. `history` must outlive the workload.
+std::unique_ptr<Workload> make_collections(ClientHistory& history);
+std::unique_ptr<Workload> make_work_queue();
+std::unique_ptr<Workload> make_bank();
+std::unique_ptr<Workload> make_consumer_group();
+std::unique_ptr<Workload> make_subscribers();
+std::unique_ptr<Workload> make_data_types();
+std::unique_ptr<Workload> make_costly(const Options& options);
+uint64_t longest_costly_value(const Options& options);  // in bytes; 0: no client sends costly commands
+
+// Counts the connections with this name (CLIENT SETNAME) that are in a blocking command. Only a node can tell: a client
+// also waits for ever if the network has lost its connection. Skips nodes that do not answer. Suspends.
+size_t count_blocked(const Turn& turn, Workload::Machines machines, std::string_view name);
+
+// Sends a command that replies 1 if it has removed the job, and tells the ledger. Suspends.
+Result<void> remove_job(Caller& caller, JobLedger& ledger, const std::string& job, const Caller::Words& command);
+
+// Lua that exceeds the memory budget of a script, so that the script must end with an error and without any effect.
+inline constexpr std::string_view kGreedyLua = "string.rep('x', 2^30)";
+// Sends a command that runs such a script. Succeeds if the reply is that error. Suspends.
+Result<void> call_greedy_script(const Turn& turn, Caller& caller, const Caller::Words& command);
+
+}  // namespace mneme::sim

@@ -1,0 +1,84 @@
+// A machine on which an operator runs a command, such as `mneme backup`, and on which that command may be interrupted.
+//
+// An interruption is a kill, a power loss or a failed call. It strikes at a disk call, and each kind of call
+// (guarded_disk.h) is about equally likely; some interruptions choose among all reads instead, which are of few kinds.
+// Call all functions in a fiber of the world.
+#pragma once
+
+#include <optional>
+#include <set>
+
+#include "core/base/tuning.h"
+#include "core/fiber/sync.h"
+#include "sim/store/cluster/disks/guarded_disk.h"
+#include "sim/world/machine.h"
+
+namespace mneme::sim {
+
+class ToolMachine {
+ public:
+  // Adds a machine to the world. `scope` is the world's.
+  ToolMachine(World& world, fiber::Scope& scope, std::string name, const Tuning& tuning,
+              const MachineOptions& options = {})
+      : world_(world),
+        scope_(scope),
+        tuning_(tuning),
+        machine_(world.add_machine(std::move(name), options)),
+        ended_(world.scheduler()) {}
+
+  // Runs a process to its end, and suspends. Interrupts it at one of the first `kinds` kinds of call, if it makes so
+  // many. kClosed: it has crashed, or has returned an error after a failed call. If the caller is cancelled, the
+  // process runs on.
+  Result<void> run(Machine::Program program, uint64_t kinds = 0);
+  // Crashes the running process after `delay`. Also callable by that process.
+  void interrupt(WorldTime delay);
+  // Suspends until the process, if any, has ended.
+  void crash(CrashKind kind);
+
+  // For the process: notes an error that no interruption excuses, and returns it.
+  std::unexpected<Error> violation(std::string sentence);
+  Result<void> verdict() const { return verdict_; }  // the first violation
+  // Adds a line to the trace.
+  void tell(std::string_view sentence) { world_.trace().record(machine_.actor(), "tool", sentence); }
+  bool is_traced() const { return world_.trace().recording(); }
+
+  uint64_t draw(uint64_t lowest, uint64_t highest);
+  // Makes later draws independent of the machine's number and of earlier draws, so that they survive shrinking.
+  void draw_from(uint64_t choice) {
+    stream_ = choice;
+    draws_ = 0;
+  }
+  CrashKind draw_crash() { return draw(0, 2) == 0 ? CrashKind::kKill : CrashKind::kPowerLoss; }
+  bool running() const { return machine_.running(); }
+  const std::string& name() const { return machine_.name(); }
+  const Tuning& tuning() const { return tuning_; }
+  DiskState& disk() { return machine_.disk(); }
+  // Whether the last process has made a disk call that does more than read.
+  bool has_written() const { return process_.has_written; }
+
+ private:
+  struct Process {
+    uint64_t nth_kind = 0;         // to be interrupted, from 1; 0: none
+    uint64_t reads_left = 0;       // if not 0, the last of so many reads fails instead
+    std::set<uint64_t> kinds;      // so far
+    std::optional<uint64_t> kind;  // the nth of them
+    bool has_failed_call = false;
+    bool has_written = false;
+    std::optional<Result<void>> result;
+  };
+  bool is_interrupted_at(const DiskCall& call);
+  Result<void> guard(const DiskCall& call);
+  void end(Result<void> result);
+
+  World& world_;
+  fiber::Scope& scope_;
+  const Tuning tuning_;
+  Machine& machine_;
+  fiber::Condition ended_;
+  Process process_;
+  Result<void> verdict_;
+  uint64_t stream_ = machine_.actor();
+  uint64_t draws_ = 0;
+};
+
+}  // namespace mneme::sim

@@ -1,0 +1,101 @@
+#include "sim/store/model/commands/call.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdlib>
+
+namespace mneme::sim::types {
+
+int64_t Call::number(size_t at) const { return std::stoll(words_[at]); }
+
+bool Call::name_has(std::string_view part) const { return words_[0].contains(part); }
+
+size_t Call::after(std::string_view option) const {
+  for (size_t at = 1; at < size(); ++at)
+    if (words_[at] == option) return at + 1;
+  return 0;
+}
+
+int64_t Call::option(std::string_view name, int64_t otherwise) const {
+  return has(name) ? number(after(name)) : otherwise;
+}
+
+int64_t Call::bound(std::string_view name) const { return option(name, 0) == 0 ? INT64_MAX : option(name, 0); }
+
+Stored* Call::stored(size_t at) {
+  const auto found = keys.find(words_[at]);
+  return found == keys.end() ? nullptr : &found->second;
+}
+
+std::string Call::text(size_t at) {
+  const std::string* found = find<std::string>(at);
+  return found != nullptr ? *found : "";
+}
+
+void Call::store(size_t at, Stored::Value value, int64_t ttl_ms) {
+  if (!wrong_type) keys[words_[at]] = {std::move(value), ttl_ms};
+}
+
+bool is_between(int64_t position, int64_t size, int64_t first, int64_t last) {
+  return (first < 0 ? position - size : position) >= first && (last < 0 ? position - size : position) <= last;
+}
+
+std::pair<size_t, size_t> part_of_string(int64_t size, int64_t first, int64_t last) {
+  auto is_within = [&](int64_t position) { return is_between(position, size, first, std::max(last, -size)); };
+  int64_t begin = 0;
+  while (begin < size && !is_within(begin)) ++begin;
+  int64_t end = begin;
+  while (end < size && is_within(end)) ++end;
+  return {begin, end};
+}
+
+List limited(const Call& c, const List& all) {
+  const int64_t count = c.has("LIMIT") ? c.number(c.after("LIMIT") + 1) : -1;
+  List some;
+  for (size_t i = c.option("LIMIT", 0); i < all.size() && std::ssize(some) != count; ++i) some.push_back(all[i]);
+  return some;
+}
+
+Array array_of(const List& list) { return {list.begin(), list.end()}; }
+
+Pairs pairs_of(const Stored::Value& value) {
+  Pairs pairs;
+  if (const auto* hash = std::get_if<Hash>(&value)) pairs.assign(hash->begin(), hash->end());
+  if (const auto* set = std::get_if<Set>(&value))
+    for (const std::string& member : *set) pairs.emplace_back(member, "");
+  if (const auto* sorted = std::get_if<SortedSet>(&value))
+    for (const auto& [member, score] : *sorted) pairs.emplace_back(member, number_text(score));
+  return pairs;
+}
+
+std::string number_text(double number) { return fmt::format("{:.17g}", number); }
+
+Expected add_integer(std::string& text, int64_t amount, const char* error_if_no_integer) {
+  const int64_t old = std::strtoll(text.c_str(), nullptr, 10);
+  if (std::to_string(old) != text) return Expected::error(error_if_no_integer);
+  if (amount > 0 ? old > INT64_MAX - amount : old < INT64_MIN - amount)
+    return Expected::error("ERR increment or decrement would overflow");
+  text = std::to_string(old + amount);
+  return old + amount;
+}
+
+// Generated amounts are small multiples of 1/4, so their sums are exact.
+Expected add_decimal(std::string& text, const std::string& amount) {
+  text = number_text((text.empty() ? 0 : std::stod(text)) + std::stod(amount));
+  return text;
+}
+
+Expected random_members(Call& c, Pairs members) {
+  if (c.size() == 2) {
+    for (const auto& [name, value] : members)
+      if (name == c.seen.text) return name;
+    return members.empty() ? Expected() : "any member";
+  }
+  const bool may_repeat = c.number(2) < 0 && !members.empty();
+  const size_t wanted = std::abs(c.number(2));
+  const size_t count = may_repeat ? wanted : std::min(wanted, members.size());
+  return Selection{std::move(members), c.size() == 4, count, may_repeat};
+}
+
+}  // namespace mneme::sim::types

@@ -1,0 +1,125 @@
+// What the files of the data types share. Each has a table of rows. A row says how to draw a command, and has the
+// function that executes the command in the model:
+//
+//   {kReads, 1, "LLEN <key>", [](Call& c) -> Expected { return c.open<List>(1).size(); }},
+//
+// A function gets only commands of its row's form, so it checks no syntax; transcripts have the syntax errors.
+#pragma once
+
+#include <memory>
+#include <span>
+
+#include "sim/store/model/commands/expected.h"
+#include "sim/store/model/commands/values.h"
+
+namespace mneme::sim::types {
+
+// One command while the model executes it. `at` is the position of a word; the name has position 0.
+class Call {
+ public:
+  Call(Keys& all, const Words& words, const protocol::Reply& reply) : keys(all), seen(reply), words_(words) {}
+
+  const std::string& operator[](size_t at) const { return words_[at]; }
+  size_t size() const { return words_.size(); }
+  std::span<const std::string> from(size_t at) const { return std::span(words_).subspan(at); }
+  int64_t number(size_t at) const;
+  bool name_has(std::string_view part) const;
+  // Options are upper case and all data is not, so an option is found anywhere.
+  bool has(std::string_view option) const { return after(option) != 0; }
+  size_t after(std::string_view option) const;  // the position of the next word; 0: the command lacks the option
+  int64_t option(std::string_view name, int64_t otherwise) const;
+  int64_t bound(std::string_view name) const;  // an option that sets no bound if it is 0 or missing
+
+  Stored* stored(size_t at);  // null: the key is missing
+  // Null if the key is missing or has another type; the latter sets `wrong_type`.
+  template <class T>
+  T* find(size_t at) {
+    Stored* found = stored(at);
+    if (found == nullptr) return nullptr;
+    wrong_type |= !std::holds_alternative<T>(found->value);
+    return std::get_if<T>(&found->value);
+  }
+  // Creates a missing key; the model removes empty collections afterwards. For a key of another type, returns an empty
+  // value that belongs to no key.
+  template <class T>
+  T& open(size_t at) {
+    if (stored(at) == nullptr) keys[words_[at]].value.emplace<T>();
+    T* found = find<T>(at);
+    return found != nullptr ? *found : discarded_.emplace_back(std::make_unique<Stored>())->value.emplace<T>();
+  }
+  std::string text(size_t at);  // of a string; empty if the key is missing
+  // Replaces a key of any type, unless `wrong_type` is set.
+  void store(size_t at, Stored::Value value, int64_t ttl_ms = 0);
+
+  Keys& keys;
+  const protocol::Reply& seen;  // the store's reply, only for commands that may choose; null if the reply was lost
+  bool wrong_type = false;      // the reply must be WRONGTYPE, whatever the function returns
+
+ private:
+  const Words& words_;
+  std::vector<std::unique_ptr<Stored>> discarded_;
+};
+
+// Each permits less than the next.
+enum Access : uint8_t {
+  kReads,
+  kWrites,
+  kChooses,  // only the reply tells what the command has written
+  kBlocks,   // unless in a transaction
+};
+
+struct Row {
+  Access access;
+  uint32_t weight;        // among the rows of its family
+  std::string_view form;  // see generator.h
+  Expected (*execute)(Call&);
+};
+using Rows = std::span<const Row>;
+
+// In these, the first row reads the whole value.
+Rows string_rows();
+Rows bit_rows();
+Rows hash_rows();
+Rows list_rows();
+Rows set_rows();
+Rows sorted_set_rows();
+Rows stream_rows();
+
+Rows stream_group_rows();
+Rows key_rows();  // for every type; the first row reads the time to live, and the second sets it
+// The model deletes the key at once, so the client must wait until the key has expired.
+const Row& short_expiry_row();
+
+// Whether `position` lies between two indexes into `size` elements. Negative indexes count from the end.
+bool is_between(int64_t position, int64_t size, int64_t first, int64_t last);
+// The same for strings, in which a last index before the beginning counts as 0. Returns the part [begin, end).
+std::pair<size_t, size_t> part_of_string(int64_t size, int64_t first, int64_t last);
+// Applies the option LIMIT offset count.
+List limited(const Call& c, const List& all);
+Array array_of(const List& list);
+Pairs pairs_of(const Stored::Value& value);  // of a hash, set or sorted set
+std::string number_text(double number);
+
+// Both add to the number in `text` and return the reply.
+Expected add_integer(std::string& text, int64_t amount, const char* error_if_no_integer);
+Expected add_decimal(std::string& text, const std::string& amount);
+Expected add_members(Call& c);                    // SADD
+Expected random_members(Call& c, Pairs members);  // HRANDFIELD, SRANDMEMBER and ZRANDMEMBER
+
+// HDEL, SREM and ZREM
+template <class T>
+Expected remove_members(Call& c) {
+  size_t removed = 0;
+  for (const std::string& member : c.from(2)) removed += c.open<T>(1).erase(member);
+  return removed;
+}
+
+// The position of the key from which a command such as BLPOP or ZMPOP pops; 0: there is none.
+template <class T>
+size_t key_to_pop(Call& c) {
+  for (size_t at = 1; at < c.size() && !c.wrong_type; ++at)
+    if (c.find<T>(at) != nullptr) return at;
+  return 0;
+}
+
+}  // namespace mneme::sim::types

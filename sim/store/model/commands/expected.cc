@@ -1,0 +1,104 @@
+#include "sim/store/model/commands/expected.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace mneme::sim::types {
+
+namespace {
+
+using ReplyKind = protocol::Reply::Kind;
+
+// Whether a score of zero keeps its sign depends on the encoding, also in Redis.
+std::string_view without_sign_of_zero(std::string_view text) { return text == "-0" ? "0" : text; }
+
+std::string described(const protocol::Reply& reply) {
+  switch (reply.kind) {
+    case ReplyKind::kNull: return "nil";
+    case ReplyKind::kInteger: return std::to_string(reply.integer);
+    case ReplyKind::kArray: return fmt::format("{} elements", reply.elements.size());
+    case ReplyKind::kBulk: return "'" + shown_word(reply.text) + "'";
+    default: return reply.text;
+  }
+}
+
+}  // namespace
+
+std::string shown_word(std::string_view word) {
+  constexpr size_t kShownBytes = 40;
+  std::string text;
+  for (const char c : word.substr(0, kShownBytes))
+    text += c >= ' ' && c <= '~' ? std::string(1, c) : fmt::format("\\x{:02x}", static_cast<uint8_t>(c));
+  return word.size() > kShownBytes ? fmt::format("{}... ({} bytes)", text, word.size()) : text;
+}
+
+Expected::Expected() = default;
+Expected::Expected(int64_t number, int64_t tolerance) : scalar_{ReplyKind::kInteger, number}, tolerance_(tolerance) {}
+Expected::Expected(std::string text) : scalar_{.kind = ReplyKind::kBulk, .text = std::move(text)} {}
+Expected::Expected(const char* text) : Expected(std::string(text)) {}
+Expected::Expected(Array elements) : rule_(Rule::kArray), elements_(std::move(elements)) {}
+Expected::Expected(Selection selection) : rule_(Rule::kSelection), selection_(std::move(selection)) {
+  std::ranges::sort(selection_.from);
+}
+Expected::Expected(const Expected&) = default;
+Expected::Expected(Expected&&) noexcept = default;
+Expected& Expected::operator=(Expected&&) noexcept = default;
+Expected::~Expected() = default;
+
+Expected Expected::status(std::string text) {
+  Expected expected(std::move(text));
+  expected.scalar_.kind = ReplyKind::kSimple;
+  return expected;
+}
+
+Expected Expected::error(std::string beginning) {
+  Expected expected(std::move(beginning));
+  expected.scalar_.kind = ReplyKind::kError;
+  return expected;
+}
+
+Expected Expected::anything() {
+  Expected expected;
+  expected.rule_ = Rule::kAnything;
+  return expected;
+}
+
+bool Expected::matches_scalar(const protocol::Reply& reply) const {
+  if (reply.kind != scalar_.kind) return false;
+  if (reply.kind == ReplyKind::kError) return reply.text.starts_with(scalar_.text);
+  return without_sign_of_zero(reply.text) == without_sign_of_zero(scalar_.text) &&
+         reply.integer >= scalar_.integer - tolerance_ && reply.integer <= scalar_.integer + tolerance_;
+}
+
+std::string Expected::difference(const protocol::Reply& reply) const {
+  if (rule_ == Rule::kAnything) return {};
+  if (rule_ == Rule::kScalar)
+    return matches_scalar(reply) ? "" : described(reply) + " instead of " + described(scalar_);
+  const size_t size = rule_ == Rule::kArray ? elements_.size() : selection_.count * (selection_.with_values ? 2 : 1);
+  if (reply.kind != ReplyKind::kArray || reply.elements.size() != size)
+    return fmt::format("{} instead of {} elements", described(reply), size);
+  if (rule_ == Rule::kSelection) return difference_to_selection(reply);
+  for (size_t i = 0; i < size; ++i)
+    if (const std::string inner = elements_[i].difference(reply.elements[i]); !inner.empty())
+      return fmt::format("element {}: {}", i + 1, inner);
+  return {};
+}
+
+std::string Expected::difference_to_selection(const protocol::Reply& reply) const {
+  const Pairs& from = selection_.from;
+  std::vector<bool> is_taken(from.size());
+  for (auto element = reply.elements.begin(); element != reply.elements.end(); ++element) {
+    size_t at = std::ranges::lower_bound(from, element->text, {}, &Pairs::value_type::first) - from.begin();
+    while (at < from.size() && is_taken[at]) ++at;
+    if (element->kind != ReplyKind::kBulk || at == from.size() || from[at].first != element->text)
+      return described(*element) + ", which is repeated or not stored";
+    is_taken[at] = !selection_.may_repeat;
+    if (!selection_.with_values) continue;
+    if (const std::string inner = Expected(from[at].second).difference(*++element); !inner.empty())
+      return fmt::format("for '{}': {}", shown_word(from[at].first), inner);
+  }
+  return {};
+}
+
+}  // namespace mneme::sim::types

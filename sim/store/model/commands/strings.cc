@@ -1,0 +1,107 @@
+// The model of strings and counters.
+#include <algorithm>
+
+#include "sim/store/model/commands/call.h"
+
+namespace mneme::sim::types {
+
+namespace {
+
+Expected get_string(Call& c) { return c.find<std::string>(1) != nullptr ? c.text(1) : Expected(); }
+
+int64_t ttl_option(const Call& c) { return c.option("PX", 1000 * c.option("EX", 0)); }
+
+Expected set_string(Call& c) {
+  const Stored* old = c.stored(1);
+  const bool is_refused = c.has(old != nullptr ? "NX" : "XX");
+  Expected reply = c.has("GET") || c.name_has("GET") ? get_string(c) : is_refused ? Expected() : Expected::status();
+  if (!is_refused) c.store(1, c[2], c.has("KEEPTTL") && old != nullptr ? old->ttl_ms : ttl_option(c));
+  return reply;
+}
+
+Expected set_with_ttl(Call& c) {
+  c.store(1, c[3], c.number(2) * (c[0] == "SETEX" ? 1000 : 1));
+  return Expected::status();
+}
+
+Expected set_strings(Call& c) {
+  for (size_t at = 1; at < c.size(); at += 2)
+    if (c.name_has("NX") && c.stored(at) != nullptr) return 0;
+  for (size_t at = 1; at < c.size(); at += 2) c.store(at, c[at + 1]);
+  return c.name_has("NX") ? 1 : Expected::status();
+}
+
+Expected get_strings(Call& c) {
+  Array values;
+  for (size_t at = 1; at < c.size(); ++at)
+    values.push_back(c.find<std::string>(at) != nullptr ? c.text(at) : Expected());
+  c.wrong_type = false;
+  return values;
+}
+
+Expected get_and_change(Call& c) {
+  if (c.find<std::string>(1) == nullptr) return {};
+  Expected old = c.text(1);
+  if (c.size() > 2) c.stored(1)->ttl_ms = ttl_option(c);
+  if (c[0] == "GETDEL" || c.has("PXAT")) c.keys.erase(c[1]);
+  return old;
+}
+
+Expected get_part(Call& c) {
+  const std::string text = c.text(1);
+  if (c.number(3) < c.number(2) && c.number(2) < 0) return "";
+  const auto [begin, end] = part_of_string(std::ssize(text), c.number(2), c.number(3));
+  return text.substr(begin, end - begin);
+}
+
+Expected set_part(Call& c) {
+  if (c[3].empty()) return c.text(1).size();
+  auto& text = c.open<std::string>(1);
+  if (std::ssize(text) < c.number(2)) text.resize(c.number(2));
+  return text.replace(c.number(2), c[3].size(), c[3]).size();
+}
+
+Expected change_counter(Call& c) {
+  const int64_t amount = c.size() == 3 ? c.number(2) : 1;
+  if (c.stored(1) == nullptr) c.store(1, "0");
+  return add_integer(c.open<std::string>(1), c.name_has("DECR") ? -amount : amount, "ERR value is not an integer");
+}
+
+Expected common_length(Call& c) {
+  const std::string a = c.text(1), b = c.text(2);
+  if (std::exchange(c.wrong_type, false)) return Expected::error("ERR The specified keys must contain string values");
+  std::vector<int> lengths(b.size() + 1);  // for the part of `a` so far, and each beginning of `b`
+  for (const char byte : a) {
+    const std::vector<int> before = lengths;
+    for (size_t i = 0; i < b.size(); ++i)
+      lengths[i + 1] = std::max({lengths[i], before[i + 1], before[i] + (byte == b[i] ? 1 : 0)});
+  }
+  return lengths.back();
+}
+
+}  // namespace
+
+Rows string_rows() {
+  static constexpr Row kRows[] = {
+      {kReads, 3, "GET <key>", get_string},
+      {kReads, 1, "MGET {<key>}", get_strings},
+      {kReads, 1, "STRLEN <key>", [](Call& c) -> Expected { return c.text(1).size(); }},
+      {kReads, 4, "(GETRANGE|SUBSTR) <key> <index> <index>", get_part},
+      {kReads, 2, "LCS <key> <tag>short LEN", common_length},
+      {kWrites, 1, "SET <tag>short m<0..99999999>", set_string},
+      {kWrites, 6, "SET <key> <value> [NX|XX] [GET] [KEEPTTL|EX <seconds>|PX <seconds>000]", set_string},
+      {kWrites, 1, "GETSET <key> <value>", set_string},
+      {kWrites, 2, "(SETEX <key> <seconds>|PSETEX <key> <seconds>000) <value>", set_with_ttl},
+      {kWrites, 2, "(MSET|MSETNX) {<key> <value>}|SETNX <key> <value>", set_strings},
+      {kWrites, 3, "GETDEL <key>|GETEX <key> (|PERSIST|EX <seconds>|PX <seconds>000|PXAT 1)", get_and_change},
+      {kWrites, 2, "APPEND <key> <value>",
+       [](Call& c) -> Expected { return c.open<std::string>(1).append(c[2]).size(); }},
+      {kWrites, 2, "SETRANGE <key> <n> (<value>|<member>|'')", set_part},
+      {kWrites, 5, "(INCR|DECR) <key>|(INCRBY|DECRBY) <key> <integer>", change_counter},
+      {kWrites, 1, "INCRBYFLOAT <tag>decimal <decimal>",
+       [](Call& c) -> Expected { return add_decimal(c.open<std::string>(1), c[2]); }},
+  };
+  return kRows;
+}
+
+}  // namespace mneme::sim::types

@@ -1,0 +1,260 @@
+#include "sim/store/model/generator.h"
+
+#include <algorithm>
+
+#include "core/base/check.h"
+#include "core/base/hash.h"
+
+namespace mneme::sim::types {
+
+namespace {
+
+using namespace std::string_view_literals;
+
+struct Family {
+  std::string_view name;  // part of its keys
+  Rows (*rows)();
+  Rows (*more_rows)() = [] { return Rows(); };
+};
+
+// Families with much code occur twice.
+constexpr Family kFamilies[] = {
+    {"string", string_rows},
+    {"bits", bit_rows},
+    {"hash", hash_rows},
+    {"list", list_rows},
+    {"list", list_rows},
+    {"set", set_rows},
+    {"sorted", sorted_set_rows},
+    {"sorted", sorted_set_rows},
+    {"stream", stream_rows, stream_group_rows},
+    {"stream", stream_rows, stream_group_rows},
+};
+
+// A rule gives its second form once in kRarely times. Generator::expand_rule() has the rules that need state.
+constexpr uint64_t kRarely = 12;
+struct GrammarRule {
+  std::string_view name;
+  std::string_view usual;
+  std::string_view rare = usual;
+};
+
+constexpr GrammarRule kGrammar[] = {
+    // All families share the key `any`, so their commands meet wrong types.
+    {"key", "<own key>", "<tag>any"},
+    {"own key", "<tag><family>(1|1|2)"},
+    {"keys", "1 <key>|2 <key> <key>|3 <key> <key> <key>"},
+    {"member", "m<n>|m<n>|m<0..1>", "<odd member>"},
+    {"odd member", "''|<n>|0<n>|\xff<n>|z\r\n\0z|a-long-common-prefix-<n>"sv, "<long>"},
+    {"value", "<member>|<-9..9>", "<huge>"},
+    {"huge", "[-]9223372036854775807"},
+    {"integer", "<-9..9>|<-300..300>", "<huge>"},
+    {"decimal", "<-9..9>[.25|.50|e1]"},
+    {"count", "<0..3>|<0..3>|<n>", "9223372036854775807"},
+    {"signed count", "<-3..3>|<n>|<negative>"},
+    {"index", "<signed count>", "<huge>|-9223372036854775808"},
+    {"limit", "LIMIT <0..3> (<count>|<count>|-1)"},
+    {"seconds", "<1..9>00000000"},
+    {"bit", "<0..17>|<0..200>"},
+    {"bit field", "((i|u)<1..4>|(i|u)<1..63>|(i64|u63)) (<bit>|#<0..2>)"},
+    {"end", "LEFT|RIGHT"},
+    {"operation", "UNION|INTER|DIFF"},
+    {"score", "<-1..1>|<0..1>|<signed count>|<decimal>", "[-]inf|[-]inf|-0"},
+    {"scores", R"([\(]<score> [\(]<score>)"},
+    {"name bound", R"((\(|\[)m<n>|(\(|\[)m<n>|(-|+))"},
+    {"names", "<tag>names <name bound> <name bound>"},
+    {"range", "<index> <index> [REV]|<scores> BYSCORE [REV] [<limit>]"},
+    {"condition", "NX|[XX] (|GT|LT)|[XX] (|GT|LT)"},
+    {"weighted keys",
+     "(2 <key> <key> [WEIGHTS <-1..2> <-1..2>]|3 <key> <tag>unsorted <key> [WEIGHTS 1 <-1..2> -1]) [AGGREGATE "
+     "(SUM|MIN|MAX)]"},
+    {"sequence", "<0..2>", "<238..241>|<255..256>|18446744073709550000"},
+    {"id", "<recent>(||-<sequence>)"},
+    {"from id", R"(-|[\(]<id>)"},
+    {"to id", R"(+|[\(]<id>)"},
+    {"trimming", "MAXLEN [=] <n>|MINID [=] <id>"},
+    {"group", "g|g|g|g2", "''"},
+    {"consumer", "c|c2|d", "''"},
+    {"least idle", "0|0|[1]50000000000"},
+};
+
+// The position of the first `sign` outside of all brackets, or the end of the form.
+size_t find_outside_brackets(std::string_view form, char sign) {
+  size_t at = 0;
+  for (int depth = 0; at < form.size() && (depth > 0 || form[at] != sign); ++at) {
+    const char c = form[at];
+    if (c == '(' || c == '[' || c == '{') ++depth;
+    if (c == ')' || c == ']' || c == '}') --depth;
+    if (c == '\\') ++at;
+  }
+  return at;
+}
+
+}  // namespace
+
+Generator::Generator(std::string tag, uint64_t seed) : tag_(std::move(tag)), bits_(seed) {
+  // The largest size exceeds a packed collection and a node of a tree, even with their real limits.
+  constexpr uint64_t kSizes[] = {2, 4, 4, 8, 8, 20, 50, 200};
+  // Ids soon need another byte.
+  constexpr uint64_t kFirstIds[] = {220, 65'520, 4'294'967'280};
+  families_ = {below(std::size(kFamilies)), below(std::size(kFamilies))};
+  size_ = kSizes[below(std::size(kSizes))];
+  counter_ = kFirstIds[below(std::size(kFirstIds))];
+}
+
+uint64_t Generator::below(uint64_t count) {
+  bits_ = mix(bits_ + 1);
+  return bits_ % count;
+}
+
+void Generator::begin_turn(uint64_t seed) {
+  bits_ = seed;
+  std::ranges::sort(families_);
+  std::swap(families_[0], families_[below(families_.size())]);
+}
+
+Set Generator::main_keys() const {
+  Set keys{tag_ + "any"};
+  for (const size_t family : families_)
+    for (const char number : {'1', '2'}) keys.insert(tag_ + std::string(kFamilies[family].name) + number);
+  return keys;
+}
+
+const Row& Generator::draw_row(Access most) {
+  const Family& family = kFamilies[families_[0]];
+  const bool is_generic = below(8) == 0;
+  const Row* chosen = nullptr;
+  uint64_t total = 0;
+  for (const Rows rows : {is_generic ? key_rows() : family.rows(), is_generic ? Rows() : family.more_rows()})
+    for (const Row& row : rows) {
+      if (row.access > most) continue;
+      const uint64_t weight =
+          row.access == kReads ? row.weight : 2 * row.weight;  // reads also have series of their own
+      total += weight;
+      if (below(total) < weight) chosen = &row;
+    }
+  return *chosen;
+}
+
+// Repetitions differ only in <next>. They fill a stream, or use up the positions between two elements of a list. Other
+// commands meet exactly the values that they have just written.
+Commands Generator::draw_repeated(const Row& row) {
+  constexpr uint64_t kMostRepetitions = 24;
+  Commands commands(2 + (row.form.contains("<next>") ? below(kMostRepetitions) : 0));
+  const uint64_t start = bits_;
+  for (Command& command : commands) {
+    bits_ = start;
+    command = draw(row);
+  }
+  return commands;
+}
+
+// Shows what a write does to a value and its time to live, before further writes hide the effect.
+Commands Generator::draw_observed(const Row& row) {
+  const Command write = draw(row);
+  const std::string& key = *std::ranges::find_if(write.words, [&](const auto& word) { return word.starts_with(tag_); });
+  return {draw(key_rows()[1], key), write, draw(key_rows()[0], key), draw(kFamilies[families_[0]].rows()[0], key)};
+}
+
+Commands Generator::draw(Access most) {
+  constexpr size_t kEnoughBytes = 2048;
+  constexpr uint64_t kMostCommands = 48;
+  const size_t enough_commands = 1 + below(kMostCommands);
+  Commands commands;
+  for (size_t bytes = 0; commands.size() < enough_commands;) {
+    const Row& row = draw_row(most);
+    const uint64_t way = row.access == kReads ? 0 : below(8);
+    for (Command& command : way == 1 ? draw_repeated(row) : way == 2 ? draw_observed(row) : Commands{draw(row)}) {
+      for (const std::string& word : command.words) bytes += word.size();
+      commands.push_back(std::move(command));
+      if (bytes >= kEnoughBytes) return commands;
+    }
+  }
+  return commands;
+}
+
+Command Generator::draw(const Row& row, std::string_view key) {
+  fixed_key_ = key;
+  Command command{words_of(row.form), &row};
+  fixed_key_ = {};
+  return command;
+}
+
+Words Generator::words_of(std::string_view form) {
+  std::string text;
+  expand(form, text);
+  Words words;
+  for (std::string_view rest = text; !rest.empty();) {
+    const std::string_view word = rest.substr(0, rest.find(' '));
+    if (!word.empty()) words.emplace_back(word == "''" ? "" : word);
+    rest.remove_prefix(std::min(word.size() + 1, rest.size()));
+  }
+  return words;
+}
+
+void Generator::expand(std::string_view form, std::string& out) {
+  std::string_view rest;  // of the chosen alternative
+  for (size_t at = 0, seen = 0; at <= form.size();) {
+    const size_t length = find_outside_brackets(form.substr(at), '|');
+    if (below(++seen) == 0) rest = form.substr(at, length);
+    at += length + 1;
+  }
+  auto take = [&] { return std::exchange(rest, rest.substr(1))[0]; };
+  auto take_until = [&](char closing) {
+    const size_t length = find_outside_brackets(rest, closing);
+    return std::exchange(rest, rest.substr(length + 1)).substr(0, length);
+  };
+  while (!rest.empty()) {
+    switch (const char c = take()) {
+      case '(': expand(take_until(')'), out); break;
+      case '{': expand_repeatedly(take_until('}'), out); break;
+      case '<': expand_rule(take_until('>'), out); break;
+      case '[':
+        if (const std::string_view optional = take_until(']'); below(2) == 0) expand(optional, out);
+        break;
+      case '`': out += take_until('`'); break;
+      case '\\': out += take(); break;
+      default: out += c;
+    }
+  }
+}
+
+void Generator::expand_repeatedly(std::string_view form, std::string& out) {
+  const bool may_be_many = form.starts_with('+');
+  for (uint64_t left = 1 + below(may_be_many && below(4) == 0 ? size_ : 3); left > 0; --left) {
+    expand(form.substr(may_be_many ? 1 : 0), out);
+    out += ' ';
+  }
+}
+
+void Generator::expand_rule(std::string_view name, std::string& out) {
+  constexpr size_t kLongSizes[] = {63, 64, 127, 128, 240, 256, 1100};  // around the steps of encoded lengths
+  if (const size_t dots = name.find(".."); dots != std::string_view::npos) {
+    const int64_t low = std::stoll(std::string(name)), high = std::stoll(std::string(name.substr(dots + 2)));
+    out += std::to_string(low + static_cast<int64_t>(below(high - low + 1)));
+  } else if (name == "n") {
+    out += std::to_string(below(size_ + 1));
+  } else if (name == "negative") {
+    out += '-' + std::to_string(1 + below(size_ + 1));
+  } else if (name == "next") {
+    out += std::to_string(++counter_);
+  } else if (name == "last") {
+    out += std::to_string(counter_);
+  } else if (name == "recent") {
+    out += std::to_string(counter_ - below(1 + below(size_ + 8)));
+  } else if (name == "long") {
+    out.append(kLongSizes[below(std::size(kLongSizes))], 'x');
+  } else if (name == "tag") {
+    out += tag_;
+  } else if (name == "family") {
+    out += kFamilies[families_[0]].name;
+  } else if (name == "key" && !fixed_key_.empty()) {
+    out += fixed_key_;
+  } else {
+    const GrammarRule* rule = std::ranges::find(kGrammar, name, &GrammarRule::name);
+    CHECK(rule != std::end(kGrammar));
+    expand(below(kRarely) == 0 ? rule->rare : rule->usual, out);
+  }
+}
+
+}  // namespace mneme::sim::types

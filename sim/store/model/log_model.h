@@ -1,0 +1,153 @@
+// A second, independent implementation of the commands that a kv run uses. The model is as plain as possible: a map
+// with all versions of every key.
+//
+// The model replays the log of one group and says what each reply must be. For a read it says what the state was at an
+// index:
+//
+//   for each entry: model.apply(index, payload, times);  // or skip(), configure(); returns the replies
+//   model.read(index, 0, {"GET", "k1"});                 // the reply to a read served at that index
+//
+// Keys: the model follows the strings k0, k1, ... of database 0, and the keys of collection_model.h. A command on one
+// of them that the model does not know gets the reply kUnknownCommand, which fails the run. Other keys belong to
+// clients that judge their replies themselves. Only the last transcripts of a run flush database 0 or swap databases.
+//
+// Shard: the group's log alone decides which slots the group has, and since which epoch. A batch that was routed before
+// the slots last changed is not executed, nor is a command on a slot of another group. A split child begins with the
+// parent's data of its slots. A transaction is executed whole or not at all. A transaction over several slots is
+// executed only while the group has all slots; but if its session has a reply from that time, the reply is repeated.
+//
+// Expiry: a key that an entry of log time t sets with a time to live of d exists while the greatest log time applied so
+// far is below t + d. A time of day is converted by the proposers' wall clocks, which the entries carry; errors up to
+// 250 ms are not corrected.
+//
+// Sessions: a session exists until it was unused for an hour of log time. The meta group opens sessions; an id is 2^20
+// times the entry's index plus the position in the entry. In another group a session exists from its first use there,
+// unless that group has already forgotten it or a session with a higher id. A group whose session table is full
+// forgets the least recently used session to make room, ties by id.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/base/ids.h"
+#include "core/kv/batch.h"
+#include "core/shard/slot_set.h"
+#include "sim/store/model/collection_model.h"
+#include "sim/store/model/lifetimes.h"
+
+namespace mneme::sim {
+
+class KvModel {
+ public:
+  static constexpr const char* kUnknownCommand = "-the model does not know the command\r\n";
+  static constexpr const char* kOtherKey = "-the model does not follow the key\r\n";
+
+  struct Answer {
+    std::string reply;      // canonical; see core/protocol/reply.h
+    bool executed = false;  // by this entry; false: refused, or repeated from the session
+  };
+  // When the commands of an entry were executed. Times are the world's.
+  struct Times {
+    WorldTime applied = 0;          // by the first replica that applied the entry
+    std::vector<WorldTime> called;  // by position: when the client called the command; 0 or missing: not known
+  };
+  // A key with a time to live that expired or was found. `at`: when its expiry was applied, or when the client called
+  // the command that found it.
+  struct LifetimeSighting {
+    std::string key;
+    Lifetime life;
+    WorldTime at = 0;
+  };
+  // Call before the first apply(). Without a call, a group keeps any number of sessions.
+  void limit_sessions(size_t most) { max_sessions_ = most; }
+  // For the meta group: whether, by `time`, it has told a node that it does not know this session.
+  bool has_denied_session(SessionId id, WorldTime time) const;
+
+  // Applies the entry at last() + 1. Returns one answer for each command, valid until the next apply().
+  const std::vector<Answer>& apply(LogIndex index, std::string_view payload, const Times& times);
+  // The keys that expired by the last apply(), and the keys with a time to live that its commands found.
+  const std::vector<LifetimeSighting>& expired() const { return expired_; }
+  const std::vector<LifetimeSighting>& found() const { return found_; }
+  // Passes an entry without commands.
+  void skip(LogIndex index) { times_.push_back(times_.back()), last_ = index; }
+  // Applies an entry that changes the group's configuration, which raises the epoch.
+  void configure(LogIndex index);
+  LogIndex last() const { return last_; }
+  int64_t log_time_ms() const { return times_.back(); }
+  // Moves out the models of the split children that entries have made since the last call, by group.
+  std::vector<std::pair<GroupId, KvModel>> take_children();
+
+  // The reply that a read command must get at that index.
+  std::string read(LogIndex at, uint8_t database, const std::vector<std::string>& args) const;
+  // The command that gave the key the time to live that it has at that index, as far as it is known.
+  Lifetime lifetime(LogIndex at, std::string_view key) const;
+
+ private:
+  // A value, or the deletion of the key, from `index` on.
+  struct Version {
+    LogIndex index;
+    std::optional<std::string> value;
+    int64_t expire_at_ms = 0;  // log time; 0: never
+    Lifetime life;
+  };
+  // The value of a key at an index.
+  struct Value {
+    std::string bytes;
+    int64_t expire_at_ms = 0;
+    Lifetime life;
+  };
+  // Corrects wall_ahead_ by an entry's wall clock.
+  void follow_wall_clock(int64_t wall_ms);
+  using Command = std::vector<std::string_view>;  // the name and its arguments
+  // Applies a command, or all commands of a transaction, which share one session number. Each has its database.
+  void apply_unit(const std::vector<Command>& commands, const std::vector<uint8_t>& databases,
+                  const kv::CommandMeta& meta, const Times& times);
+  // Whether the slots have changed since the batch was routed.
+  bool is_stale(kv::BatchReader reader) const;
+  // Splits this model, as a SplitRequest says, and returns the child's.
+  KvModel child_of(std::string_view request);
+  std::string change_shard(const std::vector<std::string_view>& args);
+  bool owns(const std::vector<std::string_view>& args) const;
+  std::optional<Value> get(std::string_view key, LogIndex at) const;
+  void put(std::string_view key, std::optional<std::string> value, int64_t expire_at_ms = 0, Lifetime life = {});
+  // Collects in expired_ the keys whose time has come.
+  void pass_deadlines(WorldTime applied);
+  std::string execute(const Command& args, uint8_t database, size_t position, const Times& times);
+  std::string execute_on_string(const Command& args, size_t position, const Times& times);
+
+  LogIndex last_;
+  std::vector<int64_t> times_{0};  // by index: log time after the entry
+  int64_t wall_ahead_ = 0;         // the wall clock's lead over log time, in milliseconds
+  std::map<std::string, std::vector<Version>, std::less<>> keys_;
+  CollectionModel collections_;
+  struct Session {
+    int64_t used_ms = 0;                                   // log time of the last use
+    uint64_t acknowledged = 0;                             // the client has all replies up to this sequence number
+    std::map<uint64_t, std::vector<std::string>> replies;  // by sequence number, for each command
+  };
+  // Finds the session, or begins it where that is allowed. Null: it is unknown or has expired.
+  Session* use_session(uint64_t id);
+  Session& add_session(uint64_t id);
+  void forget_session(std::map<uint64_t, Session>::iterator session);
+  void forget_idle_sessions();
+  // The commands of the meta group: SESSION OPEN, SESSION CLOSE, and the one by which a node asks for a session.
+  std::string manage_sessions(const Command& args, size_t position, WorldTime applied);
+  std::map<uint64_t, Session> sessions_;
+  std::map<uint64_t, WorldTime> denied_;  // by session: when it was first asked for in vain
+  size_t max_sessions_ = SIZE_MAX;
+  uint64_t forgotten_ = 0;    // the highest id of a session that was removed
+  uint64_t epoch_ = 0;        // 0: the group has no shard yet
+  uint64_t slots_epoch_ = 0;  // at which the slots last changed
+  shard::SlotSet slots_;
+  std::vector<std::pair<GroupId, KvModel>> children_;
+  std::vector<Answer> answers_;
+  std::multimap<int64_t, std::string> deadlines_;  // by expiry; includes keys whose expiry has changed since
+  std::vector<LifetimeSighting> expired_;
+  std::vector<LifetimeSighting> found_;
+};
+
+}  // namespace mneme::sim

@@ -1,0 +1,105 @@
+// Checks the cluster's shape by the groups' logs alone: slots, epochs, replicas, and what the shard map says of them.
+//
+// Every entry is checked when the first replica applies it:
+//   slots     No two groups have the same slot. Once all founding groups have begun, every slot has a group.
+//   replicas  A replica that was removed from its group never returns with the same generation.
+//   map       The shard map is consistent. Its slots and replicas of a group at an epoch are those of the group's log
+//             at that epoch, and it has no epoch that the log has not reached. Epochs, versions and counters never
+//             fall. An operation on a shard begins only after the last one has ended, and only if its target node is
+//             up. Late commands do not change it (late_commands.h).
+//   state     The slots and epoch that each replica has are those that the log gives up to its applied index.
+//
+// The caller passes entries and replicas in. Each check returns a sentence about a violation, or nothing.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/kv/batch.h"
+#include "core/kv/shard_state.h"
+#include "core/raft/configuration.h"
+#include "core/raft/types.h"
+#include "core/shard/map.h"
+#include "sim/store/model/late_commands.h"
+
+namespace mneme::sim {
+
+class KvShape {
+ public:
+  // `founding`: the number of data groups that the cluster begins with.
+  explicit KvShape(uint32_t founding) : founding_(founding) {}
+
+  // Checks the next entry of the group's log. Entries that were passed in before are ignored. In a split child's log,
+  // index 1 stands for the state that the child has from its parent.
+  std::optional<std::string> applied(GroupId group, const raft::Entry& entry);
+  // Checks the shard state of a replica that has applied the log up to `applied`.
+  std::optional<std::string> shown(NodeId node, GroupId group, LogIndex applied, const kv::ShardState& state) const;
+  // Notes that a replica uses this configuration, committed or not.
+  void in_force(GroupId group, LogIndex index, const raft::Configuration& configuration);
+
+  // The shard map as the meta group's log gives it; empty before founding.
+  const shard::Map& map() const { return map_; }
+  // All groups seen so far, by id.
+  std::vector<GroupId> groups() const;
+  // Every configuration that a replica may use now: the last committed one, and later ones that may still be committed.
+  // Empty if the group is unknown.
+  const std::vector<raft::Configuration>& configurations(GroupId group) const;
+  // Whether the replicas for which counts(id) is true are a majority in each of these configurations.
+  template <class Counts>
+  bool has_majority(GroupId group, const Counts& counts) const {
+    for (const raft::Configuration& configuration : configurations(group))
+      if (!is_majority(configuration.voters, counts) || !is_majority(configuration.outgoing, counts)) return false;
+    return true;
+  }
+  // Called after the map has changed, for each shard whose operation has begun, made a step or ended.
+  std::function<void(const shard::Shard&)> after_step;
+
+ private:
+  // A group's state from an index on.
+  struct Since {
+    LogIndex index;
+    kv::ShardState state;
+    raft::Configuration configuration;
+  };
+  struct Group {
+    LogIndex last;                          // index of the last entry
+    std::vector<Since> history;             // one for each change, by index
+    std::set<ReplicaId> removed;            // former members
+    LogIndex committed;                     // index of the last committed configuration
+    std::vector<LogIndex> configured;       // index of each configuration in `live`
+    std::vector<raft::Configuration> live;  // see configurations()
+  };
+
+  template <class Counts>
+  static bool is_majority(const std::vector<ReplicaId>& voters, const Counts& counts) {
+    size_t count = 0;
+    for (ReplicaId voter : voters) count += counts(voter) ? 1 : 0;
+    return voters.empty() || count > voters.size() / 2;
+  }
+  // The group's present state.
+  Since now(const Group& group) const { return group.history.empty() ? Since() : group.history.back(); }
+  const Since* at_epoch(const Group& group, Epoch epoch) const;
+  // These apply one entry or command. Each returns a sentence about a violation, or nothing.
+  std::optional<std::string> configure(GroupId id, Group& group, const raft::Entry& entry);
+  std::optional<std::string> execute(GroupId id, LogIndex index, const std::vector<std::string_view>& args);
+  std::optional<std::string> split(GroupId id, LogIndex index, std::string_view request);
+  std::optional<std::string> change_map(std::string_view command);
+  // Compares what the map says of a shard with the shard's log.
+  std::optional<std::string> check_shard(const shard::Shard& shard) const;
+  // Whether slots overlap or are missing.
+  std::optional<std::string> check_slots();
+
+  uint32_t founding_;
+  bool whole_ = false;  // all founding groups have begun
+  std::map<GroupId, Group> groups_;
+  shard::Map map_;
+  LateCommands late_;
+};
+
+}  // namespace mneme::sim

@@ -1,0 +1,109 @@
+#include "sim/store/oracles/audit/views.h"
+
+#include <fmt/format.h>
+
+#include "core/base/hash.h"
+
+namespace mneme::sim {
+
+namespace {
+
+// Each of these functions returns lines of a transcript, or a part of a pattern.
+
+std::string name_for_clients(const shard::Node& node) {
+  return fmt::format("{:016x}{:024x}", node.incarnation.value, node.id.value);
+}
+
+std::string operator_view(const shard::Map& map, NodeId self) {
+  std::string nodes, shards, replicas, info;
+  for (const auto& [id, node] : map.nodes())
+    nodes += fmt::format(R"({{"id":{},"address":"{}",..."state":"{}",...)", id.value, node.client_address,
+                         name_of(node.state));
+  for (const auto& [group, shard] : map.shards()) {
+    const shard::Report& report = shard.last_report;
+    std::string members;
+    for (const shard::Member& member : shard.configuration())
+      members += fmt::format(R"({{"node":{},..."role":"{}"...)", member.replica.node.value, name_of(member.role));
+    shards +=
+        fmt::format(R"({{"group":{},"slots":"{}","epoch":{},"replicas":[{}],"leader":{},"term":{},...)", group.value,
+                    shard.slots.text(), shard.epoch().value, members, report.leader.value, report.term.value);
+    if (!member_on(shard.configuration(), self)) continue;
+    replicas +=
+        fmt::format(R"({{"group":{},..."term":{},"leader":{},..."epoch":{},"slots":"{}",..."members":[{{...)",
+                    group.value, report.term.value, report.leader.value, shard.epoch().value, shard.slots.text());
+    info += fmt::format("group{}:role={},term={},...", group.value, report.leader == self ? "leader" : "follower",
+                        report.term.value);
+  }
+  return fmt::format(R"(
+MNEME.MAP -> '{{"cluster":"{0:016x}","version":{1},"cluster_version":{9},"copies":{2},..."nodes":[{3}],"shards":[{4}]}}'
+MNEME.STATUS -> '{{"node":{5},..."ready":true,"supported_version":...,"map_version":{1},..."groups":[{6}]}}'
+INFO consensus -> '...cluster_id:{0:016x}\r\nnode_id:{5}\r\n...map_version:{1}\r\nshards:{7}\r\n...{8}'
+)",
+                     map.cluster().value, map.version(), map.replication_factor(), nodes, shards, self.value, replicas,
+                     map.shards().size() - 1, info, map.cluster_version());
+}
+
+std::string users_view(const shard::Map& map) {
+  std::string pattern;
+  for (const auto& user : map.users().all)
+    for (const char c : fmt::format("...'user {} {}'", user->name, user->rules))
+      (pattern += std::string_view("~%&").contains(c) ? "\\" : "") += c;
+  return fmt::format("ACL LIST -> [{}...]\n", pattern);
+}
+
+// A node that does not lead a shard sends clients that have asked for the slots to the leader.
+std::string redirections(const shard::Map& map, NodeId self) {
+  std::string lines;
+  std::set<GroupId> asked;
+  for (int nth = 0; nth < 50; ++nth) {
+    const std::string key = fmt::format("absent{}", nth);
+    const shard::Shard& shard = *map.shard(map.owner_of(slot_of(key)));
+    if (!asked.insert(shard.group()).second) continue;
+    const shard::Node& leader = *map.node(shard.last_report.leader);
+    lines += fmt::format("GET {} -> {}\n", key,
+                         leader.id == self ? "nil" : fmt::format("-MOVED {} {}", slot_of(key), leader.client_address));
+  }
+  return lines;
+}
+
+std::string client_view(const shard::Map& map, NodeId self) {
+  if (map.nodes().size() == 1 && map.shards().size() == 2)
+    return "CLUSTER SLOTS -> -ERR This instance has cluster support disabled\n";
+  std::string nodes;
+  size_t known = 0;
+  for (const auto& [id, node] : map.nodes()) {
+    if (node.state == shard::NodeState::kRemoved) continue;
+    ++known;
+    nodes += name_for_clients(node) +
+             (id == self ? fmt::format(" {}@... myself,master - 0 0 ... connected", node.client_address) : " ") +
+             "...\\n";
+  }
+  const shard::Node& leader = *map.node(map.shard(map.owner_of(0))->last_report.leader);
+  const env::Address address = env::parse_address(leader.client_address).value();
+  return fmt::format(R"(
+CLUSTER MYID -> '{0}'
+CLUSTER INFO -> 'cluster_state:ok\r\ncluster_slots_assigned:16384\r\ncluster_slots_ok:16384\r\n...known_nodes:{1}\r\n...'
+CLUSTER NODES -> '{2}'
+CLUSTER SHARDS -> [...['slots' [:0 :...] 'nodes' [['id' '{3}' 'port' :{4} 'ip' '{5}' ... 'master' ... 'online']...]
+CLUSTER SLOTS -> [[:0 :... ['{5}' :{4} '{3}' []]...]
+CLUSTER SLOTS -> [... :16383 [...]
+{6})",
+                     name_for_clients(*map.node(self)), known, nodes, name_for_clients(leader), address.port,
+                     address.host, redirections(map, self));
+}
+
+}  // namespace
+
+Result<void> audit_view(KvPlayer& player, uint32_t machine, NodeId node, const shard::Map& map) {
+  return player.repeat([&]() -> Result<void> {
+    for (const auto& [group, shard] : map.shards())
+      if (!shard.last_report.leader)
+        return fail(ErrorCode::kUnavailable, fmt::format("the shard map names no leader of shard {}", group.value));
+    const auto played =
+        player.play(transcript_of(operator_view(map, node) + users_view(map) + client_view(map, node)), machine);
+    if (played) return {};
+    return fail(ErrorCode::kUnavailable, played.error().message);  // the node may not have the newest map yet
+  });
+}
+
+}  // namespace mneme::sim
