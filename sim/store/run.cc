@@ -32,7 +32,7 @@
 #include "sim/store/oracles/upgrade.h"
 #include "sim/store/oracles/verdict.h"
 #include "sim/store/plan/limits.h"
-#include "sim/store/procedures/procedures.h"
+#include "sim/store/scripts/scripts.h"
 #include "sim/world/network.h"
 
 namespace mneme::sim {
@@ -122,7 +122,7 @@ class KvRun {
   void monitor();
   void look_for_growth();
   void look_for_leaks();
-  void add_procedures();
+  void add_scripts();
   void found(Finding finding);
   bool is_upgrade() const { return options_[KvOption::previous_release] != 0; }
   uint32_t client_count() const { return static_cast<uint32_t>(options_[KvOption::clients]); }
@@ -212,9 +212,11 @@ void KvRun::start_other_processes() {
       return {};
     });
   if (options_[KvOption::transcripts] > 0)
-    start("player",
-          [this](Env& env) { return KvPlayer(env, world_, options_, nodes_, cluster_).play_during_faults(); });
-  if (options_[KvOption::transcripts] > 0 && !cluster_.external_node)
+    start("player", [this](Env& env) {
+      KvPlayer player(env, world_, options_, nodes_, cluster_);
+      return play_during_faults(player, world_, options_);
+    });
+  if (options_[KvOption::user_changes] > 0 && !cluster_.external_node)
     start("administrator", [this](Env& env) {
       return change_users_during_faults(env, world_, options_, nodes_, oracle_.shape().map());
     });
@@ -343,7 +345,7 @@ void KvRun::monitor() {
   KvMonitor monitor(world_, cluster_);
   const auto n = static_cast<uint32_t>(world_.fate().between(1, nodes_.size(), Choice::kMachine, 0, 0, 43));
   world_.sleep_for(kMillisecond << world_.fate().between(0, 11, Choice::kMachine, 0, 0, 44));
-  for (int nth = 0; cluster_.flags(n).monitored; ++nth) {
+  for (int nth = 0; cluster_.config(n).monitored; ++nth) {
     const auto right = nth % kLooksPerScrape == 0 ? monitor.scrape(n) : monitor.scrape_in_brief_state(n);
     if (!right && hooks_.white_box) return found({"monitoring", fmt::format("at n{}, {}", n, right.error().message)});
     world_.sleep_for(kInterval);
@@ -384,11 +386,10 @@ void KvRun::look_for_leaks() {
   }
 }
 
-void KvRun::add_procedures() {
-  const auto count = static_cast<size_t>(options_[KvOption::procedures]);
-  if (count == 0 || finding_ || cut_ || cluster_.external_node || !hooks_.white_box) return;
-  ProcedureOutcome outcome = play_procedures(count, world_.fate().draw(Choice::kMachine, 0, 0, 90));
-  world_.trace().fold_decision(outcome.trace_hash);
+void KvRun::add_scripts() {
+  if (finding_ || cut_ || cluster_.external_node || !hooks_.white_box) return;
+  ScriptOutcome outcome = play_asked_scripts(options_, world_.fate().draw(Choice::kMachine, 0, 0, 90));
+  if (outcome.trace_hash != 0) world_.trace().fold_decision(outcome.trace_hash);
   finding_ = std::move(outcome.finding);
 }
 
@@ -436,7 +437,7 @@ RunResult KvRun::run() {
   costs_.reset();
   look_for_leaks();
   if (!finding_) finding_ = service_.judge_calm(log_.records);
-  add_procedures();
+  add_scripts();
   RunResult result;
   for (const OpRecord& record : log_.records) {
     ++result.operations;

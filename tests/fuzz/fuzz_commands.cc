@@ -146,7 +146,7 @@ std::vector<std::string> fuzz::corpus() {
   using Files = std::filesystem::directory_iterator;
   std::vector<std::string> inputs{""};
   for (const auto& path :
-       std::set<std::filesystem::path>(Files(MNEME_SOURCE_DIR "/sim/store/audit/transcripts"), Files())) {
+       std::set<std::filesystem::path>(Files(MNEME_SOURCE_DIR "/sim/store/scripts/commands"), Files())) {
     if (path.extension() != ".txt") continue;
     std::ifstream file(path);
     for (std::string line; std::getline(file, line);) {

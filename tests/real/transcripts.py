@@ -3,7 +3,7 @@
 
     tests/real/transcripts.py build/release/mneme [--record] [--node] [NAME...]
 
-sim/store/audit/transcripts/README.md specifies the format. NAME is a file of that folder, such as `lists`.
+sim/store/scripts/README.md specifies the format. NAME is a file of commands/ there, such as `lists`.
 With --node, a node takes the place of Redis. With --record, each line that ends in an arrow gets Redis's reply.
 """
 import argparse
@@ -16,7 +16,7 @@ from pathlib import Path
 sys.path.insert(0, __file__.rsplit("/", 1)[0])
 import harness
 
-FOLDER = Path(__file__).resolve().parents[2] / "sim" / "store" / "audit" / "transcripts"
+FOLDER = Path(__file__).resolve().parents[2] / "sim" / "store" / "scripts" / "commands"
 CAPTURES = {":=&": ":...", "'=&'": "'...'"}
 AGGREGATES = {b"*": "[%s]", b"%": "{%s}", b"~": "set[%s]", b">": "push[%s]"}
 

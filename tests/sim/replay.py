@@ -25,7 +25,7 @@ duration = 2000
 operations = 100
 tamperings = 0
 intrusions = 0
-audit_commands = 0
+audit_views = 0
 audit_limits = 0
 """
 
@@ -44,7 +44,7 @@ def settings_override_the_case(mneme, case):
     require(plain.returncode == 0, "the case passes", plain)
     changed = run(mneme, "replay", case, "--set", "operations=50")
     same = run(mneme, "replay", "1", "--set", "duration=2000", "--set", "operations=50", "tamperings=0", "intrusions=0",
-               "audit_commands=0", "audit_limits=0")
+               "audit_views=0", "audit_limits=0")
     require(changed.returncode == 0 and changed.stdout == same.stdout != plain.stdout, "--set changes the run", changed)
     for flag, value in (("--scenario", "calm"), ("--branch", "9.1")):
         done = run(mneme, "replay", case, flag, value)

@@ -9,7 +9,6 @@
 
 #include "core/protocol/reply_reader.h"
 #include "core/protocol/request.h"
-#include "sim/store/audit/transcripts/text.h"
 #include "sim/store/clients/words.h"
 
 namespace mneme::sim {
@@ -135,6 +134,7 @@ class Player {
   Result<uint64_t> play(Lines lines, size_t pipeline) {
     while (!lines.empty()) {
       size_t count = 1;
+      line_ = lines[0].number;
       if (is_directive(lines[0]))
         TRY(follow(lines[0]));
       else
@@ -143,6 +143,8 @@ class Player {
     }
     return leading_number(captured_);
   }
+
+  size_t line() const { return line_; }  // the number of the last one that was begun
 
  private:
   struct Party {
@@ -160,7 +162,7 @@ class Player {
     else if (line.request.starts_with(kDoStep))
       return options_.make_step(line.request.substr(kDoStep.size()) + (line.reply.empty() ? "" : " -> " + line.reply));
     else
-      return poll({line.request.substr(kUntil.size()), line.reply, line.connection});
+      return poll({line.request.substr(kUntil.size()), line.reply, line.connection, line.number});
     return {};
   }
 
@@ -168,7 +170,7 @@ class Player {
     for (Duration pause = 2ms;; pause *= 2) {
       const auto result = exchange({&line, 1});
       if (result) return {};
-      // Nobody repeats a dialogue, so its polls also outlast a start or an election.
+      // Nobody repeats a script, so its polls also outlast a start or an election.
       const bool may_pass = options_.make_step && result.error().code == ErrorCode::kUnavailable;
       if (result.error().code != ErrorCode::kCorrupt && !may_pass) return std::unexpected(result.error());
       if (pause > kLongestPollPause) return fail(ErrorCode::kTimeout, result.error().message);
@@ -256,6 +258,7 @@ class Player {
   }
 
   Result<void> check(Party& party, const Transcript::Line& line) {
+    line_ = line.number;
     if (!line.request.empty()) party.request = line.request;
     if (line.reply.empty()) return {};
     const Result<std::string> reply = receive(party, line.reply);
@@ -276,6 +279,7 @@ class Player {
   const PlayOptions& options_;
   std::map<size_t, Party> parties_;  // the open connections, by number
   std::string captured_;             // for &
+  size_t line_ = 0;
 };
 
 }  // namespace
@@ -301,10 +305,11 @@ std::string transcribed(const protocol::Reply& reply) {
   return (reply.kind == kSet ? "set[" : reply.kind == kPush ? "push[" : "[") + elements + "]";
 }
 
-Transcript transcript_of(std::string_view lines) {
+Transcript transcript_of(std::string_view lines, size_t first) {
   constexpr std::string_view kArrow = " -> ";
   Transcript transcript;
   for (const std::string_view line : split_at(lines, "\n")) {
+    const size_t number = first == 0 ? 0 : first++;
     if (line.empty() || line.starts_with('#')) continue;
     const size_t arrow = line.find(kArrow);
     std::string_view request = line.substr(0, arrow);
@@ -313,32 +318,11 @@ Transcript transcript_of(std::string_view lines) {
       connection = leading_number(request.substr(1));
       request.remove_prefix(std::min(request.find(' '), request.size() - 1) + 1);
     }
-    transcript.lines.push_back(
-        {std::string(request), arrow == line.npos ? "" : std::string(line.substr(arrow + kArrow.size())), connection});
+    transcript.lines.push_back({std::string(request),
+                                arrow == line.npos ? "" : std::string(line.substr(arrow + kArrow.size())), connection,
+                                number});
   }
   return transcript;
-}
-
-std::span<const Transcript> built_in_transcripts() {
-  static const std::vector<Transcript> kAll = [] {
-    std::vector<Transcript> all;
-    const std::vector<std::string_view> sections = split_at(built_in_transcript_text(), "\n== ");
-    for (const std::string_view section : std::span(sections).subspan(1)) {
-      const std::string_view heading = section.substr(0, section.find('\n'));
-      all.push_back(transcript_of(section.substr(heading.size())));
-      all.back().name = heading.substr(0, heading.find(" ["));
-      all.back().alone = heading.contains("[alone]");
-      all.back().last = heading.contains("[last]");
-      all.back().costly = heading.contains("[costly]");
-      all.back().apart = heading.contains("[apart]");
-      all.back().stepwise = heading.contains("[stepwise]");
-      all.back().retried = heading.contains("[retried]");
-      all.back().flags = heading.contains("[flags]");
-      all.back().starting = heading.contains("[starting]");
-    }
-    return all;
-  }();
-  return kAll;
 }
 
 bool reply_matches(std::string_view pattern, std::string_view reply) {
@@ -347,7 +331,10 @@ bool reply_matches(std::string_view pattern, std::string_view reply) {
 }
 
 Result<uint64_t> play(Env& env, const Connect& connect, const Transcript& transcript, const PlayOptions& options) {
-  return Player(env, connect, options).play(transcript.lines, transcript.stepwise ? 1 : options.pipeline);
+  Player player(env, connect, options);
+  Result<uint64_t> played = player.play(transcript.lines, options.pipeline);
+  if (!played && player.line() != 0) played.error().message.insert(0, fmt::format("line {}: ", player.line()));
+  return played;
 }
 
 }  // namespace mneme::sim

@@ -1,7 +1,6 @@
 // Transcripts: requests on one or several connections, each with the reply that it must get.
 //
-// The planned workload uses ten commands. Transcripts take all others through the same parsers, routers, logs and
-// checkpoints, also during faults. transcripts/ has the built-in ones, and its README.md specifies their format.
+// sim/store/scripts/README.md specifies their format.
 //
 //   TRY(play(env, connect, transcript_of("SET ~a 1 -> +OK\nINCR ~a -> :2"), {.tag = "t7"}));
 #pragma once
@@ -21,22 +20,13 @@ struct Transcript {
     std::string request;  // empty: the line is a further reply to an earlier request
     std::string reply;    // a pattern; empty: the request has no reply
     size_t connection = 1;
+    size_t number = 0;  // in its file; 0: it has none
   };
-  std::string name;
-  bool alone = false;     // needs a cluster without faults and without other clients
-  bool last = false;      // every audit plays it, after all others
-  bool costly = false;    // is played less often
-  bool apart = false;     // its connections may go to different nodes
-  bool stepwise = false;  // is never pipelined
-  bool retried = false;   // a new leader or a slow node may change its replies, so one right play suffices
-  bool flags = false;     // needs a node with the flags of transcripts/flags.txt
-  bool starting = false;  // suits a node that starts
   std::vector<Line> lines;
 };
 
-std::span<const Transcript> built_in_transcripts();
-// `lines`: as in transcripts/, without a heading.
-Transcript transcript_of(std::string_view lines);
+// `first`: the number of the first line, if they come from a file.
+Transcript transcript_of(std::string_view lines, size_t first = 0);
 // The text of a reply, as a transcript writes it.
 std::string transcribed(const protocol::Reply& reply);
 // Whether the text of a reply matches a pattern of a transcript.
@@ -47,7 +37,7 @@ struct PlayOptions {
   size_t pipeline = 1;     // requests that are sent at once
   bool as_inline = false;  // sends inline commands instead of arrays
   uint64_t cut = 0;        // if not 0, decides where each write is cut into two parts, with a pause between them
-  // Only in a dialogue (sim/store/procedures/README.md): makes the step of a line `do STEP`.
+  // Only in a script: makes the step of a line `do STEP`.
   std::function<Result<void>(std::string_view)> make_step;
 };
 

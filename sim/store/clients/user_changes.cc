@@ -53,8 +53,7 @@ class UserChanges {
 
 Result<void> change_users_during_faults(Env& env, World& world, const Options& options, const KvNodes& nodes,
                                         const shard::Map& map) {
-  constexpr int64_t kMostChanges = 8;
-  const auto count = static_cast<uint32_t>(std::min(options[KvOption::transcripts], kMostChanges));
+  const auto count = static_cast<uint32_t>(options[KvOption::user_changes]);
   const Duration timeout = std::chrono::milliseconds(options[KvOption::request_timeout]) + 1s;
   UserChanges changes(map);
   Result<void> verdict;

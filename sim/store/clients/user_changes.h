@@ -11,7 +11,7 @@
 
 namespace mneme::sim {
 
-// The program of their machine. Each makes as many changes as the option `transcripts` says, up to a bound. `map`: the
+// The program of their machine. Each makes as many changes as the option `user_changes` says. `map`: the
 // agreed one. kCorrupt: a violation.
 Result<void> change_users_during_faults(Env& env, World& world, const Options& options, const KvNodes& nodes,
                                         const shard::Map& map);

@@ -78,8 +78,6 @@ class KvCluster final : public FaultHost {
   std::optional<node::Usage> usage(uint32_t machine) const;
   // What the admin port of the machine's node sees; null: the node does not run, or is external.
   node::Server* service(uint32_t machine) const { return servers_[machine - 1].service; }
-  // The flags of the machine's node. Change them only while the node is held down.
-  node::Config& flags(uint32_t machine) { return servers_[machine - 1].config; }
   // Whether every node keeps a connection to every other, however many nodes join.
   bool is_fully_connected() const { return fully_connected_; }
   const Tuning& tuning() const { return tuning_; }

@@ -11,7 +11,7 @@ Result<void> run_drills(World& world, fiber::Scope& scope, const Tuning& tuning,
   world.trace().set_aside(true);
   Result<void> result;
   for (size_t nth = 0; nth < drills.size() && result; ++nth) {
-    constexpr std::array kBySubject{drill_log, drill_node, drill_backup};
+    constexpr std::array kBySubject{drill_log, drill_node, drill_backup, drill_payloads};
     machine.draw_from(drills[nth].choice);
     result = kBySubject[drills[nth].subject](machine, drills[nth].rounds);
     if (!result) result.error().message.insert(0, fmt::format("in the drill of {}: ", drills[nth].name));

@@ -1,11 +1,19 @@
-#include "sim/store/drills/payloads.h"
-
+// The drill of DUMP and RESTORE. A writer that shares no code with the store puts a drawn value into any of
+// the encodings of core/kv/commands/dump/payload.h. The drill demands that
+//
+//   - RESTORE refuses copies of the payload that are cut short or have one flaw, names the flaw, and creates no key;
+//   - RESTORE of the intact payload creates the value;
+//   - DUMP and a second RESTORE copy the value;
+//   - RESTORE refuses exactly those intact payloads that exceed its budget.
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <bit>
 #include <span>
 
+#include "sim/store/clients/transcript.h"
+#include "sim/store/cluster/disks/image.h"
+#include "sim/store/drills/drills.h"
 #include "sim/store/drills/payload_parts.h"
 
 namespace mneme::sim {
@@ -322,8 +330,7 @@ std::string restore_line(std::string body, uint64_t version, std::string_view re
   return fmt::format("RESTORE ~a 0 {} -> {}\n", word, reply);
 }
 
-}  // namespace
-
+// These return lines of a transcript about one value, and leave no key behind. A round has up to three wrong copies.
 std::string draw_restore_lines(uint64_t seed, int rounds) {
   DrawnPayload intact(seed, {});
   std::string lines;
@@ -342,14 +349,38 @@ std::string draw_restore_lines(uint64_t seed, int rounds) {
          "DUMP ~a -> '=&'\nDEL ~a -> :1\nRESTORE ~a 0 & -> +OK\n" + intact.reads + "DEL ~a -> :1\n";
 }
 
-size_t budget_of_payload(uint64_t seed) { return DrawnPayload(seed, {}).budget(); }
-
 std::string draw_budget_lines(uint64_t seed, size_t budget) {
   const DrawnPayload payload(seed, {});
   if (payload.budget() <= budget)
     return restore_line(payload.out, payload.version, "+OK") + payload.reads + "DEL ~a -> :1\n";
   return restore_line(payload.out, payload.version,
                       fmt::format("-ERR the unpacked value exceeds maximum allowed size of {} bytes", budget));
+}
+
+}  // namespace
+
+Result<void> drill_payloads(ToolMachine& machine, uint64_t rounds) {
+  const uint64_t seed = machine.draw(0, UINT32_MAX);
+  const bool has_budget = machine.draw(0, 1) == 0;
+  Tuning tuning = machine.tuning();
+  // The first payload fits exactly, or exceeds the budget by one byte. The others exceed it at any of their parts.
+  if (has_budget) tuning.restored_bytes = DrawnPayload(fold(seed, 0), {}).budget() - seed % 2;
+  std::string lines;
+  for (uint64_t nth = 0; nth < (has_budget ? 5 * rounds : rounds); ++nth)
+    lines += has_budget ? draw_budget_lines(fold(seed, nth), tuning.restored_bytes)
+                        : draw_restore_lines(fold(seed, nth), 10);
+  const node::Config config{.listen = {machine.name(), 7000}, .segment_bytes = 256 * limits::kKiB};
+  install(machine.disk(), {});
+  return machine.run([&](Env& own) {
+    Env env = with_tuning(own, tuning);
+    return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) -> Result<void> {
+      scope.spawn_daemon("lone node", [&] { return node::run_node(env, config); });
+      env.clock.sleep_for(env.scheduler, 5s);  // until the node has founded its cluster
+      auto connect = [&](size_t) { return RespConnection::open(env, config.listen, 10s); };
+      TRY(play(env, connect, transcript_of(lines), {.tag = "p", .pipeline = 100}));
+      return {};
+    });
+  });
 }
 
 }  // namespace mneme::sim

@@ -261,6 +261,7 @@ class CopyForRecovery final : public KvFault<> {
 constexpr PlannedDrill kLogDrill{PlannedDrill::kLog, "a write-ahead log", 24};
 constexpr PlannedDrill kNodeDrill{PlannedDrill::kNode, "a lone node", 3};
 constexpr PlannedDrill kBackupDrill{PlannedDrill::kBackup, "backup and restore", 1};
+constexpr PlannedDrill kPayloadDrill{PlannedDrill::kPayloads, "RESTORE", 8};
 
 template <const PlannedDrill& kDrill>
 class AddDrill final : public KvFault<> {
@@ -294,11 +295,13 @@ constexpr FaultKind kAimedDiskKinds[] = {
     fault_kind<CopyForRecovery>(
         113, {"faults", "recoveries", "", 0, 100, 0, 1, "copies of some disks from which a new cluster is recovered"}),
     fault_kind<AddDrill<kLogDrill>>(
-        114, {"faults", "log_drills", "", 0, 1000, 0, 1, "series of crashes and damage for a write-ahead log alone"}),
+        114, {"faults", "log_drills", "", 0, 1000, 0, 0, "series of crashes and damage for a write-ahead log alone"}),
     fault_kind<AddDrill<kNodeDrill>>(
-        115, {"faults", "node_drills", "", 0, 1000, 0, 1, "series of crashes and failed calls for a node alone"}),
+        115, {"faults", "node_drills", "", 0, 1000, 0, 0, "series of crashes and failed calls for a node alone"}),
     fault_kind<AddDrill<kBackupDrill>>(
-        116, {"faults", "backup_drills", "", 0, 1000, 0, 1, "series of failing backups and restores of a node alone"}),
+        116, {"faults", "backup_drills", "", 0, 1000, 0, 0, "series of failing backups and restores of a node alone"}),
+    fault_kind<AddDrill<kPayloadDrill>>(
+        117, {"faults", "payload_drills", "", 0, 1000, 0, 0, "series of intact and flawed payloads for RESTORE"}),
 };
 
 }  // namespace

@@ -99,9 +99,6 @@ void choose_features(Options& drawn, const Options& asked, const Fate& fate) {
   // The limit of silent rollback is stated for fixed groups.
   const bool rolls_back =
       std::ranges::any_of(kv_rollback_kinds(), [&](const FaultKind& kind) { return drawn[kind.count.name] > 0; });
-  // One large key would make a cluster that balances split fourteen times. Other clusters only plan such splits.
-  if (drawn[KvOption::balance] == 0 && !asked.asked(KvOption::split_above) && drawn[KvOption::audit_limits] != 0)
-    drawn.fix(KvOption::split_above, drawn.spec(KvOption::split_above).lowest);
   if (rolls_back || asked.range("splits").to == 0) leave_out(drawn, asked, drawn.spec(KvOption::split_writes));
   if (rolls_back || drawn[KvOption::nodes] < 3) leave_out_section(drawn, asked, "operations");
 }

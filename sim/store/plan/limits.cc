@@ -143,6 +143,13 @@ Tuning tuning_of(const Options& options) {
   return tuning;
 }
 
+Tuning with_small_storage(Tuning tuning, const Fate& fate) {
+#define X(name, unit, from, to, what) tuning.name = fate.magnitude(from, to, Choice::kSwarm, xxh3(#name));
+  MNEME_STORAGE_LIMITS(X)
+#undef X
+  return tuning;
+}
+
 Tuning with_reply_limits(Tuning tuning) {
   tuning.reply_bytes = 2000;
   tuning.delivery_bytes = 500;

@@ -14,8 +14,10 @@ namespace mneme::sim {
 
 std::span<const OptionSpec> kv_limit_specs();
 Tuning tuning_of(const Options& options);
-// Also lowers the limits that clients see in replies. Workloads expect the replies of a real node, so only the node of
-// audit/small_node has these values, and its transcripts rely on them.
+// Draws small values for all limits of the section [storage].
+[[nodiscard]] Tuning with_small_storage(Tuning tuning, const Fate& fate);
+// Lowers the limits that clients see in replies. Workloads expect the replies of a real node, so only scripts use these
+// values, and rely on them.
 [[nodiscard]] Tuning with_reply_limits(Tuning tuning);
 
 // `tuning` must outlive the result.

@@ -72,15 +72,17 @@ namespace mneme::sim {
   X(workload, pipeline, "", 2, 1000, 2, 16, "maximum number of commands in a pipeline")                                \
   X(workload, transactions, "percent", 0, 100, 0, 60, "pipelining clients that use MULTI, if there is one shard")      \
   X(workload, readonly, "percent", 0, 100, 0, 60, "clients that read from followers, unless they use the library")     \
-  X(workload, transcripts, "", 0, 10000, 4, 20, "transcripts of all commands, played during faults", kSeldom, 0)       \
+  X(workload, transcripts, "", 0, 10000, 0, 0, "scripts of commands that are played during the faults")                \
+  X(workload, user_changes, "", 0, 100, 4, 8, "times that two administrators change a user at once", kSeldom, 0)       \
   X(workload, backups, "", 0, 1000, 1, 3, "backups during the faults; the last one is restored", kSeldom, 0)           \
   X(faults, regime, "recoverable|unrestricted", 0, 1, 0, 0, "disks that faults may damage: of a minority, or any")     \
   X(faults, limit, "kept|lifted", 0, 1, 0, 0, "limit of silent rollback (faults/rollback.cc); lifted: expect violations")  \
   X(properties, audit, "reads|service|restart", 0, 2, 1, 2, "how far the healed cluster is examined", kEven, 0)        \
-  X(properties, audit_commands, "", 0, 1, 1, 1, "1: the audit plays many transcripts", kSeldom, 0)                     \
+  X(properties, audit_commands, "", 0, 1, 0, 0, "1: plays some scripts of commands, and implies audit_views")          \
+  X(properties, audit_views, "", 0, 1, 1, 1, "1: the audit checks views, metrics, expiry and silence", kSeldom, 0)     \
   X(properties, audit_operations, "", 0, 1, 1, 1, "1: the audit splits, moves and drains", kSeldom, 0)                 \
-  X(properties, audit_limits, "", 0, 1, 1, 1, "1: the audit tries the limits of sizes and memory", kSeldom, 0)         \
-  X(properties, procedures, "", 0, 1000, 0, 1, "procedures and mistakes of operators, on new clusters", kEven, 0)      \
+  X(properties, audit_limits, "", 0, 1, 0, 0, "1: plays some scripts of limits")                                       \
+  X(properties, procedures, "", 0, 1000, 0, 0, "scripts of operators that are played, each on a new cluster")          \
   X(properties, bulk_keys, "", 10, 100000, 10, 300, "keys that are loaded before those operations", kMagnitudes)       \
   X(properties, specification, "", 0, 1, 1, 1, "1: each step of a replica must follow the specification of Raft")      \
   X(properties, exact_excuses, "", 0, 1, 1, 1, "0: once any disk was damaged, any node may end as corrupt")            \

@@ -72,15 +72,15 @@ TEST_CASE("the schedule changes no option that the user has set", "[scenarios]")
   }
 }
 
-TEST_CASE("each field of Tuning has at most half of its real value in ten of 200 seeds", "[scenarios]") {
+TEST_CASE("each field of Tuning has at most half of its real value in ten of 200 seeds, or in scripts", "[scenarios]") {
   const auto real = fields_of(Tuning());
   std::vector<int> small(real.size());
   for (uint64_t seed = 1; seed <= kSeeds; ++seed) {
     const Options options = KvOptions().expand(Fate(seed)).value();
     const Tuning tuning = tuning_of(options);
     const auto of_cluster = fields_of(tuning);
-    const auto of_audit = fields_of(options[KvOption::audit_limits] != 0 ? with_reply_limits(tuning) : tuning);
-    for (size_t i = 0; i < real.size(); ++i) small[i] += std::min(of_cluster[i], of_audit[i]) <= real[i] / 2 ? 1 : 0;
+    const auto of_scripts = fields_of(with_reply_limits({}));
+    for (size_t i = 0; i < real.size(); ++i) small[i] += std::min(of_cluster[i], of_scripts[i]) <= real[i] / 2 ? 1 : 0;
   }
   for (size_t i = 0; i < real.size(); ++i) {
     INFO("field " << i + 1 << " of core/base/tuning.h needs small values in sim/store/plan/limits.cc");

@@ -217,7 +217,7 @@ TEST_CASE("the auditor finds those who are up, however long the others keep it w
                                  {{"nodes", "9"},
                                   {"heal", "quorum"},
                                   {"client_timeout", "4 s"},
-                                  {"audit_commands", "0"},
+                                  {"audit_views", "0"},
                                   {"audit_limits", "0"},
                                   {"duration", "2 s"},
                                   {"operations", "60"},

@@ -4,6 +4,7 @@
 #include "core/base/text.h"
 #include "core/service/commands.h"
 #include "sim/store/oracles/audit/monitor.h"
+#include "sim/store/scripts/scripts.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;
@@ -60,11 +61,11 @@ TEST_CASE("every command of a node occurs in a transcript", "[scenarios]") {
   // The replies to these depend on the cluster, so sim/store/oracles/audit/views.cc sends them.
   std::string requests =
       "\ncluster|info|\ncluster|myid|\ncluster|nodes|\ncluster|shards|\ncluster|slots|\nmneme.map|\nmneme.status|";
-  for (const Transcript& transcript : built_in_transcripts())
-    for (const Transcript::Line& line : transcript.lines)
+  for (const Script& script : built_in_scripts())
+    for (const Transcript::Line& line : script.transcript.lines)
       for (const char c : "\n" + line.request + " ") requests += c == ' ' ? '|' : to_lower(c);
   for (const kv::CommandSpec* spec : node::commands().all()) {
-    INFO("add " << spec->name << " to a file in sim/store/audit/transcripts");
+    INFO("add " << spec->name << " to a file in sim/store/scripts/commands");
     CHECK((spec->is(kv::kInternal) || requests.contains(fmt::format("\n{}|", spec->name))));
   }
 }

@@ -111,6 +111,23 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
   }
 }
 
+TEST_CASE("a folder of sim/store includes only those before it", "[tidy]") {
+  const std::vector<std::string> layers = {"plan",    "model",  "cluster", "faults", "clients",
+                                           "oracles", "drills", "scripts", "run"};
+  const std::regex include("#include \"sim/store/([a-z_]+)");
+  for (const fs::path& path : sources("sim/store")) {
+    INFO(path.string());
+    const auto own =
+        std::ranges::find(layers, fs::relative(path, MNEME_SOURCE_DIR "/sim/store").begin()->stem().string());
+    REQUIRE(own != layers.end());
+    const std::string text = text_of(path);
+    for (std::sregex_iterator found(text.begin(), text.end(), include), end; found != end; ++found) {
+      INFO(found->str());
+      CHECK(std::ranges::find(layers, found->str(1)) <= own);
+    }
+  }
+}
+
 TEST_CASE("the generic simulator includes neither the store's probes nor its sites", "[tidy]") {
   for (const char* folder : {"core/fiber", "core/env", "net", "disk", "sim/world", "sim/faults", "sim/run", "sim/check",
                              "sim/guest", "cmd/input", "cmd/common", "cmd/sim", "cmd/explain"})

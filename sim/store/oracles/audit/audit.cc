@@ -7,9 +7,6 @@
 #include "core/replica/replica.h"
 #include "core/wal/anchor.h"
 #include "core/wal/inspect.h"
-#include "sim/store/audit/limit_audit.h"
-#include "sim/store/audit/service/client_audit.h"
-#include "sim/store/audit/start_audit.h"
 #include "sim/store/cluster/stored_state.h"
 #include "sim/store/oracles/audit/monitor.h"
 #include "sim/store/oracles/audit/operation_audit.h"
@@ -75,9 +72,8 @@ void KvAudit::examine() {
   if (restarts) restart();
   if (!read_keys(restarts ? "all nodes were restarted" : "the cluster came to rest")) return;
   if (!run_.workloads.empty() && settle() && !check_workloads(&Workload::audit)) return;
-  if (run_.options[KvOption::audit_limits] != 0 && !run_.cluster.external_node && settle() && !check_limits()) return;
-  // Last, because a transcript deletes all keys.
-  if (wanted(KvOption::audit_commands) && settle() && check_commands() && settle()) check_silence();
+  if ((wanted(KvOption::audit_views) || wanted(KvOption::audit_commands)) && settle() && check_views() && settle())
+    check_silence();
 }
 
 // A cluster with too many damaged disks may stop making progress. The run ends then, without a violation.
@@ -181,9 +177,6 @@ bool KvAudit::check_operations() {
     if (!settle()) return false;
   }
   if (run_.cluster.is_serving(n) && !run_.nodes.is_replaced(n) && !run_.damage.is_damaged(n)) {
-    if (run_.cluster.serving().size() > 1 && run_.cluster.service(n) &&
-        !holds("starts", audit_starts(run_, n, std::bind_front(&KvAudit::run_on, this))))
-      return false;
     run_.cluster.change_address(n);
     run_.world.sleep_for(10 * kMillisecond);  // until the node runs again
   }
@@ -196,7 +189,7 @@ void KvAudit::restart() {
   run_.world.trace().record(0, "fault", "power loss of all nodes, for the last audit");
   for (uint32_t n = 1; n <= run_.nodes.size(); ++n) run_.cluster.hold_down(n);
   run_.world.sleep_for(kMillisecond);
-  if (run_.options[KvOption::audit_commands] != 0 && !serving.empty()) {
+  if (run_.options[KvOption::audit_views] != 0 && !serving.empty()) {
     const uint32_t n = serving.front();
     auto inspect = [&](Env& env) { return inspect_log(env, run_.nodes.id(n), !run_.damage.is_damaged(n)); };
     holds("views", run_on(run_.world.machine(n), inspect));
@@ -229,31 +222,12 @@ bool KvAudit::check_workloads(Result<void> (Workload::*check)(Turn&, Workload::M
   return !run_.finding;
 }
 
-bool KvAudit::check_limits() {
-  return holds(
-      "limits", run_on(run_.machine, [&](Env& env) {
-        return KvLimitAudit(env, run_.world, run_.options, run_.oracle, run_.nodes, run_.cluster).run(run_.white_box);
-      }));
-}
-
-bool KvAudit::check_commands() {
+bool KvAudit::check_views() {
   auto views = [&](KvPlayer& player) -> Result<void> {
     for (const uint32_t n : run_.cluster.serving())
       TRY(audit_view(player, n, run_.nodes.id(n), run_.oracle.shape().map()));
     return {};
   };
-  auto transcripts = [&](KvPlayer& player) -> Result<void> {
-    for (const Transcript* transcript : player.draw_sample()) TRY(player.complete(*transcript));
-    run_.world.trace().note(Probe::commands_audited);
-    return {};
-  };
-  return with_player("views", views) && check_clients() && with_player("replies", transcripts) &&
-         holds("service", run_on(run_.machine, [&](Env& env) { return check_library(env); })) &&
-         with_player("resources", [&](KvPlayer& player) { return check_expiry(player); });
-}
-
-bool KvAudit::check_clients() {
-  constexpr uint64_t kAuditsPerRarePart = 8;
   const std::vector<uint32_t> serving = run_.cluster.serving();
   const uint32_t n = serving[run_.world.fate().between(0, serving.size() - 1, Choice::kMachine, 0, 0, 41)];
   auto monitor = [&](Env& env) {
@@ -261,61 +235,10 @@ bool KvAudit::check_clients() {
       return KvMonitor(run_.world, run_.cluster).check_at_rest(env, n, !run_.damage.is_damaged(n));
     });
   };
-  auto clients = [&](KvPlayer& player) {
-    return audit_clients(player, run_.options, run_.nodes, run_.cluster, run_.oracle.shape().map());
-  };
-  if (!holds("monitoring", run_on(run_.machine, monitor)) || !with_player("replies", clients)) return false;
-  const uint64_t part = run_.world.fate().between(1, kAuditsPerRarePart, Choice::kMachine, 0, 0, 42);
-  if (part > 4 || run_.damage.is_damaged(n)) return true;
-  return part == 1 ? check_vanished_client(n) : part == 2 ? check_strict_flags(n) : check_full_node(n);
-}
-
-// Each disk keeps less room than its node wants, but enough for a segment and a merge.
-bool KvAudit::check_full_node(uint32_t n) {
-  auto fill_disk = [&](bool full) {
-    for (uint32_t m = 1; m <= run_.nodes.size(); ++m) {
-      DiskState& disk = run_.world.machine(m).disk();
-      const uint64_t merge =
-          std::min(disk.contents(std::string(storage::kSortedDirectory)).bytes, 4 * run_.cluster.tuning().file_bytes);
-      disk.failures.space = full ? disk.bytes_used() + run_.cluster.flags(m).segment_bytes * 3 / 2 + merge : UINT64_MAX;
-    }
-  };
-  auto refusals = [&](KvPlayer& player) {
-    return audit_full_node(player, n, run_.nodes.id(n), run_.oracle.shape().map(), fill_disk);
-  };
-  return with_player("limits", refusals) && settle();
-}
-
-// A machine that loses power does not close its connections, so only their silence can end them.
-bool KvAudit::check_vanished_client(uint32_t n) {
-  auto occupy = [this, n](Env& env) {
-    KvPlayer player(env, run_.world, run_.options, run_.nodes, run_.cluster);
-    return occupy_node(player, n);
-  };
-  run_.machine.boot(run_.scope, occupy, [](const Result<void>&) {});
-  run_.world.sleep_for(500 * kMillisecond);
-  run_.world.trace().record(0, "fault", "power loss of the auditor, whose connections must then end");
-  run_.machine.crash(CrashKind::kPowerLoss);
-  run_.world.sleep_for(run_.cluster.flags(n).client_silence / 1ms * kMillisecond);
-  return settle();
-}
-
-bool KvAudit::check_strict_flags(uint32_t n) {
-  auto restart_with = [&](const node::Config& flags) {
-    run_.world.trace().record(0, "fault", fmt::format("power loss of n{}, which restarts with other flags", n));
-    run_.cluster.hold_down(n);
-    run_.world.sleep_for(kMillisecond);
-    run_.cluster.flags(n) = flags;
-    run_.cluster.let_go(n);
-    run_.world.sleep_for(10 * kMillisecond);  // until the node runs again
-    return settle();
-  };
-  auto transcripts = [&](KvPlayer& player) {
-    return audit_strict_node(player, n, run_.nodes.id(n), run_.oracle.shape().map());
-  };
-  const node::Config usual = run_.cluster.flags(n);
-  return restart_with(with_strict_flags(usual)) && run_.cluster.is_serving(n) && with_player("replies", transcripts) &&
-         restart_with(usual);
+  run_.world.trace().note(Probe::commands_audited);
+  return with_player("views", views) && holds("monitoring", run_on(run_.machine, monitor)) &&
+         holds("service", run_on(run_.machine, [&](Env& env) { return check_library(env); })) &&
+         with_player("resources", [&](KvPlayer& player) { return check_expiry(player); });
 }
 
 // During faults any call of the library may fail, so only here can a run demand that calls succeed. The client

@@ -6,14 +6,11 @@
 //            comes to rest again. Finally every written key is read, and each workload audits its data.
 //   restart  Before those reads all machines lose power, so that what is on their disks is judged, too.
 //
-// Three options add to `service`:
+// Two options add to `service`:
 //   audit_operations  The cluster carries out each kind of operation (operation_audit.h), first with all nodes and
 //                     then without one. That node then changes its address.
-//   audit_limits      The limits of sizes, connections and memory hold (limit_audit.h).
-//   audit_commands    All nodes describe the cluster correctly (views.h), and a sample of transcripts completes
-//                     (transcript.h). The client library writes with a session. A key that nobody reads is removed
-//                     after its expiry. Then the logs stop growing. service/ adds the metrics, and waiting, slow and
-//                     vanishing clients.
+//   audit_views       All nodes describe the cluster correctly (views.h, monitor.h). The client library writes with a
+//                     session. A key that nobody reads is removed after its expiry. Then the logs stop growing.
 //
 // All methods suspend, and run in a fiber of the world.
 #pragma once
@@ -68,12 +65,7 @@ class KvAudit {
   bool check_operations();
   void restart();
   bool check_workloads(Result<void> (Workload::*check)(Turn&, Workload::Machines));
-  bool check_limits();
-  bool check_commands();
-  bool check_clients();
-  bool check_vanished_client(uint32_t machine);
-  bool check_full_node(uint32_t machine);
-  bool check_strict_flags(uint32_t machine);
+  bool check_views();
   Result<void> check_library(Env& env) const;
   bool has_key(uint32_t machine, const replica::Replica& replica, std::string_view key) const;
   Result<void> check_expiry(KvPlayer& player) const;

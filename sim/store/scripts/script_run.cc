@@ -1,0 +1,390 @@
+// Plays one script on a cluster of its own, and makes its steps (README.md).
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <deque>
+
+#include "core/base/text.h"
+#include "core/service/observe/metrics.h"
+#include "sim/store/clients/transcript.h"
+#include "sim/store/clients/words.h"
+#include "sim/store/cluster/disks/image.h"
+#include "sim/store/cluster/disks/tool_machine.h"
+#include "sim/store/oracles/audit/monitor.h"
+#include "sim/store/plan/limits.h"
+#include "sim/store/scripts/flags.h"
+#include "sim/store/scripts/prices.h"
+#include "sim/store/scripts/script_node.h"
+#include "sim/store/scripts/scripts.h"
+#include "sim/world/network.h"
+
+namespace mneme::sim {
+
+namespace {
+
+constexpr uint32_t kScriptMachines = 5;
+constexpr WorldTime kScriptStepTimeout = 30'000 * kMillisecond;
+constexpr WorldTime kLongestScriptPoll = 100 * kMillisecond;
+constexpr WorldTime kUntilHealed = 100 * kScriptStepTimeout;
+constexpr size_t kShownScriptLines = 40;
+
+// For a script that starts no node itself: the steps that come before it.
+struct StandardCluster {
+  uint32_t nodes = 0;
+  uint32_t shards = 1;
+  std::string_view steps;
+};
+
+StandardCluster standard_cluster(const Script& script, uint64_t seed) {
+  auto starts = [](const Transcript::Line& line) { return line.request.starts_with("do start"); };
+  if (std::ranges::any_of(script.transcript.lines, starts)) return {};
+  if (seed % 2 == 1) return {3, 3, "shrink 1,2,3;start 1,2,3 --cluster n1,n2,n3 --shards 3;ready 1,2,3"};
+  if (script.heading.contains("[starting]")) return {1, 1, "start 1 --cluster n1,n2;await 1 ECHO a -> 'a'"};
+  return {1, 1, "shrink 1;start 1;ready 1"};
+}
+
+class ScriptRun {
+ public:
+  ScriptRun(const Script& script, uint64_t seed) : script_(script), seed_(seed), world_(seed, {}, nullptr) {}
+
+  ScriptOutcome run() {
+    world_.run(
+        [this] { (void)fiber::with_scope(world_.scheduler(), [this](fiber::Scope& scope) { play_in(scope); }); });
+    return {std::move(finding_), world_.trace().hash()};
+  }
+
+ private:
+  using Text = std::string_view;
+  using Attempt = std::function<Result<void>()>;
+
+  void play_in(fiber::Scope& scope) {
+    for (uint32_t n = 1; n <= kScriptMachines; ++n)
+      nodes_.emplace_back(world_, scope, lines_, script_.heading.contains("[unobserved]") ? nullptr : &oracle_);
+    client_.emplace(world_, scope, "operator", kRealTuning);
+    if (const auto played = play_lines(scope); !played) found(played.error().message);
+    for (ScriptNode& node : nodes_) {
+      if (const auto runs = has_not_ended(node); !runs) found(runs.error().message);
+      node.crash();
+    }
+  }
+
+  // The player's process keeps its connections, and waits while a fiber of the world makes a step.
+  Result<void> play_lines(fiber::Scope& scope) {
+    for (Text steps = standard_.steps; !steps.empty();) TRY(make_step(take_until(steps, ";")));
+    ToolMachine player(world_, scope, "player", kRealTuning);
+    fiber::Condition made(world_.scheduler());
+    PlayOptions options{.tag = "d"};
+    if (!script_.heading.contains("[stepwise]")) {
+      options.pipeline = size_t{1} << player.draw(0, standard_.nodes == 0 ? 3 : 7);
+      options.as_inline = player.draw(0, 3) == 0;
+      if (standard_.nodes != 0 && player.draw(0, 3) == 0) options.cut = player.draw(1, UINT32_MAX);
+    }
+    options.make_step = [&](Text step) -> Result<void> {
+      std::optional<Result<void>> result;
+      world_.later(scope, 1, [&] {
+        result = make_step(step);
+        made.notify_all();
+      });
+      made.wait_until([&] { return result.has_value(); });
+      if (*result) return {};
+      return fail(ErrorCode::kCorrupt, fmt::format("at `{:.60}`, {}", step, result->error().message));
+    };
+    return player.run([&](Env& env) -> Result<void> {
+      auto connect = [&](size_t number) { return RespConnection::open(env, node_of(number).address(), 20s); };
+      TRY(play(env, connect, script_.transcript, options));
+      return {};
+    });
+  }
+
+  const ScriptNode& node_of(size_t connection) const {
+    if (standard_.nodes == 0) return nodes_.at(std::max<size_t>(connection / 10, 1) - 1);
+    return nodes_[(seed_ + (script_.heading.contains("[apart]") ? connection : 0)) % standard_.nodes];
+  }
+
+  void found(Text what) {
+    if (finding_) return;
+    finding_ = {script_.file.starts_with("commands") ? "replies"
+                : script_.file.starts_with("limits") ? "limits"
+                                                     : "procedure",
+                fmt::format("in '{}' of {}, {}", script_.name(), script_.file, what)};
+    for (const ScriptLine& line : std::span(lines_).last(std::min(lines_.size(), kShownScriptLines)))
+      finding_->account += fmt::format("{} {} {}\n", format_seconds(line.at),
+                                       line.machine == 0 ? "--" : fmt::format("n{}", line.machine), line.text);
+  }
+
+  Result<void> make_step(Text step) {
+    using R = ScriptRun;
+    using Verb = std::pair<Text, Result<void> (R::*)(ScriptNode&, Text)>;
+    static constexpr Verb kVerbs[] = {
+        {"start", &R::start},  {"restart", &R::restart}, {"crash", &R::crash},   {"logs", &R::logs},
+        {"omits", &R::omits},  {"ask", &R::ask},         {"await", &R::await},   {"serves", &R::serves},
+        {"lead", &R::lead},    {"remove", &R::remove},   {"create", &R::create}, {"clone", &R::clone},
+        {"has", &R::has},      {"lacks", &R::lacks},     {"block", &R::block},   {"hold", &R::hold},
+        {"held", &R::held},    {"release", &R::release}, {"died", &R::died},     {"limit", &R::limit},
+        {"shows", &R::shows},  {"space", &R::space},     {"ready", &R::ready},   {"shrink", &R::shrink},
+        {"tune", &R::tune},    {"price", &R::price},     {"within", &R::within}, {"reset", &R::reset},
+        {"vanish", &R::vanish}};
+    lines_.push_back({world_.now(), 0, std::string(step)});
+    const Text name = take_until(step, " ");
+    if (name == "heal") {
+      heal();
+    } else {
+      const auto* verb = std::ranges::find(kVerbs, name, &Verb::first);
+      if (verb == std::end(kVerbs)) return fail(ErrorCode::kInvalid, "scripts have no such step");
+      for (ScriptNode* node : nodes_in(take_until(step, " "))) TRY((this->*verb->second)(*node, step));
+    }
+    return {};
+  }
+
+  std::vector<ScriptNode*> nodes_in(Text list) {
+    std::vector<ScriptNode*> nodes;
+    for (const Text number : split_at(list, ",")) nodes.push_back(&nodes_.at(leading_number(number) - 1));
+    return nodes;
+  }
+
+  // --- Processes
+
+  Result<void> start(ScriptNode& node, Text rest) {
+    TRY(has_not_ended(node));
+    node.start(TRY(script_config(node.number(), take_until(rest, " -> "))));
+    return rest.empty() ? Result<void>() : ends(node, rest);
+  }
+  Result<void> restart(ScriptNode& node, Text /*rest*/) {
+    node.start(node.config());
+    return has_not_ended(node);
+  }
+  Result<void> crash(ScriptNode& node, Text /*rest*/) {
+    node.crash();
+    return has_not_ended(node);
+  }
+  Result<void> limit(ScriptNode& node, Text command_bytes) {
+    node.tuning = with_reply_limits(node.tuning);
+    node.tuning.command_bytes = leading_number(command_bytes);
+    node.tuning.subscription_bytes = kRealTuning.subscription_bytes;  // for more than two subscribers
+    return {};
+  }
+  Result<void> shrink(ScriptNode& node, Text /*rest*/) {
+    if (seed_ % 4 >= 2) node.tuning = with_small_storage(node.tuning, world_.fate());
+    return {};
+  }
+
+  Result<void> tune(ScriptNode& node, Text limits) { return set_limits(node.tuning, limits); }
+
+  Result<void> within(ScriptNode& node, Text rest) {
+    const bool of_records = take_until(rest, " ") == "records";
+    return repeat(node, [&]() -> Result<void> {
+      TRY(expect(node.server() != nullptr, node, "does not run"));
+      const size_t has =
+          of_records ? node.server()->storage.cache->heap().bytes() : world_.network().open_streams(node.number());
+      return expect(has <= leading_number(rest), node, fmt::format("has {}", has));
+    });
+  }
+
+  Result<void> shows(ScriptNode& node, Text pattern) {
+    return repeat(node, [&]() -> Result<void> {
+      TRY(expect(node.server() != nullptr, node, "does not run"));
+      TRY(check_shown_state(*node.server()));
+      return expect(reply_matches(fmt::format("...\n{}\n...", pattern), node::metrics_text(*node.server())), node,
+                    "shows no such metric");
+    });
+  }
+  Result<void> ends(ScriptNode& node, Text pattern) {
+    TRY(wait_until(node, "does not end", [&] { return node.end.has_value(); }));
+    if (reply_matches(pattern, error_of(node))) node.end.reset();
+    return has_not_ended(node);
+  }
+  Result<void> logs(ScriptNode& node, Text pattern) {
+    return wait_until(node, "logs no such line", [&] { return node.has_logged(pattern); });
+  }
+  Result<void> omits(ScriptNode& node, Text pattern) {
+    return expect(!node.has_logged(pattern), node, "has logged such a line");
+  }
+
+  static std::string error_of(const ScriptNode& node) {
+    return fmt::format("{}: {}", name_of(node.end->code), node.end->message);
+  }
+  static Result<void> has_not_ended(const ScriptNode& node) {
+    return node.end ? expect(false, node, "has ended with " + error_of(node)) : Result<void>();
+  }
+
+  // --- Commands
+
+  Result<void> ask(ScriptNode& node, Text lines) {
+    return repeat(node, [&] { return send(node, lines); });
+  }
+  Result<void> await(ScriptNode& node, Text lines) {
+    return repeat(node, [&] {
+      Result<void> sent = send(node, lines);
+      if (!sent) sent.error().code = ErrorCode::kUnavailable;
+      return sent;
+    });
+  }
+  Result<void> ready(ScriptNode& node, Text /*rest*/) {
+    TRY(await(node,
+              fmt::format("DEL a b c -> :0 ; INFO consensus -> '...cluster_version:{}...'", node::kClusterVersion)));
+    world_.sleep_for(500 * kMillisecond);  // until the node has saved its map, and leaders have reported
+    return {};
+  }
+
+  Result<void> price(ScriptNode& node, Text rest) {
+    return client_->run([&](Env& env) -> Result<void> {
+      RespConnection connection = TRY(RespConnection::open(env, node.address(), 10s));
+      return check_price(connection, rest);
+    });
+  }
+
+  // The slots of {a} and {b} lie in different halves.
+  Result<void> serves(ScriptNode& node, Text /*rest*/) {
+    ++writes_;
+    return ask(node, fmt::format("MSET {{a}}{0} v {{b}}{0} v -> +OK ; EXISTS <1..{0}:{{a}}# {{b}}#> -> :{1}", writes_,
+                                 2 * writes_));
+  }
+  Result<void> lead(ScriptNode& node, Text groups) {
+    for (const Text group : split_at(groups, ","))
+      TRY(await(node, fmt::format("MNEME.TRANSFER {} {} -> -REFUSED node ? leads ...", group, node.number())));
+    return {};
+  }
+
+  Result<void> send(const ScriptNode& node, Text lines) {
+    Transcript transcript;
+    for (const Text line : split_at(lines, " ; ")) transcript.lines.push_back(transcript_of(line).lines.at(0));
+    return client_->run([&](Env& env) -> Result<void> {
+      auto connect = [&](size_t) { return RespConnection::open(env, node.address(), 3s); };
+      TRY(play(env, connect, transcript, {.tag = "d", .pipeline = transcript.lines.size()}));
+      return {};
+    });
+  }
+
+  // --- Files
+
+  static bool is_path(Text pattern, const DiskImage::value_type& file) { return reply_matches(pattern, file.first); }
+  static bool has_file(ScriptNode& node, Text pattern) {
+    return std::ranges::any_of(image_of(node.disk().tree()), std::bind_front(is_path, pattern));
+  }
+  static Result<void> edit_files(ScriptNode& node, const std::function<void(DiskImage&)>& edit) {
+    node.crash();
+    DiskImage files = image_of(node.disk().tree());
+    edit(files);
+    install(node.disk(), files);
+    return {};
+  }
+
+  Result<void> remove(ScriptNode& node, Text pattern) {
+    return edit_files(node, [&](DiskImage& files) { std::erase_if(files, std::bind_front(is_path, pattern)); });
+  }
+  Result<void> create(ScriptNode& node, Text paths) {
+    return edit_files(node, [&](DiskImage& files) {
+      for (const Text path : split_at(paths, " "))
+        if (path.ends_with('/'))
+          files.try_emplace(std::string(path.substr(0, path.size() - 1)));
+        else
+          files[std::string(path)].emplace();
+    });
+  }
+  Result<void> died(ScriptNode& node, Text rest) {
+    const GroupId group(leading_number(take_until(rest, " ")));
+    TRY(expect(node.server() != nullptr && node.server()->replicas.find(group), node, "has no such replica"));
+    const LogIndex index = node.server()->replicas.find(group)->machine().applied();
+    const std::string bytes =
+        replica::encode_fatal_entries({{group, {index, static_cast<uint32_t>(leading_number(rest))}}});
+    return edit_files(node, [&](DiskImage& files) {
+      SparseBytes& file = files[replica::kReplayFile].emplace();
+      file.resize(bytes.size());
+      file.write(0, as_bytes(bytes));
+    });
+  }
+  Result<void> clone(ScriptNode& node, Text source) {
+    return edit_files(node, [&](DiskImage& files) { files = image_of(nodes_in(source)[0]->disk().tree()); });
+  }
+  Result<void> space(ScriptNode& node, Text bytes) {
+    node.disk().failures.space = node.disk().bytes_used() + leading_number(bytes);
+    return {};
+  }
+  Result<void> has(ScriptNode& node, Text pattern) {
+    return wait_until(node, "has no such file", [&] { return has_file(node, pattern); });
+  }
+  Result<void> lacks(ScriptNode& node, Text pattern) {
+    return wait_until(node, "keeps such a file", [&] { return !has_file(node, pattern); });
+  }
+
+  // --- Network and fibers
+
+  Result<void> block(ScriptNode& node, Text others) {
+    for (const ScriptNode* other : nodes_in(others)) {
+      world_.network().block(node.number(), other->number(), kUntilHealed);
+      world_.network().block(other->number(), node.number(), kUntilHealed);
+      blocked_.emplace_back(node.number(), other->number());
+    }
+    return {};
+  }
+  Result<void> reset(ScriptNode& node, Text other) {
+    world_.network().reset_end(node.number(), nodes_in(other)[0]->number());
+    return {};
+  }
+
+  Result<void> vanish(ScriptNode& node, Text /*rest*/) {
+    const uint32_t player = world_.find_machine("player")->actor();
+    world_.network().block(player, node.number(), kUntilHealed);
+    world_.network().block(node.number(), player, kUntilHealed);
+    return {};
+  }
+
+  void heal() {
+    for (const auto& [one, other] : std::exchange(blocked_, {})) world_.network().reset(one, other);
+    world_.network().heal();
+  }
+  Result<void> hold(ScriptNode& node, Text pattern) {
+    if (!waits_)
+      waits_.emplace(world_, kScriptMachines,
+                     [this](const Wait& wait) { nodes_[wait.fiber.actor() - 1].consider(wait); });
+    node.hold(pattern);
+    return {};
+  }
+  Result<void> held(ScriptNode& node, Text /*rest*/) {
+    return wait_until(node, "has no fiber there", [&] { return node.is_last_hold_met(); });
+  }
+  Result<void> release(ScriptNode& node, Text pattern) {
+    node.release(pattern);
+    return {};
+  }
+
+  // --- Waiting
+
+  static Result<void> expect(bool holds, const ScriptNode& node, Text otherwise) {
+    return holds ? Result<void>() : fail(ErrorCode::kUnavailable, fmt::format("n{} {}", node.number(), otherwise));
+  }
+  Result<void> wait_until(const ScriptNode& node, Text otherwise, const std::function<bool()>& holds) {
+    return repeat(node, [&] { return expect(holds(), node, otherwise); });
+  }
+  // Until an attempt succeeds or fails with kCorrupt, the node has ended, or the time is up.
+  Result<void> repeat(const ScriptNode& node, const Attempt& attempt) {
+    const WorldTime deadline = world_.now() + kScriptStepTimeout;
+    for (WorldTime pause = 10 * kMillisecond;; pause = std::min(2 * pause, kLongestScriptPoll)) {
+      Result<void> result = attempt();
+      if (result || result.error().code == ErrorCode::kCorrupt || world_.now() >= deadline) return result;
+      TRY(has_not_ended(node));
+      world_.sleep_for(pause);
+    }
+  }
+
+  const Script& script_;
+  const uint64_t seed_;
+  const StandardCluster standard_ = standard_cluster(script_, seed_);
+  World world_;
+  KvOracle oracle_{[this](const Finding& finding) { found(finding.summary); }, standard_.shards};
+  std::vector<ScriptLine> lines_;
+  std::deque<ScriptNode> nodes_;
+  std::optional<ToolMachine> client_;                   // of the steps
+  std::optional<Waits> waits_;                          // from the first hold on
+  std::vector<std::pair<uint32_t, uint32_t>> blocked_;  // machines
+  uint64_t writes_ = 0;                                 // of serves()
+  std::optional<Finding> finding_;
+};
+
+}  // namespace
+
+ScriptOutcome play_script(const Script& script, uint64_t seed) {
+  return std::make_unique<ScriptRun>(script, seed)->run();
+}
+
+}  // namespace mneme::sim
