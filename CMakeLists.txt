@@ -232,7 +232,7 @@ mneme_library(mneme_service core/service DEPENDS mneme_transport)
 mneme_library(mneme_node core/node OPTIMISE -O2 DEPENDS mneme_service)
 mneme_library(mneme_client core/client OPTIMISE -O2 DEPENDS mneme_env mneme_kv mneme_protocol)
 mneme_library(mneme_backup core/backup OPTIMISE -O2 DEPENDS mneme_client)
-mneme_library(mneme_scenarios sim/store OPTIMISE -O1 DEPENDS mneme_run mneme_node mneme_client mneme_backup)
+mneme_library(mneme_scenarios sim/store OPTIMISE -O2 DEPENDS mneme_run mneme_node mneme_client mneme_backup)
 # Each group of folders is compiled as one file, so a change rebuilds little, and a new file moves no other.
 set_target_properties(mneme_scenarios PROPERTIES UNITY_BUILD_MODE GROUP)
 get_target_property(store_sources mneme_scenarios SOURCES)

@@ -14,12 +14,12 @@ using namespace mneme::sim::types;
 
 namespace {
 
-std::set<const Row*> compared_rows;
+std::set<std::string> compared_names;
 size_t compared_commands = 0;
 
 void send_commands(const Commands& commands) {
   std::string bytes;
-  for (const auto& [words, row] : commands)
+  for (const Words& words : commands)
     protocol::put_command(bytes, std::vector<std::string_view>(words.begin(), words.end()));
   CHECK(write(STDIN_FILENO, bytes.data(), bytes.size()) == std::ssize(bytes));
 }
@@ -39,22 +39,22 @@ Result<protocol::Reply> receive_reply() {
 }
 
 Result<protocol::Reply> ask(const Words& words) {
-  send_commands({{words}});
+  send_commands({words});
   return receive_reply();
 }
 
 // In a transaction, so that no command blocks.
 Result<void> compare(Model& model, const Commands& commands) {
   Commands transaction = commands;
-  transaction.insert(transaction.begin(), Command{{"MULTI"}});
-  transaction.push_back({{"EXEC"}});
+  transaction.insert(transaction.begin(), Words{"MULTI"});
+  transaction.push_back({"EXEC"});
   send_commands(transaction);
   protocol::Reply reply;
   for (size_t i = 0; i < transaction.size(); ++i) reply = TRY(receive_reply());
   CHECK(reply.elements.size() == commands.size());
   for (size_t i = 0; i < commands.size(); ++i) {
     TRY(model.check(commands[i], reply.elements[i]));
-    compared_rows.insert(commands[i].row);
+    compared_names.insert(commands[i][0]);
     ++compared_commands;
   }
   return {};
@@ -70,9 +70,10 @@ Result<void> check_that_model_objects(Model& model, Generator& generator) {
 
 Result<void> compare_generator(uint64_t seed, bool with_streams) {
   constexpr uint64_t kTurns = 40;
-  Generator generator(fmt::format("{{{}}}", seed), mix(seed));
+  Generator generator(fmt::format("{{{}}}", seed), mix(seed), {.is_private = seed % 2 == 0, .is_redis = true});
   if (!with_streams && generator.main_keys().contains(generator.tag() + "stream1")) return {};
   Model model;
+  TRY(compare(model, {Words{"SELECT", "0"}, {"FLUSHALL"}, Words{"SCRIPT", "FLUSH"}}));
   for (uint64_t turn = 0; turn < kTurns; ++turn) {
     generator.begin_turn(mix(seed * kTurns + turn));
     TRY(compare(model, generator.draw(kBlocks)));
@@ -95,16 +96,12 @@ int main(int count, char** arguments) try {
     std::puts(result.error().message.c_str());
     ++failures;
   }
-  std::vector<Rows> tables{string_rows(), bit_rows(),        hash_rows(), list_rows(),
-                           set_rows(),    sorted_set_rows(), key_rows()};
-  if (with_streams) tables.insert(tables.end(), {stream_rows(), stream_group_rows()});
-  for (const Rows rows : tables)
-    for (const Row& row : rows) {
-      if (compared_rows.contains(&row)) continue;
-      std::printf("never drawn: %s\n", std::string(row.form).c_str());
-      ++failures;
-    }
-  std::printf("%zu commands of %zu forms, %d failures\n", compared_commands, compared_rows.size(), failures);
+  for (const auto& [name, row] : rows_by_name()) {
+    if (compared_names.contains(name) || row->weight == 0 || (name[0] == 'X' && !with_streams)) continue;
+    std::printf("never drawn: %s\n", name.c_str());
+    ++failures;
+  }
+  std::printf("%zu commands of %zu names, %d failures\n", compared_commands, compared_names.size(), failures);
   return failures == 0 ? 0 : 1;
 } catch (const std::exception& error) {
   std::puts(error.what());

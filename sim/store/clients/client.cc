@@ -27,22 +27,12 @@ void put(std::string& out, const std::vector<std::string>& command) {
 
 Result<void> KvClient::run(Env& env) {
   stream_.reset();  // from the previous process
-  for (;;) {
-    next_ = plan_.skip_overdue(next_, world_.now());
-    if (finished()) break;
-    const PlannedOp& op = plan_.operations[next_];
-    env.clock.sleep_for(env.scheduler, Duration(op.at - world_.now()));
-    const size_t first = std::exchange(next_, plan_.end_of_group(next_));
-    if (plan_.style == ClientStyle::kSession) {
-      perform_in_session(env, first, next_ - first);
-    } else if (plan_.transactions) {
-      perform_transaction(env, first, next_ - first);
-    } else if (plan_.pipelines) {
-      perform_together(env, first, next_ - first);
-    } else {
-      for (size_t i = first; i < next_; ++i) perform(env, plan_.operations[i]);
-    }
-  }
+  for_each_group(env, [&](Group group) {
+    if (own_.plan.style == ClientStyle::kSession) return perform_in_session(env, group);
+    if (own_.plan.transactions) return perform_transaction(env, group);
+    if (own_.plan.pipelines) return perform_together(env, group);
+    for (const PlannedOp& op : group) perform(env, op);
+  });
   drop();
   return {};
 }
@@ -52,7 +42,7 @@ Result<void> KvClient::read_all(Env& env, const std::set<uint32_t>& keys, WorldT
   all_in_turn_ = true;
   for (const uint32_t key : keys) {
     TRY(read_surely(env, fmt::format("k{}", key), deadline));
-    deadline = std::max(deadline, world_.now() + each);
+    deadline = std::max(deadline, own_.world.now() + each);
   }
   drop();
   return {};
@@ -92,7 +82,7 @@ void KvClient::perform(Env& env, const PlannedOp& op) {
                             : how == Attempt::kNotSent ? ClientOutcome::kFailed
                                                        : ClientOutcome::kUnknown;
     // redis-py does not know -UNCERTAIN, so it does not retry after that reply.
-    const bool again = plan_.style == ClientStyle::kRetrying && attempts < kRetries &&
+    const bool again = own_.plan.style == ClientStyle::kRetrying && attempts < kRetries &&
                        (how != Attempt::kAnswered || reply.starts_with("-CLUSTERDOWN"));
     recorder_.finish(record, outcome, std::move(reply));
     if (how != Attempt::kAnswered) drop();
@@ -101,37 +91,37 @@ void KvClient::perform(Env& env, const PlannedOp& op) {
   }
 }
 
-void KvClient::perform_together(Env& env, size_t first, size_t count) {
+void KvClient::perform_together(Env& env, Group group) {
   if (!stream_ && !connect(env)) return env.clock.sleep_for(env.scheduler, kPauseAfterFailure);  // nothing was sent
   std::vector<size_t> records;
   std::string out;
-  for (size_t i = first; i < first + count; ++i) {
-    records.push_back(recorder_.begin(plan_.operations[i]));
+  for (const PlannedOp& op : group) {
+    records.push_back(recorder_.begin(op));
     put(out, recorder_.record(records.back()).args);
     recorder_.sent(records.back(), stream_->id(), ++sent_on_stream_);
   }
-  const Instant deadline = env.clock.now() + timeout_;
+  const Instant deadline = env.clock.now() + own_.timeout;
   auto sent =
       fiber::with_deadline(env.scheduler, env.clock.timers(), deadline, [&] { return stream_->write(as_bytes(out)); });
   size_t answered = 0;
-  for (; sent && answered < count; ++answered) {
+  for (; sent && answered < group.size(); ++answered) {
     auto reply = read_reply(env, deadline);
     if (!reply) break;
     const ClientOutcome outcome = judge(*reply);
     recorder_.finish(records[answered], outcome, std::move(*reply));
   }
-  if (answered == count) return;
+  if (answered == group.size()) return;
   drop();
-  for (; answered < count; ++answered) recorder_.finish(records[answered], ClientOutcome::kUnknown, "");
+  for (; answered < group.size(); ++answered) recorder_.finish(records[answered], ClientOutcome::kUnknown, "");
 }
 
-void KvClient::perform_transaction(Env& env, size_t first, size_t count) {
+void KvClient::perform_transaction(Env& env, Group group) {
   if (!stream_ && !connect(env)) return env.clock.sleep_for(env.scheduler, kPauseAfterFailure);  // nothing was sent
   std::vector<size_t> records;
-  for (size_t i = first; i < first + count; ++i) records.push_back(recorder_.begin(plan_.operations[i]));
+  for (const PlannedOp& op : group) records.push_back(recorder_.begin(op));
   std::string out;
   put_commands(out, records);
-  const Instant deadline = env.clock.now() + timeout_;
+  const Instant deadline = env.clock.now() + own_.timeout;
   auto reply = fiber::with_deadline(env.scheduler, env.clock.timers(), deadline, [&]() -> Result<std::string> {
     TRY(stream_->write(as_bytes(out)));
     return read_answer(env, records, deadline);
@@ -147,17 +137,17 @@ void KvClient::put_commands(std::string& out, const std::vector<size_t>& records
     put(out, command);
     ++sent_on_stream_;
   };
-  if (plan_.transactions) say({"MULTI"});
+  if (own_.plan.transactions) say({"MULTI"});
   for (size_t record : records) {
     say(recorder_.record(record).args);
     recorder_.sent(record, stream_->id(), sent_on_stream_, number);
   }
-  if (plan_.transactions) say({"EXEC"});
+  if (own_.plan.transactions) say({"EXEC"});
 }
 
 // Reads the reply to one command, or the reply to EXEC after those to MULTI and the queued commands.
 Result<std::string> KvClient::read_answer(Env& env, const std::vector<size_t>& records, Instant deadline) {
-  if (plan_.transactions)
+  if (own_.plan.transactions)
     for (size_t queued = 0; queued < records.size() + 1; ++queued) TRY(read_reply(env, deadline));
   return read_reply(env, deadline);
 }
@@ -166,7 +156,7 @@ Result<std::string> KvClient::read_answer(Env& env, const std::vector<size_t>& r
 // replies.
 void KvClient::finish(const std::vector<size_t>& records, ClientOutcome outcome, std::string reply) {
   std::string_view rest = reply;
-  const bool each = plan_.transactions && outcome == ClientOutcome::kOk;
+  const bool each = own_.plan.transactions && outcome == ClientOutcome::kOk;
   if (each) rest.remove_prefix(rest.find('\n') + 1);
   for (size_t record : records) {
     protocol::ReplyParser parser;
@@ -194,12 +184,12 @@ bool KvClient::open_session(Env& env) {
   return false;
 }
 
-void KvClient::perform_in_session(Env& env, size_t first, size_t count) {
+void KvClient::perform_in_session(Env& env, Group group) {
   if (session_ == 0 && !open_session(env)) return;
   std::vector<Numbered> open;
-  for (size_t i = first; i < first + count; ++i) {
-    if (i == first || !plan_.transactions) open.push_back({{}, ++sequence_});
-    open.back().records.push_back(recorder_.begin(plan_.operations[i]));
+  for (const PlannedOp& op : group) {
+    if (open.empty() || !own_.plan.transactions) open.push_back({{}, ++sequence_});
+    open.back().records.push_back(recorder_.begin(op));
   }
   for (int attempts = 0; attempts < 12 && session_ != 0; ++attempts) {
     if ((stream_ || connect(env)) && !ask_in_session(env, open)) drop();
@@ -229,7 +219,7 @@ bool KvClient::ask_in_session(Env& env, std::vector<Numbered>& open) {
     say({"SESSION", "SEQ", std::to_string(op.sequence), "ACK", acknowledged});
     put_commands(out, op.records, {session_, op.sequence});
   }
-  const Instant deadline = env.clock.now() + timeout_;
+  const Instant deadline = env.clock.now() + own_.timeout;
   auto sent =
       fiber::with_deadline(env.scheduler, env.clock.timers(), deadline, [&] { return stream_->write(as_bytes(out)); });
   std::vector<Numbered> left;
@@ -264,7 +254,7 @@ bool KvClient::ask_in_session(Env& env, std::vector<Numbered>& open) {
 
 Result<void> KvClient::read_surely(Env& env, const std::string& key, WorldTime deadline) {
   std::string last = "no connection";
-  while (world_.now() < deadline) {
+  while (own_.world.now() < deadline) {
     if (stream_ || connect(env)) {
       const size_t at = recorder_.begin_read(key);
       std::string reply;
@@ -285,9 +275,9 @@ Result<void> KvClient::read_surely(Env& env, const std::string& key, WorldTime d
 
 Result<void> KvClient::connect(Env& env) {
   const uint64_t nth = ++connections_;
-  const uint64_t when = all_in_turn_ ? 0 : attempts_.next(world_.now());
-  const uint64_t drawn = Fate::scale(world_.choose(Choice::kClient, number_, when, 1), nodes_);
-  return connect(env, static_cast<uint32_t>(all_in_turn_ ? 1 + (drawn + nth) % nodes_ : 1 + drawn));
+  const uint64_t when = all_in_turn_ ? 0 : attempts_.next(own_.world.now());
+  const uint64_t drawn = Fate::scale(own_.world.choose(Choice::kClient, own_.number, when, 1), own_.nodes.size());
+  return connect(env, static_cast<uint32_t>(all_in_turn_ ? 1 + (drawn + nth) % own_.nodes.size() : 1 + drawn));
 }
 
 Result<void> KvClient::connect(Env& env, uint32_t node) {
@@ -296,12 +286,12 @@ Result<void> KvClient::connect(Env& env, uint32_t node) {
   buffer_.clear();
   sent_on_stream_ = 0;
   session_bound_ = false;
-  auto stream = fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + timeout_,
-                                     [&] { return env.network.connect(address_(node)); });
+  auto stream = fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + own_.timeout,
+                                     [&] { return env.network.connect(own_.nodes.address(node)); });
   if (!stream) return std::unexpected(std::move(stream).error());
   stream_ = std::move(*stream);
   // A node that is starting, or alone, refuses READONLY. Then the leader answers the reads.
-  if (std::string reply; !plan_.readonly || attempt(env, SIZE_MAX, {"READONLY"}, reply) == Attempt::kAnswered)
+  if (std::string reply; !own_.plan.readonly || attempt(env, SIZE_MAX, {"READONLY"}, reply) == Attempt::kAnswered)
     return {};
   drop();
   return fail(ErrorCode::kTimeout, "READONLY was not answered");
@@ -314,7 +304,7 @@ KvClient::Attempt KvClient::attempt(Env& env, size_t record, const std::vector<s
   put(out, command);
   ++sent_on_stream_;
   if (record != SIZE_MAX) recorder_.sent(record, stream_->id(), sent_on_stream_);
-  const Instant deadline = env.clock.now() + timeout_;
+  const Instant deadline = env.clock.now() + own_.timeout;
   auto sent =
       fiber::with_deadline(env.scheduler, env.clock.timers(), deadline, [&] { return stream_->write(as_bytes(out)); });
   // A failed write may still have sent something.

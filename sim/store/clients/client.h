@@ -24,24 +24,11 @@
 
 namespace mneme::sim {
 
-class World;
-
 class KvClient final : public KvClientProcess {
  public:
-  // `number` is the client's, from 1. The store nodes are machines 1 to `nodes`; `address` says where each listens.
-  using AddressOf = std::function<env::Address(uint32_t)>;
-  KvClient(World& world, ClientHistory& log, const PlannedClient& plan, uint32_t number, uint32_t nodes,
-           AddressOf address, Duration timeout)
-      : world_(world),
-        recorder_(world, log, number),
-        plan_(plan),
-        number_(number),
-        nodes_(nodes),
-        address_(std::move(address)),
-        timeout_(timeout) {}
+  using KvClientProcess::KvClientProcess;
 
   Result<void> run(Env& env) override;
-  bool finished() const override { return next_ == plan_.operations.size(); }
 
   // The auditor's process: reads the keys with GET, again and again until there is a reply. kTimeout: a key has no
   // reply at its deadline, which is `deadline` for the first key, and for later keys at least `each` after the previous
@@ -53,13 +40,12 @@ class KvClient final : public KvClientProcess {
   void drop() { stream_.reset(); }
 
  private:
-  struct Connection;
   enum class Attempt : uint8_t { kAnswered, kNotSent, kLost };
 
   Result<void> read_surely(Env& env, const std::string& key, WorldTime deadline);
   void perform(Env& env, const PlannedOp& op);
-  void perform_together(Env& env, size_t first, size_t count);
-  void perform_transaction(Env& env, size_t first, size_t count);
+  void perform_together(Env& env, Group group);
+  void perform_transaction(Env& env, Group group);
   // The commands that share one sequence number of a session: one command, or a whole transaction.
   struct Numbered {
     std::vector<size_t> records;
@@ -67,7 +53,7 @@ class KvClient final : public KvClientProcess {
     bool may_have_happened = false;  // an attempt had an unknown outcome
     std::string refusal = {};        // the error reply that says that the session has expired
   };
-  void perform_in_session(Env& env, size_t first, size_t count);
+  void perform_in_session(Env& env, Group group);
   bool ask_in_session(Env& env, std::vector<Numbered>& open);
   ClientOutcome judge(std::string_view reply) const;
   void put_commands(std::string& out, const std::vector<size_t>& records, SessionNumber number = {});
@@ -79,14 +65,7 @@ class KvClient final : public KvClientProcess {
   Result<std::string> read_reply(Env& env, Instant deadline);
   bool open_session(Env& env);
 
-  World& world_;
-  HistoryRecorder recorder_;
-  const PlannedClient& plan_;
-  uint32_t number_;
-  uint32_t nodes_;
-  AddressOf address_;
-  Duration timeout_;
-  size_t next_ = 0;                               // index of the next planned operation
+  HistoryRecorder recorder_{own_.world, own_.history, own_.number};
   uint64_t connections_ = 0;                      // made so far
   TimedCount attempts_{TimedCount::kRarely + 3};  // to connect
   bool all_in_turn_ = false;                      // connects to one node after another, so that none is missed

@@ -5,7 +5,7 @@
 //     client   sends SET k7 c3.17 to n2, session 4, number 12           at level kDebug
 //     client   SET k7 c3.17 -> OK from n2
 //
-// All clients that the linearizability checker judges use it (client.h, library_client.h):
+// All clients that the linearizability checker judges use it (client.h, library_client.cc):
 //
 //   const size_t at = recorder.begin(op);         // the call; record(at).args is the command to send
 //   recorder.sent(at, stream, nth, number);       // once for each attempt
@@ -46,7 +46,7 @@ class HistoryRecorder {
   size_t begin(const PlannedOp& op);
   // Records the call of a GET that is not in the plan.
   size_t begin_read(const std::string& key);
-  // Records the call of a command of model/collection_model.h.
+  // Records the call of a command on the shared keys of model/log_model.h.
   size_t begin_on_collection(uint32_t nth, uint8_t database, std::vector<std::string> command);
   // Records an attempt: the command is the nth that the client writes to `stream`, its own end of the connection.
   void sent(size_t record, uint64_t stream, uint64_t nth, SessionNumber number = {});

@@ -6,6 +6,7 @@
 
 #include "core/fiber/scope.h"
 #include "core/protocol/request.h"
+#include "sim/store/clients/resp_connection.h"
 #include "sim/world/machine.h"
 #include "sim/world/world.h"
 
@@ -20,28 +21,6 @@ constexpr uint32_t kAccounts = 3;  // of each bank
 std::string account(uint32_t bank, uint32_t nth) {
   return bank % 2 == 0 ? fmt::format("{{bank{}}}{}", bank, nth % kAccounts)
                        : fmt::format("bank{}.{}", bank, nth % kAccounts);
-}
-
-// Sends the commands on a new connection, and waits for all replies.
-Result<void> exchange(Env& env, const env::Address& node, std::string_view bytes, size_t commands) {
-  auto stream = TRY(env.network.connect(node));
-  TRY(stream->write(as_bytes(bytes)));
-  protocol::ReplyParser parser;
-  std::string buffer;
-  while (commands > 0) {
-    auto step = parser.next(buffer);
-    if (step.progress == protocol::Progress::kError) return std::unexpected(std::move(step.error));
-    if (step.progress == protocol::Progress::kDone) {
-      buffer.erase(0, step.length);
-      --commands;
-      continue;
-    }
-    uint8_t chunk[1024];
-    const size_t got = TRY(stream->read(chunk));
-    if (got == 0) return fail(ErrorCode::kClosed, "the node closed the connection");
-    buffer.append(reinterpret_cast<char*>(chunk), got);
-  }
-  return {};
 }
 
 }  // namespace
@@ -63,23 +42,14 @@ Result<int64_t> total_of(const protocol::Reply& reply) {
 }
 
 Result<void> KvTransferClient::run(Env& env) {
-  client::Options options{.seeds = nodes_(),
-                          .timeout = timeout_ * plan_.timeout_factor,
-                          .connect_timeout = timeout_,
-                          .silence = timeout_,
-                          .max_requests = plan_.max_requests};
-  return client::with_client(env, std::move(options), [&](client::Client& client) {
-    for (;;) {
-      next_operation_ = plan_.skip_overdue(next_operation_, world_.now());
-      if (next_operation_ == plan_.operations.size()) break;
-      const PlannedOp& op = plan_.operations[next_operation_++];
-      env.clock.sleep_for(env.scheduler, Duration(op.at - world_.now()));
+  return client::with_client(env, library_options(false), [&](client::Client& client) {
+    for_each_operation(env, [&](const PlannedOp& op) {
       log_.begin(op.nth);
       if (op.kind == OpKind::kGet)
         check_total(client, op.key % kBanks);
       else
         transfer(env, op);
-    }
+    });
     log_.begin(env::TraceEvent::kUnplanned);
     for (uint32_t bank = 0; bank < kBanks; ++bank) check_total(client, bank);
     finally_checked_ = true;
@@ -99,11 +69,12 @@ void KvTransferClient::transfer(Env& env, const PlannedOp& op) {
     protocol::put_command(bytes, std::vector<std::string_view>(command.begin(), command.end()));
     log_.calls(command);
   }
-  const std::vector<env::Address> nodes = nodes_();
-  const env::Address& node = nodes[Fate::scale(world_.choose(Choice::kClient, number_, op.nth, 2), nodes.size())];
+  const auto node = static_cast<uint32_t>(
+      1 + Fate::scale(own_.world.choose(Choice::kClient, own_.number, op.nth, 2), own_.nodes.size()));
   // The outcome does not matter: the total stays the same.
-  (void)fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + timeout_,
-                             [&] { return exchange(env, node, bytes, std::size(commands)); });
+  auto connection = RespConnection::open(env, own_.nodes.address(node), own_.timeout);
+  if (!connection || !connection->send(bytes)) return;
+  for (size_t left = std::size(commands); left > 0 && connection->receive();) --left;
 }
 
 void KvTransferClient::check_total(client::Client& client, uint32_t bank) {
@@ -115,8 +86,8 @@ void KvTransferClient::check_total(client::Client& client, uint32_t bank) {
   auto total = reply ? total_of(*reply) : Result<int64_t>(std::unexpected(reply.error()));
   if (total && *total == 0) return;
   const std::string found = total ? fmt::format("their total is {}", *total) : total.error().message;
-  report_violation_(
-      fmt::format("client c{} read the accounts of bank {}, whose total must be 0: {}", number_, bank, found));
+  own_.found({"conservation", fmt::format("client c{} read the accounts of bank {}, whose total must be 0: {}",
+                                          own_.number, bank, found)});
 }
 
 }  // namespace mneme::sim

@@ -24,25 +24,12 @@
 
 namespace mneme::sim {
 
-class World;
-
 class KvTransferClient final : public KvClientProcess {
  public:
-  // `number`: of the client, from 1. `nodes` returns the nodes' present addresses. `timeout`: for connecting and for a
-  // transfer; a call of the client library may take plan.timeout_factor times as long. `report_violation` is called
-  // with a sentence about each wrong total. `world` and `plan` must outlive the client.
-  KvTransferClient(World& world, const PlannedClient& plan, uint32_t number,
-                   std::function<std::vector<env::Address>()> nodes, Duration timeout,
-                   std::function<void(std::string)> report_violation)
-      : world_(world),
-        plan_(plan),
-        number_(number),
-        nodes_(std::move(nodes)),
-        timeout_(timeout),
-        report_violation_(std::move(report_violation)) {}
+  using KvClientProcess::KvClientProcess;
 
   Result<void> run(Env& env) override;
-  bool finished() const override { return next_operation_ == plan_.operations.size() && finally_checked_; }
+  bool finished() const override { return KvClientProcess::finished() && finally_checked_; }
 
  private:
   // run() turns each planned GET into a check_total(), and each other planned operation into a transfer().
@@ -52,14 +39,7 @@ class KvTransferClient final : public KvClientProcess {
   // Reads a bank's accounts and checks their total. Checks nothing if the read fails. Suspends.
   void check_total(client::Client& client, uint32_t bank);
 
-  World& world_;
-  CallLog log_{world_};
-  const PlannedClient& plan_;
-  uint32_t number_;
-  std::function<std::vector<env::Address>()> nodes_;
-  Duration timeout_;
-  std::function<void(std::string)> report_violation_;
-  size_t next_operation_ = 0;     // index in plan_.operations
+  CallLog log_{own_.world};
   bool finally_checked_ = false;  // all banks were checked after the last operation
 };
 

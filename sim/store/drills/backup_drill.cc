@@ -42,8 +42,8 @@ class BreakingStream final : public env::Stream {
 
 class BackupDrill {
  public:
-  BackupDrill(ToolMachine& machine, LoneNode& node, Env& env, LoneNode::Connection& connection)
-      : machine_(machine), node_(node), env_(env), connection_(connection) {}
+  BackupDrill(ToolMachine& machine, LoneNode& node, const Mixer::Client& client)
+      : machine_(machine), node_(node), client_(client) {}
 
   Result<void> round(uint64_t nth);
 
@@ -60,8 +60,9 @@ class BackupDrill {
 
   ToolMachine& machine_;
   LoneNode& node_;
-  Env& env_;
-  LoneNode::Connection& connection_;
+  const Mixer::Client& client_;
+  Env& env_ = client_.env;
+  Caller& connection_ = client_.caller;
   const backup::Access access_ = node_.access(env_);
   bool has_warned_ = false;  // the last command
 };
@@ -121,7 +122,7 @@ Result<void> BackupDrill::make_mistake(uint64_t round) {
       TRY(refuses(Tool::kRestore, access_, "a part of another backup"));
       if (const Result<void> taken = run_tool(Tool::kBackup, access_); taken || taken.error().code != ErrorCode::kBusy)
         return fail(ErrorCode::kCorrupt, "a backup of a half-restored node is not refused as such");
-      return node_.transact(connection_, {{0, {"FLUSHALL"}}});
+      return error_of(connection_.call({"FLUSHALL"}));
     default: return {};
   }
 }
@@ -140,14 +141,14 @@ Result<void> BackupDrill::restore_with_users() {
 Result<void> BackupDrill::round(uint64_t nth) {
   TRY(connection_.call(
       {"ACL", "SETUSER", kWeakUser, "reset", "on", fmt::format(">{}", LoneNode::kPassword), "+mneme.backup"}));
-  TRY(node_.transact(connection_, KeyModel::draw_transaction(machine_)));
-  TRY(node_.transact(connection_, KeyModel::draw_filling(machine_)));
+  TRY(node_.take_turns(client_, draw(1, 6)));
   const bool is_large = draw(0, 3) == 0;
-  if (is_large) TRY(node_.transact(connection_, {{0, {"HSET", "huge", "f", std::string(kLargeFieldBytes, 'v')}}}));
+  if (is_large)
+    TRY(node_.mixer().write(connection_,
+                            {Caller::Words{"SELECT", "0"}, {"HSET", "huge", "f", std::string(kLargeFieldBytes, 'v')}}));
   TRY(run_with_failures(Tool::kBackup));
   if (draw(0, 3) == 0) TRY(run_with_failures(Tool::kBackup));  // the folder has the files
-  const KeyModel saved = node_.keys();
-  TRY(node_.transact(connection_, {{0, {"FLUSHALL"}}, {0, {"SCRIPT", "FLUSH"}}}));
+  TRY(connection_.transact({{"FLUSHALL"}, Caller::Words{"SCRIPT", "FLUSH"}}));
   TRY(make_mistake(nth));
   if (is_large) {  // a restored collection may have half of the budget
     TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(2 * kLargeFieldBytes)}));
@@ -156,7 +157,7 @@ Result<void> BackupDrill::round(uint64_t nth) {
   }
   TRY(restore_with_users());
   if (is_large) TRY(connection_.call({"CONFIG", "SET", "maxmemory", "0"}));
-  return node_.expect(connection_, saved);
+  return node_.mixer().audit(connection_);
 }
 
 }  // namespace
@@ -164,8 +165,8 @@ Result<void> BackupDrill::round(uint64_t nth) {
 Result<void> drill_backup(ToolMachine& machine, uint64_t rounds) {
   install(machine.disk(), {{kBackupDirectory, std::nullopt}, {LoneNode::kDirectory, std::nullopt}});
   LoneNode node(machine);
-  return node.run([&](Env& env, LoneNode::Connection& connection) -> Result<void> {
-    BackupDrill drill(machine, node, env, connection);
+  return node.run([&](const Mixer::Client& client) -> Result<void> {
+    BackupDrill drill(machine, node, client);
     for (uint64_t nth = 1; nth <= rounds; ++nth) TRY(drill.round(nth));
     return {};
   });

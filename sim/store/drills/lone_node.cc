@@ -9,42 +9,6 @@
 
 namespace mneme::sim {
 
-namespace {
-
-// Returns a reply for each command, as KeyModel::text_of() has it.
-Result<std::vector<std::string>> replies_to(LoneNode::Connection& connection, const KeyCommands& commands,
-                                            bool is_transaction) {
-  std::string bytes;
-  std::vector<size_t> places;  // of the commands, among which are SELECTs
-  size_t sent = 0;
-  for (std::optional<uint64_t> selected; const auto& [database, words] : commands) {
-    if (std::exchange(selected, database) != database) {
-      protocol::put_command(bytes, {"SELECT", fmt::to_string(database)});
-      ++sent;
-    }
-    protocol::put_command(bytes, std::vector<std::string_view>(words.begin(), words.end()));
-    places.push_back(sent++);
-  }
-  TRY(connection.send(is_transaction ? "MULTI\r\n" + bytes + "EXEC\r\n" : bytes));
-  std::vector<protocol::Reply> replies(is_transaction ? sent + 1 : sent);
-  for (protocol::Reply& reply : replies) reply = TRY(connection.receive());
-  if (is_transaction) replies = TRY(connection.receive()).elements;
-  if (replies.size() != sent) return connection.wrong_reply();
-  std::vector<std::string> texts(places.size());
-  for (size_t nth = 0; nth < places.size(); ++nth) texts[nth] = KeyModel::text_of(replies[places[nth]]);
-  return texts;
-}
-
-std::string words_of_command(const KeyCommand& command) {
-  return fmt::format("{:.12} in database {}", fmt::join(command.words, " "), command.database);
-}
-
-std::string wrong_reply_to(const KeyCommand& command, std::string_view reply, std::string_view expected) {
-  return fmt::format("{} got '{:.200}' instead of '{:.200}'", words_of_command(command), reply, expected);
-}
-
-}  // namespace
-
 LoneNode::LoneNode(ToolMachine& machine) : machine_(machine), tuning_(machine.tuning()) {
   tuning_.waiting_reads = kRealTuning.waiting_reads;  // a lower value would refuse reads
   tuning_.cache_bytes = size_t{64} << machine.draw(0, 8);
@@ -77,61 +41,49 @@ Result<void> LoneNode::run(const Client& client, uint64_t kinds) {
     Env env = with_tuning(own, tuning_);
     return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) -> Result<void> {
       scope.spawn_daemon("lone node", [&] { return node::run_node(node_env, config_); });
-      const backup::Access login = access(env);
-      std::optional<Connection> connection;
-      TRY(backup::RemoteCluster(env, login).retry([&]() -> Result<void> {
-        connection = TRY(Connection::open(env, login, login.node));
-        return compare(*connection);
-      }));
-      return client(env, *connection);
+      auto connect = [&]() -> Result<Caller> {
+        Caller caller = TRY(Caller::open(env, machine_.world(), config_.listen, config_.request_timeout));
+        TRY(caller.call({"AUTH", kPassword}));
+        return caller;
+      };
+      std::optional<Caller> caller;
+      auto begin = [&]() -> Result<void> { return compare(caller.emplace(TRY(connect()))); };
+      // Until the node has started, and keys have expired.
+      Result<void> result = begin();
+      for (Duration pause = 10ms; !result && result.error().code == ErrorCode::kUnavailable && pause < 30s;
+           pause *= 2) {
+        env.clock.sleep_for(env.scheduler, pause);
+        result = begin();
+      }
+      if (result) result = client({env, *caller, connect});
+      return !result && result.error().code == ErrorCode::kCorrupt ? machine_.violation(result.error().message)
+                                                                   : result;
     });
   };
   return machine_.run(program, kinds);
 }
 
-Result<void> LoneNode::transact(Connection& connection, const KeyCommands& commands) {
-  states_.push_back(KeyModel(keys()));
-  std::vector<std::string> expected;
-  for (const KeyCommand& command : commands) {
-    if (machine_.is_traced()) machine_.tell(words_of_command(command));
-    expected.push_back(states_.back().execute(command));
-  }
-  const std::vector<std::string> replies = TRY(replies_to(connection, commands, true));
-  acknowledged_ = states_.size() - 1;
-  for (size_t nth = 0; nth < commands.size(); ++nth)
-    if (replies[nth] != expected[nth])
-      return machine_.violation("in a transaction, " + wrong_reply_to(commands[nth], replies[nth], expected[nth]));
+Result<void> LoneNode::compare(Caller& caller) {
+  if (!TRY(caller.call({"INFO", "consensus"}))
+           .text.contains(fmt::format("\ncluster_version:{}", node::kClusterVersion)))
+    return fail(ErrorCode::kUnavailable, "the node has not founded its cluster");
+  TRY(mixer_.catch_up(caller));
+  if (!mixer_.is_lost()) return mixer_.audit(caller);
+  TRY(caller.transact({{"FLUSHALL"}, Caller::Words{"SCRIPT", "FLUSH"}}));
+  mixer_ = new_mixer();
   return {};
 }
 
-Result<void> LoneNode::read(Connection& connection, const KeyCommand& command) {
-  const size_t oldest = acknowledged_;
-  const std::string reply = TRY(replies_to(connection, {command}, false)).front();
-  for (size_t place = oldest; place < states_.size(); ++place)
-    if (states_[place].read(command) == reply) return {};
-  return machine_.violation(wrong_reply_to(command, reply, states_[oldest].read(command)));
-}
-
-// The last transaction may or may not have been executed, unless it has its reply.
-Result<void> LoneNode::compare(Connection& connection) {
-  std::string difference;
-  for (; states_.size() > acknowledged_; states_.pop_back()) {
-    const KeyCommands reads = keys().reads_of_all();
-    const std::vector<std::string> replies = TRY(replies_to(connection, reads, false));
-    const auto [command, reply] = std::ranges::mismatch(reads, replies, {}, std::bind_front(&KeyModel::read, &keys()));
-    if (command == reads.end()) {
-      acknowledged_ = states_.size() - 1;
-      return {};
-    }
-    difference = wrong_reply_to(*command, *reply, keys().read(*command));
+Result<void> LoneNode::take_turns(const Mixer::Client& client, uint64_t count) {
+  // Each FLUSHDB moves its database to a higher space, and high spaces are stored in another form.
+  if (machine_.draw(0, 7) == 0) {
+    types::Commands flushes{types::Words{"SELECT", types::Generator::kDatabases[1]}};
+    for (size_t left = limits::kDatabases; left > 0; --left)
+      flushes.insert(flushes.end(), {{"SET", "s", "0"}, {"FLUSHDB"}});
+    TRY(mixer_.write(client.caller, flushes));
   }
-  return machine_.violation("after a restart or restore, " + difference);
-}
-
-Result<void> LoneNode::expect(Connection& connection, const KeyModel& expected) {
-  states_ = {expected};
-  acknowledged_ = 0;
-  return compare(connection);
+  for (; count > 0; --count) TRY(mixer_.turn(client, machine_.draw(0, UINT32_MAX)));
+  return {};
 }
 
 }  // namespace mneme::sim

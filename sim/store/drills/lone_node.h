@@ -1,10 +1,11 @@
-// A cluster of one node with a tiny cache, which runs in one process with its clients. Their replies are judged by a
-// KeyModel. All functions that return a Result suspend; a wrong reply is a ToolMachine::violation().
+// A cluster of one node with a tiny cache, which runs in one process with its clients. A Mixer judges their
+// replies. All functions that return a Result suspend; a wrong reply is a ToolMachine::violation().
 #pragma once
 
 #include "core/backup/remote.h"
 #include "core/cluster/config.h"
-#include "sim/store/drills/key_model.h"
+#include "sim/store/clients/workloads/mixer.h"
+#include "sim/store/cluster/disks/tool_machine.h"
 
 namespace mneme::sim {
 
@@ -12,8 +13,7 @@ class LoneNode {
  public:
   static constexpr char kDirectory[] = "node";  // must exist on the machine's disk
   static constexpr char kPassword[] = "drill";  // of all users
-  using Connection = backup::NodeConnection;
-  using Client = std::function<Result<void>(Env&, Connection&)>;
+  using Client = std::function<Result<void>(const Mixer::Client&)>;
 
   explicit LoneNode(ToolMachine& machine);
 
@@ -24,22 +24,17 @@ class LoneNode {
   // The rest is for that client.
 
   backup::Access access(Env& env, const std::string& user = "default") const;
-  // Executes a transaction; only one at a time.
-  Result<void> transact(Connection& connection, const KeyCommands& commands);
-  // The reply must be that of a state between the call and its return.
-  Result<void> read(Connection& connection, const KeyCommand& command);
-  const KeyModel& keys() const { return states_.back(); }
-  // Compares all keys with `expected`, and goes on from there.
-  Result<void> expect(Connection& connection, const KeyModel& expected);
+  Mixer& mixer() { return mixer_; }
+  Result<void> take_turns(const Mixer::Client& client, uint64_t count);
 
  private:
-  Result<void> compare(Connection& connection);
+  Result<void> compare(Caller& caller);
+  Mixer new_mixer() { return {"{drill}", machine_.draw(0, UINT32_MAX), true}; }
 
   ToolMachine& machine_;
   Tuning tuning_;
   node::Config config_;
-  std::vector<KeyModel> states_{1};  // after each transaction that was sent
-  size_t acknowledged_ = 0;          // the place of the last one with a reply
+  Mixer mixer_ = new_mixer();
 };
 
 }  // namespace mneme::sim

@@ -1,6 +1,5 @@
-// The drill of one node's storage. In each round the node starts, and a client sends transactions while two others
-// read. Most keys are only in files, so FLUSHALL and SWAPDB overtake loads, and are undone when a later command misses
-// a key.
+// The drill of one node's storage and commands. In each round the node starts, and a Mixer takes some turns. Most keys
+// are only in files, so FLUSHALL and SWAPDB overtake loads, and are undone when a later command misses a key.
 //
 //   - Each reply is the model's, and a restart keeps each transaction that has its reply; no transaction is kept in
 //   part.
@@ -17,7 +16,6 @@ namespace mneme::sim {
 namespace {
 
 constexpr uint64_t kNodeCallKinds = 160;  // somewhat more than one process makes
-constexpr size_t kDrillReaders = 2;
 
 class NodeDrill {
  public:
@@ -27,39 +25,12 @@ class NodeDrill {
   Result<void> round();
 
  private:
-  Result<void> use_node(Env& env, LoneNode::Connection& writer);
-  Result<void> let_keys_expire(Env& env, LoneNode::Connection& writer);
   void add_stray_files();
 
   ToolMachine& machine_;
   LoneNode node_;
   DiskImage strays_;
 };
-
-Result<void> NodeDrill::let_keys_expire(Env& env, LoneNode::Connection& writer) {
-  KeyCommands commands(machine_.draw(8, 32));
-  for (size_t nth = 0; nth < commands.size(); ++nth)
-    commands[nth] = {KeyModel::kExpiring, {"SET", fmt::to_string(nth), "v", "PX", "1"}};
-  TRY(node_.transact(writer, commands));
-  env.clock.sleep_for(env.scheduler, 3ms);
-  commands = {{KeyModel::kExpiring, {"DBSIZE"}}, {KeyModel::kExpiring, {"KEYS", "*"}}, {0, {"DBSIZE"}}};
-  if (machine_.draw(0, 1) == 0) TRY(node_.read(writer, commands[machine_.draw(0, 1)]));
-  return node_.transact(writer, commands);
-}
-
-Result<void> NodeDrill::use_node(Env& env, LoneNode::Connection& writer) {
-  const backup::Access access = node_.access(env);
-  std::vector<LoneNode::Connection> readers;
-  while (readers.size() < kDrillReaders) readers.push_back(TRY(LoneNode::Connection::open(env, access, access.node)));
-  for (uint64_t left = machine_.draw(2, 8); left > 0; --left)
-    TRY(fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
-      for (LoneNode::Connection& reader : readers)
-        scope.spawn("reader", [this, &reader] { return node_.read(reader, KeyModel::draw_read(machine_)); });
-      return node_.transact(writer, KeyModel::draw_transaction(machine_));
-    }));
-  TRY(node_.transact(writer, KeyModel::draw_filling(machine_)));
-  return machine_.draw(0, 3) == 0 ? let_keys_expire(env, writer) : Result<void>();
-}
 
 // An operator's copies and notes, and the files of a group that the log does not know.
 void NodeDrill::add_stray_files() {
@@ -76,7 +47,8 @@ void NodeDrill::add_stray_files() {
 }
 
 Result<void> NodeDrill::round() {
-  Result<void> ended = node_.run(std::bind_front(&NodeDrill::use_node, this), kNodeCallKinds);
+  Result<void> ended = node_.run(
+      [this](const Mixer::Client& client) { return node_.take_turns(client, machine_.draw(2, 8)); }, kNodeCallKinds);
   TRY(machine_.verdict());
   if (!ended && ended.error().code != ErrorCode::kClosed) return ended;
   for (const auto& [path, bytes] : strays_)

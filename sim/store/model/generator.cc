@@ -14,22 +14,30 @@ using namespace std::string_view_literals;
 struct Family {
   std::string_view name;  // part of its keys
   Rows (*rows)();
+  std::string_view blocks;  // forms for Generator::Wait
+  std::string_view feeds;
   Rows (*more_rows)() = [] { return Rows(); };
 };
 
+constexpr Family kLists{"list", list_rows,
+                        "B(L|R)POP <key> 0|BLMPOP 0 1 <key> <end> [COUNT <1..3>]|BLMOVE <key> <own key> <end> <end> 0",
+                        "RPUSH <key> {<member>}"};
+constexpr Family kSortedSets{"sorted", sorted_set_rows,
+                             "BZPOP(MIN|MAX) <key> 0|BZMPOP 0 1 <key> (MIN|MAX) [COUNT <1..3>]",
+                             "ZADD <key> {<score> <member>}"};
+constexpr Family kStreams{"stream", stream_rows, "XREAD BLOCK 0 STREAMS <key> 0", "XADD <key> <next> first <value>",
+                          stream_group_rows};
 // Families with much code occur twice.
-constexpr Family kFamilies[] = {
-    {"string", string_rows},
-    {"bits", bit_rows},
-    {"hash", hash_rows},
-    {"list", list_rows},
-    {"list", list_rows},
-    {"set", set_rows},
-    {"sorted", sorted_set_rows},
-    {"sorted", sorted_set_rows},
-    {"stream", stream_rows, stream_group_rows},
-    {"stream", stream_rows, stream_group_rows},
-};
+constexpr Family kFamilies[] = {{"string", string_rows},
+                                {"bits", bit_rows},
+                                {"hash", hash_rows},
+                                {"set", set_rows},
+                                kLists,
+                                kLists,
+                                kSortedSets,
+                                kSortedSets,
+                                kStreams,
+                                kStreams};
 
 // A rule gives its second form once in kRarely times. Generator::expand_rule() has the rules that need state.
 constexpr uint64_t kRarely = 12;
@@ -90,9 +98,42 @@ size_t find_outside_brackets(std::string_view form, char sign) {
   return at;
 }
 
+// Adds each way in which the form `rest` can complete a word that begins with `done`.
+void add_names(const std::string& done, std::string_view rest, Set& names) {
+  const size_t open = rest.find_first_of(" ([<");
+  const std::string word = done + std::string(rest.substr(0, open));
+  if (open == rest.npos || rest[open] == ' ') {
+    names.insert(word);
+    return;
+  }
+  std::string_view inner = rest.substr(open + 1);
+  inner = inner.substr(0, find_outside_brackets(inner, ")]>"["([<"sv.find(rest[open])]));
+  const std::string after(rest.substr(open + inner.size() + 2));
+  if (rest[open] == '[') add_names(word, after, names);
+  if (rest[open] == '<') inner = std::ranges::find(kGrammar, inner, &GrammarRule::name)->usual;
+  for (size_t at = 0, length = 0; at <= inner.size(); at += length + 1) {
+    length = find_outside_brackets(inner.substr(at), '|');
+    add_names(word, std::string(inner.substr(at, length)) + after, names);
+  }
+}
+
 }  // namespace
 
-Generator::Generator(std::string tag, uint64_t seed) : tag_(std::move(tag)), bits_(seed) {
+Set names_in(std::string_view form) {
+  Set names;
+  add_names("", "(" + std::string(form) + ")", names);
+  return names;
+}
+
+Generator::Generator(std::string tag, std::array<std::string_view, 2> families, uint64_t size)
+    : Generator(std::move(tag), 0, {}) {
+  for (size_t i = 0; i < families.size(); ++i)
+    families_[i] = std::ranges::find(kFamilies, families[i], &Family::name) - kFamilies;
+  size_ = size;
+}
+
+Generator::Generator(std::string tag, uint64_t seed, Server server)
+    : tag_(std::move(tag)), bits_(seed), server_(server) {
   // The largest size exceeds a packed collection and a node of a tree, even with their real limits.
   constexpr uint64_t kSizes[] = {2, 4, 4, 8, 8, 20, 50, 200};
   // Ids soon need another byte.
@@ -100,6 +141,7 @@ Generator::Generator(std::string tag, uint64_t seed) : tag_(std::move(tag)), bit
   families_ = {below(std::size(kFamilies)), below(std::size(kFamilies))};
   size_ = kSizes[below(std::size(kSizes))];
   counter_ = kFirstIds[below(std::size(kFirstIds))];
+  home_ = kDatabases[below(std::size(kDatabases))];
 }
 
 uint64_t Generator::below(uint64_t count) {
@@ -120,12 +162,14 @@ Set Generator::main_keys() const {
   return keys;
 }
 
-const Row& Generator::draw_row(Access most) {
+const Row& Generator::draw_row(Access most, bool is_generic) {
   const Family& family = kFamilies[families_[0]];
-  const bool is_generic = below(8) == 0;
+  using Tables = std::array<Rows, 4>;
   const Row* chosen = nullptr;
   uint64_t total = 0;
-  for (const Rows rows : {is_generic ? key_rows() : family.rows(), is_generic ? Rows() : family.more_rows()})
+  for (const Rows rows :
+       is_generic ? Tables{key_rows(), database_rows(), script_rows(), server_.is_private ? server_rows() : Rows()}
+                  : Tables{family.rows(), family.more_rows()})
     for (const Row& row : rows) {
       if (row.access > most) continue;
       const uint64_t weight =
@@ -142,30 +186,49 @@ Commands Generator::draw_repeated(const Row& row) {
   constexpr uint64_t kMostRepetitions = 24;
   Commands commands(2 + (row.form.contains("<next>") ? below(kMostRepetitions) : 0));
   const uint64_t start = bits_;
-  for (Command& command : commands) {
+  for (Words& command : commands) {
     bits_ = start;
-    command = draw(row);
+    command = words_of(row.form);
   }
   return commands;
 }
 
 // Shows what a write does to a value and its time to live, before further writes hide the effect.
 Commands Generator::draw_observed(const Row& row) {
-  const Command write = draw(row);
-  const std::string& key = *std::ranges::find_if(write.words, [&](const auto& word) { return word.starts_with(tag_); });
-  return {draw(key_rows()[1], key), write, draw(key_rows()[0], key), draw(kFamilies[families_[0]].rows()[0], key)};
+  const Words write = words_of(row.form);
+  const auto key = std::ranges::find_if(write, [&](const auto& word) { return word.starts_with(tag_); });
+  if (key == write.end()) return {write};
+  return {words_of(key_rows()[1].form, *key), write, words_of(key_rows()[0].form, *key), read_whole(*key)};
+}
+
+Words Generator::draw_script(Access most) {
+  constexpr const char* kEndings[] = {"returns", "returns", "fails", "greedy"};
+  Words script{most == kReads ? "EVAL_RO" : "EVAL", kRunCommandsLua, "1", tag_ + "script",
+               kEndings[below(most == kReads     ? 1
+                              : server_.is_redis ? 3
+                                                 : 4)]};
+  for (uint64_t left = 1 + below(5); left > 0; --left) {
+    const Words command = words_of(draw_row(std::min(most, kWrites), below(4) == 0).form);
+    if (command[0] == "EVAL" || command[0] == "SCRIPT") continue;
+    script.push_back(std::to_string(command.size()));
+    script.insert(script.end(), command.begin(), command.end());
+  }
+  return script;
 }
 
 Commands Generator::draw(Access most) {
   constexpr size_t kEnoughBytes = 2048;
   constexpr uint64_t kMostCommands = 48;
-  const size_t enough_commands = 1 + below(kMostCommands);
-  Commands commands;
+  const size_t enough_commands = 2 + below(kMostCommands);
+  Commands commands{words_of("SELECT (<home>|<home>|<database>)")};
   for (size_t bytes = 0; commands.size() < enough_commands;) {
-    const Row& row = draw_row(most);
-    const uint64_t way = row.access == kReads ? 0 : below(8);
-    for (Command& command : way == 1 ? draw_repeated(row) : way == 2 ? draw_observed(row) : Commands{draw(row)}) {
-      for (const std::string& word : command.words) bytes += word.size();
+    const Row& row = draw_row(most, below(6) == 0);
+    const uint64_t way = below(row.access == kReads ? 24 : 8);
+    for (Words& command : way == 0                          ? Commands{draw_script(most)}
+                          : way > 2 || row.access == kReads ? Commands{words_of(row.form)}
+                          : way == 1                        ? draw_repeated(row)
+                                                            : draw_observed(row)) {
+      for (const std::string& word : command) bytes += word.size();
       commands.push_back(std::move(command));
       if (bytes >= kEnoughBytes) return commands;
     }
@@ -173,14 +236,22 @@ Commands Generator::draw(Access most) {
   return commands;
 }
 
-Command Generator::draw(const Row& row, std::string_view key) {
-  fixed_key_ = key;
-  Command command{words_of(row.form), &row};
-  fixed_key_ = {};
-  return command;
+Generator::Wait Generator::draw_wait(std::string_view key) {
+  return {words_of(kFamilies[families_[0]].blocks, key), words_of(kFamilies[families_[0]].feeds, key)};
 }
 
-Words Generator::words_of(std::string_view form) {
+Words Generator::read_whole(std::string_view key) { return words_of(kFamilies[families_[0]].rows()[0].form, key); }
+
+Commands Generator::reads_of_own_keys() {
+  Commands reads;
+  for (const std::string& key : main_keys())
+    for (const size_t family : families_)
+      if (key.contains(kFamilies[family].name)) reads.push_back(words_of(kFamilies[family].rows()[0].form, key));
+  return reads;
+}
+
+Words Generator::words_of(std::string_view form, std::string_view key) {
+  fixed_key_ = key;
   std::string text;
   expand(form, text);
   Words words;
@@ -244,6 +315,10 @@ void Generator::expand_rule(std::string_view name, std::string& out) {
     out += std::to_string(counter_ - below(1 + below(size_ + 8)));
   } else if (name == "long") {
     out.append(kLongSizes[below(std::size(kLongSizes))], 'x');
+  } else if (name == "home") {
+    out += home_;
+  } else if (name == "database") {
+    out += kDatabases[below(std::size(kDatabases))];
   } else if (name == "tag") {
     out += tag_;
   } else if (name == "family") {

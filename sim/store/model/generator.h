@@ -14,31 +14,46 @@
 
 namespace mneme::sim::types {
 
-struct Command {
-  Words words;
-  const Row* row;
-};
-using Commands = std::vector<Command>;
+using Commands = std::vector<Words>;
 
 class Generator {
  public:
-  // All keys begin with `tag`. `seed` decides the families and the size.
-  Generator(std::string tag, uint64_t seed);
+  static constexpr const char* kDatabases[] = {"0", "5"};
+  struct Server {
+    bool is_private = false;  // has one shard and no other client, so commands may concern all keys
+    bool is_redis = false;    // does not undo scripts
+  };
+  // A blocking command, and a write that ends its wait.
+  struct Wait {
+    Words blocks;
+    Words feeds;
+  };
+
+  // All keys begin with `tag`. `seed` decides the families, the size and the main database.
+  Generator(std::string tag, uint64_t seed, Server server);
+  Generator(std::string tag, std::array<std::string_view, 2> families, uint64_t size);
 
   // Turns to one of the two families. All further draws follow from `seed`.
   void begin_turn(uint64_t seed);
-  // Some commands that need at most this access.
+  uint64_t below(uint64_t count);
+  // A SELECT, and some commands of any kind that need at most this access.
   Commands draw(Access most);
+  // One command of the family.
+  Words draw_one(Access most) { return words_of(draw_row(most, false).form); }
+  // Empty if no command of the family blocks.
+  Wait draw_wait(std::string_view key);
+  Words read_whole(std::string_view key);  // for a key of the family
+  Commands reads_of_own_keys();            // of both families
   // `key`: replaces the rule <key>, unless empty.
-  Command draw(const Row& row, std::string_view key = {});
-  Words words_of(std::string_view form);
+  Words words_of(std::string_view form, std::string_view key = {});
 
   const std::string& tag() const { return tag_; }
+  const Server& server() const { return server_; }
   Set main_keys() const;  // a few forms name further ones
 
  private:
-  uint64_t below(uint64_t count);
-  const Row& draw_row(Access most);
+  const Row& draw_row(Access most, bool is_generic);
+  Words draw_script(Access most);
   Commands draw_repeated(const Row& row);
   Commands draw_observed(const Row& row);
   // These append to `out`, with blanks between the words.
@@ -52,6 +67,11 @@ class Generator {
   uint64_t size_;                 // about so many members are in use
   uint64_t counter_;              // rises with each <next>; for ids of streams, and for unique elements
   std::string_view fixed_key_;
+  Server server_;
+  std::string_view home_ = kDatabases[0];  // has most of the keys
 };
+
+// The first words that the form can give.
+Set names_in(std::string_view form);
 
 }  // namespace mneme::sim::types

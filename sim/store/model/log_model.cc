@@ -12,51 +12,31 @@ namespace mneme::sim {
 
 namespace {
 
-std::string integer(int64_t n) {
-  std::string out;
-  protocol::put_integer(out, n);
-  return out;
+bool is_shared_key(std::string_view word) { return word.starts_with(KvModel::kSharedPrefix); }
+
+bool is_followed(std::string_view word) {
+  return is_shared_key(word) || (word.starts_with('k') && word.find_first_not_of("0123456789", 1) == word.npos);
 }
 
-std::string bulk_or_null(const std::optional<std::string>& value) {
-  std::string out;
-  if (value)
-    protocol::put_bulk(out, *value);
-  else
-    protocol::put_null(out);
-  return out;
-}
-
-std::optional<int64_t> number(std::string_view text) {
-  int64_t n = 0;
-  auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), n);
-  if (text.empty() || error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  if (std::to_string(n) != text) return std::nullopt;  // "007", "-0"
-  return n;
-}
-
-bool is_planned_key(std::string_view key) {
-  return key.starts_with('k') && key.find_first_not_of("0123456789", 1) == std::string_view::npos;
+std::string_view first_key(const std::vector<std::string_view>& args) {
+  const auto shared = std::ranges::find_if(args, is_shared_key);
+  return shared != args.end() ? *shared : args[1];
 }
 
 }  // namespace
 
-std::optional<KvModel::Value> KvModel::get(std::string_view key, LogIndex at) const {
-  auto found = keys_.find(key);
-  if (found == keys_.end()) return std::nullopt;
-  const auto& versions = found->second;
-  auto after =
-      std::upper_bound(versions.begin(), versions.end(), at, [](LogIndex i, const Version& v) { return i < v.index; });
-  if (after == versions.begin()) return std::nullopt;
-  const Version& version = *std::prev(after);
-  if (!version.value) return std::nullopt;
-  if (version.expire_at_ms != 0 && version.expire_at_ms <= times_[at.value]) return std::nullopt;
-  return Value{*version.value, version.expire_at_ms, version.life};
+const KvModel::Version& KvModel::version_at(std::string_view key, LogIndex at) const {
+  static const Version kAbsent;
+  const auto found = keys_.find(key);
+  if (found == keys_.end()) return kAbsent;
+  const auto after = std::ranges::upper_bound(found->second, at, {}, &Version::index);
+  return after == found->second.begin() ? kAbsent : *std::prev(after);
 }
 
-void KvModel::put(std::string_view key, std::optional<std::string> value, int64_t expire_at_ms, Lifetime life) {
-  keys_[std::string(key)].push_back({last_, std::move(value), expire_at_ms, life});
-  if (expire_at_ms != 0) deadlines_.emplace(expire_at_ms, key);
+void KvModel::put(const std::string& key, Version version) {
+  version.index = last_;
+  if (version.expiry() != 0) deadlines_.emplace(version.expiry(), key);
+  keys_[key].push_back(std::move(version));
 }
 
 void KvModel::pass_deadlines(WorldTime applied) {
@@ -64,7 +44,7 @@ void KvModel::pass_deadlines(WorldTime applied) {
     const auto [deadline, key] = *deadlines_.begin();
     deadlines_.erase(deadlines_.begin());
     const Version& version = keys_[key].back();
-    if (version.value && version.expire_at_ms == deadline) expired_.push_back({key, version.life, applied});
+    if (version.expiry() == deadline) expired_.push_back({key, version.life, applied});
   }
 }
 
@@ -74,8 +54,8 @@ void KvModel::follow_wall_clock(int64_t wall_ms) {
 }
 
 Lifetime KvModel::lifetime(LogIndex at, std::string_view key) const {
-  const auto value = get(key, at);
-  return value ? value->life : Lifetime();
+  const Version& version = version_at(key, at);
+  return version.expiry() > times_[at.value] ? version.life : Lifetime();
 }
 
 const std::vector<KvModel::Answer>& KvModel::apply(LogIndex index, std::string_view payload, const Times& times) {
@@ -108,24 +88,26 @@ const std::vector<KvModel::Answer>& KvModel::apply(LogIndex index, std::string_v
 
 void KvModel::apply_unit(const std::vector<Command>& commands, const std::vector<uint8_t>& databases,
                          const kv::CommandMeta& meta, const Times& times) {
-  auto refuse = [&](const char* why) { answers_.insert(answers_.end(), commands.size(), {why, false}); };
+  auto refuse = [&](const char* why) {
+    answers_.insert(answers_.end(), commands.size(), {types::Expected::error(why), false});
+  };
   const bool spread = std::any_of(commands.begin(), commands.end(), [&](const Command& command) {
     return command.size() > 1 && commands[0].size() > 1 && slot_of(command[1]) != slot_of(commands[0][1]);
   });
   const bool crosses = spread && slots_.size() < kSlots;
-  if (!owns(commands[0])) return refuse("-CLUSTERDOWN Hash slot not served\r\n");
-  if (crosses && !meta.session) return refuse("-CROSSSLOT\r\n");
+  if (!owns(commands[0])) return refuse("CLUSTERDOWN Hash slot not served");
+  if (crosses && !meta.session) return refuse("CROSSSLOT");
   Session* session = meta.session ? use_session(meta.session.value) : nullptr;
   if (session) session->acknowledged = std::max(session->acknowledged, meta.ack);
   // The client has acknowledged this number, so it is refused even if its command arrives for the first time.
-  if (meta.session && (!session || meta.sequence <= session->acknowledged)) return refuse("-EXPIRED\r\n");
+  if (meta.session && (!session || meta.sequence <= session->acknowledged)) return refuse("EXPIRED");
   if (session)
     if (auto known = session->replies.find(meta.sequence); known != session->replies.end()) {
-      for (const std::string& reply : known->second) answers_.push_back({reply, false});
+      for (const types::Expected& reply : known->second) answers_.push_back({reply, false});
       return;
     }
-  if (crosses) return refuse("-CROSSSLOT\r\n");
-  std::vector<std::string> replies;
+  if (crosses) return refuse("CROSSSLOT");
+  types::Array replies;
   for (size_t i = 0; i < commands.size(); ++i) {
     replies.push_back(execute(commands[i], databases[i], answers_.size(), times));
     answers_.push_back({replies.back(), true});
@@ -156,7 +138,7 @@ void KvModel::forget_idle_sessions() {
   }
 }
 
-std::string KvModel::manage_sessions(const Command& args, size_t position, WorldTime applied) {
+types::Expected KvModel::manage_sessions(const Command& args, size_t position, WorldTime applied) {
   forget_idle_sessions();
   if (args[0] == "mneme.touch") {
     if (const uint64_t id = Reader(args[1]).u64(); !use_session(id)) denied_.try_emplace(id, applied);
@@ -165,12 +147,12 @@ std::string KvModel::manage_sessions(const Command& args, size_t position, World
   if (args.size() < 3) {  // OPEN
     const uint64_t id = (last_.value << 20) + position;
     add_session(id);
-    return integer(static_cast<int64_t>(id));
+    return id;
   }
-  const auto closed = sessions_.find(static_cast<uint64_t>(number(args[2]).value_or(0)));
-  if (closed == sessions_.end()) return integer(0);
+  const auto closed = sessions_.find(std::strtoull(std::string(args[2]).c_str(), nullptr, 10));
+  if (closed == sessions_.end()) return 0;
   forget_session(closed);
-  return integer(1);
+  return 1;
 }
 
 bool KvModel::has_denied_session(SessionId id, WorldTime time) const {
@@ -201,7 +183,7 @@ bool KvModel::is_stale(kv::BatchReader reader) const {
 
 bool KvModel::owns(const std::vector<std::string_view>& args) const {
   if (args.size() < 2 || args[0] == "SESSION" || args[0].starts_with("mneme.")) return true;
-  return slots_.contains(slot_of(args[1]));
+  return slots_.contains(slot_of(first_key(args)));
 }
 
 KvModel KvModel::child_of(std::string_view bytes) {
@@ -214,17 +196,12 @@ KvModel KvModel::child_of(std::string_view bytes) {
   child.wall_ahead_ = wall_ahead_;
   child.forgotten_ = forgotten_;
   child.sessions_ = sessions_;
-  child.collections_ = collections_.child();
-  for (const auto& [key, versions] : keys_) {
-    if (!child.slots_.contains(slot_of(key)) || !versions.back().value) continue;
-    const Version& last = versions.back();
-    child.put(key, last.value, last.expire_at_ms, last.life);
-  }
+  for (const auto& [key, versions] : keys_)
+    if (child.slots_.contains(slot_of(key))) child.put(key, versions.back());
   return child;
 }
 
-// The reply is empty, because nodes propose these commands themselves and no client's reply is judged by it.
-std::string KvModel::change_shard(const std::vector<std::string_view>& args) {
+void KvModel::change_shard(const std::vector<std::string_view>& args) {
   auto number_of = [](std::string_view bytes) { return Reader(bytes).u64(); };
   if (args[0] == "mneme.begin" && epoch_ == 0) {
     Reader slots(args[2]);
@@ -239,93 +216,69 @@ std::string KvModel::change_shard(const std::vector<std::string_view>& args) {
       children_.emplace_back(request->child, std::move(child));
     }
   }
-  return {};
 }
 
-std::string KvModel::execute(const Command& args, uint8_t database, size_t position, const Times& times) {
+types::Expected KvModel::execute(const Command& args, uint8_t database, size_t position, const Times& times) {
   const std::string_view name = args[0];
   if (name == "SESSION" || name == "mneme.touch") return manage_sessions(args, position, times.applied);
-  if (name.starts_with("mneme.")) return change_shard(args);
-  if (name == "FLUSHDB" && (args.size() == 1 || (args.size() == 2 && (args[1] == "SYNC" || args[1] == "ASYNC"))))
-    collections_.flush(last_, database);
-  if (args.size() < 2) return kOtherKey;
-  if (args[1].starts_with(CollectionModel::kPrefix))
-    return collections_.execute(last_, database, args).value_or(kUnknownCommand);
-  return database == 0 && is_planned_key(args[1]) ? execute_on_string(args, position, times) : kOtherKey;
+  if (name.starts_with("mneme.")) {
+    change_shard(args);
+  } else if (name == "FLUSHDB" &&
+             (args.size() == 1 || (args.size() == 2 && (args[1] == "SYNC" || args[1] == "ASYNC")))) {
+    for (auto& [key, versions] : keys_)
+      if (versions.back().values.contains(database)) {
+        put(key, versions.back());
+        versions.back().values.erase(database);
+      }
+  } else if (args.size() > 1 && (database == 0 ? is_followed : is_shared_key)(first_key(args))) {
+    return execute_on_keys({args.begin(), args.end()}, database, position, times);
+  }
+  return types::Expected::error("the model does not follow the key");
 }
 
-std::string KvModel::execute_on_string(const Command& args, size_t position, const Times& times) {
-  const std::string_view name = args[0];
-  const std::string_view key = args[1];
-  const auto now = get(key, last_);
-  const std::optional<std::string> held = now ? std::optional(now->bytes) : std::nullopt;
-  const int64_t expiry = now ? now->expire_at_ms : 0;
-  const Lifetime life = now ? now->life : Lifetime();
+types::State KvModel::state_for(const types::Words& command, uint8_t database, LogIndex at) const {
+  types::State state{.selected = database};
+  for (const std::string& key : command)
+    for (const auto& [number, stored] : version_at(key, at).values)
+      if (stored.ttl_ms == 0 || stored.ttl_ms > times_[at.value])
+        state.databases[number][key] = {stored.value, stored.ttl_ms == 0 ? 0 : stored.ttl_ms - times_[at.value]};
+  return state;
+}
+
+std::optional<Lifetime> KvModel::begin_lifetime(types::Words& command, WorldTime called, WorldTime applied) const {
+  if (is_shared_key(command[1]) || (command[0] != "PEXPIRE" && (command[0] != "SET" || command.size() != 5))) return {};
+  const int64_t ms = std::stoll(command.back());
+  if (command[command.size() - 2] != "PXAT") return Lifetime{.ttl_ms = ms, .begins = called, .begun = applied};
+  const int64_t left = ms - wall_ahead_ - times_.back();
+  command[3] = "PX";
+  command[4] = std::to_string(left > 0 ? left : -1);
+  return Lifetime{.ttl_ms = ms - kEpochMs - called / kMillisecond, .begins = called, .begun = called, .by_wall = true};
+}
+
+types::Expected KvModel::execute_on_keys(types::Words command, uint8_t database, size_t position, const Times& times) {
+  if (!types::rows_by_name().contains(command[0])) return types::Expected::error(kUnknownCommand);
+  const Lifetime life = lifetime(last_, command[1]);
   const WorldTime called = position < times.called.size() ? times.called[position] : 0;
-  if (life.ttl_ms != 0 && called != 0) found_.push_back({std::string(key), life, called});
-  auto living = [&](int64_t ttl_ms) { return Lifetime{.ttl_ms = ttl_ms, .begins = called, .begun = times.applied}; };
-  if (name == "GET") return bulk_or_null(held);
-  if (name == "SET") {
-    if (args.size() == 5 && args[3] == "PXAT") {
-      const int64_t expiry_ms = *number(args[4]) - wall_ahead_;
-      Lifetime until{.ttl_ms = *number(args[4]) - kEpochMs - called / kMillisecond,
-                     .begins = called,
-                     .begun = called,
-                     .by_wall = true};
-      if (expiry_ms > times_.back())
-        put(key, std::string(args[2]), expiry_ms, until);
-      else
-        put(key, std::nullopt);
-    } else if (args.size() == 5)
-      put(key, std::string(args[2]), times_.back() + *number(args[4]), living(*number(args[4])));
-    else
-      put(key, std::string(args[2]));
-    return "+OK\r\n";
+  if (life.ttl_ms != 0 && called != 0) found_.push_back({command[1], life, called});
+  const std::optional<Lifetime> begun = begin_lifetime(command, called, times.applied);
+  types::State state = state_for(command, database, last_);
+  types::Expected reply = types::execute(state, command);
+  for (const std::string& key : command) {
+    if (!is_followed(key)) continue;
+    Version next{.life = begun.value_or(life)};
+    for (const auto& [number, keys] : state.databases)
+      if (const auto found = keys.find(key); found != keys.end() && found->second.ttl_ms >= 0)
+        next.values[number] = {found->second.value,
+                               found->second.ttl_ms == 0 ? 0 : found->second.ttl_ms + times_.back()};
+    if (begun || next.values != version_at(key, last_).values) put(key, std::move(next));
   }
-  if (name == "DEL") {
-    if (held) put(key, std::nullopt);
-    return integer(held ? 1 : 0);
-  }
-  if (name == "CAS") {
-    const bool swapped = held && *held == args[2];
-    if (swapped) put(key, std::string(args[3]), expiry, life);
-    return integer(swapped ? 1 : 0);
-  }
-  if (name == "SETNX") {
-    if (!held) put(key, std::string(args[2]));
-    return integer(held ? 0 : 1);
-  }
-  if (name == "GETSET") {
-    put(key, std::string(args[2]));
-    return bulk_or_null(held);
-  }
-  if (name == "APPEND") {
-    std::string longer = held.value_or("") + std::string(args[2]);
-    const auto size = static_cast<int64_t>(longer.size());
-    put(key, std::move(longer), expiry, life);
-    return integer(size);
-  }
-  if (name == "INCRBY") {
-    auto old = held ? number(*held) : std::optional<int64_t>(0);
-    if (!old) return "-ERR value is not an integer or out of range\r\n";
-    int64_t sum = *old + *number(args[2]);
-    put(key, std::to_string(sum), expiry, life);
-    return integer(sum);
-  }
-  if (name == "PEXPIRE") {
-    if (!held) return integer(0);
-    put(key, held, times_.back() + *number(args[2]), living(*number(args[2])));
-    return integer(1);
-  }
-  return kUnknownCommand;
+  return reply;
 }
 
-std::string KvModel::read(LogIndex at, uint8_t database, const std::vector<std::string>& args) const {
-  if (args[1].starts_with(CollectionModel::kPrefix))
-    return collections_.read(at, database, Command(args.begin(), args.end())).value_or(kUnknownCommand);
-  if (args[0] != "GET") return kUnknownCommand;
-  const auto value = get(args[1], at);
-  return bulk_or_null(value ? std::optional(value->bytes) : std::nullopt);
+types::Expected KvModel::read(LogIndex at, uint8_t database, const std::vector<std::string>& args) const {
+  if (!types::rows_by_name().contains(args[0])) return types::Expected::error(kUnknownCommand);
+  types::State state = state_for(args, database, at);
+  return types::execute(state, args);
 }
 
 }  // namespace mneme::sim

@@ -1,15 +1,12 @@
-// A second, independent implementation of the commands that a kv run uses. The model is as plain as possible: a map
-// with all versions of every key.
-//
-// The model replays the log of one group and says what each reply must be. For a read it says what the state was at an
-// index:
+// Replays the log of one group with the model of the commands (model.h), and says what each reply must be. Keeps all
+// versions of every key, so for a read it says what the state was at an index:
 //
 //   for each entry: model.apply(index, payload, times);  // or skip(), configure(); returns the replies
 //   model.read(index, 0, {"GET", "k1"});                 // the reply to a read served at that index
 //
-// Keys: the model follows the strings k0, k1, ... of database 0, and the keys of collection_model.h. A command on one
-// of them that the model does not know gets the reply kUnknownCommand, which fails the run. Other keys belong to
-// clients that judge their replies themselves. Only the last transcripts of a run flush database 0 or swap databases.
+// Keys: the model follows the strings k0, k1, ... of database 0, and all keys with kSharedPrefix. A command on one of
+// them that the model does not know gets the error kUnknownCommand, which fails the run. Other keys belong to clients
+// that have a Model of their own. No client flushes database 0 or swaps databases.
 //
 // Shard: the group's log alone decides which slots the group has, and since which epoch. A batch that was routed before
 // the slots last changed is not executed, nor is a command on a slot of another group. A split child begins with the
@@ -36,18 +33,18 @@
 #include "core/base/ids.h"
 #include "core/kv/batch.h"
 #include "core/shard/slot_set.h"
-#include "sim/store/model/collection_model.h"
+#include "sim/store/model/commands/call.h"
 #include "sim/store/model/lifetimes.h"
 
 namespace mneme::sim {
 
 class KvModel {
  public:
-  static constexpr const char* kUnknownCommand = "-the model does not know the command\r\n";
-  static constexpr const char* kOtherKey = "-the model does not follow the key\r\n";
+  static constexpr const char* kSharedPrefix = "model:";
+  static constexpr const char* kUnknownCommand = "the model does not know the command";
 
   struct Answer {
-    std::string reply;      // canonical; see core/protocol/reply.h
+    types::Expected reply;
     bool executed = false;  // by this entry; false: refused, or repeated from the session
   };
   // When the commands of an entry were executed. Times are the world's.
@@ -82,24 +79,19 @@ class KvModel {
   std::vector<std::pair<GroupId, KvModel>> take_children();
 
   // The reply that a read command must get at that index.
-  std::string read(LogIndex at, uint8_t database, const std::vector<std::string>& args) const;
+  types::Expected read(LogIndex at, uint8_t database, const std::vector<std::string>& args) const;
   // The command that gave the key the time to live that it has at that index, as far as it is known.
   Lifetime lifetime(LogIndex at, std::string_view key) const;
 
  private:
-  // A value, or the deletion of the key, from `index` on.
+  // The values of a key by database, from `index` on. Their `ttl_ms` is the log time of the expiry.
   struct Version {
     LogIndex index;
-    std::optional<std::string> value;
-    int64_t expire_at_ms = 0;  // log time; 0: never
-    Lifetime life;
+    std::map<int64_t, types::Stored> values;
+    Lifetime life;  // of the value in database 0
+    int64_t expiry() const { return values.contains(0) ? values.at(0).ttl_ms : 0; }
   };
-  // The value of a key at an index.
-  struct Value {
-    std::string bytes;
-    int64_t expire_at_ms = 0;
-    Lifetime life;
-  };
+
   // Corrects wall_ahead_ by an entry's wall clock.
   void follow_wall_clock(int64_t wall_ms);
   using Command = std::vector<std::string_view>;  // the name and its arguments
@@ -110,24 +102,27 @@ class KvModel {
   bool is_stale(kv::BatchReader reader) const;
   // Splits this model, as a SplitRequest says, and returns the child's.
   KvModel child_of(std::string_view request);
-  std::string change_shard(const std::vector<std::string_view>& args);
+  void change_shard(const std::vector<std::string_view>& args);
   bool owns(const std::vector<std::string_view>& args) const;
-  std::optional<Value> get(std::string_view key, LogIndex at) const;
-  void put(std::string_view key, std::optional<std::string> value, int64_t expire_at_ms = 0, Lifetime life = {});
+  const Version& version_at(std::string_view key, LogIndex at) const;
+  void put(const std::string& key, Version version);
+  // The keys that the command names, as they are at that index.
+  types::State state_for(const types::Words& command, uint8_t database, LogIndex at) const;
+  // Returns the time to live that a planned command gives its key, and turns a time of day into a duration.
+  std::optional<Lifetime> begin_lifetime(types::Words& command, WorldTime called, WorldTime applied) const;
   // Collects in expired_ the keys whose time has come.
   void pass_deadlines(WorldTime applied);
-  std::string execute(const Command& args, uint8_t database, size_t position, const Times& times);
-  std::string execute_on_string(const Command& args, size_t position, const Times& times);
+  types::Expected execute(const Command& args, uint8_t database, size_t position, const Times& times);
+  types::Expected execute_on_keys(types::Words command, uint8_t database, size_t position, const Times& times);
 
   LogIndex last_;
   std::vector<int64_t> times_{0};  // by index: log time after the entry
   int64_t wall_ahead_ = 0;         // the wall clock's lead over log time, in milliseconds
   std::map<std::string, std::vector<Version>, std::less<>> keys_;
-  CollectionModel collections_;
   struct Session {
-    int64_t used_ms = 0;                                   // log time of the last use
-    uint64_t acknowledged = 0;                             // the client has all replies up to this sequence number
-    std::map<uint64_t, std::vector<std::string>> replies;  // by sequence number, for each command
+    int64_t used_ms = 0;                       // log time of the last use
+    uint64_t acknowledged = 0;                 // the client has all replies up to this sequence number
+    std::map<uint64_t, types::Array> replies;  // by sequence number, for each command
   };
   // Finds the session, or begins it where that is allowed. Null: it is unknown or has expired.
   Session* use_session(uint64_t id);
@@ -135,7 +130,7 @@ class KvModel {
   void forget_session(std::map<uint64_t, Session>::iterator session);
   void forget_idle_sessions();
   // The commands of the meta group: SESSION OPEN, SESSION CLOSE, and the one by which a node asks for a session.
-  std::string manage_sessions(const Command& args, size_t position, WorldTime applied);
+  types::Expected manage_sessions(const Command& args, size_t position, WorldTime applied);
   std::map<uint64_t, Session> sessions_;
   std::map<uint64_t, WorldTime> denied_;  // by session: when it was first asked for in vain
   size_t max_sessions_ = SIZE_MAX;

@@ -16,11 +16,10 @@ namespace mneme::sim {
 
 namespace {
 
-// The reply in RESP2, as the clients of a run get it.
-std::string wire(const std::string& canonical) {
-  std::string out;
-  protocol::downgrade(canonical, out);
-  return out;
+// Empty if the client has got the expected reply.
+std::string difference_of(const OpRecord& record, const types::Expected& expected) {
+  const auto reply = protocol::parse_reply(record.reply);
+  return reply ? expected.difference(*reply) : reply.error().message;
 }
 
 // The number in an error that begins with "-EXPIRED session ", which says that the session is unknown; otherwise 0.
@@ -64,7 +63,7 @@ class LogJudge {
   struct Executed {
     GroupId group;
     Place place;
-    std::string answer;
+    types::Expected answer;
   };
 
   std::optional<Finding> replay(GroupId id, std::vector<Place>& places);
@@ -77,9 +76,9 @@ class LogJudge {
   const AgreedLogs& logs_;
   KvLifetimes& lifetimes_;
   size_t max_sessions_;
-  std::map<CommandId, size_t> asked_;              // the record of each command
-  std::vector<bool> placed_;                       // records that have a place in an order
-  std::vector<std::vector<std::string>> answers_;  // by record: the model's reply for each execution or repetition
+  std::map<CommandId, size_t> asked_;  // the record of each command
+  std::vector<bool> placed_;           // records that have a place in an order
+  std::vector<types::Array> answers_;  // by record: the model's reply for each execution or repetition
   std::map<GroupId, KvModel> models_;
   std::map<size_t, std::vector<Executed>> repeated_;  // by record, if OpRecord::repeats: its executions in logs
   std::set<size_t> uncertain_;     // reads that were executed several times; the client got one of the replies
@@ -114,7 +113,8 @@ std::optional<Finding> LogJudge::judge() {
     if (there.empty()) continue;
     // The client's reply may come from any of these executions. Take the first one with an equal reply, which is not
     // after the true one and not before the call.
-    auto told = std::find_if(there.begin(), there.end(), [&](const Executed& e) { return wire(e.answer) == op.reply; });
+    auto told = std::find_if(there.begin(), there.end(),
+                             [&](const Executed& e) { return difference_of(op, e.answer).empty(); });
     if (told == there.end()) told = there.begin();
     if (there.size() > 1) uncertain_.insert(record);
     places[told->group].push_back(told->place);
@@ -200,7 +200,7 @@ std::optional<Finding> LogJudge::replay(GroupId id, std::vector<Place>& places) 
       lifetimes_.split_off(child, id);
     }
     for (size_t position = 0; position < given.size(); ++position) {
-      if (given[position].reply == KvModel::kUnknownCommand)
+      if (given[position].reply.is_error(KvModel::kUnknownCommand))
         return Finding{"model", fmt::format("the model does not know command {} of the entry at index {} of group {}",
                                             position + 1, index.value, id.value)};
       auto found = asked_.find(command_id(origin, position));
@@ -248,7 +248,7 @@ std::optional<Finding> LogJudge::judge_answers() const {
     // A session has ended only if the model of a shard has refused this command, or the model of the meta group has
     // denied this session.
     if (const SessionId session = unknown_session_of(refusal);
-        session && std::ranges::none_of(answers_[i], [](auto& answer) { return answer.starts_with("-EXPIRED"); }) &&
+        session && std::ranges::none_of(answers_[i], [](auto& answer) { return answer.is_error("EXPIRED"); }) &&
         (meta == models_.end() || !meta->second.has_denied_session(session, record.returned)))
       return Finding{
           "exactly once",
@@ -259,20 +259,12 @@ std::optional<Finding> LogJudge::judge_answers() const {
     if (!placed_[i])
       return Finding{
           "durability", fmt::format("{} was acknowledged and is in no replica's log", record.text()), {record}};
-    if (std::any_of(answers_[i].begin(), answers_[i].end(),
-                    [&](const std::string& answer) { return wire(answer) == record.reply; }))
-      continue;
-    std::string shown;
-    for (const std::string& answer : answers_[i]) {
-      const std::string expected = wire(answer);
-      shown += " " + expected.substr(0, expected.find_last_not_of("\r\n") + 1);
-    }
-    return Finding{"commit order",
-                   fmt::format("{} was answered {}, the replicas' order of commands gives{}", record.text(),
-                               record.reply.substr(0, record.reply.find_last_not_of("\r\n") + 1), shown),
-                   {record}};
+    if (std::ranges::none_of(answers_[i], [&](auto& answer) { return difference_of(record, answer).empty(); }))
+      return Finding{"commit order",
+                     fmt::format("{} was answered {}, which the replicas' order of commands gives", record.text(),
+                                 difference_of(record, answers_[i].front())),
+                     {record}};
   }
-
   return std::nullopt;
 }
 

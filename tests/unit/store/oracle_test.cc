@@ -3,6 +3,7 @@
 
 #include "core/kv/batch.h"
 #include "core/kv/internal.h"
+#include "sim/store/model/log_model.h"
 #include "sim/store/oracles/log_judge.h"
 #include "tests/test.h"
 
@@ -96,11 +97,31 @@ TEST_CASE("a command that the model does not know fails the run, if the model fo
   for (const char* key : {"k7", "model:list"}) {
     Story story;
     story.executed(1);
-    story.append({"UNLINK", "another key"}, {});
+    story.append({"PFADD", "another key"}, {});
     CHECK(story.property() == "");
-    story.append({"UNLINK", key}, {});
+    story.append({"PFADD", key}, {});
     CHECK(story.property() == "model");
   }
+}
+
+TEST_CASE("the model keeps a collection by index and database, through MOVE and FLUSHDB", "[scenarios]") {
+  KvModel model;
+  auto apply = [&](uint8_t database, const std::vector<std::string>& words) {
+    kv::BatchBuilder batch(kv::BatchHeader{.epoch = Epoch(1)});
+    batch.add({.database = database}, std::vector<std::string_view>(words.begin(), words.end()));
+    model.apply(model.last().next(), std::move(batch).finish(), {});
+  };
+  auto has = [&](uint64_t index, uint8_t database, int64_t members) {
+    return model.read(LogIndex(index), database, {"SCARD", "model:s"})
+        .difference({protocol::Reply::Kind::kInteger, members})
+        .empty();
+  };
+  apply(0, kv::begin_command(Epoch(1), shard::SlotSet::all()));
+  apply(0, {"SADD", "model:s", "a", "b", "a"});
+  apply(0, {"MOVE", "model:s", "3"});
+  apply(0, {"SADD", "model:s", "c"});
+  apply(3, {"FLUSHDB"});
+  CHECK((has(2, 0, 2) && has(3, 0, 0) && has(4, 3, 2) && has(5, 3, 0) && has(5, 0, 1)));
 }
 
 TEST_CASE("log time that goes back is found", "[scenarios]") {

@@ -2,7 +2,7 @@
 #include "sim/store/clients/workloads/job_ledger.h"
 #include "sim/store/clients/workloads/message_ledger.h"
 #include "sim/store/faults/swarm.h"
-#include "sim/store/model/collection_model.h"
+#include "sim/store/model/model.h"
 #include "tests/test.h"
 
 using namespace mneme;
@@ -89,21 +89,17 @@ TEST_CASE("a message whose publication was not executed is found", "[workloads]"
   CHECK_FALSE(ledger.check_committed({}).has_value());
 }
 
-TEST_CASE("the model keeps a collection by index and database, through MOVE, a split and FLUSHDB", "[workloads]") {
-  using Words = std::vector<std::string_view>;
-  CollectionModel model;
-  CHECK(model.execute(LogIndex(1), 0, Words{"SADD", "s", "a", "b", "a"}) == ":2\r\n");
-  CHECK(model.execute(LogIndex(2), 0, Words{"MOVE", "s", "3"}) == ":1\r\n");
-  CHECK(model.execute(LogIndex(3), 0, Words{"SADD", "s", "c"}) == ":1\r\n");
-  CHECK(model.execute(LogIndex(3), 0, Words{"MOVE", "s", "3"}) == ":0\r\n");
-  const CollectionModel child = model.child();
-  model.flush(LogIndex(4), 3);
-  const Words size{"SCARD", "s"};
-  CHECK(model.read(LogIndex(2), 0, size) == ":0\r\n");
-  CHECK(model.read(LogIndex(3), 3, size) == ":2\r\n");
-  CHECK(model.read(LogIndex(4), 3, size) == ":0\r\n");
-  CHECK(model.read(LogIndex(4), 0, size) == ":1\r\n");
-  CHECK(child.read(LogIndex(1), 3, size) == ":2\r\n");
+TEST_CASE("the model tells which commands break a WATCH, end a wait, or are undone", "[workloads]") {
+  types::Model model;
+  const types::Words pop{"BLPOP", "l", "0"};
+  model.watch("l");
+  model.execute({"EVAL", types::kRunCommandsLua, "1", "l", "greedy", "3", "RPUSH", "l", "a"});
+  model.execute({"EVAL", types::kRunCommandsLua, "1", "l", "fails", "2", "SELECT", "5", "3", "RPUSH", "l", "a"});
+  CHECK((model.would_block(pop) && !model.has_watched_changed()));
+  model.execute({"SWAPDB", "0", "5"});
+  CHECK_FALSE(model.would_block(pop));
+  model.execute(pop);
+  CHECK((model.would_block(pop) && model.has_watched_changed()));
 }
 
 TEST_CASE("the seeds that tests/sim/same_everywhere.py compares between compilers run scripts", "[workloads]") {

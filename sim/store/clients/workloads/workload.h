@@ -2,9 +2,9 @@
 //
 // A run has one object for each workload, which all its clients share and which outlives their processes:
 //
-//   act(), attend()   during the faults, one call for each planned operation (workload_client.h)
+//   act(), attend()   during the faults, one call for each planned operation (workload_client.cc)
 //   release()         when faults and plans have ended, while blocked clients still wait
-//   audit()           when all clients have ended and the cluster is at rest; before any transcript deletes keys
+//   audit()           when all clients have ended and the cluster is at rest
 //
 // All four suspend, and return the errors of caller.h; kCorrupt is a violation of property(). The audit repeats the
 // last two until they succeed. A process may be killed in any call, so a workload notes a write before it sends the

@@ -52,6 +52,7 @@ class ToolMachine {
   bool running() const { return machine_.running(); }
   const std::string& name() const { return machine_.name(); }
   const Tuning& tuning() const { return tuning_; }
+  World& world() const { return world_; }
   DiskState& disk() { return machine_.disk(); }
   // Whether the last process has made a disk call that does more than read.
   bool has_written() const { return process_.has_written; }

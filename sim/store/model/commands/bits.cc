@@ -111,7 +111,7 @@ Expected access_fields(Call& c) {
 
 Rows bit_rows() {
   static constexpr Row kRows[] = {
-      {kReads, 2, "GETRANGE <key> 0 -1", [](Call& c) -> Expected { return c.text(1); }},
+      {kReads, 2, "GETRANGE <key> 0 -1", get_part},
       {kReads, 2, "GETBIT <key> <bit>", access_bit},
       {kReads, 4, "BITCOUNT <key> (|<index> <index> [BYTE]|<-160..160> <-160..160> BIT)", count_ones},
       {kReads, 6, "BITPOS <key> <0..1> ([<index>]|<index> <index> [BYTE]|<-160..160> <-160..160> BIT)", first_digit},

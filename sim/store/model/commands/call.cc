@@ -87,11 +87,7 @@ Expected add_decimal(std::string& text, const std::string& amount) {
 }
 
 Expected random_members(Call& c, Pairs members) {
-  if (c.size() == 2) {
-    for (const auto& [name, value] : members)
-      if (name == c.seen.text) return name;
-    return members.empty() ? Expected() : "any member";
-  }
+  if (c.size() == 2) return members.empty() ? Expected() : Selection{.from = std::move(members), .is_single = true};
   const bool may_repeat = c.number(2) < 0 && !members.empty();
   const size_t wanted = std::abs(c.number(2));
   const size_t count = may_repeat ? wanted : std::min(wanted, members.size());

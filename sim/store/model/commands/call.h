@@ -3,7 +3,8 @@
 //
 //   {kReads, 1, "LLEN <key>", [](Call& c) -> Expected { return c.open<List>(1).size(); }},
 //
-// A function gets only commands of its row's form, so it checks no syntax; transcripts have the syntax errors.
+// A function gets only commands of its row's form, so it checks no syntax; scripts have the syntax errors. All rows
+// of one command have the same function.
 #pragma once
 
 #include <memory>
@@ -17,7 +18,8 @@ namespace mneme::sim::types {
 // One command while the model executes it. `at` is the position of a word; the name has position 0.
 class Call {
  public:
-  Call(Keys& all, const Words& words, const protocol::Reply& reply) : keys(all), seen(reply), words_(words) {}
+  Call(State& all, const Words& words, const protocol::Reply& reply)
+      : state(all), keys(all.databases[all.selected]), seen(reply), words_(words) {}
 
   const std::string& operator[](size_t at) const { return words_[at]; }
   size_t size() const { return words_.size(); }
@@ -51,7 +53,8 @@ class Call {
   // Replaces a key of any type, unless `wrong_type` is set.
   void store(size_t at, Stored::Value value, int64_t ttl_ms = 0);
 
-  Keys& keys;
+  State& state;
+  Keys& keys;                   // of the selected database
   const protocol::Reply& seen;  // the store's reply, only for commands that may choose; null if the reply was lost
   bool wrong_type = false;      // the reply must be WRONGTYPE, whatever the function returns
 
@@ -87,8 +90,23 @@ Rows stream_rows();
 
 Rows stream_group_rows();
 Rows key_rows();  // for every type; the first row reads the time to live, and the second sets it
-// The model deletes the key at once, so the client must wait until the key has expired.
-const Row& short_expiry_row();
+Rows database_rows();
+Rows server_rows();  // about all keys, so only for the sole client of a server with one shard
+Rows script_rows();
+
+// The first row of each command, by name.
+const std::map<std::string, const Row*, std::less<>>& rows_by_name();
+// Executes a command of these rows, and returns the reply that it must get. `seen`: as in Call.
+Expected execute(State& state, const Words& command, const protocol::Reply& seen = {});
+// Whether the limited user lacks the permission for a key of the command.
+bool is_forbidden(const Words& command);
+
+// Lua that runs any commands. Its first argument says how it then ends: "returns" their replies, "fails" and keeps
+// their writes, or is "greedy" and is undone. Each command follows the number of its words.
+inline constexpr char kRunCommandsLua[] =
+    "local r, i = {}, 2 while ARGV[i] do r[#r + 1] = redis.pcall(unpack(ARGV, i + 1, i + ARGV[i])) i = i + ARGV[i] + 1 "
+    "end "
+    "if ARGV[1] == 'fails' then redis.call('nonsense') elseif ARGV[1] == 'greedy' then ('x'):rep(2^30) end return r";
 
 // Whether `position` lies between two indexes into `size` elements. Negative indexes count from the end.
 bool is_between(int64_t position, int64_t size, int64_t first, int64_t last);
@@ -103,6 +121,7 @@ std::string number_text(double number);
 // Both add to the number in `text` and return the reply.
 Expected add_integer(std::string& text, int64_t amount, const char* error_if_no_integer);
 Expected add_decimal(std::string& text, const std::string& amount);
+Expected get_part(Call& c);                       // GETRANGE
 Expected add_members(Call& c);                    // SADD
 Expected random_members(Call& c, Pairs members);  // HRANDFIELD, SRANDMEMBER and ZRANDMEMBER
 

@@ -43,6 +43,7 @@ Expected::Expected(Selection selection) : rule_(Rule::kSelection), selection_(st
 }
 Expected::Expected(const Expected&) = default;
 Expected::Expected(Expected&&) noexcept = default;
+Expected& Expected::operator=(const Expected&) = default;
 Expected& Expected::operator=(Expected&&) noexcept = default;
 Expected::~Expected() = default;
 
@@ -64,6 +65,16 @@ Expected Expected::anything() {
   return expected;
 }
 
+bool Expected::is_error(std::string_view beginning) const {
+  return scalar_.kind == ReplyKind::kError && scalar_.text.starts_with(beginning);
+}
+
+void Expected::pass_through_lua() {
+  constexpr int64_t kLargestExact = int64_t{1} << 53;
+  if (scalar_.integer > kLargestExact || scalar_.integer < -kLargestExact) rule_ = Rule::kAnything;
+  for (Expected& element : elements_) element.pass_through_lua();
+}
+
 bool Expected::matches_scalar(const protocol::Reply& reply) const {
   if (reply.kind != scalar_.kind) return false;
   if (reply.kind == ReplyKind::kError) return reply.text.starts_with(scalar_.text);
@@ -75,6 +86,7 @@ std::string Expected::difference(const protocol::Reply& reply) const {
   if (rule_ == Rule::kAnything) return {};
   if (rule_ == Rule::kScalar)
     return matches_scalar(reply) ? "" : described(reply) + " instead of " + described(scalar_);
+  if (selection_.is_single) return difference_to_selection({.kind = ReplyKind::kArray, .elements = {reply}});
   const size_t size = rule_ == Rule::kArray ? elements_.size() : selection_.count * (selection_.with_values ? 2 : 1);
   if (reply.kind != ReplyKind::kArray || reply.elements.size() != size)
     return fmt::format("{} instead of {} elements", described(reply), size);

@@ -22,6 +22,7 @@ struct Selection {
   bool with_values = false;  // each name is followed by its value
   size_t count = from.size();
   bool may_repeat = false;
+  bool is_single = false;  // one name, without an array
 };
 
 class Expected {
@@ -36,12 +37,17 @@ class Expected {
   // Not inline: hundreds of expressions make and destroy these objects.
   Expected(const Expected&);
   Expected(Expected&&) noexcept;
+  Expected& operator=(const Expected&);
   Expected& operator=(Expected&&) noexcept;
   ~Expected();
 
   static Expected status(std::string text = "OK");
   static Expected error(std::string beginning);
   static Expected anything();
+
+  bool is_error(std::string_view beginning) const;
+  // The numbers of Lua are doubles, so a script cannot pass large integers on.
+  void pass_through_lua();
 
   // Empty if the reply is right. Otherwise the first difference, such as "element 2: 'a' instead of 'b'".
   std::string difference(const protocol::Reply& reply) const;

@@ -31,6 +31,7 @@ Expected delete_keys(Call& c) {
 Expected expire_key(Call& c) {
   Stored* stored = c.stored(1);
   if (stored == nullptr || c.has(stored->ttl_ms == 0 ? "XX" : "NX")) return 0;
+  if (c.number(2) <= 0) return c.keys.erase(c[1]);
   stored->ttl_ms = c.number(2) * (c[0] == "EXPIRE" ? 1000 : 1);
   return 1;
 }
@@ -46,16 +47,11 @@ Expected rename_key(Call& c) {
 }
 
 Expected copy_key(Call& c) {
-  if (c[1] == c[2]) return Expected::error("ERR source and destination objects are the same");
-  if (c.stored(1) == nullptr || (c.stored(2) != nullptr && !c.has("REPLACE"))) return 0;
-  c.keys[c[2]] = *c.stored(1);
+  Keys& target = c.state.databases[c.option("DB", c.state.selected)];
+  if (c[1] == c[2] && &target == &c.keys) return Expected::error("ERR source and destination objects are the same");
+  if (c.stored(1) == nullptr || (target.contains(c[2]) && !c.has("REPLACE"))) return 0;
+  target[c[2]] = *c.stored(1);
   return 1;
-}
-
-Expected dump_and_restore(Call& c) {
-  if (c.stored(3) == nullptr) return {};
-  c.store(4, c.stored(3)->value, c.number(5));
-  return Expected::status();
 }
 
 Expected sort_as_text(Call& c) {
@@ -73,11 +69,6 @@ Expected sort_as_text(Call& c) {
 
 }  // namespace
 
-const Row& short_expiry_row() {
-  static constexpr Row kRow{kWrites, 0, "PEXPIRE <own key> <1..200>", delete_keys};
-  return kRow;
-}
-
 Rows key_rows() {
   static constexpr Row kRows[] = {
       {kReads, 4, "[P]TTL <key>", time_to_live},
@@ -86,18 +77,12 @@ Rows key_rows() {
       {kReads, 1, "(EXISTS|TOUCH) {<key>}", count_keys},
       {kReads, 1, "SORT_RO <key> ALPHA [ASC|DESC] [<limit>]", sort_as_text},
       {kWrites, 2, "SORT <key> ALPHA [DESC] [<limit>] [STORE <tag>any]", sort_as_text},
-      {kWrites, 2, "(DEL|UNLINK) [<key>] <tag>any|(EXPIRE|EXPIREAT) <key> <-1..0>", delete_keys},
+      {kWrites, 1, "(DEL|UNLINK) [<key>] <tag>any", delete_keys},
+      {kWrites, 1, "(EXPIRE|EXPIREAT) <key> <-1..0>", expire_key},
       {kWrites, 2, "(EXPIRE <key> <seconds>|PEXPIRE <key> <seconds>000) [NX|XX]", expire_key},
       {kWrites, 2, "PERSIST <key>", persist_key},
       {kWrites, 2, "RENAME[NX] <own key> <key>", rename_key},
-      {kWrites, 3, "COPY <own key> <key> (|REPLACE|REPLACE)", copy_key},
-      {kWrites, 2,
-       "EVAL `local\tv=redis.call('DUMP',KEYS[1])\treturn\tv\tand\tredis.call('RESTORE',KEYS[2],ARGV[1],v,'REPLACE')` "
-       "2 <own key> <key> (0|<seconds>000)",
-       dump_and_restore},
-      {kWrites, 1,
-       "EVAL `redis.call('MOVE',KEYS[1],13)\tredis.call('SELECT',13)\treturn\tredis.call('MOVE',KEYS[1],0)` 1 <key>",
-       count_keys},
+      {kWrites, 3, "COPY <own key> <key> (||DB <database>) (|REPLACE|REPLACE)", copy_key},
   };
   return kRows;
 }

@@ -142,6 +142,7 @@ Expected count_pending(Call& c) {
 }
 
 Expected list_pending(Call& c) {
+  if (c.size() == 3) return count_pending(c);
   const Stream::Group* group = find_group(c, 1, c[2]);
   if (group == nullptr) return no_group();
   const size_t at = c.has("IDLE") ? 5 : 3;
@@ -171,6 +172,8 @@ void add_deliveries(Array& map, const Deliveries& all, int64_t count, bool with_
   add_pair(map, "pending", std::move(listed));
 }
 
+}  // namespace
+
 Expected describe_groups(Call& c) {
   if (c.stored(2) == nullptr) return Expected::error("ERR no such key");
   Array reply;
@@ -193,8 +196,6 @@ Expected describe_consumers(Call& c) {
   return reply;
 }
 
-}  // namespace
-
 Array groups_in_full(const Stream& stream, int64_t count) {
   Array groups;
   for (const auto& [name, group] : stream.groups) {
@@ -215,9 +216,9 @@ Array groups_in_full(const Stream& stream, int64_t count) {
 
 Rows stream_group_rows() {
   static constexpr Row kRows[] = {
-      {kReads, 2, "XINFO GROUPS <key>", describe_groups},
-      {kReads, 2, "XINFO CONSUMERS <key> <group>", describe_consumers},
-      {kReads, 2, "XPENDING <key> <group>", count_pending},
+      {kReads, 2, "XINFO GROUPS <key>", describe_stream},
+      {kReads, 2, "XINFO CONSUMERS <key> <group>", describe_stream},
+      {kReads, 2, "XPENDING <key> <group>", list_pending},
       {kReads, 5, "XPENDING <key> <group> [IDLE <least idle>] <from id> <to id> <count> [<consumer>]", list_pending},
       {kWrites, 6, "XGROUP CREATE <key> <group> (0|$|<id>) [MKSTREAM]", manage_group},
       {kWrites, 3, "XGROUP (CREATE|DEL)CONSUMER <key> <group> <consumer>", manage_group},

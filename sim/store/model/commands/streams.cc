@@ -109,7 +109,10 @@ Expected read_streams(Call& c) {
   return reply.empty() ? Expected() : reply;
 }
 
+}  // namespace
+
 Expected describe_stream(Call& c) {
+  if (c[1] != "STREAM") return c[1] == "GROUPS" ? describe_groups(c) : describe_consumers(c);
   const auto* stream = c.find<Stream>(2);
   if (stream == nullptr) return Expected::error("ERR no such key");
   const auto& entries = stream->entries;
@@ -132,8 +135,6 @@ Expected describe_stream(Call& c) {
   }
   return reply;
 }
-
-}  // namespace
 
 Rows stream_rows() {
   static constexpr Row kRows[] = {

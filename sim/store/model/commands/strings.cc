@@ -47,13 +47,6 @@ Expected get_and_change(Call& c) {
   return old;
 }
 
-Expected get_part(Call& c) {
-  const std::string text = c.text(1);
-  if (c.number(3) < c.number(2) && c.number(2) < 0) return "";
-  const auto [begin, end] = part_of_string(std::ssize(text), c.number(2), c.number(3));
-  return text.substr(begin, end - begin);
-}
-
 Expected set_part(Call& c) {
   if (c[3].empty()) return c.text(1).size();
   auto& text = c.open<std::string>(1);
@@ -64,7 +57,8 @@ Expected set_part(Call& c) {
 Expected change_counter(Call& c) {
   const int64_t amount = c.size() == 3 ? c.number(2) : 1;
   if (c.stored(1) == nullptr) c.store(1, "0");
-  return add_integer(c.open<std::string>(1), c.name_has("DECR") ? -amount : amount, "ERR value is not an integer");
+  return add_integer(c.open<std::string>(1), c.name_has("DECR") ? -amount : amount,
+                     "ERR value is not an integer or out of range");
 }
 
 Expected common_length(Call& c) {
@@ -79,7 +73,21 @@ Expected common_length(Call& c) {
   return lengths.back();
 }
 
+Expected compare_and_set(Call& c) {
+  auto* text = c.find<std::string>(1);
+  if (text == nullptr || *text != c[2]) return 0;
+  *text = c[3];
+  return 1;
+}
+
 }  // namespace
+
+Expected get_part(Call& c) {
+  const std::string text = c.text(1);
+  if (c.number(3) < c.number(2) && c.number(2) < 0) return "";
+  const auto [begin, end] = part_of_string(std::ssize(text), c.number(2), c.number(3));
+  return text.substr(begin, end - begin);
+}
 
 Rows string_rows() {
   static constexpr Row kRows[] = {
@@ -90,6 +98,7 @@ Rows string_rows() {
       {kReads, 2, "LCS <key> <tag>short LEN", common_length},
       {kWrites, 1, "SET <tag>short m<0..99999999>", set_string},
       {kWrites, 6, "SET <key> <value> [NX|XX] [GET] [KEEPTTL|EX <seconds>|PX <seconds>000]", set_string},
+      {kWrites, 0, "CAS <key> <value> <value>", compare_and_set},  // Redis lacks it, so only plans have it
       {kWrites, 1, "GETSET <key> <value>", set_string},
       {kWrites, 2, "(SETEX <key> <seconds>|PSETEX <key> <seconds>000) <value>", set_with_ttl},
       {kWrites, 2, "(MSET|MSETNX) {<key> <value>}|SETNX <key> <value>", set_strings},

@@ -22,11 +22,13 @@ struct Stream {
     std::string consumer;
     int64_t count = 1;
     int64_t idle_ms = 0;
+    bool operator==(const Delivery&) const = default;
   };
   struct Group {
     Id last_delivered;
     Set consumers;
     std::map<Id, Delivery> pending;
+    bool operator==(const Group&) const = default;
   };
 
   std::map<Id, Words> entries;
@@ -34,6 +36,7 @@ struct Stream {
   Id last;
   Id last_deleted;  // the greatest id that XDEL has removed
   int64_t added = 0;
+  bool operator==(const Stream&) const = default;
 };
 
 // The model has no clock. Generated times are years apart, and no run or clock fault comes near this tolerance.
@@ -44,8 +47,20 @@ struct Stored {
 
   Value value;
   int64_t ttl_ms = 0;  // 0: never expires
+  bool operator==(const Stored&) const = default;
 };
 
 using Keys = std::map<std::string, Stored>;
+
+// What a server has, and what it knows about the connection of a command.
+struct State {
+  std::map<int64_t, Keys> databases;
+  bool has_script = false;  // the one that SCRIPT LOAD loads
+  int64_t selected = 0;
+  bool is_limited = false;  // the user has kLimitedKeys
+};
+
+// The keys of the limited user: all but <tag>any.
+inline constexpr char kLimitedKeys[] = "~*[^y]";
 
 }  // namespace mneme::sim::types

@@ -1,0 +1,57 @@
+// The model of the commands about databases.
+#include "sim/store/model/commands/call.h"
+
+namespace mneme::sim::types {
+
+namespace {
+
+Expected move_key(Call& c) {
+  Keys& target = c.state.databases[c.number(2)];
+  if (&target == &c.keys) return Expected::error("ERR source and destination objects are the same");
+  return !target.contains(c[1]) && target.insert(c.keys.extract(c[1])).inserted;
+}
+
+Expected change_databases(Call& c) {
+  if (c[0] == "SELECT") c.state.selected = c.number(1);
+  if (c[0] == "SWAPDB") c.state.databases[c.number(1)].swap(c.state.databases[c.number(2)]);
+  for (auto& [number, keys] : c.state.databases)
+    if (c[0] == "FLUSHALL" || (c[0] == "FLUSHDB" && number == c.state.selected)) keys.clear();
+  return Expected::status();
+}
+
+Expected list_keys(Call& c) {
+  if (c[0] == "DBSIZE") return c.keys.size();
+  Pairs names;
+  for (const auto& [key, stored] : c.keys) names.emplace_back(key, "");
+  if (c[0] == "KEYS") return Selection{std::move(names)};
+  return names.empty() ? Expected() : Selection{.from = std::move(names), .is_single = true};
+}
+
+Expected manage_scripts(Call& c) {
+  if (c[1] == "EXISTS") return Array{c.state.has_script};
+  c.state.has_script = c[1] == "LOAD";
+  return c.state.has_script ? "63143b6f8007b98c53ca2149822777b3566f9241" : Expected::status();
+}
+
+}  // namespace
+
+Rows database_rows() {
+  static constexpr Row kRows[] = {
+      {kReads, 2, "SELECT <database>", change_databases},
+      {kWrites, 2, "MOVE <key> <database>", move_key},
+  };
+  return kRows;
+}
+
+Rows server_rows() {
+  static constexpr Row kRows[] = {
+      {kReads, 1, "SCRIPT EXISTS 63143b6f8007b98c53ca2149822777b3566f9241", manage_scripts},
+      {kReads, 10, "DBSIZE|KEYS *|RANDOMKEY", list_keys},
+      {kWrites, 2, "FLUSH(DB|DB|ALL)", change_databases},
+      {kWrites, 3, "SWAPDB <database> <database>", change_databases},
+      {kWrites, 2, "SCRIPT (FLUSH|LOAD return)", manage_scripts},
+  };
+  return kRows;
+}
+
+}  // namespace mneme::sim::types
