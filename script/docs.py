@@ -1,6 +1,6 @@
 """Implements script/docs: writes the reference of commands and of flags from what the binary reports.
 
-docs/COMMANDS.md gets the replies of a real node to COMMAND and COMMAND DOCS, docs/CLI.md the output of every --help.
+COMMANDS.md gets the replies of a real node to COMMAND and COMMAND DOCS, CLI.md the output of every --help.
 Only the text between the two markers of a page is replaced. Exit code 1: --check found a page that is out of date;
 2: the binary or a page could not be read.
 """
@@ -46,7 +46,7 @@ def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return line(heads) + "|" + "---|" * len(heads) + "\n" + "".join(map(line, rows))
 
 
-# --- docs/COMMANDS.md
+# --- docs/reference/COMMANDS.md
 
 # Headings, by the group that COMMAND DOCS names. A group that is not listed follows under its own name.
 GROUPS = {"string": "Strings", "bitmap": "Bits", "hyperloglog": "HyperLogLog", "hash": "Hashes", "list": "Lists",
@@ -128,7 +128,7 @@ def commands_part(binary: Path) -> str:
                      for group, rows in groups.items() if rows)
 
 
-# --- docs/CLI.md
+# --- docs/reference/CLI.md
 
 # An entry of --help, with its lines joined. The versions of CLI11 differ in blanks and in the form of a default:
 #
@@ -283,8 +283,8 @@ def main() -> int:
     arguments = parser.parse_args()
     binary = arguments.binary.resolve()
     try:
-        current = [renew("docs/COMMANDS.md", commands_part(binary), arguments.check),
-                   renew("docs/CLI.md", cli_part(binary), arguments.check)]
+        current = [renew("docs/reference/COMMANDS.md", commands_part(binary), arguments.check),
+                   renew("docs/reference/CLI.md", cli_part(binary), arguments.check)]
     except (Problem, OSError, subprocess.TimeoutExpired) as problem:
         print(f"script/docs: {problem}", file=sys.stderr)
         return 2

@@ -129,7 +129,7 @@ add_test(NAME sim_sweep COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/sweep.py $
                                 --first 1001 --probes /dev/null --out /tmp/mneme-test-cases)
 add_test(NAME coverage_thresholds COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/thresholds.py)
 # The first 1,000 seeds of a sweep must pass, and reach all mandatory probes and so many percent of the lines and
-# branches of core. See docs/COVERAGE.md.
+# branches of core. See docs/internals/DETECTION.md.
 add_test(NAME sim_coverage COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/main.py --portion 25 --at-least 98 95
                                    --probes ${CMAKE_SOURCE_DIR}/tests/sim/mandatory_probes.txt)
 add_test(NAME coverage_report COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/report_test.py)

@@ -1,4 +1,4 @@
-# A cluster of three or more pods. It needs the Secret `mneme` and an image: see docs/INSTALLING.md.
+# A cluster of three or more pods. It needs the Secret `mneme` and an image: see docs/store/INSTALLING.md.
 apiVersion: v1
 kind: Service
 metadata:

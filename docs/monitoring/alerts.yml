@@ -79,7 +79,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has died at a log entry, and has halted that replica"
-          description: "Its log and /readyz name the entry. See Fatal entries in docs/RECOVERY.md."
+          description: "Its log and /readyz name the entry. See Fatal entries in docs/store/RECOVERY.md."
 
       - alert: MnemeStarved
         expr: mneme_sick{state="starved"} == 1

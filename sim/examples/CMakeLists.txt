@@ -1,4 +1,4 @@
-# Systems that the simulator runs. Copy this folder to begin a project of your own: see docs/YOUR-SYSTEM.md.
+# Systems that the simulator runs. Copy this folder to begin a project of your own: see docs/simulator/YOUR-SYSTEM.md.
 cmake_minimum_required(VERSION 3.25)
 project(examples LANGUAGES CXX)
 if(NOT CMAKE_BUILD_TYPE)

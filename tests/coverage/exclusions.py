@@ -1,4 +1,4 @@
-"""Reads excluded/*.toml: the code that no simulation of the store can reach. docs/COVERAGE.md has the format."""
+"""Reads excluded/*.toml: the code that no simulation of the store can reach. See docs/internals/DETECTION.md."""
 import re
 import tomllib
 from typing import NamedTuple

@@ -1,4 +1,4 @@
-"""Runs the seeds of a sweep, and reports which lines and branches of core they reach. See docs/COVERAGE.md.
+"""Runs the seeds of a sweep, and reports which lines and branches of core they reach. See docs/internals/DETECTION.md.
 
 Exit code 1: a seed did not pass, an exclusion is wrong, a figure is below --at-least, or --probes are not met.
 """

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures what each mechanism of the simulator adds to the reach in core, per CPU second (docs/SEARCH.md).
+"""Measures what each search mechanism adds to the reach in core, per CPU second (docs/internals/DETECTION.md).
 
 Each seed runs with a random half of the mechanisms, so one set of runs compares all of them. A place is one of Clang's
 counters: the entry of a function, or an arm of a condition or loop. Prints a table in Markdown.

@@ -31,7 +31,7 @@ import harness  # noqa: E402
 import namespace  # noqa: E402
 from harness import require  # noqa: E402
 
-PAGES = ("README.md", "docs/OPERATING.md", "docs/YOUR-SYSTEM.md")
+PAGES = ("README.md", "docs/store/OPERATING.md", "docs/simulator/YOUR-SYSTEM.md")
 PAGE_SECONDS = 280  # a busy machine needs several times what an idle one does
 BLOCK = re.compile(r"^```sh\n(.*?)^```\n", re.MULTILINE | re.DOTALL)
 FILE = re.compile(r"^```(?:cpp|cmake)\n(?://|#) (\S+)\n(.*?)^```\n", re.MULTILINE | re.DOTALL)

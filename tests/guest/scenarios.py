@@ -103,7 +103,7 @@ def larger_systems_run(mneme, folder):
 
 
 def the_tutorial_ends_green(mneme, folder):
-    page = (LIBRARY.parents[2] / "docs/ANY-PROGRAM.md").read_text()
+    page = (LIBRARY.parents[2] / "docs/simulator/ANY-PROGRAM.md").read_text()
     text = next(block for block in page.split("\n\n") if block.startswith("    what = "))
     for mode, code in (("everysec", VIOLATED), ("always", PASSED)):
         pathlib.Path(folder, "redis.toml").write_text(text.replace("everysec", mode))

@@ -470,7 +470,7 @@ def parse(argv):
                         help="hunt N mutants, different ones for every commit")
     parser.add_argument("--json", action="store_true", help="print one JSON object on stdout and nothing else")
     parser.add_argument("--write", action="store_true",
-                        help="renew the figures of docs/DETECTION.md, and write the tables per mutant to "
+                        help="renew the figures of docs/internals/DETECTION.md, and write the tables per mutant to "
                              "build/mutants/known.md; only with all mutants")
     parser.add_argument("--from", action="append", default=[], metavar="FILE", dest="earlier",
                         help="output of an earlier --json, whose mutants are not hunted again")

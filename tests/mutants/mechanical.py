@@ -187,7 +187,7 @@ def survivor_row(result):
 
 
 def summary(results, places, arguments):
-    """Returns the figures of docs/DETECTION.md about mechanical mutants, with their command."""
+    """Returns the figures of docs/internals/DETECTION.md about mechanical mutants, with their command."""
     heads = ("places", "mutants", *KILLS, "equivalent", "other survivors", "kill rate")
     return (f"    script/mutants --mechanical {arguments.count} --seed {arguments.seed} --seconds {arguments.seconds} "
             f"--write\n\n{report.markdown_table(heads, [rate_row(places, results)])}")
@@ -223,7 +223,7 @@ def main():
     parser.add_argument("--only", nargs="+", default=[], metavar="ID",
                         help="hunt only these mutants, again; the last stays as build/mutants/mechanical/mneme")
     parser.add_argument("--json", action="store_true", help="print one JSON object on stdout and nothing else")
-    parser.add_argument("--write", action="store_true", help="renew the figures of docs/DETECTION.md")
+    parser.add_argument("--write", action="store_true", help="renew the figures of docs/internals/DETECTION.md")
     arguments = parser.parse_args()
     if arguments.count < 1 or arguments.seconds < 1 or (arguments.only and arguments.write):
         parser.error("N and --seconds must be at least 1, and --only excludes --write")

@@ -1,9 +1,9 @@
-"""Formats the results of script/mutants: for the terminal, as Markdown tables, and for docs/DETECTION.md."""
+"""Formats the results of script/mutants: for the terminal, as Markdown tables, and for docs/internals/DETECTION.md."""
 import os
 import statistics
 from pathlib import Path
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "DETECTION.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/internals/DETECTION.md"
 
 
 def row(cells):
@@ -58,14 +58,14 @@ def table(results, control, scratch):
 
 INTRODUCTION = """# The known bugs, one by one
 
-docs/DETECTION.md explains the method. The figures are those of the median range. *2 of 5* means that 2 of 5 ranges
+docs/internals/DETECTION.md has the method. The figures are of the median range. *2 of 5* means that 2 of 5 ranges
 caught the mutant; otherwise all ranges agree. The hunt ends when the median is known to be a miss, and results reused
 by `--from` may have fewer ranges. *Declared*: only properties that the patch declares have caught the mutant.
 """
 
 
 def renew(name, text):
-    """Replaces the part of docs/DETECTION.md between the two markers with this name."""
+    """Replaces the part of docs/internals/DETECTION.md between the two markers with this name."""
     begin, end = f"<!-- figures: {name} -->\n", f"<!-- end of the figures: {name} -->\n"
     before, _, rest = PAGE.read_text().partition(begin)
     _, found, after = rest.partition(end)
@@ -112,7 +112,7 @@ def command_of(results):
 
 
 def summary(results, control):
-    """Returns the figures of docs/DETECTION.md about the known bugs, with their command."""
+    """Returns the figures of docs/internals/DETECTION.md about the known bugs, with their command."""
     caught = [result for result in results if result["caught"]]
     rows = [("mutants caught", f"{len(caught)} of {len(results)}")]
     if caught:

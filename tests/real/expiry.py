@@ -12,7 +12,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
 from harness import Cluster, Connection, Node, require
 
-SLACK = 1.0  # seconds of deviation that docs/GUARANTEES.md allows
+SLACK = 1.0  # seconds of deviation that docs/store/GUARANTEES.md allows
 
 
 def ask(port, *words):

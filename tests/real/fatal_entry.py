@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Tests a log entry that ends every node that applies it, and follows "Fatal entries" in docs/RECOVERY.md. The nodes
+"""Tests a log entry that ends each node that applies it, following "Fatal entries" in docs/store/RECOVERY.md. The nodes
 are told that they have 4 GiB, but may allocate far less, and a transaction holds more than that.
 
     tests/real/fatal_entry.py build/release/mneme

@@ -103,7 +103,7 @@ def tools(binary, node):
 
 def hidden_names(node, admin):
     """With the manual's rules, no command shows the name of a key, even to a user who may read all keys."""
-    manual = (pathlib.Path(__file__).parents[2] / "docs/USERS.md").read_text()
+    manual = (pathlib.Path(__file__).parents[2] / "docs/store/SECURITY.md").read_text()
     rules = re.search(r"ACL SETUSER blind (.*)", manual)[1].split()
     admin.ask_all([["ACL", "SETUSER", "blind", "on", "nopass", "~*", "&*", "+@all", *rules], ["SET", "hidden name", 1]])
     slot = int(admin.ask("CLUSTER", "KEYSLOT", "hidden name")[1:])
