@@ -2,16 +2,23 @@
 """Checks the Markdown pages: the README is short and lists all pages, and links and paths lead somewhere.
 
 A path is a word in backticks that begins with a folder of the repository, such as `core/base/limits.h`. It may have
-wildcards. A link may name a heading of its page.
+wildcards. A link may name a heading of its page. Comments, messages and scripts may name only pages that exist.
 """
 import re
+import shutil
+import subprocess
 import sys
+from collections.abc import Iterator
+from fnmatch import fnmatch
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 README_WORDS = 900
 FOLDERS = (".ci", ".github", "cmd", "core", "disk", "docs", "net", "script", "sim", "tests")
 PATH = re.compile(rf"(?<![\w./-])(?:{'|'.join(map(re.escape, FOLDERS))})/[\w./*-]*")
+PAGE = re.compile(r"(?<![\w-])docs/[\w/-]+\.md\b")
+URL = re.compile(r"\w+://\S+")
+RELEASED = ("tests/golden/released/*/*", "tests/released/*.txt")  # written by earlier releases, and never changed
 
 
 def prose(page):
@@ -54,10 +61,35 @@ def problems_of_readme():
             yield f"the table of pages lacks {page.relative_to(ROOT)}"
 
 
+def source_files() -> list[str]:
+    """Returns the tracked files or, in a copy without git, all files of the source folders."""
+    if (ROOT / ".git").exists() and shutil.which("git"):
+        listed = subprocess.run(["git", "ls-files", "-z"], cwd=ROOT, capture_output=True, text=True)
+        if listed.returncode == 0:
+            return listed.stdout.split("\0")
+    files = [*ROOT.iterdir(), *(file for folder in FOLDERS for file in (ROOT / folder).rglob("*"))]
+    return sorted(str(file.relative_to(ROOT)) for file in files)
+
+
+def missing_pages() -> Iterator[str]:
+    """Yields a problem for each place where a text file names a page that does not exist."""
+    for name in source_files():
+        if not (ROOT / name).is_file() or any(fnmatch(name, pattern) for pattern in RELEASED):
+            continue
+        text = (ROOT / name).read_text(errors="replace")
+        if "\0" in text or "docs/" not in text:
+            continue
+        for number, line in enumerate(text.split("\n"), 1):
+            for page in PAGE.findall(URL.sub("", line)):
+                if not (ROOT / page).exists():
+                    yield f"{name}:{number}: there is no page {page}"
+
+
 def main():
     pages = [*ROOT.glob("*.md"), *(page for folder in FOLDERS for page in (ROOT / folder).rglob("*.md"))]
     problems = [f"README.md: {problem}" for problem in problems_of_readme()]
     problems += [f"{page.relative_to(ROOT)}: {problem}" for page in sorted(pages) for problem in problems_of(page)]
+    problems += missing_pages()
     print("\n".join(problems) or f"ok: {len(pages)} pages")
     return 1 if problems else 0
 
