@@ -111,6 +111,8 @@ def command_rows(infos: list[Any], docs: list[Any]) -> Iterator[tuple[str, list[
         doc = as_map(docs_by_name[name])
         words = name.upper().split("|")
         arguments = abs(arity) - len(words)
+        if words[-1] == "HELP":  # the page says once that each command with sub-commands has it
+            continue
         if not subcommands or arguments == 0:  # COMMAND also works alone, CLIENT does not
             count = f"{arguments} or more" if arity < 0 and not subcommands else str(arguments)
             notes = ", ".join(note for flag, note in NOTES.items() if flag in flags)
@@ -158,9 +160,18 @@ class Option:
     variable: str
     meaning: str
 
-    def cells(self) -> list[str]:
-        names, default, variable = (f"`{text}`" if text else "" for text in (self.names, self.default, self.variable))
-        return [names, self.value, default, self.meaning, variable]
+    def prefix(self) -> str:
+        """Returns the variable without the option's name: MNEME_SIM_ for --keep-going of `mneme sim`."""
+        return self.variable.removesuffix(self.names.split()[-1].lstrip("-").replace("-", "_").upper())
+
+    def cells(self, prefix: str) -> list[str]:
+        """Names the variable only if it does not follow from `prefix`."""
+        notes = [self.meaning]
+        if self.default:
+            notes.append(f"default: `{self.default}`")
+        if self.prefix() != prefix:
+            notes.append(f"variable: `{self.variable}`" if self.variable else "no variable")
+        return [f"`{self.names}`", self.value, "; ".join(notes)]
 
 
 @dataclass
@@ -222,35 +233,54 @@ def read_help(binary: Path, words: list[str]) -> Help:
                  for entry in entries(done.stdout, "Subcommands")], footer)
 
 
-def options_table(options: Sequence[Option]) -> str:
-    return table(("option", "value", "default", "meaning", "variable"), (one.cells() for one in options))
+def options_table(options: Sequence[Option], prefix: str) -> str:
+    return table(("option", "value", "meaning"), (one.cells(prefix) for one in options))
 
 
-def help_blocks(command: Help, listed_above: Sequence[Option]) -> Iterator[str]:
+def usual_prefix(options: Iterable[Option]) -> str:
+    """Returns the prefix that most variables of these options have, or "" if they have no variables."""
+    prefixes = Counter(one.prefix() for one in options if one.variable)
+    return prefixes.most_common(1)[0][0] if prefixes else ""
+
+
+def help_blocks(command: Help, access: Sequence[Option], listed_above: Sequence[Option], prefix: str) -> Iterator[str]:
     """Yields the paragraphs about a command and its sub-commands. Flags that most of these share are listed once."""
-    depth = command.name.count(" ")
-    yield f"{'#' * max(3, depth + 2)} {command.name}\n"
-    yield f"{escaped(command.summary)}.\n"
-    yield f"    {command.usage}\n"
-    if own := [one for one in command.options if one not in listed_above]:
-        yield options_table(own)
-    if others := [f"`{one.names}`" for one in command.options if one in listed_above]:
-        yield f"Shared flags: {', '.join(others)}.\n"
-    uses = Counter(one for sub in command.subcommands for one in sub.options if one.names.startswith("-"))
-    shared = [one for one, count in uses.items() if depth > 0 and count > max(1, len(command.subcommands) // 2)]
-    if command.subcommands:
-        yield table(("sub-command", "what it does"),
-                    ([f"[{sub.name.split()[-1]}](#{sub.name.replace(' ', '-')})", sub.summary]
-                     for sub in command.subcommands))
+    is_top = command.name.count(" ") == 1
+    has_access = all(one in command.options for one in access)
+    options = [one for one in command.options if not (has_access and one in access)]
+    inner = [one for sub in command.subcommands for one in sub.options]
+    prefix = usual_prefix([*options, *inner]) if is_top else prefix
+    others = [one for one in options if one in listed_above or one.names == "--config"]
+    also = [f"`{one.names}`" for one in others] + ["the [access flags](#access-flags)"] * has_access
+    sentences = [f"{escaped(command.summary)}."]
+    if also:
+        sentences.append(f"Takes {', '.join(also)}.")
+    if is_top and prefix:
+        sentences.append(f"Variables: `{prefix}*`.")
+    yield f"{'###' if is_top else '####'} {command.name}\n"
+    if not command.usage.endswith("[OPTIONS]"):
+        yield f"    {command.usage}\n"
+    yield " ".join(sentences) + "\n"
+    if own := [one for one in options if one not in others]:
+        yield options_table(own, prefix)
+    uses = Counter(one for one in inner if one.names.startswith("-") and one.names != "--config")
+    shared = [one for one, count in uses.items() if count > max(1, len(command.subcommands) // 2)]
     if shared:
-        yield "Flags that several of these sub-commands share:\n"
-        yield options_table(shared)
+        yield "Flags that several sub-commands share:\n"
+        yield options_table(shared, prefix)
     for sub in command.subcommands:
-        yield from help_blocks(sub, shared)
+        yield from help_blocks(sub, access, shared, prefix)
 
 
 def cli_part(binary: Path) -> str:
-    return "\n".join(help_blocks(read_help(binary, ["mneme"]), []))
+    root = read_help(binary, ["mneme"])
+    access = next(sub.options for sub in root.subcommands if sub.name == "mneme cluster")  # it has no other flags
+    index = ", ".join(f"[{sub.name.split()[-1]}](#{sub.name.replace(' ', '-')})" for sub in root.subcommands)
+    blocks = [f"    {root.usage}\n", f"Sub-commands: {index}. Variables: `MNEME_*`.\n",
+              options_table(root.options, "MNEME_"),
+              "### Access flags\n", "For the commands that connect to a cluster. Variables: `MNEME_*`.\n",
+              options_table(access, "MNEME_")]
+    return "\n".join([*blocks, *(block for sub in root.subcommands for block in help_blocks(sub, access, [], ""))])
 
 
 # --- The pages
