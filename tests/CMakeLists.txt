@@ -266,6 +266,7 @@ set_tests_properties(sim_saved_cases PROPERTIES COST 200)
 # The manual: generated pages are current, links and paths exist, and printed commands work.
 add_test(NAME docs_reference COMMAND ${CMAKE_SOURCE_DIR}/script/docs --check $<TARGET_FILE:mneme>)
 add_test(NAME docs_pages COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/docs/pages.py)
+add_test(NAME docs_bench_tables COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/bench/tables_test.py)
 add_test(NAME docs_commands COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/docs/commands.py $<TARGET_FILE:mneme>)
 set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 900)
 

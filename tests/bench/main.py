@@ -1,5 +1,7 @@
 """Runs the parts of script/bench and compares their figures with the targets."""
 import argparse
+import os
+import shutil
 import signal
 import sys
 
@@ -11,44 +13,81 @@ import echo
 import guests
 import hashmap
 import operations
+import scale
 import sharding
 import sick
 import simulator
 import single
 import storage
+import tables
 from common import Problem, Report
 
 PARTS = {"sim": simulator.measure, "checker": checker.measure, "single": single.measure,
          "cluster": cluster.measure, "sharding": sharding.measure, "hashmap": hashmap.measure,
          "storage": storage.measure, "types": data_types.measure, "operations": operations.measure,
-         "costly": costly.measure, "sick": sick.measure, "guests": guests.measure, "echo": echo.measure}
+         "costly": costly.measure, "sick": sick.measure, "guests": guests.measure, "echo": echo.measure,
+         "scale": scale.measure}
+
+
+def commit_to_write(flags: argparse.Namespace) -> str:
+    """Returns the commit that --write measures. Raises Problem if the run could not renew all tables."""
+    if flags.parts or flags.quick or flags.only or os.environ.get("MNEME_BENCH_BINARY"):
+        raise Problem("--write measures everything in this build: no PART, --quick, --only or MNEME_BENCH_BINARY")
+    for peer in ("valkey-server", "kvrocks"):
+        if not shutil.which(peer):
+            raise Problem(f"--write needs {peer} on PATH")
+    tables.replaced(tables.PAGE.read_text(), dict.fromkeys(PARTS, ""))
+    return tables.measured_commit()
+
+
+def write(commit: str, sections: dict[str, str]) -> bool:
+    """Returns false, and says why, if the page was not written."""
+    try:
+        if tables.measured_commit() != commit:
+            raise Problem("the commit has changed during the run")
+        tables.PAGE.write_text(tables.replaced(tables.PAGE.read_text(), sections))
+        return True
+    except (Problem, OSError) as problem:
+        print(f"script/bench: {tables.PAGE.name} is not written: {problem}", file=sys.stderr)
+        return False
 
 
 def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # an exception, so that Workspace stops the servers
     parser = argparse.ArgumentParser(prog="script/bench", description="Measures speed and memory against targets.")
     parser.add_argument("parts", nargs="*", metavar="PART",
-                        help=", ".join(PARTS) + " (default: all)")
+                        help=", ".join(PARTS) + " (default: all but scale)")
     parser.add_argument("--quick", action="store_true", help="three short turns instead of five")
     parser.add_argument("--turns", type=int, help="how many times each system is measured")
     parser.add_argument("--only", default="", help="of loads: only figures with this name part")
     parser.add_argument("--json", action="store_true", help="print only one JSON object, at the end")
+    parser.add_argument("--write", action="store_true", help="run all parts, and renew the tables of BENCHMARKS.md")
     flags = parser.parse_args()
     flags.turns = flags.turns or (3 if flags.quick else 5)
     flags.scale = 0.4 if flags.quick else 1.0
     unknown = [part for part in flags.parts if part not in PARTS]
     if unknown:
         parser.error(f"unknown part '{unknown[0]}'; the parts are: {', '.join(PARTS)}")
+    try:
+        commit = commit_to_write(flags) if flags.write else ""
+    except (Problem, OSError) as problem:
+        parser.error(str(problem))
     report = Report(flags.json)
     failed = False
-    for part in flags.parts or PARTS:
+    sections = {}
+    for part in flags.parts or [part for part in PARTS if flags.write or part != "scale"]:
         report.say(part)
+        first_figure, first_skip = len(report.figures), len(report.skipped)
         try:
             PARTS[part](report, flags)
         except (Problem, OSError) as problem:
             failed = True
             report.skip(part, str(problem))
+        sections[part] = tables.section(f"Commit {commit}, `--turns {flags.turns}`.", report.figures[first_figure:],
+                                        [skip["why"] for skip in report.skipped[first_skip:]])
     report.finish()
+    if flags.write and not write(commit, sections):
+        return 1
     return 1 if failed else 0
 
 

@@ -1,0 +1,86 @@
+"""Tests script/bench --write with made-up figures, on a copy of the page. Needs no build, and measures nothing."""
+import argparse
+import contextlib
+import io
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+from unittest import mock
+
+import main
+import scale
+import tables
+from common import Figure, Problem, Report
+
+FIGURES = re.compile(r"<!-- figures: (\w+) -->.*?<!-- end of the figures: \1 -->", re.DOTALL)
+
+
+def measure(report: Report, _: argparse.Namespace) -> None:
+    report.add(Figure("any", "a|b", "x peer", 1.5, details={"ours/s": 3000.0, "p99 us": "1/2"}))
+
+
+class Write(unittest.TestCase):
+    def setUp(self) -> None:
+        self.old = tables.PAGE.read_text()
+        self.page = Path(self.enterContext(tempfile.TemporaryDirectory()), "page.md")
+        self.page.write_text(self.old)
+        self.measure = mock.Mock(side_effect=measure)
+        self.commit = self.enterContext(mock.patch.object(tables, "measured_commit", return_value="abc1234"))
+        self.enterContext(mock.patch.object(tables, "PAGE", self.page))
+        self.enterContext(mock.patch.dict(main.PARTS, dict.fromkeys(main.PARTS, self.measure)))
+        self.enterContext(mock.patch.dict(os.environ, MNEME_BENCH_BINARY=""))
+        self.enterContext(mock.patch("shutil.which", return_value="found"))
+        self.enterContext(contextlib.redirect_stdout(io.StringIO()))
+        self.enterContext(contextlib.redirect_stderr(io.StringIO()))
+
+    def bench(self, *words: str) -> int:
+        with mock.patch("sys.argv", ["bench", "--write", *words]):
+            return main.main()
+
+    def test_replaces_every_table_and_no_other_text(self) -> None:
+        self.assertEqual(self.bench(), 0)
+        new = self.page.read_text()
+        self.assertEqual(FIGURES.sub("", new), FIGURES.sub("", self.old))
+        self.assertEqual(new.count("Commit abc1234"), len(main.PARTS))
+        rows = ["| figure | result | ours/s |", "|---|---:|---:|", "| a\\|b | 1.50 x peer | 3,000 |"]
+        self.assertEqual(re.findall(r"^\|.*", new, re.MULTILINE), rows * len(main.PARTS))
+
+    def test_a_failed_part_keeps_no_figure_of_another_commit(self) -> None:
+        main.PARTS["echo"] = mock.Mock(side_effect=Problem("no server\nits log"))
+        self.assertEqual(self.bench(), 1)
+        self.assertIn("`.\n\nNot measured: no server\n\n<!-- end of the figures: echo", self.page.read_text())
+
+    def test_refuses_a_partial_run_or_a_missing_marker_before_it_measures(self) -> None:
+        for words in (["single"], ["--quick"], ["--only", "SET"]):
+            self.assertRaises(SystemExit, self.bench, *words)
+        self.page.write_text(self.old.replace("<!-- figures: sim -->", ""))
+        self.assertRaises(SystemExit, self.bench)
+        self.measure.assert_not_called()
+
+    def test_writes_nothing_if_the_commit_changes_meanwhile(self) -> None:
+        self.commit.side_effect = ["abc1234", "def5678"]
+        self.assertEqual(self.bench(), 1)
+        self.assertEqual(self.page.read_text(), self.old)
+
+
+class Sources(unittest.TestCase):
+    @unittest.skipUnless(shutil.which("git"), "needs git")
+    def test_uncommitted_code_is_refused(self) -> None:
+        with tempfile.TemporaryDirectory() as folder:
+            Path(folder, "a.cc").touch()
+            for words in (["init", "-q"], ["add", "a.cc"]):
+                subprocess.run(["git", *words], cwd=folder, check=True)
+            self.assertRaisesRegex(Problem, "commit your changes", tables.measured_commit, folder)
+
+    def test_a_large_cluster_is_one_row(self) -> None:
+        phases = [{"name": name, "virtual_s": 10, "cpu_s": 2} for name in ("start", "idle", "grow", "lose")]
+        result = {"converged": True, "wrong": 0, "phases": phases, "cpu_s": 8, "cpu_ms_per_operation": 1, "peak_mib": 7}
+        self.assertIn("| big | 8 CPU s | 10 | 10 | 10 | 5.00 | 1 | 7 |", tables.table([scale.figure_of("big", result)]))
+
+
+if __name__ == "__main__":
+    unittest.main()
