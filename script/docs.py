@@ -48,7 +48,7 @@ def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 # --- docs/reference/COMMANDS.md
 
-# Headings, by the group that COMMAND DOCS names. A group that is not listed follows under its own name.
+# Titles, by the group that COMMAND DOCS names. A group that is not listed follows under its own name.
 GROUPS = {"string": "Strings", "bitmap": "Bits", "hyperloglog": "HyperLogLog", "hash": "Hashes", "list": "Lists",
           "set": "Sets", "sorted-set": "Sorted sets", "stream": "Streams", "generic": "Keys and expiry",
           "transactions": "Transactions", "scripting": "Scripting", "pubsub": "Publish and subscribe",
@@ -125,9 +125,12 @@ def commands_part(binary: Path) -> str:
     infos, docs = ask_node(binary, ["COMMAND", "COMMAND DOCS"])
     for group, cells in sorted(command_rows(infos, docs), key=lambda row: row[1][0].strip("`")):
         groups.setdefault(group, []).append(cells)
-    return "\n".join(f"### {GROUPS.get(group, group.capitalize())}\n\n"
-                     + table(("command", "arguments", "what it does", "notes"), rows)
-                     for group, rows in groups.items() if rows)
+    own = groups.pop("module")
+    names = ([GROUPS.get(group, group.capitalize()),
+              ", ".join(name + " (not in MULTI)" * (NOTES["no_multi"] in notes) for name, _, _, notes in rows)]
+             for group, rows in groups.items() if rows)
+    return "\n".join([table(("group", "commands"), names), f"### {GROUPS['module']}\n",
+                      table(("command", "arguments", "what it does", "notes"), own)])
 
 
 # --- docs/reference/CLI.md
