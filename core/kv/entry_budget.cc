@@ -30,9 +30,9 @@ bool EntryBudget::names_cached_values(std::string_view payload, const Table& tab
     const CommandSpec* spec = store_commands().check(args, ignored, Sender::kNode);
     if (spec == nullptr) continue;
     for_each_key(*spec, args, [&](std::string_view name) {
-      const HashedKey key(name, table.spaces()[meta.database]);
-      if (table.has(key, Need::kElements)) return;
-      const std::optional<Head> head = table.peek(key);
+      const HashedKey key(name, table.contents.keys.spaces[meta.database]);
+      if (table.residency.has(key, Need::kElements)) return;
+      const std::optional<Head> head = table.residency.peek(key);
       lacking += head ? head->size : memory;
     });
   }

@@ -13,7 +13,7 @@ constexpr size_t kKeptPrefetchArgs = 1024;
 }  // namespace
 
 void Prefetcher::add_key(const Table& table, const HashedKey& key) {
-  const Slot* slot = table.find_slot(key.space, key.slot);
+  const Slot* slot = table.contents.keys.find_slot(key.space, key.slot);
   if (slot == nullptr) return;
   prefetch_line(slot);
   prefetch_line(&slot->totals.expiry_sum);
@@ -25,7 +25,7 @@ void Prefetcher::add_key(const Table& table, const HashedKey& key) {
 bool Prefetcher::add(const Table& table, Args args, uint8_t database) {
   constexpr size_t kMostWordsOfShortCommand = 5;
   if (args.size() < 2 || table.totals().keys < table.tuning->prefetch_from_keys) return true;
-  const Space space = table.spaces()[database];
+  const Space space = table.contents.keys.spaces[database];
   std::string ignored;
   if (args.size() <= kMostWordsOfShortCommand && !equals_ignoring_case(args[0], "evalsha"))
     add_key(table, HashedKey(args[1], space));

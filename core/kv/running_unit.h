@@ -34,7 +34,7 @@ class RunningUnit {
   int64_t script_time_us();
 
   // If true, the replies since the first missing piece are wrong, or absent.
-  bool must_wait() const { return table.has_missed() || (demand_ && demand_->wanted() > 0); }
+  bool must_wait() const { return table.residency.has_missed() || (demand_ && demand_->wanted() > 0); }
   void commit(ReplySink& sink);
   void undo();
 
@@ -45,7 +45,7 @@ class RunningUnit {
     size_t events;
   };
   Savepoint savepoint() {
-    return {table.savepoint(), publications_.size(), table.events != nullptr ? table.events->savepoint() : 0};
+    return {table.journal.savepoint(), publications_.size(), table.events != nullptr ? table.events->savepoint() : 0};
   }
   void undo_to(Savepoint savepoint);
 

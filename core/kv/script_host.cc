@@ -75,7 +75,7 @@ ScriptHost::ScriptHost(RunningUnit& unit, bool may_write)
 bool ScriptHost::is_over_budget() const {
   const Table& table = unit_.table;
   return table.meter.priced() - priced_before_ > table.tuning->script_command_work ||
-         (table.collection_limit != 0 && footprint_.bytes > 3 * table.collection_limit) || has_run_too_long();
+         (table.collection_limit != 0 && footprint_.bytes() > 3 * table.collection_limit) || has_run_too_long();
 }
 
 bool ScriptHost::has_run_too_long() const {

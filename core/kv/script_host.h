@@ -41,7 +41,7 @@ class ScriptHost final : public script::Host {
   std::optional<acl::Permissions> permissions_;  // nothing: everything is allowed
   uint64_t priced_before_;                       // of the meter, when the script began
   uint64_t work_before_;
-  Table::Footprint footprint_;
+  ValueSet footprint_;
   size_t listings_ = 0;
   size_t calls_after_miss_ = 16;  // that the script may still make
 };

@@ -56,13 +56,13 @@ void put_overrun(std::string& out, const Meter& meter) {
 class LaneScope {
  public:
   explicit LaneScope(Table& table) : table_(table), shared_(table.events), own_(table.tuning->event_bytes) {
-    table.seal();
+    table.contents.runs.seal();
     if (shared_ == nullptr) return;
     own_.filter = shared_->filter;
     table.events = &own_;
   }
   ~LaneScope() {
-    table_.undo();  // of a cancelled unit
+    table_.journal.undo();  // of a cancelled unit
     table_.events = shared_;
     if (shared_ != nullptr) shared_->commit_from(own_);
   }
@@ -154,7 +154,7 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
     progress_->has_begun = true;
     if (sessions_.sweep(log_time_ms(), table_.tuning->swept_sessions + 2 * reader.commands()) > 0)
       reached(Probe::session_expired);
-    if (reader.header().wall_time_ms > 0) table_.note_wall(reader.header().wall_time_ms);
+    if (reader.header().wall_time_ms > 0) table_.clock.note_wall(reader.header().wall_time_ms);
     if (is_stale(reader)) {
       end_entry();
       sink.stale(reader.header(), reader.commands());
@@ -215,8 +215,8 @@ Demand& StateMachine::demand_in(std::shared_ptr<Demand>& demand) const {
 }
 
 bool StateMachine::take_misses(std::shared_ptr<Demand>& demand) {
-  if (!table_.has_missed()) return false;
-  for (Miss& miss : table_.take_misses()) demand_in(demand).want(std::move(miss));
+  if (!table_.residency.has_missed()) return false;
+  for (Miss& miss : table_.residency.take_misses()) demand_in(demand).want(std::move(miss));
   return true;
 }
 
@@ -226,9 +226,9 @@ std::shared_ptr<Demand> StateMachine::look_ahead(std::string_view payload) const
   for (Command command; reader && reader->next(command.meta, command.args);) {
     const CommandSpec* spec = find_spec(command.args);
     if (spec == nullptr) continue;
-    const Space space = table_.spaces()[command.meta.database];
+    const Space space = table_.contents.keys.spaces[command.meta.database];
     for_each_key(*spec, command.args, [&](std::string_view key) {
-      if (!table_.has(HashedKey(key, space), Need::kHead))
+      if (!table_.residency.has(HashedKey(key, space), Need::kHead))
         demand_in(demand).want(Miss{std::string(key), Need::kHead, space});
     });
   }
@@ -256,8 +256,8 @@ bool StateMachine::serves(const CommandSpec& spec, Args args) const {
 }
 
 bool StateMachine::sweep_keys() {
-  while (progress_->keys_to_sweep > 0 && table_.first_expiry_ms() <= log_time_ms()) {
-    if (table_.lacks_expiries()) {
+  while (progress_->keys_to_sweep > 0 && table_.contents.expiries.first_ms() <= log_time_ms()) {
+    if (table_.contents.expiries.is_used_up(log_time_ms())) {
       demand_in(waiting_).want(Demand::Expiries());
       return false;
     }

@@ -104,7 +104,7 @@ class StateMachine {
   uint64_t work() const { return table_.work(); }
   Duration take_work() { return Duration(work() - std::exchange(reported_work_, work())); }
   // Tells the cache what the suspended unit takes.
-  void note_unit_bytes() { table_.cache()->slow_unit_bytes = table_.unit_bytes() + reply_.size(); }
+  void note_unit_bytes() { table_.cache()->slow_unit_bytes = table_.journal.unit_bytes() + reply_.size(); }
   // Wants the keys that a later entry names, so that apply() will not wait for them one after the other. Null: there is
   // nothing to load.
   std::shared_ptr<Demand> look_ahead(std::string_view payload) const;
@@ -261,7 +261,7 @@ class StateMachine {
   bool had_values_cached_ = false;  // for the last entry with many long values; scripts do not name all their keys
   RunningUnit unit_{table_, scripts_, waiting_};
   // What the runs have of the sessions and the shard map.
-  uint64_t saved_lineage_ = 0;  // Table::lineage() of the runs that have them
+  uint64_t saved_lineage_ = 0;  // Runs::lineage() of the runs that have them
   bool map_changed_ = false;
   uint64_t saved_map_bytes_ = 0;
   // Kept between calls to avoid allocations:

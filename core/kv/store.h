@@ -33,11 +33,10 @@
 #include "core/kv/events.h"
 #include "core/kv/meter.h"
 #include "core/kv/shard_state.h"
+#include "core/kv/unit_context.h"
 #include "core/kv/value.h"
 
 namespace mneme::kv {
-
-inline constexpr int64_t kMaxWallDeviationMs = 250;
 
 // The keys that commands have looked up in order to read them.
 struct Lookups {
@@ -46,7 +45,7 @@ struct Lookups {
 };
 
 // Views of bytes that the store returns stay valid until their key is written.
-class Store {
+class Store : public UnitContext {
  public:
   virtual ~Store() = default;
 
@@ -114,15 +113,11 @@ class Store {
     return existed;
   }
 
-  int64_t log_time_ms() const { return log_time_ms_; }
-  int64_t wall_minus_log_ms() const { return wall_minus_log_ms_; }
-
-  Meter meter;
+  int64_t log_time_ms() const { return clock.log_time_ms(); }
+  int64_t wall_minus_log_ms() const { return clock.wall_minus_log_ms(); }
 
   Lookups lookups;  // of the current attempt
   void count_lookup(bool found) { ++(found ? lookups.hits : lookups.misses); }
-
-  EventQueue* events = nullptr;  // null: nobody wants the events of this entry
 
   const Tuning* tuning = nullptr;  // never null in a Table
 
@@ -131,12 +126,6 @@ class Store {
   uint8_t database = 0;
   uint64_t pick = 0;                      // random number of the command, the same on all replicas
   size_t databases = limits::kDatabases;  // 1 while an entry of an earlier release is applied
-  // Of the entry that is applied: a collection of this many bytes may not grow. 0: no limit.
-  uint64_t collection_limit = 0;
-
- protected:
-  int64_t log_time_ms_ = 0;
-  int64_t wall_minus_log_ms_ = 0;
 };
 
 }  // namespace mneme::kv

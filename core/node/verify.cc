@@ -190,7 +190,7 @@ Result<void> DirectoryVerifier::check_old_checkpoint(env::File& file, kv::StateM
     // Drops the records, because the digest needs only their totals.
     const auto summary = std::make_shared<kv::Summary>();
     const kv::Frozen frozen = machine.table().freeze(*summary);
-    machine.table().flushed(frozen, std::nullopt, summary);
+    machine.table().committed().flushed(frozen, std::nullopt, summary);
   }
 }
 

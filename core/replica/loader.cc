@@ -78,7 +78,7 @@ Result<void> Loader::run_job(kv::Demand& demand, Task& task, storage::Pace& pace
   if (miss == nullptr || miss->need != kv::Need::kElements) return demand.run(task.job, table, pace);
   kv::Demand::Job for_head = kv::Miss{miss->key, kv::Need::kValue, miss->space};
   TRY(demand.run(for_head, table, pace));
-  const std::optional<kv::Head> head = table.peek(kv::HashedKey(miss->key, miss->space));
+  const std::optional<kv::Head> head = table.residency.peek(kv::HashedKey(miss->key, miss->space));
   if (!head || head->size <= loading_bytes(*table.cache()) / keys_.most_fibers)
     return demand.run(task.job, table, pace);
   large_.acquire();

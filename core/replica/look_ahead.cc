@@ -8,7 +8,7 @@ void LookAhead::advance(const raft::EntryLog& log, const std::shared_ptr<kv::Sta
                         const std::function<void()>& loaded) {
   for (; !wanted_.empty() && wanted_.front().index <= machine->applied(); wanted_.pop_front())
     pinned_keys_ -= wanted_.front().demand->pinned_keys();
-  if (machine->table().is_resident()) return;
+  if (machine->table().contents.keys.is_resident()) return;
   const size_t most = machine->table().cache()->tuning().look_ahead_keys;
   next_ = std::max({next_, machine->applied().next(), log.first()});
   // Also bounded in entries, because a replay finds thousands at once whose keys may all be in memory.

@@ -254,12 +254,12 @@ void put_database(const Server& server, uint8_t database, Fields field) {
     const shard::Shard* shard = server.map.map().shard(group);
     if (as_dbsize ? shard == nullptr || !as_dbsize(*shard) : !server.replicas.has_leader_of(group)) continue;
     const kv::Table& table = replica->machine().table();
-    kv::Totals live = table.totals_of_database(database);
+    kv::Totals live = kv::totals_of_database(table.contents.keys, database);
     if (live.keys == 0) continue;
     // Leaves out the expired keys that are known without reading files.
-    for (const auto& [expire_at_ms, space, key] : table.expiries().items) {
+    for (const auto& [expire_at_ms, space, key] : table.contents.expiries.items) {
       if (expire_at_ms > table.log_time_ms()) break;
-      if (space == table.spaces()[database])
+      if (space == table.contents.keys.spaces[database])
         live -= {.keys = 1, .expiring = 1, .expiry_sum = static_cast<uint64_t>(expire_at_ms)};
     }
     // The table's log time stands still while the shard is idle.

@@ -296,7 +296,7 @@ class Operator {
   // 0 if the shard cannot be split; the meta group refuses it with the reason.
   uint16_t middle_of(const shard::Shard& shard) const {
     if (const replica::Replica* here = server_.replicas.find(shard.group())) {
-      const auto middle = here->machine().table().middle_slot(here->machine().shard().slots);
+      const auto middle = kv::middle_slot(here->machine().table().contents.keys, here->machine().shard().slots);
       if (middle && shard.slots.contains(*middle)) return *middle;
     }
     return shard.slots.size() < 2 ? 0 : shard.slots.nth(shard.slots.size() / 2);

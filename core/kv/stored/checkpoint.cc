@@ -27,13 +27,14 @@ Result<Checkpoint> flush(StateMachine& machine, Term term, storage::FileStore& s
   summary->term = term;
   summary->owner = store.owner();
   std::optional<storage::Run> run = TRY(storage::flush(frozen.layers, output_for(*summary, store, group, pace)));
-  return Checkpoint{summary, machine.table().flushed(frozen, std::move(run), summary)};
+  return Checkpoint{summary, machine.table().committed().flushed(frozen, std::move(run), summary)};
 }
 
 Result<void> spill(Table& table, storage::FileStore& store, GroupId group, storage::Pace& pace) {
   const auto summary = std::make_shared<Summary>();
   const Frozen frozen = table.freeze_for_spill(*summary);
-  table.flushed(frozen, TRY(storage::flush(frozen.layers, output_for(*summary, store, group, pace))), summary);
+  std::optional<storage::Run> run = TRY(storage::flush(frozen.layers, output_for(*summary, store, group, pace)));
+  table.committed().flushed(frozen, std::move(run), summary);
   store.reached(Probe::entry_spilled);
   return {};
 }
@@ -45,7 +46,7 @@ Result<bool> compact(Table& table, storage::Compactor& compactor, storage::FileS
   const std::optional<storage::MergeStep> step = compactor.plan(*table.files(), summary->entry_bytes);
   if (!step) return false;
   const storage::MergedStep merged = TRY(run_step(*step, output_for(*summary, store, group, pace)));
-  if (auto files = apply_step(*table.files(), *step, merged)) table.compacted(std::move(files));
+  if (auto files = apply_step(*table.files(), *step, merged)) table.committed().runs.compacted(std::move(files));
   store.reached(merged.rest ? Probe::merge_continued : Probe::merge_completed);
   return true;
 }

@@ -13,27 +13,27 @@ Frozen StateMachine::freeze(Summary& summary) {
   std::set<uint64_t> changed = sessions_.take_changed();
   std::set<std::string> changed_scripts = scripts_.take_changed();
   // FLUSHALL has dropped all runs, or a split has given this machine those of another.
-  if (std::exchange(saved_lineage_, table_.lineage()) != table_.lineage()) {
+  if (std::exchange(saved_lineage_, table_.committed().runs.lineage()) != table_.committed().runs.lineage()) {
     for (const auto& [id, session] : sessions_.all()) changed.insert(id);
     for (const auto& [sha, script] : scripts_.all()) changed_scripts.insert(sha);
     map_changed_ = true;
   }
   for (const uint64_t id : changed) {
     if (const auto session = sessions_.all().find(id); session != sessions_.all().end())
-      table_.entries().add({session_key(id)}, {SessionTable::encode(session->second)});
+      table_.contents.entries().add({session_key(id)}, {SessionTable::encode(session->second)});
     else
-      table_.entries().add({session_key(id)}, {}, storage::EntryKind::kTombstone);
+      table_.contents.entries().add({session_key(id)}, {}, storage::EntryKind::kTombstone);
   }
   for (const std::string& sha : changed_scripts) {
     if (const auto script = scripts_.all().find(sha); script != scripts_.all().end())
-      table_.entries().add({kScriptEntries, sha}, {ScriptTable::encode(script->second)});
+      table_.contents.entries().add({kScriptEntries, sha}, {ScriptTable::encode(script->second)});
     else
-      table_.entries().add({kScriptEntries, sha}, {}, storage::EntryKind::kTombstone);
+      table_.contents.entries().add({kScriptEntries, sha}, {}, storage::EntryKind::kTombstone);
   }
   if (std::exchange(map_changed_, false) && map_.cluster()) {
     std::string map;
     map_.encode(map);
-    table_.entries().add({kMapEntry}, {map});
+    table_.contents.entries().add({kMapEntry}, {map});
     saved_map_bytes_ = map.size();
   }
   summary = {.index = applied_,
@@ -75,7 +75,7 @@ void StateMachine::mark_saved() {
   scripts_.take_changed();
   sessions_.take_changed();
   map_changed_ = false;
-  saved_lineage_ = table_.lineage();
+  saved_lineage_ = table_.committed().runs.lineage();
 }
 
 }  // namespace mneme::kv

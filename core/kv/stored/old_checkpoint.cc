@@ -86,7 +86,7 @@ Result<void> OldCheckpointReader::take_records(std::string_view payload) {
     if (table.totals().keys > 0 && key <= last_key_) return corrupt("its records are out of order");
     if (machine_.shard().begun() && !machine_.shard().slots.contains(slot_of(key)))
       return corrupt("a record belongs to a slot of another shard");
-    table.import(key, {static_cast<Kind>(kind), bytes, expire_at_ms});
+    table.contents.import(key, {static_cast<Kind>(kind), bytes, expire_at_ms});
     last_key_ = key;
   }
   if (table.totals().keys > header_.keys) return corrupt("it has more records than its header says");

@@ -1,6 +1,6 @@
 #include "core/kv/table/cache.h"
 
-#include "core/kv/table/table.h"
+#include "core/kv/table/evictor.h"
 
 namespace mneme::kv {
 
@@ -31,11 +31,12 @@ bool Cache::tidy() {
   // pinned far more than the limit.
   if (files_ != nullptr)
     files_->evict_pages(heap_.bytes() + slow_unit_bytes > limit + limit / 8 ? limit / 8 : limit / 2);
-  Table::Eviction eviction{.work = records};
+  Evictor::Eviction eviction{.work = records};
   // The first round may only find that all records were used.
-  for (size_t rounds = 0; bytes() > limit && eviction.work > 0 && rounds <= 2 * tables_.size() && !tables_.empty();) {
-    if (!tables_.front()->evict(eviction)) {
-      tables_.splice(tables_.end(), tables_, tables_.begin());
+  for (size_t rounds = 0;
+       bytes() > limit && eviction.work > 0 && rounds <= 2 * evictors_.size() && !evictors_.empty();) {
+    if (!evictors_.front()->evict(eviction)) {
+      evictors_.splice(evictors_.end(), evictors_, evictors_.begin());
       ++rounds;
     }
     if (heap_.has_garbage()) return true;  // the fields of an evicted collection still count

@@ -25,7 +25,7 @@
 
 namespace mneme::kv {
 
-class Table;
+class Evictor;
 
 class Cache {
  public:
@@ -46,11 +46,14 @@ class Cache {
     return std::max(std::min(limit / 3, tuning_.unsaved_bytes), tuning_.least_share_bytes);
   }
   bool has_too_many_runs() const { return *run_bytes_ > share_of_runs(); }
-  size_t tables() const { return tables_.size(); }
+  size_t tables() const { return evictors_.size(); }
   size_t page_bytes() const { return files_ != nullptr ? files_->page_bytes() : 0; }
   // Frees garbage and evicts, for at most about a millisecond. True if another call would achieve more. Never call it
   // while a unit runs, unless that unit is suspended.
   bool tidy();
+  // tidy() calls the evictor until remove() gets the result of add().
+  std::list<Evictor*>::iterator add(Evictor& evictor) { return evictors_.insert(evictors_.end(), &evictor); }
+  void remove(std::list<Evictor*>::iterator evictor) { evictors_.erase(evictor); }
 
   // No record whose key has this hash is evicted until each pin() has had its unpin().
   struct Pin {
@@ -64,6 +67,9 @@ class Cache {
 
   // No string or value of a field in any table is longer; for estimates.
   size_t longest_value() const { return longest_value_; }
+  void note_value(size_t bytes) { longest_value_ = std::max(longest_value_, bytes); }
+
+  uint64_t new_lineage() { return ++lineages_; }  // see Runs::lineage()
 
   // Since the process started.
   struct Counts {
@@ -93,7 +99,6 @@ class Cache {
 
  private:
   friend Recount;
-  friend class Table;
 
   struct PinCounts {
     uint32_t all = 0;
@@ -106,10 +111,10 @@ class Cache {
   Heap heap_{tuning_};
   script::Interpreter interpreter_{tuning_.script_work, tuning_.compiled_script_bytes};
   storage::Gauge run_bytes_ = std::make_shared<size_t>(0);
-  std::list<Table*> tables_;  // eviction is at the first one
+  std::list<Evictor*> evictors_;  // one for each table; eviction is at the first one
   std::map<uint64_t, PinCounts> pins_;
   size_t longest_value_ = 0;
-  uint64_t lineages_ = 0;  // drawn so far; see Table::lineage()
+  uint64_t lineages_ = 0;  // drawn so far
 };
 
 }  // namespace mneme::kv

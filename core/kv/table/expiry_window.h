@@ -55,6 +55,8 @@ struct ExpiryWindow {
     if (!items.empty()) return items.begin()->expire_at_ms;
     return horizon ? horizon->expire_at_ms : INT64_MAX;
   }
+  // The window must be given the next keys from the runs.
+  bool is_used_up(int64_t log_time_ms) const { return items.empty() && first_ms() <= log_time_ms; }
 };
 
 }  // namespace mneme::kv

@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "core/base/recount.h"
+#include "core/kv/entry_clock.h"
 #include "core/kv/table/heap.h"
 #include "core/kv/table/prefetch.h"
 #include "core/kv/table/totals.h"
@@ -57,7 +58,7 @@ class Record {
 
   uint32_t change = 0;    // 1 + its place in the list of Changes; 0: not there
   bool used : 1 = false;  // since eviction last looked at it
-  uint8_t spill : 7 = 0;  // the table's count of spills when a unit wrote the record (table.h); 0: it was loaded
+  uint8_t spill : 7 = 0;  // the table's count of spills when a unit wrote the record (runs.h); 0: it was loaded
 
  private:
   friend Recount;
@@ -88,5 +89,11 @@ class Record {
   uint32_t version_high_ = 0;
 };
 static_assert(sizeof(Record) == 20);
+
+// Both take null. A live key has not expired.
+inline bool is_key(const Record* record) { return record != nullptr && !record->is_absent(); }
+inline bool is_live(const Record* record, const EntryClock& clock) {
+  return is_key(record) && (record->expire_at_ms() == 0 || record->expire_at_ms() > clock.log_time_ms());
+}
 
 }  // namespace mneme::kv

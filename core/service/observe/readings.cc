@@ -24,7 +24,7 @@ Readings take_readings(const Server& server) {
     all.checkpointing += replica->checkpointer().taking();
     raise_to_lag(all.apply_lag, raft.status().commit, machine.applied());
     all.keys += machine.table().totals().keys;
-    all.cached_keys += machine.table().resident_keys();
+    all.cached_keys += machine.table().contents.keys.resident_keys();
     all.most_runs = std::max(all.most_runs, machine.table().files()->runs.size());
     all.compaction_debt_bytes += replica->checkpointer().compaction_debt_bytes();
     all.session_bytes += machine.sessions().bytes_used();

@@ -21,9 +21,9 @@ size_t bytes_of_keys(const Server& server, const kv::CommandSpec& spec, kv::Args
     const replica::Replica* here = server.replicas.find(server.map.map().owner_of(slot_of(key)));
     if (here == nullptr) return;
     const kv::Table& table = here->machine().table();
-    if (const std::optional<kv::Head> head = table.peek(key, database))
+    if (const std::optional<kv::Head> head = table.residency.peek(key, database))
       bytes += kv::is_string(head->kind) ? head->size : std::min(head->size, most);
-    else if (!table.is_resident())
+    else if (!table.contents.keys.is_resident())
       bytes += unknown;
   });
   return bytes;

@@ -62,7 +62,7 @@ StoredState::StoredState(Machine& machine, const kv::StateMachine& state)
 StoredState::~StoredState() = default;
 
 Result<storage::Layers> StoredState::layers() {
-  storage::Layers layers = state_.table().observed_snapshot();
+  storage::Layers layers = state_.table().contents.runs.layers_with_changes();
   layers.files = TRY(storage::Version::open(files_, layers.files->info()));
   return layers;
 }
@@ -70,7 +70,7 @@ Result<storage::Layers> StoredState::layers() {
 Result<void> StoredState::visit(std::string_view from, const kv::Listing::Visitor& visitor) {
   kv::Listing listing{.layers = TRY(layers()),
                       .ownership = state_.table().ownership(),
-                      .space = state_.table().spaces()[0],
+                      .space = state_.table().contents.keys.spaces[0],
                       .log_time_ms = state_.table().log_time_ms()};
   listing.visit(from, visitor);
   if (listing.error) return std::unexpected(*listing.error);
@@ -81,7 +81,7 @@ Result<void> StoredState::verify() {
   const kv::Table& table = state_.table();
   const storage::Layers all = TRY(layers());
   storage::Pace pace;
-  const std::vector<kv::SlotTotals> slot_totals = table.slot_totals();
+  const std::vector<kv::SlotTotals> slot_totals = kv::totals_by_slot(table.contents.keys);
   kv::Totals sum;
   for (const kv::SlotTotals& slot : slot_totals) sum += slot.totals;
   if (sum != table.totals()) return fail(ErrorCode::kInvalid, "the totals of the slots do not add up");
@@ -89,18 +89,19 @@ Result<void> StoredState::verify() {
 
   uint64_t resident = 0;
   std::optional<std::string> stale;
-  TRY(kv::visit_key_entries(all, table.ownership(), kv::kHeadEntries, kv::kHeadEntries, pace,
-                            [&](const kv::KeyEntry& entry) {
-                              const kv::Record* record = table.record_of(kv::HashedKey(entry.key, entry.space));
-                              if (record == nullptr) return true;
-                              ++resident;
-                              if (record->is_absent() || record->expire_at_ms() != entry.value.expire_at_ms ||
-                                  record->content().hash != kv::content_of(entry.value.kind, entry.value.bytes).hash)
-                                stale = entry.key;
-                              return !stale;
-                            }));
+  TRY(kv::visit_key_entries(
+      all, table.ownership(), kv::kHeadEntries, kv::kHeadEntries, pace, [&](const kv::KeyEntry& entry) {
+        const kv::Record* record = table.contents.keys.record_of(kv::HashedKey(entry.key, entry.space));
+        if (record == nullptr) return true;
+        ++resident;
+        if (record->is_absent() || record->expire_at_ms() != entry.value.expire_at_ms ||
+            record->content().hash != kv::content_of(entry.value.kind, entry.value.bytes).hash)
+          stale = entry.key;
+        return !stale;
+      }));
   if (stale) return fail(ErrorCode::kInvalid, fmt::format("the cache has another value of {:?} than the runs", *stale));
-  if (resident != table.resident_keys()) return fail(ErrorCode::kInvalid, "the cache has keys that the runs lack");
+  if (resident != table.contents.keys.resident_keys())
+    return fail(ErrorCode::kInvalid, "the cache has keys that the runs lack");
   return {};
 }
 

@@ -304,8 +304,8 @@ TEST_CASE("SORT in a lane loads the keys of its pattern together, and the cache 
   host.driver.replace(load(checkpoint_of(host.driver.machine()), tuning).value());
   ptrdiff_t most_searched = 0;
   host.on_pause = [&] {
-    Table::Eviction eviction;
-    while (host.driver.machine().table().evict(eviction)) continue;
+    Evictor::Eviction eviction;
+    while (host.driver.machine().table().evictor.evict(eviction)) continue;
     most_searched = std::max(most_searched, -eviction.work);
   };
   host.waits = 0;
@@ -348,7 +348,7 @@ TEST_CASE("a key that an undone slow unit has written is evicted again", "[kv][b
   host.driver.flush();
   host.run({{lua("redis.call('set', 'k', 'w') while true do end")}});
   host.driver.engine().tidy_fully();
-  CHECK(host.driver.machine().table().resident_keys() == 0);
+  CHECK(host.driver.machine().table().contents.keys.resident_keys() == 0);
 }
 
 TEST_CASE("an old log's pipeline on long values stays within the cache", "[kv][budget]") {

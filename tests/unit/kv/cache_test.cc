@@ -33,8 +33,8 @@ class TwoReplicas {
   void split(bool keeps_child) {
     for (Driver* d : {&large_, &small_}) {
       const ShardState& shard = d->machine().shard();
-      const SplitRequest request{shard.epoch, d->machine().table().middle_slot(shard.slots).value(), GroupId(9),
-                                 shard::OperationId(5), "a configuration"};
+      const SplitRequest request{shard.epoch, middle_slot(d->machine().table().contents.keys, shard.slots).value(),
+                                 GroupId(9), shard::OperationId(5), "a configuration"};
       Collected collected = d->apply(Batch(0, shard.epoch).add(split_command(request)).finish());
       REQUIRE(collected.splits.size() == 1);
       if (keeps_child) d->replace(std::move(collected.splits[0].second));
@@ -75,7 +75,9 @@ class TwoReplicas {
   uint64_t loaded_keys_ = 0;
 };
 
-bool is_in_memory(Driver& d, std::string_view key) { return d.machine().table().record_of(HashedKey(key)) != nullptr; }
+bool is_in_memory(Driver& d, std::string_view key) {
+  return d.machine().table().contents.keys.record_of(HashedKey(key)) != nullptr;
+}
 
 // Loads the key while `meanwhile` runs during the reads of the files.
 void load_during(Driver& d, const std::string& key, Need need, const std::function<void()>& meanwhile) {
@@ -134,7 +136,7 @@ TEST_CASE("a transaction that misses a key leaves nothing behind, and then runs 
   REQUIRE(d.machine().waiting());
   CHECK(early.replies.empty());
   CHECK((table.totals() == totals));
-  CHECK(table.first_expiry_ms() == INT64_MAX);
+  CHECK(table.contents.expiries.first_ms() == INT64_MAX);
   CHECK(stored_keys(d.machine()) == keys);
   CHECK(verify(d.machine()));
 
@@ -219,7 +221,7 @@ TEST_CASE("a cache stays within its limit with twenty times as much data") {
     most = std::max(most, d.engine().bytes());
   }
   CHECK(most <= kLimit);
-  CHECK(d.machine().table().resident_keys() > 0);
+  CHECK(d.machine().table().contents.keys.resident_keys() > 0);
 }
 
 TEST_CASE("a damaged file makes the load of a key fail, and the key does not count as absent") {

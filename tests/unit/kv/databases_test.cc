@@ -75,7 +75,7 @@ TEST_CASE("transactions over databases do the same in memory as with undo and re
     cold.compact();
     if (below(50) == 0) restart(cold, tiny_tuning());
   }
-  CHECK(std::ranges::max(cold.machine().table().spaces()) > 255);
+  CHECK(std::ranges::max(cold.machine().table().contents.keys.spaces) > 255);
 }
 
 TEST_CASE("COPY to another database stays an error in the log of an earlier release", "[kv][databases]") {

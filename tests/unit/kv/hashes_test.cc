@@ -57,7 +57,7 @@ void add_fields(Driver& d, const std::string& key, int count) {
 TEST_CASE("HSET, HMSET, HSETNX and HDEL change fields, and a hash ends with its last field") {
   Hashes run;
   CHECK(run({"HSET", "h", "a", "0", "b", "22", "a", "1"}) == integer(2));
-  CHECK(run.d.machine().table().peek("h")->kind == (run.is_large ? Kind::kLargeHash : Kind::kPackedHash));
+  CHECK(run.d.machine().table().residency.peek("h")->kind == (run.is_large ? Kind::kLargeHash : Kind::kPackedHash));
   CHECK(run({"HMSET", "h", "b", "333", "", ""}) == kOk);
   CHECK(run({"HSETNX", "h", "a", "no"}) == integer(0));
   CHECK(run({"HSETNX", "h", "c", "yes"}) == integer(1));
@@ -239,7 +239,7 @@ TEST_CASE("a transaction can use a large hash that it has renamed while the fiel
 
 TEST_CASE("a hash becomes large when it has too many fields or bytes") {
   Driver d;
-  const auto kind = [&](const char* key) { return d.machine().table().peek(key)->kind; };
+  const auto kind = [&](const char* key) { return d.machine().table().residency.peek(key)->kind; };
   for (size_t i = 0; i < Tuning().packed_fields; ++i) d.run({"HSET", "many", std::to_string(i), "v"});
   CHECK(kind("many") == Kind::kPackedHash);
   d.run({"HSET", "many", "one more", "v"});

@@ -28,14 +28,14 @@ TEST_CASE("a cleared table frees its counts by slot") {
   // Fills the history for WATCH, which has a fixed size, with keys of one slot.
   for (size_t i = 0; i < limits::kRememberedCreations; ++i) table.put(fmt::format("{{a}}{}", i), {});
   table.clear();
-  table.commit();
+  table.journal.commit();
   while (table.cache()->tidy()) continue;
 
   const int64_t before = heap_bytes();
   for (int i = 0; i < 5000; ++i) table.put(std::to_string(i), {});
-  table.commit();
+  table.journal.commit();
   table.clear();
-  table.commit();
+  table.journal.commit();
   while (table.cache()->tidy()) continue;
   CHECK(heap_bytes() - before < kSlackBytes);
 }
@@ -65,11 +65,11 @@ TEST_CASE("a unit that writes a key many times holds only its first and last val
   Table table(new_engine());
   const std::string first(100'000, 'a');
   table.put("k", {Kind::kString, first, 0});
-  table.commit();
+  table.journal.commit();
   const size_t before = table.cache()->bytes();
   for (size_t i = 1; i <= 50; ++i) table.put("k", {Kind::kString, std::string(100'000 + i, 'b'), 0});
   CHECK(table.cache()->bytes() < before + 101'000);
-  table.undo();
+  table.journal.undo();
   CHECK(table.find("k").value().bytes == first);
   CHECK(table.cache()->bytes() == before);
 }

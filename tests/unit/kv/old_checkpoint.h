@@ -64,7 +64,7 @@ inline std::string old_checkpoint_of(const StateMachine& machine) {
   std::string payload;
   Writer out(payload);
   storage::Pace pace;
-  visit_key_entries(machine.table().observed_snapshot(), Ownership(), kHeadEntries, kHeadEntries, pace,
+  visit_key_entries(machine.table().contents.runs.layers_with_changes(), Ownership(), kHeadEntries, kHeadEntries, pace,
                     [&](const KeyEntry& entry) {
                       out.i64(entry.value.expire_at_ms);
                       out.u8(static_cast<uint8_t>(entry.value.kind));

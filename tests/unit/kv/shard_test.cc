@@ -349,7 +349,7 @@ TEST_CASE("a checkpoint that is written during a split contains the state before
 }
 
 TEST_CASE("middle_slot divides a shard by bytes, and an empty shard by slots") {
-  auto middle = [](Driver& d) { return d.machine().table().middle_slot(d.machine().shard().slots); };
+  auto middle = [](Driver& d) { return middle_slot(d.machine().table().contents.keys, d.machine().shard().slots); };
   Driver empty;
   CHECK(middle(empty) == kHalf);
   Driver gaps(machine_of({Epoch(1), Epoch(1), [] {

@@ -215,7 +215,7 @@ class World {
     Shard& shard = any_shard();
     const ShardState& state = shard.machine().shard();
     if (state.slots.size() < 2) return;
-    const uint16_t at = random_.one_in(2) ? shard.machine().table().middle_slot(state.slots).value()
+    const uint16_t at = random_.one_in(2) ? middle_slot(shard.machine().table().contents.keys, state.slots).value()
                                           : state.slots.nth(1 + random_.below(state.slots.size() - 1));
     SplitRequest request{state.epoch, at, GroupId(++groups_), shard::OperationId(groups_), "first configuration"};
     Collected collected = shard.apply(Batch(now_, state.epoch).add(split_command(request)).finish());

@@ -87,8 +87,8 @@ inline Result<Checkpoint> flush(StateMachine& machine, Term term = Term(3)) {
 // Compares the entries of the machine, in memory and in files, with its totals.
 inline Result<void> verify(const StateMachine& machine) {
   storage::Pace pace;
-  return verify_entries(machine.table().observed_snapshot(), machine.table().ownership(), machine.table().slot_totals(),
-                        pace);
+  return verify_entries(machine.table().contents.runs.layers_with_changes(), machine.table().ownership(),
+                        totals_by_slot(machine.table().contents.keys), pace);
 }
 
 // Records everything that a state machine reports while it applies a batch.
@@ -211,7 +211,8 @@ class Driver {
   // Whether expired keys or idle sessions are left, which the next entries will remove.
   bool sweep_pending() const {
     const int64_t log_time_ms = machine_->table().log_time_ms();
-    return machine_->table().first_expiry_ms() <= log_time_ms || machine_->sessions().sweep_pending(log_time_ms);
+    return machine_->table().contents.expiries.first_ms() <= log_time_ms ||
+           machine_->sessions().sweep_pending(log_time_ms);
   }
 
   int64_t now = 1'000'000'000'000;  // log time of the next entries, in milliseconds
@@ -246,7 +247,8 @@ inline Result<std::unique_ptr<StateMachine>> load(const Saved& saved, const Tuni
 inline Words stored_keys(const StateMachine& machine) {
   Words keys;
   storage::Pace pace;
-  visit_key_entries(machine.table().observed_snapshot(), machine.table().ownership(), kHeadEntries, kHeadEntries, pace,
+  visit_key_entries(machine.table().contents.runs.layers_with_changes(), machine.table().ownership(), kHeadEntries,
+                    kHeadEntries, pace,
                     [&](const KeyEntry& entry) {
                       const Value& value = entry.value;
                       keys.push_back(fmt::format("{} {} {} {}", entry.key, static_cast<int>(value.kind),

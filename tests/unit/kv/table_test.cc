@@ -59,7 +59,7 @@ TEST_CASE("the totals count the keys with a time to live through changes, expiry
   table.set_expiry("foo", 300);
   table.set_expiry("baz", 200);
   CHECK(has(table, 3, 510));
-  table.commit();
+  table.journal.commit();
   table.begin_entry(LogIndex(1), 10);
   CHECK(table.sweep(10) == 1);  // bar
   CHECK(has(table, 2, 500));
@@ -103,7 +103,7 @@ TEST_CASE("fill() has the result and the price of set_field(), and frees everyth
   }
   grown.put("{k}2", {Kind::kString, "v"});
   for (Table* table : {&filled, &grown}) {
-    table->undo();
+    table->journal.undo();
     table->cache()->heap().collect(PTRDIFF_MAX);
   }
   CHECK(filled.cache()->heap().bytes() == grown.cache()->heap().bytes());

@@ -125,7 +125,8 @@ Result<void> verify(Env& env, const Watched& watched, raft::LogPosition& recorde
   CHECK(recorded.term == then.term);
   storage::Pace pace;
   const kv::Table& table = machine->table();
-  return kv::verify_entries(table.observed_snapshot(), table.ownership(), table.summary()->slot_totals, pace);
+  return kv::verify_entries(table.contents.runs.layers_with_changes(), table.ownership(), table.summary()->slot_totals,
+                            pace);
 }
 
 }  // namespace

@@ -37,8 +37,8 @@ class Recount {
   void count_peers();
 
   void count_cache(const kv::Cache& cache);
-  void count_table(const kv::Table& table);
-  void count_slot(const kv::Table& table, const kv::Slots& slots, uint16_t number);
+  void count_table(const kv::TableContents& contents);
+  void count_slot(const kv::TableContents& contents, const kv::Slots& slots, uint16_t number);
   void count_record(const kv::Record& record);
   void count_files(const storage::FileStore& store);
 

@@ -7,9 +7,11 @@ namespace mneme {
 
 void Recount::count_cache(const kv::Cache& cache) {
   // The steps of a suspended unit own records and events, and its changes are not sealed yet.
-  if (std::ranges::any_of(cache.tables_, [](const kv::Table* table) { return table->meter.lane() != nullptr; })) return;
+  if (std::ranges::any_of(cache.evictors_,
+                          [](const kv::Evictor* evictor) { return evictor->context_.meter.lane() != nullptr; }))
+    return;
   compare("bytes of a unit in the slow lane", cache.slow_unit_bytes, 0);
-  for (const kv::Table* table : cache.tables_) count_table(*table);
+  for (const kv::Evictor* evictor : cache.evictors_) count_table(evictor->contents_);
   // Garbage, and collections that are being loaded, belong to no table.
   if (cache.heap_.bytes() < heap_bytes_ || (!cache.heap_.has_garbage() && node_.storage.loader.fibers() == 0))
     compare("bytes of records", cache.heap_.bytes(), heap_bytes_);
@@ -29,41 +31,40 @@ void Recount::count_cache(const kv::Cache& cache) {
     bound("bytes in a cache that has records to evict", cache.bytes(), cache.limit);
 }
 
-void Recount::count_table(const kv::Table& table) {
-  const kv::Table::Contents& contents = *table.contents_;
+void Recount::count_table(const kv::TableContents& contents) {
   kv::Totals all;
   uint64_t resident = 0;
-  for (const kv::Table::Keyspace& keyspace : contents.keyspaces) {
+  for (const kv::Keyspace& keyspace : contents.keys.all()) {
     if (!keyspace.slots) continue;
     kv::Totals sum;
     keyspace.slots->for_each([&](uint16_t number, const kv::Slot& slot) {
       sum += slot.totals;
       resident += slot.resident_keys;
       ++items_;
-      if (slot.records.size() > 0 || slot.resident_keys > 0) count_slot(table, *keyspace.slots, number);
+      if (slot.records.size() > 0 || slot.resident_keys > 0) count_slot(contents, *keyspace.slots, number);
     });
     compare("keys in a database", keyspace.totals.keys, sum.keys);
     compare("bytes in a database", keyspace.totals.bytes, sum.bytes);
     all += sum;
   }
-  compare("keys in a shard", contents.totals.keys, all.keys);
-  compare("bytes in a shard", contents.totals.bytes, all.bytes);
-  compare("keys of a shard in memory", contents.resident_keys, resident);
+  compare("keys in a shard", contents.keys.totals().keys, all.keys);
+  compare("bytes in a shard", contents.keys.totals().bytes, all.bytes);
+  compare("keys of a shard in memory", contents.keys.resident_keys(), resident);
   if (!contents.expiries.horizon) compare("expiring keys", contents.expiries.items.size(), all.expiring);
 
   size_t run_bytes = 0, changed_bytes = 0;
-  for (const auto& run : contents.layers.recent) {
+  for (const auto& run : contents.runs.layers().recent) {
     run_bytes += run->bytes();
     runs_.insert(run.get());
   }
-  compare("bytes of a shard's runs in memory", contents.run_bytes, run_bytes);
-  for (const auto& change : contents.changes.changes_) changed_bytes += change.bytes;
-  compare("bytes of changes", contents.changes.bytes_, changed_bytes);
-  bound("changed keys that are in no run", contents.changes.changes_.size(), tuning_.sealed_changes - 1);
+  compare("bytes of a shard's runs in memory", contents.runs.run_bytes_, run_bytes);
+  for (const auto& change : contents.runs.changes.changes_) changed_bytes += change.bytes;
+  compare("bytes of changes", contents.runs.changes.bytes_, changed_bytes);
+  bound("changed keys that are in no run", contents.runs.changes.changes_.size(), tuning_.sealed_changes - 1);
   bound("keys in the expiry window", contents.expiries.items.size(), tuning_.expiry_window);
 }
 
-void Recount::count_slot(const kv::Table& table, const kv::Slots& slots, uint16_t number) {
+void Recount::count_slot(const kv::TableContents& contents, const kv::Slots& slots, uint16_t number) {
   const kv::Slot& slot = *slots.find(number);
   size_t records = 0, keys = 0, clean = 0;
   for (size_t nth = 0; nth < slot.records.parts(); ++nth) {
@@ -75,7 +76,7 @@ void Recount::count_slot(const kv::Table& table, const kv::Slots& slots, uint16_
       count_record(record);
       ++records;
       keys += record.is_absent() ? 0 : 1;
-      clean += table.is_dirty(record) ? 0 : 1;
+      clean += contents.runs.is_dirty(record) ? 0 : 1;
     }
   }
   compare("records in a slot", slot.records.size(), records);

@@ -1,0 +1,46 @@
+// Evicts the records of one table by the CLOCK algorithm. The node's Cache (cache.h) calls its evictors in turn.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <list>
+
+#include "core/base/recount.h"
+#include "core/kv/table/contents.h"
+#include "core/kv/unit_context.h"
+
+namespace mneme::kv {
+
+class Evictor {
+ public:
+  // All arguments outlive this object.
+  Evictor(Cache& cache, const UnitContext& context, TableContents& contents)
+      : cache_(cache), context_(context), contents_(contents), in_cache_(cache.add(*this)) {}
+  ~Evictor() { cache_.remove(in_cache_); }
+  Evictor(const Evictor&) = delete;
+  Evictor& operator=(const Evictor&) = delete;
+
+  struct Eviction {
+    ptrdiff_t work = 0;     // records that may still be looked at
+    bool progress = false;  // a record was evicted, or will be next time
+  };
+  // Evicts from the next few hundred records. False: a round over the table is complete.
+  // Never call it while a unit runs, unless that unit is suspended.
+  bool evict(Eviction& eviction);
+
+ private:
+  friend Recount;
+
+  Cache& cache_;
+  const UnitContext& context_;
+  TableContents& contents_;
+  std::list<Evictor*>::iterator in_cache_;
+  // The hand of the clock.
+  size_t evicted_place_ = 0;
+  size_t evicted_slot_ = 0;
+  size_t evicted_part_ = 0;
+  size_t pinned_met_ = 0;        // records of a suspended unit, since the hand last rested or began a round
+  uint64_t evict_again_at_ = 0;  // a value of UnitContext::work()
+};
+
+}  // namespace mneme::kv

@@ -1,0 +1,114 @@
+// Makes the writes of the running unit, and keeps what they replace until the unit is committed or undone.
+//
+//   journal.write(key, old, value);
+//   const size_t savepoint = journal.savepoint();
+//   journal.erase(other_key, other_old);
+//   journal.undo(savepoint);   // takes back only the second write
+//   journal.commit();
+//
+// Writes charge the meter, but never suspend or throw. In a lane, commit() and undo() may pause.
+#pragma once
+
+#include <deque>
+#include <string_view>
+
+#include "core/kv/table/contents.h"
+#include "core/kv/table/database_journal.h"
+#include "core/kv/table/fields.h"
+#include "core/kv/unit_context.h"
+
+namespace mneme::kv {
+
+// Numbers the large collections of a table (CollectionHead::generation).
+struct Generations {
+  uint64_t last = 0;   // given so far; an undo does not lower it
+  uint64_t saved = 0;  // a collection of a later generation is undone as a whole, so its new fields need no steps
+
+  void save() { saved = last; }
+};
+
+class Journal {
+ public:
+  // All arguments outlive this object.
+  Journal(Cache& cache, UnitContext& context, TableContents& contents, DatabaseJournal& databases,
+          WatchHistory& watch_history)
+      : cache_(cache), context_(context), contents_(contents), databases_(databases), watch_history_(watch_history) {}
+  ~Journal() { undo(); }
+  Journal(const Journal&) = delete;
+  Journal& operator=(const Journal&) = delete;
+
+  Generations generations;
+
+  // These three replace `old`, the result of Residency::look_up(). Never call them after a miss.
+  enum class Elements : uint8_t { kDrop, kKeep };  // what becomes of the old record's elements in the runs
+  void write(const HashedKey& key, Record* old, const Value& value, Fields* fields = nullptr) {
+    replace(key, old, Record::make(cache_.heap(), key.key, value, context_.clock.version(), fields));
+  }
+  void write_copy(const HashedKey& key, Record* old, const Record& source, int64_t expire_at_ms) {
+    replace(key, old, Record::make_copy(cache_.heap(), key.key, source, expire_at_ms, context_.clock.version()));
+  }
+  void erase(const HashedKey& key, Record* old, Elements elements = Elements::kDrop) {
+    replace(key, old, Record::make_absent(cache_.heap(), key.key, context_.clock.version()), elements);
+  }
+  // The caller has put `field` in the place of `old`, which the journal now owns. One of the two may be null.
+  void add_field_step(Fields& fields, Field* old, Field* field);
+  // Before each change by the DatabaseJournal.
+  void add_database_step();
+
+  // After each command, also of a script. Ends all views.
+  void end_command();
+  // The running unit as it is now, for undo().
+  size_t savepoint() {
+    generations.save();
+    return saved_steps_ = steps_.size();
+  }
+  void commit();
+  void undo(size_t savepoint = 0);
+
+  bool is_empty() const { return steps_.empty(); }
+  // Memory of the running unit that the heap does not count.
+  size_t unit_bytes() const {
+    return contents_.runs.changes.memory_bytes() + steps_.size() * sizeof(Step) + context_.meter.borrowed();
+  }
+  // If the running unit has renamed the large collection in `record` to `name`, its name before the unit; else `name`.
+  std::string_view first_name(std::string_view name, const Record* record) const;
+  // Calls fn(hash_of_key()) for the keys that the running unit has written. True: it has also replaced a whole
+  // database.
+  template <class Fn>
+  bool for_each_written(Fn fn) const {
+    for (const Step& step : steps_)
+      if (step.what == Step::What::kRecord) fn(step.hash);
+    return !databases_.is_empty();
+  }
+
+ private:
+  // One step of the running unit. The step owns what it has replaced.
+  struct Step {
+    enum class What : uint8_t { kRecord, kField, kDatabases };
+    What what = What::kRecord;
+    uint8_t database = 0;
+    uint16_t slot = 0;
+    Space space = 0;
+    uint64_t hash = 0;
+    size_t entries = 0;     // in Changes::entries() before the step
+    Record* old = nullptr;  // may be null
+    Record* record = nullptr;
+    Fields* fields = nullptr;    // counts as one of its records
+    Field* old_field = nullptr;  // one of the two may be null
+    Field* field = nullptr;
+  };
+
+  void replace(const HashedKey& key, Record* old, Record* record, Elements elements = Elements::kDrop);
+  void notify_replacement(const HashedKey& key, const Record* old, const Record* record);
+
+  Cache& cache_;
+  UnitContext& context_;
+  TableContents& contents_;
+  DatabaseJournal& databases_;  // has one change for each kDatabases
+  WatchHistory& watch_history_;
+  std::deque<Step> steps_;
+  size_t lightened_steps_ = 0;  // that end_command() has seen
+  size_t saved_steps_ = 0;      // at the last savepoint(); these steps must stay as they are
+};
+
+}  // namespace mneme::kv

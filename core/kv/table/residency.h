@@ -1,0 +1,100 @@
+// Finds the records that a unit needs, notes those that are only in files, and takes them in when they are loaded.
+//
+//   residency.look_up(key, need);                 // null, and has_missed(): the unit must be undone
+//   residency.take_misses();                      // jobs for a Demand (core/kv/stored/demand.h), which calls:
+//   residency.offer(key, value, version, need);
+//
+// A key without a record counts as absent only if all keys of its slot are in memory, or if the filters of the files
+// prove it. In a lane (core/kv/lane.h), lookups wait for the files and never miss.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/kv/table/contents.h"
+#include "core/kv/table/fields.h"
+#include "core/kv/table/journal.h"
+#include "core/kv/unit_context.h"
+
+namespace mneme::kv {
+
+// How much of a key must be in memory.
+enum class Need : uint8_t {
+  kHead,      // enough to replace or delete it
+  kValue,     // also a long value
+  kElements,  // also the fields of a large collection
+};
+
+struct Miss {
+  std::string key;
+  Need need;
+  Space space = 0;
+};
+
+class Residency {
+ public:
+  // All references outlive this object.
+  Residency(std::shared_ptr<Cache> cache, UnitContext& context, TableContents& contents, const Journal& journal)
+      : cache_(std::move(cache)), context_(context), contents_(contents), journal_(journal) {}
+
+  // --- For the running unit
+
+  // Null: the key has no record. Notes a miss unless has(key, need). Checks the meter first, so it may throw.
+  Record* look_up(const HashedKey& key, Need need);
+  // Null also if the key is absent or expired, or after a miss of this key.
+  Record* live_record(const HashedKey& key, Need need) {
+    Record* record = look_up(key, need);
+    return is_live(record, context_.clock) ? record : nullptr;
+  }
+  void expect(Space space, size_t count, const std::function<std::string_view(size_t)>& name);  // see Store
+  bool has_missed() const { return !misses_.empty(); }
+  std::vector<Miss> take_misses() { return std::exchange(misses_, {}); }
+
+  // --- Questions that do not count as a use
+
+  // Whether a unit could use the key now without a miss.
+  bool has(const HashedKey& key, Need need) const;
+  // The head of a key that exists and is in memory. For estimates.
+  std::optional<Head> peek(const HashedKey& key) const;
+  std::optional<Head> peek(std::string_view key, uint8_t database = 0) const {
+    return peek(HashedKey(key, contents_.keys.spaces[database]));
+  }
+
+  // --- Loading. Never while a unit runs, unless it is suspended.
+
+  // Adds what the files say of a key, unless the table knows more. Between the look at has() and this call, the
+  // lineage must be the same and the key must not have been evicted. `value`: nothing if the key is absent.
+  void offer(const HashedKey& key, const std::optional<Value>& value, uint64_t version, Need need);
+  // Adds the fields of a large collection, if the key still has this head.
+  void offer(const HashedKey& key, const CollectionHead& head, std::unique_ptr<Fields> fields);
+
+  // Keys that entries have used since note_checkpoint(), and that a replay of these entries would have to load.
+  size_t cold_keys() const { return cold_keys_; }
+  void note_checkpoint() {
+    checkpoint_version_ = context_.clock.version();
+    cold_keys_ = 0;
+  }
+
+ private:
+  bool suffices(const HashedKey& key, const Slot* slot, const Record* record, Need need) const;
+  void note_miss(const HashedKey& key, const Record* record, Need need);
+  void use(const HashedKey& key, const Record* record, Need need);
+  Record* load_in_lane(const HashedKey& key, Need need);
+  void cache_record(const HashedKey& key, Record* old, Record* record);
+
+  std::shared_ptr<Cache> cache_;
+  UnitContext& context_;
+  TableContents& contents_;
+  const Journal& journal_;
+  std::vector<Miss> misses_;
+  // For cold_keys().
+  uint64_t checkpoint_version_ = 0;
+  size_t cold_keys_ = 0;
+  uint64_t last_cold_hash_ = 0;
+};
+
+}  // namespace mneme::kv
