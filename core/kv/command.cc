@@ -93,16 +93,17 @@ std::span<const CommandSpec> container_commands() {
 std::span<const CommandSpec> data_commands() {
   static const std::vector<CommandSpec> kRows = [] {
     std::vector<CommandSpec> rows;
-    for (const auto some : {hash_commands(), key_commands(), keyspace_commands(), string_commands()})
-      rows.insert(rows.end(), some.begin(), some.end());
     for (const auto some : {
-             bit_commands(),          database_commands(),       dump_commands(),         hyperloglog_commands(),
-             lcs_commands(),          list_commands(),           object_commands(),       restore_commands(),
-             script_commands(),       set_algebra_commands(),    set_commands(),          sort_commands(),
-             sorted_range_commands(), sorted_set_commands(),     stream_entry_commands(), stream_group_commands(),
-             stream_info_commands(),  stream_pending_commands(), stream_read_commands(),  watch_commands(),
+             bit_commands(),          database_commands(),    dump_commands(),
+             hash_commands(),         hyperloglog_commands(), key_commands(),
+             keyspace_commands(),     lcs_commands(),         list_commands(),
+             object_commands(),       restore_commands(),     script_commands(),
+             set_algebra_commands(),  set_commands(),         sort_commands(),
+             sorted_range_commands(), sorted_set_commands(),  stream_entry_commands(),
+             stream_group_commands(), stream_info_commands(), stream_pending_commands(),
+             stream_read_commands(),  string_commands(),      watch_commands(),
          })
-      for (const CommandSpec& row : some) rows.emplace_back(row).flags |= kVersion2;
+      rows.insert(rows.end(), some.begin(), some.end());
     return rows;
   }();
   return kRows;
@@ -170,6 +171,11 @@ const CommandSpec* CommandTable::check(Args args, std::string& error, Sender sen
     }
   }
   return spec;
+}
+
+uint32_t needed_version(const CommandSpec& spec, Args args) {
+  const uint32_t of_command = spec.is(kVersion3) ? 3 : spec.is(kVersion2) ? 2 : 1;
+  return spec.traits.find_version == nullptr ? of_command : std::max(of_command, spec.traits.find_version(args));
 }
 
 uint16_t slot_of_command(const CommandSpec& spec, Args args) {

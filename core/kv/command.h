@@ -1,6 +1,10 @@
 // The description of a command: how it is checked, routed and executed. A command is one row in one file.
 //
-//   {"strlen", 2, kReadFast, 1, 1, 1, "string", "2.2.0", "Returns a value's length", length_of},
+//   {"incr", 2, kGrowFast, 1, 1, 1, "string", "1.0.0", "Adds 1 to an integer", add<1>},
+//   {"del", -2, kWrite, 1, -1, 1, "generic", "1.0.0", "Deletes keys", erase_many,
+//    {.gather = Gather::kSum, .needs = acl::kOnlyWrites}},
+//
+// Other code reads a row's flags and traits, and never compares its name; tests/unit/tidy checks that.
 //
 // The rows are in the file that has the functions: commands/ has one for each data type, and core/service has the
 // commands that a connection executes itself.
@@ -17,12 +21,15 @@
 #include <array>
 #include <cstdint>
 #include <initializer_list>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <variant>
 #include <vector>
 
+#include "core/kv/acl/categories.h"
+#include "core/kv/acl/needs.h"
 #include "core/kv/text.h"
 
 // Defined in core/service. The store only passes pointers to functions that have them as parameters.
@@ -65,6 +72,21 @@ enum CommandFlag : uint64_t {
   kScript = uint64_t{1} << 32,    // may use any key of its shard; without keys it goes to the shard with slot 0
   kVersion2 = uint64_t{1} << 33,  // refused until the cluster has version 2
   kVersion3 = uint64_t{1} << 34,  // the same for version 3
+
+  kBlockOption = uint64_t{1} << 35,      // with kBlocking: only with BLOCK (commands/streams/read_arguments.h)
+  kNamesScript = uint64_t{1} << 36,      // with kScript: its second word is the script's SHA-1, not its source
+  kNamesSession = uint64_t{1} << 37,     // with kMeta: its third word is a session, which the user must own
+  kPops = uint64_t{1} << 38,             // removes the elements that it returns
+  kReturnsAnyValue = uint64_t{1} << 39,  // returns values of keys that it does not name, so it needs all keys
+
+  // The remaining flags are for local commands.
+  // Waits for the earlier commands of its pipeline: it shows or resets their effects, or changes which messages the
+  // client gets and in which form.
+  kAfterEarlier = uint64_t{1} << 40,
+  kForSubscribers = uint64_t{1} << 41,  // allowed while subscribed in RESP2, where other replies look like messages
+  kUsesShards = uint64_t{1} << 42,      // sends commands to shards, so it waits for the current users as those do
+  kStaleUsers = uint64_t{1} << 43,      // with kAdmin: does not wait until the node knows the current users
+  kBeforeFounding = uint64_t{1} << 44,  // the same, but only while the node is in no cluster
 };
 
 // Usual combinations of flags.
@@ -107,6 +129,38 @@ using SessionFunction = void (node::RespSession::*)(Args args);  // changes how 
 // The keys of a command, as up to two parts of its arguments.
 using KeyRanges = std::array<Args, 2>;
 
+// What a command does with channels. A publisher's channel is its first argument; all of a subscriber's are channels.
+enum class ChannelUse : uint8_t { kNone, kPublishes, kPublishesSharded, kSubscribes, kSubscribesToPatterns };
+
+// What a command does to its connection's transaction, which must know that even if the command is only queued or is
+// refused (core/service/session/transaction.h).
+enum class TransactionEffect : uint8_t { kNone, kAddsGuards, kDropsGuards, kSelectsDatabase, kExecutes };
+
+// The fields of a row that have a default. A row names those that differ. Functions get `args` that passed check().
+struct CommandTraits {
+  Gather gather = Gather::kNone;
+  // For a command whose options decide where its keys are. Its first_key is 1, and means only that it may have keys.
+  KeyRanges (*find_keys)(Args args) = nullptr;
+  // With kLongReply: the most elements that the reply can have; SIZE_MAX if the arguments do not bound them.
+  size_t (*most_values)(Args args) = nullptr;
+
+  // The permissions for its keys. Default: to read them and, with kWrite, to write them.
+  std::optional<acl::KeyNeeds> needs;
+  // Replaces `needs` for a command whose options decide them.
+  acl::KeyNeeds (*find_needs)(Args args) = nullptr;
+  // The option that computes names of keys, such as "BY", or empty. The user must then be allowed to read all keys.
+  std::string_view (*find_lookup)(Args args) = nullptr;
+  ChannelUse channels = ChannelUse::kNone;
+  // Its categories beside those that follow from its flags. Default: that of its group.
+  std::optional<acl::Categories> subject;
+
+  // The cluster version that its options need, if some are newer than the command.
+  uint32_t (*find_version)(Args args) = nullptr;
+  TransactionEffect transaction = TransactionEffect::kNone;
+  // SLOWLOG hides the words from this position on. Options are not parsed for that, because they may be mistyped.
+  size_t secrets_from = SIZE_MAX;
+};
+
 struct CommandSpec {
   std::string_view name;  // lower case
   int8_t arity;           // number of arguments, including the name; -n: at least n
@@ -123,14 +177,12 @@ struct CommandSpec {
   std::variant<std::monostate, ReadFunction, ListFunction, WriteFunction, UnitFunction, MachineFunction, LocalFunction,
                SessionFunction>
       execute = {};
-  Gather gather = Gather::kNone;
-  // For a command whose options decide where its keys are. Its first_key is 1, and means only that it may have keys.
-  KeyRanges (*find_keys)(Args args) = nullptr;
-  // With kLongReply: the most elements that the reply can have; SIZE_MAX if the arguments do not bound them.
-  size_t (*most_values)(Args args) = nullptr;
+  CommandTraits traits = {};
 
   bool is(CommandFlag flag) const { return (flags & flag) != 0; }
   bool lists() const { return std::holds_alternative<ListFunction>(execute); }
+  bool publishes() const { return traits.channels == ChannelUse::kPublishes || publishes_sharded(); }
+  bool publishes_sharded() const { return traits.channels == ChannelUse::kPublishesSharded; }
 };
 
 // The sender of a command. Internal commands are unknown to clients.
@@ -171,12 +223,15 @@ class CommandTable {
 // Commands that consist of sub-commands, some of which the store executes, such as MEMORY.
 [[nodiscard]] std::span<const CommandSpec> container_commands();
 
+// The lowest cluster version in which a client may send the command.
+[[nodiscard]] uint32_t needed_version(const CommandSpec& spec, Args args);
+
 // Calls fn(key) for each key, in order. `args` passed check().
 template <class Fn>
 void for_each_key(const CommandSpec& spec, Args args, Fn fn) {
   if (spec.first_key == 0) return;
-  if (spec.find_keys != nullptr) {
-    for (const Args keys : spec.find_keys(args))
+  if (spec.traits.find_keys != nullptr) {
+    for (const Args keys : spec.traits.find_keys(args))
       for (const std::string_view key : keys) fn(key);
     return;
   }

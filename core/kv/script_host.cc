@@ -111,7 +111,7 @@ void ScriptHost::execute(Args args, std::string& reply) {
   if (const auto denial = denial_of(*spec, args)) return put_error(reply, acl::error_for_script(*denial));
   if (spec->name.starts_with("xread") && locate_stream_read(args).timeout_at != 0)
     return put_error(reply, fmt::format("ERR {} command is not allowed with BLOCK option from scripts", args[0]));
-  if (spec->gather == Gather::kCursor) return scan(args, reply);
+  if (spec->traits.gather == Gather::kCursor) return scan(args, reply);
   if (spec->lists()) return list(*spec, args, reply);
   if (spec->group == "pubsub" && unit_.cluster_version >= kVersionWithBudgets)
     return publish_in_script(args, spec->name == "spublish", unit_, reply);
@@ -172,7 +172,7 @@ std::string_view ScriptHost::refusal_of(const CommandSpec& spec, Args args) cons
   if (spec.is(kNoScript) || spec.is(kMeta) || spec.is(kLocal)) return kNotFromScript;
   if (!may_write_ && spec.is(kWrite)) return "ERR Write commands are not allowed from read-only scripts.";
   if (unit_.table.shard->slots.size() == kSlots) return {};
-  bool is_served = !spec.is(kAllKeys) && !spec.is(kNamesSlot) && spec.gather != Gather::kCursor;
+  bool is_served = !spec.is(kAllKeys) && !spec.is(kNamesSlot) && spec.traits.gather != Gather::kCursor;
   for_each_key(spec, args, [&](std::string_view key) { is_served = is_served && unit_.table.serves(key); });
   if (is_served) return {};
   // Not CROSSSLOT, which would say that nothing was executed.

@@ -1,9 +1,14 @@
 #include "core/kv/text.h"
 
+#include <algorithm>
 #include <charconv>
 #include <utility>
 
 namespace mneme::kv {
+
+bool has_word(Args words, std::string_view wanted) {
+  return std::ranges::any_of(words, [&](std::string_view word) { return equals_ignoring_case(word, wanted); });
+}
 
 std::optional<int64_t> parse_integer(std::string_view text) {
   if (text.empty() || text.size() > 20) return std::nullopt;

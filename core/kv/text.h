@@ -14,6 +14,9 @@ namespace mneme::kv {
 // The words of a command: its name, then its arguments. The caller owns the bytes.
 using Args = std::span<const std::string_view>;
 
+// Whether one of the words, in any case, is `wanted`, which is in lower case.
+[[nodiscard]] bool has_word(Args words, std::string_view wanted);
+
 // Parses an integer as Redis's string2ll does: only the form in which the number would be printed is accepted, so no
 // plus sign, leading zero, space or "-0". INCR depends on this.
 [[nodiscard]] std::optional<int64_t> parse_integer(std::string_view text);

@@ -28,7 +28,7 @@ constexpr FlagName kFlagNames[] = {
 };
 
 // Clients must ask COMMAND GETKEYS for the keys of such a command, or use its key specifications.
-bool has_movable_keys(const CommandSpec& spec) { return spec.is(kNumKeys) || spec.find_keys != nullptr; }
+bool has_movable_keys(const CommandSpec& spec) { return spec.is(kNumKeys) || spec.traits.find_keys != nullptr; }
 
 // The keys that every call of a command has at the same positions; all 0: none.
 struct FixedKeys {
@@ -270,26 +270,26 @@ void help_of_container(Server&, Client&, kv::Args args, std::string& out) {
 std::span<const CommandSpec> command_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
-    {"command", -1, kAnywhere | kContainer, 0, 0, 0, "server", "2.8.13", "Describes all commands", command},
-    {"acl|help", 2, kAnywhere, 0, 0, 0, "server", "6.0.0", "Lists the sub-commands", help_of_container},
+    {"command", -1, kAnywhere | kContainer, 0, 0, 0, "server", "2.8.13", "Describes all commands", command, {.subject = acl::categories({"connection"})}},
+    {"acl|help", 2, kAnywhere | kAfterEarlier, 0, 0, 0, "server", "6.0.0", "Lists the sub-commands", help_of_container},
     {"client|help", 2, kAnywhere, 0, 0, 0, "connection", "5.0.0", "Lists the sub-commands", help_of_container},
     {"cluster|help", 2, kAnywhere, 0, 0, 0, "cluster", "5.0.0", "Lists the sub-commands", help_of_container},
-    {"command|help", 2, kAnywhere, 0, 0, 0, "server", "5.0.0", "Lists the sub-commands", help_of_container},
+    {"command|help", 2, kAnywhere, 0, 0, 0, "server", "5.0.0", "Lists the sub-commands", help_of_container, {.subject = acl::categories({"connection"})}},
     {"config|help", 2, kAnywhere, 0, 0, 0, "server", "5.0.0", "Lists the sub-commands", help_of_container},
     {"function|help", 2, kAnywhere, 0, 0, 0, "scripting", "7.0.0", "Lists the sub-commands", help_of_container},
-    {"latency|help", 2, kAnywhere, 0, 0, 0, "server", "2.8.13", "Lists the sub-commands", help_of_container},
+    {"latency|help", 2, kAnywhere | kAfterEarlier, 0, 0, 0, "server", "2.8.13", "Lists the sub-commands", help_of_container},
     {"memory|help", 2, kAnywhere, 0, 0, 0, "server", "4.0.0", "Lists the sub-commands", help_of_container},
     {"mneme.backup|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.2.0", "Lists the sub-commands", help_of_container},
-    {"slowlog|help", 2, kAnywhere, 0, 0, 0, "server", "6.2.0", "Lists the sub-commands", help_of_container},
+    {"slowlog|help", 2, kAnywhere | kAfterEarlier, 0, 0, 0, "server", "6.2.0", "Lists the sub-commands", help_of_container},
     {"mneme.restore|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.2.0", "Lists the sub-commands", help_of_container},
-    {"pubsub|help", 2, kAnywhere, 0, 0, 0, "pubsub", "6.2.0", "Lists the sub-commands", help_of_container},
+    {"pubsub|help", 2, kAnywhere | kAfterEarlier, 0, 0, 0, "pubsub", "6.2.0", "Lists the sub-commands", help_of_container, {.subject = acl::categories({})}},
     {"script|help", 2, kAnywhere, 0, 0, 0, "scripting", "5.0.0", "Lists the sub-commands", help_of_container},
-    {"session|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.2.0", "Lists the sub-commands", help_of_container},
-    {"command|count", 2, kAnywhere, 0, 0, 0, "server", "2.8.13", "Counts the commands", command_count},
-    {"command|docs", -2, kAnywhere, 0, 0, 0, "server", "7.0.0", "Says what commands are for", command_docs},
-    {"command|getkeys", -4, kAnywhere, 0, 0, 0, "server", "2.8.13", "Picks the keys out of a command", command_getkeys},
-    {"command|info", -2, kAnywhere, 0, 0, 0, "server", "2.8.13", "Describes the named commands", command_info},
-    {"command|list", -2, kAnywhere, 0, 0, 0, "server", "7.0.0", "Lists the names of commands", command_list},
+    {"session|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.2.0", "Lists the sub-commands", help_of_container, {.subject = acl::categories({"connection"})}},
+    {"command|count", 2, kAnywhere, 0, 0, 0, "server", "2.8.13", "Counts the commands", command_count, {.subject = acl::categories({"connection"})}},
+    {"command|docs", -2, kAnywhere, 0, 0, 0, "server", "7.0.0", "Says what commands are for", command_docs, {.subject = acl::categories({"connection"})}},
+    {"command|getkeys", -4, kAnywhere, 0, 0, 0, "server", "2.8.13", "Picks the keys out of a command", command_getkeys, {.subject = acl::categories({"connection"})}},
+    {"command|info", -2, kAnywhere, 0, 0, 0, "server", "2.8.13", "Describes the named commands", command_info, {.subject = acl::categories({"connection"})}},
+    {"command|list", -2, kAnywhere, 0, 0, 0, "server", "7.0.0", "Lists the names of commands", command_list, {.subject = acl::categories({"connection"})}},
   };
   // clang-format on
   return kRows;

@@ -24,11 +24,12 @@ namespace {
 // Whether each shard can execute its part. If a value of MSET is missing, the whole command is an error, and no part of
 // it may be executed.
 bool is_divisible(const CommandSpec& spec, Args args) {
-  return spec.gather != Gather::kNone && (args.size() - static_cast<size_t>(spec.first_key)) % spec.key_step == 0;
+  return spec.traits.gather != Gather::kNone &&
+         (args.size() - static_cast<size_t>(spec.first_key)) % spec.key_step == 0;
 }
 
 Route route_without_keys(const CommandSpec& spec, Args args) {
-  if (spec.gather == Gather::kCursor) return {.spread = Spread::kScan};
+  if (spec.traits.gather == Gather::kCursor) return {.spread = Spread::kScan};
   if (spec.is(kv::kAllKeys)) return {.spread = Spread::kShards};
   if (spec.is(kv::kMeta)) return {.spread = Spread::kMeta};
   return {.spread = Spread::kSlot, .slot = kv::named_slot(spec, args)};
@@ -123,7 +124,7 @@ Scatter::Scatter(Request& whole) : whole_(whole) {
   std::sort(keys.begin(), keys.end(),
             [](const Key& a, const Key& b) { return std::tie(a.slot, a.at) < std::tie(b.slot, b.at); });
 
-  if (spec.gather == Gather::kInOrder) part_of_key_.resize(keys.size());
+  if (spec.traits.gather == Gather::kInOrder) part_of_key_.resize(keys.size());
   for (const Key& key : keys) {
     if (parts_.empty() || parts_.back().slot != key.slot) {
       Part& part = add_part();
@@ -131,13 +132,13 @@ Scatter::Scatter(Request& whole) : whole_(whole) {
       part.words.push_back(args[0]);
     }
     for (std::string_view word : args.subspan(key.at, step)) parts_.back().words.push_back(word);
-    if (spec.gather == Gather::kInOrder) part_of_key_[key.at - 1] = static_cast<uint32_t>(parts_.size() - 1);
+    if (spec.traits.gather == Gather::kInOrder) part_of_key_[key.at - 1] = static_cast<uint32_t>(parts_.size() - 1);
   }
 }
 
 Scatter::Scatter(Request& whole, const shard::Map& map, const ShardFilter& covers) : whole_(whole) {
   CHECK(map.cluster());
-  if (whole.spec->gather == Gather::kByKey) limit_ = limit_of_range(whole.args());
+  if (whole.spec->traits.gather == Gather::kByKey) limit_ = limit_of_range(whole.args());
   for (const auto& [group, shard] : map.shards()) {
     if (shard.slots.empty() || (covers && !covers(shard))) continue;
     Part& part = add_part();
@@ -221,7 +222,7 @@ Result<void> Scatter::gather(std::span<const std::string_view> replies, uint64_t
     return {};
   }
   auto gathered = [&]() -> Result<void> {
-    switch (whole_.spec->gather) {
+    switch (whole_.spec->traits.gather) {
       case Gather::kSum: return gather_sum(replies, out);
       case Gather::kAllOk: return gather_oks(replies, out);
       case Gather::kAllHave: return gather_all_have(replies, out);

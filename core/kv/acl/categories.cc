@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "core/kv/command.h"
+
 namespace mneme::acl {
 
 namespace {

@@ -1,4 +1,4 @@
-// The categories of commands, such as @read, as Redis 7.0 has them. They follow from a row's flags and group.
+// The categories of commands, such as @read, as Redis 7.0 has them. They follow from a row's flags, group and subject.
 //
 // Each replica checks a script's commands itself. So a released command of the store may change its categories only
 // with the cluster version.
@@ -6,9 +6,15 @@
 
 #include <array>
 #include <cstdint>
+#include <initializer_list>
 #include <string_view>
+#include <utility>
 
-#include "core/kv/command.h"
+#include "core/kv/text.h"
+
+namespace mneme::kv {
+struct CommandSpec;
+}  // namespace mneme::kv
 
 namespace mneme::acl {
 
@@ -24,6 +30,16 @@ constexpr Categories find_category(std::string_view name) {
   for (size_t i = 0; i < kCategoryNames.size(); ++i)
     if (equals_ignoring_case(name, kCategoryNames[i])) return Categories{1} << i;
   return 0;
+}
+
+// For kv::CommandTraits::subject. An unknown name does not compile.
+consteval Categories categories(std::initializer_list<std::string_view> names) {
+  Categories all = 0;
+  for (const std::string_view name : names) {
+    if (find_category(name) == 0) std::unreachable();
+    all |= find_category(name);
+  }
+  return all;
 }
 
 [[nodiscard]] Categories categories_of(const kv::CommandSpec& spec);

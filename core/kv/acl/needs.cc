@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "core/kv/command.h"
+
 namespace mneme::acl {
 
 namespace {
@@ -22,9 +24,7 @@ constexpr std::string_view kMoveToSecondKey[] = {
     "blmove", "brpoplpush", "lmove", "rename", "renamenx", "rpoplpush", "smove"};
 // clang-format on
 
-bool has_word(kv::Args words, std::string_view wanted) {
-  return std::ranges::any_of(words, [&](std::string_view word) { return equals_ignoring_case(word, wanted); });
-}
+using kv::has_word;
 
 }  // namespace
 

@@ -5,7 +5,11 @@
 
 #include <cstdint>
 
-#include "core/kv/command.h"
+#include "core/kv/text.h"
+
+namespace mneme::kv {
+struct CommandSpec;
+}  // namespace mneme::kv
 
 namespace mneme::acl {
 
@@ -19,6 +23,17 @@ struct KeyNeeds {
   KeyAccess first;  // for the command's first key
   KeyAccess others;
 };
+
+// For kv::CommandTraits::needs.
+inline constexpr KeyNeeds kShowsNoValue{0, 0};
+inline constexpr KeyNeeds kOnlyReads{kReading, kReading};
+inline constexpr KeyNeeds kOnlyWrites{kWriting, kWriting};
+inline constexpr KeyNeeds kReadsAndWrites{kFullAccess, kFullAccess};
+inline constexpr KeyNeeds kStoresInFirstKey{kWriting, kReading};
+inline constexpr KeyNeeds kMergesIntoFirstKey{kFullAccess, kReading};
+inline constexpr KeyNeeds kCopiesToSecondKey{kReading, kWriting};
+inline constexpr KeyNeeds kMovesToSecondKey{kFullAccess, kWriting};
+
 [[nodiscard]] KeyNeeds key_needs(const kv::CommandSpec& spec, kv::Args args);
 
 // "BY" or "GET", if this is a SORT that computes the names of keys with that option; otherwise empty.

@@ -15,6 +15,7 @@
 #include "core/base/error.h"
 #include "core/kv/acl/categories.h"
 #include "core/kv/acl/needs.h"
+#include "core/kv/command.h"
 
 namespace mneme::acl {
 

@@ -115,8 +115,8 @@ std::span<const CommandSpec> StateMachine::commands() {
     {"mneme.open", 2, kFromNodes | kMeta | kDenyOom | kVersion3, 0, 0, 0, "mneme", "0.2.0", "Begins a user's session", &StateMachine::session_open_for},
     {"mneme.raise", 2, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Raises a shard's epoch", &StateMachine::answer<&StateMachine::shard_raise>},
     {"mneme.touch", 2, kFromNodes | kMeta, 0, 0, 0, "mneme", "0.1.0", "Marks a session as used", &StateMachine::session_touch},
-    {"session|close", 3, kWriteFast | kNoMulti | kMeta, 0, 0, 0, "mneme", "0.1.0", "Ends a session", &StateMachine::session_close},
-    {"session|open", 2, kGrowFast | kNoMulti | kMeta, 0, 0, 0, "mneme", "0.1.0", "Begins a session and answers its id", &StateMachine::session_open},
+    {"session|close", 3, kWriteFast | kNoMulti | kMeta | kNamesSession, 0, 0, 0, "mneme", "0.1.0", "Ends a session", &StateMachine::session_close, {.subject = acl::categories({"connection"})}},
+    {"session|open", 2, kGrowFast | kNoMulti | kMeta, 0, 0, 0, "mneme", "0.1.0", "Begins a session and answers its id", &StateMachine::session_open, {.subject = acl::categories({"connection"})}},
   };
   // clang-format on
   return kRows;

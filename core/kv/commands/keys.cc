@@ -174,29 +174,36 @@ void copy(Args args, Store& store, std::string& out) {
   put_integer(out, 1);
 }
 
+// Version 1 has only database 0.
+uint32_t version_of_copy(Args args) {
+  for (size_t at = 3; at + 1 < args.size(); ++at)
+    if (equals_ignoring_case(args[at], "db") && args[at + 1] != "0") return 2;
+  return 1;
+}
+
 }  // namespace
 
 std::span<const CommandSpec> key_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
-    {"copy", -3, kGrow | kMayExpire, 1, 2, 1, "generic", "6.2.0", "Copies a value to another key", copy},
-    {"del", -2, kWrite, 1, -1, 1, "generic", "1.0.0", "Deletes keys", erase_many, Gather::kSum},
-    {"exists", -2, kReadFast, 1, -1, 1, "generic", "1.0.0", "Counts how many of the keys exist", count_existing, Gather::kSum},
-    {"expire", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "1.0.0", "Sets a time to live in seconds", expire<Unit::kSeconds, false>},
-    {"expireat", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "1.2.0", "Sets the expiry to a Unix time in seconds", expire<Unit::kSeconds, true>},
+    {"copy", -3, kGrow | kMayExpire, 1, 2, 1, "generic", "6.2.0", "Copies a value to another key", copy, {.needs = acl::kCopiesToSecondKey, .find_version = version_of_copy}},
+    {"del", -2, kWrite, 1, -1, 1, "generic", "1.0.0", "Deletes keys", erase_many, {.gather = Gather::kSum, .needs = acl::kOnlyWrites}},
+    {"exists", -2, kReadFast, 1, -1, 1, "generic", "1.0.0", "Counts how many of the keys exist", count_existing, {.gather = Gather::kSum, .needs = acl::kShowsNoValue}},
+    {"expire", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "1.0.0", "Sets a time to live in seconds", expire<Unit::kSeconds, false>, {.needs = acl::kOnlyWrites}},
+    {"expireat", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "1.2.0", "Sets the expiry to a Unix time in seconds", expire<Unit::kSeconds, true>, {.needs = acl::kOnlyWrites}},
     {"expiretime", 2, kReadFast, 1, 1, 1, "generic", "7.0.0", "Returns the expiry as a Unix time in seconds", time_to_live<TimeForm::kAtSeconds>},
-    {"memory|usage", -3, kRead, 2, 2, 1, "server", "4.0.0", "Returns the bytes a key takes", memory_usage},
-    {"persist", 2, kWriteFast, 1, 1, 1, "generic", "2.2.0", "Removes a time to live", persist},
-    {"pexpire", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "2.6.0", "Sets a time to live in milliseconds", expire<Unit::kMs, false>},
-    {"pexpireat", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "2.6.0", "Sets the expiry to a Unix time in milliseconds", expire<Unit::kMs, true>},
+    {"memory|usage", -3, kRead, 2, 2, 1, "server", "4.0.0", "Returns the bytes a key takes", memory_usage, {.needs = acl::kShowsNoValue}},
+    {"persist", 2, kWriteFast, 1, 1, 1, "generic", "2.2.0", "Removes a time to live", persist, {.needs = acl::kOnlyWrites}},
+    {"pexpire", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "2.6.0", "Sets a time to live in milliseconds", expire<Unit::kMs, false>, {.needs = acl::kOnlyWrites}},
+    {"pexpireat", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "2.6.0", "Sets the expiry to a Unix time in milliseconds", expire<Unit::kMs, true>, {.needs = acl::kOnlyWrites}},
     {"pexpiretime", 2, kReadFast, 1, 1, 1, "generic", "7.0.0", "Returns the expiry as a Unix time in milliseconds", time_to_live<TimeForm::kAtMs>},
     {"pttl", 2, kReadFast, 1, 1, 1, "generic", "2.6.0", "Returns the time to live in milliseconds", time_to_live<TimeForm::kLeftMs>},
-    {"rename", 3, kWrite, 1, 2, 1, "generic", "1.0.0", "Renames a key, replacing the target", rename<false>},
-    {"renamenx", 3, kWriteFast, 1, 2, 1, "generic", "1.0.0", "Renames a key if the target does not exist", rename<true>},
-    {"touch", -2, kReadFast, 1, -1, 1, "generic", "3.2.1", "Counts how many of the keys exist", count_existing, Gather::kSum},
+    {"rename", 3, kWrite, 1, 2, 1, "generic", "1.0.0", "Renames a key, replacing the target", rename<false>, {.needs = acl::kMovesToSecondKey}},
+    {"renamenx", 3, kWriteFast, 1, 2, 1, "generic", "1.0.0", "Renames a key if the target does not exist", rename<true>, {.needs = acl::kMovesToSecondKey}},
+    {"touch", -2, kReadFast, 1, -1, 1, "generic", "3.2.1", "Counts how many of the keys exist", count_existing, {.gather = Gather::kSum, .needs = acl::kShowsNoValue}},
     {"ttl", 2, kReadFast, 1, 1, 1, "generic", "1.0.0", "Returns the time to live in seconds", time_to_live<TimeForm::kLeftSeconds>},
-    {"type", 2, kReadFast, 1, 1, 1, "generic", "1.0.0", "Returns the type of a value", type_of_key},
-    {"unlink", -2, kWriteFast, 1, -1, 1, "generic", "4.0.0", "Deletes keys", erase_many, Gather::kSum},
+    {"type", 2, kReadFast, 1, 1, 1, "generic", "1.0.0", "Returns the type of a value", type_of_key, {.needs = acl::kShowsNoValue}},
+    {"unlink", -2, kWriteFast, 1, -1, 1, "generic", "4.0.0", "Deletes keys", erase_many, {.gather = Gather::kSum, .needs = acl::kOnlyWrites}},
   };
   // clang-format on
   return kRows;

@@ -246,15 +246,15 @@ std::span<const CommandSpec> keyspace_commands() {
   static constexpr CommandSpec kRows[] = {
     {"cluster|countkeysinslot", 3, kRead | kStale | kNamesSlot, 0, 0, 0, "cluster", "3.0.0", "Counts the keys in a slot", count_keys_in_slot},
     {"cluster|getkeysinslot", 4, kRead | kStale | kNamesSlot, 0, 0, 0, "cluster", "3.0.0", "Lists keys in a slot", list_keys_in_slot},
-    {"dbsize", 1, kReadFast | kAllKeys | kPerMaster, 0, 0, 0, "server", "1.0.0", "Counts the keys", count_keys, Gather::kSum},
-    {"flushall", -1, kWrite | kDangerous | kAllKeys, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush<&Store::clear>, Gather::kAllOk},
-    {"flushdb", -1, kWrite | kDangerous | kAllKeys, 0, 0, 0, "server", "1.0.0", "Deletes all keys of the database", flush<&Store::clear_database>, Gather::kAllOk},
-    {"keys", 2, kRead | kDangerous | kLongReply | kAllKeys | kPerMaster, 0, 0, 0, "generic", "1.0.0", "Lists all keys that match a pattern", list_keys, Gather::kConcatenated},
+    {"dbsize", 1, kReadFast | kAllKeys | kPerMaster, 0, 0, 0, "server", "1.0.0", "Counts the keys", count_keys, {.gather = Gather::kSum}},
+    {"flushall", -1, kWrite | kDangerous | kAllKeys, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush<&Store::clear>, {.gather = Gather::kAllOk}},
+    {"flushdb", -1, kWrite | kDangerous | kAllKeys, 0, 0, 0, "server", "1.0.0", "Deletes all keys of the database", flush<&Store::clear_database>, {.gather = Gather::kAllOk}},
+    {"keys", 2, kRead | kDangerous | kLongReply | kAllKeys | kPerMaster, 0, 0, 0, "generic", "1.0.0", "Lists all keys that match a pattern", list_keys, {.gather = Gather::kConcatenated}},
     {"mneme.page", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Iterates over the keys of some slots by scan position", page_by_position},
     {"mneme.scan", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.1.0", "Iterates over the keys of some slots in byte order", page_by_key},
-    {"randomkey", 1, kRead | kAllKeys, 0, 0, 0, "generic", "1.0.0", "Returns some key", random_key, Gather::kAny},
-    {"range", -3, kRead | kLongReply | kAllKeys, 0, 0, 0, "mneme", "0.1.0", "Lists keys and values in byte order", range, Gather::kByKey},
-    {"scan", -2, kRead | kNoMulti | kLongReply | kPerMaster, 0, 0, 0, "generic", "2.8.0", "Iterates over the keys", refuse_scan, Gather::kCursor},
+    {"randomkey", 1, kRead | kAllKeys, 0, 0, 0, "generic", "1.0.0", "Returns some key", random_key, {.gather = Gather::kAny}},
+    {"range", -3, kRead | kLongReply | kAllKeys | kReturnsAnyValue, 0, 0, 0, "mneme", "0.1.0", "Lists keys and values in byte order", range, {.gather = Gather::kByKey}},
+    {"scan", -2, kRead | kNoMulti | kLongReply | kPerMaster, 0, 0, 0, "generic", "2.8.0", "Iterates over the keys", refuse_scan, {.gather = Gather::kCursor}},
   };
   // clang-format on
   return kRows;

@@ -233,10 +233,20 @@ Result<void> sort_or_store(Args args, Store& store, std::string& out) {
   return {};
 }
 
+std::string_view lookup_of_sort(Args args) {
+  for (size_t at = 2; at + 1 < args.size(); ++at) {
+    if (equals_ignoring_case(args[at], "get")) return "GET";
+    const bool is_by = equals_ignoring_case(args[at], "by");
+    if (is_by && args[at + 1].contains('*')) return "BY";
+    if (is_by || equals_ignoring_case(args[at], "store")) ++at;
+  }
+  return {};
+}
+
 // clang-format off
 constexpr CommandSpec kRows[] = {
-  {"sort", -2, kGrow | kDangerous | kLongReply, 1, 1, 1, "generic", "1.0.0", "Sorts a list, set or sorted set, and returns or stores the result", replying<sort_or_store>, Gather::kNone, keys_of_sort},
-  {"sort_ro", -2, kRead | kDangerous | kLongReply, 1, 1, 1, "generic", "7.0.0", "Returns the sorted elements of a list, set or sorted set", replying<sort_and_reply>},
+  {"sort", -2, kGrow | kDangerous | kLongReply | kVersion2, 1, 1, 1, "generic", "1.0.0", "Sorts a list, set or sorted set, and returns or stores the result", replying<sort_or_store>, {.find_keys = keys_of_sort, .needs = acl::kCopiesToSecondKey, .find_lookup = lookup_of_sort, .subject = acl::categories({"set", "sortedset", "list"})}},
+  {"sort_ro", -2, kRead | kDangerous | kLongReply | kVersion2, 1, 1, 1, "generic", "7.0.0", "Returns the sorted elements of a list, set or sorted set", replying<sort_and_reply>, {.find_lookup = lookup_of_sort, .subject = acl::categories({"set", "sortedset", "list"})}},
 };
 // clang-format on
 

@@ -338,12 +338,16 @@ void set_range(Args args, Store& store, std::string& out) {
   put_integer(out, static_cast<int64_t>(bytes.size()));
 }
 
+acl::KeyNeeds needs_of_set(Args args) {
+  return has_word(args.subspan(3), "get") ? acl::kReadsAndWrites : acl::kOnlyWrites;
+}
+
 }  // namespace
 
 std::span<const CommandSpec> string_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
-    {"append", 3, kGrowFast, 1, 1, 1, "string", "2.0.0", "Adds bytes to the end of a value, creating it when missing", append},
+    {"append", 3, kGrowFast, 1, 1, 1, "string", "2.0.0", "Adds bytes to the end of a value, creating it when missing", append, {.needs = acl::kOnlyWrites}},
     {"cas", 4, kGrowFast, 1, 1, 1, "mneme", "0.1.0", "Replaces a value if it equals the expected one", compare_and_set},
     {"decr", 2, kGrowFast, 1, 1, 1, "string", "1.0.0", "Takes one from a number", add<-1>},
     {"decrby", 3, kGrowFast, 1, 1, 1, "string", "1.0.0", "Takes an amount from a number", add_amount<-1>},
@@ -355,17 +359,17 @@ std::span<const CommandSpec> string_commands() {
     {"incr", 2, kGrowFast, 1, 1, 1, "string", "1.0.0", "Adds one to a number", add<1>},
     {"incrby", 3, kGrowFast, 1, 1, 1, "string", "1.0.0", "Adds an amount to a number", add_amount<1>},
     {"incrbyfloat", 3, kGrowFast, 1, 1, 1, "string", "2.6.0", "Adds a decimal number to a number", add_decimal},
-    {"mget", -2, kReadFast | kReturnsValues, 1, -1, 1, "string", "1.0.0", "Returns several values", get_many, Gather::kInOrder},
+    {"mget", -2, kReadFast | kReturnsValues, 1, -1, 1, "string", "1.0.0", "Returns several values", get_many, {.gather = Gather::kInOrder}},
     {"mneme.gettyped", 2, kReadFast | kReturnsValues, 1, 1, 1, "mneme", "0.1.0", "Returns a value with its kind", get_typed},
-    {"mneme.setnum", 3, kGrowFast, 1, 1, 1, "mneme", "0.1.0", "Sets a 32-bit number that keeps its kind", set_num},
-    {"mset", -3, kGrow, 1, -1, 2, "string", "1.0.1", "Sets several values", set_many, Gather::kAllOk},
-    {"msetnx", -3, kGrow, 1, -1, 2, "string", "1.0.1", "Sets several values if none of the keys exists", set_many_if_new},
-    {"psetex", 4, kGrow | kMayExpire, 1, 1, 1, "string", "2.6.0", "Sets a value with a time to live in milliseconds", set_for<Unit::kMs>},
-    {"set", -3, kGrow | kMayExpire | kOptionReturnsValue, 1, 1, 1, "string", "1.0.0", "Sets a value", set},
-    {"setex", 4, kGrow | kMayExpire, 1, 1, 1, "string", "2.0.0", "Sets a value with a time to live in seconds", set_for<Unit::kSeconds>},
-    {"setnx", 3, kGrowFast, 1, 1, 1, "string", "1.0.0", "Sets a value if the key does not exist", set_if_new},
-    {"setrange", 4, kGrow, 1, 1, 1, "string", "2.2.0", "Overwrites part of a value", set_range},
-    {"strlen", 2, kReadFast, 1, 1, 1, "string", "2.2.0", "Returns a value's length", length_of},
+    {"mneme.setnum", 3, kGrowFast, 1, 1, 1, "mneme", "0.1.0", "Sets a 32-bit number that keeps its kind", set_num, {.needs = acl::kOnlyWrites}},
+    {"mset", -3, kGrow, 1, -1, 2, "string", "1.0.1", "Sets several values", set_many, {.gather = Gather::kAllOk, .needs = acl::kOnlyWrites}},
+    {"msetnx", -3, kGrow, 1, -1, 2, "string", "1.0.1", "Sets several values if none of the keys exists", set_many_if_new, {.needs = acl::kOnlyWrites}},
+    {"psetex", 4, kGrow | kMayExpire, 1, 1, 1, "string", "2.6.0", "Sets a value with a time to live in milliseconds", set_for<Unit::kMs>, {.needs = acl::kOnlyWrites}},
+    {"set", -3, kGrow | kMayExpire | kOptionReturnsValue, 1, 1, 1, "string", "1.0.0", "Sets a value", set, {.find_needs = needs_of_set}},
+    {"setex", 4, kGrow | kMayExpire, 1, 1, 1, "string", "2.0.0", "Sets a value with a time to live in seconds", set_for<Unit::kSeconds>, {.needs = acl::kOnlyWrites}},
+    {"setnx", 3, kGrowFast, 1, 1, 1, "string", "1.0.0", "Sets a value if the key does not exist", set_if_new, {.needs = acl::kOnlyWrites}},
+    {"setrange", 4, kGrow, 1, 1, 1, "string", "2.2.0", "Overwrites part of a value", set_range, {.needs = acl::kOnlyWrites}},
+    {"strlen", 2, kReadFast, 1, 1, 1, "string", "2.2.0", "Returns a value's length", length_of, {.needs = acl::kShowsNoValue}},
     {"substr", 4, kRead | kReturnsValues, 1, 1, 1, "string", "1.0.0", "Returns part of a value", get_range},
   };
   // clang-format on

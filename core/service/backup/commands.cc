@@ -131,7 +131,7 @@ std::span<const kv::CommandSpec> backup_commands() {
     {"mneme.backup|begin", 4, kCopying, 0, 0, 0, "mneme", "0.2.0", "Begins a checkpoint with all acknowledged writes of a shard", answer_backup_command<begin_backup_checkpoint>},
     {"mneme.backup|map", 2, kCopying, 0, 0, 0, "mneme", "0.2.0", "Returns the encoded shard map", answer_backup_command<show_encoded_map>},
     {"mneme.backup|pin", 4, kCopying, 0, 0, 0, "mneme", "0.2.0", "Keeps the files of a checkpoint, and returns its manifest", answer_backup_command<pin_backup_checkpoint>},
-    {"mneme.backup|read", 5, kCopying | kLongReply, 0, 0, 0, "mneme", "0.2.0", "Returns a part of a pinned file", answer_backup_command<read_pinned_file>},
+    {"mneme.backup|read", 5, kCopying | kLongReply | kReturnsAnyValue, 0, 0, 0, "mneme", "0.2.0", "Returns a part of a pinned file", answer_backup_command<read_pinned_file>},
   };
   // clang-format on
   return kRows;

@@ -165,16 +165,16 @@ std::span<const kv::CommandSpec> latency_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"latency", -2, kLocal | kContainer, 0, 0, 0, "server", "2.8.13", "Commands about this node's latency"},
-    {"latency|doctor", 2, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "server", "2.8.13", "Names likely causes of latency", latency_doctor},
-    {"latency|graph", 3, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "server", "2.8.13", "Draws the spikes of an event", latency_graph},
-    {"latency|histogram", -2, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "server", "7.0.0", "Returns the durations of commands in buckets", latency_histogram},
-    {"latency|history", 3, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "server", "2.8.13", "Lists the spikes of an event", latency_history},
-    {"latency|latest", 2, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "server", "2.8.13", "Returns the last spike of each event", latency_latest},
-    {"latency|reset", -2, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "server", "2.8.13", "Forgets the spikes of some or all events", latency_reset},
+    {"latency|doctor", 2, kAnywhere | kAdmin | kNoScript | kAfterEarlier, 0, 0, 0, "server", "2.8.13", "Names likely causes of latency", latency_doctor},
+    {"latency|graph", 3, kAnywhere | kAdmin | kNoScript | kAfterEarlier, 0, 0, 0, "server", "2.8.13", "Draws the spikes of an event", latency_graph},
+    {"latency|histogram", -2, kAnywhere | kAdmin | kNoScript | kAfterEarlier, 0, 0, 0, "server", "7.0.0", "Returns the durations of commands in buckets", latency_histogram},
+    {"latency|history", 3, kAnywhere | kAdmin | kNoScript | kAfterEarlier, 0, 0, 0, "server", "2.8.13", "Lists the spikes of an event", latency_history},
+    {"latency|latest", 2, kAnywhere | kAdmin | kNoScript | kAfterEarlier, 0, 0, 0, "server", "2.8.13", "Returns the last spike of each event", latency_latest},
+    {"latency|reset", -2, kAnywhere | kAdmin | kNoScript | kAfterEarlier, 0, 0, 0, "server", "2.8.13", "Forgets the spikes of some or all events", latency_reset},
     {"slowlog", -2, kLocal | kContainer, 0, 0, 0, "server", "2.2.12", "Commands about this node's log of slow commands"},
-    {"slowlog|get", -2, kAnywhere | kAdmin, 0, 0, 0, "server", "2.2.12", "Lists the latest slow commands", slowlog_get},
-    {"slowlog|len", 2, kAnywhere | kAdmin, 0, 0, 0, "server", "2.2.12", "Counts the logged commands", slowlog_len},
-    {"slowlog|reset", 2, kAnywhere | kAdmin, 0, 0, 0, "server", "2.2.12", "Forgets the logged commands", slowlog_reset},
+    {"slowlog|get", -2, kAnywhere | kAdmin | kAfterEarlier, 0, 0, 0, "server", "2.2.12", "Lists the latest slow commands", slowlog_get},
+    {"slowlog|len", 2, kAnywhere | kAdmin | kAfterEarlier, 0, 0, 0, "server", "2.2.12", "Counts the logged commands", slowlog_len},
+    {"slowlog|reset", 2, kAnywhere | kAdmin | kAfterEarlier, 0, 0, 0, "server", "2.2.12", "Forgets the logged commands", slowlog_reset},
   };
   // clang-format on
   return kRows;

@@ -91,11 +91,11 @@ void count_patterns(Server& server, Client& /*client*/, kv::Args /*args*/, std::
 std::span<const kv::CommandSpec> pubsub_commands() {
   using namespace kv;  // the flags
   using enum Topic;
-  constexpr uint64_t kHere = kAnywhere | kNoScript;
-  constexpr uint64_t kAsksAll = kLocal | kStale | kVersion2;
+  constexpr uint64_t kHere = kAnywhere | kNoScript | kAfterEarlier | kForSubscribers;
+  constexpr uint64_t kAsksAll = kLocal | kStale | kAfterEarlier | kVersion2;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
-    {"psubscribe", -2, kHere, 0, 0, 0, "pubsub", "2.0.0", "Listens to the channels that match patterns", subscribe<kPattern>},
+    {"psubscribe", -2, kHere, 0, 0, 0, "pubsub", "2.0.0", "Listens to the channels that match patterns", subscribe<kPattern>, {.channels = ChannelUse::kSubscribesToPatterns}},
     {"pubsub", -2, kLocal | kContainer, 0, 0, 0, "pubsub", "2.8.0", "Commands about the subscriptions on all nodes"},
     {"pubsub|channels", -2, kAsksAll, 0, 0, 0, "pubsub", "2.8.0", "Lists the channels that have subscribers", list_channels<kChannel>},
     {"pubsub|numpat", 2, kAsksAll, 0, 0, 0, "pubsub", "2.8.0", "Counts the patterns that have subscribers", count_patterns},
@@ -103,8 +103,8 @@ std::span<const kv::CommandSpec> pubsub_commands() {
     {"pubsub|shardchannels", -2, kAsksAll, 0, 0, 0, "pubsub", "7.0.0", "Lists the shard channels that have subscribers", list_channels<kShardChannel>},
     {"pubsub|shardnumsub", -2, kAsksAll, 0, 0, 0, "pubsub", "7.0.0", "Counts the subscribers of shard channels", count_subscribers<kShardChannel>},
     {"punsubscribe", -1, kHere, 0, 0, 0, "pubsub", "2.0.0", "Stops listening to patterns", unsubscribe<kPattern>},
-    {"ssubscribe", -2, kHere, 1, -1, 1, "pubsub", "7.0.0", "Listens to shard channels", subscribe<kShardChannel>},
-    {"subscribe", -2, kHere, 0, 0, 0, "pubsub", "2.0.0", "Listens to channels", subscribe<kChannel>},
+    {"ssubscribe", -2, kHere, 1, -1, 1, "pubsub", "7.0.0", "Listens to shard channels", subscribe<kShardChannel>, {.channels = ChannelUse::kSubscribes}},
+    {"subscribe", -2, kHere, 0, 0, 0, "pubsub", "2.0.0", "Listens to channels", subscribe<kChannel>, {.channels = ChannelUse::kSubscribes}},
     {"sunsubscribe", -1, kHere, 1, -1, 1, "pubsub", "7.0.0", "Stops listening to shard channels", unsubscribe<kShardChannel>},
     {"unsubscribe", -1, kHere, 0, 0, 0, "pubsub", "2.0.0", "Stops listening to channels", unsubscribe<kChannel>},
   };

@@ -136,7 +136,7 @@ std::span<const kv::CommandSpec> client_commands() {
   static constexpr CommandSpec kRows[] = {
     {"client|info", 2, kAnywhere | kNoScript, 0, 0, 0, "connection", "6.2.0", "Describes this connection", client_info},
     {"client|kill", -3, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "2.4.0", "Closes connections", client_kill},
-    {"client|list", -2, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "2.4.0", "Describes all connections", client_list},
+    {"client|list", -2, kAnywhere | kAdmin | kNoScript | kBeforeFounding, 0, 0, 0, "connection", "2.4.0", "Describes all connections", client_list},
     {"client|unblock", -3, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "5.0.0", "Ends the wait of a blocked connection", client_unblock},
   };
   // clang-format on

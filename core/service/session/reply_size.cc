@@ -31,8 +31,8 @@ size_t bytes_of_keys(const Server& server, const kv::CommandSpec& spec, kv::Args
 
 // For a command that replies with any number of elements.
 size_t bytes_of_elements(const Server& server, const kv::CommandSpec& spec, kv::Args args, uint8_t database) {
-  if (spec.most_values == nullptr) return server.env.tuning.batch_reply_bytes;
-  const size_t values = std::min(spec.most_values(args), server.env.tuning.batch_reply_bytes);
+  if (spec.traits.most_values == nullptr) return server.env.tuning.batch_reply_bytes;
+  const size_t values = std::min(spec.traits.most_values(args), server.env.tuning.batch_reply_bytes);
   const size_t most = values * (server.storage.cache->longest_value() + kBytesAroundValue);
   if (most <= server.env.tuning.batch_reply_bytes / kScriptsPerBatch) return most;
   const uint16_t slot = kv::slot_of_command(spec, args);

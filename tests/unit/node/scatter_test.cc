@@ -117,8 +117,8 @@ TEST_CASE("every command for the state machine has a route") {
     Words words(static_cast<size_t>(std::abs(spec.arity)), "7");
     const Route where = route_of(spec, views(words));
     // These may have no key, and then go to the owner of slot 0.
-    const bool is_keyless =
-        where.slot == kv::kNoSlot && (spec.is(kv::kNumKeys) || spec.find_keys != nullptr || spec.group == "pubsub");
+    const bool is_keyless = where.slot == kv::kNoSlot &&
+                            (spec.is(kv::kNumKeys) || spec.traits.find_keys != nullptr || spec.group == "pubsub");
     CHECK((where.spread == Spread::kSlot) == (where.slot != kv::kNoSlot || is_keyless));
     ++routed;
   }

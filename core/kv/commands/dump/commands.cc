@@ -87,8 +87,8 @@ constexpr uint64_t kRestoreFlags = kGrow | kMayExpire | kDangerous | kVersion3;
 // clang-format off
 constexpr CommandSpec kDumpRows[] = {
   {"dump", 2, kRead | kLongReply | kVersion3, 1, 1, 1, "generic", "2.6.0", "Returns a value in the format of Redis, for RESTORE", replying<dump_key>},
-  {"restore", -4, kRestoreFlags, 1, 1, 1, "generic", "2.6.0", "Creates a key from a reply of DUMP", replying<restore_key>},
-  {"restore-asking", -4, kRestoreFlags, 1, 1, 1, "server", "3.0.0", "RESTORE, as MIGRATE of a Redis Cluster sends it", replying<restore_key>},
+  {"restore", -4, kRestoreFlags, 1, 1, 1, "generic", "2.6.0", "Creates a key from a reply of DUMP", replying<restore_key>, {.needs = acl::kOnlyWrites}},
+  {"restore-asking", -4, kRestoreFlags, 1, 1, 1, "server", "3.0.0", "RESTORE, as MIGRATE of a Redis Cluster sends it", replying<restore_key>, {.needs = acl::kOnlyWrites, .subject = acl::categories({"keyspace"})}},
 };
 // clang-format on
 
