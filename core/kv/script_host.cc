@@ -109,12 +109,12 @@ void ScriptHost::execute(Args args, std::string& reply) {
   if (spec == nullptr) return;
   if (const std::string_view refusal = refusal_of(*spec, args); !refusal.empty()) return put_error(reply, refusal);
   if (const auto denial = denial_of(*spec, args)) return put_error(reply, acl::error_for_script(*denial));
-  if (spec->name.starts_with("xread") && locate_stream_read(args).timeout_at != 0)
+  if (spec->is(kBlockOption) && locate_stream_read(args).timeout_at != 0)
     return put_error(reply, fmt::format("ERR {} command is not allowed with BLOCK option from scripts", args[0]));
   if (spec->traits.gather == Gather::kCursor) return scan(args, reply);
   if (spec->lists()) return list(*spec, args, reply);
-  if (spec->group == "pubsub" && unit_.cluster_version >= kVersionWithBudgets)
-    return publish_in_script(args, spec->name == "spublish", unit_, reply);
+  if (spec->publishes() && unit_.cluster_version >= kVersionWithBudgets)
+    return publish_in_script(args, spec->publishes_sharded(), unit_, reply);
   unit_.execute(*spec, args, reply);
 }
 

@@ -38,8 +38,7 @@ bool ReplyMemory::fits(size_t bytes, size_t earlier, bool may_use_reserve) const
 
 bool ReplyMemory::has_room(const kv::CommandSpec& spec, size_t bytes, size_t earlier) const {
   // The reply of a pop has the only copy of its elements, and has taken their memory from the cache.
-  return fits(bytes, earlier, may_have_effects(spec)) ||
-         (earlier <= tuning_->batch_reply_bytes && spec.is(kv::kWrite) && spec.name.contains("pop"));
+  return fits(bytes, earlier, may_have_effects(spec)) || (earlier <= tuning_->batch_reply_bytes && spec.is(kv::kPops));
 }
 
 bool ReplyMemory::has_room_for_messages(size_t bytes, size_t earlier) const { return fits(bytes, earlier, true); }

@@ -32,18 +32,6 @@ static_assert(limits::kFullBatchBytes + limits::kMaxCommandBytes + limits::kMaxC
                   2 * Tuning().audience_bytes + 4096 <=
               limits::kMaxEntryBytes);
 
-// True for local commands that show or reset the effects of data commands, or that change which messages the client
-// gets and in which form. A pipeline's earlier commands must be done before them.
-bool needs_earlier_results(const kv::CommandSpec& spec) {
-  return spec.name == "info" || spec.name == "config|resetstat" || spec.name == "hello" || spec.group == "pubsub" ||
-         spec.name.starts_with("acl|") || spec.name.starts_with("slowlog|") || spec.name.starts_with("latency|");
-}
-
-// RESP2 cannot tell the replies of other commands from messages.
-bool is_for_subscribers(const kv::CommandSpec& spec) {
-  return spec.name.ends_with("subscribe") || spec.name == "ping" || spec.name == "quit" || spec.name == "reset";
-}
-
 }  // namespace
 
 void RespSession::run() {
@@ -190,7 +178,9 @@ void RespSession::dispatch(Args args) {
   std::string error;
   const kv::CommandSpec* spec = node::commands().check(args, error);
   if (!spec) {
-    if (equals_ignoring_case(args[0], "exec")) {  // a malformed EXEC ends the transaction, as in Redis
+    // A malformed EXEC ends the transaction, as in Redis.
+    const kv::CommandSpec* named = node::commands().find(args[0]);
+    if (named != nullptr && named->traits.transaction == kv::TransactionEffect::kExecutes) {
       transaction_.clear();
       constexpr std::string_view kPrefix = "-ERR ";
       return answer([&](std::string& out) {
@@ -208,7 +198,7 @@ void RespSession::dispatch(Args args) {
   if (spec->is(kv::kMeta)) return open_or_close_session(*spec, args);
   if (!spec->is(kv::kLocal)) return add_data_command(*spec, args);
   if (const auto* function = std::get_if<kv::SessionFunction>(&spec->execute)) return (this->**function)(args);
-  if (needs_earlier_results(*spec)) execute_batch();
+  if (spec->is(kv::kAfterEarlier)) execute_batch();
   let_others_run(*spec);
   answer([&](std::string& out) {
     execute_local(server_, client_, *spec, args, out);
@@ -229,7 +219,7 @@ std::optional<std::string> RespSession::refuse_command(const kv::CommandSpec& sp
     return std::string(kUsersUnknown);
   if (auto refusal = refusal_for_user(server_, client_, spec, args, transaction_.is_open() ? "multi" : "toplevel"))
     return refusal;
-  if (client_.only_listens() && !is_for_subscribers(spec))
+  if (client_.only_listens() && !spec.is(kv::kForSubscribers))
     return fmt::format(
         "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this "
         "context",

@@ -26,27 +26,11 @@ constexpr std::pair<std::string_view, Categories> kCategoryOfGroup[] = {
     {"transactions", bit_of("transaction")},
 };
 
-// The commands whose group does not tell their subject.
-constexpr Categories kSortable = bit_of("set") | bit_of("sortedset") | bit_of("list");
-constexpr std::pair<std::string_view, Categories> kSubjectOfCommand[] = {
-    {"asking", bit_of("connection")},
-    {"function|flush", bit_of("scripting") | bit_of("write")},
-    {"pubsub|help", 0},
-    {"readonly", bit_of("connection")},
-    {"readwrite", bit_of("connection")},
-    {"restore-asking", bit_of("keyspace")},
-    {"role", bit_of("admin")},
-    {"sort", kSortable},
-    {"sort_ro", kSortable},
-};
-
 Categories subject_of(const kv::CommandSpec& spec) {
   if (std::holds_alternative<std::monostate>(spec.execute)) return 0;
-  for (const auto& [name, categories] : kSubjectOfCommand)
-    if (spec.name == name) return categories;
+  if (spec.traits.subject) return *spec.traits.subject;
   for (const auto& [group, category] : kCategoryOfGroup)
     if (spec.group == group) return category;
-  if (spec.name.starts_with("command") || spec.name.starts_with("session|")) return bit_of("connection");
   if (spec.is(kv::kAdmin)) return 0;
   if (spec.is(kv::kAllKeys)) return bit_of("keyspace");
   return spec.group == "mneme" && spec.first_key != 0 ? bit_of("string") : 0;

@@ -1,6 +1,6 @@
 // Which access to keys and channels a command needs, as in Redis 7.0. `args` passed check().
 //
-// A command that is not listed in needs.cc must be allowed to read its keys and, with the flag kWrite, to write them.
+// The command's row has these facts (kv::CommandTraits).
 #pragma once
 
 #include <cstdint>
@@ -36,12 +36,7 @@ inline constexpr KeyNeeds kMovesToSecondKey{kFullAccess, kWriting};
 
 [[nodiscard]] KeyNeeds key_needs(const kv::CommandSpec& spec, kv::Args args);
 
-// "BY" or "GET", if this is a SORT that computes the names of keys with that option; otherwise empty.
-[[nodiscard]] std::string_view sort_lookup(const kv::CommandSpec& spec, kv::Args args);
-// Whether the reply has values of keys that the command does not name, as that of RANGE.
-[[nodiscard]] bool returns_any_value(const kv::CommandSpec& spec);
-
-// For commands of the group "pubsub": the channels or patterns that they publish or subscribe to.
+// The channels or patterns that the command publishes or subscribes to.
 [[nodiscard]] kv::Args needed_channels(const kv::CommandSpec& spec, kv::Args args);
 
 }  // namespace mneme::acl

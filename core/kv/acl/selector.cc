@@ -170,8 +170,9 @@ std::optional<Denial> Selector::check_keys(const kv::CommandSpec& spec, kv::Args
     ++passed;
   });
   if (denial || has_all_keys(kReading)) return denial;
-  if (returns_any_value(spec)) return Denial{Denial::Kind::kKey, "*"};
-  if (const std::string_view option = sort_lookup(spec, args); !option.empty())
+  if (spec.is(kv::kReturnsAnyValue)) return Denial{Denial::Kind::kKey, "*"};
+  if (spec.traits.find_lookup == nullptr) return std::nullopt;
+  if (const std::string_view option = spec.traits.find_lookup(args); !option.empty())
     return Denial{Denial::Kind::kSortOption, option};
   return std::nullopt;
 }
@@ -181,7 +182,7 @@ std::optional<Denial> Selector::check(const kv::CommandSpec& spec, kv::Args args
   if (spec.group != "pubsub") return check_keys(spec, args, budget);
   const kv::Args channels = needed_channels(spec, args);
   for (size_t i = 0; i < channels.size(); ++i)
-    if (!allows_channel(channels[i], spec.name == "psubscribe", budget))
+    if (!allows_channel(channels[i], spec.traits.channels == kv::ChannelUse::kSubscribesToPatterns, budget))
       return Denial{Denial::Kind::kChannel, channels[i], i};
   return std::nullopt;
 }

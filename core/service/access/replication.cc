@@ -92,10 +92,10 @@ bool wait_for_users(Server& server, const Client& client) {
 }
 
 bool needs_current_users(const Server& server, const kv::CommandSpec& spec) {
-  if (!spec.is(kv::kLocal) || spec.name == "watch" || spec.name == "exec") return server.ready;
+  if (!spec.is(kv::kLocal) || spec.is(kv::kUsesShards)) return server.ready;
   if (!server.ready && !spec.is(kv::kLoading)) return false;
-  if (!server.identity.founded() && (spec.name == "config|get" || spec.name == "client|list")) return false;
-  return spec.group == "pubsub" || (spec.is(kv::kAdmin) && spec.name != "mneme.status");
+  if (!server.identity.founded() && spec.is(kv::kBeforeFounding)) return false;
+  return spec.group == "pubsub" || (spec.is(kv::kAdmin) && !spec.is(kv::kStaleUsers));
 }
 
 Result<void> change_users(Server& server, const EditUsers& edit) {

@@ -44,7 +44,7 @@ std::optional<BlockingCommand> parse_stream_read(const kv::CommandSpec& spec, kv
 }  // namespace
 
 std::optional<BlockingCommand> BlockingCommand::parse(const kv::CommandSpec& spec, kv::Args args) {
-  if (spec.group == "stream") return parse_stream_read(spec, args);
+  if (spec.is(kv::kBlockOption)) return parse_stream_read(spec, args);
   const auto timeout_ms = kv::parse_timeout(spec.is(kv::kNumKeys) ? args[1] : args.back());
   if (!timeout_ms) return std::nullopt;
   BlockingCommand command{.source = spec.group == "list" ? WaitSource::kList : WaitSource::kSortedSet,

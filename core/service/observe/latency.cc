@@ -25,14 +25,6 @@ constexpr NumericSetting kNumericSettings[] = {
     {"slowlog-max-len", &LatencySettings::slow_log_length, 0},
 };
 
-// How many words of a command cannot be passwords. The options are not parsed, because they may be mistyped.
-size_t words_without_secrets(std::string_view command) {
-  if (command == "auth") return 1;
-  if (command == "hello") return 2;
-  if (command == "acl|dryrun") return 4;
-  return command == "config|set" || command.starts_with("acl|") ? 3 : SIZE_MAX;
-}
-
 std::string logged_word(std::string_view word) {
   if (word.size() <= kMaxLoggedWordBytes) return std::string(word);
   return fmt::format("{}... ({} more bytes)", word.substr(0, kMaxLoggedWordBytes), word.size() - kMaxLoggedWordBytes);
@@ -40,7 +32,7 @@ std::string logged_word(std::string_view word) {
 
 std::vector<std::string> logged_words(const kv::CommandSpec& spec, kv::Args args) {
   const size_t count = args.size() <= kMaxLoggedWords ? args.size() : kMaxLoggedWords - 1;
-  const size_t shown = words_without_secrets(spec.name);
+  const size_t shown = spec.traits.secrets_from;
   std::vector<std::string> words;
   words.reserve(count + 1);
   for (size_t i = 0; i < count; ++i) words.push_back(logged_word(i < shown ? args[i] : "(redacted)"));

@@ -149,7 +149,8 @@ Survey::Habit Survey::habit_of(const Request& script) {
   const std::string_view word = script.words[1];
   if (const auto known = habits_.find(xxh3(word)); known != habits_.end()) return known->second;
   std::string_view source = word;
-  if (script.spec->name == "evalsha") {
+  const bool is_sha = script.spec->is(kv::kNamesScript);
+  if (is_sha) {
     const uint16_t slot = kv::slot_of_command(*script.spec, script.args());
     const replica::Replica* here = replicas_.find(map_.map().owner_of(slot == kv::kNoSlot ? 0 : slot));
     if (here == nullptr) return Habit::kUntried;
@@ -159,7 +160,7 @@ Survey::Habit Survey::habit_of(const Request& script) {
     source = *found->second.source;
   }
   const Habit habit = mentions_publish(source) ? Habit::kUntried : Habit::kSilent;
-  if (script.spec->name == "eval") remember(script::sha1_hex(source), habit);  // this node may have no replica
+  if (!is_sha) remember(script::sha1_hex(source), habit);  // this node may have no replica
   remember(word, habit);
   return habit;
 }

@@ -6,12 +6,6 @@
 
 namespace mneme::node {
 
-namespace {
-
-bool publishes_sharded(const kv::CommandSpec& spec) { return spec.name == "spublish"; }
-
-}  // namespace
-
 void RespSession::publish(kv::Args args) {
   const kv::CommandSpec& spec = *kv::store_commands().find(args[0]);
   // Only a shard can tell whether a numbered command is a retry.
@@ -19,7 +13,7 @@ void RespSession::publish(kv::Args args) {
   batch_bytes_ += kv::BatchBuilder::encoded_size(args);
   ClientRequest& request = add_request(request_for(spec, args));
   request.settle(replica::Outcome::kDone, ":0\r\n");
-  request.published.push_back({std::string(args[1]), std::string(args[2]), publishes_sharded(spec)});
+  request.published.push_back({std::string(args[1]), std::string(args[2]), spec.publishes_sharded()});
 }
 
 // Sends the messages of the executed batch, in the order of their commands, and completes the replies of PUBLISH.
@@ -34,10 +28,10 @@ void RespSession::publish_batch() {
   std::map<std::pair<std::string_view, bool>, uint64_t> receivers;
   for (size_t i = 0; i < messages.size(); ++i) receivers[{messages[i]->channel, messages[i]->is_sharded}] = counts[i];
   for (ClientRequest& request : requests_) {
-    if (request.spec == nullptr || !request.spec->name.ends_with("publish") || request.text != ":0\r\n") continue;
+    if (request.spec == nullptr || !request.spec->publishes() || request.text != ":0\r\n") continue;
     request.text.clear();
     protocol::put_integer(request.text,
-                          static_cast<int64_t>(receivers[{request.words[1], publishes_sharded(*request.spec)}]));
+                          static_cast<int64_t>(receivers[{request.words[1], request.spec->publishes_sharded()}]));
   }
 }
 

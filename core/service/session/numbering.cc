@@ -26,7 +26,7 @@ bool may_use_session(const Client& client, SessionId session) {
 }  // namespace
 
 void RespSession::open_or_close_session(const kv::CommandSpec& spec, Args args) {
-  if (spec.name == "session|close") {
+  if (spec.is(kv::kNamesSession)) {
     const auto number = protocol::parse_integer(args[2]);
     if (number && !may_use_session(client_, SessionId(static_cast<uint64_t>(*number))))
       return answer_error(kForeignSession);

@@ -2,19 +2,13 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "core/cluster/incarnation.h"
 
 namespace mneme::node {
 
 namespace {
-
-bool needs_version_2(const kv::CommandSpec& spec, kv::Args args, uint8_t database) {
-  if (spec.is(kv::kVersion2) || (database != 0 && !spec.is(kv::kLocal))) return true;
-  if (spec.name != "copy") return false;
-  for (size_t at = 3; at + 1 < args.size(); ++at)
-    if (equals_ignoring_case(args[at], "db") && args[at + 1] != "0") return true;
-  return false;
-}
 
 // A node that is known to support only versions below `needed`; 0: none.
 NodeId older_node(const Server& server, uint32_t needed) {
@@ -37,12 +31,13 @@ bool all_support_budgets(const Server& server) {
 std::optional<std::string> refusal_for_version(Server& server, const kv::CommandSpec& spec, kv::Args args,
                                                uint8_t database, Instant deadline) {
   // In the first moments of a new cluster, a transaction would have no budget.
-  while (spec.name == "exec" && server.ready && server.map.map().cluster_version() < kv::kVersionWithBudgets &&
-         all_support_budgets(server) && !older_node(server, kv::kVersionWithBudgets) &&
-         server.env.clock.now() < deadline)
+  while (spec.traits.transaction == kv::TransactionEffect::kExecutes && server.ready &&
+         server.map.map().cluster_version() < kv::kVersionWithBudgets && all_support_budgets(server) &&
+         !older_node(server, kv::kVersionWithBudgets) && server.env.clock.now() < deadline)
     server.map.wait_for_change(server.map.version(), deadline);
-  if (!spec.is(kv::kVersion3) && !needs_version_2(spec, args, database)) return std::nullopt;
-  const uint32_t needed = spec.is(kv::kVersion3) ? 3 : 2;
+  const uint32_t of_database = database != 0 && !spec.is(kv::kLocal) ? 2 : 1;
+  const uint32_t needed = std::max(kv::needed_version(spec, args), of_database);
+  if (needed == 1) return std::nullopt;
   if (!server.ready) return std::string(kStarting);
   while (server.map.map().cluster_version() < needed) {
     if (const NodeId older = older_node(server, needed))
