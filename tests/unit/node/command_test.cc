@@ -1,4 +1,5 @@
 // Tests the table of all commands, and COMMAND, which describes them.
+#include <algorithm>
 #include <cstdlib>
 
 #include "core/base/limits.h"
@@ -57,6 +58,26 @@ TEST_CASE("every command is a read, a write or local, and its other flags fit") 
     CHECK((spec.first_key == 0) == (spec.key_step == 0));
     CHECK((!spec.is(kDenyOom) || spec.is(kWrite)));
   }
+}
+
+TEST_CASE("the traits of every command fit its flags") {
+  for (const CommandSpec* row : commands().all()) {
+    const CommandSpec& spec = *row;
+    INFO(spec.name);
+    CHECK(int(spec.traits.needs.has_value()) + int(spec.traits.find_needs != nullptr) <= int(spec.first_key != 0));
+    CHECK((spec.traits.channels == ChannelUse::kNone || spec.group == "pubsub"));
+    CHECK((!spec.is(kPops) || spec.is(kWrite)));
+    CHECK((!spec.is(kBlockOption) || spec.is(kBlocking)));
+    CHECK((!spec.is(kNamesScript) || spec.is(kScript)));
+    CHECK((!spec.is(kAfterEarlier) || std::holds_alternative<LocalFunction>(spec.execute)));
+    if (spec.group == "mneme" && spec.first_key == 0 && spec.is(kLongReply)) CHECK(spec.is(kReturnsAnyValue));
+  }
+}
+
+// Nodes of version 1 would skip a new command whose row names no version.
+TEST_CASE("cluster version 1 gets no new commands on data") {
+  const auto is_of_version_1 = [](const CommandSpec& spec) { return !spec.is(kVersion2) && !spec.is(kVersion3); };
+  CHECK(std::ranges::count_if(data_commands(), is_of_version_1) == 69);
 }
 
 TEST_CASE("internal commands are known to nodes and unknown to clients") {
