@@ -6,36 +6,37 @@
 // node. Any other part is one entry in the shard's log, including its reads, so that each command sees the effects of
 // the ones before it. Replies that the client does not read yet are queued, up to a bound (reply_sender.h).
 //
-// The commands of a transaction are queued here until EXEC, and then travel in one batch, marked as a transaction. A
-// session (SESSION RESUME) and the sequence number of the next command or transaction (SESSION SEQ) belong to the
-// connection.
+// RespSession runs this loop and decides where each command goes. Its parts in session/ have the state. Each part knows
+// only parts above it in this list, and none knows the RespSession:
+//
+//   ClientInput        the bytes that have arrived
+//   ClientOutput       the replies and messages to send
+//   ClientBatch        the commands that are executed together
+//   SessionNumbering   the session, and the sequence number of the next command
+//   Transaction        the watched keys, and the commands that wait for EXEC
 #pragma once
 
 #include <optional>
 #include <span>
 #include <string>
-#include <vector>
 
-#include "core/protocol/request.h"
-#include "core/replica/request.h"
-#include "core/service/reply_sender.h"
 #include "core/service/server.h"
+#include "core/service/session/client_batch.h"
+#include "core/service/session/client_input.h"
+#include "core/service/session/client_output.h"
+#include "core/service/session/numbering.h"
 #include "core/service/session/transaction.h"
 
 namespace mneme::node {
 
 class RespSession {
  public:
-  // `first`: the bytes already read from the stream.
+  // `stream`: the client's. `first`: the bytes already read from it.
   RespSession(Server& server, Client& client, env::Stream& stream, std::string first)
       : server_(server),
         client_(client),
-        stream_(stream),
-        buffer_(std::move(first)),
-        memory_share_(server.buffers, stream) {
-    client_.subscriber = &subscriber_;
-  }
-  ~RespSession() { client_.subscriber = nullptr; }
+        input_(server, client, stream, std::move(first)),
+        output_(server, client, stream) {}
 
   // The rows of the commands that change how the session treats later ones.
   static std::span<const kv::CommandSpec> commands();
@@ -44,130 +45,44 @@ class RespSession {
   void run();
 
  private:
-  // What follows the replies of a batch. kLingerAndClose: after an error, so the client may still be writing.
-  enum class AfterBatch : uint8_t { kContinue, kClose, kLingerAndClose };
+  // What follows the replies of a batch. kParse: more commands may have arrived already. kLingerAndClose: after an
+  // error, so the client may still be writing.
+  enum class AfterBatch : uint8_t { kParse, kRead, kClose, kLingerAndClose };
 
-  // Functions that take only `args` are those of commands(). refuse_*() and others with an optional text return the
-  // error if the command must be refused.
-
-  // resp_session.cc
-  void report_memory();
   void serve();
-  AfterBatch fill_batch();  // parses commands from `buffer_`
+  AfterBatch fill_batch();
+  std::optional<std::string> refuse_command(const kv::CommandSpec& spec, kv::Args args);  // the error, if any
+
   // Each of these either answers the command or adds it to the batch.
-  void handle(kv::Args args);
   void dispatch(kv::Args args);
   void refuse_oversized(std::string_view error);
   void add_data_command(const kv::CommandSpec& spec, kv::Args args);  // for commands that a shard executes
+  void open_or_close_session(const kv::CommandSpec& spec, kv::Args args);
+  void block(const kv::CommandSpec& spec, kv::Args args);
+
+  // The functions of commands().
+  void client_reply(kv::Args args);
+  void publish(kv::Args args);
   void quit(kv::Args args);
   void reset(kv::Args args);
-  void client_reply(kv::Args args);
-  ClientRequest request_for(const kv::CommandSpec& spec, kv::Args args);
-  ClientRequest& add_request(ClientRequest request);
-  void keep_args_outside_buffer(ClientRequest& request) const;
-  std::optional<std::string> refuse_command(const kv::CommandSpec& spec, kv::Args args);
-  std::optional<std::string> redirect(const kv::CommandSpec& spec, kv::Args args) const;
-  template <class F>
-  void answer(F&& fn);  // fn(std::string&) appends one canonical reply (core/protocol/reply.h)
-  void answer_error(std::string_view text);
-  // Returns the session and the sequence number for the next command, and marks the number as used.
-  kv::CommandMeta take_session_fields();
-  void execute_batch();
-  void let_others_run(const kv::CommandSpec& spec);  // before a local command
-  bool send_replies();                               // false: the connection is closed
-
-  // session/replies.cc
-  void complete_replies();  // gives each request of the executed batch its text
-  void append_replies();    // moves these texts to `out_`
-  void append_reply(std::string_view canonical, int version);
-  // The reply to a request, as the client gets it: an error if it was not executed, or if that is unknown.
-  std::string_view reply_to(ClientRequest& request);
-  void count_error(std::string_view reply);
-  void measure_batch();  // between these two
-  void explain_cross_slot();
-
-  // session/transaction.cc
-  void watch(kv::Args args);
-  void unwatch(kv::Args args);
-  void multi(kv::Args args);
-  void exec(kv::Args args);
-  void discard(kv::Args args);
-  std::optional<std::string> add_guards(kv::Args keys);
-  void queue(const kv::CommandSpec& spec, kv::Args args);  // keeps the command for EXEC
-  std::optional<std::string_view> refuse_queued(const kv::CommandSpec& spec, kv::Args args, uint16_t& slot) const;
-  std::optional<std::string> refuse_exec();
-  void answer_refusal(const kv::CommandSpec& spec, std::string_view why);  // also makes the transaction fail
-  void add_transaction();                                                  // to the batch
-  std::string finish_transaction(std::span<ClientRequest> requests);
-  void execute_queued_here(std::span<ClientRequest> commands);
-
-  // session/numbering.cc
-  void session_resume(kv::Args args);
-  void session_seq(kv::Args args);
-  void open_or_close_session(const kv::CommandSpec& spec, kv::Args args);
-  void check_session();
-  void take_session_check(ClientRequest& check);
-
-  // session/blocking.cc
-  void block(const kv::CommandSpec& spec, kv::Args args);
-  void read_until_closed();
-
-  // session/messages.cc
-  void publish(kv::Args args);
-  void publish_batch();
-  void append_messages();  // of the client's subscriptions, to `out_`
-  void keep_sending_messages();
+  template <void (SessionNumbering::*command)(kv::Args)>
+  void to_numbering(kv::Args args) {
+    (numbering_.*command)(args);
+  }
+  template <void (Transaction::*command)(kv::Args)>
+  void to_transaction(kv::Args args) {
+    (transaction_.*command)(args);
+  }
 
   Server& server_;
   Client& client_;
-  env::Stream& stream_;
-  protocol::RequestParser parser_{server_.env.tuning.command_bytes};
-  std::string buffer_;
-  size_t consumed_ = 0;  // bytes at the beginning of `buffer_` that are parsed
-  size_t need_ = 1;      // minimum number of bytes missing for the next command; 0: `buffer_` may have more commands
-  Buffers::Share memory_share_;  // of Server::buffers
-  Intake::Ticket ticket_{server_.intake};
-
-  // The current batch. execute_batch() empties all of this.
-  std::vector<ClientRequest> requests_;
-  size_t batch_bytes_ = 0;  // of the requests for shards, when they are encoded
-  size_t reply_bytes_ = 0;  // estimated size of the replies
-  Instant batch_begun_;
-  size_t slow_commands_ = 0;  // local commands without the flag kFast, since the connection was last read
-
-  // The command that is being dispatched, until add_request() has taken it; otherwise null.
-  const kv::CommandSpec* command_ = nullptr;
-  kv::Args command_args_;
-
-  std::string out_;         // replies to send, in the client's RESP version
-  bool closing_ = false;    // close the connection after the replies
-  bool silent_ = false;     // CLIENT REPLY OFF
-  bool skip_next_ = false;  // CLIENT REPLY SKIP
-
-  ReplySender replies_{server_, client_, stream_};
+  ClientInput input_;
+  ClientOutput output_;
+  ClientBatch batch_{server_, client_, input_, output_};
+  SessionNumbering numbering_{server_, client_, batch_};
+  Transaction transaction_{server_, client_, batch_, numbering_};
   fiber::Scope* scope_ = nullptr;  // of run()
-  Subscriber subscriber_{server_.subscriptions, client_.id, stream_, replies_.unsent_bytes()};
-  bool sends_messages_ = false;  // the fiber of keep_sending_messages() was started
-  Transaction transaction_;
-
-  SessionId session_;                // of SESSION RESUME; 0: none
-  std::string session_failure_;      // why the session cannot be used; empty: it can
-  Instant session_checked_at_;       // when the meta group was last asked for the session
-  bool checking_session_ = false;    // the last command of the batch asks the meta group for the session
-  uint64_t sequence_ = 0;            // sequence number of the next command; 0: none
-  uint64_t ack_ = 0;                 // the client has the replies up to this sequence number
-  bool is_session_command_ = false;  // the current command is SESSION RESUME or SESSION SEQ
+  bool closing_ = false;           // QUIT: close the connection after the replies
 };
-
-template <class F>
-void RespSession::answer(F&& fn) {
-  ClientRequest request;
-  request.outcome = replica::Outcome::kDone;
-  fn(request.text);
-  if (request.text[0] == '-') count_error(request.text);
-  reply_bytes_ += request.text.size();
-  request.held = server_.reply_memory.hold(request.text.size());
-  add_request(std::move(request));  // after fn(): the reply to HELLO has the version that HELLO selects
-}
 
 }  // namespace mneme::node

@@ -1,4 +1,4 @@
-// SUBSCRIBE, UNSUBSCRIBE, their relatives and PUBSUB. PUBLISH is part of a connection's batch: session/messages.cc.
+// SUBSCRIBE, UNSUBSCRIBE, their relatives and PUBSUB. PUBLISH is part of a connection's batch: session/client_batch.h.
 #include "core/service/commands.h"
 
 #include <fmt/format.h>

@@ -5,6 +5,7 @@
 
 #include "core/replica/request.h"
 #include "core/service/access/user_table.h"
+#include "core/service/server.h"
 
 namespace mneme::node {
 
@@ -13,6 +14,12 @@ inline constexpr size_t kKeptRequests = 16;  // memory for more is freed after e
 // NOLINTNEXTLINE(bugprone-exception-escape): moving a small_vector never allocates
 struct ClientRequest : replica::Request {
   using Request::Request;
+
+  // Marks the request as the client's latest command.
+  void set_origin(const Client& client) {
+    connection = client.stream->id();
+    number = client.commands;
+  }
 
   // Makes a script run with the user's permissions. Returns the bytes that this adds to the log entry.
   size_t restrict_to(const SharedUser& user) {
@@ -30,5 +37,18 @@ struct ClientRequest : replica::Request {
   std::optional<size_t> transaction;
   SharedUser script_user;  // owns the bytes of meta.permissions
 };
+
+// The request for the client's latest command, in its database. Does not copy the bytes of `args`.
+inline ClientRequest request_of(const Client& client, const kv::CommandSpec& spec, kv::Args args,
+                                const kv::CommandMeta& meta) {
+  ClientRequest request(spec, args, meta);
+  request.meta.database = client.database;
+  request.set_origin(client);
+  return request;
+}
+
+// For the requests of a transaction.
+inline bool is_for_shard(const ClientRequest& request) { return !request.spec->is(kv::kLocal); }
+inline bool is_guard(const ClientRequest& request) { return request.spec->is(kv::kInternal); }
 
 }  // namespace mneme::node

@@ -5,36 +5,68 @@
 // a WATCH outlasts changes of leader.
 #pragma once
 
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "core/base/tuning.h"
-#include "core/service/session/client_request.h"
+#include "core/service/session/client_batch.h"
+#include "core/service/session/numbering.h"
 
 namespace mneme::node {
 
-struct Transaction {
-  // kAborted: after MULTI and a command that was refused, so EXEC must fail.
-  enum class State : uint8_t { kNone, kQueueing, kAborted };
+class Transaction {
+ public:
+  Transaction(Server& server, const Client& client, ClientBatch& batch, SessionNumbering& numbering)
+      : server_(server), client_(client), batch_(batch), numbering_(numbering) {}
 
-  bool is_open() const { return state != State::kNone; }
-  size_t commands() const { return requests.size() - watched.size(); }
-  size_t memory_bytes() const { return bytes + requests.size() * sizeof(ClientRequest); }
+  bool is_open() const { return state_ != State::kNone; }
+  size_t commands() const { return requests_.size() - watched_.size(); }
+  size_t memory_bytes() const { return bytes_ + requests_.size() * sizeof(ClientRequest); }
+  uint8_t database() const { return is_open() ? database_ : client_.database; }  // of the client's next command
 
-  // Appends a guard or a command, with a copy of its words. Null: the transaction would be too large.
-  ClientRequest* add(const kv::CommandSpec& spec, kv::Args args, uint8_t in_database, const Tuning& tuning);
-  void abort();  // if it is open
+  // The commands. They answer through the batch. watch() and exec() may suspend.
+  void watch(kv::Args args);
+  void unwatch(kv::Args args);
+  void multi(kv::Args args);
+  void exec(kv::Args args);
+  void discard(kv::Args args);
+
+  // Keeps a command for EXEC and answers QUEUED, or refuses the command and aborts.
+  void queue(const kv::CommandSpec& spec, kv::Args args);
+  // These answer any command with an error, and make an open transaction fail.
+  void answer_refusal(const kv::CommandSpec& spec, std::string_view why);
+  void answer_malformed(std::string_view name, std::string_view reply);  // `reply`: of kv::CommandTable::check()
+
+  void abort();  // makes EXEC fail, if the transaction is open
   void clear();
 
-  State state = State::kNone;
-  std::vector<ClientRequest> requests;
-  size_t bytes = 0;                                   // of `requests`, when they are encoded
-  std::set<std::pair<uint8_t, std::string>> watched;  // the database and key of each guard
-  bool lacks_guard = false;                           // a WATCH has failed, so EXEC acts as if its keys had changed
-  uint16_t slot = kv::kNoSlot;                        // hash slot of the commands' keys
-  uint8_t database = 0;                               // of the next command; a queued SELECT changes it
+ private:
+  // kAborted: after MULTI and a command that was refused.
+  enum class State : uint8_t { kNone, kQueueing, kAborted };
+
+  // Appends a guard or a command, with a copy of its words. Null: the transaction would be too large.
+  ClientRequest* add(const kv::CommandSpec& spec, kv::Args args);
+  // These return the error if the command must be refused.
+  std::optional<std::string> add_guards(kv::Args keys);
+  std::optional<std::string_view> refuse_queued(const kv::CommandSpec& spec, kv::Args args, uint16_t& slot) const;
+  std::optional<std::string> refuse_exec();
+
+  void submit();
+
+  Server& server_;
+  const Client& client_;
+  ClientBatch& batch_;
+  SessionNumbering& numbering_;
+
+  State state_ = State::kNone;
+  std::vector<ClientRequest> requests_;
+  size_t bytes_ = 0;                                   // of `requests_`, when they are encoded
+  std::set<std::pair<uint8_t, std::string>> watched_;  // the database and key of each guard
+  bool lacks_guard_ = false;                           // a WATCH has failed, so EXEC acts as if its keys had changed
+  uint16_t slot_ = kv::kNoSlot;                        // hash slot of the commands' keys
+  uint8_t database_ = 0;                               // set by MULTI; a queued SELECT changes it
 };
 
 }  // namespace mneme::node
