@@ -20,13 +20,13 @@
 #include "cmd/store/node_flags.h"
 #include "cmd/store/observe/process_usage.h"
 #include "cmd/store/secret.h"
+#include "cmd/store/tls/node_tls.h"
 #include "core/base/hash.h"
 #include "core/base/store_probes.h"
 #include "core/cluster/address.h"
 #include "core/cluster/identity.h"
 #include "core/cluster/map_cache.h"
 #include "core/fiber/scope.h"
-#include "core/kv/events.h"
 #include "disk/real_disk.h"
 #include "net/address.h"
 #include "net/event_loop.h"
@@ -38,6 +38,8 @@
 namespace mneme::cmd {
 
 namespace {
+
+using node::NodeFlags;
 
 constexpr int64_t kPpm = 1'000'000;
 constexpr uint32_t kShardsOfCluster = 16;  // default of --shards with --cluster; splits add more shards later
@@ -96,22 +98,25 @@ std::unexpected<Error> impossible(std::string sentence) { return fail(ErrorCode:
 // Checks that a lease is safe and useful. Voters elect no other leader for an election timeout after a heartbeat, so a
 // lease must not be longer. Heartbeats must renew it before it ends.
 Result<void> check_lease(const NodeFlags& flags) {
-  if (flags.lease_ms == 0) {
+  const int64_t lease_ms = flags.config.lease / 1ms;
+  const int64_t election_timeout_ms = flags.config.election_timeout / 1ms;
+  const int64_t heartbeat_ms = flags.config.heartbeat_interval / 1ms;
+  if (lease_ms == 0) {
     if (flags.max_drift_ppm)
       return impossible("--max-drift applies only to leases; give --lease MS too, or leave it out");
     return {};
   }
-  if (flags.lease_ms > flags.election_timeout_ms)
+  if (lease_ms > election_timeout_ms)
     return impossible(fmt::format(
         "--lease {} is longer than --election-timeout {}, after which voters may elect another leader; make it shorter",
-        flags.lease_ms, flags.election_timeout_ms));
+        lease_ms, election_timeout_ms));
   const int64_t drift = flags.max_drift_ppm ? flags.max_drift_ppm : node::Config().drift_ppm;
-  const int64_t lasts_us = flags.lease_ms * (kPpm - drift) / 1000;
-  if (lasts_us <= flags.heartbeat_ms * 1000)
+  const int64_t lasts_us = lease_ms * (kPpm - drift) / 1000;
+  if (lasts_us <= heartbeat_ms * 1000)
     return impossible(fmt::format(
         "--lease {} lasts {}.{:03} ms if clocks differ by --max-drift {} ppm, so it ends before the next heartbeat "
         "(--heartbeat {}) renews it; make it longer",
-        flags.lease_ms, lasts_us / 1000, lasts_us % 1000, drift, flags.heartbeat_ms));
+        lease_ms, lasts_us / 1000, lasts_us % 1000, drift, heartbeat_ms));
   return {};
 }
 
@@ -135,7 +140,7 @@ Result<uint64_t> memory_limit(const std::string& text) {
   constexpr uint64_t kLargestMiB = 1'000'000'000;
   constexpr uint64_t kLooksLikeBytes = 1'000'000;  // Redis counts a number without a unit in bytes
   const uint64_t machine = memory_of_machine();
-  if (text.empty()) return machine / 100 * kDefaultMemoryPercent;
+  if (text.empty()) return machine / 100 * node::kDefaultMemoryPercent;
   const auto bytes = parse_size_within(text, {limits::kMiB, 0, kLargestMiB * limits::kMiB});
   if (!bytes) return impossible("--max-memory: " + bytes.error().message);
   if (machine == 0 || *bytes <= machine) return *bytes;
@@ -158,12 +163,8 @@ Result<void> check_combinations(const NodeFlags& flags, const node::Config& conf
     if (flags.shards || flags.copies)
       return impossible("--shards and --copies apply only when a cluster is founded; leave them out with --join");
   }
-  if (!flags.rack.empty() && !only_joins)
+  if (!config.rack.empty() && !only_joins)
     return impossible("--rack works only with --join; the founding nodes of a cluster have no rack");
-  if (std::any_of(flags.rack.begin(), flags.rack.end(), [](char c) { return c <= ' ' || c > '~'; }))
-    return impossible("--rack must consist of printable ASCII characters without spaces");
-  if (flags.rack.size() > limits::kMaxRackBytes)
-    return impossible(fmt::format("--rack has {} bytes; the limit is {}", flags.rack.size(), limits::kMaxRackBytes));
   const size_t founders = std::max<size_t>({config.cluster.size(), config.founders.size(), 1});
   if (flags.copies > founders && !only_joins)
     return impossible(
@@ -171,17 +172,17 @@ Result<void> check_combinations(const NodeFlags& flags, const node::Config& conf
                     "--copies {} and raise it later with `mneme cluster copies`",
                     founders, founders == 1 ? "" : "s", flags.copies,
                     config.founders.empty() ? "--cluster" : "--founders", founders));
-  if (flags.heartbeat_ms * 2 > flags.election_timeout_ms)
+  if (config.heartbeat_interval * 2 > config.election_timeout)
     return impossible("--heartbeat must be at most half of --election-timeout");
-  TRY(check_tls_flags(flags.tls));
+  TRY(check_tls_flags(flags));
   return check_lease(flags);
 }
 
 // Refuses to listen beyond loopback without a password, unless --no-auth allows it. A name may resolve only later, or
 // differently, so the caller repeats the check with the address that was bound.
 Result<void> check_access(const NodeFlags& flags, const node::Config& config, const env::Address& address) {
-  if (!config.password.empty() || flags.no_auth || flags.tls.keeps_strangers_out() ||
-      net::is_loopback(address).value_or(true))
+  const bool needs_certificate = flags.tls_client_certs && flags.tls_mode == "require";
+  if (!config.password.empty() || flags.no_auth || needs_certificate || net::is_loopback(address).value_or(true))
     return {};
   return impossible(
       fmt::format("without a password, anyone who can connect to {} could read and change all data; set one with "
@@ -192,7 +193,7 @@ Result<void> check_access(const NodeFlags& flags, const node::Config& config, co
 // Makes the configuration from the flags. complete() adds later what depends on the data directory. All errors are
 // usage errors.
 Result<node::Config> make_config(const NodeFlags& flags) {
-  node::Config config;
+  node::Config config = flags.config;
   config.id = NodeId(flags.id);
   config.cluster = TRY(parse_cluster(flags.cluster));
   for (const std::string& text : split_list(flags.join)) config.join.push_back(TRY(parse_address_of("--join", text)));
@@ -204,10 +205,6 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   auto lost_after = parse_duration(flags.lost_after);
   if (!lost_after) return impossible(fmt::format("--lost-after: {}", lost_after.error().message));
   config.lost_after = Duration(*lost_after);
-  config.election_timeout = std::chrono::milliseconds(flags.election_timeout_ms);
-  config.heartbeat_interval = std::chrono::milliseconds(flags.heartbeat_ms);
-  config.request_timeout = std::chrono::milliseconds(flags.request_timeout_ms);
-  config.lease = std::chrono::milliseconds(flags.lease_ms);
   if (flags.max_drift_ppm) config.drift_ppm = flags.max_drift_ppm;
   if (config.lost_after < 5 * config.election_timeout)
     return impossible("--lost-after must be at least 5 times --election-timeout");
@@ -216,13 +213,6 @@ Result<node::Config> make_config(const NodeFlags& flags) {
                                                                       : kShardsOfCluster;
   config.wants_one_shard = flags.shards == 1;
   if (flags.copies) config.replication_factor = flags.copies;
-  config.rack = flags.rack;
-  config.cluster_version = flags.cluster_version;
-  config.balance = !flags.no_balance;
-  config.accept_loss = flags.accept_loss;
-  config.split_bytes = flags.split_bytes;
-  config.split_writes_per_second = flags.split_writes;
-  config.snapshot_bytes_per_second = flags.snapshot_bytes_per_second;
   config.max_memory_bytes = TRY(memory_limit(flags.max_memory));
   config.process_memory = [](size_t, size_t bound) { return process_memory(bound); };
   config.monitored = true;
@@ -230,18 +220,8 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   avoid_allocator_pauses();
   CappedHeap::use_under_data_limit();
   config.max_descriptors = raise_descriptor_limit();
-  config.max_clients = flags.max_clients;
-  config.client_silence = std::chrono::milliseconds(flags.client_silence_ms);
-  if (config.client_silence > 0s && config.client_silence < 2s)
-    return impossible("--client-silence must be at least 2s, or 0");
-  config.led_keyspace = flags.keyspace == "led";
-  if (!kv::EventFilter::parse(flags.events))
-    return impossible(fmt::format("--notify-keyspace-events has an invalid letter. {}", kv::EventFilter::kHint));
-  config.notify_keyspace_events = flags.events;
-  config.unlock_default = flags.unlock_default;
-  config.password = TRY(take_password(flags.password, flags.password_file));
-  config.segment_bytes = (flags.segment_bytes + limits::kMiB - 1) / limits::kMiB * limits::kMiB;
-  config.checkpoint_log_bytes = flags.checkpoint_bytes;
+  TRY(check_node_options(config));
+  config.password = TRY(take_password(flags.config.password, flags.password_file));
   return config;
 }
 
@@ -319,7 +299,7 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
         address.host == "127.0.0.1" || address.host == "localhost" || address.host == "0.0.0.0" || address.host == "::";
     trace.say(fmt::format("{} listens on {}, data in {}; try: redis-cli {}-p {}{}", name, env::to_string(address),
                           flags.data, is_default ? "" : fmt::format("-h {} ", address.host), address.port,
-                          flags.tls.is_on() ? " --tls" : ""));
+                          flags.uses_tls() ? " --tls" : ""));
   };
   Result<void> allowed;
   const auto ended = fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
@@ -369,10 +349,10 @@ int run_node(NodeFlags flags, bool listen_given) {
     if (probe == kCoreProbes.end()) return complain(kUsage, fmt::format("--log-probes: there is no probe '{}'", name));
     trace.announce(*probe);
   }
-  NodeTls tls(flags.tls, loop, trace, network);
+  NodeTls tls(flags, loop, trace, network);
   if (auto opened = tls.open(config); !opened) return complain(kConfiguration, opened.error().message);
-  net::TurnWatch watch(scheduler, loop, trace, std::chrono::milliseconds(flags.slow_turns_ms));
-  const bool watched = flags.slow_turns_ms > 0;
+  net::TurnWatch watch(scheduler, loop, trace, flags.slow_turns);
+  const bool watched = flags.slow_turns > 0s;
   int exit = kOk;
   scheduler.run(watched ? static_cast<fiber::EventSource&>(watch) : loop, watched ? &watch : nullptr, [&] {
     size_t connections = 0;
@@ -408,9 +388,8 @@ int run_node(NodeFlags flags, bool listen_given) {
 }  // namespace
 
 void add_node(CLI::App& app, Run& run) {
-  auto flags = std::make_shared<NodeFlags>();
   CLI::App* node = app.add_subcommand("node", "Run a node of the key-value store");
-  add_node_options(*node, *flags);
+  const auto flags = add_node_options(*node);
   add_config(*node, "MNEME_");
   node->footer(
       "Examples (the last two need the file from `mneme cluster secret > secret`):\n  mneme node\n"
@@ -418,7 +397,7 @@ void add_node(CLI::App& app, Run& run) {
       "    --cluster 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003\n"
       "  mneme node --listen 127.0.0.1:7004 --data n4 --secret-file secret --join 127.0.0.1:7001");
   node->callback([flags, node, &run] {
-    run = [flags, listen_given = node->count("--listen") > 0] { return run_node(*flags, listen_given); };
+    run = [flags, listen_given = node->count("--listen") > 0] { return run_node(flags(), listen_given); };
   });
 }
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
-#include "core/base/size.h"
 #include "core/base/text.h"
 #include "core/kv/commands/databases.h"
 #include "core/kv/errors.h"
@@ -12,10 +11,8 @@
 #include "core/service/access/logins.h"
 #include "core/service/access/replication.h"
 #include "core/service/commands.h"
-#include "core/service/connection.h"
-#include "core/service/pattern_budget.h"
+#include "core/service/config/commands.h"
 #include "core/service/resp_session.h"
-#include "core/service/session/version_gate.h"
 #include "core/service/status.h"
 #include "core/service/topology.h"
 
@@ -92,109 +89,6 @@ void role(Server& /*server*/, Client& /*client*/, Args /*args*/, std::string& ou
   put_bulk(out, "master");
   put_integer(out, 0);
   put_array(out, 0);
-}
-
-std::vector<std::pair<std::string, std::string>> settings(const Server& server) {
-  auto all = server.latency.settings.list();
-  all.insert(all.begin(), {{"appendfsync", "always"},
-                           {"appendonly", "yes"},
-                           {"bind", server.config.listen.host},
-                           {"databases", std::to_string(limits::kDatabases)},
-                           {"dir", "."},
-                           {"hz", "10"},
-                           {"maxclients", std::to_string(places_for_clients(server))},
-                           {"maxmemory", std::to_string(server.max_memory_bytes)},
-                           {"maxmemory-policy", "noeviction"},
-                           {"notify-keyspace-events", server.notifier.filter().text()},
-                           {"port", std::to_string(server.config.listen.port)},
-                           {"proto-max-bulk-len", std::to_string(limits::kMaxValueBytes)},
-                           {"requirepass", server.access.users.password()},
-                           {"save", ""},
-                           {"timeout", "0"}});
-  return all;
-}
-
-void config_get(Server& server, Client& client, Args args, std::string& out) {
-  std::vector<std::string> patterns(args.begin() + 2, args.end());  // in lower case, like the settings
-  for (std::string& pattern : patterns) std::ranges::transform(pattern, pattern.begin(), to_lower);
-  PatternBudget budget(server.env.tuning, client.pattern_steps);
-  std::vector<std::pair<std::string, std::string>> found;
-  for (auto& setting : settings(server)) {
-    const auto pattern =
-        std::ranges::find_if(patterns, [&](std::string_view wanted) { return budget.matches(wanted, setting.first); });
-    if (pattern == patterns.end()) continue;
-    // As the client wrote it.
-    if (*pattern == setting.first) setting.first = args[2 + static_cast<size_t>(pattern - patterns.begin())];
-    found.push_back(setting);
-  }
-  if (budget.is_spent()) return put_error(out, budget.error());
-  put_map(out, found.size());
-  for (auto& [name, value] : found) {
-    put_bulk(out, name);
-    put_bulk(out, value);
-  }
-}
-
-// Nothing, and an error reply: the letters are invalid, or the cluster cannot publish yet.
-std::optional<kv::EventFilter> checked_filter(Server& server, std::string_view letters, std::string& out) {
-  auto filter = kv::EventFilter::parse(letters);
-  const std::optional<std::string> refusal =
-      filter ? refusal_for_version(server, *commands().find("publish"), {}, 0,
-                                   server.env.clock.now() + 2 * server.config.election_timeout)
-             : fmt::format(
-                   "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - Invalid event "
-                   "class character. {}",
-                   kv::EventFilter::kHint);
-  if (!refusal) return filter;
-  put_error(out, *refusal);
-  return std::nullopt;
-}
-
-void config_set(Server& server, Client& /*client*/, Args args, std::string& out) {
-  if (args.size() % 2 != 0) return kv::put_arity_error(out, "config|set");
-  size_t max_memory = server.max_memory_bytes;
-  std::string password = server.access.users.password();
-  std::optional<kv::EventFilter> filter;
-  LatencySettings latency = server.latency.settings;
-  for (size_t i = 2; i < args.size(); i += 2) {
-    auto known = settings(server);
-    auto setting =
-        std::find_if(known.begin(), known.end(), [&](auto& s) { return equals_ignoring_case(args[i], s.first); });
-    if (setting == known.end())
-      return put_error(out, fmt::format("ERR Unknown option or number of arguments for CONFIG SET - '{}'", args[i]));
-    if (setting->first == "maxmemory") {
-      auto bytes = parse_size(args[i + 1]);
-      if (!bytes)
-        return put_error(
-            out, "ERR CONFIG SET failed (possibly related to argument 'maxmemory') - argument must be a memory value");
-      max_memory = static_cast<size_t>(*bytes);
-    } else if (setting->first == "requirepass") {
-      if (args[i + 1].size() > kMaxPasswordBytes)
-        return put_error(
-            out, "ERR CONFIG SET failed (possibly related to argument 'requirepass') - the password is too long");
-      password = args[i + 1];
-    } else if (setting->first == "notify-keyspace-events") {
-      filter = checked_filter(server, args[i + 1], out);
-      if (!filter) return;
-    } else if (latency.has(setting->first)) {
-      if (const auto why = latency.set(setting->first, args[i + 1]))
-        return put_error(
-            out, fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - {}", setting->first, *why));
-    } else if (setting->second != args[i + 1]) {
-      return put_error(
-          out, fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - can't set immutable config",
-                           setting->first));
-    }
-  }
-  server.max_memory_bytes = max_memory;
-  server.memory.set_cache_limit(server);
-  server.reply_memory.set_budget(max_memory, server.env.tuning);
-  server.storage.ask_for_review();
-  server.access.users.set_password(std::move(password));
-  review_logins(server, GivenPasswords::kKeep);
-  server.latency.settings = latency;
-  if (filter) server.notifier.set_filter(*filter);
-  put_ok(out);
 }
 
 void config_resetstat(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {

@@ -10,7 +10,7 @@
 
 namespace mneme::cmd {
 
-Result<void> take_founders(const NodeFlags& flags, node::Config& config) {
+Result<void> take_founders(const node::NodeFlags& flags, node::Config& config) {
   if (flags.founders.empty()) return {};
   const auto mistake = [](std::string_view what) {
     return fail(ErrorCode::kInvalid, fmt::format("--founders {}", what));
@@ -18,7 +18,7 @@ Result<void> take_founders(const NodeFlags& flags, node::Config& config) {
   if (flags.id || !flags.cluster.empty()) return mistake("assigns the ids itself; leave out --id and --cluster");
   if (flags.advertise.empty())
     return mistake("needs --advertise HOST:PORT, by which a node knows whether it is one of them");
-  if (flags.no_balance) return mistake("replaces lost nodes by automatic repair; leave out --no-balance");
+  if (!config.balance) return mistake("replaces lost nodes by automatic repair; leave out --no-balance");
   if (has_empty_entry(flags.founders)) return mistake("has an empty entry before a comma");
   for (const std::string& text : split_list(flags.founders)) {
     env::Address address = TRY(parse_address_of("--founders", text));

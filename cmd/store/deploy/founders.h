@@ -6,6 +6,6 @@
 namespace mneme::cmd {
 
 // Sets Config::founders, after Config::join is set. kInvalid: the list is malformed, or contradicts another flag.
-Result<void> take_founders(const NodeFlags& flags, node::Config& config);
+Result<void> take_founders(const node::NodeFlags& flags, node::Config& config);
 
 }  // namespace mneme::cmd

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include "cmd/common/flags.h"
 #include "cmd/input/text_file.h"
 #include "core/cluster/address.h"
 #include "core/protocol/first_byte.h"
@@ -17,34 +16,18 @@ constexpr std::chrono::seconds kExpiryNotice = std::chrono::days(14);
 
 }  // namespace
 
-void add_tls_options(CLI::App& node, NodeTlsFlags& flags) {
-  node.add_option("--tls-cert", flags.files.certificate,
-                  "PEM file with this node's certificate; turns on TLS for clients and\n"
-                  "peers. Loaded again when it changes, and on SIGHUP");
-  node.add_option("--tls-key", flags.files.key, "PEM file with its key, unless that is in --tls-cert");
-  node.add_option("--tls-ca", flags.files.authority,
-                  "PEM file with the authorities that vouch for peers and clients;\n"
-                  "default: those of the system");
-  node.add_flag("--tls-client-certs", flags.client_certs, "accept only clients with a certificate from --tls-ca");
-  node.add_option("--tls-mode", flags.mode,
-                  "to turn TLS on node by node: allow (accept plain connections, too, and\n"
-                  "make plain ones), then prefer (accept both), then require")
-      ->check(one_of({"allow", "prefer", "require"}))
-      ->capture_default_str();
-}
-
-Result<void> check_tls_flags(const NodeTlsFlags& flags) {
-  if (!flags.is_on() &&
-      (!flags.files.key.empty() || !flags.files.authority.empty() || flags.client_certs || flags.mode != "require"))
+Result<void> check_tls_flags(const node::NodeFlags& flags) {
+  if (!flags.uses_tls() &&
+      (!flags.tls_key.empty() || !flags.tls_authority.empty() || flags.tls_client_certs || flags.tls_mode != "require"))
     return fail(ErrorCode::kInvalid, "TLS needs this node's certificate; give --tls-cert, or no other --tls option");
-  if (flags.client_certs && flags.files.authority.empty())
+  if (flags.tls_client_certs && flags.tls_authority.empty())
     return fail(ErrorCode::kInvalid,
                 "--tls-client-certs needs --tls-ca, because anyone gets a certificate from the system's authorities");
   return {};
 }
 
 Result<void> NodeTls::open(node::Config& config) {
-  if (!flags_.is_on()) return {};
+  if (!flags_.uses_tls()) return {};
   if (!config.secrets.empty()) {
     host_for_peers_ = config.join.empty() || node::is_unspecified(config.listen) ? "" : config.listen.host;
     for (const node::Member& member : config.cluster)
@@ -53,9 +36,9 @@ Result<void> NodeTls::open(node::Config& config) {
   }
   auto context = TRY(load());
   network_.emplace(tcp_, std::move(context),
-                   net::TlsPolicy{.needs_client_certificate = flags_.client_certs,
-                                  .accepts_plain = flags_.mode != "require",
-                                  .connects_plain = flags_.mode == "allow",
+                   net::TlsPolicy{.needs_client_certificate = flags_.tls_client_certs,
+                                  .accepts_plain = flags_.tls_mode != "require",
+                                  .connects_plain = flags_.tls_mode == "allow",
                                   .plain_refusal = std::string(protocol::kTlsNeeded),
                                   .on_refusal = std::bind_front(&NodeTls::log_refusal, this)});
   config.certificate_expiry = [this] { return network_->context().expiry(); };
@@ -69,7 +52,7 @@ NodeTls::FileTimes NodeTls::file_times() const {
     return std::filesystem::is_regular_file(path, missing) ? std::filesystem::last_write_time(path, missing)
                                                            : std::filesystem::file_time_type();
   };
-  return {time_of(flags_.files.certificate), time_of(flags_.files.key), time_of(flags_.files.authority)};
+  return {time_of(flags_.tls_certificate), time_of(flags_.tls_key), time_of(flags_.tls_authority)};
 }
 
 // Reads a pipe only at the start, because waiting for its writer would stop the node.
@@ -82,10 +65,11 @@ Result<std::string> NodeTls::read(const std::string& path) {
 
 Result<std::shared_ptr<net::TlsContext>> NodeTls::load() {
   const FileTimes times = file_times();
-  auto context = TRY(net::TlsContext::load(flags_.files, std::bind_front(&NodeTls::read, this)));
+  const net::TlsFiles files{flags_.tls_certificate, flags_.tls_key, flags_.tls_authority};
+  auto context = TRY(net::TlsContext::load(files, std::bind_front(&NodeTls::read, this)));
   if (host_for_peers_) {
     auto accepted = context->check_as_server(*host_for_peers_);
-    if (accepted && flags_.client_certs) accepted = context->check_as_client();
+    if (accepted && flags_.tls_client_certs) accepted = context->check_as_client();
     if (!accepted)
       return fail(ErrorCode::kInvalid, accepted.error().message + ", so other nodes would refuse this one");
   }
@@ -116,7 +100,7 @@ void NodeTls::reload() {
   }
   complaint_.clear();
   network_->replace(std::move(*context));
-  env::log(trace_, env::Level::kNotice, "tls", "loaded {}, valid until {}", flags_.files.certificate,
+  env::log(trace_, env::Level::kNotice, "tls", "loaded {}, valid until {}", flags_.tls_certificate,
            net::format_date(network_->context().expiry()));
 }
 

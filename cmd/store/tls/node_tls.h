@@ -1,42 +1,31 @@
-// TLS of `mneme node`: its options, and the renewal of its certificates while it runs.
+// TLS of `mneme node`: the checks of its options, and the renewal of its certificates while it runs.
 //
 //   NodeTls tls(flags, loop, trace, tcp);
 //   TRY(tls.open(config));                 // then give network() to the node
 //   scope.spawn_daemon("tls", [&] { tls.watch(); });
 #pragma once
 
-#include <CLI/CLI.hpp>
 #include <array>
 #include <filesystem>
 #include <map>
 #include <optional>
 #include <string>
 
-#include "core/cluster/config.h"
 #include "core/env/trace.h"
 #include "core/fiber/sync.h"
+#include "core/service/config/options.h"
 #include "net/event_loop.h"
 #include "net/tls.h"
 
 namespace mneme::cmd {
 
-struct NodeTlsFlags {
-  net::TlsFiles files;
-  bool client_certs = false;
-  std::string mode = "require";
-
-  bool is_on() const { return !files.certificate.empty(); }
-  bool keeps_strangers_out() const { return client_certs && mode == "require"; }
-};
-
-void add_tls_options(CLI::App& node, NodeTlsFlags& flags);
 // kInvalid: the flags do not fit together.
-Result<void> check_tls_flags(const NodeTlsFlags& flags);
+Result<void> check_tls_flags(const node::NodeFlags& flags);
 
 class NodeTls {
  public:
   // All references outlive this object.
-  NodeTls(const NodeTlsFlags& flags, net::EventLoop& loop, env::Trace& trace, env::Network& tcp)
+  NodeTls(const node::NodeFlags& flags, net::EventLoop& loop, env::Trace& trace, env::Network& tcp)
       : flags_(flags), loop_(loop), trace_(trace), tcp_(tcp), asked_(loop.scheduler()) {}
 
   // kInvalid: the files are unusable, or the node's peers would refuse them.
@@ -57,7 +46,7 @@ class NodeTls {
   void warn_of_expiry();
   void log_refusal(const env::Address& client, std::string_view why);
 
-  const NodeTlsFlags& flags_;
+  const node::NodeFlags& flags_;
   net::EventLoop& loop_;
   env::Trace& trace_;
   env::Network& tcp_;

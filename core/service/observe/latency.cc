@@ -13,18 +13,6 @@ namespace {
 constexpr size_t kMaxLoggedWords = 32;
 constexpr size_t kMaxLoggedWordBytes = 128;
 
-constexpr std::string_view kTrackingSetting = "latency-tracking";
-struct NumericSetting {
-  std::string_view name;
-  int64_t LatencySettings::*value;
-  int64_t least;
-};
-constexpr NumericSetting kNumericSettings[] = {
-    {"latency-monitor-threshold", &LatencySettings::threshold_ms, 0},
-    {"slowlog-log-slower-than", &LatencySettings::slower_than_us, -1},
-    {"slowlog-max-len", &LatencySettings::slow_log_length, 0},
-};
-
 std::string logged_word(std::string_view word) {
   if (word.size() <= kMaxLoggedWordBytes) return std::string(word);
   return fmt::format("{}... ({} more bytes)", word.substr(0, kMaxLoggedWordBytes), word.size() - kMaxLoggedWordBytes);
@@ -41,33 +29,6 @@ std::vector<std::string> logged_words(const kv::CommandSpec& spec, kv::Args args
 }
 
 }  // namespace
-
-std::vector<std::pair<std::string, std::string>> LatencySettings::list() const {
-  std::vector<std::pair<std::string, std::string>> all{{std::string(kTrackingSetting), is_tracking ? "yes" : "no"}};
-  for (const NumericSetting& one : kNumericSettings) all.emplace_back(one.name, std::to_string(this->*one.value));
-  return all;
-}
-
-bool LatencySettings::has(std::string_view name) const {
-  return std::ranges::any_of(list(), [&](const auto& setting) { return setting.first == name; });
-}
-
-std::optional<std::string> LatencySettings::set(std::string_view name, std::string_view value) {
-  if (name == kTrackingSetting) {
-    const bool yes = equals_ignoring_case(value, "yes");
-    if (!yes && !equals_ignoring_case(value, "no")) return "argument must be 'yes' or 'no'";
-    is_tracking = yes;
-    return std::nullopt;
-  }
-  const NumericSetting* setting = std::ranges::find(kNumericSettings, name, &NumericSetting::name);
-  CHECK(setting != std::end(kNumericSettings));
-  const auto number = kv::parse_integer(value);
-  if (!number) return "argument couldn't be parsed into an integer";
-  if (*number < setting->least)
-    return fmt::format("argument must be between {} and {} inclusive", setting->least, INT64_MAX);
-  this->*setting->value = *number;
-  return std::nullopt;
-}
 
 void Latency::log_slow(const Client& client, const kv::CommandSpec& spec, kv::Args args, Duration taken) {
   slow_log.push_front({.id = next_id_++,

@@ -3,7 +3,6 @@
 
 #include <deque>
 #include <map>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,11 +19,6 @@ struct LatencySettings {
   int64_t slow_log_length = 128;    // slowlog-max-len
   int64_t threshold_ms = 0;         // latency-monitor-threshold; 0: off
   bool is_tracking = true;          // latency-tracking: calls and durations are counted by command
-
-  std::vector<std::pair<std::string, std::string>> list() const;  // names and values
-  bool has(std::string_view name) const;
-  // Only if has(name). Returns the reason if the value is invalid.
-  std::optional<std::string> set(std::string_view name, std::string_view value);
 };
 
 struct SlowCommand {
