@@ -66,7 +66,6 @@ class Node {
         manager_(storage_.disk.env(), config, identity, map, replicas_, storage_, peers_.raft, peers_.liveness,
                  server_.waiters.queues()) {
     storage_.activity.syncs.on_sync = [this](Duration taken) { server_.latency.note(kSyncEvent, taken); };
-    server_.reply_memory.set_budget(config.max_memory_bytes, env.tuning);
     if (config.usage) *config.usage = [this] { return usage(); };
     if (config.server) *config.server = &server_;
   }
@@ -114,9 +113,9 @@ Usage Node::usage() {
     stranded += link->connected ? 0 : replicas_.forwards().waiting_for(link->node);
   const replica::Replica* meta = replicas_.find(shard::kMetaGroup);
   const uint64_t newest_map = std::max(map_.version(), meta ? meta->machine().map().version() : 0);
-  return {.clients = server_.clients.size() + server_.unplaced.size(),
-          .buffered_bytes = server_.buffers.bytes(),
-          .unsent_bytes = server_.unsent_bytes,
+  return {.clients = server_.clients.size() + server_.clients.unplaced(),
+          .buffered_bytes = server_.memory.buffers.bytes(),
+          .unsent_bytes = server_.memory.replies.unsent_bytes,
           .unproven_peers = peers_.handshakes.unproven(),
           .peer_queue_bytes = longest_queue,
           .forwards_served = peers_.forwarding.served(),
@@ -130,7 +129,7 @@ Usage Node::usage() {
           .unused_map_versions = newest_map - map_.version(),
           .waiters = server_.waiters.size(),
           .queued_waiters = server_.waiters.queues().size(),
-          .subscription_bytes = server_.subscriptions.bytes()};
+          .subscription_bytes = server_.channels.subscriptions.bytes()};
 }
 
 // Waits for the node's own name: an orchestrator may publish it only after the process has started.
@@ -174,12 +173,10 @@ void Node::serve(Connection& connection) {
 
 Result<std::string> Node::answer(std::string_view question) {
   if (question.starts_with(Census::kQuestion)) return Census::report(server_);
-  if (question.starts_with(DigestWatch::kQuestion)) return DigestWatch::answer(server_, question);
-  if (question.starts_with(Notifier::kFilterQuestion)) return server_.notifier.answer(question);
-  if (question.starts_with(Survey::kQuestion)) return Survey::answer(server_.subscriptions, question);
+  if (question.starts_with(DigestWatch::kQuestion)) return server_.digest_watch.answer(question);
   if (question.starts_with(kRescueQuestion)) return answer_halted_replica(server_, question);
   if (question.starts_with(kUsersQuestion)) return answer_about_users(server_);
-  return answer_pubsub(server_.subscriptions, question);
+  return server_.channels.answer(question);
 }
 
 // Transfers leadership and waits for this node's proposals. The new leaders decide what becomes of entries that are not
@@ -229,7 +226,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
         note_ends();
         scope.cancel();
       });
-    TRY(check_descriptors(server_));
+    TRY(server_.clients.check_descriptors());
     if (config_.monitored) scope.spawn("census", [this] { server_.census.run(server_); });
     TRY(listen());
     if (listening) listening(listener_->address());
@@ -246,7 +243,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
                "--shards 1 has no effect: the cluster has {} shards, which never merge; for one shard, start a new "
                "cluster with empty directories",
                server_.data_shards());
-    server_.memory.set_cache_limit(server_);
+    server_.memory.set_cache_limit();
     TRY(manager_.open(is_new));
     if (std::exchange(identity_.data_format, kDataFormat) != kDataFormat) TRY(save_identity(env_.disk, identity_));
     peers_.rollback_watch.open([&log = manager_.log_writer().log()] {
@@ -259,10 +256,10 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     scope.spawn("rescue", [this] { rescue_halted_replicas(server_); });
     scope.spawn("users", [this] { follow_users(server_); });
     if (config_.monitored) scope.spawn("health", [this] { server_.health.run(); });
-    if (config_.monitored) scope.spawn("digests", [this] { server_.digest_watch.run(server_); });
+    if (config_.monitored) scope.spawn("digests", [this] { server_.digest_watch.run(); });
     scope.spawn("waiters", [this] { server_.waiters.run(); });
-    scope.spawn("events", [this] { server_.notifier.run(); });
-    scope.spawn("memory", [this] { return keep_memory_free(server_); });
+    scope.spawn("events", [this] { server_.channels.notifier.run(); });
+    scope.spawn("memory", [this] { return server_.memory.run(); });
     scope.spawn("address", [this] { return membership_.keep_address(); });
     if (!config_.founders.empty()) scope.spawn("replaced nodes", [this] { discovery_.retire_replaced_nodes(); });
     return map_.run(identity_.node);

@@ -48,12 +48,4 @@ class Connection {
   Client client_;
 };
 
-// The maximum number of clients: Config::max_clients, or fewer if the process may not have enough file descriptors for
-// them and for the node itself.
-size_t places_for_clients(const Server& server);
-// How many sorted files the node may keep open for reading.
-size_t descriptors_for_files(const Config& config, const Tuning& tuning);
-// kInvalid: the limit of descriptors leaves no place for a client. Logs if it leaves fewer than Config::max_clients.
-Result<void> check_descriptors(const Server& server);
-
 }  // namespace mneme::node

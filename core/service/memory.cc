@@ -33,12 +33,6 @@ constexpr std::string_view kDiskIsFull =
 
 size_t measured_target(size_t budget) { return budget - std::min(kUnmeasuredBytes, budget / 5); }
 
-size_t session_bytes(const Server& server) {
-  size_t bytes = 0;
-  for (const auto& [group, replica] : server.replicas.all()) bytes += replica->machine().sessions().bytes_used();
-  return bytes;
-}
-
 // In a joint configuration, of both the old and the new voters.
 bool is_majority(const shard::Shard& shard, const auto& counts) {
   return std::ranges::all_of(std::array{shard::Role::kOutgoing, shard::Role::kIncoming}, [&](shard::Role side) {
@@ -53,8 +47,7 @@ bool is_majority(const shard::Shard& shard, const auto& counts) {
 // room are no majority.
 uint8_t flags_of_voters(const Server& server, const shard::Shard& shard) {
   const auto flags_of = [&](NodeId node) {
-    return node == server.identity.node ? server.memory.own_flags(server)
-                                        : server.peers.map_gossip.memory_flags_of(node);
+    return node == server.identity.node ? server.memory.own_flags() : server.peers.map_gossip.memory_flags_of(node);
   };
   const auto has_room = [&](NodeId node) {
     return (flags_of(node) & kDiskFull) == 0 && server.peers.liveness.seems_alive(node);
@@ -76,131 +69,180 @@ uint8_t flags_by_leader(const Server& server, const shard::Shard& shard) {
 }
 static_assert(kVoterFull == kMemoryFull << 1 && kVoterDiskFull == kDiskFull << 1);
 
-size_t most_unsaved_bytes(const Server& server) {
-  const size_t share = server.max_memory_bytes != 0 ? server.max_memory_bytes / 5 : SIZE_MAX;
-  return std::max(std::min(server.env.tuning.unsaved_bytes, share), kLeastUnsavedBytes);
+}  // namespace
+
+MemoryBudget::MemoryBudget(Env& env, const Config& config, const Identity& identity, replica::ReplicaTable& replicas,
+                           replica::Storage& storage)
+    : buffers(config.max_buffered_bytes),
+      intake(env),
+      replies(replicas.forwards().reply_memory),
+      env_(env),
+      config_(config),
+      identity_(identity),
+      replicas_(replicas),
+      storage_(storage),
+      limit_(config.max_memory_bytes) {
+  replies.set_budget(limit_, env_.tuning);
 }
 
-void flush_early(const Server& server, bool makes_room) {
+void MemoryBudget::set_limit(size_t bytes) {
+  limit_ = bytes;
+  set_cache_limit();
+  replies.set_budget(limit_, env_.tuning);
+  storage_.ask_for_review();
+}
+
+size_t MemoryBudget::session_bytes() const {
+  size_t bytes = 0;
+  for (const auto& [group, replica] : replicas_.all()) bytes += replica->machine().sessions().bytes_used();
+  return bytes;
+}
+
+size_t MemoryBudget::most_unsaved_bytes() const {
+  const size_t share = limit_ != 0 ? limit_ / 5 : SIZE_MAX;
+  return std::max(std::min(env_.tuning.unsaved_bytes, share), kLeastUnsavedBytes);
+}
+
+void MemoryBudget::flush_early(bool makes_room) {
   size_t all = 0;
   replica::Checkpointer* largest = nullptr;
-  for (const auto& [group, replica] : server.replicas.all()) {
+  for (const auto& [group, replica] : replicas_.all()) {
     replica::Checkpointer& checkpointer = replica->checkpointer();
     // Deletions free room only when they have reached the files.
     if (makes_room && checkpointer.unsaved_bytes() > 0) checkpointer.ask();
     all += checkpointer.unsaved_bytes();
     if (largest == nullptr || checkpointer.unsaved_bytes() > largest->unsaved_bytes()) largest = &checkpointer;
   }
-  if (all > most_unsaved_bytes(server)) largest->ask();
+  if (all > most_unsaved_bytes()) largest->ask();
 }
 
 // An idle node flushes what it has gathered, so that a restart has nothing to replay, and then gives the memory of the
 // log entries back to the system. False: call it again later.
-bool rest(const Server& server) {
+bool MemoryBudget::rest() {
   bool is_done = true;
-  for (const auto& [group, replica] : server.replicas.all()) {
-    if (replica->checkpointer().unsaved_bytes() >= server.env.tuning.resting_bytes) replica->checkpointer().ask();
-    is_done &=
-        replica->checkpointer().unsaved_bytes() < server.env.tuning.resting_bytes && !replica->checkpointer().taking();
+  for (const auto& [group, replica] : replicas_.all()) {
+    if (replica->checkpointer().unsaved_bytes() >= env_.tuning.resting_bytes) replica->checkpointer().ask();
+    is_done &= replica->checkpointer().unsaved_bytes() < env_.tuning.resting_bytes && !replica->checkpointer().taking();
   }
-  if (is_done && server.config.process_memory) server.config.process_memory(0, 1);
+  if (is_done && config_.process_memory) config_.process_memory(0, 1);
   return is_done;
 }
 
-void bound_requests(Server& server) {
-  const size_t budget = server.max_memory_bytes;
-  const size_t of_unit = server.storage.read_budget.bytes;  // has a floor, and is huge without a budget
-  server.storage.pressure.budget = budget;
-  server.intake.most_bytes = of_unit / kIntakeShare;
-  server.buffers.set_bound(std::min(server.config.max_buffered_bytes, std::max(of_unit / 2, kLeastBufferedBytes)));
+void MemoryBudget::bound_requests() {
+  const size_t budget = limit_;
+  const size_t of_unit = storage_.read_budget.bytes;  // has a floor, and is huge without a budget
+  storage_.pressure.budget = budget;
+  intake.most_bytes = of_unit / kIntakeShare;
+  buffers.set_bound(std::min(config_.max_buffered_bytes, std::max(of_unit / 2, kLeastBufferedBytes)));
 }
 
-void note_disk(const Server& server, Alarm& full) {
-  server.storage.activity.syncs.review();
-  const bool is_full = (server.memory.own_flags(server) & kDiskFull) != 0;
-  server.storage.is_short_of_space = is_full;
+void MemoryBudget::note_disk(Alarm& full) {
+  storage_.activity.syncs.review();
+  const bool is_full = (own_flags() & kDiskFull) != 0;
+  storage_.is_short_of_space = is_full;
   if (!is_full && full.clear())
-    env::log(server.env.trace, env::Level::kNotice, "storage", "the disk has room for writes again");
-  if (!is_full || !full.raise(server.env.clock.now())) return;
-  env::log(server.env.trace, env::Level::kWarn, "storage",
+    env::log(env_.trace, env::Level::kNotice, "storage", "the disk has room for writes again");
+  if (!is_full || !full.raise(env_.clock.now())) return;
+  env::log(env_.trace, env::Level::kWarn, "storage",
            "disk full: {} KiB are free, and the log and compaction need {} KiB; shards that need this node for a "
            "majority refuse all writes except deletions",
-           server.env.disk.free_bytes() / limits::kKiB, needed_room(server) / limits::kKiB);
+           env_.disk.free_bytes() / limits::kKiB, needed_room() / limits::kKiB);
 }
 
-}  // namespace
-
-size_t MemoryUse::bytes(const Server& server) const {
-  const size_t data = server.storage.cache->bytes();
-  if (!server.config.process_memory) return data;
-  if (const Instant now = server.env.clock.now(); now >= measured_at_ + kMeasureInterval) {
-    process_ = server.config.process_memory(data, measured_target(server.max_memory_bytes));
+size_t MemoryBudget::bytes() const {
+  const size_t data = storage_.cache->bytes();
+  if (!config_.process_memory) return data;
+  if (const Instant now = env_.clock.now(); now >= measured_at_ + kMeasureInterval) {
+    process_ = config_.process_memory(data, measured_target(limit_));
     measured_at_ = now;
   }
   return process_;
 }
 
-size_t MemoryUse::log_bytes(const Server& server) {
+size_t MemoryBudget::log_bytes() const {
   size_t bytes = 0;
-  for (const auto& [group, replica] : server.replicas.all()) bytes += replica->checkpointer().log_bytes();
+  for (const auto& [group, replica] : replicas_.all()) bytes += replica->checkpointer().log_bytes();
   return bytes + bytes / 4;  // the allocations around small entries
 }
 
-uint8_t MemoryUse::own_flags(const Server& server) const {
-  if (const Instant now = server.env.clock.now(); now >= flagged_at_ + kMeasureInterval) {
+uint8_t MemoryBudget::own_flags() const {
+  if (const Instant now = env_.clock.now(); now >= flagged_at_ + kMeasureInterval) {
     flagged_at_ = now;
-    flags_ = server.env.disk.free_bytes() < needed_room(server) ? kDiskFull : 0;
-    if (server.max_memory_bytes != 0 && session_bytes(server) > server.max_memory_bytes / 2) flags_ |= kMemoryFull;
+    flags_ = env_.disk.free_bytes() < needed_room() ? kDiskFull : 0;
+    if (limit_ != 0 && session_bytes() > limit_ / 2) flags_ |= kMemoryFull;
   }
   return flags_;
 }
 
 // A collection that does not fit into the cache is loaded again for each command. Short fields take about twice their
 // size, and the runs in memory need room beside them.
-size_t MemoryUse::least_cache_limit(const Server& server) {
-  size_t& largest_used = server.storage.cache->largest_used;
-  if (const Instant now = server.env.clock.now(); now >= period_ends_) {
+size_t MemoryBudget::least_cache_limit() {
+  size_t& largest_used = storage_.cache->largest_used;
+  if (const Instant now = env_.clock.now(); now >= period_ends_) {
     largest_used_ = std::exchange(largest_used, 0);
     period_ends_ = now + kReviewInterval;
   }
-  const size_t budget = server.max_memory_bytes;
+  const size_t budget = limit_;
   const size_t in_use = std::min(std::max(largest_used, largest_used_), budget / kCollectionShare);
   return std::max(budget / 4, in_use * 5 / 2);
 }
 
-void MemoryUse::set_cache_limit(const Server& server) {
+void MemoryBudget::set_cache_limit() {
   flagged_at_ = Instant{INT64_MIN};
-  server.storage.review_step = most_unsaved_bytes(server) / 16;
-  const size_t budget = server.max_memory_bytes;
-  server.storage.budgets.note(server.identity.node, budget);
-  size_t& limit = server.storage.cache->limit;
-  limit = server.env.tuning.cache_bytes;
-  const size_t collection =
-      budget == 0 ? 0 : std::max(budget / kCollectionShare, server.env.tuning.least_collection_bytes);
-  server.storage.collection_limit_kib = static_cast<uint32_t>(std::min<size_t>(collection / limits::kKiB, UINT32_MAX));
-  server.storage.read_budget = replica::unit_budget(budget, server.env.tuning);
-  server.storage.cache->reply_limit = budget == 0 ? SIZE_MAX : std::max(budget / 3, server.env.tuning.reply_bytes);
+  storage_.review_step = most_unsaved_bytes() / 16;
+  const size_t budget = limit_;
+  storage_.budgets.note(identity_.node, budget);
+  size_t& limit = storage_.cache->limit;
+  limit = env_.tuning.cache_bytes;
+  const size_t collection = budget == 0 ? 0 : std::max(budget / kCollectionShare, env_.tuning.least_collection_bytes);
+  storage_.collection_limit_kib = static_cast<uint32_t>(std::min<size_t>(collection / limits::kKiB, UINT32_MAX));
+  storage_.read_budget = replica::unit_budget(budget, env_.tuning);
+  storage_.cache->reply_limit = budget == 0 ? SIZE_MAX : std::max(budget / 3, env_.tuning.reply_bytes);
   if (budget == 0) return;
-  if (const size_t process = bytes(server); std::exchange(adjusted_at_, measured_at_) != measured_at_) {
+  if (const size_t process = bytes(); std::exchange(adjusted_at_, measured_at_) != measured_at_) {
     const size_t target = measured_target(budget);
     if (process > target) extra_margin_ = std::min(extra_margin_ + std::min(process - target, budget / 32), budget / 3);
     if (process < target - target / 16) extra_margin_ -= std::min(extra_margin_, budget / 256 + 1);
   }
   // Log entries count with their peak: the allocator keeps their memory from one flush to the next.
-  const size_t logs = std::max(log_bytes(server), most_unsaved_bytes(server) / 2);
-  const size_t others = std::min(kFixedMargin, budget / 8 * 3) + budget / 32 + extra_margin_ + logs +
-                        session_bytes(server) + server.buffers.bytes() + server.unsent_bytes;
-  limit = std::min(limit, std::max(budget - std::min(budget, others), least_cache_limit(server)));
+  const size_t logs = std::max(log_bytes(), most_unsaved_bytes() / 2);
+  const size_t others = std::min(kFixedMargin, budget / 8 * 3) + budget / 32 + extra_margin_ + logs + session_bytes() +
+                        buffers.bytes() + replies.unsent_bytes;
+  limit = std::min(limit, std::max(budget - std::min(budget, others), least_cache_limit()));
 }
 
-uint64_t needed_room(const Server& server) {
-  return 2 * server.config.segment_bytes + *server.storage.cache->run_bytes() +
-         std::min<uint64_t>(server.storage.files.counts().bytes, 4 * server.env.tuning.file_bytes);
+uint64_t MemoryBudget::needed_room() const {
+  return 2 * config_.segment_bytes + *storage_.cache->run_bytes() +
+         std::min<uint64_t>(storage_.files.counts().bytes, 4 * env_.tuning.file_bytes);
+}
+
+Result<void> MemoryBudget::run() {
+  const uint64_t& applied = storage_.cache->counts.applied_bytes;
+  Alarm full_disk;
+  Instant make_room_at{INT64_MIN};  // each flush adds a run, and reviews may follow each other at once
+  for (uint64_t rested_at = applied;;) {
+    set_cache_limit();
+    bound_requests();
+    note_disk(full_disk);
+    const bool makes_room = storage_.is_short_of_space && env_.clock.now() >= make_room_at;
+    if (makes_room) make_room_at = env_.clock.now() + kShortReviewInterval / 2;
+    flush_early(makes_room);
+    if (storage_.cache->tidy()) {
+      env_.scheduler.yield();
+      storage_.ask_for_review();
+    }
+    const uint64_t before = applied;
+    const bool needs_rest = applied - rested_at >= env_.tuning.resting_bytes;
+    const Instant until =
+        env_.clock.now() + (storage_.is_short_of_space || needs_rest ? kShortReviewInterval : kReviewInterval);
+    storage_.wait_for_review(until);
+    if (needs_rest && applied == before && env_.clock.now() >= until && rest()) rested_at = applied;
+  }
 }
 
 uint8_t memory_flags(const Server& server) {
   if (!server.ready) return 0;
-  uint8_t flags = server.memory.own_flags(server);
+  uint8_t flags = server.memory.own_flags();
   if (!server.peers.map_gossip.hears_of_full_node()) return flags;
   for (const auto& [group, replica] : server.replicas.all()) {
     const shard::Shard* shard = server.map.map().shard(group);
@@ -209,33 +251,9 @@ uint8_t memory_flags(const Server& server) {
   return flags;
 }
 
-Result<void> keep_memory_free(Server& server) {
-  const uint64_t& applied = server.storage.cache->counts.applied_bytes;
-  Alarm full_disk;
-  Instant make_room_at{INT64_MIN};  // each flush adds a run, and reviews may follow each other at once
-  for (uint64_t rested_at = applied;;) {
-    server.memory.set_cache_limit(server);
-    bound_requests(server);
-    note_disk(server, full_disk);
-    const bool makes_room = server.storage.is_short_of_space && server.env.clock.now() >= make_room_at;
-    if (makes_room) make_room_at = server.env.clock.now() + kShortReviewInterval / 2;
-    flush_early(server, makes_room);
-    if (server.storage.cache->tidy()) {
-      server.env.scheduler.yield();
-      server.storage.ask_for_review();
-    }
-    const uint64_t before = applied;
-    const bool needs_rest = applied - rested_at >= server.env.tuning.resting_bytes;
-    const Instant until = server.env.clock.now() +
-                          (server.storage.is_short_of_space || needs_rest ? kShortReviewInterval : kReviewInterval);
-    server.storage.wait_for_review(until);
-    if (needs_rest && applied == before && server.env.clock.now() >= until && rest(server)) rested_at = applied;
-  }
-}
-
 std::optional<std::string> refusal_for_room(const Server& server, const kv::CommandSpec& spec, kv::Args args) {
   if (!spec.is(kv::kDenyOom) || !server.ready) return std::nullopt;
-  const uint8_t own = server.memory.own_flags(server);
+  const uint8_t own = server.memory.own_flags();
   // Without writes, the review that logs the full disk and makes room would come only seconds later.
   if ((own & kDiskFull) != 0 && !server.storage.is_short_of_space) server.storage.ask_for_review();
   if (own == 0 && !server.peers.map_gossip.hears_of_full_node()) return std::nullopt;

@@ -19,9 +19,16 @@
 #include <optional>
 #include <string>
 
+#include "core/base/alarm.h"
 #include "core/base/error.h"
 #include "core/base/time.h"
+#include "core/cluster/config.h"
+#include "core/cluster/identity.h"
 #include "core/kv/command.h"
+#include "core/replica/replica_table.h"
+#include "core/replica/storage.h"
+#include "core/service/buffers.h"
+#include "core/service/session/intake.h"
 
 namespace mneme::node {
 
@@ -36,19 +43,50 @@ enum MemoryFlag : uint8_t {
   kVoterDiskFull = 8,
 };
 
-class MemoryUse {
+// Owns the budget, and divides it among the cache and the memory of clients.
+class MemoryBudget {
  public:
+  // All references outlive this object.
+  MemoryBudget(Env& env, const Config& config, const Identity& identity, replica::ReplicaTable& replicas,
+               replica::Storage& storage);
+
+  size_t limit() const { return limit_; }  // the budget, in bytes; 0: none
+  void set_limit(size_t bytes);
+
   // The memory that this process uses, measured at most every 100 ms.
-  size_t bytes(const Server& server) const;
+  size_t bytes() const;
   // Applied log entries that Raft still has.
-  static size_t log_bytes(const Server& server);
+  size_t log_bytes() const;
+  // The room that the log, a flush and a step of compaction need, whose inputs stay until their manifest is replaced.
+  uint64_t needed_room() const;
   // kMemoryFull and kDiskFull, determined at most every 100 ms, and after each review.
-  uint8_t own_flags(const Server& server) const;
-  void set_cache_limit(const Server& server);
+  uint8_t own_flags() const;
+
+  // Must be called once before the replicas are opened.
+  void set_cache_limit();
+  // The fiber that sets the cache's limit, goes on evicting, and asks for early flushes. Runs until cancelled.
+  Result<void> run();
+
+  // Connections take their memory from these, and this class sets their bounds.
+  Buffers buffers;
+  Intake intake;
+  replica::ReplyMemory& replies;
 
  private:
-  size_t least_cache_limit(const Server& server);
+  size_t session_bytes() const;
+  size_t most_unsaved_bytes() const;
+  size_t least_cache_limit();
+  void bound_requests();
+  void note_disk(Alarm& full);
+  void flush_early(bool makes_room);
+  bool rest();
 
+  Env& env_;
+  const Config& config_;
+  const Identity& identity_;
+  replica::ReplicaTable& replicas_;
+  replica::Storage& storage_;
+  size_t limit_;
   mutable Instant measured_at_{INT64_MIN};
   mutable size_t process_ = 0;  // bytes of the process at `measured_at_`
   mutable Instant flagged_at_{INT64_MIN};
@@ -59,14 +97,8 @@ class MemoryUse {
   Instant period_ends_{INT64_MIN};
 };
 
-// The room that the log, a flush and a step of compaction need, whose inputs stay until their manifest is replaced.
-uint64_t needed_room(const Server& server);
-
 // The MemoryFlags of this node, for its pings.
 uint8_t memory_flags(const Server& server);
-
-// The fiber that sets the cache's limit, goes on evicting, and asks for early flushes. Runs until cancelled.
-Result<void> keep_memory_free(Server& server);
 
 // The text of an error reply, if the command must be refused. Only commands with the flag kDenyOom are.
 std::optional<std::string> refusal_for_room(const Server& server, const kv::CommandSpec& spec, kv::Args args);

@@ -2,11 +2,9 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "core/cluster/config.h"
 #include "core/cluster/identity.h"
@@ -15,17 +13,14 @@
 #include "core/kv/command.h"
 #include "core/service/access/access.h"
 #include "core/service/blocking/waiters.h"
-#include "core/service/buffers.h"
 #include "core/service/census/census.h"
 #include "core/service/health.h"
 #include "core/service/memory.h"
 #include "core/service/observe/digest_watch.h"
 #include "core/service/observe/latency.h"
-#include "core/service/pubsub/notifier.h"
-#include "core/service/pubsub/pubsub.h"
-#include "core/service/pubsub/survey.h"
+#include "core/service/pubsub/channels.h"
 #include "core/service/router.h"
-#include "core/service/session/intake.h"
+#include "core/service/session/client_table.h"
 #include "core/service/stats.h"
 #include "core/service/topology.h"
 #include "core/transport/peers.h"
@@ -97,32 +92,25 @@ struct Server {
   Topology topology(bool replicas = false) const {
     return {*shards(), identity.node, [this](NodeId node) { return peers.liveness.seems_alive(node); }, replicas};
   }
-  size_t max_memory_bytes = config.max_memory_bytes;  // CONFIG SET maxmemory
-  MemoryUse memory;
-  Access access{env, config, map};
   // True if the client must give the password first.
   bool must_authenticate(const Client& client) const { return !client.login.is_accepted && !access.users.is_open(); }
+
+  // The parts that serve clients. Each keeps its own state, and knows only what its initialiser names.
+  ClientTable clients{env, config, map};
+  MemoryBudget memory{env, config, identity, replicas, storage};
+  Access access{env, config, map};
+  Waiters waiters{env, config, identity, replicas, peers};
+  Channels channels{env, config, map, replicas, storage.cache->events, peers.broadcast};
+
+  // For operators and monitoring.
   Instant started = env.clock.now();
   int64_t started_wall_ms = env.clock.wall().ms;  // tells this process from earlier ones, for run_id
-  std::map<uint64_t, Client*> clients;            // by id; see connection.h
-  // Connections that were accepted without a place for a client, oldest first (connection.h).
-  std::vector<std::shared_ptr<env::Stream>> unplaced;
-  uint64_t clients_made = 0;
-  Buffers buffers{config.max_buffered_bytes};
-  Intake intake{env};
-  replica::ReplyMemory& reply_memory = replicas.forwards().reply_memory;
-  size_t& unsent_bytes = reply_memory.unsent_bytes;
   Stats stats;
   Latency latency{env.clock};
   Health health{env, config, identity, map, replicas, peers.liveness};
   Census census{env.scheduler};
-  DigestWatch digest_watch;
+  DigestWatch digest_watch{env, config, identity, map, replicas, peers.broadcast};
   std::optional<Instant> cross_slot_logged_at;
-  Waiters waiters{env, config, identity, replicas, peers};
-  Subscriptions subscriptions{env.scheduler, env.trace, env.tuning, reply_memory};
-  PubSub pubsub{subscriptions, peers.broadcast};
-  Survey survey{subscriptions, peers.broadcast, map, replicas};
-  Notifier notifier{env, config, map, storage.cache->events, pubsub, peers.broadcast};
 };
 
 // The text of INFO for the named sections, in any case; "all" and "everything" name all. No name, or "default", leaves

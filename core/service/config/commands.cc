@@ -46,20 +46,17 @@ std::optional<std::string> stage_setting(Server& server, std::string_view name, 
 }
 
 LiveSettings current_settings(const Server& server) {
-  return {.max_memory_bytes = server.max_memory_bytes,
+  return {.max_memory_bytes = server.memory.limit(),
           .password = server.access.users.password(),
           .latency = server.latency.settings};
 }
 
 void apply_settings(Server& server, LiveSettings next) {
-  server.max_memory_bytes = next.max_memory_bytes;
-  server.memory.set_cache_limit(server);
-  server.reply_memory.set_budget(next.max_memory_bytes, server.env.tuning);
-  server.storage.ask_for_review();
+  server.memory.set_limit(next.max_memory_bytes);
   server.access.users.set_password(std::move(next.password));
   review_logins(server, GivenPasswords::kKeep);
   server.latency.settings = next.latency;
-  if (next.filter) server.notifier.set_filter(*next.filter);  // last, because it suspends
+  if (next.filter) server.channels.notifier.set_filter(*next.filter);  // last, because it suspends
 }
 
 }  // namespace

@@ -8,7 +8,6 @@
 #include "core/base/size.h"
 #include "core/base/text.h"
 #include "core/service/config/commands.h"
-#include "core/service/connection.h"
 
 namespace mneme::node::options {
 
@@ -210,12 +209,12 @@ std::span<const Row> rows() {
       {.flag = "--max-memory",
        .value = Text{&NodeFlags::max_memory, "SIZE"},
        .help = memory_help,
-       .setting = {"maxmemory", [](const Server& server) { return std::to_string(server.max_memory_bytes); },
+       .setting = {"maxmemory", [](const Server& server) { return std::to_string(server.memory.limit()); },
                    set_max_memory}},
       {.flag = "--max-clients",
        .value = Number<uint64_t>{&Config::max_clients, 1, 1'000'000},
        .help = "limit of client connections; the limit of open files may lower it",
-       .setting = {"maxclients", [](const Server& server) { return std::to_string(places_for_clients(server)); }}},
+       .setting = {"maxclients", [](const Server& server) { return std::to_string(server.clients.places()); }}},
       {.flag = "--client-silence",
        .value = Milliseconds{&Config::client_silence, 0, 3'600'000},
        .help = "milliseconds until a client is disconnected whose machine answers no\n"
@@ -258,8 +257,9 @@ std::span<const Row> rows() {
        .value = Text{&Config::notify_keyspace_events},
        .help = "keyspace events to publish, in Redis's letters, such as Ex",
        .check = check_events,
-       .setting = {"notify-keyspace-events", [](const Server& server) { return server.notifier.filter().text(); },
-                   set_events, "publish"}},
+       .setting = {"notify-keyspace-events",
+                   [](const Server& server) { return server.channels.notifier.filter().text(); }, set_events,
+                   "publish"}},
       {.flag = "--keyspace",
        .value = Either{&Config::led_keyspace, "all", "led"},
        .help = "shards that DBSIZE, KEYS and SCAN cover: all, or those that this node\n"

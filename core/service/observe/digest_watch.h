@@ -14,11 +14,13 @@
 #include <map>
 #include <string>
 
+#include "core/cluster/identity.h"
+#include "core/cluster/map_cache.h"
+#include "core/replica/replica_table.h"
 #include "core/service/observe/digest_comparison.h"
+#include "core/transport/broadcast.h"
 
 namespace mneme::node {
-
-struct Server;
 
 class DigestWatch {
  public:
@@ -26,18 +28,30 @@ class DigestWatch {
   static constexpr uint32_t kSinceClusterVersion = 4;
   static constexpr int kIntervalTimeouts = 5;  // election timeouts between two rounds
 
+  // All references outlive the DigestWatch.
+  DigestWatch(Env& env, const Config& config, const Identity& identity, const MapCache& map,
+              const replica::ReplicaTable& replicas, Broadcast& broadcast)
+      : env_(env), config_(config), identity_(identity), map_(map), replicas_(replicas), broadcast_(broadcast) {}
+
   // Runs until the fiber is cancelled.
-  void run(Server& server);
-  static std::string answer(const Server& server, std::string_view question);
+  void run();
+  std::string answer(std::string_view question) const;
 
   const std::map<GroupId, DigestMismatch>& mismatches() const { return mismatches_; }
   // How often a replica here was compared with at least one other.
   uint64_t comparisons() const { return comparisons_; }
 
  private:
-  void compare_all(Server& server);
-  void note(const Server& server, GroupId group, DigestComparison comparison);
+  void compare_all();
+  void note(GroupId group, DigestComparison comparison);
+  void report_mismatch(GroupId group, const DigestMismatch& mismatch);
 
+  Env& env_;
+  const Config& config_;
+  const Identity& identity_;
+  const MapCache& map_;
+  const replica::ReplicaTable& replicas_;
+  Broadcast& broadcast_;
   std::map<GroupId, DigestMismatch> mismatches_;
   uint64_t comparisons_ = 0;
 };
