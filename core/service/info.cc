@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
-#include "core/service/connection.h"
 #include "core/service/observe/readings.h"
 #include "core/service/server.h"
 
@@ -57,7 +56,7 @@ void put_server(const Server& server, Fields field) {
 
 void put_clients(const Server& server, Fields field) {
   field("connected_clients", server.clients.size());
-  field("maxclients", places_for_clients(server));
+  field("maxclients", server.clients.places());
   field("blocked_clients", blocked_clients(server));
   field("pubsub_clients",
         std::ranges::count_if(server.clients, [](const auto& one) { return one.second->is_subscribed(); }));
@@ -66,7 +65,7 @@ void put_clients(const Server& server, Fields field) {
 }
 
 void put_memory(const Server& server, Fields field) {
-  const uint64_t used = server.memory.bytes(server);
+  const uint64_t used = server.memory.bytes();
   field("used_memory", used);
   field("used_memory_human", human(used));
   if (server.config.process_usage) {
@@ -80,11 +79,11 @@ void put_memory(const Server& server, Fields field) {
   field("used_memory_dataset", server.replicas.bytes_used());
   field("used_memory_lua", server.storage.cache->interpreter().cached_bytes());
   field("used_memory_scripts", take_readings(server).script_bytes);
-  field("mem_replication_backlog", MemoryUse::log_bytes(server));
+  field("mem_replication_backlog", server.memory.log_bytes());
   field("mem_clients_slaves", peer_queue_bytes(server));
-  field("mem_clients_normal", server.buffers.bytes());
-  field("maxmemory", server.max_memory_bytes);
-  field("maxmemory_human", human(server.max_memory_bytes));
+  field("mem_clients_normal", server.memory.buffers.bytes());
+  field("maxmemory", server.memory.limit());
+  field("maxmemory_human", human(server.memory.limit()));
   field("maxmemory_policy", "noeviction");
   size_t scripts = 0;  // of the shard here that knows most
   for (const auto& [group, replica] : server.replicas.all())
@@ -112,14 +111,14 @@ void put_storage(const Server& server, Fields field) {
   field("stored_keys", readings.keys);
   field("cached_keys", readings.cached_keys);
   field("cache_bytes", cache.bytes());
-  field("cache_limit", server.max_memory_bytes == 0 ? 0 : cache.limit);
+  field("cache_limit", server.memory.limit() == 0 ? 0 : cache.limit);
   field("cache_unflushed_bytes", *cache.run_bytes());
   field("cache_index_bytes", cache.page_bytes());
   field("cache_lookups", cache.counts.lookups);
   field("cache_misses", cache.counts.misses);
   field("cache_loads", cache.counts.loaded_keys);
   field("cache_evictions", cache.counts.evicted_keys);
-  field("log_memory_bytes", MemoryUse::log_bytes(server));
+  field("log_memory_bytes", server.memory.log_bytes());
   field("sorted_files", files.files);
   field("sorted_bytes", files.bytes);
   field("sorted_runs_max", readings.most_runs);
@@ -128,7 +127,7 @@ void put_storage(const Server& server, Fields field) {
   field("compaction_debt_bytes", readings.compaction_debt_bytes);
   const DiskHealth disk = disk_health(server);
   if (disk.free_bytes) field("disk_free_bytes", *disk.free_bytes);
-  field("disk_needed_bytes", needed_room(server));
+  field("disk_needed_bytes", server.memory.needed_room());
   field("disk_full", disk.is_full ? 1 : 0);
   field("disk_slow", disk.slow_sync > 0s ? 1 : 0);
   const replica::SyncWatch& syncs = server.storage.activity.syncs;
@@ -157,14 +156,14 @@ void put_stats(const Server& server, Fields field) {
   field("rejected_connections", server.stats.rejected_connections);
   for (size_t reason = 0; const std::string_view name : {"auth", "cmd", "key", "channel"})
     field(fmt::format("acl_access_denied_{}", name), server.stats.denials[reason++]);
-  field("evicted_clients", server.buffers.closed() - server.stats.evicted_clients_at_reset);
+  field("evicted_clients", server.memory.buffers.closed() - server.stats.evicted_clients_at_reset);
   field("expired_keys", expired - std::min(expired, server.stats.expired_keys_at_reset));
   field("evicted_keys", 0);  // no key is ever deleted for lack of memory
   field("keyspace_hits", server.storage.cache->counts.keyspace_hits);
   field("keyspace_misses", server.storage.cache->counts.keyspace_misses);
-  field("pubsub_channels", server.subscriptions.of(Topic::kChannel).size());
-  field("pubsub_patterns", server.subscriptions.of(Topic::kPattern).size());
-  field("pubsubshard_channels", server.subscriptions.of(Topic::kShardChannel).size());
+  field("pubsub_channels", server.channels.subscriptions.of(Topic::kChannel).size());
+  field("pubsub_patterns", server.channels.subscriptions.of(Topic::kPattern).size());
+  field("pubsubshard_channels", server.channels.subscriptions.of(Topic::kShardChannel).size());
   field("total_error_replies", server.stats.error_replies);
   field("unknown_outcomes", server.stats.unknown_outcomes);
 }
@@ -304,7 +303,8 @@ constexpr Section kSections[] = {
 }  // namespace
 
 void reset_stats(Server& server) {
-  server.stats = {.expired_keys_at_reset = expired_keys(server), .evicted_clients_at_reset = server.buffers.closed()};
+  server.stats = {.expired_keys_at_reset = expired_keys(server),
+                  .evicted_clients_at_reset = server.memory.buffers.closed()};
   server.storage.cache->counts.keyspace_hits = server.storage.cache->counts.keyspace_misses = 0;
 }
 

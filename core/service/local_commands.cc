@@ -289,8 +289,8 @@ bool bound_local_reply(Server& server, const kv::CommandSpec& spec, size_t earli
     put_error(reply, kv::kReplyTooLong);
     return false;
   }
-  if (server.reply_memory.has_room(spec, reply.size(), earlier)) return true;
-  server.reply_memory.refuse(spec, reply);
+  if (server.memory.replies.has_room(spec, reply.size(), earlier)) return true;
+  server.memory.replies.refuse(spec, reply);
   return false;
 }
 

@@ -37,12 +37,13 @@ void ReplySender::enqueue(std::string& replies) {
   const size_t bytes = replies.capacity();
   queue_.push_back(std::exchange(replies, {}));
   unsent_ += bytes;
-  server_.unsent_bytes += bytes;
+  server_.memory.replies.unsent_bytes += bytes;
 }
 
 bool ReplySender::fits() const {
-  const size_t of_node = std::min(server_.env.tuning.all_unsent_bytes, server_.reply_memory.most_unsent_bytes());
-  return queue_.empty() || (unsent_ <= server_.env.tuning.unsent_bytes && server_.unsent_bytes <= of_node);
+  const size_t of_node = std::min(server_.env.tuning.all_unsent_bytes, server_.memory.replies.most_unsent_bytes());
+  return queue_.empty() ||
+         (unsent_ <= server_.env.tuning.unsent_bytes && server_.memory.replies.unsent_bytes <= of_node);
 }
 
 template <class Condition>
@@ -82,7 +83,7 @@ void ReplySender::write_queue() {
     ++taken_;
     if (begin_ == first.size()) {
       unsent_ -= first.capacity();
-      server_.unsent_bytes -= first.capacity();
+      server_.memory.replies.unsent_bytes -= first.capacity();
       queue_.pop_front();
       begin_ = 0;
     }

@@ -29,7 +29,7 @@ class ReplySender {
 
   ReplySender(Server& server, const Client& client, env::Stream& stream)
       : server_(server), client_(client), stream_(stream), moved_(server.env.scheduler) {}
-  ~ReplySender() { server_.unsent_bytes -= unsent_; }
+  ~ReplySender() { server_.memory.replies.unsent_bytes -= unsent_; }
   ReplySender(const ReplySender&) = delete;
 
   // Sends or queues `replies` and leaves it empty. The fiber that writes the queue runs in `scope`. Suspends only above

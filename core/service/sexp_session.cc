@@ -138,8 +138,8 @@ void execute(Server& server, Client& client, const std::vector<SexpCommand>& com
 
 void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string buffer) {
   std::string out;
-  Buffers::Share held(server.buffers, stream);
-  Intake::Ticket ticket(server.intake);
+  Buffers::Share held(server.memory.buffers, stream);
+  Intake::Ticket ticket(server.memory.intake);
   client.last_command = "sexp";
   for (;;) {
     auto frame = protocol::next_sexp_frame(buffer);

@@ -77,7 +77,7 @@ void Sickness::review_links() {
   own_.cut_links = static_cast<uint8_t>(std::min(cut_off_.size(), kMaxReportedPeers));
 }
 
-// SyncWatch and keep_memory_free() log the other symptoms.
+// SyncWatch and MemoryBudget log the other symptoms.
 void Sickness::log_changes() {
   const auto tell = [this](Alarm& alarm, bool is_sick, std::string_view sick, std::string_view cured) {
     const env::TraceEvent event{env::TraceEvent::kRoutine};  // in a simulation, the fault has a line already

@@ -45,7 +45,7 @@ std::string Census::report(const Server& server) {
       R"("memory_bytes":{},"memory_limit_bytes":{},"disk_bytes":{},"obstacle":{}}}}})",
       server.identity.node.value, status.size() <= kMaxStatusBytes ? status : "null", MNEME_VERSION,
       (now - server.started) / 1s, server.clients.size(), server.stats.command_rate.per_second(now),
-      server.memory.bytes(server), server.max_memory_bytes,
+      server.memory.bytes(), server.memory.limit(),
       server.storage.activity.wal_bytes() + server.storage.files.counts().bytes,
       obstacle ? json_string(*obstacle) : "null");
 }

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "core/service/connection.h"
 #include "core/service/observe/readings.h"
 
 namespace mneme::node {
@@ -88,7 +87,7 @@ void expose_clients(const Server& server, Exposition& out) {
   for (size_t i = 0; i < kDenialReasons.size(); ++i)
     out.add(stats.denials[i], metric_label("reason", kDenialReasons[i]));
   out.gauge("mneme_clients", "Connected clients.").add(server.clients.size());
-  out.gauge("mneme_clients_limit", "The most clients that may connect.").add(places_for_clients(server));
+  out.gauge("mneme_clients_limit", "The most clients that may connect.").add(server.clients.places());
   out.gauge("mneme_blocked_clients", "Clients that wait in a command such as BLPOP.").add(blocked_clients(server));
   out.counter("mneme_network_received_bytes_total", "Bytes from clients.").add(stats.received.bytes);
   out.counter("mneme_network_sent_bytes_total", "Bytes for clients.").add(stats.sent.bytes);
@@ -183,7 +182,7 @@ void expose_disk(const Server& server, Exposition& out) {
   out.add_part("wal", syncs.written_bytes());
   out.add_part("sorted", server.storage.files.counts().written_bytes);
   if (disk.free_bytes) out.gauge("mneme_disk_free_bytes", "Free space for the data directory.").add(*disk.free_bytes);
-  out.gauge("mneme_disk_needed_bytes", "With less free space, writes are refused.").add(needed_room(server));
+  out.gauge("mneme_disk_needed_bytes", "With less free space, writes are refused.").add(server.memory.needed_room());
   out.gauge("mneme_disk_full", "1 if the disk has no room for writes.").add(disk.is_full);
   out.gauge("mneme_disk_slow", "1 if a sync is slow now, or one was lately.").add(disk.slow_sync > 0s);
   out.histogram("mneme_wal_sync_duration_seconds", "Time to write to the log and sync it.").add(syncs.durations());
@@ -197,17 +196,17 @@ void expose_memory(const Server& server, const Readings& readings, Exposition& o
   out.add_part("records", cache.heap().bytes());
   out.add_part("unflushed", *cache.run_bytes());
   out.add_part("index", cache.page_bytes());
-  out.add_part("log", MemoryUse::log_bytes(server));
+  out.add_part("log", server.memory.log_bytes());
   out.add_part("sessions", readings.session_bytes);
   out.add_part("scripts", readings.script_bytes + cache.interpreter().cached_bytes());
-  out.add_part("requests", server.buffers.bytes());
-  out.add_part("replies", server.unsent_bytes);
+  out.add_part("requests", server.memory.buffers.bytes());
+  out.add_part("replies", server.memory.replies.unsent_bytes);
   out.add_part("peers", peer_queue_bytes(server));
-  out.gauge("mneme_memory_used_bytes", "Memory that counts against the limit.").add(server.memory.bytes(server));
+  out.gauge("mneme_memory_used_bytes", "Memory that counts against the limit.").add(server.memory.bytes());
   out.gauge("mneme_memory_full", "1 if writes are refused for lack of memory.")
       .add((memory_flags(server) & kMemoryFull) != 0);
-  if (server.max_memory_bytes == 0) return;
-  out.gauge("mneme_memory_limit_bytes", "The value of --max-memory.").add(server.max_memory_bytes);
+  if (server.memory.limit() == 0) return;
+  out.gauge("mneme_memory_limit_bytes", "The value of --max-memory.").add(server.memory.limit());
   if (server.ready) out.gauge("mneme_cache_limit_bytes", "The cache's share of the limit.").add(cache.limit);
 }
 

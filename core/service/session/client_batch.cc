@@ -171,7 +171,7 @@ void ClientBatch::execute() {
   std::vector<replica::Request*> pending;
   for (ClientRequest& request : requests_)
     if (request.outcome == Outcome::kPending) pending.push_back(&request);
-  const std::string audience = server_.survey.before(pending);
+  const std::string audience = server_.channels.survey.before(pending);
   for (replica::Request* request : pending)
     if (request->spec->is(kv::kScript)) request->audience = audience;
   server_.waiters.let_turns_finish(pending);
@@ -180,8 +180,8 @@ void ClientBatch::execute() {
   if (take_last_) std::exchange(take_last_, nullptr)(requests_.back());
   for (const replica::Request* request : pending)
     if (!request->meta.permissions.empty()) note_script_reply(server_, client_, *request);
-  server_.survey.after(pending);
-  publish_batch(requests_, server_.pubsub);
+  server_.channels.survey.after(pending);
+  publish_batch(requests_, server_.channels.pubsub);
   complete_replies();
   measure();
   append_replies(requests_, output_);
@@ -238,7 +238,7 @@ void ClientBatch::execute_queued_here(std::span<ClientRequest> commands) {
       execute_local(server_, client_, spec, request.args(), request.text);
       if (!bound_local_reply(server_, spec, bytes, request.text)) errors[spec.name] = request.text;
       bytes += request.text.size();
-      request.held = server_.reply_memory.hold(request.text.size());
+      request.held = server_.memory.replies.hold(request.text.size());
     }
   }
 }

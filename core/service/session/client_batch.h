@@ -101,7 +101,7 @@ void ClientBatch::answer(F&& fn) {
   fn(request.text);
   if (request.text[0] == '-') count_error(request.text);
   reply_bytes_ += request.text.size();
-  request.held = server_.reply_memory.hold(request.text.size());
+  request.held = server_.memory.replies.hold(request.text.size());
   add(std::move(request));  // after fn(): the reply to HELLO has the version that HELLO selects
 }
 

@@ -123,8 +123,8 @@ void client_unblock(Server& server, Client& /*client*/, Args args, std::string& 
     return put_error(out, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
   const auto id = protocol::parse_integer(args[2]);
   if (!id) return put_error(out, kv::kNotAnInteger);
-  const auto found = server.clients.find(static_cast<uint64_t>(*id));
-  Waiter* waiter = found == server.clients.end() ? nullptr : found->second->waiter;
+  const Client* found = server.clients.find(static_cast<uint64_t>(*id));
+  Waiter* waiter = found ? found->waiter : nullptr;
   put_integer(out, waiter && waiter->unblock(with_error ? Waiter::Unblock::kError : Waiter::Unblock::kTimeout) ? 1 : 0);
 }
 

@@ -54,8 +54,8 @@ class ClientInput {
   std::string buffer_;
   size_t consumed_ = 0;  // bytes at the beginning of `buffer_` that are parsed
   size_t need_ = 0;      // minimum number of bytes missing for the next command; 0: `buffer_` may have more commands
-  Buffers::Share memory_share_{server_.buffers, stream_};
-  Intake::Ticket ticket_{server_.intake};
+  Buffers::Share memory_share_{server_.memory.buffers, stream_};
+  Intake::Ticket ticket_{server_.memory.intake};
 };
 
 }  // namespace mneme::node

@@ -8,7 +8,7 @@ ClientOutput::ClientOutput(Server& server, Client& client, env::Stream& stream)
     : tuning_(server.env.tuning),
       client_(client),
       sender_(server, client, stream),
-      subscriber_(server.subscriptions, client.id, stream, sender_.unsent_bytes()) {
+      subscriber_(server.channels.subscriptions, client.id, stream, sender_.unsent_bytes()) {
   client_.subscriber = &subscriber_;
 }
 

@@ -181,7 +181,7 @@ TEST_CASE("a wrong log time is found although no key expires by it", "[claims]")
 TEST_CASE("a sum that is wrong by one byte or item is found", "[claims]") {
   CHECK_THAT(after_mistake([](node::Server& node, Machine&) { node.storage.cache->heap().resized(0, 1); }),
              Catch::StartsWith("account") && Catch::Contains("bytes of records"));
-  CHECK_THAT(after_mistake([](node::Server& node, Machine&) { ++node.unsent_bytes; }),
+  CHECK_THAT(after_mistake([](node::Server& node, Machine&) { ++node.memory.replies.unsent_bytes; }),
              Catch::StartsWith("account") && Catch::Contains("bytes of unsent replies"));
   const auto miscounts = [](node::Server& node, Machine&) {
     ++const_cast<storage::FileStore::Counts&>(node.storage.files.counts()).files;

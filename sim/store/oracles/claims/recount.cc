@@ -113,8 +113,8 @@ void Recount::count_scripts(const kv::ScriptTable& scripts) {
 
 void Recount::count_clients() {
   size_t buffered = 0, unsent = 0, name_bytes = 0, message_bytes = 0, names = 0, listed = 0;
-  for (const node::Buffers::Share* share : node_.buffers.by_progress_) buffered += share->bytes_;
-  compare("bytes of unfinished requests", node_.buffers.bytes(), buffered);
+  for (const node::Buffers::Share* share : node_.memory.buffers.by_progress_) buffered += share->bytes_;
+  compare("bytes of unfinished requests", node_.memory.buffers.bytes(), buffered);
   bound("bytes of unfinished requests", buffered, node_.config.max_buffered_bytes);
   for (const auto& [id, client] : node_.clients) {
     const node::Subscriber* subscriber = client->subscriber;
@@ -127,13 +127,13 @@ void Recount::count_clients() {
       for (const std::string& name : subscriber->names(topic)) name_bytes += 2 * name.size() + kAroundSubscription;
   }
   for (const node::Topic topic : node::kTopics)
-    for (const auto& [name, subscribers] : node_.subscriptions.of(topic)) listed += subscribers.size();
-  compare("bytes of unsent replies", node_.unsent_bytes, unsent);
+    for (const auto& [name, subscribers] : node_.channels.subscriptions.of(topic)) listed += subscribers.size();
+  compare("bytes of unsent replies", node_.memory.replies.unsent_bytes, unsent);
   compare("subscriptions", names, listed);
-  compare("bytes of subscriptions", node_.subscriptions.name_bytes_, name_bytes);
-  compare("bytes of messages", node_.subscriptions.message_bytes_, message_bytes);
+  compare("bytes of subscriptions", node_.channels.subscriptions.name_bytes_, name_bytes);
+  compare("bytes of messages", node_.channels.subscriptions.message_bytes_, message_bytes);
   bound("bytes of subscriptions", name_bytes, tuning_.subscription_bytes);
-  bound("connections above the limit of clients", node_.unplaced.size(), tuning_.unplaced_connections);
+  bound("connections above the limit of clients", node_.clients.unplaced(), tuning_.unplaced_connections);
   items_ += node_.clients.size();
 }
 
