@@ -72,7 +72,7 @@ endif()
 find_package(Boost CONFIG REQUIRED context)      # fibers: the assembly that switches stacks
 find_package(fmt REQUIRED)                       # text formatting that GCC 12 lacks
 find_path(XXHASH_INCLUDE xxhash.h REQUIRED)      # XXH3 checksums and trace hashes (header only)
-find_package(nlohmann_json REQUIRED)             # --json, and histories in JSON lines
+find_package(nlohmann_json REQUIRED)             # --json, logs, a node's status, and histories in JSON lines
 find_package(CLI11 REQUIRED)                     # flags and help
 find_package(tomlplusplus REQUIRED)              # scenario, case and configuration files
 
@@ -169,7 +169,7 @@ set_source_files_properties(cmd/common/build_id.cc PROPERTIES COMPILE_DEFINITION
 # --- Real processes for any system. They need nothing that the simulator does not need.
 find_package(Threads REQUIRED)  # helper threads: file I/O without io_uring, and name lookup
 find_library(URING uring)       # file I/O that does not block the reactor, if the kernel permits it
-mneme_library(mneme_net net WITHOUT "tls(_context)?" DEPENDS mneme_env Threads::Threads)
+mneme_library(mneme_net net WITHOUT "tls(_context)?" DEPENDS mneme_env Threads::Threads nlohmann_json::nlohmann_json)
 if(URING)
   mneme_library(mneme_disk disk WITHOUT no_uring DEPENDS mneme_env Threads::Threads ${URING})
 else()
@@ -228,7 +228,7 @@ mneme_library(mneme_wal core/wal DEPENDS mneme_env mneme_raft)
 mneme_library(mneme_replica core/replica DEPENDS mneme_wal mneme_raft mneme_kv mneme_protocol)
 mneme_library(mneme_cluster core/cluster OPTIMISE -O2 DEPENDS mneme_env mneme_shard)
 mneme_library(mneme_transport core/transport DEPENDS mneme_cluster mneme_replica)
-mneme_library(mneme_service core/service DEPENDS mneme_transport)
+mneme_library(mneme_service core/service DEPENDS mneme_transport nlohmann_json::nlohmann_json)
 mneme_library(mneme_node core/node OPTIMISE -O2 DEPENDS mneme_service)
 mneme_library(mneme_client core/client OPTIMISE -O2 DEPENDS mneme_env mneme_kv mneme_protocol)
 mneme_library(mneme_backup core/backup OPTIMISE -O2 DEPENDS mneme_client)

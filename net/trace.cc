@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <nlohmann/json.hpp>
 
 #include "core/base/printable.h"
 
@@ -35,6 +36,16 @@ std::string utc_text(WallTime time) {
   return fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:03}Z", utc.tm_year + 1900, utc.tm_mon + 1, utc.tm_mday,
                      utc.tm_hour, utc.tm_min, utc.tm_sec, ms);
 }
+
+// Cuts printable text between two characters if its escaped form does not fit a line that has `used` other bytes.
+std::string shortened_for_json(std::string text, size_t used) {
+  for (size_t i = 0; i < text.size(); ++i) {
+    const bool begins_character = (static_cast<unsigned char>(text[i]) & 0xc0) != 0x80;
+    if (begins_character && used > kMostLineBytes) return text.substr(0, i) + "...";
+    used += text[i] == '"' || text[i] == '\\' ? 2 : 1;
+  }
+  return text;
+}
 }  // namespace
 
 env::Level level_named(std::string_view name) {
@@ -44,16 +55,11 @@ env::Level level_named(std::string_view name) {
 }
 
 std::string format_json_line(WallTime time, env::Level level, std::string_view area, std::string_view text) {
-  constexpr size_t kEndBytes = 16;  // for the last character, the dots and the end of the line
-  std::string line =
-      fmt::format(R"({{"time":"{}","level":"{}","area":"{}","message":")", utc_text(time), name_of(level), area);
-  for (const char c : printable(text, kMostLineBytes)) {
-    const bool begins_character = (static_cast<unsigned char>(c) & 0xc0) != 0x80;
-    if (begins_character && line.size() + kEndBytes > kMostLineBytes) return line + "...\"}";
-    if (c == '"' || c == '\\') line += '\\';
-    line += c;
-  }
-  return line + "\"}";
+  constexpr size_t kEndBytes = 14;  // for the last character, the dots and the newline
+  nlohmann::ordered_json line{{"time", utc_text(time)}, {"level", name_of(level)}, {"area", area}, {"message", ""}};
+  const auto dump = [&] { return line.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace); };
+  line["message"] = shortened_for_json(printable(text, kMostLineBytes), dump().size() + kEndBytes);
+  return dump();
 }
 
 std::string format_line(WallTime time, env::Level level, std::string_view area, std::string_view text) {

@@ -20,6 +20,7 @@
 #include "core/service/router.h"
 #include "core/service/server.h"
 #include "core/service/sexp_session.h"
+#include "core/service/status.h"
 #include "core/transport/peers.h"
 
 namespace mneme::node {
@@ -172,7 +173,7 @@ void Node::serve(Connection& connection) {
 }
 
 Result<std::string> Node::answer(std::string_view question) {
-  if (question.starts_with(Census::kQuestion)) return Census::report(server_);
+  if (question.starts_with(Census::kQuestion)) return report_json(server_);
   if (question.starts_with(DigestWatch::kQuestion)) return server_.digest_watch.answer(question);
   if (question.starts_with(kRescueQuestion)) return answer_halted_replica(server_, question);
   if (question.starts_with(kUsersQuestion)) return answer_about_users(server_);

@@ -3,10 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <nlohmann/json.hpp>
 
 #include "core/cluster/address.h"
 #include "core/raft/text.h"
-#include "core/service/json.h"
 #include "core/service/observe/readings.h"
 #include "core/service/reconciler.h"
 
@@ -14,18 +14,39 @@ namespace mneme::node {
 
 namespace {
 
-// Builds a JSON array.
-class List {
- public:
-  void add(std::string_view element) {
-    if (text_.size() > 1) text_ += ',';
-    text_ += element;
-  }
-  std::string text() const { return text_ + ']'; }
+using Json = nlohmann::ordered_json;
 
- private:
-  std::string text_ = "[";
+struct JsonMember {
+  const char* name;
+  mutable Json value;  // so that it can be moved out of an initializer_list
 };
+
+// An ordered_json copies all its values whenever it grows. So this reserves room, also for a few optional members.
+Json json_object(std::initializer_list<JsonMember> members) {
+  constexpr size_t kOptionalMembers = 4;
+  Json::object_t object;
+  object.reserve(members.size() + kOptionalMembers);
+  for (const JsonMember& member : members) object.emplace_back(member.name, std::move(member.value));
+  return object;
+}
+
+// For text from outside, which need not be UTF-8: each byte becomes the character with that number, as in Latin-1.
+Json json_bytes(std::string_view bytes) {
+  std::string utf8;
+  for (const unsigned char byte : bytes) {
+    if (byte < 0x80)
+      utf8 += static_cast<char>(byte);
+    else
+      utf8 += {static_cast<char>(0xc0 | byte >> 6), static_cast<char>(0x80 | (byte & 0x3f))};
+  }
+  return utf8;
+}
+
+Json json_hex(uint64_t number) { return fmt::format("{:016x}", number); }
+
+std::string json_text(const Json& value) {
+  return value.dump(-1, ' ', /*ensure_ascii=*/true, Json::error_handler_t::replace);
+}
 
 std::string_view role_of(const raft::Configuration& configuration, ReplicaId id) {
   auto in = [&](const std::vector<ReplicaId>& ids) { return std::binary_search(ids.begin(), ids.end(), id); };
@@ -36,135 +57,181 @@ std::string_view role_of(const raft::Configuration& configuration, ReplicaId id)
                                                      : shard::Role::kIncoming);
 }
 
-std::string founders(const Server& server) {
-  List list;
+Json founders(const Server& server) {
+  Json list = Json::array();
   for (const Member& member : server.config.cluster) {
     const bool heard = member.id == server.identity.node || server.peers.connections.known_incarnation(member.id);
-    list.add(fmt::format("{{\"node\":{},\"address\":{},\"heard\":{}}}", member.id.value,
-                         json_string(env::to_string(member.address)), heard));
+    list.push_back(json_object(
+        {{"node", member.id.value}, {"address", json_bytes(env::to_string(member.address))}, {"heard", heard}}));
   }
-  return list.text();
+  return list;
 }
 
-std::string members(const raft::Raft& raft) {
-  List list;
+Json members(const raft::Raft& raft) {
+  Json list = Json::array();
   for (ReplicaId id : raft.memberships().now().members()) {
-    std::string match;
-    if (raft.status().role == raft::Role::kLeader) match = fmt::format(",\"match\":{}", raft.match_index(id).value);
-    list.add(fmt::format("{{\"node\":{},\"replica\":{},\"role\":{}{}}}", id.node().value,
-                         json_string(raft::text_of(id)), json_string(role_of(raft.memberships().now(), id)), match));
+    list.push_back(json_object(
+        {{"node", id.node().value}, {"replica", raft::text_of(id)}, {"role", role_of(raft.memberships().now(), id)}}));
+    if (raft.status().role == raft::Role::kLeader) list.back()["match"] = raft.match_index(id).value;
   }
-  return list.text();
+  return list;
 }
 
-std::string group_json(const replica::Replica& replica) {
+Json group_json(const replica::Replica& replica) {
   const raft::Raft& raft = replica.raft();
   const kv::StateMachine& machine = replica.machine();
-  std::string out = fmt::format(
-      "{{\"group\":{},\"replica\":{},\"role\":{},\"term\":{},\"leader\":{},\"suspect\":{},\"handing_to\":{}",
-      replica.group().value, json_string(raft::text_of(raft.status().id)),
-      json_string(raft::name_of(raft.status().role)), raft.status().term.value, raft.status().leader.node().value,
-      raft.status().suspect, raft.status().transfer.to.node().value);
-  out +=
-      fmt::format(",\"epoch\":{},\"slots\":{}", machine.shard().epoch.value, json_string(machine.shard().slots.text()));
-  out += fmt::format(",\"log_first\":{},\"log_last\":{},\"persisted\":{},\"commit\":{},\"applied\":{}",
-                     raft.log().first().value, raft.log().last().value, raft.log().persisted().value,
-                     raft.status().commit.value, machine.applied().value);
-  if (machine.table().restore_mark.is_open) out += ",\"restoring\":true";
-  return out + fmt::format(",\"checkpoint\":{},\"bytes\":{},\"members\":{}}}", replica.checkpointer().index().value,
-                           machine.bytes_used(), members(raft));
+  Json out = json_object({{"group", replica.group().value},
+                          {"replica", raft::text_of(raft.status().id)},
+                          {"role", raft::name_of(raft.status().role)},
+                          {"term", raft.status().term.value},
+                          {"leader", raft.status().leader.node().value},
+                          {"suspect", raft.status().suspect},
+                          {"handing_to", raft.status().transfer.to.node().value},
+                          {"epoch", machine.shard().epoch.value},
+                          {"slots", machine.shard().slots.text()},
+                          {"log_first", raft.log().first().value},
+                          {"log_last", raft.log().last().value},
+                          {"persisted", raft.log().persisted().value},
+                          {"commit", raft.status().commit.value},
+                          {"applied", machine.applied().value}});
+  if (machine.table().restore_mark.is_open) out["restoring"] = true;
+  out["checkpoint"] = replica.checkpointer().index().value;
+  out["bytes"] = machine.bytes_used();
+  out["members"] = members(raft);
+  return out;
 }
 
-std::string node_list(const std::vector<NodeId>& nodes) {
-  List list;
-  for (const NodeId node : nodes) list.add(std::to_string(node.value));
-  return list.text();
+Json node_list(const std::vector<NodeId>& nodes) {
+  Json list = Json::array();
+  for (const NodeId node : nodes) list.push_back(node.value);
+  return list;
 }
 
-std::string sick_list(const Server& server) {
-  List list;
+Json sick_list(const Server& server) {
+  Json list = Json::array();
   for (const auto& [state, holds] : sick_states(server))
-    if (holds) list.add(json_string(state));
-  return list.text();
+    if (holds) list.push_back(state);
+  return list;
 }
 
-std::string digest_mismatches(const Server& server) {
-  List list;
+Json digest_mismatches(const Server& server) {
+  Json list = Json::array();
   for (const auto& [group, mismatch] : server.digest_watch.mismatches())
-    list.add(fmt::format(R"({{"group":{},"index":{},"odd":{},"has_majority":{}}})", group.value, mismatch.index.value,
-                         node_list(mismatch.odd), mismatch.has_majority));
-  return list.text();
+    list.push_back(json_object({{"group", group.value},
+                                {"index", mismatch.index.value},
+                                {"odd", node_list(mismatch.odd)},
+                                {"has_majority", mismatch.has_majority}}));
+  return list;
 }
 
-std::string node_json(const Server& server, const shard::Node& node) {
-  std::string silent;
+Json node_json(const Server& server, const shard::Node& node) {
+  Json out = json_object({{"id", node.id.value},
+                          {"address", json_bytes(node.client_address)},
+                          {"rack", json_bytes(node.rack)},
+                          {"state", shard::name_of(node.state)},
+                          {"incarnation", json_hex(node.incarnation.value)}});
   if (node.state != shard::NodeState::kRemoved) {
     const bool self = node.id == server.identity.node;
     const Duration silence = self ? Duration(0) : server.peers.liveness.silent_for(node.id);
-    silent = fmt::format(",\"silent_ms\":{},\"alive\":{}", silence / 1ms, silence < server.config.election_timeout);
+    out["silent_ms"] = silence / 1ms;
+    out["alive"] = silence < server.config.election_timeout;
   }
-  return fmt::format("{{\"id\":{},\"address\":{},\"rack\":{},\"state\":{},\"incarnation\":\"{:016x}\"{}}}",
-                     node.id.value, json_string(node.client_address), json_string(node.rack),
-                     json_string(shard::name_of(node.state)), node.incarnation.value, silent);
+  return out;
 }
 
-std::string operation_json(const shard::Operation& operation) {
-  std::string child;
-  if (operation.child) child = fmt::format(",\"child\":{}", operation.child.value);
-  return fmt::format("{{\"id\":{},\"action\":{},\"step\":{},\"outcome\":{}{}}}", operation.id.value,
-                     json_string(shard::text_of(operation.action)), json_string(shard::name_of(operation.step)),
-                     json_string(shard::name_of(operation.outcome)), child);
+Json operation_json(const shard::Operation& operation) {
+  Json out = json_object({{"id", operation.id.value},
+                          {"action", shard::text_of(operation.action)},
+                          {"step", shard::name_of(operation.step)},
+                          {"outcome", shard::name_of(operation.outcome)}});
+  if (operation.child) out["child"] = operation.child.value;
+  return out;
 }
 
-std::string shard_json(const shard::Shard& shard) {
-  List replicas;
+Json shard_json(const shard::Shard& shard) {
+  Json replicas = Json::array();
   for (const shard::Member& member : shard.configuration())
-    replicas.add(fmt::format("{{\"node\":{},\"generation\":{},\"role\":{}}}", member.replica.node.value,
-                             member.replica.generation, json_string(shard::name_of(member.role))));
-  std::string operation;
-  if (shard.operation) operation = ",\"operation\":" + operation_json(*shard.operation);
-  return fmt::format(
-      "{{\"group\":{},\"slots\":{},\"epoch\":{},\"replicas\":{},\"leader\":{},\"term\":{},\"bytes\":{},"
-      "\"writes_per_second\":{}{}}}",
-      shard.group().value, json_string(shard.slots.text()), shard.epoch().value, replicas.text(),
-      shard.last_report.leader.value, shard.last_report.term.value, shard.last_report.bytes,
-      shard.last_report.writes_per_second, operation);
+    replicas.push_back(json_object({{"node", member.replica.node.value},
+                                    {"generation", member.replica.generation},
+                                    {"role", shard::name_of(member.role)}}));
+  Json out = json_object({{"group", shard.group().value},
+                          {"slots", shard.slots.text()},
+                          {"epoch", shard.epoch().value},
+                          {"replicas", std::move(replicas)},
+                          {"leader", shard.last_report.leader.value},
+                          {"term", shard.last_report.term.value},
+                          {"bytes", shard.last_report.bytes},
+                          {"writes_per_second", shard.last_report.writes_per_second}});
+  if (shard.operation) out["operation"] = operation_json(*shard.operation);
+  return out;
+}
+
+Json own_status(const Server& server) {
+  const Identity& identity = server.identity;
+  Json out = json_object({{"node", identity.node.value},
+                          {"address", json_bytes(configured_address(server.config, identity.node))},
+                          {"cluster", json_hex(identity.cluster.value)},
+                          {"incarnation", json_hex(identity.incarnation.value)},
+                          {"ready", server.ready},
+                          {"supported_version", server.config.cluster_version}});
+  if (!server.ready) {
+    out["map_version"] = 0;
+    out["founders"] = founders(server);
+    return out;
+  }
+  const DiskHealth disk = disk_health(server);
+  out["disk_full"] = disk.is_full;
+  out["disk_slow"] = disk.slow_sync > 0s;
+  out["slow_sync_ms"] = disk.slow_sync / 1ms;
+  out["disk_free_bytes"] = disk.free_bytes ? Json(*disk.free_bytes) : Json();
+  out["sick"] = sick_list(server);
+  out["cut_off"] = node_list(server.peers.sickness.cut_off());
+  out["digest_mismatches"] = digest_mismatches(server);
+  out["map_version"] = server.map.version();
+  out["full"] = (memory_flags(server) & kMemoryFull) != 0;
+  out["older_copy"] = server.peers.rollback_watch.rolled_back();
+  Json& groups = out["groups"] = Json::array();
+  for (const auto& [group, replica] : server.replicas.all()) groups.push_back(group_json(*replica));
+  return out;
+}
+
+Json own_vitals(const Server& server) {
+  const Instant now = server.env.clock.now();
+  const auto obstacle = server.health.obstacle();
+  return json_object({{"release", MNEME_VERSION},
+                      {"uptime_s", (now - server.started) / 1s},
+                      {"clients", server.clients.size()},
+                      {"commands_per_second", server.stats.command_rate.per_second(now)},
+                      {"memory_bytes", server.memory.bytes()},
+                      {"memory_limit_bytes", server.memory.limit()},
+                      {"disk_bytes", server.storage.activity.wal_bytes() + server.storage.files.counts().bytes},
+                      {"obstacle", obstacle ? json_bytes(*obstacle) : Json()}});
 }
 
 }  // namespace
 
-std::string status_json(const Server& server) {
-  const Identity& identity = server.identity;
-  std::string out =
-      fmt::format("{{\"node\":{},\"address\":{},\"cluster\":\"{:016x}\",\"incarnation\":\"{:016x}\",\"ready\":{}",
-                  identity.node.value, json_string(configured_address(server.config, identity.node)),
-                  identity.cluster.value, identity.incarnation.value, server.ready);
-  out += fmt::format(",\"supported_version\":{}", server.config.cluster_version);
-  if (!server.ready) return out + ",\"map_version\":0,\"founders\":" + founders(server) + "}";
-  const DiskHealth disk = disk_health(server);
-  out += fmt::format(",\"disk_full\":{},\"disk_slow\":{},\"slow_sync_ms\":{},\"disk_free_bytes\":{}", disk.is_full,
-                     disk.slow_sync > 0s, disk.slow_sync / 1ms,
-                     disk.free_bytes ? std::to_string(*disk.free_bytes) : "null");
-  out += fmt::format(R"(,"sick":{},"cut_off":{},"digest_mismatches":{})", sick_list(server),
-                     node_list(server.peers.sickness.cut_off()), digest_mismatches(server));
-  List groups;
-  for (const auto& [group, replica] : server.replicas.all()) groups.add(group_json(*replica));
-  return out + fmt::format(",\"map_version\":{},\"full\":{},\"older_copy\":{},\"groups\":{}}}", server.map.version(),
-                           (memory_flags(server) & kMemoryFull) != 0, server.peers.rollback_watch.rolled_back(),
-                           groups.text());
+std::string status_json(const Server& server) { return json_text(own_status(server)); }
+
+std::string report_json(const Server& server) {
+  Json status = own_status(server);
+  if (json_text(status).size() > Census::kMaxStatusBytes) status = nullptr;
+  return json_text(json_object(
+      {{"node", server.identity.node.value}, {"status", std::move(status)}, {"vitals", own_vitals(server)}}));
 }
 
 std::string map_json(const Server& server) {
   const auto map = server.map.shared();
-  List nodes, shards;
-  for (const auto& [id, node] : map->nodes()) nodes.add(node_json(server, node));
-  for (const auto& [group, shard] : map->shards()) shards.add(shard_json(shard));
-  return fmt::format(
-      "{{\"cluster\":\"{:016x}\",\"version\":{},\"cluster_version\":{},\"copies\":{},\"wanted_copies\":{},\"balance\":{"
-      "},"
-      "\"nodes\":{},\"shards\":{}}}",
-      map->cluster().value, map->version(), map->cluster_version(), map->replication_factor(), map->wanted_replicas(),
-      server.config.balance, nodes.text(), shards.text());
+  Json nodes = Json::array(), shards = Json::array();
+  for (const auto& [id, node] : map->nodes()) nodes.push_back(node_json(server, node));
+  for (const auto& [group, shard] : map->shards()) shards.push_back(shard_json(shard));
+  return json_text(json_object({{"cluster", json_hex(map->cluster().value)},
+                                {"version", map->version()},
+                                {"cluster_version", map->cluster_version()},
+                                {"copies", map->replication_factor()},
+                                {"wanted_copies", map->wanted_replicas()},
+                                {"balance", server.config.balance},
+                                {"nodes", std::move(nodes)},
+                                {"shards", std::move(shards)}}));
 }
 
 }  // namespace mneme::node

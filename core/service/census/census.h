@@ -47,7 +47,6 @@ class Census {
 
   // Suspends for at most two election timeouts.
   static Findings take(Server& server);
-  static std::string report(const Server& server);
 
  private:
   fiber::Condition requested_;

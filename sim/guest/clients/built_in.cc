@@ -46,8 +46,7 @@ bool BuiltInClient::read_back(const std::vector<std::string>& keys) {
 // Returns whether a node has executed the request.
 bool BuiltInClient::perform(const KeyRequest& request) {
   const auto record = [&](std::string_view line) { CHECK(history_.add(number_, line, launcher_.now()).has_value()); };
-  record(request.value ? fmt::format(R"({{"op": "set", "key": "{}", "value": "{}"}})", request.key, *request.value)
-                       : fmt::format(R"({{"op": "get", "key": "{}"}})", request.key));
+  record(call_line(request.key, request.value));
   KeyReply reply = ask_any_node(request);
   const bool is_done = reply.kind == KeyReply::Kind::kDone;
   if (is_done) {

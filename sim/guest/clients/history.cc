@@ -76,11 +76,19 @@ std::vector<std::string> PrintedHistory::unread_keys(WorldTime written, WorldTim
 
 std::string PrintedHistory::jsonl() const { return fmt::format("{}\n", fmt::join(operations_, "\n")); }
 
+std::string call_line(const std::string& key, const std::optional<std::string>& value) {
+  nlohmann::json call{{"op", value ? "set" : "get"}, {"key", key}};
+  if (value) call["value"] = *value;
+  return call.dump();
+}
+
 std::string result_line(const std::optional<std::string>& value) {
-  if (!value) return R"({"result": null})";
-  if (std::ranges::all_of(*value, [](unsigned char c) { return c < 0x80; }))
-    return nlohmann::json{{"result", *value}}.dump();
-  return fmt::format(R"({{"result": {{"hex": "{:02x}"}}}})", fmt::join(as_bytes(*value), ""));
+  nlohmann::json result;
+  if (value && std::ranges::all_of(*value, [](unsigned char c) { return c < 0x80; }))
+    result = *value;
+  else if (value)
+    result["hex"] = fmt::format("{:02x}", fmt::join(as_bytes(*value), ""));
+  return nlohmann::json{{"result", result}}.dump();
 }
 
 }  // namespace mneme::sim::guest

@@ -63,6 +63,8 @@ class PrintedHistory {
   bool has_queue_ = false;
 };
 
+// The line that calls a set, or a get if there is no value.
+std::string call_line(const std::string& key, const std::optional<std::string>& value);
 // The line that ends a get with these bytes.
 std::string result_line(const std::optional<std::string>& value);
 
