@@ -3,6 +3,7 @@
   C and C++   clang-tidy, see .clang-tidy; a header is linted in the new sources that include it, or else on its own
   Python      flake8, and outside tests/ also mypy --strict
   shell       shellcheck
+  JavaScript  ESLint, see script/eslint.json; only the scripts of pages, which lie beside an HTML file
 
 Files of 764077c are exempt wherever they move, if git sees the move: the commit that moves a file must keep at least
 half of its content.
@@ -39,6 +40,8 @@ FLAGS = ["-I.", f"-I{WORK}/include", "-Wno-everything", "-Wreserved-identifier",
          "-DMNEME_OWN_BUILD", '-DMNEME_SOURCE_DIR="."', '-DMNEME_VERSION="0"', '-DMNEME_REVISION="0"']
 LANGUAGE_FLAGS = {".cc": ["-std=c++23"], ".h": ["-xc++-header", "-std=c++23"], ".c": ["-std=gnu17", "-D_GNU_SOURCE="]}
 INCLUDE = re.compile(r'^\s*#\s*include\s*["<]([^">]+)[">]', re.M)
+JS_DECLARATION = re.compile(r"^(?:async )?(?:function|class) ([\w$]+)|^(?:const|let) (.*)", re.M)
+DEBIAN_NODE_PATH = "/usr/share/nodejs:/usr/lib/nodejs"  # a Node.js from another source does not search these
 TEST_HEADER = Path("tests/test.h")
 NEEDS_GLOBAL_NAMESPACE = re.compile(r"^(namespace [A-Za-z:]+ {|template <>|extern |void\* operator new)", re.M)
 
@@ -89,6 +92,12 @@ def suffix_of(path: Path) -> str:
     with path.open("rb") as file:
         shebang = re.match(rb"#!.*\b(?:(python)[\d.]*|(?:ba|da)?sh)\b", file.readline(200))
     return "" if not shebang else ".py" if shebang[1] else ".sh"
+
+
+def has_linter(path: Path) -> bool:
+    if path.suffix == ".js":
+        return any(path.parent.glob("*.html"))
+    return suffix_of(path) in (".py", ".sh", *LANGUAGE_FLAGS)
 
 
 @functools.cache
@@ -210,6 +219,19 @@ def prune_cache() -> None:
                 entry.unlink()
 
 
+def global_names(script: Path) -> set[str]:
+    """Returns the names that the unindented lines of a JavaScript file declare."""
+    return {name for function, variables in JS_DECLARATION.findall(script.read_text(errors="replace"))
+            for name in ([function] if function else re.findall(r"(?:^|, )([\w$]+)(?= = |;$)", variables))}
+
+
+def eslint(script: Path) -> bool:
+    """The scripts of a page are joined (cmd/cmake/embed_page.cmake), so each may use the names of the others."""
+    shared = {name for other in script.parent.glob("*.js") if other != script for name in global_names(other)}
+    return passes("env", f"NODE_PATH={DEBIAN_NODE_PATH}", "eslint", "--no-eslintrc", "--config=script/eslint.json",
+                  "--format=unix", *(f"--global={name}:true" for name in sorted(shared)), script)
+
+
 def lint(files: list[Path], jobs: int) -> bool:
     def having(*suffixes: str) -> list[Path]:
         return [path for path in files if suffix_of(path) in suffixes]
@@ -230,6 +252,7 @@ def lint(files: list[Path], jobs: int) -> bool:
             runs.append(pool.submit(passes, "shellcheck", *scripts))
         if python := having(".py"):
             runs.append(pool.submit(passes, "flake8", "--jobs=1", "--max-line-length=120", *python))
+        runs += [pool.submit(eslint, path) for path in having(".js")]
         # One mypy per file, because files in different folders may have the same module name.
         runs += [pool.submit(passes, "mypy", "--strict", "--follow-imports=silent", f"--cache-dir={WORK}/mypy", path)
                  for path in python if path.parts[0] != "tests"]
@@ -253,7 +276,7 @@ def main() -> int:
             refuse(f"there is no file '{name}'")
     named = [Path(os.path.relpath(os.path.realpath(name), ROOT)) for name in flags.files]
     os.chdir(ROOT)
-    files = [path for path in named or new_files() if suffix_of(path) in (".py", ".sh", *LANGUAGE_FLAGS)]
+    files = [path for path in named or new_files() if has_linter(path)]
     if flags.list:
         print(*files, sep="\n")
         return 0
