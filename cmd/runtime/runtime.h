@@ -11,7 +11,7 @@
 //   $ counter serve --id 1 & counter serve --id 2 & counter serve --id 3 &
 //   $ counter add visits 5
 //
-// The target defines MNEME_RUNTIME, so one source can choose between this main() and sim::main(). docs/RUNTIME.md has
+// The target defines MNEME_RUNTIME, so one source can choose this main() or sim::main(). docs/simulator/RUNTIME.md has
 // the flags and exit codes.
 #pragma once
 

@@ -25,7 +25,7 @@ constexpr Symptom kSymptoms[] = {
     {"disk_slow", "the disk of n{0} keeps being slow; check the device, and other programs that use it"},
     {"halted",
      "a replica on n{0} is halted before a log entry at which the node has died; its log and /readyz name the entry, "
-     "and docs/RECOVERY.md the way out"},
+     "and docs/store/RECOVERY.md the way out"},
     {"starved", "the process of n{0} is starved: its timers keep firing late; check its CPU limit, and for swapping"},
 };
 

@@ -1,4 +1,4 @@
-// Finds the nodes that run but are sick, for `mneme cluster status` and the status page. docs/MONITORING.md lists the
+// Finds nodes that run but are sick, for `mneme cluster status` and the status page. docs/store/MONITORING.md lists the
 // states.
 #pragma once
 

@@ -39,7 +39,7 @@ int verify_and_report(Env& env, const std::string& directory) {
     return complain(kUsage, fmt::format("{} is not a data directory: {}", directory, counts.error().message));
   if (!counts) return complain(kIo, counts.error().message);
   if (problems > 0) {
-    fmt::print("{} has {}; \"Damaged disks\" in docs/NODES.md says what to do\n", safe_line(directory),
+    fmt::print("{} has {}; \"Damaged disks\" in docs/store/RECOVERY.md says what to do\n", safe_line(directory),
                number_of(problems, "problem"));
     return exit;
   }

@@ -1,4 +1,4 @@
-// Reads the section [clients] of a scenario (docs/SCENARIOS.md).
+// Reads the section [clients] of a scenario (docs/reference/SCENARIOS.md).
 #ifdef __x86_64__
 
 #include <fmt/format.h>

@@ -1,4 +1,4 @@
-// Reads the parts of a scenario file that describe stock programs (docs/SCENARIOS.md).
+// Reads the parts of a scenario file that describe stock programs (docs/reference/SCENARIOS.md).
 #pragma once
 
 #include "cmd/sim/harness.h"

@@ -1,4 +1,4 @@
-// Every bound of the store, with compile-time checks of how the bounds relate.
+// The bounds that parts of the store share, with compile-time checks of how the bounds relate.
 //
 // Code that decodes outside input returns an error if a bound is exceeded. Other code enforces a bound where it keeps
 // the data. Bounds that tuning.h lists are read from there, so that simulations can lower them.

@@ -8,7 +8,7 @@
 //   message::Client(env).call(cluster.server(1), Add{5}, 500ms);                               // client.h
 //
 // The layer uses only Env, so the same code runs in the simulator and on real sockets. It neither encrypts nor
-// authenticates. docs/RUNTIME.md is the manual.
+// authenticates. docs/simulator/RUNTIME.md is the manual.
 #pragma once
 
 #include "core/fiber/mutex.h"

@@ -111,7 +111,7 @@ class LogClock {
 
  private:
   static constexpr int64_t kMostGainPercent = 10;  // of one monotonic clock over another
-  static constexpr int64_t kMostJumpMs = 500;      // half of the error of a time to live in docs/GUARANTEES.md
+  static constexpr int64_t kMostJumpMs = 500;      // half of the error of a time to live in docs/store/GUARANTEES.md
 
   bool is_stale(Instant now) const { return !refreshed_at_ || now - *refreshed_at_ >= fresh_for_; }
   // By how much a fresh estimate may lower this one. A difference beyond what drift can cause since the last

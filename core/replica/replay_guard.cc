@@ -46,7 +46,7 @@ std::string names_of_commands(const raft::EntryLog& log, LogIndex index) {
 std::string FatalEntry::sentence(GroupId group, Instant now) const {
   return fmt::format(
       "halted: the node has died {0} times while it applied entry {1} of group {2} ({3}); it tries again in {4} s. If "
-      "no replica gets further, see `mneme cluster recover --skip {2}:{1}` in docs/RECOVERY.md",
+      "no replica gets further, see `mneme cluster recover --skip {2}:{1}` in docs/store/RECOVERY.md",
       deaths, index.value, group.value, commands, std::max<int64_t>((halted_until.value_or(now) - now) / 1s, 0));
 }
 

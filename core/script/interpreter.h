@@ -3,7 +3,7 @@
 //   if (auto traits = interpreter.compile(sha, source, out)) ending = interpreter.run({sha, source, ...}, host, out);
 //
 // Every replica runs a script itself. So the commands, the reply and the ending of a run depend only on the invocation
-// and on the host's replies, never on earlier runs or on the cache of compiled scripts. docs/SCRIPTS.md explains how.
+// and on the host's replies, never on earlier runs or on the cache of compiled scripts. See docs/reference/SCRIPTS.md.
 //
 // Scripts run on a stack of their own, so they need little of the caller's. The host is called on the caller's stack.
 #pragma once

@@ -98,7 +98,7 @@ class FaultDraws {
   bool aim_at_damageable(Fault& fault) const;
 
   // False: the system does not survive this kind of fault, which an option of this name says by allowing only 0
-  // (docs/YOUR-SYSTEM.md).
+  // (docs/simulator/YOUR-SYSTEM.md).
   bool survived(std::string_view kind) const { return options.spec(kind).highest > 0; }
 
   const Options& options;

@@ -1,4 +1,4 @@
-// A system under test that consists of stock programs (guest.h), as a scenario file describes it (docs/SCENARIOS.md).
+// A system under test made of stock programs (guest.h), as a scenario file describes it (docs/reference/SCENARIOS.md).
 //
 // The machines of a run, in this order: the servers, the clients c1, c2..., and admin1, which leads through the run
 // (system/guests.h).

@@ -1,4 +1,4 @@
-// Judges a run by a model other than a register: a built-in one, or your own (docs/CHECKING.md).
+// Judges a run by a model other than a register: a built-in one, or your own (docs/simulator/CHECKING.md).
 //
 //   sim::Verdict judge() override { return sim::satisfies(history, {"queue", "exactly-once"}); }
 //   sim::Verdict judge() override { return sim::linearizable(history, Tickets{}); }

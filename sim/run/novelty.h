@@ -8,7 +8,7 @@
 //   if (novelty.meet(situation)) ...   // branch here
 //
 // The object has no pointers, so the processes of consecutive runs can share it through a mapping. `sim` does not use
-// this class, because new seeds reach more in the same time (docs/SEARCH.md); a caller may set RunHooks::novelty.
+// this class, because new seeds reach more per second (docs/internals/DETECTION.md); callers may set RunHooks::novelty.
 #pragma once
 
 #include <array>

@@ -19,7 +19,7 @@
 // fault left it. A server that ends by itself, other than with kIo or kNoSpace after a disk fault, is a failure.
 //
 // Everything in a run must be a function of Env and the options: no threads, no clock, no chance of its own.
-// docs/YOUR-SYSTEM.md leads through a first system.
+// docs/simulator/YOUR-SYSTEM.md leads through a first system.
 #pragma once
 
 #include <functional>

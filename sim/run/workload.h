@@ -22,7 +22,7 @@
 //         });
 //       }});
 //
-// Any operation may be left out, so each must make sense without the others. docs/LIBRARY.md has more.
+// Any operation may be left out, so each must make sense without the others. docs/simulator/LIBRARY.md has more.
 #pragma once
 
 #include <cstdint>

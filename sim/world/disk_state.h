@@ -60,7 +60,7 @@ namespace mneme::sim {
 class FileSystem;
 class World;
 
-// What survives a power loss without a sync; see docs/FILE-SYSTEMS.md.
+// What survives a power loss without a sync; see docs/simulator/WORLD.md.
 enum class FileSystemKind : uint8_t { kPosix, kExt4 };
 
 // The bytes [begin, end) of a file; by default, all.

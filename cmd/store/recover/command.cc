@@ -175,7 +175,7 @@ void add_recover(CLI::App& cluster, Run& run) {
       ->allow_extra_args(false);
   command->footer(
       "Each shard continues from its most advanced survivor. The directories are changed in place, and\n"
-      "no other node can return. After an interruption, repeat the command. See docs/RECOVERY.md.\n\n"
+      "no other node can return. After an interruption, repeat the command. See docs/store/RECOVERY.md.\n\n"
       "Examples:\n  mneme cluster recover n1 --dry-run\n  mneme cluster recover n1 n2 --json");
   command->callback([flags, &run] { run = [flags] { return run_recover(*flags); }; });
 }

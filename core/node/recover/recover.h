@@ -1,4 +1,4 @@
-// Makes a new cluster of the data directories that are left of one without a majority (docs/RECOVERY.md).
+// Makes a new cluster of the data directories that are left of one without a majority (docs/store/RECOVERY.md).
 //
 //   1. Read. Each replica is rebuilt in memory from its checkpoint and all of its log (survivor.h).
 //   2. Plan. Each slot goes to the most advanced replica that has it (plan.h). A dry run ends here.

@@ -1,4 +1,4 @@
-// A node's metrics in the text format of Prometheus, version 0.0.4. docs/MONITORING.md explains them.
+// A node's metrics in the text format of Prometheus, version 0.0.4. docs/store/MONITORING.md explains them.
 //
 // No label names a shard, a client or a key, so the size depends only on the commands in use and the number of nodes.
 #pragma once

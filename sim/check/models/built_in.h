@@ -1,4 +1,4 @@
-// check_built_in() judges a history by one of six models. docs/CHECKING.md defines them.
+// check_built_in() judges a history by one of six models. docs/simulator/CHECKING.md defines them.
 //
 //   model        op: value -> result                              consistency; the first is the default
 //   mutex        acquire; release                                 linearizable

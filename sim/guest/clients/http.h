@@ -1,4 +1,4 @@
-// Writes and reads over HTTP/1.1, as a scenario describes them (docs/SCENARIOS.md).
+// Writes and reads over HTTP/1.1, as a scenario describes them (docs/reference/SCENARIOS.md).
 #pragma once
 
 #include <map>

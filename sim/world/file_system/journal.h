@@ -1,5 +1,5 @@
 // A model of ext4 with its default options (data=ordered, delayed allocation, auto_da_alloc): which of a disk's
-// unsynced changes survive a power loss. docs/FILE-SYSTEMS.md has examples and the sources.
+// unsynced changes survive a power loss. docs/simulator/WORLD.md has examples and the sources.
 //
 //   - Changes of names and attributes, truncations and allocations are records of one journal. A power loss keeps a
 //     prefix of the records.

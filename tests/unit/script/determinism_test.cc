@@ -47,7 +47,7 @@ TEST_CASE("a run depends neither on earlier scripts nor on the address of the he
   CHECK(observe(used) == expected);
 }
 
-// If this fails, nodes of this build disagree with those of others: see "Changing the interpreter" in docs/SCRIPTS.md.
+// If this fails, this build disagrees with others: see "Changing the interpreter" in docs/reference/SCRIPTS.md.
 TEST_CASE("every build has the same heap and the same prices", "[script]") {
   Rig rig(kWork);
   CHECK(observe(rig) == "484a5d4d8a4b023200115bd25e56de9707cc1b04 8797");

@@ -2,7 +2,7 @@
 //
 //   copy()      during the faults: keeps what is durable on the survivors, sometimes with one more damaged file. The
 //               old cluster does not notice
-//   recover()   after the audit: does what docs/RECOVERY.md tells an operator, with mistakes and interruptions. Starts
+//   recover()   after the audit: follows the steps of docs/store/RECOVERY.md, with mistakes and interruptions. Starts
 //               the new nodes, which must serve (recovered_cluster.h). oracle.h judges their data
 #pragma once
 

@@ -78,7 +78,7 @@ class LogTimeObserver final : public replica::RaftObserver {
 
  private:
   using Range = std::pair<int64_t, int64_t>;
-  static constexpr int64_t kMostJumpMs = 500;  // of a leader's time; see docs/GUARANTEES.md
+  static constexpr int64_t kMostJumpMs = 500;  // of a leader's time; see docs/store/GUARANTEES.md
 
   bool leads() const { return status_.role == raft::Role::kLeader; }
   LogTime known(Instant now) const { return real_.known(now); }
