@@ -1,6 +1,6 @@
 """Runs the seeds of a sweep, and reports which lines and branches of core they reach. See docs/internals/DETECTION.md.
 
-Exit code 1: a seed did not pass, an exclusion is wrong, a figure is below --at-least, or --probes are not met.
+Exit code 1: a seed did not pass, a figure is below --at-least, or --probes are not met.
 """
 import argparse
 import contextlib
@@ -16,7 +16,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import counts
-import exclusions
 import page
 import text
 from reach import Reach
@@ -76,7 +75,7 @@ def simulate(flags, scratch, name, seeds):
     return json.loads(done.stdout), counts.branches_in(flags.mneme, profile)
 
 
-def measure(flags, scratch, excluded):
+def measure(flags, scratch):
     """Returns the reach, its growth from portion to portion, and sentences about what has failed."""
     def chosen(places):
         return {place: int(hit) for place, hit in places.items() if place.file.startswith(tuple(flags.under) or "")}
@@ -100,26 +99,26 @@ def measure(flags, scratch, excluded):
         if flags.probes and not sweep.judge_probes(flags.probes, probes, seeds, not flags.scenarios):
             failures.append(f"the seeds do not meet {flags.probes}")
     lines = counts.lines_in(flags.mneme, counts.merge(scratch.glob("*.profile"), flags.out / "all.profile"))
-    return Reach(chosen(lines), branches, excluded, seeds), growth, failures
+    return Reach(chosen(lines), branches, seeds), growth, failures
 
 
 def main():
     flags = arguments()
-    excluded, mistakes = exclusions.read()
     flags.out.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory() as scratch:
-        reach, growth, failures = measure(flags, Path(scratch), excluded)
-    (flags.out / "report.txt").write_text(f"{text.summary(reach)}\n{text.gaps(reach)}\n\n{text.exclusions(reach)}\n")
+        reach, growth, failures = measure(flags, Path(scratch))
+    (flags.out / "report.txt").write_text(f"{text.summary(reach)}\n{text.gaps(reach)}\n")
     (flags.out / "report.html").write_text(page.html(reach))
     shares = {"lines": reach.share(reach.lines), "branches": reach.share(reach.branches)}
     if flags.json:
-        print(json.dumps({**{name: share._asdict() for name, share in shares.items()}, "growth": growth}))
+        print(json.dumps({**{name: {**share._asdict(), "excluded": 0} for name, share in shares.items()},
+                          "growth": growth}))
     else:
         if flags.under:
             print(text.gaps(reach), end="\n\n")
-        print(f"{text.summary(reach)}\nEvery gap and exclusion: {os.path.relpath(flags.out)}/report.html and .txt")
-    mistakes += [f"{share.percent():.2f} % of the {name} are reached, less than {least} %; the report shows the gaps"
-                 for (name, share), least in zip(shares.items(), flags.at_least) if share.percent() < least]
+        print(f"{text.summary(reach)}\nEvery gap: {os.path.relpath(flags.out)}/report.html and .txt")
+    mistakes = [f"{share.percent():.2f} % of the {name} are reached, less than {least} %; the report shows the gaps"
+                for (name, share), least in zip(shares.items(), flags.at_least) if share.percent() < least]
     for sentence in failures + mistakes:
         print(f"coverage: {sentence}", file=sys.stderr)
     return 1 if failures or mistakes else 0

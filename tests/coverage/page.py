@@ -3,7 +3,6 @@ from html import escape
 
 import text
 from counts import source
-from exclusions import KINDS
 
 STYLE = """
 :root { color-scheme: light dark; font: 15px/1.5 system-ui, sans-serif }
@@ -17,9 +16,7 @@ details details summary > :first-child { padding-left: 1.5rem }
 meter { width: 45% }
 pre { font-size: 13px; overflow-x: auto }
 pre i { display: block; padding-left: 5rem; font-family: system-ui; white-space: normal }
-td, th { text-align: left; vertical-align: top; padding: .2rem 1rem .2rem 0; border-bottom: 1px solid #8883 }
 .unreached { background: #e5484d44 } .partly { background: #f5a52444 } .rare { background: #3e8bff33 }
-.excluded { opacity: .55 }
 """
 
 
@@ -38,8 +35,6 @@ def listing(reach, remarks, file):
             state, sentence = remarks[file, number]
             said = "" if state == "unreached" else f"<i>{escape(sentence)}</i>"
             row = f'<div class="{state}" title="{state}">{row}{said}</div>'
-        elif exclusion := reach.exclusions.get((file, number)):
-            row = f'<div class="excluded" title="{escape(exclusion.why)}">{row}</div>'
         rows.append(row)
     return f"<pre>{''.join(rows)}</pre>"
 
@@ -49,19 +44,13 @@ def html(reach):
     folders = "".join(folded(reach, folder, "".join(folded(reach, file, listing(reach, remarks, file))
                                                     for file in files if file.startswith(folder)))
                       for folder in reach.folders())
-    left_out = "".join(f'<tr><td title="{KINDS[one.kind]}">{one.kind}<td>{escape(one.file)}<td>{lines}<td>{branches}'
-                       f"<td>{escape(one.why)}\n" for one, lines, branches in reach.left_out())
     return f"""<!doctype html>
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
 <title>What the seeds reach</title><style>{STYLE}</style>
 <h1>What the seeds reach</h1>
 <p>{escape(text.totals(reach))}
 <p>Open a folder and a file to see lines <span class="unreached">that never run</span>,
-<span class="partly">with a branch that no seed takes</span>, <span class="rare">with a rare branch</span>, and
-<span class="excluded">that are excluded</span>.
+<span class="partly">with a branch that no seed takes</span>, and <span class="rare">with a rare branch</span>.
 <div class="heads"><b>folder</b><b>lines</b><b>branches</b></div>
 {folders}
-<h2>What no simulation can reach</h2>
-<table><tr><th>kind<th>file<th>lines<th>branches<th>reason
-{left_out}</table>
 """

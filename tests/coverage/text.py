@@ -7,19 +7,18 @@ from reach import RARE
 
 def totals(reach):
     lines, branches = reach.share(reach.lines), reach.share(reach.branches)
-    plain = [100 * share.reached / max(1, share.reachable + share.excluded) for share in (lines, branches)]
     return (f"{reach.seeds:,} seeds reach {lines.percent():.1f} % of the lines and {branches.percent():.1f} % of the "
-            f"branches; without exclusions, {plain[0]:.1f} % and {plain[1]:.1f} %.\n"
+            "branches.\n"
             f"No seed takes {branches.reachable - branches.reached:,} branches, and fewer than 1 in {RARE} take up to "
             f"{len(reach.rare()):,} more.")
 
 
 def summary(reach):
-    rows = [f"{'folder':<16}" + "".join(f"{name:>12}{'reached':>9}{'excluded':>10}" for name in ("lines", "branches"))]
+    rows = [f"{'folder':<16}" + "".join(f"{name:>12}{'reached':>9}" for name in ("lines", "branches"))]
     for folder in [*reach.folders(), ""]:
         shares = reach.share(reach.lines, folder), reach.share(reach.branches, folder)
         rows.append(f"{folder[:-1] or 'all':<16}"
-                    + "".join(f"{one.reachable:>12,}{one.percent():>7.1f} %{one.excluded:>10,}" for one in shares))
+                    + "".join(f"{one.reachable:>12,}{one.percent():>7.1f} %" for one in shares))
     return "\n".join([*rows, totals(reach)])
 
 
@@ -31,8 +30,3 @@ def gaps(reach):
             rows.append(f"{line:>5} {state:<9} {source(file)[line].strip()}"
                         + ("" if state == "unreached" else f"    <- {sentence}"))
     return "\n".join(rows)
-
-
-def exclusions(reach):
-    return "\n".join(f"excluded ({one.kind}) {one.file}, {lines} lines, {branches} branches: {one.why}"
-                     for one, lines, branches in reach.left_out())
