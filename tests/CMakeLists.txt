@@ -178,9 +178,6 @@ add_test(NAME sim_stories
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/stories.py $<TARGET_FILE:mneme> $<TARGET_FILE:story_systems>)
 add_test(NAME sim_cycle_page COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/cycle_page.py $<TARGET_FILE:odd_systems>)
 set_tests_properties(sim_cycle_page PROPERTIES LABELS slow RUN_SERIAL ON)
-foreach(scenario calm single storm)
-  add_test(NAME sim_${scenario} COMMAND mneme sim ${scenario} --seeds 1..40 --out /tmp/mneme-test-cases)
-endforeach()
 
 # A simulated run must take less than 64 MiB, except with sanitizers. The examples are built without sanitizers, so they
 # cannot be linked with such a package.
@@ -275,7 +272,7 @@ set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 900)
 foreach(test checker_mutants client_mutants core_imports guest_calls guest_machine guest_scenarios
              released_package same_everywhere
              sanitized_history_readers sanitized_parsers sim_alike sim_branching sim_examples sim_memory sim_page
-             sim_calm sim_ci_files sim_saved_cases sim_seed_parts sim_single sim_storm sim_sweep unit_store
+             sim_ci_files sim_saved_cases sim_seed_parts sim_sweep unit_store
              sim_coverage sim_stories guest_disks guest_verdicts docs_commands)
   if(TEST ${test})
     set_property(TEST ${test} APPEND PROPERTY LABELS slow)

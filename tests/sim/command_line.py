@@ -14,7 +14,7 @@ import tempfile
 import time
 
 VIOLATED, USAGE, INCONCLUSIVE, IO, INTERRUPTED = 1, 2, 4, 74, 130
-SMALL = ["sim", "calm", "--seed", "1", "--set", "duration=2000", "--set", "operations=100", "--out",
+SMALL = ["sim", "calm", "--seed", "1", "--set", "duration=2000", "operations=100", "audit=reads", "--out",
          "/tmp/mneme-test-cases"]
 # Seeds of which some fail, as in reports.py. Their report is longer than the buffer of stdout.
 LONG = ["sim", "--seeds", "1..40", "--keep-going", "--set", "duration=5000", "--set", "operations=200", "--set",

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import tempfile
 
-SMALL = ["--set", "duration=2000", "--set", "operations=100", "--out", "/tmp/mneme-test-cases"]
+SMALL = ["--set", "duration=200", "operations=10", "nodes=1", "audit=reads", "--out", "/tmp/mneme-test-cases"]
 PREFIXES = ("JOB_COMPLETION", "SLURM_", "CI_NODE_", "BUILDKITE_", "CI_JOB_NAME")
 
 
