@@ -144,6 +144,7 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
     table_.collection_limit = reader.header().limits.collection_kib * limits::kKiB;
     table_.databases = reader.header().cluster_version >= kVersionWithDatabases ? limits::kDatabases : 1;
     unit_.begin_entry();
+    table_.notes_passing_keys = reader.header().cluster_version >= kVersionWithBudgets;
     unit_.cluster_version = reader.header().cluster_version;
   }
   unit_.audience = reader.header().audience;

@@ -18,6 +18,8 @@ struct UnitContext {
   EventQueue* events = nullptr;  // null: nobody wants the events of this entry
   // Of the entry that is applied: a collection of this many bytes may not grow. 0: no limit.
   uint64_t collection_limit = 0;
+  // Whether WATCH sees a key that one unit creates and deletes. Entries of older cluster versions replay as they ran.
+  bool notes_passing_keys = false;
   uint64_t loading_work = 0;  // of all that was read from files on demand (work.h); differs between replicas
 
   uint64_t work() const { return meter.total() + loading_work; }

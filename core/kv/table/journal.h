@@ -86,6 +86,7 @@ class Journal {
   struct Step {
     enum class What : uint8_t { kRecord, kField, kDatabases };
     What what = What::kRecord;
+    bool had_key = false;  // between `old` and `record`
     uint8_t database = 0;
     uint16_t slot = 0;
     Space space = 0;

@@ -34,8 +34,8 @@ void ClientInput::discard_rest() {
   linger(server_.env, stream_);
 }
 
-// Tells Server::buffers how much memory this connection uses for incomplete and queued commands. To be called before
-// each read. Most clients have no such commands.
+// Tells MemoryBudget::buffers how much memory this connection uses for incomplete and queued commands. To be called
+// before each read. Most clients have no such commands.
 void ClientInput::report_memory(size_t queued_bytes) {
   const size_t unfinished =
       buffer_.empty() ? 0 : buffer_.size() + std::min(need_, limits::kReadChunkBytes) + parser_.kept_bytes();

@@ -106,6 +106,8 @@ Result<node::Config> script_config(uint32_t machine, std::string_view flags) {
 Result<void> set_limits(Tuning& tuning, std::string_view limits) {
   using NamedLimit = std::pair<std::string_view, size_t Tuning::*>;
   static constexpr NamedLimit kNamed[] = {
+      {"file_bytes", &Tuning::file_bytes},
+      {"filter_bits", &Tuning::filter_bits},
       {"least_collection_bytes", &Tuning::least_collection_bytes},
       {"packed_bytes", &Tuning::packed_bytes},
       {"packed_fields", &Tuning::packed_fields},
