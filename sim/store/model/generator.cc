@@ -221,6 +221,7 @@ Commands Generator::draw(Access most) {
   constexpr uint64_t kMostCommands = 48;
   const size_t enough_commands = 2 + below(kMostCommands);
   Commands commands{words_of("SELECT (<home>|<home>|<database>)")};
+  bool has_overrun = false;  // the store then refuses the other scripts of the pipeline
   for (size_t bytes = 0; commands.size() < enough_commands;) {
     const Row& row = draw_row(most, below(6) == 0);
     const uint64_t way = below(row.access == kReads ? 24 : 8);
@@ -228,6 +229,8 @@ Commands Generator::draw(Access most) {
                           : way > 2 || row.access == kReads ? Commands{words_of(row.form)}
                           : way == 1                        ? draw_repeated(row)
                                                             : draw_observed(row)) {
+      if (has_overrun && command[0] == "EVAL") continue;
+      has_overrun |= std::ranges::count(command, "greedy") > 0;
       for (const std::string& word : command) bytes += word.size();
       commands.push_back(std::move(command));
       if (bytes >= kEnoughBytes) return commands;

@@ -57,7 +57,9 @@ Expected execute(State& state, const Words& command, const protocol::Reply& seen
 
 Expected Model::reply_to(const Words& command, const protocol::Reply& seen) {
   Expected expected = types::execute(state_, command, seen);
-  has_watched_changed_ = has_watched_changed_ || watched_value() != watched_before_;
+  // Unlike Redis, the store ignores a key that SWAPDB has brought and that is gone again (GUARANTEES.md).
+  may_be_swapped_in_ |= !has_watched_changed_ && !watched_before_ && std::ranges::count(command, "SWAPDB") > 0;
+  has_watched_changed_ = (has_watched_changed_ && !may_be_swapped_in_) || watched_value() != watched_before_;
   return expected;
 }
 
@@ -90,7 +92,7 @@ std::optional<Stored> Model::watched_value() const {
 void Model::watch(const std::string& key) {
   watched_ = {state_.selected, key};
   watched_before_ = watched_value();
-  has_watched_changed_ = false;
+  has_watched_changed_ = may_be_swapped_in_ = false;
 }
 
 void Model::add_reads_of(int64_t database, const std::string& key, Generator& generator, Commands& commands) const {

@@ -48,6 +48,7 @@ class Model {
   std::pair<int64_t, std::string> watched_;  // database and key
   std::optional<Stored> watched_before_;
   bool has_watched_changed_ = true;
+  bool may_be_swapped_in_ = false;
 };
 
 }  // namespace mneme::sim::types
