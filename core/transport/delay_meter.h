@@ -1,8 +1,8 @@
 // Tells delays that keep recurring from a single one, such as a paused process or one slow sync.
 //
-// A delay counts from a quarter of the election timeout on. Delays with at most one election timeout between them form
-// a streak. A streak of three delays and 1.5 election timeouts raises the meter, for ten election timeouts after its
-// last delay.
+// A delay counts from a part of the election timeout on. Delays with at most one election timeout between them form a
+// streak. A streak of three delays and 1.5 election timeouts raises the meter, for ten election timeouts after its last
+// delay.
 #pragma once
 
 #include "core/base/time.h"
@@ -11,9 +11,10 @@ namespace mneme::node {
 
 class DelayMeter {
  public:
-  explicit DelayMeter(Duration election_timeout) : timeout_(election_timeout) {}
+  explicit DelayMeter(Duration election_timeout, int parts = 4)
+      : timeout_(election_timeout), least_(election_timeout / parts) {}
 
-  bool counts(Duration delay) const { return delay >= timeout_ / 4; }
+  bool counts(Duration delay) const { return delay >= least_; }
   // A delay has ended at `now`. Of delays that overlap, only the first counts.
   void note(Instant now, Duration delay) {
     if (!counts(delay) || now - delay < last_end_) return;
@@ -33,6 +34,7 @@ class DelayMeter {
   static constexpr int kRaisedTimeouts = 10;
 
   const Duration timeout_;
+  const Duration least_;
   Instant last_end_{INT64_MIN};
   Instant streak_begun_;
   uint64_t streak_delays_ = 0;

@@ -9,6 +9,8 @@ namespace mneme::node {
 namespace {
 
 constexpr size_t kMaxReportedPeers = 16;  // that a report names as unreachable
+// A write may wait for so many calls to the disk in a row, and should end within an election timeout.
+constexpr int kWaitsOfWrite = 6;
 
 // Bit n of a report's flags.
 constexpr bool Symptoms::*kFlags[] = {&Symptoms::disk_stalled, &Symptoms::log_full, &Symptoms::disk_full,
@@ -25,7 +27,7 @@ Sickness::Sickness(Env& env, const Config& config, const Identity& identity, con
       connections_(connections),
       liveness_(liveness),
       storage_(storage),
-      disk_delays_(config.election_timeout),
+      disk_delays_(config.election_timeout, kWaitsOfWrite),
       timer_delays_(config.election_timeout) {
   storage_.disk.on_wait = [this](Duration taken) { disk_delays_.note(env_.clock.now(), taken); };
 }

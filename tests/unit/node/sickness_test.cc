@@ -102,6 +102,27 @@ TEST_CASE("a starved leader is replaced, although it runs often enough for heart
   });
 }
 
+TEST_CASE("a leader is replaced if its pauses are short, but a write waits for several of them", "[sickness]") {
+  Cluster cluster([](Config& config) {
+    one_monitored_shard(config);
+    config.election_timeout = 1s;
+  });
+  cluster.run([&] {
+    const uint64_t sick = start(cluster), healthy = sick % 3 + 1;
+    const auto wrote = fiber::with_scope(cluster.env().scheduler, [&](fiber::Scope& scope) {
+      scope.spawn_daemon("writer", [&] {
+        for (;;) cluster.ask(healthy, {"SET", "k", "v"});
+      });
+      for (int period = 0; period < 30; ++period) {
+        cluster.machine(sick).cpu().pause_until(cluster.world().now() + 219'900'000);
+        cluster.sleep(220ms);
+      }
+    });
+    CHECK(wrote.has_value());
+    CHECK(leader_of(cluster, healthy) != sick);
+  });
+}
+
 TEST_CASE("if all disks are equally slow, the leader stays", "[sickness]") {
   Cluster cluster(one_monitored_shard);
   cluster.run([&] {
