@@ -33,9 +33,10 @@ struct Heard final : Recorder {
 
 TEST_CASE("an isolation ends when another node has completed a checkpoint", "[scenarios]") {
   Heard heard;
-  for (uint64_t seed = 1; seed <= 30; ++seed) {
+  for (uint64_t seed = 1; seed <= 300 && heard.ended < 4; ++seed) {
     Recipe recipe = kv_recipe(seed);
     for (auto [name, value] : {std::pair("isolations_until_checkpoint", "1"),
+                               {"audit", "reads"},
                                {"checkpoint", "8"},
                                {"duration", "10 s"},
                                {"operations", "1000"},

@@ -96,7 +96,7 @@ TEST_CASE("the model tells which commands break a WATCH, end a wait, or are undo
   model.execute({"EVAL", types::kRunCommandsLua, "1", "l", "greedy", "3", "RPUSH", "l", "a"});
   model.execute({"EVAL", types::kRunCommandsLua, "1", "l", "fails", "2", "SELECT", "5", "3", "RPUSH", "l", "a"});
   CHECK((model.would_block(pop) && !model.has_watched_changed()));
-  model.execute({"SWAPDB", "0", "5"});
+  model.execute({"EVAL", types::kRunCommandsLua, "1", "l", "returns", "2", "SELECT", "5", "3", "MOVE", "l", "0"});
   CHECK_FALSE(model.would_block(pop));
   model.execute(pop);
   CHECK((model.would_block(pop) && model.has_watched_changed()));
