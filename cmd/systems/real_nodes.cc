@@ -10,8 +10,8 @@
 #include "cmd/common/common.h"
 #include "cmd/systems/kv_system.h"
 #include "core/base/store_probes.h"
-#include "sim/store/cluster/external_node.h"
 #include "sim/store/faults/faults.h"
+#include "sim/store/run.h"
 
 #ifdef __x86_64__
 #include "sim/guest/guest.h"

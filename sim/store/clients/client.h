@@ -37,46 +37,33 @@ class KvClient final : public KvClientProcess {
   // Makes one attempt through this node, and returns its record. Errors: those of connecting.
   Result<OpRecord> perform_at(Env& env, uint32_t node, const PlannedOp& op);
   // Closes the connection. The process that has called perform_at() does so before it ends.
-  void drop() { stream_.reset(); }
+  void drop() { connection_.reset(); }
 
  private:
-  enum class Attempt : uint8_t { kAnswered, kNotSent, kLost };
-
-  Result<void> read_surely(Env& env, const std::string& key, WorldTime deadline);
-  void perform(Env& env, const PlannedOp& op);
-  void perform_together(Env& env, Group group);
-  void perform_transaction(Env& env, Group group);
-  // The commands that share one sequence number of a session: one command, or a whole transaction.
-  struct Numbered {
+  // One command, or a whole transaction.
+  struct Unit {
     std::vector<size_t> records;
-    uint64_t sequence;
+    uint64_t sequence = 0;           // in the session; 0: there is none
     bool may_have_happened = false;  // an attempt had an unknown outcome
     std::string refusal = {};        // the error reply that says that the session has expired
   };
+  using Units = std::vector<Unit>;
+
+  void perform(Env& env, Group group);
   void perform_in_session(Env& env, Group group);
-  bool ask_in_session(Env& env, std::vector<Numbered>& open);
-  ClientOutcome judge(std::string_view reply) const;
-  void put_commands(std::string& out, const std::vector<size_t>& records, SessionNumber number = {});
-  Result<std::string> read_answer(Env& env, const std::vector<size_t>& records, Instant deadline);
-  void finish(const std::vector<size_t>& records, ClientOutcome outcome, std::string reply);
-  Attempt attempt(Env& env, size_t record, const std::vector<std::string>& command, std::string& reply);
-  Result<void> connect(Env& env);
-  Result<void> connect(Env& env, uint32_t node);
-  Result<std::string> read_reply(Env& env, Instant deadline);
-  bool open_session(Env& env);
+  Units begin(Group group);
+  void exchange(Env& env, Units& open);
+  bool conclude(Unit& unit, const std::string& reply);
+  void finish(const Unit& unit, ClientOutcome outcome, std::string_view reply);
+  Result<void> connect(Env& env, uint32_t node = 0);
 
   HistoryRecorder recorder_{own_.world, own_.history, own_.number};
-  uint64_t connections_ = 0;                      // made so far
   TimedCount attempts_{TimedCount::kRarely + 3};  // to connect
-  bool all_in_turn_ = false;                      // connects to one node after another, so that none is missed
-
-  std::unique_ptr<env::Stream> stream_;
-  uint32_t node_ = 0;  // to which stream_ leads
-  std::string buffer_;
-  uint64_t sent_on_stream_ = 0;  // commands written on this connection
-  uint64_t session_ = 0;         // id; 0: none is open
-  uint64_t sequence_ = 0;        // the last number used in the session
-  bool session_bound_ = false;   // SESSION RESUME was sent on this connection
+  std::optional<RespConnection> connection_;
+  uint32_t node_ = 0;           // of the last attempt to connect
+  uint64_t session_ = 0;        // id; 0: none is open
+  uint64_t sequence_ = 0;       // the last number used in the session
+  bool session_bound_ = false;  // SESSION RESUME was sent on this connection
 };
 
 }  // namespace mneme::sim

@@ -3,12 +3,8 @@
 // Clients reach the nodes only through the Env that run() gets, so they work with real nodes, too (tests/torture).
 #pragma once
 
-#include <functional>
-#include <memory>
-
 #include "sim/store/clients/client.h"
 #include "sim/store/clients/workloads/workload.h"
-#include "sim/store/model/finding.h"
 
 namespace mneme::sim {
 
@@ -16,14 +12,40 @@ class KvClientFactory {
  public:
   // `timeout`: for a reply. `found` gets each wrong reply that a client notices itself. All references must outlive the
   // factory, and the factory and the plans must outlive the clients.
-  KvClientFactory(World& world, const KvNodes& nodes, ClientHistory& history, Duration timeout,
-                  std::function<void(Finding)> found)
+  KvClientFactory(World& world, const KvNodes& nodes, ClientHistory& history, Duration timeout, Found found)
       : world_(world), nodes_(nodes), history_(history), timeout_(timeout), found_(std::move(found)) {}
 
   // `number`: of the client, from 1.
-  std::unique_ptr<KvClientProcess> make(const PlannedClient& plan, uint32_t number);
+  std::unique_ptr<KvClientProcess> make(const PlannedClient& plan, uint32_t number) {
+    const ClientParts parts{world_, nodes_, history_, plan, number, timeout_, found_};
+    auto client_of = [&](std::unique_ptr<Workload> unless_shared) {
+      return make_workload_client(parts, *workloads_.try_emplace(plan.style, std::move(unless_shared)).first->second);
+    };
+    switch (plan.style) {
+      case ClientStyle::kPlain:
+      case ClientStyle::kRetrying:
+      case ClientStyle::kSession: break;
+      case ClientStyle::kLibrary:
+      case ClientStyle::kLibrarySession: return make_library_client(parts);
+      case ClientStyle::kHashes: return make_hash_client(parts);
+      case ClientStyle::kKeyspace: return make_keyspace_client(parts);
+      case ClientStyle::kTransfers: return make_transfer_client(parts);
+      case ClientStyle::kCollections: return client_of(make_collections(history_));
+      case ClientStyle::kWorkQueue: return client_of(make_work_queue());
+      case ClientStyle::kBank: return client_of(make_bank());
+      case ClientStyle::kConsumerGroup: return client_of(make_consumer_group());
+      case ClientStyle::kSubscribers: return client_of(make_subscribers());
+      case ClientStyle::kDataTypes: return client_of(make_data_types());
+      case ClientStyle::kCostly: return client_of(make_costly(*run_options));
+    }
+    return make_plain(plan, number);
+  }
+
   // A client that speaks RESP itself, without the client library.
-  std::unique_ptr<KvClient> make_plain(const PlannedClient& plan, uint32_t number);
+  std::unique_ptr<KvClient> make_plain(const PlannedClient& plan, uint32_t number) {
+    return std::make_unique<KvClient>(ClientParts{world_, nodes_, history_, plan, number, timeout_, found_});
+  }
+
   Workloads& workloads() { return workloads_; }  // those that have a client
 
   const Options* run_options = nullptr;  // only costly clients need them
@@ -33,7 +55,7 @@ class KvClientFactory {
   const KvNodes& nodes_;
   ClientHistory& history_;
   Duration timeout_;
-  std::function<void(Finding)> found_;
+  Found found_;
   Workloads workloads_;
 };
 

@@ -18,12 +18,8 @@ class HashClient final : public KvClientProcess {
   using KvClientProcess::KvClientProcess;
 
   Result<void> run(Env& env) override {
-    return client::with_client(env, library_options(own_.number % 2 == 0), [&](client::Client& client) {
-      for_each_operation(env, [&](const PlannedOp& op) {
-        log_.begin(op.nth);
-        if (const auto done = perform(client, op); !done && done.error().code == ErrorCode::kCorrupt)
-          own_.found({"hashes", done.error().message});
-      });
+    return with_library(env, own_.number % 2 == 0, [&](client::Client& client) {
+      for_each_operation(env, [&](const PlannedOp& op) { succeeded("hashes", perform(client, op)); });
     });
   }
 
@@ -41,7 +37,7 @@ class HashClient final : public KvClientProcess {
       hashes = Hashes{{fmt::format("{{h{}}}{}.", own_.number, op.nth), {"hash", "hash"}, 24}};
     types::Generator& generator = hashes->generator;
     generator.begin_turn(bits);
-    auto ask = [&](const types::Words& command) -> Result<protocol::Reply> {
+    auto ask = [&](const Words& command) -> Result<protocol::Reply> {
       const bool writes = op.kind != OpKind::kGet;
       hashes->is_lost = writes;  // this process may be killed during the call
       const client::Answer answer = log_.call(client, command);
@@ -52,14 +48,13 @@ class HashClient final : public KvClientProcess {
     };
     if (op.kind == OpKind::kGet && op.nth % 3 == 0)
       return hashes->model.check_scan(generator.words_of("<key>")[0], generator, ask);
-    const types::Words command = op.kind == OpKind::kGet ? generator.read_whole({})
-                                 : generator.below(8) == 0
-                                     ? generator.words_of("DEL <key>|RENAME <key> <key>|COPY <key> <key> REPLACE")
-                                     : generator.draw_one(types::kWrites);
+    const Words command = op.kind == OpKind::kGet ? generator.read_whole({})
+                          : generator.below(8) == 0
+                              ? generator.words_of("DEL <key>|RENAME <key> <key>|COPY <key> <key> REPLACE")
+                              : generator.draw_one(types::kWrites);
     return hashes->model.check(command, TRY(ask(command)));
   }
 
-  CallLog log_{own_.world};
   std::array<std::optional<Hashes>, 2> hashes_;  // an unknown outcome loses only one
 };
 

@@ -1,33 +1,37 @@
-#include "sim/store/clients/idle_clients.h"
-
-#include "core/fiber/scope.h"
+// Clients that connect to a node and send nothing, until the node has no descriptor left for another connection. A
+// connection pool that has grown too large does the same, and so does an attacker.
+//
+// In runs with idle clients a node's process has few descriptors: those that the node reserves for itself, and
+// some for clients. A node that needs a descriptor for a file and gets none is a finding.
+#include "sim/store/clients/parts.h"
 
 namespace mneme::sim {
 
-namespace {
+// The connections exist in the second third of the faults. Those that the node closes are opened again.
+class IdleClients final : public RunPart {
+ public:
+  using RunPart::RunPart;
 
-constexpr Duration kPauseBeforeReconnect = 3s;
-
-void keep_silent(Env& env, const env::Address& address) {
-  for (;;) {
-    if (auto stream = env.network.connect(address)) {
-      uint8_t byte;
-      while ((*stream)->read({&byte, 1}).value_or(0) != 0) {
-      }
-    }
-    env.clock.sleep_for(env.scheduler, kPauseBeforeReconnect);
+  void begin() override {
+    if (options_[KvOption::idle_clients] == 0) return;
+    start("idle", [this](Env& env) {
+      env.clock.sleep_for(env.scheduler, duration_of(WorldOption::duration) / 3);
+      return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+        for (size_t i = 0; i < size_of(KvOption::idle_clients); ++i)
+          scope.spawn_daemon("idle client", [&] { idle(env); });
+        env.clock.sleep_for(env.scheduler, duration_of(WorldOption::duration) / 3);
+      });
+    });
   }
-}
 
-}  // namespace
+ private:
+  void idle(Env& env) const {
+    for (std::string read;; env.clock.sleep_for(env.scheduler, 3s))
+      if (auto stream = env.network.connect(nodes_.address(pick(nodes_.founders(), 3))))
+        while (env::read_more(**stream, read).value_or(0) != 0) continue;
+  }
+};
 
-Result<void> run_idle_clients(Env& env, const env::Address& node, int64_t count, Duration duration) {
-  env.clock.sleep_for(env.scheduler, duration / 3);
-  return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) -> Result<void> {
-    for (int64_t i = 0; i < count; ++i) scope.spawn_daemon("idle client", [&] { keep_silent(env, node); });
-    env.clock.sleep_for(env.scheduler, duration / 3);
-    return {};
-  });
-}
+PartPtr make_idle_clients(KvCluster& cluster) { return std::make_unique<IdleClients>(cluster); }
 
 }  // namespace mneme::sim

@@ -17,6 +17,7 @@
 #include "sim/store/clients/call_log.h"
 #include "sim/store/clients/client_process.h"
 #include "sim/store/clients/resp_connection.h"
+#include "sim/store/clients/words.h"
 #include "sim/world/world.h"
 
 namespace mneme::sim {
@@ -31,9 +32,8 @@ class KeyspaceClient final : public KvClientProcess {
 
   // Turns each planned GET into one of the reads, each DEL and CAS into a DEL, and all others into an MSET.
   Result<void> run(Env& env) override {
-    return client::with_client(env, library_options(own_.number % 2 == 0), [&](client::Client& client) {
+    return with_library(env, own_.number % 2 == 0, [&](client::Client& client) {
       for_each_operation(env, [&](const PlannedOp& op) {
-        log_.begin(op.nth);
         if (op.kind == OpKind::kDel || op.kind == OpKind::kCas) return remove(client);
         if (op.kind != OpKind::kGet) return create(client, op.nth);
         switch (op.nth % 6) {
@@ -42,7 +42,7 @@ class KeyspaceClient final : public KvClientProcess {
           case 2: return count(client, true);
           case 3: return list(client, false);
           case 4: return list(client, true);
-          default: return op.nth % 12 == 5 ? scan_nodes_in_turn(env, client) : scan(client);
+          default: return scan(env, client, op.nth % 12 == 5);
         }
       });
     });
@@ -50,15 +50,12 @@ class KeyspaceClient final : public KvClientProcess {
 
  private:
   enum class Exists : uint8_t { kNo, kYes, kUnknown };
-  using Words = std::vector<std::string>;
 
-  // Nothing: an error, or no reply.
-  std::optional<protocol::Reply> ask(client::Client& client, const Words& command) {
+  Result<protocol::Reply> ask(client::Client& client, const Words& command) {
     const client::Answer answer = log_.call(client, command);
-    if (answer.outcome != client::Outcome::kDone) return {};
-    if (!answer.raw.starts_with('-')) return answer.reply().value();
-    wrong(command[0], "is " + shown_reply(answer.raw));
-    return {};
+    if (answer.outcome != client::Outcome::kDone) return fail(ErrorCode::kUnavailable, answer.why);
+    if (answer.raw.starts_with('-')) wrong(command[0], "is " + shown_reply(answer.raw));
+    return answer.reply();
   }
 
   void wrong(std::string_view command, const std::string& how) {
@@ -142,76 +139,40 @@ class KeyspaceClient final : public KvClientProcess {
     check_listed(command[0], std::move(listed));
   }
 
-  std::optional<std::string> cursor_of(const protocol::Reply& page) {
-    if (page.elements.size() != 2) {
-      wrong("SCAN", "is not a cursor and a list");
-      return {};
-    }
-    const std::string& text = page.elements[0].text;
-    double cursor = 0;
-    std::from_chars(text.data(), text.data() + text.size(), cursor);
-    if (cursor < 0x1p53 && fmt::format("{:.0f}", cursor) == text) return text;
-    wrong("SCAN", fmt::format("has the cursor {}, which does not fit into a double", text));
-    return {};
+  Result<protocol::Reply> ask_next_node(Env& env, const Words& command) {
+    return TRY(Caller::open(env, own_.world, own_.nodes.address(1 + turn_++ % own_.nodes.size()), own_.timeout))
+        .call(command);
   }
 
-  void scan(client::Client& client) {
-    std::set<std::string> listed;
-    std::optional<std::string> cursor = "0";
-    for (int page = 1; page <= kMaxScanPages; ++page) {
-      const auto reply = ask(client, {"SCAN", *cursor, "MATCH", prefix_ + "*", "COUNT", std::to_string(page * page)});
-      if (!reply) return;
-      cursor = cursor_of(*reply);
-      if (!cursor) return;
-      for (const protocol::Reply& key : reply->elements[1].elements) listed.insert(key.text);
-      if (cursor == "0") return check_listed("SCAN", std::move(listed));
-    }
-    wrong("SCAN", "never has the cursor 0");
-  }
-
-  std::optional<protocol::Reply> ask_next_node(Env& env, const Words& command) {
-    const client::Options options = library_options(false);
-    auto connection = RespConnection::open(env, options.seeds[turn_++ % options.seeds.size()], options.silence);
-    if (!connection) return {};
-    const Result<std::string> reply = log_.call(*connection, command);
-    if (!reply || is_temporary_error(*reply)) return {};
-    if (!reply->starts_with('-')) return protocol::parse_reply(*reply).value();
-    wrong(command[0], "is " + shown_reply(*reply));
-    return {};
-  }
-
-  // COUNT is a fraction of all keys, so a scan that starts again on each node does not end. If a call fails, the next
-  // node gets the same cursor.
-  void scan_nodes_in_turn(Env& env, client::Client& client) {
+  // `in_turn`: COUNT is a fraction of all keys, so a scan that starts again on each node does not end. If a call fails,
+  // the next node gets the same cursor.
+  void scan(Env& env, client::Client& client, bool in_turn) {
     constexpr int kPagesPerCount = 16;
     constexpr int kMaxFailures = 4;
     constexpr int kMaxRepeats = 32;  // of one key; only a split of its shard may repeat a key
     std::map<std::string, int> returned;
     std::set<std::string> listed;
-    std::optional<std::string> cursor = "0";
-    int64_t count = 0;
-    int failures = 0;
-    for (int page = 0; page < kMaxScanPages; ++page) {
-      if (page % kPagesPerCount == 0) {
-        const auto keys = ask(client, {"DBSIZE"});
-        if (!keys) return;
-        count = 1 + keys->integer / 8;
-      }
-      const auto reply = ask_next_node(env, {"SCAN", *cursor, "COUNT", std::to_string(count)});
-      if (!reply) {
-        if (++failures == kMaxFailures) return;
-        continue;
-      }
-      cursor = cursor_of(*reply);
-      if (!cursor) return;
+    std::string cursor = "0";
+    Result<protocol::Reply> size;
+    for (int page = 1, failures = 0; page <= kMaxScanPages; ++page) {
+      if (in_turn && page % kPagesPerCount == 1) size = ask(client, {"DBSIZE"});
+      if (!size || failures == (in_turn ? kMaxFailures : 1)) return;
+      const auto reply =
+          in_turn ? ask_next_node(env, {"SCAN", cursor, "COUNT", std::to_string(1 + size->integer / 8)})
+                  : ask(client, {"SCAN", cursor, "MATCH", prefix_ + "*", "COUNT", std::to_string(page * page)});
+      failures += succeeded("keyspace", error_of(reply)) ? 0 : 1;
+      if (!reply) continue;
+      if (reply->elements.size() != 2) return wrong("SCAN", "is not a cursor and a list");
+      cursor = reply->elements[0].text;
+      if (std::to_string(leading_number(cursor) % (uint64_t{1} << 53)) != cursor)
+        return wrong("SCAN", fmt::format("has the cursor {}, which does not fit into a double", cursor));
       for (const protocol::Reply& key : reply->elements[1].elements) {
-        if (++returned[key.text] > kMaxRepeats)
-          return wrong("SCAN", fmt::format("has {} again and again when the calls go to the nodes in turn", key.text));
-        if (key.text.starts_with(prefix_)) listed.insert(key.text);
+        if (++returned[key.text] > kMaxRepeats) return wrong("SCAN", fmt::format("has {} again and again", key.text));
+        if (!in_turn || key.text.starts_with(prefix_)) listed.insert(key.text);
       }
       if (cursor == "0") return check_listed("SCAN", std::move(listed));
     }
-    wrong("SCAN", "never has the cursor 0 when the calls go to the nodes in turn");
+    wrong("SCAN", "never has the cursor 0");
   }
 
   void check_listed(std::string_view command, std::set<std::string> listed) {
@@ -221,9 +182,8 @@ class KeyspaceClient final : public KvClientProcess {
     if (!listed.empty()) wrong(command, fmt::format("has {}, which was deleted or never written", *listed.begin()));
   }
 
-  CallLog log_{own_.world};
   const std::string prefix_ = fmt::format("c{}:", own_.number);  // of its keys; a key's value is the key itself
-  size_t turn_ = 0;                                              // counts the calls of ask_next_node()
+  uint32_t turn_ = 0;                                            // counts the calls of ask_next_node()
   std::map<std::string, Exists> keys_{{prefix_ + "never", Exists::kNo}};
 };
 

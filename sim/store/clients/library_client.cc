@@ -25,24 +25,22 @@ class LibraryClient final : public KvClientProcess, private client::Observer {
   using KvClientProcess::KvClientProcess;
 
   Result<void> run(Env& env) override {
-    client::Options options = library_options(own_.plan.style == ClientStyle::kLibrarySession);
-    options.observer = this;
-    return client::with_client(env, std::move(options), [&](client::Client& client) {
+    auto use = [&](client::Client& client) {
       for_each_group(env, [&](Group group) {
         if (group.size() == 1) return perform(env, client, group[0]);
-        auto ended = fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+        (void)fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
           for (const PlannedOp& op : group) scope.spawn("caller", [&] { perform(env, client, op); });
         });
-        CHECK(ended.has_value());
       });
-    });
+    };
+    return with_library(env, own_.plan.style == ClientStyle::kLibrarySession, use, this);
   }
 
  private:
   void perform(Env& env, client::Client& client, const PlannedOp& op) {
     const size_t record = recorder_.begin(op);
     recorder_.record(record).repeats = op.kind == OpKind::kGet;
-    const std::vector<std::string> words = recorder_.record(record).args;  // records move when others are added
+    const Words words = recorder_.record(record).args;  // records move when others are added
     const std::vector<std::string_view> args(words.begin(), words.end());
     const Instant begun = env.clock.now();
     client::Answer answer = client.call(args, {.tag = record + 1});
@@ -54,22 +52,11 @@ class LibraryClient final : public KvClientProcess, private client::Observer {
         !done && repeatable && taken < own_.timeout * own_.plan.timeout_factor / 4)
       own_.found({"service", fmt::format("the client library gives up {} after only {} ms: {}",
                                          recorder_.record(record).text(), taken / 1ms, answer.why)});
-    conclude(record, std::move(answer));
+    // With -OOM a node refuses the command before it enters a log. No other reply in this workload means that.
+    const bool is_refused = done ? answer.raw.starts_with("-OOM") : answer.outcome == client::Outcome::kNotDone;
+    const auto outcome = is_refused ? ClientOutcome::kFailed : done ? ClientOutcome::kOk : ClientOutcome::kUnknown;
+    recorder_.finish(record, outcome, done ? std::move(answer.raw) : fmt::format("-{}\r\n", answer.why));
     if (!done) env.clock.sleep_for(env.scheduler, kPauseAfterLibraryFailure);
-  }
-
-  void conclude(size_t record, client::Answer answer) {
-    switch (answer.outcome) {
-      case client::Outcome::kDone: {
-        // With -OOM a node refuses the command before it enters a log. No other reply in this workload means that.
-        const bool refused = answer.raw.starts_with("-OOM");
-        return recorder_.finish(record, refused ? ClientOutcome::kFailed : ClientOutcome::kOk, std::move(answer.raw));
-      }
-      case client::Outcome::kNotDone:
-        return recorder_.finish(record, ClientOutcome::kFailed, fmt::format("-{}\r\n", answer.why));
-      case client::Outcome::kUnknown:
-        return recorder_.finish(record, ClientOutcome::kUnknown, fmt::format("-{}\r\n", answer.why));
-    }
   }
 
   void sent(const client::Request& request, uint64_t stream, uint64_t nth) override {

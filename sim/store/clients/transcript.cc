@@ -238,7 +238,7 @@ class Player {
       for (const int shift : {24, 16, 8, 0}) out += static_cast<char>(body.size() >> shift);
       return out + body;
     }
-    std::vector<std::string> words;
+    Words words;
     for (const std::string_view word : split_at(request, " ")) words.push_back(word == "''" ? "" : unescaped(word));
     if (!options_.as_inline || request.size() > kMaxInlineRequestBytes) {
       protocol::put_command(out, std::vector<std::string_view>(words.begin(), words.end()));
@@ -262,7 +262,7 @@ class Player {
     if (!line.request.empty()) party.request = line.request;
     if (line.reply.empty()) return {};
     const Result<std::string> reply = receive(party, line.reply);
-    if (!reply && reply.error().code == ErrorCode::kClosed && line.reply.ends_with("closed")) return {};
+    if (fails_with(reply, ErrorCode::kClosed) && line.reply.ends_with("closed")) return {};
     const std::string pattern = line.reply == kCaptureNumber   ? ":..."
                                 : line.reply == kCaptureString ? "'...'"
                                                                : with_literals(filled_in(line.reply));

@@ -1,17 +1,46 @@
-#include "sim/store/clients/user_changes.h"
+// Two administrators change one user during the faults, at the same moments and through any nodes. Each change adds a
+// pattern of keys.
+//
+//   - The agreed shard map has the pattern of every acknowledged change, so no change overwrites another.
+//   - The patterns that any node shows are the first ones of that map.
+//   - When the faults have ended, every node shows all of them (oracles/audit/views.cc).
 
-#include <fmt/format.h>
-
-#include "core/fiber/scope.h"
+#include "sim/store/clients/parts.h"
 #include "sim/store/clients/workloads/workload.h"
 
 namespace mneme::sim {
 
 namespace {
 
-class UserChanges {
+class UserChanges final : public RunPart {
  public:
-  explicit UserChanges(const shard::Map& map) : map_(map) {}
+  using RunPart::RunPart;
+
+  void begin() override {
+    if (options_[KvOption::user_changes] > 0 && !cluster_.external_node)
+      start("administrator", [this](Env& env) { return run(env); });
+  }
+
+ private:
+  Result<void> run(Env& env) {
+    for (uint32_t nth = 0; nth < options_[KvOption::user_changes]; ++nth) {
+      const WorldTime at = time_of(WorldOption::duration) * nth / options_[KvOption::user_changes] + 10 * kMillisecond;
+      if (at < world_.now()) continue;  // the previous change has taken too long
+      env.clock.sleep_for(env.scheduler, Duration(at - world_.now()));
+      TRY(fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+        for (const uint32_t client : {101, 102})
+          scope.spawn("administrator", [&, client] { administer(env, client, nth); });
+      }));
+    }
+    return {};
+  }
+
+  void administer(Env& env, uint32_t client, uint32_t nth) {
+    const Duration timeout = duration_of(KvOption::request_timeout) + 1s;
+    Result<void> result = change({env, world_, nodes_, timeout, client, nth, 0});
+    if (result) result = look({env, world_, nodes_, timeout, client, nth, 1});
+    if (is_corrupt(result)) report_error("replies", result);
+  }
 
   Result<void> change(const Turn& turn) {
     Caller caller = TRY(turn.connect_anywhere());
@@ -19,8 +48,7 @@ class UserChanges {
     if (TRY(caller.call({"ACL", "SETUSER", kUser, "on", ">secret", pattern}, {.error = ""})).text == "OK")
       acknowledged_.push_back(pattern);
     for (const std::string& kept : acknowledged_)
-      if (!agreed_patterns().contains(kept))
-        return fail(ErrorCode::kCorrupt, fmt::format("the user has lost the acknowledged pattern {}", kept));
+      if (!agreed_patterns().contains(kept)) return corrupt("the user has lost the acknowledged pattern {}", kept);
     return {};
   }
 
@@ -29,14 +57,12 @@ class UserChanges {
     Caller caller = TRY(turn.connect_anywhere());
     const protocol::Reply user = TRY(caller.call({"ACL", "GETUSER", kUser}));
     if (user.elements.size() > kKeysAt && !agreed_patterns().starts_with(user.elements[kKeysAt].text))
-      return fail(ErrorCode::kCorrupt, fmt::format("a node shows the patterns {} instead of {}",
-                                                   user.elements[kKeysAt].text, agreed_patterns()));
+      return corrupt("a node shows the patterns {} instead of {}", user.elements[kKeysAt].text, agreed_patterns());
     if (!is_null(user)) TRY(caller.call({"AUTH", kUser, "secret"}));
     if (TRY(caller.call({"AUTH", kUser, "wrong"}, {.error = "WRONGPASS"})).text != "OK") return {};
-    return fail(ErrorCode::kCorrupt, "a node accepts a wrong password");
+    return corrupt("a node accepts a wrong password");
   }
 
- private:
   static constexpr const char* kUser = "worker";
 
   std::string_view agreed_patterns() const {
@@ -45,33 +71,11 @@ class UserChanges {
     return rules.substr(std::min(rules.find('~'), rules.size()));
   }
 
-  const shard::Map& map_;
   std::vector<std::string> acknowledged_;
 };
 
 }  // namespace
 
-Result<void> change_users_during_faults(Env& env, World& world, const Options& options, const KvNodes& nodes,
-                                        const shard::Map& map) {
-  const auto count = static_cast<uint32_t>(options[KvOption::user_changes]);
-  const Duration timeout = std::chrono::milliseconds(options[KvOption::request_timeout]) + 1s;
-  UserChanges changes(map);
-  Result<void> verdict;
-  auto administer = [&](uint32_t client, uint32_t nth) {
-    Result<void> result = changes.change({env, world, nodes, timeout, client, nth, 0});
-    if (result) result = changes.look({env, world, nodes, timeout, client, nth, 1});
-    if (!result && result.error().code == ErrorCode::kCorrupt) verdict = result;
-  };
-  for (uint32_t nth = 0; nth < count && verdict; ++nth) {
-    const WorldTime at = options[WorldOption::duration] * nth / count * kMillisecond + 10 * kMillisecond;
-    if (at < world.now()) continue;  // the previous change has taken too long
-    env.clock.sleep_for(env.scheduler, Duration(at - world.now()));
-    TRY(fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
-      scope.spawn("administrator", [&] { administer(101, nth); });
-      administer(102, nth);
-    }));
-  }
-  return verdict;
-}
+PartPtr make_administrators(KvCluster& cluster) { return std::make_unique<UserChanges>(cluster); }
 
 }  // namespace mneme::sim

@@ -3,13 +3,8 @@
 // KvReplicas keeps this record during the run, and oracles/log_judge.h reads it afterwards.
 #pragma once
 
-#include <map>
-#include <memory>
-#include <string>
 #include <unordered_map>
-#include <vector>
 
-#include "core/base/hash.h"
 #include "core/kv/batch.h"
 #include "core/raft/types.h"
 #include "sim/store/model/history.h"
@@ -37,18 +32,15 @@ struct Execution {
   kv::Origin origin;
   kv::CommandMeta command;
   uint64_t highest_sequence = 0;  // of the command's session, in the log before this command
-
-  bool answers(size_t position) const { return begin <= position && position < end; }
 };
 
+// The highest index that any replica has applied, by group.
+using LogEnds = std::map<GroupId, LogIndex>;
+
 struct AgreedLogs {
-  struct OriginHash {
+  struct Hash {
+    size_t operator()(const std::pair<uint64_t, uint64_t>& two) const { return fold(two.first, two.second); }
     size_t operator()(const kv::Origin& o) const { return fold(fold(o.node.value, o.incarnation.value), o.request); }
-  };
-  struct StreamHash {
-    size_t operator()(const std::pair<uint64_t, uint64_t>& command) const {
-      return fold(command.first, command.second);
-    }
   };
   // The entry at an index, as the first replica applied it.
   struct Applied {
@@ -61,18 +53,68 @@ struct AgreedLogs {
     Term term = {};
   };
 
+  LogEnds ends() const {
+    LogEnds ends;
+    for (const auto& [group, log] : groups) ends[group] = LogIndex(log.size());
+    return ends;
+  }
+
   // Extends the group's log if it is shorter.
-  Applied& at(GroupId group, LogIndex index);
+  Applied& at(GroupId group, LogIndex index) {
+    auto& log = groups[group];
+    if (log.size() < index.value) log.resize(index.value);
+    return log[index.value - 1];
+  }
+
+  // The batches in which nodes have proposed the operation, each with its position there.
+  std::vector<std::pair<kv::Origin, size_t>> batches_of(const OpRecord& record) const {
+    std::vector<std::pair<kv::Origin, size_t>> batches;
+    for (const auto& attempt : record.attempts)
+      if (auto found = admitted.find(attempt); found != admitted.end())
+        batches.insert(batches.end(), found->second.begin(), found->second.end());
+    return batches;
+  }
+
+  // Where replicas have answered the operation from their state.
+  std::vector<Execution> reads_of(const OpRecord& record) const {
+    std::vector<Execution> all;
+    for (const auto& [origin, position] : batches_of(record))
+      if (auto served = reads.find(origin); served != reads.end())
+        for (const Execution& read : served->second)
+          if (read.begin <= position && position < read.end) all.push_back(read);
+    return all;
+  }
+
   // Where replicas have executed the operation, by time. Reads all logs.
-  std::vector<Execution> executions_of(const OpRecord& record) const;
+  std::vector<Execution> executions_of(const OpRecord& record) const {
+    const auto batches = batches_of(record);
+    std::vector<Execution> all = reads_of(record);
+    for (const auto& [id, log] : groups) {
+      std::map<SessionId, uint64_t> highest;  // sequence number so far
+      for (size_t i = 0; i < log.size(); ++i) {
+        if (!log[i].known || log[i].kind != raft::EntryKind::kData) continue;
+        auto reader = kv::BatchReader::open(*log[i].payload);
+        Execution one{log[i].at, log[i].node, id, LogIndex(i + 1), log[i].term};
+        one.origin = reader->header().origin;
+        std::vector<std::string_view> args;
+        for (size_t position = 0; reader->next(one.command, args); ++position) {
+          one.highest_sequence = highest[one.command.session];
+          highest[one.command.session] = std::max(one.highest_sequence, one.command.sequence);
+          if (std::ranges::count(batches, std::pair(one.origin, position)) > 0) all.push_back(one);
+        }
+      }
+    }
+    std::ranges::stable_sort(all, {}, &Execution::at);
+    return all;
+  }
 
   std::map<GroupId, std::vector<Applied>> groups;  // each log by index - 1
   // By batch of reads: where it was answered.
-  std::unordered_map<kv::Origin, std::vector<Execution>, OriginHash> reads;
+  std::unordered_map<kv::Origin, std::vector<Execution>, Hash> reads;
   // By stream and number of the command on it: each batch in which the command was proposed, and its position there.
   // There are several if a node proposed the command again after an earlier batch was reported as not executed; if that
   // report was wrong, the command is executed twice. Never iterated, since the order of an unordered map is arbitrary.
-  std::unordered_map<std::pair<uint64_t, uint64_t>, std::vector<std::pair<kv::Origin, size_t>>, StreamHash> admitted;
+  std::unordered_map<std::pair<uint64_t, uint64_t>, std::vector<std::pair<kv::Origin, size_t>>, Hash> admitted;
 };
 
 }  // namespace mneme::sim

@@ -20,18 +20,6 @@ void name_founders(node::Config& config, const KvNodes& nodes, uint32_t n) {
 }
 }  // namespace
 
-KvCluster::KvCluster(World& world, const Options& options, KvReplicas& replicas, KvNodes& nodes, KvDamage& damage,
-                     std::function<void(Finding)> found)
-    : world_(world),
-      options_(options),
-      replicas_(replicas),
-      nodes_(nodes),
-      damage_(damage),
-      found_(std::move(found)),
-      tuning_(tuning_of(options)),
-      fully_connected_(options[KvOption::link_all_up_to] >= nodes.size() + options["replacements"] + options["wipes"]),
-      servers_(nodes.size()) {}
-
 void KvCluster::make_machines(fiber::Scope& scope) {
   scope_ = &scope;
   for (uint32_t n = 1; n <= nodes_.size(); ++n) {
@@ -134,9 +122,7 @@ void KvCluster::change_address(uint32_t n) {
 void KvCluster::retire(uint32_t n) {
   servers_[n - 1].last_end = "it was removed from the cluster";
   servers_[n - 1].retired = true;
-  const uint64_t pause =
-      world_.fate().between(1, 5000, Choice::kMachine, n, TimedCount::window(world_.now(), TimedCount::kRarely), 2);
-  crash_for(n, CrashKind::kKill, static_cast<WorldTime>(pause) * kMillisecond);
+  crash_for(n, CrashKind::kKill, draw_pause(n, 1, 5000, 2));
 }
 
 bool KvCluster::is_removed(uint32_t n) const {
@@ -196,8 +182,10 @@ void KvCluster::boot(uint32_t n) {
       [this, n](Result<void> result) { ended(n, std::move(result)); });
 }
 
-void KvCluster::boot_later(uint32_t n, WorldTime delay) {
-  world_.later(*scope_, delay, [this, n] { boot(n); });
+WorldTime KvCluster::draw_pause(uint32_t n, uint64_t least_ms, uint64_t most_ms, uint64_t what) const {
+  const uint64_t when = TimedCount::window(world_.now(), TimedCount::kRarely);
+  return static_cast<WorldTime>(world_.fate().between(least_ms, most_ms, Choice::kMachine, n, when, what)) *
+         kMillisecond;
 }
 
 void KvCluster::crash(uint32_t n, CrashKind kind) {
@@ -263,8 +251,8 @@ void KvCluster::ended(uint32_t n, Result<void> result) {
   replicas_.stopped(nodes_.id(n));
   if (result && server.asked) return boot_later(n, server.down);
   if (machine.refused_files() > 0)
-    return found_({"descriptors", fmt::format("n{} had no descriptor left for a file, and ended: {}", n,
-                                              result ? "" : result.error().message)});
+    return found({"descriptors", fmt::format("n{} had no descriptor left for a file, and ended: {}", n,
+                                             result ? "" : result.error().message)});
   const ErrorCode code = result ? ErrorCode::kInvalid : result.error().code;
   server.last_end = result ? "it ended without an error" : result.error().message;
   const auto excuse = code == ErrorCode::kCorrupt ? damage_.excuse_for_end(n, server.last_end) : std::nullopt;
@@ -272,13 +260,11 @@ void KvCluster::ended(uint32_t n, Result<void> result) {
   const bool has_disk_error =
       (code == ErrorCode::kIo || code == ErrorCode::kNoSpace) && machine.disk().errors() > server.disk_errors;
   if (has_disk_error || (!result && disk_traps_.explains(n, result.error()))) {
-    const uint64_t pause =
-        world_.fate().between(50, 2000, Choice::kMachine, n, TimedCount::window(world_.now(), TimedCount::kRarely), 1);
-    boot_later(n, static_cast<WorldTime>(pause) * kMillisecond);
+    boot_later(n, draw_pause(n, 50, 2000, 1));
   } else if (excuse || (code == ErrorCode::kRefused && (damage_.is_wiped(n) || is_removed(n)))) {
     server.lost = true;
   } else {
-    found_({"node ended", fmt::format("n{}: {}", n, server.last_end)});
+    found({"node ended", fmt::format("n{}: {}", n, server.last_end)});
   }
 }
 

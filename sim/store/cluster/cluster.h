@@ -9,30 +9,27 @@
 // Parameters of type uint32_t are machine numbers (nodes.h).
 #pragma once
 
-#include <cstdint>
-#include <functional>
-#include <optional>
-#include <string>
-#include <vector>
-
-#include "core/fiber/scope.h"
 #include "core/node/node.h"
 #include "sim/faults/faults.h"
 #include "sim/store/cluster/damage.h"
 #include "sim/store/cluster/disks/traps.h"
-#include "sim/store/cluster/external_node.h"
-#include "sim/store/cluster/nodes.h"
-#include "sim/store/model/finding.h"
 #include "sim/store/plan/limits.h"
-#include "sim/world/machine.h"
 
 namespace mneme::sim {
 
+// Has the contract of node::run_node(), for nodes outside of the simulator's process, such as the real `mneme node`.
+// Must enforce Config::max_descriptors itself. The oracles see nothing of such nodes.
+using ExternalNode = std::function<Result<void>(Env&, Machine&, const node::Config&, node::Ending&)>;
+
 class KvCluster final : public FaultHost {
  public:
-  // All references outlive the cluster. `found` is called for each finding.
-  KvCluster(World& world, const Options& options, KvReplicas& replicas, KvNodes& nodes, KvDamage& damage,
-            std::function<void(Finding)> found);
+  // All references outlive the cluster.
+  KvCluster(World& world, const Options& options, KvReplicas& replicas)
+      : world_(world), options_(options), replicas_(replicas) {}
+
+  const KvNodes& nodes() const { return nodes_; }
+  KvDamage& damage() { return damage_; }
+  fiber::Scope& scope() const { return *scope_; }  // of the world; after make_machines()
 
   // Adds the machines of all nodes to the world. `scope` is the world's and outlives the run; later restarts are
   // spawned in it.
@@ -84,12 +81,18 @@ class KvCluster final : public FaultHost {
   DiskTraps& disk_traps() { return disk_traps_; }
   const node::Config& config(uint32_t machine) const { return servers_[machine - 1].config; }
 
-  // Starts the process of a client, from 1; set by the run.
-  std::function<void(uint32_t)> start_client;
-  // Runs instead of node::run_node(), unless it is empty; set before make_machines().
-  ExternalNode external_node;
+  // The run sets these before make_machines().
+  Found found;
+  std::function<void(uint32_t)> start_client;  // the process of a client, from 1
+  ExternalNode external_node;                  // runs instead of node::run_node(), unless it is empty
+  bool white_box = false;                      // as in RunHooks
+
+  bool has_finding = false;  // the run has failed
+  bool clients_work = true;  // until the audit ends them
 
  private:
+  friend class ClusterView;
+
   // FaultHost. A power loss that would reveal a hidden loss beyond the limit (damage.h) becomes a kill. stop_for()
   // kills the process if its shutdown takes too long.
   void crash(uint32_t machine, CrashKind kind) override;
@@ -119,7 +122,10 @@ class KvCluster final : public FaultHost {
     uint32_t installed_version = node::kClusterVersion;  // the cluster version of its next process
   };
   void make_config(uint32_t machine);
-  void boot_later(uint32_t machine, WorldTime delay);
+  void boot_later(uint32_t n, WorldTime delay) {
+    world_.later(*scope_, delay, [this, n] { boot(n); });
+  }
+  WorldTime draw_pause(uint32_t machine, uint64_t least_ms, uint64_t most_ms, uint64_t what) const;
   void ended(uint32_t machine, Result<void> result);
   // Whether the shard map says that the machine's node was removed.
   bool is_removed(uint32_t machine) const;
@@ -127,12 +133,12 @@ class KvCluster final : public FaultHost {
   World& world_;
   const Options& options_;
   KvReplicas& replicas_;
-  KvNodes& nodes_;
-  KvDamage& damage_;
-  std::function<void(Finding)> found_;
-  const Tuning tuning_;
-  const bool fully_connected_;
-  std::vector<Server> servers_;
+  KvNodes nodes_{options_, replicas_};
+  KvDamage damage_{world_, options_, replicas_, nodes_};
+  const Tuning tuning_ = tuning_of(options_);
+  const bool fully_connected_ =
+      options_[KvOption::link_all_up_to] >= nodes_.size() + options_["replacements"] + options_["wipes"];
+  std::vector<Server> servers_{nodes_.size()};
   DiskTraps disk_traps_;
   fiber::Scope* scope_ = nullptr;
   bool stopping_ = false;

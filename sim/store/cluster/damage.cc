@@ -6,6 +6,7 @@
 #include "core/replica/replica.h"
 #include "core/storage/file_store.h"
 #include "core/wal/anchor.h"
+#include "sim/store/cluster/disks/image.h"
 #include "sim/world/machine.h"
 
 namespace mneme::sim {
@@ -23,15 +24,9 @@ bool is_member_on_disk(const DiskState& disk) {
 // Also true if the next power loss may tear the file, or reveal what a failed sync has left.
 bool is_torn_anchor(const DiskState& disk, const std::string& path) {
   const auto file = disk.tree().find(path);
-  if (!file) return false;
-  Bytes bytes(file->content.durable().size());
-  file->content.durable().read(0, bytes);
-  return !file->content.unsynced().empty() || !wal::decode_anchor(bytes);
+  return file && (!file->content.unsynced().empty() || !wal::decode_anchor(all_bytes_of(file->content.durable())));
 }
 }  // namespace
-
-KvDamage::KvDamage(World& world, const Options& options, KvReplicas& replicas, const KvNodes& nodes)
-    : world_(world), options_(options), replicas_(replicas), nodes_(nodes), disks_(nodes.size()) {}
 
 bool KvDamage::may_damage(uint32_t n) const {
   if (nodes_.is_off(n)) return false;
@@ -42,10 +37,8 @@ bool KvDamage::may_damage(uint32_t n) const {
   if (has_first_disk(n)) return true;
   auto is_here = [&](ReplicaId replica) { return nodes_.machine_of(replica.node()) != 0; };
   for (GroupId group : replicas_.groups())
-    for (const raft::Configuration& configuration : replicas_.shape().configurations(group)) {
-      const auto members = configuration.members();
-      if (!std::all_of(members.begin(), members.end(), is_here)) return false;
-    }
+    for (const raft::Configuration& configuration : replicas_.shape().configurations(group))
+      if (!std::ranges::all_of(configuration.members(), is_here)) return false;
   return true;
 }
 
@@ -113,10 +106,6 @@ void KvDamage::replace_disk(uint32_t n) {
   disks_[n - 1] = {};
 }
 
-bool KvDamage::is_intact(uint32_t n, GroupId group) const {
-  return !is_damaged(n) && !has_damaged_checkpoint(n, group);
-}
-
 bool KvDamage::has_latent_damage(uint32_t n) const {
   return std::ranges::any_of(disks_[n - 1].damaged_files, [&](const std::string& path) {
     return path.starts_with(storage::kSortedDirectory) && world_.machine(n).disk().contains(path);
@@ -148,7 +137,7 @@ std::optional<Probe> KvDamage::excuse_for_end(uint32_t n, std::string_view messa
   return disk.stray ? std::optional(Probe::excused_stray_write) : std::nullopt;
 }
 
-std::optional<std::string> KvDamage::false_alarm() const {
+Violation KvDamage::false_alarm() const {
   if (any_damaged_) return {};
   for (const Probe alarm :
        {Probe::damaged_tail_found, Probe::damaged_middle_found, Probe::checkpoint_renewed, Probe::damaged_file_found,
@@ -158,7 +147,7 @@ std::optional<std::string> KvDamage::false_alarm() const {
   return {};
 }
 
-std::optional<std::string> KvDamage::unrepaired() const {
+Violation KvDamage::unrepaired() const {
   for (uint32_t n = 1; n <= nodes_.size() && any_damaged_; ++n)
     for (const auto& replica : replicas_.replicas_on(nodes_.id(n)))
       if (const Error* damage = replica->machine().table().files()->damage())
@@ -182,7 +171,8 @@ bool KvDamage::is_dispensable(uint32_t n) const {
   bool has_any = false;
   for (GroupId group : replicas_.groups()) {
     const raft::View* own = nodes_.last_seen(n, group);
-    if (!own && is_member(n, group)) return false;
+    for (const raft::Configuration& configuration : replicas_.shape().configurations(group))
+      if (!own && configuration.on(nodes_.id(n))) return false;
     if (!own) continue;
     has_any = true;
     if (own->suspect || own->last_term != own->term || own->persisted != own->last) return false;
@@ -195,13 +185,6 @@ bool KvDamage::is_dispensable(uint32_t n) const {
     if (!replicas_.shape().has_majority(group, holds)) return false;
   }
   return has_any;
-}
-
-bool KvDamage::is_member(uint32_t n, GroupId group) const {
-  for (const raft::Configuration& configuration : replicas_.shape().configurations(group))
-    for (ReplicaId member : configuration.members())
-      if (member.node() == nodes_.id(n)) return true;
-  return false;
 }
 
 std::map<GroupId, Term> KvDamage::terms(uint32_t n) const {

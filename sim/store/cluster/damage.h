@@ -25,7 +25,8 @@ namespace mneme::sim {
 class KvDamage {
  public:
   // All references outlive this object.
-  KvDamage(World& world, const Options& options, KvReplicas& replicas, const KvNodes& nodes);
+  KvDamage(World& world, const Options& options, KvReplicas& replicas, const KvNodes& nodes)
+      : world_(world), options_(options), replicas_(replicas), nodes_(nodes), disks_(nodes.size()) {}
 
   // Whether a fault may damage the machine's disk. Not if the machine is off. In the recoverable regime, not if the
   // machine's disk was replaced or wiped and a group still has the former node as a member: the group would lose two
@@ -53,7 +54,7 @@ class KvDamage {
   bool has_lied(uint32_t machine) const { return disks_[machine - 1].stray; }
   // Whether the machine's replica of the group has lost nothing: neither its log was damaged nor its checkpoint, nor
   // that of a group from which it may have been split off.
-  bool is_intact(uint32_t machine, GroupId group) const;
+  bool is_intact(uint32_t n, GroupId group) const { return !is_damaged(n) && !has_damaged_checkpoint(n, group); }
   // Also true if a checkpoint was damaged of a group from which this one may have been split off.
   bool has_damaged_checkpoint(uint32_t machine, GroupId group) const;
   // Whether the machine still has a sorted file that was damaged. Its node notices that only when it reads the block.
@@ -67,9 +68,9 @@ class KvDamage {
   // The option exact_excuses=0 replaces these rules with a lax one, to measure what they add.
   std::optional<Probe> excuse_for_end(uint32_t machine, std::string_view message) const;
   // A sentence if a node has begun a repair although no disk was damaged. Repairs hide the bugs that cause them.
-  std::optional<std::string> false_alarm() const;
+  Violation false_alarm() const;
   // A sentence if a replica uses a file that its node has found damaged.
-  std::optional<std::string> unrepaired() const;
+  Violation unrepaired() const;
 
   // Whether the limit allows the machine's disk to return to an earlier state now. Always true with the option
   // limit=lifted.
@@ -98,8 +99,6 @@ class KvDamage {
   bool has_first_disk(uint32_t machine) const { return !nodes_.is_replaced(machine) && !is_wiped(machine); }
   bool has_other_member(uint32_t n) const;
   bool is_dispensable(uint32_t machine) const;
-  // Whether a configuration that may be in force has the machine's node as a member.
-  bool is_member(uint32_t machine, GroupId group) const;
   std::map<GroupId, Term> terms(uint32_t machine) const;  // of its replicas, by group
 
   World& world_;

@@ -6,38 +6,63 @@
 // by the address which node the machine has.
 #pragma once
 
-#include <cstdint>
-#include <vector>
-
-#include "core/env/env.h"
-#include "core/raft/types.h"
 #include "sim/store/cluster/replicas.h"
-#include "sim/store/plan/options.h"
 
 namespace mneme::sim {
 
 class KvNodes {
  public:
   // Both references outlive this object.
-  KvNodes(const Options& options, const KvReplicas& replicas);
+  KvNodes(const Options& options, const KvReplicas& replicas)
+      : replicas_(replicas), founders_(static_cast<uint32_t>(options[KvOption::nodes])) {
+    const uint32_t size = founders_ + static_cast<uint32_t>(options["joins"]);
+    for (uint32_t n = 1; n <= size; ++n)
+      places_.push_back({.address = {fmt::format("n{}", n), kPort}, .off = n > founders_});
+  }
 
   uint32_t founders() const { return founders_; }
   uint32_t size() const { return static_cast<uint32_t>(places_.size()); }
   // Where the machine's node listens.
   env::Address address(uint32_t machine) const { return places_[machine - 1].address; }
+
   // The addresses of all other machines that are not off, from the previous one backwards. So nodes join through
   // different others, also through those without a replica of the meta group.
-  std::vector<env::Address> others(uint32_t machine) const;
+  std::vector<env::Address> others(uint32_t n) const {
+    std::vector<env::Address> addresses;
+    for (uint32_t back = 1; back < size(); ++back)
+      if (const uint32_t m = (n - 1 + size() - back) % size() + 1; !is_off(m)) addresses.push_back(address(m));
+    return addresses;
+  }
+
   // The id of the machine's present node; 0: it has none yet.
-  NodeId id(uint32_t machine) const;
+  NodeId id(uint32_t n) const {
+    if (n <= founders_ && !is_replaced(n)) return NodeId(n);
+    const std::string address = env::to_string(this->address(n));
+    NodeId id;
+    for (const auto& [known, node] : replicas_.shape().map().nodes())
+      if (node.peer_address == address && known > places_[n - 1].before) id = known;
+    return id;
+  }
+
   // The machine that has the node's data; 0: none has it any more, or the shard map does not know the node yet.
-  uint32_t machine_of(NodeId id) const;
+  uint32_t machine_of(NodeId id) const {
+    for (uint32_t n = 1; n <= size(); ++n)
+      if (this->id(n) == id) return n;
+    return 0;
+  }
 
   bool is_off(uint32_t machine) const { return places_[machine - 1].off; }
   // Notes that the spare machine is not off any more.
   void join(uint32_t machine) { places_[machine - 1].off = false; }
+
   // Notes that the machine's node is gone for good and that the next one there is new.
-  void replace(uint32_t machine, bool same_address);
+  void replace(uint32_t n, bool same_address) {
+    Place& place = places_[n - 1];
+    place.before = std::max(place.before, id(n));
+    place.replaced = true;
+    if (!same_address) ++place.address.port;
+  }
+
   // Gives the machine another address. Only for a founder that was not replaced, whose id does not depend on it.
   void change_port(uint32_t machine) { ++places_[machine - 1].address.port; }
   // For a node outside the simulator.
@@ -47,10 +72,23 @@ class KvNodes {
 
   // The last view of the replica of the machine's node; null: see KvReplicas::last_seen().
   const raft::View* last_seen(uint32_t machine, GroupId group) const { return replicas_.last_seen(id(machine), group); }
+
   // The machine that leads the group in the highest term that the oracle has seen; 0: none.
-  uint32_t leader_of(GroupId group) const;
+  uint32_t leader_of(GroupId group) const {
+    uint32_t leader = 0;
+    Term term;
+    for (uint32_t n = 1; n <= size(); ++n) {
+      const raft::View* seen = last_seen(n, group);
+      if (!seen || seen->role != raft::Role::kLeader || seen->term < term) continue;
+      leader = n;
+      term = seen->term;
+    }
+    return leader;
+  }
 
  private:
+  static constexpr uint16_t kPort = 6399;
+
   struct Place {
     env::Address address;
     bool off = false;
@@ -62,5 +100,12 @@ class KvNodes {
   uint32_t founders_;
   std::vector<Place> places_;  // by machine
 };
+
+// A key of these slots, which is `prefix` and a number. Empty: there are too few slots.
+inline std::string key_in(const shard::SlotSet& slots, std::string_view prefix, int tries = 10'000) {
+  for (int number = 0; number < tries; ++number)
+    if (std::string key = fmt::format("{}{}", prefix, number); slots.contains(slot_of(key))) return key;
+  return {};
+}
 
 }  // namespace mneme::sim

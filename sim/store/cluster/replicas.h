@@ -1,6 +1,6 @@
 // What the replicas of a kv run have shown so far. The cluster, its faults and its clients decide by this record.
 //
-// A KvReplicas is the Observer of all nodes (node::Config::observer). KvReplicas implements it, and judges what it
+// A KvReplicas is the Observer of all nodes (node::Config::observer). KvOracle implements it, and judges what it
 // records.
 #pragma once
 

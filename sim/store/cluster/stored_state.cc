@@ -34,7 +34,15 @@ class ObservedFile final : public env::File {
 
 class ObservedDisk final : public env::Disk {
  public:
-  explicit ObservedDisk(const DiskState& state) : state_(state) {}
+  ObservedDisk(Machine& machine, const kv::Table& table)
+      : state_(machine.disk()), files_(*this, machine.world().scheduler(), table.cache()->tuning(), {}) {}
+
+  // This disk outlives the result.
+  Result<storage::Layers> layers_of(const kv::Table& table) {
+    storage::Layers layers = table.contents.runs.layers_with_changes();
+    layers.files = TRY(storage::Version::open(files_, layers.files->info()));
+    return layers;
+  }
 
   Result<std::unique_ptr<env::File>> open(const std::string& path, env::OpenMode) override {
     std::shared_ptr<Inode> inode = state_.tree().find(path);
@@ -50,36 +58,26 @@ class ObservedDisk final : public env::Disk {
 
  private:
   const DiskState& state_;
+  storage::FileStore files_;
 };
 
 }  // namespace
 
-StoredState::StoredState(Machine& machine, const kv::StateMachine& state)
-    : state_(state),
-      disk_(std::make_unique<ObservedDisk>(machine.disk())),
-      files_(*disk_, machine.world().scheduler(), state.table().cache()->tuning(), {}) {}
-
-StoredState::~StoredState() = default;
-
-Result<storage::Layers> StoredState::layers() {
-  storage::Layers layers = state_.table().contents.runs.layers_with_changes();
-  layers.files = TRY(storage::Version::open(files_, layers.files->info()));
-  return layers;
-}
-
-Result<void> StoredState::visit(std::string_view from, const kv::Listing::Visitor& visitor) {
-  kv::Listing listing{.layers = TRY(layers()),
-                      .ownership = state_.table().ownership(),
-                      .space = state_.table().contents.keys.spaces[0],
-                      .log_time_ms = state_.table().log_time_ms()};
+Result<void> visit_stored(Machine& machine, const kv::Table& table, std::string_view from,
+                          const kv::Listing::Visitor& visitor) {
+  ObservedDisk disk(machine, table);
+  kv::Listing listing{.layers = TRY(disk.layers_of(table)),
+                      .ownership = table.ownership(),
+                      .space = table.contents.keys.spaces[0],
+                      .log_time_ms = table.log_time_ms()};
   listing.visit(from, visitor);
   if (listing.error) return std::unexpected(*listing.error);
   return {};
 }
 
-Result<void> StoredState::verify() {
-  const kv::Table& table = state_.table();
-  const storage::Layers all = TRY(layers());
+Result<void> verify_stored(Machine& machine, const kv::Table& table) {
+  ObservedDisk disk(machine, table);
+  const storage::Layers all = TRY(disk.layers_of(table));
   storage::Pace pace;
   const std::vector<kv::SlotTotals> slot_totals = kv::totals_by_slot(table.contents.keys);
   kv::Totals sum;

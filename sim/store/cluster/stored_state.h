@@ -1,5 +1,7 @@
 // Reads the keys of a replica from its memory and its machine's files, without changing the run: no time passes, and
 // the node's caches and descriptors are not used.
+//
+// The errors are those of files, as the machine's page cache shows them.
 #pragma once
 
 #include <memory>
@@ -10,27 +12,11 @@
 
 namespace mneme::sim {
 
-class StoredState {
- public:
-  // Both references outlive this object, and nothing else runs while it exists.
-  StoredState(Machine& machine, const kv::StateMachine& state);
-  ~StoredState();
-  StoredState(const StoredState&) = delete;
-  StoredState& operator=(const StoredState&) = delete;
-
-  // The errors are those of files, as the machine's page cache shows them.
-  // Visits the keys that exist, from `from` on, in byte order.
-  Result<void> visit(std::string_view from, const kv::Listing::Visitor& visitor);
-  // Compares all entries with the totals and the digest that the table has kept (kv::verify_entries()), and each record
-  // in memory with its entry.
-  Result<void> verify();
-
- private:
-  Result<storage::Layers> layers();
-
-  const kv::StateMachine& state_;
-  std::unique_ptr<env::Disk> disk_;
-  storage::FileStore files_;
-};
+// Visits the keys of database 0 that exist, from `from` on, in byte order.
+Result<void> visit_stored(Machine& machine, const kv::Table& table, std::string_view from,
+                          const kv::Listing::Visitor& visitor);
+// Compares all entries with the totals and the digest that the table has kept (kv::verify_entries()), and each record
+// in memory with its entry.
+Result<void> verify_stored(Machine& machine, const kv::Table& table);
 
 }  // namespace mneme::sim

@@ -45,18 +45,105 @@ class BackupDrill {
   BackupDrill(ToolMachine& machine, LoneNode& node, const Mixer::Client& client)
       : machine_(machine), node_(node), client_(client) {}
 
-  Result<void> round(uint64_t nth);
+  Result<void> round(uint64_t nth) {
+    TRY(connection_.call(
+        {"ACL", "SETUSER", kWeakUser, "reset", "on", fmt::format(">{}", LoneNode::kPassword), "+mneme.backup"}));
+    TRY(node_.take_turns(client_, draw(1, 6)));
+    const bool is_large = draw(0, 3) == 0;
+    if (is_large)
+      TRY(node_.mixer().write(connection_,
+                              {Words{"SELECT", "0"}, {"HSET", "huge", "f", std::string(kLargeFieldBytes, 'v')}}));
+    TRY(run_with_failures(Tool::kBackup));
+    if (draw(0, 3) == 0) TRY(run_with_failures(Tool::kBackup));  // the folder has the files
+    TRY(connection_.transact({{"FLUSHALL"}, Words{"SCRIPT", "FLUSH"}}));
+    TRY(make_mistake(nth));
+    if (is_large) {  // a restored collection may have half of the budget
+      TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(2 * kLargeFieldBytes)}));
+      TRY(refuses(Tool::kRestore, access_, "--max-memory"));
+      TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(draw(0, 1) * 3 * kLargeFieldBytes)}));
+    }
+    TRY(restore_with_users());
+    if (is_large) TRY(connection_.call({"CONFIG", "SET", "maxmemory", "0"}));
+    return node_.mixer().audit(connection_);
+  }
 
  private:
   enum class Tool : uint8_t { kBackup, kRestore };
   enum class Failing : uint8_t { kConnection, kRead, kOtherDiskCall };
 
   uint64_t draw(uint64_t lowest, uint64_t highest) { return machine_.draw(lowest, highest); }
-  Result<void> run_tool(Tool tool, const backup::Access& access, GuardedDisk::Guard guard = {});
-  Result<void> run_with_failures(Tool tool);
-  Result<void> refuses(Tool tool, const backup::Access& access, std::string_view advice);
-  Result<void> make_mistake(uint64_t round);
-  Result<void> restore_with_users();
+
+  Result<void> run_tool(Tool tool, const backup::Access& access, GuardedDisk::Guard guard = {}) {
+    GuardedDisk folder(env_, std::move(guard), kBackupDirectory);
+    Env env = folder.env(env_.tuning);
+    has_warned_ = false;
+    const backup::Progress progress{.warn = [this](std::string_view) { has_warned_ = true; }};
+    if (tool == Tool::kBackup)
+      TRY(backup::take(env, access, {}, progress));
+    else
+      TRY(backup::restore(env, access, {size_t{1} << draw(0, 10), size_t{1} << draw(8, 16)}, progress));
+    return {};
+  }
+
+  // A disk fails one call. The network stays broken, because both commands would repeat a single step.
+  Result<void> run_with_failures(Tool tool) {
+    const auto failing = static_cast<Failing>(draw(0, tool == Tool::kBackup ? 2 : 1));
+    const uint64_t stride = failing == Failing::kRead ? 40 : 12;
+    for (uint64_t fatal = draw(1, stride);; fatal += draw(1, stride + 2 * fatal)) {
+      uint64_t steps = 0;
+      backup::Access access = access_;
+      access.connect = [&](const env::Address& address) -> Result<std::unique_ptr<env::Stream>> {
+        return std::make_unique<BreakingStream>(TRY(access_.connect(address)), [&] {
+          if (failing != Failing::kConnection || ++steps < fatal) return false;
+          access.retry_timeout = 0s;  // saves hundreds of equal attempts
+          return true;
+        });
+      };
+      access.on_retry = [&](const Error& error) { machine_.tell("retrying after " + error.message); };
+      Result<void> ended = run_tool(tool, access, [&](const DiskCall& call) -> Result<void> {
+        if (failing != (call.reads_file() ? Failing::kRead : Failing::kOtherDiskCall) || ++steps != fatal) return {};
+        return call.failure(call.reads_file() ? ErrorCode::kUnavailable : ErrorCode::kIo);
+      });
+      if (ended || steps < fatal || ended.error().code == ErrorCode::kCorrupt) return ended;
+      machine_.tell(ended.error().message);
+    }
+  }
+
+  Result<void> refuses(Tool tool, const backup::Access& access, std::string_view advice) {
+    const Result<void> ended = run_tool(tool, access);
+    if (fails_with(ended, ErrorCode::kRefused) && ended.error().message.contains(advice)) return {};
+    return corrupt("a mistake is not refused with '{}': {}", advice,
+                   ended ? "the command succeeds" : ended.error().message);
+  }
+
+  Result<void> make_mistake(uint64_t round) {
+    constexpr uint64_t kAttemptsPerRound = 1000;
+    const auto tool = static_cast<Tool>(draw(0, 1));
+    switch (draw(0, 3)) {
+      case 0: return refuses(tool, {.node = access_.node, .reply_timeout = access_.reply_timeout}, "--password");
+      case 1: return refuses(tool, node_.access(env_, kWeakUser), "a backup needs");
+      case 2:
+        TRY(connection_.call({"MNEME.RESTORE", "BEGIN", fmt::to_string(round * kAttemptsPerRound), "2"}));
+        TRY(connection_.call({"SET", "restored", "in part"}));
+        TRY(refuses(Tool::kRestore, access_, "a part of another backup"));
+        if (const Result<void> taken = run_tool(Tool::kBackup, access_);
+            taken || taken.error().code != ErrorCode::kBusy)
+          return corrupt("a backup of a half-restored node is not refused as such");
+        return error_of(connection_.call({"FLUSHALL"}));
+      default: return {};
+    }
+  }
+
+  // A user that is gone must return. One that has changed must stay so, with a warning.
+  Result<void> restore_with_users() {
+    const bool is_changed = draw(0, 2) == 0;
+    if (is_changed) TRY(connection_.call({"ACL", "SETUSER", kWeakUser, "+get"}));
+    const protocol::Reply users = TRY(connection_.call({"ACL", "LIST"}));
+    if (!is_changed) TRY(connection_.call({"ACL", "DELUSER", kWeakUser}));
+    TRY(run_with_failures(Tool::kRestore));
+    if (TRY(connection_.call({"ACL", "LIST"})) == users && has_warned_ == is_changed) return {};
+    return corrupt("a restore leaves wrong users, or does not warn of exactly those that differ");
+  }
 
   ToolMachine& machine_;
   LoneNode& node_;
@@ -66,99 +153,6 @@ class BackupDrill {
   const backup::Access access_ = node_.access(env_);
   bool has_warned_ = false;  // the last command
 };
-
-Result<void> BackupDrill::run_tool(Tool tool, const backup::Access& access, GuardedDisk::Guard guard) {
-  GuardedDisk folder(env_, std::move(guard), kBackupDirectory);
-  Env env = folder.env(env_.tuning);
-  has_warned_ = false;
-  const backup::Progress progress{.warn = [this](std::string_view) { has_warned_ = true; }};
-  if (tool == Tool::kBackup)
-    TRY(backup::take(env, access, {}, progress));
-  else
-    TRY(backup::restore(env, access, {size_t{1} << draw(0, 10), size_t{1} << draw(8, 16)}, progress));
-  return {};
-}
-
-// A disk fails one call. The network stays broken, because both commands would repeat a single step.
-Result<void> BackupDrill::run_with_failures(Tool tool) {
-  const auto failing = static_cast<Failing>(draw(0, tool == Tool::kBackup ? 2 : 1));
-  const uint64_t stride = failing == Failing::kRead ? 40 : 12;
-  for (uint64_t fatal = draw(1, stride);; fatal += draw(1, stride + 2 * fatal)) {
-    uint64_t steps = 0;
-    backup::Access access = access_;
-    access.connect = [&](const env::Address& address) -> Result<std::unique_ptr<env::Stream>> {
-      return std::make_unique<BreakingStream>(TRY(access_.connect(address)), [&] {
-        if (failing != Failing::kConnection || ++steps < fatal) return false;
-        access.retry_timeout = 0s;  // saves hundreds of equal attempts
-        return true;
-      });
-    };
-    access.on_retry = [&](const Error& error) { machine_.tell("retrying after " + error.message); };
-    Result<void> ended = run_tool(tool, access, [&](const DiskCall& call) -> Result<void> {
-      if (failing != (call.reads_file() ? Failing::kRead : Failing::kOtherDiskCall) || ++steps != fatal) return {};
-      return call.failure(call.reads_file() ? ErrorCode::kUnavailable : ErrorCode::kIo);
-    });
-    if (ended || steps < fatal || ended.error().code == ErrorCode::kCorrupt) return ended;
-    machine_.tell(ended.error().message);
-  }
-}
-
-Result<void> BackupDrill::refuses(Tool tool, const backup::Access& access, std::string_view advice) {
-  const Result<void> ended = run_tool(tool, access);
-  if (!ended && ended.error().code == ErrorCode::kRefused && ended.error().message.contains(advice)) return {};
-  return fail(ErrorCode::kCorrupt, fmt::format("a mistake is not refused with '{}': {}", advice,
-                                               ended ? "the command succeeds" : ended.error().message));
-}
-
-Result<void> BackupDrill::make_mistake(uint64_t round) {
-  constexpr uint64_t kAttemptsPerRound = 1000;
-  const auto tool = static_cast<Tool>(draw(0, 1));
-  switch (draw(0, 3)) {
-    case 0: return refuses(tool, {.node = access_.node, .reply_timeout = access_.reply_timeout}, "--password");
-    case 1: return refuses(tool, node_.access(env_, kWeakUser), "a backup needs");
-    case 2:
-      TRY(connection_.call({"MNEME.RESTORE", "BEGIN", fmt::to_string(round * kAttemptsPerRound), "2"}));
-      TRY(connection_.call({"SET", "restored", "in part"}));
-      TRY(refuses(Tool::kRestore, access_, "a part of another backup"));
-      if (const Result<void> taken = run_tool(Tool::kBackup, access_); taken || taken.error().code != ErrorCode::kBusy)
-        return fail(ErrorCode::kCorrupt, "a backup of a half-restored node is not refused as such");
-      return error_of(connection_.call({"FLUSHALL"}));
-    default: return {};
-  }
-}
-
-// A user that is gone must return. One that has changed must stay so, with a warning.
-Result<void> BackupDrill::restore_with_users() {
-  const bool is_changed = draw(0, 2) == 0;
-  if (is_changed) TRY(connection_.call({"ACL", "SETUSER", kWeakUser, "+get"}));
-  const protocol::Reply users = TRY(connection_.call({"ACL", "LIST"}));
-  if (!is_changed) TRY(connection_.call({"ACL", "DELUSER", kWeakUser}));
-  TRY(run_with_failures(Tool::kRestore));
-  if (TRY(connection_.call({"ACL", "LIST"})) == users && has_warned_ == is_changed) return {};
-  return fail(ErrorCode::kCorrupt, "a restore leaves wrong users, or does not warn of exactly those that differ");
-}
-
-Result<void> BackupDrill::round(uint64_t nth) {
-  TRY(connection_.call(
-      {"ACL", "SETUSER", kWeakUser, "reset", "on", fmt::format(">{}", LoneNode::kPassword), "+mneme.backup"}));
-  TRY(node_.take_turns(client_, draw(1, 6)));
-  const bool is_large = draw(0, 3) == 0;
-  if (is_large)
-    TRY(node_.mixer().write(connection_,
-                            {Caller::Words{"SELECT", "0"}, {"HSET", "huge", "f", std::string(kLargeFieldBytes, 'v')}}));
-  TRY(run_with_failures(Tool::kBackup));
-  if (draw(0, 3) == 0) TRY(run_with_failures(Tool::kBackup));  // the folder has the files
-  TRY(connection_.transact({{"FLUSHALL"}, Caller::Words{"SCRIPT", "FLUSH"}}));
-  TRY(make_mistake(nth));
-  if (is_large) {  // a restored collection may have half of the budget
-    TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(2 * kLargeFieldBytes)}));
-    TRY(refuses(Tool::kRestore, access_, "--max-memory"));
-    TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(draw(0, 1) * 3 * kLargeFieldBytes)}));
-  }
-  TRY(restore_with_users());
-  if (is_large) TRY(connection_.call({"CONFIG", "SET", "maxmemory", "0"}));
-  return node_.mixer().audit(connection_);
-}
 
 }  // namespace
 

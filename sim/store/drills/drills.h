@@ -6,8 +6,6 @@
 // error for a violation.
 #pragma once
 
-#include <span>
-
 #include "sim/store/cluster/disks/tool_machine.h"
 #include "sim/store/faults/faults.h"
 
@@ -19,6 +17,22 @@ Result<void> drill_backup(ToolMachine& machine, uint64_t rounds);
 Result<void> drill_payloads(ToolMachine& machine, uint64_t rounds);
 
 // Adds a machine to the world, and runs the drills on it. `scope` is the world's.
-Result<void> run_drills(World& world, fiber::Scope& scope, const Tuning& tuning, std::span<const PlannedDrill> drills);
+inline Result<void> run_drills(World& world, fiber::Scope& scope, const Tuning& tuning,
+                               std::span<const PlannedDrill> drills) {
+  if (drills.empty()) return {};
+  // Reads are slow, so that a write can be committed while a key is loaded.
+  ToolMachine machine(world, scope, "drill", tuning, {.disk = {.read_ns = kMillisecond / 2}});
+  world.trace().set_aside(true);
+  Result<void> result;
+  for (size_t nth = 0; nth < drills.size() && result; ++nth) {
+    constexpr std::array kBySubject{drill_log, drill_node, drill_backup, drill_payloads};
+    machine.draw_from(drills[nth].choice);
+    result = kBySubject[drills[nth].subject](machine, drills[nth].rounds);
+    if (!result) result.error().message.insert(0, fmt::format("in the drill of {}: ", drills[nth].name));
+  }
+  world.sleep_for(kMillisecond);  // until the last interruption has passed
+  world.trace().set_aside(false);
+  return result;
+}
 
 }  // namespace mneme::sim

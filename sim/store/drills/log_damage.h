@@ -1,8 +1,7 @@
 // Damages the write-ahead log in the directory `wal`, in any combination that the log promises to notice:
 //
 //   - Sectors get a flipped bit, garbage or the bytes of other sectors, or cannot be read. They become zeros only if
-//   the
-//     anchor names the last frame, because zeros over a newer frame equal a torn write.
+//     the anchor names the last frame, because zeros over a newer frame equal a torn write.
 //   - Files are missing or have lost their end.
 //   - Both copies of the anchor are gone. Then further damage must leave a trace in the segments.
 //   - An operator's mistake: a file is that of another log, or far too large.

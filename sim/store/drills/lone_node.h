@@ -2,8 +2,11 @@
 // replies. All functions that return a Result suspend; a wrong reply is a ToolMachine::violation().
 #pragma once
 
+#include <fmt/ranges.h>
+
 #include "core/backup/remote.h"
 #include "core/cluster/config.h"
+#include "core/node/node.h"
 #include "sim/store/clients/workloads/mixer.h"
 #include "sim/store/cluster/disks/tool_machine.h"
 
@@ -15,20 +18,87 @@ class LoneNode {
   static constexpr char kPassword[] = "drill";  // of all users
   using Client = std::function<Result<void>(const Mixer::Client&)>;
 
-  explicit LoneNode(ToolMachine& machine);
+  explicit LoneNode(ToolMachine& machine) : machine_(machine), tuning_(machine.tuning()) {
+    tuning_.waiting_reads = kRealTuning.waiting_reads;  // a lower value would refuse reads
+    tuning_.cache_bytes = size_t{64} << machine.draw(0, 8);
+    tuning_.packed_fields = machine.draw(1, 4);
+    tuning_.swept_keys = machine.draw(1, 4);
+    tuning_.least_collection_bytes = limits::kKiB;
+    config_.listen = {machine.name(), 7000};
+    config_.password = kPassword;
+    config_.request_timeout = config_.client_silence = 60s;  // nothing here is judged by time
+    config_.segment_bytes = 16 * limits::kKiB;
+    config_.checkpoint_log_bytes = limits::kKiB << machine.draw(0, 2);
+  }
 
   // Starts the node, compares its keys with the model, and runs the client. `kinds` and the result are those of
   // ToolMachine::run().
-  Result<void> run(const Client& client, uint64_t kinds = 0);
+  Result<void> run(const Client& client, uint64_t kinds = 0) {
+    auto program = [&](Env& own) {
+      GuardedDisk directory(own, nullptr, kDirectory);
+      Env node_env = directory.env(tuning_);
+      Env env = with_tuning(own, tuning_);
+      return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) -> Result<void> {
+        scope.spawn_daemon("lone node", [&] { return node::run_node(node_env, config_); });
+        auto connect = [&]() -> Result<Caller> {
+          Caller caller = TRY(Caller::open(env, machine_.world(), config_.listen, config_.request_timeout));
+          TRY(caller.call({"AUTH", kPassword}));
+          return caller;
+        };
+        std::optional<Caller> caller;
+        auto begin = [&]() -> Result<void> { return compare(caller.emplace(TRY(connect()))); };
+        // Until the node has started, and keys have expired.
+        Result<void> result = begin();
+        for (Duration pause = 10ms; fails_with(result, ErrorCode::kUnavailable) && pause < 30s; pause *= 2) {
+          env.clock.sleep_for(env.scheduler, pause);
+          result = begin();
+        }
+        if (result) result = client({env, *caller, connect});
+        return is_corrupt(result) ? machine_.violation(result.error().message) : result;
+      });
+    };
+    return machine_.run(program, kinds);
+  }
 
   // The rest is for that client.
+  backup::Access access(Env& env, const std::string& user = "default") const {
+    auto log_in = [&env, user](const env::Address& address) -> Result<std::unique_ptr<env::Stream>> {
+      auto stream = TRY(env.network.connect(address));
+      TRY(stream->write(as_bytes(fmt::format("AUTH {} {}\r\n", user, kPassword))));
+      std::string reply;
+      while (!reply.ends_with('\n') && TRY(env::read_more(*stream, reply)) > 0) continue;
+      if (reply != "+OK\r\n") return fail(ErrorCode::kUnavailable, "AUTH got " + reply);
+      return stream;
+    };
+    return {.node = config_.listen, .connect = log_in, .reply_timeout = config_.request_timeout};
+  }
 
-  backup::Access access(Env& env, const std::string& user = "default") const;
   Mixer& mixer() { return mixer_; }
-  Result<void> take_turns(const Mixer::Client& client, uint64_t count);
+
+  Result<void> take_turns(const Mixer::Client& client, uint64_t count) {
+    // Each FLUSHDB moves its database to a higher space, and high spaces are stored in another form.
+    if (machine_.draw(0, 7) == 0) {
+      types::Commands flushes{Words{"SELECT", types::Generator::kDatabases[1]}};
+      for (size_t left = limits::kDatabases; left > 0; --left)
+        flushes.insert(flushes.end(), {{"SET", "s", "0"}, {"FLUSHDB"}});
+      TRY(mixer_.write(client.caller, flushes));
+    }
+    for (; count > 0; --count) TRY(mixer_.turn(client, machine_.draw(0, UINT32_MAX)));
+    return {};
+  }
 
  private:
-  Result<void> compare(Caller& caller);
+  Result<void> compare(Caller& caller) {
+    if (!TRY(caller.call({"INFO", "consensus"}))
+             .text.contains(fmt::format("\ncluster_version:{}", node::kClusterVersion)))
+      return fail(ErrorCode::kUnavailable, "the node has not founded its cluster");
+    TRY(mixer_.catch_up(caller));
+    if (!mixer_.is_lost()) return mixer_.audit(caller);
+    TRY(caller.transact({{"FLUSHALL"}, Words{"SCRIPT", "FLUSH"}}));
+    mixer_ = new_mixer();
+    return {};
+  }
+
   Mixer new_mixer() { return {"{drill}", machine_.draw(0, UINT32_MAX), true}; }
 
   ToolMachine& machine_;

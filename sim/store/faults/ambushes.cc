@@ -128,8 +128,15 @@ class IsolationUntilCheckpoint final : public Ambush {
 enum class Victim : uint8_t { kMetaLeader, kLeader, kTarget };
 
 // Waits until an operation on any shard has made `nth` steps, and strikes a node that takes part.
-class Hunt : public Ambush {
+class Hunt final : public Ambush {
  public:
+  bool draw(const FaultDraws& d) override {
+    victim_ = kind->count.name == "meta_hunts" ? Victim::kMetaLeader
+              : d.between(0, 2, 5) == 0        ? Victim::kTarget
+                                               : Victim::kLeader;
+    nth = static_cast<uint32_t>(d.between(1, 4, 7));
+    return draw_attack(d);
+  }
   bool is_trigger(Probe, uint32_t) const override { return false; }
   uint32_t victim_of(const KvNodes& nodes, const shard::Shard& shard) const {
     if (victim_ == Victim::kMetaLeader) return nodes.leader_of(shard::kMetaGroup);
@@ -144,30 +151,12 @@ class Hunt : public Ambush {
     add_attack(p);
   }
 
- protected:
-  bool draw_hunt(const FaultDraws& d, Victim victim) {
-    victim_ = victim;
-    nth = static_cast<uint32_t>(d.between(1, 4, 7));
-    return draw_attack(d);
-  }
+ private:
   std::string trigger_text() const override {
     return fmt::format("operations have made {} step{}", nth, nth == 1 ? "" : "s");
   }
 
- private:
   Victim victim_ = Victim::kLeader;
-};
-
-class ShardHunt final : public Hunt {
- public:
-  bool draw(const FaultDraws& d) override {
-    return draw_hunt(d, d.between(0, 2, 5) == 0 ? Victim::kTarget : Victim::kLeader);
-  }
-};
-
-class MetaHunt final : public Hunt {
- public:
-  bool draw(const FaultDraws& d) override { return draw_hunt(d, Victim::kMetaLeader); }
 };
 
 constexpr FaultKind kAmbushKinds[] = {
@@ -175,10 +164,10 @@ constexpr FaultKind kAmbushKinds[] = {
                                             "leaders isolated while they answer reads, with the slowest clock"}),
     fault_kind<IsolationUntilCheckpoint>(34, {"faults", "isolations_until_checkpoint", "", 0, 1000, 0, 5,
                                               "leaders isolated until another node has completed a checkpoint"}),
-    fault_kind<ShardHunt>(
+    fault_kind<Hunt>(
         37, {"operations", "hunts", "", 0, 1000, 0, 4, "faults on a node of an operation, right after a step of it"}),
-    fault_kind<MetaHunt>(38, {"operations", "meta_hunts", "", 0, 1000, 0, 2,
-                              "faults on the meta group's leader, right after a step of an operation"}),
+    fault_kind<Hunt>(38, {"operations", "meta_hunts", "", 0, 1000, 0, 2,
+                          "faults on the meta group's leader, right after a step of an operation"}),
     kIsolateWithSlowClock,
     kEndIsolation,
     kIsolateUntilCheckpoint,
@@ -189,19 +178,20 @@ constexpr FaultKind kAmbushKinds[] = {
 std::span<const FaultKind> kv_ambush_kinds() { return kAmbushKinds; }
 
 std::span<const Probe> kv_triggers() {
-  static constexpr Probe kTriggers[] = {Probe::election_won,
-                                        Probe::election_won,
-                                        Probe::vote_given,
-                                        Probe::vote_given,
-                                        Probe::append_rejected,
-                                        Probe::uncommitted_overwritten,
-                                        Probe::snapshot_installed,
-                                        Probe::check_quorum_stepped_down,
-                                        Probe::checkpoint_completed,
-                                        Probe::segment_rotated,
-                                        Probe::checkpoint_written,
-                                        Probe::checkpoint_loaded,
-                                        Probe::sync_failed_node_ended};
+  using enum Probe;
+  static constexpr Probe kTriggers[] = {election_won,
+                                        election_won,
+                                        vote_given,
+                                        vote_given,
+                                        append_rejected,
+                                        uncommitted_overwritten,
+                                        snapshot_installed,
+                                        check_quorum_stepped_down,
+                                        checkpoint_completed,
+                                        segment_rotated,
+                                        checkpoint_written,
+                                        checkpoint_loaded,
+                                        sync_failed_node_ended};
   return kTriggers;
 }
 

@@ -26,30 +26,12 @@ constexpr uint32_t kMostTransferWrites = 24;
 
 enum class Mishap : uint8_t { kReset, kChangedBit, kFailedSync };
 
-// Counts the writes of the connections between nodes that begin while it exists.
-class WriteCounter {
- public:
-  struct Exchange {
-    uint32_t connecting = 0;  // machines
-    uint32_t accepting = 0;
-    uint32_t writes = 0;
-    uint32_t transfer_writes = 0;
-  };
-
-  // Null: the connection is older, or of another kind.
-  const Exchange* count(uint64_t connection, uint32_t from, uint32_t to, ByteView data) {
-    if (data.size() == protocol::kGreetingBytes && data[0] == protocol::kPeerFirstByte)
-      exchanges_.try_emplace(connection, Exchange{from, to});
-    const auto found = exchanges_.find(connection);
-    if (found == exchanges_.end()) return nullptr;
-    Exchange& exchange = found->second;
-    if (++exchange.writes > kHandshakeWrites && (from == exchange.accepting || exchange.transfer_writes > 0))
-      ++exchange.transfer_writes;
-    return &exchange;
-  }
-
- private:
-  std::map<uint64_t, Exchange> exchanges_;
+// A connection between two nodes.
+struct Exchange {
+  uint32_t connecting = 0;  // machines
+  uint32_t accepting = 0;
+  uint32_t writes = 0;
+  uint32_t transfer_writes = 0;
 };
 
 template <bool kInTransfer>
@@ -68,14 +50,19 @@ class ExchangeFault final : public KvFault<> {
 
   void strike(KvFaults& run) const override {
     auto& overhear = run.network().overhear;
-    overhear = [&run, self = *this, others = std::move(overhear), counter = std::optional(WriteCounter())](
-                   uint64_t connection, uint32_t from, uint32_t to, ByteView data) mutable {
+    overhear = [&run, self = *this, others = std::move(overhear),
+                begun = std::optional(std::map<uint64_t, Exchange>())](uint64_t connection, uint32_t from, uint32_t to,
+                                                                       ByteView data) mutable {
       if (others) others(connection, from, to, data);
-      if (!counter || !run.striking() || std::max(from, to) > run.nodes().size()) return;
-      const WriteCounter::Exchange* exchange = counter->count(connection, from, to, data);
-      if (!exchange || (kInTransfer ? exchange->transfer_writes : exchange->writes) != self.nth_) return;
-      run.later(self.delay_, [&run, self, met = *exchange] { self.happen(run, met.connecting, met.accepting); });
-      counter.reset();
+      if (!begun || !run.striking() || std::max(from, to) > run.nodes().size()) return;
+      if (data.size() == protocol::kGreetingBytes && data[0] == protocol::kPeerFirstByte)
+        begun->try_emplace(connection, Exchange{from, to});
+      if (!begun->contains(connection)) return;
+      Exchange& met = begun->at(connection);
+      if (++met.writes > kHandshakeWrites && (from == met.accepting || met.transfer_writes > 0)) ++met.transfer_writes;
+      if ((kInTransfer ? met.transfer_writes : met.writes) != self.nth_) return;
+      run.later(self.delay_, [&run, self, met] { self.happen(run, met.connecting, met.accepting); });
+      begun.reset();
     };
   }
 

@@ -40,33 +40,6 @@ class CheckpointRot final : public KvFault<> {
   bool unreadable_ = false;
 };
 
-class Intrude final : public KvFault<LinkFault> {
- public:
-  bool draw(const FaultDraws& d) override {
-    duration = d.lasting(100, 8000);
-    how_ = static_cast<Intrusion>(d.between(0, kIntrusions - 1, 5));
-    choice_ = d.between(0, ~uint64_t{0}, 6);
-    return draw_peer(d) || d.options[KvOption::nodes] == 1;
-  }
-  void strike(KvFaults& run) const override {
-    run.intrude({.how = how_, .target = server, .impersonated = peer, .duration = duration, .choice = choice_});
-  }
-  std::string text() const override {
-    return fmt::format("an attacker {} n{} as n{} for {}", text_of(how_), server, peer, format_seconds(duration));
-  }
-  void parameters(FaultParameters& p) override {
-    LinkFault::parameters(p);
-    static constexpr std::string_view kNames[] = {"forge", "replay", "mangle", "echo", "crowd"};
-    static_assert(std::size(kNames) == kIntrusions);
-    p.named("how", how_, kNames);
-    p.add("choice", FaultParameters::Type::kChoice, choice_);
-  }
-
- private:
-  Intrusion how_ = Intrusion::kForge;
-  uint64_t choice_ = 0;  // of what is said or changed
-};
-
 // Only a rolling restart, unless the run has the option `previous_release`.
 class Upgrade final : public KvFault<> {
  public:
@@ -97,22 +70,20 @@ class Upgrade final : public KvFault<> {
   WorldTime pause_ = 0;  // from one node's start to the next one's shutdown
 };
 
-constexpr FaultKind kStoreKinds[] = {
-    fault_kind<CheckpointRot>(48, {"faults", "checkpoint_rots", "", 0, 1000, 0, 3,
-                                   "power losses with damage to one of the machine's checkpoints"}),
-    fault_kind<Intrude>(49, {"faults", "intrusions", "", 0, 1000, 0, 8,
-                             "connections of an attacker who forges or replays messages between nodes"}),
-    fault_kind<Upgrade>(
-        65, {"faults", "upgrades", "", 0, 10, 0, 0, "orderly restarts of the founders, one by one, with this release"}),
-};
-
 }  // namespace
 
 std::span<const FaultKind> kv_fault_kinds() {
   static const std::vector<FaultKind> kAll = [] {
+    const FaultKind own[] = {
+        fault_kind<CheckpointRot>(48, {"faults", "checkpoint_rots", "", 0, 1000, 0, 3,
+                                       "power losses with damage to one of the machine's checkpoints"}),
+        kv_intrusion_kind(),
+        fault_kind<Upgrade>(65, {"faults", "upgrades", "", 0, 10, 0, 0,
+                                 "orderly restarts of the founders, one by one, with this release"}),
+    };
     std::vector<FaultKind> all;
     for (std::span<const FaultKind> family :
-         {process_faults(), network_faults(), disk_faults(), clock_faults(), std::span<const FaultKind>(kStoreKinds),
+         {process_faults(), network_faults(), disk_faults(), clock_faults(), std::span<const FaultKind>(own),
           ambush_faults(), kv_ambush_kinds(), kv_rollback_kinds(), kv_exchange_kinds(), kv_disk_kinds(),
           kv_operation_kinds(), kv_hold_kinds(), lasting_faults()})
       all.insert(all.end(), family.begin(), family.end());

@@ -2,15 +2,14 @@
 //
 // Kinds of fault that fit every system are in sim/faults. The store adds: operations that an operator asks for
 // (operations.cc), more ambushes (ambushes.cc, exchanges.cc), held fibers (holds/), disks that silently return to an
-// earlier state (rollback.cc), and damaged checkpoints and strangers in the network (faults.cc).
+// earlier state (rollback.cc), aimed faults of disks (disk_faults.cc), and an attacker (hostile.cc).
 #pragma once
 
 #include <functional>
 #include <span>
 
 #include "sim/faults/faults.h"
-#include "sim/store/cluster/cluster.h"
-#include "sim/store/faults/hostile.h"
+#include "sim/store/cluster/part.h"
 
 namespace mneme::sim {
 
@@ -24,6 +23,7 @@ std::span<const FaultKind> kv_rollback_kinds();
 std::span<const FaultKind> kv_disk_kinds();
 std::span<const FaultKind> kv_exchange_kinds();
 std::span<const FaultKind> kv_hold_kinds();
+FaultKind kv_intrusion_kind();
 
 // The store's FaultTargets::triggers.
 std::span<const Probe> kv_triggers();
@@ -36,7 +36,7 @@ struct PlannedOperation {
   uint32_t machine = 0;    // kDrain, kRemove, kReplace; kCommand: the one that is asked first
   WorldTime duration = 0;  // kDrain
   NodeId replaced;         // kReplace: the node that the machine had before
-  std::vector<std::string> words;  // kCommand
+  Words words;             // kCommand
 };
 
 // See drills/drills.h.
@@ -48,49 +48,48 @@ struct PlannedDrill {
   uint64_t choice = 0;
 };
 
-class KvHolds;
+class HoldAmbush;
+class Intrusion;
 
 class KvFaults final : public Faults {
  public:
   // All references outlive this object, which sets RunTrace::after_probe.
-  KvFaults(World& world, const FaultTargets& targets, const KvNodes& nodes, KvDamage& damage, KvCluster& cluster,
-           KvHostile& hostile, KvHolds& holds)
-      : Faults(world, cluster, targets),
-        nodes_(nodes),
-        damage_(damage),
-        cluster_(cluster),
-        hostile_(hostile),
-        holds_(holds) {}
+  KvFaults(World& world, const FaultTargets& targets, KvCluster& cluster)
+      : Faults(world, cluster, targets), cluster_(cluster) {}
 
   // Springs ambushes that wait for an operation: the shard's operation has begun, made a step or ended. Callable in the
   // middle of a process's work.
   void stepped(const shard::Shard& shard);
 
-  const KvNodes& nodes() const { return nodes_; }
-  KvDamage& damage() { return damage_; }
+  const KvNodes& nodes() const { return cluster_.nodes(); }
+  KvDamage& damage() { return cluster_.damage(); }
   KvCluster& cluster() { return cluster_; }
-  KvHolds& holds() { return holds_; }
-  std::function<void(const PlannedOperation&)> operate;  // set by the run
+
   // Has the operator send a command to the machine's node; 0: to any.
-  void command(uint32_t machine, std::vector<std::string> words) const {
+  void command(uint32_t machine, Words words) const {
     operate({.kind = OperationKind::kCommand, .machine = machine, .words = std::move(words)});
   }
-  void intrude(const PlannedIntrusion& intrusion) { hostile_.begin(intrusion); }
-  std::function<void(uint64_t machines, uint64_t choice)> copy_for_recovery;  // set by the run
-  std::vector<PlannedDrill> drills;                                           // for the end of the run
+
+  // The parts that carry out faults set these.
+  std::function<void(const PlannedOperation&)> operate;
+  std::function<void(const Intrusion&)> intrude;
+  std::function<void(std::shared_ptr<const HoldAmbush>)> hold;
+  std::function<WorldTime()> holds_over_at;  // when the last fiber was released; now, while one is held
+  std::function<void(uint64_t machines, uint64_t choice)> copy_for_recovery;
+  std::vector<PlannedDrill> drills;  // for the end of the run
 
  private:
-  const KvNodes& nodes_;
-  KvDamage& damage_;
   KvCluster& cluster_;
-  KvHostile& hostile_;
-  KvHolds& holds_;
 };
+
+PartPtr make_attacker(KvFaults& faults);
+PartPtr make_holds(KvFaults& faults);
 
 // A fault that needs the store's run.
 template <class Base = Fault>
 class KvFault : public Base {
  public:
+  bool draw(const FaultDraws&) override { return true; }
   void strike(Faults& run) const final { strike(static_cast<KvFaults&>(run)); }
 
  protected:

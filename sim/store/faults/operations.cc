@@ -1,5 +1,5 @@
 // Operations that an operator asks the cluster for, planned like faults. Which shard, slot and nodes an operation
-// concerns is chosen when it begins, among those that there are then (clients/operator.h).
+// concerns is chosen when it begins, among those that there are then (clients/operator.cc).
 #include <fmt/format.h>
 
 #include "core/base/text.h"
@@ -16,13 +16,9 @@ class ShardOperation final : public KvFault<> {
   bool draw(const FaultDraws& d) override { return choice_ = d.between(0, ~uint64_t{0}, 5), true; }
   void strike(KvFaults& run) const override { run.operate({.kind = kKind, .choice = choice_}); }
   std::string text() const override {
-    switch (kKind) {
-      case OperationKind::kSplit: return "split a shard";
-      case OperationKind::kMove: return "move a replica";
-      case OperationKind::kAdd: return "add a replica";
-      case OperationKind::kTake: return "remove a replica";
-      default: return "transfer the leadership of a shard";
-    }
+    constexpr const char* kTexts[] = {"split a shard", "move a replica", "add a replica", "remove a replica",
+                                      "transfer the leadership of a shard"};
+    return kTexts[static_cast<size_t>(kKind)];
   }
   void parameters(FaultParameters& p) override { p.add("choice", FaultParameters::Type::kChoice, choice_); }
 
@@ -52,7 +48,6 @@ class Join final : public KvFault<> {
 
 class Remove final : public KvFault<> {
  public:
-  bool draw(const FaultDraws&) override { return true; }
   void strike(KvFaults& run) const override { run.operate({.kind = OperationKind::kRemove, .machine = server}); }
   std::string text() const override { return fmt::format("drain n{} and remove it permanently", server); }
 };
@@ -109,7 +104,6 @@ class RaiseFactor final : public KvFault<> {
 
 class Rebalance final : public KvFault<> {
  public:
-  bool draw(const FaultDraws&) override { return true; }
   void strike(KvFaults& run) const override {
     for (const char* command : {"MNEME.MAP", "MNEME.PLAN", "MNEME.REBALANCE"}) run.command(server, {command});
   }

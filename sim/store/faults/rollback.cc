@@ -40,133 +40,73 @@ namespace {
 constexpr WorldTime kMaxWait = 3000 * kMillisecond;
 constexpr WorldTime kLookInterval = kMillisecond;
 
-class Rollback : public KvFault<> {
+// The page cache hides a write that was lost or misdirected, so nothing may evict it until the loss may show.
+enum class Lie : uint8_t { kOldCopy, kSyncs, kLostWrite, kMisdirectedWrite };
+
+template <Lie kLie>
+class Rollback final : public KvFault<> {
  public:
   static constexpr bool kDamagesDisk = true;
+
+  bool draw(const FaultDraws& d) override {
+    constexpr uint64_t kLongestMs = kLie == Lie::kOldCopy ? 15'000 : kLie == Lie::kSyncs ? 4'000 : 100;
+    duration = d.lasting(1, 4000);
+    delay_ = static_cast<WorldTime>(d.between(0, d.between(0, kLongestMs, 5), 6)) * kMillisecond;
+    return d.aim_at_damageable(*this);
+  }
+  void strike(KvFaults& run) const override { when_allowed(run, &Rollback::begin, kMaxWait); }
+  std::string text() const override {
+    const std::string delay = format_seconds(delay_), down = format_seconds(duration);
+    if (kLie == Lie::kOldCopy) return fmt::format("copy the disk of n{}, and restore the copy {} later", server, delay);
+    if (kLie == Lie::kSyncs)
+      return fmt::format("syncs of n{} do nothing for {}, then power loss for {}", server, delay, down);
+    return fmt::format("next write of n{} is {}, power loss {} later for {}", server,
+                       kLie == Lie::kLostWrite ? "lost" : "misdirected", delay, down);
+  }
   void parameters(FaultParameters& p) override {
     Fault::parameters(p);
     p.add("delay", FaultParameters::Type::kTime, delay_);
   }
 
- protected:
-  // `delay`: the longest time, in ms, from the beginning to the power loss that shows what the disk lacks.
-  bool draw_rollback(const FaultDraws& d, uint64_t longest_delay) {
-    duration = d.lasting(1, 4000);
-    delay_ = static_cast<WorldTime>(d.between(0, d.between(0, longest_delay, 5), 6)) * kMillisecond;
-    return d.aim_at_damageable(*this);
-  }
-  // Calls `then` as soon as the node may forget, or `otherwise` if that takes too long.
-  void when_it_may_forget(KvFaults& run, std::function<void()> then, std::function<void()> otherwise) const {
-    look(run, server, run.world().now() + kMaxWait, std::move(then), std::move(otherwise));
-  }
-
-  WorldTime delay_ = 0;
-
  private:
-  static void look(KvFaults& run, uint32_t server, WorldTime until, std::function<void()> then,
-                   std::function<void()> otherwise) {
-    if (run.damage().may_roll_back(server)) return then();
-    if (run.world().now() >= until) {
-      run.harmless(server, "keeps its data: the system would not survive the planned loss");
-      return otherwise();
+  // Makes the step as soon as the limit allows it, or gives the fault up.
+  void when_allowed(KvFaults& run, void (Rollback::*step)(KvFaults&) const, WorldTime left) const {
+    if (run.damage().may_roll_back(server)) return (this->*step)(run);
+    if (left > 0)
+      return run.later(kLookInterval, [=, &run, self = *this] { self.when_allowed(run, step, left - kLookInterval); });
+    run.harmless(server, "keeps its data: the system would not survive the planned loss");
+    if (kLie == Lie::kSyncs && step == &Rollback::reveal && run.damage().has_hidden_loss(server))
+      run.damage().end_hidden_loss(server);
+  }
+
+  void begin(KvFaults& run) const {
+    if (run.damage().has_hidden_loss(server)) return run.spared(server);
+    if (kLie != Lie::kOldCopy) run.damage().begin_hidden_loss(server);
+    switch (DiskState& disk = run.machine(server).disk(); kLie) {
+      case Lie::kOldCopy: run.world().trace().record(server, "fault", "copied the disk: " + disk.take_copy()); break;
+      case Lie::kSyncs: disk.failures.lying = true; break;
+      case Lie::kLostWrite: disk.lose_next_write(item); break;
+      case Lie::kMisdirectedWrite: disk.misdirect_next_write(item); break;
     }
-    run.later(kLookInterval, [&run, server, until, then = std::move(then), otherwise = std::move(otherwise)] {
-      look(run, server, until, then, otherwise);
-    });
-  }
-};
-
-// A copy of the disk is taken, and put back later.
-class OldCopy final : public Rollback {
- public:
-  bool draw(const FaultDraws& d) override { return draw_rollback(d, 15'000); }
-  void strike(KvFaults& run) const override {
-    auto copy = [&run, self = *this] {
-      if (run.damage().has_hidden_loss(self.server)) return run.spared(self.server);
-      run.world().trace().record(self.server, "fault",
-                                 "copied the disk: " + run.machine(self.server).disk().take_copy());
-      run.later(self.delay_, [&run, self] {
-        self.when_it_may_forget(
-            run, [&run, self] { run.cluster().put_back_copy(self.server, self.duration); }, [] {});
-      });
-    };
-    when_it_may_forget(run, copy, [] {});
-  }
-  std::string text() const override {
-    return fmt::format("copy the disk of n{}, and restore the copy {} later", server, format_seconds(delay_));
-  }
-};
-
-// A disk that holds less than it reported as durable, until a power loss shows it.
-class Lie : public Rollback {
- public:
-  void strike(KvFaults& run) const override {
-    auto begin = [&run, self = std::static_pointer_cast<const Lie>(shared_from_this())] {
-      if (run.damage().has_hidden_loss(self->server)) return run.spared(self->server);
-      run.damage().begin_hidden_loss(self->server);
-      self->begin_lie(run.machine(self->server).disk());
-      run.later(self->delay_, [&run, self] {
-        self->when_it_may_forget(
-            run,
-            [&run, self] {
-              if (run.damage().has_hidden_loss(self->server))
-                run.host().crash_for(self->server, CrashKind::kPowerLoss, self->duration);
-            },
-            [&run, self] { self->give_up(run.damage()); });
-      });
-    };
-    when_it_may_forget(run, begin, [] {});
+    run.later(delay_, [&run, self = *this] { self.when_allowed(run, &Rollback::reveal, kMaxWait); });
   }
 
- protected:
-  virtual void begin_lie(DiskState& disk) const = 0;
-  // The power loss never became possible.
-  virtual void give_up(KvDamage& damage) const = 0;
-};
-
-class LyingDisk final : public Lie {
- public:
-  bool draw(const FaultDraws& d) override { return draw_rollback(d, 4'000); }
-  std::string text() const override {
-    return fmt::format("syncs of n{} do nothing for {}, then power loss for {}", server, format_seconds(delay_),
-                       format_seconds(duration));
+  void reveal(KvFaults& run) const {
+    if (kLie == Lie::kOldCopy) return run.cluster().put_back_copy(server, duration);
+    if (run.damage().has_hidden_loss(server)) run.host().crash_for(server, CrashKind::kPowerLoss, duration);
   }
 
- protected:
-  void begin_lie(DiskState& disk) const override { disk.failures.lying = true; }
-  void give_up(KvDamage& damage) const override {
-    if (damage.has_hidden_loss(server)) damage.end_hidden_loss(server);
-  }
-};
-
-// The page cache hides a write that was lost or misdirected, so nothing may evict it until the loss may show.
-template <bool kLost>
-class StrayWrite final : public Lie {
- public:
-  bool draw(const FaultDraws& d) override { return draw_rollback(d, 100); }
-  std::string text() const override {
-    return fmt::format("next write of n{} is {}, power loss {} later for {}", server, kLost ? "lost" : "misdirected",
-                       format_seconds(delay_), format_seconds(duration));
-  }
-
- protected:
-  void begin_lie(DiskState& disk) const override {
-    if (kLost)
-      disk.lose_next_write(item);
-    else
-      disk.misdirect_next_write(item);
-  }
-  void give_up(KvDamage&) const override {}
+  WorldTime delay_ = 0;  // from the beginning to the power loss that shows what the disk lacks
 };
 
 constexpr FaultKind kRollbackKinds[] = {
-    fault_kind<OldCopy>(30, {"faults", "old_copies", "", 0, 1000, 0, 0,
-                             "disks replaced by an older copy; some seeds without operations have 3"}),
-    fault_kind<LyingDisk>(31, {"faults", "lying_disks", "", 0, 1000, 0, 0,
-                               "disks whose syncs do nothing for a while, until a power loss"}),
-    fault_kind<StrayWrite<true>>(
+    fault_kind<Rollback<Lie::kOldCopy>>(30, {"faults", "old_copies", "", 0, 1000, 0, 0,
+                                             "disks replaced by an older copy; some seeds without operations have 3"}),
+    fault_kind<Rollback<Lie::kSyncs>>(31, {"faults", "lying_disks", "", 0, 1000, 0, 0,
+                                           "disks whose syncs do nothing for a while, until a power loss"}),
+    fault_kind<Rollback<Lie::kLostWrite>>(
         32, {"faults", "lost_writes", "", 0, 1000, 0, 0, "writes that a disk drops and reports as done"}),
-    fault_kind<StrayWrite<false>>(
+    fault_kind<Rollback<Lie::kMisdirectedWrite>>(
         33, {"faults", "misdirected_writes", "", 0, 1000, 0, 0, "writes that land at a wrong place on the disk"}),
 };
 

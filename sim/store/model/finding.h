@@ -1,8 +1,7 @@
-// A violation that an oracle of a kv run has found.
+// How the oracles of a kv run report a violation.
 #pragma once
 
-#include <string>
-#include <vector>
+#include <fmt/format.h>
 
 #include "core/base/ids.h"
 #include "sim/store/model/history.h"
@@ -16,5 +15,22 @@ struct Finding {
   std::string account = {};               // what the nodes were doing, a line each
   GroupId group = {};                     // in which the violation was found; 0: in none, or unknown
 };
+
+using Found = std::function<void(Finding)>;
+// A sentence about a violation; nothing: there is none.
+using Violation = std::optional<std::string>;
+
+// A check that can also fail for other reasons reports a violation as an error with kCorrupt.
+template <class... Args>
+std::unexpected<Error> corrupt(fmt::format_string<Args...> sentence, Args&&... args) {
+  return fail(ErrorCode::kCorrupt, fmt::format(sentence, std::forward<Args>(args)...));
+}
+bool fails_with(const auto& result, ErrorCode code) { return !result && result.error().code == code; }
+bool is_corrupt(const auto& result) { return fails_with(result, ErrorCode::kCorrupt); }
+// For a caller that does not need the value.
+template <class T>
+Result<void> error_of(const Result<T>& result) {
+  return result ? Result<void>() : std::unexpected(result.error());
+}
 
 }  // namespace mneme::sim

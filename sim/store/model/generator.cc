@@ -1,5 +1,7 @@
 #include "sim/store/model/generator.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "core/base/check.h"
@@ -27,17 +29,11 @@ constexpr Family kSortedSets{"sorted", sorted_set_rows,
                              "ZADD <key> {<score> <member>}"};
 constexpr Family kStreams{"stream", stream_rows, "XREAD BLOCK 0 STREAMS <key> 0", "XADD <key> <next> first <value>",
                           stream_group_rows};
+constexpr Family kStrings{"string", string_rows}, kBits{"bits", bit_rows}, kHashes{"hash", hash_rows},
+    kSets{"set", set_rows};
 // Families with much code occur twice.
-constexpr Family kFamilies[] = {{"string", string_rows},
-                                {"bits", bit_rows},
-                                {"hash", hash_rows},
-                                {"set", set_rows},
-                                kLists,
-                                kLists,
-                                kSortedSets,
-                                kSortedSets,
-                                kStreams,
-                                kStreams};
+constexpr Family kFamilies[] = {kStrings, kBits,       kHashes,     kSets,    kLists,
+                                kLists,   kSortedSets, kSortedSets, kStreams, kStreams};
 
 // A rule gives its second form once in kRarely times. Generator::expand_rule() has the rules that need state.
 constexpr uint64_t kRarely = 12;
@@ -282,7 +278,7 @@ void Generator::expand(std::string_view form, std::string& out) {
     switch (const char c = take()) {
       case '(': expand(take_until(')'), out); break;
       case '{': expand_repeatedly(take_until('}'), out); break;
-      case '<': expand_rule(take_until('>'), out); break;
+      case '<': out += expand_rule(take_until('>')); break;
       case '[':
         if (const std::string_view optional = take_until(']'); below(2) == 0) expand(optional, out);
         break;
@@ -301,38 +297,28 @@ void Generator::expand_repeatedly(std::string_view form, std::string& out) {
   }
 }
 
-void Generator::expand_rule(std::string_view name, std::string& out) {
+std::string Generator::expand_rule(std::string_view name) {
   constexpr size_t kLongSizes[] = {63, 64, 127, 128, 240, 256, 1100};  // around the steps of encoded lengths
   if (const size_t dots = name.find(".."); dots != std::string_view::npos) {
     const int64_t low = std::stoll(std::string(name)), high = std::stoll(std::string(name.substr(dots + 2)));
-    out += std::to_string(low + static_cast<int64_t>(below(high - low + 1)));
-  } else if (name == "n") {
-    out += std::to_string(below(size_ + 1));
-  } else if (name == "negative") {
-    out += '-' + std::to_string(1 + below(size_ + 1));
-  } else if (name == "next") {
-    out += std::to_string(++counter_);
-  } else if (name == "last") {
-    out += std::to_string(counter_);
-  } else if (name == "recent") {
-    out += std::to_string(counter_ - below(1 + below(size_ + 8)));
-  } else if (name == "long") {
-    out.append(kLongSizes[below(std::size(kLongSizes))], 'x');
-  } else if (name == "home") {
-    out += home_;
-  } else if (name == "database") {
-    out += kDatabases[below(std::size(kDatabases))];
-  } else if (name == "tag") {
-    out += tag_;
-  } else if (name == "family") {
-    out += kFamilies[families_[0]].name;
-  } else if (name == "key" && !fixed_key_.empty()) {
-    out += fixed_key_;
-  } else {
-    const GrammarRule* rule = std::ranges::find(kGrammar, name, &GrammarRule::name);
-    CHECK(rule != std::end(kGrammar));
-    expand(below(kRarely) == 0 ? rule->rare : rule->usual, out);
+    return std::to_string(low + static_cast<int64_t>(below(high - low + 1)));
   }
+  if (name == "n") return std::to_string(below(size_ + 1));
+  if (name == "negative") return '-' + std::to_string(1 + below(size_ + 1));
+  if (name == "next") return std::to_string(++counter_);
+  if (name == "last") return std::to_string(counter_);
+  if (name == "recent") return std::to_string(counter_ - below(1 + below(size_ + 8)));
+  if (name == "long") return fmt::format("{:x<{}}", "", kLongSizes[below(std::size(kLongSizes))]);
+  if (name == "home") return std::string(home_);
+  if (name == "database") return kDatabases[below(std::size(kDatabases))];
+  if (name == "tag") return tag_;
+  if (name == "family") return std::string(kFamilies[families_[0]].name);
+  if (name == "key" && !fixed_key_.empty()) return std::string(fixed_key_);
+  const GrammarRule* rule = std::ranges::find(kGrammar, name, &GrammarRule::name);
+  CHECK(rule != std::end(kGrammar));
+  std::string out;
+  expand(below(kRarely) == 0 ? rule->rare : rule->usual, out);
+  return out;
 }
 
 }  // namespace mneme::sim::types

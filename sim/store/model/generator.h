@@ -56,10 +56,10 @@ class Generator {
   Words draw_script(Access most);
   Commands draw_repeated(const Row& row);
   Commands draw_observed(const Row& row);
+  std::string expand_rule(std::string_view name);
   // These append to `out`, with blanks between the words.
   void expand(std::string_view form, std::string& out);
   void expand_repeatedly(std::string_view form, std::string& out);
-  void expand_rule(std::string_view name, std::string& out);
 
   std::string tag_;
   uint64_t bits_;                 // the state of below()

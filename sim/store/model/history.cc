@@ -19,11 +19,7 @@ check::ValueId bulk(check::History& history, std::string_view reply) {
   return history.value(reply.substr(line, reply.size() - line - 2));
 }
 
-int64_t integer(std::string_view reply) {
-  int64_t n = 0;
-  std::from_chars(reply.data() + 1, reply.data() + reply.size(), n);
-  return n;
-}
+int64_t integer(std::string_view reply) { return std::strtoll(reply.data() + 1, nullptr, 10); }
 
 check::Reply to_reply(check::History& history, const OpRecord& record) {
   std::string_view reply = record.reply;
@@ -64,10 +60,12 @@ check::Operation to_operation(check::History& history, const OpRecord& record) {
 
 }  // namespace
 
-std::string OpRecord::text() const {
-  std::string out = fmt::format("c{}", client);
-  for (const std::string& arg : args) out += " " + shown_value(arg);
-  return out;
+std::string OpRecord::text() const { return fmt::format("c{} {}", client, shown_command(args)); }
+
+std::string shown_command(const Words& command) {
+  std::string text;
+  for (const std::string& word : command) text += (text.empty() ? "" : " ") + shown_value(word);
+  return text;
 }
 
 std::string shown_value(std::string_view value) {
@@ -85,13 +83,8 @@ std::string shown_reply(std::string_view reply) {
 }
 
 check::History to_history(const std::vector<OpRecord>& records, std::vector<check::OpId>* ids_out) {
-  struct Event {
-    WorldTime at;
-    uint64_t order;
-    enum class What : uint8_t { kCall, kReturn, kMayExpire } what;
-    size_t record;
-  };
-  std::vector<Event> events;
+  enum What : uint8_t { kCall, kReturn, kMayExpire };
+  std::vector<std::tuple<WorldTime, uint64_t, size_t, What>> events;  // time, order, record
   std::set<std::string_view> keeps_expiry;
   for (const OpRecord& record : records)
     if (record.kind == OpKind::kAppend || record.kind == OpKind::kIncr || record.kind == OpKind::kCas)
@@ -101,36 +94,26 @@ check::History to_history(const std::vector<OpRecord>& records, std::vector<chec
     if (record.on_collection) continue;
     // PEXPIRE enters the history only as an expiry that may happen.
     if (record.kind != OpKind::kPexpire) {
-      events.push_back({record.called, record.call_order, Event::What::kCall, i});
-      if (record.outcome == ClientOutcome::kOk || record.outcome == ClientOutcome::kFailed)
-        events.push_back({record.returned, record.return_order, Event::What::kReturn, i});
+      events.emplace_back(record.called, record.call_order, i, kCall);
+      if (record.is_decided()) events.emplace_back(record.returned, record.return_order, i, kReturn);
     }
     if (record.ttl_ms > 0 && record.outcome != ClientOutcome::kFailed)
-      events.push_back({record.called, 0, Event::What::kMayExpire, i});
+      events.emplace_back(record.called, 0, i, kMayExpire);
   }
-  std::stable_sort(events.begin(), events.end(),
-                   [](const Event& a, const Event& b) { return a.at != b.at ? a.at < b.at : a.order < b.order; });
+  std::ranges::sort(events);
   check::History history;
   std::vector<check::OpId> ids(records.size(), kNoOperation);
-  for (const Event& event : events) {
-    const OpRecord& record = records[event.record];
-    switch (event.what) {
-      case Event::What::kCall: ids[event.record] = history.invoke(to_operation(history, record), event.at); break;
-      case Event::What::kReturn:
-        if (record.outcome == ClientOutcome::kFailed)
-          history.did_not_happen(ids[event.record], event.at);
-        else
-          history.complete(ids[event.record], to_reply(history, record), event.at);
-        break;
-      case Event::What::kMayExpire: {
-        const auto key = history.key(record.args[1]);
-        // APPEND, INCRBY and CAS change the value and keep its time to live, so any value may expire.
-        const bool exact = record.kind == OpKind::kSetPx && !keeps_expiry.contains(record.args[1]);
-        const auto value = exact ? history.value(record.args[2]) : check::kAnyValue;
-        history.invoke(check::expire(key, value), event.at);
-        break;
-      }
-    }
+  for (const auto& [at, order, i, what] : events) {
+    const OpRecord& record = records[i];
+    if (what == kCall) ids[i] = history.invoke(to_operation(history, record), at);
+    if (what == kReturn && record.outcome == ClientOutcome::kFailed) history.did_not_happen(ids[i], at);
+    if (what == kReturn && record.outcome == ClientOutcome::kOk)
+      history.complete(ids[i], to_reply(history, record), at);
+    if (what != kMayExpire) continue;
+    const auto key = history.key(record.args[1]);
+    // APPEND, INCRBY and CAS change the value and keep its time to live, so any value may expire.
+    const bool exact = record.kind == OpKind::kSetPx && !keeps_expiry.contains(record.args[1]);
+    history.invoke(check::expire(key, exact ? history.value(record.args[2]) : check::kAnyValue), at);
   }
   if (ids_out) *ids_out = std::move(ids);
   return history;

@@ -12,6 +12,8 @@
 
 namespace mneme::sim {
 
+using Words = std::vector<std::string>;  // of a command
+
 // kOpen: no return yet. kFailed: certainly not executed. kUnknown: it may have been executed, or may be yet.
 enum class ClientOutcome : uint8_t { kOpen, kOk, kFailed, kUnknown };
 
@@ -38,11 +40,13 @@ struct OpRecord {
   std::vector<std::pair<uint64_t, uint64_t>> attempts;
   std::string server;  // the node of the last attempt; only if the run is traced
 
+  bool is_decided() const { return outcome == ClientOutcome::kOk || outcome == ClientOutcome::kFailed; }
   std::string text() const;  // "c3 SET k1 c3.17"
 };
 
 // Shortens an argument or a reply for people. Dots at its end are only padding (history_recorder.h).
 std::string shown_value(std::string_view value);
+std::string shown_command(const Words& command);
 // Shortens a reply: "+OK\r\n" -> OK; ":5\r\n" -> 5; "$-1\r\n" -> absent; "$5\r\nhello\r\n" -> hello; errors as they
 // are.
 std::string shown_reply(std::string_view reply);

@@ -5,25 +5,49 @@
 // map: the last ones, and one of all.
 #pragma once
 
-#include <optional>
-#include <string>
-#include <vector>
-
 #include "core/shard/map.h"
+#include "sim/store/model/finding.h"
 
 namespace mneme::sim {
 
 class LateCommands {
  public:
   // `command` has just changed the map to `map`. Returns a sentence about a violation, or nothing.
-  std::optional<std::string> changed(const shard::Map& map, const shard::Command& command);
+  Violation changed(const shard::Map& map, const shard::Command& command) {
+    constexpr size_t kLastCommands = 4;
+    // This command names only the factor that it replaces, so it is valid again when that factor returns.
+    if (std::holds_alternative<shard::SetReplicationFactor>(command)) return {};
+    earlier_.push_back({command, map.version()});
+    // The planner may abandon a transfer while the new leader reports it as made. Only the first of the two counts.
+    if (const auto* made = std::get_if<shard::AdvanceOperation>(&command); made && made->step == shard::Step::kTransfer)
+      earlier_.push_back({shard::AbandonOperation{made->operation, made->step, made->report}, map.version()});
+    if (const auto* left = std::get_if<shard::AbandonOperation>(&command);
+        left && left->step == shard::Step::kTransfer) {
+      shard::Report report = left->report;
+      report.term = map.shard(report.group)->last_report.term.next();
+      report.leader = map.shard(report.group)->operation->target.node;
+      earlier_.push_back({shard::AdvanceOperation{left->operation, left->step, std::move(report)}, map.version()});
+    }
+    const bool tries_all = std::holds_alternative<shard::RemoveNode>(command);  // any command may name the node
+    for (const Earlier& earlier :
+         std::span(earlier_).last(std::min(earlier_.size(), tries_all ? SIZE_MAX : kLastCommands)))
+      if (auto wrong = try_again(map, earlier)) return wrong;
+    return try_again(map, earlier_[mix(map.version()) % earlier_.size()]);
+  }
 
  private:
   struct Earlier {
     shard::Command command;
     uint64_t version;  // of the map that it has made
   };
-  static std::optional<std::string> try_again(const shard::Map& map, const Earlier& earlier);
+
+  static Violation try_again(const shard::Map& map, const Earlier& earlier) {
+    shard::Map copy = map;
+    (void)copy.apply(earlier.command);
+    if (copy == map) return {};
+    return fmt::format("a late command of kind {} from version {} would change version {} of the map",
+                       earlier.command.index() + 1, earlier.version, map.version());
+  }
 
   std::vector<Earlier> earlier_;
 };

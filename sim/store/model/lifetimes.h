@@ -7,17 +7,8 @@
 //   - For a while no majority of the group's voters ran: B grows by twice that error.
 #pragma once
 
-#include <cstdint>
-#include <map>
-#include <optional>
-#include <string>
-#include <string_view>
-#include <utility>
-#include <vector>
-
-#include "core/base/ids.h"
-#include "sim/world/event.h"
-#include "sim/world/machine.h"
+#include "core/base/text.h"
+#include "sim/store/model/finding.h"
 
 namespace mneme::sim {
 
@@ -33,27 +24,86 @@ class KvLifetimes {
  public:
   // The largest clock errors of any node during the run. Call before gone(), found() and ran_ahead().
   void set_clock_errors(const ClockErrors& errors) { errors_ = errors; }
+
   // Reports whether a majority of the group's voters runs and knows the group's time. Call when that may have changed.
-  void majority_runs(GroupId group, bool runs, WorldTime now);
+  void majority_runs(GroupId group, bool runs, WorldTime now) {
+    auto [at, first] = outages_.try_emplace(group);
+    std::vector<Interval>& outages = at->second;
+    const bool out = !outages.empty() && outages.back().second == kOpen;
+    if (!runs && (first || !out)) outages.emplace_back(now, kOpen);
+    if (runs && out) outages.back().second = now;
+  }
+
   // The child of a split has its keys, and so its outages, from the parent.
-  void split_off(GroupId child, GroupId parent);
+  void split_off(GroupId child, GroupId parent) {
+    const std::vector<Interval> before = outages_[parent];
+    std::vector<Interval>& own = outages_[child];
+    own.insert(own.begin(), before.begin(), before.end());
+  }
 
   // Returns a sentence if the group's log time has gained so much on true time that sessions end while they are in use.
   // `passed_ms`: the log time from the group's first entry to one that a replica had applied at `at`.
-  std::optional<std::string> ran_ahead(GroupId group, int64_t passed_ms, WorldTime at) const;
+  Violation ran_ahead(GroupId group, int64_t passed_ms, WorldTime at) const {
+    const int64_t true_ms = at / kMillisecond;
+    int64_t slack_ms = kSessionSlackMs + true_ms * errors_.fastest_ppm / kPpm;
+    // Two wall clocks measure each outage. The first outage lasts until the cluster is founded, and is not measured.
+    if (const auto outages = outages_.find(group); outages != outages_.end())
+      slack_ms += 2 * errors_.wall_ms * std::max<int64_t>(std::ssize(outages->second) - 1, 0);
+    if (passed_ms <= true_ms + slack_ms) return std::nullopt;
+    return fmt::format("the log time of group {} has advanced by {} s in {}, so sessions end early", group.value,
+                       passed_ms / 1000, format_seconds(at));
+  }
 
   // Returns a sentence if the key disappeared too early. `at`: when a replica had applied the entry by which it
   // expired.
-  std::optional<std::string> gone(GroupId group, std::string_view key, const Lifetime& life, WorldTime at) const;
+  Violation gone(GroupId group, std::string_view key, const Lifetime& life, WorldTime at) const {
+    if (life.ttl_ms == 0 || life.begins == 0) return std::nullopt;
+    const WorldTime early = life.begins + life.ttl_ms * kMillisecond - slack(group, life, at);
+    if (at >= early) return std::nullopt;
+    return fmt::format("{} got a time to live of {} at {} and had expired at {}", key,
+                       format_seconds(life.ttl_ms * kMillisecond), format_seconds(life.begins), format_seconds(at));
+  }
+
   // Returns a sentence if the key was still there too late. `at`: when a client called a command that found it.
-  std::optional<std::string> found(GroupId group, std::string_view key, const Lifetime& life, WorldTime at) const;
+  Violation found(GroupId group, std::string_view key, const Lifetime& life, WorldTime at) const {
+    if (life.ttl_ms == 0 || life.begun == 0) return std::nullopt;
+    const WorldTime late = life.begun + life.ttl_ms * kMillisecond + slack(group, life, at);
+    if (at <= late) return std::nullopt;
+    return fmt::format("{} got a time to live of {} before {} and still existed for a command of {}", key,
+                       format_seconds(life.ttl_ms * kMillisecond), format_seconds(life.begun), format_seconds(at));
+  }
 
  private:
+  static constexpr int64_t kPpm = 1'000'000;
+  static constexpr WorldTime kSlack = 1000 * kMillisecond;
+  static constexpr int64_t kSessionSlackMs = 600'000;  // a sixth of the time for which an unused session lasts
+  static constexpr WorldTime kOpen = INT64_MAX;
+
+  // By how much a time of `ttl_ms` differs from true time if a clock with this rate error measures it.
+  static WorldTime misjudged(int64_t ttl_ms, int64_t error_ppm) {
+    if (error_ppm >= kPpm) return kOpen / 4;  // the clock stood still
+    return static_cast<WorldTime>(static_cast<__int128>(ttl_ms) * kMillisecond * error_ppm / (kPpm - error_ppm));
+  }
+
   using Interval = std::pair<WorldTime, WorldTime>;
+
   // Whether an outage touches the interval.
-  bool interrupted(GroupId group, WorldTime from, WorldTime to) const;
+  bool interrupted(GroupId group, WorldTime from, WorldTime to) const {
+    const auto outages = outages_.find(group);
+    return outages != outages_.end() &&
+           std::any_of(outages->second.begin(), outages->second.end(),
+                       [&](const Interval& outage) { return outage.first <= to && outage.second >= from; });
+  }
+
   // B, as defined above.
-  WorldTime slack(GroupId group, const Lifetime& life, WorldTime at) const;
+  WorldTime slack(GroupId group, const Lifetime& life, WorldTime at) const {
+    const int64_t rate_error_ppm = std::max(-errors_.slowest_ppm, errors_.fastest_ppm);
+    WorldTime slack = kSlack + misjudged(life.ttl_ms, rate_error_ppm);
+    if (life.by_wall) slack += errors_.wall_ms * kMillisecond;
+    // The wall clocks of two nodes measure the outage: one at its beginning, the other at its end.
+    if (interrupted(group, life.begins, at)) slack += 2 * errors_.wall_ms * kMillisecond;
+    return slack;
+  }
 
   ClockErrors errors_;
   std::map<GroupId, std::vector<Interval>> outages_;  // times without a running majority; the last may still be open

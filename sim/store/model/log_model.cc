@@ -39,20 +39,6 @@ void KvModel::put(const std::string& key, Version version) {
   keys_[key].push_back(std::move(version));
 }
 
-void KvModel::pass_deadlines(WorldTime applied) {
-  while (!deadlines_.empty() && deadlines_.begin()->first <= times_.back()) {
-    const auto [deadline, key] = *deadlines_.begin();
-    deadlines_.erase(deadlines_.begin());
-    const Version& version = keys_[key].back();
-    if (version.expiry() == deadline) expired_.push_back({key, version.life, applied});
-  }
-}
-
-void KvModel::follow_wall_clock(int64_t wall_ms) {
-  const int64_t ahead = wall_ms - times_.back();
-  if (wall_ms > 0 && (ahead < wall_ahead_ - 250 || ahead > wall_ahead_ + 250)) wall_ahead_ = ahead;
-}
-
 Lifetime KvModel::lifetime(LogIndex at, std::string_view key) const {
   const Version& version = version_at(key, at);
   return version.expiry() > times_[at.value] ? version.life : Lifetime();
@@ -67,8 +53,12 @@ const std::vector<KvModel::Answer>& KvModel::apply(LogIndex index, std::string_v
   CHECK(reader.has_value());
   last_ = index;
   times_.push_back(std::max(times_.back(), reader->header().log_time_ms));
-  pass_deadlines(times.applied);
-  follow_wall_clock(reader->header().wall_time_ms);
+  for (auto due = deadlines_.begin(); due != deadlines_.end() && due->first <= times_.back();
+       due = deadlines_.erase(due))
+    if (const Version& version = keys_[due->second].back(); version.expiry() == due->first)
+      expired_.push_back({due->second, version.life, times.applied});
+  const int64_t wall_ms = reader->header().wall_time_ms;
+  if (wall_ms > 0 && std::abs(wall_ms - times_.back() - wall_ahead_) > 250) wall_ahead_ = wall_ms - times_.back();
   if (is_stale(*reader)) return answers_;
   kv::CommandMeta meta;
   std::vector<Command> unit(1);
@@ -126,9 +116,7 @@ KvModel::Session* KvModel::use_session(uint64_t id) {
 KvModel::Session& KvModel::add_session(uint64_t id) {
   if (sessions_.size() >= max_sessions_)
     forget_session(std::ranges::min_element(sessions_, {}, [](const auto& one) { return one.second.used_ms; }));
-  Session& added = sessions_[id];
-  added.used_ms = times_.back();
-  return added;
+  return sessions_[id] = {.used_ms = times_.back()};
 }
 
 void KvModel::forget_idle_sessions() {
@@ -170,8 +158,6 @@ void KvModel::configure(LogIndex index) {
   if (epoch_ != 0) ++epoch_;
 }
 
-std::vector<std::pair<GroupId, KvModel>> KvModel::take_children() { return std::exchange(children_, {}); }
-
 bool KvModel::is_stale(kv::BatchReader reader) const {
   if (epoch_ == 0 || reader.header().epoch.value >= slots_epoch_) return false;
   kv::CommandMeta meta;
@@ -186,10 +172,9 @@ bool KvModel::owns(const std::vector<std::string_view>& args) const {
   return slots_.contains(slot_of(first_key(args)));
 }
 
-KvModel KvModel::child_of(std::string_view bytes) {
-  const auto request = kv::SplitRequest::decode(bytes);
-  KvModel child;
-  child.slots_ = slots_.split_at(request->at);
+void KvModel::split(const kv::SplitRequest& request) {
+  KvModel& child = children_.emplace_back(request.child, KvModel()).second;
+  child.slots_ = slots_.split_at(request.at);
   child.epoch_ = child.slots_epoch_ = epoch_ = slots_epoch_ = epoch_ + 1;
   child.times_ = {times_.back(), times_.back()};
   child.last_ = LogIndex(1);
@@ -198,23 +183,17 @@ KvModel KvModel::child_of(std::string_view bytes) {
   child.sessions_ = sessions_;
   for (const auto& [key, versions] : keys_)
     if (child.slots_.contains(slot_of(key))) child.put(key, versions.back());
-  return child;
 }
 
 void KvModel::change_shard(const std::vector<std::string_view>& args) {
-  auto number_of = [](std::string_view bytes) { return Reader(bytes).u64(); };
   if (args[0] == "mneme.begin" && epoch_ == 0) {
     Reader slots(args[2]);
     slots_ = *shard::SlotSet::decode(slots);
-    epoch_ = slots_epoch_ = number_of(args[1]);
-  } else if (args[0] == "mneme.raise" && number_of(args[1]) == epoch_) {
+    epoch_ = slots_epoch_ = Reader(args[1]).u64();
+  } else if (args[0] == "mneme.raise" && Reader(args[1]).u64() == epoch_) {
     ++epoch_;
   } else if (args[0] == "mneme.divide") {
-    const auto request = kv::SplitRequest::decode(args[1]);
-    if (request->epoch.value == epoch_) {
-      KvModel child = child_of(args[1]);
-      children_.emplace_back(request->child, std::move(child));
-    }
+    if (const auto request = kv::SplitRequest::decode(args[1]); request->epoch.value == epoch_) split(*request);
   }
 }
 
@@ -275,7 +254,7 @@ types::Expected KvModel::execute_on_keys(types::Words command, uint8_t database,
   return reply;
 }
 
-types::Expected KvModel::read(LogIndex at, uint8_t database, const std::vector<std::string>& args) const {
+types::Expected KvModel::read(LogIndex at, uint8_t database, const Words& args) const {
   if (!types::rows_by_name().contains(args[0])) return types::Expected::error(kUnknownCommand);
   types::State state = state_for(args, database, at);
   return types::execute(state, args);

@@ -32,6 +32,7 @@
 
 #include "core/base/ids.h"
 #include "core/kv/batch.h"
+#include "core/kv/internal.h"
 #include "core/shard/slot_set.h"
 #include "sim/store/model/commands/call.h"
 #include "sim/store/model/lifetimes.h"
@@ -76,10 +77,10 @@ class KvModel {
   LogIndex last() const { return last_; }
   int64_t log_time_ms() const { return times_.back(); }
   // Moves out the models of the split children that entries have made since the last call, by group.
-  std::vector<std::pair<GroupId, KvModel>> take_children();
+  std::vector<std::pair<GroupId, KvModel>> take_children() { return std::exchange(children_, {}); }
 
   // The reply that a read command must get at that index.
-  types::Expected read(LogIndex at, uint8_t database, const std::vector<std::string>& args) const;
+  types::Expected read(LogIndex at, uint8_t database, const Words& args) const;
   // The command that gave the key the time to live that it has at that index, as far as it is known.
   Lifetime lifetime(LogIndex at, std::string_view key) const;
 
@@ -92,16 +93,13 @@ class KvModel {
     int64_t expiry() const { return values.contains(0) ? values.at(0).ttl_ms : 0; }
   };
 
-  // Corrects wall_ahead_ by an entry's wall clock.
-  void follow_wall_clock(int64_t wall_ms);
   using Command = std::vector<std::string_view>;  // the name and its arguments
   // Applies a command, or all commands of a transaction, which share one session number. Each has its database.
   void apply_unit(const std::vector<Command>& commands, const std::vector<uint8_t>& databases,
                   const kv::CommandMeta& meta, const Times& times);
   // Whether the slots have changed since the batch was routed.
   bool is_stale(kv::BatchReader reader) const;
-  // Splits this model, as a SplitRequest says, and returns the child's.
-  KvModel child_of(std::string_view request);
+  void split(const kv::SplitRequest& request);
   void change_shard(const std::vector<std::string_view>& args);
   bool owns(const std::vector<std::string_view>& args) const;
   const Version& version_at(std::string_view key, LogIndex at) const;
@@ -110,8 +108,6 @@ class KvModel {
   types::State state_for(const types::Words& command, uint8_t database, LogIndex at) const;
   // Returns the time to live that a planned command gives its key, and turns a time of day into a duration.
   std::optional<Lifetime> begin_lifetime(types::Words& command, WorldTime called, WorldTime applied) const;
-  // Collects in expired_ the keys whose time has come.
-  void pass_deadlines(WorldTime applied);
   types::Expected execute(const Command& args, uint8_t database, size_t position, const Times& times);
   types::Expected execute_on_keys(types::Words command, uint8_t database, size_t position, const Times& times);
 

@@ -11,28 +11,6 @@ namespace mneme::sim {
 
 namespace {
 
-bool contains(const std::vector<ReplicaId>& ids, ReplicaId id) {
-  return std::find(ids.begin(), ids.end(), id) != ids.end();
-}
-
-// The configuration in the shard map's form.
-shard::Configuration in_the_map(const raft::Configuration& configuration) {
-  shard::Configuration out;
-  for (ReplicaId id : configuration.members()) {
-    const bool incoming = contains(configuration.voters, id);
-    const bool outgoing = contains(configuration.outgoing, id);
-    shard::Role role = shard::Role::kVoter;
-    if (contains(configuration.learners, id))
-      role = shard::Role::kLearner;
-    else if (configuration.joint() && incoming != outgoing)
-      role = incoming ? shard::Role::kIncoming : shard::Role::kOutgoing;
-    out.push_back({{id.node(), id.generation()}, role});
-  }
-  std::sort(out.begin(), out.end(),
-            [](const shard::Member& a, const shard::Member& b) { return a.replica < b.replica; });
-  return out;
-}
-
 std::string text_of(const shard::Configuration& configuration) {
   std::string out;
   for (const shard::Member& member : configuration)
@@ -41,25 +19,31 @@ std::string text_of(const shard::Configuration& configuration) {
   return out;
 }
 
-// Values of the map before a command, to compare with those after it.
-struct MapBefore {
-  explicit MapBefore(const shard::Map& map) : version(map.version()), next_ids(map.next_ids()) {
-    for (const auto& [group, shard] : map.shards())
-      shards[group] = {shard.epoch(), shard.last_operation(), shard.pending() != nullptr,
-                       shard.operation ? shard.operation->step : shard::Step{}};
-  }
-  struct One {
-    Epoch epoch;
-    shard::OperationId operation;
-    bool pending = false;
-    shard::Step step{};
-  };
-  uint64_t version;
-  shard::NextIds next_ids;
-  std::map<GroupId, One> shards;
-};
-
 }  // namespace
+
+shard::Configuration in_the_map(const raft::Configuration& configuration) {
+  using enum shard::Role;
+  shard::Configuration out;
+  for (const ReplicaId id : configuration.members()) {
+    const bool is_new = std::ranges::count(configuration.voters, id) != 0;
+    const bool is_old = configuration.joint() ? std::ranges::count(configuration.outgoing, id) != 0 : is_new;
+    out.push_back({{id.node(), id.generation()},
+                   is_new   ? (is_old ? kVoter : kIncoming)
+                   : is_old ? kOutgoing
+                            : kLearner});
+  }
+  std::ranges::sort(out, {}, &shard::Member::replica);
+  return out;
+}
+
+std::vector<std::vector<std::string_view>> commands_of(const raft::Entry& entry) {
+  if (entry.kind != raft::EntryKind::kData) return {};
+  std::vector<std::vector<std::string_view>> commands;
+  auto reader = kv::BatchReader::open(*entry.payload);
+  kv::CommandMeta meta;
+  for (std::vector<std::string_view> args; reader && reader->next(meta, args);) commands.push_back(args);
+  return commands;
+}
 
 std::vector<GroupId> KvShape::groups() const {
   std::vector<GroupId> ids;
@@ -83,7 +67,7 @@ void KvShape::in_force(GroupId id, LogIndex index, const raft::Configuration& co
   group.live.push_back(configuration);
 }
 
-std::optional<std::string> KvShape::applied(GroupId id, const raft::Entry& entry) {
+Violation KvShape::applied(GroupId id, const raft::Entry& entry) {
   Group& group = groups_[id];
   if (entry.index <= group.last) return {};
   if (entry.index != group.last.next())
@@ -91,48 +75,36 @@ std::optional<std::string> KvShape::applied(GroupId id, const raft::Entry& entry
                        entry.index.value, group.last.value);
   group.last = entry.index;
   if (entry.kind == raft::EntryKind::kConfig) return configure(id, group, entry);
-  if (entry.kind != raft::EntryKind::kData) return {};
-  auto reader = kv::BatchReader::open(*entry.payload);
-  if (!reader) return fmt::format("index {} of group {} is not a batch", entry.index.value, id.value);
-  kv::CommandMeta meta;
-  std::vector<std::string_view> args;
-  while (reader->next(meta, args)) {
-    if (!args[0].starts_with("mneme.")) continue;
-    if (auto wrong = execute(id, entry.index, args)) return wrong;
-  }
+  if (entry.kind == raft::EntryKind::kData && !kv::BatchReader::open(*entry.payload))
+    return fmt::format("index {} of group {} is not a batch", entry.index.value, id.value);
+  for (const auto& args : commands_of(entry))
+    if (auto wrong = args[0].starts_with("mneme.") ? execute(id, entry.index, args) : std::nullopt) return wrong;
   return {};
 }
 
-std::optional<std::string> KvShape::configure(GroupId id, Group& group, const raft::Entry& entry) {
+Violation KvShape::configure(GroupId id, Group& group, const raft::Entry& entry) {
   auto next = raft::decode_configuration(*entry.payload);
   if (!next) return fmt::format("index {} of group {} is not a configuration", entry.index.value, id.value);
   Since since = now(group);
-  const std::vector<ReplicaId> before = since.configuration.members();
   const std::vector<ReplicaId> after = next->members();
   for (ReplicaId member : after)
     if (group.removed.contains(member))
       return fmt::format("n{}'s replica of group {} with generation {} was removed, and is a member again at index {}",
                          member.node().value, id.value, member.generation(), entry.index.value);
-  for (ReplicaId member : before)
-    if (!contains(after, member)) group.removed.insert(member);
+  for (ReplicaId member : since.configuration.members())
+    if (std::ranges::count(after, member) == 0) group.removed.insert(member);
   since.index = entry.index;
   since.configuration = *next;
   if (since.state.begun()) since.state.epoch = since.state.epoch.next();
   group.history.push_back(since);
   group.committed = entry.index;
-  std::vector<LogIndex> configured{entry.index};
-  std::vector<raft::Configuration> live{*next};
-  for (size_t i = 0; i < group.live.size(); ++i) {
-    if (group.configured[i] <= entry.index) continue;
-    configured.push_back(group.configured[i]);
-    live.push_back(std::move(group.live[i]));
-  }
-  group.configured = std::move(configured);
-  group.live = std::move(live);
+  const auto configured = std::exchange(group.configured, {entry.index});
+  const auto live = std::exchange(group.live, {*next});
+  for (size_t i = 0; i < live.size(); ++i) in_force(id, configured[i], live[i]);
   return {};
 }
 
-std::optional<std::string> KvShape::execute(GroupId id, LogIndex index, const std::vector<std::string_view>& args) {
+Violation KvShape::execute(GroupId id, LogIndex index, const std::vector<std::string_view>& args) {
   if (args[0] == "mneme.alter") return id == shard::kMetaGroup ? change_map(args[1]) : std::nullopt;
   if (args[0] == "mneme.divide") return split(id, index, args[1]);
   Group& group = groups_[id];
@@ -153,34 +125,27 @@ std::optional<std::string> KvShape::execute(GroupId id, LogIndex index, const st
   return {};
 }
 
-std::optional<std::string> KvShape::split(GroupId id, LogIndex index, std::string_view bytes) {
+Violation KvShape::split(GroupId id, LogIndex index, std::string_view bytes) {
   const auto request = kv::SplitRequest::decode(bytes);
   if (!request) return {};
   Since since = now(groups_[id]);
   if (since.state.epoch != request->epoch) return {};
-  Since child;
-  child.state.slots = since.state.slots.split_at(request->at);
+  const shard::SlotSet slots = since.state.slots.split_at(request->at);
   // A split that leaves one side without slots is refused.
-  if (child.state.slots.empty() || since.state.slots.empty()) return {};
+  if (slots.empty() || since.state.slots.empty()) return {};
   const auto configuration = raft::decode_configuration(request->configuration);
   if (!configuration) return fmt::format("the split of group {} has no configuration for its child", id.value);
   if (auto there = groups_.find(request->child); there != groups_.end() && there->second.last)
     return fmt::format("group {} is split off group {}, but existed before", request->child.value, id.value);
   since.index = index;
   since.state.epoch = since.state.slots_epoch = since.state.epoch.next();
-  child.index = LogIndex(1);
-  child.state.epoch = child.state.slots_epoch = since.state.epoch;
-  child.configuration = *configuration;
   groups_[id].history.push_back(since);
-  Group& born = groups_[request->child];
-  born.last = born.committed = LogIndex(1);
-  born.history.push_back(child);
-  born.configured = {LogIndex(1)};
-  born.live = {*configuration};
+  const Since child{LogIndex(1), {since.state.epoch, since.state.epoch, slots}, *configuration};
+  groups_[request->child] = {child.index, {child}, {}, child.index, {child.index}, {*configuration}};
   return check_slots();
 }
 
-std::optional<std::string> KvShape::check_slots() {
+Violation KvShape::check_slots() {
   shard::SlotSet all;
   size_t slots = 0;
   uint32_t begun = 0;
@@ -197,16 +162,11 @@ std::optional<std::string> KvShape::check_slots() {
   return {};
 }
 
-const KvShape::Since* KvShape::at_epoch(const Group& group, Epoch epoch) const {
-  for (auto since = group.history.rbegin(); since != group.history.rend(); ++since)
-    if (since->state.epoch == epoch) return &*since;
-  return nullptr;
-}
-
-std::optional<std::string> KvShape::check_shard(const shard::Shard& shard) const {
+Violation KvShape::check_shard(const shard::Shard& shard) const {
   const uint64_t id = shard.group().value;
-  auto found = groups_.find(shard.group());
-  const Since* since = found == groups_.end() ? nullptr : at_epoch(found->second, shard.epoch());
+  const Since* since = nullptr;
+  if (const auto found = groups_.find(shard.group()); found != groups_.end())
+    for (const Since& each : found->second.history) since = each.state.epoch == shard.epoch() ? &each : since;
   if (!since) {
     if (shard.epoch() == Epoch(1)) return {};  // founded, but its log has not begun yet
     return fmt::format("the map has shard {} at epoch {}, which its log has not", id, shard.epoch().value);
@@ -221,41 +181,39 @@ std::optional<std::string> KvShape::check_shard(const shard::Shard& shard) const
   return {};
 }
 
-std::optional<std::string> KvShape::change_map(std::string_view bytes) {
+Violation KvShape::change_map(std::string_view bytes) {
   auto command = shard::decode_command(bytes);
   if (!command) return {};  // the nodes refuse it, too
-  const MapBefore before(map_);
+  const shard::Map before = map_;
   (void)map_.apply(*command);
-  if (map_.version() < before.version || !map_.next_ids().may_follow(before.next_ids))
+  if (map_.version() < before.version() || !map_.next_ids().may_follow(before.next_ids()))
     return fmt::format("a counter of the map fell with version {}", map_.version());
-  if (map_.version() == before.version) return {};
+  if (map_.version() == before.version()) return {};
   if (auto wrong = map_.check()) return fmt::format("the map: {}", *wrong);
   for (const auto& [group, shard] : map_.shards()) {
-    auto known = before.shards.find(group);
-    if (known != before.shards.end()) {
-      const auto& [epoch, operation, pending, step] = known->second;
-      if (shard.epoch() < epoch)
-        return fmt::format("the map's epoch of shard {} fell from {} to {}", group.value, epoch.value,
-                           shard.epoch().value);
-      if (pending && shard.last_operation() != operation)
-        return fmt::format("operation {} on shard {} was begun before operation {} had ended",
-                           shard.last_operation().value, group.value, operation.value);
-      const shard::Node* target = shard.operation ? map_.node(shard.operation->target.node) : nullptr;
-      if (target && shard.last_operation() != operation && target->state != shard::NodeState::kUp)
-        return fmt::format("operation {} on shard {} ({}) was begun while n{} was {}", shard.last_operation().value,
-                           group.value, text_of(shard.operation->action), target->id.value, name_of(target->state));
-      if (after_step && shard.operation &&
-          (shard.last_operation() != operation || shard.operation->step != step ||
-           shard.operation->pending() != pending))
-        after_step(shard);
-    }
     if (auto wrong = check_shard(shard)) return wrong;
+    const shard::Shard* old = before.shard(group);
+    if (old && shard.epoch() < old->epoch())
+      return fmt::format("the map's epoch of shard {} fell from {} to {}", group.value, old->epoch().value,
+                         shard.epoch().value);
+    if (!old || !shard.operation) continue;
+    const shard::Operation& operation = *shard.operation;
+    const bool is_new = operation.id != old->last_operation();
+    if (is_new && old->pending())
+      return fmt::format("operation {} on shard {} was begun before operation {} had ended", operation.id.value,
+                         group.value, old->last_operation().value);
+    if (const shard::Node* target = map_.node(operation.target.node);
+        is_new && target && target->state != shard::NodeState::kUp)
+      return fmt::format("operation {} on shard {} ({}) was begun while n{} was {}", operation.id.value, group.value,
+                         text_of(operation.action), target->id.value, name_of(target->state));
+    if (after_step &&
+        (is_new || operation.step != old->operation->step || operation.pending() != old->operation->pending()))
+      after_step(shard);
   }
   return late_.changed(map_, *command);
 }
 
-std::optional<std::string> KvShape::shown(NodeId node, GroupId id, LogIndex applied,
-                                          const kv::ShardState& state) const {
+Violation KvShape::shown(NodeId node, GroupId id, LogIndex applied, const kv::ShardState& state) const {
   auto group = groups_.find(id);
   kv::ShardState expected;
   if (group != groups_.end())

@@ -30,6 +30,11 @@
 
 namespace mneme::sim {
 
+// The configuration in the shard map's form.
+shard::Configuration in_the_map(const raft::Configuration& configuration);
+// None if the entry is no batch. They point into the entry.
+std::vector<std::vector<std::string_view>> commands_of(const raft::Entry& entry);
+
 class KvShape {
  public:
   // `founding`: the number of data groups that the cluster begins with.
@@ -37,9 +42,9 @@ class KvShape {
 
   // Checks the next entry of the group's log. Entries that were passed in before are ignored. In a split child's log,
   // index 1 stands for the state that the child has from its parent.
-  std::optional<std::string> applied(GroupId group, const raft::Entry& entry);
+  Violation applied(GroupId group, const raft::Entry& entry);
   // Checks the shard state of a replica that has applied the log up to `applied`.
-  std::optional<std::string> shown(NodeId node, GroupId group, LogIndex applied, const kv::ShardState& state) const;
+  Violation shown(NodeId node, GroupId group, LogIndex applied, const kv::ShardState& state) const;
   // Notes that a replica uses this configuration, committed or not.
   void in_force(GroupId group, LogIndex index, const raft::Configuration& configuration);
 
@@ -54,7 +59,8 @@ class KvShape {
   template <class Counts>
   bool has_majority(GroupId group, const Counts& counts) const {
     for (const raft::Configuration& configuration : configurations(group))
-      if (!is_majority(configuration.voters, counts) || !is_majority(configuration.outgoing, counts)) return false;
+      for (const auto* half : {&configuration.voters, &configuration.outgoing})
+        if (!half->empty() && std::ranges::count_if(*half, counts) <= std::ssize(*half) / 2) return false;
     return true;
   }
   // Called after the map has changed, for each shard whose operation has begun, made a step or ended.
@@ -76,24 +82,17 @@ class KvShape {
     std::vector<raft::Configuration> live;  // see configurations()
   };
 
-  template <class Counts>
-  static bool is_majority(const std::vector<ReplicaId>& voters, const Counts& counts) {
-    size_t count = 0;
-    for (ReplicaId voter : voters) count += counts(voter) ? 1 : 0;
-    return voters.empty() || count > voters.size() / 2;
-  }
   // The group's present state.
   Since now(const Group& group) const { return group.history.empty() ? Since() : group.history.back(); }
-  const Since* at_epoch(const Group& group, Epoch epoch) const;
   // These apply one entry or command. Each returns a sentence about a violation, or nothing.
-  std::optional<std::string> configure(GroupId id, Group& group, const raft::Entry& entry);
-  std::optional<std::string> execute(GroupId id, LogIndex index, const std::vector<std::string_view>& args);
-  std::optional<std::string> split(GroupId id, LogIndex index, std::string_view request);
-  std::optional<std::string> change_map(std::string_view command);
+  Violation configure(GroupId id, Group& group, const raft::Entry& entry);
+  Violation execute(GroupId id, LogIndex index, const std::vector<std::string_view>& args);
+  Violation split(GroupId id, LogIndex index, std::string_view request);
+  Violation change_map(std::string_view command);
   // Compares what the map says of a shard with the shard's log.
-  std::optional<std::string> check_shard(const shard::Shard& shard) const;
+  Violation check_shard(const shard::Shard& shard) const;
   // Whether slots overlap or are missing.
-  std::optional<std::string> check_slots();
+  Violation check_slots();
 
   uint32_t founding_;
   bool whole_ = false;  // all founding groups have begun

@@ -1,51 +1,72 @@
-#include "sim/store/oracles/costs.h"
-
-#include <fmt/format.h>
-
-#include "core/replica/replica.h"
-#include "sim/world/machine.h"
+// Judges what the nodes' work costs their machines, by the simulator's figures and not by the store's.
+//
+//   memory     A node with the option `memory` never has more than twice as much allocated, plus `memory_allowance`.
+//              That is about the machine for which the default of --max-memory is meant. The allowance covers what does
+//              not shrink with the budget, such as the buffers of connections. See sim/world/memory_ledger.h.
+//   long turn  No node computes for longer than `longest_turn` without letting its other fibers run.
+//   long wait  While a committed entry waits, its replica does not compute or load for longer than `longest_wait`. So
+//              other clients of a shard wait for one costly unit, and not for a pipeline. Not in an upgrade, where
+//              units have no budget yet.
+#include "sim/store/oracles/parts.h"
 
 namespace mneme::sim {
 
-KvCosts::KvCosts(World& world, const Options& options, const KvOracle& oracle, const KvNodes& nodes)
-    : world_(world), options_(options), oracle_(oracle), nodes_(nodes) {
-  if (options[KvOption::memory] != 0) ledger_.emplace(world.trace(), nodes.size());
-}
+namespace {
 
-std::optional<Finding> KvCosts::check() {
-  const int64_t budget_kib = options_[KvOption::memory];
-  const auto most_bytes = static_cast<size_t>(2 * budget_kib + options_[KvOption::memory_allowance]) * limits::kKiB;
-  const int64_t most_ms = options_[KvOption::longest_turn];
-  MemoryLedger::measure_mappings();
-  for (uint32_t n = 1; n <= nodes_.size(); ++n) {
-    if (ledger_ && ledger_->peak(n) > most_bytes)
-      return Finding{"memory", fmt::format("n{} had allocated {} bytes; with a budget of {} KiB, its limit is {} bytes",
-                                           n, ledger_->peak(n), budget_kib, most_bytes)};
-    const int64_t turn_ms = world_.machine(n).cpu().longest_work() / kMillisecond;
-    if (most_ms != 0 && turn_ms > most_ms)
-      return Finding{"long turn", fmt::format("n{} computed for {} ms without a heartbeat; the limit is {} ms", n,
-                                              turn_ms, most_ms)};
-    if (auto waits = check_waits(n)) return waits;
+class KvCosts final : public RunPart {
+ public:
+  explicit KvCosts(KvCluster& cluster) : RunPart(cluster) {
+    if (budget_kib_ != 0) ledger_.emplace(world_.trace(), nodes_.size());
   }
-  return std::nullopt;
-}
 
-std::optional<Finding> KvCosts::check_waits(uint32_t machine) {
-  const int64_t most_ms = options_[KvOption::longest_wait];
-  if (most_ms == 0 || options_[KvOption::previous_release] != 0) return std::nullopt;
-  for (const auto& replica : oracle_.replicas_on(nodes_.id(machine))) {
-    const kv::StateMachine& state = replica->machine();
-    if (replica->raft().status().commit <= state.applied()) continue;
-    Wait& wait = waits_[{machine, replica->group()}];
-    if (wait.replica.lock() != replica || wait.applied != state.applied())
-      wait = {replica, state.applied(), state.work()};
-    const int64_t ms = static_cast<int64_t>(state.work() - wait.work) * options_["work_time"] / 100 / kMillisecond;
-    if (ms > most_ms)
-      return Finding{"long wait",
-                     fmt::format("n{} has worked for {} ms in group {} without finishing entry {}; the limit is {} ms",
-                                 machine, ms, replica->group().value, wait.applied.next().value, most_ms)};
+  void sample() override {
+    const size_t most_bytes = (2 * budget_kib_ + size_of(KvOption::memory_allowance)) * limits::kKiB;
+    const int64_t most_ms = options_[KvOption::longest_turn];
+    MemoryLedger::measure_mappings();
+    for (uint32_t n = 1; n <= nodes_.size(); ++n) {
+      if (ledger_ && ledger_->peak(n) > most_bytes)
+        report("memory", "n{} had allocated {} bytes; with a budget of {} KiB, its limit is {} bytes", n,
+               ledger_->peak(n), budget_kib_, most_bytes);
+      if (const int64_t ms = world_.machine(n).cpu().longest_work() / kMillisecond; most_ms != 0 && ms > most_ms)
+        report("long turn", "n{} computed for {} ms without a heartbeat; the limit is {} ms", n, ms, most_ms);
+      if (options_[KvOption::longest_wait] != 0 && options_[KvOption::previous_release] == 0) check_waits(n);
+    }
   }
-  return std::nullopt;
-}
+
+  void end() override {
+    sample();
+    ledger_.reset();
+  }
+
+ private:
+  // A replica that was seen with committed entries to apply.
+  struct Wait {
+    std::weak_ptr<const replica::Replica> replica;
+    LogIndex applied;
+    uint64_t work = 0;  // of its state machine, when it was first seen at that index
+  };
+
+  void check_waits(uint32_t n) {
+    for (const auto& replica : replicas_of(n)) {
+      const kv::StateMachine& state = replica->machine();
+      if (replica->raft().status().commit <= state.applied()) continue;
+      Wait& wait = waits_[{n, replica->group()}];
+      if (wait.replica.lock() != replica || wait.applied != state.applied())
+        wait = {replica, state.applied(), state.work()};
+      const int64_t ms = static_cast<int64_t>(state.work() - wait.work) * options_["work_time"] / 100 / kMillisecond;
+      if (ms > options_[KvOption::longest_wait])
+        report("long wait", "n{} has worked for {} ms in group {} without finishing entry {}; the limit is {} ms", n,
+               ms, replica->group().value, wait.applied.next().value, options_[KvOption::longest_wait]);
+    }
+  }
+
+  const size_t budget_kib_ = size_of(KvOption::memory);
+  std::map<std::pair<uint32_t, GroupId>, Wait> waits_;  // by machine
+  std::optional<MemoryLedger> ledger_;                  // empty: the nodes have no budget
+};
+
+}  // namespace
+
+PartPtr make_costs(KvCluster& cluster) { return std::make_unique<KvCosts>(cluster); }
 
 }  // namespace mneme::sim

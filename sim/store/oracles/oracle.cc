@@ -10,7 +10,7 @@
 namespace mneme::sim {
 
 void KvOracle::violate(GroupId group, std::string property, std::string summary) {
-  if (found_) return;
+  if (found_ || !violated_) return;
   found_ = true;
   violated_({.property = std::move(property), .summary = std::move(summary), .group = group});
 }
@@ -35,7 +35,7 @@ void KvOracle::started(NodeId node, GroupId id, const raft::Raft& raft, LogIndex
   raft_changed(node, id, raft);
 }
 
-std::optional<std::string> KvOracle::check_suspect(NodeId node, GroupId group, const raft::Status& now) {
+Violation KvOracle::check_suspect(NodeId node, GroupId group, const raft::Status& now) {
   const auto stopped = groups_[group].stopped.extract(node.value);
   if (!now.suspect) return {};
   const bool checkpoint = has_damaged_checkpoint(node, group);
@@ -53,16 +53,14 @@ std::optional<std::string> KvOracle::check_suspect(NodeId node, GroupId group, c
 }
 
 void KvOracle::frame_refused(NodeId node, NodeId peer, const Error& why) {
-  if (violated_)
-    violate({}, "false alarm",
-            fmt::format("n{} refuses an authentic frame of n{}: {}", node.value, peer.value, why.message));
+  violate({}, "false alarm",
+          fmt::format("n{} refuses an authentic frame of n{}: {}", node.value, peer.value, why.message));
 }
 
 // compare_digest() would have found a true difference earlier.
 void KvOracle::digests_differ(NodeId node, GroupId group, LogIndex index) {
-  if (violated_)
-    violate(group, "false alarm",
-            fmt::format("n{} reports different digests of group {} at index {}", node.value, group.value, index.value));
+  violate(group, "false alarm",
+          fmt::format("n{} reports different digests of group {} at index {}", node.value, group.value, index.value));
 }
 
 void KvOracle::opened(const std::weak_ptr<const replica::Replica>& opened) {
@@ -165,7 +163,7 @@ void KvOracle::compare_digest(NodeId node, GroupId group, LogIndex index, uint64
 
 void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& entry, uint64_t digest) {
   const NotCounted not_counted;
-  if (auto wrong = shape_.applied(group, entry); wrong && violated_) violate(group, "shape", *wrong);
+  if (auto wrong = shape_.applied(group, entry)) violate(group, "shape", *wrong);
   if (!violated_) return;
   if (auto wrong = leases_ ? leases_->applied(group, entry.index) : std::nullopt)
     return violate(group, "lease", *wrong);

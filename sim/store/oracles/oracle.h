@@ -31,7 +31,7 @@ class KvOracle final : public KvReplicas {
   // `violated` is called at the first violation only; the caller then ends the run. If `violated` is empty, the oracle
   // judges nothing, and only keeps the last view of each replica and the cluster's shape. `shards`: data shards that
   // the cluster begins with.
-  KvOracle(std::function<void(Finding)> violated, uint32_t shards) : violated_(std::move(violated)), shape_(shards) {}
+  KvOracle(Found violated, uint32_t shards) : violated_(std::move(violated)), shape_(shards) {}
 
   void sending(uint64_t stream, uint64_t nth, const kv::Origin& origin, size_t position) override;
   void started(NodeId node, GroupId group, const raft::Raft& raft, LogIndex applied, uint64_t digest) override;
@@ -52,7 +52,7 @@ class KvOracle final : public KvReplicas {
   std::function<void(GroupId, const raft::Entry&)> after_apply;
   // Called for each configuration, and each entry of the meta group, that a leader has just appended. Returns a
   // sentence about a violation, if there is one.
-  std::function<std::optional<std::string>(NodeId leader, const raft::Entry&)> judge_proposal;
+  std::function<Violation(NodeId leader, const raft::Entry&)> judge_proposal;
 
   // Returns the observer of a replica that has just started, or null. May be empty.
   std::function<std::unique_ptr<replica::RaftObserver>(const replica::Replica&, const raft::Config&)> observe_replica;
@@ -94,13 +94,13 @@ class KvOracle final : public KvReplicas {
   };
   // Reports the first violation; ignores later ones.
   void violate(GroupId group, std::string property, std::string summary);
-  std::optional<std::string> check_suspect(NodeId node, GroupId group, const raft::Status& now);
+  Violation check_suspect(NodeId node, GroupId group, const raft::Status& now);
   // All replicas must have the same digest at an index.
   void compare_digest(NodeId node, GroupId group, LogIndex index, uint64_t digest);
   // Tells lifetimes_ whether a majority of the group's voters knows the group's time.
   void count_timed(GroupId group);
 
-  std::function<void(Finding)> violated_;
+  Found violated_;
   KvShape shape_;
   KvLifetimes lifetimes_;
   std::optional<KvLeases> leases_;

@@ -12,17 +12,63 @@
 // is harmed by it yet, and faults need no exceptions: a disk that went back only ends the replica's obligations.
 //
 // Other oracles check the rest: what replicas must agree on (core/raft/invariants.h), that
-// a new leader's read index covers the commits of earlier terms (KvOracle::judge()), and progress (progress.h).
+// a new leader's read index covers the commits of earlier terms (log_judge.h), and progress (progress.h).
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 
 #include "core/replica/raft_observer.h"
-#include "sim/store/oracles/raft_obligations.h"
+#include "sim/store/oracles/raft_spec_state.h"
 
 namespace mneme::sim {
+
+// The part of the specification of Raft that outlives a replica's process: its disk and its promises.
+struct RaftObligations {
+  // The disk. A crash keeps this, and any number of the first records of `writes`.
+  raft::HardState hard;
+  raft_spec::Log log;
+  bool suspect = false;
+  std::deque<raft_spec::DiskWrite> writes;
+
+  LogIndex commit;                     // the highest that any process has known
+  bool has_followed = false;           // a reply has left, so a lease may depend on this replica
+  std::set<uint64_t> requests;         // Message::round of this process's kReadIndex and kRestore
+  std::set<uint64_t> former_requests;  // the same of earlier processes; replies to them may still arrive
+
+  // The rule that a replica breaks by starting in this state; null: none.
+  const char* broken_by_start(const raft::Status& status, const raft_spec::Log& found) const {
+    if (!raft_spec::includes({status.term, status.vote}, hard)) return "a restart keeps the durable term and vote";
+    if (status.suspect) return nullptr;
+    if (suspect && std::ranges::none_of(writes, &raft_spec::DiskWrite::clears_suspect))
+      return "a suspect replica is suspect after a restart";
+    if (!log.last().index) return nullptr;  // a split may fill an empty replica
+    if (!can_leave(found)) return "a restart finds the durable log, and a prefix of the writes since";
+    if (status.commit > commit) return "a restart commits nothing new";
+    return nullptr;
+  }
+
+ private:
+  // Whether a crash can leave that log. A checkpoint may have moved its base.
+  bool can_leave(const raft_spec::Log& found) const {
+    raft_spec::Log disk = log;
+    auto is_found = [&] {
+      return disk.last() == found.last() && disk.base.index <= found.base.index && disk.has(found.base) &&
+             std::equal(found.terms.rbegin(), found.terms.rend(), disk.terms.rbegin());
+    };
+    if (is_found()) return true;
+    for (const raft_spec::DiskWrite& write : writes) {
+      if (write.snapshot) disk = {*write.snapshot, {}};
+      if (is_found()) return true;
+      for (const raft::LogPosition entry : write.entries)
+        if (disk.put(entry) && is_found()) return true;
+    }
+    return false;
+  }
+};
 
 // The live state of the replica under test.
 struct RaftState {

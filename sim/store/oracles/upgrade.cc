@@ -1,78 +1,72 @@
-#include "sim/store/oracles/upgrade.h"
+// Judges a rolling upgrade (property "upgrade"): the founders begin as nodes of the previous release, and the fault
+// `upgrades` restarts them with this one.
+//
+//   - The shard map gets the new cluster version only when none of its nodes plays the previous release.
+//   - Until then, no log has an entry that needs the new version, and each new command gets an error reply.
+//
+// So no old node applies a new command. That the version does rise in the end is part of audit/rest.cc.
 
-#include <fmt/format.h>
-
-#include "core/base/store_probes.h"
-#include "core/kv/batch.h"
-#include "core/kv/command.h"
 #include "sim/store/clients/resp_connection.h"
+#include "sim/store/oracles/parts.h"
 
 namespace mneme::sim {
 
 namespace {
 
-static_assert(node::kClusterVersion == 4, "name the commands of the new version in the next two functions");
+static_assert(node::kClusterVersion == 4, "name the commands of the new version in this class");
 
-// Each succeeds once the cluster has version 3. Version 4 has no new command.
-std::vector<std::vector<std::string>> new_commands() {
-  using namespace std::string_literals;
-  const std::string payload = "\x00\x01\x76\x0a\x00\x91\x08\xce\xb2\x19\x38\x8a\xce"s;  // the string "v"
-  return {{"DUMP", "upgraded"},
-          {"RESTORE", "upgraded", "0", payload, "REPLACE"},
-          {"EVAL", "return redis.call('RESTORE', KEYS[1], 0, ARGV[1], 'REPLACE')", "1", "upgraded", payload},
-          {"ACL", "SETUSER", "upgraded"}};
-}
-
-// Names the part of the entry that a release of this cluster version would execute differently, if there is one.
-std::optional<std::string> new_part_of(const raft::Entry& entry, uint32_t version) {
-  if (entry.kind == raft::EntryKind::kConfig || !entry.payload) return {};
-  auto batch = kv::BatchReader::open(*entry.payload);
-  if (!batch) return {};
-  if (batch->header().cluster_version >= node::kClusterVersion) return "a batch of the new version";
-  kv::CommandMeta meta;
-  for (std::vector<std::string_view> args; batch->next(meta, args);) {
-    std::string error;
-    const kv::CommandSpec* spec = kv::store_commands().check(args, error, kv::Sender::kNode);
-    if (spec && version < 3 && spec->is(kv::kVersion3)) return fmt::format("the command {}", spec->name);
+class KvUpgrade final : public RunPart {
+ public:
+  using RunPart::RunPart;
+  void begin() override {
+    start("upgrader", [this](Env& env) { return try_new_commands(env); });
   }
-  return {};
-}
+
+  void applied(GroupId group, const raft::Entry& entry) override {
+    const uint32_t version = map_.cluster_version();
+    for (uint32_t n = 1; n <= nodes_.founders() && version >= node::kClusterVersion; ++n)
+      if (cluster_.runs_previous_release(n) && cluster_.is_serving(n))
+        report("upgrade", "the cluster version has risen while n{} runs the previous release", n);
+    if (version >= node::kClusterVersion || entry.kind != raft::EntryKind::kData) return;
+    auto too_early = [&](std::string_view part) {
+      report("upgrade", "entry {} of group {} has {} before the cluster version has risen", entry.index.value,
+             group.value, part);
+    };
+    if (auto batch = kv::BatchReader::open(*entry.payload);
+        batch && batch->header().cluster_version >= node::kClusterVersion)
+      too_early("a batch of the new version");
+    for (std::string error; const auto& args : commands_of(entry)) {
+      const kv::CommandSpec* spec = kv::store_commands().check(args, error, kv::Sender::kNode);
+      if (spec && version < 3 && spec->is(kv::kVersion3)) too_early(fmt::format("the command {}", spec->name));
+    }
+  }
+
+ private:
+  // Through all nodes in turn. Each succeeds once the cluster has version 3. Version 4 has no new command.
+  Result<void> try_new_commands(Env& env) const {
+    using namespace std::string_literals;
+    const std::string payload = "\x00\x01\x76\x0a\x00\x91\x08\xce\xb2\x19\x38\x8a\xce"s;  // the string "v"
+    const Words commands[] = {
+        {"DUMP", "upgraded"},
+        {"RESTORE", "upgraded", "0", payload, "REPLACE"},
+        {"EVAL", "return redis.call('RESTORE', KEYS[1], 0, ARGV[1], 'REPLACE')", "1", "upgraded", payload},
+        {"ACL", "SETUSER", "upgraded"}};
+    for (uint32_t nth = 0;; ++nth) {
+      env.clock.sleep_for(env.scheduler, 100ms);
+      const uint32_t n = 1 + nth % nodes_.size();
+      const Words& command = commands[nth / nodes_.size() % std::size(commands)];
+      const auto reply = ask_once(env, nodes_.address(n), duration_of(KvOption::client_timeout), command);
+      if (reply && reply->contains("needs cluster version")) world_.trace().note(Probe::command_waited_for_upgrade);
+      if (!reply || reply->starts_with('-')) continue;
+      if (map_.cluster_version() < 3)
+        report("upgrade", "n{} executes {} {} before the cluster version has risen", n, command[0], command[1]);
+      world_.trace().note(Probe::command_followed_upgrade);
+    }
+  }
+};
 
 }  // namespace
 
-std::optional<Finding> KvUpgrade::applied(GroupId group, const raft::Entry& entry) const {
-  if (!has_risen()) {
-    const std::optional<std::string> part = new_part_of(entry, version());
-    if (!part) return {};
-    return Finding{.property = "upgrade",
-                   .summary = fmt::format("entry {} of group {} has {} before the cluster version has risen",
-                                          entry.index.value, group.value, *part),
-                   .group = group};
-  }
-  for (uint32_t n = 1; n <= nodes_.founders(); ++n)
-    if (cluster_.runs_previous_release(n) && cluster_.is_serving(n))
-      return Finding{"upgrade", fmt::format("the cluster version has risen while n{} runs the previous release", n)};
-  return {};
-}
-
-Finding KvUpgrade::try_new_commands(Env& env, Duration timeout) const {
-  constexpr Duration kPause = 100ms;
-  const auto commands = new_commands();
-  for (uint32_t nth = 0;; ++nth) {
-    env.clock.sleep_for(env.scheduler, kPause);
-    const uint32_t n = 1 + nth % nodes_.size();
-    const auto& command = commands[nth / nodes_.size() % commands.size()];
-    auto connection = RespConnection::open(env, nodes_.address(n), timeout);
-    if (!connection) continue;
-    const Result<std::string> reply = connection->ask(command);
-    if (!reply) continue;
-    if (reply->contains("needs cluster version")) world_.trace().note(Probe::command_waited_for_upgrade);
-    if (reply->starts_with('-')) continue;
-    if (version() < 3)
-      return {"upgrade",
-              fmt::format("n{} executes {} {} before the cluster version has risen", n, command[0], command[1])};
-    world_.trace().note(Probe::command_followed_upgrade);
-  }
-}
+PartPtr make_upgrade(KvCluster& cluster) { return std::make_unique<KvUpgrade>(cluster); }
 
 }  // namespace mneme::sim

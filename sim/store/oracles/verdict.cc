@@ -9,20 +9,23 @@
 #include "core/base/text.h"
 #include "sim/check/checker.h"
 #include "sim/check/report.h"
+#include "sim/store/oracles/cause.h"
 #include "sim/store/oracles/log_judge.h"
 
 namespace mneme::sim {
 
 namespace {
 
+std::string interval(WorldTime called, WorldTime returned) {
+  return format_seconds(called) + " .." + (returned < called ? "" : " " + format_seconds(returned));
+}
+
 // The operations that contradict each other, with their times.
 std::string describe(const check::Violation& violation, const check::History& history) {
   std::string out;
   for (const check::Operation& op : violation.core.operations) {
     const std::string who = op.client == check::kNoClient ? "--" : fmt::format("c{}", op.client);
-    const std::string when = op.ret == check::kForever
-                                 ? fmt::format("{} ..", format_seconds(op.call_ns))
-                                 : fmt::format("{} .. {}", format_seconds(op.call_ns), format_seconds(op.return_ns));
+    const std::string when = interval(op.call_ns, op.ret == check::kForever ? -1 : op.return_ns);
     out += fmt::format("{:<4} {:<50} {:<24} {}\n", who, check::describe_call(op, history.values), when,
                        check::describe_reply(op, history.values));
   }
@@ -31,15 +34,9 @@ std::string describe(const check::Violation& violation, const check::History& hi
 
 std::string describe(const std::vector<OpRecord>& records) {
   std::string out;
-  for (const OpRecord& record : records) {
-    const std::string when = record.returned < record.called ? fmt::format("{} ..", format_seconds(record.called))
-                                                             : fmt::format("{} .. {}", format_seconds(record.called),
-                                                                           format_seconds(record.returned));
-    std::string reply;
-    for (char c : record.reply)
-      if (c != '\r') reply += c == '\n' ? ' ' : c;
-    out += fmt::format("{:<40} {:<24} {}\n", record.text(), when, reply.substr(0, 40));
-  }
+  for (const OpRecord& record : records)
+    out += fmt::format("{:<40} {:<24} {}\n", record.text(), interval(record.called, record.returned),
+                       in_one_line(record.reply).substr(0, 40));
   return out;
 }
 

@@ -8,6 +8,7 @@
 
 #include "core/base/tuning.h"
 #include "core/env/env.h"
+#include "core/fiber/scope.h"
 #include "sim/world/options.h"
 
 namespace mneme::sim {
@@ -23,6 +24,11 @@ Tuning tuning_of(const Options& options);
 // `tuning` must outlive the result.
 [[nodiscard]] inline Env with_tuning(const Env& env, const Tuning& tuning) {
   return {env.scheduler, env.clock, env.network, env.disk, env.random, env.trace, tuning};
+}
+
+// As fiber::with_deadline(), by the process's clock.
+auto with_timeout(Env& env, Duration timeout, const auto& work) {
+  return fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + timeout, work);
 }
 
 }  // namespace mneme::sim

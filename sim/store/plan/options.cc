@@ -40,6 +40,9 @@ Result<void> bound_drift(Options& drawn, const Options& asked) {
 }  // namespace
 
 Result<void> fit_options(Options& drawn, const Options& asked) {
+  auto raise = [&](auto option, int64_t least) {
+    if (!asked.given(option)) drawn.fix(option, std::min(std::max(drawn[option], least), drawn.spec(option).highest));
+  };
   // A reply waits for a sync on the slowest disk of a majority, and for the sync before it if one is under way.
   const int64_t slowest_sync =
       drawn[WorldOption::sync_latency] * (1 + drawn[WorldOption::sync_spread]) / 1000;  // ms, at least
@@ -48,20 +51,14 @@ Result<void> fit_options(Options& drawn, const Options& asked) {
   const int64_t syncs = drawn[WorldOption::disk_blocks] != 0 ? 14 : 7;
   for (const char* timeout :
        {"request_timeout", "election_timeout", "client_timeout", "handshake_timeout", "join_timeout"})
-    if (!asked.given(timeout))
-      drawn.fix(timeout,
-                std::min(std::max(drawn[timeout], syncs * slowest_sync + round_trips), drawn.spec(timeout).highest));
+    raise(timeout, syncs * slowest_sync + round_trips);
   // The syncs of a checkpoint stall a node whose disk blocks it, so not every few commands may cause one.
-  if (drawn[WorldOption::disk_blocks] != 0 && !asked.given("unsaved_bytes"))
-    drawn.fix("unsaved_bytes", std::max<int64_t>(drawn["unsaved_bytes"], 8192));
-  if (drawn[WorldOption::disk_blocks] != 0 && !asked.given("least_share_bytes"))
-    drawn.fix("least_share_bytes", std::max<int64_t>(drawn["least_share_bytes"], 8192));
+  if (drawn[WorldOption::disk_blocks] != 0)
+    for (const char* bytes : {"unsaved_bytes", "least_share_bytes"}) raise(bytes, 8192);
   // The log may have to wait for all syncs of a new segment, so there are at most three.
-  if (!asked.given("segment_fill_bytes"))
-    drawn.fix("segment_fill_bytes", std::min(std::max(drawn["segment_fill_bytes"], drawn[KvOption::segment] * 400),
-                                             drawn.spec("segment_fill_bytes").highest));
+  raise("segment_fill_bytes", drawn[KvOption::segment] * 400);
   // Each file of a merge takes four syncs, so a thousand tiny ones would not be done when the cluster must be at rest.
-  if (!asked.given("file_bytes")) drawn.fix("file_bytes", std::max(drawn["file_bytes"], drawn[KvOption::bulk_keys]));
+  raise("file_bytes", drawn[KvOption::bulk_keys]);
   if (drawn[KvOption::heartbeat] * 2 > drawn[KvOption::election_timeout]) {
     if (asked.given(KvOption::heartbeat) && asked.given(KvOption::election_timeout))
       return contradiction(fmt::format("heartbeat = {} ms must be at most half of election_timeout = {} ms",
@@ -100,22 +97,19 @@ Result<void> fit_options(Options& drawn, const Options& asked) {
   }
   // A slower link could hardly carry the heartbeats, or a large value would take longer than the client's timeout. The
   // value passes two links and shares them with other traffic.
-  if (!asked.given(WorldOption::bandwidth) && drawn[WorldOption::bandwidth] > 0) {
+  if (drawn[WorldOption::bandwidth] > 0) {
     const int64_t largest = drawn[KvOption::value_bytes] * (drawn[KvOption::large_values] > 0 ? 100 : 1);  // bytes
     const int64_t usable = 8 * largest * 1000 / 1024 / drawn[KvOption::client_timeout];  // KiB per second
-    drawn.fix(WorldOption::bandwidth, std::max({drawn[WorldOption::bandwidth], int64_t{256},
-                                                std::min(usable, drawn.spec(WorldOption::bandwidth).highest)}));
+    raise(WorldOption::bandwidth, std::max<int64_t>(usable, 256));
   }
   // A chunk of a snapshot must arrive, and the file must be synced, before the transfer is given up.
   const int64_t bandwidth = drawn[WorldOption::bandwidth];
   const int64_t chunk_ms =
       (bandwidth == 0 ? 0 : drawn[KvOption::snapshot_chunk] / bandwidth) + 7 * slowest_sync + round_trips;
-  if (!asked.given("snapshot_timeout") && drawn["snapshot_timeout"] < 4 * chunk_ms)
-    drawn.fix("snapshot_timeout", drawn.spec("snapshot_timeout").highest);
+  if (drawn["snapshot_timeout"] < 4 * chunk_ms) raise("snapshot_timeout", INT64_MAX);
   if (!asked.given(KvOption::tick))
     drawn.fix(KvOption::tick, std::min(drawn[KvOption::tick], drawn[KvOption::heartbeat] * 250));
-  TRY(bound_drift(drawn, asked));
-  return {};
+  return bound_drift(drawn, asked);
 }
 
 std::span<const OptionSpec> specs_of(KvOption) { return kSpecs; }

@@ -110,11 +110,7 @@ int32_t slowest_clock(const Options& options);
 
 enum class Regime : int64_t { kRecoverable = 0, kUnrestricted = 1 };  // whose disks may be damaged: a minority's, any
 enum class Limit : int64_t { kKept = 0, kLifted = 1 };                // of silent rollback; see faults/rollback.cc
-enum class Audit : int64_t {
-  kReads = 0,
-  kService = 1,
-  kRestart = 2
-};                                                    // each includes those before; see oracles/audit/audit.h
+enum class Audit : int64_t { kReads, kService, kRestart };            // each includes those before; see oracles/audit
 enum class Heal : int64_t { kAll = 0, kQuorum = 1 };  // which machines are healed first at the end of a run
 
 }  // namespace mneme::sim

@@ -25,12 +25,9 @@ PlannedOp draw_operation(const Fate& fate, const Options& options, uint64_t clie
   uint64_t at = between(0, total - 1, 0);
   PlannedOp op{.nth = static_cast<uint32_t>(nth)};
   for (auto& [option, kind] : kMix) {
-    const auto weight = static_cast<uint64_t>(options[option]);
-    if (at < weight) {
-      op.kind = kind;
-      break;
-    }
-    at -= weight;
+    op.kind = kind;
+    if (std::cmp_less(at, options[option])) break;
+    at -= static_cast<uint64_t>(options[option]);
   }
   if (op.kind == OpKind::kSetPx && between(0, 3, 1) == 0) op.kind = OpKind::kPexpire;
   if (op.kind == OpKind::kGetSet && between(0, 1, 1) == 0) op.kind = OpKind::kSetNx;
@@ -109,59 +106,46 @@ PlannedClient draw_data_types(const Fate& fate, const Options& options, uint32_t
   return {.style = ClientStyle::kDataTypes, .operations = std::move(drawn)};
 }
 
-// Draws the clients, each with all of its operations.
-std::vector<PlannedClient> draw_clients(const Fate& fate, const Options& options) {
-  std::vector<PlannedClient> all;
+// Draws the client `c`, from 0, with all of its operations.
+PlannedClient draw_client(const Fate& fate, const Options& options, uint32_t c) {
   const auto clients = static_cast<uint32_t>(options[KvOption::clients]);
   const uint64_t each = (static_cast<uint64_t>(options[KvOption::operations]) + clients - 1) / clients;
-  for (uint32_t c = 0; c < clients; ++c) {
-    PlannedClient client;
-    const auto percent = static_cast<int64_t>(fate.between(0, 99, Choice::kClient, c, 0));
-    if (percent < options[KvOption::retrying])
-      client.style = ClientStyle::kRetrying;
-    else if (percent < options[KvOption::retrying] + options[KvOption::sessions])
-      client.style = ClientStyle::kSession;
-    auto drawn = [&](KvOption share, uint64_t what) {
-      return static_cast<int64_t>(fate.between(0, 99, Choice::kClient, c, what)) < options[share];
-    };
-    if (clients - c <= options[KvOption::costly]) {
-      constexpr uint64_t kCostlyOperations = 32;
-      all.push_back({.style = ClientStyle::kCostly,
-                     .operations = draw_operations(fate, options, c, false, std::min(each, kCostlyOperations))});
-      continue;
-    }
-    if (c > 0 && drawn(KvOption::applications, 22)) {
-      all.push_back(draw_application(fate, options, c, each));
-      continue;
-    }
-    const bool transfers = drawn(KvOption::transferring, 6);
-    if (c > 0 && !transfers && drawn(KvOption::data_types, 40)) {
-      all.push_back(draw_data_types(fate, options, c, each));
-      continue;
-    }
-    const bool keyspace = c > 0 && drawn(KvOption::keyspace, 8);
-    const bool hashes = c > 0 && drawn(KvOption::hashes, 21);
-    if (drawn(KvOption::library, 3) || transfers || keyspace || hashes) {
-      const bool session = client.style == ClientStyle::kSession;
-      client.style = transfers  ? ClientStyle::kTransfers
-                     : keyspace ? ClientStyle::kKeyspace
-                     : hashes   ? ClientStyle::kHashes
-                     : session  ? ClientStyle::kLibrarySession
-                                : ClientStyle::kLibrary;
-      client.timeout_factor = static_cast<uint32_t>(fate.between(1, 8, Choice::kClient, c, 4));
-      constexpr uint32_t kRoom[] = {1, 3, 1024, 1024};
-      client.max_requests = kRoom[fate.between(0, std::size(kRoom) - 1, Choice::kClient, c, 5)];
-    } else {
-      client.readonly = drawn(KvOption::readonly, 9);
-    }
-    const bool grouped = drawn(KvOption::pipelining, 2);
-    client.pipelines = grouped && client.style != ClientStyle::kRetrying;
-    client.transactions = client.pipelines && options[KvOption::shards] == 1 && drawn(KvOption::transactions, 7);
-    client.operations =
-        draw_operations(fate, options, c, grouped, keyspace ? std::min(each, kKeyspaceOperations) : each);
-    all.push_back(std::move(client));
+  PlannedClient client;
+  const auto percent = static_cast<int64_t>(fate.between(0, 99, Choice::kClient, c, 0));
+  if (percent < options[KvOption::retrying])
+    client.style = ClientStyle::kRetrying;
+  else if (percent < options[KvOption::retrying] + options[KvOption::sessions])
+    client.style = ClientStyle::kSession;
+  auto drawn = [&](KvOption share, uint64_t what) {
+    return static_cast<int64_t>(fate.between(0, 99, Choice::kClient, c, what)) < options[share];
+  };
+  constexpr uint64_t kCostlyOperations = 32;
+  if (clients - c <= options[KvOption::costly])
+    return {.style = ClientStyle::kCostly,
+            .operations = draw_operations(fate, options, c, false, std::min(each, kCostlyOperations))};
+  if (c > 0 && drawn(KvOption::applications, 22)) return draw_application(fate, options, c, each);
+  const bool transfers = drawn(KvOption::transferring, 6);
+  if (c > 0 && !transfers && drawn(KvOption::data_types, 40)) return draw_data_types(fate, options, c, each);
+  const bool keyspace = c > 0 && drawn(KvOption::keyspace, 8);
+  const bool hashes = c > 0 && drawn(KvOption::hashes, 21);
+  if (drawn(KvOption::library, 3) || transfers || keyspace || hashes) {
+    const bool session = client.style == ClientStyle::kSession;
+    client.style = transfers  ? ClientStyle::kTransfers
+                   : keyspace ? ClientStyle::kKeyspace
+                   : hashes   ? ClientStyle::kHashes
+                   : session  ? ClientStyle::kLibrarySession
+                              : ClientStyle::kLibrary;
+    client.timeout_factor = static_cast<uint32_t>(fate.between(1, 8, Choice::kClient, c, 4));
+    constexpr uint32_t kRoom[] = {1, 3, 1024, 1024};
+    client.max_requests = kRoom[fate.between(0, std::size(kRoom) - 1, Choice::kClient, c, 5)];
+  } else {
+    client.readonly = drawn(KvOption::readonly, 9);
   }
-  return all;
+  const bool grouped = drawn(KvOption::pipelining, 2);
+  client.pipelines = grouped && client.style != ClientStyle::kRetrying;
+  client.transactions = client.pipelines && options[KvOption::shards] == 1 && drawn(KvOption::transactions, 7);
+  client.operations = draw_operations(fate, options, c, grouped, keyspace ? std::min(each, kKeyspaceOperations) : each);
+  return client;
 }
 
 }  // namespace
@@ -206,9 +190,9 @@ WorldTime Plan::last_operation_at() const {
 }
 
 Result<std::vector<PlannedClient>> plan_clients(const Fate& fate, const Options& options, const PlanEdits& edits) {
-  std::vector<PlannedClient> clients =
-      edits.written ? TRY(clients_from(*edits.written, static_cast<uint32_t>(options[KvOption::clients])))
-                    : draw_clients(fate, options);
+  const auto count = static_cast<uint32_t>(options[KvOption::clients]);
+  auto clients = edits.written ? TRY(clients_from(*edits.written, count)) : std::vector<PlannedClient>();
+  for (uint32_t c = 0; clients.size() < count; ++c) clients.push_back(draw_client(fate, options, c));
   for (uint32_t c = 0; c < clients.size(); ++c)
     std::erase_if(clients[c].operations, [&](const PlannedOp& op) {
       return edits.operations.contains({c, op.nth}) || op.at >= edits.end;

@@ -1,10 +1,5 @@
-#include "sim/store/scripts/flags.h"
-
-#include <fmt/format.h>
-
-#include <algorithm>
-
 #include "sim/store/clients/words.h"
+#include "sim/store/scripts/script_node.h"
 
 namespace mneme::sim {
 

@@ -1,8 +1,5 @@
-#include "sim/store/scripts/prices.h"
-
-#include <fmt/format.h>
-
 #include "sim/store/clients/words.h"
+#include "sim/store/scripts/script_node.h"
 
 namespace mneme::sim {
 
@@ -32,8 +29,7 @@ Result<bool> costs_at_most(RespConnection& node, const PriceList& list, std::str
   const std::string reply =
       TRY(node.ask({"EVAL", fmt::format(fmt::runtime(list.frame), body, list.rest - price), "0"}));
   if (reply.contains("had no effect")) return false;
-  if (!reply.starts_with('*'))
-    return fail(ErrorCode::kCorrupt, fmt::format("`{}` got {}", body, reply.substr(0, reply.find('\r'))));
+  if (!reply.starts_with('*')) return corrupt("`{}` got {}", body, reply.substr(0, reply.find('\r')));
   TRY(node.ask({"FLUSHALL"}));
   return true;
 }
@@ -56,7 +52,7 @@ Result<void> check_price(RespConnection& node, std::string_view step) {
   if (TRY(costs_at_most(node, list, step, price)) && !TRY(costs_at_most(node, list, step, price - list.step)))
     return {};
   const int64_t measured = TRY(measure_price(node, list, step));
-  return fail(ErrorCode::kCorrupt, fmt::format("the script costs {} units of work", measured));
+  return corrupt("the script costs {} units of work", measured);
 }
 
 }  // namespace mneme::sim

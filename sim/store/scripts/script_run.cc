@@ -12,8 +12,6 @@
 #include "sim/store/cluster/disks/tool_machine.h"
 #include "sim/store/oracles/audit/monitor.h"
 #include "sim/store/plan/limits.h"
-#include "sim/store/scripts/flags.h"
-#include "sim/store/scripts/prices.h"
 #include "sim/store/scripts/script_node.h"
 #include "sim/store/scripts/scripts.h"
 #include "sim/world/network.h"
@@ -87,12 +85,11 @@ class ScriptRun {
       });
       made.wait_until([&] { return result.has_value(); });
       if (*result) return {};
-      return fail(ErrorCode::kCorrupt, fmt::format("at `{:.60}`, {}", step, result->error().message));
+      return corrupt("at `{:.60}`, {}", step, result->error().message);
     };
     return player.run([&](Env& env) -> Result<void> {
       auto connect = [&](size_t number) { return RespConnection::open(env, node_of(number).address(), 20s); };
-      TRY(play(env, connect, script_.transcript, options));
-      return {};
+      return error_of(play(env, connect, script_.transcript, options));
     });
   }
 
@@ -113,27 +110,62 @@ class ScriptRun {
   }
 
   Result<void> make_step(Text step) {
-    using R = ScriptRun;
-    using Verb = std::pair<Text, Result<void> (R::*)(ScriptNode&, Text)>;
-    static constexpr Verb kVerbs[] = {
-        {"start", &R::start},  {"restart", &R::restart}, {"crash", &R::crash},   {"logs", &R::logs},
-        {"omits", &R::omits},  {"ask", &R::ask},         {"await", &R::await},   {"serves", &R::serves},
-        {"lead", &R::lead},    {"remove", &R::remove},   {"create", &R::create}, {"clone", &R::clone},
-        {"has", &R::has},      {"lacks", &R::lacks},     {"block", &R::block},   {"hold", &R::hold},
-        {"held", &R::held},    {"release", &R::release}, {"died", &R::died},     {"limit", &R::limit},
-        {"shows", &R::shows},  {"space", &R::space},     {"ready", &R::ready},   {"shrink", &R::shrink},
-        {"tune", &R::tune},    {"price", &R::price},     {"within", &R::within}, {"reset", &R::reset},
-        {"vanish", &R::vanish}};
     lines_.push_back({world_.now(), 0, std::string(step)});
-    const Text name = take_until(step, " ");
-    if (name == "heal") {
-      heal();
-    } else {
-      const auto* verb = std::ranges::find(kVerbs, name, &Verb::first);
-      if (verb == std::end(kVerbs)) return fail(ErrorCode::kInvalid, "scripts have no such step");
-      for (ScriptNode* node : nodes_in(take_until(step, " "))) TRY((this->*verb->second)(*node, step));
-    }
+    const Text verb = take_until(step, " ");
+    if (verb == "heal") return heal();
+    for (ScriptNode* node : nodes_in(take_until(step, " "))) TRY(make_step(verb, *node, step));
     return {};
+  }
+
+  Result<void> make_step(Text verb, ScriptNode& node, Text rest) {
+    if (verb == "start") return start(node, rest);
+    if (verb == "tune") return set_limits(node.tuning, rest);
+    if (verb == "within") return within(node, rest);
+    if (verb == "shows") return shows(node, rest);
+    if (verb == "logs") return wait_until(node, "logs no such line", [&] { return node.has_logged(rest); });
+    if (verb == "omits") return expect(!node.has_logged(rest), node, "has logged such a line");
+    if (verb == "ask") return ask(node, rest);
+    if (verb == "await") return await(node, rest);
+    if (verb == "ready") return ready(node);
+    if (verb == "price") return price(node, rest);
+    if (verb == "serves") return serves(node);
+    if (verb == "lead") return lead(node, rest);
+    if (verb == "create") return create(node, rest);
+    if (verb == "died") return died(node, rest);
+    if (verb == "remove")
+      return edit_files(node, [&](auto& all) { std::erase_if(all, std::bind_front(is_path, rest)); });
+    if (verb == "clone") return edit_files(node, [&](auto& all) { all = image_of(nodes_in(rest)[0]->disk().tree()); });
+    if (verb == "has") return wait_until(node, "has no such file", [&] { return has_file(node, rest); });
+    if (verb == "lacks") return wait_until(node, "keeps such a file", [&] { return !has_file(node, rest); });
+    if (verb == "held") return wait_until(node, "has no fiber there", [&] { return node.is_last_hold_met(); });
+    change(verb, node, rest);
+    return verb == "restart" || verb == "crash" ? has_not_ended(node) : Result<void>();
+  }
+
+  // The steps that cannot fail.
+  void change(Text verb, ScriptNode& node, Text rest) {
+    if (verb == "restart") return node.start(node.config());
+    if (verb == "crash") return node.crash();
+    if (verb == "release") return node.release(rest);
+    if (verb == "reset") return world_.network().reset_end(node.number(), nodes_in(rest)[0]->number());
+    if (verb == "vanish") return block({node.number(), world_.find_machine("player")->actor()});
+    if (verb == "block") {
+      for (const ScriptNode* other : nodes_in(rest)) block(blocked_.emplace_back(node.number(), other->number()));
+    } else if (verb == "hold") {
+      if (!waits_)
+        waits_.emplace(world_, kScriptMachines, [this](const Wait& at) { nodes_[at.fiber.actor() - 1].consider(at); });
+      node.hold(rest);
+    } else if (verb == "limit") {
+      node.tuning = with_reply_limits(node.tuning);
+      node.tuning.command_bytes = leading_number(rest);
+      node.tuning.subscription_bytes = kRealTuning.subscription_bytes;  // for more than two subscribers
+    } else if (verb == "shrink") {
+      if (seed_ % 4 >= 2) node.tuning = with_small_storage(node.tuning, world_.fate());
+    } else if (verb == "space") {
+      node.disk().failures.space = node.disk().bytes_used() + leading_number(rest);
+    } else {
+      found(fmt::format("scripts have no such step: {}", verb));
+    }
   }
 
   std::vector<ScriptNode*> nodes_in(Text list) {
@@ -149,26 +181,6 @@ class ScriptRun {
     node.start(TRY(script_config(node.number(), take_until(rest, " -> "))));
     return rest.empty() ? Result<void>() : ends(node, rest);
   }
-  Result<void> restart(ScriptNode& node, Text /*rest*/) {
-    node.start(node.config());
-    return has_not_ended(node);
-  }
-  Result<void> crash(ScriptNode& node, Text /*rest*/) {
-    node.crash();
-    return has_not_ended(node);
-  }
-  Result<void> limit(ScriptNode& node, Text command_bytes) {
-    node.tuning = with_reply_limits(node.tuning);
-    node.tuning.command_bytes = leading_number(command_bytes);
-    node.tuning.subscription_bytes = kRealTuning.subscription_bytes;  // for more than two subscribers
-    return {};
-  }
-  Result<void> shrink(ScriptNode& node, Text /*rest*/) {
-    if (seed_ % 4 >= 2) node.tuning = with_small_storage(node.tuning, world_.fate());
-    return {};
-  }
-
-  Result<void> tune(ScriptNode& node, Text limits) { return set_limits(node.tuning, limits); }
 
   Result<void> within(ScriptNode& node, Text rest) {
     const bool of_records = take_until(rest, " ") == "records";
@@ -190,21 +202,15 @@ class ScriptRun {
   }
   Result<void> ends(ScriptNode& node, Text pattern) {
     TRY(wait_until(node, "does not end", [&] { return node.end.has_value(); }));
-    if (reply_matches(pattern, error_of(node))) node.end.reset();
+    if (reply_matches(pattern, end_of(node))) node.end.reset();
     return has_not_ended(node);
   }
-  Result<void> logs(ScriptNode& node, Text pattern) {
-    return wait_until(node, "logs no such line", [&] { return node.has_logged(pattern); });
-  }
-  Result<void> omits(ScriptNode& node, Text pattern) {
-    return expect(!node.has_logged(pattern), node, "has logged such a line");
-  }
 
-  static std::string error_of(const ScriptNode& node) {
+  static std::string end_of(const ScriptNode& node) {
     return fmt::format("{}: {}", name_of(node.end->code), node.end->message);
   }
   static Result<void> has_not_ended(const ScriptNode& node) {
-    return node.end ? expect(false, node, "has ended with " + error_of(node)) : Result<void>();
+    return node.end ? expect(false, node, "has ended with " + end_of(node)) : Result<void>();
   }
 
   // --- Commands
@@ -219,7 +225,7 @@ class ScriptRun {
       return sent;
     });
   }
-  Result<void> ready(ScriptNode& node, Text /*rest*/) {
+  Result<void> ready(ScriptNode& node) {
     TRY(await(node,
               fmt::format("DEL a b c -> :0 ; INFO consensus -> '...cluster_version:{}...'", node::kClusterVersion)));
     world_.sleep_for(500 * kMillisecond);  // until the node has saved its map, and leaders have reported
@@ -234,7 +240,7 @@ class ScriptRun {
   }
 
   // The slots of {a} and {b} lie in different halves.
-  Result<void> serves(ScriptNode& node, Text /*rest*/) {
+  Result<void> serves(ScriptNode& node) {
     ++writes_;
     return ask(node, fmt::format("MSET {{a}}{0} v {{b}}{0} v -> +OK ; EXISTS <1..{0}:{{a}}# {{b}}#> -> :{1}", writes_,
                                  2 * writes_));
@@ -250,8 +256,7 @@ class ScriptRun {
     for (const Text line : split_at(lines, " ; ")) transcript.lines.push_back(transcript_of(line).lines.at(0));
     return client_->run([&](Env& env) -> Result<void> {
       auto connect = [&](size_t) { return RespConnection::open(env, node.address(), 3s); };
-      TRY(play(env, connect, transcript, {.tag = "d", .pipeline = transcript.lines.size()}));
-      return {};
+      return error_of(play(env, connect, transcript, {.tag = "d", .pipeline = transcript.lines.size()}));
     });
   }
 
@@ -269,9 +274,6 @@ class ScriptRun {
     return {};
   }
 
-  Result<void> remove(ScriptNode& node, Text pattern) {
-    return edit_files(node, [&](DiskImage& files) { std::erase_if(files, std::bind_front(is_path, pattern)); });
-  }
   Result<void> create(ScriptNode& node, Text paths) {
     return edit_files(node, [&](DiskImage& files) {
       for (const Text path : split_at(paths, " "))
@@ -287,64 +289,19 @@ class ScriptRun {
     const LogIndex index = node.server()->replicas.find(group)->machine().applied();
     const std::string bytes =
         replica::encode_fatal_entries({{group, {index, static_cast<uint32_t>(leading_number(rest))}}});
-    return edit_files(node, [&](DiskImage& files) {
-      SparseBytes& file = files[replica::kReplayFile].emplace();
-      file.resize(bytes.size());
-      file.write(0, as_bytes(bytes));
-    });
-  }
-  Result<void> clone(ScriptNode& node, Text source) {
-    return edit_files(node, [&](DiskImage& files) { files = image_of(nodes_in(source)[0]->disk().tree()); });
-  }
-  Result<void> space(ScriptNode& node, Text bytes) {
-    node.disk().failures.space = node.disk().bytes_used() + leading_number(bytes);
-    return {};
-  }
-  Result<void> has(ScriptNode& node, Text pattern) {
-    return wait_until(node, "has no such file", [&] { return has_file(node, pattern); });
-  }
-  Result<void> lacks(ScriptNode& node, Text pattern) {
-    return wait_until(node, "keeps such a file", [&] { return !has_file(node, pattern); });
+    return edit_files(node, [&](DiskImage& files) { files[replica::kReplayFile] = file_with(as_bytes(bytes)); });
   }
 
-  // --- Network and fibers
+  // --- Network
 
-  Result<void> block(ScriptNode& node, Text others) {
-    for (const ScriptNode* other : nodes_in(others)) {
-      world_.network().block(node.number(), other->number(), kUntilHealed);
-      world_.network().block(other->number(), node.number(), kUntilHealed);
-      blocked_.emplace_back(node.number(), other->number());
-    }
-    return {};
-  }
-  Result<void> reset(ScriptNode& node, Text other) {
-    world_.network().reset_end(node.number(), nodes_in(other)[0]->number());
-    return {};
+  void block(std::pair<uint32_t, uint32_t> machines) {
+    world_.network().block(machines.first, machines.second, kUntilHealed);
+    world_.network().block(machines.second, machines.first, kUntilHealed);
   }
 
-  Result<void> vanish(ScriptNode& node, Text /*rest*/) {
-    const uint32_t player = world_.find_machine("player")->actor();
-    world_.network().block(player, node.number(), kUntilHealed);
-    world_.network().block(node.number(), player, kUntilHealed);
-    return {};
-  }
-
-  void heal() {
+  Result<void> heal() {
     for (const auto& [one, other] : std::exchange(blocked_, {})) world_.network().reset(one, other);
     world_.network().heal();
-  }
-  Result<void> hold(ScriptNode& node, Text pattern) {
-    if (!waits_)
-      waits_.emplace(world_, kScriptMachines,
-                     [this](const Wait& wait) { nodes_[wait.fiber.actor() - 1].consider(wait); });
-    node.hold(pattern);
-    return {};
-  }
-  Result<void> held(ScriptNode& node, Text /*rest*/) {
-    return wait_until(node, "has no fiber there", [&] { return node.is_last_hold_met(); });
-  }
-  Result<void> release(ScriptNode& node, Text pattern) {
-    node.release(pattern);
     return {};
   }
 

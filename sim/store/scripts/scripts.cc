@@ -1,8 +1,5 @@
 #include "sim/store/scripts/scripts.h"
 
-#include <algorithm>
-
-#include "core/base/store_probes.h"
 #include "sim/store/clients/words.h"
 #include "sim/store/scripts/text.h"
 
@@ -57,7 +54,8 @@ ScriptOutcome play_asked_scripts(const Options& options, uint64_t seed) {
   return outcome;
 }
 
-Result<void> play_during_faults(KvPlayer& player, World& world, const Options& options) {
+// A play may be interrupted.
+static Result<void> play_during_faults(KvPlayer player, World& world, const Options& options) {
   std::vector<const Script*> usable = scripts_in("commands");
   std::erase_if(usable, [](const Script* one) {
     return one->heading.contains("[alone]") || one->heading.contains("[stepwise]");
@@ -70,10 +68,19 @@ Result<void> play_during_faults(KvPlayer& player, World& world, const Options& o
     const Script& script = *usable[player.draw(usable.size())];
     const auto played = player.play(script.transcript);
     if (played) world.trace().note(Probe::transcript_played);
-    if (!played && played.error().code == ErrorCode::kCorrupt)
-      return fail(ErrorCode::kCorrupt, fmt::format("{}: {}", script.file, played.error().message));
+    if (is_corrupt(played)) return corrupt("{}: {}", script.file, played.error().message);
   }
   return {};
+}
+
+PartPtr make_script_player(KvCluster& cluster) {
+  struct ScriptPlayer final : RunPart {
+    using RunPart::RunPart;
+    void begin() override {
+      start("player", [this](Env& env) { return play_during_faults({env, cluster_}, world_, options_); });
+    }
+  };
+  return std::make_unique<ScriptPlayer>(cluster);
 }
 
 }  // namespace mneme::sim

@@ -31,7 +31,6 @@ ScriptOutcome play_script(const Script& script, uint64_t seed);
 ScriptOutcome play_asked_scripts(const Options& options, uint64_t seed);
 
 // For the option `transcripts`: plays scripts of commands on the cluster of a run, spread over the time of its faults.
-// A play may be interrupted. Suspends. kCorrupt: a reply is wrong.
-Result<void> play_during_faults(KvPlayer& player, World& world, const Options& options);
+PartPtr make_script_player(KvCluster& cluster);
 
 }  // namespace mneme::sim

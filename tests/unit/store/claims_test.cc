@@ -1,10 +1,8 @@
 // Each kind of false claim fails a run without faults, in which no client is harmed.
 #include "core/service/server.h"
-#include "sim/store/cluster/external_node.h"
 #include "sim/store/faults/faults.h"
-#include "sim/store/oracles/claims/deliveries.h"
 #include "sim/store/oracles/claims/durability.h"
-#include "sim/store/oracles/claims/flow.h"
+#include "sim/store/oracles/claims/messages.h"
 #include "sim/store/run.h"
 #include "tests/test.h"
 
@@ -216,7 +214,7 @@ TEST_CASE("a queue to a peer may exceed its bound by one message, and by pings",
 TEST_CASE("a Raft message may be lost or late, but not changed or repeated", "[claims]") {
   UndeliveredMessages undelivered;
   int violations = 0;
-  const auto observer = observe_deliveries(undelivered, [&](const std::string&) { ++violations; });
+  const auto observer = std::make_unique<DeliveryObserver>(undelivered, [&](const std::string&) { ++violations; });
   for (const uint64_t round : {1, 2, 2, 3}) observer->sending({.round = round});
   for (const uint64_t round : {3, 2, 2}) observer->receiving({.round = round}, {});
   CHECK(violations == 0);

@@ -1,5 +1,4 @@
 // What the plans of consecutive seeds cover. No test here makes a run.
-#include "sim/store/faults/pairs.h"
 
 #include <fmt/format.h>
 

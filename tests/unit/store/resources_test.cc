@@ -1,5 +1,4 @@
 // Tests that a run finds a node that exceeds a bound for a while, although the node is within all bounds at rest.
-#include "sim/store/cluster/external_node.h"
 #include "sim/store/run.h"
 #include "tests/test.h"
 

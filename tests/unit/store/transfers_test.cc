@@ -1,5 +1,5 @@
 // How a bank's total is computed from the reply to MGET, for the check that transfers conserve it.
-#include "sim/store/clients/transfer_client.h"
+#include "sim/store/clients/client_process.h"
 #include "tests/test.h"
 
 using namespace mneme;

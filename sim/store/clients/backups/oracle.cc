@@ -30,12 +30,6 @@ Result<uint64_t> hash_of_saved(backup::ShardReader& reader, const backup::SavedK
 
 }  // namespace
 
-LogEnds ends_of(const AgreedLogs& logs) {
-  LogEnds ends;
-  for (const auto& [group, log] : logs.groups) ends[group] = LogIndex(log.size());
-  return ends;
-}
-
 Result<void> judge_backup(const backup::Catalogue& catalogue, const AgreedLogs& logs, const LogEnds& at_start) {
   for (const backup::SavedShard& saved : catalogue.shards) {
     const kv::Summary& summary = saved.manifest.summary;
@@ -45,8 +39,7 @@ Result<void> judge_backup(const backup::Catalogue& catalogue, const AgreedLogs& 
         log->second[summary.index.value - 1].digest != summary.digest)
       return fail(ErrorCode::kCorrupt, what + ", but no replica had that state there");
     if (const auto end = at_start.find(saved.group); end != at_start.end() && summary.index < end->second)
-      return fail(ErrorCode::kCorrupt,
-                  fmt::format("{}, but index {} was applied before the backup began", what, end->second.value));
+      return corrupt("{}, but index {} was applied before the backup began", what, end->second.value);
   }
   return {};
 }
@@ -69,14 +62,13 @@ Result<BackupContents> read_contents(Env& env) {
     for (const auto& [sha, script] : reader.scripts())
       if (script.order == 0) ++contents.loaded_scripts[sha];
   }
-  if (visited != contents.catalogue.keys()) return fail(ErrorCode::kCorrupt, "the reader of a backup leaves out keys");
+  if (visited != contents.catalogue.keys()) return corrupt("the reader of a backup leaves out keys");
   return contents;
 }
 
 Result<void> judge_restore(const BackupContents& saved, const BackupContents& restored) {
   auto wrong_key = [](std::string_view how, const std::pair<int, std::string>& name) {
-    return fail(ErrorCode::kCorrupt,
-                fmt::format("the restored cluster {} {:?} in database {}", how, name.second, name.first));
+    return corrupt("the restored cluster {} {:?} in database {}", how, name.second, name.first);
   };
   for (const auto& [name, key] : restored.keys)
     if (const auto old = saved.keys.find(name); old == saved.keys.end() || old->second != key)
@@ -88,13 +80,13 @@ Result<void> judge_restore(const BackupContents& saved, const BackupContents& re
   }
   std::map<std::string, size_t> scripts = saved.loaded_scripts;
   for (auto& [sha, shards] : scripts) shards = restored.catalogue.shards.size();
-  if (scripts != restored.loaded_scripts) return fail(ErrorCode::kCorrupt, "the restored cluster has other scripts");
+  if (scripts != restored.loaded_scripts) return corrupt("the restored cluster has other scripts");
   for (const std::string& user : saved.catalogue.users)
     if (!user.starts_with("user default ") && std::ranges::count(restored.catalogue.users, user) == 0)
       return fail(ErrorCode::kCorrupt, "the restored cluster lacks the " + user);
   for (const backup::SavedShard& shard : restored.catalogue.shards)
     if (shard.manifest.summary.restore_mark.is_open)
-      return fail(ErrorCode::kCorrupt, fmt::format("shard {} still accepts the restore", shard.group.value));
+      return corrupt("shard {} still accepts the restore", shard.group.value);
   return {};
 }
 

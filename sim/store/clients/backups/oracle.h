@@ -6,12 +6,9 @@
 #include "core/backup/catalogue.h"
 #include "core/env/env.h"
 #include "sim/store/cluster/agreed_logs.h"
+#include "sim/store/model/finding.h"
 
 namespace mneme::sim {
-
-// The highest index that any replica has applied, by group.
-using LogEnds = std::map<GroupId, LogIndex>;
-LogEnds ends_of(const AgreedLogs& logs);
 
 // Each shard must have the digest that replicas had at its index, and that index must not be before `at_start`.
 // backup::verify() proves that the files have this digest.

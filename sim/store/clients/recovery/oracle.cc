@@ -12,7 +12,7 @@ using node::recover::ShardReport;
 using ShardVerdict = node::recover::Verdict;
 
 std::unexpected<Error> wrong_shard(const ShardReport& shard, std::string_view how) {
-  return fail(ErrorCode::kCorrupt, fmt::format("the recovered shard {} {}", shard.group.value, how));
+  return corrupt("the recovered shard {} {}", shard.group.value, how);
 }
 
 Result<void> judge_verdict(const OldCluster& old, const ShardReport& shard) {
@@ -76,7 +76,7 @@ Result<void> judge_recovery(const OldCluster& old, const node::recover::Report& 
       return wrong_shard(shard, "must have a replica unless it is reported as unavailable");
     if (started.contains(shard.group)) TRY(judge_contents(old, shard, started.at(shard.group)));
   }
-  if (next_slot != kSlots) return fail(ErrorCode::kCorrupt, fmt::format("no recovered shard has slot {}", next_slot));
+  if (next_slot != kSlots) return corrupt("no recovered shard has slot {}", next_slot);
   return {};
 }
 

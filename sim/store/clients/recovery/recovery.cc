@@ -1,17 +1,24 @@
-#include "sim/store/clients/recovery/recovery.h"
+// Recovers new clusters from copies of some disks of a kv run, as if all other machines were lost for good.
+//
+//   copy()      during the faults: keeps what is durable on the survivors, sometimes with one more damaged file. The
+//               old cluster does not notice
+//   afterwards  follows the steps of docs/store/RECOVERY.md, with mistakes and interruptions. Starts
+//               the new nodes, which must serve (recovered_cluster.h). oracle.h judges their data
 
-#include <fmt/format.h>
-
-#include <list>
-
-#include "core/cluster/identity.h"
 #include "core/node/recover/recover.h"
-#include "core/replica/replica.h"
+#include "sim/store/clients/parts.h"
 #include "sim/store/clients/recovery/recovered_cluster.h"
 
 namespace mneme::sim {
 
 namespace {
+
+struct SurvivingDisks {
+  std::map<NodeId, DiskImage> images;
+  bool is_damaged = false;  // any of them
+  bool accepts_losses = false;
+  OldCluster old;
+};
 
 namespace recover = node::recover;
 
@@ -28,280 +35,266 @@ node::Identity identity_in(const DiskImage& image, const std::string& file = "id
   return node::decode_identity(all_bytes_of(*image.at(file))).value_or(node::Identity());
 }
 
-DiskImage directory_of_new_node() {
-  const Bytes bytes = encode(node::Identity{.incarnation = Incarnation(1)});
-  SparseBytes file;
-  file.resize(bytes.size());
-  file.write(0, bytes);
-  return {{"identity", file}};
-}
-
 // One recovery. The survivors' disks are directories of one machine, and then the disks of new machines.
 class RecoveryDrill {
  public:
-  RecoveryDrill(World& world, fiber::Scope& scope, ToolMachine& tool, const Tuning& tuning, const SurvivingDisks& disks)
-      : world_(world), scope_(scope), tool_(tool), tuning_(tuning), disks_(disks) {}
+  RecoveryDrill(KvCluster& old, ToolMachine& tool, const SurvivingDisks& disks)
+      : old_(old), tool_(tool), disks_(disks) {}
 
-  Result<void> run();
+  Result<void> run() {
+    DiskImage all;
+    for (const auto& [node, image] : disks_.images) mount(all, directories_.emplace_back(directory_of(node)), image);
+    mount(all, kOldDirectory, disks_.images.rbegin()->second);
+    mount(all, kNewDirectory, {{"identity", file_with(encode(node::Identity{.incarnation = Incarnation(1)}))}});
+    mount(all, directories_.front(), {{"wal", std::nullopt}, {kStrayDirectory, std::nullopt}});
+    install(tool_.disk(), all);
+    if (Result<void> shown = preview(); !shown)
+      return disks_.is_damaged && shown.error().code == ErrorCode::kCorrupt ? Result<void>() : shown;
+    TRY(make_mistake());
+    Result<void> recovered = recover_repeatedly();
+    if (recovered) return check_nodes();
+    const bool may_refuse = disks_.is_damaged && std::ranges::count(report_.shards, recover::Verdict::kUnavailable,
+                                                                    &recover::ShardReport::verdict) > 0;
+    return may_refuse && recovered.error().code == ErrorCode::kRefused ? Result<void>() : recovered;
+  }
 
  private:
   static std::string directory_of(NodeId node) { return fmt::format("n{}", node.value); }
   DiskImage files_of(NodeId node) { return image_of(tool_.disk().tree(), directory_of(node)); }
-  Result<recover::Report> command(const std::vector<std::string>& directories, const recover::Options& options,
-                                  uint64_t interruptible_kinds = 0);
-  Result<void> refuses(std::string_view mistake, const std::vector<std::string>& directories,
-                       const recover::Options& options);
-  Result<void> make_mistake();
-  Result<void> preview();
-  Result<void> preview_skipping();
-  Result<void> recover_repeatedly();
-  bool is_finished();
-  Result<void> check_interrupted();
-  Result<void> damage_journal(const std::string& path);
-  Result<void> check_nodes();
 
-  World& world_;
-  fiber::Scope& scope_;
+  Result<recover::Report> command(const std::vector<std::string>& directories, const recover::Options& options,
+                                  uint64_t interruptible_kinds = 0) {
+    recover::Report report;
+    auto program = [&](Env& env) -> Result<void> {
+      std::list<GuardedDisk> disks;
+      std::vector<recover::DataDirectory> mounted;
+      mounted.reserve(directories.size());
+      for (const std::string& name : directories)
+        mounted.push_back({name, disks.emplace_back(env, nullptr, name).env(tuning_)});
+      report = TRY(recover::recover_cluster(mounted, options));
+      return {};
+    };
+    TRY(tool_.run(program, interruptible_kinds));
+    if (options.dry_run && tool_.has_written()) return fail(ErrorCode::kInvalid, "a dry run writes to a directory");
+    return report;
+  }
+
+  Result<void> refuses(std::string_view mistake, const std::vector<std::string>& directories,
+                       const recover::Options& options) {
+    const auto report = command(directories, options);
+    if (fails_with(report, ErrorCode::kInvalid)) return {};
+    return corrupt("a recovery with {} is not refused as a mistake", mistake);
+  }
+
+  Result<void> make_mistake() {
+    const std::string& first = directories_.front();
+    switch (tool_.draw(0, 5)) {
+      case 0: return refuses("a directory twice", {first, first}, options_);
+      case 1: return refuses("a wrong path", {first, first + "/wal"}, options_);
+      case 2:
+        return refuses("the loss of an unknown shard", directories_,
+                       {.dry_run = tool_.draw(0, 1) == 0, .accepted_losses = {GroupId(UINT32_MAX)}});
+      case 3: return refuses("a node that never was a member", {first, kNewDirectory}, options_);
+      case 4:
+        return refuses("an entry that no log has", directories_, {.skipped = {{GroupId(2), LogIndex(UINT32_MAX)}}});
+      default: return preview_skipping();
+    }
+  }
+
+  // Accepts the loss of all shards, which must have no effect on those with a survivor.
+  Result<void> preview() {
+    report_ = TRY(command(directories_, {.dry_run = true}));
+    if (!disks_.accepts_losses) return {};
+    for (recover::ShardReport& shard : report_.shards) {
+      options_.accepted_losses.insert(shard.group);
+      if (shard.verdict != recover::Verdict::kUnavailable) continue;
+      shard.verdict = recover::Verdict::kEmptied;
+      shard.node = report_.nodes.front();
+    }
+    return {};
+  }
+
+  // Skipping one of the last entries of a shard is refused, or warns and changes no other shard.
+  Result<void> preview_skipping() {
+    if (disks_.old.replicas.empty()) return {};
+    const OldCluster::Replica& replica = disks_.old.replicas[tool_.draw(0, disks_.old.replicas.size() - 1)];
+    const LogIndex index(replica.view.last.value - tool_.draw(0, std::min<uint64_t>(replica.view.last.value, 8)));
+    const auto report =
+        command(directories_,
+                {.dry_run = true, .accepted_losses = options_.accepted_losses, .skipped = {{replica.group, index}}});
+    if (!report) return report.error().code == ErrorCode::kInvalid ? Result<void>() : std::unexpected(report.error());
+    for (const recover::ShardReport& shard : report->shards) {
+      const auto names_shard = [&](const std::string& warning) {
+        return warning.starts_with(fmt::format("shard {} ", shard.group.value));
+      };
+      // The slots of a split child may come from the replica of its parent, whose group has a lower id.
+      if (std::ranges::count(report_.shards, shard) == 0 && shard.group <= replica.group &&
+          std::ranges::none_of(report->warnings, names_shard))
+        return corrupt("--skip changes shard {} without a warning", shard.group.value);
+    }
+    return {};
+  }
+
+  Result<void> recover_repeatedly() {
+    for (uint64_t left = tool_.draw(0, kMostInterruptions); !is_finished();) {
+      // Applying journals is cheap, so it gets more interruptions.
+      uint64_t kinds = 0;
+      if (tool_.disk().contains(directories_.back() + "/recovery") && tool_.draw(0, 3) != 0) {
+        kinds = kJournalCallKinds;
+      } else if (left > 0) {
+        kinds = kRecoveryCallKinds;
+        --left;
+      }
+      const auto report = command(directories_, options_, kinds);
+      if (report && report->shards != report_.shards)
+        return corrupt("a recovery reports other shards than its dry run");
+      if (report) {
+        tool_.crash(CrashKind::kPowerLoss);
+        break;
+      }
+      if (report.error().code != ErrorCode::kClosed) return std::unexpected(report.error());
+      TRY(check_interrupted());
+    }
+    return {};
+  }
+
+  bool is_finished() {
+    return std::ranges::all_of(report_.nodes, [&](NodeId node) {
+      const DiskImage files = files_of(node);
+      const node::Identity identity = identity_in(files);
+      return !files.contains("recovery") && identity.founded() && identity.cluster != report_.old_cluster;
+    });
+  }
+
+  // A directory with a journal is good for nothing but a repetition.
+  Result<void> check_interrupted() {
+    for (const std::string& name : directories_) {
+      if (!tool_.disk().contains(name + "/recovery")) continue;
+      if (tool_.draw(0, 3) == 0) TRY(damage_journal(name + "/recovery"));
+      const recover::Options dry{.dry_run = true, .accepted_losses = options_.accepted_losses};
+      if (tool_.draw(0, 3) == 0 && TRY(command(directories_, dry)).shards != report_.shards)
+        return corrupt("an interrupted recovery changes what a dry run reports");
+      if (directories_.size() > 1) TRY(refuses("a part of the interrupted directories", {name}, options_));
+      const Result<void> ended = tool_.run([&](Env& own) {
+        GuardedDisk disk(own, nullptr, name);
+        Env env = disk.env(tuning_);
+        return with_timeout(env, 10s, [&] { return node::run_node(env, {}); });
+      });
+      if (!ended && ended.error().message.contains("interrupted")) break;
+      return corrupt("a node does not refuse a directory whose recovery was interrupted");
+    }
+    return {};
+  }
+
+  // Afterwards the directories are as before, and durable.
+  Result<void> damage_journal(const std::string& path) {
+    const DiskImage intact = image_of(tool_.disk().tree());
+    DiskImage damaged = intact;
+    damage_bytes(*damaged[path], tool_.draw(0, UINT32_MAX));
+    install(tool_.disk(), damaged);
+    const auto report = command(directories_, options_);
+    install(tool_.disk(), intact);
+    if (is_corrupt(report)) return {};
+    return corrupt("a recovery does not report that {} is damaged", path);
+  }
+
+  Result<void> check_nodes() {
+    if (!files_of(report_.nodes.front()).contains(kStrayDirectory))
+      return corrupt("a recovery removes {}", kStrayDirectory);
+    RecoveredCluster cluster(old_, tool_, report_);
+    for (const NodeId node : report_.nodes) cluster.add_node(node, files_of(node));
+    TRY(refuses("a directory of the old cluster", {directories_.front(), kOldDirectory}, options_));
+    TRY(cluster.use());
+    TRY(judge_recovery(disks_.old, report_, cluster.first_loaded()));
+    return cluster.damage(report_.nodes[tool_.draw(0, report_.nodes.size() - 1)], disks_.images.begin()->second);
+  }
+
+  KvCluster& old_;
   ToolMachine& tool_;
-  const Tuning& tuning_;
+  const Tuning& tuning_ = old_.tuning();
   const SurvivingDisks& disks_;
   std::vector<std::string> directories_;
   recover::Options options_{.segment_bytes = kRecoveredSegmentBytes};
   recover::Report report_;
 };
 
-Result<recover::Report> RecoveryDrill::command(const std::vector<std::string>& directories,
-                                               const recover::Options& options, uint64_t interruptible_kinds) {
-  recover::Report report;
-  auto program = [&](Env& env) -> Result<void> {
-    std::list<GuardedDisk> disks;
-    std::vector<recover::DataDirectory> mounted;
-    mounted.reserve(directories.size());
-    for (const std::string& name : directories)
-      mounted.push_back({name, disks.emplace_back(env, nullptr, name).env(tuning_)});
-    report = TRY(recover::recover_cluster(mounted, options));
-    return {};
-  };
-  TRY(tool_.run(program, interruptible_kinds));
-  if (options.dry_run && tool_.has_written()) return fail(ErrorCode::kInvalid, "a dry run writes to a directory");
-  return report;
-}
-
-Result<void> RecoveryDrill::refuses(std::string_view mistake, const std::vector<std::string>& directories,
-                                    const recover::Options& options) {
-  const auto report = command(directories, options);
-  if (!report && report.error().code == ErrorCode::kInvalid) return {};
-  return fail(ErrorCode::kCorrupt, fmt::format("a recovery with {} is not refused as a mistake", mistake));
-}
-
-Result<void> RecoveryDrill::make_mistake() {
-  const std::string& first = directories_.front();
-  switch (tool_.draw(0, 5)) {
-    case 0: return refuses("a directory twice", {first, first}, options_);
-    case 1: return refuses("a wrong path", {first, first + "/wal"}, options_);
-    case 2:
-      return refuses("the loss of an unknown shard", directories_,
-                     {.dry_run = tool_.draw(0, 1) == 0, .accepted_losses = {GroupId(UINT32_MAX)}});
-    case 3: return refuses("a node that never was a member", {first, kNewDirectory}, options_);
-    case 4: return refuses("an entry that no log has", directories_, {.skipped = {{GroupId(2), LogIndex(UINT32_MAX)}}});
-    default: return preview_skipping();
+class KvRecoveries final : public RunPart {
+ public:
+  explicit KvRecoveries(KvFaults& faults) : RunPart(faults.cluster()) {
+    faults.copy_for_recovery = std::bind_front(&KvRecoveries::copy, this);
   }
-}
 
-// Skipping one of the last entries of a shard is refused, or warns and changes no other shard.
-Result<void> RecoveryDrill::preview_skipping() {
-  if (disks_.old.replicas.empty()) return {};
-  const OldCluster::Replica& replica = disks_.old.replicas[tool_.draw(0, disks_.old.replicas.size() - 1)];
-  const LogIndex index(replica.view.last.value - tool_.draw(0, std::min<uint64_t>(replica.view.last.value, 8)));
-  const auto report =
-      command(directories_,
-              {.dry_run = true, .accepted_losses = options_.accepted_losses, .skipped = {{replica.group, index}}});
-  if (!report) return report.error().code == ErrorCode::kInvalid ? Result<void>() : std::unexpected(report.error());
-  for (const recover::ShardReport& shard : report->shards) {
-    const auto names_shard = [&](const std::string& warning) {
-      return warning.starts_with(fmt::format("shard {} ", shard.group.value));
-    };
-    // The slots of a split child may come from the replica of its parent, whose group has a lower id.
-    if (std::ranges::count(report_.shards, shard) == 0 && shard.group <= replica.group &&
-        std::ranges::none_of(report->warnings, names_shard))
-      return fail(ErrorCode::kCorrupt, fmt::format("--skip changes shard {} without a warning", shard.group.value));
-  }
-  return {};
-}
-
-// Accepts the loss of all shards, which must have no effect on those with a survivor.
-Result<void> RecoveryDrill::preview() {
-  report_ = TRY(command(directories_, {.dry_run = true}));
-  if (!disks_.accepts_losses) return {};
-  for (recover::ShardReport& shard : report_.shards) {
-    options_.accepted_losses.insert(shard.group);
-    if (shard.verdict != recover::Verdict::kUnavailable) continue;
-    shard.verdict = recover::Verdict::kEmptied;
-    shard.node = report_.nodes.front();
-  }
-  return {};
-}
-
-bool RecoveryDrill::is_finished() {
-  return std::ranges::all_of(report_.nodes, [&](NodeId node) {
-    const DiskImage files = files_of(node);
-    const node::Identity identity = identity_in(files);
-    return !files.contains("recovery") && identity.founded() && identity.cluster != report_.old_cluster;
-  });
-}
-
-// Afterwards the directories are as before, and durable.
-Result<void> RecoveryDrill::damage_journal(const std::string& path) {
-  const DiskImage intact = image_of(tool_.disk().tree());
-  DiskImage damaged = intact;
-  damage_bytes(*damaged[path], tool_.draw(0, UINT32_MAX));
-  install(tool_.disk(), damaged);
-  const auto report = command(directories_, options_);
-  install(tool_.disk(), intact);
-  if (!report && report.error().code == ErrorCode::kCorrupt) return {};
-  return fail(ErrorCode::kCorrupt, fmt::format("a recovery does not report that {} is damaged", path));
-}
-
-// A directory with a journal is good for nothing but a repetition.
-Result<void> RecoveryDrill::check_interrupted() {
-  for (const std::string& name : directories_) {
-    if (!tool_.disk().contains(name + "/recovery")) continue;
-    if (tool_.draw(0, 3) == 0) TRY(damage_journal(name + "/recovery"));
-    const recover::Options dry{.dry_run = true, .accepted_losses = options_.accepted_losses};
-    if (tool_.draw(0, 3) == 0 && TRY(command(directories_, dry)).shards != report_.shards)
-      return fail(ErrorCode::kCorrupt, "an interrupted recovery changes what a dry run reports");
-    if (directories_.size() > 1) TRY(refuses("a part of the interrupted directories", {name}, options_));
-    const Result<void> ended = tool_.run([&](Env& own) {
-      GuardedDisk disk(own, nullptr, name);
-      Env env = disk.env(tuning_);
-      return fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + 10s,
-                                  [&] { return node::run_node(env, {}); });
-    });
-    if (!ended && ended.error().message.contains("interrupted")) break;
-    return fail(ErrorCode::kCorrupt, "a node does not refuse a directory whose recovery was interrupted");
-  }
-  return {};
-}
-
-Result<void> RecoveryDrill::recover_repeatedly() {
-  for (uint64_t left = tool_.draw(0, kMostInterruptions); !is_finished();) {
-    // Applying journals is cheap, so it gets more interruptions.
-    uint64_t kinds = 0;
-    if (tool_.disk().contains(directories_.back() + "/recovery") && tool_.draw(0, 3) != 0) {
-      kinds = kJournalCallKinds;
-    } else if (left > 0) {
-      kinds = kRecoveryCallKinds;
-      --left;
+  // `machines`: bit n stands for machine n. Leaves out those that are no members yet.
+  void copy(uint64_t machines, uint64_t choice) {
+    if (cluster_.external_node) return;
+    SurvivingDisks disks{.accepts_losses = choice % 2 == 0};
+    uint64_t undamaged = 0;
+    for (uint32_t n = 1; n <= nodes_.size(); ++n) {
+      if ((machines >> n & 1) == 0 || damage_.is_wiped(n)) continue;
+      DiskImage image = image_of(world_.machine(n).disk().tree().copy_of_durable());
+      const node::Identity identity = identity_in(image);
+      if (!identity.founded() || !image.contains("map") || !identity_in(image, "identity-copy").founded()) continue;
+      const bool gets_damage = mix(fold(choice, n)) % 4 == 0;
+      if (gets_damage)
+        world_.trace().record(n, "fault", "the copy of this file is damaged: " + damage_any_file(image, choice + n));
+      if (gets_damage || damage_.is_damaged(n) || !damage_.damaged_files(n).empty())
+        disks.is_damaged = true;
+      else
+        undamaged |= uint64_t{1} << n;
+      disks.images[identity.node] = std::move(image);
     }
-    const auto report = command(directories_, options_, kinds);
-    if (report && report->shards != report_.shards)
-      return fail(ErrorCode::kCorrupt, "a recovery reports other shards than its dry run");
-    if (report) {
-      tool_.crash(CrashKind::kPowerLoss);
-      break;
-    }
-    if (report.error().code != ErrorCode::kClosed) return std::unexpected(report.error());
-    TRY(check_interrupted());
+    disks.old = describe(undamaged);
+    if (!disks.images.empty()) copies_.push_back(std::move(disks));
   }
-  return {};
-}
 
-Result<void> RecoveryDrill::check_nodes() {
-  if (!files_of(report_.nodes.front()).contains(kStrayDirectory))
-    return fail(ErrorCode::kCorrupt, fmt::format("a recovery removes {}", kStrayDirectory));
-  RecoveredCluster cluster(world_, scope_, tool_, tuning_, report_);
-  for (const NodeId node : report_.nodes) cluster.add_node(node, files_of(node));
-  TRY(refuses("a directory of the old cluster", {directories_.front(), kOldDirectory}, options_));
-  TRY(cluster.use());
-  TRY(judge_recovery(disks_.old, report_, cluster.first_loaded()));
-  return cluster.damage(report_.nodes[tool_.draw(0, report_.nodes.size() - 1)], disks_.images.begin()->second);
-}
+  void after_cluster() override {
+    if (copies_.empty()) return;
+    ToolMachine& tool = tool_.emplace(world_, cluster_.scope(), "recovery", cluster_.tuning());
+    for (SurvivingDisks& disks : copies_) {
+      if (tool.draw(0, 1) == 0) add_newer_map(disks.images.begin()->second);
+      world_.trace().record(0, "world", fmt::format("recovering a cluster from {} copied disks", disks.images.size()));
+      report_error("recovery", RecoveryDrill(cluster_, tool, disks).run());
+    }
+  }
 
-Result<void> RecoveryDrill::run() {
-  DiskImage all;
-  for (const auto& [node, image] : disks_.images) mount(all, directories_.emplace_back(directory_of(node)), image);
-  mount(all, kOldDirectory, disks_.images.rbegin()->second);
-  mount(all, kNewDirectory, directory_of_new_node());
-  mount(all, directories_.front(), {{"wal", std::nullopt}, {kStrayDirectory, std::nullopt}});
-  install(tool_.disk(), all);
-  if (Result<void> shown = preview(); !shown)
-    return disks_.is_damaged && shown.error().code == ErrorCode::kCorrupt ? Result<void>() : shown;
-  TRY(make_mistake());
-  Result<void> recovered = recover_repeatedly();
-  if (recovered) return check_nodes();
-  const bool may_refuse = disks_.is_damaged && std::ranges::count(report_.shards, recover::Verdict::kUnavailable,
-                                                                  &recover::ShardReport::verdict) > 0;
-  return may_refuse && recovered.error().code == ErrorCode::kRefused ? Result<void>() : recovered;
-}
+ private:
+  OldCluster describe(uint64_t undamaged_survivors) const {
+    OldCluster old{.applied = replicas_.logs().ends()};
+    for (uint32_t n = 1; n <= nodes_.size(); ++n) {
+      if (damage_.may_have_rolled_back(n)) old.applied.clear();
+      for (const auto& replica : replicas_of(n)) {
+        const kv::StateMachine& machine = replica->machine();
+        if (!nodes_.last_seen(n, replica->group()) || replica->is_retired() || machine.waiting()) continue;
+        const raft::View view = raft::view_of(replica->raft());
+        // A split child at index 1 has no log of its own yet.
+        const bool is_settled = !view.suspect && view.persisted == view.last && view.last_term == view.term &&
+                                machine.shard().begun() && view.last > LogIndex(1) && view.applied == machine.applied();
+        old.replicas.push_back(
+            {replica->group(), view, ShardContents::of(machine), is_settled && (undamaged_survivors >> n & 1) != 0});
+      }
+    }
+    std::map<GroupId, std::set<ReplicaId>> reliable;
+    for (const OldCluster::Replica& replica : old.replicas)
+      if (replica.is_reliable) reliable[replica.group].insert(replica.view.id);
+    for (const auto& [group, ids] : reliable)
+      if (shape_.has_majority(group, [&](ReplicaId id) { return ids.contains(id); }))
+        old.with_reliable_majority.insert(group);
+    return old;
+  }
+
+  // An operator may copy the file from a lost node. The survivors have then missed the splits and moves since copy().
+  void add_newer_map(DiskImage& image) const {
+    for (uint32_t n = 1; n <= nodes_.size(); ++n)
+      if (const auto map = world_.machine(n).disk().tree().find("map"); map && !damage_.is_damaged(n))
+        image["map"] = map->content.cached();
+  }
+
+  std::vector<SurvivingDisks> copies_;
+  std::optional<ToolMachine> tool_;
+};
 
 }  // namespace
 
-OldCluster KvRecoveries::describe(uint64_t undamaged_survivors) const {
-  OldCluster old{.applied = ends_of(replicas_.logs())};
-  for (uint32_t n = 1; n <= nodes_.size(); ++n) {
-    if (damage_.may_have_rolled_back(n)) old.applied.clear();
-    for (const auto& replica : replicas_.replicas_on(nodes_.id(n))) {
-      const kv::StateMachine& machine = replica->machine();
-      if (!nodes_.last_seen(n, replica->group()) || replica->is_retired() || machine.waiting()) continue;
-      const raft::View view = raft::view_of(replica->raft());
-      // A split child at index 1 has no log of its own yet.
-      const bool is_settled = !view.suspect && view.persisted == view.last && view.last_term == view.term &&
-                              machine.shard().begun() && view.last > LogIndex(1) && view.applied == machine.applied();
-      old.replicas.push_back(
-          {replica->group(), view, ShardContents::of(machine), is_settled && (undamaged_survivors >> n & 1) != 0});
-    }
-  }
-  for (const OldCluster::Replica& replica : old.replicas)
-    if (replicas_.shape().has_majority(replica.group,
-                                       [&](ReplicaId voter) {
-                                         return std::ranges::any_of(old.replicas, [&](const OldCluster::Replica& each) {
-                                           return each.group == replica.group && each.view.id == voter &&
-                                                  each.is_reliable;
-                                         });
-                                       }) &&
-        replica.is_reliable)
-      old.with_reliable_majority.insert(replica.group);
-  return old;
-}
-
-void KvRecoveries::copy(uint64_t machines, uint64_t choice) {
-  if (cluster_.external_node) return;
-  SurvivingDisks disks{.accepts_losses = choice % 2 == 0};
-  uint64_t undamaged = 0;
-  for (uint32_t n = 1; n <= nodes_.size(); ++n) {
-    if ((machines >> n & 1) == 0 || damage_.is_wiped(n)) continue;
-    DiskImage image = image_of(world_.machine(n).disk().tree().copy_of_durable());
-    const node::Identity identity = identity_in(image);
-    if (!identity.founded() || !image.contains("map") || !identity_in(image, "identity-copy").founded()) continue;
-    const bool gets_damage = mix(fold(choice, n)) % 4 == 0;
-    if (gets_damage)
-      world_.trace().record(n, "fault", "the copy of this file is damaged: " + damage_any_file(image, choice + n));
-    if (gets_damage || damage_.is_damaged(n) || !damage_.damaged_files(n).empty())
-      disks.is_damaged = true;
-    else
-      undamaged |= uint64_t{1} << n;
-    disks.images[identity.node] = std::move(image);
-  }
-  disks.old = describe(undamaged);
-  if (!disks.images.empty()) copies_.push_back(std::move(disks));
-}
-
-// An operator may copy the file from a lost node. The survivors have then missed the splits and moves since copy().
-void KvRecoveries::add_newer_map(DiskImage& image) const {
-  for (uint32_t n = 1; n <= nodes_.size(); ++n)
-    if (const auto map = world_.machine(n).disk().tree().find("map"); map && !damage_.is_damaged(n))
-      image["map"] = map->content.cached();
-}
-
-Result<void> KvRecoveries::recover(fiber::Scope& scope) {
-  if (copies_.empty()) return {};
-  ToolMachine& tool = tool_.emplace(world_, scope, "recovery", cluster_.tuning());
-  for (SurvivingDisks& disks : copies_) {
-    if (tool.draw(0, 1) == 0) add_newer_map(disks.images.begin()->second);
-    world_.trace().record(0, "world", fmt::format("recovering a cluster from {} copied disks", disks.images.size()));
-    TRY(RecoveryDrill(world_, scope, tool, cluster_.tuning(), disks).run());
-  }
-  return {};
-}
+PartPtr make_recoveries(KvFaults& faults) { return std::make_unique<KvRecoveries>(faults); }
 
 }  // namespace mneme::sim

@@ -8,7 +8,7 @@
 
 #include "core/base/store_probes.h"
 #include "core/kv/text.h"
-#include "sim/store/clients/transfer_client.h"
+#include "sim/store/clients/client_process.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/world/world.h"
 
@@ -49,7 +49,7 @@ class Bank final : public Workload {
     if (choice < 8) return error_of(balances(caller, {"EVAL_RO", kBalancesLua, "1", transfer.bank}));
     TRY(load_script(caller));
     if (choice == 8) return call_greedy_script(turn, caller, by_script(transfer, "greedy"));
-    const Caller::Words command = by_script(transfer, "random");
+    const Words command = by_script(transfer, "random");
     TRY(choice < 14 ? caller.transact({command, command}) : caller.call(command));
     turn.world.trace().note(Probe::script_moved_amount);
     return {};
@@ -68,8 +68,7 @@ class Bank final : public Workload {
     if (interferes) TRY(move_and_return(turn, {transfer.bank, transfer.from, third_account(transfer)}));
     turn.env.clock.sleep_for(turn.env.scheduler, std::chrono::milliseconds(uint64_t{1} << turn.draw(11)));
     if (is_null(TRY(caller.transact({{"DEL", from}, {"SET", to, std::to_string(sum)}})))) return {};
-    if (interferes)
-      return fail(ErrorCode::kCorrupt, fmt::format("EXEC of {} ignores a write to the watched {}", turn.name(), from));
+    if (interferes) return corrupt("EXEC of {} ignores a write to the watched {}", turn.name(), from);
     turn.world.trace().note(Probe::watcher_moved_amount);
     return {};
   }
@@ -98,18 +97,18 @@ class Bank final : public Workload {
     return {kNames[turn.draw(std::size(kNames))], from, to};
   }
   static uint64_t third_account(const Transfer& transfer) { return 3 - transfer.from - transfer.to; }
-  static Caller::Words reading(const std::string& bank) { return {"MGET", bank + "0", bank + "1", bank + "2"}; }
-  Caller::Words by_script(const Transfer& transfer, const char* amount) const {
+  static Words reading(const std::string& bank) { return {"MGET", bank + "0", bank + "1", bank + "2"}; }
+  Words by_script(const Transfer& transfer, const char* amount) const {
     return {"EVALSHA", sha_, "1", transfer.bank, std::to_string(transfer.from), std::to_string(transfer.to), amount};
   }
 
   // Sends a command that reads all accounts of a bank, and checks their total.
-  static Result<protocol::Reply> balances(Caller& caller, const Caller::Words& command) {
+  static Result<protocol::Reply> balances(Caller& caller, const Words& command) {
     protocol::Reply reply = TRY(caller.call(command));
     const Result<int64_t> total = total_of(reply);
     if (!total) return fail(ErrorCode::kCorrupt, total.error().message);
     if (*total == 0) return reply;
-    return fail(ErrorCode::kCorrupt, fmt::format("the bank of {} has a total of {}, not 0", command.back(), *total));
+    return corrupt("the bank of {} has a total of {}, not 0", command.back(), *total);
   }
 
   Result<void> load_script(Caller& caller) {

@@ -8,65 +8,114 @@
 // methods that return a Result suspend.
 #pragma once
 
-#include <optional>
-#include <string>
-#include <vector>
-
-#include "core/protocol/reply_reader.h"
 #include "sim/store/clients/call_log.h"
-#include "sim/store/clients/resp_connection.h"
-#include "sim/store/model/history.h"
 
 namespace mneme::sim {
 
-class World;
+inline bool is_null(const protocol::Reply& reply) { return reply.kind == protocol::Reply::Kind::kNull; }
+inline bool is_error(const protocol::Reply& reply) { return reply.kind == protocol::Reply::Kind::kError; }
 
 class Caller {
  public:
-  using Words = std::vector<std::string>;
   struct Expected {
     std::optional<std::string_view> error = {};  // an error reply that contains this text is a result
     Duration wait = {};                          // for which the command may block, besides the timeout
   };
 
   // `env` and `world` must outlive the caller.
-  static Result<Caller> open(Env& env, World& world, const env::Address& node, Duration timeout);
+  static Result<Caller> open(Env& env, World& world, const env::Address& node, Duration timeout) {
+    auto connection = RespConnection::open(env, node, timeout);
+    if (!connection) return fail(ErrorCode::kUnavailable, connection.error().message);
+    return Caller(world, std::move(*connection));
+  }
 
   Result<protocol::Reply> call(const Words& command) { return call(command, {}); }
-  Result<protocol::Reply> call(const Words& command, const Expected& expected);
+
+  Result<protocol::Reply> call(const Words& command, const Expected& expected) {
+    TRY(send({command}));
+    return receive(command[0], expected);
+  }
+
   // Sends MULTI and the commands. They are not executed before the next call, of EXEC.
-  Result<void> queue(const std::vector<Words>& commands);
+  Result<void> queue(const std::vector<Words>& commands) {
+    TRY(call({"MULTI"}));
+    TRY(send(commands));
+    for (const Words& command : commands) TRY(receive(command[0], {}));
+    return {};
+  }
+
   // The same with EXEC. Returns one reply for each command, or null if a watched key has changed.
-  Result<protocol::Reply> transact(const std::vector<Words>& commands);
+  Result<protocol::Reply> transact(const std::vector<Words>& commands) {
+    TRY(queue(commands));
+    protocol::Reply reply = TRY(call({"EXEC"}));
+    if (is_null(reply) || reply.elements.size() == commands.size()) return reply;
+    return corrupt("EXEC of {} commands -> {}", commands.size(), in_one_line(last_reply_));
+  }
+
   // A pipeline: one send(), then one receive() for each command. `request` names the command in errors.
-  Result<void> send(const std::vector<Words>& commands);
-  Result<protocol::Reply> receive(std::string_view request, const Expected& expected);
+  Result<void> send(const std::vector<Words>& commands) {
+    for (const Words& command : commands) log_.calls(command);
+    last_reply_.clear();
+    if (auto sent = connection_.send_commands(commands); !sent) return fail(ErrorCode::kTimeout, sent.error().message);
+    return {};
+  }
+
+  Result<protocol::Reply> receive(std::string_view request, const Expected& expected) {
+    const Result<std::string> bytes = connection_.receive(expected.wait);
+    last_reply_ = bytes.value_or("");
+    auto told = [&] { return in_one_line(fmt::format("{} -> {}", request, bytes ? *bytes : bytes.error().message)); };
+    log_.returns(request, bytes);
+    if (is_corrupt(bytes)) return fail(ErrorCode::kCorrupt, told());
+    if (!bytes || bytes->starts_with("-UNCERTAIN")) return fail(ErrorCode::kTimeout, told());
+    if (is_temporary_error(*bytes) || is_refusal_for_disk(*bytes)) return fail(ErrorCode::kUnavailable, told());
+    Result<protocol::Reply> parsed = protocol::parse_reply(*bytes);
+    if (!parsed) return corrupt("{} -> {}", request, parsed.error().message);
+    protocol::Reply reply = std::move(*parsed);
+    const bool has_error = is_error(reply) || std::ranges::any_of(reply.elements, is_error);
+    if (has_error && !(expected.error && bytes->contains(*expected.error)))
+      return fail(ErrorCode::kCorrupt, "no fault explains " + told());
+    return reply;
+  }
+
   // The next message of a subscription.
   Result<protocol::Reply> listen(Duration wait) { return receive("subscription", {.wait = wait}); }
 
   // The commands from now on belong to this operation of the plan; only for the trace.
   void begin(uint32_t planned) { log_.begin(planned); }
   uint64_t id() const { return connection_.id(); }
-  uint64_t sent() const { return sent_; }                        // commands so far
+  uint64_t sent() const { return connection_.sent(); }           // commands so far
   const std::string& last_reply() const { return last_reply_; }  // in RESP2; empty if the last call got none
 
  private:
+  static bool is_refusal_for_disk(std::string_view reply) {
+    return (reply.starts_with("-OOM") || reply.starts_with("-EXECABORT")) && reply.contains("OOM disk full");
+  }
+
   Caller(World& world, RespConnection connection)
       : log_(world, fmt::format("#{} ", connection.id())), connection_(std::move(connection)) {}
 
   CallLog log_;
   RespConnection connection_;
-  uint64_t sent_ = 0;
   std::string last_reply_;
 };
 
-ClientOutcome outcome_of(const Result<protocol::Reply>& reply);
-// The error alone, for a caller that does not need the reply.
-Result<void> error_of(const Result<protocol::Reply>& reply);
+inline ClientOutcome outcome_of(const Result<protocol::Reply>& reply) {
+  if (reply) return ClientOutcome::kOk;
+  return reply.error().code == ErrorCode::kUnavailable ? ClientOutcome::kFailed : ClientOutcome::kUnknown;
+}
+
 // For a blocking command with this timeout; 0: it has none.
-Caller::Expected blocking_for(uint64_t timeout_ms);
+inline Caller::Expected blocking_for(uint64_t timeout_ms) {
+  constexpr Duration kLongerThanAnyRun = std::chrono::hours(100);
+  return {.wait = timeout_ms == 0 ? kLongerThanAnyRun : std::chrono::milliseconds(timeout_ms)};
+}
+
 // The strings of a reply, in order and without their nesting.
-std::vector<std::string> texts_of(const protocol::Reply& reply);
-inline bool is_null(const protocol::Reply& reply) { return reply.kind == protocol::Reply::Kind::kNull; }
+inline std::vector<std::string> texts_of(const protocol::Reply& reply) {
+  if (reply.kind == protocol::Reply::Kind::kBulk) return {reply.text};
+  std::vector<std::string> texts;
+  for (const protocol::Reply& element : reply.elements) std::ranges::move(texts_of(element), std::back_inserter(texts));
+  return texts;
+}
 
 }  // namespace mneme::sim

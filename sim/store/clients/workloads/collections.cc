@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "core/base/store_probes.h"
+#include "sim/store/clients/transcript.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/store/model/generator.h"
 #include "sim/store/model/log_model.h"
@@ -45,15 +46,21 @@ class Collections final : public Workload {
   }
 
  private:
-  using Words = Caller::Words;
   static constexpr std::array<uint8_t, 2> kDatabases = {0, 11};  // only this workload uses 11, so it may flush it
 
   Result<void> record(const Turn& turn, Caller& caller, uint8_t database, const Words& command) {
     HistoryRecorder recorder(turn.world, history_, turn.client);
-    const size_t at = recorder.begin_on_collection(turn.nth, database, command);
+    const size_t at =
+        recorder.begin_other({.nth = turn.nth, .args = command, .on_collection = true, .database = database});
     recorder.sent(at, caller.id(), caller.sent() + 1);
     const auto reply = caller.call(command, {.error = ""});
     recorder.finish(at, outcome_of(reply), caller.last_reply());
+    // The model judges which of these is right, but only where the logs are known.
+    constexpr std::string_view kErrors =
+        "WRONGTYPE ... | NOGROUP ... | BUSYGROUP ... | ERR no such key | ERR index out of range | ERR source and "
+        "dest... | ERR The ID specified ... | ERR The XGROUP ... | ERR resulting score ...";
+    if (reply && is_error(*reply) && !reply_matches(kErrors, reply->text))
+      return corrupt("no fault explains {} -> {}", command[0], reply->text);
     return error_of(reply);
   }
 

@@ -38,7 +38,7 @@ class ConsumerGroup final : public Workload {
                                                   blocking_for(timeout_ms)));
     const std::vector<Entry> entries = entries_of(reply);
     if (entries.empty() && (timeout_ms == 0 || !is_null(reply)))
-      return fail(ErrorCode::kCorrupt, fmt::format("XREADGROUP of {} ends early, without a job", turn.name()));
+      return corrupt("XREADGROUP of {} ends early, without a job", turn.name());
     for (const Entry& entry : entries) TRY(ledger_.delivered(entry.job));
     for (const Entry& entry : entries)
       if (turn.draw(4) != 0) TRY(acknowledge(caller, entry));
@@ -83,7 +83,7 @@ class ConsumerGroup final : public Workload {
     return entries;
   }
   static std::string consumer(const Turn& turn) { return fmt::format("c{}", turn.client); }
-  static Caller::Words claim(const Turn& turn, int count) {
+  static Words claim(const Turn& turn, int count) {
     return {"XAUTOCLAIM", kStream, kGroup, consumer(turn), "0", "0", "COUNT", std::to_string(count)};
   }
 

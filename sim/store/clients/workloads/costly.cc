@@ -21,7 +21,6 @@ namespace mneme::sim {
 
 namespace {
 
-using Words = Caller::Words;
 using protocol::Reply;
 
 class Costly final : public Workload {
@@ -64,7 +63,7 @@ class Costly final : public Workload {
       const std::string value = TRY(caller.call({"GET", client.key("long")})).text;
       for (const size_t at : client.marked)
         if (at >= value.size() || value[at] != kMark)
-          return fail(ErrorCode::kCorrupt, fmt::format("byte {} of {} has lost its change", at, client.key("long")));
+          return corrupt("byte {} of {} has lost its change", at, client.key("long"));
     }
     return {};
   }
@@ -90,7 +89,6 @@ class Costly final : public Workload {
     bool has_small_keys = false;
   };
 
-  static bool is_error(const Reply& reply) { return reply.kind == Reply::Kind::kError; }
   static Result<void> check_errors(const Reply& reply) {
     for (const Reply& element : reply.elements) TRY(check_errors(element));
     constexpr std::string_view kLimits[] = {"exceed", "OOM", "too often"};
@@ -150,9 +148,8 @@ class Costly final : public Workload {
     const Reply reply = TRY(caller.call({"MGET", client.key("begun"), client.key("ended")}));
     const auto count = [&](size_t at) { return is_null(reply.elements[at]) ? 0 : std::stoll(reply.elements[at].text); };
     if (count(0) == count(1) && count(0) >= client.done && count(0) <= client.possible) return {};
-    return fail(ErrorCode::kCorrupt,
-                fmt::format("{} units of {} have begun and {} have ended, but {} to {} were executed", count(0),
-                            client.tag, count(1), client.done, client.possible));
+    return corrupt("{} units of {} have begun and {} have ended, but {} to {} were executed", count(0), client.tag,
+                   count(1), client.done, client.possible);
   }
 
   Result<void> change_long_value(Turn& turn, Caller& caller, Client& client) const {
@@ -189,7 +186,7 @@ class Costly final : public Workload {
       for (Caller& one : crowd) TRY(one.receive("SET", {.wait = 20s}));
     }
     if (crowd.empty() || TRY(caller.call({"STRLEN", key_of(crowd.size() - 1)})).integer > 0) return {};
-    return fail(ErrorCode::kCorrupt, "a long value is lost");
+    return corrupt("a long value is lost");
   }
 
   static Result<void> copy(Turn& turn, Caller& caller, Client& client) {
@@ -301,7 +298,7 @@ class Costly final : public Workload {
     const std::string sum = fmt::format("for n = 1, {} do result = result + redis.call('GET', tag .. n) end", count);
     const Reply reply = TRY(end_unit(caller, client, script(client, sum)));
     if (!is_error(reply) && reply.integer == count) return {};
-    return fail(ErrorCode::kCorrupt, fmt::format("a script that counts {} keys -> {}", count, caller.last_reply()));
+    return corrupt("a script that counts {} keys -> {}", count, caller.last_reply());
   }
 
   static Result<void> run_endless_script(Turn& turn, Caller& caller, Client& client) {
@@ -319,7 +316,7 @@ class Costly final : public Workload {
         "for n = 1, 100 do redis.call('HSET', tag .. 'packed', n, 1) end while true do result = result + 1 {} end",
         kSteps[turn.draw(std::size(kSteps))]);
     if (!is_error(TRY(end_unit(caller, client, script(client, loop)))))
-      return fail(ErrorCode::kCorrupt, "an endless script has returned");
+      return corrupt("an endless script has returned");
     return check_counters(caller, client);
   }
 

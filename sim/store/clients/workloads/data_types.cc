@@ -29,7 +29,7 @@ class DataTypes final : public Workload {
       if (!keys->is_lost()) TRY(keys->audit(caller));
     }
     const Result<void> further = go_on(turn, caller, machines);
-    return !further && further.error().code == ErrorCode::kCorrupt ? further : Result<void>();
+    return is_corrupt(further) ? further : Result<void>();
   }
 
  private:

@@ -9,12 +9,9 @@
 // of kAnyJob, and excuses the absence of one job. Each error is a violation, with the code kCorrupt.
 #pragma once
 
-#include <map>
-#include <string>
-#include <vector>
+#include <fmt/ranges.h>
 
-#include "core/base/error.h"
-#include "sim/store/model/history.h"
+#include "sim/store/model/finding.h"
 
 namespace mneme::sim {
 
@@ -22,23 +19,69 @@ class JobLedger {
  public:
   static constexpr const char* kAnyJob = "";
 
-  Result<void> submitted(const std::string& job, ClientOutcome outcome);
-  Result<void> delivered(const std::string& job);
+  Result<void> submitted(const std::string& job, ClientOutcome outcome) {
+    Job& state = jobs_[job];
+    state.submission = outcome;
+    return state.delivered || state.removed ? check_submitted(job) : Result<void>();
+  }
+
+  Result<void> delivered(const std::string& job) {
+    TRY(check_submitted(job));
+    if (std::exchange(jobs_[job].delivered, true)) return wrong_job(job, "was delivered twice");
+    return {};
+  }
+
   void begin_removal(const std::string& job) { ++removals_in_doubt_[job]; }
-  void end_removal(const std::string& job, ClientOutcome outcome);
+
+  void end_removal(const std::string& job, ClientOutcome outcome) {
+    if (outcome != ClientOutcome::kUnknown) --removals_in_doubt_[job];
+  }
+
   // A reply says that its command has removed the job.
-  Result<void> removed(const std::string& job);
+  Result<void> removed(const std::string& job) {
+    TRY(check_submitted(job));
+    if (std::exchange(jobs_[job].removed, true)) return wrong_job(job, "was removed twice");
+    return {};
+  }
+
   // `jobs`: all that the store holds at one moment.
-  Result<void> check_stored(const std::vector<std::string>& jobs) const;
+  Result<void> check_stored(const std::vector<std::string>& jobs) const {
+    std::set<std::string_view> stored;
+    for (const std::string& job : jobs) {
+      TRY(check_submitted(job));
+      if (jobs_.at(job).removed) return wrong_job(job, "was removed, and is still stored");
+      if (!stored.insert(job).second) return wrong_job(job, "is stored twice");
+    }
+    std::vector<std::string_view> lost;
+    for (const auto& [job, state] : jobs_) {
+      const bool has_existed = state.submission == ClientOutcome::kOk || state.delivered;
+      if (has_existed && !state.removed && !stored.contains(job) && removals_in_doubt(job) == 0) lost.emplace_back(job);
+    }
+    if (lost.size() <= removals_in_doubt(kAnyJob)) return {};
+    return corrupt("jobs are lost, and pops with an unknown outcome explain only {}: {}", removals_in_doubt(kAnyJob),
+                   fmt::join(lost, " "));
+  }
 
  private:
+  static Result<void> wrong_job(const std::string& job, std::string_view how) { return corrupt("job {} {}", job, how); }
+
   struct Job {
     ClientOutcome submission = ClientOutcome::kOpen;
     bool delivered = false;
     bool removed = false;
   };
-  Result<void> check_submitted(const std::string& job) const;
-  size_t removals_in_doubt(const std::string& job) const;
+
+  Result<void> check_submitted(const std::string& job) const {
+    const auto found = jobs_.find(job);
+    if (found == jobs_.end()) return wrong_job(job, "was never submitted");
+    if (found->second.submission == ClientOutcome::kFailed) return wrong_job(job, "was refused, and yet stored");
+    return {};
+  }
+
+  size_t removals_in_doubt(const std::string& job) const {
+    const auto found = removals_in_doubt_.find(job);
+    return found == removals_in_doubt_.end() ? 0 : found->second;
+  }
 
   std::map<std::string, Job> jobs_;
   std::map<std::string, size_t> removals_in_doubt_;  // by job: under way, or with an unknown outcome

@@ -15,7 +15,7 @@ constexpr const char* kMarkerDatabase = "14";       // which no generated comman
 
 Result<void> Mixer::pipeline(Caller& caller, const types::Commands& commands) {
   TRY(caller.send(commands));
-  for (const types::Words& command : commands) TRY(model_.check(command, TRY(caller.receive(command[0], kAnyError))));
+  for (const Words& command : commands) TRY(model_.check(command, TRY(caller.receive(command[0], kAnyError))));
   return {};
 }
 
@@ -43,8 +43,7 @@ Result<void> Mixer::write(Caller& caller, const types::Commands& commands,
   // A cluster may refuse after a late catch_up(), or if it has forgotten which keys were created.
   if (is_null(*reply) && !generator_.server().is_private) return fail(ErrorCode::kUnavailable, "EXEC was refused");
   if (reply->elements.size() != queued.size())
-    return fail(ErrorCode::kCorrupt,
-                fmt::format("EXEC of {} commands -> {}", queued.size(), in_one_line(caller.last_reply())));
+    return corrupt("EXEC of {} commands -> {}", queued.size(), in_one_line(caller.last_reply()));
   for (size_t i = 0; i < commands.size(); ++i) TRY(model_.check(commands[i], reply->elements[i]));
   executed(commands);
   return {};
@@ -52,7 +51,7 @@ Result<void> Mixer::write(Caller& caller, const types::Commands& commands,
 
 // Only write_and_expire() ends its commands with an EXISTS of the key "brief".
 void Mixer::executed(const types::Commands& commands) {
-  expiring_ = commands.back().back().ends_with("}brief") ? commands.back() : types::Words();
+  expiring_ = commands.back().back().ends_with("}brief") ? commands.back() : Words();
   model_.expire();
 }
 
@@ -61,7 +60,7 @@ Result<void> Mixer::catch_up(Caller& caller) {
     TRY(caller.call({"SELECT", kMarkerDatabase}));
     TRY(caller.call({"HINCRBY", marker(), "changes", "1"}));
     if (TRY(caller.call({"HGET", marker(), "done"})).text == std::to_string(transactions_)) {
-      for (const types::Words& command : unanswered_) {
+      for (const Words& command : unanswered_) {
         is_lost_ |= types::rows_by_name().at(command[0])->access == types::kChooses;
         if (!is_lost_) model_.execute(command);
       }
@@ -91,7 +90,7 @@ Result<void> Mixer::turn(const Client& client, uint64_t bits, bool lets_keys_exp
   model_.add_reads_of(std::stoll(select_home()[1]), key, generator_, reads);
   TRY(pipeline(client.caller, reads));
   if (generator_.below(4) != 0) return {};
-  return model_.check_scan(key, generator_, [&](const types::Words& command) { return client.caller.call(command); });
+  return model_.check_scan(key, generator_, [&](const Words& command) { return client.caller.call(command); });
 }
 
 // A transaction that only reads takes another path than one that writes.
@@ -141,7 +140,7 @@ Result<void> Mixer::write_beside_reader(const Client& client) {
   const types::Commands reads = generator_.draw(types::kReads);
   types::Model before = model_;
   TRY(write(client.caller, draw_writes(), [&] { return reader.send(reads); }));
-  for (bool is_before = true; const types::Words& read : reads) {
+  for (bool is_before = true; const Words& read : reads) {
     const protocol::Reply reply = TRY(reader.receive(read[0], kAnyError));
     is_before = is_before && before.check(read, reply);
     if (Result<void> after = model_.check(read, reply); !is_before && !after) return after;
@@ -156,7 +155,7 @@ Result<void> Mixer::write_as_limited_user(const Client& client) {
   TRY(limited.call({"AUTH", "limited", "any"}));
   model_.limit_user(true);
   types::Commands allowed, forbidden;
-  for (types::Words& command : draw_writes())
+  for (Words& command : draw_writes())
     (types::is_forbidden(command) ? forbidden : allowed).push_back(std::move(command));
   TRY(write(limited, allowed));
   if (!forbidden.empty()) TRY(pipeline(limited, forbidden));

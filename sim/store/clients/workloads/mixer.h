@@ -56,7 +56,7 @@ class Mixer {
   Result<void> pipeline(Caller& caller, const types::Commands& commands);
   void executed(const types::Commands& commands);
   types::Commands draw_writes() { return generator_.draw(uses_transactions_ ? types::kBlocks : types::kChooses); }
-  types::Words select_home() { return generator_.words_of("SELECT <home>"); }
+  Words select_home() { return generator_.words_of("SELECT <home>"); }
   std::string marker() const { return generator_.tag() + "marker"; }
 
   uint64_t seed_;
@@ -65,7 +65,7 @@ class Mixer {
   bool uses_transactions_;
   uint64_t transactions_ = 0;
   types::Commands unanswered_;  // of the last transaction, while its outcome is unknown
-  types::Words expiring_;       // EXISTS for keys that the model has deleted, and that the store may still have
+  Words expiring_;              // EXISTS for keys that the model has deleted, and that the store may still have
   bool is_lost_ = false;
 };
 

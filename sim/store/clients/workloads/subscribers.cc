@@ -76,7 +76,7 @@ class Subscribers final : public Workload {
 
   Result<void> publish(Caller& caller, const Form& form, Way way, const std::string& message) {
     ledger_.publishing(message, caller.id(), way != Way::kCommand);
-    Caller::Words command{form.publish, kChannel, message};
+    Words command{form.publish, kChannel, message};
     if (way == Way::kScript) command = {"EVAL", kPublishLua, "1", kChannel, form.publish, message};
     const auto reply =
         way == Way::kTransaction ? caller.transact({command, {"SADD", kSent, message}}) : caller.call(command);
@@ -100,8 +100,7 @@ class Subscribers final : public Workload {
   Result<std::string> receive(Caller& subscriber, Duration wait) {
     const std::vector<std::string> texts = texts_of(TRY(subscriber.listen(wait)));
     if (texts.size() < 3 || !texts[0].ends_with("message") || texts[texts.size() - 2] != kChannel)
-      return fail(ErrorCode::kCorrupt,
-                  fmt::format("a subscriber got '{}', which is no message", fmt::join(texts, " ")));
+      return corrupt("a subscriber got '{}', which is no message", fmt::join(texts, " "));
     TRY(ledger_.received(subscriber.id(), texts.back()));
     return texts.back();
   }

@@ -62,7 +62,7 @@ class WorkQueue final : public Workload {
     bool is_sorted() const { return pop == "BZPOPMIN"; }
     bool keeps_started() const { return pop == "BLMOVE"; }
     std::string started() const { return key + "started"; }
-    Caller::Words listing() const { return {is_sorted() ? "ZRANGE" : "LRANGE", key, "0", "-1"}; }
+    Words listing() const { return {is_sorted() ? "ZRANGE" : "LRANGE", key, "0", "-1"}; }
 
     std::string key;
     std::string pop;
@@ -71,7 +71,7 @@ class WorkQueue final : public Workload {
 
   static Result<void> submit(Turn& turn, Caller& caller, Queue& queue, size_t count) {
     const std::string push = queue.is_sorted() ? "ZADD" : "RPUSH";
-    Caller::Words command{push, queue.key};
+    Words command{push, queue.key};
     if (turn.draw(4) == 0)
       command = {"EVAL", "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))", "1", queue.key, push};
     std::vector<std::string> jobs;
@@ -88,7 +88,7 @@ class WorkQueue final : public Workload {
 
   // Waits for one job, and finishes it. `timeout_ms`: 0 is none.
   static Result<void> work(const Turn& turn, Caller& caller, Queue& queue, uint64_t timeout_ms) {
-    Caller::Words command{queue.pop, queue.key};
+    Words command{queue.pop, queue.key};
     if (queue.keeps_started()) command.insert(command.end(), {queue.started(), "LEFT", "RIGHT"});
     command.push_back(fmt::format("{}.{:03}", timeout_ms / 1000, timeout_ms % 1000));
     if (!queue.keeps_started()) queue.ledger.begin_removal(JobLedger::kAnyJob);
@@ -98,8 +98,7 @@ class WorkQueue final : public Workload {
 
     const std::vector<std::string> texts = texts_of(*reply);
     const size_t place = queue.keeps_started() ? 0 : 1;  // the others name the key first
-    if (place >= texts.size())
-      return fail(ErrorCode::kCorrupt, fmt::format("{} of {} ends early, without a job", queue.pop, turn.name()));
+    if (place >= texts.size()) return corrupt("{} of {} ends early, without a job", queue.pop, turn.name());
     const std::string& job = texts[place];
     TRY(queue.ledger.delivered(job));
     turn.world.trace().note(Probe::job_delivered);

@@ -6,9 +6,53 @@
 
 #include "core/base/hash.h"
 #include "core/base/store_probes.h"
+#include "sim/store/clients/client_process.h"
 #include "sim/world/world.h"
 
 namespace mneme::sim {
+
+namespace {
+
+// Of a planned operation only the time counts; its other fields seed the workload's draws. About half of the operations
+// go to Workload::attend(), unless a few such calls are under way, and the others to Workload::act().
+class WorkloadClient final : public KvClientProcess {
+ public:
+  WorkloadClient(const ClientParts& parts, Workload& workload) : KvClientProcess(parts), workload_(workload) {}
+
+  // Returns only when no operation is blocked any more.
+  Result<void> run(Env& env) override {
+    constexpr int kMaxAttending = 3;
+    int attending = 0;
+    return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+      std::optional<Caller> kept;
+      for_each_operation(env, [&](const PlannedOp& op) {
+        const uint64_t bits = fold(fold(fold(mix(own_.number), op.nth), op.key), static_cast<uint64_t>(op.kind));
+        Turn turn{env, own_.world, own_.nodes, own_.timeout, own_.number, op.nth, bits, op.key};
+        if (turn.draw(2) == 0 && attending < kMaxAttending && workload_.attends()) {
+          ++attending;
+          scope.spawn("attend", [this, &attending, turn]() mutable {
+            if (auto own = turn.connect_anywhere()) {
+              own->begin(turn.nth);
+              succeeded(workload_.property(), workload_.attend(turn, *own));
+            }
+            --attending;
+          });
+          return;
+        }
+        if (!kept)
+          if (auto opened = turn.connect_anywhere()) kept.emplace(std::move(*opened));
+        if (!kept) return;
+        kept->begin(op.nth);
+        if (!succeeded(workload_.property(), workload_.act(turn, *kept))) kept.reset();
+      });
+    });
+  }
+
+ private:
+  Workload& workload_;
+};
+
+}  // namespace
 
 uint64_t Turn::draw(uint64_t count) {
   bits = mix(bits + 1);
@@ -42,18 +86,22 @@ size_t count_blocked(const Turn& turn, Workload::Machines machines, std::string_
   return blocked;
 }
 
-Result<void> remove_job(Caller& caller, JobLedger& ledger, const std::string& job, const Caller::Words& command) {
+Result<void> remove_job(Caller& caller, JobLedger& ledger, const std::string& job, const Words& command) {
   ledger.begin_removal(job);
   const auto reply = caller.call(command);
   ledger.end_removal(job, outcome_of(reply));
   return reply && reply->integer == 1 ? ledger.removed(job) : error_of(reply);
 }
 
-Result<void> call_greedy_script(const Turn& turn, Caller& caller, const Caller::Words& command) {
+Result<void> call_greedy_script(const Turn& turn, Caller& caller, const Words& command) {
   if (TRY(caller.call(command, {.error = "exceed"})).kind != protocol::Reply::Kind::kError)
-    return fail(ErrorCode::kCorrupt, fmt::format("the script of {} exceeds its budget without an error", turn.name()));
+    return corrupt("the script of {} exceeds its budget without an error", turn.name());
   turn.world.trace().note(Probe::greedy_script_refused);
   return {};
+}
+
+std::unique_ptr<KvClientProcess> make_workload_client(const ClientParts& parts, Workload& workload) {
+  return std::make_unique<WorkloadClient>(parts, workload);
 }
 
 }  // namespace mneme::sim

@@ -2,7 +2,7 @@
 //
 // A run has one object for each workload, which all its clients share and which outlives their processes:
 //
-//   act(), attend()   during the faults, one call for each planned operation (workload_client.cc)
+//   act(), attend()   during the faults, one call for each planned operation
 //   release()         when faults and plans have ended, while blocked clients still wait
 //   audit()           when all clients have ended and the cluster is at rest
 //
@@ -80,11 +80,11 @@ uint64_t longest_costly_value(const Options& options);  // in bytes; 0: no clien
 size_t count_blocked(const Turn& turn, Workload::Machines machines, std::string_view name);
 
 // Sends a command that replies 1 if it has removed the job, and tells the ledger. Suspends.
-Result<void> remove_job(Caller& caller, JobLedger& ledger, const std::string& job, const Caller::Words& command);
+Result<void> remove_job(Caller& caller, JobLedger& ledger, const std::string& job, const Words& command);
 
 // Lua that exceeds the memory budget of a script, so that the script must end with an error and without any effect.
 inline constexpr std::string_view kGreedyLua = "string.rep('x', 2^30)";
 // Sends a command that runs such a script. Succeeds if the reply is that error. Suspends.
-Result<void> call_greedy_script(const Turn& turn, Caller& caller, const Caller::Words& command);
+Result<void> call_greedy_script(const Turn& turn, Caller& caller, const Words& command);
 
 }  // namespace mneme::sim

@@ -19,23 +19,20 @@ namespace mneme::sim {
 
 struct DiskCall {
   enum class Verb : uint8_t {
-    // These read a file.
     kOpen,
     kSize,
     kRead,
-    // These may need space.
     kCreate,
     kMakeDirectory,
     kWrite,
     kRename,
-    // The others.
     kOpenForWriting,
     kTruncate,
     kSync,
     kSyncDirectory,
     kRemove,
     kLock,
-    kList,
+    kList
   };
   Verb verb;
   const std::string& path;

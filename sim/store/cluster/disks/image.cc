@@ -23,6 +23,13 @@ Bytes all_bytes_of(const SparseBytes& file) {
   return bytes;
 }
 
+SparseBytes file_with(ByteView bytes) {
+  SparseBytes file;
+  file.resize(bytes.size());
+  file.write(0, bytes);
+  return file;
+}
+
 void mount(DiskImage& image, const std::string& directory, const DiskImage& part) {
   image[directory] = std::nullopt;
   const std::string prefix = directory + "/";

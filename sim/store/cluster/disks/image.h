@@ -15,6 +15,7 @@ using DiskImage = std::map<std::string, std::optional<SparseBytes>>;
 // What processes see below `directory`, with paths relative to it.
 DiskImage image_of(const DiskTree& tree, const std::string& directory = {});
 Bytes all_bytes_of(const SparseBytes& file);
+SparseBytes file_with(ByteView bytes);
 // Adds `part` as a new directory in the root of `image`.
 void mount(DiskImage& image, const std::string& directory, const DiskImage& part);
 // Replaces all that the disk has, durably. Only while no process runs.

@@ -1,13 +1,19 @@
-#include "sim/store/faults/holds/holds.h"
+// Holds: faults that keep one fiber of a node at a suspension while a conflicting operation on the same group runs to
+// its end (conflicts.h). So runs reach the states that code must check again after a suspension.
+//
+//   n2 'checkpoints'   syncs the manifest of index 40 ... held ............................ finds index 40 covered
+//   n2, other fibers                                      install a snapshot of index 55
+//
+// A hold is an ambush that waits for a random share of all places (sim/faults/waits.h), about one of them. So a rare
+// place is held as often as a frequent one, if it occurs at all. Most holds wait for a fiber that works on a file of a
+// group, and conflict with that group. The others wait for any other fiber, and choose one of its node's groups.
+//
+// A conflict costs far more than a hold, so other fibers of the node join it, each at a random place, unless the
+// conflict needs them.
 
-#include <fmt/format.h>
-
-#include <algorithm>
-#include <charconv>
-
-#include "core/base/text.h"
-#include "core/replica/replica.h"
+#include "sim/faults/waits.h"
 #include "sim/faults/words.h"
+#include "sim/store/faults/holds/conflicts.h"
 
 namespace mneme::sim {
 
@@ -65,7 +71,7 @@ class HoldAmbush final : public KvFault<Ambush> {
     return conflict().needs.empty() || d.options[conflict().needs] > 0;
   }
   void strike(KvFaults& run) const override {
-    run.holds().lay(std::static_pointer_cast<const HoldAmbush>(shared_from_this()));
+    run.hold(std::static_pointer_cast<const HoldAmbush>(shared_from_this()));
   }
   std::string text() const override {
     return fmt::format("ambush: hold a fiber at a suspension of class {:04x} until {}, for at most {}", choice >> 48,
@@ -97,6 +103,129 @@ class HoldAmbush final : public KvFault<Ambush> {
   size_t conflict_ = 0;  // its place in Conflict::kinds()
 };
 
+class KvHolds final : public RunPart {
+ public:
+  explicit KvHolds(KvFaults& faults) : RunPart(faults.cluster()), faults_(faults) {
+    faults.hold = std::bind_front(&KvHolds::lay, this);
+    faults.holds_over_at = [this] { return held_.empty() ? released_at_ : world_.now(); };
+  }
+
+  // The end of the faults releases all fibers.
+  void during_faults() override {
+    waits_.emplace(world_, nodes_.size(), [this](const Wait& wait) { consider(wait); });
+    (void)fiber::with_scope(world_.scheduler(), [&](fiber::Scope& scope) {
+      scope.on_release([&] {
+        waits_->stop();
+        for (const Held& held : held_) release(held);
+        held_.clear();
+      });
+      for (;; changed_.wait())
+        for (auto held = held_.begin(); held != held_.end(); ++held)
+          if (!std::exchange(held->begun, true)) scope.spawn("conflict", [this, held] { run_conflict(held); });
+    });
+  }
+
+  void lay(std::shared_ptr<const HoldAmbush> ambush) {
+    if (cluster_.external_node) return;  // its fibers are not the simulator's
+    // Only a branch lays a hold after its time, in place of that of its parent.
+    if (ambush->at < world_.now())
+      for (std::vector<Laid>* some : {&at_files_, &elsewhere_})
+        std::erase_if(*some, [&](const Laid& laid) { return laid.ambush->item == ambush->item; });
+    std::vector<Laid>& some = ambush->at_file ? at_files_ : elsewhere_;
+    some.push_back({std::move(ambush)});
+  }
+
+ private:
+  struct Laid {
+    std::shared_ptr<const HoldAmbush> ambush;
+    WorldTime retry_at = 0;  // after its conflict was not possible
+  };
+  struct Held {
+    std::vector<uint64_t> fibers;  // their ids; the first has sprung the ambush
+    std::shared_ptr<const HoldAmbush> ambush;
+    Conflict conflict;
+    std::string text;
+    bool begun = false;  // a fiber of the world runs the conflict
+  };
+
+  void consider(const Wait& wait) {
+    const WorldTime now = world_.now();
+    if (now < released_at_ + kSparedAfterHold && std::ranges::count(released_, wait.fiber.id()) > 0) return;
+    const GroupId group = group_in_path(wait.path);
+    for (Held& held : held_)
+      if (try_to_join(wait, group, held)) return;
+    if (held_.size() == kMostConflicts) return;
+    std::vector<Laid>& some = group ? at_files_ : elsewhere_;
+    for (auto laid = some.begin(); laid != some.end(); ++laid) {
+      if (!laid->ambush->waits_for(wait) || now < laid->retry_at) continue;
+      laid->retry_at = now + kHoldRetryPause;
+      if (!try_to_hold(wait, group, laid->ambush)) continue;
+      some.erase(laid);
+      return;
+    }
+  }
+
+  // `group`: 0 if the fiber's group is not known.
+  bool try_to_join(const Wait& wait, GroupId group, Held& held) {
+    if (!is_selected(wait, mix(held.ambush->choice + 1), kPlacesToJoin)) return false;
+    if (held.conflict.uses(wait.fiber) || (!group && std::ranges::count(kVitalFibers, wait.fiber.name()) > 0))
+      return false;
+    if (!held.conflict.is_in_process(world_.machine(wait.fiber.actor()))) return false;
+    held.fibers.push_back(wait.fiber.id());
+    world_.hold_fiber(wait.fiber.id());
+    world_.trace().record(wait.fiber.actor(), "fault", "also holds its fiber " + wait.text(), env::Level::kInfo);
+    return true;
+  }
+
+  void release(const Held& held) {
+    for (const uint64_t fiber : held.fibers) world_.release_fiber(fiber);
+    released_ = held.fibers;
+    released_at_ = world_.now();
+  }
+
+  bool try_to_hold(const Wait& wait, GroupId group, const std::shared_ptr<const HoldAmbush>& ambush) {
+    const uint32_t machine = wait.fiber.actor();
+    if (world_.machine(machine).unwinding() || !faults_.striking()) return false;
+    if (!group) {
+      const auto replicas = replicas_.replicas_on(nodes_.id(machine));
+      if (replicas.empty()) return false;
+      group = replicas[ambush->choice % replicas.size()]->group();
+    }
+    if (std::ranges::any_of(held_, [&](const Held& held) { return held.conflict.group() == group; })) return false;
+    const Conflict conflict(ambush->conflict(), faults_, wait.fiber, group, ambush->choice);
+    const bool may_wait = ambush->at_file && is_young(wait.fiber);
+    if (conflict.uses(wait.fiber) || !(may_wait ? conflict.is_possible() : conflict.is_ready())) return false;
+    const std::string text = fmt::format("hold n{}'s fiber {} until {} (group {})", machine, wait.text(),
+                                         ambush->conflict().until, group.value);
+    held_.push_back({{wait.fiber.id()}, ambush, conflict, text});
+    world_.hold_fiber(wait.fiber.id());
+    world_.trace().record(0, "fault", text);
+    world_.trace().add_struck(words_of(*ambush));
+    changed_.notify_one();
+    return true;
+  }
+
+  void run_conflict(std::list<Held>::iterator held) {
+    const bool ended = held->conflict.run_for(held->ambush->duration);
+    if (ended)
+      world_.sleep_for(held->ambush->delay);
+    else
+      world_.trace().record_event({env::TraceEvent::kFaultOver}, 0, "world", "given up: " + held->text);
+    world_.trace().record_event({env::TraceEvent::kFaultOver}, 0, "world", "over: " + held->text);
+    release(*held);
+    held_.erase(held);
+  }
+
+  KvFaults& faults_;
+  std::optional<Waits> waits_;  // while faults strike
+  std::vector<Laid> at_files_;
+  std::vector<Laid> elsewhere_;
+  std::list<Held> held_;
+  std::vector<uint64_t> released_;  // the fibers of the last hold
+  WorldTime released_at_ = 0;
+  fiber::Condition changed_{world_.scheduler()};  // a fiber is held
+};
+
 std::span<const FaultKind> kv_hold_kinds() {
   static constexpr FaultKind kKinds[] = {
       fault_kind<HoldAmbush>(90, {"faults", "holds", "", 0, 1000, 0, 50,
@@ -107,108 +236,6 @@ std::span<const FaultKind> kv_hold_kinds() {
   return kKinds;
 }
 
-KvHolds::KvHolds(KvFaults& faults, const KvReplicas& replicas)
-    : faults_(faults), replicas_(replicas), changed_(faults.world().scheduler()) {}
-
-void KvHolds::lay(std::shared_ptr<const HoldAmbush> ambush) {
-  if (faults_.cluster().external_node) return;  // its fibers are not the simulator's
-  // Only a branch lays a hold after its time, in place of that of its parent.
-  if (ambush->at < faults_.world().now())
-    for (std::vector<Laid>* some : {&at_files_, &elsewhere_})
-      std::erase_if(*some, [&](const Laid& laid) { return laid.ambush->item == ambush->item; });
-  std::vector<Laid>& some = ambush->at_file ? at_files_ : elsewhere_;
-  some.push_back({std::move(ambush)});
-}
-
-void KvHolds::run() {
-  World& world = faults_.world();
-  waits_.emplace(world, faults_.nodes().size(), [this](const Wait& wait) { consider(wait); });
-  (void)fiber::with_scope(world.scheduler(), [&](fiber::Scope& scope) {
-    scope.on_release([&] {
-      waits_->stop();
-      for (const Held& held : held_) release(held);
-      held_.clear();
-    });
-    for (;; changed_.wait())
-      for (auto held = held_.begin(); held != held_.end(); ++held)
-        if (!std::exchange(held->begun, true)) scope.spawn("conflict", [this, held] { run_conflict(held); });
-  });
-}
-
-void KvHolds::consider(const Wait& wait) {
-  const WorldTime now = faults_.world().now();
-  if (now < released_at_ + kSparedAfterHold && std::ranges::count(released_, wait.fiber.id()) > 0) return;
-  const GroupId group = group_in_path(wait.path);
-  for (Held& held : held_)
-    if (try_to_join(wait, group, held)) return;
-  if (held_.size() == kMostConflicts) return;
-  std::vector<Laid>& some = group ? at_files_ : elsewhere_;
-  for (auto laid = some.begin(); laid != some.end(); ++laid) {
-    if (!laid->ambush->waits_for(wait) || now < laid->retry_at) continue;
-    laid->retry_at = now + kHoldRetryPause;
-    if (!try_to_hold(wait, group, laid->ambush)) continue;
-    some.erase(laid);
-    return;
-  }
-}
-
-// `group`: 0 if the fiber's group is not known.
-bool KvHolds::try_to_join(const Wait& wait, GroupId group, Held& held) {
-  if (wait.fiber.actor() != held.machine || !is_selected(wait, mix(held.ambush->choice + 1), kPlacesToJoin))
-    return false;
-  if (held.conflict.uses(wait.fiber) || (!group && std::ranges::count(kVitalFibers, wait.fiber.name()) > 0))
-    return false;
-  const Machine& machine = faults_.machine(held.machine);
-  if (machine.boots() != held.boots || machine.unwinding()) return false;
-  held.fibers.push_back(wait.fiber.id());
-  faults_.world().hold_fiber(wait.fiber.id());
-  faults_.world().trace().record(held.machine, "fault", "also holds its fiber " + wait.text(), env::Level::kInfo);
-  return true;
-}
-
-bool KvHolds::try_to_hold(const Wait& wait, GroupId group, const std::shared_ptr<const HoldAmbush>& ambush) {
-  World& world = faults_.world();
-  const uint32_t machine = wait.fiber.actor();
-  if (world.machine(machine).unwinding() || !faults_.striking()) return false;
-  if (!group) {
-    const auto replicas = replicas_.replicas_on(faults_.nodes().id(machine));
-    if (replicas.empty()) return false;
-    group = replicas[ambush->choice % replicas.size()]->group();
-  }
-  if (std::ranges::any_of(held_, [&](const Held& held) { return held.conflict.group() == group; })) return false;
-  const Conflict conflict(ambush->conflict(), faults_, replicas_, wait.fiber, group, ambush->choice);
-  const bool may_wait = ambush->at_file && is_young(wait.fiber);
-  if (conflict.uses(wait.fiber) || !(may_wait ? conflict.is_possible() : conflict.is_ready())) return false;
-  held_.push_back({machine,
-                   world.machine(machine).boots(),
-                   {wait.fiber.id()},
-                   ambush,
-                   conflict,
-                   fmt::format("hold n{}'s fiber {} until {} (group {})", machine, wait.text(),
-                               ambush->conflict().until, group.value)});
-  world.hold_fiber(wait.fiber.id());
-  world.trace().record(0, "fault", held_.back().text);
-  world.trace().add_struck(words_of(*ambush));
-  changed_.notify_one();
-  return true;
-}
-
-void KvHolds::run_conflict(std::list<Held>::iterator held) {
-  World& world = faults_.world();
-  const bool ended = held->conflict.run_for(held->ambush->duration);
-  if (ended)
-    world.sleep_for(held->ambush->delay);
-  else
-    world.trace().record_event({env::TraceEvent::kFaultOver}, 0, "world", "given up: " + held->text);
-  world.trace().record_event({env::TraceEvent::kFaultOver}, 0, "world", "over: " + held->text);
-  release(*held);
-  held_.erase(held);
-}
-
-void KvHolds::release(const Held& held) {
-  for (const uint64_t fiber : held.fibers) faults_.world().release_fiber(fiber);
-  released_ = held.fibers;
-  released_at_ = faults_.world().now();
-}
+PartPtr make_holds(KvFaults& faults) { return std::make_unique<KvHolds>(faults); }
 
 }  // namespace mneme::sim

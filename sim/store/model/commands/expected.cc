@@ -35,7 +35,7 @@ std::string shown_word(std::string_view word) {
 
 Expected::Expected() = default;
 Expected::Expected(int64_t number, int64_t tolerance) : scalar_{ReplyKind::kInteger, number}, tolerance_(tolerance) {}
-Expected::Expected(std::string text) : scalar_{.kind = ReplyKind::kBulk, .text = std::move(text)} {}
+Expected::Expected(std::string text, ReplyKind kind) : scalar_{.kind = kind, .text = std::move(text)} {}
 Expected::Expected(const char* text) : Expected(std::string(text)) {}
 Expected::Expected(Array elements) : rule_(Rule::kArray), elements_(std::move(elements)) {}
 Expected::Expected(Selection selection) : rule_(Rule::kSelection), selection_(std::move(selection)) {
@@ -46,18 +46,6 @@ Expected::Expected(Expected&&) noexcept = default;
 Expected& Expected::operator=(const Expected&) = default;
 Expected& Expected::operator=(Expected&&) noexcept = default;
 Expected::~Expected() = default;
-
-Expected Expected::status(std::string text) {
-  Expected expected(std::move(text));
-  expected.scalar_.kind = ReplyKind::kSimple;
-  return expected;
-}
-
-Expected Expected::error(std::string beginning) {
-  Expected expected(std::move(beginning));
-  expected.scalar_.kind = ReplyKind::kError;
-  return expected;
-}
 
 Expected Expected::anything() {
   Expected expected;

@@ -30,7 +30,7 @@ class Expected {
   Expected();
   Expected(int64_t number, int64_t tolerance);
   Expected(std::integral auto number) : Expected(static_cast<int64_t>(number), 0) {}
-  Expected(std::string text);
+  Expected(std::string text, protocol::Reply::Kind kind = protocol::Reply::Kind::kBulk);
   Expected(const char* text);
   Expected(Array elements);
   Expected(Selection selection);
@@ -41,8 +41,8 @@ class Expected {
   Expected& operator=(Expected&&) noexcept;
   ~Expected();
 
-  static Expected status(std::string text = "OK");
-  static Expected error(std::string beginning);
+  static Expected status(std::string text = "OK") { return {std::move(text), protocol::Reply::Kind::kSimple}; }
+  static Expected error(std::string beginning) { return {std::move(beginning), protocol::Reply::Kind::kError}; }
   static Expected anything();
 
   bool is_error(std::string_view beginning) const;

@@ -1,16 +1,9 @@
 #include "sim/store/oracles/audit/monitor.h"
 
-#include <fmt/format.h>
-
-#include <algorithm>
-
-#include "core/base/text.h"
-#include "core/replica/replica.h"
 #include "core/service/observe/metrics.h"
-#include "core/service/server.h"
 #include "core/service/status.h"
-#include "sim/store/clients/transcript.h"
-#include "sim/store/oracles/audit/slot_views.h"
+#include "sim/store/oracles/audit/audit.h"
+#include "sim/store/oracles/parts.h"
 
 namespace mneme::sim {
 
@@ -93,9 +86,8 @@ class HistogramCheck {
 Result<void> compare_series(const MetricSeries& shown, const MetricSeries& truth) {
   for (const auto& [name, value] : truth)
     if (const auto found = shown.find(name); found == shown.end() || found->second != value)
-      return fail(ErrorCode::kCorrupt,
-                  fmt::format("the metric {} is {} instead of {}", name,
-                              found == shown.end() ? "missing" : std::to_string(found->second), value));
+      return corrupt("the metric {} is {} instead of {}", name,
+                     found == shown.end() ? "missing" : std::to_string(found->second), value);
   return {};
 }
 
@@ -152,18 +144,16 @@ Result<void> compare_info(const node::Server& server, MetricSeries& series) {
   for (const auto& [field, name] : kFieldsWithSeries) fields.emplace_back(field, series[std::string(name)]);
   for (const auto& [field, value] : fields)
     if (!info.contains(fmt::format("{}:{}\r\n", field, value)))
-      return fail(ErrorCode::kCorrupt, fmt::format("the field {} of INFO is not {}", field, value));
+      return corrupt("the field {} of INFO is not {}", field, value);
   return {};
 }
 
 std::string members_in_status(const raft::Raft& raft) {
   const raft::Configuration& configuration = raft.memberships().now();
+  const shard::Configuration roles = in_the_map(configuration);
   std::string pattern;
   for (const ReplicaId id : configuration.members()) {
-    const bool is_new = std::ranges::count(configuration.voters, id) != 0;
-    const bool is_old = configuration.joint() ? std::ranges::count(configuration.outgoing, id) != 0 : is_new;
-    const shard::Role role = is_new ? (is_old ? shard::Role::kVoter : shard::Role::kIncoming)
-                                    : (is_old ? shard::Role::kOutgoing : shard::Role::kLearner);
+    const shard::Role role = member_on(roles, id.node())->role;
     const bool leads = raft.status().role == raft::Role::kLeader;
     pattern += fmt::format(R"({}{{"node":{},...,"role":"{}"{}}})", pattern.empty() ? "" : ",", id.node().value,
                            name_of(role), leads ? fmt::format(R"(,"match":{})", raft.match_index(id).value) : "");
@@ -190,7 +180,7 @@ Result<void> compare_status(const node::Server& server, MetricSeries& series) {
   }
   const std::string status = node::status_json(server);
   if (reply_matches(pattern + "]}", status)) return {};
-  return fail(ErrorCode::kCorrupt, fmt::format("MNEME.STATUS is {} instead of {}", status, pattern));
+  return corrupt("MNEME.STATUS is {} instead of {}", status, pattern);
 }
 
 // A bit for each state of the node that is usually over before the next scrape.
@@ -218,9 +208,7 @@ Result<MetricSeries> parse_metrics(std::string_view text, const MetricSeries& be
     const std::string_view line = text.substr(0, end);
     const std::string_view series = line.substr(0, line.rfind(' '));
     const std::string_view last_word = line.substr(line.rfind(' ') + 1);
-    auto wrong = [&](std::string_view why) {
-      return fail(ErrorCode::kCorrupt, fmt::format("the metric {} {}", line, why));
-    };
+    auto wrong = [&](std::string_view why) { return corrupt("the metric {} {}", line, why); };
     if (series.starts_with(kType)) {
       family = series.substr(kType.size());
       type = last_word;
@@ -248,87 +236,115 @@ Result<MetricSeries> check_shown_state(const node::Server& server, const MetricS
   return series;
 }
 
-Result<void> KvMonitor::scrape_in_brief_state(uint32_t machine) {
-  const node::Server* server = cluster_.service(machine);
-  if (server == nullptr || world_.machine(machine).unwinding()) return {};
-  const uint32_t states = brief_states_of(*server);
-  if ((states & ~seen_states_) == 0) return {};
-  seen_states_ |= states;
-  return scrape(machine);
-}
+class KvMonitor final : public RunPart {
+ public:
+  using RunPart::RunPart;
 
-Result<void> KvMonitor::scrape(uint32_t machine) {
-  const node::Server* server = cluster_.service(machine);
-  if (server == nullptr || world_.machine(machine).unwinding()) return {};
-  Scrape& before = last_[machine];
-  Scrape now{.boots = world_.machine(machine).boots(), .at = server->env.clock.now()};
-  if (before.boots != now.boots) before = now;
-  now.series = TRY(check_shown_state(*server, before.series));
-  TRY(check_readiness(*server, before, now));
-  before = std::move(now);
-  return {};
-}
-
-// A node needs a moment to notice a new voter, so only those of an earlier scrape count.
-Result<void> KvMonitor::check_readiness(const node::Server& server, const Scrape& before, Scrape& now) {
-  const bool is_ready = !server.health.obstacle();
-  if (is_ready && !server.ready) return fail(ErrorCode::kCorrupt, "the node is ready before its replicas are open");
-  const bool has_noticed = now.at - before.at > node::Health::kGraceTimeouts * server.config.election_timeout;
-  for (const auto& [group, replica] : server.replicas.all()) {
-    const shard::Shard* shard = server.map.map().shard(group);
-    const shard::Member* own = shard ? member_on(shard->configuration(), server.identity.node) : nullptr;
-    if (own == nullptr || own->role == shard::Role::kLearner) continue;
-    now.voters[group] = replica;
-    const auto old = before.voters.find(group);
-    if (!is_ready || !has_noticed || old == before.voters.end() || old->second.lock() != replica) continue;
-    if (replica->raft().status().suspect ||
-        !has_majority(*shard, [&](NodeId id) { return server.peers.liveness.is_heard(id); }))
-      return fail(ErrorCode::kCorrupt,
-                  fmt::format("the node is ready, but in group {} it is suspect or hears no majority", group.value));
+  // Scrapes one node, first while it starts. Also scrapes it in each brief state that it has not been seen in yet.
+  void during_faults() override {
+    constexpr int kLooksPerScrape = 37;  // more than three election timeouts
+    const uint32_t n = pick(nodes_.size(), 43);
+    world_.sleep_for(kMillisecond << (pick(12, 44) - 1));
+    for (uint32_t nth = 0, seen = 0; cluster_.config(n).monitored; ++nth) {
+      const uint32_t before = std::exchange(seen, seen | (node_on(n) ? brief_states_of(*node_on(n)) : 0));
+      const Result<void> right = nth % kLooksPerScrape == 0 || seen != before ? scrape(n) : Result<void>();
+      if (!right && cluster_.white_box) return report("monitoring", "at n{}, {}", n, right.error().message);
+      world_.sleep_for(100 * kMillisecond);
+    }
   }
-  return {};
-}
 
-Result<void> KvMonitor::check_at_rest(Env& env, uint32_t machine, bool is_intact) {
-  node::Server* server = cluster_.service(machine);
-  if (server == nullptr) return {};
-  TRY(scrape(machine));
-  MetricSeries& series = last_[machine].series;
-  MetricSeries truth{{"mneme_clients", 0},
-                     {"mneme_replicas_leaderless", 0},
-                     {"mneme_raft_apply_lag_entries", 0},
-                     {"mneme_wal_sync_pending_seconds", 0},
-                     {R"(mneme_memory_bytes{part="replies"})", 0}};
-  if (is_intact) {
-    const DiskState::Contents sorted = world_.machine(machine).disk().contents(std::string(storage::kSortedDirectory));
-    truth["mneme_sorted_files"] = sorted.files;
-    truth[R"(mneme_disk_used_bytes{part="sorted"})"] = sorted.bytes;
+  // Succeeds if the node does not run. Nobody may send CONFIG RESETSTAT between two calls. Does not suspend.
+  Result<void> scrape(uint32_t machine) {
+    const node::Server* server = node_on(machine);
+    if (server == nullptr) return {};
+    Scrape& before = last_;
+    Scrape now{.boots = world_.machine(machine).boots(), .at = server->env.clock.now()};
+    if (before.boots != now.boots) before = now;
+    now.series = TRY(check_shown_state(*server, before.series));
+    TRY(check_readiness(*server, before, now));
+    before = std::move(now);
+    return {};
   }
-  if (const auto same = compare_series(series, truth); !same)
-    return fail(ErrorCode::kUnavailable, same.error().message);
-  if (series["mneme_raft_elections_won_total"] < series["mneme_replicas_leading"] ||
-      series["mneme_raft_leader_changes_total"] < series["mneme_replicas"])
-    return fail(ErrorCode::kUnavailable, "the metrics count fewer elections or leaders than the replicas have");
-  if (!server->config.monitored) return {};
-  // Only an operator may be able to replace a lost node.
-  if (const auto obstacle = server->health.obstacle(); obstacle && !obstacle->contains(" is lost"))
-    return fail(ErrorCode::kUnavailable, "the node is not ready in a cluster at rest: " + *obstacle);
-  return check_census(env, *server);
-}
 
-Result<void> KvMonitor::check_census(Env& env, node::Server& server) const {
-  const bool asks_all = cluster_.is_fully_connected() && server.map.map().cluster_version() == node::kClusterVersion;
-  const size_t expected = asks_all ? cluster_.serving().size() : 1;
-  const auto promise = server.census.request();
-  if (server.census.request() != promise) return fail(ErrorCode::kCorrupt, "two requests do not share one census");
-  const auto findings = TRY(fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + 10s,
-                                                 [&]() -> Result<node::Census::Findings> { return promise->wait(); }));
-  const auto complete = std::ranges::count_if(findings.reports, [](const std::string& report) {
-    return reply_matches(R"({"node":...,"status":{"node":...]},"vitals":{...,"clients":0,...,"obstacle":...}})",
-                         report);
-  });
-  if (std::cmp_greater_equal(complete, expected) && !findings.map.empty()) return {};
-  return fail(ErrorCode::kUnavailable, fmt::format("the census describes {} of {} nodes", complete, expected));
+  // Fails with kUnavailable, because the cluster may not be at rest yet. Suspends.
+  Result<void> check_at_rest(Env& env) {
+    const uint32_t machine = cluster_.serving().at(pick(cluster_.serving().size(), 41) - 1);
+    node::Server* server = cluster_.service(machine);
+    if (server == nullptr) return {};
+    TRY(scrape(machine));
+    MetricSeries& series = last_.series;
+    MetricSeries truth{{"mneme_clients", 0},
+                       {"mneme_replicas_leaderless", 0},
+                       {"mneme_raft_apply_lag_entries", 0},
+                       {"mneme_wal_sync_pending_seconds", 0},
+                       {R"(mneme_memory_bytes{part="replies"})", 0}};
+    if (!damage_.is_damaged(machine)) {
+      const DiskState::Contents sorted =
+          world_.machine(machine).disk().contents(std::string(storage::kSortedDirectory));
+      truth["mneme_sorted_files"] = sorted.files;
+      truth[R"(mneme_disk_used_bytes{part="sorted"})"] = sorted.bytes;
+    }
+    if (const auto same = compare_series(series, truth); !same)
+      return fail(ErrorCode::kUnavailable, same.error().message);
+    if (series["mneme_raft_elections_won_total"] < series["mneme_replicas_leading"] ||
+        series["mneme_raft_leader_changes_total"] < series["mneme_replicas"])
+      return fail(ErrorCode::kUnavailable, "the metrics count fewer elections or leaders than the replicas have");
+    if (!server->config.monitored) return {};
+    // Only an operator may be able to replace a lost node.
+    if (const auto obstacle = server->health.obstacle(); obstacle && !obstacle->contains(" is lost"))
+      return fail(ErrorCode::kUnavailable, "the node is not ready in a cluster at rest: " + *obstacle);
+    return check_census(env, *server);
+  }
+
+ private:
+  struct Scrape {
+    uint64_t boots = 0;
+    Instant at;  // by the node's clock
+    MetricSeries series;
+    std::map<GroupId, std::weak_ptr<const replica::Replica>> voters;
+  };
+
+  // A node needs a moment to notice a new voter, so only those of an earlier scrape count.
+  static Result<void> check_readiness(const node::Server& server, const Scrape& before, Scrape& now) {
+    const bool is_ready = !server.health.obstacle();
+    if (is_ready && !server.ready) return corrupt("the node is ready before its replicas are open");
+    const bool has_noticed = now.at - before.at > node::Health::kGraceTimeouts * server.config.election_timeout;
+    for (const auto& [group, replica] : server.replicas.all()) {
+      const shard::Shard* shard = server.map.map().shard(group);
+      const shard::Member* own = shard ? member_on(shard->configuration(), server.identity.node) : nullptr;
+      if (own == nullptr || own->role == shard::Role::kLearner) continue;
+      now.voters[group] = replica;
+      const auto old = before.voters.find(group);
+      if (!is_ready || !has_noticed || old == before.voters.end() || old->second.lock() != replica) continue;
+      if (replica->raft().status().suspect ||
+          !has_majority(*shard, [&](NodeId id) { return server.peers.liveness.is_heard(id); }))
+        return corrupt("the node is ready, but in group {} it is suspect or hears no majority", group.value);
+    }
+    return {};
+  }
+
+  Result<void> check_census(Env& env, node::Server& server) const {
+    const bool asks_all = cluster_.is_fully_connected() && server.map.map().cluster_version() == node::kClusterVersion;
+    const size_t expected = asks_all ? cluster_.serving().size() : 1;
+    const auto promise = server.census.request();
+    if (server.census.request() != promise) return corrupt("two requests do not share one census");
+    const auto findings =
+        TRY(with_timeout(env, 10s, [&]() -> Result<node::Census::Findings> { return promise->wait(); }));
+    const auto complete = std::ranges::count_if(findings.reports, [](const std::string& report) {
+      return reply_matches(R"({"node":...,"status":{"node":...]},"vitals":{...,"clients":0,...,"obstacle":...}})",
+                           report);
+    });
+    if (std::cmp_greater_equal(complete, expected) && !findings.map.empty()) return {};
+    return fail(ErrorCode::kUnavailable, fmt::format("the census describes {} of {} nodes", complete, expected));
+  }
+
+  Scrape last_;
+};
+
+PartPtr make_monitor(KvCluster& cluster) { return std::make_unique<KvMonitor>(cluster); }
+
+Result<void> audit_monitoring(KvPlayer& player) {
+  return player.repeat([&] { return KvMonitor(player.cluster()).check_at_rest(player.env()); });
 }
 
 }  // namespace mneme::sim

@@ -9,6 +9,7 @@
 
 #include <map>
 
+#include "core/service/topology.h"
 #include "sim/store/cluster/cluster.h"
 
 namespace mneme::sim {
@@ -19,36 +20,13 @@ using MetricSeries = std::map<std::string, uint64_t, std::less<>>;
 // kCorrupt: the text is malformed, a histogram contradicts itself, or a counter is below its value in `before`.
 Result<MetricSeries> parse_metrics(std::string_view text, const MetricSeries& before = {});
 
-// Compares the metrics, INFO, MNEME.STATUS and the views of slot_views.h with the node's state. Returns the metrics.
+// Compares the metrics, INFO, MNEME.STATUS and its views of the slots with the node's state. Returns the metrics.
 Result<MetricSeries> check_shown_state(const node::Server& server, const MetricSeries& before = {});
 
-class KvMonitor {
- public:
-  // Both references outlive the monitor.
-  KvMonitor(World& world, const KvCluster& cluster) : world_(world), cluster_(cluster) {}
+// Whether most voters count, in both halves of a joint configuration.
+bool has_majority(const shard::Shard& shard, const std::function<bool(NodeId)>& counts);
 
-  // Succeeds if the node does not run. Nobody may send CONFIG RESETSTAT between two calls. Does not suspend.
-  Result<void> scrape(uint32_t machine);
-  // Scrapes only if the node is in a brief state, such as a joint configuration, that this monitor has not seen yet.
-  Result<void> scrape_in_brief_state(uint32_t machine);
-  // Fails with kUnavailable, because the cluster may not be at rest yet. `is_intact`: no fault has damaged the disk.
-  // Suspends.
-  Result<void> check_at_rest(Env& env, uint32_t machine, bool is_intact);
-
- private:
-  struct Scrape {
-    uint64_t boots = 0;
-    Instant at;  // by the node's clock
-    MetricSeries series;
-    std::map<GroupId, std::weak_ptr<const replica::Replica>> voters;
-  };
-  static Result<void> check_readiness(const node::Server& server, const Scrape& before, Scrape& now);
-  Result<void> check_census(Env& env, node::Server& server) const;
-
-  World& world_;
-  const KvCluster& cluster_;
-  std::map<uint32_t, Scrape> last_;  // by machine
-  uint32_t seen_states_ = 0;
-};
+// kCorrupt names the reply that differs.
+Result<void> check_slot_views(const node::Topology& topology);
 
 }  // namespace mneme::sim

@@ -1,31 +1,30 @@
-#include "sim/store/oracles/audit/operation_audit.h"
+// Checks that a healed cluster does what its operator asks for (property "operations").
+//
+// During faults any operation may be refused or abandoned, so a cluster that refuses all of them would pass. Here each
+// kind must succeed, as far as the cluster has nodes for it. A refused attempt is repeated for a while,
+// because the planner may be in its way. While an operation is pending, and at the end, no key may be missing.
 
-#include <fmt/format.h>
-#include <fmt/ranges.h>
-
-#include <algorithm>
+#include "sim/store/oracles/audit/audit.h"
 
 namespace mneme::sim {
 
 namespace {
 
-// Writes the keys, or checks that they exist.
-Result<void> for_bulk_keys(KvPlayer& player, const Options& options, bool write) {
-  constexpr int64_t kAtOnce = 100;
-  for (int64_t first = 0; first < options[KvOption::bulk_keys]; first += kAtOnce) {
-    const int64_t count = std::min(kAtOnce, options[KvOption::bulk_keys] - first);
-    std::string line = write ? "MSET" : "EXISTS";
-    for (int64_t key = first; key < first + count; ++key) line += fmt::format(" bulk{}{}", key, write ? " v" : "");
-    TRY(player.complete(transcript_of(line + (write ? " -> +OK" : fmt::format(" -> :{}", count)))));
-  }
-  return {};
-}
-
-class OperationAudit {
+class OperationAudit : public ClusterView {
  public:
-  OperationAudit(KvPlayer& player, const Options& options, const KvNodes& nodes, const KvCluster& cluster,
-                 const shard::Map& map)
-      : player_(player), options_(options), nodes_(nodes), cluster_(cluster), map_(map) {}
+  explicit OperationAudit(KvPlayer& player) : ClusterView(player), player_(player) {}
+
+  // Writes the keys, or checks that they exist.
+  Result<void> for_bulk_keys(bool write) {
+    constexpr int64_t kAtOnce = 100;
+    for (int64_t first = 0; first < options_[KvOption::bulk_keys]; first += kAtOnce) {
+      const int64_t count = std::min(kAtOnce, options_[KvOption::bulk_keys] - first);
+      std::string line = write ? "MSET" : "EXISTS";
+      for (int64_t key = first; key < first + count; ++key) line += fmt::format(" bulk{}{}", key, write ? " v" : "");
+      TRY(player_.complete(transcript_of(line + (write ? " -> +OK" : fmt::format(" -> :{}", count)))));
+    }
+    return {};
+  }
 
   Result<void> run() {
     for (const auto step :
@@ -35,7 +34,7 @@ class OperationAudit {
     }
     TRY(player_.repeat([&] { return remove(); }));
     TRY(drain());
-    return for_bulk_keys(player_, options_, false);
+    return for_bulk_keys(false);
   }
 
  private:
@@ -46,18 +45,19 @@ class OperationAudit {
     const NodeId to = any_node([&](NodeId id) { return votes(shard.group(), id) && id != shard.last_report.leader; });
     if (!to) return {};
     TRY(operate("TRANSFER", group, fmt::format("{}", to.value)));
-    return expect(map_.shard(group)->last_report.term > shard.last_report.term);  // the planner may move it on
+    return expect(group, map_.shard(group)->last_report.term > shard.last_report.term);  // the planner may move it on
   }
 
   Result<void> split(GroupId group) {
     const shard::Shard shard = *map_.shard(std::max(group, shard::kFirstDataGroup));
     if (shard.slots.size() < 2) return {};
     for (const uint16_t edge : {shard.slots.ranges().front().begin, shard.slots.ranges().back().end})
-      TRY(retry_on_error(play("MNEME.SPLIT {} AT {} -> -REFUSED ... | -ERR ...", shard.group().value, edge)));
+      TRY(play("MNEME.SPLIT {} AT {} -> -REFUSED ... | -ERR ...", shard.group().value, edge));
     const uint16_t at = shard.slots.nth(1 + player_.draw(shard.slots.size() - 1));
     const bool names_slot = player_.draw(2) == 0;
     TRY(operate("SPLIT", shard.group(), names_slot ? fmt::format("AT {}", at) : ""));
-    return expect(names_slot ? map_.owner_of(at) != shard.group() : map_.shard(shard.group())->slots != shard.slots);
+    return expect(shard.group(),
+                  names_slot ? map_.owner_of(at) != shard.group() : map_.shard(shard.group())->slots != shard.slots);
   }
 
   Result<void> move(GroupId group) {
@@ -65,14 +65,14 @@ class OperationAudit {
     const NodeId to = any_node([&](NodeId id) { return !member(group, id); });
     if (!from || !to) return {};
     TRY(operate("MOVE", group, fmt::format("FROM {} TO {}", from.value, to.value)));
-    return expect(votes(group, to) && !member(group, from));
+    return expect(group, votes(group, to) && !member(group, from));
   }
 
   Result<void> add(GroupId group) {
     const NodeId to = any_node([&](NodeId id) { return !member(group, id); });
     if (!to) return {};
     TRY(operate("ADD", group, fmt::format("{}", to.value)));
-    return expect(votes(group, to) || options_[KvOption::balance] != 0);  // the planner removes surplus voters
+    return expect(group, votes(group, to) || options_[KvOption::balance] != 0);  // the planner removes surplus voters
   }
 
   Result<void> remove() {
@@ -82,7 +82,7 @@ class OperationAudit {
     if (!group || !is_complete()) return {};
     const NodeId from = any_node([&](NodeId id) { return votes(group, id); });
     TRY(operate("REMOVE", group, fmt::format("{}", from.value)));
-    return expect(!member(group, from));
+    return expect(group, !member(group, from));
   }
 
   // Drains a node until it has no voters, and then ends the drain.
@@ -90,7 +90,7 @@ class OperationAudit {
     if (!is_complete() || cluster_.serving().size() <= map_.replication_factor()) return {};
     const NodeId node = any_node([](NodeId) { return true; });
     auto accepted = [&](const std::string& command) {
-      return player_.repeat([&] { return retry_on_error(play("{} -> +OK", command)); });
+      return player_.repeat([&] { return error_of(unless_refused(play("{} -> +OK", command))); });
     };
     TRY(accepted(fmt::format("MNEME.DRAIN {}", node.value)));
     for (size_t left; (left = voters_on(node)) > 0;)
@@ -107,29 +107,31 @@ class OperationAudit {
   // Begins an operation, and waits until it has ended.
   Result<void> operate(std::string_view name, GroupId group, const std::string& arguments) {
     command_ = fmt::format("MNEME.{} {}{}{}", name, group.value, arguments.empty() ? "" : " ", arguments);
-    const auto begun = play("{0} DRYRUN -> +OK\n{0} -> :=&", command_);
-    TRY(retry_on_error(begun));
-    const shard::OperationId id(*begun);
+    id_ = shard::OperationId(TRY(unless_refused(play("{0} DRYRUN -> +OK\n{0} -> :=&", command_))));
     auto outcome = [&] {
       const auto& last = map_.shard(group)->operation;
-      return last && last->id == id ? last->outcome : shard::OperationOutcome::kDone;
+      return last && last->id == id_ ? last->outcome : shard::OperationOutcome::kDone;
     };
     // A repeated command is harmless, except for a split in the middle, which may have another middle by then.
     if (!arguments.empty())
       TRY(ignore_interruption(play("{} -> :... | -REFUSED ... | -ERR ... is unknown...", command_)));
-    const Duration timeout = std::chrono::milliseconds(options_[WorldOption::heal_timeout]);
+    const Duration timeout = duration_of(WorldOption::heal_timeout);
     for (Duration pause = 1ms; outcome() == shard::OperationOutcome::kPending && pause < timeout / 3;
          pause += pause / 2) {
       TRY(ignore_interruption(
           play("KEYS bulk? -> [{}]", fmt::join(std::vector<std::string_view>(10, "'bulk?'"), " "))));
       player_.sleep_for(pause);
     }
-    TRY(expect(outcome() == shard::OperationOutcome::kDone));
-    return player_.repeat([&] {
-      return retry_on_error(
+    if (outcome() != shard::OperationOutcome::kDone)
+      return fail(ErrorCode::kUnavailable, command_ + " was accepted but not carried out");
+    return player_.repeat([&, version = map_.version()]() -> Result<void> {
+      for (const uint32_t n : cluster_.serving())
+        if (!node_on(n) || node_on(n)->map.version() < version)
+          return fail(ErrorCode::kUnavailable, "a node keeps an old shard map");
+      return error_of(
           play("MNEME.OPERATION {0} -> ['id' :{0} 'group' :{1} ... 'outcome' 'done' 'child' :...] | "
                "['id' :{0} ... 'outcome' 'ended' 'child' :0]",
-               id.value, group.value));
+               id_.value, group.value));
     });
   }
 
@@ -137,17 +139,23 @@ class OperationAudit {
   Result<uint64_t> play(fmt::format_string<Args...> lines, Args&&... args) {
     return player_.play(transcript_of(fmt::format(lines, std::forward<Args>(args)...)));
   }
-  // Any failure leads to another attempt: the node may have an old map, or the planner may have been faster.
-  static Result<void> retry_on_error(const Result<uint64_t>& played) {
-    return played ? Result<void>() : fail(ErrorCode::kUnavailable, played.error().message);
+  // A node refuses a request if its map is old, if the planner has been faster, or if it has not lately heard of a node
+  // that takes part. Any other reply that differs is a violation.
+  static Result<uint64_t> unless_refused(Result<uint64_t> played) {
+    if (!played && reply_matches("... got -REFUSED ... | ... got -ERR ... is unknown...", played.error().message))
+      played.error().code = ErrorCode::kUnavailable;
+    return played;
   }
   // The node may answer that it cannot serve now, but it must answer, and not wrongly.
   static Result<void> ignore_interruption(const Result<uint64_t>& played) {
     return played || played.error().code == ErrorCode::kUnavailable ? Result<void>()
                                                                     : fail(ErrorCode::kCorrupt, played.error().message);
   }
-  Result<void> expect(bool done) const {
-    return done ? Result<void>() : fail(ErrorCode::kUnavailable, command_ + " was accepted but not carried out");
+  // Only a later operation of the planner may have undone the effect.
+  Result<void> expect(GroupId group, bool has_effect) const {
+    if (has_effect) return {};
+    const bool is_last = map_.shard(group)->last_operation() == id_;
+    return fail(is_last ? ErrorCode::kCorrupt : ErrorCode::kUnavailable, command_ + " is done, but has no effect");
   }
 
   // --- The map
@@ -187,20 +195,13 @@ class OperationAudit {
   }
 
   KvPlayer& player_;
-  const Options& options_;
-  const KvNodes& nodes_;
-  const KvCluster& cluster_;
-  const shard::Map& map_;
   std::string command_;  // of the last operation
+  shard::OperationId id_;
 };
 
 }  // namespace
 
-Result<void> load_bulk_keys(KvPlayer& player, const Options& options) { return for_bulk_keys(player, options, true); }
-
-Result<void> audit_operations(KvPlayer& player, const Options& options, const KvNodes& nodes, const KvCluster& cluster,
-                              const shard::Map& map) {
-  return OperationAudit(player, options, nodes, cluster, map).run();
-}
+Result<void> load_bulk_keys(KvPlayer& player) { return OperationAudit(player).for_bulk_keys(true); }
+Result<void> audit_operations(KvPlayer& player) { return OperationAudit(player).run(); }
 
 }  // namespace mneme::sim

@@ -1,13 +1,10 @@
-#include "sim/store/oracles/audit/slot_views.h"
-
-#include <fmt/format.h>
+// Compares what a node shows to cluster clients with its own shard map and with the nodes that it considers alive:
+// CLUSTER SLOTS, SHARDS, NODES and INFO, and the targets of MOVED. The comparison holds at any moment, so it also
+// judges dead leaders, joining nodes and joint configurations, which a healed cluster does not have.
 #include <fmt/ranges.h>
 
-#include <map>
-#include <set>
-
-#include "core/base/hash.h"
 #include "sim/store/clients/transcript.h"
+#include "sim/store/oracles/audit/monitor.h"
 
 namespace mneme::sim {
 
@@ -143,7 +140,7 @@ class SlotViews {
 
 Result<void> compare_view(std::string_view what, std::string_view shown, std::string_view expected) {
   if (reply_matches(expected, shown)) return {};
-  return fail(ErrorCode::kCorrupt, fmt::format("{} is {} instead of {}", what, shown, expected));
+  return corrupt("{} is {} instead of {}", what, shown, expected);
 }
 
 }  // namespace

@@ -1,8 +1,7 @@
-#include "sim/store/oracles/audit/views.h"
+// Checks what the nodes of a cluster at rest say about it: to clients (CLUSTER SLOTS, MOVED and the like) and to
+// operators (MNEME.MAP, MNEME.STATUS, INFO). The truth is the shard map as the meta group's log gives it.
 
-#include <fmt/format.h>
-
-#include "core/base/hash.h"
+#include "sim/store/oracles/audit/audit.h"
 
 namespace mneme::sim {
 
@@ -54,11 +53,9 @@ std::string users_view(const shard::Map& map) {
 // A node that does not lead a shard sends clients that have asked for the slots to the leader.
 std::string redirections(const shard::Map& map, NodeId self) {
   std::string lines;
-  std::set<GroupId> asked;
-  for (int nth = 0; nth < 50; ++nth) {
-    const std::string key = fmt::format("absent{}", nth);
-    const shard::Shard& shard = *map.shard(map.owner_of(slot_of(key)));
-    if (!asked.insert(shard.group()).second) continue;
+  for (const auto& [group, shard] : map.shards()) {
+    const std::string key = key_in(shard.slots, "absent", 50);
+    if (key.empty()) continue;
     const shard::Node& leader = *map.node(shard.last_report.leader);
     lines += fmt::format("GET {} -> {}\n", key,
                          leader.id == self ? "nil" : fmt::format("-MOVED {} {}", slot_of(key), leader.client_address));
@@ -92,18 +89,24 @@ CLUSTER SLOTS -> [... :16383 [...]
                      address.host, redirections(map, self));
 }
 
+struct ViewAudit : ClusterView {
+  Result<void> run(KvPlayer& player) const {
+    for (const uint32_t n : cluster_.serving()) TRY(player.repeat([&] { return ask(player, n, nodes_.id(n)); }));
+    return {};
+  }
+
+  // Only a change of the cluster during the questions excuses a wrong answer.
+  Result<void> ask(KvPlayer& player, uint32_t n, NodeId self) const {
+    const uint64_t version = player.common_map();
+    if (version == 0) return fail(ErrorCode::kUnavailable, "the nodes do not agree on the shard map");
+    auto played = player.play(transcript_of(operator_view(map_, self) + users_view(map_) + client_view(map_, self)), n);
+    if (!played && player.common_map() != version) played.error().code = ErrorCode::kUnavailable;
+    return error_of(played);
+  }
+};
+
 }  // namespace
 
-Result<void> audit_view(KvPlayer& player, uint32_t machine, NodeId node, const shard::Map& map) {
-  return player.repeat([&]() -> Result<void> {
-    for (const auto& [group, shard] : map.shards())
-      if (!shard.last_report.leader)
-        return fail(ErrorCode::kUnavailable, fmt::format("the shard map names no leader of shard {}", group.value));
-    const auto played =
-        player.play(transcript_of(operator_view(map, node) + users_view(map) + client_view(map, node)), machine);
-    if (played) return {};
-    return fail(ErrorCode::kUnavailable, played.error().message);  // the node may not have the newest map yet
-  });
-}
+Result<void> audit_views(KvPlayer& player) { return ViewAudit{player}.run(player); }
 
 }  // namespace mneme::sim

@@ -1,16 +1,22 @@
-#include "sim/store/oracles/claims/claims.h"
+// Compares what the nodes of a kv run hold to be true with the truth, at the step that makes each claim.
+//
+//   property            what is compared                                                  see
+//   raft specification  each step of a replica, also its restart                          ../raft_spec.h
+//   delivery            each received Raft message, with the sent ones                    messages.h
+//   durable claim       what counts as stored, with the disk                              durability.h
+//   log time            each replica's clock, with the machine's clocks                   log_time.h
+//   account             sums of bytes and counts, with the items                          recount.cc
+//   resources           those items with their bounds                                     recount.cc
+//   queue growth        appends and the queues to peers, with their bounds                messages.h
+//
+// A node's obligations last as long as its disk: they end when the disk is wiped, replaced by a copy, or lies.
+// Checks cause no events, so they do not change a run.
 
-#include <fmt/format.h>
-
-#include <deque>
-
-#include "sim/store/oracles/claims/deliveries.h"
 #include "sim/store/oracles/claims/durability.h"
-#include "sim/store/oracles/claims/flow.h"
 #include "sim/store/oracles/claims/log_time.h"
-#include "sim/store/oracles/claims/recount.h"
+#include "sim/store/oracles/claims/messages.h"
+#include "sim/store/oracles/parts.h"
 #include "sim/store/oracles/raft_spec.h"
-#include "sim/world/memory_ledger.h"
 
 namespace mneme::sim {
 
@@ -21,11 +27,9 @@ constexpr WorldTime kRecountPause = 1000 * kMillisecond;
 constexpr WorldTime kRecountPausePerItem = kMillisecond;
 
 // The claims of the nodes that run on one machine.
-class MachineClaims {
+class MachineClaims : public ClusterView {
  public:
-  MachineClaims(World& world, uint32_t number, const KvCluster& cluster, const KvDamage& damage,
-                const std::function<void(Finding)>& found)
-      : machine_(world.machine(number)), number_(number), cluster_(cluster), damage_(damage), found_(found) {
+  MachineClaims(KvCluster& cluster, uint32_t n) : ClusterView(cluster), machine_(world_.machine(n)), number_(n) {
     machine_.disk().after_effect = [this](DiskState::Effect effect, std::string_view path) {
       check_disk([&](Durability& disk) { return disk.after_effect(effect, path); });
     };
@@ -34,8 +38,7 @@ class MachineClaims {
   MachineClaims(const MachineClaims&) = delete;
   MachineClaims& operator=(const MachineClaims&) = delete;
 
-  // Null also after a crash: the fibers that it unwinds may still change the node.
-  const node::Server* node() const { return machine_.unwinding() ? nullptr : cluster_.service(number_); }
+  const node::Server* node() const { return node_on(number_); }
   const env::Clock& clock() const { return machine_.process()->clock; }
 
   RaftObligations& obligations_of(const replica::Replica& replica) {
@@ -48,7 +51,7 @@ class MachineClaims {
     const NotCounted not_counted;
     if (!node() || damage_.has_lied(number_)) return;
     note_process();
-    if (const Durability::Violation wrong = check(*disk_)) report("durable claim", *wrong);
+    if (const Violation wrong = check(*disk_)) report("durable claim", *wrong);
   }
 
   void check_queues() {
@@ -56,6 +59,7 @@ class MachineClaims {
     if (!server) return;
     const size_t most = cluster_.tuning().peer_queue_bytes;
     for (const auto& link : server->peers.connections.links()) {
+      if (link->outbox.bytes() <= most) continue;
       const std::string queued = link->outbox.frames();
       const std::string_view frames = queued;
       if (frames.size() <= most || std::exchange(checked_queues_[link->node], frames.size()) == frames.size()) continue;
@@ -66,16 +70,17 @@ class MachineClaims {
   void sample() {
     check_queues();
     check_disk([](Durability& disk) { return disk.check_node(); });
-    if (!node() || machine_.world().now() < recount_at_) return;
+    if (!node() || world_.now() < recount_at_) return;
     check_disk([](const Durability& disk) { return disk.check_log(); });
-    const Recount recount(*node(), Recount::kBusy);
-    if (recount.finding()) found_(*recount.finding());
-    recount_at_ = machine_.world().now() + kRecountPause + static_cast<int64_t>(recount.items()) * kRecountPausePerItem;
+    const auto [finding, items] = recount(*node(), /*is_at_rest=*/false);
+    if (finding) cluster_.found(*finding);
+    recount_at_ = world_.now() + kRecountPause + static_cast<int64_t>(items) * kRecountPausePerItem;
   }
 
   // `predicate`: a sentence without its subject.
   void report(const char* property, const std::string& predicate, GroupId group = {}) const {
-    if (node()) found_({.property = property, .summary = fmt::format("n{} {}", number_, predicate), .group = group});
+    if (node())
+      cluster_.found({.property = property, .summary = fmt::format("n{} {}", number_, predicate), .group = group});
   }
 
  private:
@@ -91,9 +96,6 @@ class MachineClaims {
 
   Machine& machine_;
   const uint32_t number_;
-  const KvCluster& cluster_;
-  const KvDamage& damage_;
-  const std::function<void(Finding)>& found_;
   std::shared_ptr<Inode> root_;  // of the disk to which the obligations belong
   NodeObligations obligations_;
   std::map<std::pair<GroupId, ReplicaId>, RaftObligations> replicas_;
@@ -139,7 +141,7 @@ class ReplicaClaims final : public replica::RaftObserver {
     for (const auto& observer : observers_) (observer.get()->*kEvent)(arguments...);
   }
 
-  Durability::Violation check(const Durability& disk) {
+  Violation check(const Durability& disk) {
     const raft::HardState vote = replica_.raft().status().hard_durable;
     if (std::exchange(checked_vote_, vote) != vote)
       if (auto wrong = disk.check_vote(replica_)) return wrong;
@@ -155,12 +157,11 @@ class ReplicaClaims final : public replica::RaftObserver {
   bool has_sent_ = false;
 };
 
-class ClusterClaims final : public KvClaims {
+class ClusterClaims final : public RunPart {
  public:
-  ClusterClaims(World& world, const Options& options, const KvNodes& nodes, const KvCluster& cluster,
-                const KvDamage& damage, std::function<void(Finding)> found)
-      : options_(options), found_(std::move(found)) {
-    for (uint32_t n = 1; n <= nodes.size(); ++n) machines_.emplace_back(world, n, cluster, damage, found_);
+  ClusterClaims(KvCluster& cluster, KvOracle& oracle) : RunPart(cluster) {
+    for (uint32_t n = 1; n <= nodes_.size(); ++n) machines_.emplace_back(cluster, n);
+    oracle.observe_replica = std::bind_front(&ClusterClaims::observer_of, this);
   }
 
   void sample() override {
@@ -178,22 +179,21 @@ class ClusterClaims final : public KvClaims {
       return [&machine, property, group](const std::string& predicate) { machine.report(property, predicate, group); };
     };
     auto broken = [this, &machine, group](std::string summary) {
-      if (machine.node()) found_({.property = "raft specification", .summary = std::move(summary), .group = group});
+      if (machine.node())
+        cluster_.found({.property = "raft specification", .summary = std::move(summary), .group = group});
     };
     return std::make_unique<ReplicaClaims>(
         replica, machine,
         ReplicaClaims::Observers{
-            observe_deliveries(undelivered_[group], reporting("delivery")),
+            std::make_unique<DeliveryObserver>(undelivered_[group], reporting("delivery")),
             raft_specification(config, RaftState::of(replica.raft()), machine.obligations_of(replica),
                                machine.clock().now(), broken),
-            observe_log_time(replica, machine.clock(), sent_times_[group], reporting("log time")),
-            observe_appends(static_cast<size_t>(options_[KvOption::max_append]),
-                            static_cast<size_t>(options_[KvOption::max_inflight]), reporting("queue growth"))});
+            std::make_unique<LogTimeObserver>(replica, machine.clock(), sent_times_[group], reporting("log time")),
+            std::make_unique<AppendObserver>(size_of(KvOption::max_append), size_of(KvOption::max_inflight),
+                                             reporting("queue growth"))});
   }
 
  private:
-  const Options& options_;
-  const std::function<void(Finding)> found_;
   std::deque<MachineClaims> machines_;
   std::map<GroupId, SentLogTimes> sent_times_;
   std::map<GroupId, UndeliveredMessages> undelivered_;
@@ -201,12 +201,6 @@ class ClusterClaims final : public KvClaims {
 
 }  // namespace
 
-std::unique_ptr<KvClaims> KvClaims::observe(World& world, const Options& options, KvOracle& oracle,
-                                            const KvNodes& nodes, const KvCluster& cluster, const KvDamage& damage,
-                                            std::function<void(Finding)> found) {
-  auto claims = std::make_unique<ClusterClaims>(world, options, nodes, cluster, damage, std::move(found));
-  oracle.observe_replica = std::bind_front(&ClusterClaims::observer_of, claims.get());
-  return claims;
-}
+PartPtr make_claims(KvCluster& cluster, KvOracle& oracle) { return std::make_unique<ClusterClaims>(cluster, oracle); }
 
 }  // namespace mneme::sim

@@ -47,7 +47,7 @@ bool Durability::is_log_damaged(uint64_t from_segment) const {
 
 // --- Replicas
 
-Durability::Violation Durability::started(const replica::Replica& replica) {
+Violation Durability::started(const replica::Replica& replica) {
   if (!log_) {
     log_.emplace(tree_);
     first_written_ = replica.shared_log().segments().back().number;
@@ -64,7 +64,7 @@ Durability::Violation Durability::started(const replica::Replica& replica) {
   return check_entries(replica, true);
 }
 
-Durability::Violation Durability::check_entries(const replica::Replica& replica, bool is_recovered) const {
+Violation Durability::check_entries(const replica::Replica& replica, bool is_recovered) const {
   const raft::EntryLog& entries = replica.raft().log();
   const DurableLog::Group* group = log_->find(replica.group());
   if (group && group->suspect && !replica.raft().status().suspect && knows_log())
@@ -76,7 +76,7 @@ Durability::Violation Durability::check_entries(const replica::Replica& replica,
                      replica.group().value);
 }
 
-Durability::Violation Durability::check_vote(const replica::Replica& replica) const {
+Violation Durability::check_vote(const replica::Replica& replica) const {
   const raft::HardState vote = replica.raft().status().hard_durable;
   if (!vote.term || replica.shared_log().failed()) return {};
   const std::string claim =
@@ -91,8 +91,8 @@ Durability::Violation Durability::check_vote(const replica::Replica& replica) co
 
 // --- The log
 
-Durability::Violation Durability::check_anchors(const std::string& claim,
-                                                const std::function<bool(const wal::Anchor&)>& holds) const {
+Violation Durability::check_anchors(const std::string& claim,
+                                    const std::function<bool(const wal::Anchor&)>& holds) const {
   for (const char* path : {"wal/anchor-1", "wal/anchor-2"}) {
     const auto anchor = wal::decode_anchor(durable_bytes(find_durable(tree_, path)));
     if (!(anchor && holds(*anchor)) && !is_damaged(path))
@@ -101,7 +101,7 @@ Durability::Violation Durability::check_anchors(const std::string& claim,
   return {};
 }
 
-Durability::Violation Durability::check_log() const {
+Violation Durability::check_log() const {
   if (!knows_log() || node_.replicas.all().empty()) return {};
   const wal::Log& log = node_.replicas.all().begin()->second->shared_log();
   if (log.failed()) return {};
@@ -130,7 +130,7 @@ Durability::Violation Durability::check_log() const {
 
 // --- Files that the log needs
 
-Durability::Violation Durability::after_effect(DiskState::Effect effect, std::string_view path) {
+Violation Durability::after_effect(DiskState::Effect effect, std::string_view path) {
   switch (effect) {
     case DiskState::Effect::kSynced: {
       const uint64_t segment = segment_of_path(path);
@@ -150,7 +150,7 @@ Durability::Violation Durability::after_effect(DiskState::Effect effect, std::st
   return {};
 }
 
-Durability::Violation Durability::check_needs() {
+Violation Durability::check_needs() {
   if (!knows_log()) return {};
   for (const auto& [id, generation] : log_->removed())
     obligations_.removed[id] = std::max(obligations_.removed[id], generation);
@@ -159,7 +159,7 @@ Durability::Violation Durability::check_needs() {
   return {};
 }
 
-Durability::Violation Durability::check_needs(GroupId id, const DurableLog::Group& group) {
+Violation Durability::check_needs(GroupId id, const DurableLog::Group& group) {
   const bool has_segment =
       group.entries.empty() || tree_.find(wal::segment_path(DurableLog::kDirectory, group.entries.front().segment));
   if ((!has_segment || group.first != group.checkpoint.index.next()) && !is_log_damaged())
@@ -178,7 +178,7 @@ Durability::Violation Durability::check_needs(GroupId id, const DurableLog::Grou
   return cached != durable ? check_manifest(path, cached) : std::nullopt;
 }
 
-Durability::Violation Durability::check_manifest(const std::string& path, const std::shared_ptr<Inode>& file) {
+Violation Durability::check_manifest(const std::string& path, const std::shared_ptr<Inode>& file) {
   if (is_damaged(path)) return {};
   if (!file || !manifests_.contains(file->number)) {
     const auto manifest = kv::decode_manifest(as_text(durable_bytes(file)));
@@ -201,7 +201,7 @@ Durability::Violation Durability::check_manifest(const std::string& path, const 
 
 // --- The node
 
-Durability::Violation Durability::check_node() {
+Violation Durability::check_node() {
   if (std::exchange(was_ready_, node_.ready) != node_.ready) {
     if (node_.ready && !unopened_.empty() && knows_log())
       return fmt::format("has started without its replica of group {}", unopened_.begin()->value);
@@ -210,7 +210,7 @@ Durability::Violation Durability::check_node() {
   return check_map();
 }
 
-Durability::Violation Durability::check_identity() {
+Violation Durability::check_identity() {
   const node::Identity& own = node_.identity;
   for (const char* path : {"identity", "identity-copy"}) {
     if (is_damaged(path) || own.data_format != node::kDataFormat) continue;
@@ -227,7 +227,7 @@ Durability::Violation Durability::check_identity() {
   return {};
 }
 
-Durability::Violation Durability::check_map() {
+Violation Durability::check_map() {
   const uint64_t saved = node_.map.saved_version();
   if (node_.ready && node_.map.version() < obligations_.map_version && !is_damaged("map"))
     return fmt::format("has version {} of the shard map, but had saved version {}", node_.map.version(),

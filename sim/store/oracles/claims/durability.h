@@ -24,6 +24,7 @@
 #include <vector>
 
 #include "core/service/server.h"
+#include "sim/store/model/finding.h"
 #include "sim/store/oracles/claims/durable_log.h"
 #include "sim/world/disk_state.h"
 
@@ -38,8 +39,6 @@ struct NodeObligations {
 
 class Durability {
  public:
-  using Violation = std::optional<std::string>;
-
   // All references outlive the last call. `damaged`: see KvDamage::damaged_files().
   Durability(const node::Server& node, const DiskTree& tree, const std::vector<std::string>& damaged,
              NodeObligations& obligations)

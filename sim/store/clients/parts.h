@@ -1,0 +1,15 @@
+// The parts of a kv run that use the cluster beside the planned clients. Each is described in its file.
+#pragma once
+
+#include "sim/store/faults/faults.h"
+
+namespace mneme::sim {
+
+PartPtr make_operator(KvFaults& faults);
+PartPtr make_idle_clients(KvCluster& cluster);
+PartPtr make_administrators(KvCluster& cluster);
+// `must_succeed`: whether the cluster is intact enough for a backup.
+PartPtr make_backups(KvCluster& cluster, std::function<bool()> must_succeed);
+PartPtr make_recoveries(KvFaults& faults);
+
+}  // namespace mneme::sim

@@ -1,0 +1,100 @@
+// The bases of everything that acts on the cluster of a kv run, or judges it.
+//
+// A new oracle or actor is one class that derives from RunPart, and one line in the list of run.cc.
+#pragma once
+
+#include "core/service/server.h"
+#include "sim/store/cluster/cluster.h"
+#include "sim/world/network.h"
+
+namespace mneme::sim {
+
+// Gives a class its references to the cluster, which outlives it. Parameters named `n` are machines (nodes.h).
+class ClusterView {
+ public:
+  explicit ClusterView(KvCluster& cluster) : cluster_(cluster) {}
+
+ protected:
+  // The value of an option; the first two take one in milliseconds.
+  WorldTime time_of(auto option) const { return options_[option] * kMillisecond; }
+  Duration duration_of(auto option) const { return Duration(time_of(option)); }
+  size_t size_of(auto option) const { return static_cast<size_t>(options_[option]); }
+  // One of 1 to `count`. The result depends only on the seed and on `what`.
+  uint32_t pick(uint64_t count, uint64_t what) const {
+    return static_cast<uint32_t>(world_.fate().between(1, count, Choice::kMachine, 0, 0, what));
+  }
+  auto replicas_of(uint32_t n) const { return replicas_.replicas_on(nodes_.id(n)); }
+  // Null also after a crash, because the fibers that it unwinds may still change the node.
+  node::Server* node_on(uint32_t n) const { return world_.machine(n).unwinding() ? nullptr : cluster_.service(n); }
+
+  // Fails the run. Only the first finding counts.
+  template <class... Args>
+  void report(const char* property, fmt::format_string<Args...> summary, Args&&... args) const {
+    cluster_.found({property, fmt::format(summary, std::forward<Args>(args)...)});
+  }
+  void report_error(const char* property, const Result<void>& result) const {
+    if (!result) report(property, "{}", result.error().message);
+  }
+
+  KvCluster& cluster_;
+  World& world_ = cluster_.world_;
+  const Options& options_ = cluster_.options_;
+  const KvReplicas& replicas_ = cluster_.replicas_;
+  const KvShape& shape_ = replicas_.shape();
+  const shard::Map& map_ = shape_.map();  // as the meta group's log gives it
+  const KvNodes& nodes_ = cluster_.nodes_;
+  const KvDamage& damage_ = cluster_.damage_;
+};
+
+// The run calls the first six methods in this order. Those between begin() and end() may suspend.
+class RunPart : public ClusterView {
+ public:
+  using ClusterView::ClusterView;
+  virtual ~RunPart() = default;
+
+  virtual void begin() {}          // the machines exist, and no node has started
+  virtual void during_faults() {}  // is cancelled when they end
+  virtual void after_healing() {}  // the cluster answers again
+  virtual void after_audit() {}
+  virtual void after_cluster() {}  // all processes have ended
+  virtual void end() {}            // outside of the world, also after a finding
+  // These cause no events, so they do not change a run.
+  virtual void sample() {}  // once in each heartbeat interval, between the turns of the nodes' fibers
+  virtual void applied(GroupId /*group*/, const raft::Entry& /*entry*/) {}  // by any replica
+
+ protected:
+  // Starts a process on a new machine. If it ends with kCorrupt, the run fails.
+  void start(std::string name, Machine::Program program) {
+    world_.add_machine(std::move(name), {}).boot(cluster_.scope(), std::move(program), [this](const Result<void>& end) {
+      if (is_corrupt(end)) report_error("replies", end);
+    });
+  }
+};
+using PartPtr = std::unique_ptr<RunPart>;
+
+// A part whose process does what faults ask for, each errand in a fiber of its own.
+class ErrandRunner : public RunPart {
+ public:
+  using RunPart::RunPart;
+
+ protected:
+  // Callable from outside the process.
+  void post(Machine::Program errand) {
+    errands_.push_back(std::move(errand));
+    posted_.notify_one();
+  }
+  // The program of that process. Ends with the first error of an errand.
+  Result<void> run_errands(Env& env) {
+    return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+      for (;; posted_.wait())
+        for (Machine::Program& each : std::exchange(errands_, {}))
+          scope.spawn("errand", [&env, errand = std::move(each)]() mutable { return errand(env); });
+    });
+  }
+
+ private:
+  std::vector<Machine::Program> errands_;
+  fiber::Condition posted_{world_.scheduler()};
+};
+
+}  // namespace mneme::sim

@@ -1,0 +1,252 @@
+// Checks the state in which a healed cluster comes to rest.
+//
+//   settling     All operations have ended, each shard has the replicas that it should have, no removed node runs, and
+//                the files of removed replicas are gone.
+//   resources    All counters of node::Usage are 0, and a node has only the files, connections and fibers that it and
+//                its peers need.
+//   convergence  At rest every replica on a running node has applied its leader's whole log, is not suspect, and has
+//                no checkpoint left to take. The oracle has compared their digests at that index. The shard map names
+//                the leader, and the group is quiescent if all its members run.
+//
+// Checks cause no events, so they do not change a run.
+
+#include "sim/store/cluster/stored_state.h"
+#include "sim/store/oracles/audit/audit.h"
+#include "sim/store/oracles/growth.h"
+#include "sim/store/oracles/parts.h"
+
+namespace mneme::sim {
+
+namespace {
+
+class KvRest : public ClusterView {
+ public:
+  using ClusterView::ClusterView;
+
+  // `replicas`: look at the
+  // replicas, too, and not only at what a node's operator can see.
+  std::optional<Finding> restless(bool replicas) const {
+    if (const Violation work = unsettled()) return Finding{"settling", *work};
+    if (replicas)
+      for (const GroupId group : replicas_.groups())
+        if (auto finding = lags(group)) return finding;
+    for (uint32_t n = 1; n <= nodes_.size(); ++n)
+      if (auto finding = holds_resources(n)) return finding;
+    for (uint32_t n = 1; n <= nodes_.size() && replicas; ++n)
+      if (const node::Server* node = cluster_.service(n))
+        if (auto finding = recount(*node, /*is_at_rest=*/true).finding) return finding;
+    return {};
+  }
+
+  // A file that a fault has damaged is no error: the node may not have needed it yet.
+  Result<void> check_tables() const {
+    for (const uint32_t n : cluster_.serving())
+      for (const auto& replica : replicas_of(n)) {
+        const Result<void> verified = verify_stored(world_.machine(n), replica->machine().table());
+        if (!verified && (verified.error().code != ErrorCode::kCorrupt || damage_.is_intact(n, replica->group())))
+          return corrupt("in group {} on n{}, {}", replica->group().value, n, verified.error().message);
+      }
+    return {};
+  }
+
+ private:
+  bool is_alive(NodeId id) const {
+    const uint32_t n = nodes_.machine_of(id);
+    return n != 0 && !nodes_.is_off(n) && !cluster_.is_lost(n);
+  }
+
+  Violation unsettled() const {
+    if (cluster_.external_node) return {};  // their shard map is unknown
+    if (auto left = left_files()) return left;
+    if (auto left = damage_.unrepaired()) return left;
+    for (uint32_t n = 1; n <= nodes_.size(); ++n)
+      if (cluster_.is_retired(n) && world_.machine(n).running())
+        return fmt::format("n{} was removed from the cluster, but still runs after a restart", n);
+    const shard::Map& map = map_;
+    if (!map.cluster()) return "the meta group has not recorded the founding";
+    for (uint32_t n = 1; n <= nodes_.size(); ++n) {
+      const shard::Node* node = cluster_.is_serving(n) ? map.node(nodes_.id(n)) : nullptr;
+      if (world_.machine(n).running() && !damage_.is_wiped(n) &&
+          (!nodes_.id(n) || (node && node->state == shard::NodeState::kJoining)))
+        return fmt::format("n{} is still joining", n);
+      if (node && node->peer_address != env::to_string(nodes_.address(n)))
+        return fmt::format("the shard map has the old address {} of n{}", node->peer_address, n);
+    }
+    auto serves_or_has_left = [&](const auto& node) {
+      return node.second.state == shard::NodeState::kRemoved ||
+             (is_alive(node.first) && cluster_.is_serving(nodes_.machine_of(node.first)));
+    };
+    if (map.cluster_version() < node::kClusterVersion && std::ranges::all_of(map.nodes(), serves_or_has_left))
+      return fmt::format("the cluster stays at version {}, although all nodes support a higher one",
+                         map.cluster_version());
+    size_t up = 0;
+    for (const auto& [id, node] : map.nodes()) up += node.state == shard::NodeState::kUp && is_alive(id);
+    const bool balanced = options_[KvOption::balance] != 0 && up >= map.replication_factor();
+    for (const auto& [group, shard] : map.shards())
+      if (auto left = unsettled(shard, balanced)) return left;
+    return balanced ? unused_node() : std::nullopt;
+  }
+
+  // The planner weighs replicas by size and load. Whatever the weights, it must use a node that has no replica at all,
+  // unless the rack of that node has another one.
+  Violation unused_node() const {
+    const shard::Map& map = map_;
+    auto shares_rack = [&](const auto& node) {
+      return !node.rack.empty() && std::ranges::any_of(map.nodes(), [&](const auto& other) {
+        return other.first != node.id && other.second.rack == node.rack;
+      });
+    };
+    uint32_t unused = 0;
+    size_t most = 0;
+    for (const uint32_t n : cluster_.serving()) {
+      if (map.node(nodes_.id(n))->state != shard::NodeState::kUp) continue;
+      const size_t replicas = replicas_of(n).size();
+      most = std::max(most, replicas);
+      if (replicas == 0 && !shares_rack(*map.node(nodes_.id(n)))) unused = n;
+    }
+    if (unused == 0 || most < 3) return {};
+    return fmt::format("n{} has no replica, although another node has {}", unused, most);
+  }
+
+  Violation unsettled(const shard::Shard& shard, bool balanced) const {
+    const uint64_t group = shard.group().value;
+    if (const shard::Operation* pending = shard.pending())
+      return fmt::format("operation {} on shard {} ({}) is at the step '{}'", pending->id.value, group,
+                         text_of(pending->action), name_of(pending->step));
+    if (is_joint(shard.configuration())) return fmt::format("shard {} is in a joint configuration", group);
+    if (!balanced) return {};
+    // Leaders report sizes only roughly, hence the margin.
+    const auto too_large = size_of(KvOption::split_above) * limits::kKiB * 5 / 4;
+    const bool is_only_shard = shard.slots.size() == kSlots;  // which never splits by itself
+    for (const auto& replica : replicas_.replicas_on(shard.last_report.leader))
+      if (replica->group() == shard.group() && replica->machine().bytes_used() > too_large && shard.slots.size() > 1 &&
+          !is_only_shard && cluster_.serving().size() > 1)
+        return fmt::format("shard {} has {} KiB and is not split", group,
+                           replica->machine().bytes_used() / limits::kKiB);
+    const size_t wanted = map_.replication_factor();
+    size_t alive = 0;
+    for (const shard::Member& member : shard.configuration()) {
+      if (member.role == shard::Role::kLearner) return fmt::format("shard {} has a learner", group);
+      alive += is_alive(member.replica.node);
+    }
+    if (alive >= wanted && shard.configuration().size() <= wanted) return crowded_rack(shard);
+    return fmt::format("shard {} has {} replicas, {} of them on running nodes, instead of {}", group,
+                       shard.configuration().size(), alive, wanted);
+  }
+
+  // A replica must move if a node without one is in a rack with at least two fewer. A node without a rack is alone.
+  Violation crowded_rack(const shard::Shard& shard) const {
+    const shard::Map& map = map_;
+    std::map<std::string, size_t> replicas;  // by rack
+    size_t most = 0;
+    for (const shard::Member& member : shard.configuration())
+      if (const std::string& rack = map.node(member.replica.node)->rack; !rack.empty())
+        most = std::max(most, ++replicas[rack]);
+    for (const auto& [id, node] : map.nodes())
+      if (replicas[node.rack] + 2 <= most && node.state == shard::NodeState::kUp && is_alive(id) &&
+          !member_on(shard.configuration(), id))
+        return fmt::format("shard {} has {} replicas in one rack, although node {} has none", shard.group().value, most,
+                           id.value);
+    return {};
+  }
+
+  // A sentence about files that a running node keeps for a group of which it has no replica, if there are any. Skips
+  // nodes with a damaged log: they may not know any more which replicas they had.
+  Violation left_files() const {
+    for (uint32_t n = 1; n <= nodes_.size(); ++n) {
+      Machine& machine = world_.machine(n);
+      if (!machine.running() || damage_.is_damaged(n)) continue;
+      for (GroupId group : replicas_.groups())
+        if (!nodes_.last_seen(n, group) && machine.disk().contains(fmt::format("group-{}", group.value)))
+          return fmt::format("n{} has files of group {}, of which it has no replica", n, group.value);
+    }
+    return {};
+  }
+
+  // Not after damage: a node keeps the files of replicas that its log has lost.
+  size_t unused_files(uint32_t n) const {
+    if (damage_.is_damaged(n)) return 0;
+    std::set<uint64_t> used;
+    auto use = [&](const std::shared_ptr<const storage::Version>& version) {
+      if (version)
+        for (const auto& file : version->files()) used.insert(file->info().number);
+    };
+    for (const auto& replica : replicas_of(n)) {
+      use(replica->machine().table().files());
+      if (!replica->machine().table().summary()) use(replica->checkpointer().content().files);  // after FLUSHALL
+    }
+    const uint64_t files = world_.machine(n).disk().contents(std::string(storage::kSortedDirectory)).files;
+    return files - std::min(files, used.size());
+  }
+
+  std::optional<Finding> holds_resources(uint32_t n) const {
+    const auto usage = cluster_.usage(n);
+    if (!usage) return {};
+    const size_t streams = world_.network().open_streams(n);
+    const size_t peers = map_.nodes().size() - 1;
+    // One fiber waits for the cluster version to rise, which a node that was lost before its upgrade prevents.
+    const size_t raising = map_.cluster_version() < node::kClusterVersion ? 1 : 0;
+    return first_beyond(
+        n, " at rest",
+        {{"clients", usage->clients},
+         {"bytes of unfinished requests", usage->buffered_bytes},
+         {"bytes of unsent replies", usage->unsent_bytes},
+         {"connections without a proof", usage->unproven_peers},
+         {"bytes in the queue to a peer", usage->peer_queue_bytes},
+         {"forwarded requests in service", usage->forwards_served},
+         {"forwarded requests without an outcome", usage->forwards_waiting},
+         {"blocked clients", usage->waiters},
+         {"places in the queues of blocked clients", usage->queued_waiters},
+         {"bytes of subscriptions", usage->subscription_bytes},
+         {"snapshot transfers", usage->snapshots},
+         {"unsaved versions of the shard map", usage->unsaved_map_versions},
+         {"open files", world_.machine(n).process()->disk->open_files(), kOwnFiles + usage->sorted_descriptors},
+         {"fibers that read sorted files", usage->loaders},
+         {"pinned keys", usage->pinned_keys},
+         {"sorted files that no replica uses", unused_files(n)},
+         {"connections", streams, 2 * peers},
+         {"fibers", world_.scheduler().fibers_of(n), own_fibers(cluster_.config(n)) + raising + peers + streams}});
+  }
+
+  std::optional<Finding> lags(GroupId group) const {
+    auto finding = [&](std::string summary) {
+      return Finding{.property = "convergence", .summary = std::move(summary), .group = group};
+    };
+    const uint32_t leader = nodes_.leader_of(group);
+    if (leader == 0) return finding(fmt::format("group {} has no leader", group.value));
+    const LogIndex last = nodes_.last_seen(leader, group)->last;
+    const std::vector<ReplicaId> members = shape_.configurations(group).front().members();
+    auto serves = [&](ReplicaId member) {
+      const uint32_t n = nodes_.machine_of(member.node());
+      return n != 0 && cluster_.is_serving(n);
+    };
+    for (const ReplicaId member : members) {
+      if (!serves(member)) continue;
+      const uint32_t n = nodes_.machine_of(member.node());
+      const raft::View* seen = nodes_.last_seen(n, group);
+      if (!seen) return finding(fmt::format("n{} is a member of group {} but has no replica", n, group.value));
+      if (seen->applied != last)
+        return finding(fmt::format("n{} has applied group {} up to {}, but the leader's log ends at {}", n, group.value,
+                                   seen->applied.value, last.value));
+      if (seen->suspect) return finding(fmt::format("n{}'s replica of group {} is still suspect", n, group.value));
+      for (const auto& replica : replicas_.replicas_on(member.node()))
+        if (replica->group() == group && (replica->checkpointer().is_due() || replica->checkpointer().is_pinned()))
+          return finding(fmt::format("n{} does not take the checkpoint of group {} that is due", n, group.value));
+    }
+    const shard::Shard* shard = map_.shard(group);
+    if (!shard || shard->last_report.term != nodes_.last_seen(leader, group)->term)
+      return finding(fmt::format("the shard map does not know that n{} leads group {}", leader, group.value));
+    auto is_quiescent = [&](ReplicaId member) { return replicas_.last_seen(member.node(), group)->quiescent; };
+    // A single replica has no timer in any case.
+    if (members.size() > 1 && std::ranges::all_of(members, serves) && !std::ranges::all_of(members, is_quiescent))
+      return finding(fmt::format("group {} is idle but does not become quiescent", group.value));
+    return {};
+  }
+};
+
+}  // namespace
+
+std::optional<Finding> find_unrest(KvCluster& cluster) { return KvRest(cluster).restless(cluster.white_box); }
+Result<void> check_tables(KvCluster& cluster) { return KvRest(cluster).check_tables(); }
+
+}  // namespace mneme::sim

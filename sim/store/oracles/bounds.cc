@@ -1,0 +1,120 @@
+// Checks that the resources of each node stay within their bounds at all times: unproven connections, forwarded
+// requests, open files, fibers and uncommitted bytes (property "resources"), and those of growth.h. No process may
+// leave a file or a connection open (property "leak").
+#include "sim/store/oracles/growth.h"
+#include "sim/store/oracles/parts.h"
+
+namespace mneme::sim {
+
+namespace {
+
+class KvBounds final : public RunPart {
+ public:
+  KvBounds(KvCluster& cluster, KvOracle& oracle, uint64_t largest_value)
+      : RunPart(cluster), growth_(options_, largest_value) {
+    oracle.after_step = [this] {
+      if (world_.now() >= due_) look();
+    };
+  }
+
+  void applied(GroupId group, const raft::Entry& entry) override { growth_.applied(group, entry); }
+
+  // In a large cluster a node closes unused connections itself, and replies still arrive then.
+  void sample() override {
+    if (!cluster_.white_box || !cluster_.clients_work || !cluster_.is_fully_connected()) return;
+    for (uint32_t n = 1; n <= nodes_.size(); ++n)
+      if (const auto usage = cluster_.usage(n))
+        note(first_beyond(n, "", {{"forwarded requests that wait for a lost connection", usage->forwards_stranded}}));
+  }
+
+  void after_audit() override {
+    if (cluster_.white_box) look();
+  }
+
+  void end() override {
+    for (uint32_t m = 1; m <= world_.machine_count(); ++m) {
+      const Machine& one = world_.machine(m);
+      if (one.refused_files() > 0) report("descriptors", "{} had no descriptor left for a file", one.name());
+      if (one.leaked_files() > 0) report("leak", "{} left {} files open", one.name(), one.leaked_files());
+      if (size_t open = world_.network().open_streams(m))
+        report("leak", "{} left {} connections open", one.name(), open);
+      if (size_t open = world_.network().open_listeners(m))
+        report("leak", "{} left {} listeners open", one.name(), open);
+    }
+  }
+
+ private:
+  void note(const std::optional<Finding>& finding) const {
+    if (finding) cluster_.found(*finding);
+  }
+
+  void look() {
+    due_ = world_.now() + 100 * kMillisecond;
+    if (const Violation alarm = damage_.false_alarm()) report("false alarm", "{}", *alarm);
+    const std::vector<GroupId> groups = replicas_.groups();
+    // Files and fibers are costly to count, and pile up slowly. So the nodes take turns.
+    turn_ = turn_ % nodes_.size() + 1;
+    for (uint32_t n = 1; n <= nodes_.size(); ++n) {
+      const DiskState& disk = world_.machine(n).disk();
+      if (n == turn_) note(growth_.check_log(n, disk.contents("wal").bytes));
+      note(growth_.check_errors(n, disk.errors(), world_.now()));
+      // A crash ends the connections at once, and the fibers a moment later.
+      if (const auto usage = cluster_.usage(n); usage && !world_.machine(n).unwinding())
+        check_usage(n, *usage, groups.size());
+      for (const GroupId group : groups) {
+        // A power loss may bring removed files back. The replica removes them again before it hears of a leader.
+        const raft::View* seen = nodes_.last_seen(n, group);
+        const bool counts = n == turn_ && seen && seen->leader;
+        note(growth_.check(n, group, counts ? disk.contents(fmt::format("group-{}", group.value)).files : 0, seen));
+      }
+    }
+  }
+
+  void check_usage(uint32_t n, const node::Usage& usage, size_t groups) const {
+    constexpr size_t kPassingFiles = 4;  // open for a moment: the map, the identity, the file of peers, older segments
+    const Tuning& tuning = cluster_.tuning();
+    // A group may be writing a checkpoint, compaction writes one file, and so does each snapshot that is received.
+    const size_t files = kOwnFiles + kPassingFiles + groups + 1 + tuning.snapshot_transfers + usage.sorted_descriptors;
+    // A connection has a fiber that reads, one that writes, and one for each shard that its batch concerns. For each
+    // peer there is a link, and each group may have a snapshot waiting for it.
+    const size_t fibers = own_fibers(cluster_.config(n)) + world_.network().open_streams(n) * (2 + groups) +
+                          nodes_.size() * (1 + groups) + usage.forwards_served + usage.loaders;
+    note(first_beyond(n, "",
+                      {{"uncommitted bytes in one group", most_uncommitted(n), size_of(KvOption::uncommitted)},
+                       {"connections without a proof", usage.unproven_peers, tuning.unproven_peers},
+                       {"forwarded requests in service", usage.forwards_served, tuning.forwards},
+                       {"descriptors for reading sorted files", usage.sorted_descriptors, tuning.open_files},
+                       {"fibers that read sorted files", usage.loaders, 2 * tuning.loaders},
+                       {"open files", world_.machine(n).process()->disk->open_files(), files},
+                       {"fibers", n == turn_ ? world_.scheduler().fibers_of(n) : 0, fibers},
+                       {"applied versions of the shard map that it does not use", usage.unused_map_versions}}));
+  }
+
+  // Of the replicas that lead, in bytes. A single proposal may have any size.
+  size_t most_uncommitted(uint32_t n) const {
+    size_t most = 0;
+    for (const auto& replica : replicas_of(n)) {
+      const raft::Status& status = replica->raft().status();
+      if (status.role != raft::Role::kLeader || !nodes_.last_seen(n, replica->group())) continue;
+      for (uint64_t index = status.commit.value + 1, bytes = 0; index <= replica->raft().log().last().value; ++index) {
+        const raft::Entry& entry = replica->raft().log().at(LogIndex(index));
+        if (entry.term != status.term || entry.kind != raft::EntryKind::kData) continue;
+        if (bytes > 0) most = std::max(most, bytes + entry.payload_bytes());
+        bytes += entry.payload_bytes();
+      }
+    }
+    return most;
+  }
+
+  KvGrowth growth_;
+  WorldTime due_ = 0;  // of the next look()
+  uint32_t turn_ = 0;  // a machine
+};
+
+}  // namespace
+
+PartPtr make_bounds(KvCluster& cluster, KvOracle& oracle, uint64_t largest_value) {
+  return std::make_unique<KvBounds>(cluster, oracle, largest_value);
+}
+
+}  // namespace mneme::sim

@@ -1,0 +1,25 @@
+// The oracles that watch a kv run beside KvOracle. Each is described in its file.
+#pragma once
+
+#include "sim/store/faults/faults.h"
+#include "sim/store/oracles/oracle.h"
+
+namespace mneme::sim {
+
+PartPtr make_availability(KvFaults& faults);
+// `largest_value`: of the plan, in bytes.
+PartPtr make_bounds(KvCluster& cluster, KvOracle& oracle, uint64_t largest_value);
+PartPtr make_claims(KvCluster& cluster, KvOracle& oracle);
+PartPtr make_costs(KvCluster& cluster);
+PartPtr make_monitor(KvCluster& cluster);
+PartPtr make_targets(KvCluster& cluster, KvOracle& oracle);
+PartPtr make_upgrade(KvCluster& cluster);
+
+// See claims/recount.cc. `items`: how many it has looked at.
+struct Recounted {
+  std::optional<Finding> finding;
+  size_t items;
+};
+Recounted recount(const node::Server& node, bool is_at_rest);
+
+}  // namespace mneme::sim
