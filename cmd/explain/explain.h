@@ -3,6 +3,7 @@
 
 #include <nlohmann/json_fwd.hpp>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -68,6 +69,7 @@ struct Story {
   std::vector<std::string> keys;   // of the violation
   std::vector<std::string> parts;  // of the system that have these keys, see sim::Evidence
   std::vector<Step> steps;
+  std::set<std::string> needless_syncs;  // see losses.h
 
   // False if the line is about another part of the system.
   bool concerns(std::string_view text) const;

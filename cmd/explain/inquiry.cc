@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "cmd/explain/losses.h"
 #include "cmd/sim/trial_pool.h"
 
 namespace mneme::cmd {
@@ -78,6 +79,8 @@ void Inquiry::examine(Explained& what) {
   add_necessity(what.story, what.run, plan, notes);
   what.needed = notes.needed;
   what.planned = what.c.shrunk_from.value_or(plan.size());
+  pool_.begin("adding each missing sync", end);
+  what.story.needless_syncs = find_needless_syncs(what.run, what.story, what.c.recipe, pool_);
   pool_.begin("finding when the failure was decided", end);
   what.decision = find_decision(what.run, what.story, what.c.recipe, pool_);
 }

@@ -6,6 +6,7 @@
 //   stage                        without it
 //   shrink, record the result    the story of the whole run
 //   leave out each item          no notes "needed"
+//   add each missing sync        all losses are named, also harmless ones
 //   find the decision            no "decided at", no run that passes
 //   record the servers' states   a page without states
 #pragma once

@@ -48,6 +48,7 @@ std::string encode_loss(const sim::DiskLoss& loss) {
   w.blob(loss.what);
   w.blob(loss.saved_by);
   w.u8(loss.ext4_keeps ? 1 : 0);
+  w.blob(loss.to_sync);
   return bytes;
 }
 
@@ -56,16 +57,49 @@ void extract_losses(RecordedRun& run) {
     if (line.area != kLossArea) continue;
     Reader r(line.text);
     run.losses.push_back(
-        {line.at, line.actor, {std::string(r.blob()), std::string(r.blob()), std::string(r.blob()), r.u8() != 0}});
+        {line.at,
+         line.actor,
+         {std::string(r.blob()), std::string(r.blob()), std::string(r.blob()), r.u8() != 0, std::string(r.blob())}});
   }
   std::erase_if(run.lines, [](const LogLine& line) { return line.area == kLossArea; });
+}
+
+// Adds syncs as long as the run still fails, so of two losses that each suffice, one remains. A saved file changes the
+// timing of the restart, so a sync also gets a few other timings.
+std::set<std::string> find_needless_syncs(const RecordedRun& run, const Story& story, const sim::Recipe& recipe,
+                                          TrialPool& pool) {
+  constexpr size_t kMostSyncsTriedAlone = 16;
+  constexpr size_t kTimings = 3;
+  const std::vector<PowerLoss> all = power_losses(run, story);
+  std::set<std::string> open, needless;
+  for (const PowerLoss losses : all)
+    for (const RecordedLoss& one : losses) open.insert(one.loss.to_sync);
+  auto try_syncs = [&](std::set<std::string> syncs) {
+    syncs.insert(needless.begin(), needless.end());
+    auto trial = [&](size_t nth) {
+      sim::Recipe changed = recipe;
+      changed.synced.assign(syncs.begin(), syncs.end());
+      if (nth > 0) changed.redraw = {all.back().front().at + 1, nth};
+      return changed;
+    };
+    auto take = [&](size_t, const sim::RunResult& result) {
+      if (sim::signature_of(result) == sim::signature_of(run.outcome.result)) needless = syncs;
+      return needless != syncs;
+    };
+    if (needless != syncs) pool({kTimings, trial, take});
+  };
+  if (open.size() > 1) try_syncs(open);
+  for (size_t tried = 0; const std::string& path : open)
+    if (++tried <= kMostSyncsTriedAlone && !pool.stopped()) try_syncs({path});
+  return needless;
 }
 
 // Takes the first loss of each power loss, then the second of each, and so on while there is room.
 std::string losses_text(const RecordedRun& run, const Story& story, size_t lines) {
   std::vector<std::pair<size_t, size_t>> ranked;  // places within the power loss, and in run.losses
   for (const PowerLoss losses : power_losses(run, story))
-    for (size_t i = 0; i < losses.size(); ++i) ranked.emplace_back(i, ranked.size());
+    for (size_t rank = 0; const RecordedLoss& one : losses)
+      if (!story.needless_syncs.contains(one.loss.to_sync)) ranked.emplace_back(rank++, &one - run.losses.data());
   std::ranges::sort(ranked);
   std::map<size_t, std::string> shown;  // by place in run.losses
   for (size_t used = 0; const auto& [rank, place] : ranked) {
@@ -87,8 +121,11 @@ nlohmann::ordered_json losses_json(const RecordedRun& run, const Story& story) {
   for (const PowerLoss losses : power_losses(run, story)) {
     auto lost = nlohmann::ordered_json::array();
     for (const auto& [at, actor, loss] : losses.first(std::min(losses.size(), kMostListedLosses)))
-      lost.push_back(
-          {{"path", loss.path}, {"what", loss.what}, {"saved_by", loss.saved_by}, {"ext4_keeps", loss.ext4_keeps}});
+      lost.push_back({{"path", loss.path},
+                      {"what", loss.what},
+                      {"saved_by", loss.saved_by},
+                      {"ext4_keeps", loss.ext4_keeps},
+                      {"harmless", story.needless_syncs.contains(loss.to_sync)}});
     all.push_back({{"s", static_cast<double>(losses[0].at) / 1e9},
                    {"machine", run.machines[losses[0].actor]},
                    {"lost", lost},

@@ -11,7 +11,12 @@ std::string encode_loss(const sim::DiskLoss& loss);
 // Moves these lines to RecordedRun::losses.
 void extract_losses(RecordedRun& run);
 
-// Both show the losses up to the violation. The text has at most `lines` lines, but at least one loss if there is any.
+// Returns those DiskLoss::to_sync with which the run fails all the same.
+std::set<std::string> find_needless_syncs(const RecordedRun& run, const Story& story, const sim::Recipe& recipe,
+                                          TrialPool& pool);
+
+// Both show the losses up to the violation. The text leaves out Story::needless_syncs. It has at most `lines` lines,
+// but at least one loss if there is any.
 std::string losses_text(const RecordedRun& run, const Story& story, size_t lines);
 nlohmann::ordered_json losses_json(const RecordedRun& run, const Story& story);
 

@@ -1,5 +1,5 @@
 // Makes a run branch (branching.h): takes the branches of the run's recipe, and asks RunHooks::branch for new ones.
-// Also carries out Recipe::redraw.
+// Also carries out Recipe::redraw and Recipe::synced.
 //
 // Where a branch begins, the world draws later decisions from a new seed, and the faults that are still to come are
 // drawn anew, unless the recipe has a written plan.

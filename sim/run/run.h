@@ -41,6 +41,8 @@ struct Recipe {
   // Not 0: the run has the seed's options and plan, but other latencies, timers, schedule and disk damage.
   uint64_t timing = 0;
   Redraw redraw = {};  // case files do not have this
+  // Nor this: files and folders that are synced before each power loss, to learn whether a failure needs their loss.
+  std::vector<std::string> synced = {};
 
   uint64_t world_seed() const { return timing == 0 ? seed : fold(mix(seed), timing); }
 };

@@ -27,9 +27,10 @@ namespace mneme::sim {
 // Something that a power loss has undone on a machine's disk.
 struct DiskLoss {
   std::string path;
-  std::string what;         // "the folder etcd, with 4 files"
-  std::string saved_by;     // "fsync of the data folder"
-  bool ext4_keeps = false;  // after the same calls, at the same times
+  std::string what;          // "the folder etcd, with 4 files"
+  std::string saved_by;      // "fsync of the data folder"
+  bool ext4_keeps = false;   // after the same calls, at the same times
+  std::string to_sync = {};  // the path of the file or folder in `saved_by`
 };
 
 // Receives the log lines of a run: those of its processes and faults and, at level kDebug, of its network and disks.

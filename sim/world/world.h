@@ -108,6 +108,8 @@ class World final : private fiber::EventSource, private fiber::SchedulingPolicy 
   void branch(uint64_t name) { fate_ = Fate(choose(Choice::kBranch, name)); }
   // Continues the run with other latencies, timers, schedule and disk damage; see Fate::redraw().
   void redraw(uint64_t nth) { fate_.redraw(nth); }
+  // Paths that every machine syncs just before a power loss; see Recipe::synced.
+  std::vector<std::string> synced_before_power_loss;
   // Ends BUGGIFY and the long tail of network latencies, so that a healed system can be held to a latency.
   void calm_down() { options_.rarely_enabled_ppm = options_.latency_tail_ppm = 0; }
   // Only for a world without machines whose fibers run on a real event loop, in place of run(): sets the time.

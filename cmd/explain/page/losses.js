@@ -9,6 +9,10 @@ function showLosses(onStep) {
     for (const loss of lost) {
       const item = add(list, "li");
       add(item, "b", {}, loss.what);
+      if (loss.harmless) {
+        add(item, "p", {}, "the run also fails without this loss");
+        continue;
+      }
       const remedy = add(item, "p", {}, `${loss.saved_by} would have saved it `);
       if (loss.ext4_keeps) add(remedy, "small", {class: "kept"}, "ext4 would have kept it");
       else add(remedy, "small", {}, "ext4 can lose it");

@@ -169,6 +169,12 @@ void FileSystem::lose_content(const std::shared_ptr<Inode>& inode, uint64_t caus
 
 void FileSystem::power_loss(uint64_t cause, std::span<const DiskSync> lies, bool loses_all) {
   catch_up();
+  for (const std::string& path : world_.synced_before_power_loss) {
+    DiskSync sync{.inode = tree_.find(path), .with_attributes = true};
+    if (!sync.inode) continue;
+    begin_sync(sync);
+    end_sync(sync);
+  }
   std::optional<LossReport> report;
   if (world_.trace().recording()) report.emplace(tree_, *journal_, lies);
   const std::vector<DiskTree::Change> lost = lose_changes(cause, loses_all);

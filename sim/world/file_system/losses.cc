@@ -63,8 +63,8 @@ std::vector<DiskLoss> LossReport::losses(std::span<const DiskTree::Change> lost)
     const std::string& path = change.new_path.empty() ? change.path : change.new_path;
     const bool takes_no_data = change.kind == ChangeKind::kRemoval || change.kind == ChangeKind::kAttributes;
     std::vector<DiskLoss>& list = takes_no_data ? minor : all;
-    list.push_back({path, describe(change), sync_of(to_sync, change.entries.empty() ? path : parent_of(path)),
-                    change.number < ext4_changes_});
+    const std::string synced = change.entries.empty() ? path : parent_of(path);
+    list.push_back({path, describe(change), sync_of(to_sync, synced), change.number < ext4_changes_, synced});
   }
   for (const auto& [path, inode] : after) {
     const auto before = before_.find(inode->number);
@@ -99,7 +99,8 @@ std::optional<DiskLoss> LossReport::lost_content(const Inode& inode, const Befor
   const SparseBytes &was = *before.cached, &is = inode.content.durable();
   DiskLoss loss{.path = before.path,
                 .saved_by = sync_of(inode, before.path),
-                .ext4_keeps = is.size() == was.size() || before.on_ext4.size() == was.size()};
+                .ext4_keeps = is.size() == was.size() || before.on_ext4.size() == was.size(),
+                .to_sync = before.path};
   FileRange differs{UINT64_MAX, 0};  // within both sizes
   bool only_zeros = true;
   for (const uint64_t sector : before.written) {
