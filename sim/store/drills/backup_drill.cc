@@ -19,7 +19,7 @@ constexpr char kBackupDirectory[] = "backup";
 constexpr char kWeakUser[] = "weak";  // may begin a backup, but not finish it
 constexpr size_t kLargeFieldBytes = 17 * limits::kKiB;
 
-// A connection that is reset before a write, if `breaks` says so.
+// A connection that is reset before a write or a read, if `breaks` says so.
 class BreakingStream final : public env::Stream {
  public:
   BreakingStream(std::unique_ptr<env::Stream> stream, std::function<bool()> breaks)
@@ -30,7 +30,10 @@ class BreakingStream final : public env::Stream {
     return stream_->write(data);
   }
   Result<size_t> write_some(ByteView data) override { return stream_->write_some(data); }
-  Result<size_t> read(std::span<uint8_t> into) override { return stream_->read(into); }
+  Result<size_t> read(std::span<uint8_t> into) override {
+    if (breaks_()) close();
+    return stream_->read(into);
+  }
   void close() override { stream_->close(); }
   const env::Address& peer() const override { return stream_->peer(); }
   uint64_t id() const override { return stream_->id(); }
@@ -69,7 +72,7 @@ class BackupDrill {
 
  private:
   enum class Tool : uint8_t { kBackup, kRestore };
-  enum class Failing : uint8_t { kConnection, kRead, kOtherDiskCall };
+  enum class Failing : uint8_t { kSomeConnections, kConnection, kRead, kOtherDiskCall };
 
   uint64_t draw(uint64_t lowest, uint64_t highest) { return machine_.draw(lowest, highest); }
 
@@ -85,25 +88,33 @@ class BackupDrill {
     return {};
   }
 
-  // A disk fails one call. The network stays broken, because both commands would repeat a single step.
+  // A disk fails one call, or the network stays broken. If only some connections break, the command must go on.
   Result<void> run_with_failures(Tool tool) {
-    const auto failing = static_cast<Failing>(draw(0, tool == Tool::kBackup ? 2 : 1));
+    const auto failing = static_cast<Failing>(draw(0, tool == Tool::kBackup ? 3 : 2));
     const uint64_t stride = failing == Failing::kRead ? 40 : 12;
+    bool may_be_done = false;  // only the last reply may have been lost
     for (uint64_t fatal = draw(1, stride);; fatal += draw(1, stride + 2 * fatal)) {
-      uint64_t steps = 0;
+      uint64_t steps = 0, breaks_left = failing == Failing::kSomeConnections ? draw(1, 6) : 0;
       backup::Access access = access_;
       access.connect = [&](const env::Address& address) -> Result<std::unique_ptr<env::Stream>> {
         return std::make_unique<BreakingStream>(TRY(access_.connect(address)), [&] {
+          if (breaks_left > 0 && draw(0, 4 * fatal) == 0) return breaks_left-- > 0;
           if (failing != Failing::kConnection || ++steps < fatal) return false;
           access.retry_timeout = 0s;  // saves hundreds of equal attempts
           return true;
         });
       };
       access.on_retry = [&](const Error& error) { machine_.tell("retrying after " + error.message); };
+      const bool had_warned = has_warned_;
       Result<void> ended = run_tool(tool, access, [&](const DiskCall& call) -> Result<void> {
         if (failing != (call.reads_file() ? Failing::kRead : Failing::kOtherDiskCall) || ++steps != fatal) return {};
         return call.failure(call.reads_file() ? ErrorCode::kUnavailable : ErrorCode::kIo);
       });
+      if (fails_with(ended, ErrorCode::kExists) && may_be_done) {
+        has_warned_ = had_warned;
+        return {};
+      }
+      may_be_done = failing == Failing::kConnection;
       if (ended || steps < fatal || ended.error().code == ErrorCode::kCorrupt) return ended;
       machine_.tell(ended.error().message);
     }

@@ -19,6 +19,11 @@ class LoneNode {
   using Client = std::function<Result<void>(const Mixer::Client&)>;
 
   explicit LoneNode(ToolMachine& machine) : machine_(machine), tuning_(machine.tuning()) {
+    if (machine.draw(0, 1) == 0) tuning_ = with_small_storage(tuning_, Fate(machine.draw(0, UINT32_MAX)));
+    // The format fixes the size of a filter's pages, so only a wasteful filter has several.
+    if (machine.draw(0, 3) == 0) tuning_.filter_bits = size_t{1024} << machine.draw(0, 3);
+    tuning_.scan_items = size_t{1} << machine.draw(0, 8);
+    tuning_.remembered_creations = size_t{1} << machine.draw(0, 8);
     tuning_.waiting_reads = kRealTuning.waiting_reads;  // a lower value would refuse reads
     tuning_.cache_bytes = size_t{64} << machine.draw(0, 8);
     tuning_.packed_fields = machine.draw(1, 4);
