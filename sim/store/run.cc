@@ -51,6 +51,8 @@ class KvRun {
     oracle_.lifetimes().set_clock_errors(errors);
     if (hooks_.history) result_.history = check::write_jsonl(to_history(log_.records));
     if (!result_.cut) judge(log_, oracle_, nodes_, std::move(finding_), hooks_, result_);
+    for (const PartPtr& part : parts_)
+      if (result_.verdict == RunVerdict::kFailed) part->explain(result_);
     result_.operations = log_.records.size();
     result_.unknown = std::ranges::count(log_.records, false, &OpRecord::is_decided);
     result_.events = world_.trace().event_count();
@@ -66,6 +68,7 @@ class KvRun {
     auto add = [this](PartPtr part) { parts_.emplace_back(std::move(part))->begin(); };
     auto lasts = [](const FaultPtr& fault) { return dynamic_cast<const LastingFault*>(fault.get()) != nullptr; };
     if (hooks_.white_box && options_[KvOption::specification] != 0) add(make_claims(cluster_, oracle_));
+    if (hooks_.white_box && hooks_.recorder) add(make_key_tracer(cluster_, oracle_));
     add(make_costs(cluster_));
     add(make_bounds(cluster_, oracle_, std::max(plan_.largest_value(), longest_costly_value(options_))));
     add(make_targets(cluster_, oracle_));

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "core/service/server.h"
+#include "sim/run/run.h"
 #include "sim/store/cluster/cluster.h"
 #include "sim/world/network.h"
 
@@ -61,6 +62,7 @@ class RunPart : public ClusterView {
   // These cause no events, so they do not change a run.
   virtual void sample() {}  // once in each heartbeat interval, between the turns of the nodes' fibers
   virtual void applied(GroupId /*group*/, const raft::Entry& /*entry*/) {}  // by any replica
+  virtual void explain(RunResult& /*failure*/) const {}                     // adds to RunResult::cause
 
  protected:
   // Starts a process on a new machine. If it ends with kCorrupt, the run fails.

@@ -14,22 +14,6 @@ namespace {
 
 // --- Isolated leaders
 
-// Cuts a leader off while its clock is as slow as it may be. It then learns late that its lease, or the time in which
-// it must hear from a majority, is over.
-class IsolateWithSlowClock final : public Fault {
- public:
-  bool draw(const FaultDraws&) override { return false; }
-  void strike(Faults& run) const override {
-    run.cut_off(uint64_t{1} << server, run.until(*this));
-    run.drift(*this, run.targets().slowest_clock);
-  }
-  std::string text() const override {
-    return fmt::format("isolate n{} for {}, with the slowest clock that the options allow", server,
-                       format_seconds(duration));
-  }
-};
-constexpr FaultKind kIsolateWithSlowClock = fault_kind<IsolateWithSlowClock>(29, {"", "isolated_with_slow_clock", ""});
-
 class EndIsolation final : public Fault {
  public:
   bool draw(const FaultDraws&) override { return false; }
@@ -45,14 +29,19 @@ class Reunion final : public Ambush {
   bool is_trigger(Probe probe, uint32_t actor) const override { return probe == trigger && actor != server; }
 };
 
-// Cuts a leader off until another node has completed a checkpoint. The successor may then have a checkpoint within the
-// reach of entries that only the isolated leader has in its log.
-class IsolateUntilCheckpoint final : public Fault {
+// Cuts a leader off, in one of two ways:
+//   - While its clock is as slow as it may be. It then learns late that its lease, or the time in which it must hear
+//     from a majority, is over.
+//   - Until another node has completed a checkpoint. The successor may then have a checkpoint within the reach of
+//     entries that only the isolated leader has in its log.
+template <bool kUntilCheckpoint>
+class IsolateLeader final : public Fault {
  public:
   bool draw(const FaultDraws&) override { return false; }
   void strike(Faults& run) const override {
     run.cut_off(uint64_t{1} << server, run.until(*this));
-    if (slow_clock) run.drift(*this, run.targets().slowest_clock);
+    if (slow_clock || !kUntilCheckpoint) run.drift(*this, run.targets().slowest_clock);
+    if (!kUntilCheckpoint) return;
     auto reunion = std::make_shared<Reunion>();
     reunion->item = item;
     reunion->duration = duration;
@@ -63,11 +52,14 @@ class IsolateUntilCheckpoint final : public Fault {
     run.lay(std::move(reunion));
   }
   std::string text() const override {
-    return fmt::format("isolate n{} until another node completes a checkpoint, for at most {}", server,
-                       format_seconds(duration));
+    const std::string time = format_seconds(duration);
+    return kUntilCheckpoint
+               ? fmt::format("isolate n{} until another node completes a checkpoint, for at most {}", server, time)
+               : fmt::format("isolate n{} for {}, with the slowest clock that the options allow", server, time);
   }
   void parameters(FaultParameters& p) override {
     Fault::parameters(p);
+    if (!kUntilCheckpoint) return;
     p.add("slow_clock", FaultParameters::Type::kFlag, slow_clock);
     p.add("delay", FaultParameters::Type::kTime, delay);
   }
@@ -75,48 +67,37 @@ class IsolateUntilCheckpoint final : public Fault {
   bool slow_clock = false;
   WorldTime delay = 0;  // from the checkpoint to the end of the isolation
 };
+constexpr FaultKind kIsolateWithSlowClock = fault_kind<IsolateLeader<false>>(29, {"", "isolated_with_slow_clock", ""});
 constexpr FaultKind kIsolateUntilCheckpoint =
-    fault_kind<IsolateUntilCheckpoint>(34, {"", "isolated_until_checkpoint", ""});
+    fault_kind<IsolateLeader<true>>(34, {"", "isolated_until_checkpoint", ""});
 
-// The least time that a message takes, and more: so that the leader is cut off in the middle of a round.
-WorldTime draw_round(const FaultDraws& d) {
-  return static_cast<WorldTime>(d.between(0, static_cast<uint64_t>(d.options[WorldOption::latency]) * 4000, 9));
-}
-
-class IsolationWithSlowClock final : public Ambush {
+template <bool kUntilCheckpoint>
+class Isolation final : public Ambush {
  public:
-  IsolationWithSlowClock() { attack = {&kIsolateWithSlowClock, "isolate that node with the slowest clock"}; }
-  bool draw(const FaultDraws& d) override {
-    static constexpr Probe kTriggers[] = {Probe::read_round_begun, Probe::read_round_begun, Probe::lease_read_answered,
-                                          Probe::leadership_handed_over};
-    trigger = kTriggers[d.options[KvOption::leases] == 0 ? 0 : d.between(0, std::size(kTriggers) - 1, 5)];
-    delay = draw_round(d);
-    duration = d.lasting(500, 6000);
-    return true;
-  }
-};
-
-class IsolationUntilCheckpoint final : public Ambush {
- public:
-  IsolationUntilCheckpoint() {
-    attack = {&kIsolateUntilCheckpoint, "isolate that node until another node completes a checkpoint, at most"};
+  Isolation() {
+    attack = {&kIsolateWithSlowClock, "isolate that node with the slowest clock"};
+    if (kUntilCheckpoint)
+      attack = {&kIsolateUntilCheckpoint, "isolate that node until another node completes a checkpoint, at most"};
   }
   bool draw(const FaultDraws& d) override {
-    trigger = Probe::read_round_begun;
+    using enum Probe;
+    constexpr Probe kTriggers[] = {read_round_begun, read_round_begun, lease_read_answered, leadership_handed_over};
+    trigger = kTriggers[kUntilCheckpoint || d.options[KvOption::leases] == 0 ? 0 : d.between(0, 3, 5)];
     slow_clock_ = d.between(0, 1, 5) == 1;
-    delay = draw_round(d);
-    duration = d.lasting(1000, 8000);
+    // Up to a few latencies, so that the leader is cut off in the middle of a round.
+    delay = static_cast<WorldTime>(d.between(0, static_cast<uint64_t>(d.options[WorldOption::latency]) * 4000, 9));
+    duration = kUntilCheckpoint ? d.lasting(1000, 8000) : d.lasting(500, 6000);
     return true;
   }
   std::shared_ptr<Fault> attack_on(uint32_t victim, const FaultTargets& targets) const override {
-    auto isolation = std::static_pointer_cast<IsolateUntilCheckpoint>(Ambush::attack_on(victim, targets));
+    auto isolation = std::static_pointer_cast<IsolateLeader<kUntilCheckpoint>>(Ambush::attack_on(victim, targets));
     isolation->slow_clock = slow_clock_;
     isolation->delay = delay;
     return isolation;
   }
   void parameters(FaultParameters& p) override {
     Ambush::parameters(p);
-    p.add("slow_clock", FaultParameters::Type::kFlag, slow_clock_);
+    if (kUntilCheckpoint) p.add("slow_clock", FaultParameters::Type::kFlag, slow_clock_);
   }
 
  private:
@@ -160,10 +141,10 @@ class Hunt final : public Ambush {
 };
 
 constexpr FaultKind kAmbushKinds[] = {
-    fault_kind<IsolationWithSlowClock>(29, {"faults", "isolations_with_slow_clock", "", 0, 1000, 0, 2,
-                                            "leaders isolated while they answer reads, with the slowest clock"}),
-    fault_kind<IsolationUntilCheckpoint>(34, {"faults", "isolations_until_checkpoint", "", 0, 1000, 0, 5,
-                                              "leaders isolated until another node has completed a checkpoint"}),
+    fault_kind<Isolation<false>>(29, {"faults", "isolations_with_slow_clock", "", 0, 1000, 0, 2,
+                                      "leaders isolated while they answer reads, with the slowest clock"}),
+    fault_kind<Isolation<true>>(34, {"faults", "isolations_until_checkpoint", "", 0, 1000, 0, 5,
+                                     "leaders isolated until another node has completed a checkpoint"}),
     fault_kind<Hunt>(
         37, {"operations", "hunts", "", 0, 1000, 0, 4, "faults on a node of an operation, right after a step of it"}),
     fault_kind<Hunt>(38, {"operations", "meta_hunts", "", 0, 1000, 0, 2,

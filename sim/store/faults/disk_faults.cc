@@ -5,7 +5,7 @@
 //   damaged_reads   A node is about to read from a file, and runs on. The bytes have a flipped bit or cannot be read,
 //                   the call fails once with EIO, or a sorted file is gone.
 //   cut_files       A file has lost its end after a power loss, as after a repair of the file system.
-//   recoveries      Copies of some disks become a new cluster (sim/store/clients/recovery/recovery.h).
+//   recoveries      Copies of some disks become a new cluster (sim/store/clients/recovery/recovery.cc).
 //   *_drills        After the audit, a log or a node alone gets many faults (sim/store/drills/drills.h).
 //
 // Bit rot at a random time and place seldom meets a running node: the page cache hides it, or the file is replaced

@@ -141,6 +141,7 @@ Violation KvShape::split(GroupId id, LogIndex index, std::string_view bytes) {
   since.state.epoch = since.state.slots_epoch = since.state.epoch.next();
   groups_[id].history.push_back(since);
   const Since child{LogIndex(1), {since.state.epoch, since.state.epoch, slots}, *configuration};
+  splits_[{id, index}] = splits_[{request->child, child.index}] = {id, index.prev()};
   groups_[request->child] = {child.index, {child}, {}, child.index, {child.index}, {*configuration}};
   return check_slots();
 }

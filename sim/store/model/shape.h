@@ -63,6 +63,12 @@ class KvShape {
         if (!half->empty() && std::ranges::count_if(*half, counts) <= std::ssize(*half) / 2) return false;
     return true;
   }
+  // If a split has made this state: the parent, and its last index before the split. Otherwise zeros.
+  using Place = std::pair<GroupId, LogIndex>;
+  Place split_before(GroupId id, LogIndex at) const {
+    return splits_.contains({id, at}) ? splits_.at({id, at}) : Place();
+  }
+
   // Called after the map has changed, for each shard whose operation has begun, made a step or ended.
   std::function<void(const shard::Shard&)> after_step;
 
@@ -99,6 +105,7 @@ class KvShape {
   std::map<GroupId, Group> groups_;
   shard::Map map_;
   LateCommands late_;
+  std::map<Place, Place> splits_;
 };
 
 }  // namespace mneme::sim

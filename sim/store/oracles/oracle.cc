@@ -25,6 +25,7 @@ void KvOracle::started(NodeId node, GroupId id, const raft::Raft& raft, LogIndex
   const NotCounted not_counted;
   Group& group = groups_[id];
   replica_removed(node, id);
+  replicas_.erase({node, id});
   group.replica[node.value] = raft.status().id;
   running_.insert(node.value);
   shape_.in_force(id, raft.memberships().index(), raft.memberships().now());
@@ -66,6 +67,7 @@ void KvOracle::digests_differ(NodeId node, GroupId group, LogIndex index) {
 void KvOracle::opened(const std::weak_ptr<const replica::Replica>& opened) {
   const auto replica = opened.lock();
   replicas_[{replica->id().node(), replica->group()}] = opened;
+  if (before_comparing) before_comparing(*replica, " at its start");
 }
 
 std::unique_ptr<replica::RaftObserver> KvOracle::observe_raft(const replica::Replica& replica,
@@ -149,8 +151,10 @@ const raft::View* KvOracle::last_seen(NodeId node, GroupId id) const {
   return found == group->second.last_seen.end() ? nullptr : &found->second;
 }
 
-void KvOracle::compare_digest(NodeId node, GroupId group, LogIndex index, uint64_t digest) {
+void KvOracle::compare_digest(NodeId node, GroupId group, LogIndex index, uint64_t digest, const char* event) {
   if (!violated_) return;
+  if (before_comparing)
+    if (const auto replica = replicas_[{node, group}].lock()) before_comparing(*replica, event);
   AgreedLogs::Applied& entry = logs_.at(group, index);
   // The state with which a split child begins belongs to no entry, so its digest is not known yet.
   if (entry.digest == 0) entry.digest = digest;
@@ -179,7 +183,7 @@ void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& entry, uin
 }
 
 void KvOracle::installed(NodeId node, GroupId group, LogIndex index, uint64_t digest) {
-  compare_digest(node, group, index, digest);
+  compare_digest(node, group, index, digest, " after a snapshot");
 }
 
 void KvOracle::shard_changed(NodeId node, GroupId group, LogIndex applied, const kv::ShardState& shard) {

@@ -57,6 +57,8 @@ class KvOracle final : public KvReplicas {
   // Returns the observer of a replica that has just started, or null. May be empty.
   std::function<std::unique_ptr<replica::RaftObserver>(const replica::Replica&, const raft::Config&)> observe_replica;
 
+  // Called before the digest of a replica is compared, with words such as " after a snapshot". May be empty.
+  std::function<void(const replica::Replica&, std::string)> before_comparing;
   size_t max_sessions = limits::kMaxSessions;  // as in the nodes' Tuning
   // Has leases.h judge the leases. Call before the first node starts, and only if nodes use leases.
   void watch_leases(KvLeases::Clock clock) { leases_.emplace(std::move(clock)); }
@@ -96,7 +98,7 @@ class KvOracle final : public KvReplicas {
   void violate(GroupId group, std::string property, std::string summary);
   Violation check_suspect(NodeId node, GroupId group, const raft::Status& now);
   // All replicas must have the same digest at an index.
-  void compare_digest(NodeId node, GroupId group, LogIndex index, uint64_t digest);
+  void compare_digest(NodeId node, GroupId group, LogIndex index, uint64_t digest, const char* event = "");
   // Tells lifetimes_ whether a majority of the group's voters knows the group's time.
   void count_timed(GroupId group);
 

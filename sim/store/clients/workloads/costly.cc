@@ -1,6 +1,6 @@
 // Clients send commands that need much memory or time, relative to the option `memory` (property "costly").
 //
-// oracles/costs.h judges what these commands cost the nodes. The workload judges their results:
+// oracles/costs.cc judges what these commands cost the nodes. The workload judges their results:
 //   - A pipeline of changes to a long value succeeds, however many copies of the value it makes.
 //   - A transaction or script is done or undone whole. Each increments one counter before its costly part and another
 //     one after it, so the two are always equal. They count every unit that was acknowledged, and none that was

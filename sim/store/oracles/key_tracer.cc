@@ -1,0 +1,92 @@
+// Names the key at which replicas first differ, and what has touched it. A digest says only that they differ.
+//
+// The tracer reads all keys of a replica after each entry, and after each start, split, snapshot and compaction. It
+// compares them with the first reading at the same index. That is slow, so only recorded runs have it. It judges
+// nothing.
+#include "sim/run/run.h"
+#include "sim/store/cluster/stored_state.h"
+#include "sim/store/oracles/parts.h"
+#include "sim/world/memory_ledger.h"
+
+namespace mneme::sim {
+
+namespace {
+
+class KeyTracer final : public RunPart {
+ public:
+  KeyTracer(KvCluster& cluster, KvOracle& oracle) : RunPart(cluster) {
+    oracle.before_comparing = std::bind_front(&KeyTracer::read, this);
+  }
+
+  void sample() override {
+    for (uint32_t n = 1; n <= nodes_.size(); ++n)
+      for (const auto& replica : replicas_of(n))
+        if (nodes_.last_seen(n, replica->group()) && !replica->machine().waiting() &&
+            files_[{n, replica->group()}].lock() != replica->machine().table().files())
+          read(*replica, "");
+  }
+
+  void explain(RunResult& result) const override {
+    auto add = [&](const std::string& sentence) { result.cause += (result.cause.empty() ? "" : "; ") + sentence; };
+    if (!difference_.empty()) add(difference_);
+    if (!result.evidence.empty() && moves_.contains(result.evidence.back().key))
+      add(moves_.at(result.evidence.back().key));
+  }
+
+ private:
+  struct Reading {
+    std::string who;  // "n2 after a snapshot"
+    KeyHashes keys;
+  };
+
+  void read(const replica::Replica& replica, std::string event) {
+    const NotCounted not_counted;
+    const uint32_t n = nodes_.machine_of(replica.id().node());
+    if (n == 0 || !node_on(n) || budget_ <= 0 || !difference_.empty()) return;
+    const kv::StateMachine& state = replica.machine();
+    const GroupId group = replica.group();
+    const bool has_new_files = std::exchange(files_[{n, group}], state.table().files()).lock() != state.table().files();
+    if (has_new_files && event.empty()) event = " after a flush or compaction";
+    const auto keys = hash_stored(world_.machine(n), state.table());
+    if (!keys) return;  // a file is damaged
+    budget_ -= 1 + std::ssize(*keys);
+    const Reading now{fmt::format("n{}{}", n, event), *keys};
+    // A split changes no key, so each half is compared with the parent before it.
+    if (const auto [parent, index] = shape_.split_before(group, state.applied()); readings_.contains({parent, index})) {
+      Reading before{fmt::format("group {} before its split", parent.value), readings_[{parent, index}].keys};
+      std::erase_if(before.keys, [&](const auto& key) {
+        return !state.shard().slots.contains(slot_of(key.first.first)) ||
+               key.second.second <= state.table().log_time_ms();
+      });
+      compare(before, now, replica);
+      for (const auto& [key, value] : before.keys)
+        moves_[key.first] = fmt::format("entry {} has split group {}, and put {} into group {}", index.next().value,
+                                        parent.value, key.first, group.value);
+    }
+    compare(readings_.try_emplace({group, state.applied()}, now).first->second, now, replica);
+  }
+
+  void compare(const Reading& first, const Reading& now, const replica::Replica& replica) {
+    KeyHashes different;
+    std::ranges::set_symmetric_difference(first.keys, now.keys, std::inserter(different, different.end()));
+    if (different.empty() || !difference_.empty()) return;
+    const auto& key = different.begin()->first;
+    const char* how = !now.keys.contains(key) ? "lacks" : first.keys.contains(key) ? "has another value of" : "has";
+    difference_ =
+        fmt::format("at index {} of group {}, {} {} the key {:?}, unlike {}", replica.machine().applied().value,
+                    replica.group().value, now.who, how, key.first, first.who);
+    world_.trace().record(0, "world", difference_, env::Level::kInfo);
+  }
+
+  std::map<std::pair<GroupId, LogIndex>, Reading> readings_;                             // the first of each
+  std::map<std::pair<uint32_t, GroupId>, std::weak_ptr<const storage::Version>> files_;  // at the last reading
+  std::map<std::string, std::string> moves_;  // by key: a sentence about its last split
+  std::string difference_;                    // the first
+  int64_t budget_ = 200'000;                  // keys still to be read; a shrunk case needs far fewer
+};
+
+}  // namespace
+
+PartPtr make_key_tracer(KvCluster& cluster, KvOracle& oracle) { return std::make_unique<KeyTracer>(cluster, oracle); }
+
+}  // namespace mneme::sim
