@@ -29,9 +29,8 @@ def metric(port, series):
 
 
 def add_admin_ports(nodes):
-    ports = set(harness.free_ports(2 * len(nodes))) - {node.port for node in nodes}
     for node in nodes:
-        node.admin = ports.pop()
+        node.admin = harness.free_ports(1)[0]
         node.command += ["--admin", f"127.0.0.1:{node.admin}"]
 
 

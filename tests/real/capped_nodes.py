@@ -96,8 +96,7 @@ class CappedNodes:
         self.cluster = Cluster(binary, self.directory, count, shards, [*FLAGS, "--cluster-version", str(version)],
                                wrapper=lambda _: ["sh", "-c", f'ulimit -c 0 && ulimit -d {CAP_KIB} && exec "$@"', "sh"])
         self.nodes = self.cluster.nodes
-        taken = {node.port for node in self.nodes}
-        for node, port in zip(self.nodes, set(harness.free_ports(2 * count)) - taken):
+        for node, port in zip(self.nodes, harness.free_ports(count)):
             node.admin = port
             node.command += ["--admin", f"127.0.0.1:{port}"]
         self.names = ()  # of the data that was loaded last

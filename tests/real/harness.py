@@ -30,6 +30,7 @@ os.environ["MNEME_SECRET"] = "what the nodes of these tests know"
 
 _processes = []
 _directories = []
+_reservations = []
 _clean_up_from = os.getpid()
 
 
@@ -65,16 +66,17 @@ def temporary_directory():
 
 
 def free_ports(count):
-    """Returns `count` different ports that are free at the moment."""
-    sockets = []
-    for _ in range(count):
-        s = socket.socket()
-        s.bind(("127.0.0.1", 0))
-        sockets.append(s)
-    ports = [s.getsockname()[1] for s in sockets]
-    for s in sockets:
-        s.close()
-    return ports
+    """Returns `count` ports that are reserved until the test ends, also while their servers are down.
+
+    A socket stays bound to each port, so the kernel gives the port to no other test and no outgoing connection. The
+    socket does not listen: connections are refused until a server with SO_REUSEADDR binds the port, too.
+    """
+    sockets = [socket.socket() for _ in range(count)]
+    for reservation in sockets:
+        reservation.bind(("127.0.0.1", 0))
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    _reservations.extend(sockets)
+    return [reservation.getsockname()[1] for reservation in sockets]
 
 
 def wait_until(condition, seconds, what):

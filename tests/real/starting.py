@@ -136,9 +136,8 @@ def places(binary, directory):
     require(connection.ask("GET", "k") == b"$1\r\nv\r\n", "the running node is not disturbed")
     require(node.terminate() == 0, "SIGTERM ends the node with exit code 0")
     refused([binary, "node", "--id", "2", "--data", node.data, "--listen", f"127.0.0.1:{port}"], CONFIGURATION, "belongs to node 1")
-    refused(
-        own + ["--cluster", f"1=127.0.0.1:{port},2=127.0.0.1:{port + 1},3=127.0.0.1:{port + 2}"], CONFIGURATION, "--cluster"
-    )
+    three = "1=127.0.0.1:{},2=127.0.0.1:{},3=127.0.0.1:{}".format(port, *harness.free_ports(2))
+    refused(own + ["--cluster", three], CONFIGURATION, "--cluster")
     file = directory + "/file"
     open(file, "w").close()
     refused([binary, "node", "--data", file, "--listen", f"127.0.0.1:{port}"], CONFIGURATION, file)
