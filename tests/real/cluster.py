@@ -19,6 +19,7 @@ import harness
 from harness import Closed, Connection, Failed, request, require
 
 FIRST_WRITE_WITHIN = 10  # seconds after a kill; an election takes 1 to 2 with the default timeouts, and may fail once
+CAUGHT_UP_WITHIN = 2000  # log entries
 
 
 class Writer(threading.Thread):
@@ -65,6 +66,17 @@ class Writer(threading.Thread):
                 connection, at = None, at + 1
             else:
                 raise Failed(f"unexpected reply to SET: {answer!r}")
+
+
+def wait_for_writes(writers, count, when):
+    def acknowledged():
+        for writer in writers:
+            if writer.crash:
+                raise writer.crash
+        return sum(len(writer.acknowledged) for writer in writers)
+
+    goal = acknowledged() + count
+    harness.wait_until(lambda: acknowledged() >= goal, 120, f"{count} writes are acknowledged {when}")
 
 
 def command(binary, *words):
@@ -129,9 +141,7 @@ def test(binary, arguments):
         writers = [Writer(round * 100 + i, ports) for i in range(6)]
         for writer in writers:
             writer.start()
-        time.sleep(1.5)
-        before = sum(len(w.acknowledged) for w in writers)
-        require(before > 0, "writes are acknowledged before the kill")
+        wait_for_writes(writers, 1000, "before the kill")
         killed_at = time.monotonic()
         leader.kill()
         time.sleep(0.05)  # replies that were sent before the kill
@@ -142,7 +152,7 @@ def test(binary, arguments):
             return min(times, default=None)
 
         first_at = harness.wait_until(first, FIRST_WRITE_WITHIN, "a write is acknowledged after the leader was killed")
-        time.sleep(2)
+        wait_for_writes(writers, 2 * CAUGHT_UP_WITHIN, "while the node is down")
         require(cluster.leader() in others, "another node leads")
         leader.start()
         back_at = time.monotonic()
@@ -150,11 +160,11 @@ def test(binary, arguments):
 
         def caught_up():
             index = [int(n.groups().get(harness.FIRST_SHARD, {}).get("applied", 0)) for n in cluster.nodes]
-            return min(index) > 0 and min(index) >= max(index) - 2000
+            return min(index) > 0 and min(index) >= max(index) - CAUGHT_UP_WITHIN
 
         harness.wait_until(caught_up, 30, "the killed node catches up while writes go on")
         caught_at = time.monotonic()
-        time.sleep(0.5)
+        wait_for_writes(writers, 500, "after the node has caught up")
         for writer in writers:
             writer.ending = True
         for writer in writers:

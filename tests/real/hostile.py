@@ -253,9 +253,10 @@ def come_and_go(guard):
 
 def too_many_clients(binary, directory):
     node = Node(binary, directory, flags=["--max-clients", "10"]).started()
-    time.sleep(0.2)
-    connections = []
-    for _ in range(10):
+    connections = [Connection(node.port)]
+    harness.wait_until(lambda: b"connected_clients:1\r\n" in connections[0].ask("INFO", "clients"), 20,
+                       "the node has forgotten the closed connections")
+    for _ in range(9):
         connection = Connection(node.port)
         require(connection.ask("PING") == b"+PONG\r\n", "clients up to the limit are served")
         connections.append(connection)

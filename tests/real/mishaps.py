@@ -95,7 +95,7 @@ def older_copy_is_reported(cluster):
     node.terminate()
     shutil.copytree(node.data, node.data + ".old")
     fill(node.started())
-    time.sleep(0.5)  # a ping tells the others where the log ends
+    time.sleep(2)  # a ping tells the others where the log ends; no reply shows its arrival
     for each in cluster.nodes:
         each.terminate()
     shutil.rmtree(node.data)
@@ -120,6 +120,14 @@ def move_all(cluster, ports):
                "the cluster knows the new addresses")
 
 
+def wait_until_saved(node, joined):
+    def is_saved():
+        with open(os.path.join(node.data, "map"), "rb") as file:
+            return b"127.0.0.1:%d" % joined.port in file.read()
+
+    wait_until(is_saved, 30, f"n{node.id} has saved a map with n{joined.id}")
+
+
 def old_lists_stay_harmless(cluster):
     """A node that has moved keeps its address despite the old list, and a list stays valid when a node joins."""
     binary, first, moved = cluster.nodes[0].command[0], cluster.nodes[0], cluster.nodes[2]
@@ -132,11 +140,9 @@ def old_lists_stay_harmless(cluster):
     moved.command[-2] = "--listen"
     moved.start()
     joined = [Node(binary, os.path.dirname(first.data), n, join=f"127.0.0.1:{first.port}", flags=SMALL) for n in (4, 5)]
-    joined[0].started()
-    time.sleep(2)  # until n1 has saved its map
+    wait_until_saved(first, joined[0].started())
     first.command[first.command.index("--cluster") + 1] += f",4=127.0.0.1:{joined[0].port}"
-    joined[1].started()
-    time.sleep(2)
+    wait_until_saved(first, joined[1].started())
     first.kill()
     first.started()
     require(status(cluster)["nodes"][2]["address"] == address, "the old list has not moved the node back")

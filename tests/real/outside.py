@@ -540,6 +540,7 @@ def test(binary, arguments):
     for one in (*library_clients, *sessions, benchmark):
         one.start()
     disruptions.run()
+    disruptions.change_until(lambda: have_progressed(history, sessions))
     # On a slow machine, every run of redis-benchmark so far may have met a stopped node.
     disruptions.change_until(lambda: benchmark.through_changes > 0)
     for one in (*library_clients, *sessions, benchmark):
@@ -567,6 +568,10 @@ def test(binary, arguments):
         require(node.terminate() == 0, f"SIGTERM must end node {node.id} with exit code 0: {node.output()}")
 
 
+def have_progressed(history, sessions):
+    return sum(map(is_done, history.operations)) > 1000 and all(s.acknowledged > 100 for s in sessions)
+
+
 def report(history, library_clients, sessions, benchmark):
     done = sum(map(is_done, history.operations))
     unknown = sum(map(is_open, history.operations))
@@ -587,7 +592,7 @@ def report(history, library_clients, sessions, benchmark):
         f"redis-benchmark: {benchmark.flawless} runs without an error, {benchmark.through_changes} of them while "
         f"shards changed; {benchmark.failed} failed after a node was stopped, {benchmark.stuck} did not end"
     )
-    require(done > 1000 and all(s.acknowledged > 100 for s in sessions), "the clients must make progress")
+    require(have_progressed(history, sessions), "the clients must make progress")
     require(sum(s.redirected for s in sessions) > 0, "redis-cli must follow MOVED at least once")
     require(benchmark.through_changes > 0, "one run of redis-benchmark must succeed while shards change")
 

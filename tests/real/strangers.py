@@ -166,17 +166,17 @@ def crowd(cluster):
     victim.started(10)
     connection = Connection(victim.port)
     require(connection.ask("SET", "crowd", "x") == b"+OK\r\n", "a node that starts meanwhile reaches the others")
-    closed = 0
-    time.sleep(5.5)
-    for s in sockets:
-        s.setblocking(False)
+
+    def is_closed(s):
         try:
-            closed += s.recv(1) == b""
+            return s.recv(1, socket.MSG_DONTWAIT) == b""
         except BlockingIOError:
-            pass
+            return False
+
+    harness.wait_until(lambda: all(map(is_closed, sockets)), 15,
+                       "the nodes close all of these connections after their deadline of 5 s")
+    for s in sockets:
         s.close()
-    require(closed == len(sockets),
-            f"the nodes close all of these connections after a deadline, not {closed} of {len(sockets)}")
 
 
 def joining(binary, directory, cluster, operator):
