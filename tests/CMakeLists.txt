@@ -242,7 +242,7 @@ if(NOT MNEME_ASAN)
                                          ${CMAKE_CXX_COMPILER})
   add_test(NAME released_interface
            COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/released/interface.py $<TARGET_FILE:mneme>)
-  set_tests_properties(released_data released_interface PROPERTIES LABELS real TIMEOUT 600 RUN_SERIAL ON)
+  set_tests_properties(released_data released_interface PROPERTIES LABELS real TIMEOUT 600)
 endif()
 
 # Measures how alike runs are if one item of the plan is left out.
@@ -265,7 +265,7 @@ add_test(NAME docs_reference COMMAND ${CMAKE_SOURCE_DIR}/script/docs --check $<T
 add_test(NAME docs_pages COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/docs/pages.py)
 add_test(NAME docs_bench_tables COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/bench/tables_test.py)
 add_test(NAME docs_commands COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/docs/commands.py $<TARGET_FILE:mneme>)
-set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 900)
+set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 1200)
 
 # What only script/test --all runs, so that the other tests and their build take less than ten minutes. The slow tests
 # take long, or need build/clang or large packages. real/CMakeLists.txt has more of them.

@@ -3,7 +3,7 @@
 function(mneme_real_test name script)
   add_test(NAME real_${name}
            COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/${script} $<TARGET_FILE:mneme> ${ARGN})
-  set_tests_properties(real_${name} PROPERTIES LABELS real SKIP_RETURN_CODE 77 TIMEOUT 240 RUN_SERIAL ON)
+  set_tests_properties(real_${name} PROPERTIES LABELS real SKIP_RETURN_CODE 77 TIMEOUT 960)
 endfunction()
 
 mneme_real_test(differential differential.py)
@@ -46,24 +46,30 @@ mneme_real_test(long_replies long_replies.py)
 mneme_real_test(script_publish script_publish.py)
 mneme_real_test(costly_inputs costly_inputs.py)
 mneme_real_test(costly_rows costly_rows.py)
-set_tests_properties(real_costly_inputs real_costly_rows PROPERTIES RUN_SERIAL OFF)
 mneme_real_test(bench bench.py)
 mneme_real_test(beyond_memory beyond_memory.py)
 mneme_real_test(full_disk full_disk.py)
 mneme_real_test(sick_node sick_node.py)
 mneme_real_test(sick_states sick_states.py)
-set_tests_properties(real_sick_node real_sick_states PROPERTIES RUN_SERIAL OFF)
 mneme_real_test(damaged_files damaged_files.py)
 mneme_real_test(backup backup.py)
 mneme_real_test(upgrade upgrade.py)
 mneme_real_test(torture torture.py minute)
 mneme_real_test(torture_itself torture.py planted interrupted)
-set_tests_properties(real_fatal_entry real_long_replies real_script_publish PROPERTIES RUN_SERIAL OFF)
-set_tests_properties(real_torture real_torture_itself PROPERTIES TIMEOUT 600)
 mneme_real_test(package package.py)
 mneme_real_test(stateful_set stateful_set.py)
 mneme_real_test(apps ../apps/run.py --on three)
 mneme_real_test(apps_failover ../apps/run.py --on failover)
+
+# The tests run side by side, each with its own ports and folders (harness.py). Only these run alone, because they judge
+# times on the wall clock, or need a leader that stays in office with blocking I/O.
+set_tests_properties(real_answers real_expiry real_syncs real_transcripts PROPERTIES RUN_SERIAL ON)
+
+# These keep a core or the disk busy, so each counts as two tests. They take longest, so they begin first.
+set(busy apps_failover beyond_memory clients costly_inputs costly_rows fatal_entry hostile long_replies outside torture)
+list(TRANSFORM busy PREPEND real_)
+set_tests_properties(${busy} PROPERTIES PROCESSORS 2 COST 100)
+set_tests_properties(real_packet_loss PROPERTIES COST 50)
 
 # These wait for timeouts, or try many cases of one kind.
 set(slow answers beyond_memory exhaustion expiry full_disk hostile keyspace mishaps outside packet_loss replace

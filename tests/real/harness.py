@@ -22,6 +22,7 @@ import tempfile
 import time
 
 SKIPPED = 77  # ctest: SKIP_RETURN_CODE
+SECONDS_FOR_LOAD = 300  # added to the time limit of a whole test, because other tests share the machine
 FIRST_SHARD = 2  # group 1 holds the shard map
 CLUSTER_VERSION = 4  # kClusterVersion of core/cluster/config.h
 
@@ -397,7 +398,9 @@ def main(test, seconds):
         raise Failed(f"the test took more than {seconds} s")
 
     signal.signal(signal.SIGALRM, out_of_time)
-    signal.alarm(seconds)
+    if seconds:
+        seconds += SECONDS_FOR_LOAD
+        signal.alarm(seconds)
     try:
         skipped = test(os.path.abspath(sys.argv[1]), sys.argv[2:])
     except Failed as failure:
