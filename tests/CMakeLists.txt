@@ -68,6 +68,9 @@ mneme_unit_test(run LIBRARIES mneme_run)
 mneme_unit_test(store LIBRARIES mneme_scenarios)
 mneme_unit_test(contract LIBRARIES mneme_net mneme_disk mneme_sim)
 target_link_options(unit_contract PRIVATE -Wl,--wrap=io_uring_submit)
+# Simulated disks allocate and free whole log segments. By default, malloc maps each anew, at a fault for every page.
+set_tests_properties(unit_client unit_node unit_store PROPERTIES
+                     ENVIRONMENT GLIBC_TUNABLES=glibc.malloc.mmap_max=0:glibc.malloc.trim_threshold=1073741824)
 
 # Each script of sim/store/scripts is a test, such as "commands/lists: pops".
 add_executable(play_script sim/play_script.cc)
