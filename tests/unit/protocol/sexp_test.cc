@@ -304,7 +304,9 @@ TEST_CASE("a reply that does not fit in the frame is replaced, that of an execut
   writer.got(key, half);
   writer.got(key, half);
   SexpValue long_key = str(std::string(limits::kMaxKeyBytes, '\1'));
-  for (size_t i = 3; i < kMaxSexpCommands - 2; ++i) writer.deleted(long_key);
+  SexpValue short_key = str(std::string(64, '\1'));  // fills the room that the long keys leave
+  for (size_t i = 3; i < kMaxSexpCommands - 3; ++i) writer.deleted(i < 100 ? long_key : short_key);
+  writer.deleted(long_key);
   writer.saved();
   writer.error(std::string(1 << 20, 'x'));
   writer.finish();
