@@ -132,9 +132,9 @@ add_test(NAME sim_sweep COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/sweep.py $
                                 --first 1001 --probes /dev/null --out /tmp/mneme-test-cases)
 add_test(NAME coverage_thresholds COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/thresholds.py)
 # The first 1,000 seeds of a sweep must pass, and reach all mandatory probes and so many percent of the lines and
-# branches of core. See docs/internals/DETECTION.md.
+# branches of core. See docs/internals/DETECTION.md. A run of the default scenario must take less than 64 MiB.
 add_test(NAME sim_coverage COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/main.py --portion 25 --at-least 83 72
-                                   --probes ${CMAKE_SOURCE_DIR}/tests/sim/mandatory_probes.txt)
+                                   --max-mib 64 --probes ${CMAKE_SOURCE_DIR}/tests/sim/mandatory_probes.txt)
 add_test(NAME coverage_report COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/report_test.py)
 add_test(NAME mutants_apply COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/mutants/apply.py)
 add_test(NAME mutants_mechanical COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/mutants/mutations_test.py)
@@ -182,12 +182,10 @@ add_test(NAME sim_stories
 add_test(NAME sim_cycle_page COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/cycle_page.py $<TARGET_FILE:odd_systems>)
 set_tests_properties(sim_cycle_page PROPERTIES LABELS slow RUN_SERIAL ON)
 
-# A simulated run must take less than 64 MiB, except with sanitizers. The examples are built without sanitizers, so they
-# cannot be linked with such a package.
+# The examples are built without sanitizers, so they cannot be linked with a package that has them.
 if(NOT MNEME_ASAN)
   add_test(NAME sim_examples
            COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/examples.py ${CMAKE_BINARY_DIR})
-  add_test(NAME sim_memory COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/memory.py 1..200 64 $<TARGET_FILE:mneme>)
 endif()
 
 # Ordinary C++ in a simulation: reports of crashes and hangs, and the package in another team's project.
@@ -274,7 +272,7 @@ set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 1200)
 # take long, or need build/clang or large packages. real/CMakeLists.txt has more of them.
 foreach(test checker_mutants client_mutants core_imports guest_calls guest_machine guest_scenarios
              released_package same_everywhere
-             sanitized_history_readers sanitized_parsers sim_alike sim_branching sim_examples sim_memory sim_page
+             sanitized_history_readers sanitized_parsers sim_alike sim_branching sim_examples sim_page
              sim_ci_files sim_saved_cases sim_seed_parts sim_sweep unit_store
              sim_coverage sim_stories guest_disks guest_verdicts docs_commands)
   if(TEST ${test})

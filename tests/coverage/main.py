@@ -1,6 +1,6 @@
 """Runs the seeds of a sweep, and reports which lines and branches of core they reach. See docs/internals/DETECTION.md.
 
-Exit code 1: a seed did not pass, a figure is below --at-least, or --probes are not met.
+Exit code 1: a seed did not pass, a figure is below --at-least, or --probes or --max-mib are not met.
 """
 import argparse
 import contextlib
@@ -40,6 +40,7 @@ def arguments():
     add("--jobs", type=int, default=len(os.sched_getaffinity(0)), metavar="N", help="default: one per core")
     add("--at-least", type=float, nargs=2, default=[0, 0], metavar=("LINES", "BRANCHES"), help="in percent")
     add("--probes", metavar="FILE", help="judge the probes of this file, as script/sweep does")
+    add("--max-mib", type=float, metavar="MIB", help="each run of the first scenario must take less memory")
     add("--mneme", type=Path, default=BUILD / "mneme", metavar="FILE", help="a build of the preset `coverage`")
     add("--out", type=Path, default=BUILD / "report", metavar="DIR", help="for report.txt, report.html and cases")
     add("--json", action="store_true", help="print one JSON object on stdout and nothing else")
@@ -84,7 +85,8 @@ def measure(flags, scratch):
     total, seeds, cpu, told = sum(len(one) for _, one in portions), 0, 0.0, time.monotonic()
     probes = Counter()
     with ThreadPoolExecutor(flags.jobs) as pool:
-        for (name, _), (result, taken) in zip(portions, pool.map(lambda one: simulate(flags, scratch, *one), portions)):
+        results = pool.map(lambda one: simulate(flags, scratch, *one), portions)
+        for (name, ran), (result, taken) in zip(portions, results):
             branches.update(chosen(taken))
             probes.update(result["sometimes"])
             seeds, cpu = seeds + result["seeds"], cpu + result["cpu_s"]
@@ -92,6 +94,10 @@ def measure(flags, scratch):
             failures += [f"{name} seed {one['seed']}: {one['property']}: {one['summary']}"
                          for one in result["failures"]]
             failures += [f"{name} seed {seed} is inconclusive" for seed in result["inconclusive_seeds"]]
+            peak = result["peak_rss_mib"]  # below 1 if the memory was not measured
+            if flags.max_mib and name == portions[0][0] and not 1 < peak < flags.max_mib:
+                failures.append(f"{name} seeds {ran[0]}..{ran[-1]}: a run takes {peak:.1f} MiB, "
+                                f"not between 1 and {flags.max_mib:g}")
             if time.monotonic() > told + PROGRESS_SECONDS:
                 told = time.monotonic()
                 print(f"progress: {seeds:,} of {total:,} seeds, {len(+branches):,} branches", file=sys.stderr)
