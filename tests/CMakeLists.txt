@@ -196,6 +196,9 @@ if(NOT MNEME_ASAN)
   add_test(NAME cpp_mistakes COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/cpp/mistakes.py $<TARGET_FILE:mistakes>)
   add_test(NAME cpp_package COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/cpp/package.py ${CMAKE_BINARY_DIR})
   set_tests_properties(cpp_mistakes cpp_package PROPERTIES LABELS slow)
+  if(CCACHE)
+    set_tests_properties(cpp_package sim_examples PROPERTIES ENVIRONMENT CMAKE_CXX_COMPILER_LAUNCHER=${CCACHE})
+  endif()
 endif()
 
 # Tests with stock programs under the simulator. They are skipped where the kernel or a container forbids guests.

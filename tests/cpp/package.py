@@ -116,6 +116,7 @@ def main():
         combinations += [("find_package", "clang++-19"), ("FetchContent", "g++")]
     with tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name)
+        os.environ.update(CCACHE_BASEDIR=name, CCACHE_NOHASHDIR="1")  # so ccache ignores the folder's random name
         run("cmake", "--install", sys.argv[1], "--component", "harness", "--prefix", folder / "package")
         publish(folder / "repository")
         for way, compiler in combinations:

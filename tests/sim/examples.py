@@ -45,6 +45,7 @@ def report_of(done):
 def build(folder):
     """Installs the package, and builds a copy of the examples with it. Returns the folder of the programs."""
     package, project, programs = (f"{folder}/{name}" for name in ("package", "project", "programs"))
+    os.environ.update(CCACHE_BASEDIR=folder, CCACHE_NOHASHDIR="1")  # so ccache ignores the folder's random name
     shutil.copytree(f"{SOURCE}/sim/examples", project)
     for command in (
         ("cmake", "--install", sys.argv[1], "--component", "harness", "--prefix", package),
