@@ -261,8 +261,6 @@ mneme_test_code(saved_cases FALSE)
 add_test(NAME sim_saved_cases COMMAND saved_cases 100 50 ${CMAKE_SOURCE_DIR}/build/clang/mneme 29)
 # With this check, which is off in GCC, a seed takes half as long again.
 set_tests_properties(same_everywhere sim_saved_cases PROPERTIES ENVIRONMENT ASAN_OPTIONS=detect_stack_use_after_return=0)
-# The longest test that uses only one core begins first.
-set_tests_properties(sim_saved_cases PROPERTIES COST 200)
 
 # The manual: generated pages are current, links and paths exist, and printed commands work.
 add_test(NAME docs_reference COMMAND ${CMAKE_SOURCE_DIR}/script/docs --check $<TARGET_FILE:mneme>)
@@ -282,4 +280,16 @@ foreach(test checker_mutants client_mutants core_imports guest_calls guest_machi
     set_property(TEST ${test} APPEND PROPERTY LABELS slow)
   endif()
 endforeach()
-set_tests_properties(unit_store PROPERTIES COST 100)
+# A new build folder has no record of times. The longest tests that use one core begin first, so none ends alone.
+set_tests_properties(sanitized_parsers sim_saved_cases unit_store PROPERTIES COST 500)
+set_tests_properties(unit_check unit_node unit_raft PROPERTIES COST 50)
+
+# script/test builds only what the chosen tests need: build/clang and build/coverage for the label `clang`, and the
+# programs of slow tests for the label `slow`.
+set_property(TEST core_imports same_everywhere sanitized_history_readers sanitized_parsers sim_coverage sim_saved_cases
+             APPEND PROPERTY LABELS clang)
+get_directory_property(programs BUILDSYSTEM_TARGETS)
+get_directory_property(fuzz_programs DIRECTORY fuzz BUILDSYSTEM_TARGETS)
+list(REMOVE_ITEM programs alike mistakes sanitized_tests saved_cases story_systems unit_store)
+add_custom_target(quick_tests)
+add_dependencies(quick_tests mneme torture_clients ${programs} ${fuzz_programs})
