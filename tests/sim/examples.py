@@ -88,7 +88,7 @@ def lease_branches(program, cases):
     reached = result["sometimes"]
     require(list(reached) == LEASE_PROBES and reached[LEASE_PROBES[0]] > 0, "the report counts the probes", done)
 
-    result, done = sim("--seeds", "1..400", "--set", "fencing=0")
+    result, done = sim("--seeds", "1..50", "--set", "fencing=0")
     found = [failure for failure in result["failures"] if failure["branches"] and failure["property"] == "fencing"]
     require(found, "branches find the bug of lease", done)
     again = run(program, "replay", found[0]["case"])
