@@ -9,11 +9,15 @@
 namespace mneme::node {
 
 void Health::run() {
-  // The replicas know the pending reads, and are destroyed before this object.
-  struct Forget {
-    std::map<GroupId, Watch>& watches;
-    ~Forget() { watches.clear(); }
-  } forget{watches_};
+  // The replicas know the pending reads, and are destroyed before this object. A node that has failed may still wait
+  // for its disk for long, and must not be ready meanwhile.
+  struct End {
+    Health& health;
+    ~End() {
+      health.watches_.clear();
+      health.stopping_ = true;
+    }
+  } end{*this};
   for (started_ = true;; env_.clock.sleep_for(env_.scheduler, config_.heartbeat_interval)) look();
 }
 
@@ -58,7 +62,7 @@ bool Health::has_lost_leader(const Watch& watch) const {
 }
 
 std::optional<std::string> Health::obstacle() const {
-  if (stopping_) return "stopping: the node is handing over its shards";
+  if (stopping_) return "stopping: the node is handing over its shards, or has failed";
   if (!identity_.founded()) return "starting: the node is waiting for others, to found or join its cluster";
   if (!started_) return "starting: the node is opening its data";
   if (const shard::Node* own = map_.map().node(identity_.node); !own || own->state == shard::NodeState::kJoining)

@@ -1,5 +1,6 @@
 // Tests when a node is ready (core/service/health.h), and what it learns of its peers for the status page.
 #include "core/service/server.h"
+#include "sim/faults/waits.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;
@@ -53,6 +54,25 @@ TEST_CASE("a node that is cut off while all groups are quiescent is not ready", 
     CHECK(cluster.ask(node, {"INFO", "consensus"}).text.contains("\nready:0\r\nnot_ready_reason:no majority"));
     cluster.in_world([&] { cluster.world().network().heal(); });
     CHECK(cluster.comes_to_rest());
+  });
+}
+
+TEST_CASE("a node whose log has failed is not ready while one of its fibers delays its end", "[health]") {
+  MonitoredCluster cluster;
+  std::optional<sim::Waits> waits;
+  cluster.run([&] {
+    REQUIRE(cluster.comes_to_rest());
+    std::optional<uint64_t> held;
+    waits.emplace(cluster.world(), 1, [&](const sim::Wait& wait) {
+      if (!held && wait.fiber.name() == "pings") cluster.world().hold_fiber(held.emplace(wait.fiber.id()));
+    });
+    REQUIRE(cluster.within(5, [&] { return held.has_value(); }));
+    waits->stop();
+    cluster.machine(1).disk().failures.next_sync = true;
+    cluster.ask(2, {"SET", "k", "v"});
+    CHECK(cluster.becomes(1, "stopping", 2));
+    cluster.kill(1);
+    cluster.world().release_fiber(*held);
   });
 }
 
