@@ -30,7 +30,7 @@ bool Evictor::evict(Eviction& eviction) {
   const Space space = keyspaces[evicted_place_].space;
   const uint64_t leaders_memory = 4 * context_.collection_limit;  // for entries without a budget
   size_t keys = 0;
-  bool keeps_clean = slot.records.parts() > 1;
+  bool keeps_clean = slot.records.parts() > 1 || evicted_part_ > 0;  // the slot may have lost parts since the last call
   if (evicted_part_ < slot.records.parts())
     eviction.work -= static_cast<ptrdiff_t>(slot.records.erase_if(cache_.heap(), evicted_part_, [&](Record& record) {
       // Also for a dirty record, because undoing the unit may bring a clean one back.

@@ -23,6 +23,23 @@ TEST_CASE("a short value does not keep the memory of the long value that it repl
   CHECK(heap_bytes() - before < kSlackBytes);
 }
 
+TEST_CASE("the keys of a slot are evicted although the slot has lost parts during a round") {
+  Tuning tuning;
+  tuning.part_records = 4;
+  Driver d(tuning);
+  for (int i = 0; i < 64; ++i) d.run({"SET", fmt::format("{{a}}{}", i), "v"});
+  d.flush();
+  Table& table = d.machine().table();
+  Evictor::Eviction eviction;
+  REQUIRE(table.evictor.evict(eviction));  // the first part
+  d.run({"FLUSHALL"});
+  d.run({"SET", "{a}", "v"});
+  d.flush();
+  for (int round = 0; round < 4; ++round)
+    while (table.evictor.evict(eviction)) continue;
+  CHECK(table.contents.keys.resident_keys() == 0);
+}
+
 TEST_CASE("a cleared table frees its counts by slot") {
   Table table(new_engine());
   // Fills the history for WATCH, which has a fixed size, with keys of one slot.
