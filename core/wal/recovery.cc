@@ -173,7 +173,10 @@ struct Recovery {
                   fmt::format("{}. It may have acknowledged writes that no other node has: restore the log "
                               "from a backup, or start once with --accept-loss, which drops the log from there on",
                               where));
-    if (log.options_.has_peers && cut.hard_state_lost)
+    // A log whose creation was interrupted has only its first summary, so it has held no vote.
+    const bool is_new =
+        !log.options_.must_exist && !anchor && chain.last_begun == 1 && cut.sequence <= 2 && cut.lost_records == 0;
+    if (log.options_.has_peers && cut.hard_state_lost && !is_new)
       return fail(ErrorCode::kCorrupt,
                   fmt::format("{}. It may have held a vote that is not recorded elsewhere, so this replica must not "
                               "vote again: replace the node",

@@ -257,6 +257,16 @@ TEST_CASE("an unreadable sector counts as damage, never as the end of the log", 
   }
 }
 
+TEST_CASE("a log whose creation was interrupted has held no vote, so damage does not end it", "[wal]") {
+  World w;
+  w.options.has_peers = true;
+  w.run([&] { REQUIRE(w.open().has_value()); });
+  remove_anchor(w);
+  for (const size_t sector : {3, 4}) w.disk.flip(kPath, sector * kSector + 200, 0);
+  w.options.must_exist = GENERATE(false, true);
+  w.run([&] { CHECK(w.open().has_value() != w.options.must_exist); });
+}
+
 TEST_CASE("a log is refused if a damaged frame may have held the only record of a vote", "[wal]") {
   const Sample sample = make_sample();
   // Frame 4 has hard states in its first sector, and their copies in its last one. Both are damaged.
