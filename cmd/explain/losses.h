@@ -16,7 +16,7 @@ std::set<std::string> find_needless_syncs(const RecordedRun& run, const Story& s
                                           TrialPool& pool);
 
 // Both show the losses up to the violation. The text leaves out Story::needless_syncs. It has at most `lines` lines,
-// but at least one loss if there is any.
+// but at least one loss if any is left.
 std::string losses_text(const RecordedRun& run, const Story& story, size_t lines);
 nlohmann::ordered_json losses_json(const RecordedRun& run, const Story& story);
 

@@ -68,7 +68,7 @@ class KvRun {
     auto add = [this](PartPtr part) { parts_.emplace_back(std::move(part))->begin(); };
     auto lasts = [](const FaultPtr& fault) { return dynamic_cast<const LastingFault*>(fault.get()) != nullptr; };
     if (hooks_.white_box && options_[KvOption::specification] != 0) add(make_claims(cluster_, oracle_));
-    if (hooks_.white_box && hooks_.recorder) add(make_key_tracer(cluster_, oracle_));
+    add(make_key_tracer(cluster_, oracle_));
     add(make_costs(cluster_));
     add(make_bounds(cluster_, oracle_, std::max(plan_.largest_value(), longest_costly_value(options_))));
     add(make_targets(cluster_, oracle_));
@@ -138,6 +138,7 @@ class KvRun {
 
   void audit() {
     const Auditor auditor{cluster_, plan_, factory_.workloads(), service_, *auditor_};
+    all_pass(&RunPart::before_healing);
     const bool only_reads = options_[KvOption::audit] == static_cast<int64_t>(Audit::kReads);
     if (heal_cluster(auditor, faults_) && all_pass(&RunPart::after_healing) && !only_reads) examine_cluster(auditor);
     if (!all_pass(&RunPart::after_audit)) return;

@@ -44,9 +44,10 @@ Result<void> KvClient::read_all(Env& env, const std::set<uint32_t>& keys, WorldT
         open.push_back({{recorder_.begin_other({.args = {"GET", fmt::format("k{}", *next)}})}});
       size_t record = open.front().records[0];
       const size_t end = record + open.size();
+      const bool is_pipeline = open.size() > 1;
       exchange(env, open);
       for (; record < end && recorder_.record(record).outcome == ClientOutcome::kOk; ++record, ++key) ++answered;
-      if (answered > 0) deadline = std::max(deadline, own_.world.now() + each);
+      if (record == end || is_pipeline) deadline = std::max(deadline, own_.world.now() + each);
       if (record == end) continue;
       last = connection_ ? shown_reply(recorder_.record(record).reply) : "no answer";
       if (last.starts_with("-LOADING")) drop();  // the node may have been removed from the cluster
@@ -67,7 +68,8 @@ Result<OpRecord> KvClient::perform_at(Env& env, uint32_t node, const PlannedOp& 
 }
 
 void KvClient::perform(Env& env, Group group) {
-  for (int attempts = 0; attempts <= (own_.plan.pipelines ? 0 : kRetries); ++attempts) {
+  const bool is_batch = own_.plan.pipelines || own_.plan.transactions;
+  for (int attempts = 0; attempts <= (is_batch ? 0 : kRetries); ++attempts) {
     if (!connect(env)) {  // nothing was sent, so there is no operation to record
       env.clock.sleep_for(env.scheduler, kPauseAfterFailure);
       continue;
@@ -75,7 +77,7 @@ void KvClient::perform(Env& env, Group group) {
     Units open = begin(group);
     const size_t first = open[0].records[0];
     exchange(env, open);
-    if (recorder_.record(first).outcome == ClientOutcome::kFailed && !own_.plan.pipelines)
+    if (recorder_.record(first).outcome == ClientOutcome::kFailed && !is_batch)
       env.clock.sleep_for(env.scheduler, kPauseAfterFailure);
     // redis-py does not know -UNCERTAIN, so it does not retry after that reply.
     if (own_.plan.style != ClientStyle::kRetrying ||
@@ -88,8 +90,7 @@ void KvClient::perform_in_session(Env& env, Group group) {
   // If the reply is lost, a second session is opened. The first one is harmless: no operation depends on it.
   for (int attempts = 0; session_ == 0; ++attempts) {
     if (attempts == 2 * kRetries) return;
-    const std::string reply = connect(env) ? connection_->ask({"SESSION", "OPEN"}).value_or("") : "";
-    if (reply.empty()) drop();
+    const std::string reply = connect(env) ? ask({"SESSION", "OPEN"}).value_or("") : "";
     session_ = reply.starts_with(':') ? leading_number(reply.substr(1)) : 0;
     sequence_ = 0;
     session_bound_ = false;
@@ -179,11 +180,15 @@ Result<void> KvClient::connect(Env& env, uint32_t node) {
   const uint64_t choice = own_.world.choose(Choice::kClient, own_.number, attempts_.next(own_.world.now()), 1);
   node_ = node != 0 ? node : static_cast<uint32_t>(1 + Fate::scale(choice, own_.nodes.size()));
   session_bound_ = false;
-  RespConnection opened = TRY(RespConnection::open(env, own_.nodes.address(node_), own_.timeout));
+  connection_.emplace(TRY(RespConnection::open(env, own_.nodes.address(node_), own_.timeout)));
   // A node that is starting, or alone, refuses READONLY. Then the leader answers the reads.
-  if (own_.plan.readonly) TRY(opened.ask({"READONLY"}));
-  connection_.emplace(std::move(opened));
-  return {};
+  return own_.plan.readonly ? error_of(ask({"READONLY"})) : Result<void>();
+}
+
+Result<std::string> KvClient::ask(const Words& command) {
+  Result<std::string> reply = connection_->ask(command);
+  if (!succeeded("replies", error_of(reply))) drop();
+  return reply;
 }
 
 }  // namespace mneme::sim

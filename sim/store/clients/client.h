@@ -56,6 +56,7 @@ class KvClient final : public KvClientProcess {
   bool conclude(Unit& unit, const std::string& reply);
   void finish(const Unit& unit, ClientOutcome outcome, std::string_view reply);
   Result<void> connect(Env& env, uint32_t node = 0);
+  Result<std::string> ask(const Words& command);
 
   HistoryRecorder recorder_{own_.world, own_.history, own_.number};
   TimedCount attempts_{TimedCount::kRarely + 3};  // to connect

@@ -140,8 +140,13 @@ class KeyspaceClient final : public KvClientProcess {
   }
 
   Result<protocol::Reply> ask_next_node(Env& env, const Words& command) {
-    return TRY(Caller::open(env, own_.world, own_.nodes.address(1 + turn_++ % own_.nodes.size()), own_.timeout))
-        .call(command);
+    log_.calls(command);
+    const std::string reply =
+        TRY(ask_once(env, own_.nodes.address(1 + turn_++ % own_.nodes.size()), own_.timeout, command));
+    log_.returns(command[0], reply);
+    if (!reply.starts_with('-')) return protocol::parse_reply(reply);
+    return fail(is_temporary_error(reply) ? ErrorCode::kUnavailable : ErrorCode::kCorrupt,
+                "SCAN gets " + shown_reply(reply));
   }
 
   // `in_turn`: COUNT is a fraction of all keys, so a scan that starts again on each node does not end. If a call fails,

@@ -28,9 +28,10 @@ class LibraryClient final : public KvClientProcess, private client::Observer {
     auto use = [&](client::Client& client) {
       for_each_group(env, [&](Group group) {
         if (group.size() == 1) return perform(env, client, group[0]);
-        (void)fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+        const auto ended = fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
           for (const PlannedOp& op : group) scope.spawn("caller", [&] { perform(env, client, op); });
         });
+        CHECK(ended.has_value());
       });
     };
     return with_library(env, own_.plan.style == ClientStyle::kLibrarySession, use, this);

@@ -47,7 +47,8 @@ class ClusterView {
   const KvDamage& damage_ = cluster_.damage_;
 };
 
-// The run calls the first six methods in this order. Those between begin() and end() may suspend.
+// The run calls the first seven methods in this order. Those between begin() and end() may suspend, and are left out
+// after a finding.
 class RunPart : public ClusterView {
  public:
   using ClusterView::ClusterView;
@@ -55,7 +56,8 @@ class RunPart : public ClusterView {
 
   virtual void begin() {}          // the machines exist, and no node has started
   virtual void during_faults() {}  // is cancelled when they end
-  virtual void after_healing() {}  // the cluster answers again
+  virtual void before_healing() {}
+  virtual void after_healing() {}  // only if the cluster answers again
   virtual void after_audit() {}
   virtual void after_cluster() {}  // all processes have ended
   virtual void end() {}            // outside of the world, also after a finding

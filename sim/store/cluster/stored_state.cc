@@ -45,7 +45,7 @@ class ObservedDisk final : public env::Disk {
   }
 
   Result<std::unique_ptr<env::File>> open(const std::string& path, env::OpenMode) override {
-    std::shared_ptr<Inode> inode = state_.tree().find(path);
+    std::shared_ptr<Inode> inode = state_.tree().find(root + path);
     if (!inode) return fail(ErrorCode::kNotFound, path + " does not exist");
     return std::make_unique<ObservedFile>(std::move(inode));
   }
@@ -55,6 +55,8 @@ class ObservedDisk final : public env::Disk {
   Result<void> remove(const std::string&) override { return only_reads(); }
   Result<void> sync_dir(const std::string&) override { return only_reads(); }
   Result<std::unique_ptr<env::DirectoryLock>> lock(const std::string&) override { return only_reads(); }
+
+  std::string root;
 
  private:
   const DiskState& state_;
@@ -75,8 +77,9 @@ Result<void> visit_stored(Machine& machine, const kv::Table& table, std::string_
   return {};
 }
 
-Result<void> verify_stored(Machine& machine, const kv::Table& table) {
+Result<void> verify_stored(Machine& machine, const kv::Table& table, const std::string& root) {
   ObservedDisk disk(machine, table);
+  disk.root = root;
   const storage::Layers all = TRY(disk.layers_of(table));
   storage::Pace pace;
   const std::vector<kv::SlotTotals> slot_totals = kv::totals_by_slot(table.contents.keys);

@@ -16,8 +16,8 @@ namespace mneme::sim {
 Result<void> visit_stored(Machine& machine, const kv::Table& table, std::string_view from,
                           const kv::Listing::Visitor& visitor);
 // Compares all entries with the totals and the digest that the table has kept (kv::verify_entries()), and each record
-// in memory with its entry.
-Result<void> verify_stored(Machine& machine, const kv::Table& table);
+// in memory with its entry. `root` comes before the paths of the node.
+Result<void> verify_stored(Machine& machine, const kv::Table& table, const std::string& root = {});
 
 // By name and space: the hash of the value, and the log time of the expiry, or INT64_MAX. Leaves out expired keys.
 using KeyHashes = std::map<std::pair<std::string, kv::Space>, std::pair<uint64_t, int64_t>>;

@@ -5,6 +5,7 @@
 //   - An operator's mistake is refused with the advice that helps.
 #include <fmt/format.h>
 
+#include "core/backup/reader.h"
 #include "core/backup/restore.h"
 #include "core/backup/take.h"
 #include "sim/store/cluster/disks/image.h"
@@ -57,7 +58,11 @@ class BackupDrill {
       TRY(node_.mixer().write(connection_,
                               {Words{"SELECT", "0"}, {"HSET", "huge", "f", std::string(kLargeFieldBytes, 'v')}}));
     TRY(run_with_failures(Tool::kBackup));
-    if (draw(0, 3) == 0) TRY(run_with_failures(Tool::kBackup));  // the folder has the files
+    has_backup_ = true;
+    if (draw(0, 1) == 0) {  // the folder has some of the files, or all
+      TRY(node_.take_turns(client_, is_large ? 0 : draw(0, 3)));
+      TRY(run_with_failures(Tool::kBackup));
+    }
     TRY(connection_.transact({{"FLUSHALL"}, Words{"SCRIPT", "FLUSH"}}));
     TRY(make_mistake(nth));
     if (is_large) {  // a restored collection may have half of the budget
@@ -93,7 +98,8 @@ class BackupDrill {
     const auto failing = static_cast<Failing>(draw(0, tool == Tool::kBackup ? 3 : 2));
     const uint64_t stride = failing == Failing::kRead ? 40 : 12;
     bool may_be_done = false;  // only the last reply may have been lost
-    for (uint64_t fatal = draw(1, stride);; fatal += draw(1, stride + 2 * fatal)) {
+    for (uint64_t fatal = draw(1, stride);;
+         fatal += draw(1, failing == Failing::kOtherDiskCall ? 4 + fatal / 4 : stride + 2 * fatal)) {
       uint64_t steps = 0, breaks_left = failing == Failing::kSomeConnections ? draw(1, 6) : 0;
       backup::Access access = access_;
       access.connect = [&](const env::Address& address) -> Result<std::unique_ptr<env::Stream>> {
@@ -117,6 +123,10 @@ class BackupDrill {
       may_be_done = failing == Failing::kConnection;
       if (ended || steps < fatal || ended.error().code == ErrorCode::kCorrupt) return ended;
       machine_.tell(ended.error().message);
+      GuardedDisk folder(env_, nullptr, kBackupDirectory);
+      if (tool != Tool::kBackup || !has_backup_) continue;
+      if (const auto kept = backup::verify(folder, env_.scheduler, {}); !kept)
+        return corrupt("a failed backup has spoilt the one before: {}", kept.error().message);
     }
   }
 
@@ -162,6 +172,7 @@ class BackupDrill {
   Env& env_ = client_.env;
   Caller& connection_ = client_.caller;
   const backup::Access access_ = node_.access(env_);
+  bool has_backup_ = false;
   bool has_warned_ = false;  // the last command
 };
 

@@ -20,8 +20,9 @@ Result<void> drill_payloads(ToolMachine& machine, uint64_t rounds);
 inline Result<void> run_drills(World& world, fiber::Scope& scope, const Tuning& tuning,
                                std::span<const PlannedDrill> drills) {
   if (drills.empty()) return {};
-  // Reads are slow, so that a write can be committed while a key is loaded.
-  ToolMachine machine(world, scope, "drill", tuning, {.disk = {.read_ns = kMillisecond / 2}});
+  // Reads are slow, so that a write can be committed while a key is loaded. A whole flush fits into some calls.
+  ToolMachine machine(world, scope, "drill", tuning,
+                      {.disk = {.read_ns = kMillisecond / 2, .tail_ns = 100 * kMillisecond, .tail_ppm = 20'000}});
   world.trace().set_aside(true);
   Result<void> result;
   for (size_t nth = 0; nth < drills.size() && result; ++nth) {

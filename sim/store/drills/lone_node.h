@@ -9,6 +9,8 @@
 #include "core/node/node.h"
 #include "sim/store/clients/workloads/mixer.h"
 #include "sim/store/cluster/disks/tool_machine.h"
+#include "sim/store/cluster/stored_state.h"
+#include "sim/store/oracles/parts.h"
 
 namespace mneme::sim {
 
@@ -20,16 +22,19 @@ class LoneNode {
 
   explicit LoneNode(ToolMachine& machine) : machine_(machine), tuning_(machine.tuning()) {
     if (machine.draw(0, 1) == 0) tuning_ = with_small_storage(tuning_, Fate(machine.draw(0, UINT32_MAX)));
+    if (machine.draw(0, 3) == 0) tuning_.file_bytes = size_t{128} << machine.draw(0, 2);  // merges of many steps
     // The format fixes the size of a filter's pages, so only a wasteful filter has several.
     if (machine.draw(0, 3) == 0) tuning_.filter_bits = size_t{1024} << machine.draw(0, 3);
     tuning_.scan_items = size_t{1} << machine.draw(0, 8);
     tuning_.remembered_creations = size_t{1} << machine.draw(0, 8);
     tuning_.waiting_reads = kRealTuning.waiting_reads;  // a lower value would refuse reads
-    tuning_.cache_bytes = size_t{64} << machine.draw(0, 8);
+    tuning_.cache_bytes = size_t{64} << machine.draw(0, 10);
+    tuning_.eval_script_bytes = size_t{512} << machine.draw(0, 4);
     tuning_.packed_fields = machine.draw(1, 4);
     tuning_.swept_keys = machine.draw(1, 4);
     tuning_.least_collection_bytes = limits::kKiB;
     config_.listen = {machine.name(), 7000};
+    config_.server = &server_;
     config_.password = kPassword;
     config_.request_timeout = config_.client_silence = 60s;  // nothing here is judged by time
     config_.segment_bytes = 16 * limits::kKiB;
@@ -40,7 +45,13 @@ class LoneNode {
   // ToolMachine::run().
   Result<void> run(const Client& client, uint64_t kinds = 0) {
     auto program = [&](Env& own) {
-      GuardedDisk directory(own, nullptr, kDirectory);
+      // Some kinds of read stall, so that clients and flushes overtake the fiber that makes them.
+      auto stall = [&, choice = machine_.draw(0, UINT32_MAX), left = 16](const DiskCall& call) mutable {
+        if (call.verb == DiskCall::Verb::kRead && mix(call.kind + choice) % 8 == 0 && left-- > 0)
+          own.clock.sleep_for(own.scheduler, 1ms * machine_.draw(1, 500));
+        return Result<void>();
+      };
+      GuardedDisk directory(own, stall, kDirectory);
       Env node_env = directory.env(tuning_);
       Env env = with_tuning(own, tuning_);
       return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) -> Result<void> {
@@ -88,17 +99,35 @@ class LoneNode {
         flushes.insert(flushes.end(), {{"SET", "s", "0"}, {"FLUSHDB"}});
       TRY(mixer_.write(client.caller, flushes));
     }
-    for (; count > 0; --count) TRY(mixer_.turn(client, machine_.draw(0, UINT32_MAX)));
+    for (; count > 0; --count) {
+      TRY(mixer_.turn(client, machine_.draw(0, UINT32_MAX)));
+      TRY(check_inside());
+    }
     return {};
   }
 
  private:
+  // A wrong sum, a stale record or an entry that has come back may never reach a reply.
+  Result<void> check_inside() const {
+    if (server_ == nullptr) return {};
+    if (const auto wrong = recount(*server_, /*is_at_rest=*/false).finding) return corrupt("{}", wrong->summary);
+    Machine& machine = *machine_.world().find_machine(machine_.name());
+    for (const auto& [group, replica] : server_->replicas.all()) {
+      if (replica->machine().waiting()) continue;
+      const Result<void> verified = verify_stored(machine, replica->machine().table(), std::string(kDirectory) + "/");
+      if (!verified) return corrupt("in group {}, {}", group.value, verified.error().message);
+    }
+    return {};
+  }
+
   Result<void> compare(Caller& caller) {
     if (!TRY(caller.call({"INFO", "consensus"}))
              .text.contains(fmt::format("\ncluster_version:{}", node::kClusterVersion)))
       return fail(ErrorCode::kUnavailable, "the node has not founded its cluster");
+    TRY(caller.call({"PING"}));  // fails until the replicas are open
     TRY(mixer_.catch_up(caller));
-    if (!mixer_.is_lost()) return mixer_.audit(caller);
+    // Without the audit, the first writes meet the warming of the cache.
+    if (!mixer_.is_lost()) return machine_.draw(0, 2) == 0 ? Result<void>() : mixer_.audit(caller);
     TRY(caller.transact({{"FLUSHALL"}, Words{"SCRIPT", "FLUSH"}}));
     mixer_ = new_mixer();
     return {};
@@ -109,6 +138,7 @@ class LoneNode {
   ToolMachine& machine_;
   Tuning tuning_;
   node::Config config_;
+  node::Server* server_ = nullptr;
   Mixer mixer_ = new_mixer();
 };
 

@@ -61,6 +61,10 @@ class KvHostile : public ErrandRunner {
     faults.intrude = [this](const Intrusion& plan) { post([this, plan](Env& env) { return intrude(env, plan); }); };
   }
 
+  void before_healing() override {
+    if (Machine* own = world_.find_machine("attacker")) own->crash(CrashKind::kKill);
+  }
+
   void begin() override {
     if (options_["intrusions"] == 0) return;
     start("attacker", [this](Env& env) { return run_errands(env); });
@@ -110,12 +114,12 @@ class KvHostile : public ErrandRunner {
       report("authentication", "n{} accepts the proof of a machine without the cluster secret", from);
   }
 
-  // Ends with the faults. kCorrupt: a node's refusal is malformed.
+  // kCorrupt: a node's refusal is malformed.
   Result<void> intrude(Env& env, const Intrusion& plan) {
     constexpr std::array kAttacks{&KvHostile::forge, &KvHostile::replay, &KvHostile::replay, &KvHostile::echo,
                                   &KvHostile::crowd};
-    const Duration left(std::min(plan.duration, time_of(WorldOption::duration) - world_.now()));
-    const auto ended = with_timeout(env, left, [&] { return (this->*kAttacks[plan.how])(env, plan); });
+    const auto ended =
+        with_timeout(env, Duration(plan.duration), [&] { return (this->*kAttacks[plan.how])(env, plan); });
     return is_corrupt(ended) ? ended : Result<void>();
   }
 

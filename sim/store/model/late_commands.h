@@ -2,7 +2,7 @@
 //
 // A node sends a command again if it gets no answer, and the first copy may arrive at any later time. Faults rarely
 // delay that copy until the map has moved on. So after each change, this oracle tries earlier commands on a copy of the
-// map: the last ones, and one of all.
+// map: the last ones, and one of all. It also tries to remove each node, which must leave a valid map.
 #pragma once
 
 #include "core/shard/map.h"
@@ -15,6 +15,10 @@ class LateCommands {
   // `command` has just changed the map to `map`. Returns a sentence about a violation, or nothing.
   Violation changed(const shard::Map& map, const shard::Command& command) {
     constexpr size_t kLastCommands = 4;
+    for (const auto& [id, node] : map.nodes())
+      if (shard::Map copy = map; copy.apply(shard::RemoveNode{id}) && copy.check())
+        return fmt::format("after a removal of node {} from version {} of the map, {}", id.value, map.version(),
+                           *copy.check());
     // This command names only the factor that it replaces, so it is valid again when that factor returns.
     if (std::holds_alternative<shard::SetReplicationFactor>(command)) return {};
     earlier_.push_back({command, map.version()});

@@ -13,7 +13,8 @@
 //                 has hung for 6 T, it is not ready, leads no group, and the queue of its log has stopped growing.
 //                 If it is clearly slow, or its disk is full, it leads no shard after 8 T. Once it knows that it
 //                 cannot store entries, no write waits for more than T at a replica that does not lead. Without
-//                 leases, it leads no group 3 T after all others have heard that it is starved.
+//                 leases, it leads no group 3 T after all others have heard that it is starved. When its
+//                 applying has lagged for 2 T, it offers the group to a voter that is fit.
 
 #include "sim/faults/words.h"
 #include "sim/store/clients/resp_connection.h"
@@ -86,6 +87,7 @@ class KvAvailability final : public RunPart {
     uint64_t durable_frames = 0;             // of its log
     WorldTime starvation_unknown_at = 0;
     WorldTime no_stuck_write_at = 0;
+    std::map<GroupId, std::pair<Term, WorldTime>> leading;  // see judge_behind()
   };
 
   bool is_sick(uint32_t machine) const { return machine == episode_.fault->server && episode_.fault->peer == 0; }
@@ -179,6 +181,7 @@ class KvAvailability final : public RunPart {
         if (group != shard::kMetaGroup && nodes_.leader_of(group) == machine)
           return fmt::format("leads shard {} after {}", group.value, format_seconds(world_.now() - episode_.begun));
     if (auto wrong = judge_starved(machine)) return wrong;
+    if (auto wrong = judge_behind(machine)) return wrong;
     return judge_hung(machine);
   }
 
@@ -207,6 +210,31 @@ class KvAvailability final : public RunPart {
     return std::ranges::any_of(replicas_of(machine), [](const auto& replica) {
       return replica->raft().status().role != raft::Role::kLeader && replica->has_proposals();
     });
+  }
+
+  // A leader that has just tried a transfer, or has just been elected, may wait before it tries one.
+  Violation judge_behind(uint32_t machine) {
+    constexpr int kPauseTimeouts = 4;
+    const node::Server* server = node_on(machine);
+    if (!server || world_.machine(machine).options().disk_blocks) return {};
+    for (const auto& [group, replica] : server->replicas.all()) {
+      const raft::Raft& raft = replica->raft();
+      auto is_fit = [&](ReplicaId voter) {
+        const node::Symptoms symptoms = server->peers.liveness.symptoms_of(voter.node());
+        return symptoms.severity() == 0 && !symptoms.lagging && server->peers.sickness.reaches(voter.node()) &&
+               raft.can_take_over(voter, cluster_.tuning().caught_up_entries);
+      };
+      auto& [term, excused_until] = episode_.leading[group];
+      if (std::exchange(term, raft.status().term) != raft.status().term || raft.status().transfer.to)
+        excused_until = world_.now() + kPauseTimeouts * election_timeout_;
+      if (raft.status().role != raft::Role::kLeader || !replica->is_behind() || !server->peers.sickness.own().lagging ||
+          world_.machine(machine).cpu().held_until() > world_.now() ||
+          std::ranges::none_of(raft.memberships().now().voters, is_fit))
+        excused_until = std::max(excused_until, world_.now());
+      if (world_.now() > excused_until + election_timeout_)
+        return fmt::format("keeps group {}, although it is behind in applying and another voter is not", group.value);
+    }
+    return {};
   }
 
   // A lease binds the followers for as long as heartbeats come, and BUGGIFY delays their elections.

@@ -28,7 +28,7 @@ class KvBounds final : public RunPart {
   }
 
   void after_audit() override {
-    if (cluster_.white_box) look();
+    for (uint32_t n = 1; n <= nodes_.size() && cluster_.white_box; ++n) look();
   }
 
   void end() override {

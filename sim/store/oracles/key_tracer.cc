@@ -1,7 +1,7 @@
 // Names the key at which replicas first differ, and what has touched it. A digest says only that they differ.
 //
 // The tracer reads all keys of a replica after each entry, and after each start, split, snapshot and compaction. It
-// compares them with the first reading at the same index. That is slow, so only recorded runs have it. It judges
+// compares them with the first reading at the same index. That is slow, so it works only in recorded runs. It judges
 // nothing.
 #include "sim/run/run.h"
 #include "sim/store/cluster/stored_state.h"
@@ -15,11 +15,11 @@ namespace {
 class KeyTracer final : public RunPart {
  public:
   KeyTracer(KvCluster& cluster, KvOracle& oracle) : RunPart(cluster) {
-    oracle.before_comparing = std::bind_front(&KeyTracer::read, this);
+    if (budget_ > 0) oracle.before_comparing = std::bind_front(&KeyTracer::read, this);
   }
 
   void sample() override {
-    for (uint32_t n = 1; n <= nodes_.size(); ++n)
+    for (uint32_t n = 1; n <= nodes_.size() && budget_ > 0; ++n)
       for (const auto& replica : replicas_of(n))
         if (nodes_.last_seen(n, replica->group()) && !replica->machine().waiting() &&
             files_[{n, replica->group()}].lock() != replica->machine().table().files())
@@ -82,7 +82,7 @@ class KeyTracer final : public RunPart {
   std::map<std::pair<uint32_t, GroupId>, std::weak_ptr<const storage::Version>> files_;  // at the last reading
   std::map<std::string, std::string> moves_;  // by key: a sentence about its last split
   std::string difference_;                    // the first
-  int64_t budget_ = 200'000;                  // keys still to be read; a shrunk case needs far fewer
+  int64_t budget_ = world_.trace().recording() && cluster_.white_box ? 200'000 : 0;  // keys still to be read
 };
 
 }  // namespace

@@ -29,8 +29,12 @@ class KvUpgrade final : public RunPart {
         report("upgrade", "the cluster version has risen while n{} runs the previous release", n);
     if (version >= node::kClusterVersion || entry.kind != raft::EntryKind::kData) return;
     auto too_early = [&](std::string_view part) {
-      report("upgrade", "entry {} of group {} has {} before the cluster version has risen", entry.index.value,
-             group.value, part);
+      cluster_.found({"upgrade",
+                      fmt::format("entry {} of group {} has {} before the cluster version has risen", entry.index.value,
+                                  group.value, part),
+                      {},
+                      {},
+                      group});
     };
     if (auto batch = kv::BatchReader::open(*entry.payload);
         batch && batch->header().cluster_version >= node::kClusterVersion)

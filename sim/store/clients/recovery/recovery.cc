@@ -35,6 +35,19 @@ node::Identity identity_in(const DiskImage& image, const std::string& file = "id
   return node::decode_identity(all_bytes_of(*image.at(file))).value_or(node::Identity());
 }
 
+bool damage_end_of_log(DiskImage& image) {
+  constexpr size_t kSectors = 4;
+  for (auto file = image.rbegin(); file != image.rend(); ++file) {
+    const auto written =
+        file->first.starts_with("wal/wal-") ? file->second->written_sectors() : std::vector<uint64_t>();
+    if (written.size() < 2 * kSectors || file->second->size() % kSector != 0) continue;
+    for (const uint64_t sector : std::span(written).last(kSectors))
+      file->second->write(sector * kSector, Bytes(kSector, '?'));
+    return true;
+  }
+  return false;
+}
+
 // One recovery. The survivors' disks are directories of one machine, and then the disks of new machines.
 class RecoveryDrill {
  public:
@@ -237,7 +250,9 @@ class KvRecoveries final : public RunPart {
       const bool gets_damage = mix(fold(choice, n)) % 4 == 0;
       if (gets_damage)
         world_.trace().record(n, "fault", "the copy of this file is damaged: " + damage_any_file(image, choice + n));
-      if (gets_damage || damage_.is_damaged(n) || !damage_.damaged_files(n).empty())
+      // The same on all survivors, so that entries are lost.
+      const bool loses_tail = !gets_damage && mix(choice) % 6 == 0 && damage_end_of_log(image);
+      if (gets_damage || loses_tail || damage_.is_damaged(n) || !damage_.damaged_files(n).empty())
         disks.is_damaged = true;
       else
         undamaged |= uint64_t{1} << n;
@@ -254,6 +269,7 @@ class KvRecoveries final : public RunPart {
       if (tool.draw(0, 1) == 0) add_newer_map(disks.images.begin()->second);
       world_.trace().record(0, "world", fmt::format("recovering a cluster from {} copied disks", disks.images.size()));
       report_error("recovery", RecoveryDrill(cluster_, tool, disks).run());
+      if (cluster_.has_finding) return;
     }
   }
 

@@ -103,8 +103,10 @@ Result<void> Mixer::expect_abort(Caller& watcher, const std::string& key) {
 Result<void> Mixer::write_beside_watcher(const Client& client) {
   Caller watcher = TRY(client.connect());
   const std::string key = generator_.words_of("<key>")[0];
-  TRY(pipeline(watcher, {generator_.words_of("SELECT (<home>|<database>)")}));
-  TRY(watcher.call(generator_.words_of("WATCH [<tag>absent] <key> [<tag>absent]", key)));
+  for (uint64_t left = 1 + generator_.below(2); left > 0; --left) {  // the model follows the last database
+    TRY(pipeline(watcher, {generator_.words_of("SELECT (<home>|<database>)")}));
+    TRY(watcher.call(generator_.words_of("WATCH [<tag>absent] <key> [<tag>absent]", key)));
+  }
   model_.watch(key);
   for (int left = 3; left > 0 && !model_.has_watched_changed(); --left) {
     types::Commands writes = draw_writes();
@@ -180,6 +182,9 @@ Result<void> Mixer::write_and_expire(const Client& client) {
   TRY(watcher.call({"WATCH", key}));
   const bool was_alive = TRY(watcher.call({"EXISTS", key})).integer == 1;
   client.env.clock.sleep_for(client.env.scheduler, 1ms * (ms + 3));
+  if (generator_.below(3) == 0)
+    TRY(pipeline(client.caller,
+                 {select_home(), generator_.words_of("(STRLEN|HLEN|LLEN|SCARD|ZCARD|XLEN) <key>", key)}));
   if (was_alive && generator_.below(2) == 0) TRY(expect_abort(watcher, key));
   return generator_.below(2) == 0 ? audit(client.caller) : write(client.caller, draw_writes());
 }

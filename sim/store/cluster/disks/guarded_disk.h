@@ -19,14 +19,14 @@ namespace mneme::sim {
 
 struct DiskCall {
   enum class Verb : uint8_t {
-    kOpen,
+    kOpen,  // three that read a file
     kSize,
     kRead,
-    kCreate,
+    kCreate,  // four that may need space
     kMakeDirectory,
     kWrite,
     kRename,
-    kOpenForWriting,
+    kOpenForWriting,  // the others
     kTruncate,
     kSync,
     kSyncDirectory,
@@ -50,7 +50,7 @@ struct DiskCall {
 // Outlives its files.
 class GuardedDisk final : public env::Disk {
  public:
-  using Guard = std::function<Result<void>(const DiskCall&)>;  // must not suspend
+  using Guard = std::function<Result<void>(const DiskCall&)>;  // may suspend only before a read
 
   // `root`: the directory of base.disk that becomes the root of this disk. `guard` may be empty.
   GuardedDisk(const Env& base, Guard guard, std::string root = {})

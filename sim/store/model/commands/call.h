@@ -122,6 +122,7 @@ std::string number_text(double number);
 Expected add_integer(std::string& text, int64_t amount, const char* error_if_no_integer);
 Expected add_decimal(std::string& text, const std::string& amount);
 Expected get_part(Call& c);                       // GETRANGE
+Expected run_script(Call& c);                     // EVAL
 Expected add_members(Call& c);                    // SADD
 Expected random_members(Call& c, Pairs members);  // HRANDFIELD, SRANDMEMBER and ZRANDMEMBER
 

@@ -28,7 +28,9 @@ Expected list_keys(Call& c) {
 }
 
 Expected manage_scripts(Call& c) {
-  if (c[1] == "EXISTS") return Array{c.state.has_script};
+  if (c[1] == "EXISTS")
+    return c.state.may_have_script && !c.state.has_script ? Expected::anything() : Array{c.state.has_script};
+  c.state.may_have_script = false;
   c.state.has_script = c[1] == "LOAD";
   return c.state.has_script ? "63143b6f8007b98c53ca2149822777b3566f9241" : Expected::status();
 }
@@ -50,6 +52,7 @@ Rows server_rows() {
       {kWrites, 2, "FLUSH(DB|DB|ALL)", change_databases},
       {kWrites, 3, "SWAPDB <database> <database>", change_databases},
       {kWrites, 2, "SCRIPT (FLUSH|LOAD return)", manage_scripts},
+      {kWrites, 1, "EVAL return 0", run_script},
   };
   return kRows;
 }

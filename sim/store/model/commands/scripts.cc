@@ -1,4 +1,4 @@
-// The model of the two scripts that the generator sends.
+// The model of the scripts that the generator sends.
 #include "sim/store/model/commands/call.h"
 
 namespace mneme::sim::types {
@@ -11,7 +11,11 @@ Expected dump_and_restore(Call& c) {
   return Expected::status();
 }
 
+}  // namespace
+
 Expected run_script(Call& c) {
+  c.state.may_have_script |= c[1] == "return";
+  if (c[1] == "return") return {};
   if (c[1] != kRunCommandsLua) return dump_and_restore(c);
   if (c[4] == "greedy") return Expected::error("ERR Script exceeded");
   const int64_t selected = c.state.selected;
@@ -25,8 +29,6 @@ Expected run_script(Call& c) {
   c.state.selected = selected;
   return c[4] == "fails" ? Expected::error("ERR Unknown Redis command") : replies;
 }
-
-}  // namespace
 
 Rows script_rows() {
   static constexpr Row kRows[] = {

@@ -55,7 +55,8 @@ using Keys = std::map<std::string, Stored>;
 // What a server has, and what it knows about the connection of a command.
 struct State {
   std::map<int64_t, Keys> databases;
-  bool has_script = false;  // the one that SCRIPT LOAD loads
+  bool has_script = false;       // the one that SCRIPT LOAD loads
+  bool may_have_script = false;  // EVAL has run it, and may forget it
   int64_t selected = 0;
   bool is_limited = false;  // the user has kLimitedKeys
 };

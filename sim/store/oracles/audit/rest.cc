@@ -23,16 +23,14 @@ class KvRest : public ClusterView {
  public:
   using ClusterView::ClusterView;
 
-  // `replicas`: look at the
-  // replicas, too, and not only at what a node's operator can see.
-  std::optional<Finding> restless(bool replicas) const {
+  std::optional<Finding> restless() const {
     if (const Violation work = unsettled()) return Finding{"settling", *work};
-    if (replicas)
+    if (cluster_.white_box)
       for (const GroupId group : replicas_.groups())
         if (auto finding = lags(group)) return finding;
     for (uint32_t n = 1; n <= nodes_.size(); ++n)
       if (auto finding = holds_resources(n)) return finding;
-    for (uint32_t n = 1; n <= nodes_.size() && replicas; ++n)
+    for (uint32_t n = 1; n <= nodes_.size() && cluster_.white_box; ++n)
       if (const node::Server* node = cluster_.service(n))
         if (auto finding = recount(*node, /*is_at_rest=*/true).finding) return finding;
     return {};
@@ -62,10 +60,9 @@ class KvRest : public ClusterView {
     for (uint32_t n = 1; n <= nodes_.size(); ++n)
       if (cluster_.is_retired(n) && world_.machine(n).running())
         return fmt::format("n{} was removed from the cluster, but still runs after a restart", n);
-    const shard::Map& map = map_;
-    if (!map.cluster()) return "the meta group has not recorded the founding";
+    if (!map_.cluster()) return "the meta group has not recorded the founding";
     for (uint32_t n = 1; n <= nodes_.size(); ++n) {
-      const shard::Node* node = cluster_.is_serving(n) ? map.node(nodes_.id(n)) : nullptr;
+      const shard::Node* node = cluster_.is_serving(n) ? map_.node(nodes_.id(n)) : nullptr;
       if (world_.machine(n).running() && !damage_.is_wiped(n) &&
           (!nodes_.id(n) || (node && node->state == shard::NodeState::kJoining)))
         return fmt::format("n{} is still joining", n);
@@ -76,13 +73,13 @@ class KvRest : public ClusterView {
       return node.second.state == shard::NodeState::kRemoved ||
              (is_alive(node.first) && cluster_.is_serving(nodes_.machine_of(node.first)));
     };
-    if (map.cluster_version() < node::kClusterVersion && std::ranges::all_of(map.nodes(), serves_or_has_left))
+    if (map_.cluster_version() < node::kClusterVersion && std::ranges::all_of(map_.nodes(), serves_or_has_left))
       return fmt::format("the cluster stays at version {}, although all nodes support a higher one",
-                         map.cluster_version());
+                         map_.cluster_version());
     size_t up = 0;
-    for (const auto& [id, node] : map.nodes()) up += node.state == shard::NodeState::kUp && is_alive(id);
-    const bool balanced = options_[KvOption::balance] != 0 && up >= map.replication_factor();
-    for (const auto& [group, shard] : map.shards())
+    for (const auto& [id, node] : map_.nodes()) up += node.state == shard::NodeState::kUp && is_alive(id);
+    const bool balanced = options_[KvOption::balance] != 0 && up >= map_.replication_factor();
+    for (const auto& [group, shard] : map_.shards())
       if (auto left = unsettled(shard, balanced)) return left;
     return balanced ? unused_node() : std::nullopt;
   }
@@ -90,19 +87,18 @@ class KvRest : public ClusterView {
   // The planner weighs replicas by size and load. Whatever the weights, it must use a node that has no replica at all,
   // unless the rack of that node has another one.
   Violation unused_node() const {
-    const shard::Map& map = map_;
     auto shares_rack = [&](const auto& node) {
-      return !node.rack.empty() && std::ranges::any_of(map.nodes(), [&](const auto& other) {
+      return !node.rack.empty() && std::ranges::any_of(map_.nodes(), [&](const auto& other) {
         return other.first != node.id && other.second.rack == node.rack;
       });
     };
     uint32_t unused = 0;
     size_t most = 0;
     for (const uint32_t n : cluster_.serving()) {
-      if (map.node(nodes_.id(n))->state != shard::NodeState::kUp) continue;
+      if (map_.node(nodes_.id(n))->state != shard::NodeState::kUp) continue;
       const size_t replicas = replicas_of(n).size();
       most = std::max(most, replicas);
-      if (replicas == 0 && !shares_rack(*map.node(nodes_.id(n)))) unused = n;
+      if (replicas == 0 && !shares_rack(*map_.node(nodes_.id(n)))) unused = n;
     }
     if (unused == 0 || most < 3) return {};
     return fmt::format("n{} has no replica, although another node has {}", unused, most);
@@ -136,13 +132,12 @@ class KvRest : public ClusterView {
 
   // A replica must move if a node without one is in a rack with at least two fewer. A node without a rack is alone.
   Violation crowded_rack(const shard::Shard& shard) const {
-    const shard::Map& map = map_;
     std::map<std::string, size_t> replicas;  // by rack
     size_t most = 0;
     for (const shard::Member& member : shard.configuration())
-      if (const std::string& rack = map.node(member.replica.node)->rack; !rack.empty())
+      if (const std::string& rack = map_.node(member.replica.node)->rack; !rack.empty())
         most = std::max(most, ++replicas[rack]);
-    for (const auto& [id, node] : map.nodes())
+    for (const auto& [id, node] : map_.nodes())
       if (replicas[node.rack] + 2 <= most && node.state == shard::NodeState::kUp && is_alive(id) &&
           !member_on(shard.configuration(), id))
         return fmt::format("shard {} has {} replicas in one rack, although node {} has none", shard.group().value, most,
@@ -246,7 +241,7 @@ class KvRest : public ClusterView {
 
 }  // namespace
 
-std::optional<Finding> find_unrest(KvCluster& cluster) { return KvRest(cluster).restless(cluster.white_box); }
+std::optional<Finding> find_unrest(KvCluster& cluster) { return KvRest(cluster).restless(); }
 Result<void> check_tables(KvCluster& cluster) { return KvRest(cluster).check_tables(); }
 
 }  // namespace mneme::sim

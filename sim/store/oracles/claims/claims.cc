@@ -7,6 +7,7 @@
 //   log time            each replica's clock, with the machine's clocks                   log_time.h
 //   account             sums of bytes and counts, with the items                          recount.cc
 //   resources           those items with their bounds                                     recount.cc
+//   availability        the pause between two transfers of a leadership
 //   queue growth        appends and the queues to peers, with their bounds                messages.h
 //
 // A node's obligations last as long as its disk: they end when the disk is wiped, replaced by a copy, or lies.
@@ -60,9 +61,8 @@ class MachineClaims : public ClusterView {
     const size_t most = cluster_.tuning().peer_queue_bytes;
     for (const auto& link : server->peers.connections.links()) {
       if (link->outbox.bytes() <= most) continue;
-      const std::string queued = link->outbox.frames();
-      const std::string_view frames = queued;
-      if (frames.size() <= most || std::exchange(checked_queues_[link->node], frames.size()) == frames.size()) continue;
+      const std::string frames = link->outbox.frames();
+      if (std::exchange(checked_queues_[link->node], frames.size()) == frames.size()) continue;
       if (const auto wrong = check_peer_queue(frames, most)) report("queue growth", *wrong);
     }
   }
@@ -129,6 +129,7 @@ class ReplicaClaims final : public replica::RaftObserver {
   }
   void stepped() override {
     tell<&RaftObserver::stepped>();
+    if (!std::exchange(transferee_, replica_.raft().status().transfer.to) && transferee_) check_transfer();
     if (std::exchange(has_sent_, false)) machine_.check_queues();
     // In any other step, the specification allows no new claim.
     if (std::exchange(has_stored_, false)) machine_.check_disk([this](const Durability& disk) { return check(disk); });
@@ -139,6 +140,20 @@ class ReplicaClaims final : public replica::RaftObserver {
   void tell(const auto&... arguments) {
     const NotCounted not_counted;
     for (const auto& observer : observers_) (observer.get()->*kEvent)(arguments...);
+  }
+
+  // A transfer stops writes for up to an election timeout. Only a node that is unfit or stopping may try again at once.
+  void check_transfer() {
+    const node::Server* node = machine_.node();
+    if (node == nullptr) return;
+    const auto [term, at] = std::exchange(transfer_, {replica_.raft().status().term, machine_.clock().now()});
+    if (term != transfer_.first || transfer_.second - at >= 2 * node->config.election_timeout) return;
+    if (node->peers.sickness.own().severity() > 0 || node->peers.sickness.own().lagging ||
+        node->health.obstacle().value_or("").starts_with("stopping") ||
+        !replica_.raft().memberships().now().votes(replica_.id()))
+      return;
+    machine_.report("availability", "repeats a transfer of its leadership without a pause for writes",
+                    replica_.group());
   }
 
   Violation check(const Durability& disk) {
@@ -155,6 +170,8 @@ class ReplicaClaims final : public replica::RaftObserver {
   raft::HardState checked_vote_ = replica_.raft().status().hard_durable;
   bool has_stored_ = false;  // in the present step
   bool has_sent_ = false;
+  ReplicaId transferee_;               // after the last step
+  std::pair<Term, Instant> transfer_;  // when the last one began
 };
 
 class ClusterClaims final : public RunPart {

@@ -96,7 +96,7 @@ class AppendObserver final : public replica::RaftObserver {
   std::map<ReplicaId, std::deque<LogIndex>> unanswered_;  // by follower: the last index of each append of term_
 };
 
-// `frames`: the queue to a peer. Returns such a sentence if a message was added while the queue had more than
+// `frames`: the queue to a peer. Returns a violation if a message was added while the queue had more than
 // `max_bytes`. Pings are exempt: they say that a node is full, and only one is added in each heartbeat interval.
 inline Violation check_peer_queue(std::string_view frames, size_t max_bytes) {
   using protocol::FrameType;
