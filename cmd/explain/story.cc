@@ -168,6 +168,8 @@ Story tell(const RecordedRun& run) {
       steps.push_back({line.at, Step::Kind::kFault, "", fault_in_words(line.text)});
       ends.clear();
     }
+    if (line.area == "difference" && result.cause.empty())
+      steps.push_back({line.at, Step::Kind::kEffect, "", line.text});
     if (line.actor == 0 || line.actor > run.servers || line.level < env::Level::kNotice) continue;
     const std::string& machine = run.machines[line.actor];
     if (line.area == "process") {

@@ -75,7 +75,7 @@ class KeyTracer final : public RunPart {
     difference_ =
         fmt::format("at index {} of group {}, {} {} the key {:?}, unlike {}", replica.machine().applied().value,
                     replica.group().value, now.who, how, key.first, first.who);
-    world_.trace().record(0, "world", difference_, env::Level::kInfo);
+    world_.trace().record(0, "difference", difference_, env::Level::kInfo);  // a crash leaves only the trace
   }
 
   std::map<std::pair<GroupId, LogIndex>, Reading> readings_;                             // the first of each
