@@ -1,6 +1,7 @@
 #include "sim/store/clients/client.h"
 
 #include "sim/store/clients/words.h"
+#include "sim/world/machine.h"
 
 namespace mneme::sim {
 
@@ -38,7 +39,7 @@ Result<void> KvClient::read_all(Env& env, const std::set<uint32_t>& keys, WorldT
   for (auto key = keys.begin(); key != keys.end();) {
     if (own_.world.now() >= deadline)
       return fail(ErrorCode::kTimeout, fmt::format("GET k{} was not answered (last: {})", *key, last));
-    if (connection_ || connect(env, node_ == 0 ? 0 : node_ % own_.nodes.size() + 1)) {
+    if (connection_ || connect(env, next_node())) {
       Units open;
       for (auto next = key; next != keys.end() && open.size() <= std::min(answered / 4, kLongestPipeline - 1); ++next)
         open.push_back({{recorder_.begin_other({.args = {"GET", fmt::format("k{}", *next)}})}});
@@ -171,6 +172,16 @@ void KvClient::finish(const Unit& unit, ClientOutcome outcome, std::string_view 
     if (each) reply.remove_prefix(own.size());
     recorder_.finish(record, outcome, std::string(own));
   }
+}
+
+// Skips simulated machines that are down, because each would cost a timeout.
+uint32_t KvClient::next_node() const {
+  const uint32_t count = own_.nodes.size();
+  auto n =
+      static_cast<uint32_t>(node_ != 0 ? node_ : own_.world.fate().between(1, count, Choice::kClient, own_.number, 31));
+  for (uint32_t left = count; left > 0; --left)
+    if (n = n % count + 1; n > own_.world.machine_count() || own_.world.machine(n).running()) break;
+  return n;
 }
 
 // Keeps a connection that fits. `node`: 0 is any.

@@ -55,6 +55,7 @@ class KvClient final : public KvClientProcess {
   void exchange(Env& env, Units& open);
   bool conclude(Unit& unit, const std::string& reply);
   void finish(const Unit& unit, ClientOutcome outcome, std::string_view reply);
+  uint32_t next_node() const;
   Result<void> connect(Env& env, uint32_t node = 0);
   Result<std::string> ask(const Words& command);
 

@@ -111,9 +111,8 @@ Result<KeyHashes> hash_stored(Machine& machine, const kv::Table& table) {
   storage::Pace pace;
   KeyHashes keys;
   auto add = [&](const kv::KeyEntry& entry) {
-    if (const int64_t expiry = entry.value.expire_at_ms == 0 ? INT64_MAX : entry.value.expire_at_ms;
-        expiry > table.log_time_ms())
-      keys[{std::string(entry.key), entry.space}] = {kv::content_of(entry.value.kind, entry.value.bytes).hash, expiry};
+    const int64_t expiry = entry.value.expire_at_ms == 0 ? INT64_MAX : entry.value.expire_at_ms;
+    keys[{std::string(entry.key), entry.space}] = {kv::content_of(entry.value.kind, entry.value.bytes).hash, expiry};
     return true;
   };
   TRY(kv::visit_key_entries(TRY(disk.layers_of(table)), table.ownership(), kv::kHeadEntries, kv::kHeadEntries, pace,

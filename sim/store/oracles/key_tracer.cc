@@ -55,8 +55,8 @@ class KeyTracer final : public RunPart {
     if (const auto [parent, index] = shape_.split_before(group, state.applied()); readings_.contains({parent, index})) {
       Reading before{fmt::format("group {} before its split", parent.value), readings_[{parent, index}].keys};
       std::erase_if(before.keys, [&](const auto& key) {
-        return !state.shard().slots.contains(slot_of(key.first.first)) ||
-               key.second.second <= state.table().log_time_ms();
+        const bool is_swept = key.second.second <= state.table().log_time_ms() && !now.keys.contains(key.first);
+        return is_swept || !state.shard().slots.contains(slot_of(key.first.first));
       });
       compare(before, now, replica);
       for (const auto& [key, value] : before.keys)

@@ -138,18 +138,23 @@ class ScriptRun {
     if (verb == "has") return wait_until(node, "has no such file", [&] { return has_file(node, rest); });
     if (verb == "lacks") return wait_until(node, "keeps such a file", [&] { return !has_file(node, rest); });
     if (verb == "held") return wait_until(node, "has no fiber there", [&] { return node.is_last_hold_met(); });
-    change(verb, node, rest);
+    if (!change(verb, node, rest)) return fail(ErrorCode::kInvalid, "scripts have no such step");
     return verb == "restart" || verb == "crash" ? has_not_ended(node) : Result<void>();
   }
 
-  // The steps that cannot fail.
-  void change(Text verb, ScriptNode& node, Text rest) {
-    if (verb == "restart") return node.start(node.config());
-    if (verb == "crash") return node.crash();
-    if (verb == "release") return node.release(rest);
-    if (verb == "reset") return world_.network().reset_end(node.number(), nodes_in(rest)[0]->number());
-    if (verb == "vanish") return block({node.number(), world_.find_machine("player")->actor()});
-    if (verb == "block") {
+  // The steps that cannot fail. False: this is none of them.
+  bool change(Text verb, ScriptNode& node, Text rest) {
+    if (verb == "restart") {
+      node.start(node.config());
+    } else if (verb == "crash") {
+      node.crash();
+    } else if (verb == "release") {
+      node.release(rest);
+    } else if (verb == "reset") {
+      world_.network().reset_end(node.number(), nodes_in(rest)[0]->number());
+    } else if (verb == "vanish") {
+      block({node.number(), world_.find_machine("player")->actor()});
+    } else if (verb == "block") {
       for (const ScriptNode* other : nodes_in(rest)) block(blocked_.emplace_back(node.number(), other->number()));
     } else if (verb == "hold") {
       if (!waits_)
@@ -164,8 +169,9 @@ class ScriptRun {
     } else if (verb == "space") {
       node.disk().failures.space = node.disk().bytes_used() + leading_number(rest);
     } else {
-      found(fmt::format("scripts have no such step: {}", verb));
+      return false;
     }
+    return true;
   }
 
   std::vector<ScriptNode*> nodes_in(Text list) {
