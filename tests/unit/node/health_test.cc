@@ -64,7 +64,8 @@ TEST_CASE("a node whose log has failed is not ready while one of its fibers dela
     REQUIRE(cluster.comes_to_rest());
     std::optional<uint64_t> held;
     waits.emplace(cluster.world(), 1, [&](const sim::Wait& wait) {
-      if (!held && wait.fiber.name() == "pings") cluster.world().hold_fiber(held.emplace(wait.fiber.id()));
+      if (!held && std::string_view(wait.fiber.name()) == "pings")
+        cluster.world().hold_fiber(held.emplace(wait.fiber.id()));
     });
     REQUIRE(cluster.within(5, [&] { return held.has_value(); }));
     waits->stop();
