@@ -29,7 +29,7 @@ std::string in_turn(std::initializer_list<std::string_view> operations) {
   return log;
 }
 
-Data random_data(Dice& dice, int depth) {
+Data drawn_data(Dice& dice, int depth) {
   const auto text = [&] {
     return dice.of<std::string>({"", "a", "\"]", "\\", ":,{", "\n\x01", "\u00e4", "null", "7"});
   };
@@ -38,8 +38,8 @@ Data random_data(Dice& dice, int depth) {
     case 1: return dice.one_in(2);
     case 2: return static_cast<int64_t>(dice.next());
     case 3: return text();
-    case 4: return Data::list({random_data(dice, depth - 1), random_data(dice, depth - 1)});
-    default: return Data::map({{text(), random_data(dice, depth - 1)}, {"z", Data::list({})}});
+    case 4: return Data::list({drawn_data(dice, depth - 1), drawn_data(dice, depth - 1)});
+    default: return Data::map({{text(), drawn_data(dice, depth - 1)}, {"z", Data::list({})}});
   }
 }
 
@@ -124,7 +124,7 @@ TEST_CASE("a history is read as EDN, as JSON, as JSON lines and with independent
 TEST_CASE("any data survives a file, and is taken apart as it was put together") {
   for (uint64_t seed = 0; seed < 500; ++seed) {
     Dice dice(seed);
-    const std::vector<Data> parts = {random_data(dice, 3), random_data(dice, 3)};
+    const std::vector<Data> parts = {drawn_data(dice, 3), drawn_data(dice, 3)};
     ModelHistory history;
     history.complete(history.invoke({1, "op", parts}), Data::map({{"b", parts[1]}, {"\"", parts[0]}}));
     const ModelOperation back = parse_model_jsonl(write_jsonl(history, {})).value().history[0];
