@@ -28,7 +28,7 @@ class KvBounds final : public RunPart {
   }
 
   void after_audit() override {
-    for (uint32_t n = 1; n <= nodes_.size() && cluster_.white_box; ++n) look();
+    if (cluster_.white_box) look();
   }
 
   void end() override {
@@ -52,11 +52,9 @@ class KvBounds final : public RunPart {
     due_ = world_.now() + 100 * kMillisecond;
     if (const Violation alarm = damage_.false_alarm()) report("false alarm", "{}", *alarm);
     const std::vector<GroupId> groups = replicas_.groups();
-    // Files and fibers are costly to count, and pile up slowly. So the nodes take turns.
-    turn_ = turn_ % nodes_.size() + 1;
     for (uint32_t n = 1; n <= nodes_.size(); ++n) {
       const DiskState& disk = world_.machine(n).disk();
-      if (n == turn_) note(growth_.check_log(n, disk.contents("wal").bytes));
+      note(growth_.check_log(n, disk.contents("wal").bytes));
       note(growth_.check_errors(n, disk.errors(), world_.now()));
       // A crash ends the connections at once, and the fibers a moment later.
       if (const auto usage = cluster_.usage(n); usage && !world_.machine(n).unwinding())
@@ -64,7 +62,7 @@ class KvBounds final : public RunPart {
       for (const GroupId group : groups) {
         // A power loss may bring removed files back. The replica removes them again before it hears of a leader.
         const raft::View* seen = nodes_.last_seen(n, group);
-        const bool counts = n == turn_ && seen && seen->leader;
+        const bool counts = seen && seen->leader;
         note(growth_.check(n, group, counts ? disk.contents(fmt::format("group-{}", group.value)).files : 0, seen));
       }
     }
@@ -86,7 +84,7 @@ class KvBounds final : public RunPart {
                        {"descriptors for reading sorted files", usage.sorted_descriptors, tuning.open_files},
                        {"fibers that read sorted files", usage.loaders, 2 * tuning.loaders},
                        {"open files", world_.machine(n).process()->disk->open_files(), files},
-                       {"fibers", n == turn_ ? world_.scheduler().fibers_of(n) : 0, fibers},
+                       {"fibers", world_.scheduler().fibers_of(n), fibers},
                        {"applied versions of the shard map that it does not use", usage.unused_map_versions}}));
   }
 
@@ -108,7 +106,6 @@ class KvBounds final : public RunPart {
 
   KvGrowth growth_;
   WorldTime due_ = 0;  // of the next look()
-  uint32_t turn_ = 0;  // a machine
 };
 
 }  // namespace

@@ -199,7 +199,7 @@ class RecoveryDrill {
     return {};
   }
 
-  // Afterwards the directories are as before, and durable.
+  // Leaves the directories intact and durable.
   Result<void> damage_journal(const std::string& path) {
     const DiskImage intact = image_of(tool_.disk().tree());
     DiskImage damaged = intact;
