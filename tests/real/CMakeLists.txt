@@ -63,7 +63,7 @@ mneme_real_test(apps_failover ../apps/run.py --on failover)
 
 # The tests run side by side, each with its own ports and folders (harness.py). Only these run alone, because they judge
 # times on the wall clock, or need a leader that stays in office with blocking I/O.
-set_tests_properties(real_answers real_expiry real_syncs real_transcripts PROPERTIES RUN_SERIAL ON)
+set_tests_properties(real_answers real_expiry real_strangers real_syncs real_transcripts PROPERTIES RUN_SERIAL ON)
 
 # These keep a core or the disk busy, so each counts as two tests. They take longest, so they begin first.
 set(busy apps_failover beyond_memory clients costly_inputs costly_rows fatal_entry hostile long_replies outside torture)

@@ -173,7 +173,7 @@ def crowd(cluster):
         except BlockingIOError:
             return False
 
-    harness.wait_until(lambda: all(map(is_closed, sockets)), 15,
+    harness.wait_until(lambda: all(map(is_closed, sockets)), 5.5,
                        "the nodes close all of these connections after their deadline of 5 s")
     for s in sockets:
         s.close()
