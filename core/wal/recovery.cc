@@ -51,7 +51,7 @@ struct Recovery {
     anchor = TRY(log.anchor_files_.load());
     chain = TRY(find_chain(env.disk, log.options_.directory, log.identity_, anchor, log.options_.has_peers));
     // The anchor is the last step of creating a log, so a new log without one has no records yet.
-    const bool is_unfinished = !log.options_.must_exist && !anchor && segments.empty() && chain.last_begun == 1;
+    const bool is_unfinished = may_be_unfinished() && segments.empty();
     if (chain.last_begun == 0 || (is_unfinished && chain.never_begun == 0)) return create();
     log.log_id_ = chain.log_id;
     TRY(replay());
@@ -166,6 +166,9 @@ struct Recovery {
     return {};
   }
 
+  // Whether the creation of the log may have been interrupted.
+  bool may_be_unfinished() const { return !log.options_.must_exist && !anchor && chain.last_begun == 1; }
+
   // Gives up the damaged frame and all frames behind it, or returns an error if this node may not do that.
   Result<void> give_up(const std::string& where) {
     if (!repairs())
@@ -174,8 +177,7 @@ struct Recovery {
                               "from a backup, or start once with --accept-loss, which drops the log from there on",
                               where));
     // A log whose creation was interrupted has only its first summary, so it has held no vote.
-    const bool is_new =
-        !log.options_.must_exist && !anchor && chain.last_begun == 1 && cut.sequence <= 2 && cut.lost_records == 0;
+    const bool is_new = may_be_unfinished() && cut.sequence <= 2 && cut.lost_records == 0;
     if (log.options_.has_peers && cut.hard_state_lost && !is_new)
       return fail(ErrorCode::kCorrupt,
                   fmt::format("{}. It may have held a vote that is not recorded elsewhere, so this replica must not "
