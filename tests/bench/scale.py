@@ -1,4 +1,4 @@
-"""Runs the large simulated clusters of scale.cc, once each. The largest needs 11 GiB and about 40 minutes."""
+"""Runs the large simulated clusters of scale.cc, once each. Larger ones take most of an hour: see script/scale."""
 import argparse
 import json
 import os
@@ -6,9 +6,9 @@ from typing import Any
 
 from common import BUILD, Figure, Problem, Report, run
 
-NODES = (100, 200, 400, 1000)
+NODES = (100, 200, 400)
 SHARDS_PER_NODE = 10
-MOST_SECONDS = 3 * 3600
+MOST_SECONDS = 3600
 
 
 def figure_of(name: str, result: dict[str, Any]) -> Figure:
