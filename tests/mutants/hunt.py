@@ -24,6 +24,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import threading
 import time
 import tomllib
 from collections import Counter
@@ -43,6 +44,7 @@ NOT_REPRODUCED = 5  # exit code of `mneme replay` for a case that passes
 VIOLATED = 1
 TIMINGS = 300  # with which a plan of smallest.toml is tried
 
+AT_ONCE = 3  # mutants; a build uses one core, so others are hunted meanwhile
 FIRST_BATCH = 4
 LARGEST_BATCH = 128
 RANGE_DISTANCE = 1_000_000
@@ -468,6 +470,7 @@ def parse(argv):
                              f"seconds (default 0: skip)")
     parser.add_argument("--sample", type=int, metavar="N",
                         help="hunt N mutants, different ones for every commit")
+    parser.add_argument("--no-shrink", action="store_true", help="do not shrink the failing cases")
     parser.add_argument("--json", action="store_true", help="print one JSON object on stdout and nothing else")
     parser.add_argument("--write", action="store_true",
                         help="renew the figures of docs/internals/DETECTION.md, and write the tables per mutant to "
@@ -513,19 +516,24 @@ def hunt_all(mutants, arguments):
     control_command, complaint = built("control")
     if control_command is None:
         raise Broken(f"the tree does not build without a mutant:\n{complaint}")
-    results = {}
-    for mutant in mutants:
-        begin = time.monotonic()
-        command, complaint = built_with(mutant, files)
+    building = threading.Lock()
+
+    def build_and_examine(mutant):
+        with building:
+            begin = time.monotonic()
+            command, complaint = built_with(mutant, files)
         if command is None:
             say(f"{mutant.id}: does not build")
-            results[mutant.id] = {"id": mutant.id, "mistake": mutant.mistake, "needs": mutant.needs, "caught": False,
-                                  "build_failed": complaint}
-            continue
+            return {"id": mutant.id, "mistake": mutant.mistake, "needs": mutant.needs, "caught": False,
+                    "build_failed": complaint}
         say(f"{mutant.id}: built in {time.monotonic() - begin:.0f} s: {mutant.mistake}")
-        results[mutant.id] = examine(mutant, command, arguments)
+        return examine(mutant, command, arguments)
+
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        results = {result["id"]: result for result in pool.map(build_and_examine, mutants)}
     restore(files)
-    caught = [mutant for mutant in mutants if results[mutant.id]["caught"] and not arguments.sample]
+    shrinks = not arguments.sample and not arguments.no_shrink
+    caught = [mutant for mutant in mutants if results[mutant.id]["caught"] and shrinks]
     with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
         shrunk = pool.map(lambda one: shrink(one, SCRATCH / "bin" / one.id, results[one.id]["case"]), caught)
         for mutant, small in zip(caught, shrunk):

@@ -108,13 +108,15 @@ def command_of(results):
     ranges = max((len(result["ranges"]) for result in results), default=0)
     ways = max((result["ways"]["seconds"] for result in results if result.get("ways")), default=0)
     return (f"script/mutants --write --ranges {ranges} --seconds {seconds} --black-box-seconds {box_seconds}"
-            + (f" --ways-seconds {ways}" if ways else ""))
+            + (f" --ways-seconds {ways}" if ways else "")
+            + ("" if any(result.get("shrunk") for result in results) else " --no-shrink"))
 
 
 def summary(results, control):
     """Returns the figures of docs/internals/DETECTION.md about the known bugs, with their command."""
     caught = [result for result in results if result["caught"]]
     rows = [("mutants caught", f"{len(caught)} of {len(results)}")]
+    rows.append(("of these, in the default scenario", str(sum(result["scenario"] == "kv" for result in caught))))
     if caught:
         middle = statistics.median_low(result["cpu_s"] if result["caught"] else float("inf") for result in results)
         slowest = max(caught, key=lambda result: result["cpu_s"])
