@@ -31,6 +31,7 @@ uint32_t MergeCursor::winner(uint32_t a, uint32_t b) const {
 Result<void> MergeCursor::seek(std::string_view key) {
   const size_t count = cursors_.size();
   tree_.clear();
+  second_ = nullptr;
   for (const auto& cursor : cursors_) TRY(cursor->seek(key));
   tree_.resize(2 * count);
   for (size_t node = 2 * count; node-- > 1;)
@@ -38,15 +39,42 @@ Result<void> MergeCursor::seek(std::string_view key) {
   return {};
 }
 
+void MergeCursor::play_from(uint32_t moved) {
+  for (size_t node = (cursors_.size() + moved) / 2; node > 0; node /= 2)
+    tree_[node] = winner(tree_[2 * node], tree_[2 * node + 1]);
+}
+
+// The second has lost only against the winner.
+void MergeCursor::find_second() {
+  size_t node = cursors_.size() + tree_[1];
+  uint32_t second = tree_[node ^ 1];
+  while ((node /= 2) > 1) second = winner(second, tree_[node ^ 1]);
+  second_ = cursors_[second].get();
+  if (!precedes_second()) second_ = nullptr;
+}
+
+bool MergeCursor::precedes_second() const {
+  return valid() && (!second_->valid() || entry().key < second_->entry().key);
+}
+
 Result<void> MergeCursor::next() {
+  constexpr uint32_t kLongStreak = 4;
   if (cursors_.size() == 1) return cursors_[0]->next();
+  const uint32_t first = tree_[1];
+  if (second_ != nullptr) {
+    TRY(cursors_[first]->next());
+    if (precedes_second()) return {};
+    second_ = nullptr;
+    play_from(first);
+    return {};
+  }
   passed_ = entry().key;
   do {
-    const uint32_t moved = tree_[1];
-    TRY(cursors_[moved]->next());
-    for (size_t node = (cursors_.size() + moved) / 2; node > 0; node /= 2)
-      tree_[node] = winner(tree_[2 * node], tree_[2 * node + 1]);
+    TRY(cursors_[tree_[1]]->next());
+    play_from(tree_[1]);
   } while (valid() && entry().key == passed_);
+  streak_ = tree_[1] == first ? streak_ + 1 : 0;
+  if (streak_ % kLongStreak == kLongStreak - 1) find_second();
   return {};
 }
 

@@ -59,11 +59,17 @@ class MergeCursor {
 
  private:
   uint32_t winner(uint32_t a, uint32_t b) const;
+  void play_from(uint32_t moved);
+  void find_second();
+  bool precedes_second() const;
 
   std::vector<std::unique_ptr<Cursor>> cursors_;
   // A tournament of indexes of cursors_. Node i has the winner of the nodes 2i and 2i + 1; the second half are leaves.
   std::vector<uint32_t> tree_;
   std::string passed_;  // the key that next() skips in older runs
+  // One run often has many keys in a row, such as a collection. These need one comparison each, with the next run.
+  const Cursor* second_ = nullptr;  // if not null, it has the least key of the others, which is above entry()
+  uint32_t streak_ = 0;             // of entries from the same run
 };
 
 }  // namespace mneme::storage

@@ -100,7 +100,7 @@ void MemoryRunBuilder::truncate(size_t entries) {
 void MemoryRunBuilder::sort(std::span<Item> items, size_t equal_bytes) const {
   auto key_of = [this](const Item& item) { return entry_at(bytes_, item.at).first.key; };
   auto digits_of = [](const Item& item) { return static_cast<unsigned __int128>(item.high) << 64 | item.low; };
-  std::sort(items.begin(), items.end(), [&](const Item& a, const Item& b) { return digits_of(a) < digits_of(b); });
+  if (!std::ranges::is_sorted(items, {}, digits_of)) std::ranges::sort(items, {}, digits_of);
   equal_bytes += kDigitBytes;
   while (!items.empty()) {
     size_t count = 1;

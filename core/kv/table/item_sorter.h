@@ -27,17 +27,22 @@ class ItemSorter {
   std::optional<Item> take();
 
  private:
+  // The first item of a run.
   struct Head {
-    Item item;  // the first of the run
-    std::deque<Item>* run;
+    uint64_t number;  // of an empty run, the highest
+    size_t run;
   };
 
   void end_run();
+  Head head_of(size_t run) const;
+  void play(size_t node);
 
   const size_t run_items_;
   std::vector<Item> unsorted_;
   std::deque<std::deque<Item>> runs_;
-  std::vector<Head> heads_;  // a heap, of the runs that are not empty
+  // From the first take() on, a tournament. Node i has the lesser of the nodes 2i and 2i + 1; the second half are
+  // leaves.
+  std::vector<Head> heads_;
 };
 
 }  // namespace mneme::kv

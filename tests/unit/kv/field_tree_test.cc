@@ -1,5 +1,6 @@
 #include "core/kv/table/field_tree.h"
 
+#include "core/kv/table/item_sorter.h"
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"
 
@@ -40,4 +41,24 @@ TEST_CASE("a tree agrees with a sorted array while it grows to three levels and 
   CHECK(mistakes == 0);
   CHECK(tree.size() == 0);
   CHECK(heap.bytes() == 0);
+}
+
+TEST_CASE("a sorter orders any number of runs, by names where numbers are equal or the highest", "[kv][tree]") {
+  Heap heap;
+  for (uint64_t count = 0; count < 200; ++count) {
+    ItemSorter sorter(1 + count % 17);
+    std::vector<std::pair<uint64_t, std::string>> expected;
+    for (uint64_t nth = 0; nth < count; ++nth) {
+      const uint64_t bits = mix(count * 1000 + nth);
+      expected.emplace_back(bits % 2 == 0 ? bits : UINT64_MAX - bits % 3, std::to_string(bits));
+      sorter.add({expected.back().first, Field::make(heap, expected.back().second, "")});
+    }
+    std::ranges::sort(expected);
+    decltype(expected) taken;
+    while (const auto item = sorter.take()) {
+      taken.emplace_back(item->number, item->field->name());
+      Field::destroy(heap, item->field);
+    }
+    REQUIRE(taken == expected);
+  }
 }
