@@ -129,11 +129,15 @@ class KvService {
   }
 
   Result<void> visit(Env& env, KvClient& auditor, uint32_t machine, std::vector<PlannedOp> commands) {
+    // A large cluster closes unused links, so the first command may wait for a handshake in each direction.
+    constexpr int64_t kHandshakeHops = 6;
+    WorldTime handshakes = keeps_links_ ? 0 : 2 * kHandshakeHops * 3 * options_[WorldOption::latency] * 1000;
     for (PlannedOp& command : commands) {
+      const WorldTime allowed = lone_latency() + std::exchange(handshakes, 0);
       command.nth = commands_++;
       const OpRecord record = TRY(auditor.perform_at(env, machine, command));
       const bool is_full = options_[KvOption::memory] != 0 && record.reply.starts_with("-OOM");
-      if ((record.outcome != ClientOutcome::kOk && !is_full) || record.returned - record.called > lone_latency())
+      if ((record.outcome != ClientOutcome::kOk && !is_full) || record.returned - record.called > allowed)
         return fail(ErrorCode::kTimeout, how_served(record));
     }
     return {};
@@ -141,6 +145,7 @@ class KvService {
 
   World& world_;
   const Options& options_;
+  const bool keeps_links_ = options_[KvOption::link_all_up_to] >= options_[KvOption::nodes] + options_["joins"];
   uint32_t commands_ = 0;  // sent by the auditor; makes their values unique
   WorldTime troubled_at_ = 0;
   std::vector<Stretch> calm_;
