@@ -106,6 +106,18 @@ def test_rot_without_a_file_is_no_damage():
     require("but there is no file to damage" in " ".join(done.stdout.split()), "shrink says so, too", done)
 
 
+def test_only_the_sync_that_would_help_is_named():
+    for seed in range(1, 17):
+        path = case("files", seed=seed, faults=["0.5s power_losses on=s1 for=0.1s"])
+        done = run(SYSTEMS, "explain", path, "--json", "-j", "1")
+        if done.returncode == VIOLATED and '"notes/file"' in done.stdout:
+            break
+    else:
+        require(False, "some power loss takes both files", done)
+    done = run(SYSTEMS, "explain", path, "-j", "1")
+    require("data/file" in done.stdout and "notes" not in done.stdout, "only the needed file is named", done)
+
+
 def test_a_stuck_operation_is_told_with_its_own_group():
     done = run(SYSTEMS, "explain", case("groups", faults=["0.5s pauses on=s1 for=0.1s"]), "-j", "1")
     require(set(re.findall(r"(?:group|shard|log)[ -](\d+)", done.stdout)) == {"2"}, "no other group appears", done)

@@ -100,9 +100,30 @@ struct Groups final : System {
   int64_t groups = 0;
 };
 
+// A server that syncs the name of neither of its two files, and needs only one of them after a restart.
+struct Files final : System {
+  static constexpr std::span<const OptionSpec> kOptions{};
+
+  void build(Builder& b) override {
+    b.servers("s", 1, [this, &b](Env& env, uint32_t) -> Result<void> {
+      if (std::exchange(has_started, true)) {
+        if (!env.disk.open("data/file", env::OpenMode::kRead)) b.violated("durability", "the data is gone");
+      } else {
+        for (const char* folder : {"data", "notes"}) TRY(env.disk.make_dir(folder));
+        TRY(env.disk.sync_dir(""));
+        for (const char* path : {"data/file", "notes/file"}) TRY(env.disk.open(path, env::OpenMode::kCreate));
+      }
+      for (;;) env.clock.sleep_for(env.scheduler, 1s);
+    });
+  }
+  Verdict judge() override { return Verdict::holds(); }
+
+  bool has_started = false;
+};
+
 }  // namespace
 
 int main(int argc, char** argv) {
   set_program_version("1.4.0");
-  return sim::main(argc, argv, {sim::system<Flag>("flag"), sim::system<Groups>("groups")});
+  return sim::main(argc, argv, {sim::system<Flag>("flag"), sim::system<Groups>("groups"), sim::system<Files>("files")});
 }
