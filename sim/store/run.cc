@@ -70,6 +70,7 @@ class KvRun {
     if (hooks_.white_box && options_[KvOption::specification] != 0) add(make_claims(cluster_, oracle_));
     add(make_key_tracer(cluster_, oracle_));
     add(make_costs(cluster_));
+    if (hooks_.white_box && options_[KvOption::costly] != 0) add(make_fairness(faults_, oracle_));
     add(make_bounds(cluster_, oracle_, std::max(plan_.largest_value(), longest_costly_value(options_))));
     add(make_targets(cluster_, oracle_));
     add(make_monitor(cluster_));
@@ -129,6 +130,8 @@ class KvRun {
     result_.cut = hooks_.until < faults_end && !finding_;
     if (!finding_ && !result_.cut) audit();
 
+    for (const PartPtr& part : parts_)
+      if (finding_) part->sample();  // the cause may be newer than the last sample
     world_.trace().record(0, "world", "the run ends");
     result_.virtual_ns = world_.now();
     end_processes();

@@ -12,9 +12,9 @@ class KvBounds final : public RunPart {
  public:
   KvBounds(KvCluster& cluster, KvOracle& oracle, uint64_t largest_value)
       : RunPart(cluster), growth_(options_, largest_value) {
-    oracle.after_step = [this] {
+    oracle.after_step.emplace_back([this] {
       if (world_.now() >= due_) look();
-    };
+    });
   }
 
   void applied(GroupId group, const raft::Entry& entry) override { growth_.applied(group, entry); }

@@ -18,6 +18,7 @@ void KvOracle::violate(GroupId group, std::string property, std::string summary)
 void KvOracle::sending(uint64_t stream, uint64_t nth, const kv::Origin& origin, size_t position) {
   const NotCounted not_counted;
   if (!violated_) return;
+  if (before_sending) before_sending(stream, origin);
   logs_.admitted[{stream, nth}].emplace_back(origin, position);
 }
 
@@ -113,7 +114,7 @@ void KvOracle::raft_changed(NodeId node, GroupId id, const raft::Raft& raft) {
   }
   if (auto wrong = group.cluster.observe(raft)) return violate(id, "raft invariant", *wrong);
   if (auto wrong = leases_ ? leases_->raft_changed(node, id, raft) : std::nullopt) return violate(id, "lease", *wrong);
-  if (after_step) after_step();
+  for (const auto& observer : after_step) observer();
 }
 
 void KvOracle::count_timed(GroupId id) {

@@ -48,8 +48,9 @@ class KvOracle final : public KvReplicas {
   void read_served(NodeId node, GroupId group, const kv::Origin& origin, LogIndex applied, size_t begin,
                    size_t end) override;
   // Called after each step of a replica without a violation, and for each entry that a replica applies.
-  std::function<void()> after_step;
+  std::vector<std::function<void()>> after_step;
   std::function<void(GroupId, const raft::Entry&)> after_apply;
+  std::function<void(uint64_t connection, const kv::Origin&)> before_sending;  // a command of a client; may be empty
   // Called for each configuration, and each entry of the meta group, that a leader has just appended. Returns a
   // sentence about a violation, if there is one.
   std::function<Violation(NodeId leader, const raft::Entry&)> judge_proposal;

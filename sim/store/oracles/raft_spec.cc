@@ -50,8 +50,9 @@ class Specification final : public replica::RaftObserver {
     now_ = now;
     received_ = message;
     if (message.to == id_) message_ = &received_;
-    if (const raft::LogPosition last = log_.last(); message_ != nullptr && message.type == raft::MessageType::kPreVote)
-      knows_shorter_log_ |= std::pair(message.log.term, message.log.index) < std::pair(last.term, last.index);
+    is_needed_ = false;
+    if (message_ != nullptr && message.type == kPreVote && !is_up_to_date(message.log))
+      is_needed_ = !std::exchange(knows_shorter_log_, true) && now >= promised_until_ && !real_.status.quiescent;
   }
 
   void stepped() override {
@@ -140,6 +141,9 @@ class Specification final : public replica::RaftObserver {
     // A pre-vote is about a future term and changes no state (thesis 9.6).
     if (m.type == kPreVote) {
       if (m.term <= term_ || suspect_ || is_bound()) return;
+      if (is_needed_ && real_.status.reluctant && current_->leader && current_->leader != id_)
+        require(real_.next_deadline() <= now_ + config_.heartbeat_interval,
+                "a reluctant replica stands if its log is needed");
       if (is_up_to_date(m.log))
         state_of(m.term).pre_candidates.insert(m.from);
       else if (m.log.index > commit_ && !log_.has(m.log))
@@ -532,8 +536,9 @@ class Specification final : public replica::RaftObserver {
   std::map<uint64_t, Question> reads_;  // this replica's own unanswered reads, by context
   bool blocks_election_ = false;        // see require_eligible()
   bool knows_shorter_log_ = false;      // of a pre-candidate, since the last message of a leader
-  bool stands_reluctantly_ = false;     // has become a pre-candidate since the last Ready
-  Instant promised_until_;              // a leader's lease may depend on this replica until then
+  bool is_needed_ = false;           // the last message was the first of such a pre-candidate, and the leader is silent
+  bool stands_reluctantly_ = false;  // has become a pre-candidate since the last Ready
+  Instant promised_until_;           // a leader's lease may depend on this replica until then
   std::vector<DueReply> due_replies_;
   bool& suspect_ = obligations_.suspect;
   bool restored_ = false;  // the durable log has reached a restore_target

@@ -76,9 +76,11 @@ struct RaftState {
   const raft::EntryLog& log;
   const raft::Memberships& memberships;
   std::function<Instant()> lease_end;
+  std::function<Instant()> next_deadline = [] { return Instant(); };
 
   static RaftState of(const raft::Raft& raft) {
-    return {raft.status(), raft.log(), raft.memberships(), [&raft] { return raft.lease_end(); }};
+    return {raft.status(), raft.log(), raft.memberships(), [&raft] { return raft.lease_end(); },
+            [&raft] { return raft.next_deadline(); }};
   }
 };
 

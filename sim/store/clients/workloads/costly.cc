@@ -25,7 +25,10 @@ using protocol::Reply;
 
 class Costly final : public Workload {
  public:
-  Costly(size_t value_bytes, bool has_budgets) : value_bytes_(value_bytes), has_budgets_(has_budgets) {}
+  explicit Costly(const Options& options)
+      : value_bytes_(longest_costly_value(options)),
+        has_budgets_(options[KvOption::previous_release] == 0),
+        has_real_blocks_(std::cmp_equal(options["block_bytes"], kRealTuning.block_bytes)) {}
   const char* property() const override { return "costly"; }
   bool attends() const override { return false; }
 
@@ -74,6 +77,7 @@ class Costly final : public Workload {
   static constexpr uint64_t kMostConnections = 64;
   static constexpr uint64_t kMostRounds = 4;  // of a crowd
   static constexpr size_t kMembers = 32;
+  static constexpr size_t kLargestSet = 3;  // has seven long values, nearly the limit of a collection
   static constexpr int64_t kSmallKeys = 800;
   static constexpr char kMark = 1;  // a byte whose last bit is set
 
@@ -201,10 +205,12 @@ class Costly final : public Workload {
 
   Result<void> make_sets(Caller& caller, Client& client, size_t count) const {
     for (; client.sets < count; ++client.sets) {
-      for (size_t member = 0; member < kMembers;) {
+      for (size_t member = 0; member < (client.sets == kLargestSet ? kMembers * 7 / 4 : kMembers);) {
         Words command{"SADD", client.key(fmt::format("set{}", client.sets))};
+        // An index needs the whole of names that differ only at their ends. With tiny pages, all of it is in memory.
         while (command.size() - 2 < kMembers / 4)
-          command.push_back(fmt::format("{}.{:m<{}}", client.sets, member++, 4 * value_bytes_ / kMembers));
+          command.push_back(fmt::format(fmt::runtime(has_real_blocks_ ? "{}.{:m>{}}" : "{}.{:m<{}}"), client.sets,
+                                        member++, 4 * value_bytes_ / kMembers));
         TRY(caller.call(command));
       }
     }
@@ -329,6 +335,7 @@ class Costly final : public Workload {
 
   const size_t value_bytes_;
   const bool has_budgets_;
+  const bool has_real_blocks_;
   std::map<uint32_t, Client> clients_;
 };
 
@@ -340,8 +347,6 @@ uint64_t longest_costly_value(const Options& options) {
   return static_cast<uint64_t>(options[KvOption::memory]) * limits::kKiB / kValuesInMemory;
 }
 
-std::unique_ptr<Workload> make_costly(const Options& options) {
-  return std::make_unique<Costly>(longest_costly_value(options), options[KvOption::previous_release] == 0);
-}
+std::unique_ptr<Workload> make_costly(const Options& options) { return std::make_unique<Costly>(options); }
 
 }  // namespace mneme::sim
