@@ -115,8 +115,14 @@ Result<KeyHashes> hash_stored(Machine& machine, const kv::Table& table) {
     keys[{std::string(entry.key), entry.space}] = {kv::content_of(entry.value.kind, entry.value.bytes).hash, expiry};
     return true;
   };
-  TRY(kv::visit_key_entries(TRY(disk.layers_of(table)), table.ownership(), kv::kHeadEntries, kv::kHeadEntries, pace,
-                            add));
+  auto add_index = [&](const kv::KeyEntry& entry) {
+    keys[{std::string(entry.key), entry.space}].first += mix(static_cast<uint64_t>(entry.value.expire_at_ms) + 1);
+    return true;
+  };
+  const storage::Layers all = TRY(disk.layers_of(table));
+  TRY(kv::visit_key_entries(all, table.ownership(), kv::kHeadEntries, kv::kHeadEntries, pace, add));
+  for (const std::string_view index : {kv::kScanEntries, kv::kExpiryEntries})
+    TRY(kv::visit_key_entries(all, table.ownership(), index, index, pace, add_index));
   return keys;
 }
 

@@ -19,7 +19,7 @@ Result<void> visit_stored(Machine& machine, const kv::Table& table, std::string_
 // in memory with its entry. `root` comes before the paths of the node.
 Result<void> verify_stored(Machine& machine, const kv::Table& table, const std::string& root = {});
 
-// By name and space: the hash of the value, and the log time of the expiry, or INT64_MAX.
+// By name and space: a hash of the value and its index entries, and the log time of the expiry, or INT64_MAX.
 using KeyHashes = std::map<std::pair<std::string, kv::Space>, std::pair<uint64_t, int64_t>>;
 Result<KeyHashes> hash_stored(Machine& machine, const kv::Table& table);
 

@@ -15,7 +15,10 @@ namespace {
 class KeyTracer final : public RunPart {
  public:
   KeyTracer(KvCluster& cluster, KvOracle& oracle) : RunPart(cluster) {
-    if (budget_ > 0) oracle.before_comparing = std::bind_front(&KeyTracer::read, this);
+    if (budget_ == 0) return;
+    oracle.before_comparing = std::bind_front(&KeyTracer::read, this);
+    // All replicas may compact alike between two samples, and then agree after the next entry.
+    oracle.after_step.emplace_back([this] { sample(); });
   }
 
   void sample() override {
@@ -71,10 +74,12 @@ class KeyTracer final : public RunPart {
     std::ranges::set_symmetric_difference(first.keys, now.keys, std::inserter(different, different.end()));
     if (different.empty() || !difference_.empty()) return;
     const auto& key = different.begin()->first;
-    const char* how = !now.keys.contains(key) ? "lacks" : first.keys.contains(key) ? "has another value of" : "has";
-    difference_ =
-        fmt::format("at index {} of group {}, {} {} the key {:?}, unlike {}", replica.machine().applied().value,
-                    replica.group().value, now.who, how, key.first, first.who);
+    const char* how = !now.keys.contains(key)    ? "lacks"
+                      : first.keys.contains(key) ? "has another value or index entry of"
+                                                 : "has an entry of";
+    difference_ = fmt::format("at index {} of group {}, {} {} the key {:?}, unlike {}",
+                              replica.machine().applied().value, replica.group().value, now.who, how, key.first,
+                              now.who.starts_with(first.who + " ") ? "before" : first.who);
     world_.trace().record(0, "difference", difference_, env::Level::kInfo);  // a crash leaves only the trace
   }
 
