@@ -72,8 +72,8 @@ int length_beyond_array(Table& table) {
   while (has(absent)) {
     present = std::exchange(absent, 2 * absent);
     if (absent <= kLargestKey) continue;
-    // So many nodes are not in the CPU's caches.
-    for (present = 0; has(present + 1); ++present) Sandbox::current().charge_host(2 * cost::kLookup);
+    // So many nodes are not in the CPU's caches, and a read from memory takes as long as ten lookups.
+    for (present = 0; has(present + 1); ++present) Sandbox::current().charge_host(10 * cost::kLookup);
     return static_cast<int>(present);
   }
   while (absent - present > 1) {
