@@ -6,16 +6,19 @@
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/stored/checkpoint.h"
 #include "core/kv/stored/listing.h"
+#include "core/kv/stored/value_reader.h"
 
 namespace mneme::backup {
 
 namespace {
 constexpr uint64_t kKeysPerReport = 4096;
-constexpr size_t kMaxCachedPageBytes = 32 * limits::kMiB;
+constexpr size_t kMaxCachedPageBytes = 16 * limits::kMiB;
 }  // namespace
 
 ShardReader::ShardReader(env::Disk& disk, fiber::Scheduler& scheduler, const SavedShard& saved)
-    : saved_(saved), files_(disk, scheduler, kRealTuning, {.open_files = limits::kOwnSortedFiles}) {}
+    : saved_(saved),
+      files_(disk, scheduler, kRealTuning,
+             {.open_files = limits::kOwnSortedFiles, .most_page_bytes = kMaxCachedPageBytes}) {}
 
 std::unexpected<Error> ShardReader::damaged(std::string_view what) const {
   return fail(ErrorCode::kCorrupt, fmt::format("shard {} is damaged: {}", saved_.group.value, what));
@@ -51,23 +54,15 @@ Result<void> ShardReader::visit_fields(const SavedKey& collection,
     }
     return {};
   }
-  const kv::CollectionHead head = kv::CollectionHead::decode(collection.value.bytes);
   const kv::Space space = saved_.manifest.summary.spaces[collection.database];
-  const std::string prefix = kv::element_prefix(space, slot_of(collection.name), head.generation);
-  kv::CollectionHead seen{.generation = head.generation};
-  storage::MergeCursor cursor = layers_.cursor();
-  TRY(cursor.seek(prefix));
-  while (cursor.valid() && cursor.entry().key.starts_with(prefix)) {
-    if (const storage::Entry& entry = cursor.entry(); entry.kind == storage::EntryKind::kValue) {
-      const kv::FieldView field{entry.key.substr(prefix.size()), entry.value};
-      seen.add(field.name, field.value);
-      TRY(visitor(field));
-    }
-    TRY(cursor.next());
-  }
-  files_.evict_pages(kMaxCachedPageBytes);
-  if (seen != head) return damaged("the fields of a collection do not match its head");
-  return {};
+  storage::Pace pace;
+  Result<void> visited;
+  Result<void> read =
+      kv::ValueReader(space, slot_of(collection.name), collection.value).visit(layers_, pace, [&](kv::FieldView field) {
+        return visited = visitor(field);
+      });
+  if (visited && !read && read.error().code == ErrorCode::kInvalid) return damaged(read.error().message);
+  return read;
 }
 
 Result<void> ShardReader::verify_form(const SavedKey& key) {
@@ -76,9 +71,9 @@ Result<void> ShardReader::verify_form(const SavedKey& key) {
     if (is_valid) return {};
     return damaged(fmt::format("a value of the type {} is malformed", kv::type_name(kind)));
   };
-  if (kv::is_string(kind)) return expect(kv::is_well_formed(kind, key.value.bytes));
+  if (kv::is_whole_string(kind)) return expect(kv::is_well_formed(kind, key.value.bytes));
   if (kv::is_large(kind))
-    largest_collection_ = std::max(largest_collection_, kv::CollectionHead::decode(key.value.bytes).bytes);
+    largest_collection_ = std::max(largest_collection_, kv::CollectionHead::decode(key.value.bytes).sums.bytes);
   return visit_fields(key, [&](kv::FieldView field) { return expect(kv::is_well_formed(kv::type_of(kind), field)); });
 }
 

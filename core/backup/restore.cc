@@ -140,7 +140,7 @@ Result<void> Sender::send_shard(const SavedShard& saved) {
 
 Result<void> Sender::send_key(ShardReader& reader, const SavedKey& key, int64_t to_unix_ms) {
   const int64_t expiry_ms = kv::shifted_expiry(key.value.expire_at_ms, to_unix_ms);
-  if (kv::is_string(key.value.kind)) {
+  if (kv::is_whole_string(key.value.kind)) {
     add_word(key.value.bytes);
     return end_put(key, expiry_ms);
   }

@@ -14,11 +14,17 @@ inline constexpr size_t kMiB = 1024 * kKiB;
 
 // Commands.
 inline constexpr size_t kMaxKeyBytes = 64 * kKiB - 1;
-inline constexpr size_t kMaxValueBytes = 8 * kMiB;
+inline constexpr size_t kMaxValueBytes = 8 * kMiB;  // of an element, and of a string before cluster version 4
+inline constexpr size_t kMaxStringBytes = 512 * kMiB;
 inline constexpr size_t kMaxCommandArgs = 64 * kKiB;
 inline constexpr size_t kMaxCommandBytes = 12 * kMiB;  // all arguments of one command; also one batch of commands
 inline constexpr size_t kMaxInlineBytes = 64 * kKiB;   // one line of an inline command, as in Redis
 inline constexpr size_t kMaxTransactionCommands = 16 * kKiB;  // queued between MULTI and EXEC
+// From cluster version 4 on, a request may exceed one log entry (core/kv/staging.h), and these bounds hold instead.
+inline constexpr size_t kMaxLargeCommandArgs = kMiB;
+inline constexpr size_t kMaxLargeCommandBytes = 64 * kMiB;
+inline constexpr size_t kMaxLargeTransactionCommands = 500'000;
+inline constexpr size_t kMaxBatchBytes = 96 * kMiB;  // such a request, encoded
 
 // Commands whose cost their arguments do not bound.
 inline constexpr uint64_t kMaxCommandWork = 512 * kMiB;  // for reading keys in SORT, BITOP, PFCOUNT and PFMERGE

@@ -86,6 +86,14 @@ namespace mneme {
   X(expiries_loaded)                 \
   X(large_hash_made)                 \
   X(large_hash_loaded)               \
+  X(page_loaded)                     \
+  X(page_evicted)                    \
+  X(range_cut)                       \
+  X(collection_converted)            \
+  X(value_moved)                     \
+  X(string_chunked)                  \
+  X(request_staged)                  \
+  X(staged_request_dropped)          \
   X(merge_continued)                 \
   X(merge_completed)                 \
   X(all_runs_merged)                 \

@@ -87,8 +87,10 @@ struct Tuning {
   size_t least_unit_bytes = 64 * limits::kMiB;  // the same for what a unit holds
 
   // Structures in memory.
-  size_t part_records = 1536;                       // in a part of a slot's hash table, on average
-  size_t tree_node_items = 64;                      // in a node of a collection's B+tree; at least 4 are
+  size_t part_records = 1536;            // in a part of a slot's hash table, on average
+  size_t tree_node_items = 64;           // in a node of a collection's B+tree; at least 4 are
+  size_t page_bytes = 6 * limits::kKiB;  // of the fields in a leaf of that tree, unless it has only one
+  size_t page_parts = 16;                // in which a page is stored, at most 255; then it is written whole again
   size_t compiled_script_bytes = 8 * limits::kMiB;  // that are cached; the newest script always is
   size_t least_collection_bytes = limits::kMiB;     // that a collection may have, however small the budget is
 
@@ -120,6 +122,9 @@ struct Tuning {
   size_t scan_asks = 8;         // requests to shards in one SCAN, if they have fewer keys than the client wants
   Duration join_timeout = 10s;  // for the answer to a request to join
   size_t transaction_commands = limits::kMaxTransactionCommands;
+  size_t large_transaction_commands = limits::kMaxLargeTransactionCommands;
+  size_t staged_bytes =
+      limits::kMiB;  // of a long batch in one entry or frame; a batch of over four such parts is staged
   size_t awaited_bytes = limits::kMaxAwaitedBytes;
   size_t subscriber_bytes = limits::kMaxSubscriberBytes;
   size_t subscription_bytes = limits::kMaxSubscriptionBytes;
@@ -135,6 +140,12 @@ struct Tuning {
   size_t scan_items = 16 * limits::kKiB;  // that one page of a scan looks at, whatever COUNT says
   size_t scan_bytes = limits::kMiB;       // a longer page takes no further item
   size_t packed_bytes = limits::kMaxPackedBytes;
+  size_t nominal_page_bytes = 12 * limits::kKiB;   // that the meter counts for a path through a tree
+  size_t free_lookups = 64;                        // in large values, before the meter counts a unit's paths
+  size_t copied_value_bytes = 64 * limits::kKiB;   // RENAME to another slot copies a smaller value, and moves a larger
+  size_t whole_string_bytes = 512 * limits::kKiB;  // a longer string is set in chunks
+  size_t patched_string_bytes = 4 * limits::kKiB;  // a longer one gets chunks when a part of it is written
+  size_t chunk_bytes = limits::kKiB;               // must stay the same as long as the data does
   size_t remembered_creations = limits::kRememberedCreations;
   size_t loaded_script_bytes = limits::kMaxLoadedScriptBytes;
   size_t eval_script_bytes = limits::kMaxEvalScriptBytes;
@@ -154,6 +165,7 @@ struct Tuning {
 
   // Sizes that only the client's node checks. Error replies may name the real ones.
   size_t command_bytes = limits::kMaxCommandBytes;  // also of a transaction, and of the commands of one frame
+  size_t large_command_bytes = limits::kMaxLargeCommandBytes;  // the same from cluster version 4 on
   size_t sexp_answer_bytes = limits::kMaxSexpFrameBytes;
 };
 

@@ -22,7 +22,8 @@
 //       32    8  origin: the incarnation of that node
 //       40    8  origin: request number, by which that node finds the call that waits for the replies
 //       48    4  number of commands; 0: the entry only advances log time ("time entry")
-//       52    4  size in KiB from which a collection may not grow, by the leader's memory; 0: no limit
+//       52    4  size in KiB from which a collection may not grow, by the leader's memory; 0: no limit.
+//                Ignored from version 3 on
 //       56    8  wall clock of the leader, milliseconds since the Unix epoch (store.h); 0: not known
 //       64    4  work that one unit may do (meter.h), in thousands; 0: no limit
 //       68    4  KiB that one unit may hold; 0: no limit
@@ -64,6 +65,7 @@ namespace mneme::kv {
 inline constexpr uint8_t kBatchVersion = 3;
 inline constexpr uint32_t kVersionWithDatabases = 2;  // a cluster version
 inline constexpr uint32_t kVersionWithBudgets = 4;    // the same
+inline constexpr uint32_t kVersionWithPages = 4;      // the same
 inline constexpr size_t kBatchHeaderBytes = 72;       // at most
 inline constexpr size_t kBatchCommandBytes = 32;      // of a command, without its arguments
 

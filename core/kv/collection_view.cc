@@ -4,7 +4,7 @@
 #include <tuple>
 
 #include "core/kv/meter.h"
-#include "core/kv/table/fields.h"
+#include "core/kv/table/pager.h"
 #include "core/kv/text.h"
 #include "core/kv/work.h"
 #include "core/storage/entry.h"
@@ -21,7 +21,7 @@ bool packs_before(Type type, FieldView a, FieldView b) {
   return !second || *first < *second;
 }
 
-CollectionView::CollectionView(const Fields& fields) : type_(fields.type()), fields_(&fields) {}
+CollectionView::CollectionView(const LargeValue& value) : type_(value.fields->type()), large_(value) {}
 
 FieldView CollectionView::counted(FieldView field) const {
   if (meter == nullptr) return field;
@@ -37,7 +37,7 @@ void CollectionView::count_unpriced(size_t passed, size_t visited) const {
 }
 
 size_t CollectionView::size() const {
-  if (fields_ != nullptr) return fields_->size();
+  if (is_large()) return large_.fields->size();
   size_t count = 0;
   storage::Entry entry;
   for (std::string_view rest = packed_; take_entry(rest, entry);) ++count;
@@ -46,9 +46,9 @@ size_t CollectionView::size() const {
 }
 
 std::optional<std::string_view> CollectionView::find(std::string_view name) const {
-  if (fields_ != nullptr) {
+  if (is_large()) {
     counted({name});
-    const Field* field = fields_->find(name);
+    const Field* field = large_.pager->find(large_, name);
     return field != nullptr ? std::optional(field->value()) : std::nullopt;
   }
   storage::Entry entry;
@@ -61,9 +61,9 @@ std::optional<std::string_view> CollectionView::find(std::string_view name) cons
 }
 
 FieldView CollectionView::nth(size_t rank) const {
-  if (fields_ != nullptr) {
+  if (is_large()) {
     count_unpriced(0, 4);  // a random rank misses the CPU's caches on each level
-    return counted(fields_->ranked().nth(rank).view());
+    return counted(large_.pager->nth(large_, rank).view());
   }
   if (meter != nullptr) meter->spend(kWorkOfVisit + 4 * rank);
   count_unpriced(rank / 2, 0);
@@ -73,9 +73,10 @@ FieldView CollectionView::nth(size_t rank) const {
 }
 
 size_t CollectionView::lower_bound(FieldView field) const {
-  if (fields_ != nullptr) {
+  if (is_large()) {
     count_unpriced(0, 2);  // about as much as the search
-    return fields_->lower_bound(field);
+    const Order order = order_of_ranks(type_);
+    return large_.pager->lower_bound(large_, order, key_of(type_, order, field));
   }
   size_t rank = 0;
   storage::Entry entry;
@@ -86,10 +87,11 @@ size_t CollectionView::lower_bound(FieldView field) const {
   return rank;
 }
 
-void CollectionView::visit_ranks(size_t begin, size_t end, Direction direction, const Visitor& visitor) const {
-  if (fields_ != nullptr)
-    return fields_->ranked().visit(begin, end, direction,
-                                   [&](FieldTree::Item item) { return visitor(counted(item.field->view())); });
+void CollectionView::visit_ranks(size_t begin, size_t end, Direction direction, Viewed viewed,
+                                 const Visitor& visitor) const {
+  if (is_large())
+    return large_.pager->visit(large_, order_of_ranks(type_), {begin, end, direction}, viewed,
+                               [&](FieldTree::Item item) { return visitor(counted(item.field->view())); });
   boost::container::small_vector<FieldView, 32> reversed;
   storage::Entry entry;
   std::string_view rest = packed_;
@@ -104,8 +106,25 @@ void CollectionView::visit_ranks(size_t begin, size_t end, Direction direction, 
   while (!reversed.empty() && visitor(reversed.back())) reversed.pop_back();
 }
 
+uint64_t CollectionView::scan_large(uint64_t from, const Visitor& visitor) const {
+  constexpr unsigned kBitsBelowPosition = 12;
+  if (from >> (64 - kBitsBelowPosition) != 0) return 0;
+  std::optional<uint64_t> last;  // the position at which the visitor has returned false
+  uint64_t next = 0;
+  const size_t begin = large_.pager->lower_bound(large_, Order::kByName, {from << kBitsBelowPosition});
+  large_.pager->visit(large_, Order::kByName, {begin, SIZE_MAX}, Viewed::kInPassing, [&](FieldTree::Item item) {
+    const uint64_t position = item.number >> kBitsBelowPosition;
+    if (last && position != *last)
+      next = position;
+    else if (!visitor(counted(item.field->view())))
+      last = position;
+    return next == 0;
+  });
+  return next;
+}
+
 uint64_t CollectionView::visit(uint64_t from, const Visitor& visitor) const {
-  if (fields_ != nullptr) return fields_->visit(from, [&](FieldView field) { return visitor(counted(field)); });
+  if (is_large()) return scan_large(from, visitor);
   storage::Entry entry;
   for (std::string_view rest = packed_; take_entry(rest, entry);) {
     count_unpriced(0, 1);

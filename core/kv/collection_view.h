@@ -8,8 +8,9 @@
 //   sorted set   member     8 bytes    by value, then by name
 //   list         8 bytes    element    by name
 //   stream       see commands/streams  by name
+//   string       offset     chunk      by name; see string_value.h
 //
-// In a large collection, finding a name or a rank takes logarithmic time.
+// In a large collection, finding a name or a rank takes logarithmic time, and loads only the pages on its path.
 #pragma once
 
 #include <cstdint>
@@ -23,6 +24,7 @@ namespace mneme::kv {
 
 class Fields;
 class Meter;
+class Pager;
 
 struct FieldView {
   std::string_view name;
@@ -30,6 +32,19 @@ struct FieldView {
 };
 
 enum class Direction : uint8_t { kForward, kBackward };
+
+// For how long a visitor uses the bytes of a field. The meter counts those that must stay in memory.
+enum class Viewed : uint8_t {
+  kInPassing,     // only during its call, in which it reads no other field
+  kUntilWritten,  // as long as all other views of the store
+};
+
+// The fields of a key, and what it takes to load more of them.
+struct LargeValue {
+  Fields* fields = nullptr;
+  Pager* pager = nullptr;
+  std::string_view key;
+};
 
 // Whether `a` must come before `b` in a packed collection.
 [[nodiscard]] bool packs_before(Type type, FieldView a, FieldView b);
@@ -39,7 +54,7 @@ class CollectionView {
   CollectionView() = default;
   // `packed`: one entry (core/storage/entry.h) for each field.
   CollectionView(Type type, std::string_view packed) : type_(type), packed_(packed) {}
-  explicit CollectionView(const Fields& fields);
+  explicit CollectionView(const LargeValue& value);
 
   int64_t expire_at_ms = 0;  // of the key
   uint64_t bytes = 0;        // about what the fields take
@@ -54,19 +69,21 @@ class CollectionView {
 
   using Visitor = std::function<bool(FieldView field)>;
   // Visits the fields with the ranks [begin, end) until the visitor returns false. `end` may exceed size().
-  void visit_ranks(size_t begin, size_t end, Direction direction, const Visitor& visitor) const;
-  // For scans of hashes, sets and sorted sets. Visits the fields from the position `from` on. Once the visitor has
-  // returned false, it gets only the remaining fields of the same position. Returns the next position that has a field,
-  // which is below 2^53; 0: there is none. All fields of a packed collection count as being at the position `from`.
+  void visit_ranks(size_t begin, size_t end, Direction direction, Viewed viewed, const Visitor& visitor) const;
+  // For scans of hashes, sets and sorted sets. Visits the fields from the position `from` on, in passing. Once the
+  // visitor has returned false, it gets only the remaining fields of the same position. Returns the next position that
+  // has a field, which is below 2^53; 0: there is none. All fields of a packed collection count as being at `from`.
   uint64_t visit(uint64_t from, const Visitor& visitor) const;
 
  private:
+  bool is_large() const { return large_.fields != nullptr; }
+  uint64_t scan_large(uint64_t from, const Visitor& visitor) const;
   FieldView counted(FieldView field) const;
   void count_unpriced(size_t passed, size_t visited) const;
 
   Type type_ = Type::kHash;
   std::string_view packed_;
-  const Fields* fields_ = nullptr;  // null: the collection is packed
+  LargeValue large_;  // without fields: the collection is packed
 };
 
 }  // namespace mneme::kv

@@ -31,7 +31,9 @@ bool EntryBudget::names_cached_values(std::string_view payload, const Table& tab
     if (spec == nullptr) continue;
     for_each_key(*spec, args, [&](std::string_view name) {
       const HashedKey key(name, table.contents.keys.spaces[meta.database]);
-      if (table.residency.has(key, Need::kElements)) return;
+      const Record* record = table.contents.keys.record_of(key);
+      const bool may_have_gaps = record != nullptr && record->fields() != nullptr && record->fields()->may_have_gaps;
+      if (!may_have_gaps && table.residency.has(key, Need::kElements)) return;
       const std::optional<Head> head = table.residency.peek(key);
       lacking += head ? head->size : memory;
     });

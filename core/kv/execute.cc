@@ -30,6 +30,13 @@ std::optional<Value> Reading::find(std::string_view key) {
   return value;
 }
 
+std::optional<StringValue> Reading::string(std::string_view key) {
+  std::optional<StringValue> value = store.string(key);
+  if (value) note(value->expire_at_ms);
+  count(key, value.has_value());
+  return value;
+}
+
 std::optional<CollectionView> Reading::collection(std::string_view key, Type type) {
   std::optional<CollectionView> view = store.collection(key, type);
   if (view) {
@@ -41,9 +48,29 @@ std::optional<CollectionView> Reading::collection(std::string_view key, Type typ
   return view;
 }
 
-void put_value_or_null(std::string& out, const std::optional<Value>& value) {
-  if (!value) return put_null(out);
-  is_string(value->kind) ? put_bulk(out, value->bytes) : put_error(out, kWrongType);
+bool put_string(std::string& out, const Store& store, const StringValue& value, size_t begin, size_t end) {
+  const size_t size = std::min(end, value.size) - begin;
+  if (value.kind != Kind::kLargeString) {
+    put_bulk(out, value.bytes.substr(begin, size));
+    return true;
+  }
+  if (size > std::max(store.tuning->reply_bytes, limits::kMaxValueBytes)) {
+    put_error(out, fmt::format("{}: the limit is {} bytes, and GETRANGE reads a part", kReplyTooLong,
+                               store.tuning->reply_bytes));
+    return false;
+  }
+  constexpr size_t kFrameBytes = 16;
+  out.reserve(out.size() + size + kFrameBytes);
+  fmt::format_to(std::back_inserter(out), "${}\r\n", size);
+  value.append_to(out, begin, end);
+  out += "\r\n";
+  return true;
+}
+
+bool put_value_or_null(std::string& out, const Store& store, const std::optional<StringValue>& value) {
+  if (value) return !is_no_string(value, out) && put_string(out, store, *value);
+  put_null(out);
+  return true;
 }
 
 bool too_long(std::string& out, ReplyBound bound) {

@@ -34,14 +34,18 @@ struct Reading {
   // Those of Store, which also set expiry_due, and count the lookup unless the one before it had the same argument.
   std::optional<Head> head(std::string_view key);
   std::optional<Value> find(std::string_view key);
+  std::optional<StringValue> string(std::string_view key);
   std::optional<CollectionView> collection(std::string_view key, Type type);
   void note(int64_t expire_at_ms);
   void next_key() { counted_key = nullptr; }  // for a command that builds one key after the other in one buffer
   void count(std::string_view key, bool found);
 };
 
-// Appends the string as a bulk string, or a null, or the error for another type.
-void put_value_or_null(std::string& out, const std::optional<Value>& value);
+// Appends the bytes [begin, end) of a string as a bulk string. False, and an error: they exceed a reply.
+bool put_string(std::string& out, const Store& store, const StringValue& value, size_t begin = 0,
+                size_t end = SIZE_MAX);
+// Appends the string, or a null, or an error. False: an error.
+bool put_value_or_null(std::string& out, const Store& store, const std::optional<StringValue>& value);
 
 // The bound on the size of a reply that begins at the present end of `out`.
 struct ReplyBound {

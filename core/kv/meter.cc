@@ -31,6 +31,9 @@ void Meter::begin(const Terms& terms) {
   has_too_many_bytes_ = false;
   kept_.clear();
   kept_aside_.clear();
+  pages_.clear();
+  pages_aside_.clear();
+  if (terms.lane != nullptr) lane_number_ += 2;
   end_command();
   plan_check();
 }
@@ -56,7 +59,7 @@ void Meter::borrow(uint64_t bytes) {
   if (exceeded() != Limit::kNone) return;
   borrowed_ = std::max(borrowed_, bytes);
   const Budget& budget = terms_.budget;
-  const uint64_t kept = kept_.bytes() + (is_aside_ ? kept_aside_.bytes() : 0);
+  const uint64_t kept = kept_.bytes() + pages_.bytes() + (is_aside_ ? kept_aside_.bytes() + pages_aside_.bytes() : 0);
   const uint64_t all = kept + written_ + reserved_ + bytes;
   allowed_work_ = std::clamp(budget.base_work + kWorkForHeldByte * all, allowed_work_, budget.work);
   has_too_many_bytes_ = all > budget.bytes || kept > most_kept_bytes(budget.bytes);
@@ -77,7 +80,15 @@ void Meter::keep(Key key, uint64_t bytes) {
   borrow(0);
 }
 
+std::string& Meter::make_buffer(uint64_t bytes) {
+  reserve(bytes);
+  check();
+  buffers_.emplace_front().reserve(bytes);
+  return buffers_.front();
+}
+
 void Meter::end_command() {
+  buffers_.clear();
   reserved_ = borrowed_ = last_used_ = 0;
   if (!pinned_.empty()) pinned_.clear();
 }

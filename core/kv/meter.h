@@ -13,8 +13,8 @@
 // same limit on all replicas. Work that not all replicas do, such as a transaction's reads, is set aside: it counts for
 // pauses, but not against the budget.
 //
-// Long values. A long string or a large collection counts, and stays in memory, from its first use until the unit ends.
-// So a unit loads each of them once at most, and loading needs no price.
+// Long values. A long string, a flat collection or a part of a paged value counts, and stays in memory, from its first
+// use until the unit ends. So a unit loads each of them once at most, and loading needs no price.
 //
 // Pauses. In a lane (lane.h), check() lets other fibers run from time to time. Outside a lane it stops the attempt
 // after `slow_work`, so that the unit can restart in a lane.
@@ -22,9 +22,12 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <forward_list>
 #include <set>
+#include <string>
 
 #include "core/kv/lane.h"
+#include "core/kv/page_account.h"
 #include "core/kv/value_set.h"
 
 namespace mneme::kv {
@@ -107,6 +110,13 @@ class Meter {
   };
   void use(Key key, uint64_t bytes, bool is_large);
   void keep(Key key, uint64_t bytes);
+  // For paged values. count_lookup() returns how many there were before.
+  uint64_t count_lookup() { return (is_aside_ ? pages_aside_ : pages_).lookups++; }
+  void keep_pages(uint64_t id, uint64_t bytes) {
+    if ((is_aside_ ? pages_aside_ : pages_).add(id, bytes)) borrow(0);
+  }
+  // Reserves so many bytes, checks, and returns an empty string with room for them, which lasts until end_command().
+  std::string& make_buffer(uint64_t bytes);
   void end_command();
   void move_kept_to(ValueSet& values) { values.take(kept_); }  // when the unit has ended
 
@@ -124,6 +134,9 @@ class Meter {
   Budget allowed() const { return {allowed_work_, terms_.budget.bytes}; }  // so far
   Lane* lane() const { return terms_.lane; }                               // null: the table has no unit in a lane
   uint64_t work() const { return total_ - begun_; }                        // of the attempt, without what was set aside
+  // Tells successive attempts in a lane apart; 0: there is none.
+  uint16_t lane_number() const { return terms_.lane != nullptr ? lane_number_ : 0; }
+  bool needs_lane() const { return terms_.lane == nullptr && total_ >= pause_at_; }
   uint64_t written() const { return written_; }
   uint64_t borrowed() const { return borrowed_; }  // at most, by the current command
   // These two only grow. total() has all work, so it differs between replicas.
@@ -159,11 +172,15 @@ class Meter {
   uint64_t written_ = 0;
   ValueSet kept_;
   ValueSet kept_aside_;
+  PageAccount pages_;
+  PageAccount pages_aside_;
+  uint16_t lane_number_ = 1;  // odd
   // Of the current command:
   uint64_t reserved_ = 0;
   uint64_t borrowed_ = 0;
   uint64_t last_used_ = 0;
   std::set<uint64_t> pinned_;
+  std::forward_list<std::string> buffers_;
 };
 
 }  // namespace mneme::kv

@@ -8,6 +8,7 @@
 #include <array>
 #include <cstdint>
 #include <numeric>
+#include <vector>
 
 #include "core/base/hash.h"
 #include "core/base/limits.h"
@@ -30,6 +31,7 @@ struct Spaces : std::array<Space, limits::kDatabases> {
 struct Ownership {
   shard::SlotSet slots = shard::SlotSet::all();
   Spaces spaces;
+  std::vector<uint64_t> moved;  // sorted: the Generations that belong to the shard, whatever their home is
 
   bool is_everything() const { return slots.size() == kSlots && std::ranges::max(spaces) < limits::kDatabases; }
 };

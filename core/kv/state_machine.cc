@@ -141,7 +141,9 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
                  .keys_to_sweep = table_.tuning->swept_keys + 2 * reader.commands(),
                  .budget = EntryBudget(reader.header(), table_)};
     table_.begin_entry(index, reader.header().log_time_ms);
-    table_.collection_limit = reader.header().limits.collection_kib * limits::kKiB;
+    table_.writes_pages = reader.header().cluster_version >= kVersionWithPages;
+    table_.may_have_pages |= table_.writes_pages;
+    table_.collection_limit = table_.writes_pages ? 0 : reader.header().limits.collection_kib * limits::kKiB;
     table_.databases = reader.header().cluster_version >= kVersionWithDatabases ? limits::kDatabases : 1;
     unit_.begin_entry();
     table_.notes_passing_keys = reader.header().cluster_version >= kVersionWithBudgets;
@@ -408,7 +410,8 @@ size_t StateMachine::execute_unit(BatchReader& reader, size_t position, ReplySin
   const bool must_repeat = unit_.must_wait() || (!has_ended && exceeded == Meter::Limit::kNone);
   if (must_repeat) {
     unit_.undo();
-    plan_next_attempt(!has_ended, meter.total() - total_before);
+    plan_next_attempt(!has_ended && (meter.needs_lane() || exceeded != Meter::Limit::kNone),
+                      meter.total() - total_before);
     return 0;
   }
   if (sink.counts_lookups()) table_.cache()->counts.add(table_.lookups);
@@ -535,10 +538,11 @@ StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const 
     table_.meter.end_command();
     const bool has_missed = take_misses(demand);
     const Meter::Limit exceeded = has_missed ? Meter::Limit::kNone : table_.meter.exceeded();
-    const Read result = !has_ended && exceeded == Meter::Limit::kNone ? Read::kTooSlow
-                        : has_missed                                  ? Read::kWaiting
-                        : reading.expiry_due                          ? Read::kExpiryDue
-                                                                      : Read::kDone;
+    const bool has_met_gap = has_missed && !table_.meter.needs_lane();
+    const Read result = !has_ended && exceeded == Meter::Limit::kNone && !has_met_gap ? Read::kTooSlow
+                        : has_missed                                                  ? Read::kWaiting
+                        : reading.expiry_due                                          ? Read::kExpiryDue
+                                                                                      : Read::kDone;
     if (options.lookups != nullptr && !spec.is(kInternal)) *options.lookups = table_.lookups;
     if (!has_ended && exceeded != Meter::Limit::kNone) put_overrun(out, table_.meter);
     return result;

@@ -3,7 +3,8 @@
 //
 // Keys that are not in memory. If a function needs a key that is only in files, it behaves as if the key were absent,
 // and all later writes do nothing. The state machine then undoes the unit, discards its replies, and runs it again when
-// the key is loaded. Commands need no code for that, but no loop may wait for the effect of a write.
+// the key is loaded. Commands need no code for that, but no loop may wait for the effect of a write. A page that is
+// only in files counts likewise, or ends the command with an exception (table/pager.h).
 //
 // Budget. Each function, also of a CollectionView, may throw because the unit is too costly, and in a lane it may
 // suspend (meter.h). A command tells the meter only what it computes and allocates beyond reading and writing.
@@ -23,6 +24,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -33,6 +35,7 @@
 #include "core/kv/events.h"
 #include "core/kv/meter.h"
 #include "core/kv/shard_state.h"
+#include "core/kv/string_value.h"
 #include "core/kv/unit_context.h"
 #include "core/kv/value.h"
 
@@ -49,14 +52,22 @@ class Store : public UnitContext {
  public:
   virtual ~Store() = default;
 
-  // Prefer head() to find(): it loads no long value from a file.
+  // Prefer head(), which loads no long value from a file, and then string(). find() copies a large string into a buffer
+  // that lasts until the command ends, and returns it as a whole one.
   virtual std::optional<Head> head(std::string_view key) = 0;
   virtual std::optional<Value> find(std::string_view key) = 0;
+  virtual std::optional<StringValue> string(std::string_view key) = 0;  // also of other types
   // A hint that the command will find() the keys name(0) to name(count - 1). A unit in a lane then loads them together.
   virtual void expect(size_t count, const std::function<std::string_view(size_t)>& name) = 0;
 
   // Sets a string and its expiry, whatever the key held before.
   virtual void put(std::string_view key, const Value& value) = 0;
+  // Writes into a string, which keeps its expiry, and is made or padded with zeros if necessary. The patches ascend,
+  // and end within max_string_bytes().
+  virtual void patch(std::string_view key, std::span<const StringPatch> patches) = 0;
+  size_t max_string_bytes() const {
+    return writes_pages || !clock.in_entry() ? limits::kMaxStringBytes : limits::kMaxValueBytes;
+  }
   // The next three do nothing if the key, or `from`, does not exist. `to` is another key, and is replaced.
   virtual void set_expiry(std::string_view key, int64_t expire_at_ms) = 0;
   virtual void copy(std::string_view from, std::string_view to, uint8_t to_database) = 0;
@@ -78,9 +89,9 @@ class Store : public UnitContext {
   // For a key that does not exist: as set_field() of field(0) to field(count - 1), whose names differ, but faster. It
   // asks for them in this order, and each must stay valid until the next call.
   virtual void fill(std::string_view key, Type type, size_t count, const std::function<FieldView(size_t)>& field) = 0;
-  // Removes the ranks [begin, end) by making the collection anew of the other fields. False, and no change: that would
+  // Removes the ranks [begin, end), which are not all, without reading each of them. False, and no change: that would
   // not be much faster than erase_field().
-  virtual bool erase_most_fields(std::string_view key, size_t begin, size_t end) = 0;
+  virtual bool erase_ranks(std::string_view key, size_t begin, size_t end) = 0;
 
   // For WATCH. The index of the last entry that has ended.
   virtual LogIndex last_index() const = 0;

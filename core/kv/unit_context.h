@@ -20,6 +20,8 @@ struct UnitContext {
   uint64_t collection_limit = 0;
   // Whether WATCH sees a key that one unit creates and deletes. Entries of older cluster versions replay as they ran.
   bool notes_passing_keys = false;
+  // Whether the entry may make paged values. Otherwise a replica of an earlier release may have to read the files.
+  bool writes_pages = false;
   uint64_t loading_work = 0;  // of all that was read from files on demand (work.h); differs between replicas
 
   uint64_t work() const { return meter.total() + loading_work; }

@@ -11,7 +11,7 @@ namespace mneme::kv {
 enum class Type : uint8_t { kString, kHash, kList, kSet, kSortedSet, kStream };
 
 // A type and its form. The fields of a packed collection are in the value's bytes. Those of a large one are entries of
-// their own, and the value's bytes are a CollectionHead.
+// their own, and the value's bytes are a CollectionHead. A large string is a collection of chunks.
 enum class Kind : uint8_t {
   kString,
   kNum,  // a 32-bit integer that was set as a number (MNEME.SETNUM); stored as decimal text
@@ -25,14 +25,20 @@ enum class Kind : uint8_t {
   kLargeSortedSet,
   kPackedStream,
   kLargeStream,
+  kLargeString,
 };
-inline constexpr Kind kLastKind = Kind::kLargeStream;
+inline constexpr Kind kLastKind = Kind::kLargeString;
 
-constexpr Type type_of(Kind kind) { return static_cast<Type>(static_cast<int>(kind) / 2); }
+constexpr Type type_of(Kind kind) {
+  return kind == Kind::kLargeString ? Type::kString : static_cast<Type>(static_cast<int>(kind) / 2);
+}
 constexpr Kind packed_kind(Type type) { return static_cast<Kind>(2 * static_cast<int>(type)); }
-constexpr Kind large_kind(Type type) { return static_cast<Kind>(2 * static_cast<int>(type) + 1); }
+constexpr Kind large_kind(Type type) {
+  return type == Type::kString ? Kind::kLargeString : static_cast<Kind>(2 * static_cast<int>(type) + 1);
+}
 constexpr bool is_string(Kind kind) { return type_of(kind) == Type::kString; }
-constexpr bool is_large(Kind kind) { return !is_string(kind) && kind == large_kind(type_of(kind)); }
+constexpr bool is_large(Kind kind) { return kind > Kind::kNum && kind == large_kind(type_of(kind)); }
+constexpr bool is_whole_string(Kind kind) { return kind <= Kind::kNum; }
 // As TYPE replies.
 constexpr std::string_view type_name(Kind kind) {
   constexpr std::string_view kNames[] = {"string", "hash", "list", "set", "zset", "stream"};
@@ -41,7 +47,7 @@ constexpr std::string_view type_name(Kind kind) {
 
 struct Value {
   Kind kind = Kind::kString;
-  std::string_view bytes;    // commands use them only if is_string(kind)
+  std::string_view bytes;    // commands use them only if is_whole_string(kind)
   int64_t expire_at_ms = 0;  // log time; 0: never
 
   bool operator==(const Value&) const = default;

@@ -25,6 +25,7 @@ inline constexpr uint64_t kWorkOfListing = 20'000;    // before its first key
 inline constexpr uint64_t kWorkOfStep = 256;          // that is committed or undone
 inline constexpr uint64_t kWorkOfComputedKey = 1536;  // whose name is built and looked up
 inline constexpr uint64_t kWorkOfDrawnRank = 1024;    // that is drawn among the unused ones
+inline constexpr uint64_t kWorkOfGap = 8192;          // that an attempt meets outside a lane
 // Beyond so many items, each access misses the CPU's caches.
 inline constexpr size_t kCachedItems = 32'768;
 constexpr uint64_t work_of_merging(size_t items) { return items * (items > kCachedItems ? 160 : 40); }  // in a sort
@@ -52,7 +53,8 @@ inline constexpr uint64_t kShortBytes = 4096;
 constexpr int64_t bytes_of_writing(size_t bytes) { return 64 + 2 * static_cast<int64_t>(bytes); }
 inline constexpr int64_t kBytesOfPlace = 24;  // of a new field in its collection
 inline constexpr int64_t kBytesOfStep = 64;   // by which the change of a field can be undone
-constexpr int64_t bytes_of_erasing(size_t name_bytes) { return 32 + static_cast<int64_t>(name_bytes); }
+// The inner pages above so many bytes of fields.
+constexpr uint64_t bytes_of_inner_pages(uint64_t bytes) { return bytes / 20; }
 constexpr uint64_t bytes_of_replying(size_t bytes) { return 3 * bytes; }  // as a string takes while it grows
 inline constexpr uint64_t kBytesOfMember = 80;                            // in a temporary list and hash table
 

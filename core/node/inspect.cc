@@ -27,8 +27,8 @@ std::string in_quotes(std::string_view bytes, size_t most = std::string_view::np
 std::string described_value(const kv::Value& value) {
   if (is_large(value.kind)) {
     const kv::CollectionHead head = kv::CollectionHead::decode(value.bytes);
-    return fmt::format("{} of {} fields, {} bytes, generation {}", kv::type_name(value.kind), head.count, head.bytes,
-                       head.generation);
+    return fmt::format("{} of {} fields, {} bytes, generation {}", kv::type_name(value.kind), head.sums.count,
+                       head.size(), head.generation.serial());
   }
   if (kv::is_string(value.kind))
     return fmt::format("{} {}", value.kind == kv::Kind::kNum ? "number" : "string",
@@ -72,9 +72,25 @@ std::string described_element(const storage::Entry& entry) {
   return entry.kind == storage::EntryKind::kValue ? text + ": " + in_quotes(entry.value, kShownValueBytes) : text;
 }
 
+// A part of a page, or a prefix tombstone of pages; empty: `entry` is none.
+std::string described_page(const storage::Entry& entry) {
+  Reader in(entry.key);
+  if (as_text(in.raw(kv::kPageEntries.size())) != kv::kPageEntries) return {};
+  const kv::Generation generation{std::byteswap(in.u64())};
+  const std::string value = fmt::format("of generation {} from slot {}", generation.serial(), generation.home());
+  const std::optional<kv::PageAddress> address = kv::decode_page_key(entry.key);
+  if (!address) return in.ok() ? "all pages " + value : "";
+  if (address->page == 0) return "directory " + value;
+  const std::string page = fmt::format("page {} {}", address->page, value);
+  if (entry.kind != storage::EntryKind::kValue) return page;
+  return fmt::format("{}, part {}: {}", page, int{static_cast<uint8_t>(entry.key.back())},
+                     in_quotes(entry.value, kShownValueBytes));
+}
+
 std::string described_entry(const storage::Entry& entry) {
   std::string text = described_key_entry(entry);
   if (text.empty()) text = described_element(entry);
+  if (text.empty()) text = described_page(entry);
   const bool is_value = entry.kind == storage::EntryKind::kValue;
   if (text.empty()) {
     const std::optional<uint64_t> session = kv::decode_session_key(entry.key);

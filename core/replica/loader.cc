@@ -54,7 +54,7 @@ Result<void> Loader::work(Queue& queue) {
     queue.tasks.pop_front();
     add_fiber(queue);
     const kv::Miss* miss = std::get_if<kv::Miss>(&task.job);
-    if (miss == nullptr || miss->need != kv::Need::kElements) {
+    if (miss == nullptr || miss->need != kv::Need::kElements || miss->pages) {
       TRY(run(task, pace));
       continue;
     }
@@ -71,15 +71,16 @@ Result<void> Loader::work(Queue& queue) {
   return {};
 }
 
-// Loads one large collection at a time. Its head tells how large it is.
+// Loads one large flat collection at a time. Its head tells how large it is.
 Result<void> Loader::run_job(kv::Demand& demand, Task& task, storage::Pace& pace) {
   kv::Table& table = task.machine->table();
   const kv::Miss* miss = std::get_if<kv::Miss>(&task.job);
-  if (miss == nullptr || miss->need != kv::Need::kElements) return demand.run(task.job, table, pace);
+  if (miss == nullptr || miss->need != kv::Need::kElements || miss->pages) return demand.run(task.job, table, pace);
   kv::Demand::Job for_head = kv::Miss{miss->key, kv::Need::kValue, miss->space};
   TRY(demand.run(for_head, table, pace));
-  const std::optional<kv::Head> head = table.residency.peek(kv::HashedKey(miss->key, miss->space));
-  if (!head || head->size <= loading_bytes(*table.cache()) / keys_.most_fibers)
+  const kv::Record* record = table.contents.keys.record_of(kv::HashedKey(miss->key, miss->space));
+  if (!kv::is_key(record) || kv::generation_of(record).is_paged() ||
+      record->head().size <= loading_bytes(*table.cache()) / keys_.most_fibers)
     return demand.run(task.job, table, pace);
   large_.acquire();
   has_large_job_ = true;

@@ -29,9 +29,17 @@ struct Entry {
   EntryKind kind = EntryKind::kValue;
 };
 
-// Keys that begin with this byte are looked up one by one, so the filters of files know them. All other keys are read
-// only through cursors.
+// Keys that begin with this byte are looked up one by one, so filters know them.
 inline constexpr char kFilteredKey = 'k';
+// Keys that begin with this byte end with the number of a part (parts.h), and filters know them without it. All other
+// keys are read only through cursors.
+inline constexpr char kPartedKey = 'g';
+
+// Empty: the entry is no part.
+inline std::string_view prefix_of_part(const Entry& entry) {
+  const bool is_part = entry.key.starts_with(kPartedKey) && entry.kind == EntryKind::kValue;
+  return entry.key.substr(0, is_part ? entry.key.size() - 1 : 0);
+}
 
 inline constexpr size_t kMaxVarintBytes = 10;
 

@@ -83,16 +83,16 @@ Result<void> FileWriter::add(const Entry& entry) {
   last_key_at_ = block_.size() - entry.value.size() - entry.key.size();
   ++footer_.entries;
   if (entry.key.starts_with(kFilteredKey)) probes_.emplace_back(entry.key);
+  if (const std::string_view prefix = prefix_of_part(entry); !prefix.empty())
+    if (const FilterProbe probe(prefix); probes_.empty() || probes_.back() != probe) probes_.push_back(probe);
   return {};
 }
 
 void FileWriter::put_filter() {
-  constexpr size_t kLineBits = 8 * kFilterLineBytes;
   constexpr size_t kPageBytes = kFilterPageLines * kFilterLineBytes;
   footer_.filter_offset = offset();
-  footer_.filter_lines = (probes_.size() * tuning_.filter_bits + kLineBits - 1) / kLineBits;
-  std::string filter(footer_.filter_lines * kFilterLineBytes, '\0');
-  for (const FilterProbe& probe : probes_) probe.set_in(&filter[probe.line(footer_.filter_lines) * kFilterLineBytes]);
+  const std::string filter = make_filter(probes_, tuning_.filter_bits);
+  footer_.filter_lines = filter.size() / kFilterLineBytes;
   for (size_t at = 0; at < filter.size(); at += kPageBytes)
     append_block(out_, std::string_view(filter).substr(at, kPageBytes), footer_.identity, offset(), false);
 }

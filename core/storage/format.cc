@@ -109,4 +109,12 @@ BlockPlace Footer::filter_page(uint64_t number) const {
           lines * kFilterLineBytes + kBlockTrailerBytes};
 }
 
+std::string make_filter(std::span<const FilterProbe> keys, size_t bits) {
+  constexpr size_t kLineBits = 8 * kFilterLineBytes;
+  const size_t lines = (keys.size() * bits + kLineBits - 1) / kLineBits;
+  std::string filter(lines * kFilterLineBytes, '\0');
+  for (const FilterProbe& probe : keys) probe.set_in(&filter[probe.line(lines) * kFilterLineBytes]);
+  return filter;
+}
+
 }  // namespace mneme::storage

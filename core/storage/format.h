@@ -15,9 +15,9 @@
 // its block, and less than all later keys; the last one is the file's last key. The value is the block's offset and its
 // size with the trailer, as two varints.
 //
-// The filter is a Bloom filter over the keys that begin with kFilteredKey, in lines of 64 bytes. A key sets one bit in
-// each of the 8 words of one line (FilterProbe). A page has 64 lines, the last page may have fewer. Filter pages are
-// not compressed, so their places can be computed.
+// The filter is a Bloom filter over the keys that begin with kFilteredKey and the prefixes of parts (entry.h), in lines
+// of 64 bytes. A key sets one bit in each of the 8 words of one line (FilterProbe). A page has 64 lines, the last page
+// may have fewer. Filter pages are not compressed, so their places can be computed.
 //
 // Footer:
 //
@@ -35,6 +35,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -120,8 +121,13 @@ class FilterProbe {
     return all != 0;
   }
 
+  bool operator==(const FilterProbe&) const = default;
+
  private:
   uint64_t hash_;
 };
+
+// The lines of a filter with about `bits` for each key.
+[[nodiscard]] std::string make_filter(std::span<const FilterProbe> keys, size_t bits);
 
 }  // namespace mneme::storage

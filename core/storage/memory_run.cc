@@ -11,6 +11,7 @@ namespace mneme::storage {
 namespace {
 
 constexpr size_t kEntriesPerStart = 16;
+constexpr size_t kFilterBitsInMemory = 12;
 constexpr size_t kDigitBytes = 16;      // of an Item
 constexpr size_t kMostEqualBytes = 48;  // keys that are equal so far are compared whole
 // Capacities that an empty builder keeps. A node may have thousands of builders.
@@ -44,8 +45,8 @@ size_t size_of(MemoryRunBuilder::Parts parts) {
 
 }  // namespace
 
-MemoryRun::MemoryRun(std::string encoded, std::vector<size_t> starts, Gauge gauge)
-    : encoded_(std::move(encoded)), starts_(std::move(starts)), gauge_(std::move(gauge)) {
+MemoryRun::MemoryRun(std::string encoded, std::vector<size_t> starts, std::string filter, Gauge gauge)
+    : encoded_(std::move(encoded)), starts_(std::move(starts)), filter_(std::move(filter)), gauge_(std::move(gauge)) {
   *gauge_ += bytes();
 }
 
@@ -128,6 +129,7 @@ std::shared_ptr<const MemoryRun> MemoryRunBuilder::build(const Gauge& gauge) {
   std::string encoded;
   encoded.reserve(bytes_.size());
   std::vector<size_t> starts;
+  std::vector<FilterProbe> parts;
   std::string_view last_key;
   size_t count = 0;
   for (const Item& item : items_) {
@@ -136,11 +138,13 @@ std::shared_ptr<const MemoryRun> MemoryRunBuilder::build(const Gauge& gauge) {
     if (count++ % kEntriesPerStart == 0) starts.push_back(encoded.size());
     encoded += bytes;
     last_key = entry.key;
+    if (const std::string_view prefix = prefix_of_part(entry); !prefix.empty()) parts.emplace_back(prefix);
   }
   if (encoded.size() < bytes_.size() / 8 * 7) encoded.shrink_to_fit();
   reuse(bytes_, kKeptBytes);
   reuse(items_, kKeptItems);
-  return std::make_shared<const MemoryRun>(std::move(encoded), std::move(starts), gauge);
+  return std::make_shared<const MemoryRun>(std::move(encoded), std::move(starts),
+                                           make_filter(parts, kFilterBitsInMemory), gauge);
 }
 
 }  // namespace mneme::storage

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "core/storage/cursor.h"
+#include "core/storage/format.h"
 
 namespace mneme::storage {
 
@@ -21,8 +22,8 @@ using Gauge = std::shared_ptr<size_t>;
 
 class MemoryRun {
  public:
-  // `encoded`: entries in order. `starts`: the offsets of some of them, beginning with 0.
-  MemoryRun(std::string encoded, std::vector<size_t> starts, Gauge gauge);
+  // `encoded`: entries in order. `starts`: the offsets of some of them, beginning with 0. `filter`: of its parts.
+  MemoryRun(std::string encoded, std::vector<size_t> starts, std::string filter, Gauge gauge);
   ~MemoryRun() { *gauge_ -= bytes(); }
   MemoryRun(const MemoryRun&) = delete;
   MemoryRun& operator=(const MemoryRun&) = delete;
@@ -31,10 +32,16 @@ class MemoryRun {
   std::string_view encoded() const { return encoded_; }
   // The encoded entries from a little before `key` on.
   std::string_view from(std::string_view key) const;
+  // False: the run has no part with this prefix (parts.h).
+  bool may_have_parts(const FilterProbe& probe) const {
+    return !filter_.empty() &&
+           probe.is_set_in(&filter_[probe.line(filter_.size() / kFilterLineBytes) * kFilterLineBytes]);
+  }
 
  private:
   std::string encoded_;
   std::vector<size_t> starts_;
+  std::string filter_;
   Gauge gauge_;
 };
 
@@ -54,6 +61,7 @@ class MemoryRunBuilder {
   size_t bytes() const { return bytes_.size(); }
   // Takes back all entries but the first `entries`.
   void truncate(size_t entries);
+  void reserve(size_t bytes) { bytes_.reserve(bytes); }
   void shrink_to_fit() {
     bytes_.shrink_to_fit();
     items_.shrink_to_fit();

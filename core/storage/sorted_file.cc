@@ -108,6 +108,7 @@ Result<std::shared_ptr<const Page>> SortedFile::page(size_t slot, bool keep) {
     pages_[slot] = {read, read->content.data(), true};
     store_.page_bytes_ += read->memory();
     store_.pages_.push_back({info_.number, slot});
+    store_.evict_pages(store_.options_.most_page_bytes);
   }
   return read;
 }
@@ -146,7 +147,7 @@ Result<std::string_view> SortedFile::entries_of(std::string_view stored, uint64_
   return content;
 }
 
-Result<std::optional<Entry>> SortedFile::find(std::string_view key, const FilterProbe& probe, ReadBuffers& buffers) {
+Result<std::optional<BlockPlace>> SortedFile::block_with(std::string_view key, const FilterProbe& probe) {
   if (lacks(probe)) return std::nullopt;
   const size_t page_number = top_.block_for(key);
   if (page_number == top_.blocks.size()) return std::nullopt;
@@ -157,9 +158,14 @@ Result<std::optional<Entry>> SortedFile::find(std::string_view key, const Filter
   const std::shared_ptr<const Page> index = TRY(index_page(page_number, true));
   const size_t block = index->block_for(key);
   if (block == index->blocks.size()) return damaged("an index page does not fit the top block");
-  const BlockPlace place = index->blocks[block].place;
-  TRY(read(place, buffers.stored));
-  std::string_view rest = TRY(entries_of(buffers.stored, place.offset, buffers.content));
+  return index->blocks[block].place;
+}
+
+Result<std::optional<Entry>> SortedFile::find(std::string_view key, const FilterProbe& probe, ReadBuffers& buffers) {
+  const std::optional<BlockPlace> place = TRY(block_with(key, probe));
+  if (!place) return std::nullopt;
+  TRY(read(*place, buffers.stored));
+  std::string_view rest = TRY(entries_of(buffers.stored, place->offset, buffers.content));
   for (Entry entry; take_entry(rest, entry);)
     if (const int order = entry.key.compare(key); order >= 0) return order == 0 ? std::optional(entry) : std::nullopt;
   return std::nullopt;

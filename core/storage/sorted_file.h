@@ -64,6 +64,8 @@ class SortedFile : public std::enable_shared_from_this<SortedFile> {
   bool lacks(const FilterProbe& probe);
   // The key's line in the filter; null: its page is not in memory. Valid until the next suspension or eviction.
   const char* filter_line(const FilterProbe& probe);
+  // The only data block that may have the key. Nothing: there is none, or the filter lacks the probe.
+  Result<std::optional<BlockPlace>> block_with(std::string_view key, const FilterProbe& probe);
   // The file's entry of a key that begins with kFilteredKey. Its bytes are in `buffers`.
   Result<std::optional<Entry>> find(std::string_view key, const FilterProbe& probe, ReadBuffers& buffers);
 

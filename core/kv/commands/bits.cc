@@ -1,9 +1,9 @@
 // The commands that treat a string as an array of bits. Bit 0 is the highest bit of the first byte.
 #include <algorithm>
 #include <bit>
-#include <functional>
+#include <map>
 
-#include "core/base/bytes.h"
+#include "core/kv/commands/bit_kernels.h"
 #include "core/kv/commands/replying.h"
 #include "core/kv/commands/rows.h"
 #include "core/kv/work.h"
@@ -14,50 +14,46 @@ using namespace protocol;
 
 namespace {
 
-// Bits beyond the end are 0.
-bool bit_at(std::string_view bytes, size_t at) {
-  return at / 8 < bytes.size() && (bytes[at / 8] & (0x80 >> at % 8)) != 0;
+uint8_t mask_of(size_t bit) { return 0x80 >> bit % 8; }
+
+// The bits of the byte at `offset` that lie in [begin, end).
+uint8_t mask_of(size_t offset, size_t begin, size_t end) {
+  const auto from = [offset](size_t bit) { return 0xff >> (std::clamp(bit, 8 * offset, 8 * offset + 8) - 8 * offset); };
+  return static_cast<uint8_t>(from(begin) & ~from(end));
 }
 
-void assign_bit(std::string& bytes, size_t at, bool bit) {
-  if (bit_at(bytes, at) != bit) bytes[at / 8] = static_cast<char>(bytes[at / 8] ^ (0x80 >> at % 8));
+// `source` is a Store or a Reading.
+Result<std::optional<StringValue>> bitmap_of(auto& source, std::string_view key) {
+  std::optional<StringValue> value = source.string(key);
+  if (value && !is_string(value->kind)) return rejected(kWrongType);
+  return value;
 }
-
-// The 64 bits from `at` on, which is a multiple of 8, in no particular order.
-uint64_t word_at(std::string_view bytes, size_t at) { return load_le<uint64_t>(as_bytes(bytes).data() + at / 8); }
 
 // `text` counts in units of `unit_bits`.
-Result<size_t> parse_offset(std::string_view text, size_t unit_bits = 1) {
+Result<size_t> parse_offset(const Store& store, std::string_view text, size_t unit_bits = 1) {
   const int64_t offset = parse_integer(text).value_or(-1);
-  if (offset < 0 || static_cast<size_t>(offset) > (8 * limits::kMaxValueBytes - 1) / unit_bits)
+  if (offset < 0 || static_cast<size_t>(offset) > (8 * store.max_string_bytes() - 1) / unit_bits)
     return rejected("ERR bit offset is not an integer or out of range");
   return offset * unit_bits;
 }
 
-// A copy that has at least `bits` bits.
-std::string padded(std::string_view bytes, size_t bits) {
-  std::string copy(bytes);
-  copy.resize(std::max(bytes.size(), (bits + 7) / 8));
-  return copy;
-}
-
 Result<void> get_bit(Args args, Reading& reading, std::string& out) {
-  const size_t at = TRY(parse_offset(args[2]));
-  const Value value = TRY(checked_string(reading.find(args[1]))).value_or(Value());
-  put_integer(out, bit_at(value.bytes, at) ? 1 : 0);
+  const size_t at = TRY(parse_offset(reading.store, args[2]));
+  const std::optional<StringValue> value = TRY(bitmap_of(reading, args[1]));
+  put_integer(out, value && (value->byte_at(at / 8) & mask_of(at)) != 0 ? 1 : 0);
   return {};
 }
 
 Result<void> set_bit(Args args, Store& store, std::string& out) {
-  const size_t at = TRY(parse_offset(args[2]));
+  const size_t at = TRY(parse_offset(store, args[2]));
   if (args[3] != "0" && args[3] != "1") return rejected("ERR bit is not an integer or out of range");
-  const bool bit = args[3] == "1";
-  const Value old = TRY(checked_string(store.find(args[1]))).value_or(Value());
-  put_integer(out, bit_at(old.bytes, at) ? 1 : 0);
-  if (at / 8 < old.bytes.size() && bit_at(old.bytes, at) == bit) return {};
-  std::string bytes = padded(old.bytes, at + 1);
-  assign_bit(bytes, at, bit);
-  store.put(args[1], {Kind::kString, bytes, old.expire_at_ms});
+  const StringValue value = TRY(bitmap_of(store, args[1])).value_or(StringValue());
+  const uint8_t old = value.byte_at(at / 8);
+  put_integer(out, (old & mask_of(at)) != 0 ? 1 : 0);
+  const auto byte = static_cast<uint8_t>(args[3] == "1" ? old | mask_of(at) : old & ~mask_of(at));
+  if (at / 8 < value.size && byte == old) return {};
+  const StringPatch patch{at / 8, as_text({&byte, 1})};
+  store.patch(args[1], {&patch, 1});
   store.notify(EventClass::kString, "setbit", args[1]);
   return {};
 }
@@ -69,8 +65,8 @@ struct BitRange {
   size_t unit_bits = 8;
 
   // The bits [begin, end) of a string.
-  std::pair<size_t, size_t> bits_of(std::string_view bytes) const {
-    const auto size = static_cast<int64_t>(8 * bytes.size() / unit_bits);
+  std::pair<size_t, size_t> bits_of(const StringValue& value) const {
+    const auto size = static_cast<int64_t>(8 * value.size / unit_bits);
     const auto from_start = [&](int64_t index) {
       return std::clamp<int64_t>(index < 0 ? index + size : index, 0, size);
     };
@@ -84,15 +80,8 @@ Result<size_t> parse_unit(std::string_view word) {
   return rejected(kSyntaxError);
 }
 
-// For processors of any age, GCC makes a function call of std::popcount().
-int64_t ones_of(uint64_t word) {
-  word -= word >> 1 & 0x5555'5555'5555'5555;
-  word = (word & 0x3333'3333'3333'3333) + (word >> 2 & 0x3333'3333'3333'3333);
-  return static_cast<int64_t>(((word + (word >> 4)) & 0x0f0f'0f0f'0f0f'0f0f) * 0x0101'0101'0101'0101 >> 56);
-}
-
 // `words`: the arguments after the key.
-Result<int64_t> count_ones(std::string_view bytes, Args words, Meter& meter) {
+Result<int64_t> count_ones(const StringValue& value, Args words, Meter& meter) {
   if (words.size() == 1 || words.size() > 3) return rejected(kSyntaxError);
   BitRange range;
   if (!words.empty()) {
@@ -101,45 +90,64 @@ Result<int64_t> count_ones(std::string_view bytes, Args words, Meter& meter) {
     if (range.first < 0 && range.last < range.first) return 0;
   }
   if (words.size() == 3) range.unit_bits = TRY(parse_unit(words[2]));
-  int64_t ones = 0;
-  const auto [begin, end] = range.bits_of(bytes);
-  meter.spend_unpriced(work_of_reading((end - std::min(begin, end)) / 8));
-  size_t at = begin;
-  for (; at < end && at % 8 != 0; ++at) ones += bit_at(bytes, at) ? 1 : 0;
-  for (; at + 64 <= end; at += 64) ones += ones_of(word_at(bytes, at));
-  for (; at < end; ++at) ones += bit_at(bytes, at) ? 1 : 0;
+  const auto [begin, end] = range.bits_of(value);
+  if (begin >= end) return 0;
+  const size_t first = begin / 8, last = (end - 1) / 8;
+  if (is_whole_string(value.kind)) meter.spend_unpriced((last - first) / 8);
+  uint64_t ones = 0;
+  value.visit(first, last + 1, [&](size_t, std::string_view piece) {
+    ones += ones_in(piece);
+    return true;
+  });
+  if (begin % 8 != 0) ones -= std::popcount<uint8_t>(value.byte_at(first) & mask_of(first, 0, begin));
+  if (end % 8 != 0) ones -= std::popcount<uint8_t>(value.byte_at(last) & mask_of(last, end, SIZE_MAX));
   return ones;
 }
 
 Result<void> count_bits(Args args, Reading& reading, std::string& out) {
-  const std::optional<Value> value = TRY(checked_string(reading.find(args[1])));
-  put_integer(out, value ? TRY(count_ones(value->bytes, args.subspan(2), reading.store.meter)) : 0);
+  const std::optional<StringValue> value = TRY(bitmap_of(reading, args[1]));
+  put_integer(out, value ? TRY(count_ones(*value, args.subspan(2), reading.store.meter)) : 0);
   return {};
 }
 
+// `end`: the range has no such bit.
+size_t first_position(bool bit, const StringValue& value, size_t begin, size_t end) {
+  const uint8_t without_bit = bit ? 0 : UINT8_MAX;
+  size_t position = end;
+  value.visit(begin / 8, (end + 7) / 8, [&](size_t offset, std::string_view piece) {
+    for (size_t at = run_of(without_bit, piece); at < piece.size();
+         at += 1 + run_of(without_bit, piece.substr(at + 1))) {
+      const auto found = static_cast<uint8_t>((piece[at] ^ without_bit) & mask_of(offset + at, begin, end));
+      if (found == 0) continue;
+      position = 8 * (offset + at) + static_cast<size_t>(std::countl_zero(found));
+      return false;
+    }
+    return true;
+  });
+  return position;
+}
+
 // `words`: the arguments after the bit. Without a last index, the string counts as followed by zeros.
-Result<int64_t> position_of(bool bit, std::string_view bytes, Args words, Meter& meter) {
+Result<int64_t> position_of(bool bit, const StringValue& value, Args words, Meter& meter) {
   if (words.size() > 3) return rejected(kSyntaxError);
   const bool has_last = words.size() >= 2;
   BitRange range;
   if (!words.empty()) range.first = TRY(checked_integer(words[0]));
   if (words.size() == 3) range.unit_bits = TRY(parse_unit(words[2]));
   if (has_last) range.last = TRY(checked_integer(words[1]));
-  const auto [begin, end] = range.bits_of(bytes);
-  const uint64_t word_without_bit = bit ? 0 : UINT64_MAX;
-  size_t at = begin;
-  while (at < end && bit_at(bytes, at) != bit)
-    at += at % 8 == 0 && at + 64 <= end && word_at(bytes, at) == word_without_bit ? 64 : 1;
-  meter.spend_unpriced(work_of_copying((at - begin) / 8));
+  const auto [begin, end] = range.bits_of(value);
+  if (begin >= end) return -1;
+  const size_t at = first_position(bit, value, begin, end);
+  if (is_whole_string(value.kind)) meter.spend_unpriced((at - begin) / 64);
   if (at < end) return at;
-  return bit || has_last || begin >= end ? -1 : static_cast<int64_t>(end);
+  return bit || has_last ? -1 : static_cast<int64_t>(end);
 }
 
 Result<void> find_bit(Args args, Reading& reading, std::string& out) {
   const int64_t bit = TRY(checked_integer(args[2]));
   if (bit != 0 && bit != 1) return rejected("ERR The bit argument must be 1 or 0.");
-  if (const std::optional<Value> value = TRY(checked_string(reading.find(args[1])))) {
-    put_integer(out, TRY(position_of(bit == 1, value->bytes, args.subspan(3), reading.store.meter)));
+  if (const std::optional<StringValue> value = TRY(bitmap_of(reading, args[1]))) {
+    put_integer(out, TRY(position_of(bit == 1, *value, args.subspan(3), reading.store.meter)));
   } else {
     put_integer(out, bit == 1 ? -1 : 0);
   }
@@ -150,30 +158,32 @@ Result<void> combine_bits(Args args, Store& store, std::string& out) {
   const auto is = [&](std::string_view operation) { return equals_ignoring_case(args[1], operation); };
   if (!is("and") && !is("or") && !is("xor") && !is("not")) return rejected(kSyntaxError);
   if (is("not") && args.size() > 4) return rejected("ERR BITOP NOT must be called with a single source key.");
-  std::vector<std::string_view> sources;
+  std::vector<StringValue> sources;
   WorkLimit work(store);
   Reading reading{store, store.log_time_ms()};
   for (const std::string_view key : args.subspan(3)) {
-    sources.push_back(TRY(checked_string(reading.find(key))).value_or(Value()).bytes);
-    TRY(work.spend(sources.back().size() / 8));
+    sources.push_back(TRY(bitmap_of(reading, key)).value_or(StringValue()));
+    TRY(work.spend(sources.back().size / 8));
   }
-  const auto [shortest, longest] = std::ranges::minmax(sources, {}, &std::string_view::size);
+  const auto [shortest, longest] = std::ranges::minmax(sources, {}, &StringValue::size);
 
   // The result begins as the neutral element; NOT is XOR with ones. Short sources count as padded with zeros.
-  std::string result(is("and") || is("not") ? shortest.size() : 0, '\xff');
-  result.resize(longest.size());
-  const auto fold_with = [&](auto operation) {
-    for (const std::string_view source : sources) {
-      std::transform(source.begin(), source.end(), result.begin(), result.begin(), operation);
-      store.meter.spend_aside(source.size() / 8);
-    }
-  };
-  if (is("and")) {
-    fold_with(std::bit_and<char>());
-  } else if (is("or")) {
-    fold_with(std::bit_or<char>());
-  } else {
-    fold_with(std::bit_xor<char>());
+  store.meter.borrow(3 * longest.size);  // with the stored result, so that one beyond the budget fails at once
+  std::string& result = store.meter.make_buffer(longest.size);
+  const size_t ones = is("and") || is("not") ? shortest.size : 0;
+  for (; result.size() < longest.size; store.meter.check()) {
+    const bool is_one = result.size() < ones;
+    const size_t count = std::min((is_one ? ones : longest.size) - result.size(), limits::kMiB);
+    result.append(count, is_one ? '\xff' : '\0');
+    store.meter.spend_unpriced(work_of_copying(count));
+  }
+  const BitOperation operation = is("and") ? BitOperation::kAnd : is("or") ? BitOperation::kOr : BitOperation::kXor;
+  for (const StringValue& source : sources) {
+    source.visit(0, source.size, [&](size_t offset, std::string_view piece) {
+      fold_into(&result[offset], operation, piece);
+      return true;
+    });
+    store.meter.spend_aside(source.bytes.size() / 8);
   }
   if (result.empty()) {
     store.erase_and_notify(args[2]);
@@ -184,6 +194,46 @@ Result<void> combine_bits(Args args, Store& store, std::string& out) {
   put_number(out, result.size());
   return {};
 }
+
+// The bytes of a string that one command reads and writes.
+class BitEditor {
+ public:
+  explicit BitEditor(const StringValue& value) : value_(value) {}
+
+  bool get(size_t bit) { return (byte_at(bit / 8).now & mask_of(bit)) != 0; }
+  void set(size_t bit, bool to) {
+    if (get(bit) != to) byte_at(bit / 8).now ^= mask_of(bit);
+  }
+  // What has changed, if the string must have at least `size` bytes. The views are into this object.
+  std::vector<StringPatch> patches(size_t size) {
+    std::vector<StringPatch> all;
+    changed_.reserve(bytes_.size());
+    for (const auto& [offset, byte] : bytes_) {
+      if (byte.now == byte.old && (offset + 1 != size || size <= value_.size)) continue;
+      changed_ += static_cast<char>(byte.now);
+      if (all.empty() || all.back().offset + all.back().bytes.size() != offset) all.push_back({offset});
+      all.back().bytes = std::string_view(changed_).substr(changed_.size() - all.back().bytes.size() - 1);
+    }
+    return all;
+  }
+
+ private:
+  struct Byte {
+    uint8_t old;
+    uint8_t now = old;
+  };
+
+  Byte& byte_at(size_t offset) {
+    if (last_ == bytes_.end() || last_->first != offset) last_ = bytes_.find(offset);
+    if (last_ == bytes_.end()) last_ = bytes_.emplace(offset, Byte{value_.byte_at(offset)}).first;
+    return last_->second;
+  }
+
+  StringValue value_;
+  std::map<size_t, Byte> bytes_;
+  std::map<size_t, Byte>::iterator last_ = bytes_.end();
+  std::string changed_;
+};
 
 using Wide = __int128;  // holds every sum of a field and an argument
 
@@ -204,23 +254,24 @@ struct BitField {
     if (overflow == Overflow::kFail && nearest != number) return std::nullopt;
     return wrapped(overflow == Overflow::kWrap ? number : nearest);
   }
-  int64_t load(std::string_view bytes) const {
+  int64_t load(BitEditor& bytes) const {
     Wide number = 0;
-    for (size_t i = 0; i < width; ++i) number = 2 * number + (bit_at(bytes, offset + i) ? 1 : 0);
+    for (size_t i = 0; i < width; ++i) number = 2 * number + (bytes.get(offset + i) ? 1 : 0);
     return wrapped(number);
   }
-  void store(std::string& bytes, int64_t number) const {
-    for (size_t i = 0; i < width; ++i) assign_bit(bytes, offset + i, (number >> (width - 1 - i) & 1) != 0);
+  void store(BitEditor& bytes, int64_t number) const {
+    for (size_t i = 0; i < width; ++i) bytes.set(offset + i, (number >> (width - 1 - i) & 1) != 0);
   }
 };
 
 // `type` is like "i16" or "u4". An `offset` like "#3" counts in fields.
-Result<BitField> parse_field(std::string_view type, std::string_view offset) {
+Result<BitField> parse_field(const Store& store, std::string_view type, std::string_view offset) {
   BitField field{.is_signed = type.starts_with('i')};
   if (field.is_signed || type.starts_with('u')) field.width = parse_integer(type.substr(1)).value_or(0);
   if (field.width == 0 || field.width > (field.is_signed ? 64U : 63U))
     return rejected("ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.");
-  field.offset = TRY(offset.starts_with('#') ? parse_offset(offset.substr(1), field.width) : parse_offset(offset));
+  field.offset =
+      TRY(offset.starts_with('#') ? parse_offset(store, offset.substr(1), field.width) : parse_offset(store, offset));
   return field;
 }
 
@@ -240,7 +291,7 @@ struct FieldAccess {
   Overflow overflow = Overflow::kWrap;
 
   // Returns the reply; nothing after an overflow with FAIL.
-  std::optional<int64_t> apply(std::string& bytes) const {
+  std::optional<int64_t> apply(BitEditor& bytes) const {
     const int64_t old = field.load(bytes);
     if (verb == Verb::kGet) return old;
     // As in Redis, SET of an unsigned field takes a negative argument for a very large one.
@@ -255,9 +306,21 @@ struct FieldAccess {
 struct FieldAccesses {
   std::vector<FieldAccess> list;
   size_t written_bits = 0;  // the end of the last field that is written
+
+  void apply(BitEditor& bytes, Meter& meter, std::string& out) const {
+    put_array(out, list.size());
+    for (const FieldAccess& access : list) {
+      const size_t touched = access.field.width / 8 + 1;
+      meter.spend_unpriced(touched * kWorkOfMember);
+      meter.reserve(touched * kBytesOfMember);
+      meter.check();
+      const std::optional<int64_t> reply = access.apply(bytes);
+      reply ? put_integer(out, *reply) : put_null(out);
+    }
+  }
 };
 
-Result<FieldAccesses> parse_accesses(Args args) {
+Result<FieldAccesses> parse_accesses(const Store& store, Args args) {
   FieldAccesses accesses;
   FieldAccess access;  // its overflow carries over to the next one
   for (size_t at = 2; at < args.size(); ++at) {
@@ -274,7 +337,7 @@ Result<FieldAccesses> parse_accesses(Args args) {
     } else {
       return rejected(kSyntaxError);
     }
-    access.field = TRY(parse_field(args[at + 1], args[at + 2]));
+    access.field = TRY(parse_field(store, args[at + 1], args[at + 2]));
     at += 2;
     if (access.verb != Verb::kGet) {
       access.argument = TRY(checked_integer(args[++at]));
@@ -286,31 +349,25 @@ Result<FieldAccesses> parse_accesses(Args args) {
 }
 
 Result<void> read_bit_fields(Args args, Reading& reading, std::string& out) {
-  const FieldAccesses accesses = TRY(parse_accesses(args));
+  const FieldAccesses accesses = TRY(parse_accesses(reading.store, args));
   if (accesses.written_bits > 0) return rejected("ERR BITFIELD_RO only supports the GET subcommand");
-  const Value value = TRY(checked_string(reading.find(args[1]))).value_or(Value());
-  put_array(out, accesses.list.size());
-  for (const FieldAccess& access : accesses.list) put_integer(out, access.field.load(value.bytes));
+  BitEditor bytes(TRY(bitmap_of(reading, args[1])).value_or(StringValue()));
+  accesses.apply(bytes, reading.store.meter, out);
   return {};
 }
 
 Result<void> access_bit_fields(Args args, Store& store, std::string& out) {
-  const FieldAccesses accesses = TRY(parse_accesses(args));
+  const FieldAccesses accesses = TRY(parse_accesses(store, args));
   if (accesses.written_bits == 0) {
     Reading reading{store, store.log_time_ms()};
     return read_bit_fields(args, reading, out);
   }
-  const Value old = TRY(checked_string(store.find(args[1]))).value_or(Value());
-  if (accesses.written_bits > 8 * limits::kMaxValueBytes) return rejected(kStringTooLong);
-  std::string bytes = padded(old.bytes, accesses.written_bits);
-  store.meter.spend_unpriced(work_of_copying(bytes.size()));
-  put_array(out, accesses.list.size());
-  for (const FieldAccess& access : accesses.list) {
-    const std::optional<int64_t> reply = access.apply(bytes);
-    reply ? put_integer(out, *reply) : put_null(out);
-  }
-  if (bytes == old.bytes) return {};
-  store.put(args[1], {Kind::kString, bytes, old.expire_at_ms});
+  BitEditor bytes(TRY(bitmap_of(store, args[1])).value_or(StringValue()));
+  if (accesses.written_bits > 8 * store.max_string_bytes()) return rejected(kStringTooLong);
+  accesses.apply(bytes, store.meter, out);
+  const std::vector<StringPatch> patches = bytes.patches((accesses.written_bits + 7) / 8);
+  if (patches.empty()) return {};
+  store.patch(args[1], patches);
   store.notify(EventClass::kString, "setbit", args[1]);
   return {};
 }

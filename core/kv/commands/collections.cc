@@ -28,11 +28,11 @@ bool is_short_name(std::string_view name, std::string& out) {
 }
 
 void count_fields_of(Type type, Args args, Reading& reading, std::string& out) {
-  const std::optional<Value> value = reading.find(args[1]);
+  const std::optional<StringValue> value = reading.string(args[1]);
   if (!value) return put_integer(out, 0);
   if (type_of(value->kind) != type) return put_error(out, kWrongType);
-  const uint64_t count =
-      is_large(value->kind) ? CollectionHead::decode(value->bytes).count : CollectionView(type, value->bytes).size();
+  const uint64_t count = is_large(value->kind) ? CollectionHead::decode(value->bytes).sums.count
+                                               : CollectionView(type, value->bytes).size();
   put_integer(out, static_cast<int64_t>(count));
 }
 

@@ -21,6 +21,12 @@ class ArrayReply {
     put_bulk(items_, bytes);
     ++count_;
   }
+  void add_string(Listing& listing, const KeyEntry& entry) {
+    if (is_whole_string(entry.value.kind)) return add(entry.value.bytes);
+    if (bytes() + CollectionHead::decode(entry.value.bytes).length <= max_bytes_)
+      return add(listing.large_string(entry));
+    max_bytes_ = 0;
+  }
   size_t bytes() const { return items_.size(); }
   bool too_long() const { return bytes() > max_bytes_; }
   void write(std::string& out) const {
@@ -171,7 +177,7 @@ void range(Args args, Listing& listing, std::string& out) {
     if (!is_string(entry.value.kind)) return true;
     listing.note(entry);
     reply.add(entry.key);
-    reply.add(entry.value.bytes);
+    reply.add_string(listing, entry);
     return --limit > 0 && !reply.too_long();
   });
   reply.write(out);

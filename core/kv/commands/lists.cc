@@ -51,7 +51,7 @@ void visit_matches(const CollectionView& list, Ranks ranks, Direction end, std::
     const size_t rank = end == kLeftEnd ? left.begin++ : --left.end;
     return field.value != element || visitor(rank, field.name);
   };
-  list.visit_ranks(ranks.begin, ranks.end, end, std::cref(match));
+  list.visit_ranks(ranks.begin, ranks.end, end, Viewed::kInPassing, std::cref(match));
 }
 
 void get_list_element(Args args, Reading& reading, std::string& out) {
@@ -235,7 +235,7 @@ void insert_at_rank(Store& store, std::string_view key, const CollectionView& li
   const Relabelling plan = plan_insertion(list, rank);
   std::vector<std::string> moved;
   std::vector<uint64_t> vacated;
-  list.visit_ranks(plan.window.begin, plan.window.end, kLeftEnd, [&](FieldView field) {
+  list.visit_ranks(plan.window.begin, plan.window.end, kLeftEnd, Viewed::kUntilWritten, [&](FieldView field) {
     moved.emplace_back(field.value);
     if (const uint64_t old = SortableBytes::decode(field.name); !plan.uses(old)) vacated.push_back(old);
     return true;
@@ -289,6 +289,7 @@ void remove_elements(Args args, Store& store, std::string& out) {
   std::vector<uint64_t> positions;
   visit_matches(*list, {0, list->size()}, end, args[3], [&](size_t, std::string_view name) {
     positions.push_back(SortableBytes::decode(name));
+    store.meter.borrow(positions.size() * kBytesOfStep);
     return positions.size() != count;
   });
   for (const uint64_t position : positions) store.erase_field(args[1], SortableBytes(position));

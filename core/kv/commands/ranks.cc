@@ -40,7 +40,7 @@ bool put_ranks(std::string& out, ReplyBound bound, const CollectionView& view, R
     put(out, field);
     return bound.holds(out);
   };
-  view.visit_ranks(ranks.begin, ranks.end, direction, std::cref(visitor));
+  view.visit_ranks(ranks.begin, ranks.end, direction, Viewed::kInPassing, std::cref(visitor));
   return !too_long(out, bound);
 }
 
@@ -50,7 +50,7 @@ void erase_ranks(Store& store, std::string_view key, CollectionView view, Ranks 
     store.erase(key);
     return;
   }
-  if (store.erase_most_fields(key, ranks.begin, ranks.end)) return;
+  if (store.erase_ranks(key, ranks.begin, ranks.end)) return;
   while (store.erase_field(key, view.nth(ranks.end - 1).name)) {
     if (--ranks.end == ranks.begin) return;
     view = *store.collection(key, view.type());

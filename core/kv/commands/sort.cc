@@ -115,10 +115,10 @@ class Sorter {
       return true;
     };
     if (options_.keeps_order) {
-      source.visit_ranks(wanted.begin, wanted.end, direction, collect);
+      source.visit_ranks(wanted.begin, wanted.end, direction, Viewed::kUntilWritten, collect);
       return items;
     }
-    source.visit_ranks(0, size, Direction::kForward, collect);
+    source.visit_ranks(0, size, Direction::kForward, Viewed::kUntilWritten, collect);
     for (Item& item : items) {
       expect_keys(options_.by, items, item);
       TRY(weigh(item));

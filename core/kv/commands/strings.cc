@@ -20,19 +20,26 @@ void set_and_notify(Store& store, std::string_view key, const Value& value) {
 }
 
 // For the writes that Redis counts as reads, too.
-std::optional<Value> find_counted(Store& store, std::string_view key) {
-  return Reading{store, store.log_time_ms()}.find(key);
+std::optional<StringValue> find_counted(Store& store, std::string_view key) {
+  return Reading{store, store.log_time_ms()}.string(key);
 }
 
-void get(Args args, Reading& reading, std::string& out) { put_value_or_null(out, reading.find(args[1])); }
+void get(Args args, Reading& reading, std::string& out) {
+  put_value_or_null(out, reading.store, reading.string(args[1]));
+}
 
 void get_many(Args args, Reading& reading, std::string& out) {
   const Args keys = args.subspan(1);
   const ReplyBound bound(reading, out);
   put_array(out, keys.size());
   for (std::string_view key : keys) {
-    const std::optional<Value> value = reading.find(key);
-    value&& is_string(value->kind) ? put_bulk(out, value->bytes) : put_null(out);
+    const std::optional<StringValue> value = reading.string(key);
+    if (!value || !is_string(value->kind)) {
+      put_null(out);
+    } else if (const size_t end = out.size(); !put_string(out, reading.store, *value)) {
+      out.erase(bound.begin, end - bound.begin);
+      return;
+    }
     if (too_long(out, bound)) return;
   }
 }
@@ -46,9 +53,9 @@ void get_range(Args args, Reading& reading, std::string& out) {
   auto first = parse_integer(args[2]);
   auto last = parse_integer(args[3]);
   if (!first || !last) return put_error(out, kNotAnInteger);
-  auto value = reading.find(args[1]);
+  auto value = reading.string(args[1]);
   if (is_no_string(value, out)) return;
-  int64_t size = value ? static_cast<int64_t>(value->bytes.size()) : 0;
+  int64_t size = value ? static_cast<int64_t>(value->size) : 0;
   int64_t from = *first;
   int64_t to = *last;
   if (size == 0 || (from < 0 && to < 0 && from > to)) return put_bulk(out, {});
@@ -56,17 +63,18 @@ void get_range(Args args, Reading& reading, std::string& out) {
   if (to < 0) to = std::max<int64_t>(size + to, 0);
   to = std::min(to, size - 1);
   if (from > to) return put_bulk(out, {});
-  put_bulk(out, value->bytes.substr(static_cast<size_t>(from), static_cast<size_t>(to - from + 1)));
+  put_string(out, reading.store, *value, static_cast<size_t>(from), static_cast<size_t>(to + 1));
 }
 
 void get_typed(Args args, Reading& reading, std::string& out) {
-  auto value = reading.find(args[1]);
+  auto value = reading.string(args[1]);
   if (!value) return put_null(out);
   if (is_no_string(value, out)) return;
+  const size_t begin = out.size();
   put_array(out, 2);
-  if (value->kind == Kind::kString) {
+  if (value->kind != Kind::kNum) {
     put_bulk(out, "string");
-    put_bulk(out, value->bytes);
+    if (const size_t end = out.size(); !put_string(out, reading.store, *value)) out.erase(begin, end - begin);
   } else {
     put_bulk(out, "num");
     put_integer(out, parse_integer(value->bytes).value_or(0));
@@ -162,7 +170,7 @@ void set(Args args, Store& store, std::string& out) {
   if (o.get && is_no_string(before, out)) return;
   bool done = !(o.only_new && before) && !(o.only_existing && !before);
   if (o.get) {
-    put_value_or_null(out, store.find(key));
+    if (!put_value_or_null(out, store, store.string(key))) return;
   } else if (done) {
     put_ok(out);
   } else {
@@ -192,15 +200,13 @@ void set_if_new(Args args, Store& store, std::string& out) {
 
 void get_and_set(Args args, Store& store, std::string& out) {
   auto value = find_counted(store, args[1]);
-  if (is_no_string(value, out)) return;
-  put_value_or_null(out, value);
+  if (!put_value_or_null(out, store, value)) return;
   set_and_notify(store, args[1], {Kind::kString, args[2], 0});
 }
 
 void get_and_delete(Args args, Store& store, std::string& out) {
   auto value = find_counted(store, args[1]);
-  if (is_no_string(value, out)) return;
-  put_value_or_null(out, value);
+  if (!put_value_or_null(out, store, value)) return;
   if (value) store.erase_and_notify(args[1]);
 }
 
@@ -213,7 +219,7 @@ void get_and_expire(Args args, Store& store, std::string& out) {
   if (o.expiry != Options::Expiry::kNone) {
     auto deadline = positive_deadline(o.time, o.unit(), o.absolute(), store, args[0], out);
     if (!deadline) return;
-    put_bulk(out, value->bytes);
+    if (!put_string(out, store, *value)) return;
     if (*deadline <= store.log_time_ms()) {
       store.erase_and_notify(args[1]);
     } else {
@@ -222,8 +228,7 @@ void get_and_expire(Args args, Store& store, std::string& out) {
     }
     return;
   }
-  put_bulk(out, value->bytes);
-  if (!o.persist || value->expire_at_ms == 0) return;
+  if (!put_string(out, store, *value) || !o.persist || value->expire_at_ms == 0) return;
   store.set_expiry(args[1], 0);
   store.notify(EventClass::kGeneric, "persist", args[1]);
 }
@@ -303,18 +308,12 @@ void add_decimal(Args args, Store& store, std::string& out) {
 }
 
 void append(Args args, Store& store, std::string& out) {
-  auto value = store.find(args[1]);
+  auto value = store.string(args[1]);
   if (is_no_string(value, out)) return;
-  size_t size = (value ? value->bytes.size() : 0) + args[2].size();
-  if (size > limits::kMaxValueBytes) return put_error(out, kStringTooLong);
-  if (value) {
-    std::string joined;
-    joined.reserve(size);
-    (joined += value->bytes) += args[2];
-    store.put(args[1], {Kind::kString, joined, value->expire_at_ms});
-  } else {
-    store.put(args[1], {Kind::kString, args[2], 0});
-  }
+  const StringPatch patch{value ? value->size : 0, args[2]};
+  const size_t size = patch.offset + patch.bytes.size();
+  if (size > store.max_string_bytes()) return put_error(out, kStringTooLong);
+  store.patch(args[1], {&patch, 1});
   store.notify(EventClass::kString, "append", args[1]);
   put_integer(out, static_cast<int64_t>(size));
 }
@@ -323,19 +322,16 @@ void set_range(Args args, Store& store, std::string& out) {
   auto offset = parse_integer(args[2]);
   if (!offset) return put_error(out, kNotAnInteger);
   if (*offset < 0) return put_error(out, "ERR offset is out of range");
-  std::string_view part = args[3];
-  auto value = store.find(args[1]);
+  const StringPatch patch{static_cast<size_t>(*offset), args[3]};
+  auto value = store.string(args[1]);
   if (is_no_string(value, out)) return;
-  size_t size = value ? value->bytes.size() : 0;
-  if (part.empty()) return put_integer(out, static_cast<int64_t>(size));
-  if (static_cast<uint64_t>(*offset) > limits::kMaxValueBytes - part.size()) return put_error(out, kStringTooLong);
-  auto from = static_cast<size_t>(*offset);
-  std::string bytes(value ? value->bytes : std::string_view());
-  bytes.resize(std::max(size, from + part.size()), '\0');
-  part.copy(bytes.data() + from, part.size());
-  store.put(args[1], {Kind::kString, bytes, value ? value->expire_at_ms : 0});
+  const size_t size = value ? value->size : 0;
+  if (patch.bytes.empty()) return put_integer(out, static_cast<int64_t>(size));
+  const size_t end = patch.offset + patch.bytes.size();
+  if (end > store.max_string_bytes()) return put_error(out, kStringTooLong);
+  store.patch(args[1], {&patch, 1});
   store.notify(EventClass::kString, "setrange", args[1]);
-  put_integer(out, static_cast<int64_t>(bytes.size()));
+  put_integer(out, static_cast<int64_t>(std::max(size, end)));
 }
 
 acl::KeyNeeds needs_of_set(Args args) {

@@ -6,9 +6,9 @@
 //     machine.apply(index, payload, sink);
 //   }
 //
-// Wanted keys stay pinned as long as the Demand exists. So each attempt of a unit gets further than the one before,
-// however small the cache is, and a key that is written while a job reads its old value is still in memory when that
-// value arrives.
+// Wanted keys and loaded pages stay pinned as long as the Demand exists. So each attempt of a unit gets further than
+// the one before, however small the cache is, and a key that is written while a job reads its old value is still in
+// memory when that value arrives.
 #pragma once
 
 #include <map>
@@ -72,6 +72,7 @@ class Demand {
 
  private:
   Result<void> load_key(const Miss& miss, Table& table, storage::Pace& pace);
+  Result<void> load_pages(const Miss& miss, Table& table, storage::Pace& pace);
   Result<void> list(Listings& commands, storage::Pace& pace);
   size_t most_loaded_bytes() const;
   bool has_loaded_enough() const { return loaded_bytes_ > most_loaded_bytes(); }

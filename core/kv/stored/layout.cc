@@ -76,7 +76,10 @@ std::optional<KeyEntry> decode_entry_key(std::string_view entry_key) {
 }
 
 bool is_valid(const Value& value) {
-  if (is_large(value.kind)) return value.bytes.size() == sizeof(CollectionHead);
+  if (value.kind == Kind::kLargeString)
+    return value.bytes.size() == sizeof(CollectionHead) &&
+           CollectionHead::decode(value.bytes).length - 1 < limits::kMaxStringBytes;
+  if (is_large(value.kind)) return value.bytes.size() == CollectionHead::kBytes;
   return value.bytes.size() <= limits::kMaxValueBytes;
 }
 
@@ -86,6 +89,14 @@ HeadKey::HeadKey(Space space, std::string_view key) {
   const SpaceBytes space_bytes(space);
   for (const std::string_view part : {kHeadEntries, std::string_view(space_bytes), key})
     bytes_.insert(bytes_.end(), part.begin(), part.end());
+}
+
+PageKey::PageKey(Generation generation, Space space, uint64_t page) {
+  const auto add = [this](std::string_view part) { size_ += part.copy(bytes_ + size_, part.size()); };
+  add(kPageEntries);
+  add(BigEndian(generation.bits));
+  add(SpaceBytes(space));
+  add(std::string_view(BigEndian(page)).substr(2));
 }
 
 // The lowest 32 bits of the hash in reverse order, and of those the highest.
@@ -107,8 +118,8 @@ std::string expiry_key(Space space, int64_t expire_at_ms, std::string_view key) 
   return joined({kExpiryEntries, BigEndian(expire_at_ms), SpaceBytes(space), key});
 }
 
-std::string element_prefix(Space space, uint16_t slot, uint64_t generation) {
-  return joined({kElementEntries, BigEndian(slot), BigEndian(generation), SpaceBytes(space)});
+std::string element_prefix(Space space, uint16_t slot, Generation generation) {
+  return joined({kElementEntries, BigEndian(slot), BigEndian(generation.bits), SpaceBytes(space)});
 }
 
 std::string session_key(uint64_t id) { return joined({kSessionEntries, BigEndian(id)}); }
@@ -137,14 +148,16 @@ void erase_expiry_entry(storage::MemoryRunBuilder& out, Space space, int64_t exp
   out.add({kExpiryEntries, BigEndian(expire_at_ms), SpaceBytes(space), key}, {}, EntryKind::kTombstone);
 }
 
-void put_element(storage::MemoryRunBuilder& out, Space space, uint16_t slot, uint64_t generation, std::string_view name,
-                 std::optional<std::string_view> value) {
-  out.add({kElementEntries, BigEndian(slot), BigEndian(generation), SpaceBytes(space), name}, {value.value_or("")},
+void put_element(storage::MemoryRunBuilder& out, Space space, uint16_t slot, Generation generation,
+                 std::string_view name, std::optional<std::string_view> value) {
+  out.add({kElementEntries, BigEndian(slot), BigEndian(generation.bits), SpaceBytes(space), name}, {value.value_or("")},
           value ? EntryKind::kValue : EntryKind::kTombstone);
 }
 
-void erase_elements(storage::MemoryRunBuilder& out, uint16_t slot, uint64_t generation) {
-  out.add({kElementEntries, BigEndian(slot), BigEndian(generation)}, {}, EntryKind::kPrefixTombstone);
+void erase_elements(storage::MemoryRunBuilder& out, uint16_t slot, Generation generation) {
+  if (generation.is_paged())
+    return out.add({kPageEntries, BigEndian(generation.bits)}, {}, EntryKind::kPrefixTombstone);
+  out.add({kElementEntries, BigEndian(slot), BigEndian(generation.bits)}, {}, EntryKind::kPrefixTombstone);
 }
 
 std::optional<KeyEntry> decode_key_entry(const storage::Entry& entry) {
@@ -176,6 +189,14 @@ std::optional<ElementKey> decode_element_key(std::string_view key) {
   return ElementKey{slot, space, key.substr(0, name_at), key.substr(name_at)};
 }
 
+std::optional<PageAddress> decode_page_key(std::string_view key) {
+  Reader in(key);
+  if (as_text(in.raw(1)) != kPageEntries) return std::nullopt;
+  PageAddress address{{std::byteswap(in.u64())}, read_space(in), uint64_t{std::byteswap(in.u16())} << 32};
+  address.page |= std::byteswap(in.u32());
+  return in.ok() ? std::optional(address) : std::nullopt;
+}
+
 std::optional<uint64_t> decode_session_key(std::string_view key) {
   if (!key.starts_with(kSessionEntries) || key.size() != kSessionEntries.size() + 8) return std::nullopt;
   return std::byteswap(Reader(key.substr(kSessionEntries.size())).u64());
@@ -186,6 +207,9 @@ bool is_foreign(std::string_view entry_key, const Ownership& ownership) {
     return !ownership.spaces.contains(space) || !ownership.slots.contains(slot % kSlots);
   };
   if (const auto entry = decode_entry_key(entry_key)) return lacks(entry->space, slot_of(entry->key));
+  if (const auto page = decode_page_key(entry_key))
+    return lacks(page->space, page->generation.home()) &&
+           !std::ranges::binary_search(ownership.moved, page->generation.bits);
   const auto element = decode_element_key(entry_key);
   return element && lacks(element->space, element->slot);
 }

@@ -2,7 +2,8 @@
 // they sort; `space` (core/kv/spaces.h) is one byte below 255, and otherwise 255 and a u64.
 //
 //   entry    key                                         value
-//   element  'e' slot u16, generation u64, space, name   the value of a field of a large collection
+//   element  'e' slot u16, generation u64, space, name   the value of a field of a flat collection
+//   page     'g' generation u64, space, page u48, part u8   a part of a page of a paged value (page_format.h)
 //   head     'k' space, key                              kind u8, expiry varint, version varint, the bytes of the Value
 //   script   'l' SHA-1 in hexadecimal                    ScriptTable::encode()
 //   map      'm'                                         shard::Map::encode()
@@ -10,8 +11,8 @@
 //   session  's' id u64                                  SessionTable::encode()
 //   expiry   'x' expiry u64, space, key                  empty; only for keys that expire
 //
-// A collection gets a new generation when it is made. Deleting it writes one prefix tombstone, 'e' slot generation, and
-// compaction then drops its elements.
+// A large value gets a new Generation when it is made. Deleting it writes one prefix tombstone, which ends with the
+// generation, and compaction then drops its elements or pages.
 //
 // The version of a key stands for the log index of its last change (Summary::version_base).
 //
@@ -27,6 +28,7 @@
 #include <string_view>
 
 #include "core/kv/spaces.h"
+#include "core/kv/table/totals.h"
 #include "core/kv/value.h"
 #include "core/shard/slot_set.h"
 #include "core/storage/memory_run.h"
@@ -38,13 +40,14 @@ inline constexpr uint32_t kScanPositions = uint32_t{1} << kScanPositionBits;
 
 // The beginnings of the keys.
 inline constexpr std::string_view kElementEntries = "e";
+inline constexpr std::string_view kPageEntries = "g";
 inline constexpr std::string_view kHeadEntries = "k";
 inline constexpr std::string_view kScriptEntries = "l";
 inline constexpr std::string_view kMapEntry = "m";
 inline constexpr std::string_view kScanEntries = "p";
 inline constexpr std::string_view kSessionEntries = "s";
 inline constexpr std::string_view kExpiryEntries = "x";
-static_assert(kHeadEntries[0] == storage::kFilteredKey);
+static_assert(kHeadEntries[0] == storage::kFilteredKey && kPageEntries[0] == storage::kPartedKey);
 
 // The key of a head entry; needs no allocation for usual keys.
 class HeadKey {
@@ -56,12 +59,23 @@ class HeadKey {
   boost::container::small_vector<char, 128> bytes_;
 };
 
+// The key of a page, without the number of a part.
+class PageKey {
+ public:
+  PageKey(Generation generation, Space space, uint64_t page);
+  std::string_view view() const { return {bytes_, size_}; }
+
+ private:
+  char bytes_[24];
+  size_t size_ = 0;
+};
+
 // `key_hash` is hash_of_key() of the key.
 [[nodiscard]] uint32_t scan_position(uint64_t key_hash);
 [[nodiscard]] std::string scan_prefix(Space space);
 [[nodiscard]] std::string scan_key(Space space, uint32_t position);  // sorts before the entries of the position
 [[nodiscard]] std::string expiry_key(Space space, int64_t expire_at_ms, std::string_view key);
-[[nodiscard]] std::string element_prefix(Space space, uint16_t slot, uint64_t generation);  // the name follows
+[[nodiscard]] std::string element_prefix(Space space, uint16_t slot, Generation generation);  // the name follows
 [[nodiscard]] std::string session_key(uint64_t id);
 
 void put_head_entry(storage::MemoryRunBuilder& out, Space space, std::string_view key, const Value& value,
@@ -73,9 +87,9 @@ void erase_key_entries(storage::MemoryRunBuilder& out, Space space, std::string_
 void put_expiry_entry(storage::MemoryRunBuilder& out, Space space, int64_t expire_at_ms, std::string_view key);
 void erase_expiry_entry(storage::MemoryRunBuilder& out, Space space, int64_t expire_at_ms, std::string_view key);
 // Without a value, removes the element.
-void put_element(storage::MemoryRunBuilder& out, Space space, uint16_t slot, uint64_t generation, std::string_view name,
-                 std::optional<std::string_view> value);
-void erase_elements(storage::MemoryRunBuilder& out, uint16_t slot, uint64_t generation);
+void put_element(storage::MemoryRunBuilder& out, Space space, uint16_t slot, Generation generation,
+                 std::string_view name, std::optional<std::string_view> value);
+void erase_elements(storage::MemoryRunBuilder& out, uint16_t slot, Generation generation);
 
 // A head, scan or expiry entry. The views are into the entry.
 struct KeyEntry {
@@ -95,6 +109,13 @@ struct ElementKey {
 };
 // Nothing: `key` is not that of an element.
 [[nodiscard]] std::optional<ElementKey> decode_element_key(std::string_view key);
+struct PageAddress {
+  Generation generation;
+  Space space = 0;
+  uint64_t page = 0;
+};
+// Nothing: `key` does not begin with a PageKey.
+[[nodiscard]] std::optional<PageAddress> decode_page_key(std::string_view key);
 // Nothing: `key` is not that of a session.
 [[nodiscard]] std::optional<uint64_t> decode_session_key(std::string_view key);
 

@@ -1,5 +1,6 @@
 #include "core/kv/stored/listing.h"
 
+#include "core/kv/stored/value_reader.h"
 #include "core/kv/work.h"
 
 namespace mneme::kv {
@@ -46,6 +47,16 @@ void Listing::visit(std::string_view from, const Visitor& visitor) {
 
 void Listing::visit_positions(uint32_t from, const Visitor& visitor) {
   list_entries(*this, scan_prefix(space), scan_key(space, from), without_expired(*this, visitor));
+}
+
+std::string Listing::large_string(const KeyEntry& entry) {
+  Result<std::string> bytes = ValueReader(entry.space, slot_of(entry.key), entry.value).read_string(layers, pace);
+  if (!bytes) {
+    error = std::move(bytes).error();
+    return {};
+  }
+  work += work_of_listing_key(bytes->size());
+  return std::move(*bytes);
 }
 
 bool Listing::matches(std::string_view pattern, std::string_view key, GlobBudget& glob) {

@@ -44,6 +44,7 @@ struct Listing {
   void visit(std::string_view from, const Visitor& visitor);
   // Visits the keys by scan position, from the position `from` on, without their bytes.
   void visit_positions(uint32_t from, const Visitor& visitor);
+  std::string large_string(const KeyEntry& entry);  // only for a command with kReturnsAnyValue
   // `keys` without the expired ones. `slot`: the one that `keys` is about, if any.
   uint64_t count(std::optional<uint16_t> slot);
   // As glob_matches(), whose steps are work. May suspend.

@@ -97,6 +97,33 @@ Result<void> decode_runs(Reader& in, std::vector<storage::RunInfo>& runs) {
   return {};
 }
 
+void encode_time_and_moves(const Summary& summary, std::string& payload) {
+  Writer out(payload);
+  out.i64(summary.script_time_us);
+  out.u32(static_cast<uint32_t>(summary.moved.size()));
+  for (const MovedValue& value : summary.moved) {
+    out.u64(value.generation.bits);
+    out.u8(summary.spaces.database_of(value.space));
+    out.u16(value.slot);
+  }
+}
+
+// The spaces come later, so each MovedValue gets its database instead.
+Result<void> decode_time_and_moves(Reader& in, Summary& summary) {
+  summary.has_pages = true;
+  summary.script_time_us = in.i64();
+  if (static_cast<uint64_t>(summary.script_time_us) / 2000 > limits::kMaxTimeMs)
+    return damaged_manifest("its time of scripts is not valid");
+  for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) {
+    const MovedValue value{{in.u64()}, in.u8(), in.u16()};
+    if (value.space >= limits::kDatabases || value.slot >= kSlots ||
+        (!summary.moved.empty() && value <= summary.moved.back()))
+      return damaged_manifest("its list of moved values is not valid");
+    summary.moved.push_back(value);
+  }
+  return {};
+}
+
 void encode_tail(const Summary& summary, std::string& payload) {
   const WatchHistory& history = summary.watch_history;
   storage::append_varint(payload, summary.scripts);
@@ -146,7 +173,7 @@ std::string encode_manifest(const Summary& summary, const std::vector<storage::R
   std::string payload;
   Writer out(payload);
   out.raw(kCheckpointMagic);
-  out.u32(summary.script_time_us != 0 ? kManifestVersionWithTime : kManifestVersion);
+  out.u32(manifest_version_of(summary));
   out.u32(0);
   out.id(summary.index);
   out.id(summary.term);
@@ -175,7 +202,7 @@ std::string encode_manifest(const Summary& summary, const std::vector<storage::R
       for (const uint64_t number : {file.group.value, file.number, file.identity, file.bytes, file.hash})
         out.u64(number);
   }
-  if (summary.script_time_us != 0) out.i64(summary.script_time_us);
+  if (manifest_version_of(summary) >= kManifestVersionWithPages) encode_time_and_moves(summary, payload);
   encode_tail(summary, payload);
 
   std::string bytes;
@@ -201,10 +228,10 @@ Result<Manifest> decode_manifest(std::string_view bytes) {
   Manifest manifest{.version = in.u32()};
   const uint32_t reserved = in.u32();
   if (!in.ok() || type != 0 || magic != kCheckpointMagic) return damaged_manifest("its magic number is wrong");
-  if (manifest.version == 0 || manifest.version > kManifestVersionWithTime)
+  if (manifest.version == 0 || manifest.version > kManifestVersionWithPages)
     return fail(ErrorCode::kUnsupported,
                 fmt::format("checkpoint has format version {}; this build reads up to version {}", manifest.version,
-                            kManifestVersionWithTime));
+                            kManifestVersionWithPages));
   Summary& summary = manifest.summary;
   TRY(decode_head(in, manifest.version, summary));
   if (manifest.version >= kManifestVersion) {
@@ -216,10 +243,9 @@ Result<Manifest> decode_manifest(std::string_view bytes) {
     summary.longest_value = std::min<uint64_t>(in.u64(), limits::kMaxValueBytes);
     TRY(decode_totals(in, summary));
     TRY(decode_runs(in, manifest.runs));
-    if (manifest.version >= kManifestVersionWithTime) summary.script_time_us = in.i64();
-    if (static_cast<uint64_t>(summary.script_time_us) / 2000 > limits::kMaxTimeMs)
-      return damaged_manifest("its time of scripts is not valid");
+    if (manifest.version >= kManifestVersionWithPages) TRY(decode_time_and_moves(in, summary));
     if (!in.at_end()) TRY(decode_tail(in, summary));
+    for (MovedValue& value : summary.moved) value.space = summary.spaces[value.space];
     if (!block.at_end()) return damaged_manifest("it has bytes after its end");
   }
   if (!in.ok() || !in.at_end() || reserved != 0) return damaged_manifest("its header is not valid");

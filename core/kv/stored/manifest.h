@@ -30,8 +30,9 @@
 //                entry bytes, expiring keys, and the lower and upper 64 bits of the sum of their expiries
 //             4  number of runs, newest first. Each: its first key with a 4-byte length, and the number of its
 //                files u32. Each file: group, number, identity, bytes and hash, 8 bytes each
-//   only in version 6, which is written if this is not 0:
+//   only in version 6, which is written if the runs may have pages or if this is not 0:
 //             8  the last time that a script has seen, microseconds of log time
+//             4  number of values that RENAME has moved. Each: generation u64, database u8, present slot u16
 //   the rest is optional, and in varints:
 //                number of scripts; the spaces of the 16 databases (core/kv/spaces.h); index of the last SWAPDB
 //                number of creations (core/kv/table/watch_history.h). Each: its index minus the one before, hash u32
@@ -55,7 +56,7 @@ namespace mneme::kv {
 
 inline constexpr std::string_view kCheckpointMagic = "MNEMECKP";
 inline constexpr uint32_t kManifestVersion = 5;  // the first one that is a manifest
-inline constexpr uint32_t kManifestVersionWithTime = 6;
+inline constexpr uint32_t kManifestVersionWithPages = 6;
 inline constexpr size_t kBlockHeadBytes = 16;
 inline constexpr size_t kMaxManifestBytes = 15 * limits::kMiB;  // 100,000 files, and all slots of all databases
 
@@ -65,6 +66,9 @@ struct Manifest {
   std::vector<storage::RunInfo> runs;
 };
 
+[[nodiscard]] inline uint32_t manifest_version_of(const Summary& summary) {
+  return summary.has_pages || summary.script_time_us != 0 ? kManifestVersionWithPages : kManifestVersion;
+}
 [[nodiscard]] std::string encode_manifest(const Summary& summary, const std::vector<storage::RunInfo>& runs);
 // `bytes`: a checkpoint file, or of an old version at least its first block. kCorrupt; kUnsupported: a later release
 // has written it.

@@ -15,6 +15,15 @@
 
 namespace mneme::kv {
 
+// A paged value that RENAME has taken from its home (Generation) to another slot.
+struct MovedValue {
+  Generation generation;
+  Space space = 0;
+  uint16_t slot = 0;
+
+  auto operator<=>(const MovedValue&) const = default;
+};
+
 struct Summary {
   LogIndex index;  // the last applied entry
   Term term;       // of that entry
@@ -31,6 +40,7 @@ struct Summary {
   int64_t script_time_us = 0;  // RunningUnit::last_script_time_us
   Spaces spaces;
   RestoreMark restore_mark;
+  bool has_pages = false;  // the runs may have some, so earlier releases must refuse them
 
   // The rest may differ between replicas with the same state.
   Incarnation owner;                    // of the data directory that has the manifest
@@ -41,8 +51,13 @@ struct Summary {
   uint64_t longest_value = 0;           // no string or value of a field is longer
   std::vector<SlotTotals> slot_totals;  // of the slots that have keys, by database and slot
   WatchHistory watch_history;
+  std::vector<MovedValue> moved;  // sorted
 
-  Ownership ownership() const { return {shard.begun() ? shard.slots : shard::SlotSet::all(), spaces}; }
+  Ownership ownership() const {
+    Ownership owned{shard.begun() ? shard.slots : shard::SlotSet::all(), spaces};
+    for (const MovedValue& value : moved) owned.moved.push_back(value.generation.bits);
+    return owned;
+  }
 };
 
 }  // namespace mneme::kv

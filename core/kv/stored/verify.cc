@@ -1,11 +1,12 @@
 // verify_entries() of checkpoint.h. Each kind of entry is reduced to a sum of hashes, and the heads say which sums the
-// other kinds must have. So it needs little memory however large the shard is.
+// other kinds must have; pages are read from their heads. So it needs little memory however large the shard is.
 #include <fmt/format.h>
 
 #include <map>
 
 #include "core/kv/stored/checkpoint.h"
 #include "core/kv/stored/listing.h"
+#include "core/kv/stored/value_reader.h"
 
 namespace mneme::kv {
 
@@ -15,6 +16,8 @@ struct Sums {
   uint64_t scan = 0;
   uint64_t expiries = 0;
   uint64_t collections = 0;
+  uint64_t page_entries = 0;
+  std::vector<uint64_t> moved;
 };
 
 uint64_t scan_hash(const KeyEntry& entry, uint32_t position) {
@@ -26,38 +29,63 @@ uint64_t expiry_hash(const KeyEntry& entry) {
   return fold(hash_of_key(entry.key) + entry.space, static_cast<uint64_t>(entry.value.expire_at_ms));
 }
 
-uint64_t collection_hash(std::string_view prefix, CollectionHead head) {
-  head.generation = 0;  // the prefix has it
-  return xxh3(head.encoded(), xxh3(prefix));
+uint64_t collection_hash(std::string_view prefix, ElementSums sums) {
+  return xxh3(CollectionHead{.sums = sums}.encoded(), xxh3(prefix));
 }
 
-// The sum of collection_hash() over the generations that are not deleted.
-Result<uint64_t> sum_of_elements(const storage::Layers& layers, const Ownership& ownership, storage::Pace& pace) {
-  uint64_t sum = 0;
-  std::string prefix;
+// Visits the element or page entries that are neither deleted nor foreign.
+Result<void> visit_live_entries(const storage::Layers& layers, const Ownership& ownership, std::string_view prefix,
+                                storage::Pace& pace,
+                                const std::function<Result<void>(const storage::Entry&)>& visitor) {
   std::string deleted;
-  CollectionHead head;
-  auto end_collection = [&] {
-    if (head.count > 0) sum += collection_hash(prefix, std::exchange(head, {}));
-  };
   storage::MergeCursor cursor = layers.cursor();
-  TRY(cursor.seek(kElementEntries));
-  while (cursor.valid() && cursor.entry().key.starts_with(kElementEntries)) {
+  TRY(cursor.seek(prefix));
+  while (cursor.valid() && cursor.entry().key.starts_with(prefix)) {
     const storage::Entry& entry = cursor.entry();
-    if (entry.kind == storage::EntryKind::kPrefixTombstone) deleted = entry.key;
-    if (entry.kind == storage::EntryKind::kValue && !is_foreign(entry.key, ownership) &&
-        (deleted.empty() || !entry.key.starts_with(deleted))) {
-      const std::optional<ElementKey> element = decode_element_key(entry.key);
-      if (!element) return fail(ErrorCode::kInvalid, "an element has a malformed key");
-      if (element->prefix != prefix) {
-        end_collection();
-        prefix = element->prefix;
-      }
-      head.add(element->name, entry.value);
+    if (deleted.empty() || !entry.key.starts_with(deleted)) {
+      if (entry.kind == storage::EntryKind::kPrefixTombstone) deleted = entry.key;
+      if (entry.kind == storage::EntryKind::kValue && !is_foreign(entry.key, ownership)) TRY(visitor(entry));
     }
     pace.spend(entry.key.size() + entry.value.size());
     TRY(cursor.next());
   }
+  return {};
+}
+
+// `expected`: what the heads have led to.
+Result<void> check_page_entries(const storage::Layers& layers, const Ownership& ownership, Sums& expected,
+                                storage::Pace& pace) {
+  std::ranges::sort(expected.moved);
+  if (expected.moved != ownership.moved)
+    return fail(ErrorCode::kInvalid, "the list of moved values does not match the keys");
+  uint64_t entries = 0;
+  TRY(visit_live_entries(layers, ownership, kPageEntries, pace, [&](const storage::Entry&) -> Result<void> {
+    ++entries;
+    return {};
+  }));
+  if (entries == expected.page_entries) return {};
+  return fail(ErrorCode::kInvalid,
+              fmt::format("the runs keep {} parts of pages, but the keys have {}", entries, expected.page_entries));
+}
+
+// The sum of collection_hash() over the flat collections.
+Result<uint64_t> sum_of_elements(const storage::Layers& layers, const Ownership& ownership, storage::Pace& pace) {
+  uint64_t sum = 0;
+  std::string prefix;
+  ElementSums sums;
+  auto end_collection = [&] {
+    if (sums.count > 0) sum += collection_hash(prefix, std::exchange(sums, {}));
+  };
+  TRY(visit_live_entries(layers, ownership, kElementEntries, pace, [&](const storage::Entry& entry) -> Result<void> {
+    const std::optional<ElementKey> element = decode_element_key(entry.key);
+    if (!element) return fail(ErrorCode::kInvalid, "an element has a malformed key");
+    if (element->prefix != prefix) {
+      end_collection();
+      prefix = element->prefix;
+    }
+    sums += ElementSums::of(element->name, entry.value);
+    return {};
+  }));
   end_collection();
   return sum;
 }
@@ -74,6 +102,7 @@ Result<void> verify_entries(const storage::Layers& layers, const Ownership& owne
   };
   std::map<std::pair<Space, uint16_t>, Totals> found;
   Sums expected;
+  Result<uint64_t> pages = 0;  // of the last paged value
   TRY(for_each(kHeadEntries, [&](const KeyEntry& entry) {
     const HashedKey key(entry.key);
     const Value& value = entry.value;
@@ -83,8 +112,15 @@ Result<void> verify_entries(const storage::Layers& layers, const Ownership& owne
     if (value.expire_at_ms != 0) expected.expiries += expiry_hash(entry);
     if (!is_large(value.kind)) return;
     const CollectionHead head = CollectionHead::decode(value.bytes);
-    expected.collections += collection_hash(element_prefix(entry.space, key.slot, head.generation), head);
+    if (!head.generation.is_paged()) {
+      expected.collections += collection_hash(element_prefix(entry.space, key.slot, head.generation), head.sums);
+    } else if (pages) {
+      pages = ValueReader(entry.space, key.slot, value).verify(layers, pace);
+      expected.page_entries += pages.value_or(0);
+      if (head.generation.home() != key.slot) expected.moved.push_back(head.generation.bits);
+    }
   }));
+  TRY(std::move(pages));
   for (const auto& [database, slot, totals] : slot_totals) found[{ownership.spaces[database], slot}] -= totals;
   for (const auto& [place, difference] : found)
     if (difference != Totals())
@@ -100,7 +136,7 @@ Result<void> verify_entries(const storage::Layers& layers, const Ownership& owne
     return fail(ErrorCode::kInvalid, "the index of expiries does not match the keys");
   if (sums.collections != expected.collections)
     return fail(ErrorCode::kInvalid, "the fields of large collections do not match their heads");
-  return {};
+  return check_page_entries(layers, ownership, expected, pace);
 }
 
 }  // namespace mneme::kv

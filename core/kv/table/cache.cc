@@ -32,9 +32,9 @@ bool Cache::tidy() {
   if (files_ != nullptr)
     files_->evict_pages(heap_.bytes() + slow_unit_bytes > limit + limit / 8 ? limit / 8 : limit / 2);
   Evictor::Eviction eviction{.work = records};
-  // The first round may only find that all records were used.
+  // The first round may only find that all records were used, and the second evict the pages of a value.
   for (size_t rounds = 0;
-       bytes() > limit && eviction.work > 0 && rounds <= 2 * evictors_.size() && !evictors_.empty();) {
+       bytes() > limit && eviction.work > 0 && rounds <= 3 * evictors_.size() && !evictors_.empty();) {
     if (!evictors_.front()->evict(eviction)) {
       evictors_.splice(evictors_.end(), evictors_, evictors_.begin());
       ++rounds;

@@ -2,7 +2,8 @@
 //
 // It counts records, their hash tables, runs in memory, and the index and filter pages of files. Records are evicted by
 // the CLOCK algorithm, over one table after the other. A record stays while it is dirty (newer than the files) or
-// pinned; such a record can still lose the fields of its collection, unless those are pinned too.
+// pinned; such a record can still lose the fields of its value, unless those are pinned too. A paged value loses
+// its pages first, one by one.
 //
 // Nothing here may influence a reply, a digest or the order of expiry: replicas have different limits and different
 // records in memory.
@@ -19,6 +20,7 @@
 #include "core/kv/events.h"
 #include "core/kv/store.h"
 #include "core/kv/table/heap.h"
+#include "core/kv/table/totals.h"
 #include "core/script/interpreter.h"
 #include "core/storage/file_store.h"
 #include "core/storage/memory_run.h"
@@ -59,6 +61,9 @@ class Cache {
   struct Pin {
     uint64_t key_hash;
     bool with_elements = false;
+
+    // Pins a page instead, and with it the pages above it.
+    static Pin of_page(Generation generation, uint64_t number) { return {mix(generation.bits) + number}; }
   };
   void pin(Pin pin);
   void unpin(Pin pin);
@@ -80,6 +85,8 @@ class Cache {
     uint64_t keyspace_misses = 0;
     uint64_t loaded_keys = 0;
     uint64_t evicted_keys = 0;
+    uint64_t loaded_pages = 0;
+    uint64_t evicted_pages = 0;
 
     void add(const Lookups& unit) {
       keyspace_hits += unit.hits;

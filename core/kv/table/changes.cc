@@ -4,6 +4,7 @@
 
 #include "core/base/bytes.h"
 #include "core/kv/stored/layout.h"
+#include "core/kv/table/page_saver.h"
 
 namespace mneme::kv {
 
@@ -76,7 +77,7 @@ void Changes::encode(const Change& change, storage::MemoryRunBuilder& out) {
     put_scan_entry(out, change.space, key, change.key_hash, record.value());
 }
 
-// The entries of records have other keys than all others, so they may go into any part.
+// The entries of records and pages have other keys than all others, so they may go into any part.
 std::shared_ptr<const storage::MemoryRun> Changes::seal_part(const storage::Gauge& gauge) {
   constexpr size_t kPrefetchedAhead = 8;
   if (!full_.empty()) {
@@ -93,14 +94,19 @@ std::shared_ptr<const storage::MemoryRun> Changes::seal_part(const storage::Gaug
     bytes_ -= changes_.back().bytes;
   }
   if (changes_.empty()) reuse(changes_, kKeptChanges);
+  if (has_pages()) entries_.reserve(std::min(entries_.bytes() + page_bytes_, part_bytes_) / 8 * 9);
+  while (has_pages() && save_pages(unsaved_.front(), entries_, part_bytes_)) unsaved_.pop_front();
+  page_bytes_ -= has_pages() ? std::min(page_bytes_, entries_.bytes()) : page_bytes_;
   return entries_.build(gauge);
 }
 
-std::shared_ptr<const storage::MemoryRun> Changes::copy(const storage::Gauge& gauge) const {
+std::shared_ptr<const storage::MemoryRun> Changes::copy(const storage::Gauge& gauge, bool with_pages) const {
   storage::MemoryRunBuilder all;
   for (const storage::MemoryRunBuilder& part : full_) all.add(part);
   all.add(entries_);
   for (const Change& change : changes_) encode(change, all);
+  if (with_pages)
+    for (const Fields& fields : unsaved_) copy_unsaved_pages(fields, all);
   return all.build(gauge);
 }
 

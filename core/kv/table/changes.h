@@ -4,16 +4,20 @@
 // their entries as a run in memory, while they are still in the CPU's caches. A key that was written several times
 // until then is encoded once, and its scan and expiry entries are written only if they have changed.
 //
+// A paged value keeps its changes in its pages, and sealing saves them (page_saver.h).
+//
 // One unit may change far more. Its changes become several runs, so no step of sealing takes long or doubles the
 // memory.
 #pragma once
 
+#include <boost/intrusive/list.hpp>
 #include <list>
 #include <memory>
 #include <vector>
 
 #include "core/base/recount.h"
 #include "core/kv/spaces.h"
+#include "core/kv/table/fields.h"
 #include "core/kv/table/record.h"
 #include "core/storage/memory_run.h"
 
@@ -32,18 +36,25 @@ class Changes {
   // A number that the table keeps with the change of a key. `record.change` is not 0.
   uint32_t& step_of(const Record& record) { return changes_[record.change - 1].step; }
 
-  // Entries that belong to no record: elements, sessions and the shard map.
+  // After a change of a paged value. An undo is a further change.
+  void note_pages(Fields& fields) {
+    page_bytes_ += std::exchange(fields.ledger.added_bytes, 0);
+    if (!fields.is_linked()) unsaved_.push_back(fields);
+  }
+  bool has_pages() const { return !unsaved_.empty(); }
+
+  // Entries that belong to no record: flat elements, sessions and the shard map.
   storage::MemoryRunBuilder& entries();
   size_t entry_count() const { return full_entries_ + entries_.entries(); }
   void truncate_entries(size_t count);  // takes back the later ones
 
   size_t size() const { return changes_.size() + entry_count(); }
-  size_t bytes() const { return bytes_ + full_bytes_ + entries_.bytes(); }
+  size_t bytes() const { return bytes_ + page_bytes_ + full_bytes_ + entries_.bytes(); }
   size_t memory_bytes() const { return bytes() + entry_count() * storage::MemoryRunBuilder::kBytesPerEntry; }
 
   // Both return null if there are no entries. seal_part() forgets the changes of its run, which precedes the rest.
   std::shared_ptr<const storage::MemoryRun> seal_part(const storage::Gauge& gauge);
-  std::shared_ptr<const storage::MemoryRun> copy(const storage::Gauge& gauge) const;
+  std::shared_ptr<const storage::MemoryRun> copy(const storage::Gauge& gauge, bool with_pages) const;
 
  private:
   friend Recount;
@@ -68,6 +79,8 @@ class Changes {
   size_t full_entries_ = 0;
   size_t full_bytes_ = 0;
   storage::MemoryRunBuilder entries_;
+  boost::intrusive::list<Fields, boost::intrusive::constant_time_size<false>> unsaved_;
+  size_t page_bytes_ = 0;  // about what saving them writes
 };
 
 }  // namespace mneme::kv

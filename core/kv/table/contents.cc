@@ -22,6 +22,8 @@ void TableContents::exchange(Space space, uint16_t slot_number, uint64_t hash, c
   const Totals change = change_of_totals(hash, old, record);
   Slot& slot = keys.add(space, slot_number, change);
   keys.add_resident(slot, static_cast<int64_t>(change.keys));
+  if (generation_of(old) != generation_of(record))
+    keys.note_generation(space, slot_number, generation_of(old), generation_of(record));
   const int64_t old_expiry = old != nullptr ? old->expire_at_ms() : 0;
   if (const int64_t expiry = record != nullptr ? record->expire_at_ms() : 0; expiry != old_expiry) {
     if (old_expiry != 0) expiries.remove(old_expiry, space, old->key());
@@ -65,12 +67,14 @@ void TableContents::describe(Summary& summary) const {
   summary.first_expiry_ms = expiries.first_ms();
   summary.spaces = keys.spaces;
   summary.slot_totals = totals_by_slot(keys);
+  summary.moved = moved_values(keys);
 }
 
 void TableContents::restore(std::shared_ptr<const Summary> summary, std::shared_ptr<const storage::Version> files) {
   note_value(summary->longest_value);
   keys.spaces = summary->spaces;
   for (const SlotTotals& one : summary->slot_totals) keys.add(keys.spaces[one.database], one.slot, one.totals);
+  for (const MovedValue& value : summary->moved) keys.note_generation(value.space, value.slot, {}, value.generation);
   if (keys.totals().expiring > 0) expiries.horizon = ExpiryWindow::Item{summary->first_expiry_ms};
   runs.restore(std::move(summary), std::move(files));
 }
@@ -78,6 +82,9 @@ void TableContents::restore(std::shared_ptr<const Summary> summary, std::shared_
 void TableContents::split(uint16_t at, TableContents& to) {
   runs.share_with(to.runs);
   keys.split(at, to.keys);
+  // The half with the home of a moved value would otherwise keep its pages for ever.
+  for (const MovedValue& value : moved_values(to.keys)) erase_elements(entries(), value.slot, value.generation);
+  for (const MovedValue& value : moved_values(keys)) erase_elements(to.entries(), value.slot, value.generation);
   to.longest_value_ = longest_value_;
   for (const Grave& grave : std::exchange(graves_, {})) (grave.slot >= at ? to.graves_ : graves_).push_back(grave);
   to.expiries.horizon = expiries.horizon;

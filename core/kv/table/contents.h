@@ -33,6 +33,7 @@ class TableContents {
   storage::MemoryRunBuilder& entries() { return runs.changes.entries(); }
   // The table has a string, or a name or value of a field, of this size.
   void note_value(size_t bytes) {
+    bytes = std::min(bytes, limits::kMaxValueBytes);
     longest_value_ = std::max(longest_value_, bytes);
     cache_->note_value(bytes);
   }

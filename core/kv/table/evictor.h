@@ -1,4 +1,4 @@
-// Evicts the records of one table by the CLOCK algorithm. The node's Cache (cache.h) calls its evictors in turn.
+// Evicts the records and pages of one table by the CLOCK algorithm. The Cache (cache.h) calls its evictors in turn.
 #pragma once
 
 #include <cstddef>
@@ -31,6 +31,8 @@ class Evictor {
  private:
   friend Recount;
 
+  void evict_pages(Eviction& eviction);
+
   Cache& cache_;
   const UnitContext& context_;
   TableContents& contents_;
@@ -39,6 +41,9 @@ class Evictor {
   size_t evicted_place_ = 0;
   size_t evicted_slot_ = 0;
   size_t evicted_part_ = 0;
+  std::vector<std::pair<std::string, Space>> paged_keys_;  // that the hand has passed; it goes over their pages next
+  size_t evicted_tree_ = 0;                                // of the last of them
+  size_t evicted_rank_ = 0;
   size_t pinned_met_ = 0;        // records of a suspended unit, since the hand last rested or began a round
   uint64_t evict_again_at_ = 0;  // a value of UnitContext::work()
 };

@@ -1,106 +1,77 @@
 // A counted B+tree of fields: it finds a field by its place in the order or by its rank, in logarithmic time.
 //
-// Items are sorted by a number that the caller derives from the field, and then by the field's name. So a search reads
-// a field only if the numbers are equal. The tree does not own the fields.
+// Any subtree may be a gap (tree_page.h), at which searches end. A change needs its leaf in memory, and makes it dirty.
+// A page is joined only with a neighbour in memory, and may otherwise become empty. So a key that was changed stays in
+// a dirty leaf, and undoing the change needs no file. The borders of pages differ between replicas.
+//
+// No function suspends. A change invalidates all references to pages; loading and eviction move no page.
 #pragma once
 
-#include <algorithm>
-#include <cstdint>
-#include <span>
-#include <string_view>
-#include <vector>
+#include <optional>
 
-#include "core/kv/collection_view.h"
-#include "core/kv/table/heap.h"
-#include "core/kv/table/prefetch.h"
+#include "core/kv/table/tree_page.h"
 
 namespace mneme::kv {
 
-// Name and value follow the struct in the same allocation. A Field never changes.
-struct Field {
-  uint32_t name_size = 0;
-  uint32_t value_size = 0;
-
-  static Field* make(Heap& heap, std::string_view name, std::string_view value);
-  static void destroy(Heap& heap, Field* field);  // may be null
-
-  std::string_view name() const { return {reinterpret_cast<const char*>(this + 1), name_size}; }
-  std::string_view value() const { return {reinterpret_cast<const char*>(this + 1) + name_size, value_size}; }
-  FieldView view() const { return {name(), value()}; }
+// The ranks [begin, end), in the order in which they are needed.
+struct RankSpan {
+  size_t begin = 0;
+  size_t end = 0;
+  Direction direction = Direction::kForward;
 };
 
 class FieldTree {
  public:
-  struct Item {
-    uint64_t number;
-    Field* field;
-  };
-  struct Key {
-    uint64_t number;
-    std::string_view name;
-  };
-  static constexpr size_t kItemBytes = 20;  // an Item, and its share of the nodes
+  using Item = TreePage::Item;
 
-  size_t size() const { return size_; }
-  Field* find(Key key) const;         // null: there is none
-  size_t lower_bound(Key key) const;  // the number of items before the key
-  const Field& nth(size_t rank) const;
-  // Calls fn(item) for the ranks [begin, end) until it returns false.
-  template <class Fn>
-  void visit(size_t begin, size_t end, Direction direction, Fn fn) const;
+  explicit FieldTree(PageLedger& ledger) : ledger_(ledger) {}  // the owner unloads the root
+
+  TreePage root;
+
+  size_t size() const { return root.count(); }
+  // Both return a leaf or a gap, and mark the path as used. `rank` is below size(), and becomes relative to that page.
+  TreePage& page_for(FieldKey key);
+  TreePage& page_at(size_t& rank);
+  // The number of fields before the key, or before the gap in which it lies.
+  size_t lower_bound(FieldKey key) const;
+
+  struct Gap {
+    PageLink link;
+    FieldKey bound;  // leads page_for() to the gap
+    size_t rank;     // of its first field
+  };
+  // The first gap that has one of the ranks, and at least this height.
+  std::optional<Gap> first_gap(RankSpan ranks, size_t least_height) const;
 
   // Gives the key the field `field`; null removes the key. Returns the earlier field; null: there was none.
-  // A node with more than `node_items`, which is at least 4, is split; one with less than a quarter joins a neighbour.
-  Field* exchange(Key key, Field* field, size_t node_items);
-  // Adds an item that follows all others, without a search.
-  void append(Item item, size_t node_items);
-  // Takes the tree apart: removes some items and returns them. Afterwards only this function and size() may be used.
-  std::vector<Item> take_leaf();
+  Field* exchange(FieldKey key, Field* field);
+  // Adds items that follow all others, as one leaf.
+  void append(std::span<const Item> items);
+  // Exchanges the fields in [from, to) with those of `subtree`: an empty page, or the result of an earlier call with
+  // the same keys. Needs only the leaves of the two keys.
+  void exchange_range(FieldKey from, FieldKey to, TreePage& subtree);
+  // Drops the empty children of a page that is not empty. Only when no change can be undone any more.
+  void drop_empty_children(TreePage& page);
 
  private:
-  // Only the root may be empty. All leaves have the same depth.
-  struct Node {
-    std::vector<Item> items;       // in an inner node, the first item below each child
-    std::vector<Node> children;    // none in a leaf
-    std::vector<uint32_t> counts;  // of the items below each child
+  struct Change;
+  void change(TreePage& page, Change& wanted);
+  void change_leaf(TreePage& leaf, Change& wanted);
+  void add_leaf_for(TreePage& page, size_t at, const Change& wanted);
+  void append_below(TreePage& page, TreePage leaf);
+  bool fits(size_t items, uint64_t leaf_bytes) const;
+  void split_child(TreePage& page, size_t at, size_t place, FieldKey bound);
+  void split_if_full(TreePage& page, size_t at);
+  void join_children(TreePage& page, size_t at);
+  bool join_if_possible(TreePage& page, size_t at);
+  void insert_child(TreePage& page, size_t at, Item bound, TreePage child);
+  void erase_child(TreePage& page, size_t at);
+  size_t make_border(TreePage& page, FieldKey key);
+  void remove_border(TreePage& page, FieldKey key);
+  void raise(TreePage& page);
+  void settle_root();
 
-    bool is_leaf() const { return children.empty(); }
-    size_t place_of(Key key) const;
-    size_t child_for(Key key) const;
-    bool has_at(size_t place, Key key) const;
-    Field* exchange(Key key, Field* field, size_t node_items);
-    Field* exchange_in_leaf(Key key, Field* field);
-    void append(Item item, size_t node_items);
-    void split_child(size_t at);
-    void join_children(size_t at);
-    void erase_child(size_t at);
-    std::vector<Item> take_leaf();
-  };
-
-  // The leaf that has the item with this rank. Changes `rank` to the item's place there.
-  std::span<const Item> leaf_with(size_t& rank) const;
-  void split_root();
-
-  Node root_;
-  size_t size_ = 0;
+  PageLedger& ledger_;
 };
-
-template <class Fn>
-void FieldTree::visit(size_t begin, size_t end, Direction direction, Fn fn) const {
-  const bool forward = direction == Direction::kForward;
-  for (end = std::min(end, size_); begin < end;) {
-    size_t place = forward ? begin : end - 1;
-    std::span<const Item> items = leaf_with(place);
-    const size_t count = std::min(end - begin, forward ? items.size() - place : place + 1);
-    items = items.subspan(forward ? place : place + 1 - count, count);
-    for (const Item& item : items) prefetch_line(item.field);
-    for (size_t i = 0; i < count; ++i)
-      if (!fn(items[forward ? i : count - 1 - i])) return;
-    if (forward)
-      begin += count;
-    else
-      end -= count;
-  }
-}
 
 }  // namespace mneme::kv

@@ -1,42 +1,30 @@
 #include "core/kv/table/fields.h"
 
-#include <bit>
-#include <limits>
-
-#include "core/base/hash.h"
+#include "core/kv/table/prefetch.h"
 
 namespace mneme::kv {
 
 namespace {
 
-// Clients hold positions in their cursors, so the seed never changes.
-constexpr uint64_t kFieldSeed = 0x6d6e656d652e6631;
-constexpr unsigned kBitsBelowPosition = 12;
-
-// The first 8 bytes, as a number that sorts as they do.
-uint64_t leading_number(std::string_view bytes) {
-  if (bytes.size() >= sizeof(uint64_t)) return std::byteswap(load_le<uint64_t>(as_bytes(bytes).data()));
-  uint8_t padded[sizeof(uint64_t)] = {};
-  std::ranges::copy(bytes, padded);
-  return std::byteswap(load_le<uint64_t>(padded));
+void release_item(Heap& heap, TreePage::Item item) {
+  Field::release(heap, item.field);
+  heap.resized(TreePage::kItemBytes, 0);
 }
-
-FieldTree::Key key_by_value(FieldView field) { return {leading_number(field.value), field.name}; }
 
 // What an unfinished FieldsBuilder leaves.
 class UnsortedFields final : public Garbage {
  public:
   UnsortedFields(Heap& heap, ItemSorter items) : heap_(heap), items_(std::move(items)) {}
   ~UnsortedFields() override {
-    ptrdiff_t work = std::numeric_limits<ptrdiff_t>::max();
+    ptrdiff_t work = PTRDIFF_MAX;
     UnsortedFields::free_some(work);
   }
 
   bool free_some(ptrdiff_t& work) override {
     for (; work > 0; --work) {
-      const std::optional<FieldTree::Item> item = items_.take();
+      const std::optional<TreePage::Item> item = items_.take();
       if (!item) return true;
-      Field::destroy(heap_, item->field);
+      release_item(heap_, *item);
     }
     return false;
   }
@@ -48,56 +36,36 @@ class UnsortedFields final : public Garbage {
 
 }  // namespace
 
+Fields::Fields(Heap& heap, Type type) : ledger(heap), type_(type) { heap.resized(0, kBytes); }
+
 Fields::~Fields() {
-  ptrdiff_t work = std::numeric_limits<ptrdiff_t>::max();
+  ptrdiff_t work = PTRDIFF_MAX;
   Fields::free_some(work);
+  ledger.heap.resized(kBytes, 0);
 }
 
 bool Fields::free_some(ptrdiff_t& work) {
-  const size_t before = tree_bytes();
-  for (; work > 0 && by_value_.size() > 0; --work) by_value_.take_leaf();
-  while (work > 0 && size() > 0) {
-    const std::vector<FieldTree::Item> leaf = by_name_.take_leaf();
-    for (const FieldTree::Item& item : leaf) prefetch_line(item.field);
-    for (const FieldTree::Item& item : leaf) Field::destroy(heap_, item.field);
-    work -= std::ssize(leaf);
-  }
-  heap_.resized(before, tree_bytes());
-  return size() == 0;
+  const bool is_empty = std::ranges::all_of(trees_, [&](FieldTree& one) { return one.root.unload(ledger.heap, work); });
+  --work;
+  return is_empty;
 }
 
-FieldTree::Key Fields::key_of(std::string_view name) const {
-  return {type_ == Type::kList || type_ == Type::kStream ? leading_number(name) : xxh3(name, kFieldSeed), name};
+void Fields::open(const PageDirectory& directory) {
+  may_have_gaps = true;
+  ledger.last_page = directory.last_page;
+  for (size_t at = 0; at < directory.roots.size(); ++at)
+    trees_[at].root = {.state = TreePage::State::kGap, .link = directory.roots[at]};
 }
 
-size_t Fields::lower_bound(FieldView field) const {
-  return ranked().lower_bound(type_ == Type::kSortedSet ? key_by_value(field) : key_of(field.name));
-}
-
-uint64_t Fields::visit(uint64_t from, const CollectionView::Visitor& visitor) const {
-  if (from >> (64 - kBitsBelowPosition) != 0) return 0;
-  std::optional<uint64_t> last;  // the position at which the visitor has returned false
-  uint64_t next = 0;
-  by_name_.visit(by_name_.lower_bound({from << kBitsBelowPosition}), size(), Direction::kForward,
-                 [&](FieldTree::Item item) {
-                   const uint64_t position = item.number >> kBitsBelowPosition;
-                   if (last && position != *last)
-                     next = position;
-                   else if (!visitor(item.field->view()))
-                     last = position;
-                   return next == 0;
-                 });
-  return next;
-}
-
-Field* Fields::exchange(std::string_view name, Field* field) {
-  const size_t before = tree_bytes();
-  Field* const old = by_name_.exchange(key_of(name), field, heap_.tree_node_items);
-  if (type_ == Type::kSortedSet) {
-    if (old != nullptr) by_value_.exchange(key_by_value(old->view()), nullptr, heap_.tree_node_items);
-    if (field != nullptr) by_value_.exchange(key_by_value(field->view()), field, heap_.tree_node_items);
-  }
-  heap_.resized(before, tree_bytes());
+Fields::Replaced Fields::exchange(std::string_view name, Field* field) {
+  Replaced old{tree(Order::kByName).exchange(key_of(type_, Order::kByName, {name}), field)};
+  if (type_ != Type::kSortedSet) return old;
+  FieldTree& ranked = tree(Order::kByValue);
+  if (old.by_name != nullptr)
+    old.by_value = ranked.exchange(key_of(type_, Order::kByValue, old.by_name->view()), nullptr);
+  if (field == nullptr) return old;
+  ++field->owners;
+  ranked.exchange(key_of(type_, Order::kByValue, field->view()), field);
   return old;
 }
 
@@ -109,22 +77,44 @@ FieldsBuilder::FieldsBuilder(Heap& heap, Type type)
 
 FieldsBuilder::~FieldsBuilder() {
   if (!fields_) return;
-  heap_.resized(count_ * fields_->item_bytes(), fields_->tree_bytes());
+  for (const TreePage::Item item : next_) release_item(heap_, item);
   heap_.discard(std::make_unique<UnsortedFields>(heap_, std::move(by_name_)));
+  heap_.discard(std::make_unique<UnsortedFields>(heap_, std::move(by_value_)));
   heap_.discard(std::move(fields_));
 }
 
 void FieldsBuilder::add(FieldView field) {
+  const Type type = fields_->type();
   Field* const made = Field::make(heap_, field.name, field.value);
-  by_name_.add({fields_->key_of(field.name).number, made});
-  if (fields_->type() == Type::kSortedSet) by_value_.add({key_by_value(field).number, made});
-  heap_.resized(0, fields_->item_bytes());
-  ++count_;
+  made->owners = static_cast<uint8_t>(trees_of(type));
+  by_name_.add({key_of(type, Order::kByName, field).number, made});
+  if (type == Type::kSortedSet) by_value_.add({key_of(type, Order::kByValue, field).number, made});
+  heap_.resized(0, trees_of(type) * TreePage::kItemBytes);
+}
+
+void FieldsBuilder::fill(FieldTree& tree, ItemSorter& sorter, const std::function<void()>& step) {
+  for (;;) {
+    for (; next_.size() < heap_.tree_node_items; step()) {
+      const std::optional<TreePage::Item> item = sorter.take();
+      if (!item) break;
+      prefetch_line(next_.emplace_back(*item).field);
+    }
+    if (next_.empty()) return;
+    auto end = next_.begin() + 1;
+    for (uint64_t bytes = next_[0].field->bytes(); end != next_.end(); ++end) {
+      bytes += end->field->bytes();
+      if (bytes > heap_.page_bytes) break;
+    }
+    const std::span<const TreePage::Item> leaf(next_.begin(), end);
+    tree.append(leaf);
+    heap_.resized(leaf.size() * TreePage::kItemBytes, 0);
+    next_.erase(next_.begin(), end);
+  }
 }
 
 std::unique_ptr<Fields> FieldsBuilder::finish(const std::function<void()>& step) {
-  for (; const auto item = by_value_.take(); step()) fields_->by_value_.append(*item, heap_.tree_node_items);
-  for (; const auto item = by_name_.take(); step()) fields_->by_name_.append(*item, heap_.tree_node_items);
+  fill(fields_->tree(Order::kByValue), by_value_, step);
+  fill(fields_->tree(Order::kByName), by_name_, step);
   return std::move(fields_);
 }
 

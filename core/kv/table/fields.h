@@ -1,51 +1,72 @@
-// The fields of a large collection in memory, in the orders of core/kv/collection_view.h.
+// The fields of a large value in memory, in one tree for each Order.
 //
-// One tree finds fields by name. In lists and streams it is sorted by name. In the other types it is sorted by a hash
-// of the name, which lets a scan continue on any replica. A sorted set has a second tree, by score.
+// Those of a paged value may have gaps, and page_saver.h stores their changes. Those of a flat value are whole, and all
+// their pages stay dirty; so it takes no more than another generation to make them paged.
 #pragma once
 
+#include <array>
+#include <boost/intrusive/list_hook.hpp>
+
+#include "core/kv/spaces.h"
 #include "core/kv/table/field_tree.h"
 #include "core/kv/table/item_sorter.h"
 
 namespace mneme::kv {
 
-class Fields final : public Garbage {
+// Linked while the runs lack changes of a paged value (changes.h).
+using UnsavedHook = boost::intrusive::list_base_hook<boost::intrusive::link_mode<boost::intrusive::auto_unlink>>;
+
+class Fields final : public Garbage, public UnsavedHook {
  public:
-  Fields(Heap& heap, Type type) : heap_(heap), type_(type) {}
+  static constexpr size_t kBytes = 320;  // that the Heap counts for this object
+
+  Fields(Heap& heap, Type type);
   ~Fields() override;
   Fields(const Fields&) = delete;
   Fields& operator=(const Fields&) = delete;
 
-  Type type() const { return type_; }
-  size_t size() const { return by_name_.size(); }
-  const Field* find(std::string_view name) const { return by_name_.find(key_of(name)); }
-  const FieldTree& ranked() const { return type_ == Type::kSortedSet ? by_value_ : by_name_; }
-  // See CollectionView for these two.
-  size_t lower_bound(FieldView field) const;
-  uint64_t visit(uint64_t from, const CollectionView::Visitor& visitor) const;
+  PageLedger ledger;
+  Generation generation;  // both only if the value is paged
+  Space space = 0;
+  bool may_have_gaps = false;
 
-  // Gives the name the field `field`; null removes the name. Returns the earlier field, which the caller now owns;
-  // null: there was none.
-  Field* exchange(std::string_view name, Field* field);
+  Type type() const { return type_; }
+  const ElementSums& sums() const { return trees_[0].root.link.sums; }
+  size_t size() const { return sums().count; }
+  FieldTree& tree(Order order) { return trees_[static_cast<size_t>(order)]; }
+  std::span<FieldTree> trees() { return std::span(trees_).first(trees_of(type_)); }
+  std::span<const FieldTree> trees() const { return std::span(trees_).first(trees_of(type_)); }
+  bool has_pages() const { return !trees().front().root.is_gap() || !trees().back().root.is_gap(); }  // in memory
+
+  // Makes new Fields those of a stored value, with a gap for each tree.
+  void open(const PageDirectory& directory);
+
+  // What each tree had under a name; null: nothing. Commands may have views of both.
+  struct Replaced {
+    Field* by_name = nullptr;
+    Field* by_value = nullptr;
+
+    void release(Heap& heap) const {
+      Field::release(heap, by_name);
+      Field::release(heap, by_value);
+    }
+  };
+  // Gives the name the field `field`; null removes the name. The caller owns the result. Needs the leaves of the old
+  // and the new field in all trees.
+  Replaced exchange(std::string_view name, Field* field);
   bool free_some(ptrdiff_t& work) override;
 
   uint32_t records = 0;  // and steps of a unit, that point here
-  // One of them goes. The last one discards the object.
+  // One of them goes. The last one discards the object, so the value must be saved or deleted by then.
   void release() {
-    if (--records == 0) heap_.discard(std::unique_ptr<Garbage>(this));
+    if (--records > 0) return;
+    unlink();
+    ledger.heap.discard(std::unique_ptr<Garbage>(this));
   }
 
  private:
-  friend class FieldsBuilder;
-
-  FieldTree::Key key_of(std::string_view name) const;
-  size_t item_bytes() const { return (type_ == Type::kSortedSet ? 2 : 1) * FieldTree::kItemBytes; }  // of one field
-  size_t tree_bytes() const { return (by_name_.size() + by_value_.size()) * FieldTree::kItemBytes; }
-
-  Heap& heap_;
   Type type_;
-  FieldTree by_name_;
-  FieldTree by_value_;  // only of a sorted set
+  std::array<FieldTree, 2> trees_{FieldTree(ledger), FieldTree(ledger)};
 };
 
 // Makes Fields of many fields in any order, several times faster than by exchange().
@@ -61,11 +82,13 @@ class FieldsBuilder {
   std::unique_ptr<Fields> finish(const std::function<void()>& step);
 
  private:
+  void fill(FieldTree& tree, ItemSorter& sorter, const std::function<void()>& step);
+
   Heap& heap_;
   std::unique_ptr<Fields> fields_;
-  ItemSorter by_name_;  // owns its fields
+  ItemSorter by_name_;  // these three own their fields, and the heap counts their items
   ItemSorter by_value_;
-  size_t count_ = 0;
+  std::vector<TreePage::Item> next_;  // for the next leaf
 };
 
 }  // namespace mneme::kv

@@ -22,7 +22,10 @@ class Garbage {
 class Heap {
  public:
   explicit Heap(const Tuning& tuning = {})
-      : part_records(tuning.part_records), tree_node_items(std::max<size_t>(tuning.tree_node_items, 4)) {}
+      : part_records(tuning.part_records),
+        tree_node_items(std::max<size_t>(tuning.tree_node_items, 4)),
+        page_bytes(tuning.page_bytes),
+        page_parts(tuning.page_parts) {}
   ~Heap() {
     while (!garbage_.empty()) take_garbage().reset();
   }
@@ -32,6 +35,8 @@ class Heap {
   // For the structures whose memory is counted here.
   const size_t part_records;
   const size_t tree_node_items;
+  const size_t page_bytes;
+  const size_t page_parts;
 
   void* allocate(size_t size) {
     bytes_ += chunk_bytes(size);

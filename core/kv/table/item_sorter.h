@@ -1,7 +1,7 @@
 // Puts any number of items into the order of a FieldTree. No call takes long, so the caller can pause between them.
 //
 //   for (...) sorter.add(item);
-//   while (const auto item = sorter.take()) tree.append(*item, node_items);
+//   while (const auto item = sorter.take()) ...
 //
 // Inserting into a large tree misses the CPU's caches on each level. The sorter orders a few thousand items at a time
 // and merges these runs, which give their memory back as the tree grows.

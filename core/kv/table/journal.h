@@ -10,6 +10,7 @@
 #pragma once
 
 #include <deque>
+#include <list>
 #include <string_view>
 
 #include "core/kv/table/contents.h"
@@ -19,7 +20,7 @@
 
 namespace mneme::kv {
 
-// Numbers the large collections of a table (CollectionHead::generation).
+// Numbers the large collections of a table (Generation::serial()).
 struct Generations {
   uint64_t last = 0;   // given so far; an undo does not lower it
   uint64_t saved = 0;  // a collection of a later generation is undone as a whole, so its new fields need no steps
@@ -51,7 +52,16 @@ class Journal {
     replace(key, old, Record::make_absent(cache_.heap(), key.key, context_.clock.version()), elements);
   }
   // The caller has put `field` in the place of `old`, which the journal now owns. One of the two may be null.
-  void add_field_step(Fields& fields, Field* old, Field* field);
+  void add_field_step(Fields& fields, Fields::Replaced old, Field* field);
+  // The caller has taken fields out of the tree by name, with FieldTree::exchange_range().
+  struct Cut {
+    OwnedFieldKey from;
+    OwnedFieldKey to;
+    TreePage subtree;
+  };
+  void add_cut_step(Fields& fields, Cut cut);
+  // The caller has made flat fields paged.
+  void add_conversion_step(Fields& fields) { add_step(Step::What::kConversion, fields); }
   // Before each change by the DatabaseJournal.
   void add_database_step();
 
@@ -84,7 +94,7 @@ class Journal {
  private:
   // One step of the running unit. The step owns what it has replaced.
   struct Step {
-    enum class What : uint8_t { kRecord, kField, kDatabases };
+    enum class What : uint8_t { kRecord, kField, kCut, kConversion, kDatabases };
     What what = What::kRecord;
     bool had_key = false;  // between `old` and `record`
     uint8_t database = 0;
@@ -95,11 +105,13 @@ class Journal {
     Record* old = nullptr;  // may be null
     Record* record = nullptr;
     Fields* fields = nullptr;    // counts as one of its records
-    Field* old_field = nullptr;  // one of the two may be null
+    Fields::Replaced old_field;  // one of the two may be null
     Field* field = nullptr;
   };
 
   void replace(const HashedKey& key, Record* old, Record* record, Elements elements = Elements::kDrop);
+  Step& add_step(Step::What what, Fields& fields);
+  void undo_in_fields(const Step& step);
   void notify_replacement(const HashedKey& key, const Record* old, const Record* record);
 
   Cache& cache_;
@@ -108,6 +120,7 @@ class Journal {
   DatabaseJournal& databases_;  // has one change for each kDatabases
   WatchHistory& watch_history_;
   std::deque<Step> steps_;
+  std::list<Cut> cuts_;         // one for each kCut
   size_t lightened_steps_ = 0;  // that end_command() has seen
   size_t saved_steps_ = 0;      // at the last savepoint(); these steps must stay as they are
 };

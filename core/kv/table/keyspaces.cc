@@ -31,6 +31,12 @@ Slot& Keyspaces::add(Space space, uint16_t slot_number, const Totals& change) {
   return slot;
 }
 
+void Keyspaces::note_generation(Space space, uint16_t slot, Generation from, Generation to) {
+  std::multiset<MovedValue>& moved = make(space).moved;
+  if (const auto old = moved.find({from, space, slot}); old != moved.end()) moved.erase(old);
+  if (to.is_paged() && to.home() != slot) moved.insert({to, space, slot});
+}
+
 Keyspaces::Taken Keyspaces::take(Space space) {
   Taken taken{std::exchange(make(space), {})};
   taken.keyspace.slots->for_each([&](uint16_t, const Slot& slot) { taken.resident_keys += slot.resident_keys; });
@@ -51,6 +57,7 @@ void Keyspaces::split(uint16_t at, Keyspaces& to) {
     if (!from.slots) continue;
     Keyspace& moved = to.make(from.space);
     from.slots->split(at, *moved.slots);
+    for (const MovedValue& value : std::exchange(from.moved, {})) (value.slot >= at ? moved : from).moved.insert(value);
     moved.slots->for_each([&](uint16_t, const Slot& slot) {
       moved.totals += slot.totals;
       to.resident_keys_ += slot.resident_keys;
@@ -65,6 +72,13 @@ void Keyspaces::split(uint16_t at, Keyspaces& to) {
 Totals totals_of_database(const Keyspaces& keys, uint8_t number) {
   const Keyspace* keyspace = keys.find(keys.spaces[number]);
   return keyspace != nullptr ? keyspace->totals : Totals();
+}
+
+std::vector<MovedValue> moved_values(const Keyspaces& keys) {
+  std::vector<MovedValue> all;
+  for (const Keyspace& keyspace : keys.all()) all.insert(all.end(), keyspace.moved.begin(), keyspace.moved.end());
+  std::ranges::sort(all);
+  return all;
 }
 
 std::vector<SlotTotals> totals_by_slot(const Keyspaces& keys) {

@@ -6,11 +6,13 @@
 
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string_view>
 #include <vector>
 
 #include "core/kv/spaces.h"
+#include "core/kv/stored/summary.h"
 #include "core/kv/table/slots.h"
 #include "core/shard/slot_set.h"
 
@@ -30,8 +32,9 @@ struct HashedKey {
 // The keys of one space.
 struct Keyspace {
   Space space = 0;
-  std::unique_ptr<Slots> slots;  // null: the space is not used yet
-  Totals totals;                 // the sum over the slots
+  std::unique_ptr<Slots> slots;     // null: the space is not used yet
+  Totals totals;                    // the sum over the slots
+  std::multiset<MovedValue> moved;  // during a RENAME, two keys have the same value
 };
 
 class Keyspaces {
@@ -69,6 +72,9 @@ class Keyspaces {
   // The key's slot, which exists, may have something to evict.
   void mark(const HashedKey& key) { find(key.space)->slots->mark(key.slot); }
 
+  // A key of the slot, which exists, has got the generation `to` instead of `from`.
+  void note_generation(Space space, uint16_t slot, Generation from, Generation to);
+
   // take() removes all keys of a space, and put_back() reverses that.
   struct Taken {
     Keyspace keyspace;
@@ -89,6 +95,7 @@ class Keyspaces {
 };
 
 Totals totals_of_database(const Keyspaces& keys, uint8_t number);
+std::vector<MovedValue> moved_values(const Keyspaces& keys);    // sorted
 std::vector<SlotTotals> totals_by_slot(const Keyspaces& keys);  // as in a Summary
 // The slot at which a split gives two shards of about equal bytes; nothing if `slots` has fewer than two.
 std::optional<uint16_t> middle_slot(const Keyspaces& keys, const shard::SlotSet& slots);

@@ -97,12 +97,12 @@ Content Record::content() const {
   }
   if (!partial_) return content_of(kind_, bytes());
   Content content;
-  std::memcpy(&content, bytes().data(), sizeof content);
+  std::memcpy(static_cast<void*>(&content), bytes().data(), sizeof content);
   return content;
 }
 
 Head Record::head() const {
-  if (is_large(kind_)) return {kind_, collection().bytes, expire_at_ms()};
+  if (is_large(kind_)) return {kind_, collection().size(), expire_at_ms()};
   return {kind_, partial_ ? content().size : value_size_, expire_at_ms()};
 }
 

@@ -90,8 +90,12 @@ class Record {
 };
 static_assert(sizeof(Record) == 20);
 
-// Both take null. A live key has not expired.
+// All three take null. A live key has not expired.
 inline bool is_key(const Record* record) { return record != nullptr && !record->is_absent(); }
+// All zeros unless the record has a large value.
+inline Generation generation_of(const Record* record) {
+  return is_key(record) && is_large(record->kind()) ? record->collection().generation : Generation();
+}
 inline bool is_live(const Record* record, const EntryClock& clock) {
   return is_key(record) && (record->expire_at_ms() == 0 || record->expire_at_ms() > clock.log_time_ms());
 }

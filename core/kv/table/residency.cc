@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/base/check.h"
 #include "core/kv/stored/demand.h"
 #include "core/kv/stored/layout.h"
 #include "core/kv/work.h"
@@ -37,6 +38,8 @@ void Residency::use(const HashedKey& key, const Record* record, Need need) {
   if (need == Need::kHead || record == nullptr) return;
   if (!is_live(record, context_.clock) || (is_large(record->kind()) && need != Need::kElements))
     return context_.meter.pin(key.hash);
+  if (generation_of(record).is_paged())  // the Pager counts the rest
+    return context_.meter.use({key.hash, key.space}, Fields::kBytes, true);
   const size_t size = record->head().size;
   if (size > cache_->largest_used) cache_->largest_used = size;
   context_.meter.use({key.hash, key.space}, size, is_large(record->kind()));
@@ -78,6 +81,25 @@ Record* Residency::load_in_lane(const HashedKey& key, Need need) {
   return contents_.keys.record_of(key);
 }
 
+bool Residency::load_pages(const LargeValue& value, WantedPages pages, std::shared_ptr<Demand>& demand) {
+  const HashedKey key(value.key, value.fields->space);
+  const Record* record = contents_.keys.record_of(key);
+  CHECK(record != nullptr && record->fields() == value.fields);
+  Lane* const lane = context_.meter.lane();
+  Miss miss{std::string(lane != nullptr ? key.key : journal_.first_name(key.key, record)), Need::kElements, key.space,
+            std::make_shared<const WantedPages>(std::move(pages))};
+  if (context_.clock.in_entry()) ++cold_keys_;
+  if (lane == nullptr) {
+    context_.meter.spend_aside(kWorkOfGap);
+    misses_.push_back(std::move(miss));
+    return false;
+  }
+  if (!demand) demand = std::make_shared<Demand>(cache_);
+  demand->want(std::move(miss));
+  lane->wait_for(demand);
+  return true;
+}
+
 void Residency::expect(Space space, size_t count, const std::function<std::string_view(size_t)>& name) {
   if (context_.meter.lane() == nullptr || contents_.keys.is_resident()) return;
   const auto demand = std::make_shared<Demand>(cache_);
@@ -113,7 +135,7 @@ void Residency::offer(const HashedKey& key, const std::optional<Value>& value, u
   ++cache_->counts.loaded_keys;
   if (!value) return cache_record(key, old, Record::make_absent(cache_->heap(), key.key, 0));
   const bool partial =
-      need == Need::kHead && is_string(value->kind) && value->bytes.size() > cache_->tuning().short_value_bytes;
+      need == Need::kHead && is_whole_string(value->kind) && value->bytes.size() > cache_->tuning().short_value_bytes;
   cache_record(key, old,
                partial ? Record::make_partial(cache_->heap(), key.key, *value, version)
                        : Record::make(cache_->heap(), key.key, *value, version));

@@ -26,13 +26,23 @@ namespace mneme::kv {
 enum class Need : uint8_t {
   kHead,      // enough to replace or delete it
   kValue,     // also a long value
-  kElements,  // also the fields of a large collection
+  kElements,  // also the Fields of a large value: all of a flat one, or the directory of a paged one
+};
+
+// Pages of one tree: those on the path to `key`; or, if `ranks` is not empty, those with these ranks.
+struct WantedPages {
+  Order order = Order::kByName;
+  OwnedFieldKey key;
+  RankSpan ranks;
+  size_t rank_of_key = 0;  // undoing the unit, and other units, shift the ranks together with this one
+  size_t least_height = 0;
 };
 
 struct Miss {
   std::string key;
   Need need;
   Space space = 0;
+  std::shared_ptr<const WantedPages> pages;  // with kElements; null: none
 };
 
 class Residency {
@@ -51,6 +61,9 @@ class Residency {
     return is_live(record, context_.clock) ? record : nullptr;
   }
   void expect(Space space, size_t count, const std::function<std::string_view(size_t)>& name);  // see Store
+  // In a lane, waits until some of the pages are loaded; `demand`, which is null at first, pins them. Otherwise notes a
+  // miss, and returns false.
+  bool load_pages(const LargeValue& value, WantedPages pages, std::shared_ptr<Demand>& demand);
   bool has_missed() const { return !misses_.empty(); }
   std::vector<Miss> take_misses() { return std::exchange(misses_, {}); }
 
@@ -69,7 +82,7 @@ class Residency {
   // Adds what the files say of a key, unless the table knows more. Between the look at has() and this call, the
   // lineage must be the same and the key must not have been evicted. `value`: nothing if the key is absent.
   void offer(const HashedKey& key, const std::optional<Value>& value, uint64_t version, Need need);
-  // Adds the fields of a large collection, if the key still has this head.
+  // Adds the fields of a large value, if the key still has this head.
   void offer(const HashedKey& key, const CollectionHead& head, std::unique_ptr<Fields> fields);
 
   // Keys that entries have used since note_checkpoint(), and that a replay of these entries would have to load.

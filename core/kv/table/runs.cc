@@ -4,9 +4,9 @@
 
 namespace mneme::kv {
 
-storage::Layers Runs::layers_with_changes() const {
+storage::Layers Runs::layers_with_changes(bool with_pages) const {
   storage::Layers layers = layers_;
-  if (auto run = changes.copy(std::make_shared<size_t>(0))) layers.recent.push_back(std::move(run));
+  if (auto run = changes.copy(std::make_shared<size_t>(0), with_pages)) layers.recent.push_back(std::move(run));
   return layers;
 }
 

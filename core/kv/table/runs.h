@@ -36,7 +36,7 @@ class Runs {
   // Unique in the node, so a table's lineage changes when Store::clear() gives it new Runs.
   uint64_t lineage() const { return lineage_; }
   const storage::Layers& layers() const { return layers_; }
-  storage::Layers layers_with_changes() const;  // copies the changes
+  storage::Layers layers_with_changes(bool with_pages = true) const;  // copies the changes
   // The state that the files hold; null: none. No manifest may have the summary of a spill.
   const std::shared_ptr<const Summary>& summary() const { return summary_; }
   size_t unflushed_bytes() const { return run_bytes_ + changes.bytes(); }

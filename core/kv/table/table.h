@@ -6,7 +6,9 @@
 //   DatabaseJournal    the databases that the running unit has cleared or swapped
 //   Journal            the writes of the running unit; commit and undo
 //   Residency          lookups, their misses, and the records that are loaded for them
+//   Pager              the pages of large values that a unit needs
 //   CollectionWriter   packed and large collections
+//   StringWriter       whole and large strings
 //
 // Units. The state machine ends each command or transaction with a commit, or with an undo if it has missed:
 //
@@ -35,6 +37,7 @@
 #include "core/kv/table/evictor.h"
 #include "core/kv/table/journal.h"
 #include "core/kv/table/residency.h"
+#include "core/kv/table/string_writer.h"
 #include "core/kv/value_set.h"
 
 namespace mneme::kv {
@@ -57,13 +60,16 @@ class Table final : public Store {
   Residency residency;
   // Gets the large collections that collection() returns, whether or not they had to be loaded. May be null.
   ValueSet* footprint = nullptr;
+  bool may_have_pages = false;  // see Summary
 
   // --- Store
 
   std::optional<Head> head(std::string_view key) override;
   std::optional<Value> find(std::string_view key) override;
+  std::optional<StringValue> string(std::string_view key) override;
   void expect(size_t count, const std::function<std::string_view(size_t)>& name) override;
   void put(std::string_view key, const Value& value) override;
+  void patch(std::string_view key, std::span<const StringPatch> patches) override;
   void set_expiry(std::string_view key, int64_t expire_at_ms) override;
   void copy(std::string_view from, std::string_view to, uint8_t to_database) override;
   void rename(std::string_view from, std::string_view to) override;
@@ -77,7 +83,7 @@ class Table final : public Store {
   bool set_field(std::string_view key, Type type, std::string_view name, std::string_view value) override;
   bool erase_field(std::string_view key, std::string_view name) override;
   void fill(std::string_view key, Type type, size_t count, const std::function<FieldView(size_t)>& field) override;
-  bool erase_most_fields(std::string_view key, size_t begin, size_t end) override;
+  bool erase_ranks(std::string_view key, size_t begin, size_t end) override;
 
   // --- Entries
 
@@ -93,11 +99,12 @@ class Table final : public Store {
   const std::shared_ptr<Cache>& cache() const { return cache_; }
   const Totals& totals() const { return contents.keys.totals(); }
   uint64_t digest() const;  // of all keys, and of the database of each
-  Ownership ownership() const {
+  Ownership ownership() const;
+  Ownership key_ownership() const {  // not for pages
     return {shard != nullptr && shard->begun() ? shard->slots : shard::SlotSet::all(), contents.keys.spaces};
   }
-  // All entries as they are now, including those of the running unit.
-  storage::Layers snapshot();
+  // All entries as they are now, including those of the running unit; its pages only on request.
+  storage::Layers snapshot(bool with_pages = false);
 
   // --- Files
 
@@ -122,9 +129,13 @@ class Table final : public Store {
 
  private:
   HashedKey hashed(std::string_view key) const { return HashedKey(key, contents.keys.spaces[database]); }
+  CollectionView view_of(std::string_view key, const Record& record);
+  bool can_move(const HashedKey& key);
   void write_copy(const HashedKey& key, Record* old, const Record& source, int64_t expire_at_ms);
 
+  Pager pager_;
   CollectionWriter collections_;
+  StringWriter strings_;
 };
 
 }  // namespace mneme::kv

@@ -13,33 +13,20 @@ constexpr uint64_t kContentSeed = 0x6d6e656d652e7631;
 constexpr uint64_t kRecordSeed = 0x6d6e656d652e7231;
 constexpr uint64_t kElementSeed = 0x6d6e656d652e6531;
 
-// Bytes beyond those of keys and values: of an element, of a key's head and scan entry together, of an expiry entry.
-constexpr uint64_t kElementOverhead = 32;
+// Bytes beyond those of keys and values: of a key's head and scan entry together, of an expiry entry.
 constexpr uint64_t kHeadOverhead = 32;
 constexpr uint64_t kExpiryOverhead = 24;
 
-uint64_t hash_of_element(std::string_view name, std::string_view value) {
-  return xxh3(value, xxh3(name, kElementSeed));
-}
-
 }  // namespace
 
-void CollectionHead::add(std::string_view name, std::string_view value) {
-  ++count;
-  bytes += kElementOverhead + name.size() + value.size();
-  digest += hash_of_element(name, value);
-}
-
-void CollectionHead::remove(std::string_view name, std::string_view value) {
-  --count;
-  bytes -= kElementOverhead + name.size() + value.size();
-  digest -= hash_of_element(name, value);
+ElementSums ElementSums::of(std::string_view name, std::string_view value) {
+  return {1, bytes_of_element(name.size() + value.size()), xxh3(value, xxh3(name, kElementSeed))};
 }
 
 CollectionHead CollectionHead::decode(std::string_view bytes) {
-  CHECK(bytes.size() == sizeof(CollectionHead));
-  Reader in(bytes);
-  return {in.u64(), in.u64(), in.u64(), in.u64()};
+  CHECK(bytes.size() == kBytes || bytes.size() == sizeof(CollectionHead));
+  const auto word = [bytes](size_t at) { return load_le<uint64_t>(as_bytes(bytes).data() + 8 * at); };
+  return {{word(0)}, {word(1), word(2), word(3)}, bytes.size() > kBytes ? word(4) : 0};
 }
 
 uint64_t hash_of_key(std::string_view key) { return xxh3(key, kKeySeed); }
@@ -47,7 +34,10 @@ uint64_t hash_of_key(std::string_view key) { return xxh3(key, kKeySeed); }
 Content content_of(Kind kind, std::string_view bytes) {
   const uint64_t seed = kContentSeed + static_cast<uint64_t>(kind);
   if (!is_large(kind)) return {bytes.size(), xxh3(bytes, seed)};
-  return {CollectionHead::decode(bytes).bytes, xxh3(bytes.substr(sizeof(CollectionHead::generation)), seed)};
+  const CollectionHead head = CollectionHead::decode(bytes);
+  const uint64_t trees = kind == Kind::kLargeSortedSet ? 2 : 1;
+  return {head.size(), xxh3(bytes.substr(sizeof(Generation)), seed),
+          head.generation.is_paged() ? trees * most_stored_bytes(head.sums.bytes) : head.sums.bytes};
 }
 
 Totals totals_of(size_t key_bytes, uint64_t key_hash, Content content, int64_t expire_at_ms) {
@@ -55,7 +45,7 @@ Totals totals_of(size_t key_bytes, uint64_t key_hash, Content content, int64_t e
   const bool expires = expire_at_ms != 0;
   return {.keys = 1,
           .bytes = bytes_of(key_bytes, content.size),
-          .entry_bytes = kHeadOverhead + 2 * key_bytes + content.size + (expires ? kExpiryOverhead + key_bytes : 0),
+          .entry_bytes = kHeadOverhead + 2 * key_bytes + content.stored + (expires ? kExpiryOverhead + key_bytes : 0),
           .digest = xxh3(ByteView(reinterpret_cast<const uint8_t*>(words), sizeof words), kRecordSeed),
           .expiring = expires,
           .expiry_sum = static_cast<uint64_t>(expire_at_ms)};

@@ -4,6 +4,7 @@
 // keys have the same totals, and a split divides them without looking at a key.
 #pragma once
 
+#include <compare>
 #include <cstdint>
 #include <string_view>
 
@@ -50,21 +51,61 @@ struct SlotTotals {
 struct Content {
   uint64_t size = 0;  // see Head::size
   uint64_t hash = 0;
+  uint64_t stored = size;  // about what the value takes in one run
 };
 
-// The bytes of a value whose elements are entries of their own, as four numbers of 8 bytes.
-struct CollectionHead {
-  uint64_t generation = 0;  // names the elements in the files; differs between replicas
+// The sums over some elements of a large value.
+struct ElementSums {
   uint64_t count = 0;
-  uint64_t bytes = 0;   // of the elements
+  uint64_t bytes = 0;   // by bytes_of_element()
   uint64_t digest = 0;  // the sum of a hash of each element
 
-  void add(std::string_view name, std::string_view value);
-  void remove(std::string_view name, std::string_view value);
+  static ElementSums of(std::string_view name, std::string_view value);
+
+  bool operator==(const ElementSums&) const = default;
+  ElementSums& operator+=(const ElementSums& other) {
+    return *this = {count + other.count, bytes + other.bytes, digest + other.digest};
+  }
+  ElementSums& operator-=(const ElementSums& other) {
+    return *this = {count - other.count, bytes - other.bytes, digest - other.digest};
+  }
+};
+constexpr uint64_t bytes_of_element(size_t name_and_value) { return 32 + name_and_value; }
+// A page whose parts take more than this is written whole again.
+constexpr uint64_t most_stored_bytes(uint64_t element_bytes) { return element_bytes + element_bytes / 4; }
+
+// Names the elements of a large value in the runs (core/kv/stored/layout.h).
+//
+//   bits 0 to 47    a serial number, which differs between replicas
+//   bits 48 to 61   if the value is paged: its home, the slot in which it was made
+//   bit 63          the value is paged. Otherwise it is flat, as before cluster version 4
+struct Generation {
+  uint64_t bits = 0;
+
+  static Generation paged(uint64_t serial, uint16_t home) {
+    return {uint64_t{1} << 63 | uint64_t{home} << 48 | serial};
+  }
+  uint64_t serial() const { return bits & ((uint64_t{1} << 48) - 1); }
+  uint16_t home() const { return bits >> 48 & 0x3fff; }
+  bool is_paged() const { return bits >> 63 != 0; }
+  auto operator<=>(const Generation&) const = default;
+};
+
+// The bytes of a large value, as numbers of 8 bytes. Only a string has the last one.
+struct CollectionHead {
+  static constexpr size_t kBytes = 32;  // without the length
+
+  Generation generation;
+  ElementSums sums;
+  uint64_t length = 0;
+
+  uint64_t size() const { return length != 0 ? length : sums.bytes; }  // see Head::size
 
   bool operator==(const CollectionHead&) const = default;
-  std::string_view encoded() const { return {reinterpret_cast<const char*>(this), sizeof *this}; }
-  static CollectionHead decode(std::string_view bytes);  // of exactly that size
+  std::string_view encoded() const {
+    return {reinterpret_cast<const char*>(this), length != 0 ? sizeof *this : kBytes};
+  }
+  static CollectionHead decode(std::string_view bytes);  // of one of the two sizes
 };
 
 [[nodiscard]] uint64_t hash_of_key(std::string_view key);

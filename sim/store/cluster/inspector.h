@@ -53,7 +53,7 @@ class KvInspector final : public Inspector, ClusterView {
         if (entry.key != key) return false;
         const int64_t left = entry.value.expire_at_ms - state.table().log_time_ms();
         text = fmt::format("{}{}, in group {}{}", value_in_words(entry.value),
-                           kv::is_string(entry.value.kind) && entry.value.bytes.size() > kShownBytes ? "..." : "",
+                           kv::is_whole_string(entry.value.kind) && entry.value.bytes.size() > kShownBytes ? "..." : "",
                            replica->group().value,
                            entry.value.expire_at_ms == 0 ? "" : fmt::format(", expires in {} ms of log time", left));
         return false;
@@ -137,7 +137,7 @@ class KvInspector final : public Inspector, ClusterView {
   }
 
   static std::string value_in_words(const kv::Value& value) {
-    if (kv::is_string(value.kind)) return fmt::format("{:?}", value.bytes.substr(0, kShownBytes));
+    if (kv::is_whole_string(value.kind)) return fmt::format("{:?}", value.bytes.substr(0, kShownBytes));
     return fmt::format("a {}", kv::type_name(value.kind));
   }
 };

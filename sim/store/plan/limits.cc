@@ -99,6 +99,13 @@ namespace {
   X(prefetched_keys, "", 1, 16, "keys that are prefetched at once")                                                    \
   X(part_records, "", 1, 8, "records in a part of a slot's hash table")                                                \
   X(tree_node_items, "", 4, 12, "fields in a node of a collection's tree")                                             \
+  X(page_bytes, "bytes", 64, 2048, "fields in a leaf of that tree")                                                    \
+  X(page_parts, "", 1, 8, "entries in which a page is stored")                                                         \
+  X(free_lookups, "", 1, 16, "lookups in large values that a unit need not pay for")                                   \
+  X(copied_value_bytes, "bytes", 1, 512, "size from which RENAME moves a value to another slot without copying")       \
+  X(whole_string_bytes, "bytes", 64, 16384, "longest string that is set in one piece")                                 \
+  X(patched_string_bytes, "bytes", 2, 256, "longest string that is copied when a part of it is written")               \
+  X(chunk_bytes, "bytes", 4, 512, "piece of a longer string")                                                          \
   X(packed_bytes, "bytes", 64, 1024, "size of a collection that lies in its key's record")                             \
   X(packed_fields, "", 1, 16, "fields of a hash that lies in its key's record")
 // clang-format on

@@ -11,35 +11,50 @@ using namespace mneme::kv::testing;
 TEST_CASE("a tree agrees with a sorted array while it grows to three levels and shrinks to nothing", "[kv][tree]") {
   constexpr uint64_t kNames = 12'000;
   Heap heap;
-  FieldTree tree;
+  PageLedger ledger(heap);
+  FieldTree tree(ledger);
+  auto name_at = [&](size_t rank) {
+    const TreePage& leaf = tree.page_at(rank);
+    return leaf.items[rank].name();
+  };
   std::vector<uint64_t> model;
   auto name_of = [](uint64_t id) { return fmt::format("{:05}", id); };
   size_t mistakes = 0;
   auto change = [&](uint64_t id, bool adds) {
     const std::string name = name_of(id);
-    const FieldTree::Key key{id / 100, name};  // equal numbers span several leaves
+    const FieldKey key{id / 100, name};  // equal numbers span several leaves
     const auto place = std::ranges::lower_bound(model, id);
     const auto rank = static_cast<size_t>(place - model.begin());
     const bool had = place != model.end() && *place == id;
-    mistakes += tree.lower_bound(key) != rank || (tree.find(key) != nullptr) != had;
-    Field* old = tree.exchange(key, adds ? Field::make(heap, name, "") : nullptr, heap.tree_node_items);
-    mistakes += (old != nullptr) != had || (adds && tree.nth(rank).name() != name);
-    Field::destroy(heap, old);
+    const TreePage& leaf = tree.page_for(key);
+    mistakes += tree.lower_bound(key) != rank || leaf.has_at(leaf.place_of(key), key) != had;
+    Field* old = tree.exchange(key, adds ? Field::make(heap, name, "") : nullptr);
+    mistakes += (old != nullptr) != had || (adds && name_at(rank) != name);
+    Field::release(heap, old);
     if (adds && !had) model.insert(place, id);
     if (!adds && had) model.erase(place);
   };
   for (uint64_t step = 0; step < 20'000; ++step) change(mix(step) % kNames, step % 5 != 0);
   REQUIRE(tree.size() == model.size());
-  size_t rank = 5000;
-  tree.visit(70, 5000, Direction::kBackward,
-             [&](FieldTree::Item item) { return item.field->name() == name_of(model[--rank]); });
-  CHECK(rank == 70);
-  tree.visit(70, SIZE_MAX, Direction::kForward,
-             [&](FieldTree::Item item) { return item.field->name() == name_of(model[rank++]); });
-  CHECK(rank == model.size());
+  for (uint64_t step = 0; step < 300; ++step) {  // cuts a range out, and mostly puts it back
+    const size_t begin = mix(step) % model.size();
+    const size_t count = mix(~step) % (model.size() - begin) % (step % 10 == 0 ? 100 : kNames);
+    const OwnedFieldKey from{model[begin] / 100, name_of(model[begin])};
+    const OwnedFieldKey to{model[begin + count] / 100, name_of(model[begin + count]) + '\0'};
+    TreePage subtree;
+    tree.exchange_range(from.view(), to.view(), subtree);
+    mistakes += subtree.count() != count + 1 || tree.lower_bound(to.view()) != begin;
+    if (step % 10 != 0) tree.exchange_range(from.view(), to.view(), subtree);
+    model.erase(model.begin() + static_cast<ptrdiff_t>(begin),
+                model.begin() + static_cast<ptrdiff_t>(begin + subtree.count()));
+    ledger.discard(std::move(subtree));
+  }
+  CHECK(uint64_t{tree.root.link.height} == 2);
+  for (size_t rank = 0; rank < model.size(); ++rank) mistakes += name_at(rank) != name_of(model[rank]);
   for (uint64_t step = 0; !model.empty(); ++step) change(model[step % 3 == 0 ? 0 : mix(step) % model.size()], false);
   CHECK(mistakes == 0);
   CHECK(tree.size() == 0);
+  ledger.discard(std::move(tree.root));
   CHECK(heap.bytes() == 0);
 }
 
@@ -57,7 +72,7 @@ TEST_CASE("a sorter orders any number of runs, by names where numbers are equal 
     decltype(expected) taken;
     while (const auto item = sorter.take()) {
       taken.emplace_back(item->number, item->field->name());
-      Field::destroy(heap, item->field);
+      Field::release(heap, item->field);
     }
     REQUIRE(taken == expected);
   }

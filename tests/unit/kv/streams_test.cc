@@ -18,7 +18,7 @@ Words stored_fields(Driver& d) {
   d.machine()
       .table()
       .collection("s", Type::kStream)
-      ->visit_ranks(0, SIZE_MAX, Direction::kForward, [&](FieldView field) {
+      ->visit_ranks(0, SIZE_MAX, Direction::kForward, Viewed::kInPassing, [&](FieldView field) {
         fields.push_back(
             fmt::format("{:02x}={:02x}", fmt::join(as_bytes(field.name), ""), fmt::join(as_bytes(field.value), "")));
         return true;

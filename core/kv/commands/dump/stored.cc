@@ -108,12 +108,15 @@ Result<Contents> contents_of(Reading& reading, std::string_view key, Type type) 
   } else if (type == Type::kStream) {
     TRY(collect_stream(contents, TRY(streams::Stream::open(reading, key)), reading.store));
   } else {
-    reading.collection(key, type)->visit_ranks(0, SIZE_MAX, Direction::kForward, [&](FieldView field) {
-      if (type != Type::kList) contents.words.push_back(field.name);
-      if (type == Type::kList || type == Type::kHash) contents.words.push_back(field.value);
-      if (type == Type::kSortedSet) contents.scores.push_back(decode_score(field.value));
-      return true;
-    });
+    reading.collection(key, type)->visit_ranks(0, SIZE_MAX, Direction::kForward, Viewed::kUntilWritten,
+                                               [&](FieldView field) {
+                                                 if (type != Type::kList) contents.words.push_back(field.name);
+                                                 if (type == Type::kList || type == Type::kHash)
+                                                   contents.words.push_back(field.value);
+                                                 if (type == Type::kSortedSet)
+                                                   contents.scores.push_back(decode_score(field.value));
+                                                 return true;
+                                               });
   }
   return contents;
 }

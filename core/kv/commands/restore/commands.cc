@@ -5,8 +5,8 @@
 //                                        backup, and must not know a higher attempt
 //   MNEME.RESTORE PUT attempt key kind expiry string
 //   MNEME.RESTORE PUT attempt key kind expiry name value [name value ...]
-//                                        sets a string, or some fields of a collection, in their stored form. `kind` is
-//                                        a Kind. All times are Unix time in milliseconds; expiry 0: never
+//                                        sets a string, or some fields of a large value, in their stored form. `kind`
+//                                        is a Kind. All times are Unix time in milliseconds; expiry 0: never
 //   MNEME.RESTORE END attempt            closes the attempt on all shards
 //
 // Each command may be repeated. A shard refuses PUT unless its attempt is open, so a copy that was delayed beyond END
@@ -58,7 +58,7 @@ void end_restore_attempt(Args args, RunningUnit& unit, std::string& out) {
 }
 
 bool is_stored_content(Kind kind, Args content) {
-  if (is_string(kind)) return content.size() == 1 && is_well_formed(kind, content[0]);
+  if (is_whole_string(kind)) return content.size() == 1 && is_well_formed(kind, content[0]);
   for (; content.size() >= 2; content = content.subspan(2))
     if (!is_well_formed(type_of(kind), {content[0], content[1]})) return false;
   return content.empty();
@@ -69,13 +69,21 @@ bool put_restored_fields(Table& table, std::string_view key, Type type, Args fie
   const std::optional<CollectionView> old = table.collection(key, type);
   if (!old)
     table.erase(key);
-  else if (old->bytes >= kRestoredExcess * table.collection_limit && !old->find(fields[0]) &&
+  else if (!table.writes_pages && old->bytes >= kRestoredExcess * table.collection_limit && !old->find(fields[0]) &&
            !may_grow(table, *old, out))
     return false;
   const int64_t to_log_ms = -table.restore_mark.wall_minus_log_ms;
   for (std::string buffer; !fields.empty(); fields = fields.subspan(2))
     table.set_field(key, type, fields[0], shifted_value(type, {fields[0], fields[1]}, to_log_ms, buffer));
   return true;
+}
+
+void put_restored_chunks(Table& table, std::string_view key, Args chunks) {
+  if (const std::optional<Head> old = table.head(key); old && !is_string(old->kind)) table.erase(key);
+  for (; !chunks.empty(); chunks = chunks.subspan(2)) {
+    const StringPatch patch{leading_number(chunks[0]), chunks[1]};
+    table.patch(key, {&patch, 1});
+  }
 }
 
 void put_restored_key(Args args, RunningUnit& unit, std::string& out) {
@@ -85,7 +93,8 @@ void put_restored_key(Args args, RunningUnit& unit, std::string& out) {
   const std::string_view key = args[3];
   const int64_t kind_number = parse_integer(args[4]).value_or(-1);
   const int64_t unix_ms = parse_integer(args[5]).value_or(-1);
-  if (kind_number < 0 || kind_number > static_cast<int64_t>(kLastKind) || unix_ms < 0)
+  if (kind_number < 0 || kind_number > static_cast<int64_t>(table.writes_pages ? kLastKind : Kind::kLargeStream) ||
+      unix_ms < 0)
     return protocol::put_error(out, kNotAnInteger);
   const auto kind = static_cast<Kind>(kind_number);
   const Args content = args.subspan(6);
@@ -94,8 +103,11 @@ void put_restored_key(Args args, RunningUnit& unit, std::string& out) {
   const int64_t expire_at_ms = shifted_expiry(unix_ms, -mark.wall_minus_log_ms);
   if (expire_at_ms != 0 && expire_at_ms <= table.log_time_ms()) {
     table.erase(key);
-  } else if (is_string(kind)) {
+  } else if (is_whole_string(kind)) {
     table.put(key, {kind, content[0], expire_at_ms});
+  } else if (kind == Kind::kLargeString) {
+    put_restored_chunks(table, key, content);
+    table.set_expiry(key, expire_at_ms);
   } else {
     if (!put_restored_fields(table, key, type_of(kind), content, out)) return;
     table.set_expiry(key, expire_at_ms);

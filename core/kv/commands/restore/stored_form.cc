@@ -46,7 +46,9 @@ bool is_well_formed(Kind kind, std::string_view string) {
 bool is_well_formed(Type type, FieldView field) {
   const bool is_short = field.name.size() <= limits::kMaxKeyBytes;
   switch (type) {
-    case Type::kString: break;
+    case Type::kString:
+      return field.name.size() == sizeof(uint64_t) &&
+             SortableBytes::decode(field.name) <= limits::kMaxStringBytes - field.value.size();
     case Type::kHash: return is_short;
     case Type::kList: return field.name.size() == sizeof(uint64_t);
     case Type::kSet: return is_short && field.value.empty();

@@ -30,7 +30,9 @@ struct SetOperand {
     const volatile double product = weight * (view.type() == Type::kSet ? 1 : decode_score(value));
     return product;
   }
-  void visit(const CollectionView::Visitor& visitor) const { view.visit_ranks(0, size, Direction::kForward, visitor); }
+  void visit(const CollectionView::Visitor& visitor) const {
+    view.visit_ranks(0, size, Direction::kForward, Viewed::kUntilWritten, visitor);
+  }
 };
 
 // Infinity times 0, and the sum of both infinities, count as 0.

@@ -1,6 +1,5 @@
 #include "core/kv/commands/sets/members.h"
 
-#include "core/kv/table/prefetch.h"
 #include "core/kv/table/totals.h"
 #include "core/kv/work.h"
 
@@ -13,31 +12,20 @@ bool may_hold_member(const Store& store, const CollectionView& view, std::string
 void store_members(Store& store, std::string_view key, Type type, std::span<const ScoredMember> members,
                    std::string_view event, std::string& out) {
   const auto value_of = [type](std::string_view score) { return type == Type::kSortedSet ? score : ""; };
-  // The names lie all over the heap.
-  const auto prefetch_after = [members](const ScoredMember& member) {
-    constexpr ptrdiff_t kAhead = 12;
-    if (&members.back() - &member >= kAhead) prefetch_line((&member)[kAhead].name.data());
-  };
-  CollectionHead head;
   size_t name_bytes = 0;
   for (const ScoredMember& member : members) {
     store.meter.spend_unpriced(kWorkOfVisit + work_of_reading(member.name.size()));
     store.meter.check();
-    prefetch_after(member);
-    head.add(member.name, value_of(encode_score(member.score)));
     name_bytes += member.name.size();
   }
   CollectionView result(type, {});
-  result.bytes = head.bytes;
+  result.bytes = name_bytes + members.size() * bytes_of_element(value_of(encode_score(0)).size());
   if (!may_grow(store, result, out)) return;
-  store.meter.borrow(head.bytes);
+  store.meter.borrow(result.bytes);
   store.meter.check();
   std::string names;
   names.reserve(name_bytes);
-  for (const ScoredMember& member : members) {
-    prefetch_after(member);
-    names += member.name;
-  }
+  for (const ScoredMember& member : members) names += member.name;
   const bool existed = store.erase(key);
   std::string_view left = names;
   SortableBytes score(0);

@@ -153,10 +153,11 @@ void store_sorted_range(Args args, Store& store, std::string& out) {
   if (!range) return put_error(out, range.error());
   std::vector<ScoredMember> members;
   members.reserve(range->ranks.size());
-  range->set.visit_ranks(range->ranks.begin, range->ranks.end, Direction::kForward, [&](FieldView field) {
-    members.push_back({field.name, decode_score(field.value)});
-    return true;
-  });
+  range->set.visit_ranks(range->ranks.begin, range->ranks.end, Direction::kForward, Viewed::kUntilWritten,
+                         [&](FieldView field) {
+                           members.push_back({field.name, decode_score(field.value)});
+                           return true;
+                         });
   store_members(store, args[1], Type::kSortedSet, members, "zrangestore", out);
 }
 

@@ -33,7 +33,7 @@ std::vector<T> decode_all(const CollectionView& fields, std::string_view prefix,
   std::vector<T> all;
   // Apart from size(): the unit can pause in either call, and compilers evaluate arguments in different orders.
   const size_t begin = fields.lower_bound({prefix, {}});
-  fields.visit_ranks(begin, fields.size(), Direction::kForward, [&](FieldView field) {
+  fields.visit_ranks(begin, fields.size(), Direction::kForward, Viewed::kUntilWritten, [&](FieldView field) {
     if (!field.name.starts_with(prefix)) return false;
     all.push_back(decode(field.name.substr(prefix.size()), field.value));
     return true;
@@ -117,7 +117,7 @@ std::optional<StreamEntry> Stream::entry(EntryId id) const {
 
 Result<void> Stream::put_entries(std::string& out, ReplyBound bound, Ranks ranks, Direction direction) const {
   protocol::put_array(out, ranks.size());
-  fields_.visit_ranks(ranks.begin, ranks.end, direction, [&](FieldView field) {
+  fields_.visit_ranks(ranks.begin, ranks.end, direction, Viewed::kInPassing, [&](FieldView field) {
     put_entry(out, decode_entry(field));
     return check_reply_size(out, bound).has_value();
   });

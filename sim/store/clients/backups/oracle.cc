@@ -6,6 +6,7 @@
 
 #include "core/backup/reader.h"
 #include "core/kv/commands/restore/stored_form.h"
+#include "core/kv/table/field.h"
 
 namespace mneme::sim {
 
@@ -17,7 +18,15 @@ int64_t unix_minus_log_ms(const kv::Summary& summary) {
 }
 
 Result<uint64_t> hash_of_saved(backup::ShardReader& reader, const backup::SavedKey& key, int64_t to_unix_ms) {
-  if (kv::is_string(key.value.kind)) return xxh3(key.value.bytes, static_cast<uint64_t>(key.value.kind));
+  if (kv::is_whole_string(key.value.kind)) return xxh3(key.value.bytes, static_cast<uint64_t>(key.value.kind));
+  if (kv::is_string(key.value.kind)) {  // a restore may change its form
+    std::string bytes(kv::CollectionHead::decode(key.value.bytes).length, '\0');
+    TRY(reader.visit_fields(key, [&](kv::FieldView chunk) -> Result<void> {
+      bytes.replace(kv::leading_number(chunk.name), chunk.value.size(), chunk.value);
+      return {};
+    }));
+    return xxh3(bytes, static_cast<uint64_t>(kv::Kind::kString));
+  }
   const kv::Type type = kv::type_of(key.value.kind);
   auto sum = static_cast<uint64_t>(type);
   std::string buffer;

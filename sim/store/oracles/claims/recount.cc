@@ -234,18 +234,32 @@ class Recount {
         kv::Record::size_for(record.key_size_, record.value_size_, record.expires_, record.kind()));
     const kv::Fields* fields = record.fields();
     if (fields == nullptr) return;
-    const size_t trees = fields->type() == kv::Type::kSortedSet ? 2 : 1;
-    size_t count = 0;
-    fields->ranked().visit(0, SIZE_MAX, kv::Direction::kForward, [&](const kv::FieldTree::Item& item) {
-      heap_bytes_ += kv::Heap::chunk_bytes(sizeof(kv::Field) + item.field->name_size + item.field->value_size) +
-                     trees * kv::FieldTree::kItemBytes;
-      ++count;
-      return true;
-    });
-    compare("elements of a collection", record.collection().count, count);
-    compare("names in a collection", fields->size(), count);
+    heap_bytes_ += kv::Fields::kBytes;
+    for (const kv::FieldTree& tree : fields->trees()) {
+      compare("elements of a collection", record.collection().sums.count, tree.size());
+      count_page(tree.root, fields->is_linked() || !fields->generation.is_paged());
+    }
     compare("records of one collection", fields->records, 1);
-    items_ += count;
+  }
+
+  void count_page(const kv::TreePage& page, bool may_be_dirty) {
+    if (page.is_gap()) return;
+    const bool is_dirty = page.state == kv::TreePage::State::kDirty;
+    if (is_dirty && !may_be_dirty) compare("pages to save", 0, 1);
+    heap_bytes_ += page.changes ? page.changes->size() : 0;
+    uint64_t count = 0, bytes = 0;
+    for (size_t at = 0; at < page.items.size(); ++at) {
+      const kv::Field* field = page.items[at].field;
+      if (field != nullptr)
+        heap_bytes_ += kv::Heap::chunk_bytes(sizeof *field + field->name_size + field->value_size) / field->owners;
+      heap_bytes_ += page.is_leaf() ? kv::TreePage::kItemBytes : kv::TreePage::kChildBytes;
+      count += page.is_leaf() ? 1 : page.inner->counts[at];
+      bytes += page.is_leaf() ? page.items[at].field->bytes() : page.child(at).link.sums.bytes;
+      if (page.inner) count_page(page.child(at), is_dirty);
+    }
+    compare("elements below a page", page.count(), count);
+    compare("bytes below a page", page.link.sums.bytes, bytes);
+    items_ += page.items.size();
   }
 
   void count_files(const storage::FileStore& store) {

@@ -1,0 +1,43 @@
+// The parts of paged values that a unit has been charged for (core/kv/table/pager.h). Each counts once.
+//
+// A unit may ask millions of times, so this is a hash table without an allocation for each id.
+#pragma once
+
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+namespace mneme::kv {
+
+class PageAccount {
+ public:
+  uint64_t lookups = 0;
+
+  // `id`: a hash. False: it was added before.
+  bool add(uint64_t id, uint64_t bytes) {
+    if (2 * size_ >= ids_.size())
+      for (const uint64_t old : std::exchange(ids_, std::vector<uint64_t>(ids_.empty() ? 64 : 2 * ids_.size())))
+        if (old != 0) place_of(old) = old;
+    if (std::exchange(place_of(id | 1), id | 1) != 0) return false;
+    ++size_;
+    bytes_ += bytes;
+    return true;
+  }
+  uint64_t bytes() const { return bytes_; }
+  void clear() {
+    lookups = 0;
+    if (size_ > 0) *this = PageAccount();
+  }
+
+ private:
+  uint64_t& place_of(uint64_t id) {
+    for (size_t at = id >> 1;; ++at)
+      if (uint64_t& place = ids_[at & (ids_.size() - 1)]; place == 0 || place == id) return place;
+  }
+
+  std::vector<uint64_t> ids_;  // odd; 0: the place is free
+  size_t size_ = 0;
+  uint64_t bytes_ = 0;
+};
+
+}  // namespace mneme::kv

@@ -1,0 +1,116 @@
+#include "core/kv/stored/value_reader.h"
+
+#include <fmt/format.h>
+
+#include "core/kv/table/field.h"
+
+namespace mneme::kv {
+
+// Of one tree, from its first page to its last.
+struct ValueReader::Walk {
+  const storage::Layers& layers;
+  storage::Pace& pace;
+  const Visitor& visitor;
+  Order order = Order::kByName;
+  uint64_t entries = 0;
+  OwnedFieldKey last;  // field or bound
+  bool is_at_bound = true;
+
+  Result<void> pass(FieldKey key, bool is_bound) {
+    if (is_at_bound ? key < last.view() : key <= last.view())
+      return fail(ErrorCode::kInvalid, "the fields of a large value are not in order");
+    last.number = key.number;
+    last.name = key.name;
+    is_at_bound = is_bound;
+    return {};
+  }
+};
+
+Result<PageDirectory> ValueReader::read_directory(const storage::Layers& layers) {
+  const auto parts = TRY(parts_.read(layers, PageKey(head_.generation, space_, 0).view(), 1));
+  std::optional<PageDirectory> directory = PageDirectory::decode(parts[0]);
+  if (!directory || directory->roots.size() != trees_of(type_) ||
+      std::ranges::any_of(directory->roots, [this](const PageLink& root) { return root.sums != head_.sums; }))
+    return fail(ErrorCode::kInvalid, "the pages of a large value do not match its head");
+  return std::move(*directory);
+}
+
+Result<const StoredPage*> ValueReader::read_page(const storage::Layers& layers, PageLink link) {
+  const auto parts = TRY(parts_.read(layers, PageKey(head_.generation, space_, link.number).view(), link.parts));
+  if (!page_.decode(parts, link)) return fail(ErrorCode::kInvalid, "a page of a large value does not match its parent");
+  return &page_;
+}
+
+Result<void> ValueReader::walk(Walk& state, const PageLink& link) {
+  TRY(read_page(state.layers, link));
+  state.entries += link.parts;
+  if (link.height == 0) {
+    for (const FieldView field : page_.elements) {
+      TRY(state.pass(key_of(type_, state.order, field), /*is_bound=*/false));
+      TRY(state.visitor(field));
+      state.pace.spend(field.name.size() + field.value.size());
+    }
+    return {};
+  }
+  const std::vector<PageLink> children = page_.children;
+  std::vector<std::string> bounds;
+  bounds.reserve(children.size());
+  for (const FieldView element : page_.elements) bounds.emplace_back(element.name);
+  for (size_t at = 0; at < children.size(); ++at) {
+    if (at > 0) TRY(state.pass(FieldKey::decode(bounds[at]), /*is_bound=*/true));
+    TRY(walk(state, children[at]));
+  }
+  return {};
+}
+
+Result<void> ValueReader::visit_flat(const storage::Layers& layers, storage::Pace& pace, const Visitor& visitor) const {
+  const std::string prefix = element_prefix(space_, slot_, head_.generation);
+  ElementSums found;
+  storage::MergeCursor cursor = layers.cursor();
+  TRY(cursor.seek(prefix));
+  while (cursor.valid() && cursor.entry().key.starts_with(prefix)) {
+    const storage::Entry& entry = cursor.entry();
+    if (entry.kind == storage::EntryKind::kValue) {
+      const std::string_view name = entry.key.substr(prefix.size());
+      found += ElementSums::of(name, entry.value);
+      TRY(visitor({name, entry.value}));
+    }
+    pace.spend(entry.key.size() + entry.value.size());
+    TRY(cursor.next());
+  }
+  if (found == head_.sums) return {};
+  return fail(ErrorCode::kInvalid, fmt::format("the sorted files have {} fields of a collection of {}, or other fields",
+                                               found.count, head_.sums.count));
+}
+
+Result<void> ValueReader::visit(const storage::Layers& layers, storage::Pace& pace, const Visitor& visitor) {
+  if (!head_.generation.is_paged()) return visit_flat(layers, pace, visitor);
+  const PageDirectory directory = TRY(read_directory(layers));
+  Walk state{layers, pace, visitor};
+  return walk(state, directory.roots[0]);
+}
+
+Result<std::string> ValueReader::read_string(const storage::Layers& layers, storage::Pace& pace) {
+  std::string bytes;
+  bytes.reserve(head_.length);
+  TRY(visit(layers, pace, [&](FieldView chunk) -> Result<void> {
+    bytes.resize(std::min(leading_number(chunk.name), head_.length));
+    bytes += chunk.value;
+    return {};
+  }));
+  return bytes;
+}
+
+Result<uint64_t> ValueReader::verify(const storage::Layers& layers, storage::Pace& pace) {
+  const PageDirectory directory = TRY(read_directory(layers));
+  const Visitor ignore = [](FieldView) { return Result<void>(); };
+  uint64_t entries = 1;
+  for (size_t tree = 0; tree < directory.roots.size(); ++tree) {
+    Walk state{layers, pace, ignore, static_cast<Order>(tree)};
+    TRY(walk(state, directory.roots[tree]));
+    entries += state.entries;
+  }
+  return entries;
+}
+
+}  // namespace mneme::kv

@@ -1,0 +1,47 @@
+// Reads one large value from the runs, in either layout (layout.h), and needs little memory however large it is.
+//
+//   ValueReader reader(space, slot, value);
+//   TRY(reader.visit(layers, pace, [&](FieldView field) -> Result<void> { ... }));
+//
+// All functions suspend. Errors: those of files; kInvalid: the entries contradict the head or each other.
+#pragma once
+
+#include <functional>
+
+#include "core/kv/stored/layout.h"
+#include "core/kv/stored/page_format.h"
+#include "core/storage/pace.h"
+#include "core/storage/parts.h"
+
+namespace mneme::kv {
+
+class ValueReader {
+ public:
+  ValueReader(Space space, uint16_t slot, const Value& value)
+      : space_(space), slot_(slot), type_(type_of(value.kind)), head_(CollectionHead::decode(value.bytes)) {}
+
+  // Visits each field once, until the visitor fails. Lists, streams and chunks come in their order.
+  using Visitor = std::function<Result<void>(FieldView)>;
+  Result<void> visit(const storage::Layers& layers, storage::Pace& pace, const Visitor& visitor);
+  Result<std::string> read_string(const storage::Layers& layers, storage::Pace& pace);
+
+  // The rest is for paged values. These two have finished with `layers` when they first suspend.
+  Result<PageDirectory> read_directory(const storage::Layers& layers);
+  Result<const StoredPage*> read_page(const storage::Layers& layers, PageLink link);  // valid until the next call
+  // Reads all trees, and checks their order. Returns the number of entries that the value has.
+  Result<uint64_t> verify(const storage::Layers& layers, storage::Pace& pace);
+
+ private:
+  struct Walk;
+  Result<void> walk(Walk& state, const PageLink& link);
+  Result<void> visit_flat(const storage::Layers& layers, storage::Pace& pace, const Visitor& visitor) const;
+
+  Space space_;
+  uint16_t slot_;
+  Type type_;
+  CollectionHead head_;
+  storage::PartReader parts_;
+  StoredPage page_;
+};
+
+}  // namespace mneme::kv

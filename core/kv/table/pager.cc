@@ -1,0 +1,130 @@
+#include "core/kv/table/pager.h"
+
+namespace mneme::kv {
+
+namespace {
+
+// The same on all replicas, unlike the generation.
+uint64_t id_of(const LargeValue& value) { return hash_of_key(value.key) + value.fields->space; }
+
+uint64_t mean_bytes(const Fields& fields) { return fields.sums().bytes / fields.size(); }
+
+}  // namespace
+
+// --- Budget
+
+// Returns the ranks of the nominal page.
+RankSpan Pager::charge_page(const LargeValue& value, Order order, size_t rank) {
+  const size_t fields = std::max<size_t>(tuning_.nominal_page_bytes / mean_bytes(*value.fields), 1);
+  const size_t page = std::min(rank, value.fields->size() - 1) / fields;
+  meter_.keep_pages(fold(id_of(value), 2 * page + static_cast<size_t>(order)),
+                    std::min<uint64_t>(tuning_.nominal_page_bytes, value.fields->sums().bytes));
+  return {page * fields, (page + 1) * fields};
+}
+
+void Pager::charge_field(const LargeValue& value, const Field& field) {
+  if (!value.fields->generation.is_paged()) return;
+  if (field.bytes() > tuning_.nominal_page_bytes)
+    meter_.keep({xxh3(field.name(), id_of(value))}, field.bytes());
+  else if (field.bytes() * value.fields->size() > 4 * value.fields->sums().bytes)
+    meter_.keep_pages(xxh3(field.name(), id_of(value)), field.bytes());
+}
+
+// Then the search for any name, also an absent one, is likely to load a long field.
+bool Pager::has_long_fields(const Fields& fields) const {
+  return fields.sums().bytes > fields.size() * tuning_.nominal_page_bytes && fields.generation.is_paged() &&
+         !is_sorted_by_name(fields.type());
+}
+
+// --- By key
+
+// Null after a miss.
+TreePage* Pager::leaf_for(const LargeValue& value, Order order, FieldKey key, bool is_counted) {
+  FieldTree& tree = value.fields->tree(order);
+  TreePage* page = &tree.page_for(key);
+  for (std::shared_ptr<Demand> demand; page->is_gap(); page = &tree.page_for(key))
+    if (!residency_.load_pages(value, {order, OwnedFieldKey::of(key)}, demand)) return nullptr;
+  hold(*page);
+  if (is_counted) charge_page(value, order, tree.lower_bound(key));
+  return page;
+}
+
+const Field* Pager::find_counted(const LargeValue& value, std::string_view name, bool is_counted) {
+  Fields& fields = *value.fields;
+  const FieldKey key = key_of(fields.type(), Order::kByName, {name});
+  const TreePage* leaf = leaf_for(value, Order::kByName, key, is_counted);
+  if (leaf == nullptr) return nullptr;
+  if (const size_t place = leaf->place_of(key); leaf->has_at(place, key)) return leaf->items[place].field;
+  if (has_long_fields(fields))
+    meter_.keep({fold(id_of(value), fields.tree(Order::kByName).lower_bound(key) % fields.size())}, mean_bytes(fields));
+  return nullptr;
+}
+
+const Field* Pager::find(const LargeValue& value, std::string_view name) {
+  const Field* field = find_counted(value, name, counts_lookup(*value.fields));
+  if (field != nullptr) charge_if_long(value, *field);
+  return field;
+}
+
+size_t Pager::lower_bound(const LargeValue& value, Order order, FieldKey key) {
+  const bool is_counted = counts_lookup(*value.fields);
+  if (!is_counted && !value.fields->may_have_gaps && meter_.lane() == nullptr)
+    return value.fields->tree(order).lower_bound(key);
+  if (leaf_for(value, order, key, is_counted) == nullptr) throw Meter::Stop();
+  return value.fields->tree(order).lower_bound(key);
+}
+
+void Pager::reach(const LargeValue& value, std::string_view name, std::optional<std::string_view> new_value) {
+  const Fields& fields = *value.fields;
+  const bool is_counted = counts_lookup(fields);
+  if (!is_counted && !fields.may_have_gaps && !has_long_fields(fields)) return;
+  const Field* old = find_counted(value, name, is_counted);
+  if (fields.type() != Type::kSortedSet) return;
+  for (const auto score : {old != nullptr ? std::optional(old->value()) : std::nullopt, new_value})
+    if (score) leaf_for(value, Order::kByValue, key_of(fields.type(), Order::kByValue, {name, *score}), is_counted);
+}
+
+// --- By rank
+
+// A visit with a distant end often stops early, so it reads ahead only as far as it has come.
+RankSpan Pager::read_ahead(RankSpan left, size_t visited) {
+  constexpr size_t kShortVisit = 256;
+  if (left.end - left.begin <= kShortVisit) return left;
+  const size_t count = std::min(left.end - left.begin, 1 + 8 * visited);
+  if (left.direction == Direction::kForward) return {left.begin, left.begin + count};
+  return {left.end - count, left.end, left.direction};
+}
+
+void Pager::load_ranks(const LargeValue& value, Order order, RankSpan ranks, size_t least_height,
+                       std::shared_ptr<Demand>& demand) {
+  const FieldTree::Gap gap = *value.fields->tree(order).first_gap(ranks, least_height);
+  const WantedPages wanted{order, OwnedFieldKey::of(gap.bound), ranks, gap.rank, least_height};
+  if (!residency_.load_pages(value, wanted, demand)) throw Meter::Stop();
+}
+
+// `ahead` begins with `rank`, which becomes a place in the leaf.
+TreePage& Pager::leaf_at(const LargeValue& value, Order order, size_t& rank, RankSpan ahead) {
+  for (std::shared_ptr<Demand> demand;; load_ranks(value, order, ahead, 0, demand)) {
+    size_t place = rank;
+    TreePage& page = value.fields->tree(order).page_at(place);
+    if (page.is_gap()) continue;
+    rank = place;
+    return page;
+  }
+}
+
+const Field& Pager::nth(const LargeValue& value, size_t rank) {
+  const Order order = order_of_ranks(value.fields->type());
+  size_t place = rank;
+  TreePage& leaf = leaf_at(value, order, place, {rank, rank + 1});
+  hold(leaf);
+  charge_lookup(value, order, rank, *leaf.items[place].field);
+  return *leaf.items[place].field;
+}
+
+void Pager::reach_inner_pages(const LargeValue& value, RankSpan ranks) {
+  for (std::shared_ptr<Demand> demand; value.fields->tree(Order::kByName).first_gap(ranks, 1);)
+    load_ranks(value, Order::kByName, ranks, 1, demand);
+}
+
+}  // namespace mneme::kv
