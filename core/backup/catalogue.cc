@@ -84,7 +84,9 @@ Result<void> Catalogue::check_complete() const {
 std::string Catalogue::encode() const {
   std::string body;
   Writer out(body);
-  out.u32(kFormatVersion);
+  const bool has_pages =
+      std::ranges::any_of(shards, [](const SavedShard& saved) { return saved.manifest.summary.has_pages; });
+  out.u32(has_pages ? kFormatVersion : 1);
   out.id(cluster);
   out.i64(began.ms);
   out.u32(static_cast<uint32_t>(shards.size()));
@@ -106,10 +108,11 @@ Result<Catalogue> Catalogue::decode(std::string_view bytes) {
   const uint64_t checksum = in.u64();
   if (checksum != xxh3(bytes.substr(bytes.size() - in.remaining())))
     return damaged_catalogue("it does not match its checksum");
-  if (const uint32_t version = in.u32(); version != kFormatVersion)
-    return fail(ErrorCode::kUnsupported,
-                fmt::format("the backup has format version {}, and this build reads version {}; use a newer release",
-                            version, kFormatVersion));
+  if (const uint32_t version = in.u32(); version == 0 || version > kFormatVersion)
+    return fail(
+        ErrorCode::kUnsupported,
+        fmt::format("the backup has format version {}, and this build reads up to version {}; use a newer release",
+                    version, kFormatVersion));
   Catalogue catalogue{.cluster = in.id<ClusterId>(), .began = {in.i64()}};
   catalogue.shards = TRY(decode_shards(in));
   for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) catalogue.users.emplace_back(in.blob());

@@ -1,4 +1,4 @@
-// The format of a backup, version 1. A backup is a folder:
+// The format of a backup, versions 1 and 2. In version 2 the files may have pages. A backup is a folder:
 //
 //   catalogue              names everything else; replacing it is the one step from an old backup to a new one
 //   sorted/group-G-N       sorted files (core/storage/format.h), as the nodes have them. N is a hash of the file's
@@ -30,7 +30,7 @@
 namespace mneme::backup {
 
 inline constexpr char kCatalogueFile[] = "catalogue";
-inline constexpr uint32_t kFormatVersion = 1;
+inline constexpr uint32_t kFormatVersion = 2;
 inline constexpr size_t kMaxCatalogueBytes = 256 * limits::kMiB;  // five million files
 
 struct SavedShard {

@@ -44,6 +44,9 @@ Result<TargetState> ask_state(RemoteCluster& cluster) {
 Result<void> check_memory(RemoteCluster& cluster, const Tuning& tuning, uint64_t largest_collection) {
   const uint64_t least = tuning.least_collection_bytes;
   if (largest_collection <= least) return {};
+  // Only flat collections must fit into the memory.
+  const std::string info = TRY(cluster.call({"INFO", "consensus"})).text;
+  if (!info.contains("\ncluster_version:3\r")) return {};
   const std::vector<std::string> setting = texts_of(TRY(cluster.call({"CONFIG", "GET", "maxmemory"})));
   const auto budget = static_cast<uint64_t>(setting.empty() ? 0 : kv::parse_integer(setting.back()).value_or(0));
   if (budget == 0 || largest_collection < kv::kRestoredExcess * std::max(budget / 4, least)) return {};

@@ -124,7 +124,7 @@ struct Tuning {
   size_t transaction_commands = limits::kMaxTransactionCommands;
   size_t large_transaction_commands = limits::kMaxLargeTransactionCommands;
   size_t staged_bytes =
-      limits::kMiB;  // of a long batch in one entry or frame; a batch of over four such parts is staged
+      limits::kMiB;  // of a long batch in one entry or frame; a batch of over twelve such parts is staged
   size_t awaited_bytes = limits::kMaxAwaitedBytes;
   size_t subscriber_bytes = limits::kMaxSubscriberBytes;
   size_t subscription_bytes = limits::kMaxSubscriptionBytes;

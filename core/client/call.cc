@@ -42,10 +42,10 @@ std::string why_refused(std::span<const std::string_view> args) {
   size_t bytes = 0;
   for (std::string_view arg : args) bytes += arg.size();
   // A node closes the connection after such a command, and the requests of other callers would fail.
-  if (args.size() > limits::kMaxCommandArgs)
-    return fmt::format("the command has {} arguments; the limit is {}", args.size(), limits::kMaxCommandArgs);
-  if (bytes > limits::kMaxCommandBytes)
-    return fmt::format("the command has {} bytes; the limit is {}", bytes, limits::kMaxCommandBytes);
+  if (args.size() > limits::kMaxLargeCommandArgs)
+    return fmt::format("the command has {} arguments; the limit is {}", args.size(), limits::kMaxLargeCommandArgs);
+  if (bytes > limits::kMaxLargeCommandBytes)
+    return fmt::format("the command has {} bytes; the limit is {}", bytes, limits::kMaxLargeCommandBytes);
   if (belongs_to_connection(args))
     return fmt::format("{} changes the state of a connection, but the client library shares its connections", args[0]);
   return {};

@@ -70,7 +70,7 @@ struct ProcessUsage {
 //
 // Version 2 has the commands with kv::kVersion2, databases other than 0, and the frames from kForwardInTerm on.
 // Version 3 has the commands with kv::kVersion3, and users.
-// Version 4 has batches of format 3, whose units have a budget (core/kv/meter.h).
+// Version 4 has batches of format 3, whose units have a budget (core/kv/meter.h); paged values; staging.
 inline constexpr uint32_t kClusterVersion = 4;
 
 struct Config {

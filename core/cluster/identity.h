@@ -30,7 +30,7 @@
 
 namespace mneme::node {
 
-inline constexpr uint32_t kDataFormat = 4;  // see data_format.h
+inline constexpr uint32_t kDataFormat = 5;  // see data_format.h
 
 struct Identity {
   NodeId node;

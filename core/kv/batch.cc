@@ -18,6 +18,7 @@ constexpr size_t kCollectionLimitOffset = 52;
 constexpr size_t kLengthBytes = 4;
 constexpr uint8_t kHasAudience = 1;     // of the header
 constexpr uint8_t kIsCached = 2;        // the same
+constexpr uint8_t kIsPart = 4;          // the same
 constexpr uint8_t kHasPermissions = 8;  // only in the encoding, never in CommandMeta::flags
 constexpr uint8_t kKnownFlags = kInTransaction | kFirstOfTransaction | kLastOfTransaction;
 
@@ -41,7 +42,7 @@ size_t command_size(std::string_view rest) {
   if (rest.size() < kBatchCommandBytes) return 0;
   if ((load_u32(rest, 0) >> 8) >= limits::kDatabases) return 0;
   uint32_t count = load_u32(rest, 4);
-  if (count == 0 || count > limits::kMaxCommandArgs) return 0;
+  if (count == 0 || count > limits::kMaxLargeCommandArgs) return 0;
   if ((rest[0] & kHasPermissions) != 0) ++count;
   size_t at = kBatchCommandBytes;
   for (uint32_t i = 0; i < count; ++i) {
@@ -101,7 +102,7 @@ size_t BatchBuilder::encoded_size_of_permissions(std::string_view permissions) {
 }
 
 void BatchBuilder::add(const CommandMeta& meta, Args args) {
-  CHECK(!args.empty() && args.size() <= limits::kMaxCommandArgs);
+  CHECK(!args.empty() && args.size() <= limits::kMaxLargeCommandArgs);
   uint8_t head[kBatchCommandBytes] = {};
   head[0] = meta.flags | (meta.permissions.empty() ? 0 : kHasPermissions);
   head[1] = meta.database;
@@ -143,15 +144,20 @@ std::string BatchBuilder::finish() && {
   return std::move(payload_);
 }
 
+std::string BatchBuilder::finish_before_part() && {
+  payload_[1] |= kIsPart;
+  return std::move(payload_);
+}
+
 Result<BatchReader> BatchReader::open(std::string_view payload) {
-  if (payload.size() < kHeaderBytes[1] || payload.size() > limits::kMaxEntryBytes) {
+  if (payload.size() < kHeaderBytes[1] || payload.size() > limits::kMaxBatchBytes) {
     return fail(ErrorCode::kCorrupt, fmt::format("log entry of {} bytes is not a batch of commands", payload.size()));
   }
   Reader in(payload);
   uint8_t version = in.u8();
   uint8_t flags = in.u8();
   uint16_t reserved = in.u16();
-  if (version == 0 || version > kBatchVersion || flags > (version >= 3 ? kHasAudience | kIsCached : 0)) {
+  if (version == 0 || version > kBatchVersion || flags > (version >= 3 ? kHasAudience | kIsCached | kIsPart : 0)) {
     return fail(ErrorCode::kUnsupported,
                 fmt::format("log entry has batch format {} with flags {}; this build reads formats up to {}", version,
                             flags, kBatchVersion));
@@ -176,7 +182,7 @@ Result<BatchReader> BatchReader::open(std::string_view payload) {
   if (!in.ok() || reserved != 0 || !has_right_format || (version == 1 && reader.header_.limits.collection_kib != 0))
     return fail(ErrorCode::kCorrupt, "log entry's batch header is damaged");
 
-  reader.rest_ = as_text(in.raw(in.remaining()));
+  ((flags & kIsPart) != 0 ? reader.part_ : reader.rest_) = as_text(in.raw(in.remaining()));
   std::string_view rest = reader.rest_;
   CommandMeta before;
   for (uint32_t i = 0; i < reader.commands_; ++i) {

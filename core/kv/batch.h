@@ -13,7 +13,8 @@
 //
 //   offset size
 //        0    1  format version (3)
-//        1    1  flags: 1 has an audience, 2 the leader had the long values in its cache; only from version 3 on
+//        1    1  flags: 1 has an audience, 2 the leader had the long values in its cache, 4 is a part; only from
+//                version 3 on
 //        2    2  reserved, 0
 //        4    4  the cluster version in the origin's map, but at least 2; 0 in entries of earlier releases
 //        8    8  shard epoch at which the commands were routed
@@ -28,7 +29,7 @@
 //       64    4  work that one unit may do (meter.h), in thousands; 0: no limit
 //       68    4  KiB that one unit may hold; 0: no limit
 //       72       with flag 1: the subscriptions for PUBLISH in scripts (audience.h), with a 4-byte length in front
-//                the commands
+//                the commands; with flag 4 there are none, and a part of a longer batch follows (staging.h)
 //
 // Version 3 is written if the cluster version is at least 4, and otherwise version 2, whose commands begin at
 // offset 64. In version 1 they begin at offset 56, and the log time is also the wall time. Version 1 is read, not
@@ -121,7 +122,7 @@ class BatchBuilder {
  public:
   explicit BatchBuilder(const BatchHeader& header);
 
-  // `args` passed check() (command.h). The caller keeps size() within limits::kMaxEntryBytes.
+  // `args` passed check() (command.h). The caller keeps size() within limits::kMaxBatchBytes.
   void add(const CommandMeta& meta, Args args);
 
   size_t size() const { return payload_.size(); }
@@ -132,6 +133,7 @@ class BatchBuilder {
 
   // Leaves the builder empty and unusable.
   std::string finish() &&;
+  std::string finish_before_part() &&;  // without commands
 
  private:
   std::string payload_;
@@ -151,6 +153,8 @@ class BatchReader {
   const BatchHeader& header() const { return header_; }
   size_t commands() const { return commands_; }
 
+  std::string_view part() const { return part_; }  // empty: the payload is no part
+
   // Reads the next command; false after the last one. To look ahead, copy the reader and read from the copy.
   bool next(CommandMeta& meta, std::vector<std::string_view>& args);
 
@@ -158,6 +162,7 @@ class BatchReader {
   BatchHeader header_;
   uint32_t commands_ = 0;
   std::string_view rest_;
+  std::string_view part_;
 };
 
 }  // namespace mneme::kv

@@ -123,9 +123,27 @@ const CommandSpec* CommandTable::find(std::string_view name) const {
   return nullptr;
 }
 
-const CommandSpec* CommandTable::check(Args args, std::string& error, Sender sender) const {
-  if (args.empty() || args.size() > limits::kMaxCommandArgs) {
-    protocol::put_error(error, args.empty() ? "ERR empty command" : protocol::kTooManyArguments);
+namespace {
+
+// Empty: the command is within its bounds.
+std::string excess_of(const CommandSpec& spec, Args args, size_t total, protocol::CommandBounds bounds) {
+  if (spec.first_key == 0 || spec.is(kLocal) || spec.publishes()) bounds = {};
+  if (spec.group != "string") bounds.string_bytes = limits::kMaxValueBytes;
+  if (args.size() > bounds.args) return bounds.too_many_arguments();
+  if (std::ranges::max(args, {}, &std::string_view::size).size() > bounds.string_bytes)
+    return bounds.argument_too_long();
+  if (total > bounds.bytes) return bounds.command_too_long();
+  bool has_long_key = false;
+  for_each_key(spec, args, [&](std::string_view key) { has_long_key |= key.size() > limits::kMaxKeyBytes; });
+  return std::string(has_long_key ? kKeyTooLong : "");
+}
+
+}  // namespace
+
+const CommandSpec* CommandTable::check(Args args, std::string& error, Sender sender,
+                                       const protocol::CommandBounds& bounds) const {
+  if (args.empty() || args.size() > bounds.args) {
+    protocol::put_error(error, args.empty() ? "ERR empty command" : bounds.too_many_arguments());
     return nullptr;
   }
   const CommandSpec* spec = find(args[0]);
@@ -151,26 +169,12 @@ const CommandSpec* CommandTable::check(Args args, std::string& error, Sender sen
     return nullptr;
   }
   size_t total = 0;
-  for (std::string_view arg : args) {
-    if (arg.size() > limits::kMaxValueBytes) {
-      protocol::put_error(error, protocol::kArgumentTooLong);
-      return nullptr;
-    }
-    total += arg.size();
-  }
-  if (total > limits::kMaxCommandBytes) {
-    protocol::put_error(error, protocol::kCommandTooLong);
-    return nullptr;
-  }
-  if (total > limits::kMaxKeyBytes) {
-    bool too_long = false;
-    for_each_key(*spec, args, [&](std::string_view key) { too_long |= key.size() > limits::kMaxKeyBytes; });
-    if (too_long) {
-      protocol::put_error(error, kKeyTooLong);
-      return nullptr;
-    }
-  }
-  return spec;
+  for (std::string_view arg : args) total += arg.size();
+  if (total + args.size() <= limits::kMaxKeyBytes) return spec;  // the least of the bounds
+  const std::string excess = excess_of(*spec, args, total, bounds);
+  if (excess.empty()) return spec;
+  protocol::put_error(error, excess);
+  return nullptr;
 }
 
 uint32_t needed_version(const CommandSpec& spec, Args args) {

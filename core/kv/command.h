@@ -31,6 +31,7 @@
 #include "core/kv/acl/categories.h"
 #include "core/kv/acl/needs.h"
 #include "core/kv/text.h"
+#include "core/protocol/size_errors.h"
 
 // Defined in core/service. The store only passes pointers to functions that have them as parameters.
 namespace mneme::node {
@@ -204,7 +205,10 @@ class CommandTable {
   // Checks a command before it is executed or proposed: its name, its number of arguments and the bounds of limits.h.
   // Returns its row, for "CLIENT ID" that of "client|id". On failure returns null and appends an error reply to
   // `error`. Options and numbers are not checked here but during execution.
-  [[nodiscard]] const CommandSpec* check(Args args, std::string& error, Sender sender = Sender::kClient) const;
+  //
+  // `bounds` are for commands with keys, and their bound on one argument is for commands on strings.
+  [[nodiscard]] const CommandSpec* check(Args args, std::string& error, Sender sender = Sender::kClient,
+                                         const protocol::CommandBounds& bounds = protocol::kLargestCommand) const;
 
  private:
   // A hash table with open addressing. It stores indices of `commands_` plus one; 0 is an empty place.

@@ -6,6 +6,7 @@
 //                             `epoch` can then never be carried out.
 //   mneme.divide request      Splits the shard: moves some of its slots and their keys to a new one (SplitRequest).
 //   mneme.alter command       Applies a command (core/shard/command.h) to the shard map. Sent to the meta group.
+//   mneme.convert key         Makes a flat collection paged, which WATCH sees as a change. From cluster version 4 on.
 //   mneme.open owner          SESSION OPEN for a user other than `default`. Sent to the meta group.
 //   mneme.touch session       Marks the session as used, or fails if it is unknown. Sent to the meta group, where all
 //                             sessions are opened.

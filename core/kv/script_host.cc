@@ -71,7 +71,7 @@ ScriptHost::ScriptHost(RunningUnit& unit, bool may_write)
   if (!unit.permissions.empty()) permissions_ = acl::Permissions::parse(unit.permissions).value_or(acl::Permissions());
 }
 
-// All collections that the script uses must be in memory at once. They may take three quarters of it.
+// Flat collections must all be in memory at once. They may take three quarters of it.
 bool ScriptHost::is_over_budget() const {
   const Table& table = unit_.table;
   return table.meter.priced() - priced_before_ > table.tuning->script_command_work ||
@@ -129,7 +129,9 @@ const CommandSpec* ScriptHost::find(Args args, std::string& error) const {
     if (const CommandSpec* named = store_commands().find(args[0]); named != nullptr && named->is(kVersion3))
       return refuse(kUnknownInScript);
   std::string why;
-  if (const CommandSpec* spec = store_commands().check(args, why)) return spec;
+  const protocol::CommandBounds bounds =
+      unit_.table.writes_pages ? protocol::kLargestCommand : protocol::CommandBounds();
+  if (const CommandSpec* spec = store_commands().check(args, why, Sender::kClient, bounds)) return spec;
   bool has_wrong_arity = why.starts_with("-ERR wrong number");
   for (const CommandSpec& row : kAlsoInScripts) {
     if (!equals_ignoring_case(args[0], row.name)) continue;

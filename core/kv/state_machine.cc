@@ -23,6 +23,7 @@ constexpr uint64_t kStateSeed = 0x6d6e656d652e6d31;
 constexpr uint64_t kShardSeed = 0x6d6e656d652e6431;
 
 static_assert(limits::kMaxEntryBytes / (kBatchCommandBytes + 4) < kOwnedSession);
+static_assert(limits::kMaxLargeTransactionCommands + limits::kMaxBatchCommands < kOwnedSession);
 
 constexpr std::string_view kNotKept = "EXPIRED the reply was too long to be kept for a retry; the command was executed";
 
@@ -115,7 +116,24 @@ uint64_t StateMachine::digest() const {
 
 void StateMachine::skip(LogIndex index) {
   CHECK(index == applied_.next() && !progress_);
+  drop_staged();
   applied_ = index;
+}
+
+void StateMachine::drop_staged() {
+  if (staged_.is_empty()) return;
+  reached(Probe::staged_request_dropped);
+  staged_.take();
+}
+
+// `part`: empty for any other entry.
+Result<void> StateMachine::stage(std::string_view part) {
+  if (part.empty())
+    drop_staged();
+  else if (!staged_.add(part))
+    return fail(ErrorCode::kCorrupt, "it is a part of a batch whose earlier parts are missing");
+  if (staged_.is_complete()) reached(Probe::request_staged);
+  return {};
 }
 
 void StateMachine::configure(LogIndex index, std::string_view configuration) {
@@ -135,6 +153,11 @@ void StateMachine::set_configuration(std::string_view configuration) {
 Result<void> StateMachine::apply(LogIndex index, std::string_view payload, ReplySink& sink, Lane* lane) {
   BatchReader reader = TRY(BatchReader::open(payload));
   CHECK(index == applied_.next());
+  if (!progress_) TRY(stage(reader.part()));
+  if (staged_.is_complete()) {
+    payload = staged_.bytes();
+    reader = TRY(BatchReader::open(payload));
+  }
   if (!progress_) {
     // The digest of a shard map takes long, and its group has no keys for which an entry could wait.
     progress_ = {.digest = map_.cluster() ? 0 : digest(),
@@ -206,6 +229,7 @@ void StateMachine::end_entry() {
   table_.end_entry();
   if (progress_->budget.has_many_values()) had_values_cached_ = progress_->budget.has_loaded_little();
   progress_.reset();
+  if (staged_.is_complete()) staged_.take();
   applied_ = applied_.next();
   reuse(reply_, kKeptReplyBufferBytes);
   reuse(reply_ends_, kKeptCommandArgs);

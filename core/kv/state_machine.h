@@ -59,6 +59,7 @@
 #include "core/kv/running_unit.h"
 #include "core/kv/session.h"
 #include "core/kv/shard_state.h"
+#include "core/kv/staging.h"
 #include "core/kv/stored/demand.h"
 #include "core/kv/table/table.h"
 #include "core/shard/map.h"
@@ -100,6 +101,8 @@ class StateMachine {
   bool waits_for(Wait reason) const { return waiting_ && wait_ == reason; }
   // An entry waits, or a read is suspended in a lane.
   bool is_busy() const { return waiting_ || table_.meter.lane() != nullptr; }
+  // Of a batch whose last part is not applied yet (staging.h). No checkpoint may be taken unless this is 0.
+  size_t staged_bytes() const { return staged_.bytes().size(); }
   // The work of entries, reads and their loading: so far, and since the last take_work().
   uint64_t work() const { return table_.work(); }
   Duration take_work() { return Duration(work() - std::exchange(reported_work_, work())); }
@@ -190,6 +193,8 @@ class StateMachine {
   bool is_stale(BatchReader reader);
   bool sweep_keys();  // false: the entry must wait
   void end_entry();
+  Result<void> stage(std::string_view part);
+  void drop_staged();
   void wait(Wait reason);
   // Makes the entry wait before its next unit, if there is a reason.
   bool pauses(uint64_t turn_begun);
@@ -255,7 +260,8 @@ class StateMachine {
   mutable std::optional<uint64_t> map_digest_;  // cached; nullopt after a change of the map
   uint64_t expired_keys_ = 0;
   std::optional<Progress> progress_;  // nothing: between two entries
-  std::shared_ptr<Demand> waiting_;   // of the current unit
+  StagedBatch staged_;
+  std::shared_ptr<Demand> waiting_;  // of the current unit
   Wait wait_ = Wait::kJobs;
   uint64_t reported_work_ = 0;
   bool had_values_cached_ = false;  // for the last entry with many long values; scripts do not name all their keys

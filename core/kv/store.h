@@ -65,9 +65,7 @@ class Store : public UnitContext {
   // Writes into a string, which keeps its expiry, and is made or padded with zeros if necessary. The patches ascend,
   // and end within max_string_bytes().
   virtual void patch(std::string_view key, std::span<const StringPatch> patches) = 0;
-  size_t max_string_bytes() const {
-    return writes_pages || !clock.in_entry() ? limits::kMaxStringBytes : limits::kMaxValueBytes;
-  }
+  size_t max_string_bytes() const { return keeps_old_rules() ? limits::kMaxValueBytes : limits::kMaxStringBytes; }
   // The next three do nothing if the key, or `from`, does not exist. `to` is another key, and is replaced.
   virtual void set_expiry(std::string_view key, int64_t expire_at_ms) = 0;
   virtual void copy(std::string_view from, std::string_view to, uint8_t to_database) = 0;

@@ -31,6 +31,8 @@ struct StringPatch {
 // The functions are only for is_string(kind), and may throw or suspend like those of a CollectionView.
 struct StringValue : Value {
   size_t size = 0;
+  // Room for 8 bytes that PFCOUNT derives from the string; zeros after each write or load. Null: there is none.
+  char* note = nullptr;
   // Of a large string:
   LargeValue chunks;
   Meter* meter = nullptr;

@@ -24,6 +24,8 @@ struct UnitContext {
   bool writes_pages = false;
   uint64_t loading_work = 0;  // of all that was read from files on demand (work.h); differs between replicas
 
+  // An entry of an earlier cluster version is applied, so limits and prices must be as they were.
+  bool keeps_old_rules() const { return clock.in_entry() && !writes_pages; }
   uint64_t work() const { return meter.total() + loading_work; }
   // For each round of a long loop that must not throw. In a lane it may pause.
   void spend_on_step() {

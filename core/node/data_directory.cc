@@ -64,7 +64,7 @@ Result<Identity> open_identity(Env& env, const Config& config) {
   if (loaded) {
     TRY(check_identity(config, *loaded));
     // A directory of an older format stays as it is until its log has been opened.
-    if (loaded->data_format == kDataFormat && !is_saved(env.disk, *loaded)) {
+    if (loaded->data_format >= kFirstFormatWithManifests && !is_saved(env.disk, *loaded)) {
       env::log(env.trace, env::Level::kWarn, "node",
                "the file identity or its copy is missing, damaged or old; writing both again");
       TRY(save_identity(env.disk, *loaded));

@@ -8,6 +8,7 @@
 #include "core/base/store_sites.h"
 #include "core/fiber/scope.h"
 #include "core/node/data_directory.h"
+#include "core/node/data_format.h"
 #include "core/node/discovery.h"
 #include "core/node/membership.h"
 #include "core/node/replica_manager.h"
@@ -246,7 +247,10 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
                server_.data_shards());
     server_.memory.set_cache_limit();
     TRY(manager_.open(is_new));
-    if (std::exchange(identity_.data_format, kDataFormat) != kDataFormat) TRY(save_identity(env_.disk, identity_));
+    const bool may_have_pages =
+        identity_.data_format == kDataFormat || map_.map().cluster_version() >= kv::kVersionWithPages;
+    const uint32_t format = may_have_pages ? kDataFormat : kFirstFormatWithManifests;
+    if (std::exchange(identity_.data_format, format) != format) TRY(save_identity(env_.disk, identity_));
     peers_.rollback_watch.open([&log = manager_.log_writer().log()] {
       return LogEnd{log.segments().back().number, log.durable_sequence()};
     });

@@ -51,7 +51,8 @@ class DirectoryVerifier {
   DirectoryVerifier(Env& env, const VerifyListener& listener)
       : env_(env),
         listener_(listener),
-        files_(env.disk, env.scheduler, env.tuning, {.open_files = kVerifyDescriptors}) {}
+        files_(env.disk, env.scheduler, env.tuning,
+               {.open_files = kVerifyDescriptors, .most_page_bytes = 16 * limits::kMiB}) {}
 
   Result<VerifiedCounts> run();
 

@@ -56,6 +56,8 @@ enum class FrameType : uint8_t {
   kWaitNotice = 15,
   kQuestion = 16,  // this and the next: core/transport/broadcast.h
   kAnswer = 17,
+  // From cluster version 4 on:
+  kForwardPart = 18,  // a part of the batch of a later kForward: core/kv/staging.h
 };
 
 // Encodes and numbers the frames of one direction of one connection. Use one writer for the whole connection.

@@ -71,8 +71,8 @@ RequestParser::Line RequestParser::bad(std::string_view sentence) {
   return Line::kBad;
 }
 
-RequestParser::Line RequestParser::oversized(std::string_view refusal) {
-  refusal_ = refusal;
+RequestParser::Line RequestParser::oversized(std::string refusal) {
+  refusal_ = refusal_text_ = std::move(refusal);
   reuse(args_, kKeptArgs);
   return Line::kOversized;
 }
@@ -215,7 +215,7 @@ bool RequestParser::split_inline(std::string_view line) {
   if (count > kMaxSkippedArgs) return bad(kBadCount);
   if (restricted_ && count > static_cast<int64_t>(limits::kMaxUnauthenticatedArgs)) return bad(kUnauthenticatedCount);
   remaining_ = count > 0 ? static_cast<size_t>(count) : 0;
-  return remaining_ > limits::kMaxCommandArgs ? oversized(kTooManyArguments) : Line::kRead;
+  return remaining_ > bounds.args ? oversized(bounds.too_many_arguments()) : Line::kRead;
 }
 
 // Reads the header of the argument at `p`, sets bulk_ to its size, and advances `p` to its first byte. at_ is valid
@@ -239,10 +239,11 @@ bool RequestParser::split_inline(std::string_view line) {
     return bad(kUnauthenticatedLength);
   total_ += static_cast<size_t>(length);
   bulk_ = length;
-  if (total_ <= command_bytes_) [[likely]]
+  if (total_ <= bounds.bytes) [[likely]]
     return Line::kRead;
   at_ = static_cast<size_t>(p - bytes.data());
-  return oversized(static_cast<size_t>(length) > limits::kMaxValueBytes ? kArgumentTooLong : kCommandTooLong);
+  return oversized(static_cast<size_t>(length) > bounds.string_bytes ? bounds.argument_too_long()
+                                                                     : bounds.command_too_long());
 }
 
 // Consumes the rest of an oversized command from at_ on, as far as it has arrived.

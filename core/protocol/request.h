@@ -4,9 +4,9 @@
 // and was checked against it: number formats, splitting of inline commands, ignored input, exact text of protocol
 // errors.
 //
-// A command with more than kMaxCommandArgs arguments, or more than kMaxCommandBytes in them (core/base/limits.h), is
-// oversized. The parser skips it without keeping its bytes and then reports an error of size_errors.h. The stream goes
-// on, because many clients read nothing until they have written the whole command. These bounds end the stream:
+// A command with more arguments or bytes than its bounds (size_errors.h) allow is oversized. The parser skips it
+// without keeping its bytes and then reports an error. The stream goes on, because many clients read nothing until they
+// have written the whole command. These bounds end the stream:
 //
 //   more than kMaxSkippedArgs arguments             ERR Protocol error: invalid multibulk length
 //   an argument exceeds kMaxSkippedArgumentBytes    ERR Protocol error: invalid bulk length
@@ -30,6 +30,7 @@
 
 #include "core/base/limits.h"
 #include "core/protocol/progress.h"
+#include "core/protocol/size_errors.h"
 
 namespace mneme::protocol {
 
@@ -66,9 +67,11 @@ class RequestParser {
   };
 
   RequestParser() = default;
-  explicit RequestParser(size_t command_bytes) : command_bytes_(command_bytes) {}
+  explicit RequestParser(size_t command_bytes) : bounds{.bytes = command_bytes} {}
   RequestParser(const RequestParser&) = delete;
   RequestParser& operator=(const RequestParser&) = delete;
+
+  CommandBounds bounds;  // may change between calls
 
   [[nodiscard]] Step next(std::string_view unconsumed);
 
@@ -90,13 +93,12 @@ class RequestParser {
   void begin_command();
   void rebase(std::string_view bytes);
   Line bad(std::string_view sentence);
-  Line oversized(std::string_view refusal);
+  Line oversized(std::string refusal);
   Step skip(std::string_view bytes);
   Step stopped(Line line, std::string_view bytes, size_t begin);
   Step more(std::string_view bytes, size_t consumed);
   Step failed(size_t consumed);
 
-  size_t command_bytes_ = limits::kMaxCommandBytes;  // a command with more is oversized
   // Offsets count from the front of the unconsumed bytes.
   size_t at_ = 0;         // next byte to decode
   size_t scanned_ = 0;    // the line at at_ has no terminator before this offset
@@ -111,6 +113,7 @@ class RequestParser {
   // The reply to the oversized command that is being skipped; empty: there is none. While it is, bulk_ counts only the
   // bytes of the argument that are not skipped yet.
   std::string_view refusal_;
+  std::string refusal_text_;
 };
 
 // True if a command is the beginning of an HTTP request. A web page can make a browser send one to this port, with

@@ -1,20 +1,33 @@
-// Error replies to commands that exceed a bound of core/base/limits.h. Each names the bound.
+// The bounds on the size of one command, and the error replies that name them.
 #pragma once
 
-#include <string_view>
+#include <string>
 
 #include "core/base/limits.h"
 
 namespace mneme::protocol {
 
-inline constexpr std::string_view kArgumentTooLong =
-    "ERR string exceeds maximum allowed size (proto-max-bulk-len) of 8388608 bytes";
-static_assert(limits::kMaxValueBytes == 8388608);
+// By default, those of a command that fits into one log entry.
+struct CommandBounds {
+  size_t args = limits::kMaxCommandArgs;
+  size_t bytes = limits::kMaxCommandBytes;       // of all arguments
+  size_t string_bytes = limits::kMaxValueBytes;  // of one
 
-inline constexpr std::string_view kCommandTooLong = "ERR command exceeds maximum allowed size of 12582912 bytes";
-static_assert(limits::kMaxCommandBytes == 12582912);
+  std::string argument_too_long() const {
+    return "ERR string exceeds maximum allowed size (proto-max-bulk-len) of " + std::to_string(string_bytes) + " bytes";
+  }
+  std::string command_too_long() const { return exceeds(bytes) + " bytes" + remedy(); }
+  std::string too_many_arguments() const { return exceeds(args) + " arguments" + remedy(); }
 
-inline constexpr std::string_view kTooManyArguments = "ERR command exceeds maximum allowed size of 65536 arguments";
-static_assert(limits::kMaxCommandArgs == 65536);
+ private:
+  static std::string exceeds(size_t bound) {
+    return "ERR command exceeds maximum allowed size of " + std::to_string(bound);
+  }
+  // Scripts in old logs may have stored the texts of the default bounds.
+  const char* remedy() const { return args > limits::kMaxCommandArgs ? "; send several smaller ones" : ""; }
+};
+
+inline constexpr CommandBounds kLargestCommand{limits::kMaxLargeCommandArgs, limits::kMaxLargeCommandBytes,
+                                               limits::kMaxLargeCommandBytes};
 
 }  // namespace mneme::protocol

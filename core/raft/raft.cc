@@ -283,14 +283,20 @@ void Raft::wake(Instant now) {
 }
 
 Result<LogPosition> Raft::propose(std::shared_ptr<const std::string> payload, Instant now) {
+  return propose_all({&payload, 1}, now);
+}
+
+Result<LogPosition> Raft::propose_all(std::span<std::shared_ptr<const std::string>> payloads, Instant now) {
   Core& c = *state_;
   c.now = std::max(c.now, now);
   if (c.role != Role::kLeader) return fail(ErrorCode::kUnavailable, "this replica is not the leader");
   if (c.transfer.to) return fail(ErrorCode::kUnavailable, "leadership is being transferred");
-  size_t bytes = payload ? payload->size() : 0;
+  size_t bytes = 0;
+  for (const auto& payload : payloads) bytes += payload ? payload->size() : 0;
   if (c.uncommitted_bytes > 0 && c.uncommitted_bytes + bytes > c.config.max_uncommitted_bytes)
     return fail(ErrorCode::kUnavailable, "too many proposals are not committed yet");
-  return append_own(c, EntryKind::kData, std::move(payload));
+  for (auto& payload : payloads) append_own(c, EntryKind::kData, std::move(payload));
+  return c.log.last_position();
 }
 
 Result<LogPosition> Raft::propose_change(const Change& change, Instant now) {

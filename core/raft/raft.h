@@ -66,6 +66,7 @@
 
 #include <memory>
 #include <optional>
+#include <span>
 #include <string_view>
 #include <vector>
 
@@ -190,6 +191,8 @@ class Raft {
   // Appends `payload` to the log and returns its position. kUnavailable: this replica does not lead or is transferring
   // leadership, or too many bytes are uncommitted; nothing was appended.
   Result<LogPosition> propose(std::shared_ptr<const std::string> payload, Instant now);
+  // The same for several payloads, all or none. Returns the position of the last.
+  Result<LogPosition> propose_all(std::span<std::shared_ptr<const std::string>> payloads, Instant now);
   // Starts a membership change: appends the configuration that `change` leads to, which is in force immediately. If it
   // is joint, the leader later ends it by itself. kUnavailable: this replica does not lead or is transferring
   // leadership, or the previous change or this leader's first entry is not committed yet; nothing was appended, so try

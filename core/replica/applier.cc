@@ -81,7 +81,9 @@ Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {
     call->settle(Outcome::kDone);
   }
   // Entries of other terms took the places of these proposals in the log, so they were not executed and never will be.
-  while (Call* call = calls_.first_proposal(entry.index)) {
+  // Nor can an entry of an earlier term follow this one.
+  while (Call* call = calls_.first_proposal(LogIndex(UINT64_MAX))) {
+    if (call->key_a > entry.index.value && call->key_b >= entry.term.value) break;
     env_.trace.reached(Probe::outcome_certain_after_overwrite);
     call->settle(Outcome::kNotDone, "an entry of another leader replaced it");
   }

@@ -1,7 +1,9 @@
 // The memory budgets of this node and of the nodes that it has heard, by their last pings.
 #pragma once
 
+#include <algorithm>
 #include <map>
+#include <utility>
 
 #include "core/raft/configuration.h"
 
@@ -10,7 +12,12 @@ namespace mneme::replica {
 class Budgets {
  public:
   // `bytes`: 0 if the node has no budget.
-  void note(NodeId node, size_t bytes) { bytes_[node] = bytes; }
+  void note(NodeId node, size_t bytes) {
+    if (std::exchange(bytes_[node], bytes) == bytes) return;
+    smallest_ = SIZE_MAX;
+    for (const auto& [id, one] : bytes_) smallest_ = std::min(smallest_, one != 0 ? one : SIZE_MAX);
+  }
+  size_t smallest() const { return smallest_; }  // of all nodes; SIZE_MAX: none has a budget
   // 0: the node has no budget, or has not told it.
   size_t of(NodeId node) const {
     const auto found = bytes_.find(node);
@@ -27,6 +34,7 @@ class Budgets {
 
  private:
   std::map<NodeId, size_t> bytes_;
+  size_t smallest_ = SIZE_MAX;
 };
 
 }  // namespace mneme::replica

@@ -27,6 +27,7 @@ std::string names_of_commands(const raft::EntryLog& log, LogIndex index) {
   const auto payload = index >= log.first() && index <= log.last() ? log.at(index).payload : nullptr;
   auto batch = kv::BatchReader::open(payload ? std::string_view(*payload) : std::string_view());
   if (!batch) return "no commands";
+  if (!batch->part().empty()) return "a part of a long request";
   std::vector<std::string> names;
   kv::CommandMeta meta;
   for (std::vector<std::string_view> args; batch->next(meta, args);) {

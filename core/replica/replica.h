@@ -277,6 +277,8 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   void read_in_lane(Call& call);
   void pass_fatal_entry();
   void propose_time();
+  void propose_conversion(uint32_t cluster_version);
+  Result<raft::LogPosition> append_batch(std::string payload, bool is_staged);
   void note_leader();
 
   Env& env_;

@@ -11,8 +11,8 @@ namespace mneme::replica {
 
 // `memory`: the smallest Config::max_memory_bytes of the nodes that execute the unit; 0: none has a bound.
 //
-// A unit may hold all of it, because the cache makes room. A collection may take a quarter, and copying or trimming one
-// of the smallest fields costs about 32 for each of its bytes, so a unit can always do that.
+// A unit may hold all of it, because the cache makes room. Copying a collection of the smallest fields costs about 32
+// for each of its bytes, so a unit can do that with a quarter of the memory.
 inline kv::Meter::Budget unit_budget(size_t memory, const Tuning& tuning) {
   constexpr uint64_t kWorkPerByte = 12;
   if (memory == 0) return {.base_work = tuning.base_unit_work};

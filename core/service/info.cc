@@ -34,7 +34,9 @@ std::string percentiles_us(const Histogram& durations) {
 class Fields {
  public:
   explicit Fields(std::string& out) : out_(out) {}
-  void operator()(std::string_view name, const auto& value) { out_ += fmt::format("{}:{}\r\n", name, value); }
+  void operator()(std::string_view name, const auto& value) {
+    out_.append(name).append(1, ':').append(fmt::to_string(value)).append("\r\n");
+  }
 
  private:
   std::string& out_;
@@ -118,6 +120,8 @@ void put_storage(const Server& server, Fields field) {
   field("cache_misses", cache.counts.misses);
   field("cache_loads", cache.counts.loaded_keys);
   field("cache_evictions", cache.counts.evicted_keys);
+  field("cache_page_loads", cache.counts.loaded_pages);
+  field("cache_page_evictions", cache.counts.evicted_pages);
   field("log_memory_bytes", server.memory.log_bytes());
   field("sorted_files", files.files);
   field("sorted_bytes", files.bytes);

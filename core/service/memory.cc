@@ -161,7 +161,8 @@ size_t MemoryBudget::bytes() const {
 
 size_t MemoryBudget::log_bytes() const {
   size_t bytes = 0;
-  for (const auto& [group, replica] : replicas_.all()) bytes += replica->checkpointer().log_bytes();
+  for (const auto& [group, replica] : replicas_.all())
+    bytes += replica->checkpointer().log_bytes() + replica->machine().staged_bytes();
   return bytes + bytes / 4;  // the allocations around small entries
 }
 
@@ -174,8 +175,8 @@ uint8_t MemoryBudget::own_flags() const {
   return flags_;
 }
 
-// A collection that does not fit into the cache is loaded again for each command. Short fields take about twice their
-// size, and the runs in memory need room beside them.
+// A flat collection that does not fit into the cache is loaded again for each command. Short fields take about twice
+// their size, and the runs in memory need room beside them.
 size_t MemoryBudget::least_cache_limit() {
   size_t& largest_used = storage_.cache->largest_used;
   if (const Instant now = env_.clock.now(); now >= period_ends_) {

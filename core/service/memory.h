@@ -11,8 +11,8 @@
 //   - while the sessions of a voter, which always stay in memory, take half of its budget.
 // Every ping tells both, so the node that receives a write knows them of all voters. Deletions are never refused.
 //
-// A collection is loaded as a whole, so it may take a quarter of the budget. The leader writes that limit into each
-// entry (core/kv/batch.h), so all replicas refuse the same writes.
+// Before cluster version 4 a collection is loaded as a whole, so it may take a quarter of the budget. The leader writes
+// that limit into each entry (core/kv/batch.h), so all replicas refuse the same writes.
 #pragma once
 
 #include <cstdint>

@@ -116,7 +116,7 @@ void RespSession::dispatch(Args args) {
   ++client_.commands;
   ++server_.stats.commands;
   std::string error;
-  const kv::CommandSpec* spec = node::commands().check(args, error);
+  const kv::CommandSpec* spec = node::commands().check(args, error, kv::Sender::kClient, input_.bounds());
   if (!spec) return transaction_.answer_malformed(args[0], error);
   batch_.begin_command(*spec, args);
   client_.last_command = spec->name;

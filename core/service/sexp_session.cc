@@ -71,7 +71,7 @@ const kv::CommandSpec& redis_equivalent(const kv::CommandSpec& spec) {
 // The error reply to a command that must not be sent to a shard; otherwise empty.
 std::string refusal_of(Server& server, const Client& client, const Request& request) {
   std::string error;
-  const kv::CommandSpec* spec = kv::store_commands().check(request.args(), error);
+  const kv::CommandSpec* spec = kv::store_commands().check(request.args(), error, kv::Sender::kClient, {});
   if (const auto refusal = spec ? refusal_for_room(server, *spec, request.args()) : std::nullopt)
     error = fmt::format("-{}\r\n", *refusal);
   if (const auto refusal =

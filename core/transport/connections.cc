@@ -94,6 +94,11 @@ void Connections::wait_for_room(NodeId to, size_t reply_bytes, Instant until) {
                        [&] { return !link.connected || link.outbox.has_room_for_reply(reply_bytes); });
 }
 
+void Connections::wait_for_short_queue(NodeId to, size_t bytes, Instant until) {
+  Link& link = this->link(to);
+  link.came.wait_until(env_.clock.timers(), until, [&] { return !link.connected || link.outbox.bytes() <= bytes; });
+}
+
 void Connections::keep(Link& link) {
   if (link.kept) return;
   link.kept = true;
@@ -208,6 +213,7 @@ Result<void> Connections::keep_connected(Link& link) {
       link.outbox.begin(made->keys.connecting);
       const auto ended = write_outbox(link, *made->stream);
       link.connected = false;
+      link.came.notify_all();
       link.outbox.end();
       env::log_event(env_.trace, {env::TraceEvent::kRoutine}, env::Level::kInfo, "peers",
                      "lost the connection to n{}: {}", link.node.value, ended ? "closed" : ended.error().message);

@@ -68,6 +68,8 @@ class Connections {
   void wait_for_connection(NodeId to);
   // Suspends while the outbox for the node has no room for such a reply, but not beyond `until`.
   void wait_for_room(NodeId to, size_t reply_bytes, Instant until);
+  // The same while the outbox has more than `bytes`.
+  void wait_for_short_queue(NodeId to, size_t bytes, Instant until);
   // The link to a node that a message comes from or goes to. Connects if there is no connection. Null: no such node.
   Link* use(NodeId peer);
   const std::vector<std::unique_ptr<Link>>& links() const { return links_; }  // by ascending node

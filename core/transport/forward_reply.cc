@@ -12,7 +12,7 @@ using replica::Request;
 namespace {
 
 constexpr size_t kMaxForwardReplyBytes = 3 * limits::kMaxReplyBytes + limits::kMaxPublishedBytes;
-constexpr size_t kMaxReplies = limits::kMaxEntryBytes / kv::kBatchCommandBytes;  // no batch has more commands
+constexpr size_t kMaxReplies = limits::kMaxBatchBytes / kv::kBatchCommandBytes;  // no batch has more commands
 constexpr size_t kBytesAroundPiece = 128;  // more than the frame's header and authentication code
 
 constexpr uint8_t kContinues = 1;

@@ -39,6 +39,7 @@ void Peers::serve(env::Stream& stream, std::string first, const PeerServices& se
 Result<void> Peers::serve_control(env::Stream& stream, const Handshakes::Accepted& peer, const PeerServices& services) {
   const NodeId from = peer.hello.sender;
   ForwardReplyReader replies = forwarding.reply_reader();
+  kv::StagedBatch staged;
   return fiber::with_scope(env_.scheduler, [&](fiber::Scope& scope) {
     auto take = [&](FrameType type, std::string_view body) -> Result<void> {
       if (!open_ && type != FrameType::kQuestion) return {};
@@ -46,7 +47,8 @@ Result<void> Peers::serve_control(env::Stream& stream, const Handshakes::Accepte
       switch (type) {
         case FrameType::kRaft: return raft.take(from, body);
         case FrameType::kForward:
-        case FrameType::kForwardInTerm: forwarding.take_request(scope, from, type, body); return {};
+        case FrameType::kForwardInTerm: forwarding.take_request(scope, from, type, body, staged); return {};
+        case FrameType::kForwardPart: (void)staged.add(body); return {};  // take_request() finds what is missing
         case FrameType::kForwardReply: return forwarding.take_reply(body, replies);
         case FrameType::kPing: return map_gossip.take_ping(from, body);
         case FrameType::kMap: return map_gossip.take_map(body);

@@ -118,6 +118,7 @@ GROWING = {
          "redis.call('XREADGROUP', 'GROUP', 'group', 'consumer', 'STREAMS', KEYS[1], '>')", 1, k, ns[0], ns[-1]]],
         ["XDEL", k, *(f"1-{n}" for n in ns)]),
 }
+FULL_COLLECTION = 230 * MIB // 4  # the budget of a unit admits copying it
 ADDS_LONG_MEMBERS = "for n = 1, ARGV[2] do redis.call('SADD', KEYS[1], string.rep(ARGV[1], 1000) .. n) end"
 
 # All other data: the commands that make it, from its key and a share of the full size. `keys`, `strings` and `sets`
@@ -141,14 +142,15 @@ DATA = {
                                  ["XGROUP", "CREATE", k, "group", 0]],
     "keys": lambda k, share: [["MSET", *numbered(range(at, at + 1024), lambda n: (f"{k}{n}", n))]
                               for at in range(0, int(MAX_ARGUMENTS * share), 1024)],
-    "strings": lambda k, share: [["SETRANGE", f"{k}{n}", int((MAX_VALUE - 2) * share), n] for n in range(80)],
+    "strings": lambda k, share: numbered(range(80), lambda n: [["SETRANGE", f"{k}{n}", int((MAX_VALUE - 2) * share), n],
+                                                               ["BITOP", "NOT", f"{k}{n}", f"{k}{n}"]]),  # not sparse
     "sets": lambda k, share: [["EVAL", ADDS_LONG_MEMBERS, 1, f"{k}{n}", f"{n:x}{part}", int(4400 * share)]
                               for n in range(12) for part in range(5)],
 }
 
 
 def build(connection, names, share=1.0):
-    """Makes the named data. With a `share` of 1, collections grow until the node refuses more, and then shrink a
+    """Makes the named data. With a `share` of 1, collections grow to a quarter of the memory, and then shrink a
     little; otherwise they get that share of a million elements."""
     step = max(1, int(10_000 * share))
     for name in names:
@@ -160,8 +162,9 @@ def build(connection, names, share=1.0):
         connection.ask("DEL", key(name))
         for at in range(0, 100 * step if share < 1 else 1 << 40, step):
             reply = connection.ask_all(GROWING[name](key(name), range(at, at + step))[0])[-1]
-            if reply.startswith(b"-"):
-                require(b"OOM" in reply and at > 0, f"@{name} is refused with {at} elements: {reply[:200]!r}")
+            is_full = int(connection.ask("MEMORY", "USAGE", key(name))[1:]) >= FULL_COLLECTION
+            require(is_full or not reply.startswith(b"-"), f"@{name} is refused with {at} elements: {reply[:200]!r}")
+            if is_full:
                 for last in (at, at - step):
                     connection.ask(*GROWING[name](key(name), range(last, last + step))[1])
                 break

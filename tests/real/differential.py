@@ -312,7 +312,7 @@ class Generator:
             (4, lambda: [b"APPEND", k(), self.value()]),
             (3, lambda: [b"STRLEN", k()]),
             (4, lambda: [r.choice([b"GETRANGE", b"SUBSTR"]), k(), self.integer(), self.integer()]),
-            (2, lambda: [b"SETRANGE", k(), r.choice([b"0", b"5", b"100", b"-1", b"x", b"8388609", b"9223372036854775807"]), self.value()]),
+            (2, lambda: [b"SETRANGE", k(), r.choice([b"0", b"5", b"100", b"-1", b"x", b"536870913", b"9223372036854775807"]), self.value()]),
             (4, lambda: [b"EXPIRE", k(), self.seconds()] + self.conditions()),
             (4, lambda: [b"PEXPIRE", k(), self.ms()] + self.conditions()),
             (2, lambda: [b"EXPIREAT", k(), self.at(1)] + self.conditions()),

@@ -226,7 +226,7 @@ def start_redis(directory):
     """Starts a redis-server with Mneme's limit on values. Returns its process and port."""
     port = free_ports(1)[0]
     redis = start(["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--dir", directory, "--save", "",
-                   "--appendonly", "no", "--hz", "100", "--proto-max-bulk-len", str(8 << 20)],
+                   "--appendonly", "no", "--hz", "100"],
                   directory + "/redis.log")
     wait_until(lambda: listens(port), 10, "redis-server listens")
     return redis, port

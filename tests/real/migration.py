@@ -165,6 +165,7 @@ def all_databases_and_large_keys(binary):
     redis.call_all([["SELECT", 15], *collections("large", [f"{i:0300}" for i in range(4000)]),
                     *stream("stream:large", range(20100)), ["PEXPIRE", "list:large", YEAR_MS],
                     ["SET", "longest", longest := random.Random(1).randbytes(8 << 20)],
+                    ["SET", "spooled", longest * 2 + b"!"], ["SET", "compressed", (longest[:5000] + bytes(700)) * 2000],
                     ["RPUSH", "beyond a request", longest, longest[:5 << 20]]])
     redis.call("MSET", *range(2400))  # more than one page
     report = run_import(node, redis.url, "--json")
@@ -178,9 +179,9 @@ def all_databases_and_large_keys(binary):
 
 def refusals(binary):
     redis = Redis("--databases", 17)
-    node, mneme = start_node(binary, "--max-memory", "64mb")
+    node, mneme = start_node(binary, "--max-memory", "64mb", "--cluster-version", "3")
     redis.call_all([["SELECT", 16], ["SET", "k", "v"], ["SELECT", 0], ["SET", "k", "new"], ["SET", "k" * 65536, "v"],
-                    ["SETRANGE", "string\n", 8 << 20, "x"], ["SADD", "set", "m" * 65536],
+                    ["HSET", "hash\n", "f", bytes(9 << 20)], ["SADD", "set", "m" * 65536],
                     ["RPUSH", "list", *["x" * (1 << 20)] * 18]])
     mneme.call("MSET", "k", "old", "other", "stays")
     run_import(node, redis.url, code=2, says="no database 16")
@@ -189,7 +190,7 @@ def refusals(binary):
     run_import(node, redis.url, code=69, says="give --replace")
     require(mneme.call("GET", "k") == b"old", "a refused import has written")
     report = run_import(node, redis.url + "/0", "--replace", "--json", code=1, says="leaves out 1 key")
-    require(sorted(each["key"][:8] for each in report["refused"]) == ["k" * 8, "list", "set", "string\\n"], str(report))
+    require(sorted(each["key"][:8] for each in report["refused"]) == ["hash\\n", "k" * 8, "list", "set"], str(report))
     require_contents(mneme, {b"k": (b"new", 0), b"other": (b"stays", 0)})
 
 

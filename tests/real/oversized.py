@@ -55,6 +55,25 @@ def connection_stays(node):
     require(r.client_id() == connection, "the connection was never closed")
 
 
+def large_requests_succeed(binary):
+    """Through a follower, so each request is forwarded in parts, and then staged in the log."""
+    flags = ["--max-memory", "1gb", "--request-timeout", "60000"]
+    cluster = harness.Cluster(binary, harness.temporary_directory(), flags=flags)
+    cluster.start()
+    follower = cluster.nodes[cluster.leader().id % 3]
+    r = redis.Redis(host="127.0.0.1", port=follower.port, socket_timeout=90)
+    value = os.urandom(MIB - 1) * 20
+    require(r.set("k", value) and r.sadd("s", *range(70_000)) == 70_000, "a long string and many members are taken")
+    replies = follower.connect(90).ask_all([["MULTI"], *[["INCR", "n"]] * 17_000, ["EXEC"]])
+    require(replies[-1].endswith(b":17000\r\n"), f"a long transaction ends with {replies[-1][-200:]}")
+    refused(lambda: r.set("k", bytes(65 * MIB)), "67108864 bytes")
+    refused(lambda: r.rpush("l", value), "8388608 bytes")
+    require(r.get("k") == value, "the long string is whole")
+    harness.wait_until(lambda: harness.replicas_agree(cluster.nodes), 60, "the replicas agree")
+    for node in cluster.nodes:
+        node.kill()
+
+
 def idle_connections_are_small(node):
     connections = [Connection(node.port) for _ in range(200)]
     require(connections[0].ask("SET", "k", b"v" * (MIB // 2)) == b"+OK\r\n", "SET succeeds")
@@ -89,7 +108,9 @@ def connection_ends(node):
 def test(binary, arguments):
     if redis is None:
         return "python3-redis not found (apt install python3-redis)"
-    node = Node(binary, harness.temporary_directory()).started()
+    large_requests_succeed(binary)
+    # So small a node takes no request beyond one log entry.
+    node = Node(binary, harness.temporary_directory(), flags=["--max-memory", "128mb"]).started()
     idle_connections_are_small(node)
     require(Connection(node.port).ask("FLUSHALL") == b"+OK\r\n", "FLUSHALL succeeds")
     connection_stays(node)

@@ -25,6 +25,16 @@ for name in pairs(redis) do seen[#seen + 1] = name end
 return redis.call('RPUSH', KEYS[1], redis.sha1hex(cjson.encode(seen)))"""
 COUNT_LISTENERS = ["EVAL", "return redis.call('PUBLISH', 'news', 'x')", 0]  # 0 before version 4
 
+# Adds to some large values, and returns 1 if they are whole.
+LARGE_VALUES = """
+local n = redis.call('INCRBY', KEYS[1], ARGV[1])
+for i = n - ARGV[1] + 1, n do
+  redis.call('ZADD', '{large}z', i % 97, i) redis.call('RPUSH', '{large}l', i)
+  redis.call('SETBIT', '{large}b', i * 99, 1)
+end
+return redis.call('ZCOUNT', '{large}z', 0, 97) == n and #redis.call('LRANGE', '{large}l', 0, -1) == n and
+       redis.call('BITCOUNT', '{large}b') == n"""
+
 Release = collections.namedtuple("Release", "binary flags")
 
 
@@ -38,6 +48,11 @@ def ask(node, *words):
     reply = wait_until(answer, PATIENCE, f"node {node.id} answers {words[0]}")
     connection.close()
     return reply
+
+
+def grow_large_values(node):
+    reply = ask(node, "EVAL", LARGE_VALUES, 1, "{large}count", 300)
+    require(reply == b":1\r\n", f"the large values are not whole at node {node.id}: {reply}")
 
 
 def listen(node):
@@ -81,6 +96,7 @@ class Upgrade:
             Connection(node.port, PATIENCE).ask_all([["EVAL", INQUISITIVE_SCRIPT, 1, "seen"]] * 3)  # in one entry
             require(ask(node, *COUNT_LISTENERS) == b":0\r\n", f"scripts through node {node.id} have the new version")
             listener.close()
+        grow_large_values(self.nodes[0])
         ask(self.nodes[0], "SET", "{seen}large", bytes(1 << 20))  # so each release takes checkpoints
 
     def status(self):
@@ -137,7 +153,9 @@ def test(binary, arguments):
     wait_until(lambda: ask(last, *COUNT_LISTENERS) == b":1\r\n", PATIENCE, "scripts have the new version")
     listener.close()
     wait_until(lambda: b"upgraded" in Path(last.data, "map").read_bytes(), PATIENCE, "the node has saved the user")
+    grow_large_values(last)
     upgrade.require_refusal(last, old)
+    grow_large_values(last)
     upgrade.judge()
 
 

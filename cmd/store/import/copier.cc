@@ -10,11 +10,21 @@ namespace mneme::cmd::importing {
 
 namespace {
 
-constexpr uint64_t kMaxImportedBytes = uint64_t{8} << 30;  // of one unpacked value, which is in memory as a whole
+// The bytes that the key adds to a batch of RESTORE. Nothing: it must be copied in pieces, or refused.
+std::optional<uint64_t> bytes_to_restore(const DumpedKey& key) {
+  kv::dump::Budget budget{.limit = kFullPieceBytes};
+  if (key.name.size() > limits::kMaxKeyBytes || key.payload().size() > kFullPieceBytes ||
+      !kv::dump::decode(key.payload(), budget))
+    return std::nullopt;
+  return std::max<uint64_t>({key.payload().size(), budget.decompressed, budget.unpacked});
+}
 
-Result<kv::dump::Contents> unpack(const DumpedKey& key, kv::dump::Budget& budget) {
+// Reads the whole payload, so that a refused key changes nothing.
+Result<kv::dump::Contents> outline_of(const DumpedKey& key) {
   TRY(kv::dump::check_size(key.name.size(), limits::kMaxKeyBytes, "key"));
-  return kv::dump::decode(key.payload, budget);
+  TRY(kv::dump::check_checksum(key.payload()));
+  return kv::dump::decode_in_parts(key.payload(), kFullPieceBytes,
+                                   [](const kv::dump::Contents&) { return Result<void>(); });
 }
 
 }  // namespace
@@ -24,16 +34,11 @@ Result<void> Copier::copy(const Page& page) {
   std::vector<const DumpedKey*> batch;
   uint64_t batch_bytes = 0;
   for (const DumpedKey& key : page.keys) {
-    kv::dump::Budget budget{.limit = kMaxImportedBytes};
-    const Result<kv::dump::Contents> contents = unpack(key, budget);
-    const auto bytes = std::max<uint64_t>({key.payload.size(), budget.decompressed, budget.unpacked});
-    if (!contents) {
-      record(page, key, contents.error().message);
-    } else if (bytes > kFullPieceBytes) {
-      TRY(copy_in_pieces(page, key, *contents));
-    } else {
+    if (const std::optional<uint64_t> bytes = bytes_to_restore(key)) {
       batch.push_back(&key);
-      batch_bytes += bytes;
+      batch_bytes += *bytes;
+    } else {
+      TRY(copy_in_pieces(page, key));
     }
     if (batch.size() == Target::kMaxUnits || batch_bytes >= kFullPieceBytes) {
       TRY(restore(page, std::exchange(batch, {})));
@@ -46,7 +51,7 @@ Result<void> Copier::copy(const Page& page) {
 Result<void> Copier::restore(const Page& page, std::span<const DumpedKey* const> keys) {
   const std::vector<std::string> refusals =
       TRY(target_.execute(page.database, keys.size(), [&](size_t i, Commands& out) {
-        out.add({"RESTORE", keys[i]->name, ttl_of(page, *keys[i]), keys[i]->payload, "REPLACE"});
+        out.add({"RESTORE", keys[i]->name, ttl_of(page, *keys[i]), keys[i]->payload(), "REPLACE"});
       }));
   for (size_t i = 0; i < keys.size(); ++i) record(page, *keys[i], refusals[i]);
   observer_.progressed(account_, 0);
@@ -54,9 +59,14 @@ Result<void> Copier::restore(const Page& page, std::span<const DumpedKey* const>
 }
 
 // The time to live comes last; otherwise the key could expire between two pieces, and the later ones would stay.
-Result<void> Copier::copy_in_pieces(const Page& page, const DumpedKey& key, const kv::dump::Contents& contents) {
+Result<void> Copier::copy_in_pieces(const Page& page, const DumpedKey& key) {
+  const Result<kv::dump::Contents> outline = outline_of(key);
+  if (!outline) {
+    record(page, key, outline.error().message);
+    return {};
+  }
   size_t pieces = 0;
-  Result<void> written = for_each_piece(key.name, contents, [&](const Commands& piece) {
+  Result<void> written = for_each_piece(key.name, key.payload(), *outline, [&](const Commands& piece) {
     observer_.progressed(account_, ++pieces);
     return write_piece(page.database, piece);
   });
@@ -96,7 +106,7 @@ void Copier::record(const Page& page, const DumpedKey& key, const std::string& r
   ++account_.keys;
   ++account_.keys_by_database[page.database];
   account_.expiring_keys += key.ttl_ms ? 1 : 0;
-  account_.bytes += key.name.size() + key.payload.size();
+  account_.bytes += key.name.size() + key.payload().size();
 }
 
 }  // namespace mneme::cmd::importing

@@ -39,7 +39,7 @@ class Copier {
 
  private:
   Result<void> restore(const Page& page, std::span<const DumpedKey* const> keys);
-  Result<void> copy_in_pieces(const Page& page, const DumpedKey& key, const kv::dump::Contents& contents);
+  Result<void> copy_in_pieces(const Page& page, const DumpedKey& key);
   Result<void> write_piece(uint32_t database, const Commands& piece);
   std::string ttl_of(const Page& page, const DumpedKey& key) const;
   void record(const Page& page, const DumpedKey& key, const std::string& refusal);

@@ -27,19 +27,16 @@ std::string text_of(kv::streams::EntryId id) { return fmt::format("{}-{}", id.ms
 
 class PieceWriter {
  public:
-  PieceWriter(std::string_view key, const Contents& contents, const std::function<Result<void>(const Commands&)>& take)
-      : key_(key), contents_(contents), take_(take) {}
+  PieceWriter(std::string_view key, std::string_view payload, const Contents& outline,
+              const std::function<Result<void>(const Commands&)>& take)
+      : key_(key), payload_(payload), outline_(outline), take_(take) {}
 
   Result<void> write() {
     TRY(add("DEL", {}));
-    switch (contents_.type) {
-      case Type::kString: TRY(add("SET", contents_.words)); break;
-      case Type::kHash: TRY(add_elements("HSET")); break;
-      case Type::kList: TRY(add_elements("RPUSH")); break;
-      case Type::kSet: TRY(add_elements("SADD")); break;
-      case Type::kSortedSet: TRY(add_elements("ZADD")); break;
-      case Type::kStream: TRY(add_stream()); break;
-    }
+    if (outline_.type == Type::kStream)
+      TRY(add_stream());
+    else
+      TRY(for_each_part([this](const Contents& part) { return add_elements(part); }));
     return take_(piece_);
   }
 
@@ -60,14 +57,37 @@ class PieceWriter {
     return {};
   }
 
-  Result<void> add_elements(std::string_view command) {
-    const auto& all = contents_.words;
+  Result<void> for_each_part(const kv::dump::TakePart& take) const {
+    TRY(kv::dump::decode_in_parts(payload_, kFullPieceBytes, take));
+    return {};
+  }
+
+  // Tells for each pending id beyond kMaxRestoredPending whether the stream still has its entry.
+  Result<std::map<kv::streams::EntryId, bool>> find_pending_entries() const {
+    std::map<kv::streams::EntryId, bool> exists;
+    size_t seen = 0;
+    for (const StreamContents::Group& group : outline_.stream.groups)
+      for (const StreamContents::Pending& pending : group.pending)
+        if (++seen > kMaxRestoredPending) exists[pending.id] = false;
+    if (exists.empty()) return exists;
+    TRY(for_each_part([&](const Contents& part) -> Result<void> {
+      for (const StreamContents::Entry& entry : part.stream.entries)
+        if (const auto found = exists.find(entry.id); found != exists.end()) found->second = true;
+      return {};
+    }));
+    return exists;
+  }
+
+  Result<void> add_elements(const Contents& part) {
+    constexpr std::string_view kOfType[] = {"APPEND", "HSET", "RPUSH", "SADD", "ZADD"};
+    const std::string_view command = kOfType[static_cast<size_t>(part.type)];
+    const auto& all = part.words;
     for (size_t at = 0; at < all.size();) {
       std::vector<std::string_view> words;
       std::forward_list<kv::ScoreText> scores;
       for (size_t bytes = 0; at < all.size(); ++at) {
-        if (bytes >= kFullPieceBytes && (contents_.type != Type::kHash || at % 2 == 0)) break;
-        if (contents_.type == Type::kSortedSet) words.emplace_back(scores.emplace_front(contents_.scores[at]));
+        if (bytes >= kFullPieceBytes && (part.type != Type::kHash || at % 2 == 0)) break;
+        if (part.type == Type::kSortedSet) words.emplace_back(scores.emplace_front(part.scores[at]));
         words.push_back(all[at]);
         bytes += kWordBytes + all[at].size();
       }
@@ -79,7 +99,8 @@ class PieceWriter {
   // Only RESTORE can set the time of a consumer, and make a deleted entry pending. So the stream begins as a payload
   // with its groups and without entries. Returns the pending entries that are left out.
   Result<std::vector<Claim>> add_groups() {
-    const StreamContents& stream = contents_.stream;
+    const StreamContents& stream = outline_.stream;
+    const auto exists = TRY(find_pending_entries());
     Contents groups(Type::kStream);
     groups.stream.extent.max_deleted_id = stream.extent.max_deleted_id;
     std::vector<Claim> claims;
@@ -87,8 +108,7 @@ class PieceWriter {
     for (const StreamContents::Group& group : stream.groups) {
       groups.stream.groups.push_back({group.name, group.last_delivered, group.entries_read, group.consumers});
       for (const StreamContents::Pending& pending : group.pending) {
-        if (++seen > kMaxRestoredPending &&
-            std::ranges::binary_search(stream.entries, pending.id, {}, &StreamContents::Entry::id))
+        if (++seen > kMaxRestoredPending && exists.at(pending.id))
           claims.push_back({group, pending});
         else
           groups.stream.groups.back().pending.push_back(pending);
@@ -104,22 +124,26 @@ class PieceWriter {
 
   Result<void> add_stream() {
     const std::vector<Claim> claims = TRY(add_groups());
-    for (const StreamContents::Entry& entry : contents_.stream.entries) {
-      const std::string id = text_of(entry.id);
-      std::vector<std::string_view> words{id};
-      std::ranges::copy(contents_.words_of(entry), std::back_inserter(words));
-      TRY(add("XADD", std::move(words)));
-    }
+    TRY(for_each_part([this](const Contents& part) -> Result<void> {
+      for (const StreamContents::Entry& entry : part.stream.entries) {
+        const std::string id = text_of(entry.id);
+        std::vector<std::string_view> words{id};
+        std::ranges::copy(part.words_of(entry), std::back_inserter(words));
+        TRY(add("XADD", std::move(words)));
+      }
+      return {};
+    }));
     for (const auto& [group, pending] : claims)
       TRY(add("XCLAIM", {group.name, group.consumers[pending.consumer].name, "0", text_of(pending.id), "TIME",
                          std::to_string(pending.delivered_ms), "RETRYCOUNT", std::to_string(pending.deliveries),
                          "FORCE", "JUSTID"}));
-    const kv::streams::Extent& extent = contents_.stream.extent;
+    const kv::streams::Extent& extent = outline_.stream.extent;
     return add("XSETID", {text_of(extent.last_id), "ENTRIESADDED", std::to_string(extent.entries_added)});
   }
 
   std::string_view key_;
-  const Contents& contents_;
+  std::string_view payload_;
+  const Contents& outline_;
   const std::function<Result<void>(const Commands&)>& take_;
   Commands piece_;
   size_t piece_bytes_ = 0;
@@ -127,9 +151,9 @@ class PieceWriter {
 
 }  // namespace
 
-Result<void> for_each_piece(std::string_view key, const Contents& contents,
+Result<void> for_each_piece(std::string_view key, std::string_view payload, const Contents& outline,
                             const std::function<Result<void>(const Commands&)>& take) {
-  return PieceWriter(key, contents, take).write();
+  return PieceWriter(key, payload, outline, take).write();
 }
 
 }  // namespace mneme::cmd::importing

@@ -10,7 +10,8 @@ namespace mneme::cmd::importing {
 inline constexpr size_t kFullPieceBytes = 512 * limits::kKiB;
 
 // The pieces replace `key` if they are executed in order. Ends at the first error of `take`.
-Result<void> for_each_piece(std::string_view key, const kv::dump::Contents& contents,
+// `outline`: the result of kv::dump::decode_in_parts() for the payload.
+Result<void> for_each_piece(std::string_view key, std::string_view payload, const kv::dump::Contents& outline,
                             const std::function<Result<void>(const Commands&)>& take);
 
 }  // namespace mneme::cmd::importing

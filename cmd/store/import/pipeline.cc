@@ -18,6 +18,7 @@ using protocol::Reply;
 namespace {
 
 constexpr size_t kMaxBulkHeaderBytes = 24;
+constexpr size_t kMaxUnspooledBytes = 16 * limits::kMiB;
 constexpr size_t kMaxBulkBytes = size_t{1} << 32;
 
 // 0 unless `bytes` begin with the whole first line of a bulk string.
@@ -45,13 +46,13 @@ Result<Pipeline> Pipeline::open(const Dialer& dialer, const env::Address& addres
   return pipeline;
 }
 
-Result<std::vector<Reply>> Pipeline::exchange(const Commands& commands) {
+Result<std::vector<Reply>> Pipeline::exchange(const Commands& commands, Spools* spools) {
   const std::string_view bytes = commands.bytes;
   // In chunks, so that the timeout is for silence and not for a slow network.
   for (size_t at = 0; at < bytes.size(); at += limits::kReadChunkBytes)
     TRY(in_time([&] { return stream_->write(as_bytes(bytes.substr(at, limits::kReadChunkBytes))); }));
   std::vector<Reply> replies(commands.count);
-  for (Reply& reply : replies) reply = TRY(receive());
+  for (size_t number = 0; number < replies.size(); ++number) replies[number] = TRY(receive(spools, number));
   return replies;
 }
 
@@ -82,10 +83,12 @@ std::unexpected<Error> Pipeline::refusal(std::string_view error) const {
               fmt::format("{} answers \"{}\"", name_, printable(error, limits::kMaxReasonBytes)));
 }
 
-Result<Reply> Pipeline::receive() {
+Result<Reply> Pipeline::receive(Spools* spools, size_t number) {
   for (protocol::ReplyParser parser;;) {
-    if (const size_t size = announced_bulk_size(unread()); size > limits::kReadChunkBytes)
-      return receive_long_bulk(size);
+    const size_t size = announced_bulk_size(unread());
+    if (spools != nullptr && size > kMaxUnspooledBytes)
+      return receive_into(*((*spools)[number] = std::make_unique<Spool>()), size);
+    if (size > limits::kReadChunkBytes) return receive_long_bulk(size);
     const auto step = parser.next(unread());
     if (step.progress == protocol::Progress::kError)
       return fail(ErrorCode::kUnavailable, name_ + " does not speak the protocol of Redis");
@@ -96,6 +99,21 @@ Result<Reply> Pipeline::receive() {
     }
     TRY(fill());
   }
+}
+
+Result<Reply> Pipeline::receive_into(Spool& spool, size_t size) {
+  consumed_ += unread().find('\n') + 1;
+  for (;;) {
+    const std::string_view bytes = unread().substr(0, size);
+    TRY(spool.append(bytes));
+    consumed_ += bytes.size();
+    size -= bytes.size();
+    if (unread().size() >= 2) break;
+    TRY(fill());
+  }
+  consumed_ += 2;
+  TRY(spool.finish());
+  return Reply{.kind = Reply::Kind::kBulk};
 }
 
 // The buffer becomes the reply, which saves a copy.

@@ -16,6 +16,7 @@
 #include <string>
 #include <vector>
 
+#include "cmd/store/import/spool.h"
 #include "core/env/clock.h"
 #include "core/env/network.h"
 #include "core/fiber/fiber.h"
@@ -51,8 +52,10 @@ class Pipeline {
   // `dialer` must outlive the pipeline.
   static Result<Pipeline> open(const Dialer& dialer, const env::Address& address);
 
-  // Returns one reply for each command, also error replies.
-  Result<std::vector<protocol::Reply>> exchange(const Commands& commands);
+  // Returns one reply for each command, also error replies. With `spools`, a long bulk string is there under the
+  // number of its command, and its reply has no text.
+  using Spools = std::map<size_t, std::unique_ptr<Spool>>;
+  Result<std::vector<protocol::Reply>> exchange(const Commands& commands, Spools* spools = nullptr);
   // Makes a refusal() of an error reply.
   Result<protocol::Reply> call(std::initializer_list<std::string_view> words);
   Result<InfoFields> info();
@@ -63,7 +66,8 @@ class Pipeline {
   Pipeline(const Dialer& dialer, const env::Address& address) : dialer_(&dialer), name_(env::to_string(address)) {}
   template <class Fn>
   auto in_time(Fn fn) -> decltype(fn());
-  Result<protocol::Reply> receive();
+  Result<protocol::Reply> receive(Spools* spools, size_t number);
+  Result<protocol::Reply> receive_into(Spool& spool, size_t size);
   Result<protocol::Reply> receive_long_bulk(size_t size);
   Result<void> fill();
   std::string_view unread() const { return std::string_view(buffer_).substr(consumed_); }

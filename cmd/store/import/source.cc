@@ -58,7 +58,8 @@ Result<std::vector<DumpedKey>> dump_keys(Pipeline& server, std::span<const Reply
     commands.add({"DUMP", name.text});
     commands.add({"PTTL", name.text});
   }
-  std::vector<Reply> replies = TRY(server.exchange(commands));
+  Pipeline::Spools spools;
+  std::vector<Reply> replies = TRY(server.exchange(commands, &spools));
   if (const auto error = std::ranges::find_if(replies, is_error); error != replies.end()) {
     if (!error->text.starts_with("MOVED ") && !error->text.starts_with("ASK ")) return server.refusal(error->text);
     return fail(ErrorCode::kUnavailable, kSlotsAreMoving);
@@ -68,7 +69,8 @@ Result<std::vector<DumpedKey>> dump_keys(Pipeline& server, std::span<const Reply
     Reply& payload = replies[2 * i];
     const int64_t ttl_ms = replies[2 * i + 1].integer;
     if (payload.kind == Reply::Kind::kNull || ttl_ms == kNoSuchKey) continue;
-    keys.push_back({names[i].text, std::move(payload.text), ttl_ms >= 0 ? std::optional(ttl_ms) : std::nullopt});
+    keys.push_back({names[i].text, std::move(payload.text), std::move(spools[2 * i]),
+                    ttl_ms >= 0 ? std::optional(ttl_ms) : std::nullopt});
   }
   return keys;
 }

@@ -35,8 +35,11 @@ struct SourceState {
 
 struct DumpedKey {
   std::string name;
-  std::string payload;
+  std::string short_payload;
+  std::unique_ptr<Spool> long_payload;
   std::optional<int64_t> ttl_ms;  // at Page::read_at
+
+  std::string_view payload() const { return long_payload ? long_payload->bytes() : short_payload; }
 };
 
 struct Page {

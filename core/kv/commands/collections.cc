@@ -13,6 +13,10 @@ namespace mneme::kv {
 
 using namespace protocol;
 
+namespace {
+constexpr size_t kLeastFieldBytes = 6;  // in a reply
+}  // namespace
+
 bool may_grow(const Store& store, const CollectionView& view, std::string& out) {
   if (!is_full(store, view)) return true;
   put_error(out, fmt::format("OOM the {} has {} bytes; a collection must fit into {} bytes, a quarter of maxmemory",
@@ -25,6 +29,11 @@ bool is_short_name(std::string_view name, std::string& out) {
   if (name.size() <= limits::kMaxKeyBytes) return true;
   put_error(out, "ERR field name exceeds maximum allowed size of 65535 bytes");
   return false;
+}
+
+bool exceeds_reply(const Store& store, const CollectionView& view) {
+  return !store.keeps_old_rules() && view.bytes > store.tuning->reply_bytes &&
+         view.bytes > store.tuning->reply_bytes + view.size() * (bytes_of_element(0) - kLeastFieldBytes);
 }
 
 void count_fields_of(Type type, Args args, Reading& reading, std::string& out) {
@@ -58,7 +67,6 @@ std::vector<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick, Met
 }
 
 void random_fields(Args args, Reading& reading, std::string& out, const FieldForm& form) {
-  constexpr size_t kLeastFieldBytes = 6;  // in a reply
   if (form.put_value == nullptr && args.size() > 3) return put_error(out, kSyntaxError);
   const bool with_values = args.size() == 4;
   const std::optional<int64_t> count = args.size() > 2 ? parse_integer(args[2]) : 1;

@@ -24,6 +24,9 @@ inline bool is_full(const Store& store, const CollectionView& view) {
 bool may_grow(const Store& store, const CollectionView& view, std::string& out);
 bool is_short_name(std::string_view name, std::string& out);
 
+// True if the head shows that all names and values are too many for a reply, so nothing needs to be read.
+bool exceeds_reply(const Store& store, const CollectionView& view);
+
 // `count` different ranks below `size`.
 std::vector<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick, Meter& meter);
 

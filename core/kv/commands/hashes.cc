@@ -42,6 +42,7 @@ template <bool names, bool values>
 void list_fields(Args args, Reading& reading, std::string& out) {
   const auto hash = hash_of(args, reading, out);
   if (!hash) return;
+  if (names && values && exceeds_reply(reading.store, *hash)) return put_error(out, kReplyTooLong);
   const ReplyBound bound(reading, out);
   (names && values ? put_map : put_array)(out, hash->size());
   hash->visit(0, [&](FieldView field) {

@@ -105,12 +105,22 @@ Result<void> StateMachine::shard_divide(Args args, const MachineCall& call) {
   return {};
 }
 
+namespace {
+
+void convert_collection(Args args, RunningUnit& unit, std::string& out) {
+  if (unit.table.serves(args[1])) unit.table.convert(args[1]);
+  protocol::put_ok(out);
+}
+
+}  // namespace
+
 std::span<const CommandSpec> StateMachine::commands() {
   constexpr uint32_t kFromNodes = kWrite | kInternal | kNoMulti;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.alter", 2, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Changes the shard map", &StateMachine::map_alter},
     {"mneme.begin", 3, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Turns a group into a shard", &StateMachine::answer<&StateMachine::shard_begin>},
+    {"mneme.convert", 2, kFromNodes, 0, 0, 0, "mneme", "0.2.0", "Stores an old collection in pages", convert_collection},
     {"mneme.divide", 2, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Splits a shard", &StateMachine::answer<&StateMachine::shard_divide>},
     {"mneme.open", 2, kFromNodes | kMeta | kDenyOom | kVersion3, 0, 0, 0, "mneme", "0.2.0", "Begins a user's session", &StateMachine::session_open_for},
     {"mneme.raise", 2, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Raises a shard's epoch", &StateMachine::answer<&StateMachine::shard_raise>},

@@ -37,6 +37,7 @@ class CollectionWriter {
   void fill(const HashedKey& key, Type type, size_t count, const std::function<FieldView(size_t)>& field);
   bool erase_ranks(const HashedKey& key, size_t begin, size_t end);
 
+  void convert(const HashedKey& key);  // see Table
   // Replaces `old` by a large collection of a new generation, with the fields of `source` outside a range of ranks.
   void write_large(const HashedKey& key, Record* old, const CollectionView& source, int64_t expire_at_ms,
                    std::pair<size_t, size_t> left_out = {});

@@ -313,9 +313,12 @@ void FieldTree::change(TreePage& page, Change& wanted) {
 }
 
 Field* FieldTree::exchange(FieldKey key, Field* field) {
+  // For add_leaf_for(), so that a long field is not written again when it gets a neighbour.
+  if (field != nullptr && root.is_leaf() && root.items.size() == 1) raise(root);
   Change wanted{key, field};
   change(root, wanted);
-  settle_root();
+  // A root that came from a replica with larger pages stays whole until a change causes it to be saved.
+  if (field != nullptr || wanted.old != nullptr) settle_root();
   return wanted.old;
 }
 

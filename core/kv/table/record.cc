@@ -12,11 +12,13 @@ namespace mneme::kv {
 
 namespace {
 bool keeps_hash(size_t value_size) { return value_size > kShortBytes; }
+bool has_note(size_t value_size, Kind kind) { return value_size > 256 && kind == Kind::kString; }
 }  // namespace
 
 size_t Record::size_for(size_t key_size, size_t value_size, bool expires, Kind kind) {
   return sizeof(Record) + key_size + value_size + (expires ? sizeof(int64_t) : 0) +
-         (is_large(kind) ? sizeof(void*) : 0) + (keeps_hash(value_size) ? sizeof(uint64_t) : 0);
+         (is_large(kind) ? sizeof(void*) : 0) + (keeps_hash(value_size) ? sizeof(uint64_t) : 0) +
+         (has_note(value_size, kind) ? sizeof(uint64_t) : 0);
 }
 
 Record* Record::make(Heap& heap, std::string_view key, const Value& value, uint64_t version, Fields* fields) {
@@ -34,6 +36,7 @@ Record* Record::make(Heap& heap, std::string_view key, const Value& value, uint6
   if (expires) to = std::copy_n(reinterpret_cast<const char*>(&value.expire_at_ms), sizeof(int64_t), to);
   if (is_large(value.kind)) std::memcpy(to, static_cast<const void*>(&fields), sizeof(void*));
   if (keeps_hash(value.bytes.size())) record->keep_hash(0);
+  if (char* note = record->place_of_note()) std::memset(note, 0, sizeof(uint64_t));
   if (fields != nullptr) ++fields->records;
   return record;
 }
@@ -84,6 +87,10 @@ void Record::destroy(Heap& heap, Record* record) {
 
 char* Record::place_of_hash() const {
   return const_cast<char*>(bytes().data()) + value_size_ + (expires_ ? sizeof(int64_t) : 0);
+}
+
+char* Record::place_of_note() const {
+  return has_note(value_size_, kind_) ? place_of_hash() + (keeps_hash(value_size_) ? sizeof(uint64_t) : 0) : nullptr;
 }
 
 void Record::keep_hash(uint64_t hash) const { std::memcpy(place_of_hash(), &hash, sizeof hash); }

@@ -48,6 +48,8 @@ class Record {
     return is_large(kind_) ? static_cast<Fields*>(behind_value<void*>(expires_ ? sizeof(int64_t) : 0)) : nullptr;
   }
 
+  char* place_of_note() const;  // see StringValue
+
   void attach_fields(Fields& fields);  // it has none
   void drop_fields();                  // they are then only in the runs
 

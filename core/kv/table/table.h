@@ -60,7 +60,8 @@ class Table final : public Store {
   Residency residency;
   // Gets the large collections that collection() returns, whether or not they had to be loaded. May be null.
   ValueSet* footprint = nullptr;
-  bool may_have_pages = false;  // see Summary
+  std::optional<Miss> loaded_flat;  // the last flat collection that was read from files; its leader converts it
+  bool may_have_pages = false;      // see Summary
 
   // --- Store
 
@@ -93,6 +94,9 @@ class Table final : public Store {
   // Removes up to `most` expired keys, those that expired first before others, ties by key, and commits that. Returns
   // their number. Stops early after a miss, or if the expiry window is used up.
   size_t sweep(size_t most);
+
+  // Makes a flat collection paged.
+  void convert(std::string_view key) { collections_.convert(hashed(key)); }
 
   // --- The state as a whole
 

@@ -6,6 +6,7 @@
 
 #include "core/base/check.h"
 #include "core/node/data_directory.h"
+#include "core/node/data_format.h"
 #include "core/node/recover/prepare.h"
 
 namespace mneme::node::recover {
@@ -27,7 +28,7 @@ Result<Identity> identity_of_member(env::Disk& disk) {
     return fail(ErrorCode::kInvalid, "there is no file identity; give the --data of a node");
   if (identity && !identity->founded())
     return fail(ErrorCode::kInvalid, "the node was never a member of a cluster and has no data; leave it out");
-  if (identity && identity->data_format != kDataFormat)
+  if (identity && identity->data_format < kFirstFormatWithManifests)
     return fail(ErrorCode::kUnsupported,
                 "the directory has an older format; start its node once with this release, which converts it even "
                 "without a majority");

@@ -8,7 +8,9 @@ namespace mneme::node::recover {
 std::optional<raft::Entry> without_commands(const raft::Entry& entry) {
   if (entry.kind != raft::EntryKind::kData) return std::nullopt;
   auto batch = kv::BatchReader::open(*entry.payload);
-  if (!batch || batch->commands() == 0) return std::nullopt;
+  // Only clients' batches are staged, and only the last part has an origin.
+  if (!batch || (batch->commands() == 0 && (batch->part().empty() || !batch->header().origin.node)))
+    return std::nullopt;
   kv::CommandMeta meta;
   for (std::vector<std::string_view> args; batch->next(meta, args);) {
     const kv::CommandSpec* spec = kv::store_commands().find(args[0]);

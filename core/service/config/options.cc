@@ -8,6 +8,7 @@
 #include "core/base/size.h"
 #include "core/base/text.h"
 #include "core/service/config/commands.h"
+#include "core/service/session/request_bounds.h"
 
 namespace mneme::node::options {
 
@@ -87,8 +88,8 @@ std::span<const Row> rows() {
       Config().drift_ppm);
   static const std::string memory_help = fmt::format(
       "memory that the node may use, such as 512mb or 2G; below 100mb it may\n"
-      "need more. Keys that do not fit are read from disk, and a collection\n"
-      "may take a quarter. Without a unit: MiB; 0: no limit; default: {} % of\n"
+      "need more. Keys that do not fit are read from disk.\n"
+      "Without a unit: MiB; 0: no limit; default: {} % of\n"
       "the memory of the machine, or of a lower limit of a cgroup or ulimit",
       kDefaultMemoryPercent);
   static const Row kRows[] = {
@@ -287,7 +288,8 @@ std::span<const Row> rows() {
       {.setting = {"hz", [](const Server&) { return std::string("10"); }}},
       {.setting = {"maxmemory-policy", [](const Server&) { return std::string("noeviction"); }}},
       {.setting = {"port", [](const Server& server) { return std::to_string(server.config.listen.port); }}},
-      {.setting = {"proto-max-bulk-len", [](const Server&) { return std::to_string(limits::kMaxValueBytes); }}},
+      {.setting = {"proto-max-bulk-len",
+                   [](const Server& server) { return std::to_string(request_bounds(server).command.string_bytes); }}},
       {.setting = {"save", [](const Server&) { return std::string(); }}},
       {.setting = {"timeout", [](const Server&) { return std::string("0"); }}},
   };

@@ -24,6 +24,9 @@ namespace {
 static_assert(limits::kFullBatchBytes + limits::kMaxCommandBytes + limits::kMaxCommandArgs * 4 + limits::kMaxUserBytes +
                   2 * Tuning().audience_bytes + 4096 <=
               limits::kMaxEntryBytes);
+static_assert(limits::kMaxLargeCommandBytes + (limits::kMaxLargeCommandBytes - limits::kMaxCommandBytes) / 2 +
+                  limits::kMiB <=
+              limits::kMaxBatchBytes);
 
 // True if the shard has refused the request's whole transaction. Only SORT can have such a reply otherwise.
 bool is_refused(const ClientRequest& request) {
@@ -143,6 +146,7 @@ void ClientBatch::add_transaction(std::span<ClientRequest> requests, size_t byte
   exec.outcome = Outcome::kDone;
   exec.transaction = requests.size();
   add(std::move(exec));
+  if (requests.size() > 2 * requests_.capacity()) requests_.reserve(requests_.size() + requests.size() + kKeptRequests);
   meta.flags = kv::kInTransaction | kv::kFirstOfTransaction;
   std::optional<size_t> last;
   for (ClientRequest& queued : requests) {
@@ -168,6 +172,7 @@ void ClientBatch::add_last(ClientRequest&& request, std::function<void(ClientReq
 
 void ClientBatch::execute() {
   if (requests_.empty()) return output_.end_replies();
+  if (requests_.size() > limits::kMaxCommandArgs) server_.env.scheduler.yield();  // EXEC has taken long
   std::vector<replica::Request*> pending;
   for (ClientRequest& request : requests_)
     if (request.outcome == Outcome::kPending) pending.push_back(&request);

@@ -15,6 +15,7 @@ bool ClientInput::read(size_t queued_bytes) {
   const auto got = env::read_more(stream_, buffer_, std::max(need_, wanted));
   if (!got || *got == 0) return false;
   server_.stats.received.add(*got);
+  parser_.bounds = request_bounds(server_).command;
   return true;
 }
 

@@ -12,6 +12,7 @@
 
 #include "core/protocol/request.h"
 #include "core/service/server.h"
+#include "core/service/session/request_bounds.h"
 
 namespace mneme::node {
 
@@ -19,7 +20,9 @@ class ClientInput {
  public:
   // `first`: the bytes already read from the stream.
   ClientInput(Server& server, const Client& client, env::Stream& stream, std::string first)
-      : server_(server), client_(client), stream_(stream), buffer_(std::move(first)) {}
+      : server_(server), client_(client), stream_(stream), buffer_(std::move(first)) {
+    parser_.bounds = request_bounds(server).command;
+  }
 
   protocol::RequestParser::Step next() {
     parser_.restrict(server_.must_authenticate(client_));
@@ -28,6 +31,7 @@ class ClientInput {
     need_ = step.progress == protocol::Progress::kMore ? std::max<size_t>(step.need, 1) : 0;
     return step;
   }
+  const protocol::CommandBounds& bounds() const { return parser_.bounds; }
   bool is_all_parsed() const { return consumed_ == buffer_.size(); }
   // Whether the words stay valid until the next read. Those of inline commands do not: the parser reuses their memory.
   bool holds(kv::Args args) const {
@@ -50,7 +54,7 @@ class ClientInput {
   Server& server_;
   const Client& client_;
   env::Stream& stream_;
-  protocol::RequestParser parser_{server_.env.tuning.command_bytes};
+  protocol::RequestParser parser_;
   std::string buffer_;
   size_t consumed_ = 0;  // bytes at the beginning of `buffer_` that are parsed
   size_t need_ = 0;      // minimum number of bytes missing for the next command; 0: `buffer_` may have more commands

@@ -48,6 +48,12 @@ class HashClient final : public KvClientProcess {
     };
     if (op.kind == OpKind::kGet && op.nth % 3 == 0)
       return hashes->model.check_scan(generator.words_of("<key>")[0], generator, ask);
+    // The hash then stays in another slot than its pages name, where splits and the oracle of storage meet it.
+    if (op.kind != OpKind::kGet && generator.below(10) == 0) {
+      const Words rename = generator.words_of(fmt::format("RENAME <own key> moved{}.{}", own_.number, op.nth));
+      const protocol::Reply reply = TRY(ask(rename));
+      return reply.text.starts_with("CROSSSLOT") ? Result<void>() : hashes->model.check(rename, reply);
+    }
     const Words command = op.kind == OpKind::kGet ? generator.read_whole({})
                           : generator.below(8) == 0
                               ? generator.words_of("DEL <key>|RENAME <key> <key>|COPY <key> <key> REPLACE")

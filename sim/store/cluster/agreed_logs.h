@@ -66,6 +66,25 @@ struct AgreedLogs {
     return log[index.value - 1];
   }
 
+  // The last part of a staged batch stands for the whole batch. The earlier parts are in the log by then.
+  raft::Entry joined(GroupId group, raft::Entry entry) {
+    if (entry.kind != raft::EntryKind::kData) return entry;
+    const auto batch = kv::BatchReader::open(*entry.payload);
+    if (!batch || batch->part().empty() || !batch->header().origin.node) return entry;
+    std::string_view part = batch->part();
+    std::string whole(Reader(part.substr(4)).u32(), '\0');
+    for (uint64_t index = entry.index.value;;) {
+      const size_t offset = Reader(part).u32();
+      whole.replace(offset, part.size() - 8, part.substr(8));
+      if (offset == 0) break;
+      const Applied& earlier = at(group, LogIndex(--index));
+      if (!earlier.known) return entry;  // the run is over, and is no longer recorded
+      part = kv::BatchReader::open(*earlier.payload).value().part();
+    }
+    entry.payload = std::make_shared<const std::string>(std::move(whole));
+    return entry;
+  }
+
   // The batches in which nodes have proposed the operation, each with its position there.
   std::vector<std::pair<kv::Origin, size_t>> batches_of(const OpRecord& record) const {
     std::vector<std::pair<kv::Origin, size_t>> batches;

@@ -167,9 +167,10 @@ void KvCluster::boot(uint32_t n) {
   server.disk_errors = machine.disk().errors();
   machine.boot(
       *scope_,
-      [this, &server, &machine](Env& own) {
+      [this, n, &server, &machine](Env& own) {
         GuardedDisk disk(own, external_node ? nullptr : disk_traps_.guard_of_new_process(machine.actor()));
-        Env env = disk.env(tuning_);
+        const Tuning tuning = varied_for_node(tuning_, n);
+        Env env = disk.env(tuning);
         node::Ending ending(env.scheduler);
         struct Known {
           node::Ending*& place;

@@ -65,8 +65,8 @@ class BackupDrill {
     }
     TRY(connection_.transact({{"FLUSHALL"}, Words{"SCRIPT", "FLUSH"}}));
     TRY(make_mistake(nth));
-    if (is_large) {  // a restored collection may have half of the budget
-      TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(2 * kLargeFieldBytes)}));
+    if (is_large) TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(2 * kLargeFieldBytes)}));
+    if (is_large && node_.has_previous_version()) {  // a flat collection may have half of the budget
       TRY(refuses(Tool::kRestore, access_, "--max-memory"));
       TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(draw(0, 1) * 3 * kLargeFieldBytes)}));
     }
@@ -181,6 +181,7 @@ class BackupDrill {
 Result<void> drill_backup(ToolMachine& machine, uint64_t rounds) {
   install(machine.disk(), {{kBackupDirectory, std::nullopt}, {LoneNode::kDirectory, std::nullopt}});
   LoneNode node(machine);
+  if (machine.draw(0, 2) == 0) node.begin_with_previous_version();
   return node.run([&](const Mixer::Client& client) -> Result<void> {
     BackupDrill drill(machine, node, client);
     for (uint64_t nth = 1; nth <= rounds; ++nth) TRY(drill.round(nth));

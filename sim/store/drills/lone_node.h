@@ -41,9 +41,14 @@ class LoneNode {
     config_.checkpoint_log_bytes = limits::kKiB << machine.draw(0, 2);
   }
 
+  // The node's collections are flat until one of its next starts.
+  void begin_with_previous_version() { config_.cluster_version = node::kClusterVersion - 1; }
+  bool has_previous_version() const { return config_.cluster_version < node::kClusterVersion; }
+
   // Starts the node, compares its keys with the model, and runs the client. `kinds` and the result are those of
   // ToolMachine::run().
   Result<void> run(const Client& client, uint64_t kinds = 0) {
+    if (machine_.draw(0, 3) == 0) config_.cluster_version = node::kClusterVersion;
     auto program = [&](Env& own) {
       // Some kinds of read stall, so that clients and flushes overtake the fiber that makes them.
       auto stall = [&, choice = machine_.draw(0, UINT32_MAX), left = 16](const DiskCall& call) mutable {
@@ -92,6 +97,7 @@ class LoneNode {
   Mixer& mixer() { return mixer_; }
 
   Result<void> take_turns(const Mixer::Client& client, uint64_t count) {
+    mixer_.set_previous_version(has_previous_version());
     // Each FLUSHDB moves its database to a higher space, and high spaces are stored in another form.
     if (machine_.draw(0, 7) == 0) {
       types::Commands flushes{Words{"SELECT", types::Generator::kDatabases[1]}};
@@ -122,7 +128,7 @@ class LoneNode {
 
   Result<void> compare(Caller& caller) {
     if (!TRY(caller.call({"INFO", "consensus"}))
-             .text.contains(fmt::format("\ncluster_version:{}", node::kClusterVersion)))
+             .text.contains(fmt::format("\ncluster_version:{}", config_.cluster_version)))
       return fail(ErrorCode::kUnavailable, "the node has not founded its cluster");
     TRY(caller.call({"PING"}));  // fails until the replicas are open
     TRY(mixer_.catch_up(caller));

@@ -31,6 +31,7 @@ class Model {
   // Notes from now on whether any command changes this key of the selected database.
   void watch(const std::string& key);
   bool has_watched_changed() const { return has_watched_changed_; }
+  bool is_watched_still_absent() const { return !watched_before_ && !watched_value(); }
 
   // Appends commands that select the database, and read the whole value of a key, and its time to live.
   void add_reads_of(int64_t database, const std::string& key, Generator& generator, Commands& commands) const;

@@ -88,17 +88,20 @@ class KvBounds final : public RunPart {
                        {"applied versions of the shard map that it does not use", usage.unused_map_versions}}));
   }
 
-  // Of the replicas that lead, in bytes. A single proposal may have any size.
+  // Of the replicas that lead, in bytes. A single proposal may have any size, and many parts.
   size_t most_uncommitted(uint32_t n) const {
     size_t most = 0;
     for (const auto& replica : replicas_of(n)) {
       const raft::Status& status = replica->raft().status();
       if (status.role != raft::Role::kLeader || !nodes_.last_seen(n, replica->group())) continue;
+      bool is_first_proposal = true;
       for (uint64_t index = status.commit.value + 1, bytes = 0; index <= replica->raft().log().last().value; ++index) {
         const raft::Entry& entry = replica->raft().log().at(LogIndex(index));
         if (entry.term != status.term || entry.kind != raft::EntryKind::kData) continue;
-        if (bytes > 0) most = std::max(most, bytes + entry.payload_bytes());
         bytes += entry.payload_bytes();
+        if (!is_first_proposal) most = std::max(most, bytes);
+        const auto batch = kv::BatchReader::open(*entry.payload);
+        is_first_proposal &= batch && !batch->part().empty() && !batch->header().origin.node;
       }
     }
     return most;

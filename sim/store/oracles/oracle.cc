@@ -166,8 +166,9 @@ void KvOracle::compare_digest(NodeId node, GroupId group, LogIndex index, uint64
                         node.value, group.value, index.value));
 }
 
-void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& entry, uint64_t digest) {
+void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& logged, uint64_t digest) {
   const NotCounted not_counted;
+  const raft::Entry entry = logs_.joined(group, logged);
   if (auto wrong = shape_.applied(group, entry)) violate(group, "shape", *wrong);
   if (!violated_) return;
   if (auto wrong = leases_ ? leases_->applied(group, entry.index) : std::nullopt)

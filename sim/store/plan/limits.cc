@@ -71,6 +71,7 @@ namespace {
   X(library_write_bytes, "bytes", 1, 512, "commands in one write of the client library")                               \
   X(library_read_bytes, "bytes", 16, 512, "replies in one read of the client library")                                 \
   X(swept_keys, "", 1, 4, "expired keys that an entry removes, besides two for each command")                          \
+  X(staged_bytes, "bytes", 24, 256, "part of a long batch in one entry")                                               \
   X(turn_work, "", 100, 100000, "work of units before other fibers run")                                               \
   X(turn_bytes, "bytes", 1, 1024, "entries that are applied in one turn")
 
@@ -103,7 +104,7 @@ namespace {
   X(page_parts, "", 1, 8, "entries in which a page is stored")                                                         \
   X(free_lookups, "", 1, 16, "lookups in large values that a unit need not pay for")                                   \
   X(copied_value_bytes, "bytes", 1, 512, "size from which RENAME moves a value to another slot without copying")       \
-  X(whole_string_bytes, "bytes", 64, 16384, "longest string that is set in one piece")                                 \
+  X(whole_string_bytes, "bytes", 64, 524288, "longest string that is set in one piece")                                \
   X(patched_string_bytes, "bytes", 2, 256, "longest string that is copied when a part of it is written")               \
   X(chunk_bytes, "bytes", 4, 512, "piece of a longer string")                                                          \
   X(packed_bytes, "bytes", 64, 1024, "size of a collection that lies in its key's record")                             \
@@ -145,8 +146,21 @@ Tuning tuning_of(const Options& options) {
        {&Tuning::script_work, &Tuning::unsent_bytes, &Tuning::all_unsent_bytes, &Tuning::batch_reply_bytes,
         &Tuning::loading_bytes, &Tuning::unsealed_bytes, &Tuning::turn_work, &Tuning::slow_work, &Tuning::spill_bytes,
         &Tuning::compiled_script_bytes, &Tuning::peer_queue_bytes, &Tuning::forward_piece_bytes,
-        &Tuning::long_request_bytes, &Tuning::backlog_bytes, &Tuning::kept_reply_bytes})
+        &Tuning::long_request_bytes, &Tuning::backlog_bytes, &Tuning::kept_reply_bytes, &Tuning::whole_string_bytes})
     tuning.*limit = std::min(tuning.*limit, Tuning().*limit / static_cast<size_t>(options[KvOption::scale]));
+  tuning.nominal_page_bytes = std::max(2 * tuning.page_bytes, limits::kKiB);
+  // A value of thousands of chunks or parts takes long, and shows no more than one of a hundred.
+  const auto value_bytes = static_cast<size_t>(options[KvOption::value_bytes]);
+  tuning.chunk_bytes = std::clamp(value_bytes, tuning.chunk_bytes, Tuning().chunk_bytes);
+  tuning.staged_bytes = std::clamp(2 * value_bytes, tuning.staged_bytes, Tuning().staged_bytes);
+  return tuning;
+}
+
+Tuning varied_for_node(Tuning tuning, uint32_t machine) {
+  const uint32_t step = (machine - 1) % 3;
+  if (tuning.cache_bytes < limits::kMiB) tuning.cache_bytes <<= step;
+  tuning.page_bytes += tuning.page_bytes / 4 * step;
+  tuning.tree_node_items += step;
   return tuning;
 }
 
@@ -178,8 +192,8 @@ Tuning with_reply_limits(Tuning tuning) {
   tuning.session_idle = 5s;
   tuning.swept_sessions = 1;
   tuning.least_collection_bytes = 1024;
-  tuning.transaction_commands = 8;
-  tuning.command_bytes = 70'000;
+  tuning.transaction_commands = tuning.large_transaction_commands = 8;
+  tuning.command_bytes = tuning.large_command_bytes = 70'000;
   tuning.sexp_answer_bytes = 1000;
   tuning.awaited_bytes = 200;
   tuning.subscriber_bytes = 1000;

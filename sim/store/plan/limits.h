@@ -15,6 +15,8 @@ namespace mneme::sim {
 
 std::span<const OptionSpec> kv_limit_specs();
 Tuning tuning_of(const Options& options);
+// With another cache and other pages than the neighbours of that machine have, which must change no result.
+[[nodiscard]] Tuning varied_for_node(Tuning tuning, uint32_t machine);
 // Draws small values for all limits of the section [storage].
 [[nodiscard]] Tuning with_small_storage(Tuning tuning, const Fate& fate);
 // Lowers the limits that clients see in replies. Workloads expect the replies of a real node, so only scripts use these

@@ -162,7 +162,7 @@ class ScriptRun {
       node.hold(rest);
     } else if (verb == "limit") {
       node.tuning = with_reply_limits(node.tuning);
-      node.tuning.command_bytes = leading_number(rest);
+      node.tuning.command_bytes = node.tuning.large_command_bytes = leading_number(rest);
       node.tuning.subscription_bytes = kRealTuning.subscription_bytes;  // for more than two subscribers
     } else if (verb == "shrink") {
       if (seed_ % 4 >= 2) node.tuning = with_small_storage(node.tuning, world_.fate());
@@ -232,8 +232,8 @@ class ScriptRun {
     });
   }
   Result<void> ready(ScriptNode& node) {
-    TRY(await(node,
-              fmt::format("DEL a b c -> :0 ; INFO consensus -> '...cluster_version:{}...'", node::kClusterVersion)));
+    TRY(await(node, fmt::format("DEL a b c -> :0 ; INFO consensus -> '...cluster_version:{}...'",
+                                node.config().cluster_version)));
     world_.sleep_for(500 * kMillisecond);  // until the node has saved its map, and leaders have reported
     return {};
   }

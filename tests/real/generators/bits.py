@@ -5,7 +5,7 @@ from generators import draw
 WEIGHT = 30
 KEYS = [b"{t}b%d" % i for i in range(3)]
 BAD_TYPES = [b"", b"i", b"I8", b"i0", b"i65", b"u-1"]
-BAD_OFFSETS = [b"-1", b"67108864", b"9223372036854775807", b"x", b"", b"#", b"#-1", b"#67108864"]
+BAD_OFFSETS = [b"-1", b"4294967296", b"9223372036854775807", b"x", b"", b"#", b"#-1", b"#4294967296"]
 ALLOWED = [
     ("long LCS", "Mneme allows longer strings than a Redis with the same limit on values",
      lambda words: words[0] == b"lcs",

@@ -45,7 +45,7 @@ TEST_CASE("a catalogue with right checksums must still describe all data once") 
 
 TEST_CASE("a later format is not taken for damage") {
   std::string bytes = Sample().catalogue.encode();
-  ++bytes[16];
+  bytes[16] = backup::kFormatVersion + 1;
   const auto decoded = backup::Catalogue::decode(with_checksums(bytes));
   REQUIRE_FALSE(decoded.has_value());
   CHECK(decoded.error().code == ErrorCode::kUnsupported);

@@ -292,9 +292,9 @@ TEST_CASE("the client refuses commands that change a connection's state, and com
         CHECK_THAT(answer.why, Catch::Contains("changes the state of a connection"));
       }
       CHECK(client.call(std::vector<std::string_view>{}).outcome == Outcome::kNotDone);
-      const std::string large(limits::kMaxCommandBytes, 'x');
+      const std::string large(limits::kMaxLargeCommandBytes, 'x');
       CHECK(client.call({"SET", "k", large}).outcome == Outcome::kNotDone);
-      CHECK(client.call(std::vector<std::string_view>(limits::kMaxCommandArgs + 1, "DEL")).outcome ==
+      CHECK(client.call(std::vector<std::string_view>(limits::kMaxLargeCommandArgs + 1, "DEL")).outcome ==
             Outcome::kNotDone);
       CHECK(client.call({"CLIENT", "ID"}).raw == "+OK\r\n");
       CHECK(client.call({"NEWER.COMMAND"}).raw == "+OK\r\n");

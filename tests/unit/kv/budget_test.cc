@@ -15,10 +15,10 @@ struct Deaf final : ReplySink {
   void reply(size_t, Execution, std::string_view) override {}
 };
 
-// Makes the sets s0, s1 and so on, of 100 KiB each, and leaves them in files.
+// Makes the flat sets s0, s1 and so on, of 100 KiB each, and leaves them in files.
 void make_sets(Host& host, int count) {
   for (int i = 0; i < count; ++i)
-    host.run({{lua(fmt::format("for i = 1, 100 do redis.call('sadd', 's{}', ('m'):rep(990) .. i) end", i))}});
+    host.run({{lua(fmt::format("for i = 1, 100 do redis.call('sadd', 's{}', ('m'):rep(990) .. i) end", i))}}, 3);
   host.driver.flush();
 }
 
@@ -149,7 +149,7 @@ TEST_CASE("the budget admits copying and trimming a collection of a quarter of i
   Host host;
   host.limits = {.collection_kib = 256, .unit_kilowork = 12 * 1024 * 1024 / 1000, .unit_kib = 1024};
   const size_t element_bytes = GENERATE(0, 1000);
-  while (host.run({{{"RPUSH", "list", std::string(element_bytes, 'x')}}}).at(0).starts_with(':')) continue;
+  while (host.run({{{"RPUSH", "list", std::string(element_bytes, 'x')}}}, 3).at(0).starts_with(':')) continue;
   CHECK(host.run({{{"COPY", "list", "copy"}}}).at(0) == integer(1));
   CHECK(host.run({{{"LTRIM", "list", "0", "0"}}}).at(0) == kOk);
 }

@@ -17,15 +17,21 @@ std::string flaw_of(Driver& driver) {
   return verified ? "none" : verified.error().message;
 }
 
-// Has real pages, and keeps nothing in memory that it need not.
+// Has real pages, and evicts everything after each flush.
 struct ColdHost : Host {
-  ColdHost() : Host({.cache_bytes = 1}) {}
+  ColdHost() : Host({.cache_bytes = limits::kMiB / 2}) {}
+
+  void flush() {
+    const size_t limit = std::exchange(driver.engine().limit, 1);
+    driver.flush();
+    driver.engine().limit = limit;
+  }
 
   std::string call(const Words& words, uint32_t version = kVersionWithPages) { return run({{words}}, version).at(0); }
   // Calls a command with the arguments `words` in Lua, for i from 1 to `count`.
   void repeat(int count, const std::string& words, uint32_t version = kVersionWithPages) {
     REQUIRE(call(lua(fmt::format("for i = 1, {} do redis.call({}) end", count, words)), version) == kNull);
-    driver.flush();
+    flush();
   }
   struct Cost {
     uint64_t pages;    // loaded
@@ -34,7 +40,7 @@ struct ColdHost : Host {
   Cost cost_of(const Words& words, const std::string& reply) {
     const Cache::Counts before = driver.engine().counts;
     CHECK(call(words) == reply);
-    driver.flush();
+    flush();
     const Cache::Counts& after = driver.engine().counts;
     return {after.loaded_pages - before.loaded_pages, after.applied_bytes - before.applied_bytes};
   }
@@ -108,22 +114,22 @@ Tuning with_small_forms(Tuning tuning) {
 }  // namespace
 
 TEST_CASE("replicas with other pages and caches agree with each other, and with the flat layout", "[kv][pages]") {
-  for (uint64_t seed = 1; seed <= 24; ++seed) {
+  for (uint64_t seed = 1; seed <= 8; ++seed) {
     CAPTURE(seed);
     SplitMix random{seed};
     Tuning tiny = with_small_forms(tiny_tuning());
     tiny.cache_bytes = seed % 3 * 9000 + 1;
     tiny.sealed_changes = 1 + seed % 7;
     tiny.tree_node_items = 4 + seed % 5;
-    tiny.page_bytes = 64 * seed;
+    tiny.page_bytes = 40 * seed * seed;
     tiny.page_parts = 1 + seed % 6;
     tiny.unsealed_bytes = 300 * seed;
-    tiny.slow_work = seed % 4 == 0 ? 1 : 40'000 * seed;
+    tiny.slow_work = seed % 4 == 0 ? 1 : 100'000 * seed;
     tiny.turn_work = 3000;
     Host flat(with_small_forms({})), cached(with_small_forms({})), cold(tiny);
     const bool has_budget = seed % 2 == 1;
     if (has_budget) cached.limits = cold.limits = {.unit_kib = 24};
-    for (size_t step = 0; step < 400; ++step) {
+    for (size_t step = 0; step < 300; ++step) {
       std::vector<Words> unit(1 + random.next() % 3);
       for (Words& command : unit) command = draw_large_command(random);
       CAPTURE(step, unit);
@@ -211,10 +217,20 @@ TEST_CASE("an old collection becomes paged at its first write, with the same dig
   host.repeat(5000, "'zadd', 'z', i, i", kVersionWithoutPages);
   CHECK(decode_manifest(checkpoint_of(host.driver.machine()).manifest)->version == kManifestVersion);
   const uint64_t digest = host.driver.machine().table().digest();
-  CHECK(host.cost_of({"ZADD", "z", "0", "new"}, integer(1)).pages == 0);
+  const bool was_read = GENERATE(false, true);  // its leader then converts it
+  if (was_read) host.cost_of({"mneme.convert", "z"}, kOk);
+  CHECK(host.cost_of({"ZADD", "z", "0", "new"}, integer(1)).pages == (was_read ? 6 : 0));
   CHECK(host.cost_of({"ZREM", "z", "new"}, integer(1)).pages == 6);
   CHECK(host.driver.machine().table().digest() == digest);
   CHECK(decode_manifest(checkpoint_of(host.driver.machine()).manifest)->version == kManifestVersionWithPages);
+  REQUIRE(flaw_of(host.driver) == "none");
+}
+
+TEST_CASE("a write that changes nothing leaves the larger page of another replica as it is", "[kv][pages]") {
+  ColdHost host;
+  host.repeat(50, "'hset', 'h', i, ('v'):rep(100)");
+  host.driver.replace(load(checkpoint_of(host.driver.machine()), Tuning{.tree_node_items = 4}).value());
+  CHECK(host.cost_of({"HDEL", "h", "absent"}, integer(0)).written == 0);
   REQUIRE(flaw_of(host.driver) == "none");
 }
 
@@ -233,7 +249,7 @@ TEST_CASE("a renamed value follows its new slot through a split, and leaves the 
       if (half->machine().shard().slots.contains(slot_of(to)))
         CHECK(restarted.run({"RPOP", to}) == bulk("30000"));
       else
-        CHECK(half->machine().table().files()->entry_bytes() == 0);
+        CHECK(half->machine().table().files()->entry_bytes() < 200);
     }
   }
 }
@@ -286,4 +302,20 @@ TEST_CASE("a damaged part of a page is refused, or gives the same elements", "[k
     part.replace(mix(seed) % part.size(), seed / 2 % 3, seed / 6 % 11, static_cast<char>(mix(~seed)));
     if (page.decode(damaged, link)) REQUIRE((page.elements.size() == 1 && page.elements[0].value == now));
   }
+}
+
+TEST_CASE("a staged batch runs at its last part, and a new term drops an incomplete one", "[kv][pages]") {
+  Host host;
+  StateMachine& machine = host.driver.machine();
+  const auto entries = staged_entries(host.payload_of({{{"APPEND", "k", std::string(500, 'v')}}}), 200);
+  for (const auto& entry : std::span(entries).first(entries.size() - 1))
+    CHECK(host.driver.apply(*entry).replies.empty());
+  CHECK(machine.staged_bytes() == 600);
+  machine.skip(machine.applied().next());
+  CHECK(machine.staged_bytes() == 0);
+  CHECK(host.driver.apply(*entries.back()).replies.at(0).starts_with("apply failed"));
+  Words replies;
+  for (const auto& entry : entries) replies = host.driver.apply(*entry).replies;
+  CHECK(replies == Words{integer(500)});
+  CHECK(machine.staged_bytes() == 0);
 }

@@ -103,6 +103,16 @@ inline Words sample_bodies() {
 
 // Restores any bytes, with a right checksum. Returns the property that does not hold, or null.
 inline const char* broken_property_of_restore(const std::string& body) {
+  const std::string whole = dump::with_footer(body);
+  std::string words, words_of_parts;
+  const bool has_parts = dump::decode_in_parts(whole, 40, [&](const dump::Contents& part) -> Result<void> {
+                           for (const std::string_view word : part.words) words_of_parts += word;
+                           return {};
+                         }).has_value();
+  if (dump::Budget budget{.limit = limits::kMiB}; const auto contents = dump::decode(whole, budget)) {
+    for (const std::string_view word : contents->words) words += word;
+    if (!has_parts || words_of_parts != words) return "the parts of a payload have its words";
+  }
   Driver d(tiny_tuning());
   d.run({"SET", "k", "old"});
   if (const std::string reply = d.run({"RESTORE", "k", "0", dump::with_footer(body), "REPLACE"}); reply != kOk) {

@@ -154,11 +154,14 @@ TEST_CASE("check refuses keys, values and commands over their size limits") {
   CHECK(check_error({"set", key, value}) == "accepted as set");
   CHECK(check_error({"set", key + "k", "v"}) == "-ERR key exceeds maximum allowed size of 65535 bytes\r\n");
   CHECK(check_error({"mset", "a", "1", key + "k", "v"}) == "-ERR key exceeds maximum allowed size of 65535 bytes\r\n");
-  CHECK(check_error({"set", "k", value + "v"}) ==
+  CHECK(check_error({"set", "k", value + "v"}) == "accepted as set");
+  CHECK(check_error({"rpush", "k", value + "v"}) ==
         "-ERR string exceeds maximum allowed size (proto-max-bulk-len) of 8388608 bytes\r\n");
-  CHECK(check_error({"mset", "a", value, "b", value}) ==
-        "-ERR command exceeds maximum allowed size of 12582912 bytes\r\n");
-  CHECK(check_error(Words(limits::kMaxCommandArgs + 1, "del")) ==
+  CHECK(check_error({"mset", "a", value, "b", value}) == "accepted as mset");
+  CHECK(check_error({"publish", value, value}) == "-ERR command exceeds maximum allowed size of 12582912 bytes\r\n");
+  CHECK(check_error(Words(limits::kMaxLargeCommandArgs + 1, "del")) ==
+        "-ERR command exceeds maximum allowed size of 1048576 arguments; send several smaller ones\r\n");
+  CHECK(check_error(Words(limits::kMaxCommandArgs + 1, "subscribe")) ==
         "-ERR command exceeds maximum allowed size of 65536 arguments\r\n");
 }
 

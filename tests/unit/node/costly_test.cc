@@ -85,11 +85,12 @@ TEST_CASE("a node that is far behind does not let writes wait for its replica wh
   });
 }
 
-TEST_CASE("the cache has room for the largest collection while it is in use, however large the process is",
+TEST_CASE("the cache has room for the largest flat collection while it is in use, however large the process is",
           "[costly]") {
   constexpr size_t kBudget = 16 * limits::kMiB;
   Cluster cluster([](Config& config) {
     config.max_memory_bytes = kBudget;
+    config.cluster_version = 3;
     config.process_memory = [](size_t, size_t) { return 2 * kBudget; };
   });
   cluster.run([&] {

@@ -12,6 +12,7 @@
 
 #include "core/cluster/identity.h"
 #include "core/kv/stored/manifest.h"
+#include "core/node/data_format.h"
 #include "tests/unit/node/cluster.h"
 #include "tests/unit/node/files.h"
 
@@ -24,6 +25,10 @@ namespace fs = std::filesystem;
 
 // Each directory has the keys k0 to k39 with the values "value 0" to "value 39", and the key `city`.
 constexpr int kKeys = 40;
+
+// From format 5 on it also has these.
+constexpr std::string_view kMakeLargeValues =
+    "for i = 1, 200 do redis.call('ZADD', '{large}z', i, i) end redis.call('SETRANGE', '{large}s', 9000, 'end')";
 
 std::string golden_directory(uint32_t format) { return fmt::format(MNEME_SOURCE_DIR "/tests/golden/data/{}", format); }
 
@@ -134,6 +139,8 @@ TEST_CASE("every format has a golden data directory", "[node][golden]") {
   if (std::getenv("MNEME_UPDATE_GOLDEN") && !fs::exists(golden_directory(kDataFormat))) {
     OneNode node({});
     REQUIRE(node.run([](Env& env) {
+                  env.clock.sleep_for(env.scheduler, 1s);  // for the cluster version
+                  answer(env, {"EVAL", kMakeLargeValues, "1", "{large}"});
                   for (int i = 0; i < kKeys; ++i)
                     CHECK(answer(env, {"SET", fmt::format("k{}", i), fmt::format("value {}", i)}) == "OK");
                   CHECK(answer(env, {"SET", "city", "Oslo"}) == "OK");
@@ -160,7 +167,7 @@ TEST_CASE("a data directory of format 2 is opened with its data, with or without
     files["identity"] = as_text(encode(identity));
     OneNode node(files);
     CHECK(node.run(check_keys).has_value());
-    identity.data_format = kDataFormat;
+    identity.data_format = kFirstFormatWithManifests;  // the cluster version rises only after the start
     CHECK(node.files().at("identity") == as_text(encode(identity)));
     CHECK(OneNode(node.files()).run(check_keys).has_value());
   }
@@ -179,8 +186,20 @@ TEST_CASE("a data directory of format 3 is opened with its data, and its checkpo
   CHECK(OneNode(node.files()).run(check_keys).has_value());
 }
 
+TEST_CASE("a data directory of format 5 is opened with its pages", "[node][golden]") {
+  std::vector<std::string> answers;
+  CHECK(
+      OneNode(read_golden(5))
+          .run([&](Env& env) {
+            check_keys(env);
+            answers = {answer(env, {"ZSCORE", "{large}z", "77"}), answer(env, {"GETRANGE", "{large}s", "9000", "-1"})};
+          })
+          .has_value());
+  CHECK(answers == std::vector<std::string>{"77", "end"});
+}
+
 TEST_CASE("whichever files are missing, a node has all its data or names one of them", "[node][golden]") {
-  const Files golden = read_golden(kDataFormat);
+  const Files golden = read_golden(kFirstFormatWithManifests);
   const uint64_t all = (uint64_t{1} << golden.size()) - 1;
   for (uint64_t set = 0; set < all; ++set) {
     Files files;

@@ -163,7 +163,7 @@ TEST_CASE("the metrics tell reads from the cache and from files apart", "[observ
   seen.run([&] {
     const uint64_t leader = leader_of_data(seen.cluster);
     Talker client(seen.cluster, leader);
-    for (int i = 0; i < 100; ++i) client.ask(fmt::format("SETRANGE k{0} 10000 v;GET k{0}", i));
+    for (int i = 0; i < 100; ++i) client.ask(fmt::format("SET k{0} {1};GET k{0}", i, std::string(10'000, 'v')));
     const double lookups = seen.metric(leader, "cache_lookups_total");
     CHECK(seen.metric(leader, "cache_misses_total") == 0);
     client.ask("CONFIG SET maxmemory 200kb");

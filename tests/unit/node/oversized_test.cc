@@ -18,7 +18,10 @@ std::string answer_to(Cluster& cluster, const std::string& bytes) {
 }
 
 TEST_CASE("an oversized command gets an error, aborts a transaction, and leaves the connection usable", "[node]") {
-  Cluster cluster([](Config& config) { config.max_buffered_bytes = limits::kMiB; });
+  Cluster cluster([](Config& config) {
+    config.max_buffered_bytes = limits::kMiB;
+    config.max_memory_bytes = 128 * limits::kMiB;  // too little for requests beyond one entry
+  });
   cluster.run([&] {
     REQUIRE(cluster.serves());
     ClientConnection client = cluster.connect(1);
@@ -35,7 +38,7 @@ TEST_CASE("an oversized command gets an error, aborts a transaction, and leaves 
 }
 
 TEST_CASE("an oversized command uses up its sequence number", "[node]") {
-  Cluster cluster;
+  Cluster cluster([](Config& config) { config.max_memory_bytes = 128 * limits::kMiB; });
   cluster.run([&] {
     REQUIRE(cluster.serves());
     ClientConnection client = cluster.connect(1);

@@ -166,7 +166,8 @@ TEST_CASE("the total size of a command's arguments is bounded", "[protocol]") {
   std::string header = "$" + std::to_string(half.size()) + "\r\n";
   std::string fits = "*2\r\n" + header + half + "\r\n" + header + half + "\r\n";
   CHECK(feed(fits, {1 << 20}).commands.size() == 1);
-  CHECK(feed("*3" + fits.substr(2) + "$1\r\nx\r\n", {1 << 20}) == Outcome{{{std::string(kCommandTooLong)}}, "", 0});
+  CHECK(feed("*3" + fits.substr(2) + "$1\r\nx\r\n", {1 << 20}) ==
+        Outcome{{{CommandBounds().command_too_long()}}, "", 0});
   CHECK(feed("*3" + fits.substr(2) + "$0\r\n\r\n", {1 << 20}).commands.size() == 1);
 }
 
@@ -182,13 +183,13 @@ TEST_CASE("a command may have kMaxCommandArgs arguments, and the next command do
 TEST_CASE("an oversized command is skipped, and the commands around it are parsed", "[protocol]") {
   std::string many = "*65537\r\n";
   for (size_t i = 0; i <= limits::kMaxCommandArgs; ++i) many += i % 2 == 0 ? "$6\r\nPING\r\n\r\n" : "$0\r\n\r\n";
-  const Outcome skipped{{{"A"}, {std::string(kTooManyArguments)}, {"B"}}, "", 0};
+  const Outcome skipped{{{"A"}, {CommandBounds().too_many_arguments()}, {"B"}}, "", 0};
   for (size_t piece : {1, 7, 1 << 24}) CHECK(feed("A\r\n" + many + "B\r\n", {piece}) == skipped);
 
   std::string large;
   put_command(large, {"SET", "k", std::string(limits::kMaxCommandBytes, '\n'), "EX", "1"});
   for (size_t piece : {4099, 1 << 24})
-    CHECK(feed(large + "B\r\n", {piece}) == Outcome{{{std::string(kArgumentTooLong)}, {"B"}}, "", 0});
+    CHECK(feed(large + "B\r\n", {piece}) == Outcome{{{CommandBounds().argument_too_long()}, {"B"}}, "", 0});
 }
 
 TEST_CASE("the bytes of an oversized command do not stay in the buffer", "[protocol]") {

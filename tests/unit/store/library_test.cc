@@ -34,10 +34,10 @@ Result<void> check_refusals(client::Client& client) {
   std::vector<std::string_view> many(limits::kMaxCommandArgs, "");
   many[0] = "ECHO";
   TRY(expect_answer(client, many, kDone, "-ERR wrong number of arguments"));
-  many.emplace_back("");
+  many.resize(limits::kMaxLargeCommandArgs + 1);
   TRY(expect_answer(client, many, kNotDone, ""));
   const std::string part(64 * limits::kKiB, 'x');
-  const std::vector<std::string_view> too_long(limits::kMaxCommandBytes / part.size() + 1, part);
+  const std::vector<std::string_view> too_long(limits::kMaxLargeCommandBytes / part.size() + 1, part);
   return expect_answer(client, too_long, kNotDone, "bytes; the limit is");
 }
 

@@ -56,6 +56,13 @@ class Contents {
   Args words_of(const StreamContents::Entry& entry) const { return Args(words).subspan(entry.first_word, entry.words); }
   std::string_view keep(std::string text) { return kept_.emplace_front(std::move(text)); }
 
+  void forget_words() {
+    words.clear();
+    scores.clear();
+    stream.entries.clear();
+    kept_.clear();
+  }
+
  private:
   std::forward_list<std::string> kept_;
 };

@@ -42,6 +42,7 @@ Result<void> read_sequence(Input& in, Type type, Result<void> (*read_second)(Inp
   for (uint64_t left = TRY(in.length()); left > 0; --left) {
     TRY(read_string(in));
     if (read_second != nullptr) TRY(read_second(in));
+    TRY(in.end_element());
   }
   return {};
 }
@@ -66,6 +67,7 @@ Result<void> read_list_nodes(Input& in, Packing packing) {
     const uint64_t form = packing == Packing::kZiplist ? kPackedElements : TRY(in.length());
     if (form != kOneElement && form != kPackedElements) return malformed("a node of the list has an unknown form");
     TRY(form == kOneElement ? read_string(in) : read_packed(in, Type::kList, packing));
+    TRY(in.end_element());
   }
   return {};
 }
@@ -87,7 +89,7 @@ Result<void> read_value(Input& in, uint16_t version) {
   };
   if (version >= kFirstVersionOfValkey && encoding > kExpiringHashOfValkey) return unknown();
   switch (encoding) {
-    case kString: return read_string(in);
+    case kString: return in.take ? in.pass_string() : read_string(in);
     case kList: return read_sequence(in, Type::kList);
     case kListZiplist: return read_packed(in, Type::kList, Packing::kZiplist);
     case kListOfZiplists: return read_list_nodes(in, Packing::kZiplist);
@@ -145,8 +147,29 @@ std::string with_footer(std::string body, uint16_t version) {
   return body;
 }
 
+Result<void> check_checksum(std::string_view payload) {
+  if (has_right_checksum(payload)) return {};
+  return fail(ErrorCode::kCorrupt, "DUMP payload version or checksum are wrong");
+}
+
+Result<Contents> decode_in_parts(std::string_view payload, size_t part_bytes, const TakePart& take) {
+  if (payload.size() < kFooterBytes) return malformed("the value ends too early");
+  const size_t footer = payload.size() - kFooterBytes;
+  Budget budget{.limit = limits::kMaxStringBytes};  // of one part, or of the groups of a stream
+  Input in(payload.substr(0, footer), budget);
+  in.part_bytes = part_bytes;
+  in.take = [&](const Contents& part) -> Result<void> {
+    TRY(check_elements(part));
+    return take(part);
+  };
+  TRY(read_value(in, Reader(payload.substr(footer)).u16()));
+  if (!in.rest().empty()) return malformed("bytes follow the value");
+  TRY(in.end_element(/*are_last=*/true));
+  return std::move(in.contents);
+}
+
 Result<Contents> decode(std::string_view payload, Budget& budget) {
-  if (!has_right_checksum(payload)) return fail(ErrorCode::kCorrupt, "DUMP payload version or checksum are wrong");
+  TRY(check_checksum(payload));
   const size_t footer = payload.size() - kFooterBytes;
   Input in(payload.substr(0, footer), budget);
   TRY(read_value(in, Reader(payload.substr(footer)).u16()));

@@ -60,6 +60,13 @@ struct Budget {
 //   kTooLarge     the value exceeds the budget or a limit
 Result<Contents> decode(std::string_view payload, Budget& budget);
 
+// The same in little memory, however large the value is. take() gets its words, scores and entries, about `part_bytes`
+// at a time; the words of a string are its pieces. The result has the rest: the type, and a stream's extent and groups.
+// The checksum is left to check_checksum(), and a name may occur in two parts.
+using TakePart = std::function<Result<void>(const Contents& part)>;
+Result<Contents> decode_in_parts(std::string_view payload, size_t part_bytes, const TakePart& take);
+Result<void> check_checksum(std::string_view payload);
+
 // For Redis 7.0 and later. Compresses nothing, because the output of LZF may differ between replicas.
 [[nodiscard]] std::string encode(const Contents& contents);
 

@@ -103,6 +103,61 @@ Result<std::string_view> Input::decompress() {
   return contents.keep(std::move(text));
 }
 
+Result<void> Input::end_element(bool are_last) {
+  if (!take || contents.words.empty() || (!are_last && std::max(budget_.unpacked, budget_.decompressed) < part_bytes))
+    return {};
+  TRY(take(contents));
+  contents.forget_words();
+  budget_.unpacked = budget_.decompressed = 0;
+  return {};
+}
+
+Result<void> Input::pass_piece(std::string_view piece) {
+  contents.words.push_back(piece);
+  return end_element(/*are_last=*/true);
+}
+
+// liblzf needs room for the whole output, although a repetition reaches back only 8 KiB.
+//
+//   000nnnnn                      n + 1 literal bytes follow
+//   nnnddddd [mmmmmmmm] dddddddd  n + m + 2 bytes are repeated from the distance d + 1; m only if n is 7
+Result<void> Input::pass_compressed() {
+  constexpr size_t kWindowBytes = 8192;
+  const uint64_t compressed_size = TRY(length());
+  uint64_t left = TRY(length());
+  TRY(check_size(left, limits::kMaxStringBytes, "string"));
+  std::string text;
+  for (ByteCursor in(TRY(bytes(compressed_size))); !in.rest().empty() && text.size() <= left;) {
+    const size_t code = TRY(in.byte());
+    if (code < 32) {
+      text += TRY(in.bytes(code + 1));
+    } else {
+      size_t count = code / 32 + 2;
+      if (code / 32 == 7) count += TRY(in.byte());
+      const size_t distance = code % 32 * 256 + TRY(in.byte()) + 1;
+      if (distance > text.size()) return malformed("a compressed string is damaged");
+      for (; count > 0; --count) text += text[text.size() - distance];
+    }
+    if (text.size() < part_bytes + kWindowBytes) continue;
+    TRY(pass_piece(std::string_view(text).substr(0, part_bytes)));
+    text.erase(0, part_bytes);
+    left -= part_bytes;
+  }
+  if (text.size() != left) return malformed("a compressed string is damaged");
+  return pass_piece(text);
+}
+
+Result<void> Input::pass_string() {
+  if (rest().starts_with('\xc3')) {
+    TRY(byte());
+    return pass_compressed();
+  }
+  std::string_view text = TRY(string());
+  TRY(check_size(text.size(), limits::kMaxStringBytes, "string"));
+  for (; text.size() > part_bytes; text.remove_prefix(part_bytes)) TRY(pass_piece(text.substr(0, part_bytes)));
+  return pass_piece(text);
+}
+
 Result<void> Input::charge(uint64_t& spent, uint64_t bytes) const {
   if (bytes > budget_.limit - spent)
     return fail(ErrorCode::kTooLarge,

@@ -51,10 +51,19 @@ class Input : public ByteCursor {
   Result<void> spend(size_t bytes);
   Result<void> add_word(std::string_view word);
 
+  // Between two elements: passes the words on, if there is a `take` and they are enough or `are_last`.
+  Result<void> end_element(bool are_last = false);
+  // Reads a string, and passes it on in pieces.
+  Result<void> pass_string();
+
   Contents contents;
+  TakePart take;  // both only for decode_in_parts()
+  size_t part_bytes = 0;
 
  private:
   Result<std::string_view> decompress();
+  Result<void> pass_piece(std::string_view piece);
+  Result<void> pass_compressed();
   Result<void> charge(uint64_t& spent, uint64_t bytes) const;
 
   Budget& budget_;

@@ -77,12 +77,13 @@ Result<void> store_stream(Store& store, std::string_view key, const Contents& co
 void store_elements(Store& store, std::string_view key, const Contents& contents) {
   const Type type = contents.type;
   const auto& words = contents.words;
-  for (size_t i = 0; i < words.size(); i += type == Type::kHash ? 2 : 1) {
-    if (type == Type::kHash) store.set_field(key, type, words[i], words[i + 1]);
-    if (type == Type::kList) store.set_field(key, type, SortableBytes(kMiddlePosition + i * kPositionGap), words[i]);
-    if (type == Type::kSet) store.set_field(key, type, words[i], "");
-    if (type == Type::kSortedSet) store.set_field(key, type, words[i], encode_score(contents.scores[i]));
-  }
+  SortableBytes number(0);
+  store.fill(key, type, words.size() / (type == Type::kHash ? 2 : 1), [&](size_t i) -> FieldView {
+    if (type == Type::kHash) return {words[2 * i], words[2 * i + 1]};
+    if (type == Type::kList) return {number = SortableBytes(kMiddlePosition + i * kPositionGap), words[i]};
+    if (type == Type::kSet) return {words[i], ""};
+    return {words[i], number = encode_score(contents.scores[i])};
+  });
 }
 
 // Estimates CollectionView::bytes, without positions, scores and ids.

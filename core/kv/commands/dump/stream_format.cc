@@ -81,13 +81,13 @@ class NodeReader {
   }
 
   Result<void> add_entry(const StreamContents::Entry& entry) {
-    auto& entries = in_.contents.stream.entries;
-    if (entry.id <= (entries.empty() ? streams::kMinId : entries.back().id))
-      return malformed("the ids of the stream do not ascend");
+    streams::Extent& seen = in_.contents.stream.extent;
+    if (entry.id <= std::exchange(seen.last_id, entry.id)) return malformed("the ids of the stream do not ascend");
     size_t stored_bytes = streams::encoded(entry.words).size();
     for (const std::string_view word : in_.contents.words_of(entry))
       stored_bytes += streams::encoded(word.size()).size() + word.size();
-    entries.push_back(entry);
+    if (seen.length++ == 0) seen.first_id = entry.id;
+    in_.contents.stream.entries.push_back(entry);
     return check_size(stored_bytes, limits::kMaxValueBytes, "stream entry");
   }
 
@@ -106,7 +106,7 @@ Result<void> read_node(Input& in) {
 }
 
 Result<void> read_extent(Input& in, Encoding encoding) {
-  const auto& entries = in.contents.stream.entries;
+  const streams::Extent seen = in.contents.stream.extent;  // of the entries
   streams::Extent& extent = in.contents.stream.extent;
   extent.length = extent.entries_added = TRY(in.length());
   extent.last_id = TRY(read_id(in));
@@ -115,11 +115,9 @@ Result<void> read_extent(Input& in, Encoding encoding) {
     extent.max_deleted_id = TRY(read_id(in));
     extent.entries_added = TRY(in.length());
   }
-  if (extent.length != entries.size() || extent.entries_added < extent.length)
+  if (extent.length != seen.length || extent.entries_added < extent.length)
     return malformed("the stream has a wrong length");
-  if (entries.empty()) return {};
-  extent.first_id = entries.front().id;
-  if (extent.last_id < entries.back().id) return malformed("the stream has an entry beyond its last id");
+  if (extent.last_id < seen.last_id) return malformed("the stream has an entry beyond its last id");
   return {};
 }
 
@@ -256,7 +254,10 @@ void put_group(std::string& out, const StreamContents::Group& group) {
 
 Result<void> read_stream(Input& in, Encoding encoding) {
   in.contents.type = Type::kStream;
-  for (uint64_t left = TRY(in.length()); left > 0; --left) TRY(read_node(in));
+  for (uint64_t left = TRY(in.length()); left > 0; --left) {
+    TRY(read_node(in));
+    TRY(in.end_element(/*are_last=*/left == 1));
+  }
   TRY(read_extent(in, encoding));
   for (uint64_t left = TRY(in.length()); left > 0; --left) TRY(read_group(in, encoding));
   if (encoding >= Encoding::kStream4) TRY(read_producers(in));

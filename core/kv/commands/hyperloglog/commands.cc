@@ -1,4 +1,6 @@
 // PFADD, PFCOUNT and PFMERGE. Unlike in Redis, PFCOUNT stores no estimate in the string, so it needs no log entry.
+#include <cstring>
+
 #include "core/kv/commands/hyperloglog/sketch.h"
 #include "core/kv/commands/replying.h"
 #include "core/kv/commands/rows.h"
@@ -48,8 +50,29 @@ Result<void> add_elements(Args args, Store& store, std::string& out) {
   return {};
 }
 
+// The budget must not depend on whether this replica has the note, so the estimate is always paid for.
+Result<int64_t> noted_estimate(const StringValue& value, Meter& meter) {
+  const uint64_t price = kWorkOfSketchByte * value.size;
+  meter.spend(0, price);
+  meter.charge(price);
+  uint64_t note = 0;
+  std::memcpy(&note, value.note, sizeof note);
+  if (note == 0) {
+    note = static_cast<uint64_t>(TRY(Sketch::decode(value.bytes)).estimate()) + 1;
+    std::memcpy(value.note, &note, sizeof note);
+    meter.spend_aside(price);
+  }
+  return note - 1;
+}
+
 Result<void> count_elements(Args args, Reading& reading, std::string& out) {
-  put_integer(out, TRY(union_of(args.subspan(1), reading)).estimate());
+  // A second lookup would change the price in old logs.
+  const bool may_note = args.size() == 2 && !reading.store.keeps_old_rules();
+  const std::optional<StringValue> one = may_note ? reading.string(args[1]) : std::nullopt;
+  if (one && one->note != nullptr)
+    put_integer(out, TRY(noted_estimate(*one, reading.store.meter)));
+  else
+    put_integer(out, TRY(union_of(args.subspan(1), reading)).estimate());
   return {};
 }
 

@@ -7,6 +7,7 @@
 #include <cstring>
 #include <numbers>
 
+#include "core/base/bytes.h"
 #include "core/kv/commands/replying.h"
 
 namespace mneme::kv::hyperloglog {
@@ -46,6 +47,21 @@ uint64_t hash_element(std::string_view bytes) {
     hash = (hash ^ (size == sizeof word ? scrambled(word * kFactor) * kFactor : word)) * kFactor;
   }
   return scrambled(scrambled(hash) * kFactor);
+}
+
+// Eight registers of the dense form.
+constexpr size_t kGroupBytes = 6;
+uint64_t group_at(const std::string& dense, size_t at) {
+  const uint8_t* bytes = as_bytes(dense).data() + at;
+  return load_le<uint32_t>(bytes) | uint64_t{load_le<uint16_t>(bytes + 4)} << 32;
+}
+
+// Of the registers 0, 2, 4 and 6 of two groups. The bit above a register survives the subtraction unless `a` is less.
+uint64_t greater_of_even(uint64_t a, uint64_t b) {
+  constexpr uint64_t kEven = 0x03f'03f'03f'03f, kAbove = 0x040'040'040'040;
+  const uint64_t survivors = (((a & kEven) | kAbove) - (b & kEven)) & kAbove;
+  const uint64_t of_a = survivors - (survivors >> kRegisterBits);
+  return (a & of_a) | (b & kEven & ~of_a);
 }
 
 // Two adjacent bytes of the dense form that contain a register.
@@ -101,14 +117,6 @@ double tau(double x) {
 }
 
 }  // namespace
-
-template <class Fn>
-void Sketch::for_each_nonzero(Fn fn) const {
-  for (const Register one : sparse_) fn(one);
-  if (!is_dense()) return;
-  for (size_t index = 0; index < kRegisters; ++index)
-    if (const uint8_t value = Window(dense_, index).value()) fn(Register{static_cast<uint16_t>(index), value});
-}
 
 Result<Sketch> Sketch::decode(std::string_view bytes) {
   Sketch sketch;
@@ -180,8 +188,15 @@ void Sketch::merge(const Sketch& other) {
     *this = other;
     return;
   }
-  if (other.is_dense()) make_dense();
-  other.for_each_nonzero([&](Register one) { raise(one); });
+  for (const Register one : other.sparse_) raise(one);
+  if (!other.is_dense()) return;
+  make_dense();
+  for (size_t at = 0; at < kDenseSize; at += kGroupBytes) {
+    const uint64_t own = group_at(dense_, at), others = group_at(other.dense_, at);
+    const uint64_t greater =
+        greater_of_even(own, others) | greater_of_even(own >> kRegisterBits, others >> kRegisterBits) << kRegisterBits;
+    std::memcpy(&dense_[at], &greater, kGroupBytes);
+  }
 }
 
 bool Sketch::raise(Register raised) {
@@ -207,11 +222,13 @@ void Sketch::make_dense() {
 
 int64_t Sketch::estimate() const {
   std::array<uint32_t, kRegisterMask + 1> with_value{};
-  uint32_t zeros = kRegisters;
-  for_each_nonzero([&](Register one) {
-    ++with_value[one.value];
-    --zeros;
-  });
+  for (const Register one : sparse_) ++with_value[one.value];
+  for (size_t at = 0; at < dense_.size(); at += kGroupBytes) {
+    const uint64_t group = group_at(dense_, at);
+    for (size_t shift = 0; shift < 8 * kGroupBytes; shift += kRegisterBits)
+      ++with_value[group >> shift & kRegisterMask];
+  }
+  const auto zeros = static_cast<uint32_t>(is_dense() ? with_value[0] : kRegisters - sparse_.size());
   if (zeros == kRegisters) return 0;
   constexpr double kAll = kRegisters;
   double sum = kAll * tau(1 - with_value[kMaxPosition] / kAll);

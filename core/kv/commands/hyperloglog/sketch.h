@@ -49,8 +49,6 @@ class Sketch {
   void make_dense();
   Result<void> decode_runs(std::string_view runs);
   std::string encode_runs() const;
-  template <class Fn>
-  void for_each_nonzero(Fn fn) const;
 
   // At most one of them has elements.
   std::vector<Register> sparse_;  // the registers that are not zero, by index

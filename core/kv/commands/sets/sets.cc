@@ -21,6 +21,7 @@ void has_set_members(Args args, Reading& reading, std::string& out) {
 void get_set_members(Args args, Reading& reading, std::string& out) {
   const auto set = collection_of(reading, args[1], Type::kSet, out);
   if (!set) return;
+  if (exceeds_reply(reading.store, *set)) return put_error(out, kReplyTooLong);
   const ReplyBound bound(reading, out);
   const size_t size = set->size();
   put_set(out, size);

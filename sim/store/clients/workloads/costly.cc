@@ -34,7 +34,8 @@ class Costly final : public Workload {
 
   Result<void> act(Turn& turn, Caller& caller) override {
     Client& client = clients_.try_emplace(turn.client, fmt::format("{{costly.{}}}", turn.client)).first->second;
-    TRY(caller.call({"SETRANGE", client.key("long"), std::to_string(value_bytes_ - 1), "x"}));
+    if (TRY(caller.call({"EXISTS", client.key("long")})).integer == 0)
+      TRY(caller.call({"SETNX", client.key("long"), std::string(value_bytes_, '\0')}));
     switch (has_budgets_ ? turn.draw(20) : turn.draw(3)) {
       case 0:
       case 1: return change_long_value(turn, caller, client);
@@ -77,7 +78,7 @@ class Costly final : public Workload {
   static constexpr uint64_t kMostConnections = 64;
   static constexpr uint64_t kMostRounds = 4;  // of a crowd
   static constexpr size_t kMembers = 32;
-  static constexpr size_t kLargestSet = 3;  // has seven long values, nearly the limit of a collection
+  static constexpr size_t kLargestSet = 3;  // has seven long values, nearly a quarter of the memory
   static constexpr int64_t kSmallKeys = 800;
   static constexpr char kMark = 1;  // a byte whose last bit is set
 
@@ -217,13 +218,14 @@ class Costly final : public Workload {
     return {};
   }
 
-  // Cheap commands, but each needs a set that the others may have pushed out of the cache.
+  // Cheap commands, but each needs a page that the others may have pushed out of the cache.
   Result<void> visit_sets(Turn& turn, Caller& caller, Client& client) const {
     const uint64_t sets = 4 + turn.draw(5);
     TRY(make_sets(caller, client, sets));
     const char* name = turn.draw(2) == 0 ? "SREM" : "SISMEMBER";
     std::vector<Words> commands(kMostRepeats * (1 + turn.draw(6)));
-    for (size_t i = 0; i < commands.size(); ++i) commands[i] = {name, client.key(fmt::format("set{}", i % sets)), "-"};
+    for (size_t i = 0; i < commands.size(); ++i)
+      commands[i] = {name, client.key(fmt::format("set{}", i % sets)), std::to_string(i)};
     return send_in_any_way(turn, caller, client, std::move(commands));
   }
 

@@ -114,6 +114,7 @@ Result<void> Mixer::write_beside_watcher(const Client& client) {
     TRY(write(client.caller, writes));
   }
   if (generator_.below(4) == 0) TRY(watcher.call({"WATCH", key}));  // must not forget the change
+  if (has_previous_version_ && model_.is_watched_still_absent()) return {};
   return model_.has_watched_changed() ? expect_abort(watcher, key) : Result<void>();
 }
 

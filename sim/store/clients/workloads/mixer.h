@@ -35,6 +35,8 @@ class Mixer {
         generator_(std::move(tag), seed, {.is_private = is_alone}),
         uses_transactions_(mix(seed) % 4 != 0) {}
 
+  // In cluster version 3, WATCH misses a key that one unit creates and deletes.
+  void set_previous_version(bool is_previous) { has_previous_version_ = is_previous; }
   // True if the state of the keys cannot be known any more.
   bool is_lost() const { return is_lost_; }
   // Must succeed after an error, and unless alone, before each other call. kUnavailable: a key has not expired yet.
@@ -67,6 +69,7 @@ class Mixer {
   types::Commands unanswered_;  // of the last transaction, while its outcome is unknown
   Words expiring_;              // EXISTS for keys that the model has deleted, and that the store may still have
   bool is_lost_ = false;
+  bool has_previous_version_ = false;
 };
 
 }  // namespace mneme::sim

@@ -235,6 +235,8 @@ class Recount {
     const kv::Fields* fields = record.fields();
     if (fields == nullptr) return;
     heap_bytes_ += kv::Fields::kBytes;
+    if (node_.config.cluster_version < kv::kVersionWithPages)
+      bound("paged values, which its release cannot read", fields->generation.is_paged(), 0);
     for (const kv::FieldTree& tree : fields->trees()) {
       compare("elements of a collection", record.collection().sums.count, tree.size());
       count_page(tree.root, fields->is_linked() || !fields->generation.is_paged());

@@ -1,0 +1,30 @@
+// Holds a long reply in a temporary file, so that the memory of an import does not grow with a key.
+//
+// The file is in $TMPDIR or /var/tmp, and has no name. Its bytes are mapped, so the system can drop them from memory.
+#pragma once
+
+#include <string_view>
+
+#include "core/base/error.h"
+
+namespace mneme::cmd::importing {
+
+class Spool {
+ public:
+  Spool() = default;
+  ~Spool();
+  Spool(const Spool&) = delete;
+  Spool& operator=(const Spool&) = delete;
+
+  // Errors are kIo, and say what to do.
+  Result<void> append(std::string_view bytes);
+  Result<void> finish();
+  std::string_view bytes() const { return {static_cast<const char*>(mapped_), size_}; }  // after finish()
+
+ private:
+  int file_ = -1;
+  size_t size_ = 0;
+  void* mapped_ = nullptr;
+};
+
+}  // namespace mneme::cmd::importing
