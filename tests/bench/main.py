@@ -10,6 +10,7 @@ import cluster
 import costly
 import data_types
 import echo
+import growth
 import guests
 import hashmap
 import operations
@@ -20,11 +21,13 @@ import simulator
 import single
 import storage
 import tables
+import values
 from common import Problem, Report
 
 PARTS = {"sim": simulator.measure, "checker": checker.measure, "single": single.measure,
          "cluster": cluster.measure, "sharding": sharding.measure, "hashmap": hashmap.measure,
          "storage": storage.measure, "types": data_types.measure, "operations": operations.measure,
+         "values": values.measure, "growth": growth.measure,
          "costly": costly.measure, "sick": sick.measure, "guests": guests.measure, "echo": echo.measure,
          "scale": scale.measure}
 

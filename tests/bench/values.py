@@ -1,0 +1,137 @@
+"""CPU time of commands on large values: cached, beside Valkey; and with a budget of 128 MiB, beside Kvrocks.
+
+All three sync every write. Values are random hexadecimal digits, and files stay in the operating system's cache.
+"""
+import argparse
+import random
+import shutil
+import statistics
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+from common import Figure, Report, Workspace, free_ports, start_node
+from cpu_load import PIPELINE, Command, Server
+from storage import MIB, start_kvrocks, start_valkey, wait_for
+
+CHANCE = random.Random()
+MEMBERS = 900_000
+
+
+def below(bound: int) -> int:
+    return CHANCE.randrange(bound)
+
+
+def digits(size: int = 100) -> bytes:
+    return CHANCE.randbytes(size // 2).hex().encode()
+
+
+def filling(name: str, key: str, count: int, words: Callable[[int], Command]) -> Iterator[Command]:
+    for first in range(0, count, 500):
+        yield [name, key, *(word for i in range(first, min(first + 500, count)) for word in words(i))]
+
+
+def cached_values() -> Iterator[Command]:
+    yield "SET", "bitmap", CHANCE.randbytes(4_000_000)
+    yield "SET", "log", digits(1_000_000)
+    for number in range(32):
+        yield from filling("RPUSH", f"list{number}.0", 50_000, lambda i: [i])
+    yield from filling("PFADD", "sketch", 100_000, lambda i: [i])
+    yield from filling("SADD", "set0", 20_000, lambda i: [f"member{i}"])
+    yield from filling("SADD", "set1", 20_000, lambda i: [f"member{i + 10_000}"])
+    for first in range(0, 200_000, 500):
+        yield ["MSET", *(word for i in range(first, first + 500) for word in (f"key:{i}", digits()))]
+
+
+def hashes() -> Iterator[Command]:
+    for number in range(100):
+        yield from filling("HSET", f"hash{number}", 20_000, lambda i: [f"field{i}", digits()])
+
+
+def lists() -> Iterator[Command]:
+    for number in range(1000):
+        yield from filling("RPUSH", f"list{number}", 2000, lambda _: [digits()])
+
+
+def backlog() -> Iterator[Command]:
+    return filling("RPUSH", "backlog", 2_000_000, lambda _: [digits()])
+
+
+def sorted_sets() -> Iterator[Command]:
+    for number in range(3):
+        yield from filling("ZADD", f"sorted{number}", MEMBERS, lambda i: [below(10**9), f"member{i}"])
+
+
+@dataclass
+class Row:
+    name: str
+    target: float
+    data: Callable[[], Iterator[Command]]
+    command: Callable[[int], Command]
+    count: int = 100_000
+    peer_count: int = 0  # if the peer takes far longer
+
+
+def rename(i: int) -> Command:
+    return "RENAME", *(f"list{i // PIPELINE % 32}.{side % 2}" for side in (i, i + 1))
+
+
+ROWS = [
+    Row("SETBIT, 4 MB", 1.5, cached_values, lambda _: ("SETBIT", "bitmap", below(32_000_000), below(2))),
+    Row("EXPIRE, 4 MB", 1.5, cached_values, lambda i: ("EXPIRE", "bitmap", 100_000 + i)),
+    Row("BITCOUNT, 4 MB", 1.5, cached_values, lambda _: ("BITCOUNT", "bitmap"), 1000),
+    Row("APPEND to 1 MB", 1.5, cached_values, lambda _: ("APPEND", "log", digits(20)), 50_000),
+    Row("RENAME, list of 50,000", 2, cached_values, rename),
+    Row("PFCOUNT, dense", 1.5, cached_values, lambda _: ("PFCOUNT", "sketch")),
+    Row("SCAN COUNT 100", 3, cached_values, lambda _: ("SCAN", 0, "COUNT", 100), 4000),
+    Row("RANDOMKEY", 3, cached_values, lambda _: ("RANDOMKEY",), 20_000),
+    Row("SUNIONSTORE, 2 x 20,000", 2, cached_values, lambda _: ("SUNIONSTORE", "union", "set0", "set1"), 48),
+    Row("INFO", 2, cached_values, lambda _: ("INFO",), 2000),
+    Row("HGET, 100 hashes", 2, hashes, lambda _: ("HGET", f"hash{below(100)}", f"field{below(20_000)}")),
+    Row("HSET, 100 hashes", 1.5, hashes, lambda _: ("HSET", f"hash{below(100)}", f"field{below(20_000)}", digits())),
+    Row("RPUSH, 1,000 lists", 1, lists, lambda _: ("RPUSH", f"list{below(1000)}", digits())),
+    Row("LPOP, backlog of 200 MB", 0.5, backlog, lambda _: ("LPOP", "backlog"), 200_000, 10_000),
+    Row("ZSCORE, 3 x 900,000", 2, sorted_sets, lambda i: ("ZSCORE", f"sorted{i % 3}", f"member{below(MEMBERS)}")),
+    Row("ZRANK, 3 x 900,000", 0.1, sorted_sets, lambda i: ("ZRANK", f"sorted{i % 3}", f"member{below(MEMBERS)}"),
+        50_000, 32),
+]
+
+
+def start_pair(space: Workspace, is_cached: bool) -> list[Server]:
+    """Returns Mneme and its peer."""
+    ports = free_ports(2)
+    processes = [start_node(space, "mneme", ports[0], *([] if is_cached else ["--max-memory", "128MiB"])),
+                 start_valkey(space, ports[1]) if is_cached else start_kvrocks(space, ports[1], 128 * MIB)]
+    for port in ports:
+        wait_for(space, port)
+    return [Server(process.pid, port) for process, port in zip(processes, ports)]
+
+
+def compare(row: Row, servers: list[Server], peer: str, flags: argparse.Namespace) -> Figure:
+    times: tuple[list[float], list[float]] = ([], [])
+    for turn in range(flags.turns):
+        for side in (0, 1) if turn % 2 == 0 else (1, 0):
+            CHANCE.seed(f"{row.name} {turn}")
+            count = int((side and row.peer_count or row.count) * flags.scale)
+            servers[side].settle()
+            times[side].append(servers[side].microseconds_per_command(row.command, count))
+    ours, theirs = map(statistics.median, times)
+    ratios = [a / b for a, b in zip(*times)]
+    return Figure("values", row.name, f"x {peer}", ours / theirs, row.target, at_most=True,
+                  details={"ours us": ours, "theirs us": theirs, "turns": f"{min(ratios):.2g}..{max(ratios):.2g}"})
+
+
+def measure(report: Report, flags: argparse.Namespace) -> None:
+    rows = [row for row in ROWS if flags.only in row.name]
+    for data in dict.fromkeys(row.data for row in rows):
+        peer, program = ("Valkey", "valkey-server") if data is cached_values else ("Kvrocks", "kvrocks")
+        if not shutil.which(program):
+            report.skip("values", f"{data.__name__.replace('_', ' ')}: {program} is not on PATH")
+            continue
+        with Workspace() as space:
+            servers = start_pair(space, data is cached_values)
+            for server in servers:
+                CHANCE.seed(0)
+                server.load(data())
+            for row in rows:
+                if row.data is data:
+                    report.add(compare(row, servers, peer, flags))
