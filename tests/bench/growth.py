@@ -18,7 +18,7 @@ MOST_RATIO = 3
 MOST_GROWTH = 2
 
 # By the key that they use, which is made anew for each case that writes. Commands after "&" restore the value, and are
-# measured too. {r}: a random number below the size; {i}: counts the calls; {n}: the size; {m}: the size less 200 a call.
+# measured too. {r}: random, below the size; {i}: counts the calls; {n}: the size; {m}: the size less 200 a call.
 CASES = {
     "v": """APPEND v 01234567890123456789; GET v; GETEX v EX 9{i}000; GETRANGE v {r}0 {r}9; SUBSTR v {r}0 {r}9;
         MGET v v2; STRLEN v; SETRANGE v {r} {i}; SET v {value}; SETEX v 9000 {value}; PSETEX v 9000000 {value};
@@ -50,8 +50,8 @@ CASES = {
         ZDIFF 2 z z2; ZINTERCARD 2 z z2; ZUNIONSTORE d 2 z z2; ZINTERSTORE d 2 z z2; ZDIFFSTORE d 2 z z2""",
     "x": """XADD x * f v; XADD x MAXLEN {n} * f v; XADD x MAXLEN ~ {n} * f v; XLEN x; XRANGE x {r} + COUNT 10;
         XREVRANGE x {r} - COUNT 10; XREAD COUNT 10 STREAMS x {r}; XDEL x {i}; XTRIM x MAXLEN {m}; XSETID x 9999999-{i};
-        XREADGROUP GROUP g c COUNT 1 STREAMS x >; XACK x g {i}; XPENDING x g; XPENDING x g {r} + 10; XCLAIM x g c2 0 {i};
-        XAUTOCLAIM x g c2 0 {i} COUNT 10; XINFO STREAM x; XINFO GROUPS x; XINFO CONSUMERS x g;
+        XREADGROUP GROUP g c COUNT 1 STREAMS x >; XACK x g {i}; XPENDING x g; XPENDING x g {r} + 10;
+        XCLAIM x g c2 0 {i}; XAUTOCLAIM x g c2 0 {i} COUNT 10; XINFO STREAM x; XINFO GROUPS x; XINFO CONSUMERS x g;
         XGROUP CREATE x g2 0 & XGROUP DESTROY x g2""",
 }
 # Valkey lacks these, they only run other commands, or their cost does not depend on a value.

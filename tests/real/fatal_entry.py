@@ -36,7 +36,7 @@ def wedged_cluster(binary, count, wrapper):
     client = Connection(cluster.nodes[0].port, 60)
     require(int(client.ask("CLUSTER", "KEYSLOT", "b")[1:]) < 8192 < int(client.ask("CLUSTER", "KEYSLOT", "a")[1:]),
             "the keys are in different shards")
-    client.ask_all([("SET", "a", 1), ("SET", "{b}before", 1), ("SETRANGE", "{b}", 8_000_000, "x")])
+    client.ask_all([("SET", "a", 1), ("SET", "{b}before", 1), ("SET", "{b}", bytes(8_000_000))])
     try:
         Connection(cluster.nodes[0].port, 60).ask_all(COSTLY)
     except Closed:

@@ -86,7 +86,8 @@ class Trial:
         self.send(exchanges)
         for words, expected in exchanges:
             line = self.reader.readline()
-            require(line and expected.startswith(line) and line + self.reader.read(len(expected) - len(line)) == expected,
+            rest = len(expected) - len(line)
+            require(line and expected.startswith(line) and line + self.reader.read(rest) == expected,
                     f"{words[0]} gets another reply than {expected[:40]}: {line[:200]} {self.node.output()[-500:]}")
 
     def change(self, key, exchanges, before, after):

@@ -28,7 +28,7 @@ struct Field {
   }
   // By one of its owners. Takes null.
   static void release(Heap& heap, Field* field) {
-    if (field != nullptr && --field->owners == 0)
+    if (field != nullptr && --field->owners == 0)  // NOLINT(bugprone-narrowing-conversions): it has 8 bits
       heap.release(field, sizeof(Field) + field->name_size + field->value_size);
   }
 
