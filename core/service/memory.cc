@@ -18,9 +18,9 @@ constexpr Duration kMeasureInterval = 100ms;
 constexpr Duration kReviewInterval = 5s;  // of an idle node
 constexpr Duration kShortReviewInterval = 1s;
 // The program's code; buffers of the log, of flushes and of compaction; stacks.
-constexpr size_t kFixedMargin = 36 * limits::kMiB;
+constexpr size_t kFixedMargin = 48 * limits::kMiB;
 // The measured memory should stay so far below the budget: it lacks the program's code, and peaks between measurements.
-constexpr size_t kUnmeasuredBytes = 22 * limits::kMiB;
+constexpr size_t kUnmeasuredBytes = 34 * limits::kMiB;
 // Less is not worth a flush, however small the budget is.
 constexpr size_t kLeastUnsavedBytes = 2 * limits::kKiB;
 constexpr size_t kCollectionShare = 4;
