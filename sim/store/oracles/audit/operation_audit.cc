@@ -16,9 +16,10 @@ class OperationAudit : public ClusterView {
 
   // Writes the keys, or checks that they exist.
   Result<void> for_bulk_keys(bool write) {
-    constexpr int64_t kAtOnce = 100;
-    for (int64_t first = 0; first < options_[KvOption::bulk_keys]; first += kAtOnce) {
-      const int64_t count = std::min(kAtOnce, options_[KvOption::bulk_keys] - first);
+    // No timeout allows for a batch of hundreds of tiny parts.
+    const int64_t at_once = std::min<int64_t>(100, options_["staged_bytes"]);
+    for (int64_t first = 0; first < options_[KvOption::bulk_keys]; first += at_once) {
+      const int64_t count = std::min(at_once, options_[KvOption::bulk_keys] - first);
       std::string line = write ? "MSET" : "EXISTS";
       for (int64_t key = first; key < first + count; ++key) line += fmt::format(" bulk{}{}", key, write ? " v" : "");
       TRY(player_.complete(transcript_of(line + (write ? " -> +OK" : fmt::format(" -> :{}", count)))));
