@@ -81,7 +81,7 @@ std::string described_page(const storage::Entry& entry) {
   const std::optional<kv::PageAddress> address = kv::decode_page_key(entry.key);
   if (!address) return in.ok() ? "all pages " + value : "";
   if (address->page == 0) return "directory " + value;
-  const std::string page = fmt::format("page {} {}", address->page, value);
+  std::string page = fmt::format("page {} {}", address->page, value);
   if (entry.kind != storage::EntryKind::kValue) return page;
   return fmt::format("{}, part {}: {}", page, int{static_cast<uint8_t>(entry.key.back())},
                      in_quotes(entry.value, kShownValueBytes));

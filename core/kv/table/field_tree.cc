@@ -366,7 +366,8 @@ void FieldTree::remove_border(TreePage& page, FieldKey key) {
   ledger_.make_dirty(page);
   size_t at = page.child_for(key);
   if (page.has_at(at, key)) {
-    if (!page.child(--at).inner || !page.child(at + 1).inner) {
+    --at;
+    if (!page.child(at).inner || !page.child(at + 1).inner) {
       join_if_possible(page, at);
       return;
     }
