@@ -61,7 +61,7 @@ bool put_string(std::string& out, const Store& store, const StringValue& value, 
   }
   constexpr size_t kFrameBytes = 16;
   out.reserve(out.size() + size + kFrameBytes);
-  fmt::format_to(std::back_inserter(out), "${}\r\n", size);
+  out += fmt::format("${}\r\n", size);
   value.append_to(out, begin, end);
   out += "\r\n";
   return true;
