@@ -126,6 +126,12 @@ class Meter {
     if (total_ >= check_at_) stop_or_pause();
   }
 
+  // Announces work. Throws Stop if the attempt would need a lane before its end, so none is wasted. Never suspends.
+  void expect(uint64_t work) {
+    if (terms_.lane != nullptr || total_ + work < pause_at_) return;
+    check_at_ = pause_at_ = total_;
+    throw Stop();
+  }
   Limit exceeded() const {
     if (has_too_many_bytes_) return Limit::kBytes;
     return work() > allowed_work_ ? Limit::kWork : Limit::kNone;

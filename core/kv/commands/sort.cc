@@ -108,6 +108,7 @@ class Sorter {
     const size_t weights = !options_.keeps_order && has_key(options_.by) ? size : 0;
     reading_.store.meter.charge(kWorkOfComputedKey * (weights + gets * wanted.size()));
     reading_.store.meter.check();
+    reading_.store.meter.expect(options_.keeps_order ? 0 : work_of_merging(size) * std::bit_width(size / 16));
     std::vector<Item> items;
     items.reserve(options_.keeps_order ? wanted.size() : size);
     const auto collect = [&](FieldView field) {

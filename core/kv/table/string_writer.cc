@@ -4,6 +4,8 @@ namespace mneme::kv {
 
 // The value is not empty.
 void StringWriter::write_chunks(const HashedKey& key, Record* old, const Value& value) {
+  context_.meter.expect(work_of_keeping(value.bytes.size()));
+  contents_.note_large_string(value.bytes.size());
   collections_.write_new(key, old, Type::kString, value.expire_at_ms, value.bytes.size(), [&](FieldsBuilder& builder) {
     for (size_t offset = 0; offset < value.bytes.size(); offset += tuning_.chunk_bytes)
       collections_.add_field(builder, {ChunkName(offset), value.bytes.substr(offset, tuning_.chunk_bytes)});
@@ -34,7 +36,7 @@ void StringWriter::patch(const HashedKey& key, std::span<const StringPatch> patc
   Record* old = residency_.look_up(key, Need::kValue);
   Value value = is_live(old, context_.clock) ? old->value() : Value();
   const size_t end = patches.back().offset + patches.back().bytes.size();
-  contents_.note_value(end);
+  contents_.note_large_string(end);
   if (value.kind != Kind::kLargeString) {
     const size_t size = std::max(value.bytes.size(), end);
     if (!context_.writes_pages || size <= tuning_.patched_string_bytes) {

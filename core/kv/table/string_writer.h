@@ -27,9 +27,9 @@ class StringWriter {
 
   // Store describes these two.
   void put(const HashedKey& key, const Value& value) {
-    contents_.note_value(value.bytes.size());
     Record* old = residency_.look_up(key, Need::kHead);
     if (value.bytes.size() > tuning_.whole_string_bytes && may_chunk(value.kind)) return write_chunks(key, old, value);
+    contents_.note_value(value.bytes.size());
     if (!residency_.has_missed()) journal_.write(key, old, value);
   }
   void patch(const HashedKey& key, std::span<const StringPatch> patches);

@@ -59,6 +59,7 @@ class Combination {
   }
 
   std::vector<ScoredMember> compute() {
+    meter_.expect(least_work());
     if (operation_ == SetOperation::kDifference) return subtract();
     // Redis adds scores in this order, which decides how they are rounded.
     std::ranges::stable_sort(operands_, {}, &SetOperand::size);
@@ -149,6 +150,16 @@ class Combination {
         seen.add({keys[i]});
       else
         work += operands_[i].size * kWorkOfVisit + work_of_reading(operands_[i].view.bytes);
+    return work;
+  }
+
+  uint64_t least_work() const {
+    constexpr uint64_t kWorkOfOperand = kWorkOfVisit + kWorkOfMember;  // for each of its members that is used
+    const auto [smallest, largest] = std::ranges::minmax(operands_, {}, &SetOperand::size);
+    if (operation_ == SetOperation::kDifference) return operands_[0].size * kWorkOfOperand;
+    if (operation_ == SetOperation::kIntersection) return limit_ == 0 ? smallest.size * kWorkOfOperand : 0;
+    uint64_t work = result_ == SetResult::kStored ? largest.size * work_of_keeping(0) : 0;
+    for (const SetOperand& operand : operands_) work += operand.size * kWorkOfOperand;
     return work;
   }
 
