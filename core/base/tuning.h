@@ -153,10 +153,10 @@ struct Tuning {
   size_t delivery_bytes = limits::kFullDeliveryBytes;
   size_t command_work = limits::kMaxCommandWork;
   size_t script_command_work = limits::kMaxScriptWork;
-  size_t script_total_work = 1'500'000'000;   // of one script with its commands, from cluster version 4 on
-  size_t base_unit_work = 6'000'000'000;      // of a unit that holds no data, however large the memory is; the same
-  size_t entry_work = 250'000'000;            // after which the remaining units go into a later entry; the same
-  size_t restored_bytes = 16 * limits::kMiB;  // of an unpacked payload of RESTORE; a change needs a new cluster version
+  size_t script_total_work = 1'500'000'000;    // of one script with its commands, from cluster version 4 on
+  size_t base_unit_work = 6'000'000'000;       // of a unit that holds no data, however large the memory is; the same
+  size_t entry_work = 250'000'000;             // after which the remaining units go into a later entry; the same
+  size_t restored_bytes = 256 * limits::kMiB;  // of an unpacked payload of RESTORE; the same
   size_t session_replies = limits::kMaxSessionReplies;
   size_t session_bytes = 16 * limits::kMiB;  // of those replies
   // Of the replies that a session keeps for one sequence number; enough for GETSET of the largest value.

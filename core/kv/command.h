@@ -80,6 +80,7 @@ enum CommandFlag : uint64_t {
   kPops = uint64_t{1} << 38,             // removes the elements that it returns
   kReturnsAnyValue = uint64_t{1} << 39,  // returns values of keys that it does not name, so it needs all keys
 
+  kLongArgument = uint64_t{1} << 45,  // an argument may be as long as a string, although it is of another group
   // The remaining flags are for local commands.
   // Waits for the earlier commands of its pipeline: it shows or resets their effects, or changes which messages the
   // client gets and in which form.

@@ -1,6 +1,10 @@
 // Tests DUMP and RESTORE with the payloads of several servers, and with payloads that no server writes.
+#include <boost/crc.hpp>
+
+#include "core/kv/commands/dump/checksum.h"
 #include "core/kv/commands/dump/primitives.h"
 #include "tests/test.h"
+#include "tests/unit/kv/host.h"
 #include "tests/unit/kv/payloads.h"
 
 using namespace mneme;
@@ -88,18 +92,51 @@ TEST_CASE("a stream whose parts contradict each other is refused", "[kv][dump]")
                 "two consumers");
 }
 
+TEST_CASE("the checksum is that of Boost.CRC, also in two pieces", "[kv][dump]") {
+  CHECK(dump::crc64("123456789") == 0xe9c6d914c4b8d9ca);
+  for (std::string bytes; bytes.size() < 200; bytes += static_cast<char>(mix(bytes.size()))) {
+    const size_t half = bytes.size() / 3;
+    CHECK(dump::crc64(bytes.substr(half), dump::crc64(bytes.substr(0, half))) ==
+          boost::crc<64, 0xad93d23594c935a9, 0, 0, true, true>(bytes.data(), bytes.size()));
+  }
+}
+
 TEST_CASE("a short payload that stands for a huge value is refused", "[kv][dump]") {
-  constexpr size_t kRepetitions = 200'000;
-  std::string body = from_hex("00 c3");
-  dump::put_length(body, 2 + 3 * kRepetitions);
-  dump::put_length(body, 1 + 264 * kRepetitions);
-  body += from_hex("00 61");
-  for (size_t i = 0; i < kRepetitions; ++i) body.append("\xe0\xff\x00", 3);
-  check_refused(dump::with_footer(body), "unpacked value exceeds");
+  Host host;
+  const auto restore_string = [&](size_t repetitions, uint32_t version) {
+    std::string body = from_hex("00 c3");
+    dump::put_length(body, 2 + 3 * repetitions);
+    dump::put_length(body, 1 + 264 * repetitions);
+    body += from_hex("00 61");
+    for (size_t i = 0; i < repetitions; ++i) body.append("\xe0\xff\x00", 3);
+    return host.run({{{"RESTORE", "k", "0", dump::with_footer(body)}}}, version).at(0);
+  };
+  CHECK_THAT(restore_string(200'000, kVersionWithPages - 1), Catch::Contains("size of 16777216 bytes"));
+  CHECK_THAT(restore_string(2'000'000, kVersionWithPages), Catch::Contains("size of 268435456 bytes"));
+  CHECK_THAT(restore_string(300'000, kVersionWithPages), Catch::Contains("size of 67108864 bytes"));
+  host.limits = {.unit_kib = 16 * 1024};
+  CHECK(restore_string(200'000, kVersionWithPages).starts_with(kOverrun));
 
   dump::Contents contents(Type::kList);
-  contents.words.resize(Tuning().restored_bytes / dump::Budget::kItemBytes + 1, "");
-  check_refused(dump::encode(contents), "unpacked value exceeds");
+  contents.words.resize(16 * limits::kMiB / dump::Budget::kItemBytes + 1, "");
+  const Words restore{"RESTORE", "k", "0", dump::encode(contents)};
+  CHECK(host.run({{restore}}).at(0).starts_with(kOverrun));
+  CHECK_THAT(host.run({{restore}}, kVersionWithPages - 1).at(0), Catch::Contains("unpacked value exceeds"));
+  CHECK(host.driver.read({"DBSIZE"}) == integer(0));
+}
+
+TEST_CASE("RESTORE takes a payload of over 8 MiB back, and lets other fibers run meanwhile", "[kv][dump]") {
+  const std::string fill = GENERATE("redis.call('setrange', 'k', 20000000, 'end')",
+                                    "for i = 1, 9000 do redis.call('hset', 'k', i, ('v'):rep(2000)) end");
+  Host host;
+  host.limits = {.unit_kib = 256 * 1024};
+  host.run({{lua(fill)}});
+  const std::string payload = dump_of(host.driver);
+  REQUIRE(payload.size() > 16 * limits::kMiB);
+  host.pauses = 0;
+  CHECK(host.run({{{"RESTORE", "k", "0", payload, "REPLACE"}}}).at(0) == kOk);
+  CHECK(host.pauses > 50);
+  CHECK((dump_of(host.driver) == payload));
 }
 
 TEST_CASE("RESTORE writes all of a stream or nothing, whatever the limit on collections is", "[kv][dump]") {

@@ -9,7 +9,14 @@ namespace mneme::kv::dump {
 
 namespace {
 
-constexpr uint64_t kWorkOfPayloadByte = 4;  // see core/kv/work.h
+constexpr uint64_t kOldRestoredBytes = 16 * limits::kMiB;  // Tuning::restored_bytes of cluster version 3
+
+// The size in the head counts more for each element than a payload takes.
+bool is_too_long_to_dump(Reading& reading, std::string_view key, const Head& head) {
+  if (head.size <= reading.store.tuning->reply_bytes) return false;
+  if (is_string(head.kind) || reading.store.keeps_old_rules()) return true;
+  return exceeds_reply(reading.store, reading.collection(key, type_of(head.kind)).value_or(CollectionView()));
+}
 
 Result<void> dump_key(Args args, Reading& reading, std::string& out) {
   const std::optional<Head> head = reading.head(args[1]);
@@ -17,9 +24,9 @@ Result<void> dump_key(Args args, Reading& reading, std::string& out) {
     protocol::put_null(out);
     return {};
   }
-  if (head->size > reading.store.tuning->reply_bytes) return rejected(kReplyTooLong);
+  if (is_too_long_to_dump(reading, args[1], *head)) return rejected(kReplyTooLong);
   const std::string payload = encode(TRY(contents_of(reading, args[1], type_of(head->kind))));
-  reading.store.meter.spend(kWorkOfPayloadByte * payload.size());
+  reading.store.meter.spend(Budget::kWorkOfByte * payload.size());
   protocol::put_bulk(out, payload);
   return {};
 }
@@ -61,6 +68,12 @@ Result<std::optional<int64_t>> parse_restored_expiry(std::string_view text, bool
   return ms;
 }
 
+Budget budget_of(Store& store) {
+  const uint64_t limit = store.tuning->restored_bytes;
+  if (store.keeps_old_rules()) return {.limit = std::min(limit, kOldRestoredBytes), .meter = &store.meter};
+  return {.limit = limit, .string_bytes = limits::kMaxLargeCommandBytes, .meter = &store.meter};
+}
+
 // RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds | FREQ frequency]
 Result<void> restore_key(Args args, Store& store, std::string& out) {
   const std::string_view key = args[1];
@@ -68,9 +81,10 @@ Result<void> restore_key(Args args, Store& store, std::string& out) {
   if (!options.replaces && store.head(key)) return rejected("BUSYKEY Target key name already exists.");
   const std::optional<int64_t> expire_at_ms = TRY(parse_restored_expiry(args[2], options.is_absolute, store));
 
-  Budget budget{.limit = store.tuning->restored_bytes};
+  store.meter.expect(work_of_keeping(args[3].size()));
+  Budget budget = budget_of(store);
   const Result<Contents> contents = decode(args[3], budget);
-  store.meter.spend(kWorkOfPayloadByte * (args[3].size() + budget.decompressed + budget.unpacked));
+  store.meter.spend(0, Budget::kWorkOfByte * (args[3].size() + budget.decompressed + budget.unpacked));
   if (!contents) return rejected("ERR " + contents.error().message);
 
   if (expire_at_ms && *expire_at_ms <= store.log_time_ms()) {
@@ -83,7 +97,7 @@ Result<void> restore_key(Args args, Store& store, std::string& out) {
   return {};
 }
 
-constexpr uint64_t kRestoreFlags = kGrow | kMayExpire | kDangerous | kVersion3;
+constexpr uint64_t kRestoreFlags = kGrow | kMayExpire | kDangerous | kLongArgument | kVersion3;
 // clang-format off
 constexpr CommandSpec kDumpRows[] = {
   {"dump", 2, kRead | kLongReply | kVersion3, 1, 1, 1, "generic", "2.6.0", "Returns a value in the format of Redis, for RESTORE", replying<dump_key>},

@@ -3,11 +3,11 @@
 #include <fmt/format.h>
 
 #include <bit>
-#include <boost/crc.hpp>
 #include <cmath>
 #include <limits>
 
 #include "core/base/bytes.h"
+#include "core/kv/commands/dump/checksum.h"
 #include "core/kv/commands/dump/packed.h"
 #include "core/kv/commands/dump/stream_format.h"
 #include "core/kv/commands/score.h"
@@ -89,7 +89,7 @@ Result<void> read_value(Input& in, uint16_t version) {
   };
   if (version >= kFirstVersionOfValkey && encoding > kExpiringHashOfValkey) return unknown();
   switch (encoding) {
-    case kString: return in.take ? in.pass_string() : read_string(in);
+    case kString: return in.take ? in.pass_string() : in.read_whole_string();
     case kList: return read_sequence(in, Type::kList);
     case kListZiplist: return read_packed(in, Type::kList, Packing::kZiplist);
     case kListOfZiplists: return read_list_nodes(in, Packing::kZiplist);
@@ -119,36 +119,38 @@ Result<void> read_value(Input& in, uint16_t version) {
   return unknown();
 }
 
-Result<void> check_elements(const Contents& contents) {
+Result<void> check_elements(const Contents& contents, const Budget& budget) {
   const auto& words = contents.words;
   if (words.empty() && contents.type != Type::kStream) return malformed("the collection is empty");
-  if (contents.type == Type::kSet || contents.type == Type::kSortedSet) return check_names(words, "member");
+  if (contents.type == Type::kSet || contents.type == Type::kSortedSet) return check_names(words, "member", budget);
   if (contents.type != Type::kHash) return {};
   std::vector<std::string_view> names(words.size() / 2);
   for (size_t i = 0; i < names.size(); ++i) names[i] = words[2 * i];
-  return check_names(std::move(names), "field name");
+  return check_names(names, "field name", budget);
 }
 
-bool has_right_checksum(std::string_view payload) {
+bool has_right_checksum(std::string_view payload, const Budget& budget) {
   if (payload.size() < kFooterBytes) return false;
-  const size_t checked = payload.size() - sizeof(uint64_t);
-  return checksum_of(payload.substr(0, checked)) == Reader(payload.substr(checked)).u64();
+  uint64_t checksum = 0;
+  while (payload.size() > sizeof checksum) {
+    const std::string_view piece = payload.substr(0, std::min(payload.size() - sizeof checksum, limits::kMiB / 4));
+    budget.step(piece.size());
+    checksum = crc64(piece, checksum);
+    payload.remove_prefix(piece.size());
+  }
+  return checksum == Reader(payload).u64();
 }
 
 }  // namespace
 
-uint64_t checksum_of(std::string_view bytes) {
-  return boost::crc<64, 0xad93d23594c935a9, 0, 0, true, true>(bytes.data(), bytes.size());
-}
-
 std::string with_footer(std::string body, uint16_t version) {
   Writer(body).u16(version);
-  Writer(body).u64(checksum_of(body));
+  Writer(body).u64(crc64(body));
   return body;
 }
 
-Result<void> check_checksum(std::string_view payload) {
-  if (has_right_checksum(payload)) return {};
+Result<void> check_checksum(std::string_view payload, const Budget& budget) {
+  if (has_right_checksum(payload, budget)) return {};
   return fail(ErrorCode::kCorrupt, "DUMP payload version or checksum are wrong");
 }
 
@@ -159,7 +161,7 @@ Result<Contents> decode_in_parts(std::string_view payload, size_t part_bytes, co
   Input in(payload.substr(0, footer), budget);
   in.part_bytes = part_bytes;
   in.take = [&](const Contents& part) -> Result<void> {
-    TRY(check_elements(part));
+    TRY(check_elements(part, budget));
     return take(part);
   };
   TRY(read_value(in, Reader(payload.substr(footer)).u16()));
@@ -169,12 +171,12 @@ Result<Contents> decode_in_parts(std::string_view payload, size_t part_bytes, co
 }
 
 Result<Contents> decode(std::string_view payload, Budget& budget) {
-  TRY(check_checksum(payload));
+  TRY(check_checksum(payload, budget));
   const size_t footer = payload.size() - kFooterBytes;
   Input in(payload.substr(0, footer), budget);
   TRY(read_value(in, Reader(payload.substr(footer)).u16()));
   if (!in.rest().empty()) return malformed("bytes follow the value");
-  TRY(check_elements(in.contents));
+  TRY(check_elements(in.contents, budget));
   return std::move(in.contents);
 }
 
@@ -186,6 +188,9 @@ std::string encode(const Contents& contents) {
   if (encoding == kStream2) {
     put_stream(out, contents);
   } else {
+    size_t bytes = kFooterBytes + (1 + contents.words.size()) * (encoding == kSortedSet ? 16 : 8);
+    for (const std::string_view word : contents.words) bytes += word.size();
+    out.reserve(bytes);
     if (encoding != kString) put_length(out, contents.words.size() / (encoding == kHash ? 2 : 1));
     for (size_t i = 0; i < contents.words.size(); ++i) {
       put_string(out, contents.words[i]);

@@ -11,7 +11,9 @@
 #pragma once
 
 #include "core/base/error.h"
+#include "core/base/limits.h"
 #include "core/kv/commands/dump/contents.h"
+#include "core/kv/meter.h"
 
 namespace mneme::kv::dump {
 
@@ -47,10 +49,21 @@ enum class Encoding : uint8_t {
 // Bounds the time and memory of decode(), because a short payload can stand for a huge value.
 struct Budget {
   static constexpr uint64_t kItemBytes = 32;
+  static constexpr uint64_t kWorkOfByte = 4;  // see core/kv/work.h
 
-  uint64_t limit = 0;         // for each of the next two
-  uint64_t decompressed = 0;  // bytes
-  uint64_t unpacked = 0;      // bytes of all words, and kItemBytes for each word and other item
+  uint64_t limit = 0;                            // for each of the next two
+  uint64_t decompressed = 0;                     // bytes
+  uint64_t unpacked = 0;                         // bytes of all words, and kItemBytes for each word and other item
+  size_t string_bytes = limits::kMaxValueBytes;  // of a value that is a string
+  Meter* meter = nullptr;                        // if not null, decode() may throw or suspend
+
+  // Tells the meter that so many bytes were handled, and that `new_bytes` of memory were taken.
+  void step(uint64_t bytes, uint64_t new_bytes = 0) const {
+    if (meter == nullptr) return;
+    meter->spend_unpriced(kWorkOfByte * bytes);
+    meter->reserve(new_bytes);
+    meter->check();
+  }
 };
 
 // The result is a value that commands could have made, within the limits on names and values. It has views of
@@ -65,7 +78,7 @@ Result<Contents> decode(std::string_view payload, Budget& budget);
 // The checksum is left to check_checksum(), and a name may occur in two parts.
 using TakePart = std::function<Result<void>(const Contents& part)>;
 Result<Contents> decode_in_parts(std::string_view payload, size_t part_bytes, const TakePart& take);
-Result<void> check_checksum(std::string_view payload);
+Result<void> check_checksum(std::string_view payload, const Budget& budget = {});
 
 // For Redis 7.0 and later. Compresses nothing, because the output of LZF may differ between replicas.
 [[nodiscard]] std::string encode(const Contents& contents);
@@ -74,6 +87,5 @@ inline constexpr size_t kFooterBytes = 10;
 inline constexpr uint16_t kWrittenVersion = 10;
 // Appends the version and the checksum.
 [[nodiscard]] std::string with_footer(std::string body, uint16_t version = kWrittenVersion);
-[[nodiscard]] uint64_t checksum_of(std::string_view bytes);
 
 }  // namespace mneme::kv::dump

@@ -8,6 +8,7 @@
 
 #include "core/base/bytes.h"
 #include "core/base/limits.h"
+#include "core/kv/commands/sets/member_table.h"
 
 namespace mneme::kv::dump {
 
@@ -39,10 +40,14 @@ std::unexpected<Error> not_supported(std::string_view what) {
   return fail(ErrorCode::kUnsupported, fmt::format("{} are not supported", what));
 }
 
-Result<void> check_names(std::vector<std::string_view> names, std::string_view what) {
+Result<void> check_names(Args names, std::string_view what, const Budget& budget) {
   for (const std::string_view name : names) TRY(check_size(name.size(), limits::kMaxKeyBytes, what));
-  std::ranges::sort(names);
-  if (std::ranges::adjacent_find(names) != names.end()) return malformed(fmt::format("a {} occurs twice", what));
+  MemberTable seen(names.size());
+  for (const std::string_view name : names) {
+    budget.step(Budget::kItemBytes + name.size() / 8, Budget::kItemBytes);
+    if (seen.find(name) != nullptr) return malformed(fmt::format("a {} occurs twice", what));
+    seen.add({name});
+  }
   return {};
 }
 
@@ -97,6 +102,8 @@ Result<std::string_view> Input::decompress() {
   if (size == 0 || size > kMaxRatio * compressed_size || std::max(size, compressed_size) > UINT32_MAX)
     return malformed("a compressed string has a wrong length");
   TRY(charge(budget_.decompressed, size));
+  TRY(check_size(size, limits::kMaxLargeCommandBytes, "string"));  // liblzf cannot pause
+  budget_.step(size, size);
   std::string text(size, '\0');
   if (lzf_decompress(compressed.data(), compressed.size(), text.data(), text.size()) != size)
     return malformed("a compressed string is damaged");
@@ -166,10 +173,16 @@ Result<void> Input::charge(uint64_t& spent, uint64_t bytes) const {
   return {};
 }
 
-Result<void> Input::spend(size_t bytes) { return charge(budget_.unpacked, Budget::kItemBytes + bytes); }
+Result<void> Input::spend(size_t bytes) {
+  TRY(charge(budget_.unpacked, Budget::kItemBytes + bytes));
+  budget_.step(Budget::kItemBytes + bytes, Budget::kItemBytes);
+  return {};
+}
 
-Result<void> Input::add_word(std::string_view word) {
-  TRY(check_size(word.size(), limits::kMaxValueBytes, "string"));
+Result<void> Input::read_whole_string() { return add_word(TRY(string()), budget_.string_bytes); }
+
+Result<void> Input::add_word(std::string_view word, size_t most_bytes) {
+  TRY(check_size(word.size(), most_bytes, "string"));
   TRY(spend(word.size()));
   contents.words.push_back(word);
   return {};

@@ -19,7 +19,7 @@ void put_string(std::string& out, std::string_view text);
 // `what` is a plural: "hash fields with a time to live".
 [[nodiscard]] std::unexpected<Error> not_supported(std::string_view what);
 // Names must differ from each other, and have at most limits::kMaxKeyBytes. `what`: such as "member".
-Result<void> check_names(std::vector<std::string_view> names, std::string_view what);
+Result<void> check_names(Args names, std::string_view what, const Budget& budget = {});
 Result<void> check_size(size_t bytes, size_t limit, std::string_view what);
 
 // Takes bytes from the front, and fails at the end.
@@ -49,11 +49,12 @@ class Input : public ByteCursor {
   Result<std::string_view> string();
   // Call for each item that takes memory.
   Result<void> spend(size_t bytes);
-  Result<void> add_word(std::string_view word);
+  Result<void> add_word(std::string_view word, size_t most_bytes = limits::kMaxValueBytes);
 
   // Between two elements: passes the words on, if there is a `take` and they are enough or `are_last`.
   Result<void> end_element(bool are_last = false);
-  // Reads a string, and passes it on in pieces.
+  // Both read a value that is a string. The second passes it on in pieces.
+  Result<void> read_whole_string();
   Result<void> pass_string();
 
   Contents contents;

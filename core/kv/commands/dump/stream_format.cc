@@ -148,7 +148,7 @@ template <class Named>
 Result<void> check_names_of(const std::vector<Named>& all, std::string_view what) {
   std::vector<std::string_view> names(all.size());
   std::ranges::transform(all, names.begin(), &Named::name);
-  return check_names(std::move(names), what);
+  return check_names(names, what);
 }
 
 Result<void> read_group(Input& in, Encoding encoding) {
