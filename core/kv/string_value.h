@@ -43,6 +43,8 @@ struct StringValue : Value {
   void visit(size_t begin, size_t end, const Visitor& visitor) const;
   void append_to(std::string& out, size_t begin, size_t end) const;
   uint8_t byte_at(size_t offset) const;  // 0 beyond the end
+  // The bits that are set in the bytes [begin, end). A chunk in memory is counted once, until it is written.
+  uint64_t ones(size_t begin, size_t end) const;
 };
 
 }  // namespace mneme::kv

@@ -94,11 +94,7 @@ Result<int64_t> count_ones(const StringValue& value, Args words, Meter& meter) {
   if (begin >= end) return 0;
   const size_t first = begin / 8, last = (end - 1) / 8;
   if (is_whole_string(value.kind)) meter.spend_unpriced((last - first) / 8);
-  uint64_t ones = 0;
-  value.visit(first, last + 1, [&](size_t, std::string_view piece) {
-    ones += ones_in(piece);
-    return true;
-  });
+  uint64_t ones = value.ones(first, last + 1);
   if (begin % 8 != 0) ones -= std::popcount<uint8_t>(value.byte_at(first) & mask_of(first, 0, begin));
   if (end % 8 != 0) ones -= std::popcount<uint8_t>(value.byte_at(last) & mask_of(last, end, SIZE_MAX));
   return ones;
@@ -169,6 +165,7 @@ Result<void> combine_bits(Args args, Store& store, std::string& out) {
 
   // The result begins as the neutral element; NOT is XOR with ones. Short sources count as padded with zeros.
   store.meter.borrow(3 * longest.size);  // with the stored result, so that one beyond the budget fails at once
+  store.meter.expect(work_of_keeping(longest.size));
   std::string& result = store.meter.make_buffer(longest.size);
   const size_t ones = is("and") || is("not") ? shortest.size : 0;
   for (; result.size() < longest.size; store.meter.check()) {

@@ -16,19 +16,21 @@ namespace mneme::kv {
 
 // Name and value follow the struct in the same allocation, and never change.
 struct Field {
-  uint32_t name_size : 24 = 0;
-  uint32_t owners : 8 = 1;  // the two trees of a sorted set share a field, unless each has loaded it
-  uint32_t value_size = 0;
+  uint64_t value_size : 29 = 0;
+  uint64_t name_size : 17 = 0;
+  uint64_t owners : 4 = 1;  // the two trees of a sorted set share a field, unless each has loaded it
+  // Of a string's chunk: 1 + the number of its bits that are set; 0: not counted yet.
+  mutable uint64_t counted_ones : 14 = 0;
 
   static Field* make(Heap& heap, std::string_view name, std::string_view value) {
     auto* field = new (heap.allocate(sizeof(Field) + name.size() + value.size()))
-        Field{.name_size = static_cast<uint32_t>(name.size()), .value_size = static_cast<uint32_t>(value.size())};
+        Field{.value_size = value.size(), .name_size = name.size()};
     std::ranges::copy(value, std::ranges::copy(name, reinterpret_cast<char*>(field + 1)).out);
     return field;
   }
   // By one of its owners. Takes null.
   static void release(Heap& heap, Field* field) {
-    if (field != nullptr && --field->owners == 0)  // NOLINT(bugprone-narrowing-conversions): it has 8 bits
+    if (field != nullptr && --field->owners == 0)  // NOLINT(bugprone-narrowing-conversions): it has 4 bits
       heap.release(field, sizeof(Field) + field->name_size + field->value_size);
   }
 

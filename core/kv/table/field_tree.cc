@@ -95,12 +95,6 @@ TreePage* marked_as_used(TreePage& page) {
 
 // --- Searching
 
-TreePage& FieldTree::page_for(FieldKey key) {
-  TreePage* page = marked_as_used(root);
-  while (page->inner) page = marked_as_used(page->child(page->child_for(key)));
-  return *page;
-}
-
 TreePage& FieldTree::page_at(size_t& rank) {
   CHECK(rank < size());
   TreePage* page = marked_as_used(root);
@@ -118,17 +112,20 @@ TreePage& FieldTree::page_at(size_t& rank) {
   return *page;
 }
 
-size_t FieldTree::lower_bound(FieldKey key) const {
+FieldTree::Place FieldTree::place_for(FieldKey key, bool is_ranked) {
   size_t rank = 0;
-  const TreePage* page = &root;
+  TreePage* page = marked_as_used(root);
   while (page->inner) {
     const uint64_t* counts = page->inner->counts.data();
-    prefetch_line(counts);
+    if (is_ranked) prefetch_line(counts);
     const size_t at = page->child_for(key);
-    rank = std::accumulate(counts, counts + at, rank);
-    page = &page->child(at);
+    TreePage* const child = &page->child(at);
+    prefetch_line(child);
+    if (is_ranked) rank = std::accumulate(counts, counts + at, rank);
+    page = marked_as_used(*child);
   }
-  return rank + page->place_of(key);
+  const size_t at = page->place_of(key);
+  return {page, at, rank + at};
 }
 
 std::optional<FieldTree::Gap> FieldTree::first_gap(RankSpan ranks, size_t least_height) const {

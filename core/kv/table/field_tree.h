@@ -29,11 +29,16 @@ class FieldTree {
   TreePage root;
 
   size_t size() const { return root.count(); }
-  // Both return a leaf or a gap, and mark the path as used. `rank` is below size(), and becomes relative to that page.
-  TreePage& page_for(FieldKey key);
-  TreePage& page_at(size_t& rank);
-  // The number of fields before the key, or before the gap in which it lies.
-  size_t lower_bound(FieldKey key) const;
+  // The searches end at a leaf or a gap, and mark the path as used.
+  struct Place {
+    TreePage* page = nullptr;
+    size_t at = 0;    // of the first item that is not less than the key
+    size_t rank = 0;  // only if `is_ranked`: the number of fields before the key, or before the gap in which it lies
+  };
+  Place place_for(FieldKey key, bool is_ranked);
+  TreePage& page_for(FieldKey key) { return *place_for(key, false).page; }
+  size_t lower_bound(FieldKey key) { return place_for(key, true).rank; }
+  TreePage& page_at(size_t& rank);  // `rank` is below size(), and becomes relative to that page
 
   struct Gap {
     PageLink link;

@@ -38,23 +38,24 @@ bool Pager::has_long_fields(const Fields& fields) const {
 
 // --- By key
 
-// Null after a miss.
-TreePage* Pager::leaf_for(const LargeValue& value, Order order, FieldKey key, bool is_counted) {
+// Has no page after a miss.
+FieldTree::Place Pager::leaf_for(const LargeValue& value, Order order, FieldKey key, bool is_counted, bool is_ranked) {
   FieldTree& tree = value.fields->tree(order);
-  TreePage* page = &tree.page_for(key);
-  for (std::shared_ptr<Demand> demand; page->is_gap(); page = &tree.page_for(key))
-    if (!residency_.load_pages(value, {order, OwnedFieldKey::of(key)}, demand)) return nullptr;
-  hold(*page);
-  if (is_counted) charge_page(value, order, tree.lower_bound(key));
-  return page;
+  is_ranked |= is_counted;
+  FieldTree::Place place = tree.place_for(key, is_ranked);
+  for (std::shared_ptr<Demand> demand; place.page->is_gap(); place = tree.place_for(key, is_ranked))
+    if (!residency_.load_pages(value, {order, OwnedFieldKey::of(key)}, demand)) return {};
+  hold(*place.page);
+  if (is_counted) charge_page(value, order, place.rank);
+  return place;
 }
 
 const Field* Pager::find_counted(const LargeValue& value, std::string_view name, bool is_counted) {
   Fields& fields = *value.fields;
   const FieldKey key = key_of(fields.type(), Order::kByName, {name});
-  const TreePage* leaf = leaf_for(value, Order::kByName, key, is_counted);
-  if (leaf == nullptr) return nullptr;
-  if (const size_t place = leaf->place_of(key); leaf->has_at(place, key)) return leaf->items[place].field;
+  const FieldTree::Place place = leaf_for(value, Order::kByName, key, is_counted);
+  if (place.page == nullptr) return nullptr;
+  if (place.page->has_at(place.at, key)) return place.page->items[place.at].field;
   if (has_long_fields(fields))
     meter_.keep({fold(id_of(value), fields.tree(Order::kByName).lower_bound(key) % fields.size())}, mean_bytes(fields));
   return nullptr;
@@ -67,11 +68,9 @@ const Field* Pager::find(const LargeValue& value, std::string_view name) {
 }
 
 size_t Pager::lower_bound(const LargeValue& value, Order order, FieldKey key) {
-  const bool is_counted = counts_lookup(*value.fields);
-  if (!is_counted && !value.fields->may_have_gaps && meter_.lane() == nullptr)
-    return value.fields->tree(order).lower_bound(key);
-  if (leaf_for(value, order, key, is_counted) == nullptr) throw Meter::Stop();
-  return value.fields->tree(order).lower_bound(key);
+  const FieldTree::Place place = leaf_for(value, order, key, counts_lookup(*value.fields), /*is_ranked=*/true);
+  if (place.page == nullptr) throw Meter::Stop();
+  return place.rank;
 }
 
 void Pager::reach(const LargeValue& value, std::string_view name, std::optional<std::string_view> new_value) {

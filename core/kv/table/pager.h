@@ -39,7 +39,8 @@ class Pager {
   void hold(TreePage& leaf) const {
     if (meter_.lane() != nullptr) leaf.holder = meter_.lane_number();
   }
-  TreePage* leaf_for(const LargeValue& value, Order order, FieldKey key, bool is_counted);
+  FieldTree::Place leaf_for(const LargeValue& value, Order order, FieldKey key, bool is_counted,
+                            bool is_ranked = false);
   TreePage& leaf_at(const LargeValue& value, Order order, size_t& rank, RankSpan ahead);
   void load_ranks(const LargeValue& value, Order order, RankSpan ranks, size_t least_height,
                   std::shared_ptr<Demand>& demand);
@@ -67,7 +68,6 @@ void Pager::visit(const LargeValue& value, Order order, RankSpan ranks, Viewed v
   const bool forward = ranks.direction == Direction::kForward;
   const bool keeps = viewed == Viewed::kUntilWritten && value.fields->generation.is_paged();
   ranks.end = std::min(ranks.end, value.fields->size());
-  const size_t prefetched_bytes = value.fields->type() == Type::kString ? tuning_.chunk_bytes : 1;
   RankSpan charged;
   for (size_t visited = 0; ranks.begin < ranks.end;) {
     size_t first = forward ? ranks.begin : ranks.end - 1;
@@ -79,9 +79,7 @@ void Pager::visit(const LargeValue& value, Order order, RankSpan ranks, Viewed v
     hold(leaf);
     const size_t count = std::min(ranks.end - ranks.begin, forward ? leaf.items.size() - place : place + 1);
     const std::span<const TreePage::Item> items(&leaf.items[forward ? place : place + 1 - count], count);
-    for (const TreePage::Item& item : items)
-      for (size_t offset = 0; offset < prefetched_bytes; offset += 64)
-        prefetch_line(reinterpret_cast<const char*>(item.field) + offset);
+    for (const TreePage::Item& item : items) prefetch_line(item.field);
     bool goes_on = true;
     for (size_t i = 0; goes_on && i < count; ++i, ++visited) {
       const TreePage::Item item = items[forward ? i : count - 1 - i];
