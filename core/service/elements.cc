@@ -10,8 +10,9 @@ namespace {
 
 // Removes a line from the front of `rest` and returns it without its type and its line end.
 Result<std::string_view> take_line(std::string_view& rest, char type) {
-  const size_t end = rest.find("\r\n");
-  if (rest.empty() || rest[0] != type || end == std::string_view::npos)
+  size_t end = 1;
+  while (end < rest.size() && rest[end] != '\r') ++end;  // lines are too short for memchr() to pay
+  if (end + 1 >= rest.size() || rest[0] != type || rest[end + 1] != '\n')
     return fail(ErrorCode::kCorrupt, fmt::format("'{}' is missing", type));
   std::string_view line = rest.substr(1, end - 1);
   rest.remove_prefix(end + 2);
@@ -43,7 +44,7 @@ Result<Element> take_element(std::string_view& rest) {
     return fail(ErrorCode::kCorrupt, "a string is cut off");
   const std::string_view text = rest.substr(0, static_cast<size_t>(length));
   rest.remove_prefix(text.size());
-  if (!rest.starts_with("\r\n")) return fail(ErrorCode::kCorrupt, "a string does not end where it says");
+  if (rest[0] != '\r' || rest[1] != '\n') return fail(ErrorCode::kCorrupt, "a string does not end where it says");
   rest.remove_prefix(2);
   return Element{before.substr(0, before.size() - rest.size()), text};
 }

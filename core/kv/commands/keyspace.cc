@@ -75,12 +75,14 @@ class ScanPage {
   // Counts the key if its slot is in [begin, end), and adds it to the page if it also matches the options.
   void look_at(const KeyEntry& entry) {
     ++seen_;
-    const uint16_t slot = slot_of(entry.key);
-    if (slot < begin_ || slot >= end_) return;
+    if (end_ - begin_ < kSlots) {
+      const uint16_t slot = slot_of(entry.key);
+      if (slot < begin_ || slot >= end_) return;
+    }
     --options_.count;
     listing_.note(entry);
     if (options_.type && !equals_ignoring_case(*options_.type, type_name(entry.value.kind))) return;
-    if (listing_.matches(options_.pattern, entry.key, glob_)) keys_.add(entry.key);
+    if (options_.pattern == "*" || listing_.matches(options_.pattern, entry.key, glob_)) keys_.add(entry.key);
   }
 
   bool full() const {

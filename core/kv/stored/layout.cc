@@ -65,12 +65,12 @@ std::string joined(std::initializer_list<std::string_view> parts) {
 // What the key of a head, scan or expiry entry says. Nothing for other keys.
 std::optional<KeyEntry> decode_entry_key(std::string_view entry_key) {
   Reader in(entry_key);
-  const std::string_view type = as_text(in.raw(1));
-  if (type != kHeadEntries && type != kScanEntries && type != kExpiryEntries) return std::nullopt;
+  const auto type = static_cast<char>(in.u8());
+  if (type != kHeadEntries[0] && type != kScanEntries[0] && type != kExpiryEntries[0]) return std::nullopt;
   KeyEntry decoded;
-  if (type == kExpiryEntries) decoded.value.expire_at_ms = std::byteswap(in.i64());
+  if (type == kExpiryEntries[0]) decoded.value.expire_at_ms = std::byteswap(in.i64());
   decoded.space = read_space(in);
-  if (type == kScanEntries) decoded.position = std::byteswap(in.u32());
+  if (type == kScanEntries[0]) decoded.position = std::byteswap(in.u32());
   decoded.key = as_text(in.raw(in.remaining()));
   return in.ok() && decoded.key.size() <= limits::kMaxKeyBytes ? std::optional(decoded) : std::nullopt;
 }
@@ -164,7 +164,7 @@ std::optional<KeyEntry> decode_key_entry(const storage::Entry& entry) {
   std::optional<KeyEntry> found = decode_entry_key(entry.key);
   if (!found) return std::nullopt;
   KeyEntry& decoded = *found;
-  if (entry.key.starts_with(kExpiryEntries)) return decoded.value.expire_at_ms > 0 ? found : std::nullopt;
+  if (entry.key[0] == kExpiryEntries[0]) return decoded.value.expire_at_ms > 0 ? found : std::nullopt;
   std::string_view rest = entry.value;
   uint64_t kind = 0;
   uint64_t expiry = 0;
@@ -172,7 +172,7 @@ std::optional<KeyEntry> decode_key_entry(const storage::Entry& entry) {
       kind > static_cast<uint64_t>(kLastKind) || expiry > INT64_MAX)
     return std::nullopt;
   decoded.value = {.kind = static_cast<Kind>(kind), .expire_at_ms = static_cast<int64_t>(expiry)};
-  if (entry.key.starts_with(kScanEntries)) return found;
+  if (entry.key[0] == kScanEntries[0]) return found;
   if (!storage::take_varint(rest, decoded.version)) return std::nullopt;
   decoded.value.bytes = rest;
   return is_valid(decoded.value) ? std::optional(decoded) : std::nullopt;

@@ -51,7 +51,7 @@ uint64_t hash_element(std::string_view bytes) {
 
 // Eight registers of the dense form.
 constexpr size_t kGroupBytes = 6;
-uint64_t group_at(const std::string& dense, size_t at) {
+uint64_t group_at(std::string_view dense, size_t at) {
   const uint8_t* bytes = as_bytes(dense).data() + at;
   return load_le<uint32_t>(bytes) | uint64_t{load_le<uint16_t>(bytes + 4)} << 32;
 }
@@ -191,11 +191,15 @@ void Sketch::merge(const Sketch& other) {
   for (const Register one : other.sparse_) raise(one);
   if (!other.is_dense()) return;
   make_dense();
+  // The compiler would read the addresses of the strings again after each store.
+  char* const merged = dense_.data();
+  const std::string_view added = other.dense_;
   for (size_t at = 0; at < kDenseSize; at += kGroupBytes) {
-    const uint64_t own = group_at(dense_, at), others = group_at(other.dense_, at);
+    const uint64_t own = group_at({merged, kDenseSize}, at), others = group_at(added, at);
     const uint64_t greater =
         greater_of_even(own, others) | greater_of_even(own >> kRegisterBits, others >> kRegisterBits) << kRegisterBits;
-    std::memcpy(&dense_[at], &greater, kGroupBytes);
+    store_le(reinterpret_cast<uint8_t*>(merged + at), static_cast<uint32_t>(greater));
+    store_le(reinterpret_cast<uint8_t*>(merged + at + 4), static_cast<uint16_t>(greater >> 32));
   }
 }
 
