@@ -39,7 +39,7 @@ void Loader::load(const std::shared_ptr<kv::Demand>& demand, const std::shared_p
 void Loader::add_fiber(Queue& queue) {
   if (scope_ == nullptr || queue.tasks.empty() || queue.has_new_fiber || queue.fibers == queue.most_fibers) return;
   const kv::Cache& cache = *queue.tasks.front().machine->table().cache();
-  if (queue.fibers * 2 * cache.longest_value() > loading_bytes(cache)) return;  // a block, and the record made of it
+  if (queue.fibers * 2 * cache.longest.entry > loading_bytes(cache)) return;  // a block, and the record made of it
   queue.has_new_fiber = true;
   ++queue.fibers;
   scope_->spawn("loader", [this, &queue] { return work(queue); });

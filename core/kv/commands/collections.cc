@@ -46,6 +46,11 @@ void count_fields_of(Type type, Args args, Reading& reading, std::string& out) {
 }
 
 // By Floyd's algorithm. The drawn ranks are bits in words, of which only those in use exist.
+size_t values_of_count(Args args, size_t otherwise) {
+  if (!equals_ignoring_case(args[args.size() - 2], "count")) return otherwise;
+  return static_cast<size_t>(parse_integer(args.back()).value_or(-1));
+}
+
 std::vector<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick, Meter& meter) {
   meter.borrow(count * kBytesOfMember);
   std::map<size_t, uint64_t> words;

@@ -326,7 +326,7 @@ std::span<const CommandSpec> list_commands() {
     {"linsert", 5, kGrow | kVersion2, 1, 1, 1, "list", "2.2.0", "Inserts an element before or after another", insert_element, {.needs = acl::kOnlyWrites}},
     {"llen", 2, kReadFast | kVersion2, 1, 1, 1, "list", "1.0.0", "Counts the elements", count_fields<Type::kList>, {.needs = acl::kShowsNoValue}},
     {"lmove", 5, kMoves | kVersion2, 1, 2, 1, "list", "6.2.0", "Moves an element from an end of one list to an end of another", move_element<false>, {.needs = acl::kMovesToSecondKey}},
-    {"lmpop", -4, kWrite | kNumKeys | kLongReply | kPops | kVersion2, 1, 1, 1, "list", "7.0.0", "Pops elements from the first list that exists", pop_from_lists<false>},
+    {"lmpop", -4, kWrite | kNumKeys | kLongReply | kPops | kVersion2, 1, 1, 1, "list", "7.0.0", "Pops elements from the first list that exists", pop_from_lists<false>, {.most_values = counted_values<1>}},
     {"lpop", -2, kWriteFast | kLongReply | kPops | kVersion2, 1, 1, 1, "list", "1.0.0", "Removes and returns the first elements", pop_elements<kLeftEnd>, {.most_values = values_of_pop}},
     {"lpos", -3, kRead | kLongReply | kVersion2, 1, 1, 1, "list", "6.0.6", "Returns the indexes at which an element occurs", find_in_list},
     {"lpush", -3, kGrowFast | kVersion2, 1, 1, 1, "list", "1.0.0", "Adds elements at the front", push_elements<kLeftEnd, true>, {.needs = acl::kOnlyWrites}},

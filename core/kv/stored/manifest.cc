@@ -100,6 +100,7 @@ Result<void> decode_runs(Reader& in, std::vector<storage::RunInfo>& runs) {
 void encode_time_and_moves(const Summary& summary, std::string& payload) {
   Writer out(payload);
   out.i64(summary.script_time_us);
+  out.u64(summary.longest.entry);
   out.u32(static_cast<uint32_t>(summary.moved.size()));
   for (const MovedValue& value : summary.moved) {
     out.u64(value.generation.bits);
@@ -112,6 +113,7 @@ void encode_time_and_moves(const Summary& summary, std::string& payload) {
 Result<void> decode_time_and_moves(Reader& in, Summary& summary) {
   summary.has_pages = true;
   summary.script_time_us = in.i64();
+  summary.longest.entry = in.u64();
   if (static_cast<uint64_t>(summary.script_time_us) / 2000 > limits::kMaxTimeMs)
     return damaged_manifest("its time of scripts is not valid");
   for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) {
@@ -191,7 +193,7 @@ std::string encode_manifest(const Summary& summary, const std::vector<storage::R
   out.u64(summary.generations);
   out.i64(summary.first_expiry_ms);
   out.u64(summary.entry_bytes);
-  out.u64(summary.longest_value);
+  out.u64(summary.longest.value);
   out.u32(static_cast<uint32_t>(summary.slot_totals.size()));
   for (const SlotTotals& totals : summary.slot_totals) encode_totals(totals, payload);
   out.u32(static_cast<uint32_t>(runs.size()));
@@ -240,7 +242,7 @@ Result<Manifest> decode_manifest(std::string_view bytes) {
     summary.generations = in.u64();
     summary.first_expiry_ms = in.i64();
     summary.entry_bytes = in.u64();
-    summary.longest_value = std::min<uint64_t>(in.u64(), limits::kMaxValueBytes);
+    summary.longest.entry = summary.longest.value = in.u64();
     TRY(decode_totals(in, summary));
     TRY(decode_runs(in, manifest.runs));
     if (manifest.version >= kManifestVersionWithPages) TRY(decode_time_and_moves(in, summary));

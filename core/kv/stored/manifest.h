@@ -32,6 +32,7 @@
 //                files u32. Each file: group, number, identity, bytes and hash, 8 bytes each
 //   only in version 6, which is written if the runs may have pages or if this is not 0:
 //             8  the last time that a script has seen, microseconds of log time
+//             8  longest entry
 //             4  number of values that RENAME has moved. Each: generation u64, database u8, present slot u16
 //   the rest is optional, and in varints:
 //                number of scripts; the spaces of the 16 databases (core/kv/spaces.h); index of the last SWAPDB

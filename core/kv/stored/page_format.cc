@@ -45,6 +45,7 @@ std::optional<PageLink> PageLink::take(std::string_view& rest, uint64_t height) 
 std::string PageDirectory::encoded() const {
   std::string bytes;
   append_varint(bytes, last_page);
+  append_varint(bytes, longest_field);
   for (const PageLink& root : roots) {
     append_varint(bytes, root.height);
     root.encode(bytes);
@@ -54,7 +55,10 @@ std::string PageDirectory::encoded() const {
 
 std::optional<PageDirectory> PageDirectory::decode(std::string_view bytes) {
   PageDirectory directory;
-  if (!take_varint(bytes, directory.last_page)) return std::nullopt;
+  uint64_t longest = 0;
+  if (!take_varint(bytes, directory.last_page) || !take_varint(bytes, longest) || longest > UINT32_MAX)
+    return std::nullopt;
+  directory.longest_field = static_cast<uint32_t>(longest);
   for (uint64_t height = 0; !bytes.empty();) {
     const std::optional<PageLink> root = take_varint(bytes, height) ? PageLink::take(bytes, height) : std::nullopt;
     if (!root) return std::nullopt;

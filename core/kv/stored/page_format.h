@@ -15,8 +15,8 @@
 //   name    the child's lower bound: the number u64 and the name of a FieldKey. All zeros for the first child
 //   value   a link: page number, parts, count, bytes, digest u64
 //
-// Page 0 is the directory, and has one part, which each save replaces: the highest page number so far; then for each
-// tree its height and the link of its root.
+// Page 0 is the directory, and has one part, which each save replaces: the highest page number so far; a bound on
+// the size of a field; then for each tree its height and the link of its root.
 #pragma once
 
 #include <forward_list>
@@ -46,6 +46,7 @@ struct PageLink {
 struct PageDirectory {
   uint64_t last_page = 0;
   std::vector<PageLink> roots;
+  uint32_t longest_field = 0;  // by bytes_of_element(); no field takes more
 
   std::string encoded() const;
   static std::optional<PageDirectory> decode(std::string_view bytes);

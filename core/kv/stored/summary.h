@@ -43,12 +43,12 @@ struct Summary {
   bool has_pages = false;  // the runs may have some, so earlier releases must refuse them
 
   // The rest may differ between replicas with the same state.
-  Incarnation owner;                    // of the data directory that has the manifest
-  uint64_t version_base = 0;            // a key that the entry at index i has written has the version version_base + i
-  uint64_t generations = 0;             // the highest generation of a collection so far
-  int64_t first_expiry_ms = 0;          // no key expires earlier
-  uint64_t entry_bytes = 0;             // about what all entries take in one run; compaction compares the files with it
-  uint64_t longest_value = 0;           // no string or value of a field is longer
+  Incarnation owner;            // of the data directory that has the manifest
+  uint64_t version_base = 0;    // a key that the entry at index i has written has the version version_base + i
+  uint64_t generations = 0;     // the highest generation of a collection so far
+  int64_t first_expiry_ms = 0;  // no key expires earlier
+  uint64_t entry_bytes = 0;     // about what all entries take in one run; compaction compares the files with it
+  Longest longest;
   std::vector<SlotTotals> slot_totals;  // of the slots that have keys, by database and slot
   WatchHistory watch_history;
   std::vector<MovedValue> moved;  // sorted

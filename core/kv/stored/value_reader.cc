@@ -103,10 +103,13 @@ Result<std::string> ValueReader::read_string(const storage::Layers& layers, stor
 
 Result<uint64_t> ValueReader::verify(const storage::Layers& layers, storage::Pace& pace) {
   const PageDirectory directory = TRY(read_directory(layers));
-  const Visitor ignore = [](FieldView) { return Result<void>(); };
+  const Visitor check_size = [&](FieldView field) -> Result<void> {
+    if (bytes_of_element(field.name.size() + field.value.size()) <= directory.longest_field) return {};
+    return fail(ErrorCode::kInvalid, "a field of a large value is longer than its directory says");
+  };
   uint64_t entries = 1;
   for (size_t tree = 0; tree < directory.roots.size(); ++tree) {
-    Walk state{layers, pace, ignore, static_cast<Order>(tree)};
+    Walk state{layers, pace, check_size, static_cast<Order>(tree)};
     TRY(walk(state, directory.roots[tree]));
     entries += state.entries;
   }

@@ -70,9 +70,7 @@ class Cache {
   size_t pinned_keys() const { return pins_.size(); }
   bool is_pinned(Pin pin) const;
 
-  // No string or value of a field in any table is longer; for estimates.
-  size_t longest_value() const { return longest_value_; }
-  void note_value(size_t bytes) { longest_value_ = std::max(longest_value_, bytes); }
+  Longest longest;  // of all tables
 
   uint64_t new_lineage() { return ++lineages_; }  // see Runs::lineage()
 
@@ -120,7 +118,6 @@ class Cache {
   storage::Gauge run_bytes_ = std::make_shared<size_t>(0);
   std::list<Evictor*> evictors_;  // one for each table; eviction is at the first one
   std::map<uint64_t, PinCounts> pins_;
-  size_t longest_value_ = 0;
   uint64_t lineages_ = 0;  // drawn so far
 };
 

@@ -63,7 +63,7 @@ std::shared_ptr<const storage::Version> TableContents::flushed(const Frozen& fro
 void TableContents::describe(Summary& summary) const {
   summary.keys = keys.totals().keys;
   summary.entry_bytes = keys.totals().entry_bytes;
-  summary.longest_value = longest_value_;
+  summary.longest = longest_;
   summary.first_expiry_ms = expiries.first_ms();
   summary.spaces = keys.spaces;
   summary.slot_totals = totals_by_slot(keys);
@@ -71,7 +71,7 @@ void TableContents::describe(Summary& summary) const {
 }
 
 void TableContents::restore(std::shared_ptr<const Summary> summary, std::shared_ptr<const storage::Version> files) {
-  note_value(summary->longest_value);
+  note_longest(summary->longest);
   keys.spaces = summary->spaces;
   for (const SlotTotals& one : summary->slot_totals) keys.add(keys.spaces[one.database], one.slot, one.totals);
   for (const MovedValue& value : summary->moved) keys.note_generation(value.space, value.slot, {}, value.generation);
@@ -85,7 +85,7 @@ void TableContents::split(uint16_t at, TableContents& to) {
   // The half with the home of a moved value would otherwise keep its pages for ever.
   for (const MovedValue& value : moved_values(to.keys)) erase_elements(entries(), value.slot, value.generation);
   for (const MovedValue& value : moved_values(keys)) erase_elements(to.entries(), value.slot, value.generation);
-  to.longest_value_ = longest_value_;
+  to.longest_ = longest_;
   for (const Grave& grave : std::exchange(graves_, {})) (grave.slot >= at ? to.graves_ : graves_).push_back(grave);
   to.expiries.horizon = expiries.horizon;
   to.expiries.items = expiries.take_if([at](const ExpiryWindow::Item& item) { return slot_of(item.key) >= at; });

@@ -31,12 +31,9 @@ class TableContents {
   void exchange(Space space, uint16_t slot_number, uint64_t hash, const Record* old, Record* record);
   // For entries that belong to no record. Journal::undo() takes back those that follow an undone step.
   storage::MemoryRunBuilder& entries() { return runs.changes.entries(); }
-  // The table has a string, or a name or value of a field, of this size.
-  void note_value(size_t bytes) {
-    bytes = std::min(bytes, limits::kMaxValueBytes);
-    longest_value_ = std::max(longest_value_, bytes);
-    cache_->note_value(bytes);
-  }
+  // The table has a whole string, or a name or value of a field, of this size; or a large string.
+  void note_value(size_t bytes) { note_longest({bytes, bytes}); }
+  void note_large_string(size_t bytes) { note_longest({.value = bytes}); }
 
   // An absent record, which is dropped when it is no longer dirty.
   struct Grave {
@@ -60,9 +57,14 @@ class TableContents {
   void import(std::string_view key, const Value& value);
 
  private:
+  void note_longest(Longest found) {
+    longest_.raise({std::min(found.value, limits::kMaxValueBytes), std::min(found.entry, limits::kMaxValueBytes)});
+    cache_->longest.raise(longest_);
+  }
+
   Cache* cache_;
   std::deque<Grave> graves_;  // about in the order of their versions
-  size_t longest_value_ = 0;
+  Longest longest_;
 };
 
 }  // namespace mneme::kv

@@ -55,9 +55,11 @@ void Fields::open(const PageDirectory& directory) {
   ledger.last_page = directory.last_page;
   for (size_t at = 0; at < directory.roots.size(); ++at)
     trees_[at].root = {.state = TreePage::State::kGap, .link = directory.roots[at]};
+  longest_field = directory.longest_field;
 }
 
 Fields::Replaced Fields::exchange(std::string_view name, Field* field) {
+  if (field != nullptr) note_field(*field);
   Replaced old{tree(Order::kByName).exchange(key_of(type_, Order::kByName, {name}), field)};
   if (type_ != Type::kSortedSet) return old;
   FieldTree& ranked = tree(Order::kByValue);
@@ -86,6 +88,7 @@ FieldsBuilder::~FieldsBuilder() {
 void FieldsBuilder::add(FieldView field) {
   const Type type = fields_->type();
   Field* const made = Field::make(heap_, field.name, field.value);
+  fields_->note_field(*made);
   made->owners = static_cast<uint8_t>(trees_of(type));
   by_name_.add({key_of(type, Order::kByName, field).number, made});
   if (type == Type::kSortedSet) by_value_.add({key_of(type, Order::kByValue, field).number, made});

@@ -29,7 +29,9 @@ class Fields final : public Garbage, public UnsavedHook {
   Generation generation;  // both only if the value is paged
   Space space = 0;
   bool may_have_gaps = false;
+  uint32_t longest_field = 0;  // no field takes more, by Field::bytes(); for estimates
 
+  void note_field(const Field& field) { longest_field = std::max(longest_field, static_cast<uint32_t>(field.bytes())); }
   Type type() const { return type_; }
   const ElementSums& sums() const { return trees_[0].root.link.sums; }
   size_t size() const { return sums().count; }

@@ -106,7 +106,7 @@ PageLink copy_page(const TreePage& page, uint64_t& last_page, PageOutput& output
 bool save_pages(Fields& fields, storage::MemoryRunBuilder& out, size_t most_bytes) {
   PageLedger& ledger = fields.ledger;
   PageSaver saver{ledger, {fields, out}, most_bytes};
-  PageDirectory directory;
+  PageDirectory directory{.longest_field = fields.longest_field};
   for (FieldTree& tree : fields.trees()) {
     if (!saver.save(tree, tree.root)) return false;
     directory.roots.push_back(tree.root.link);
@@ -124,7 +124,7 @@ bool save_pages(Fields& fields, storage::MemoryRunBuilder& out, size_t most_byte
 
 void copy_unsaved_pages(const Fields& fields, storage::MemoryRunBuilder& out) {
   PageOutput output(fields, out);
-  PageDirectory directory{fields.ledger.last_page};
+  PageDirectory directory{.last_page = fields.ledger.last_page, .longest_field = fields.longest_field};
   for (const FieldTree& tree : fields.trees())
     directory.roots.push_back(copy_page(tree.root, directory.last_page, output));
   for (const uint64_t page : fields.ledger.dropped) output.drop(page);

@@ -41,6 +41,14 @@ struct Totals {
   }
 };
 
+// Bounds for estimates. They never shrink, and end at limits::kMaxValueBytes.
+struct Longest {
+  uint64_t value = 0;  // of a string, or the name or value of a field
+  uint64_t entry = 0;  // the same without large strings, so about the most that one read of a file needs
+
+  void raise(Longest other) { *this = {std::max(value, other.value), std::max(entry, other.entry)}; }
+};
+
 struct SlotTotals {
   uint8_t database = 0;
   uint16_t slot = 0;

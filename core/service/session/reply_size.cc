@@ -12,18 +12,26 @@ namespace {
 constexpr size_t kScriptsPerBatch = 64;
 constexpr size_t kBytesAroundValue = 32;  // its header, and a score or an id
 
-// The sizes of the command's keys. A collection counts for at most `most` bytes, and a key that is not in memory for
-// `unknown`.
-size_t bytes_of_keys(const Server& server, const kv::CommandSpec& spec, kv::Args args, uint8_t database, size_t most,
-                     size_t unknown) {
+// The most that a reply can have of a string, or of so many elements of a collection.
+size_t bytes_of_record(const kv::Record& record, size_t elements, size_t longest_in_node) {
+  const size_t size = record.head().size;
+  if (kv::is_string(record.kind())) return size;
+  const kv::Fields* fields = record.fields();
+  return std::min(size, elements * (fields != nullptr ? fields->longest_field : longest_in_node + kBytesAroundValue));
+}
+
+// The same for all keys of the command. A key that is not in memory counts for `unknown`.
+size_t bytes_of_keys(const Server& server, const kv::CommandSpec& spec, kv::Args args, uint8_t database,
+                     size_t elements, size_t unknown) {
   size_t bytes = 0;
   kv::for_each_key(spec, args, [&](std::string_view key) {
     const replica::Replica* here = server.replicas.find(server.map.map().owner_of(slot_of(key)));
     if (here == nullptr) return;
     const kv::Table& table = here->machine().table();
-    if (const std::optional<kv::Head> head = table.residency.peek(key, database))
-      bytes += kv::is_string(head->kind) ? head->size : std::min(head->size, most);
-    else if (!table.contents.keys.is_resident())
+    const kv::Keyspaces& keys = table.contents.keys;
+    if (const kv::Record* record = keys.record_of(kv::HashedKey(key, keys.spaces[database])); kv::is_key(record))
+      bytes += bytes_of_record(*record, elements, server.storage.cache->longest.entry);
+    else if (!keys.is_resident())
       bytes += unknown;
   });
   return bytes;
@@ -33,12 +41,12 @@ size_t bytes_of_keys(const Server& server, const kv::CommandSpec& spec, kv::Args
 size_t bytes_of_elements(const Server& server, const kv::CommandSpec& spec, kv::Args args, uint8_t database) {
   if (spec.traits.most_values == nullptr) return server.env.tuning.batch_reply_bytes;
   const size_t values = std::min(spec.traits.most_values(args), server.env.tuning.batch_reply_bytes);
-  const size_t most = values * (server.storage.cache->longest_value() + kBytesAroundValue);
+  const size_t most = values * (server.storage.cache->longest.entry + kBytesAroundValue);
   if (most <= server.env.tuning.batch_reply_bytes / kScriptsPerBatch) return most;
   const uint16_t slot = kv::slot_of_command(spec, args);
   if (slot == kv::kNoSlot || server.replicas.find(server.map.map().owner_of(slot)) == nullptr) return most;
   return server.env.tuning.batch_reply_bytes / kScriptsPerBatch +
-         bytes_of_keys(server, spec, args, database, most, most);
+         bytes_of_keys(server, spec, args, database, values, most);
 }
 
 }  // namespace
@@ -48,10 +56,10 @@ size_t expected_reply_bytes(const Server& server, const kv::CommandSpec& spec, k
   if (spec.is(kv::kLongReply)) return bytes_of_elements(server, spec, args, database);
   if (!spec.is(kv::kReturnsValues) && !(spec.is(kv::kOptionReturnsValue) && args.size() > 3)) return 0;
   // A lookup costs several cache misses, so it is made only if values may be long.
-  const size_t longest = server.storage.cache->longest_value();
+  const size_t longest = server.storage.cache->longest.value;
   if (longest <= server.env.tuning.batch_reply_bytes / limits::kMaxBatchCommands) return longest * (args.size() - 1);
   const size_t unknown = longest / 16;  // few values are the longest
-  return bytes_of_keys(server, spec, args, database, longest * (args.size() - 2), unknown);
+  return bytes_of_keys(server, spec, args, database, args.size() - 2, unknown);
 }
 
 }  // namespace mneme::node

@@ -319,3 +319,30 @@ TEST_CASE("a staged batch runs at its last part, and a new term drops an incompl
   CHECK(replies == Words{integer(500)});
   CHECK(machine.staged_bytes() == 0);
 }
+
+TEST_CASE("a command that knows that it will be slow moves to the lane before it has worked", "[kv][pages]") {
+  Host host;
+  host.run({{lua("for i = 1, 20000 do redis.call('sadd', 'a', i) redis.call('sadd', 'b', -i) end")}});
+  const Meter& meter = host.driver.machine().table().meter;
+  const std::string value(3 * limits::kMiB, 'v');
+  for (const Words& words : {Words{"SUNIONSTORE", "c", "a", "b"}, Words{"COPY", "a", "d"}, Words{"SET", "e", value}}) {
+    CAPTURE(words[0]);
+    const std::string entry = host.payload_of({{words}});
+    const uint64_t before = meter.total();
+    Collected done;
+    host.driver.machine().apply(host.driver.machine().applied().next(), entry, done).value();
+    CHECK(host.driver.machine().waits_for(Wait::kLane));
+    CHECK(meter.total() - before < 10'000);
+    host.apply(entry, done);
+    CHECK(!done.replies.at(0).starts_with('-'));
+  }
+}
+
+TEST_CASE("a large string does not count as a long entry, also after a restart", "[kv][pages]") {
+  ColdHost host;
+  host.call({"SET", "whole", std::string(5000, 'v')});
+  host.call({"SET", "large", std::string(limits::kMiB, 'v')});
+  const auto restarted = load(checkpoint_of(host.driver.machine())).value();
+  CHECK(engine_of(*restarted).longest.value == limits::kMiB);
+  CHECK(engine_of(*restarted).longest.entry == 5000);
+}

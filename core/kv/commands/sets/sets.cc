@@ -104,7 +104,7 @@ std::span<const CommandSpec> set_commands() {
     {"sadd", -3, kGrowFast | kVersion2, 1, 1, 1, "set", "1.0.0", "Adds members and counts the new ones", add_set_members, {.needs = acl::kOnlyWrites}},
     {"scard", 2, kReadFast | kVersion2, 1, 1, 1, "set", "1.0.0", "Counts the members", count_fields<Type::kSet>, {.needs = acl::kShowsNoValue}},
     {"sismember", 3, kReadFast | kVersion2, 1, 1, 1, "set", "1.0.0", "Tells whether a member exists", has_field<Type::kSet>, {.needs = acl::kShowsNoValue}},
-    {"smembers", 2, kRead | kLongReply | kVersion2, 1, 1, 1, "set", "1.0.0", "Returns all members", get_set_members},
+    {"smembers", 2, kRead | kLongReply | kVersion2, 1, 1, 1, "set", "1.0.0", "Returns all members", get_set_members, {.most_values = all_values}},
     {"smismember", -3, kReadFast | kVersion2, 1, 1, 1, "set", "6.2.0", "Tells for several members whether they exist", has_set_members},
     {"smove", 4, kWriteFast | kVersion2, 1, 2, 1, "set", "1.0.0", "Moves a member to another set", move_set_member, {.needs = acl::kMovesToSecondKey}},
     {"spop", -2, kWriteFast | kLongReply | kPops | kVersion2, 1, 1, 1, "set", "1.0.0", "Removes and returns some members", pop_set_members, {.most_values = values_of_pop}},
