@@ -1,6 +1,9 @@
-// For how long the oldest committed entry of a replica has waited to be applied.
+// For how long the oldest committed entry of a replica has waited to be applied, and whether a long request explains
+// it.
 #pragma once
 
+#include <algorithm>
+#include <optional>
 #include <vector>
 
 #include "core/base/ids.h"
@@ -12,11 +15,20 @@ class LagMeter {
  public:
   void note(Instant now, LogIndex applied, LogIndex committed) {
     while (!marks_.empty() && marks_.front().committed <= applied) marks_.erase(marks_.begin());
+    if (marks_.empty() && applied >= excused_entry_) excused_until_ = {};
     if (committed <= (marks_.empty() ? applied : marks_.back().committed)) return;
     if (marks_.empty() || (now - marks_.back().at >= kPrecision && marks_.size() < kMostMarks)) marks_.push_back({now});
     marks_.back().committed = committed;
   }
   Duration lag(Instant now) const { return marks_.empty() ? Duration() : now - marks_.front().at; }
+
+  // Any replica may need until then for the entry. The excuse covers the entries that wait behind it, and ends when the
+  // replica has caught up.
+  void excuse(LogIndex entry, Instant until) {
+    excused_entry_ = entry;
+    excused_until_ = std::max(excused_until_, std::optional(until));
+  }
+  bool is_excused(Instant now) const { return excused_until_ > now; }
 
  private:
   static constexpr Duration kPrecision = 50ms;
@@ -27,6 +39,8 @@ class LagMeter {
     LogIndex committed;
   };
   std::vector<Mark> marks_;
+  LogIndex excused_entry_;
+  std::optional<Instant> excused_until_;
 };
 
 }  // namespace mneme::replica

@@ -15,13 +15,13 @@ namespace mneme::replica {
   return 1 + static_cast<int>(bytes / limits::kMaxEntryBytes);
 }
 
-// Election timeouts for which a replica may need to apply the batch that the entry belongs to.
-[[nodiscard]] inline int timeouts_to_apply(std::string_view entry) {
+// Further election timeouts that any replica may need to apply the requests, whose encoding has `bytes`. Each word may
+// be a key that must be loaded.
+[[nodiscard]] inline int timeouts_to_apply(std::span<Request* const> requests, size_t bytes) {
+  constexpr size_t kBytesLikeKey = 64;
   constexpr size_t kBytesPerTimeout = 4 * limits::kMiB;
-  const auto batch = kv::BatchReader::open(entry);
-  Reader part(batch ? batch->part() : std::string_view());
-  (void)part.u32();  // its offset
-  return 1 + static_cast<int>(part.u32() / kBytesPerTimeout);
+  for (const Request* request : requests) bytes += request->words.size() * kBytesLikeKey;
+  return static_cast<int>(bytes / kBytesPerTimeout);
 }
 
 }  // namespace mneme::replica

@@ -128,3 +128,53 @@ TEST_CASE("a long request that is never finished delays the next one for a secon
     CHECK(cluster.now() - begun < 1600ms);
   });
 }
+
+TEST_CASE("a leader keeps its shard while it applies a request of many words, but not once it has caught up",
+          "[costly]") {
+  Cluster cluster([](Config& config) {
+    config.shards = 1;
+    config.max_memory_bytes = 1024 * limits::kMiB;
+  });
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    const uint32_t leader = cluster.shard(1, 2)["leader"];
+    const uint64_t term = cluster.replica(leader, 2)["term"];
+    cluster.in_world([&] { cluster.machine(leader).set_work_percent(800); });
+    std::vector<std::string> words{"SADD", "s"};
+    while (words.size() < 250'002) words.push_back(std::to_string(words.size()));  // they fit into one entry
+    const Instant begun = cluster.now();
+    REQUIRE(cluster.ask(leader, {words.begin(), words.end()}).integer == 250'000);
+    REQUIRE(cluster.now() - begun > 2s);
+    CHECK(cluster.replica(leader, 2)["term"] == term);
+    cluster.ask(leader, {"SINTERSTORE", "copy", "s", "s"});
+    CHECK(cluster.replica(leader, 2)["term"] > term);
+  });
+}
+
+TEST_CASE("the commands of a pipeline share an entry unless their own values are long", "[costly]") {
+  Cluster cluster([](Config& config) { config.shards = 1; });
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    const uint32_t leader = cluster.shard(1, 2)["leader"];
+    ClientConnection client = cluster.connect(leader);
+    const std::string mebibyte(limits::kMiB, 'v');
+    REQUIRE(client.ask({"SETBIT", "bitmap", "100000000", "1"})->integer == 0);
+    REQUIRE(client.ask({"RPUSH", "long", mebibyte, mebibyte, mebibyte, mebibyte})->integer == 4);
+    cluster.ask(leader, {"EVAL", "for i = 1, 30000 do redis.call('rpush', 'short', i) end", "0"});
+    const auto entries_for = [&](const std::vector<std::string_view>& words) {
+      const uint64_t before = cluster.replica(leader, 2)["applied"];
+      std::string pipeline;
+      for (int i = 0; i < 4; ++i) {
+        protocol::put_command(pipeline, words);
+        protocol::put_command(pipeline, std::vector<std::string_view>{"INCR", "n"});
+      }
+      REQUIRE(client.send_bytes(pipeline));
+      for (int i = 0; i < 8; ++i) REQUIRE(client.reply()->kind != Reply::Kind::kError);
+      return cluster.replica(leader, 2)["applied"].get<uint64_t>() - before;
+    };
+    CHECK(entries_for({"LPOP", "short"}) == 1);
+    CHECK(entries_for({"LMPOP", "1", "short", "LEFT", "COUNT", "2"}) == 1);
+    CHECK(entries_for({"HGETALL", "absent"}) == 1);
+    CHECK(entries_for({"LPOP", "long"}) >= 4);
+  });
+}
