@@ -1,6 +1,6 @@
 // Keeps a few long blocks of glibc for reuse, under `ulimit -d`.
 //
-// There each long block is a mapping of its own (capped_heap.h). A command that changes a long value allocates one and
+// There each long block is a mapping of its own (node_heap.h). A command that changes a long value allocates one and
 // frees one, and faulting new pages in takes twice as long as the command itself.
 //
 // Any thread may call the functions. None uses `new`.

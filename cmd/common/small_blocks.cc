@@ -9,7 +9,7 @@
 
 namespace mneme::cmd {
 
-SmallBlocks::SmallBlocks(size_t capacity) {
+SmallBlocks::SmallBlocks(size_t capacity, bool protects) : protects_(protects) {
   const size_t count = capacity / kSlabBytes;
   slabs_ = static_cast<Slab*>(std::calloc(count, sizeof(Slab)));
   if (slabs_ == nullptr) return;
@@ -17,27 +17,22 @@ SmallBlocks::SmallBlocks(size_t capacity) {
   if (mapped == MAP_FAILED) return;
   base_ = static_cast<char*>(mapped);
   capacity_ = count * kSlabBytes;
-  for (size_t i = count; i-- > 0;) slabs_[i].next = std::exchange(closed_, &slabs_[i]);
+  of_thread_ = this;
 }
 
 SmallBlocks::~SmallBlocks() {
+  if (of_thread_ == this) of_thread_ = nullptr;
   if (base_ != nullptr) ::munmap(base_, capacity_);
   std::free(slabs_);
 }
 
 void* SmallBlocks::allocate(size_t bytes) {
-  if (bytes > kMostBytes) return nullptr;
+  if (bytes > kMostBytes || of_thread_ != this) return nullptr;
   const size_t step = std::max(kGranule, std::bit_floor(bytes) / 16);
   const auto block_bytes = static_cast<uint32_t>(std::max((bytes + step - 1) & ~(step - 1), kGranule));
-  const std::scoped_lock lock(mutex_);
   Slab* slab = with_room_[block_bytes / kGranule];
-  if (slab == nullptr) {
-    slab = take_empty();
-    if (slab == nullptr) return nullptr;
-    *slab = {};
-    slab->block_bytes = block_bytes;
-    link(*slab);
-  }
+  if (slab == nullptr) slab = slab_with_room(block_bytes);
+  if (slab == nullptr) return nullptr;
   void* block = slab->freed != nullptr
                     ? std::exchange(slab->freed, *static_cast<void**>(slab->freed))
                     : memory_of(*slab) + std::exchange(slab->untouched, slab->untouched + block_bytes);
@@ -47,7 +42,12 @@ void* SmallBlocks::allocate(size_t bytes) {
 }
 
 void SmallBlocks::release(void* block) {
-  const std::scoped_lock lock(mutex_);
+  if (of_thread_ == this) return release_own(block);
+  void*& next = *static_cast<void**>(block);
+  for (void* first = next = returned_; !returned_.compare_exchange_weak(first, block);) next = first;
+}
+
+void SmallBlocks::release_own(void* block) {
   Slab& slab = slabs_[static_cast<size_t>(static_cast<char*>(block) - base_) / kSlabBytes];
   if (slab.is_full()) link(slab);
   *static_cast<void**>(block) = std::exchange(slab.freed, block);
@@ -56,24 +56,40 @@ void SmallBlocks::release(void* block) {
   give_back(slab);
 }
 
+SmallBlocks::Slab* SmallBlocks::slab_with_room(uint32_t block_bytes) {
+  if (returned_ != nullptr)
+    for (void* block = returned_.exchange(nullptr); block != nullptr;)
+      release_own(std::exchange(block, *static_cast<void**>(block)));
+  if (Slab* slab = with_room_[block_bytes / kGranule]) return slab;
+  Slab* slab = take_empty();
+  if (slab == nullptr) return nullptr;
+  *slab = {};
+  slab->block_bytes = block_bytes;
+  link(*slab);
+  return slab;
+}
+
 SmallBlocks::Slab* SmallBlocks::take_empty() {
   if (spare_ != nullptr) {
     --spares_;
     return std::exchange(spare_, spare_->next);
   }
-  if (closed_ == nullptr || ::mprotect(memory_of(*closed_), kSlabBytes, PROT_READ | PROT_WRITE) != 0) return nullptr;
-  ++writable_slabs_;
-  return std::exchange(closed_, closed_->next);
+  const bool is_new = closed_ == nullptr;
+  if (is_new && opened_slabs_ == capacity_ / kSlabBytes) return nullptr;
+  const Slab& slab = is_new ? slabs_[opened_slabs_] : *closed_;
+  if ((is_new || protects_) && ::mprotect(memory_of(slab), kSlabBytes, PROT_READ | PROT_WRITE) != 0) return nullptr;
+  ++held_slabs_;
+  return is_new ? &slabs_[opened_slabs_++] : std::exchange(closed_, closed_->next);
 }
 
 void SmallBlocks::give_back(Slab& slab) {
-  if (spares_ < kMostSpares || ::mprotect(memory_of(slab), kSlabBytes, PROT_NONE) != 0) {
+  if (spares_ < kMostSpares || (protects_ && ::mprotect(memory_of(slab), kSlabBytes, PROT_NONE) != 0)) {
     ++spares_;
     slab.next = std::exchange(spare_, &slab);
     return;
   }
   ::madvise(memory_of(slab), kSlabBytes, MADV_DONTNEED);
-  --writable_slabs_;
+  --held_slabs_;
   slab.next = std::exchange(closed_, &slab);
 }
 

@@ -10,9 +10,9 @@
 #include <filesystem>
 #include <optional>
 
-#include "cmd/common/capped_heap.h"
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/node_heap.h"
 #include "cmd/common/process.h"
 #include "cmd/store/admin/admin_port.h"
 #include "cmd/store/deploy/founders.h"
@@ -218,7 +218,7 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   config.monitored = true;
   config.process_usage = process_usage;
   avoid_allocator_pauses();
-  CappedHeap::use_under_data_limit();
+  NodeHeap::use_in_process();
   config.max_descriptors = raise_descriptor_limit();
   TRY(check_node_options(config));
   config.password = TRY(take_password(flags.config.password, flags.password_file));

@@ -1,5 +1,5 @@
 // Sends the allocations of the program `mneme` through sim::MemoryLedger. Outside a simulation that has a ledger, they
-// go to the C library, or for a node under `ulimit -d` to CappedHeap. The linker sends the program's own calls of
+// go to the C library, or in a node to NodeHeap. The linker sends the program's own calls of
 // mmap(), munmap() and madvise() here (--wrap).
 //
 // AddressSanitizer keeps its `operator new`, which finds more errors, so its builds count only mappings.
@@ -7,24 +7,24 @@
 
 #include <new>
 
-#include "cmd/common/capped_heap.h"
+#include "cmd/common/node_heap.h"
 #include "core/fiber/stack.h"
 #include "sim/world/memory_ledger.h"
 
-using mneme::cmd::CappedHeap;
+using mneme::cmd::NodeHeap;
 using mneme::sim::MemoryLedger;
 
 #if !MNEME_ADDRESS_SANITIZER
 // The library's other forms, for arrays and without exceptions, call these.
 [[gnu::noinline]] void* operator new(size_t bytes) {
-  CappedHeap* const capped = CappedHeap::of_process;
-  void* block = capped != nullptr ? capped->allocate(bytes) : MemoryLedger::allocate(bytes);
+  NodeHeap* const heap = NodeHeap::of_process;
+  void* block = heap != nullptr ? heap->allocate(bytes) : MemoryLedger::allocate(bytes);
   if (block == nullptr) throw std::bad_alloc();
   return block;
 }
 [[gnu::noinline]] void operator delete(void* block) noexcept {
-  CappedHeap* const capped = CappedHeap::of_process;
-  capped != nullptr ? capped->release(block) : MemoryLedger::release(block);
+  NodeHeap* const heap = NodeHeap::of_process;
+  heap != nullptr ? heap->release(block) : MemoryLedger::release(block);
 }
 [[gnu::noinline]] void operator delete(void* block, size_t /*bytes*/) noexcept { operator delete(block); }
 #endif

@@ -202,7 +202,8 @@ void MemoryBudget::set_cache_limit() {
   if (budget == 0) return;
   if (const size_t process = bytes(); std::exchange(adjusted_at_, measured_at_) != measured_at_) {
     const size_t target = measured_target(budget);
-    if (process > target) extra_margin_ = std::min(extra_margin_ + std::min(process - target, budget / 32), budget / 3);
+    if (process > target)
+      extra_margin_ = std::min(extra_margin_ + std::min(process - target, budget / 32), budget / 3 * 2);
     if (process < target - target / 16) extra_margin_ -= std::min(extra_margin_, budget / 256 + 1);
   }
   // Log entries count with their peak: the allocator keeps their memory from one flush to the next.

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <span>
+#include <thread>
+#include <utility>
 #include <vector>
 
 #include "core/base/hash.h"
@@ -12,7 +14,7 @@ using namespace mneme;
 using cmd::SmallBlocks;
 
 TEST_CASE("blocks of any size are aligned, and keep their bytes while others come and go") {
-  SmallBlocks blocks(32 * limits::kMiB);
+  SmallBlocks blocks(32 * limits::kMiB, /*protects=*/GENERATE(false, true));
   std::vector<std::span<char>> held(3000);
   for (uint64_t step = 0; step < 30'000; ++step) {
     const size_t place = mix(step) % held.size();
@@ -32,14 +34,28 @@ TEST_CASE("blocks of any size are aligned, and keep their bytes while others com
 }
 
 TEST_CASE("freed memory is given back, although blocks of another size were allocated in between") {
-  SmallBlocks blocks(32 * limits::kMiB);
+  SmallBlocks blocks(32 * limits::kMiB, /*protects=*/GENERATE(false, true));
   std::vector<void*> fields;
   while (void* field = blocks.allocate(32)) {
     fields.push_back(field);
     if (fields.size() % 500 == 0) blocks.allocate(300);
   }
-  CHECK(blocks.writable_bytes() == 32 * limits::kMiB);
+  CHECK(blocks.held_bytes() == 32 * limits::kMiB);
   for (void* field : fields) blocks.release(field);
-  CHECK(blocks.writable_bytes() < 3 * limits::kMiB);
+  CHECK(blocks.held_bytes() < 3 * limits::kMiB);
   for (int i = 0; i < 7000; ++i) REQUIRE(blocks.allocate(4096) != nullptr);
+}
+
+TEST_CASE("other threads get no blocks, and those that they release are used again") {
+  SmallBlocks blocks(limits::kMiB, /*protects=*/false);
+  std::vector<void*> all;
+  while (void* block = blocks.allocate(32)) all.push_back(block);
+  const auto release_each_second = [&](size_t first) {
+    for (size_t at = first; at < all.size(); at += 2) blocks.release(std::exchange(all[at], blocks.allocate(32)));
+  };
+  std::thread even(release_each_second, 0), odd(release_each_second, 1);
+  even.join();
+  odd.join();
+  CHECK(std::ranges::count(all, nullptr) == std::ssize(all));
+  for (size_t i = 0; i < limits::kMiB / 64; ++i) REQUIRE(blocks.allocate(64) != nullptr);
 }

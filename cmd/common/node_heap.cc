@@ -1,0 +1,35 @@
+#include "cmd/common/node_heap.h"
+
+#include <malloc.h>
+#include <sys/resource.h>
+
+#include <cstdlib>
+
+#include "cmd/common/process.h"
+
+namespace mneme::cmd {
+
+void NodeHeap::use_in_process() {
+  // Under a cap each slab and each long block can be a mapping, of which Linux allows 65,530 by default.
+  constexpr size_t kLargestCap = 2048 * limits::kMiB;
+  rlimit data{};
+  rlimit addresses{};
+  ::getrlimit(RLIMIT_DATA, &data);
+  ::getrlimit(RLIMIT_AS, &addresses);
+  if (addresses.rlim_cur != RLIM_INFINITY) return;
+  const bool is_capped = data.rlim_cur <= kLargestCap;
+  if (is_capped) ::mallopt(M_MMAP_THRESHOLD, LongBlocks::kLeastBytes);
+  of_process = new NodeHeap(memory_of_machine(), is_capped);  // blocks are released until the process ends
+}
+
+void* NodeHeap::allocate(size_t bytes) {
+  if (void* block = small_.allocate(bytes)) return block;
+  return is_capped_ ? long_.allocate(bytes) : std::malloc(bytes);
+}
+
+void NodeHeap::release(void* block) {
+  if (small_.owns(block)) return small_.release(block);
+  is_capped_ ? long_.release(block) : std::free(block);
+}
+
+}  // namespace mneme::cmd

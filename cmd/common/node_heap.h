@@ -1,0 +1,31 @@
+// The allocator of a node: slabs for the reactor's small blocks, and glibc for the rest.
+//
+// `ulimit -d` counts all writable pages, so under that limit freed memory is also unmapped.
+#pragma once
+
+#include "cmd/common/long_blocks.h"
+#include "cmd/common/small_blocks.h"
+
+namespace mneme::cmd {
+
+class NodeHeap {
+ public:
+  // For `operator new`. Null until use_in_process() has made it.
+  static inline NodeHeap* of_process = nullptr;
+  // Call it on the reactor's thread, before there are others. Does nothing under `ulimit -v`, which would count the
+  // addresses that it reserves.
+  static void use_in_process();
+
+  // As malloc() and free(). release() also takes blocks of malloc().
+  void* allocate(size_t bytes);
+  void release(void* block);
+
+ private:
+  NodeHeap(size_t capacity, bool is_capped) : is_capped_(is_capped), small_(capacity, is_capped) {}
+
+  const bool is_capped_;
+  SmallBlocks small_;
+  LongBlocks long_;  // only if the process is capped
+};
+
+}  // namespace mneme::cmd
