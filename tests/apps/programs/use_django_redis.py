@@ -31,6 +31,10 @@ session["user"] = "ann"
 session.save()
 assert SessionStore(session.session_key)["user"] == "ann"
 
+many = {f"row:{n}": n for n in range(17_000)}
+cache.set_many(many)  # one transaction
+assert other.get_many(many) == many
+
 apart.set("kept", True)
 cache.clear()
 assert other.keys("*") == [] and apart.get("kept")

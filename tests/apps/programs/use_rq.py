@@ -41,6 +41,10 @@ def check():
     send_stop_job_command(queue.connection, endless.id)
     wait_for(endless, "stopped")
 
+    backlog = Queue("backlog", connection=queue.connection)  # which has no worker
+    backlog.enqueue_many([Queue.prepare_data("operator.neg", (n,)) for n in range(5000)])  # one transaction
+    assert backlog.count == 5000 and backlog.get_jobs(4999, 1)[0].args == (4999,)
+
 
 if __name__ == "__main__":
     common.run_queue(check, lambda line: queue.enqueue("common.record", line))
