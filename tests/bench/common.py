@@ -68,8 +68,7 @@ class Report:
             if figure.reached():
                 verdict += "reached"
             else:
-                off = figure.value / figure.target - 1
-                verdict += f"SHORT by {abs(off) * 100:.0f}%"
+                verdict += f"SHORT by {abs(figure.value / figure.target - 1):.0%}" if figure.target else "SHORT"
         notes = ", ".join(f"{k} {number(v) if isinstance(v, (int, float)) else v}" for k, v in figure.details.items())
         print(f"  {figure.name:<34} {number(figure.value):>10} {figure.unit:<16} {verdict:<28} {notes}", flush=True)
 

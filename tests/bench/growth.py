@@ -5,17 +5,20 @@ Reports each case that takes over three times Valkey's CPU time, or whose time g
 """
 import argparse
 import functools
+import itertools
 import json
 import shutil
+import statistics
 from collections.abc import Iterator
 
 from common import Figure, Problem, Report, Workspace, run
-from cpu_load import Command, Server, encoded
+from cpu_load import CONNECTIONS, Command, Server, compare_cpu, encoded
 from values import CHANCE, below, digits, filling, start_pair
 
 SIZES = (5_000, 50_000)  # elements; a string has 40 bytes for each
 MOST_RATIO = 3
 MOST_GROWTH = 2
+TURNS = 5  # more would use up the smaller values
 
 # By the key that they use, which is made anew for each case that writes. Commands after "&" restore the value, and are
 # measured too. {r}: random, below the size; {i}: counts the calls; {n}: the size; {m}: the size less 200 a call.
@@ -92,25 +95,29 @@ def check_commands(server: Server, cases: list[str]) -> set[str]:
     return {name for name, _, flags, *_ in rows if "write" in flags}
 
 
-def microseconds(server: Server, key: str, case: str, size: int) -> float:
-    """Repeats the case ever more often, until that takes 10 ms. Connections share the syncs, unless order matters."""
+def microseconds(servers: list[Server], key: str, case: str, size: int) -> tuple[float, float]:
+    """Warms both servers up with ever more commands, until those of one turn take 4 ms. Connections share the syncs,
+    unless order matters."""
     forms = [form.split() for form in case.split("&")]
-    blobs = {"{value}": digits(40 * size), "{dump}": server.call("DUMP", key) if "{dump}" in case else b""}
-    done = 0
+    blobs = {"{value}": digits(40 * size), "{dump}": servers[0].call("DUMP", key) if "{dump}" in case else b""}
+    numbers = itertools.count()
 
-    def command(number: int) -> Command:
-        i = (done + number) // len(forms)
-        numbers = {"i": i, "r": 1 + below(size - 1), "n": size, "m": size - 200 * (i + 1)}
-        return [blobs.get(word) or word.format(**numbers) for word in forms[number % len(forms)]]
+    def command(_: int) -> Command:
+        i, form = divmod(next(numbers), len(forms))
+        values = {"i": i, "r": 1 + below(size - 1), "n": size, "m": size - 200 * (i + 1)}
+        return [blobs.get(word) or word.format(**values) for word in forms[form]]
 
     CHANCE.seed(case)
-    connections = 1 if len(forms) > 1 or "XSETID" in case else 32
-    for count in (4, 16) if "{m}" in case else (4, 16, 128, 1024):
-        cost = server.microseconds_per_command(command, count, connections)
-        done += count
-        if cost * count > 10_000:
+    connections = 1 if len(forms) > 1 or "XSETID" in case else CONNECTIONS
+    for count in (4,) if "{m}" in case else (4, 32, 256):
+        commands = [encoded(command(i)) for i in range(count)]
+        before = servers[0].cpu_seconds()
+        for server in servers:
+            server.send(commands, connections)
+        if servers[0].cpu_seconds() > before + 0.004:
             break
-    return cost
+    times = compare_cpu(servers, command, (count, count), TURNS, connections=connections)
+    return statistics.mean(times.ours), statistics.mean(times.theirs)
 
 
 def measure(report: Report, flags: argparse.Namespace) -> None:
@@ -124,11 +131,9 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
         for size in SIZES:
             loaded = ""
             for key, case in (pair for pair in cases if pair[1] in times):
-                for server in servers:
-                    if loaded != key:
-                        server.load(stored_data(key, size))
-                    server.settle()
-                    times[case].append(microseconds(server, key, case, size))
+                for server in servers if loaded != key else []:
+                    server.load(stored_data(key, size))
+                times[case] += microseconds(servers, key, case, size)
                 loaded = "" if case.split()[0].lower() in writes else key
     within = 0
     for case, (small, peer_small, large, peer_large) in times.items():

@@ -5,14 +5,17 @@ import shutil
 import signal
 import sys
 
+import against
 import checker
 import cluster
+import cold
 import costly
 import data_types
 import echo
 import growth
 import guests
 import hashmap
+import long_requests
 import operations
 import scale
 import sharding
@@ -27,7 +30,7 @@ from common import Problem, Report
 PARTS = {"sim": simulator.measure, "checker": checker.measure, "single": single.measure,
          "cluster": cluster.measure, "sharding": sharding.measure, "hashmap": hashmap.measure,
          "storage": storage.measure, "types": data_types.measure, "operations": operations.measure,
-         "values": values.measure, "growth": growth.measure,
+         "values": values.measure, "growth": growth.measure, "cold": cold.measure, "long": long_requests.measure,
          "costly": costly.measure, "sick": sick.measure, "guests": guests.measure, "echo": echo.measure,
          "scale": scale.measure}
 
@@ -65,7 +68,10 @@ def main():
     parser.add_argument("--only", default="", help="of loads: only figures with this name part")
     parser.add_argument("--json", action="store_true", help="print only one JSON object, at the end")
     parser.add_argument("--write", action="store_true", help="run all parts, and renew the tables of BENCHMARKS.md")
+    parser.add_argument("--against", metavar="COMMIT", help="instead of parts: CPU time and memory beside that commit")
     flags = parser.parse_args()
+    if flags.against and (flags.parts or flags.write):
+        parser.error("--against takes no PART and no --write")
     flags.turns = flags.turns or (3 if flags.quick else 5)
     flags.scale = 0.4 if flags.quick else 1.0
     unknown = [part for part in flags.parts if part not in PARTS]
@@ -78,11 +84,13 @@ def main():
     report = Report(flags.json)
     failed = False
     sections = {}
-    for part in flags.parts or [part for part in PARTS if flags.write or part != "scale"]:
+    names = flags.parts or [part for part in PARTS if flags.write or part != "scale"]
+    chosen = {"against": against.measure} if flags.against else {part: PARTS[part] for part in names}
+    for part, measure in chosen.items():
         report.say(part)
         first_figure, first_skip = len(report.figures), len(report.skipped)
         try:
-            PARTS[part](report, flags)
+            measure(report, flags)
         except (Problem, OSError) as problem:
             failed = True
             report.skip(part, str(problem))

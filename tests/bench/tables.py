@@ -6,7 +6,8 @@ from pathlib import Path
 from common import ROOT, Figure, Problem, number
 
 PAGE = Path(ROOT, "docs/reference/BENCHMARKS.md")
-SHOWN_DETAILS = ("ours", "theirs", "peak MiB", "MiB/s", "seeds", "without /livez")  # prefixes of their names
+# Prefixes of their names.
+SHOWN_DETAILS = ("interval", "longest", "ours", "theirs", "peak MiB", "MiB/s", "seeds", "without /livez")
 
 
 def measured_commit(root: str = ROOT) -> str:

@@ -5,16 +5,17 @@ All three sync every write. Values are random hexadecimal digits, and files stay
 import argparse
 import random
 import shutil
-import statistics
+import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from common import Figure, Report, Workspace, free_ports, start_node
-from cpu_load import PIPELINE, Command, Server
+from cpu_load import PIPELINE, REST, Command, Server, compare_cpu
 from storage import MIB, start_kvrocks, start_valkey, wait_for
 
 CHANCE = random.Random()
 MEMBERS = 900_000
+SHORT_TURNS = 8  # for each of --turns
 
 
 def below(bound: int) -> int:
@@ -67,7 +68,7 @@ class Row:
     target: float
     data: Callable[[], Iterator[Command]]
     command: Callable[[int], Command]
-    count: int = 100_000
+    count: int = 8192  # in one turn
     peer_count: int = 0  # if the peer takes far longer
 
 
@@ -78,21 +79,21 @@ def rename(i: int) -> Command:
 ROWS = [
     Row("SETBIT, 4 MB", 1.5, cached_values, lambda _: ("SETBIT", "bitmap", below(32_000_000), below(2))),
     Row("EXPIRE, 4 MB", 1.5, cached_values, lambda i: ("EXPIRE", "bitmap", 100_000 + i)),
-    Row("BITCOUNT, 4 MB", 1.5, cached_values, lambda _: ("BITCOUNT", "bitmap"), 1000),
-    Row("APPEND to 1 MB", 1.5, cached_values, lambda _: ("APPEND", "log", digits(20)), 50_000),
+    Row("BITCOUNT, 4 MB", 1.5, cached_values, lambda _: ("BITCOUNT", "bitmap"), 128),
+    Row("APPEND to 1 MB", 1.5, cached_values, lambda _: ("APPEND", "log", digits(20)), 4096),
     Row("RENAME, list of 50,000", 2, cached_values, rename),
     Row("PFCOUNT, dense", 1.5, cached_values, lambda _: ("PFCOUNT", "sketch")),
-    Row("SCAN COUNT 100", 3, cached_values, lambda _: ("SCAN", 0, "COUNT", 100), 4000),
-    Row("RANDOMKEY", 3, cached_values, lambda _: ("RANDOMKEY",), 20_000),
-    Row("SUNIONSTORE, 2 x 20,000", 2, cached_values, lambda _: ("SUNIONSTORE", "union", "set0", "set1"), 48),
-    Row("INFO", 2, cached_values, lambda _: ("INFO",), 2000),
+    Row("SCAN COUNT 100", 3, cached_values, lambda _: ("SCAN", 0, "COUNT", 100), 512),
+    Row("RANDOMKEY", 3, cached_values, lambda _: ("RANDOMKEY",), 2048),
+    Row("SUNIONSTORE, 2 x 20,000", 2, cached_values, lambda _: ("SUNIONSTORE", "union", "set0", "set1"), 4),
+    Row("INFO", 2, cached_values, lambda _: ("INFO",), 512),
     Row("HGET, 100 hashes", 2, hashes, lambda _: ("HGET", f"hash{below(100)}", f"field{below(20_000)}")),
     Row("HSET, 100 hashes", 1.5, hashes, lambda _: ("HSET", f"hash{below(100)}", f"field{below(20_000)}", digits())),
     Row("RPUSH, 1,000 lists", 1, lists, lambda _: ("RPUSH", f"list{below(1000)}", digits())),
-    Row("LPOP, backlog of 200 MB", 0.5, backlog, lambda _: ("LPOP", "backlog"), 200_000, 10_000),
+    Row("LPOP, backlog of 200 MB", 0.5, backlog, lambda _: ("LPOP", "backlog"), 16_384, 512),
     Row("ZSCORE, 3 x 900,000", 2, sorted_sets, lambda i: ("ZSCORE", f"sorted{i % 3}", f"member{below(MEMBERS)}")),
     Row("ZRANK, 3 x 900,000", 0.1, sorted_sets, lambda i: ("ZRANK", f"sorted{i % 3}", f"member{below(MEMBERS)}"),
-        50_000, 32),
+        4096, 1),
 ]
 
 
@@ -107,17 +108,10 @@ def start_pair(space: Workspace, is_cached: bool) -> list[Server]:
 
 
 def compare(row: Row, servers: list[Server], peer: str, flags: argparse.Namespace) -> Figure:
-    times: tuple[list[float], list[float]] = ([], [])
-    for turn in range(flags.turns):
-        for side in (0, 1) if turn % 2 == 0 else (1, 0):
-            CHANCE.seed(f"{row.name} {turn}")
-            count = int((side and row.peer_count or row.count) * flags.scale)
-            servers[side].settle()
-            times[side].append(servers[side].microseconds_per_command(row.command, count))
-    ours, theirs = map(statistics.median, times)
-    ratios = [a / b for a, b in zip(*times)]
-    return Figure("values", row.name, f"x {peer}", ours / theirs, row.target, at_most=True,
-                  details={"ours us": ours, "theirs us": theirs, "turns": f"{min(ratios):.2g}..{max(ratios):.2g}"})
+    CHANCE.seed(row.name)
+    times = compare_cpu(servers, row.command, (row.count, row.peer_count or row.count), SHORT_TURNS * flags.turns,
+                        rest=REST)
+    return Figure("values", row.name, f"x {peer}", times.ratio(), row.target, at_most=True, details=times.details())
 
 
 def measure(report: Report, flags: argparse.Namespace) -> None:
@@ -132,6 +126,7 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
             for server in servers:
                 CHANCE.seed(0)
                 server.load(data())
+            time.sleep(REST)
             for row in rows:
                 if row.data is data:
                     report.add(compare(row, servers, peer, flags))

@@ -1,0 +1,114 @@
+"""Implements script/bench --against: the CPU time and memory of this build beside those of another commit.
+
+All values are small and cached. Both nodes share one core, and the load generator has another.
+"""
+import argparse
+import os
+import subprocess
+import time
+from collections.abc import Callable, Iterable, Iterator
+from pathlib import Path
+
+from common import MNEME, ROOT, Figure, Problem, Report, Workspace, free_ports
+from cpu_load import PIPELINE, REST, Command, Server, compare_cpu, encoded
+from data_types import RATE_LIMITER
+from storage import field_of, wait_for
+from values import CHANCE, SHORT_TURNS, below, digits, filling
+
+MOST_RATIO = 1.1
+KEYS = 100_000
+MILLION = 1_000_000
+ONE_AT_A_TIME = 1
+
+# A row without a pipeline has that in its name. RPOP follows LPUSH, so it always gets an element.
+ROWS: dict[str, Callable[[int], Command]] = {
+    "SET": lambda _: ("SET", f"key:{below(KEYS)}", digits()),
+    "GET": lambda _: ("GET", f"key:{below(KEYS)}"),
+    "SET, no pipeline": lambda _: ("SET", f"key:{below(KEYS)}", digits()),
+    "GET, no pipeline": lambda _: ("GET", f"key:{below(KEYS)}"),
+    "HSET": lambda _: ("HSET", f"hash:{below(KEYS)}", "field", digits(20)),
+    "HGET": lambda _: ("HGET", f"hash:{below(KEYS)}", "field"),
+    "LPUSH": lambda _: ("LPUSH", "list", digits(20)),
+    "RPOP": lambda _: ("RPOP", "list"),
+    "SADD": lambda _: ("SADD", "set", f"m:{below(10**9)}"),
+    "ZADD": lambda _: ("ZADD", "zset", below(KEYS), f"m:{below(KEYS)}"),
+    "ZRANK": lambda _: ("ZRANK", "zset", f"m:{below(KEYS)}"),
+    "ZRANGE": lambda _: ("ZRANGE", "zset", 50_000, 50_009),
+    "XADD": lambda _: ("XADD", "stream", "MAXLEN", "~", KEYS, "*", "field", digits(20)),
+    "EVAL": lambda _: ("EVAL", RATE_LIMITER, 1, f"limit:{below(KEYS)}", 600_000),
+}
+
+
+def small_values() -> Iterator[Command]:
+    yield from (("SET", f"key:{i}", digits()) for i in range(KEYS))
+    yield from (("HSET", f"hash:{i}", "field", digits(20)) for i in range(KEYS))
+    yield from filling("RPUSH", "list", KEYS, lambda _: [digits(20)])
+    yield from filling("SADD", "set", KEYS, lambda i: [f"m:{i}"])
+    yield from filling("ZADD", "zset", KEYS, lambda i: [below(KEYS), f"m:{i}"])
+
+
+def scripted(words: str) -> Iterator[Command]:
+    """Calls a command with these words in Lua, for a million numbers i."""
+    script = f"for i = ARGV[1], ARGV[1] + 99 do redis.call({words}) end"
+    return (("EVAL", script, 0, first) for first in range(0, MILLION, 100))
+
+
+MEMORY: dict[str, Callable[[], Iterable[Command]]] = {
+    "a million strings": lambda: scripted("'set', 'key:' .. i, redis.sha1hex(i):rep(2) .. ('v'):rep(20)"),
+    "a million small hashes": lambda: scripted("'hset', 'user:' .. i, 'name', 'name-' .. i, 'visits', i"),
+    "a sorted set of a million": lambda: scripted("'zadd', 'zset', i * 7919 % 100000, ('m:%012d'):format(i)"),
+}
+
+
+def built(commit: str, report: Report) -> tuple[str, str]:
+    """Returns the commit's short hash, and its release build, which stays in build/against."""
+    named = subprocess.run(["git", "rev-parse", "--verify", "--quiet", "--short=7", "--end-of-options",
+                            f"{commit}^{{commit}}"], cwd=ROOT, capture_output=True, text=True)
+    if named.returncode != 0:
+        raise Problem(f"git knows no commit '{commit}'")
+    name = named.stdout.strip()
+    tree = Path(ROOT, "build", "against", name)
+    binary = tree / "build" / "release" / "mneme"
+    if not binary.exists():
+        report.say(f"  building {name}, which takes up to ten minutes")
+        tree.mkdir(parents=True, exist_ok=True)
+        for step in (["git", "-C", ROOT, "archive", "--output", str(tree / "source.tar"), name],
+                     ["tar", "-xf", "source.tar"], ["cmake", "--preset", "release"],
+                     ["ninja", "-C", "build/release", "mneme"]):
+            done = subprocess.run(step, cwd=tree, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+            if done.returncode != 0:
+                raise Problem(f"{name} does not build: {done.stdout[-1000:]}")
+    return name, str(binary)
+
+
+def start_builds(space: Workspace, other: str, data: Iterable[Command]) -> list[Server]:
+    core = str(max(os.sched_getaffinity(0)))
+    commands = [encoded(command) for command in data]
+    servers = []
+    for name, binary, port in zip(("ours", "theirs"), (MNEME, other), free_ports(2)):
+        node = space.start(name, ["taskset", "--cpu-list", core, binary, "node", "--listen", f"127.0.0.1:{port}",
+                                  "--data", os.path.join(space.path, name), "--log", "warn"])
+        wait_for(space, port)
+        servers.append(Server(node.pid, port))
+        servers[-1].send(commands)
+    time.sleep(REST)
+    for server in servers:
+        server.settle()
+    return servers
+
+
+def measure(report: Report, flags: argparse.Namespace) -> None:
+    commit, other = built(flags.against, report)
+    CHANCE.seed(0)
+    with Workspace() as space:
+        servers = start_builds(space, other, small_values())
+        for name in (name for name in ROWS if flags.only in name):
+            pipeline, count = (ONE_AT_A_TIME, 512) if "no pipeline" in name else (PIPELINE, 4096)
+            times = compare_cpu(servers, ROWS[name], (count, count), SHORT_TURNS * flags.turns, pipeline, rest=REST)
+            report.add(Figure("against", name, f"x {commit}", times.ratio(), MOST_RATIO, True, times.details()))
+    for name in (name for name in MEMORY if flags.only in f"memory: {name}"):
+        with Workspace() as space:
+            servers = start_builds(space, other, MEMORY[name]())
+            ours, theirs = (field_of(server.pid, "status", "VmRSS") / 1024 for server in servers)
+            report.add(Figure("against", f"memory: {name}", f"x {commit}", ours / theirs, MOST_RATIO, True,
+                              {"ours MiB": ours, "theirs MiB": theirs}))
