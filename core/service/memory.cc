@@ -81,7 +81,8 @@ MemoryBudget::MemoryBudget(Env& env, const Config& config, const Identity& ident
       identity_(identity),
       replicas_(replicas),
       storage_(storage),
-      limit_(config.max_memory_bytes) {
+      limit_(config.max_memory_bytes),
+      extra_margin_(config.process_memory ? limit_ / 16 : 0) {
   replies.set_budget(limit_, env_.tuning);
 }
 
@@ -194,6 +195,7 @@ void MemoryBudget::set_cache_limit() {
   const size_t budget = limit_;
   storage_.budgets.note(identity_.node, budget);
   size_t& limit = storage_.cache->limit;
+  const bool is_cache_full = storage_.cache->bytes() >= limit - limit / 8;
   limit = env_.tuning.cache_bytes;
   const size_t collection = budget == 0 ? 0 : std::max(budget / kCollectionShare, env_.tuning.least_collection_bytes);
   storage_.collection_limit_kib = static_cast<uint32_t>(std::min<size_t>(collection / limits::kKiB, UINT32_MAX));
@@ -204,7 +206,10 @@ void MemoryBudget::set_cache_limit() {
     const size_t target = measured_target(budget);
     if (process > target)
       extra_margin_ = std::min(extra_margin_ + std::min(process - target, budget / 32), budget / 3 * 2);
-    if (process < target - target / 16) extra_margin_ -= std::min(extra_margin_, budget / 256 + 1);
+    // The memory rises and falls with each flush, so the margin shrinks slowly, and follows the peaks. A cache with
+    // room says nothing about the margin that it will need.
+    if (const size_t low = target - target / 16; process < low && is_cache_full)
+      extra_margin_ -= std::min(extra_margin_, (low - process) / 64 + 1);
   }
   // Log entries count with their peak: the allocator keeps their memory from one flush to the next.
   const size_t logs = std::max(log_bytes(), most_unsaved_bytes() / 2);
