@@ -97,12 +97,23 @@ Result<void> Loader::run_job(kv::Demand& demand, Task& task, storage::Pace& pace
 Result<void> Loader::run(Task& task, storage::Pace& pace) {
   const std::shared_ptr<kv::Demand> demand = task.demand.lock();
   if (!demand) return {};
+  // Long jobs report as they go. Otherwise the first to end would report the work of all, as if of one turn.
+  constexpr uint64_t kUnreportedWork = 1'000'000;
+  const uint64_t& loading_work = task.machine->table().loading_work;
+  uint64_t reported = loading_work;
+  const auto report_work = [&] {
+    reported = loading_work;
+    env_.clock.spend(task.machine->take_work());
+  };
+  pace.after_slice = [&] {
+    if (loading_work - reported > kUnreportedWork) report_work();
+  };
   if (auto done = run_job(*demand, task, pace); !done) {
     if (done.error().code == ErrorCode::kInvalid) return fail(ErrorCode::kCorrupt, std::move(done.error().message));
     env::log(env_.trace, env::Level::kWarn, "storage", "{}", done.error().message);
     env_.clock.sleep_for(env_.scheduler, kPauseAfterFailedJob);
   }
-  env_.clock.spend(task.machine->take_work());
+  report_work();
   loaded_();
   if (--demand->running == 0) task.done();
   return {};
