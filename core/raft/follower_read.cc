@@ -8,8 +8,11 @@
 //   on_read_index_reply(): adds to          <---  kReadIndexReply with the read index, or with `reject`
 //   Ready::reads or Ready::failed_reads
 //
+// A request shows that the follower was in the leader's term after its reads began, as a reply to a read round would.
+// So if the two are a majority, as they are of three voters, the leader needs no round.
+//
 // Each request has a new number, in Message::round, and is sent only once. If no reply comes within an election
-// timeout, its reads fail and the caller retries them. So a reply always belongs to a read round that began after all
+// timeout, its reads fail and the caller retries them. So a reply always rests on a proof that is later than all
 // reads of its request (etcd-io/etcd#20418 shows what happens when numbers are reused). After a restart the numbers
 // continue from a random value, so that a reply to the previous process is not taken for a reply to this one.
 #include <utility>
@@ -20,6 +23,17 @@
 #include "core/raft/state.h"
 
 namespace mneme::raft {
+
+namespace {
+
+bool is_majority_with_sender(const Core& c, const Message& m) {
+  const auto has_sent = [&](const Progress& p) {
+    return std::pair<uint64_t, uint64_t>(p.id == m.from && !m.suspect, p.id == m.from);
+  };
+  return agreed(c, 1, has_sent) == 1;
+}
+
+}  // namespace
 
 bool request_due(const Core& c) { return c.role == Role::kFollower && c.leader && !c.reads_waiting.empty(); }
 
@@ -56,6 +70,7 @@ void on_read_index(Core& c, const Message& m) {
   Progress* follower = c.role == Role::kLeader ? c.peer(m.from) : nullptr;
   if (follower && may_wait(c)) {
     follower->heard = c.now;
+    if (c.committed_in_term && is_majority_with_sender(c, m)) return answer_read(c, m.from, {m.round, c.commit});
     return wait_or_answer(c, m.from, m.round);
   }
   Message reply = message_to(c, m.from, MessageType::kReadIndexReply);

@@ -179,7 +179,7 @@ class Specification final : public replica::RaftObserver {
         if (leads()) count_reply(m);
         break;
       case kReadIndex:
-        if (leads()) current_->questions.try_emplace({m.from, m.round}, ask_read());
+        if (leads()) current_->questions.try_emplace({m.from, m.round}, ask_read_for(m));
         break;
       case kReadIndexReply:
         if (!m.reject) accept_read_index(m);
@@ -340,6 +340,16 @@ class Specification final : public replica::RaftObserver {
               "a lease counts from the sending of a confirmed round, and ends with a transfer");
       read.round = 0;
     }
+    return read;
+  }
+
+  // A request has left after its reads began, so it counts like an echo.
+  Question ask_read_for(const Message& request) {
+    Question read = ask_read();
+    Answers in_term;
+    in_term.add(id_, 1);
+    in_term.add(request.from, 1, request.suspect);
+    if (in_term.quorum(configuration(), 1)) read.round = 0;
     return read;
   }
 

@@ -512,6 +512,7 @@ TEST_CASE("read requests from followers and local reads share a round of heartbe
   for (uint64_t n = 1; n <= 3; ++n) {
     Message ask = f.from(2 + n % 2, MessageType::kReadIndex, f.raft().status().term.value);
     ask.round = 70 + n;
+    ask.suspect = true;  // so its sender and the leader are no majority
     f.raft().step(ask, f.replica.now);
   }
   REQUIRE(f.raft().read_index(5, f.replica.now));
