@@ -86,3 +86,22 @@ TEST_CASE("the error of an executed script never looks like a refusal", "[node][
       CHECK(client.ask("SESSION SEQ 1;" + eval) == "OK; ERR script: EXPIRED 2");
   });
 }
+
+TEST_CASE("every write has a known outcome while the leader's replica moves to another node", "[node][routing]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    const uint64_t leader = leader_of_data(cluster);
+    constexpr size_t kClients = 16;
+    std::vector<Talker> clients;
+    clients.reserve(kClients);
+    for (size_t i = 0; i < kClients; ++i) clients.emplace_back(cluster, leader).send("INCR n");
+    Talker(cluster, 4).ask(fmt::format("MNEME.MOVE 2 FROM {} TO 4", leader));
+    // One client after the other sends its next write, so there always is an entry that is not committed.
+    for (const Instant end = cluster.now() + 1s; cluster.now() < end;)
+      for (Talker& client : clients) {
+        REQUIRE(!client.read().starts_with("UNCERTAIN"));
+        client.send("INCR n");
+        cluster.sleep(100us);
+      }
+    CHECK(cluster.replica(leader, 2).is_null());
+  });
+}
