@@ -208,6 +208,8 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   // Starts a change of the group's members (raft::Raft::propose_change()).
   Result<void> change(const raft::Change& change);
   bool has_proposals() const { return calls_.has_proposals(); }  // that are not settled
+  // True if the outcome of a proposal is known as soon as the backlog is applied. A snapshot would leave it unknown.
+  bool has_committed_proposals() const { return calls_.first_proposal(raft_.status().commit) != nullptr; }
   // Suspends until every call that was proposed here is settled.
   void wait_for_proposals() { calls_.wait_for_proposals(); }
   // Suspends until the known leader changes. May also return without a change.

@@ -90,10 +90,11 @@ class Prober(threading.Thread):
 class CappedNodes:
     """`share`: as in costly_commands.build(). `stall_limit`: as in Prober."""
 
-    def __init__(self, binary, count=1, share=1.0, stall_limit=10, version=CLUSTER_VERSION, shards=1):
+    def __init__(self, binary, count=1, share=1.0, stall_limit=10, version=CLUSTER_VERSION, shards=1, flags=()):
         self.directory = harness.temporary_directory()
         self.share, self.stall_limit, self.version = share, stall_limit, version
-        self.cluster = Cluster(binary, self.directory, count, shards, [*FLAGS, "--cluster-version", str(version)],
+        flags = [*FLAGS, "--cluster-version", str(version), *flags]
+        self.cluster = Cluster(binary, self.directory, count, shards, flags,
                                wrapper=lambda _: ["sh", "-c", f'ulimit -c 0 && ulimit -d {CAP_KIB} && exec "$@"', "sh"])
         self.nodes = self.cluster.nodes
         for node, port in zip(self.nodes, harness.free_ports(count)):

@@ -160,7 +160,8 @@ def old_pipeline_is_merged(binary):
 
 def crowd_is_served(binary):
     """48 clients write long values at once, through three nodes and into 16 shards."""
-    nodes = CappedNodes(binary, 3, shards=16)
+    # On a busy machine, leaders would give way because they seem starved, and some outcomes could be unknown.
+    nodes = CappedNodes(binary, 3, shards=16, flags=["--election-timeout", "8000"])
     nodes.start()
 
     def write(number):
