@@ -16,6 +16,7 @@ import growth
 import guests
 import hashmap
 import long_requests
+import nodes
 import operations
 import scale
 import sharding
@@ -28,7 +29,8 @@ import values
 from common import Problem, Report
 
 PARTS = {"sim": simulator.measure, "checker": checker.measure, "single": single.measure,
-         "cluster": cluster.measure, "sharding": sharding.measure, "hashmap": hashmap.measure,
+         "cluster": cluster.measure, "sharding": sharding.measure, "nodes": nodes.measure,
+         "hashmap": hashmap.measure,
          "storage": storage.measure, "types": data_types.measure, "operations": operations.measure,
          "values": values.measure, "growth": growth.measure, "cold": cold.measure, "long": long_requests.measure,
          "costly": costly.measure, "sick": sick.measure, "guests": guests.measure, "echo": echo.measure,

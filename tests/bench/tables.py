@@ -7,7 +7,8 @@ from common import ROOT, Figure, Problem, number
 
 PAGE = Path(ROOT, "docs/reference/BENCHMARKS.md")
 # Prefixes of their names.
-SHOWN_DETAILS = ("interval", "longest", "ours", "theirs", "peak MiB", "MiB/s", "seeds", "without /livez")
+SHOWN_DETAILS = ("interval", "longest", "ours", "theirs", "peak MiB", "MiB/s", "seeds", "without /livez",
+                 "busiest", "its ", "one node")
 
 
 def measured_commit(root: str = ROOT) -> str:

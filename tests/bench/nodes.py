@@ -1,0 +1,130 @@
+"""Measures how much more load several nodes can carry than one.
+
+All nodes share the cores of this machine, so their rates say little. Instead this takes the CPU time of the busiest
+node for one command of the whole cluster. Its inverse is the rate that the cluster could reach with a core for each
+node. Every node has 16 connections of redis-benchmark, with pipelines of 16.
+"""
+import argparse
+import collections
+import json
+import re
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+
+from common import MNEME, Figure, Problem, Report, Workspace, ask, free_ports, run, start_node
+from cpu_load import PIPELINE, REST, Comparison, Server
+
+CONNECTIONS = 16  # at each node
+KEYS = 200_000
+COMMANDS = {"set": 150_000, "get": 450_000}  # of the whole cluster, in one turn
+TURNS_PER_FLAG = 2
+
+
+@dataclass(frozen=True)
+class Row:
+    nodes: int
+    shards: int
+    knows_slots: bool
+    targets: dict[str, float]
+
+    def name(self) -> str:
+        if self.nodes == 1:
+            return "another single node"
+        return f"{self.nodes} nodes, {self.shards} shard{'s' * (self.shards > 1)}{', slots' * self.knows_slots}"
+
+
+ROWS = [
+    Row(1, 1, False, {}),  # shows the noise
+    Row(3, 1, False, {"get": 2.2}),
+    Row(3, 16, False, {"set": 0.8, "get": 1.8}),
+    Row(3, 16, True, {}),
+    Row(9, 18, False, {"set": 1.8, "get": 2.5}),
+    Row(9, 18, True, {"set": 2.5, "get": 6}),
+]
+
+
+@dataclass
+class Turn:
+    """For one command of the cluster."""
+    busiest_us: float
+    reactor_us: float  # of the same node
+    syncs: float  # the same
+    seconds: float
+
+
+class Nodes:
+    def __init__(self, space: Workspace, name: str, count: int, shards: int) -> None:
+        self.ports = free_ports(count)
+        everyone = ",".join(f"{n}=127.0.0.1:{port}" for n, port in enumerate(self.ports, 1))
+        self.processes = [
+            start_node(space, f"{name}-n{n}", port, "--shards", str(shards), "--no-balance",
+                       *(["--id", str(n), "--cluster", everyone] if count > 1 else []))
+            for n, port in enumerate(self.ports, 1)]
+        for port in self.ports:
+            space.wait_until("a node", lambda: ask(port, "DBSIZE").startswith(":"))
+        if count > 1:
+            self.operate("rebalance")
+            space.wait_until("an even share of leaders", lambda: self.most_leaders() <= -(-shards // count) + 1)
+        self.servers = [Server(one.pid, port, 1) for one, port in zip(self.processes, self.ports)]
+
+    def operate(self, command: str) -> dict[str, list[dict[str, int]]]:
+        return json.loads(run([MNEME, "cluster", command, "--node", f"127.0.0.1:{self.ports[0]}", "--json"], 100)[0])
+
+    def most_leaders(self) -> int:
+        return max(collections.Counter(shard["leader"] for shard in self.operate("status")["shards"]).values())
+
+    def readings(self) -> list[tuple[float, float, int]]:
+        def reactor_seconds(pid: int) -> float:
+            with open(f"/proc/{pid}/task/{pid}/schedstat") as file:
+                return int(file.read().split()[0]) / 1e9
+
+        def syncs(server: Server) -> int:
+            found = re.search(rb"wal_syncs:(\d+)", server.call("INFO", "everything"))
+            if not found:
+                raise Problem("INFO has no wal_syncs")
+            return int(found[1])
+
+        return [(one.cpu_seconds(), reactor_seconds(one.pid), syncs(one)) for one in self.servers]
+
+    def turn(self, test: str, knows_slots: bool, commands: int) -> Turn:
+        """The turn lasts until the flushes and merges that it has begun have ended."""
+        ports = self.ports[:1] if knows_slots else self.ports
+        each = commands // len(ports)
+        line = ["redis-benchmark", "-t", test, "-d", "100", "-r", str(KEYS), "-P", str(PIPELINE), "-n", str(each), "-q",
+                *(["--cluster", "-c", str(CONNECTIONS * len(self.ports))] if knows_slots else ["-c", str(CONNECTIONS)])]
+        before, begin = self.readings(), time.monotonic()
+        with ThreadPoolExecutor(len(ports)) as pool:
+            list(pool.map(lambda port: run([*line, "-p", str(port)], 120), ports))
+        seconds = time.monotonic() - begin
+        for server in self.servers:
+            server.settle()
+        cpu, reactor, syncs = max(tuple(end - start for start, end in zip(*one)) for one in zip(before, self.readings()))
+        total = each * len(ports)
+        return Turn(cpu * 1e6 / total, reactor * 1e6 / total, syncs / total, seconds / total)
+
+
+def compare(report: Report, flags: argparse.Namespace, row: Row, single: Nodes, several: Nodes) -> None:
+    sides = [(single, False), (several, row.knows_slots)]
+    for nodes, knows_slots in sides:
+        nodes.turn("set", knows_slots, 2 * KEYS)
+    for test, commands in COMMANDS.items():
+        time.sleep(REST)
+        for server in (*single.servers, *several.servers):
+            server.settle()
+        turns: tuple[list[Turn], list[Turn]] = ([], [])
+        for turn in range(TURNS_PER_FLAG * flags.turns):
+            for side in (0, 1) if turn % 2 == 0 else (1, 0):
+                turns[side].append(sides[side][0].turn(test, sides[side][1], commands))
+        times = Comparison(*([one.busiest_us for one in side] for side in turns))
+        mean = Turn(*(sum(values) / len(values) for values in zip(*(vars(one).values() for one in turns[1]))))
+        report.add(Figure("nodes", f"{test.upper()}, {row.name()}", "x one node", times.ratio(), row.targets.get(test),
+                          details={"interval": times.details()["interval"], "busiest us": mean.busiest_us,
+                                   "its reactor us": mean.reactor_us, "its syncs per 1,000": 1000 * mean.syncs,
+                                   "one node us": times.details()["ours us"], "per s here": 1 / mean.seconds}))
+
+
+def measure(report: Report, flags: argparse.Namespace) -> None:
+    for row in (row for row in ROWS if flags.only in row.name()):
+        with Workspace() as space:
+            compare(report, flags, row, Nodes(space, "single", 1, 1), Nodes(space, "several", row.nodes, row.shards))
