@@ -114,6 +114,10 @@ namespace mneme {
   X(slow_unit_cancelled)             \
   X(unit_overran)                    \
   X(units_deferred)                  \
+  X(writes_joined)                   \
+  X(reads_joined)                    \
+  X(joined_read_deferred)            \
+  X(joined_batch_left)               \
   X(calm_stretch_judged)             \
   X(restore_judged)                  \
   X(service_audited)                 \

@@ -177,6 +177,12 @@ const CommandSpec* CommandTable::check(Args args, std::string& error, Sender sen
   return nullptr;
 }
 
+bool has_short_reply(const CommandSpec& spec, Args args) {
+  if (spec.is(kReturnsValues) || spec.is(kLongReply)) return false;
+  const auto is_get = [](std::string_view word) { return equals_ignoring_case(word, "get"); };
+  return !spec.is(kOptionReturnsValue) || std::ranges::none_of(args.subspan(3), is_get);
+}
+
 uint32_t needed_version(const CommandSpec& spec, Args args) {
   const uint32_t of_command = spec.is(kVersion3) ? 3 : spec.is(kVersion2) ? 2 : 1;
   return spec.traits.find_version == nullptr ? of_command : std::max(of_command, spec.traits.find_version(args));

@@ -64,7 +64,7 @@ enum CommandFlag : uint64_t {
   kNamesSlot = 1 << 23,           // its third word is a hash slot
   kMeta = 1 << 24,                // executed by the meta group, because it is about sessions
   kReturnsValues = 1 << 25,       // its reply has the values of its keys, or of fields
-  kOptionReturnsValue = 1 << 26,  // the same, but only with an option
+  kOptionReturnsValue = 1 << 26,  // the same, but only with the option GET
   kLongReply = 1 << 27,           // its reply may have any length
   kImmediate = 1 << 28,           // executed at once even between MULTI and EXEC
   kPerMaster = 1 << 29,           // cluster clients combine the replies of all masters; see Config::led_keyspace
@@ -161,6 +161,8 @@ struct CommandTraits {
   TransactionEffect transaction = TransactionEffect::kNone;
   // SLOWLOG hides the words from this position on. Options are not parsed for that, because they may be mistyped.
   size_t secrets_from = SIZE_MAX;
+  // Whether its work hardly depends on the size of the stored values. Default: if it has kFast.
+  std::optional<bool> is_cheap;
 };
 
 struct CommandSpec {
@@ -182,6 +184,7 @@ struct CommandSpec {
   CommandTraits traits = {};
 
   bool is(CommandFlag flag) const { return (flags & flag) != 0; }
+  bool is_cheap() const { return traits.is_cheap.value_or(is(kFast)); }
   bool lists() const { return std::holds_alternative<ListFunction>(execute); }
   bool publishes() const { return traits.channels == ChannelUse::kPublishes || publishes_sharded(); }
   bool publishes_sharded() const { return traits.channels == ChannelUse::kPublishesSharded; }
@@ -230,6 +233,9 @@ class CommandTable {
 
 // The lowest cluster version in which a client may send the command.
 [[nodiscard]] uint32_t needed_version(const CommandSpec& spec, Args args);
+
+// True if the reply has no stored values, so the size of the command bounds it.
+[[nodiscard]] bool has_short_reply(const CommandSpec& spec, Args args);
 
 // Calls fn(key) for each key, in order. `args` passed check().
 template <class Fn>

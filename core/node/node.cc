@@ -257,6 +257,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     peers_.open();
     server_.ready = true;
     manager_.start(scope);
+    scope.spawn("joiner", [this] { router_.run_joiner(); });
     reconciler_.start(scope);
     scope.spawn("rescue", [this] { rescue_halted_replicas(server_); });
     scope.spawn("users", [this] { follow_users(server_); });

@@ -70,7 +70,7 @@ PeerFrameParser::Step PeerFrameParser::next(std::string_view bytes) {
   if (!equal_codes(expected.data(), header + 16, expected.size())) return bad(ErrorCode::kCorrupt, kChanged);
   if (header[5] != 0 || load_le<uint16_t>(header + 6) != 0) return bad(ErrorCode::kUnsupported, "unknown flags");
   const uint8_t type = header[4];
-  if (type < static_cast<uint8_t>(FrameType::kRaft) || type > static_cast<uint8_t>(FrameType::kForwardPart))
+  if (type < static_cast<uint8_t>(FrameType::kRaft) || type > static_cast<uint8_t>(FrameType::kForwardAtOnce))
     return bad(ErrorCode::kUnsupported, fmt::format("unknown type {}", type));
   ++number_;
   header_checked_ = false;

@@ -57,7 +57,8 @@ enum class FrameType : uint8_t {
   kQuestion = 16,  // this and the next: core/transport/broadcast.h
   kAnswer = 17,
   // From cluster version 4 on:
-  kForwardPart = 18,  // a part of the batch of a later kForward: core/kv/staging.h
+  kForwardPart = 18,    // a part of the batch of a later kForward: core/kv/staging.h
+  kForwardAtOnce = 19,  // a kForward of the reads of several clients: core/service/joiner.h
 };
 
 // Encodes and numbers the frames of one direction of one connection. Use one writer for the whole connection.

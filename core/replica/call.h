@@ -6,6 +6,7 @@
 //   call.wait();             // suspends until call.outcome is known; then each request has it too, and its reply
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -56,6 +57,7 @@ class Call {
     reason = why;
     for (Request* request : requests) how == Outcome::kDone ? void(request->outcome = how) : request->settle(how, why);
     settled_.notify_all();
+    if (on_settled) on_settled();
   }
   // Suspends until the call is settled.
   void wait() {
@@ -75,21 +77,25 @@ class Call {
 
   const GroupId group;
   const kv::Origin origin;
-  const std::vector<Request*> requests;
-  const bool writes;             // the batch must go through the log
-  Epoch epoch;                   // the shard's epoch in the map by which the batch was routed
-  uint32_t cluster_version = 0;  // in that map
-  std::string_view payload;      // the encoded batch, if it arrived encoded; empty: encode `requests`
-  NodeId forwarded_to;           // the node that was asked to propose or read; 0: this one
-  Term forwarded_at;             // the group's term when the batch was forwarded; 0: not known here
-  bool bound_to_term = false;    // the batch can have an entry only of that term, and the replica here would apply it
-  bool cut_off = false;          // the connection to `forwarded_to` broke, or that node is silent
+  std::vector<Request*> requests;  // only the Joiner changes them (core/service/joiner.h)
+  const bool writes;               // the batch must go through the log
+  Epoch epoch;                     // the shard's epoch in the map by which the batch was routed
+  uint32_t cluster_version = 0;    // in that map
+  std::string_view payload;        // the encoded batch, if it arrived encoded; empty: encode `requests`
+  NodeId forwarded_to;             // the node that was asked to propose or read; 0: this one
+  Term forwarded_at;               // the group's term when the batch was forwarded; 0: not known here
+  bool bound_to_term = false;      // the batch can have an entry only of that term, and the replica here would apply it
+  bool cut_off = false;            // the connection to `forwarded_to` broke, or that node is silent
   bool later_term_applied = false;  // this node has applied an entry of a term after `forwarded_at`
   Outcome outcome = Outcome::kPending;
   std::string reason;       // why the outcome is kNotDone or kUnknown, for the client
   NodeId leader;            // with kNotDone: the group's leader, as the refusing node knows it; 0: not known
   bool was_costly = false;  // the router then pauses before its client goes on
-  uint64_t key_a = 0;       // chosen by the Register
+  // Of reads: none waits for files, the slow lane or an entry, or for much work or long replies before it. Such a read
+  // gets the error kv::kDeferred instead.
+  bool answers_at_once = false;
+  std::function<void()> on_settled;  // may be empty; must neither suspend nor destroy the call
+  uint64_t key_a = 0;                // chosen by the Register
   uint64_t key_b = 0;
 
   // How far a replica has come with a batch of reads.

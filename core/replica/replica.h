@@ -276,6 +276,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   // Settles the call. False: it waits for keys from files, an entry that moves log time, the lane or another turn.
   bool serve(Call& call, kv::Lane* lane = nullptr);
   kv::StateMachine::Read answer_reads(Call& call, kv::Lane* lane);
+  void answer_at_once(Call& call);
   void read_in_lane(Call& call);
   void pass_fatal_entry();
   void propose_time();

@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "core/base/check.h"
+#include "core/kv/errors.h"
+#include "core/protocol/reply.h"
 
 namespace mneme::replica {
 
@@ -35,6 +37,17 @@ void Request::keep_args() {
     end += word.size();
   }
   own_bytes_ = std::move(kept);
+}
+
+bool Request::is_deferred() const {
+  return outcome == Outcome::kDone && text.starts_with('-') &&
+         std::string_view(text).substr(1).starts_with(kv::kDeferred);
+}
+
+void Request::defer() {
+  std::string error;
+  protocol::put_error(error, kv::kDeferred);
+  text.swap(error);  // an assignment could keep the memory of a long reply
 }
 
 bool writes(std::span<Request* const> requests) {

@@ -52,6 +52,9 @@ struct Request {
     text = what;
   }
   bool succeeded() const { return outcome == Outcome::kDone && !text.starts_with('-'); }
+  // The reply is kv::kDeferred: the shard has left the request to a later batch.
+  bool is_deferred() const;
+  void defer();
 
   const kv::CommandSpec* spec = nullptr;
   boost::container::small_vector<std::string_view, 4> words;  // most commands need no allocation

@@ -2,9 +2,9 @@
 //
 // One fiber reads the commands that have arrived, up to a bound, and executes them as one batch. Until the batch is
 // done it reads nothing more, which slows down clients that send too fast. Each shard gets its part of the batch
-// (router.h). If a part only reads, a replica answers from its state: the leader or, after READONLY, a follower on this
-// node. Any other part is one entry in the shard's log, including its reads, so that each command sees the effects of
-// the ones before it. Replies that the client does not read yet are queued, up to a bound (reply_sender.h).
+// (router.h). If a part only reads, a replica answers from its state: the leader, or a follower on this node. Any other
+// part lies in one entry of the shard's log, including its reads, so that each command sees the effects of the ones
+// before it. Replies that the client does not read yet are queued, up to a bound (reply_sender.h).
 //
 // RespSession runs this loop and decides where each command goes. Its parts in session/ have the state. Each part knows
 // only parts above it in this list, and none knows the RespSession:

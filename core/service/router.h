@@ -5,14 +5,13 @@
 // 1. A command over several slots or all shards is cut into parts, which are requests too (scatter.h). SCAN asks one
 //    shard after the other (scan.h).
 // 2. Requests for the same shard travel as one batch, in their order. Different shards work at the same time.
-// 3. If this node leads the shard, its own replica gets the batch. Otherwise the batch is forwarded to the leader's
-//    node. If no leader is known, the router waits for one.
-// 4. Only requests that were certainly not executed (kNotDone) are sent again, with a newer map if there is one.
+// 3. At the first attempt, cheap commands share their batch with those of other clients (joiner.h).
+// 4. If this node leads the shard, its own replica gets the batch. Otherwise the batch is forwarded to the leader's
+//    node. If no leader is known, the router waits for one (dispatcher.h).
+// 5. Only requests that were certainly not executed (kNotDone) are sent again, with a newer map if there is one.
 #pragma once
 
-#include <deque>
 #include <list>
-#include <map>
 #include <span>
 #include <vector>
 
@@ -22,6 +21,8 @@
 #include "core/env/env.h"
 #include "core/replica/replica_table.h"
 #include "core/replica/request.h"
+#include "core/service/dispatcher.h"
+#include "core/service/joiner.h"
 #include "core/service/scan.h"
 #include "core/service/scatter.h"
 #include "core/transport/forwarding.h"
@@ -34,12 +35,18 @@ class Router {
   Router(Env& env, const Config& config, const Identity& identity, const replica::ReplicaTable& replicas, MapCache& map,
          const Liveness& liveness, Forwarding& forwarding);
 
-  // Which replica answers a batch of reads: the shard's leader; or the replica of this node if it has one, after it has
-  // asked the leader for the read index. Both are linearizable.
-  enum class Reads : uint8_t { kLeader, kHere };
+  // Which replica answers reads. All are linearizable.
+  enum class Reads : uint8_t {
+    kJoined,  // the one that the Joiner chooses; otherwise the leader
+    kLeader,
+    kHere,  // the replica of this node if it has one, even if it must read files
+  };
+
+  // The Joiner's fiber, without which execute() gets no answers. Runs until cancelled.
+  void run_joiner() { joiner_.run(); }
 
   // Suspends until the outcome of every request is known or config.request_timeout has passed.
-  void execute(std::span<replica::Request* const> requests, Reads reads = Reads::kLeader);
+  void execute(std::span<replica::Request* const> requests, Reads reads = Reads::kJoined);
   // The same for reads that the node itself needs of one database.
   void read(std::span<replica::Request> reads, uint8_t database);
   // Sends the request to the owner of the slot, and does not try again. Suspends.
@@ -57,22 +64,17 @@ class Router {
     NodeId leader;  // may be a guess; 0: an election is under way
   };
   Destination destination_of(uint16_t slot);
-  // The node `asked` has not served a request for the group. The next one goes to the leader that it has `named`, or to
-  // another guess if that is 0.
-  void note_failure(GroupId group, NodeId asked, NodeId named);
+  // See Dispatcher::note_failure().
+  void note_failure(GroupId group, NodeId asked, NodeId named) { dispatcher_.note_failure(group, asked, named); }
 
  private:
   // What execute() sends: requests that a group executes as they are, and the parts of the others.
   struct Work {
     std::vector<replica::Request*> sent;  // in the order in which each group executes them
-    std::deque<Scatter> scatters;         // requests that are cut into parts, which are in `sent`
+    std::list<Scatter> scatters;          // requests that are cut into parts, which are in `sent`
     Reads reads = Reads::kLeader;
   };
 
-  kv::Origin next_origin();
-  Epoch epoch_of(GroupId group) const;  // in this node's map; 0: the map does not have the group
-  NodeId leader_of(GroupId group, const replica::Replica* here);
-  NodeId member_after(const shard::Shard& shard, NodeId node) const;
   Work route(std::span<replica::Request* const> requests) const;
   void refuse_crossing(const std::vector<replica::Request*>& requests) const;
   // One call per group, in the order in which the groups first occur.
@@ -82,19 +84,18 @@ class Router {
   // These functions suspend. run() and scan() try again until `deadline`; the others make one attempt.
   void run(Work& work, Instant& deadline);  // moves it after costly units
   void scan(replica::Request& request, Instant deadline);
-  void attempt_all(std::list<replica::Call>& calls, Reads reads, Instant deadline);
-  void attempt(replica::Call& call, Reads reads, Instant deadline);
-  Duration let_others_pass(const replica::Call& costly, Instant sent_at);  // returns the time that it took
+  Joiner::Member::Summary attempt_first(const std::vector<replica::Request*>& requests, Reads reads, Instant deadline);
+  // Returns the group of a costly batch (Call::was_costly); 0: none.
+  GroupId attempt_all(const std::vector<replica::Request*>& requests, Dispatcher::Place place, Instant deadline);
+  Duration let_others_pass(GroupId costly, Instant sent_at);  // returns the time that it took
 
   Env& env_;
   const Config& config_;
   const Identity& identity_;
-  const replica::ReplicaTable& replicas_;
   MapCache& map_;
   const Liveness& liveness_;
-  Forwarding& forwarding_;
-  uint64_t last_request_;                      // number of the last batch that was sent
-  std::map<GroupId, NodeId> guessed_leaders_;  // used if no replica here knows better
+  Dispatcher dispatcher_;
+  Joiner joiner_;
 };
 
 }  // namespace mneme::node

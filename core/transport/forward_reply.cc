@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "core/kv/errors.h"
+#include "core/protocol/reply.h"
 #include "core/protocol/reply_reader.h"
 
 namespace mneme::node {
@@ -134,6 +136,8 @@ void ForwardReplyReader::begin_reply(size_t bytes, const replica::Call* call) {
   if (content_.is_kept) {
     reply.text.reserve(bytes);
     reply.held = memory.hold(bytes);
+  } else if (spec && call->answers_at_once) {
+    protocol::put_error(reply.text, kv::kDeferred);  // the replies before it may be those of other clients
   } else if (spec) {
     memory.refuse(*spec, reply.text);
   }

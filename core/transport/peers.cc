@@ -47,6 +47,7 @@ Result<void> Peers::serve_control(env::Stream& stream, const Handshakes::Accepte
       switch (type) {
         case FrameType::kRaft: return raft.take(from, body);
         case FrameType::kForward:
+        case FrameType::kForwardAtOnce:
         case FrameType::kForwardInTerm: forwarding.take_request(scope, from, type, body, staged); return {};
         case FrameType::kForwardPart: (void)staged.add(body); return {};  // take_request() finds what is missing
         case FrameType::kForwardReply: return forwarding.take_reply(body, replies);

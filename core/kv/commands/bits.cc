@@ -382,7 +382,7 @@ constexpr CommandSpec kRows[] = {
   {"bitop", -4, kGrow | kVersion2, 2, -1, 1, "bitmap", "2.6.0", "Combines values bit by bit, and stores the result", replying<combine_bits>, {.needs = acl::kStoresInFirstKey}},
   {"bitpos", -3, kRead | kVersion2, 1, 1, 1, "bitmap", "2.8.7", "Finds the first bit that is set, or clear", replying<find_bit>},
   {"getbit", 3, kReadFast | kVersion2, 1, 1, 1, "bitmap", "2.2.0", "Returns one bit", replying<get_bit>},
-  {"setbit", 4, kGrow | kVersion2, 1, 1, 1, "bitmap", "2.2.0", "Sets or clears one bit", replying<set_bit>},
+  {"setbit", 4, kGrow | kVersion2, 1, 1, 1, "bitmap", "2.2.0", "Sets or clears one bit", replying<set_bit>, {.is_cheap = true}},
 };
 // clang-format on
 

@@ -61,7 +61,7 @@ void swap_databases(Args args, Store& store, std::string& out) {
 std::span<const CommandSpec> database_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
-    {"move", 3, kWriteFast | kVersion2, 1, 1, 1, "generic", "1.0.0", "Moves a key to another database", move_to_database},
+    {"move", 3, kWriteFast | kVersion2, 1, 1, 1, "generic", "1.0.0", "Moves a key to another database", move_to_database, {.is_cheap = false}},
     {"swapdb", 3, kWriteFast | kDangerous | kAllKeys | kVersion2, 0, 0, 0, "server", "4.0.0", "Exchanges two databases", swap_databases, {.gather = Gather::kAllOk}},
   };
   // clang-format on

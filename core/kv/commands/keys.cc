@@ -187,7 +187,7 @@ std::span<const CommandSpec> key_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"copy", -3, kGrow | kMayExpire, 1, 2, 1, "generic", "6.2.0", "Copies a value to another key", copy, {.needs = acl::kCopiesToSecondKey, .find_version = version_of_copy}},
-    {"del", -2, kWrite, 1, -1, 1, "generic", "1.0.0", "Deletes keys", erase_many, {.gather = Gather::kSum, .needs = acl::kOnlyWrites}},
+    {"del", -2, kWrite, 1, -1, 1, "generic", "1.0.0", "Deletes keys", erase_many, {.gather = Gather::kSum, .needs = acl::kOnlyWrites, .is_cheap = true}},
     {"exists", -2, kReadFast, 1, -1, 1, "generic", "1.0.0", "Counts how many of the keys exist", count_existing, {.gather = Gather::kSum, .needs = acl::kShowsNoValue}},
     {"expire", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "1.0.0", "Sets a time to live in seconds", expire<Unit::kSeconds, false>, {.needs = acl::kOnlyWrites}},
     {"expireat", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "1.2.0", "Sets the expiry to a Unix time in seconds", expire<Unit::kSeconds, true>, {.needs = acl::kOnlyWrites}},

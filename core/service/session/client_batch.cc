@@ -181,7 +181,7 @@ void ClientBatch::execute() {
     if (request->spec->is(kv::kScript)) request->audience = audience;
   server_.waiters.let_turns_finish(pending);
   if (!pending.empty())
-    server_.router.execute(pending, client_.readonly ? Router::Reads::kHere : Router::Reads::kLeader);
+    server_.router.execute(pending, client_.readonly ? Router::Reads::kHere : Router::Reads::kJoined);
   if (take_last_) std::exchange(take_last_, nullptr)(requests_.back());
   for (const replica::Request* request : pending)
     if (!request->meta.permissions.empty()) note_script_reply(server_, client_, *request);
