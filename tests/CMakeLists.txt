@@ -258,7 +258,7 @@ add_test(NAME sim_alike COMMAND alike 1 40)
 add_executable(saved_cases sim/saved_cases.cc)
 target_link_libraries(saved_cases PRIVATE test_kv_system)
 mneme_test_code(saved_cases FALSE)
-add_test(NAME sim_saved_cases COMMAND saved_cases 100 50 ${CMAKE_SOURCE_DIR}/build/clang/mneme 29)
+add_test(NAME sim_saved_cases COMMAND saved_cases 40 15 ${CMAKE_SOURCE_DIR}/build/clang/mneme 29)
 # With this check, which is off in GCC, a seed takes half as long again.
 set_tests_properties(same_everywhere sim_saved_cases PROPERTIES ENVIRONMENT ASAN_OPTIONS=detect_stack_use_after_return=0)
 

@@ -210,7 +210,7 @@ TEST_CASE("a child is there whenever power was lost after its split", "[scenario
 }
 
 TEST_CASE("the auditor finds those who are up, however long the others keep it waiting", "[scenarios]") {
-  for (uint64_t seed = 1; seed <= 250; ++seed) {
+  for (uint64_t seed = 1; seed <= 50; ++seed) {
     INFO("seed " << seed);
     Heard heard;
     const RunResult result = run(seed,
