@@ -4,7 +4,6 @@
 
 #include "core/base/check.h"
 #include "core/kv/errors.h"
-#include "core/protocol/reply.h"
 
 namespace mneme::replica {
 
@@ -45,8 +44,7 @@ bool Request::is_deferred() const {
 }
 
 void Request::defer() {
-  std::string error;
-  protocol::put_error(error, kv::kDeferred);
+  std::string error = "-" + std::string(kv::kDeferred) + "\r\n";
   text.swap(error);  // an assignment could keep the memory of a long reply
 }
 

@@ -21,7 +21,6 @@ constexpr Duration kLatestJoin = 40ms;  // upper bound of the pause that Site::k
 // A deferred read costs two attempts. After each, so many reads of its shard go alone. So if all keys are in files, 6 %
 // of the reads are tried in vain; if one in 100 is, 86 % are still joined.
 constexpr size_t kLoneReadsForDeferred = 16;
-constexpr size_t kMostLoneReads = 4096;
 
 bool is_plain_command_on_keys(const Request& request) {
   return request.spec->first_key != 0 && !request.spec->is(kv::kInternal) && !request.spec->lists() &&
@@ -119,6 +118,7 @@ Joiner::Member::Member(Joiner& joiner, std::span<Request* const> requests, bool 
   }
 }
 
+// NOLINTNEXTLINE(bugprone-exception-escape): only if memory is exhausted, which ends the node anyway
 Joiner::Member::~Member() { give_up(/*only_here=*/false); }
 
 void Joiner::Member::join(Part& part, bool joins_reads) {
@@ -175,8 +175,8 @@ Joiner::Member::Summary Joiner::Member::wait(Instant deadline) {
     if (deferred == part.requests.end()) continue;
     env.trace.reached(Probe::joined_read_deferred);
     size_t& lone_reads = joiner_.shards_[part.group].lone_reads;
-    lone_reads = std::min(kMostLoneReads,
-                          lone_reads + kLoneReadsForDeferred * static_cast<size_t>(part.requests.end() - deferred));
+    lone_reads += kLoneReadsForDeferred * static_cast<size_t>(part.requests.end() - deferred);
+    lone_reads = std::min(lone_reads, kLoneReadsForDeferred * env.tuning.batch_commands);
   }
   return summary;
 }

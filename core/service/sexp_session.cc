@@ -12,8 +12,8 @@
 #include "core/protocol/sexp.h"
 #include "core/service/access/logins.h"
 #include "core/service/access/replication.h"
-#include "core/service/linger.h"
 #include "core/service/observe/batch_meter.h"
+#include "core/service/session/linger.h"
 #include "core/transport/peers.h"
 
 namespace mneme::node {

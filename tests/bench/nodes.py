@@ -99,7 +99,8 @@ class Nodes:
         seconds = time.monotonic() - begin
         for server in self.servers:
             server.settle()
-        cpu, reactor, syncs = max(tuple(end - start for start, end in zip(*one)) for one in zip(before, self.readings()))
+        after = self.readings()
+        cpu, reactor, syncs = max(tuple(end - start for start, end in zip(*one)) for one in zip(before, after))
         total = each * len(ports)
         return Turn(cpu * 1e6 / total, reactor * 1e6 / total, syncs / total, seconds / total)
 

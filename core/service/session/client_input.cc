@@ -1,7 +1,7 @@
 #include "core/service/session/client_input.h"
 
 #include "core/base/store_sites.h"
-#include "core/service/linger.h"
+#include "core/service/session/linger.h"
 
 namespace mneme::node {
 

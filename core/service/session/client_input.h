@@ -45,7 +45,7 @@ class ClientInput {
   // Suspends until the client has gone. Only a read shows that, so further commands are buffered meanwhile.
   void read_until_closed(size_t queued_bytes);
   void leave_intake() { ticket_.leave(); }
-  // Frees the buffer, and discards what the client still sends (core/service/linger.h). Suspends.
+  // Frees the buffer, and discards what the client still sends (linger.h). Suspends.
   void discard_rest();
 
  private:

@@ -1,4 +1,4 @@
-#include "core/service/linger.h"
+#include "core/service/session/linger.h"
 
 #include <algorithm>
 #include <string>

@@ -2,6 +2,7 @@
 #include "core/base/hash.h"
 #include "core/base/store_probes.h"
 #include "core/base/store_sites.h"
+#include "core/base/tuning.h"
 #include "tests/unit/node/dialogue.h"
 
 using namespace mneme;
@@ -34,7 +35,7 @@ TEST_CASE("cheap writes of several clients share an entry, and each client gets 
       for (size_t i = 0; i < clients.size(); ++i) clients[i].send(fmt::format("SET k{0} v EX 99; INCRBY n{0} {0}", i));
       for (size_t i = 0; i < clients.size(); ++i) CHECK(clients[i].read(2) == fmt::format("OK; {}", i * round));
     }
-    CHECK(log_end(cluster) - before < 2 * kRounds);
+    CHECK(log_end(cluster) - before < uint64_t{2} * kRounds);
   });
 }
 
