@@ -100,9 +100,9 @@ class KvRun {
       for (const PartPtr& part : parts_) part->applied(group, entry);
     };
     if (options_[KvOption::leases] == 0) return;
-    oracle_.watch_leases([this](NodeId id) {
+    oracle_.clock_of = [this](NodeId id) {
       return nodes_.machine_of(id) == 0 ? kNever : world_.machine(nodes_.machine_of(id)).monotonic();
-    });
+    };
   }
 
   void main(fiber::Scope& scope) {

@@ -3,7 +3,7 @@
 //   play_script [FILE [NAME [SEEDS]]]    FILE: the beginning of a path, such as commands/lists; an empty NAME is any
 #include <fmt/format.h>
 
-#include "sim/store/clients/words.h"
+#include "sim/store/model/words.h"
 #include "sim/store/scripts/scripts.h"
 
 using namespace mneme::sim;

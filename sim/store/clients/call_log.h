@@ -17,7 +17,7 @@ inline std::string in_one_line(std::string text) {
   constexpr size_t kShownBytes = 160;
   std::erase(text, '\r');
   std::ranges::replace(text, '\n', ' ');
-  return text.size() <= kShownBytes ? text : text.substr(0, kShownBytes) + "...";
+  return abridged(text, kShownBytes);
 }
 
 class CallLog {

@@ -1,6 +1,6 @@
 #include "sim/store/clients/client.h"
 
-#include "sim/store/clients/words.h"
+#include "sim/store/model/words.h"
 #include "sim/world/machine.h"
 
 namespace mneme::sim {
@@ -54,7 +54,7 @@ Result<void> KvClient::read_all(Env& env, const std::set<uint32_t>& keys, WorldT
       if (last.starts_with("-LOADING")) drop();  // the node may have been removed from the cluster
     }
     answered = 0;
-    env.clock.sleep_for(env.scheduler, 100ms);
+    sleep_for(env, 100ms);
   }
   drop();
   return {};
@@ -72,14 +72,13 @@ void KvClient::perform(Env& env, Group group) {
   const bool is_batch = own_.plan.pipelines || own_.plan.transactions;
   for (int attempts = 0; attempts <= (is_batch ? 0 : kRetries); ++attempts) {
     if (!connect(env)) {  // nothing was sent, so there is no operation to record
-      env.clock.sleep_for(env.scheduler, kPauseAfterFailure);
+      sleep_for(env, kPauseAfterFailure);
       continue;
     }
     Units open = begin(group);
     const size_t first = open[0].records[0];
     exchange(env, open);
-    if (recorder_.record(first).outcome == ClientOutcome::kFailed && !is_batch)
-      env.clock.sleep_for(env.scheduler, kPauseAfterFailure);
+    if (recorder_.record(first).outcome == ClientOutcome::kFailed && !is_batch) sleep_for(env, kPauseAfterFailure);
     // redis-py does not know -UNCERTAIN, so it does not retry after that reply.
     if (own_.plan.style != ClientStyle::kRetrying ||
         (connection_ && !recorder_.record(first).reply.starts_with("-CLUSTERDOWN")))
@@ -95,13 +94,13 @@ void KvClient::perform_in_session(Env& env, Group group) {
     session_ = reply.starts_with(':') ? leading_number(reply.substr(1)) : 0;
     sequence_ = 0;
     session_bound_ = false;
-    if (session_ == 0) env.clock.sleep_for(env.scheduler, kPauseAfterFailure);
+    if (session_ == 0) sleep_for(env, kPauseAfterFailure);
   }
   Units open = begin(group);
   for (int attempts = 0; attempts < 4 * kRetries && session_ != 0; ++attempts) {
     if (connect(env)) exchange(env, open);
     if (open.empty()) return;
-    env.clock.sleep_for(env.scheduler, kPauseAfterFailure);
+    sleep_for(env, kPauseAfterFailure);
   }
   // The client gives up. Commands in flight may still be executed, so the client does not use the session again. The
   // connection is dropped too, because the last SESSION SEQ there would number the next command.

@@ -12,15 +12,9 @@
 // A client process may be killed. Its successor continues with the next planned operation.
 #pragma once
 
-#include <functional>
 #include <set>
-#include <string>
-#include <vector>
 
-#include "core/env/env.h"
 #include "sim/store/clients/client_process.h"
-#include "sim/store/clients/history_recorder.h"
-#include "sim/store/plan/plan.h"
 
 namespace mneme::sim {
 

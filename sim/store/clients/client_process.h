@@ -71,7 +71,7 @@ class KvClientProcess {
   bool await_next(Env& env) {
     next_ = own_.plan.skip_overdue(next_, own_.world.now());
     if (next_ == own_.plan.operations.size()) return false;
-    env.clock.sleep_for(env.scheduler, Duration(own_.plan.operations[next_].at - own_.world.now()));
+    sleep_for(env, Duration(own_.plan.operations[next_].at - own_.world.now()));
     return true;
   }
 
@@ -86,8 +86,7 @@ std::unique_ptr<KvClientProcess> make_hash_client(const ClientParts& parts);
 std::unique_ptr<KvClientProcess> make_keyspace_client(const ClientParts& parts);
 std::unique_ptr<KvClientProcess> make_workload_client(const ClientParts& parts, Workload& workload);
 
-// Adds up the reply to an MGET of a bank's accounts; missing accounts count as 0. kInvalid: the reply is not a list
-// with one element per account, or an account's value is not an integer.
-Result<int64_t> total_of(const protocol::Reply& reply);
+// `accounts`: the reply to an MGET of a bank's three accounts; missing ones count as 0. kCorrupt: their total is not 0.
+Result<void> check_total(const protocol::Reply& accounts, std::string_view bank);
 
 }  // namespace mneme::sim

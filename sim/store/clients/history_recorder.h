@@ -37,7 +37,7 @@ class HistoryRecorder {
   // Records the call of a planned operation. Returns the record's index in the log. Indices stay valid; references to
   // records do not.
   size_t begin(const PlannedOp& op) {
-    const int64_t ttl_ms = op.kind == OpKind::kSetPx || op.kind == OpKind::kPexpire ? op.amount : 0;
+    const int64_t ttl_ms = sets_expiry(op.kind) ? op.amount : 0;
     return begin_other({.nth = op.nth, .kind = op.kind, .args = arguments(op), .planned = true, .ttl_ms = ttl_ms});
   }
 

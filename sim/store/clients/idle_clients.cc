@@ -15,18 +15,18 @@ class IdleClients final : public RunPart {
   void begin() override {
     if (options_[KvOption::idle_clients] == 0) return;
     start("idle", [this](Env& env) {
-      env.clock.sleep_for(env.scheduler, duration_of(WorldOption::duration) / 3);
+      sleep_for(env, duration_of(WorldOption::duration) / 3);
       return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
         for (size_t i = 0; i < size_of(KvOption::idle_clients); ++i)
           scope.spawn_daemon("idle client", [&] { idle(env); });
-        env.clock.sleep_for(env.scheduler, duration_of(WorldOption::duration) / 3);
+        sleep_for(env, duration_of(WorldOption::duration) / 3);
       });
     });
   }
 
  private:
   void idle(Env& env) const {
-    for (std::string read;; env.clock.sleep_for(env.scheduler, 3s))
+    for (std::string read;; sleep_for(env, 3s))
       if (auto stream = env.network.connect(nodes_.address(pick(nodes_.founders(), 3))))
         while (env::read_more(**stream, read).value_or(0) != 0) continue;
   }

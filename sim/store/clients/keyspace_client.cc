@@ -17,7 +17,7 @@
 #include "sim/store/clients/call_log.h"
 #include "sim/store/clients/client_process.h"
 #include "sim/store/clients/resp_connection.h"
-#include "sim/store/clients/words.h"
+#include "sim/store/model/words.h"
 #include "sim/world/world.h"
 
 namespace mneme::sim {

@@ -57,7 +57,7 @@ class LibraryClient final : public KvClientProcess, private client::Observer {
     const bool is_refused = done ? answer.raw.starts_with("-OOM") : answer.outcome == client::Outcome::kNotDone;
     const auto outcome = is_refused ? ClientOutcome::kFailed : done ? ClientOutcome::kOk : ClientOutcome::kUnknown;
     recorder_.finish(record, outcome, done ? std::move(answer.raw) : fmt::format("-{}\r\n", answer.why));
-    if (!done) env.clock.sleep_for(env.scheduler, kPauseAfterLibraryFailure);
+    if (!done) sleep_for(env, kPauseAfterLibraryFailure);
   }
 
   void sent(const client::Request& request, uint64_t stream, uint64_t nth) override {

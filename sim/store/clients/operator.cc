@@ -68,13 +68,11 @@ class KvOperator : public ErrandRunner {
     const std::string group = text(shard.group());
     // A careless operator names any nodes, so the cluster must refuse what makes no sense.
     const bool is_careless = Fate::scale(mix(operation.choice + 4), kOneCarelessIn) == 0;
-    std::vector<NodeId> members;
-    std::vector<NodeId> others;
-    for (const auto& [id, node] : map_.nodes()) {
-      const bool is_member = member_on(shard.configuration(), id) != nullptr;
-      if (is_member || is_careless) members.push_back(id);
-      if ((!is_member && node.state == shard::NodeState::kUp) || is_careless) others.push_back(id);
-    }
+    auto is_member = [&](const shard::Node& node) { return member_on(shard.configuration(), node.id) != nullptr; };
+    const auto members = nodes_where([&](const shard::Node& node) { return is_member(node) || is_careless; });
+    const auto others = nodes_where([&](const shard::Node& node) {
+      return (!is_member(node) && node.state == shard::NodeState::kUp) || is_careless;
+    });
     const std::string member = text(nth_of(members, mix(operation.choice + 2)));
     const std::string other = others.empty() ? "" : text(nth_of(others, mix(operation.choice + 3)));
     if (operation.kind == OperationKind::kTransfer) ask(env, {"MNEME.TRANSFER", group, member});
@@ -88,7 +86,7 @@ class KvOperator : public ErrandRunner {
     const NodeId node = nodes_.id(operation.machine);
     if (!node) return;
     ask(env, {"MNEME.DRAIN", text(node)});
-    env.clock.sleep_for(env.scheduler, Duration(operation.duration));
+    sleep_for(env, Duration(operation.duration));
     ask(env, {"MNEME.DRAIN", text(node), "STOP"});
   }
 
@@ -101,7 +99,7 @@ class KvOperator : public ErrandRunner {
   // Does the same as `mneme cluster replace`, once the machine's new node is up.
   void replace(Env& env, const PlannedOperation& operation) {
     const NodeId old = operation.replaced;
-    for (; faults_.striking(); env.clock.sleep_for(env.scheduler, kForgetPause)) {
+    for (; faults_.striking(); sleep_for(env, kForgetPause)) {
       if (map_.node(old)->state == shard::NodeState::kRemoved) return;
       const shard::Node* successor = map_.node(nodes_.id(operation.machine));
       if (!successor || successor->state != shard::NodeState::kUp) continue;
@@ -118,7 +116,7 @@ class KvOperator : public ErrandRunner {
     Words rebalance = {"MNEME.REBALANCE", "FROM", text(node)};
     if (successor) rebalance.insert(rebalance.end(), {"TO", text(successor)});
     while (faults_.striking()) {
-      env.clock.sleep_for(env.scheduler, kForgetPause);
+      sleep_for(env, kForgetPause);
       ask(env, rebalance);
       ask(env, {"MNEME.FORGET", text(node)});
       const shard::Node* known = map_.node(node);
@@ -147,7 +145,7 @@ class KvOperator : public ErrandRunner {
       const std::string shown = reply ? reply->substr(0, reply->find('\r')) : reply.error().message;
       world_.trace().record(0, "operator", shown_command(command) + " -> " + shown, env::Level::kInfo);
       if (reply && !is_temporary_error(*reply)) return *reply;
-      env.clock.sleep_for(env.scheduler, kPauseBetweenCommands);
+      sleep_for(env, kPauseBetweenCommands);
     }
     return {};
   }

@@ -44,7 +44,7 @@ class KvPlayer : public ClusterView {
     for (const WorldTime deadline = world_.now() + timeout_ms * kMillisecond;;) {
       Result<void> result = attempt();
       if (result || result.error().code == ErrorCode::kCorrupt || world_.now() >= deadline) return result;
-      sleep_for(2 * duration_of(KvOption::heartbeat));
+      sleep_for(env_, 2 * duration_of(KvOption::heartbeat));
     }
   }
 
@@ -87,8 +87,6 @@ class KvPlayer : public ClusterView {
     return Fate::scale(
         world_.choose(Choice::kClient, self, plays_, 100 + ++draws_ + (world_.machine(self).boots() << 20)), count);
   }
-
-  void sleep_for(Duration duration) { env_.clock.sleep_for(env_.scheduler, duration); }
 
  private:
   PlayOptions draw_way() {

@@ -9,7 +9,7 @@
 
 #include "core/protocol/reply_reader.h"
 #include "core/protocol/request.h"
-#include "sim/store/clients/words.h"
+#include "sim/store/model/words.h"
 
 namespace mneme::sim {
 
@@ -28,19 +28,6 @@ constexpr std::string_view kCaptureString = "'=&'";
 constexpr size_t kMaxPipelineBytes = 3000;
 constexpr size_t kMaxInlineRequestBytes = 8000;  // escapes may make a line four times as long
 constexpr Duration kLongestPollPause = 5s;
-
-std::string escaped(std::string_view bytes, std::string_view also = {}) {
-  std::string text;
-  for (const char c : bytes) {
-    if (c == '\r' || c == '\n')
-      text += c == '\r' ? "\\r" : "\\n";
-    else if (c < ' ' || c > '~' || also.contains(c))
-      text += fmt::format("\\x{:02x}", static_cast<uint8_t>(c));
-    else
-      text += c;
-  }
-  return text;
-}
 
 std::string unescaped(std::string_view text) {
   std::string bytes;
@@ -157,8 +144,7 @@ class Player {
     if (line.request == kHangUp)
       parties_.erase(line.connection);
     else if (line.request.starts_with(kSleep))
-      env_.clock.sleep_for(env_.scheduler,
-                           std::chrono::milliseconds(leading_number(line.request.substr(kSleep.size()))));
+      sleep_for(env_, std::chrono::milliseconds(leading_number(line.request.substr(kSleep.size()))));
     else if (line.request.starts_with(kDoStep))
       return options_.make_step(line.request.substr(kDoStep.size()) + (line.reply.empty() ? "" : " -> " + line.reply));
     else
@@ -174,7 +160,7 @@ class Player {
       const bool may_pass = options_.make_step && result.error().code == ErrorCode::kUnavailable;
       if (result.error().code != ErrorCode::kCorrupt && !may_pass) return std::unexpected(result.error());
       if (pause > kLongestPollPause) return fail(ErrorCode::kTimeout, result.error().message);
-      env_.clock.sleep_for(env_.scheduler, pause);
+      sleep_for(env_, pause);
     }
   }
 
@@ -206,7 +192,7 @@ class Player {
     const size_t first = options_.cut % bytes.size();
     if (first != 0) {
       TRY(connection.send(bytes.substr(0, first)));
-      env_.clock.sleep_for(env_.scheduler, 1ms);
+      sleep_for(env_, 1ms);
     }
     return connection.send(bytes.substr(first));
   }

@@ -14,8 +14,6 @@
 // cluster has one data shard, their transfers and MGETs are atomic, too. After a split, MGET is not atomic any more,
 // but their transfers are refused, so the total is still 0.
 
-#include <charconv>
-
 #include "sim/store/clients/client_process.h"
 
 namespace mneme::sim {
@@ -38,11 +36,11 @@ class KvTransferClient final : public KvClientProcess {
   Result<void> run(Env& env) override {
     return with_library(env, false, [&](client::Client& client) {
       for_each_operation(env, [&](const PlannedOp& op) {
-        if (op.kind == OpKind::kGet) return check_total(client, op.key % kBanks);
+        if (op.kind == OpKind::kGet) return read_bank(client, op.key % kBanks);
         transfer(env, op);
       });
       log_.begin(env::TraceEvent::kUnplanned);
-      for (uint32_t bank = 0; bank < kBanks; ++bank) check_total(client, bank);
+      for (uint32_t bank = 0; bank < kBanks; ++bank) read_bank(client, bank);
       finally_checked_ = true;
     });
   }
@@ -50,7 +48,7 @@ class KvTransferClient final : public KvClientProcess {
   bool finished() const override { return KvClientProcess::finished() && finally_checked_; }
 
  private:
-  // run() turns each planned GET into a check_total(), and each other planned operation into a transfer().
+  // run() turns each planned GET into a read_bank(), and each other planned operation into a transfer().
   void transfer(Env& env, const PlannedOp& op) {
     const uint32_t bank = op.key % kBanks;
     const int64_t amount = 1 + op.nth % 9;
@@ -69,17 +67,14 @@ class KvTransferClient final : public KvClientProcess {
   }
 
   // Reads a bank's accounts and checks their total. Checks nothing if the read fails. Suspends.
-  void check_total(client::Client& client, uint32_t bank) {
+  void read_bank(client::Client& client, uint32_t bank) {
     Words words{"MGET"};
     for (uint32_t nth = 0; nth < kAccounts; ++nth) words.push_back(account(bank, nth));
     const client::Answer answer = log_.call(client, words);
     if (answer.outcome != client::Outcome::kDone) return;
-    auto reply = answer.reply();
-    auto total = reply ? total_of(*reply) : Result<int64_t>(std::unexpected(reply.error()));
-    if (total && *total == 0) return;
-    const std::string found = total ? fmt::format("their total is {}", *total) : total.error().message;
-    own_.found({"conservation", fmt::format("client c{} read the accounts of bank {}, whose total must be 0: {}",
-                                            own_.number, bank, found)});
+    const auto reply = answer.reply();
+    const Result<void> checked = reply ? check_total(*reply, fmt::format("bank {}", bank)) : error_of(reply);
+    if (!checked) own_.found({"conservation", checked.error().message});
   }
 
   bool finally_checked_ = false;  // all banks were checked after the last operation
@@ -87,17 +82,16 @@ class KvTransferClient final : public KvClientProcess {
 
 }  // namespace
 
-Result<int64_t> total_of(const protocol::Reply& reply) {
+Result<void> check_total(const protocol::Reply& accounts, std::string_view bank) {
   int64_t total = 0;
-  for (const protocol::Reply& account : reply.elements) {
+  for (const protocol::Reply& account : accounts.elements) {
     const int64_t amount = std::strtoll(account.text.c_str(), nullptr, 10);
-    if (!is_null(account) && std::to_string(amount) != account.text)
-      return fail(ErrorCode::kInvalid, fmt::format("an account has the value '{}'", account.text));
+    TRY(demand(is_null(account) || std::to_string(amount) == account.text, "an account has the value '{}'",
+               account.text));
     total += amount;
   }
-  if (reply.elements.size() == kAccounts) return total;
-  return fail(ErrorCode::kInvalid,
-              fmt::format("MGET of {} accounts returned {} values", kAccounts, reply.elements.size()));
+  TRY(demand(accounts.elements.size() == kAccounts, "MGET of {} returned {} values", bank, accounts.elements.size()));
+  return demand(total == 0, "the accounts of {} have a total of {}, not 0", bank, total);
 }
 
 std::unique_ptr<KvClientProcess> make_transfer_client(const ClientParts& parts) {

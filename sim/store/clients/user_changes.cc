@@ -26,7 +26,7 @@ class UserChanges final : public RunPart {
     for (uint32_t nth = 0; nth < options_[KvOption::user_changes]; ++nth) {
       const WorldTime at = time_of(WorldOption::duration) * nth / options_[KvOption::user_changes] + 10 * kMillisecond;
       if (at < world_.now()) continue;  // the previous change has taken too long
-      env.clock.sleep_for(env.scheduler, Duration(at - world_.now()));
+      sleep_for(env, Duration(at - world_.now()));
       TRY(fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
         for (const uint32_t client : {101, 102})
           scope.spawn("administrator", [&, client] { administer(env, client, nth); });

@@ -104,7 +104,7 @@ void KvCluster::replace(uint32_t n, WorldTime down, bool same_address) {
   server.config.cluster.clear();
   server.config.listen = nodes_.address(n);
   // A founder without an id keeps its flags. If all founders could lose their disks, they would found another cluster.
-  if (!same_address || options_[KvOption::regime] == static_cast<int64_t>(Regime::kUnrestricted)) {
+  if (!same_address || may_damage_any_disk(options_)) {
     server.config.founders.clear();
     server.config.advertise = {};
   }
@@ -146,11 +146,6 @@ bool KvCluster::leads(uint32_t n) const {
                              [&](GroupId group) { return group != shard::kMetaGroup && nodes_.leader_of(group) == n; });
 }
 
-std::optional<node::Usage> KvCluster::usage(uint32_t n) const {
-  const auto& read = servers_[n - 1].usage;
-  return read ? std::optional(read()) : std::nullopt;
-}
-
 void KvCluster::boot(uint32_t n) {
   Server& server = servers_[n - 1];
   Machine& machine = world_.machine(n);
@@ -174,9 +169,8 @@ void KvCluster::boot(uint32_t n) {
         node::Ending ending(env.scheduler);
         struct Known {
           node::Ending*& place;
-          Known(node::Ending*& p, node::Ending& e) : place(p) { place = &e; }
           ~Known() { place = nullptr; }
-        } known(server.ending, ending);
+        } known{server.ending = &ending};
         if (external_node) return external_node(env, machine, server.config, ending);
         return node::run_node(env, server.config, {}, &ending);
       },

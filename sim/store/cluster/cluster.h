@@ -72,7 +72,9 @@ class KvCluster final : public FaultHost {
     return servers_[machine - 1].config.cluster_version < node::kClusterVersion;
   }
   // The counters of the machine's node; nothing: it does not run.
-  std::optional<node::Usage> usage(uint32_t machine) const;
+  std::optional<node::Usage> usage(uint32_t n) const {
+    return servers_[n - 1].usage ? std::optional(servers_[n - 1].usage()) : std::nullopt;
+  }
   // What the admin port of the machine's node sees; null: the node does not run, or is external.
   node::Server* service(uint32_t machine) const { return servers_[machine - 1].service; }
   // Whether every node keeps a connection to every other, however many nodes join.

@@ -30,7 +30,7 @@ bool is_torn_anchor(const DiskState& disk, const std::string& path) {
 
 bool KvDamage::may_damage(uint32_t n) const {
   if (nodes_.is_off(n)) return false;
-  if (options_[KvOption::regime] == static_cast<int64_t>(Regime::kUnrestricted)) return true;
+  if (may_damage_any_disk(options_)) return true;
   if (!founded() && !has_other_member(n)) return false;  // the founding needs all founders
   // A machine whose disk was replaced or wiped may have joined as a new node, and a group may have both nodes as
   // members.
@@ -151,15 +151,14 @@ Violation KvDamage::unrepaired() const {
   for (uint32_t n = 1; n <= nodes_.size() && any_damaged_; ++n)
     for (const auto& replica : replicas_.replicas_on(nodes_.id(n)))
       if (const Error* damage = replica->machine().table().files()->damage())
-        return fmt::format("n{} keeps its replica of group {}, although {}", n, replica->group().value,
-                           damage->message);
+        return fmt::format("n{} keeps its replica of group {}, although {}", n, replica->group(), damage->message);
   return {};
 }
 
 // --- Hidden losses
 
 bool KvDamage::may_roll_back(uint32_t n) const {
-  if (options_[KvOption::limit] == static_cast<int64_t>(Limit::kLifted)) return true;
+  if (options_[KvOption::limit] != 0) return true;
   return is_dispensable(n) && (!has_hidden_loss(n) || terms(n) == disks_[n - 1].doubted_in);
 }
 

@@ -10,12 +10,8 @@
 // Parameters of type uint32_t are machine numbers (nodes.h).
 #pragma once
 
-#include <cstdint>
 #include <map>
-#include <optional>
 #include <set>
-#include <string>
-#include <vector>
 
 #include "sim/store/cluster/nodes.h"
 #include "sim/world/world.h"

@@ -15,8 +15,11 @@ class KvInspector final : public Inspector, ClusterView {
     std::string text;
     for (const auto& replica : replicas_of(machine)) {
       const raft::Status& raft = replica->raft().status();
-      text += fmt::format("{}{} {} (term {}, commit {})", text.empty() ? "" : ", ", verb(raft.role),
-                          replica->group().value, raft.term.value, raft.commit.value);
+      text += fmt::format("{}{} {} (term {}, commit {})", text.empty() ? "" : ", ",
+                          raft.role == raft::Role::kLeader     ? "leads"
+                          : raft.role == raft::Role::kFollower ? "follows"
+                                                               : "candidate in",
+                          replica->group(), raft.term, raft.commit);
     }
     return text;
   }
@@ -28,7 +31,7 @@ class KvInspector final : public Inspector, ClusterView {
       const raft::Status& status = raft.status();
       const raft::EntryLog& log = raft.log();
       const kv::StateMachine& machine_state = replica->machine();
-      text += fmt::format("group {}: {} in term {}", replica->group().value, name_of(status.role), status.term.value);
+      text += fmt::format("group {}: {} in term {}", replica->group(), name_of(status.role), status.term);
       if (status.role != raft::Role::kLeader)
         text += status.leader ? fmt::format(", the leader is {}", raft::text_of(status.leader)) : ", knows no leader";
       if (status.vote) text += fmt::format(", voted for {}", raft::text_of(status.vote));
@@ -36,8 +39,7 @@ class KvInspector final : public Inspector, ClusterView {
       if (status.quiescent) text += ", quiescent";
       text += fmt::format("\n  {}\n", raft::text_of(raft.memberships().now()));
       text += fmt::format("  log: last entry {} of term {}; durable up to {}, committed up to {}, applied up to {}\n",
-                          log.last().value, log.last_position().term.value, log.persisted().value, status.commit.value,
-                          status.applied.value);
+                          log.last(), log.last_position().term, log.persisted(), status.commit, status.applied);
       text += fmt::format("  table: {} keys, {} bytes; slots {}\n", machine_state.table().totals().keys,
                           machine_state.table().totals().bytes, machine_state.shard().slots.text());
     }
@@ -48,13 +50,13 @@ class KvInspector final : public Inspector, ClusterView {
     for (const auto& replica : replicas_of(machine)) {
       const kv::StateMachine& state = replica->machine();
       if (!state.shard().slots.contains(slot_of(key))) continue;
-      std::string text = fmt::format("absent, in group {}", replica->group().value);
+      std::string text = fmt::format("absent, in group {}", replica->group());
       const auto visited = visit_stored(world_.machine(machine), state.table(), key, [&](const kv::KeyEntry& entry) {
         if (entry.key != key) return false;
         const int64_t left = entry.value.expire_at_ms - state.table().log_time_ms();
         text = fmt::format("{}{}, in group {}{}", value_in_words(entry.value),
                            kv::is_whole_string(entry.value.kind) && entry.value.bytes.size() > kShownBytes ? "..." : "",
-                           replica->group().value,
+                           replica->group(),
                            entry.value.expire_at_ms == 0 ? "" : fmt::format(", expires in {} ms of log time", left));
         return false;
       });
@@ -75,7 +77,7 @@ class KvInspector final : public Inspector, ClusterView {
                                    abridged(value_in_words(entry.value), kShownBytes));
             return true;
           });
-      text += fmt::format("group {}: {} keys\n{}", replica->group().value, keys, lines);
+      text += fmt::format("group {}: {} keys\n{}", replica->group(), keys, lines);
       if (keys > kShownKeys) text += fmt::format("  and {} more\n", keys - kShownKeys);
       if (!visited) text += fmt::format("  {}\n", visited.error().message);
     }
@@ -88,32 +90,22 @@ class KvInspector final : public Inspector, ClusterView {
       const raft::EntryLog& log = replica->raft().log();
       const uint64_t kept = log.last().value - log.base().index.value;
       const uint64_t shown = std::min(count, kept);
-      text += fmt::format("group {}: the last {} of {} entries after index {}\n", replica->group().value, shown, kept,
-                          log.base().index.value);
+      text += fmt::format("group {}: the last {} of {} entries after index {}\n", replica->group(), shown, kept,
+                          log.base().index);
       for (LogIndex index{log.last().value - shown + 1}; index <= log.last(); index = index.next()) {
         const raft::Entry& entry = log.at(index);
-        text += fmt::format("{:>7}  term {:<2} {:<8} {:<9}  {}\n", index.value, entry.term.value,
-                            index <= log.persisted() ? "durable" : "unsynced",
-                            index <= replica->raft().status().commit ? "committed" : "",
-                            abridged(entry_in_words(entry), kShownBytes));
+        text += fmt::format(
+            "{:>7}  term {:<2} {:<8} {:<9}  {}\n", index, entry.term, index <= log.persisted() ? "durable" : "unsynced",
+            index <= replica->raft().status().commit ? "committed" : "", abridged(entry_in_words(entry), kShownBytes));
       }
     }
     return text;
   }
 
  private:
-  static std::string_view verb(raft::Role role) {
-    if (role == raft::Role::kLeader) return "leads";
-    return role == raft::Role::kFollower ? "follows" : "candidate in";
-  }
-
   static constexpr size_t kShownBytes = 60;      // of a value, or of the commands of an entry
   static constexpr size_t kShownKeys = 20;       // of a replica
   static constexpr size_t kShownWordBytes = 20;  // of a key or an argument in a list
-
-  static std::string abridged(std::string_view text, size_t most) {
-    return fmt::format("{}{}", text.substr(0, most), text.size() > most ? "..." : "");
-  }
 
   // Returns a key or an argument for a list; for binary data only its size.
   static std::string listed_word(std::string_view bytes) {

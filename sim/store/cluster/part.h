@@ -24,6 +24,15 @@ class ClusterView {
   uint32_t pick(uint64_t count, uint64_t what) const {
     return static_cast<uint32_t>(world_.fate().between(1, count, Choice::kMachine, 0, 0, what));
   }
+  // The nodes of the shard map that fit.
+  std::vector<NodeId> nodes_where(const std::function<bool(const shard::Node&)>& fits) const {
+    std::vector<NodeId> some;
+    for (const auto& [id, node] : map_.nodes())
+      if (fits(node)) some.push_back(id);
+    return some;
+  }
+  // Whether the machine of the node runs it.
+  bool serves(NodeId id) const { return nodes_.machine_of(id) != 0 && cluster_.is_serving(nodes_.machine_of(id)); }
   auto replicas_of(uint32_t n) const { return replicas_.replicas_on(nodes_.id(n)); }
   // Null also after a crash, because the fibers that it unwinds may still change the node.
   node::Server* node_on(uint32_t n) const { return world_.machine(n).unwinding() ? nullptr : cluster_.service(n); }

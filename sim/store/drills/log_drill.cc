@@ -31,7 +31,7 @@ class LogDrill {
     TRY(machine_.verdict());
     if (!ended && ended.error().code != ErrorCode::kClosed) return judge_refusal(ended.error());
     if (draw(0, 1) == 0)
-      damage_.strike(machine_, {options_.has_peers, is_end_anchored_, earlier_log_});
+      striker_.strike({options_.has_peers, is_end_anchored_});
     else
       machine_.crash(machine_.draw_crash());
     return {};
@@ -101,11 +101,11 @@ class LogDrill {
   }
 
   ToolMachine& machine_;
-  const DiskImage earlier_log_ = image_of(machine_.disk().tree());
+  LogDamage striker_{machine_};
   const wal::Identity identity_{ClusterId(1), NodeId(draw(1, 2)), Incarnation(1)};
   wal::Options options_{.directory = "wal"};
   LogModel model_{std::bind_front(&ToolMachine::draw, &machine_)};
-  LogDamage damage_;  // since the log was last opened
+  LogDamage::State& damage_ = striker_.state;
   bool is_end_anchored_ = false;
 };
 

@@ -92,11 +92,11 @@ class LogModel {
   static std::string describe_log(const LogContents& contents) {
     std::string text;
     for (const auto& [id, group] : contents.groups)
-      text += fmt::format("[group {}.{}, term {}, vote {}, checkpoint {} at {}, last log {}{}{}]", id.value,
-                          group.generation, group.hard_state.term.value, group.hard_state.vote.value,
-                          group.checkpoint_id, group.checkpoint.index.value, last_of(group).index.value,
-                          group.origin ? ", split child" : "", group.suspect ? ", suspect" : "");
-    for (const auto& [id, generation] : contents.removed) text += fmt::format("[removed {}.{}]", id.value, generation);
+      text +=
+          fmt::format("[group {}.{}, term {}, vote {}, checkpoint {} at {}, last log {}{}{}]", id, group.generation,
+                      group.hard_state.term, group.hard_state.vote.value, group.checkpoint_id, group.checkpoint.index,
+                      last_of(group).index, group.origin ? ", split child" : "", group.suspect ? ", suspect" : "");
+    for (const auto& [id, generation] : contents.removed) text += fmt::format("[removed {}.{}]", id, generation);
     return text.empty() ? "nothing" : text;
   }
 
@@ -208,7 +208,7 @@ class LogModel {
         const auto known = written_.find({id, last.index.next(), entry.term});
         if (known == written_.end() || known->second.previous != last.term ||
             !are_equal_entries(known->second.entry, entry))
-          return wrong(fmt::format("has a wrong entry {} of group {}", entry.index.value, id.value));
+          return wrong(fmt::format("has a wrong entry {} of group {}", entry.index, id));
         last = {entry.index, entry.term};
       }
     }

@@ -53,7 +53,7 @@ class LoneNode {
       // Some kinds of read stall, so that clients and flushes overtake the fiber that makes them.
       auto stall = [&, choice = machine_.draw(0, UINT32_MAX), left = 16](const DiskCall& call) mutable {
         if (call.verb == DiskCall::Verb::kRead && mix(call.kind + choice) % 8 == 0 && left-- > 0)
-          own.clock.sleep_for(own.scheduler, 1ms * machine_.draw(1, 500));
+          sleep_for(own, 1ms * machine_.draw(1, 500));
         return Result<void>();
       };
       GuardedDisk directory(own, stall, kDirectory);
@@ -71,7 +71,7 @@ class LoneNode {
         // Until the node has started, and keys have expired.
         Result<void> result = begin();
         for (Duration pause = 10ms; fails_with(result, ErrorCode::kUnavailable) && pause < 30s; pause *= 2) {
-          env.clock.sleep_for(env.scheduler, pause);
+          sleep_for(env, pause);
           result = begin();
         }
         if (result) result = client({env, *caller, connect});
@@ -121,7 +121,7 @@ class LoneNode {
     for (const auto& [group, replica] : server_->replicas.all()) {
       if (replica->machine().waiting()) continue;
       const Result<void> verified = verify_stored(machine, replica->machine().table(), std::string(kDirectory) + "/");
-      if (!verified) return corrupt("in group {}, {}", group.value, verified.error().message);
+      if (!verified) return corrupt("in group {}, {}", group, verified.error().message);
     }
     return {};
   }

@@ -375,7 +375,7 @@ Result<void> drill_payloads(ToolMachine& machine, uint64_t rounds) {
     Env env = with_tuning(own, tuning);
     return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) -> Result<void> {
       scope.spawn_daemon("lone node", [&] { return node::run_node(env, config); });
-      env.clock.sleep_for(env.scheduler, 5s);  // until the node has founded its cluster
+      sleep_for(env, 5s);  // until the node has founded its cluster
       auto connect = [&](size_t) { return RespConnection::open(env, config.listen, 10s); };
       return error_of(play(env, connect, transcript_of(lines), {.tag = "p", .pipeline = 100}));
     });

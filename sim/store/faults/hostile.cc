@@ -171,7 +171,7 @@ class KvHostile : public ErrandRunner {
       else if (TRY(stream->read(answer)) == 0)
         return {};
     }
-    env.clock.sleep_for(env.scheduler, Duration(plan.duration));
+    sleep_for(env, Duration(plan.duration));
     return {};
   }
 
@@ -194,7 +194,7 @@ class KvHostile : public ErrandRunner {
       streams.push_back(TRY(env.network.connect(nodes_.address(plan.server))));
       TRY(streams.back()->write(as_bytes("\xD7mne")));
     }
-    env.clock.sleep_for(env.scheduler, Duration(plan.duration));
+    sleep_for(env, Duration(plan.duration));
     return {};
   }
 

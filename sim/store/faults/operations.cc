@@ -114,7 +114,7 @@ class Rebalance final : public KvFault<> {
 class ChangeAddress final : public KvFault<> {
  public:
   // The node tells its address to the members of the meta group that it knows, so those must not be kept down.
-  bool draw(const FaultDraws& d) override { return d.options[KvOption::heal] == static_cast<int64_t>(Heal::kAll); }
+  bool draw(const FaultDraws& d) override { return !heals_quorum_first(d.options); }
   void strike(KvFaults& run) const override {
     if (server > run.nodes().founders() || run.nodes().is_replaced(server) || !run.damage().founded())
       return run.harmless(server, "only a founder of a founded cluster can be moved");

@@ -138,7 +138,7 @@ Result<void> reconcile(Options& drawn, const Options& asked, const Fate& fate) {
   // damaged.
   const KvOption fewest = drawn[KvOption::nodes] < 3 ? KvOption::nodes : KvOption::copies;
   const bool minority = drawn[fewest] >= 3;
-  const bool recoverable = drawn[KvOption::regime] == static_cast<int64_t>(Regime::kRecoverable);
+  const bool recoverable = !may_damage_any_disk(drawn);
   for (const FaultKind& kind : kv_fault_kinds()) {
     const std::string_view damage = kind.count.name;
     if (!kind.damages_disk || minority || drawn[damage] == 0 || (!recoverable && asked.asked(damage))) continue;
@@ -208,8 +208,7 @@ Result<Plan> make_plan(const Fate& fate, const Options& options, const PlanEdits
   const int64_t copies = std::min(options[KvOption::nodes], options[KvOption::copies]);
   for (uint64_t i = 0; i < static_cast<uint64_t>(copies - 1) / 2; ++i)
     plan.damageable |= uint64_t{1} << fate.between(1, nodes, Choice::kPlan, 1, i);
-  if (options[KvOption::regime] == static_cast<int64_t>(Regime::kUnrestricted))
-    plan.damageable = ((uint64_t{1} << nodes) - 1) << 1;
+  if (may_damage_any_disk(options)) plan.damageable = ((uint64_t{1} << nodes) - 1) << 1;
   plan.faults = TRY(plan_faults(kv_fault_kinds(), fate, options, fault_targets(options, plan.damageable), edits));
 
   plan.clients = TRY(plan_clients(fate, options, edits));

@@ -5,6 +5,12 @@
 
 #include "core/base/ids.h"
 #include "sim/store/model/history.h"
+#include "sim/store/model/words.h"
+
+template <class Tag>
+struct fmt::formatter<mneme::Id<Tag>> : fmt::formatter<uint64_t> {
+  auto format(mneme::Id<Tag> id, auto& context) const { return fmt::formatter<uint64_t>::format(id.value, context); }
+};
 
 namespace mneme::sim {
 
@@ -24,6 +30,15 @@ using Violation = std::optional<std::string>;
 template <class... Args>
 std::unexpected<Error> corrupt(fmt::format_string<Args...> sentence, Args&&... args) {
   return fail(ErrorCode::kCorrupt, fmt::format(sentence, std::forward<Args>(args)...));
+}
+template <class... Args>
+Result<void> demand(bool holds, fmt::format_string<Args...> otherwise, Args&&... args) {
+  return holds ? Result<void>() : corrupt(otherwise, std::forward<Args>(args)...);
+}
+// The same for a check that may hold later.
+template <class... Args>
+std::unexpected<Error> not_yet(fmt::format_string<Args...> sentence, Args&&... args) {
+  return fail(ErrorCode::kUnavailable, fmt::format(sentence, std::forward<Args>(args)...));
 }
 bool fails_with(const auto& result, ErrorCode code) { return !result && result.error().code == code; }
 bool is_corrupt(const auto& result) { return fails_with(result, ErrorCode::kCorrupt); }

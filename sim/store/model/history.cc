@@ -3,10 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <set>
-
-#include "core/base/check.h"
 
 namespace mneme::sim {
 
@@ -24,19 +21,11 @@ int64_t integer(std::string_view reply) { return std::strtoll(reply.data() + 1, 
 check::Reply to_reply(check::History& history, const OpRecord& record) {
   std::string_view reply = record.reply;
   if (reply.starts_with("-ERR value is not an integer")) return check::Reply::error(check::ReplyKind::kNotAnInteger);
-  switch (record.kind) {
-    case OpKind::kGet:
-    case OpKind::kGetSet: return check::Reply::of(bulk(history, reply));
-    case OpKind::kSet:
-    case OpKind::kSetPx: return check::Reply::nothing();
-    case OpKind::kDel:
-    case OpKind::kCas:
-    case OpKind::kSetNx: return check::Reply::yes(integer(reply) == 1);
-    case OpKind::kIncr:
-    case OpKind::kAppend: return check::Reply::count(integer(reply));
-    case OpKind::kPexpire: break;
-  }
-  return check::Reply::nothing();
+  using enum OpKind;
+  const OpKind kind = record.kind;
+  if (kind == kGet || kind == kGetSet) return check::Reply::of(bulk(history, reply));
+  if (kind == kDel || kind == kCas || kind == kSetNx) return check::Reply::yes(integer(reply) == 1);
+  return kind == kIncr || kind == kAppend ? check::Reply::count(integer(reply)) : check::Reply::nothing();
 }
 
 check::Operation to_operation(check::History& history, const OpRecord& record) {
@@ -85,10 +74,9 @@ std::string shown_reply(std::string_view reply) {
 check::History to_history(const std::vector<OpRecord>& records, std::vector<check::OpId>* ids_out) {
   enum What : uint8_t { kCall, kReturn, kMayExpire };
   std::vector<std::tuple<WorldTime, uint64_t, size_t, What>> events;  // time, order, record
-  std::set<std::string_view> keeps_expiry;
+  std::set<std::string_view> changed_in_place;
   for (const OpRecord& record : records)
-    if (record.kind == OpKind::kAppend || record.kind == OpKind::kIncr || record.kind == OpKind::kCas)
-      keeps_expiry.insert(record.args[1]);
+    if (keeps_expiry(record.kind)) changed_in_place.insert(record.args[1]);
   for (size_t i = 0; i < records.size(); ++i) {
     const OpRecord& record = records[i];
     if (record.on_collection) continue;
@@ -112,7 +100,7 @@ check::History to_history(const std::vector<OpRecord>& records, std::vector<chec
     if (what != kMayExpire) continue;
     const auto key = history.key(record.args[1]);
     // APPEND, INCRBY and CAS change the value and keep its time to live, so any value may expire.
-    const bool exact = record.kind == OpKind::kSetPx && !keeps_expiry.contains(record.args[1]);
+    const bool exact = record.kind == OpKind::kSetPx && !changed_in_place.contains(record.args[1]);
     history.invoke(check::expire(key, exact ? history.value(record.args[2]) : check::kAnyValue), at);
   }
   if (ids_out) *ids_out = std::move(ids);

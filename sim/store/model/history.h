@@ -1,9 +1,7 @@
 // The record of what clients of a kv run did and were told, and its conversion for the linearizability checker.
 #pragma once
 
-#include <cstdint>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "sim/check/history.h"

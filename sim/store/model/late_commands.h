@@ -17,7 +17,7 @@ class LateCommands {
     constexpr size_t kLastCommands = 4;
     for (const auto& [id, node] : map.nodes())
       if (shard::Map copy = map; copy.apply(shard::RemoveNode{id}) && copy.check())
-        return fmt::format("after a removal of node {} from version {} of the map, {}", id.value, map.version(),
+        return fmt::format("after a removal of node {} from version {} of the map, {}", id, map.version(),
                            *copy.check());
     // This command names only the factor that it replaces, so it is valid again when that factor returns.
     if (std::holds_alternative<shard::SetReplicationFactor>(command)) return {};

@@ -27,18 +27,15 @@ class KvLifetimes {
 
   // Reports whether a majority of the group's voters runs and knows the group's time. Call when that may have changed.
   void majority_runs(GroupId group, bool runs, WorldTime now) {
-    auto [at, first] = outages_.try_emplace(group);
-    std::vector<Interval>& outages = at->second;
+    std::vector<Interval>& outages = outages_[group];
     const bool out = !outages.empty() && outages.back().second == kOpen;
-    if (!runs && (first || !out)) outages.emplace_back(now, kOpen);
+    if (!runs && !out) outages.emplace_back(now, kOpen);
     if (runs && out) outages.back().second = now;
   }
 
   // The child of a split has its keys, and so its outages, from the parent.
   void split_off(GroupId child, GroupId parent) {
-    const std::vector<Interval> before = outages_[parent];
-    std::vector<Interval>& own = outages_[child];
-    own.insert(own.begin(), before.begin(), before.end());
+    outages_[child].insert(outages_[child].begin(), outages_[parent].begin(), outages_[parent].end());
   }
 
   // Returns a sentence if the group's log time has gained so much on true time that sessions end while they are in use.
@@ -50,7 +47,7 @@ class KvLifetimes {
     if (const auto outages = outages_.find(group); outages != outages_.end())
       slack_ms += 2 * errors_.wall_ms * std::max<int64_t>(std::ssize(outages->second) - 1, 0);
     if (passed_ms <= true_ms + slack_ms) return std::nullopt;
-    return fmt::format("the log time of group {} has advanced by {} s in {}, so sessions end early", group.value,
+    return fmt::format("the log time of group {} has advanced by {} s in {}, so sessions end early", group,
                        passed_ms / 1000, format_seconds(at));
   }
 
@@ -87,22 +84,15 @@ class KvLifetimes {
 
   using Interval = std::pair<WorldTime, WorldTime>;
 
-  // Whether an outage touches the interval.
-  bool interrupted(GroupId group, WorldTime from, WorldTime to) const {
-    const auto outages = outages_.find(group);
-    return outages != outages_.end() &&
-           std::any_of(outages->second.begin(), outages->second.end(),
-                       [&](const Interval& outage) { return outage.first <= to && outage.second >= from; });
-  }
-
   // B, as defined above.
   WorldTime slack(GroupId group, const Lifetime& life, WorldTime at) const {
     const int64_t rate_error_ppm = std::max(-errors_.slowest_ppm, errors_.fastest_ppm);
     WorldTime slack = kSlack + misjudged(life.ttl_ms, rate_error_ppm);
     if (life.by_wall) slack += errors_.wall_ms * kMillisecond;
     // The wall clocks of two nodes measure the outage: one at its beginning, the other at its end.
-    if (interrupted(group, life.begins, at)) slack += 2 * errors_.wall_ms * kMillisecond;
-    return slack;
+    auto touches = [&](const Interval& outage) { return outage.first <= at && outage.second >= life.begins; };
+    const bool is_interrupted = outages_.contains(group) && std::ranges::any_of(outages_.at(group), touches);
+    return slack + (is_interrupted ? 2 * errors_.wall_ms * kMillisecond : 0);
   }
 
   ClockErrors errors_;

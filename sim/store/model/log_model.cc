@@ -1,12 +1,10 @@
 #include "sim/store/model/log_model.h"
 
 #include <algorithm>
-#include <charconv>
 
 #include "core/base/check.h"
 #include "core/base/hash.h"
 #include "core/kv/internal.h"
-#include "core/protocol/reply.h"
 
 namespace mneme::sim {
 
@@ -84,7 +82,7 @@ void KvModel::apply_unit(const std::vector<Command>& commands, const std::vector
   const bool spread = std::any_of(commands.begin(), commands.end(), [&](const Command& command) {
     return command.size() > 1 && commands[0].size() > 1 && slot_of(command[1]) != slot_of(commands[0][1]);
   });
-  const bool crosses = spread && slots_.size() < kSlots;
+  const bool crosses = spread && shard_.slots.size() < kSlots;
   if (!owns(commands[0])) return refuse("CLUSTERDOWN Hash slot not served");
   if (crosses && !meta.session) return refuse("CROSSSLOT");
   Session* session = meta.session ? use_session(meta.session.value) : nullptr;
@@ -108,13 +106,13 @@ void KvModel::apply_unit(const std::vector<Command>& commands, const std::vector
 KvModel::Session* KvModel::use_session(uint64_t id) {
   forget_idle_sessions();
   const auto found = sessions_.find(id);
-  if (found == sessions_.end()) return slots_.empty() || id <= forgotten_ ? nullptr : &add_session(id);
+  if (found == sessions_.end()) return shard_.slots.empty() || id <= forgotten_ ? nullptr : &add_session(id);
   found->second.used_ms = times_.back();
   return &found->second;
 }
 
 KvModel::Session& KvModel::add_session(uint64_t id) {
-  if (sessions_.size() >= max_sessions_)
+  if (sessions_.size() >= max_sessions)
     forget_session(std::ranges::min_element(sessions_, {}, [](const auto& one) { return one.second.used_ms; }));
   return sessions_[id] = {.used_ms = times_.back()};
 }
@@ -143,23 +141,19 @@ types::Expected KvModel::manage_sessions(const Command& args, size_t position, W
   return 1;
 }
 
-bool KvModel::has_denied_session(SessionId id, WorldTime time) const {
-  const auto denied = denied_.find(id.value);
-  return denied != denied_.end() && denied->second <= time;
-}
-
 void KvModel::forget_session(std::map<uint64_t, Session>::iterator session) {
   forgotten_ = std::max(forgotten_, session->first);
   sessions_.erase(session);
 }
 
-void KvModel::configure(LogIndex index) {
-  skip(index);
-  if (epoch_ != 0) ++epoch_;
+void KvModel::skip(LogIndex index, raft::EntryKind kind) {
+  times_.push_back(times_.back());
+  last_ = index;
+  if (kind == raft::EntryKind::kConfig && shard_.begun()) shard_.epoch = shard_.epoch.next();
 }
 
 bool KvModel::is_stale(kv::BatchReader reader) const {
-  if (epoch_ == 0 || reader.header().epoch.value >= slots_epoch_) return false;
+  if (reader.header().epoch >= shard_.slots_epoch) return false;
   kv::CommandMeta meta;
   std::vector<std::string_view> args;
   while (reader.next(meta, args))
@@ -169,39 +163,26 @@ bool KvModel::is_stale(kv::BatchReader reader) const {
 
 bool KvModel::owns(const std::vector<std::string_view>& args) const {
   if (args.size() < 2 || args[0] == "SESSION" || args[0].starts_with("mneme.")) return true;
-  return slots_.contains(slot_of(first_key(args)));
+  return shard_.slots.contains(slot_of(first_key(args)));
 }
 
-void KvModel::split(const kv::SplitRequest& request) {
-  KvModel& child = children_.emplace_back(request.child, KvModel()).second;
-  child.slots_ = slots_.split_at(request.at);
-  child.epoch_ = child.slots_epoch_ = epoch_ = slots_epoch_ = epoch_ + 1;
+void KvModel::split(GroupId id, const kv::ShardState& state) {
+  KvModel& child = children_.emplace_back(id, KvModel()).second;
+  child.shard_ = state;
   child.times_ = {times_.back(), times_.back()};
   child.last_ = LogIndex(1);
   child.wall_ahead_ = wall_ahead_;
   child.forgotten_ = forgotten_;
   child.sessions_ = sessions_;
   for (const auto& [key, versions] : keys_)
-    if (child.slots_.contains(slot_of(key))) child.put(key, versions.back());
-}
-
-void KvModel::change_shard(const std::vector<std::string_view>& args) {
-  if (args[0] == "mneme.begin" && epoch_ == 0) {
-    Reader slots(args[2]);
-    slots_ = *shard::SlotSet::decode(slots);
-    epoch_ = slots_epoch_ = Reader(args[1]).u64();
-  } else if (args[0] == "mneme.raise" && Reader(args[1]).u64() == epoch_) {
-    ++epoch_;
-  } else if (args[0] == "mneme.divide") {
-    if (const auto request = kv::SplitRequest::decode(args[1]); request->epoch.value == epoch_) split(*request);
-  }
+    if (child.shard_.slots.contains(slot_of(key))) child.put(key, versions.back());
 }
 
 types::Expected KvModel::execute(const Command& args, uint8_t database, size_t position, const Times& times) {
   const std::string_view name = args[0];
   if (name == "SESSION" || name == "mneme.touch") return manage_sessions(args, position, times.applied);
   if (name.starts_with("mneme.")) {
-    change_shard(args);
+    if (const auto child = change_shard(shard_, args)) split(kv::SplitRequest::decode(args[1])->child, *child);
   } else if (name == "FLUSHDB" &&
              (args.size() == 1 || (args.size() == 2 && (args[1] == "SYNC" || args[1] == "ASYNC")))) {
     for (auto& [key, versions] : keys_)

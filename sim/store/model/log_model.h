@@ -1,7 +1,7 @@
 // Replays the log of one group with the model of the commands (model.h), and says what each reply must be. Keeps all
 // versions of every key, so for a read it says what the state was at an index:
 //
-//   for each entry: model.apply(index, payload, times);  // or skip(), configure(); returns the replies
+//   for each entry: model.apply(index, payload, times);  // or skip(); returns the replies
 //   model.read(index, 0, {"GET", "k1"});                 // the reply to a read served at that index
 //
 // Keys: the model follows the strings k0, k1, ... of database 0, and all keys with kSharedPrefix. A command on one of
@@ -23,19 +23,9 @@
 // forgets the least recently used session to make room, ties by id.
 #pragma once
 
-#include <cstdint>
-#include <map>
-#include <optional>
-#include <string>
-#include <string_view>
-#include <vector>
-
-#include "core/base/ids.h"
-#include "core/kv/batch.h"
-#include "core/kv/internal.h"
-#include "core/shard/slot_set.h"
 #include "sim/store/model/commands/call.h"
 #include "sim/store/model/lifetimes.h"
+#include "sim/store/model/shape.h"
 
 namespace mneme::sim {
 
@@ -60,20 +50,19 @@ class KvModel {
     Lifetime life;
     WorldTime at = 0;
   };
-  // Call before the first apply(). Without a call, a group keeps any number of sessions.
-  void limit_sessions(size_t most) { max_sessions_ = most; }
+  size_t max_sessions = SIZE_MAX;  // set it before the first apply()
   // For the meta group: whether, by `time`, it has told a node that it does not know this session.
-  bool has_denied_session(SessionId id, WorldTime time) const;
+  bool has_denied_session(SessionId id, WorldTime time) const {
+    return denied_.contains(id.value) && denied_.at(id.value) <= time;
+  }
 
   // Applies the entry at last() + 1. Returns one answer for each command, valid until the next apply().
   const std::vector<Answer>& apply(LogIndex index, std::string_view payload, const Times& times);
   // The keys that expired by the last apply(), and the keys with a time to live that its commands found.
   const std::vector<LifetimeSighting>& expired() const { return expired_; }
   const std::vector<LifetimeSighting>& found() const { return found_; }
-  // Passes an entry without commands.
-  void skip(LogIndex index) { times_.push_back(times_.back()), last_ = index; }
-  // Applies an entry that changes the group's configuration, which raises the epoch.
-  void configure(LogIndex index);
+  // Passes an entry without commands. A new configuration raises the epoch.
+  void skip(LogIndex index, raft::EntryKind kind);
   LogIndex last() const { return last_; }
   int64_t log_time_ms() const { return times_.back(); }
   // Moves out the models of the split children that entries have made since the last call, by group.
@@ -99,8 +88,7 @@ class KvModel {
                   const kv::CommandMeta& meta, const Times& times);
   // Whether the slots have changed since the batch was routed.
   bool is_stale(kv::BatchReader reader) const;
-  void split(const kv::SplitRequest& request);
-  void change_shard(const std::vector<std::string_view>& args);
+  void split(GroupId id, const kv::ShardState& state);
   bool owns(const std::vector<std::string_view>& args) const;
   const Version& version_at(std::string_view key, LogIndex at) const;
   void put(const std::string& key, Version version);
@@ -129,11 +117,8 @@ class KvModel {
   types::Expected manage_sessions(const Command& args, size_t position, WorldTime applied);
   std::map<uint64_t, Session> sessions_;
   std::map<uint64_t, WorldTime> denied_;  // by session: when it was first asked for in vain
-  size_t max_sessions_ = SIZE_MAX;
-  uint64_t forgotten_ = 0;    // the highest id of a session that was removed
-  uint64_t epoch_ = 0;        // 0: the group has no shard yet
-  uint64_t slots_epoch_ = 0;  // at which the slots last changed
-  shard::SlotSet slots_;
+  uint64_t forgotten_ = 0;                // the highest id of a session that was removed
+  kv::ShardState shard_;
   std::vector<std::pair<GroupId, KvModel>> children_;
   std::vector<Answer> answers_;
   std::multimap<int64_t, std::string> deadlines_;  // by expiry; includes keys whose expiry has changed since

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "sim/store/model/words.h"
+
 namespace mneme::sim::types {
 
 namespace {
@@ -66,10 +68,6 @@ Expected Model::reply_to(const Words& command, const protocol::Reply& seen) {
 Result<void> Model::check(const Words& command, const protocol::Reply& reply) {
   return verdict_on(command, reply_to(command, reply).difference(reply));
 }
-
-void Model::execute(const Words& command) { reply_to(command, {}); }
-
-bool Model::would_block(const Words& command) const { return Model(*this).check(command, {}).has_value(); }
 
 void Model::expire() {
   for (auto& [number, keys] : state_.databases)

@@ -20,10 +20,10 @@ class Model {
   // Executes the command, and judges the store's reply.
   Result<void> check(const Words& command, const protocol::Reply& reply);
   // For a command whose reply was lost; not for one with kChooses.
-  void execute(const Words& command);
+  void execute(const Words& command) { reply_to(command, {}); }
 
   // Whether a blocking command finds nothing.
-  bool would_block(const Words& command) const;
+  bool would_block(const Words& command) const { return Model(*this).check(command, {}).has_value(); }
   void limit_user(bool is_limited) { state_.is_limited = is_limited; }
   // The model has no clock. This deletes the keys whose time to live is not years long; the client waits for them.
   void expire();

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "core/base/check.h"
 #include "core/kv/internal.h"
 
 namespace mneme::sim {
@@ -14,7 +13,7 @@ namespace {
 std::string text_of(const shard::Configuration& configuration) {
   std::string out;
   for (const shard::Member& member : configuration)
-    out += fmt::format("{}n{}.{}{}", out.empty() ? "" : " ", member.replica.node.value, member.replica.generation,
+    out += fmt::format("{}n{}.{}{}", out.empty() ? "" : " ", member.replica.node, member.replica.generation,
                        member.role == shard::Role::kVoter ? "" : fmt::format("/{}", static_cast<int>(member.role)));
   return out;
 }
@@ -45,6 +44,21 @@ std::vector<std::vector<std::string_view>> commands_of(const raft::Entry& entry)
   return commands;
 }
 
+std::optional<kv::ShardState> change_shard(kv::ShardState& state, const std::vector<std::string_view>& args) {
+  const Epoch epoch(args.size() > 1 ? kv::decode_number(args[1]).value_or(0) : 0);
+  if (args[0] == "mneme.raise" && state.begun() && state.epoch == epoch) state.epoch = epoch.next();
+  if (args[0] == "mneme.begin" && !state.begun())
+    if (const auto slots = kv::decode_slots(args[2])) state = {epoch, epoch, *slots};
+  if (args[0] != "mneme.divide") return {};
+  const auto request = kv::SplitRequest::decode(args[1]);
+  if (!request || request->epoch != state.epoch) return {};
+  shard::SlotSet kept = state.slots;
+  const shard::SlotSet given = kept.split_at(request->at);
+  if (kept.empty() || given.empty()) return {};  // a split that leaves one side without slots is refused
+  state = {state.epoch.next(), state.epoch.next(), kept};
+  return kv::ShardState{state.epoch, state.epoch, given};
+}
+
 std::vector<GroupId> KvShape::groups() const {
   std::vector<GroupId> ids;
   for (const auto& [id, group] : groups_) ids.push_back(id);
@@ -71,12 +85,12 @@ Violation KvShape::applied(GroupId id, const raft::Entry& entry) {
   Group& group = groups_[id];
   if (entry.index <= group.last) return {};
   if (entry.index != group.last.next())
-    return fmt::format("group {} applies index {}, but no replica has applied the index after {}", id.value,
-                       entry.index.value, group.last.value);
+    return fmt::format("group {} applies index {}, but no replica has applied the index after {}", id, entry.index,
+                       group.last);
   group.last = entry.index;
   if (entry.kind == raft::EntryKind::kConfig) return configure(id, group, entry);
   if (entry.kind == raft::EntryKind::kData && !kv::BatchReader::open(*entry.payload))
-    return fmt::format("index {} of group {} is not a batch", entry.index.value, id.value);
+    return fmt::format("index {} of group {} is not a batch", entry.index, id);
   for (const auto& args : commands_of(entry))
     if (auto wrong = args[0].starts_with("mneme.") ? execute(id, entry.index, args) : std::nullopt) return wrong;
   return {};
@@ -84,13 +98,13 @@ Violation KvShape::applied(GroupId id, const raft::Entry& entry) {
 
 Violation KvShape::configure(GroupId id, Group& group, const raft::Entry& entry) {
   auto next = raft::decode_configuration(*entry.payload);
-  if (!next) return fmt::format("index {} of group {} is not a configuration", entry.index.value, id.value);
+  if (!next) return fmt::format("index {} of group {} is not a configuration", entry.index, id);
   Since since = now(group);
   const std::vector<ReplicaId> after = next->members();
   for (ReplicaId member : after)
     if (group.removed.contains(member))
       return fmt::format("n{}'s replica of group {} with generation {} was removed, and is a member again at index {}",
-                         member.node().value, id.value, member.generation(), entry.index.value);
+                         member.node(), id, member.generation(), entry.index);
   for (ReplicaId member : since.configuration.members())
     if (std::ranges::count(after, member) == 0) group.removed.insert(member);
   since.index = entry.index;
@@ -106,43 +120,22 @@ Violation KvShape::configure(GroupId id, Group& group, const raft::Entry& entry)
 
 Violation KvShape::execute(GroupId id, LogIndex index, const std::vector<std::string_view>& args) {
   if (args[0] == "mneme.alter") return id == shard::kMetaGroup ? change_map(args[1]) : std::nullopt;
-  if (args[0] == "mneme.divide") return split(id, index, args[1]);
-  Group& group = groups_[id];
-  Since since = now(group);
-  since.index = index;
-  const auto epoch = args.size() > 1 ? kv::decode_number(args[1]) : Result<uint64_t>(0);
-  if (args[0] == "mneme.begin" && !since.state.begun()) {
-    const auto slots = kv::decode_slots(args[2]);
-    if (!epoch || !slots) return fmt::format("group {} begins with no slots at index {}", id.value, index.value);
-    since.state = {Epoch(*epoch), Epoch(*epoch), *slots};
-    group.history.push_back(since);
-    return check_slots();
-  }
-  if (args[0] == "mneme.raise" && epoch && since.state.begun() && since.state.epoch == Epoch(*epoch)) {
-    since.state.epoch = since.state.epoch.next();
-    group.history.push_back(since);
-  }
-  return {};
-}
-
-Violation KvShape::split(GroupId id, LogIndex index, std::string_view bytes) {
-  const auto request = kv::SplitRequest::decode(bytes);
-  if (!request) return {};
   Since since = now(groups_[id]);
-  if (since.state.epoch != request->epoch) return {};
-  const shard::SlotSet slots = since.state.slots.split_at(request->at);
-  // A split that leaves one side without slots is refused.
-  if (slots.empty() || since.state.slots.empty()) return {};
-  const auto configuration = raft::decode_configuration(request->configuration);
-  if (!configuration) return fmt::format("the split of group {} has no configuration for its child", id.value);
-  if (auto there = groups_.find(request->child); there != groups_.end() && there->second.last)
-    return fmt::format("group {} is split off group {}, but existed before", request->child.value, id.value);
   since.index = index;
-  since.state.epoch = since.state.slots_epoch = since.state.epoch.next();
+  const std::optional<kv::ShardState> split_off = change_shard(since.state, args);
+  if (args[0] == "mneme.begin" && !since.state.begun())
+    return fmt::format("group {} begins with no slots at index {}", id, index);
+  if (since.state == now(groups_[id]).state) return {};
   groups_[id].history.push_back(since);
-  const Since child{LogIndex(1), {since.state.epoch, since.state.epoch, slots}, *configuration};
-  splits_[{id, index}] = splits_[{request->child, child.index}] = {id, index.prev()};
-  groups_[request->child] = {child.index, {child}, {}, child.index, {child.index}, {*configuration}};
+  if (!split_off) return check_slots();
+  const kv::SplitRequest request = *kv::SplitRequest::decode(args[1]);
+  const auto configuration = raft::decode_configuration(request.configuration);
+  if (!configuration) return fmt::format("the split of group {} has no configuration for its child", id);
+  if (groups_[request.child].last)
+    return fmt::format("group {} is split off group {}, but existed before", request.child, id);
+  const Since child{LogIndex(1), *split_off, *configuration};
+  splits_[{id, index}] = splits_[{request.child, child.index}] = {id, index.prev()};
+  groups_[request.child] = {child.index, {child}, {}, child.index, {child.index}, {*configuration}};
   return check_slots();
 }
 
@@ -156,7 +149,7 @@ Violation KvShape::check_slots() {
     slots += state.slots.size();
     begun += id >= shard::kFirstDataGroup && id.value < shard::kFirstDataGroup.value + founding_ && state.begun();
     if (all.size() != slots)
-      return fmt::format("group {} has slots that another group has, too: {}", id.value, state.slots.text());
+      return fmt::format("group {} has slots that another group has, too: {}", id, state.slots.text());
   }
   whole_ = whole_ || begun == founding_;
   if (whole_ && slots != kSlots) return fmt::format("of {} slots, {} have no group any more", kSlots, kSlots - slots);
@@ -170,15 +163,15 @@ Violation KvShape::check_shard(const shard::Shard& shard) const {
     for (const Since& each : found->second.history) since = each.state.epoch == shard.epoch() ? &each : since;
   if (!since) {
     if (shard.epoch() == Epoch(1)) return {};  // founded, but its log has not begun yet
-    return fmt::format("the map has shard {} at epoch {}, which its log has not", id, shard.epoch().value);
+    return fmt::format("the map has shard {} at epoch {}, which its log has not", id, shard.epoch());
   }
   if (since->state.slots != shard.slots)
     return fmt::format("the map gives shard {} the slots {} at epoch {}, its log {}", id, shard.slots.text(),
-                       shard.epoch().value, since->state.slots.text());
+                       shard.epoch(), since->state.slots.text());
   const shard::Configuration members = in_the_map(since->configuration);
   if (shard.epoch() != Epoch(1) && members != shard.configuration())
     return fmt::format("the map says that shard {} consists of {} at epoch {}, its log {}", id,
-                       text_of(shard.configuration()), shard.epoch().value, text_of(members));
+                       text_of(shard.configuration()), shard.epoch(), text_of(members));
   return {};
 }
 
@@ -195,18 +188,17 @@ Violation KvShape::change_map(std::string_view bytes) {
     if (auto wrong = check_shard(shard)) return wrong;
     const shard::Shard* old = before.shard(group);
     if (old && shard.epoch() < old->epoch())
-      return fmt::format("the map's epoch of shard {} fell from {} to {}", group.value, old->epoch().value,
-                         shard.epoch().value);
+      return fmt::format("the map's epoch of shard {} fell from {} to {}", group, old->epoch(), shard.epoch());
     if (!old || !shard.operation) continue;
     const shard::Operation& operation = *shard.operation;
     const bool is_new = operation.id != old->last_operation();
     if (is_new && old->pending())
-      return fmt::format("operation {} on shard {} was begun before operation {} had ended", operation.id.value,
-                         group.value, old->last_operation().value);
+      return fmt::format("operation {} on shard {} was begun before operation {} had ended", operation.id, group,
+                         old->last_operation());
     if (const shard::Node* target = map_.node(operation.target.node);
         is_new && target && target->state != shard::NodeState::kUp)
-      return fmt::format("operation {} on shard {} ({}) was begun while n{} was {}", operation.id.value, group.value,
-                         text_of(operation.action), target->id.value, name_of(target->state));
+      return fmt::format("operation {} on shard {} ({}) was begun while n{} was {}", operation.id, group,
+                         text_of(operation.action), target->id, name_of(target->state));
     if (after_step &&
         (is_new || operation.step != old->operation->step || operation.pending() != old->operation->pending()))
       after_step(shard);
@@ -224,8 +216,8 @@ Violation KvShape::shown(NodeId node, GroupId id, LogIndex applied, const kv::Sh
   return fmt::format(
       "n{} at index {} of group {} has the slots {} at epoch {} (since {}), its log gives {} at epoch {} "
       "(since {})",
-      node.value, applied.value, id.value, state.slots.text(), state.epoch.value, state.slots_epoch.value,
-      expected.slots.text(), expected.epoch.value, expected.slots_epoch.value);
+      node, applied, id, state.slots.text(), state.epoch, state.slots_epoch, expected.slots.text(), expected.epoch,
+      expected.slots_epoch);
 }
 
 }  // namespace mneme::sim

@@ -12,14 +12,10 @@
 // The caller passes entries and replicas in. Each check returns a sentence about a violation, or nothing.
 #pragma once
 
-#include <cstdint>
 #include <functional>
 #include <map>
 #include <optional>
 #include <set>
-#include <string>
-#include <string_view>
-#include <vector>
 
 #include "core/kv/batch.h"
 #include "core/kv/shard_state.h"
@@ -34,6 +30,9 @@ namespace mneme::sim {
 shard::Configuration in_the_map(const raft::Configuration& configuration);
 // None if the entry is no batch. They point into the entry.
 std::vector<std::vector<std::string_view>> commands_of(const raft::Entry& entry);
+
+// Applies an internal command to a shard's slots and epoch. Returns the state of the child if the command splits.
+std::optional<kv::ShardState> change_shard(kv::ShardState& state, const std::vector<std::string_view>& args);
 
 class KvShape {
  public:
@@ -93,7 +92,6 @@ class KvShape {
   // These apply one entry or command. Each returns a sentence about a violation, or nothing.
   Violation configure(GroupId id, Group& group, const raft::Entry& entry);
   Violation execute(GroupId id, LogIndex index, const std::vector<std::string_view>& args);
-  Violation split(GroupId id, LogIndex index, std::string_view request);
   Violation change_map(std::string_view command);
   // Compares what the map says of a shard with the shard's log.
   Violation check_shard(const shard::Shard& shard) const;

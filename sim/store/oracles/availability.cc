@@ -62,7 +62,7 @@ class KvAvailability final : public RunPart {
  private:
   Result<void> run(Env& env) {
     return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
-      for (std::set<GroupId> visited;; env.clock.sleep_for(env.scheduler, Duration(election_timeout_))) {
+      for (std::set<GroupId> visited;; sleep_for(env, Duration(election_timeout_))) {
         for (const auto& entry : map_.shards()) {
           const GroupId group = entry.first;
           if (group == shard::kMetaGroup || !visited.insert(group).second) continue;
@@ -80,17 +80,21 @@ class KvAvailability final : public RunPart {
     uint64_t boots = 0;                                        // of the sick machine
     std::map<std::pair<uint32_t, GroupId>, WorldTime> served;  // when each machine last served each shard
     std::map<std::pair<uint32_t, GroupId>, std::string> failure;
-    std::map<uint32_t, WorldTime> ready_at;  // by machine
-    WorldTime unready_at = 0;                // of the sick machine
+    std::map<std::pair<std::string_view, uint32_t>, WorldTime> absent_at;  // see lasted()
     std::optional<size_t> full_queue;        // bytes in the sick node's queue when it was first seen congested
     std::map<GroupId, LogIndex> last_entry;  // of its replicas at that time
     uint64_t durable_frames = 0;             // of its log
-    WorldTime starvation_unknown_at = 0;
-    WorldTime no_stuck_write_at = 0;
     std::map<GroupId, std::pair<Term, WorldTime>> leading;  // see judge_behind()
   };
 
   bool is_sick(uint32_t machine) const { return machine == episode_.fault->server && episode_.fault->peer == 0; }
+
+  // For how long in this episode all samples have found the machine in that state.
+  WorldTime lasted(std::string_view state, uint32_t machine, bool is_in_state) {
+    WorldTime& absent_at = episode_.absent_at.try_emplace({state, machine}, episode_.begun).first->second;
+    if (!is_in_state) absent_at = world_.now();
+    return world_.now() - absent_at;
+  }
 
   // A process that is blocked does not answer a probe.
   bool is_ready(uint32_t machine) const {
@@ -116,7 +120,7 @@ class KvAvailability final : public RunPart {
   }
 
   void keep_visiting(Env& env, uint32_t machine, GroupId group) {
-    for (;; env.clock.sleep_for(env.scheduler, Duration(election_timeout_ / 2))) {
+    for (;; sleep_for(env, Duration(election_timeout_ / 2))) {
       if (!episode_.fault) continue;
       const std::string key = key_in(map_.shard(group)->slots, "available");
       const Result<void> visited = key.empty() ? Result<void>() : visit(env, machine, key);
@@ -146,7 +150,7 @@ class KvAvailability final : public RunPart {
       const auto served = episode_.served.find(place);
       const WorldTime since = served == episode_.served.end() ? episode_.begun : served->second;
       if (place.first == machine && world_.now() - since > within)
-        return fmt::format("has not served shard {} for {} ({})", place.second.value, format_seconds(within), failure);
+        return fmt::format("has not served shard {} for {} ({})", place.second, format_seconds(within), failure);
     }
     return {};
   }
@@ -159,27 +163,23 @@ class KvAvailability final : public RunPart {
     if (auto wrong = judge_leaders_of(*server)) return wrong;
     if (!server->config.monitored) return {};
     const std::optional<std::string> obstacle = server->health.obstacle();
-    WorldTime& ready_at = episode_.ready_at.try_emplace(machine, episode_.begun).first->second;
-    if (!obstacle) ready_at = world_.now();
-    if (world_.now() - ready_at <= within) return {};
+    if (lasted("not ready", machine, obstacle.has_value()) <= within) return {};
     return fmt::format("has not been ready for {} ({})", format_seconds(within), *obstacle);
   }
 
   Violation judge_sick(uint32_t machine) {
     if (!cluster_.is_serving(machine) || world_.machine(machine).boots() != episode_.boots)
       return fmt::format("has ended ({})", cluster_.state(machine));
-    if (!has_stuck_write(machine)) episode_.no_stuck_write_at = world_.now();
-    if (world_.now() - std::max(episode_.no_stuck_write_at, episode_.begun) > election_timeout_)
+    if (lasted("stuck write", machine, has_stuck_write(machine)) > election_timeout_)
       return "lets a write wait at a replica that cannot apply it";
-    if (!is_ready(machine)) episode_.unready_at = world_.now();
     const WorldTime within = kServedTimeouts * election_timeout_ + request_timeout_;
-    if (world_.now() - std::max(episode_.unready_at, episode_.begun) > within)
+    if (lasted("ready", machine, is_ready(machine)) > within)
       if (const auto wrong = unserved(machine, within)) return "is ready, but " + *wrong;
     if (world_.now() - episode_.begun > kServedTimeouts * election_timeout_ &&
         is_evident(*episode_.fault, world_.machine(machine), cluster_.config(machine)))
       for (const GroupId group : replicas_.groups())
         if (group != shard::kMetaGroup && nodes_.leader_of(group) == machine)
-          return fmt::format("leads shard {} after {}", group.value, format_seconds(world_.now() - episode_.begun));
+          return fmt::format("leads shard {} after {}", group, format_seconds(world_.now() - episode_.begun));
     if (auto wrong = judge_starved(machine)) return wrong;
     if (auto wrong = judge_behind(machine)) return wrong;
     return judge_hung(machine);
@@ -197,7 +197,7 @@ class KvAvailability final : public RunPart {
       const bool may_stand =
           replica->raft().memberships().now().votes(status.id) && !status.reluctant && !status.suspect;
       if (may_stand && status.leader.node() == sick)
-        return fmt::format("still follows a leader of group {} that has been silent for {}", group.value,
+        return fmt::format("still follows a leader of group {} that has been silent for {}", group,
                            format_seconds(most.count()));
     }
     return {};
@@ -232,7 +232,7 @@ class KvAvailability final : public RunPart {
           std::ranges::none_of(raft.memberships().now().voters, is_fit))
         excused_until = std::max(excused_until, world_.now());
       if (world_.now() > excused_until + election_timeout_)
-        return fmt::format("keeps group {}, although it is behind in applying and another voter is not", group.value);
+        return fmt::format("keeps group {}, although it is behind in applying and another voter is not", group);
     }
     return {};
   }
@@ -244,12 +244,11 @@ class KvAvailability final : public RunPart {
       if (const node::Server* other = cluster_.service(n); other && n != machine)
         is_known &= other->peers.liveness.symptoms_of(nodes_.id(machine)).starved &&
                     other->peers.sickness.own().severity() == 0;
-    if (!is_known) episode_.starvation_unknown_at = world_.now();
     const WorldTime within = kStarvedTimeouts * election_timeout_;
-    if (world_.now() - std::max(episode_.starvation_unknown_at, episode_.begun) <= within) return {};
+    if (lasted("known as starved", machine, is_known) <= within) return {};
     for (const GroupId group : replicas_.groups())
       if (nodes_.leader_of(group) == machine)
-        return fmt::format("leads group {}, {} after it has told all that it is starved", group.value,
+        return fmt::format("leads group {}, {} after it has told all that it is starved", group,
                            format_seconds(within));
     return {};
   }
@@ -264,7 +263,7 @@ class KvAvailability final : public RunPart {
     if (is_ready(machine)) return "is ready, " + hangs;
     for (const auto& replica : replicas_of(machine)) {
       if (replica->raft().status().role == raft::Role::kLeader)
-        return fmt::format("leads group {}, {}", replica->group().value, hangs);
+        return fmt::format("leads group {}, {}", replica->group(), hangs);
       const size_t queued = replica->log_writer().waiting_bytes();
       // While only reads hang, the log goes on, and its queue is full for moments.
       if (const uint64_t frame = replica->log_writer().durable_frames();
@@ -279,7 +278,7 @@ class KvAvailability final : public RunPart {
       if (!episode_.full_queue) continue;
       const LogIndex last = replica->raft().log().last();
       if (last > episode_.last_entry.try_emplace(replica->group(), last).first->second)
-        return fmt::format("goes on taking entries of group {}, {}", replica->group().value, hangs);
+        return fmt::format("goes on taking entries of group {}, {}", replica->group(), hangs);
     }
     return {};
   }

@@ -63,7 +63,7 @@ class KvBounds final : public RunPart {
         // A power loss may bring removed files back. The replica removes them again before it hears of a leader.
         const raft::View* seen = nodes_.last_seen(n, group);
         const bool counts = seen && seen->leader;
-        note(growth_.check(n, group, counts ? disk.contents(fmt::format("group-{}", group.value)).files : 0, seen));
+        note(growth_.check(n, group, counts ? disk.contents(fmt::format("group-{}", group)).files : 0, seen));
       }
     }
   }

@@ -56,7 +56,7 @@ class KvCosts final : public RunPart {
       const int64_t ms = static_cast<int64_t>(state.work() - wait.work) * options_["work_time"] / 100 / kMillisecond;
       if (ms > options_[KvOption::longest_wait])
         report("long wait", "n{} has worked for {} ms in group {} without finishing entry {}; the limit is {} ms", n,
-               ms, replica->group().value, wait.applied.next().value, options_[KvOption::longest_wait]);
+               ms, replica->group(), wait.applied.next(), options_[KvOption::longest_wait]);
     }
   }
 

@@ -35,8 +35,7 @@ class Fairness final : public RunPart {
       else if (!is_held(batch.origin.node))
         batch.needless_wait += std::min(batch.seen_at - seen_at, duration_of(KvOption::heartbeat));
       if (batch.needless_wait > Duration(2 * timeout_))
-        report("fairness", "n{} lets a client of group {} wait, although {}", batch.origin.node.value,
-               call->group.value, why);
+        report("fairness", "n{} lets a client of group {} wait, although {}", batch.origin.node, call->group, why);
     }
     for (uint32_t n = 1; n <= nodes_.size() && options_[KvOption::memory] != 0; ++n) check_cache(n);
   }
@@ -79,7 +78,7 @@ class Fairness final : public RunPart {
   void sending(uint64_t connection, const kv::Origin& origin) {
     const Batch before = std::exchange(batches_[connection], {origin, world_.now()});
     if (world_.now() < before.pause_until && !is_old(before) && faults_.others_over_at() < before.sent_at)
-      report("fairness", "n{} sends a client's next batch right after its costly one", origin.node.value);
+      report("fairness", "n{} sends a client's next batch right after its costly one", origin.node);
   }
 
   static bool is_at_work(const replica::Replica& replica, const Batch& batch) {
@@ -135,7 +134,7 @@ class Fairness final : public RunPart {
     kv::CommandMeta meta;
     for (std::vector<std::string_view> args; batch->next(meta, args);)
       if ((meta.flags & kv::kInTransaction) != 0)
-        report("fairness", "the transaction in entry {} has no budget", entry.index.value);
+        report("fairness", "the transaction in entry {} has no budget", entry.index);
   }
 
   const KvFaults& faults_;

@@ -21,6 +21,13 @@
 
 namespace mneme::sim {
 
+inline std::optional<Finding> beyond(const char* property, uint64_t node, std::string_view what, uint64_t figure,
+                                     uint64_t bound, GroupId group = {}) {
+  if (figure <= bound) return std::nullopt;
+  const std::string of_group = group ? fmt::format(" of group {}", group) : "";
+  return Finding{property, fmt::format("n{} has {} {}{}; the bound is {}", node, figure, what, of_group, bound)};
+}
+
 class KvGrowth {
  public:
   // `largest_planned`: bytes of the largest value, which in a written plan may exceed what the options draw.
@@ -103,13 +110,6 @@ class KvGrowth {
   // BUGGIFY begins a new segment before the old one is full, at most once in this many frames.
   static constexpr uint64_t kEarlySegments = 16;
 
-  static std::optional<Finding> beyond(const char* property, uint64_t node, std::string_view what, uint64_t figure,
-                                       uint64_t bound, GroupId group = {}) {
-    if (figure <= bound) return std::nullopt;
-    const std::string of_group = group ? fmt::format(" of group {}", group.value) : "";
-    return Finding{property, fmt::format("n{} has {} {}{}; the bound is {}", node, figure, what, of_group, bound)};
-  }
-
   uint64_t bytes_upto(GroupId group, LogIndex index) const {
     auto found = bytes_.find(group);
     if (index.value == 0 || found == bytes_.end() || found->second.empty()) return 0;
@@ -141,8 +141,7 @@ struct Amount {
 inline std::optional<Finding> first_beyond(uint32_t machine, std::string_view when,
                                            std::initializer_list<Amount> amounts) {
   for (const auto& [what, value, bound] : amounts)
-    if (value > bound)
-      return Finding{"resources", fmt::format("n{} has {} {}; the bound{} is {}", machine, value, what, when, bound)};
+    if (value > bound) return beyond("resources", machine, fmt::format("{}{}", what, when), value, bound);
   return {};
 }
 

@@ -56,15 +56,15 @@ class KeyTracer final : public RunPart {
     const Reading now{fmt::format("n{}{}", n, event), *keys};
     // A split changes no key, so each half is compared with the parent before it.
     if (const auto [parent, index] = shape_.split_before(group, state.applied()); readings_.contains({parent, index})) {
-      Reading before{fmt::format("group {} before its split", parent.value), readings_[{parent, index}].keys};
+      Reading before{fmt::format("group {} before its split", parent), readings_[{parent, index}].keys};
       std::erase_if(before.keys, [&](const auto& key) {
         const bool is_swept = key.second.second <= state.table().log_time_ms() && !now.keys.contains(key.first);
         return is_swept || !state.shard().slots.contains(slot_of(key.first.first));
       });
       compare(before, now, replica);
       for (const auto& [key, value] : before.keys)
-        moves_[key.first] = fmt::format("entry {} has split group {}, and put {} into group {}", index.next().value,
-                                        parent.value, key.first, group.value);
+        moves_[key.first] = fmt::format("entry {} has split group {}, and put {} into group {}", index.next(), parent,
+                                        key.first, group);
     }
     compare(readings_.try_emplace({group, state.applied()}, now).first->second, now, replica);
   }
@@ -77,8 +77,8 @@ class KeyTracer final : public RunPart {
     const char* how = !now.keys.contains(key)    ? "lacks"
                       : first.keys.contains(key) ? "has another value or index entry of"
                                                  : "has an entry of";
-    difference_ = fmt::format("at index {} of group {}, {} {} the key {:?}, unlike {}",
-                              replica.machine().applied().value, replica.group().value, now.who, how, key.first,
+    difference_ = fmt::format("at index {} of group {}, {} {} the key {:?}, unlike {}", replica.machine().applied(),
+                              replica.group(), now.who, how, key.first,
                               now.who.starts_with(first.who + " ") ? "before" : first.who);
     world_.trace().record(0, "difference", difference_, env::Level::kInfo);  // a crash leaves only the trace
   }

@@ -10,8 +10,8 @@
 #include "core/protocol/resp.h"
 #include "core/shard/types.h"
 #include "sim/check/commit_order.h"
-#include "sim/store/clients/words.h"
 #include "sim/store/model/log_model.h"
+#include "sim/store/model/words.h"
 
 namespace mneme::sim {
 
@@ -56,7 +56,7 @@ class LogJudge {
           return Finding{
               "batch number",
               fmt::format("n{} has given the batches of {} and {} the same number, so it can confuse their outcomes",
-                          origin.node.value, records_[other].text(), records_[i].text()),
+                          origin.node, records_[other].text(), records_[i].text()),
               {records_[other], records_[i]}};
 
     std::map<GroupId, std::vector<Place>> places;
@@ -110,21 +110,22 @@ class LogJudge {
   std::optional<Finding> replay(GroupId id, std::vector<Place>& places) {
     const std::vector<AgreedLogs::Applied>& log = logs_.groups.at(id);
     KvModel& model = models_[id];
-    model.limit_sessions(max_sessions_);
+    model.max_sessions = max_sessions_;
     int64_t first_ms = 0;  // the log time of the first entry that has one
     for (LogIndex index = model.last().next(); index.value <= log.size(); index = index.next()) {
       const AgreedLogs::Applied& entry = log[index.value - 1];
       if (!entry.known)
         return Finding{"log", fmt::format("no replica was seen to apply index {} of group {}, though {} was applied",
-                                          index.value, id.value, log.size())};
-      if (entry.kind == raft::EntryKind::kConfig) model.configure(index);
-      if (entry.kind == raft::EntryKind::kNoop) model.skip(index);
-      if (entry.kind != raft::EntryKind::kData) continue;
+                                          index, id, log.size())};
+      if (entry.kind != raft::EntryKind::kData) {
+        model.skip(index, entry.kind);
+        continue;
+      }
       auto reader = kv::BatchReader::open(*entry.payload);
       if (const int64_t back_ms = model.log_time_ms() - reader->header().log_time_ms; back_ms > 0)
         return Finding{"time to live", fmt::format("log time goes back by {} ms at index {} of group {}, so keys stay "
                                                    "beyond their expiry",
-                                                   back_ms, index.value, id.value)};
+                                                   back_ms, index, id)};
       // The meta group has no keys whose expiry would show a wrong log time.
       if (id == shard::kMetaGroup) {
         if (first_ms == 0) first_ms = reader->header().log_time_ms;
@@ -145,7 +146,7 @@ class LogJudge {
       for (size_t position = 0; position < given.size(); ++position) {
         if (given[position].reply.is_error(KvModel::kUnknownCommand))
           return Finding{"model", fmt::format("the model does not know command {} of the entry at index {} of group {}",
-                                              position + 1, index.value, id.value)};
+                                              position + 1, index, id)};
         auto found = asked_.find(command_id(origin, position));
         if (found == asked_.end()) continue;
         const size_t record = found->second;
@@ -157,7 +158,7 @@ class LogJudge {
         }
         if (placed_[record])
           return about({records_[record]}, "exactly once",
-                       "was executed twice, the second time at index {} of group {}", index.value, id.value);
+                       "was executed twice, the second time at index {} of group {}", index, id);
         placed_[record] = true;
         places.push_back({index, false, position, record});
       }
@@ -233,14 +234,14 @@ class LogJudge {
         if (!first && other.attempts[0].second > nth)
           return about({record, other}, "pipeline order",
                        "was sent before {} on the same connection and executed after it, at index {}", other.text(),
-                       place.index.value);
+                       place.index);
         before->second = place.record;
       }
       const bool returned = record.outcome == ClientOutcome::kOk;
       if (auto later = order.add(place.record, record.called, returned ? std::optional(record.returned) : std::nullopt))
         return about({record, records_[*later]}, "real-time order",
                      "had returned when {} was called, but the replicas put it later, at index {}",
-                     records_[*later].text(), place.index.value);
+                     records_[*later].text(), place.index);
       order_.push_back(place.record);
     }
     return std::nullopt;

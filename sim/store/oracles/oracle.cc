@@ -42,27 +42,26 @@ Violation KvOracle::check_suspect(NodeId node, GroupId group, const raft::Status
   if (!now.suspect) return {};
   const bool checkpoint = has_damaged_checkpoint(node, group);
   if (!damaged_.contains(node.value) && !checkpoint)
-    return fmt::format("n{} is suspect, and nothing damaged its disk", node.value);
+    return fmt::format("n{} is suspect, and nothing damaged its disk", node);
   if (!stopped || stopped.mapped().view.id != now.id || rolled_back_.contains(node.value)) return {};
   const raft::View& before = stopped.mapped().view;
   if (!before.suspect && !checkpoint && stopped.mapped().damaged_logs_found == damaged_logs_found())
-    return fmt::format("n{} is suspect again, and has found no new damage", node.value);
+    return fmt::format("n{} is suspect again, and has found no new damage", node);
   const raft::HardState durable = before.hard_durable;
   if (now.term < durable.term || (now.term == durable.term && durable.vote && now.vote != durable.vote))
-    return fmt::format("n{} has lost its durable term {}, or its vote in it, to damage and goes on", node.value,
-                       durable.term.value);
+    return fmt::format("n{} has lost its durable term {}, or its vote in it, to damage and goes on", node,
+                       durable.term);
   return {};
 }
 
 void KvOracle::frame_refused(NodeId node, NodeId peer, const Error& why) {
-  violate({}, "false alarm",
-          fmt::format("n{} refuses an authentic frame of n{}: {}", node.value, peer.value, why.message));
+  violate({}, "false alarm", fmt::format("n{} refuses an authentic frame of n{}: {}", node, peer, why.message));
 }
 
 // compare_digest() would have found a true difference earlier.
 void KvOracle::digests_differ(NodeId node, GroupId group, LogIndex index) {
   violate(group, "false alarm",
-          fmt::format("n{} reports different digests of group {} at index {}", node.value, group.value, index.value));
+          fmt::format("n{} reports different digests of group {} at index {}", node, group, index));
 }
 
 void KvOracle::opened(const std::weak_ptr<const replica::Replica>& opened) {
@@ -113,8 +112,27 @@ void KvOracle::raft_changed(NodeId node, GroupId id, const raft::Raft& raft) {
     return;
   }
   if (auto wrong = group.cluster.observe(raft)) return violate(id, "raft invariant", *wrong);
-  if (auto wrong = leases_ ? leases_->raft_changed(node, id, raft) : std::nullopt) return violate(id, "lease", *wrong);
+  if (clock_of) group.lease_end[node.value] = raft.lease_end();
+  if (auto wrong = check_leases(id, group)) return violate(id, "lease", *wrong);
   for (const auto& observer : after_step) observer();
+}
+
+Violation KvOracle::check_leases(GroupId id, const Group& group) const {
+  for (const auto& [node, end] : group.lease_end) {
+    const raft::View* own = end.ns == 0 ? nullptr : last_seen(NodeId(node), id);
+    const Duration left = own && own->role == raft::Role::kLeader ? end - clock_of(NodeId(node)) : Duration();
+    if (left <= Duration()) continue;
+    auto lease = [&](uint64_t n) {
+      return fmt::format("n{} has a lease of term {} for another {} us", n, own->term, left / 1us);
+    };
+    if (own->commit < group.applied)
+      return fmt::format("index {} of group {} was applied; {}, and knows of {}", group.applied, id, lease(node),
+                         own->commit);
+    for (const auto& [other, seen] : group.last_seen)
+      if (seen.role == raft::Role::kLeader && seen.term > own->term)
+        return fmt::format("n{} leads group {} in term {}, while {}", other, id, seen.term, lease(node));
+  }
+  return {};
 }
 
 void KvOracle::count_timed(GroupId id) {
@@ -126,7 +144,6 @@ void KvOracle::count_timed(GroupId id) {
 void KvOracle::replica_removed(NodeId node, GroupId group) {
   groups_[group].last_seen.erase(node.value);
   if (groups_[group].timed.erase(node.value) > 0) count_timed(group);
-  if (leases_) leases_->gone(node, group);
 }
 
 void KvOracle::stopped(NodeId node) {
@@ -135,7 +152,6 @@ void KvOracle::stopped(NodeId node) {
       group.stopped[node.value] = {seen.mapped(), damaged_logs_found()};
     if (group.timed.erase(node.value) > 0) count_timed(id);
   }
-  if (leases_) leases_->gone(node);
   running_.erase(node.value);
 }
 
@@ -163,7 +179,7 @@ void KvOracle::compare_digest(NodeId node, GroupId group, LogIndex index, uint64
     violate(group, "replica equality",
             fmt::format("n{} has another state of group {} than the first replica that applied "
                         "index {}",
-                        node.value, group.value, index.value));
+                        node, group, index));
 }
 
 void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& logged, uint64_t digest) {
@@ -171,8 +187,8 @@ void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& logged, ui
   const raft::Entry entry = logs_.joined(group, logged);
   if (auto wrong = shape_.applied(group, entry)) violate(group, "shape", *wrong);
   if (!violated_) return;
-  if (auto wrong = leases_ ? leases_->applied(group, entry.index) : std::nullopt)
-    return violate(group, "lease", *wrong);
+  groups_[group].applied = std::max(groups_[group].applied, entry.index);
+  if (auto wrong = check_leases(group, groups_[group])) return violate(group, "lease", *wrong);
   if (after_apply) after_apply(group, entry);
   AgreedLogs::Applied& slot = logs_.at(group, entry.index);
   if (!slot.known) {

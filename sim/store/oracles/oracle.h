@@ -5,7 +5,10 @@
 //                         specification of Raft (raft_spec.h)
 //   at each restart       a replica is suspect only after damage, and keeps its term and vote even then
 //   at each index         all replicas have the same digest
-// shape.h judges slots, epochs and configurations; leases.h judges leases. The oracle also records what the replicas
+//   with leases           while a replica has a lease, no other one leads in a later term, and it knows that every
+//                         entry is committed that any replica has applied. So it knows every split, too, and no slot is
+//                         served under the leases of two groups
+// shape.h judges slots, epochs and configurations. The oracle also records what the replicas
 // execute (agreed_logs.h), by which log_judge.h judges the clients' replies after the run.
 //
 // A KvOracle is the Observer of all nodes (node::Config::observer), so core/replica/observer.h says when its overrides
@@ -16,13 +19,10 @@
 #include <map>
 #include <memory>
 #include <set>
-#include <string>
-#include <vector>
 
 #include "sim/store/cluster/replicas.h"
 #include "sim/store/model/finding.h"
 #include "sim/store/model/lifetimes.h"
-#include "sim/store/oracles/leases.h"
 
 namespace mneme::sim {
 
@@ -61,8 +61,8 @@ class KvOracle final : public KvReplicas {
   // Called before the digest of a replica is compared, with words such as " after a snapshot". May be empty.
   std::function<void(const replica::Replica&, std::string)> before_comparing;
   size_t max_sessions = limits::kMaxSessions;  // as in the nodes' Tuning
-  // Has leases.h judge the leases. Call before the first node starts, and only if nodes use leases.
-  void watch_leases(KvLeases::Clock clock) { leases_.emplace(std::move(clock)); }
+  // What a node's monotonic clock shows now; kNever if its process is gone. Empty: leases are not judged.
+  std::function<Instant(NodeId)> clock_of;
 
   // Returns the world's time, by which times to live are judged. Set before the first node starts.
   std::function<WorldTime()> world_time = [] { return WorldTime(0); };
@@ -93,11 +93,15 @@ class KvOracle final : public KvReplicas {
     raft::ClusterInvariants cluster;
     std::map<uint64_t, raft::View> last_seen;  // by node
     std::map<uint64_t, ReplicaId> replica;     // by node: its last replica
+    std::map<uint64_t, Instant> lease_end;     // by node: of its last step as leader, by its own clock
+    LogIndex applied;                          // by any replica
     std::set<uint64_t> timed;  // nodes that run and have heard from a leader, so they know the group's time
   };
   // Reports the first violation; ignores later ones.
   void violate(GroupId group, std::string property, std::string summary);
   Violation check_suspect(NodeId node, GroupId group, const raft::Status& now);
+  // As time passes, a lease can only end. So a check at each step is enough.
+  Violation check_leases(GroupId id, const Group& group) const;
   // All replicas must have the same digest at an index.
   void compare_digest(NodeId node, GroupId group, LogIndex index, uint64_t digest, const char* event = "");
   // Tells lifetimes_ whether a majority of the group's voters knows the group's time.
@@ -106,7 +110,6 @@ class KvOracle final : public KvReplicas {
   Found violated_;
   KvShape shape_;
   KvLifetimes lifetimes_;
-  std::optional<KvLeases> leases_;
   bool found_ = false;
   std::map<GroupId, Group> groups_;
   std::map<std::pair<NodeId, GroupId>, std::weak_ptr<const replica::Replica>> replicas_;  // the last of each

@@ -16,7 +16,7 @@ class KvProgress : public ClusterView {
   // The set has no machine whose disk lost more than checkpoints. All machines if there is no such set, or if heal =
   // all.
   uint64_t quorum_to_heal() const {
-    if (!damage_.founded() || options_[KvOption::heal] == static_cast<int64_t>(Heal::kAll)) return ~uint64_t{0};
+    if (!damage_.founded() || !heals_quorum_first(options_)) return ~uint64_t{0};
     uint64_t set = 0;
     std::vector<uint32_t> left;
     for (uint32_t n = 1; n <= nodes_.size(); ++n) {
@@ -61,16 +61,16 @@ class KvProgress : public ClusterView {
     for (uint32_t n = 1; n <= nodes_.size(); ++n) {
       if (nodes_.is_off(n)) continue;
       const NodeId id = nodes_.id(n);
-      out += id == NodeId(n) ? fmt::format("n{}  ", n) : fmt::format("n{} (node {})  ", n, id.value);
+      out += id == NodeId(n) ? fmt::format("n{}  ", n) : fmt::format("n{} (node {})  ", n, id);
       out += cluster_.state(n) + "\n";
       for (GroupId group : replicas_.groups())
         if (const raft::View* seen = nodes_.last_seen(n, group))
           out += fmt::format(
               "  group {}: {} of term {}{}, leader {}, commit {}, applied {}, durable to {}, log {} to "
               "{}/{}\n",
-              group.value, raft::name_of(seen->role), seen->term.value, seen->suspect ? ", suspect" : "",
-              seen->leader ? fmt::format("n{}", seen->leader.node().value) : "unknown", seen->commit.value,
-              seen->applied.value, seen->persisted.value, seen->first.value, seen->last.value, seen->last_term.value);
+              group, raft::name_of(seen->role), seen->term, seen->suspect ? ", suspect" : "",
+              seen->leader ? fmt::format("n{}", seen->leader.node().value) : "unknown", seen->commit, seen->applied,
+              seen->persisted, seen->first, seen->last, seen->last_term);
     }
     return out;
   }

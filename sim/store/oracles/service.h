@@ -35,18 +35,18 @@ class KvService {
     const Duration until_quiescent = std::chrono::milliseconds(options_[KvOption::election_timeout]);
     const WorldTime timeout = options_[WorldOption::heal_timeout] * kMillisecond;
     const ProbeCounts before = world_.trace().probes();
-    env.clock.sleep_for(env.scheduler, until_quiescent);
+    sleep_for(env, until_quiescent);
     for (const auto& [group, shard] : map.shards()) {
       if (group == shard::kMetaGroup) continue;
       const std::vector<PlannedOp> commands = commands_for(shard.slots);
       for (const uint32_t machine : machines)
-        for (const WorldTime deadline = world_.now() + timeout;; env.clock.sleep_for(env.scheduler, until_quiescent)) {
+        for (const WorldTime deadline = world_.now() + timeout;; sleep_for(env, until_quiescent)) {
           const auto served = visit(env, auditor, machine, commands);
           if (served) break;
           if (world_.now() >= deadline)
             return fail(ErrorCode::kTimeout,
-                        fmt::format("n{} does not serve shard {} within {} in an idle cluster: {}", machine,
-                                    group.value, format_seconds(lone_latency()), served.error().message));
+                        fmt::format("n{} does not serve shard {} within {} in an idle cluster: {}", machine, group,
+                                    format_seconds(lone_latency()), served.error().message));
         }
     }
     // The leader takes over reads that a follower cannot answer, so latencies alone would not show this.

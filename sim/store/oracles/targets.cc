@@ -25,11 +25,12 @@ class KvTargets final : public RunPart {
 
   // Checks an entry that a leader has appended.
   Violation proposed(NodeId leader, const raft::Entry& entry) const {
-    if (entry.kind == raft::EntryKind::kConfig && all_connected_) {
+    // In a larger cluster, a new neighbour counts as alive for an election timeout.
+    if (entry.kind == raft::EntryKind::kConfig && cluster_.is_fully_connected()) {
       const raft::Configuration next = raft::decode_configuration(*entry.payload).value();
       const auto heard = std::ranges::count_if(next.voters, [&](ReplicaId id) { return !check(leader, id.node()); });
       if (next.joint() && 2 * heard <= std::ssize(next.voters))
-        return fmt::format("n{} changes its group to {} voters, of which it has lately heard only {}", leader.value,
+        return fmt::format("n{} changes its group to {} voters, of which it has lately heard only {}", leader,
                            next.voters.size(), heard);
     }
     for (const auto& args : commands_of(entry)) {
@@ -56,16 +57,13 @@ class KvTargets final : public RunPart {
     const auto home = home_.find(target);
     const Read& last = last_[reader][home == home_.end() ? 0 : home->second];
     if (last.boots != machine.boots())
-      return fmt::format("n{} begins an operation with the target n{}, from which it has never heard", leader.value,
-                         target.value);
+      return fmt::format("n{} begins an operation with the target n{}, from which it has never heard", leader, target);
     const Duration silence = machine.monotonic() - last.at;
     if (silence <= duration_of(KvOption::election_timeout)) return {};
-    return fmt::format("n{} begins an operation with the target n{}, which has been silent for {} ms", leader.value,
-                       target.value, silence / 1ms);
+    return fmt::format("n{} begins an operation with the target n{}, which has been silent for {} ms", leader, target,
+                       silence / 1ms);
   }
 
-  // Otherwise a new neighbour counts as alive for an election timeout.
-  const bool all_connected_ = options_[KvOption::link_all_up_to] >= nodes_.size() + options_["replacements"];
   std::vector<std::vector<Read>> last_{nodes_.size() + 1,
                                        std::vector<Read>(nodes_.size() + 1)};  // by reader and writer
   // The machine on which each node was last. A node's bytes may still arrive when its machine runs another node.

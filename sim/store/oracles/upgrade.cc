@@ -29,12 +29,7 @@ class KvUpgrade final : public RunPart {
         report("upgrade", "the cluster version has risen while n{} runs the previous release", n);
     if (version >= node::kClusterVersion || entry.kind != raft::EntryKind::kData) return;
     auto too_early = [&](std::string_view part) {
-      cluster_.found({"upgrade",
-                      fmt::format("entry {} of group {} has {} before the cluster version has risen", entry.index.value,
-                                  group.value, part),
-                      {},
-                      {},
-                      group});
+      report("upgrade", "entry {} of group {} has {} before the cluster version has risen", entry.index, group, part);
     };
     if (auto batch = kv::BatchReader::open(*entry.payload);
         batch && batch->header().cluster_version >= node::kClusterVersion)
@@ -56,7 +51,7 @@ class KvUpgrade final : public RunPart {
         {"EVAL", "return redis.call('RESTORE', KEYS[1], 0, ARGV[1], 'REPLACE')", "1", "upgraded", payload},
         {"ACL", "SETUSER", "upgraded"}};
     for (uint32_t nth = 0;; ++nth) {
-      env.clock.sleep_for(env.scheduler, 100ms);
+      sleep_for(env, 100ms);
       const uint32_t n = 1 + nth % nodes_.size();
       const Words& command = commands[nth / nodes_.size() % std::size(commands)];
       const auto reply = ask_once(env, nodes_.address(n), duration_of(KvOption::client_timeout), command);

@@ -32,14 +32,6 @@ std::string describe(const check::Violation& violation, const check::History& hi
   return out;
 }
 
-std::string describe(const std::vector<OpRecord>& records) {
-  std::string out;
-  for (const OpRecord& record : records)
-    out += fmt::format("{:<40} {:<24} {}\n", record.text(), interval(record.called, record.returned),
-                       in_one_line(record.reply).substr(0, 40));
-  return out;
-}
-
 Evidence evidence(const KvOracle& oracle, const OpRecord& record) {
   const GroupId group = oracle.shape().map().owner_of(slot_of(record.args[1]));  // at the end of the run
   return {.key = record.args[1],
@@ -47,7 +39,7 @@ Evidence evidence(const KvOracle& oracle, const OpRecord& record) {
           .returned = record.returned,
           .text = record.text(),
           .reply = record.outcome == ClientOutcome::kUnknown ? "outcome unknown" : shown_reply(record.reply),
-          .part = group == GroupId() ? "" : fmt::format("group {}", group.value)};
+          .part = group == GroupId() ? "" : fmt::format("group {}", group)};
 }
 
 std::string without_padding(std::string values) {
@@ -60,10 +52,12 @@ void report(const Finding& finding, const KvOracle& oracle, const KvNodes& nodes
   result.verdict = RunVerdict::kFailed;
   result.property = finding.property;
   result.summary = finding.summary;
-  result.details = finding.operations.empty() ? finding.account : describe(finding.operations);
-  if (finding.group) result.part = fmt::format("group {}", finding.group.value);
+  result.details = finding.operations.empty() ? finding.account : "";
+  if (finding.group) result.part = fmt::format("group {}", finding.group);
   std::vector<std::vector<Execution>> executions;
   for (const OpRecord& record : finding.operations) {
+    result.details += fmt::format("{:<40} {:<24} {:.40}\n", record.text(), interval(record.called, record.returned),
+                                  in_one_line(record.reply));
     Evidence& one = result.evidence.emplace_back(evidence(oracle, record));
     for (const Execution& execution : executions.emplace_back(oracle.logs().executions_of(record)))
       one.effects.push_back({execution.at, nodes.machine_of(execution.node), text_of(execution, record)});

@@ -33,4 +33,6 @@ auto with_timeout(Env& env, Duration timeout, const auto& work) {
   return fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + timeout, work);
 }
 
+inline void sleep_for(Env& env, Duration time) { env.clock.sleep_for(env.scheduler, time); }
+
 }  // namespace mneme::sim

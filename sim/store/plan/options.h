@@ -108,9 +108,8 @@ Result<void> fit_options(Options& drawn, const Options& asked);
 // otherwise a clock may stand still.
 int32_t slowest_clock(const Options& options);
 
-enum class Regime : int64_t { kRecoverable = 0, kUnrestricted = 1 };  // whose disks may be damaged: a minority's, any
-enum class Limit : int64_t { kKept = 0, kLifted = 1 };                // of silent rollback; see faults/rollback.cc
-enum class Audit : int64_t { kReads, kService, kRestart };            // each includes those before; see oracles/audit
-enum class Heal : int64_t { kAll = 0, kQuorum = 1 };  // which machines are healed first at the end of a run
+enum class Audit : int64_t { kReads, kService, kRestart };  // each includes those before; see oracles/audit
+inline bool may_damage_any_disk(const Options& options) { return options[KvOption::regime] != 0; }
+inline bool heals_quorum_first(const Options& options) { return options[KvOption::heal] != 0; }
 
 }  // namespace mneme::sim

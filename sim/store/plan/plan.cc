@@ -1,7 +1,5 @@
 #include "sim/store/plan/plan.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 
 namespace mneme::sim {
@@ -36,12 +34,10 @@ PlannedOp draw_operation(const Fate& fate, const Options& options, uint64_t clie
   // A third of the keys can expire. Commands that change a value and keep its time to live are not used on these keys,
   // so the checker knows exactly which value may expire, and the histories are cheap to check.
   const bool expiring = op.key % 3 == 2;
-  if (expiring && (op.kind == OpKind::kAppend || op.kind == OpKind::kIncr || op.kind == OpKind::kCas))
-    op.kind = OpKind::kSetPx;
-  if (!expiring && (op.kind == OpKind::kSetPx || op.kind == OpKind::kPexpire)) op.kind = OpKind::kSet;
-  op.amount = op.kind == OpKind::kIncr                                   ? static_cast<int64_t>(between(1, 9, 5))
-              : op.kind == OpKind::kSetPx || op.kind == OpKind::kPexpire ? static_cast<int64_t>(between(100, 5000, 5))
-                                                                         : 0;
+  if (expiring && keeps_expiry(op.kind)) op.kind = OpKind::kSetPx;
+  if (!expiring && sets_expiry(op.kind)) op.kind = OpKind::kSet;
+  if (op.kind == OpKind::kIncr) op.amount = static_cast<int64_t>(between(1, 9, 5));
+  if (sets_expiry(op.kind)) op.amount = static_cast<int64_t>(between(100, 5000, 5));
   op.by_wall = op.kind == OpKind::kSetPx && between(0, 3, 10) == 0;
   const bool large = static_cast<int64_t>(between(0, 999'999, 6)) < options[KvOption::large_values];
   const auto least = static_cast<uint64_t>(options[KvOption::value_bytes]);
@@ -149,19 +145,6 @@ PlannedClient draw_client(const Fate& fate, const Options& options, uint32_t c) 
 }
 
 }  // namespace
-
-std::string text_of(const PlannedOp& op, uint32_t client) {
-  constexpr std::string_view kNames[] = {"GET",    "SET",    "DEL",     "CAS",    "INCRBY",
-                                         "APPEND", "SET PX", "PEXPIRE", "GETSET", "SETNX"};
-  const bool writes = op.kind != OpKind::kGet && op.kind != OpKind::kDel && op.kind != OpKind::kPexpire;
-  constexpr uint32_t kLargeValue = 4096;
-  if (op.kind == OpKind::kSet && op.padding >= kLargeValue)
-    return fmt::format("c{} SET k{} with {} KiB", client, op.key, op.padding / 1024);
-  return fmt::format("c{} {} k{}{}", client, kNames[static_cast<size_t>(op.kind)], op.key,
-                     !writes                    ? ""
-                     : op.kind == OpKind::kIncr ? fmt::format(" {}", op.amount)
-                                                : fmt::format(" c{}.{}", client, op.nth));
-}
 
 size_t PlannedClient::end_of_group(size_t first) const {
   size_t end = first + 1;

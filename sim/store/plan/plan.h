@@ -19,6 +19,12 @@ namespace mneme::sim {
 
 enum class OpKind : uint8_t { kGet, kSet, kDel, kCas, kIncr, kAppend, kSetPx, kPexpire, kGetSet, kSetNx };
 
+constexpr bool sets_expiry(OpKind kind) { return kind == OpKind::kSetPx || kind == OpKind::kPexpire; }
+// Changes the value, but not its time to live.
+constexpr bool keeps_expiry(OpKind kind) {
+  return kind == OpKind::kAppend || kind == OpKind::kIncr || kind == OpKind::kCas;
+}
+
 struct PlannedOp {
   uint32_t nth = 0;  // number in its client's plan; stays the same when earlier operations are left out
   OpKind kind = OpKind::kGet;
@@ -78,9 +84,6 @@ struct Plan {
   uint64_t largest_value() const;  // in bytes
   WorldTime last_operation_at() const;
 };
-
-// For people: "c3 SET k1 c3.17". `client` is numbered from 1.
-std::string text_of(const PlannedOp& op, uint32_t client);
 
 // In words, as WrittenPlan has them; `client` is numbered from 1:
 //

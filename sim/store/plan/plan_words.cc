@@ -21,6 +21,17 @@ bool has_value(OpKind kind) {
   return kind != OpKind::kGet && kind != OpKind::kDel && kind != OpKind::kPexpire && kind != OpKind::kIncr;
 }
 
+// For people: "SET k1 c3.17".
+std::string command_text(const PlannedOp& op, uint32_t client) {
+  constexpr uint32_t kLargeValue = 4096;
+  const std::string text =
+      fmt::format("{} k{}", op.kind == OpKind::kSetPx ? "SET PX" : kCommands[static_cast<size_t>(op.kind)], op.key);
+  if (op.kind == OpKind::kSet && op.padding >= kLargeValue)
+    return fmt::format("{} with {} KiB", text, op.padding / 1024);
+  if (op.kind == OpKind::kIncr) return fmt::format("{} {}", text, op.amount);
+  return has_value(op.kind) ? fmt::format("{} c{}.{}", text, client, op.nth) : text;
+}
+
 // A number with letters in front of it, such as "k12".
 Result<uint32_t> number_after(std::string_view letters, std::string_view word, uint32_t highest) {
   uint32_t number = 0;
@@ -67,9 +78,7 @@ Result<void> read_operation(std::string_view text, std::vector<PlannedClient>& c
   op.guess = TRY(line.take("guess", 0, 0, 1)) != 0;
   op.group = static_cast<uint32_t>(TRY(line.take("group", op.nth, 0, 10'000'000)));
   // As in drawn plans (draw_operation()): the checker knows which keys can expire.
-  const bool expiring = op.kind == OpKind::kSetPx || op.kind == OpKind::kPexpire;
-  const bool lasting = op.kind == OpKind::kAppend || op.kind == OpKind::kIncr || op.kind == OpKind::kCas;
-  if (op.key % 3 == 2 ? lasting : expiring)
+  if (op.key % 3 == 2 ? keeps_expiry(op.kind) : sets_expiry(op.kind))
     return fail(ErrorCode::kInvalid,
                 fmt::format("{} cannot use k{}: only k2, k5, k8 and so on can expire, and only they "
                             "cannot have APPEND, INCRBY and CAS",
@@ -101,11 +110,10 @@ ClientOperation to_client_operation(const PlannedOp& op, uint32_t client, Client
   if (op.group != op.nth) words += fmt::format(" group={}", op.group);
   std::string simplest = words;
   if (op.padding != 0 && has_value(op.kind)) words += fmt::format(" bytes={}", op.padding);
-  std::string text = style < ClientStyle::kTransfers ? text_of(op, client)
-                                                     : fmt::format("c{} an operation of the workload '{}'", client,
-                                                                   kStyles[static_cast<size_t>(style)]);
-  return {client - 1,         op.nth, op.at, std::move(text), std::move(words), fmt::format("k{}", op.key),
-          std::move(simplest)};
+  const std::string text = style < ClientStyle::kTransfers
+                               ? command_text(op, client)
+                               : fmt::format("an operation of the workload '{}'", kStyles[static_cast<size_t>(style)]);
+  return {client - 1, op.nth, op.at, fmt::format("c{} {}", client, text), words, fmt::format("k{}", op.key), simplest};
 }
 
 ClientOperation combine_writes(std::span<const ClientOperation> operations) {

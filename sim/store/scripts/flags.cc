@@ -1,4 +1,4 @@
-#include "sim/store/clients/words.h"
+#include "sim/store/model/words.h"
 #include "sim/store/scripts/script_node.h"
 
 namespace mneme::sim {

@@ -7,9 +7,9 @@
 #include "core/base/text.h"
 #include "core/service/observe/metrics.h"
 #include "sim/store/clients/transcript.h"
-#include "sim/store/clients/words.h"
 #include "sim/store/cluster/disks/image.h"
 #include "sim/store/cluster/disks/tool_machine.h"
+#include "sim/store/model/words.h"
 #include "sim/store/oracles/audit/monitor.h"
 #include "sim/store/plan/limits.h"
 #include "sim/store/scripts/script_node.h"
@@ -314,7 +314,7 @@ class ScriptRun {
   // --- Waiting
 
   static Result<void> expect(bool holds, const ScriptNode& node, Text otherwise) {
-    return holds ? Result<void>() : fail(ErrorCode::kUnavailable, fmt::format("n{} {}", node.number(), otherwise));
+    return holds ? Result<void>() : not_yet("n{} {}", node.number(), otherwise);
   }
   Result<void> wait_until(const ScriptNode& node, Text otherwise, const std::function<bool()>& holds) {
     return repeat(node, [&] { return expect(holds(), node, otherwise); });

@@ -1,6 +1,6 @@
 #include "sim/store/scripts/scripts.h"
 
-#include "sim/store/clients/words.h"
+#include "sim/store/model/words.h"
 #include "sim/store/scripts/text.h"
 
 namespace mneme::sim {
@@ -64,7 +64,7 @@ static Result<void> play_during_faults(KvPlayer player, World& world, const Opti
   for (int64_t nth = 1; nth <= count; ++nth) {
     const WorldTime at = options[WorldOption::duration] * nth / (count + 1) * kMillisecond;
     if (at < world.now()) continue;  // the previous play has taken too long
-    player.sleep_for(Duration(at - world.now()));
+    sleep_for(player.env(), Duration(at - world.now()));
     const Script& script = *usable[player.draw(usable.size())];
     const auto played = player.play(script.transcript);
     if (played) world.trace().note(Probe::transcript_played);

@@ -39,8 +39,8 @@ TEST_CASE("a value is written in the option's unit, in another of its kind, or b
   CHECK(value("duration", "2 min") == 120'000);
   CHECK(value("segment", "1 MiB") == 1024);
   CHECK(value("split", "5 %") == 50'000);
-  CHECK(value("regime", "unrestricted") == static_cast<int64_t>(Regime::kUnrestricted));
-  CHECK(value("heal", "0") == static_cast<int64_t>(Heal::kAll));
+  CHECK(value("regime", "unrestricted") == 1);
+  CHECK(value("heal", "0") == 0);
 }
 
 TEST_CASE("two values with dots between them are a range, from which each seed draws", "[scenarios]") {

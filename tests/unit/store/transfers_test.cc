@@ -1,4 +1,4 @@
-// How a bank's total is computed from the reply to MGET, for the check that transfers conserve it.
+// The check that transfers conserve a bank's total.
 #include "sim/store/clients/client_process.h"
 #include "tests/test.h"
 
@@ -7,23 +7,23 @@ using namespace mneme::sim;
 
 namespace {
 
-Result<int64_t> total(std::string_view answer) {
-  auto reply = protocol::parse_reply(answer);
-  REQUIRE(reply.has_value());
-  return total_of(*reply);
+// Empty if the reply to MGET is right.
+std::string mistake_in(std::string_view reply) {
+  const Result<void> checked = check_total(protocol::parse_reply(reply).value(), "the bank");
+  return checked ? "" : checked.error().message;
 }
 
 }  // namespace
 
 TEST_CASE("a bank's total is what its accounts hold, and those that are not there hold nothing", "[scenarios]") {
-  CHECK(total("*3\r\n$-1\r\n$-1\r\n$-1\r\n") == 0);
-  CHECK(total("*3\r\n$2\r\n-7\r\n$1\r\n4\r\n$1\r\n3\r\n") == 0);
-  CHECK(total("*3\r\n$2\r\n-7\r\n$-1\r\n$1\r\n3\r\n") == -4);
+  CHECK(mistake_in("*3\r\n$-1\r\n$-1\r\n$-1\r\n").empty());
+  CHECK(mistake_in("*3\r\n$2\r\n-7\r\n$1\r\n4\r\n$1\r\n3\r\n").empty());
+  CHECK(mistake_in("*3\r\n$2\r\n-7\r\n$-1\r\n$1\r\n3\r\n").contains("a total of -4"));
 }
 
 TEST_CASE("an answer that is no list of all accounts is not a total", "[scenarios]") {
-  CHECK_FALSE(total("*2\r\n$1\r\n0\r\n$1\r\n0\r\n").has_value());
-  CHECK_FALSE(total("*3\r\n$1\r\n0\r\n$1\r\n0\r\n$3\r\n0.5\r\n").has_value());
-  CHECK_FALSE(total("*3\r\n$1\r\n0\r\n$1\r\n0\r\n$0\r\n\r\n").has_value());
-  CHECK_FALSE(total("-ERR unknown command\r\n").has_value());
+  CHECK(mistake_in("*2\r\n$1\r\n0\r\n$1\r\n0\r\n").contains("returned 2 values"));
+  CHECK(mistake_in("*3\r\n$1\r\n0\r\n$1\r\n0\r\n$3\r\n0.5\r\n").contains("'0.5'"));
+  CHECK(mistake_in("*3\r\n$1\r\n0\r\n$1\r\n0\r\n$0\r\n\r\n").contains("''"));
+  CHECK(mistake_in("-ERR unknown command\r\n").contains("returned 0 values"));
 }

@@ -42,13 +42,13 @@ Result<uint64_t> hash_of_saved(backup::ShardReader& reader, const backup::SavedK
 Result<void> judge_backup(const backup::Catalogue& catalogue, const AgreedLogs& logs, const LogEnds& at_start) {
   for (const backup::SavedShard& saved : catalogue.shards) {
     const kv::Summary& summary = saved.manifest.summary;
-    const std::string what = fmt::format("the backup has shard {} at index {}", saved.group.value, summary.index.value);
+    const std::string what = fmt::format("the backup has shard {} at index {}", saved.group, summary.index);
     const auto log = logs.groups.find(saved.group);
     if (log == logs.groups.end() || summary.index.value - 1 >= log->second.size() ||
         log->second[summary.index.value - 1].digest != summary.digest)
       return fail(ErrorCode::kCorrupt, what + ", but no replica had that state there");
     if (const auto end = at_start.find(saved.group); end != at_start.end() && summary.index < end->second)
-      return corrupt("{}, but index {} was applied before the backup began", what, end->second.value);
+      return corrupt("{}, but index {} was applied before the backup began", what, end->second);
   }
   return {};
 }
@@ -94,8 +94,7 @@ Result<void> judge_restore(const BackupContents& saved, const BackupContents& re
     if (!user.starts_with("user default ") && std::ranges::count(restored.catalogue.users, user) == 0)
       return fail(ErrorCode::kCorrupt, "the restored cluster lacks the " + user);
   for (const backup::SavedShard& shard : restored.catalogue.shards)
-    if (shard.manifest.summary.restore_mark.is_open)
-      return corrupt("shard {} still accepts the restore", shard.group.value);
+    if (shard.manifest.summary.restore_mark.is_open) return corrupt("shard {} still accepts the restore", shard.group);
   return {};
 }
 

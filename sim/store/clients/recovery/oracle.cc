@@ -11,19 +11,15 @@ namespace {
 using node::recover::ShardReport;
 using ShardVerdict = node::recover::Verdict;
 
-std::unexpected<Error> wrong_shard(const ShardReport& shard, std::string_view how) {
-  return corrupt("the recovered shard {} {}", shard.group.value, how);
-}
-
 Result<void> judge_verdict(const OldCluster& old, const ShardReport& shard) {
   if (shard.verdict != ShardVerdict::kComplete && old.with_reliable_majority.contains(shard.group))
-    return wrong_shard(shard, "is not reported as complete, although a majority has survived");
+    return corrupt("the recovered shard {} is not reported as complete, although a majority has survived", shard.group);
   // An ancestor that lags behind its log may still have slots whose replica has left the node since the split.
   for (const OldCluster::Replica& replica : old.replicas)
     if (shard.verdict >= ShardVerdict::kUnavailable && replica.is_reliable &&
         (replica.group == shard.group || replica.view.applied == replica.view.last) &&
         replica.contents.slots.contains(shard.slots.begin))
-      return wrong_shard(shard, fmt::format("is reported as lost, but n{} had it", replica.view.id.node().value));
+      return corrupt("the recovered shard {} is reported as lost, but n{} had it", shard.group, replica.view.id.node());
   return {};
 }
 
@@ -34,15 +30,15 @@ Result<void> judge_keys(const OldCluster& old, const OldCluster::Replica& source
     if (other.group == shard.group && other.contents.applied == source.view.last &&
         other.view.commit == source.view.last && other.view.commit_term == source.view.last_term &&
         other.contents.slots == now.slots && (other.contents.digest != now.digest || other.contents.keys != now.keys))
-      return wrong_shard(shard, fmt::format("has other keys than n{} had at index {}", other.view.id.node().value,
-                                            source.view.last.value));
+      return corrupt("the recovered shard {} has other keys than n{} had at index {}", shard.group,
+                     other.view.id.node(), source.view.last);
   return {};
 }
 
 Result<void> judge_contents(const OldCluster& old, const ShardReport& shard, const ShardContents& now) {
   if (now.slots != shard::SlotSet(shard.slots) || now.keys != shard.keys)
-    return wrong_shard(shard, "has other slots or keys than the report says");
-  if (now.sessions != 0) return wrong_shard(shard, "has a session of the old cluster");
+    return corrupt("the recovered shard {} has other slots or keys than the report says", shard.group);
+  if (now.sessions != 0) return corrupt("the recovered shard {} has a session of the old cluster", shard.group);
   const LogIndex last = now.applied.prev();  // recovery adds an entry with the new configuration
   LogIndex needed;
   if (shard.verdict == ShardVerdict::kComplete && old.applied.contains(shard.group))
@@ -53,9 +49,8 @@ Result<void> judge_contents(const OldCluster& old, const ShardReport& shard, con
     needed = std::max(needed, is_source ? replica.view.last : replica.contents.applied);
     if (is_source) TRY(judge_keys(old, replica, shard, now));
   }
-  if (last < needed)
-    return wrong_shard(shard, fmt::format("ends at index {}, but must reach index {}", last.value, needed.value));
-  return {};
+  return demand(last >= needed, "the recovered shard {} ends at index {}, but must reach index {}", shard.group, last,
+                needed);
 }
 
 }  // namespace
@@ -70,10 +65,10 @@ Result<void> judge_recovery(const OldCluster& old, const node::recover::Report& 
   uint16_t next_slot = 0;
   for (const ShardReport& shard : report.shards) {
     if (std::exchange(next_slot, shard.slots.end) != shard.slots.begin)
-      return wrong_shard(shard, "does not begin where the previous one ends");
+      return corrupt("the recovered shard {} does not begin where the previous one ends", shard.group);
     TRY(judge_verdict(old, shard));
     if (started.contains(shard.group) != (shard.verdict != ShardVerdict::kUnavailable))
-      return wrong_shard(shard, "must have a replica unless it is reported as unavailable");
+      return corrupt("the recovered shard {} must have a replica unless it is reported as unavailable", shard.group);
     if (started.contains(shard.group)) TRY(judge_contents(old, shard, started.at(shard.group)));
   }
   if (next_slot != kSlots) return corrupt("no recovered shard has slot {}", next_slot);

@@ -109,9 +109,9 @@ class RecoveredCluster final : replica::Observer, ClusterView {
       if (shard.verdict != node::recover::Verdict::kUnavailable) {
         if (writes) TRY(cluster.call({"SET", key, "new"}));
         if (TRY(cluster.call({"GET", key})).text != "new")
-          return corrupt("the recovered shard {} loses a new write", shard.group.value);
+          return corrupt("the recovered shard {} loses a new write", shard.group);
       } else if (writes && TRY(backup::NodeConnection::open(env, access, access.node)).call({"GET", key})) {
-        return corrupt("the unavailable shard {} answers", shard.group.value);
+        return corrupt("the unavailable shard {} answers", shard.group);
       }
     }
     return {};

@@ -72,7 +72,7 @@ class RecoveryDrill {
   }
 
  private:
-  static std::string directory_of(NodeId node) { return fmt::format("n{}", node.value); }
+  static std::string directory_of(NodeId node) { return fmt::format("n{}", node); }
   DiskImage files_of(NodeId node) { return image_of(tool_.disk().tree(), directory_of(node)); }
 
   Result<recover::Report> command(const std::vector<std::string>& directories, const recover::Options& options,
@@ -138,12 +138,12 @@ class RecoveryDrill {
     if (!report) return report.error().code == ErrorCode::kInvalid ? Result<void>() : std::unexpected(report.error());
     for (const recover::ShardReport& shard : report->shards) {
       const auto names_shard = [&](const std::string& warning) {
-        return warning.starts_with(fmt::format("shard {} ", shard.group.value));
+        return warning.starts_with(fmt::format("shard {} ", shard.group));
       };
       // The slots of a split child may come from the replica of its parent, whose group has a lower id.
       if (std::ranges::count(report_.shards, shard) == 0 && shard.group <= replica.group &&
           std::ranges::none_of(report->warnings, names_shard))
-        return corrupt("--skip changes shard {} without a warning", shard.group.value);
+        return corrupt("--skip changes shard {} without a warning", shard.group);
     }
     return {};
   }

@@ -66,7 +66,7 @@ class Bank final : public Workload {
     const int64_t sum = balance(transfer.from) + balance(transfer.to);
     const bool interferes = turn.draw(4) == 0;
     if (interferes) TRY(move_and_return(turn, {transfer.bank, transfer.from, third_account(transfer)}));
-    turn.env.clock.sleep_for(turn.env.scheduler, std::chrono::milliseconds(uint64_t{1} << turn.draw(11)));
+    sleep_for(turn.env, std::chrono::milliseconds(uint64_t{1} << turn.draw(11)));
     if (is_null(TRY(caller.transact({{"DEL", from}, {"SET", to, std::to_string(sum)}})))) return {};
     if (interferes) return corrupt("EXEC of {} ignores a write to the watched {}", turn.name(), from);
     turn.world.trace().note(Probe::watcher_moved_amount);
@@ -105,10 +105,8 @@ class Bank final : public Workload {
   // Sends a command that reads all accounts of a bank, and checks their total.
   static Result<protocol::Reply> balances(Caller& caller, const Words& command) {
     protocol::Reply reply = TRY(caller.call(command));
-    const Result<int64_t> total = total_of(reply);
-    if (!total) return fail(ErrorCode::kCorrupt, total.error().message);
-    if (*total == 0) return reply;
-    return corrupt("the bank of {} has a total of {}, not 0", command.back(), *total);
+    TRY(check_total(reply, command.back()));
+    return reply;
   }
 
   Result<void> load_script(Caller& caller) {

@@ -239,9 +239,8 @@ class Costly final : public Workload {
 
   static Result<void> read_bits(Turn& turn, Caller& caller, const Client& client) {
     const Reply reply = TRY(caller.transact(repeated(turn, {"GETBIT", client.key("long"), "1"}, 8 * kMostRepeats)));
-    const auto refused = std::ranges::find_if(reply.elements, is_error);
-    if (refused == reply.elements.end()) return {};
-    return fail(ErrorCode::kCorrupt, "GETBIT in a transaction -> " + refused->text);
+    for (const Reply& bit : reply.elements) TRY(demand(!is_error(bit), "GETBIT in a transaction -> {}", bit.text));
+    return {};
   }
 
   // Compiling costs the square of the number of `or`, but fails at the first. So this work takes only virtual time.

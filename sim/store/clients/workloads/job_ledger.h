@@ -27,8 +27,7 @@ class JobLedger {
 
   Result<void> delivered(const std::string& job) {
     TRY(check_submitted(job));
-    if (std::exchange(jobs_[job].delivered, true)) return wrong_job(job, "was delivered twice");
-    return {};
+    return demand(!std::exchange(jobs_[job].delivered, true), "job {} was delivered twice", job);
   }
 
   void begin_removal(const std::string& job) { ++removals_in_doubt_[job]; }
@@ -40,8 +39,7 @@ class JobLedger {
   // A reply says that its command has removed the job.
   Result<void> removed(const std::string& job) {
     TRY(check_submitted(job));
-    if (std::exchange(jobs_[job].removed, true)) return wrong_job(job, "was removed twice");
-    return {};
+    return demand(!std::exchange(jobs_[job].removed, true), "job {} was removed twice", job);
   }
 
   // `jobs`: all that the store holds at one moment.
@@ -49,8 +47,8 @@ class JobLedger {
     std::set<std::string_view> stored;
     for (const std::string& job : jobs) {
       TRY(check_submitted(job));
-      if (jobs_.at(job).removed) return wrong_job(job, "was removed, and is still stored");
-      if (!stored.insert(job).second) return wrong_job(job, "is stored twice");
+      TRY(demand(!jobs_.at(job).removed, "job {} was removed, and is still stored", job));
+      TRY(demand(stored.insert(job).second, "job {} is stored twice", job));
     }
     std::vector<std::string_view> lost;
     for (const auto& [job, state] : jobs_) {
@@ -63,8 +61,6 @@ class JobLedger {
   }
 
  private:
-  static Result<void> wrong_job(const std::string& job, std::string_view how) { return corrupt("job {} {}", job, how); }
-
   struct Job {
     ClientOutcome submission = ClientOutcome::kOpen;
     bool delivered = false;
@@ -72,15 +68,12 @@ class JobLedger {
   };
 
   Result<void> check_submitted(const std::string& job) const {
-    const auto found = jobs_.find(job);
-    if (found == jobs_.end()) return wrong_job(job, "was never submitted");
-    if (found->second.submission == ClientOutcome::kFailed) return wrong_job(job, "was refused, and yet stored");
-    return {};
+    TRY(demand(jobs_.contains(job), "job {} was never submitted", job));
+    return demand(jobs_.at(job).submission != ClientOutcome::kFailed, "job {} was refused, and yet stored", job);
   }
 
   size_t removals_in_doubt(const std::string& job) const {
-    const auto found = removals_in_doubt_.find(job);
-    return found == removals_in_doubt_.end() ? 0 : found->second;
+    return removals_in_doubt_.contains(job) ? removals_in_doubt_.at(job) : 0;
   }
 
   std::map<std::string, Job> jobs_;

@@ -128,7 +128,7 @@ Result<void> Mixer::write_beside_waiter(const Client& client) {
   TRY(waiter.call(select_home()));
   is_lost_ = true;
   TRY(waiter.send({blocks}));
-  client.env.clock.sleep_for(client.env.scheduler, 1ms * (1 << generator_.below(7)));
+  sleep_for(client.env, 1ms * (1 << generator_.below(7)));
   TRY(write(client.caller, draw_writes()));
   model_.execute(select_home());
   if (model_.would_block(blocks)) TRY(write(client.caller, {select_home(), {"DEL", key}, feeds}));
@@ -182,7 +182,7 @@ Result<void> Mixer::write_and_expire(const Client& client) {
   TRY(watcher.call(select_home()));
   TRY(watcher.call({"WATCH", key}));
   const bool was_alive = TRY(watcher.call({"EXISTS", key})).integer == 1;
-  client.env.clock.sleep_for(client.env.scheduler, 1ms * (ms + 3));
+  sleep_for(client.env, 1ms * (ms + 3));
   if (generator_.below(3) == 0)
     TRY(pipeline(client.caller,
                  {select_home(), generator_.words_of("(STRLEN|HLEN|LLEN|SCARD|ZCARD|XLEN) <key>", key)}));

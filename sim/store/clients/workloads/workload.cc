@@ -2,8 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <ranges>
-
 #include "core/base/hash.h"
 #include "core/base/store_probes.h"
 #include "sim/store/clients/client_process.h"
@@ -77,10 +75,8 @@ size_t count_blocked(const Turn& turn, Workload::Machines machines, std::string_
   for (const uint32_t machine : machines) {
     auto caller = turn.connect(machine);
     if (!caller || !caller->call({"CLIENT", "LIST"})) continue;
-    for (const auto characters : std::views::split(caller->last_reply(), '\n')) {
-      const std::string_view line(characters.begin(), characters.end());
-      if (line.contains(named) && line.contains(" flags=b")) ++blocked;
-    }
+    for (const std::string_view line : split_at(caller->last_reply(), "\n"))
+      blocked += line.contains(named) && line.contains(" flags=b");
   }
   if (blocked > 0) turn.world.trace().note(Probe::blocked_client_audited);
   return blocked;

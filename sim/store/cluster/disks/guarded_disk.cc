@@ -34,28 +34,28 @@ class GuardedDisk::File final : public env::File {
       : disk_(disk), path_(std::move(path)), file_(std::move(file)) {}
 
   Result<size_t> read(uint64_t offset, std::span<uint8_t> into) override {
-    TRY(disk_.admit({DiskCall::Verb::kRead, path_, offset, into.size()}));
+    TRY(disk_.admit({kRead, path_, offset, into.size()}));
     return file_->read(offset, into);
   }
   Result<void> write(uint64_t offset, ByteView data) override {
-    TRY(disk_.admit({DiskCall::Verb::kWrite, path_}));
+    TRY(disk_.admit({kWrite, path_}));
     return file_->write(offset, data);
   }
   Result<void> write_and_sync(uint64_t offset, ByteView data) override {
-    TRY(disk_.admit({DiskCall::Verb::kWrite, path_}));
-    TRY(disk_.admit({DiskCall::Verb::kSync, path_}));
+    TRY(disk_.admit({kWrite, path_}));
+    TRY(disk_.admit({kSync, path_}));
     return file_->write_and_sync(offset, data);
   }
   Result<void> sync() override {
-    TRY(disk_.admit({DiskCall::Verb::kSync, path_}));
+    TRY(disk_.admit({kSync, path_}));
     return file_->sync();
   }
   Result<void> truncate(uint64_t size_bytes) override {
-    TRY(disk_.admit({DiskCall::Verb::kTruncate, path_}));
+    TRY(disk_.admit({kTruncate, path_}));
     return file_->truncate(size_bytes);
   }
   Result<uint64_t> size() override {
-    TRY(disk_.admit({DiskCall::Verb::kSize, path_}));
+    TRY(disk_.admit({kSize, path_}));
     return file_->size();
   }
 
@@ -78,40 +78,14 @@ std::string GuardedDisk::below_root(const std::string& path) const {
 }
 
 Result<std::unique_ptr<env::File>> GuardedDisk::open(const std::string& path, env::OpenMode mode) {
-  using enum DiskCall::Verb;
   TRY(admit({mode == env::OpenMode::kRead ? kOpen : mode == env::OpenMode::kCreate ? kCreate : kOpenForWriting, path}));
   auto file = TRY(base_.disk.open(below_root(path), mode));
   return std::make_unique<File>(*this, path, std::move(file));
 }
 
-Result<std::vector<std::string>> GuardedDisk::list(const std::string& directory) {
-  TRY(admit({DiskCall::Verb::kList, directory}));
-  return base_.disk.list(below_root(directory));
-}
-
-Result<void> GuardedDisk::make_dir(const std::string& path) {
-  TRY(admit({DiskCall::Verb::kMakeDirectory, path}));
-  return base_.disk.make_dir(below_root(path));
-}
-
 Result<void> GuardedDisk::rename(const std::string& from, const std::string& to) {
-  TRY(admit({DiskCall::Verb::kRename, from}));
+  TRY(admit({kRename, from}));
   return base_.disk.rename(below_root(from), below_root(to));
-}
-
-Result<void> GuardedDisk::remove(const std::string& path) {
-  TRY(admit({DiskCall::Verb::kRemove, path}));
-  return base_.disk.remove(below_root(path));
-}
-
-Result<void> GuardedDisk::sync_dir(const std::string& directory) {
-  TRY(admit({DiskCall::Verb::kSyncDirectory, directory}));
-  return base_.disk.sync_dir(below_root(directory));
-}
-
-Result<std::unique_ptr<env::DirectoryLock>> GuardedDisk::lock(const std::string& directory) {
-  TRY(admit({DiskCall::Verb::kLock, directory}));
-  return base_.disk.lock(below_root(directory));
 }
 
 }  // namespace mneme::sim

@@ -61,16 +61,24 @@ class GuardedDisk final : public env::Disk {
   }
 
   Result<std::unique_ptr<env::File>> open(const std::string& path, env::OpenMode mode) override;
-  Result<std::vector<std::string>> list(const std::string& directory) override;
-  Result<void> make_dir(const std::string& path) override;
+  Result<std::vector<std::string>> list(const std::string& path) override { return pass(kList, path, &Disk::list); }
+  Result<void> make_dir(const std::string& path) override { return pass(kMakeDirectory, path, &Disk::make_dir); }
   Result<void> rename(const std::string& from, const std::string& to) override;
-  Result<void> remove(const std::string& path) override;
-  Result<void> sync_dir(const std::string& directory) override;
-  Result<std::unique_ptr<env::DirectoryLock>> lock(const std::string& directory) override;
+  Result<void> remove(const std::string& path) override { return pass(kRemove, path, &Disk::remove); }
+  Result<void> sync_dir(const std::string& path) override { return pass(kSyncDirectory, path, &Disk::sync_dir); }
+  Result<std::unique_ptr<env::DirectoryLock>> lock(const std::string& path) override {
+    return pass(kLock, path, &Disk::lock);
+  }
   uint64_t free_bytes() override { return base_.disk.free_bytes(); }
 
  private:
+  using enum DiskCall::Verb;
   class File;
+  template <class T>
+  Result<T> pass(DiskCall::Verb verb, const std::string& path, Result<T> (Disk::*call)(const std::string&)) {
+    TRY(admit({verb, path}));
+    return (base_.disk.*call)(below_root(path));
+  }
   Result<void> admit(DiskCall call);
   std::string below_root(const std::string& path) const;
 

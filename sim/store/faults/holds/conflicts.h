@@ -105,8 +105,6 @@ class Conflict : public ClusterView {
     std::vector<Site>& forced_;
   };
 
-  using Condition = std::function<bool()>;
-
   // Whether a majority follows the group's leader.
   bool is_led(GroupId group) const {
     const uint32_t machine = nodes_.leader_of(group);
@@ -204,7 +202,7 @@ class Conflict : public ClusterView {
     return split() && wait_until([this] { return can_move() && !shard()->pending(); }) && move_away();
   }
 
-  bool wait_until(const Condition& done) {
+  bool wait_until(const std::function<bool()>& done) {
     for (Machine& machine = run_.machine(machine_); world_.now() < deadline_; world_.sleep_for(kConflictPoll)) {
       if (!is_in_process(machine) || !machine.running()) return false;
       if (done()) return true;
@@ -213,7 +211,7 @@ class Conflict : public ClusterView {
   }
 
   // Resets the connections in the end; otherwise TCP would deliver all that the machine has missed.
-  bool isolate_until(uint32_t machine, const Condition& done) {
+  bool isolate_until(uint32_t machine, const std::function<bool()>& done) {
     world_.trace().record(machine, "fault", "is isolated");
     const bool ended = wait_until([&] {
       if (done()) return true;

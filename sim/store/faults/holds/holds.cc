@@ -195,8 +195,8 @@ class KvHolds final : public RunPart {
     const Conflict conflict(ambush->conflict(), faults_, wait.fiber, group, ambush->choice);
     const bool may_wait = ambush->at_file && is_young(wait.fiber);
     if (conflict.uses(wait.fiber) || !(may_wait ? conflict.is_possible() : conflict.is_ready())) return false;
-    const std::string text = fmt::format("hold n{}'s fiber {} until {} (group {})", machine, wait.text(),
-                                         ambush->conflict().until, group.value);
+    const std::string text =
+        fmt::format("hold n{}'s fiber {} until {} (group {})", machine, wait.text(), ambush->conflict().until, group);
     held_.push_back({{wait.fiber.id()}, ambush, conflict, text});
     world_.hold_fiber(wait.fiber.id());
     world_.trace().record(0, "fault", text);

@@ -7,34 +7,10 @@
 
 namespace mneme::sim::types {
 
-int64_t Call::number(size_t at) const { return std::stoll(words_[at]); }
-
-bool Call::name_has(std::string_view part) const { return words_[0].contains(part); }
-
 size_t Call::after(std::string_view option) const {
   for (size_t at = 1; at < size(); ++at)
     if (words_[at] == option) return at + 1;
   return 0;
-}
-
-int64_t Call::option(std::string_view name, int64_t otherwise) const {
-  return has(name) ? number(after(name)) : otherwise;
-}
-
-int64_t Call::bound(std::string_view name) const { return option(name, 0) == 0 ? INT64_MAX : option(name, 0); }
-
-Stored* Call::stored(size_t at) {
-  const auto found = keys.find(words_[at]);
-  return found == keys.end() ? nullptr : &found->second;
-}
-
-std::string Call::text(size_t at) {
-  const std::string* found = find<std::string>(at);
-  return found != nullptr ? *found : "";
-}
-
-void Call::store(size_t at, Stored::Value value, int64_t ttl_ms) {
-  if (!wrong_type) keys[words_[at]] = {std::move(value), ttl_ms};
 }
 
 bool is_between(int64_t position, int64_t size, int64_t first, int64_t last) {
@@ -56,8 +32,6 @@ List limited(const Call& c, const List& all) {
   for (size_t i = c.option("LIMIT", 0); i < all.size() && std::ssize(some) != count; ++i) some.push_back(all[i]);
   return some;
 }
-
-Array array_of(const List& list) { return {list.begin(), list.end()}; }
 
 Pairs pairs_of(const Stored::Value& value) {
   Pairs pairs;

@@ -24,15 +24,18 @@ class Call {
   const std::string& operator[](size_t at) const { return words_[at]; }
   size_t size() const { return words_.size(); }
   std::span<const std::string> from(size_t at) const { return std::span(words_).subspan(at); }
-  int64_t number(size_t at) const;
-  bool name_has(std::string_view part) const;
+  int64_t number(size_t at) const { return std::stoll(words_[at]); }
+  bool name_has(std::string_view part) const { return words_[0].contains(part); }
   // Options are upper case and all data is not, so an option is found anywhere.
   bool has(std::string_view option) const { return after(option) != 0; }
   size_t after(std::string_view option) const;  // the position of the next word; 0: the command lacks the option
-  int64_t option(std::string_view name, int64_t otherwise) const;
-  int64_t bound(std::string_view name) const;  // an option that sets no bound if it is 0 or missing
+  int64_t option(std::string_view name, int64_t otherwise) const { return has(name) ? number(after(name)) : otherwise; }
+  // An option that sets no bound if it is 0 or missing.
+  int64_t bound(std::string_view name) const { return option(name, 0) == 0 ? INT64_MAX : option(name, 0); }
 
-  Stored* stored(size_t at);  // null: the key is missing
+  Stored* stored(size_t at) {
+    return keys.contains(words_[at]) ? &keys[words_[at]] : nullptr;
+  }  // null: the key is missing
   // Null if the key is missing or has another type; the latter sets `wrong_type`.
   template <class T>
   T* find(size_t at) {
@@ -49,9 +52,11 @@ class Call {
     T* found = find<T>(at);
     return found != nullptr ? *found : discarded_.emplace_back(std::make_unique<Stored>())->value.emplace<T>();
   }
-  std::string text(size_t at);  // of a string; empty if the key is missing
+  std::string text(size_t at) { return find<std::string>(at) != nullptr ? open<std::string>(at) : ""; }
   // Replaces a key of any type, unless `wrong_type` is set.
-  void store(size_t at, Stored::Value value, int64_t ttl_ms = 0);
+  void store(size_t at, Stored::Value value, int64_t ttl_ms = 0) {
+    if (!wrong_type) keys[words_[at]] = {std::move(value), ttl_ms};
+  }
 
   State& state;
   Keys& keys;                   // of the selected database
@@ -114,7 +119,7 @@ bool is_between(int64_t position, int64_t size, int64_t first, int64_t last);
 std::pair<size_t, size_t> part_of_string(int64_t size, int64_t first, int64_t last);
 // Applies the option LIMIT offset count.
 List limited(const Call& c, const List& all);
-Array array_of(const List& list);
+inline Array array_of(const List& list) { return {list.begin(), list.end()}; }
 Pairs pairs_of(const Stored::Value& value);  // of a hash, set or sorted set
 std::string number_text(double number);
 
@@ -122,7 +127,6 @@ std::string number_text(double number);
 Expected add_integer(std::string& text, int64_t amount, const char* error_if_no_integer);
 Expected add_decimal(std::string& text, const std::string& amount);
 Expected get_part(Call& c);                       // GETRANGE
-Expected run_script(Call& c);                     // EVAL
 Expected add_members(Call& c);                    // SADD
 Expected random_members(Call& c, Pairs members);  // HRANDFIELD, SRANDMEMBER and ZRANDMEMBER
 

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "sim/store/model/words.h"
+
 namespace mneme::sim::types {
 
 namespace {
@@ -24,14 +26,6 @@ std::string described(const protocol::Reply& reply) {
 }
 
 }  // namespace
-
-std::string shown_word(std::string_view word) {
-  constexpr size_t kShownBytes = 40;
-  std::string text;
-  for (const char c : word.substr(0, kShownBytes))
-    text += c >= ' ' && c <= '~' ? std::string(1, c) : fmt::format("\\x{:02x}", static_cast<uint8_t>(c));
-  return word.size() > kShownBytes ? fmt::format("{}... ({} bytes)", text, word.size()) : text;
-}
 
 Expected::Expected() = default;
 Expected::Expected(int64_t number, int64_t tolerance) : scalar_{ReplyKind::kInteger, number}, tolerance_(tolerance) {}

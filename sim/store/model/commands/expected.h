@@ -64,7 +64,4 @@ class Expected {
   Selection selection_;
 };
 
-// The beginning of a word, with escapes for unprintable bytes.
-std::string shown_word(std::string_view word);
-
 }  // namespace mneme::sim::types

@@ -1,11 +1,15 @@
-// The model of the entries of streams. Transcripts have generated ids and approximate trimming.
-#include "sim/store/model/commands/streams.h"
-
+// The model of streams and their consumer groups. Scripts have generated ids, approximate trimming, the estimates
+// entries-read and lag, and exact times.
 #include <algorithm>
+
+#include "sim/store/model/commands/call.h"
 
 namespace mneme::sim::types {
 
-Stream::Id id_of(const std::string& text, uint64_t sequence) {
+namespace {
+
+// Also reads "-" and "+", and skips a "(". `sequence`: for an id that has none.
+Stream::Id id_of(const std::string& text, uint64_t sequence = 0) {
   if (text == "-") return {0, 0};
   if (text == "+") return {UINT64_MAX, UINT64_MAX};
   if (text.contains('-') && !text.ends_with('*')) sequence = std::stoull(text.substr(text.find('-') + 1));
@@ -19,16 +23,10 @@ bool is_id_between(Stream::Id id, const std::string& first, const std::string& l
   return (first[0] == '(' ? id > low : id >= low) && (last[0] == '(' ? id < high : id <= high);
 }
 
-void add_pair(Array& map, const char* name, Expected value) {
-  map.emplace_back(name);
-  map.push_back(std::move(value));
-}
-
+// The id with the fields of its entry, or with null.
 Expected entry_reply(const Stream& stream, Stream::Id id) {
   return Array{id_text(id), stream.entries.contains(id) ? array_of(stream.entries.at(id)) : Expected()};
 }
-
-namespace {
 
 Array entries_between(const Stream* stream, const std::string& first, const std::string& last, int64_t count,
                       bool descending = false) {
@@ -109,32 +107,224 @@ Expected read_streams(Call& c) {
   return reply.empty() ? Expected() : reply;
 }
 
-}  // namespace
+// --- Consumer groups
 
-Expected describe_stream(Call& c) {
-  if (c[1] != "STREAM") return c[1] == "GROUPS" ? describe_groups(c) : describe_consumers(c);
-  const auto* stream = c.find<Stream>(2);
-  if (stream == nullptr) return Expected::error("ERR no such key");
-  const auto& entries = stream->entries;
-  Array reply;
-  add_pair(reply, "length", entries.size());
-  add_pair(reply, "radix-tree-keys", Expected::anything());
-  add_pair(reply, "radix-tree-nodes", Expected::anything());
-  add_pair(reply, "last-generated-id", id_text(stream->last));
-  add_pair(reply, "max-deleted-entry-id", id_text(stream->last_deleted));
-  add_pair(reply, "entries-added", stream->added);
-  add_pair(reply, "recorded-first-entry-id", entries.empty() ? "0-0" : id_text(entries.begin()->first));
-  if (c.has("FULL")) {
-    const int64_t count = c.option("COUNT", -1) < 0 ? 10 : c.bound("COUNT");
-    add_pair(reply, "entries", entries_between(stream, "-", "+", count));
-    add_pair(reply, "groups", groups_in_full(*stream, count));
-  } else {
-    add_pair(reply, "groups", stream->groups.size());
-    add_pair(reply, "first-entry", entries.empty() ? Expected() : entry_reply(*stream, entries.begin()->first));
-    add_pair(reply, "last-entry", entries.empty() ? Expected() : entry_reply(*stream, entries.rbegin()->first));
+using Deliveries = std::map<Stream::Id, Stream::Delivery>;
+
+// `at`: of the key. Null: the key or the group is missing.
+Stream::Group* find_group(Call& c, size_t at, const std::string& name) {
+  auto* stream = c.find<Stream>(at);
+  return stream != nullptr && stream->groups.contains(name) ? &stream->groups[name] : nullptr;
+}
+
+Expected no_group() { return Expected::error("NOGROUP "); }
+
+Deliveries owned_by(const Stream::Group& group, const std::string& consumer) {
+  Deliveries owned = group.pending;
+  std::erase_if(owned, [&](const auto& one) { return one.second.consumer != consumer; });
+  return owned;
+}
+
+Expected manage_group(Call& c) {
+  if (c.stored(2) == nullptr && !c.has("MKSTREAM"))
+    return Expected::error("ERR The XGROUP subcommand requires the key");
+  auto& stream = c.open<Stream>(2);
+  if (c[1] == "DESTROY") return stream.groups.erase(c[3]);
+  if (c[1] == "CREATE" && !stream.groups.try_emplace(c[3]).second) return Expected::error("BUSYGROUP ");
+  Stream::Group* group = find_group(c, 2, c[3]);
+  if (group == nullptr) return no_group();
+  if (c[1] == "CREATECONSUMER") return group->consumers.insert(c[4]).second;
+  if (c[1] == "DELCONSUMER") {
+    group->consumers.erase(c[4]);
+    return std::erase_if(group->pending, [&](const auto& one) { return one.second.consumer == c[4]; });
   }
+  group->last_delivered = c[4] == "$" ? stream.last : id_of(c[4]);
+  return Expected::status();
+}
+
+Array deliver_new(const Call& c, const Stream& stream, Stream::Group& group) {
+  Array entries;
+  for (const auto& [id, fields] : stream.entries) {
+    if (id <= group.last_delivered || std::ssize(entries) == c.bound("COUNT")) continue;
+    entries.push_back(entry_reply(stream, id));
+    group.last_delivered = id;
+    if (!c.has("NOACK")) group.pending[id] = {c[3]};
+  }
+  return entries;
+}
+
+Array deliver_again(const Call& c, const Stream& stream, Stream::Group& group, Stream::Id after) {
+  Array entries;
+  for (auto& [id, delivery] : group.pending) {
+    if (id <= after || delivery.consumer != c[3] || std::ssize(entries) == c.bound("COUNT")) continue;
+    entries.push_back(entry_reply(stream, id));
+    if (stream.entries.contains(id)) delivery = {c[3], delivery.count + 1};
+  }
+  return entries;
+}
+
+Expected read_as_group(Call& c) {
+  const size_t first = c.after("STREAMS"), streams = (c.size() - first) / 2;
+  for (size_t at = first; at < first + streams; ++at)
+    if (find_group(c, at, c[2]) == nullptr) return no_group();
+  Array reply;
+  for (size_t at = first; at < first + streams; ++at) {
+    auto& stream = c.open<Stream>(at);
+    Stream::Group& group = stream.groups[c[2]];
+    const std::string& after = c[at + streams];
+    const Array entries = after == ">" ? deliver_new(c, stream, group) : deliver_again(c, stream, group, id_of(after));
+    if (after == ">" && entries.empty()) continue;
+    group.consumers.insert(c[3]);
+    reply.emplace_back(Array{c[at], entries});
+  }
+  return reply.empty() ? Expected() : reply;
+}
+
+Expected acknowledge(Call& c) {
+  size_t count = 0;
+  if (Stream::Group* group = find_group(c, 1, c[2]))
+    for (const std::string& id : c.from(3)) count += group->pending.erase(id_of(id));
+  return count;
+}
+
+struct Claims {
+  void consider(Call& c, Stream::Group& group, Stream::Id id) {
+    const auto& stream = c.open<Stream>(1);
+    if (!stream.entries.contains(id)) {
+      if (group.pending.erase(id) != 0) deleted.emplace_back(id_text(id));
+      return;
+    }
+    if (group.pending.contains(id) ? group.pending[id].idle_ms < c.number(4) : !c.has("FORCE")) return;
+    Stream::Delivery& delivery = group.pending[id];
+    const int64_t idle_ms = c.option("IDLE", 0);
+    delivery = {c[3], c.option("RETRYCOUNT", delivery.count + (c.has("JUSTID") ? 0 : 1)),
+                std::abs(idle_ms) == INT64_MAX ? 0 : idle_ms};
+    group.consumers.insert(c[3]);
+    claimed.push_back(c.has("JUSTID") ? id_text(id) : entry_reply(stream, id));
+  }
+
+  Array claimed;
+  Array deleted;
+};
+
+Expected claim_by_id(Call& c) {
+  Stream::Group* group = find_group(c, 1, c[2]);
+  if (group == nullptr) return no_group();
+  Claims claims;
+  for (size_t at = 5; at < c.size() && c[at][0] <= '9'; ++at) claims.consider(c, *group, id_of(c[at]));
+  if (c.has("LASTID")) group->last_delivered = std::max(group->last_delivered, id_of(c[c.after("LASTID")]));
+  return claims.claimed;
+}
+
+Expected claim_by_scan(Call& c) {
+  Stream::Group* group = find_group(c, 1, c[2]);
+  if (group == nullptr) return no_group();
+  const size_t count = c.option("COUNT", 100);
+  size_t attempts = 0;
+  Claims claims;
+  for (const auto& [id, delivery] : Deliveries(group->pending)) {
+    if (!is_id_between(id, c[5], "+")) continue;
+    if (++attempts > 10 * count || claims.claimed.size() + claims.deleted.size() == count)
+      return Array{id_text(id), claims.claimed, claims.deleted};
+    claims.consider(c, *group, id);
+  }
+  return Array{"0-0", claims.claimed, claims.deleted};
+}
+
+Expected count_pending(Call& c) {
+  const Stream::Group* group = find_group(c, 1, c[2]);
+  if (group == nullptr) return no_group();
+  const Deliveries& all = group->pending;
+  if (all.empty()) return Array{0, {}, {}, {}};
+  Array owners;
+  for (const std::string& consumer : group->consumers)
+    if (const size_t owned = owned_by(*group, consumer).size())
+      owners.emplace_back(Array{consumer, std::to_string(owned)});
+  return Array{all.size(), id_text(all.begin()->first), id_text(all.rbegin()->first), owners};
+}
+
+Expected list_pending(Call& c) {
+  if (c.size() == 3) return count_pending(c);
+  const Stream::Group* group = find_group(c, 1, c[2]);
+  if (group == nullptr) return no_group();
+  const size_t at = c.has("IDLE") ? 5 : 3;
+  Array reply;
+  for (const auto& [id, one] : c.size() > at + 3 ? owned_by(*group, c[at + 3]) : group->pending)
+    if (is_id_between(id, c[at], c[at + 1]) && one.idle_ms >= c.option("IDLE", 0) &&
+        std::ssize(reply) < c.number(at + 2))
+      reply.emplace_back(Array{id_text(id), one.consumer, Expected(one.idle_ms, kTimeToleranceMs), one.count});
   return reply;
 }
+
+// --- XINFO
+
+Array concatenated(Array first, const Array& second) {
+  first.insert(first.end(), second.begin(), second.end());
+  return first;
+}
+
+Array progress_of(const Stream::Group& group) {
+  return {"last-delivered-id", id_text(group.last_delivered), "entries-read", Expected::anything(), "lag",
+          Expected::anything()};
+}
+
+Array first_deliveries(const Deliveries& all, int64_t count, bool with_consumers) {
+  Array listed;
+  for (const auto& [id, delivery] : all) {
+    Array one{id_text(id), delivery.consumer, Expected::anything(), delivery.count};
+    if (!with_consumers) one.erase(one.begin() + 1);
+    if (std::ssize(listed) < count) listed.emplace_back(std::move(one));
+  }
+  return {"pel-count", all.size(), "pending", listed};
+}
+
+Array groups_in_full(const Stream& stream, int64_t count) {
+  Array groups;
+  for (const auto& [name, group] : stream.groups) {
+    Array consumers;
+    for (const std::string& consumer : group.consumers)
+      consumers.emplace_back(concatenated({"name", consumer, "seen-time", Expected::anything()},
+                                          first_deliveries(owned_by(group, consumer), count, false)));
+    const Array rest = concatenated(first_deliveries(group.pending, count, true), {"consumers", consumers});
+    groups.emplace_back(concatenated(concatenated({"name", name}, progress_of(group)), rest));
+  }
+  return groups;
+}
+
+Expected describe_entries(const Call& c, const Stream& stream) {
+  const auto& entries = stream.entries;
+  const Array head = concatenated(
+      {"length", entries.size(), "radix-tree-keys", Expected::anything(), "radix-tree-nodes", Expected::anything()},
+      {"last-generated-id", id_text(stream.last), "max-deleted-entry-id", id_text(stream.last_deleted), "entries-added",
+       stream.added, "recorded-first-entry-id", entries.empty() ? "0-0" : id_text(entries.begin()->first)});
+  const int64_t count = c.option("COUNT", -1) < 0 ? 10 : c.bound("COUNT");
+  if (c.has("FULL"))
+    return concatenated(
+        head, {"entries", entries_between(&stream, "-", "+", count), "groups", groups_in_full(stream, count)});
+  auto entry = [&](auto place) { return entries.empty() ? Expected() : entry_reply(stream, place->first); };
+  return concatenated(head, {"groups", stream.groups.size(), "first-entry", entry(entries.begin()), "last-entry",
+                             entry(entries.rbegin())});
+}
+
+Expected describe_stream(Call& c) {
+  const auto* stream = c.find<Stream>(2);
+  if (stream == nullptr) return Expected::error("ERR no such key");
+  if (c[1] == "STREAM") return describe_entries(c, *stream);
+  Array reply;
+  for (const auto& [name, group] : stream->groups)
+    reply.emplace_back(concatenated(
+        {"name", name, "consumers", group.consumers.size(), "pending", group.pending.size()}, progress_of(group)));
+  if (c[1] == "GROUPS") return reply;
+  const Stream::Group* group = find_group(c, 2, c[3]);
+  if (group == nullptr) return no_group();
+  reply.clear();
+  for (const std::string& name : group->consumers)
+    reply.emplace_back(
+        Array{"name", name, "pending", owned_by(*group, name).size(), "idle", Expected(0, kTimeToleranceMs)});
+  return reply;
+}
+
+}  // namespace
 
 Rows stream_rows() {
   static constexpr Row kRows[] = {
@@ -148,6 +338,30 @@ Rows stream_rows() {
       {kWrites, 4, "XDEL <key> {<id>}", delete_entries},
       {kWrites, 1, "XTRIM <key> <trimming>", trim_stream},
       {kWrites, 1, "XSETID <key> <id>", set_last_id},
+  };
+  return kRows;
+}
+
+Rows stream_group_rows() {
+  static constexpr Row kRows[] = {
+      {kReads, 2, "XINFO GROUPS <key>", describe_stream},
+      {kReads, 2, "XINFO CONSUMERS <key> <group>", describe_stream},
+      {kReads, 2, "XPENDING <key> <group>", list_pending},
+      {kReads, 5, "XPENDING <key> <group> [IDLE <least idle>] <from id> <to id> <count> [<consumer>]", list_pending},
+      {kWrites, 6, "XGROUP CREATE <key> <group> (0|$|<id>) [MKSTREAM]", manage_group},
+      {kWrites, 3, "XGROUP (CREATE|DEL)CONSUMER <key> <group> <consumer>", manage_group},
+      {kWrites, 2, "XGROUP SETID <key> <group> (0|$|<id>)", manage_group},
+      {kWrites, 1, "XGROUP DESTROY <key> <group>", manage_group},
+      {kWrites, 12,
+       "XREADGROUP GROUP <group> <consumer> [COUNT <count>] (|||NOACK) STREAMS (<key>|<key>|<key> <key> (>|0)) "
+       "(>|>|>|0|<id>)",
+       read_as_group},
+      {kWrites, 3, "XACK <key> <group> {<id>}", acknowledge},
+      {kWrites, 7,
+       "XCLAIM <key> <group> <consumer> <least idle> {<id>} [IDLE (<1..2>00000000000|<huge>)|TIME <huge>] [RETRYCOUNT "
+       "<0..3>] [FORCE] [JUSTID] [LASTID <id>]",
+       claim_by_id},
+      {kWrites, 5, "XAUTOCLAIM <key> <group> <consumer> <least idle> <from id> [COUNT <1..2>] [JUSTID]", claim_by_scan},
   };
   return kRows;
 }

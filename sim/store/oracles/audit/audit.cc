@@ -52,9 +52,9 @@ Result<void> inspect_log(Env& env, NodeId node, bool intact) {
   std::string text;
   const auto read =
       wal::inspect(env.disk, "wal/" + names->front(), [&](std::string_view line) { (text += line) += '\n'; });
-  const std::string pattern = fmt::format("segment ..., node {}, ...summary of ...\nends at byte ...", node.value);
+  const std::string pattern = fmt::format("segment ..., node {}, ...summary of ...\nends at byte ...", node);
   if (!intact || (read && reply_matches(pattern, text) && !text.contains("damaged"))) return {};
-  return corrupt("`mneme inspect wal` does not describe wal/{} of node {} as intact", names->front(), node.value);
+  return corrupt("`mneme inspect wal` does not describe wal/{} of node {} as intact", names->front(), node);
 }
 
 class KvAudit : public ClusterView {
@@ -171,8 +171,7 @@ class KvAudit : public ClusterView {
 
   // A cluster with too many damaged disks may stop making progress. The run ends then, without a violation.
   bool excuses_standstill() {
-    if (progress_.must_progress() || options_[KvOption::regime] != static_cast<int64_t>(Regime::kUnrestricted))
-      return false;
+    if (progress_.must_progress() || !may_damage_any_disk(options_)) return false;
     world_.trace().note(Probe::excused_majority_damaged);
     world_.trace().record(0, "world", "no progress, which is allowed: too many disks are damaged");
     return true;
@@ -272,9 +271,8 @@ class KvAudit : public ClusterView {
         const client::Answer answer = client.call({"INCR", key});
         const int expected = 1 + nth / kKeys;
         if (answer.raw == fmt::format(":{}\r\n", expected)) continue;
-        return fail(ErrorCode::kUnavailable,
-                    fmt::format("in an idle cluster, the client library gets no reply {} to INCR {}: {}", expected, key,
-                                answer.raw.empty() ? answer.why : shown_reply(answer.raw)));
+        return not_yet("in an idle cluster, the client library gets no reply {} to INCR {}: {}", expected, key,
+                       answer.raw.empty() ? answer.why : shown_reply(answer.raw));
       }
       return {};
     });

@@ -108,7 +108,7 @@ MetricSeries series_of_replicas(const node::Server& server) {
     at_least("mneme_raft_apply_lag_entries", lag(replica->machine().applied()));
     for (const ReplicaId member : replica->raft().memberships().now().members())
       if (leads && member != status.id)
-        at_least(fmt::format(R"(mneme_raft_follower_lag_entries{{peer="{}"}})", member.node().value),
+        at_least(fmt::format(R"(mneme_raft_follower_lag_entries{{peer="{}"}})", member.node()),
                  lag(replica->raft().match_index(member)));
   }
   return truth;
@@ -155,14 +155,14 @@ std::string members_in_status(const raft::Raft& raft) {
   for (const ReplicaId id : configuration.members()) {
     const shard::Role role = member_on(roles, id.node())->role;
     const bool leads = raft.status().role == raft::Role::kLeader;
-    pattern += fmt::format(R"({}{{"node":{},...,"role":"{}"{}}})", pattern.empty() ? "" : ",", id.node().value,
-                           name_of(role), leads ? fmt::format(R"(,"match":{})", raft.match_index(id).value) : "");
+    pattern += fmt::format(R"({}{{"node":{},...,"role":"{}"{}}})", pattern.empty() ? "" : ",", id.node(), name_of(role),
+                           leads ? fmt::format(R"(,"match":{})", raft.match_index(id).value) : "");
   }
   return pattern;
 }
 
 Result<void> compare_status(const node::Server& server, MetricSeries& series) {
-  std::string pattern = fmt::format(R"({{"node":{},...,"ready":{},...)", server.identity.node.value, server.ready);
+  std::string pattern = fmt::format(R"({{"node":{},...,"ready":{},...)", server.identity.node, server.ready);
   if (server.ready) {
     pattern += fmt::format(R"("disk_full":{},"disk_slow":{},..."full":{},...)", series["mneme_disk_full"] != 0,
                            series["mneme_disk_slow"] != 0, series["mneme_memory_full"] != 0);
@@ -170,13 +170,13 @@ Result<void> compare_status(const node::Server& server, MetricSeries& series) {
       const raft::View view = raft::view_of(replica->raft());
       pattern += fmt::format(
           R"({{"group":{},..."term":{},"leader":{},"suspect":{},..."log_last":{},"persisted":{},"commit":{},..."members":[{}]}}...)",
-          group.value, view.term.value, view.leader.node().value, view.suspect, view.last.value, view.persisted.value,
-          view.commit.value, members_in_status(replica->raft()));
+          group, view.term, view.leader.node(), view.suspect, view.last, view.persisted, view.commit,
+          members_in_status(replica->raft()));
     }
   } else {
     for (const node::Member& founder : server.config.cluster)
-      pattern += fmt::format(R"({{"node":{},"address":"{}","heard":{}...)", founder.id.value,
-                             env::to_string(founder.address), founder.id == server.identity.node ? "true" : "");
+      pattern += fmt::format(R"({{"node":{},"address":"{}","heard":{}...)", founder.id, env::to_string(founder.address),
+                             founder.id == server.identity.node ? "true" : "");
   }
   const std::string status = node::status_json(server);
   if (reply_matches(pattern + "]}", status)) return {};
@@ -204,8 +204,8 @@ Result<MetricSeries> parse_metrics(std::string_view text, const MetricSeries& be
   MetricSeries all;
   HistogramCheck histogram;
   std::string_view family, type;
-  for (size_t end; (end = text.find('\n')) != text.npos; text.remove_prefix(end + 1)) {
-    const std::string_view line = text.substr(0, end);
+  while (text.contains('\n')) {
+    const std::string_view line = take_until(text, "\n");
     const std::string_view series = line.substr(0, line.rfind(' '));
     const std::string_view last_word = line.substr(line.rfind(' ') + 1);
     auto wrong = [&](std::string_view why) { return corrupt("the metric {} {}", line, why); };
@@ -318,7 +318,7 @@ class KvMonitor final : public RunPart {
       if (!is_ready || !has_noticed || old == before.voters.end() || old->second.lock() != replica) continue;
       if (replica->raft().status().suspect ||
           !has_majority(*shard, [&](NodeId id) { return server.peers.liveness.is_heard(id); }))
-        return corrupt("the node is ready, but in group {} it is suspect or hears no majority", group.value);
+        return corrupt("the node is ready, but in group {} it is suspect or hears no majority", group);
     }
     return {};
   }
@@ -335,7 +335,7 @@ class KvMonitor final : public RunPart {
                            report);
     });
     if (std::cmp_greater_equal(complete, expected) && !findings.map.empty()) return {};
-    return fail(ErrorCode::kUnavailable, fmt::format("the census describes {} of {} nodes", complete, expected));
+    return not_yet("the census describes {} of {} nodes", complete, expected);
   }
 
   Scrape last_;

@@ -45,7 +45,7 @@ class OperationAudit : public ClusterView {
     const shard::Shard shard = *map_.shard(group);
     const NodeId to = any_node([&](NodeId id) { return votes(shard.group(), id) && id != shard.last_report.leader; });
     if (!to) return {};
-    TRY(operate("TRANSFER", group, fmt::format("{}", to.value)));
+    TRY(operate("TRANSFER", group, fmt::format("{}", to)));
     return expect(group, map_.shard(group)->last_report.term > shard.last_report.term);  // the planner may move it on
   }
 
@@ -53,7 +53,7 @@ class OperationAudit : public ClusterView {
     const shard::Shard shard = *map_.shard(std::max(group, shard::kFirstDataGroup));
     if (shard.slots.size() < 2) return {};
     for (const uint16_t edge : {shard.slots.ranges().front().begin, shard.slots.ranges().back().end})
-      TRY(play("MNEME.SPLIT {} AT {} -> -REFUSED ... | -ERR ...", shard.group().value, edge));
+      TRY(play("MNEME.SPLIT {} AT {} -> -REFUSED ... | -ERR ...", shard.group(), edge));
     const uint16_t at = shard.slots.nth(1 + player_.draw(shard.slots.size() - 1));
     const bool names_slot = player_.draw(2) == 0;
     TRY(operate("SPLIT", shard.group(), names_slot ? fmt::format("AT {}", at) : ""));
@@ -65,14 +65,14 @@ class OperationAudit : public ClusterView {
     const NodeId from = any_node([&](NodeId id) { return votes(group, id); });
     const NodeId to = any_node([&](NodeId id) { return !member(group, id); });
     if (!from || !to) return {};
-    TRY(operate("MOVE", group, fmt::format("FROM {} TO {}", from.value, to.value)));
+    TRY(operate("MOVE", group, fmt::format("FROM {} TO {}", from, to)));
     return expect(group, votes(group, to) && !member(group, from));
   }
 
   Result<void> add(GroupId group) {
     const NodeId to = any_node([&](NodeId id) { return !member(group, id); });
     if (!to) return {};
-    TRY(operate("ADD", group, fmt::format("{}", to.value)));
+    TRY(operate("ADD", group, fmt::format("{}", to)));
     return expect(group, votes(group, to) || options_[KvOption::balance] != 0);  // the planner removes surplus voters
   }
 
@@ -82,7 +82,7 @@ class OperationAudit : public ClusterView {
       if (voter_count(shard.configuration()) > map_.replication_factor()) group = id;
     if (!group || !is_complete()) return {};
     const NodeId from = any_node([&](NodeId id) { return votes(group, id); });
-    TRY(operate("REMOVE", group, fmt::format("{}", from.value)));
+    TRY(operate("REMOVE", group, fmt::format("{}", from)));
     return expect(group, !member(group, from));
   }
 
@@ -93,21 +93,21 @@ class OperationAudit : public ClusterView {
     auto accepted = [&](const std::string& command) {
       return player_.repeat([&] { return error_of(unless_refused(play("{} -> +OK", command))); });
     };
-    TRY(accepted(fmt::format("MNEME.DRAIN {}", node.value)));
+    TRY(accepted(fmt::format("MNEME.DRAIN {}", node)));
     for (size_t left; (left = voters_on(node)) > 0;)
       TRY(player_.repeat([&]() -> Result<void> {
-        TRY(play("MNEME.REBALANCE FROM {} -> [...]", node.value));
+        TRY(play("MNEME.REBALANCE FROM {} -> [...]", node));
         if (voters_on(node) < left) return {};
-        return fail(ErrorCode::kTimeout, fmt::format("node {} is drained but keeps {} voters", node.value, left));
+        return fail(ErrorCode::kTimeout, fmt::format("node {} is drained but keeps {} voters", node, left));
       }));
-    return accepted(fmt::format("MNEME.DRAIN {} STOP", node.value));
+    return accepted(fmt::format("MNEME.DRAIN {} STOP", node));
   }
 
   // --- Carrying out
 
   // Begins an operation, and waits until it has ended.
   Result<void> operate(std::string_view name, GroupId group, const std::string& arguments) {
-    command_ = fmt::format("MNEME.{} {}{}{}", name, group.value, arguments.empty() ? "" : " ", arguments);
+    command_ = fmt::format("MNEME.{} {}{}{}", name, group, arguments.empty() ? "" : " ", arguments);
     id_ = shard::OperationId(TRY(unless_refused(play("{0} DRYRUN -> +OK\n{0} -> :=&", command_))));
     auto outcome = [&] {
       const auto& last = map_.shard(group)->operation;
@@ -121,7 +121,7 @@ class OperationAudit : public ClusterView {
          pause += pause / 2) {
       TRY(ignore_interruption(
           play("KEYS bulk? -> [{}]", fmt::join(std::vector<std::string_view>(10, "'bulk?'"), " "))));
-      player_.sleep_for(pause);
+      sleep_for(player_.env(), pause);
     }
     if (outcome() != shard::OperationOutcome::kDone)
       return fail(ErrorCode::kUnavailable, command_ + " was accepted but not carried out");
@@ -132,7 +132,7 @@ class OperationAudit : public ClusterView {
       return error_of(
           play("MNEME.OPERATION {0} -> ['id' :{0} 'group' :{1} ... 'outcome' 'done' 'child' :...] | "
                "['id' :{0} ... 'outcome' 'ended' 'child' :0]",
-               id_.value, group.value));
+               id_, group));
     });
   }
 
@@ -168,20 +168,14 @@ class OperationAudit : public ClusterView {
   }
   // One of the nodes that are up and fit; 0: there is none.
   NodeId any_node(const std::function<bool(NodeId)>& fits) {
-    std::vector<NodeId> some;
-    for (const auto& [id, node] : map_.nodes())
-      if (is_up(node) && fits(id)) some.push_back(id);
+    const auto some = nodes_where([&](const shard::Node& node) { return is_up(node) && fits(node.id); });
     return some.empty() ? NodeId() : some[player_.draw(some.size())];
   }
-  bool is_up(const shard::Node& node) const {
-    const uint32_t machine = nodes_.machine_of(node.id);
-    return node.state == shard::NodeState::kUp && machine != 0 && cluster_.is_serving(machine);
-  }
+  bool is_up(const shard::Node& node) const { return node.state == shard::NodeState::kUp && serves(node.id); }
   // Whether all nodes are up. Otherwise a group may have no voter to spare.
   bool is_complete() const {
-    for (const auto& [id, node] : map_.nodes())
-      if (node.state != shard::NodeState::kRemoved && !is_up(node)) return false;
-    return true;
+    return nodes_where([&](const auto& node) { return node.state != shard::NodeState::kRemoved && !is_up(node); })
+        .empty();
   }
   const shard::Member* member(GroupId group, NodeId node) const {
     return member_on(map_.shard(group)->configuration(), node);

@@ -42,7 +42,7 @@ class KvRest : public ClusterView {
       for (const auto& replica : replicas_of(n)) {
         const Result<void> verified = verify_stored(world_.machine(n), replica->machine().table());
         if (!verified && (verified.error().code != ErrorCode::kCorrupt || damage_.is_intact(n, replica->group())))
-          return corrupt("in group {} on n{}, {}", replica->group().value, n, verified.error().message);
+          return corrupt("in group {} on n{}, {}", replica->group(), n, verified.error().message);
       }
     return {};
   }
@@ -70,8 +70,7 @@ class KvRest : public ClusterView {
         return fmt::format("the shard map has the old address {} of n{}", node->peer_address, n);
     }
     auto serves_or_has_left = [&](const auto& node) {
-      return node.second.state == shard::NodeState::kRemoved ||
-             (is_alive(node.first) && cluster_.is_serving(nodes_.machine_of(node.first)));
+      return node.second.state == shard::NodeState::kRemoved || (is_alive(node.first) && serves(node.first));
     };
     if (map_.cluster_version() < node::kClusterVersion && std::ranges::all_of(map_.nodes(), serves_or_has_left))
       return fmt::format("the cluster stays at version {}, although all nodes support a higher one",
@@ -107,7 +106,7 @@ class KvRest : public ClusterView {
   Violation unsettled(const shard::Shard& shard, bool balanced) const {
     const uint64_t group = shard.group().value;
     if (const shard::Operation* pending = shard.pending())
-      return fmt::format("operation {} on shard {} ({}) is at the step '{}'", pending->id.value, group,
+      return fmt::format("operation {} on shard {} ({}) is at the step '{}'", pending->id, group,
                          text_of(pending->action), name_of(pending->step));
     if (is_joint(shard.configuration())) return fmt::format("shard {} is in a joint configuration", group);
     if (!balanced) return {};
@@ -140,8 +139,7 @@ class KvRest : public ClusterView {
     for (const auto& [id, node] : map_.nodes())
       if (replicas[node.rack] + 2 <= most && node.state == shard::NodeState::kUp && is_alive(id) &&
           !member_on(shard.configuration(), id))
-        return fmt::format("shard {} has {} replicas in one rack, although node {} has none", shard.group().value, most,
-                           id.value);
+        return fmt::format("shard {} has {} replicas in one rack, although node {} has none", shard.group(), most, id);
     return {};
   }
 
@@ -152,8 +150,8 @@ class KvRest : public ClusterView {
       Machine& machine = world_.machine(n);
       if (!machine.running() || damage_.is_damaged(n)) continue;
       for (GroupId group : replicas_.groups())
-        if (!nodes_.last_seen(n, group) && machine.disk().contains(fmt::format("group-{}", group.value)))
-          return fmt::format("n{} has files of group {}, of which it has no replica", n, group.value);
+        if (!nodes_.last_seen(n, group) && machine.disk().contains(fmt::format("group-{}", group)))
+          return fmt::format("n{} has files of group {}, of which it has no replica", n, group);
     }
     return {};
   }
@@ -208,33 +206,30 @@ class KvRest : public ClusterView {
       return Finding{.property = "convergence", .summary = std::move(summary), .group = group};
     };
     const uint32_t leader = nodes_.leader_of(group);
-    if (leader == 0) return finding(fmt::format("group {} has no leader", group.value));
+    if (leader == 0) return finding(fmt::format("group {} has no leader", group));
     const LogIndex last = nodes_.last_seen(leader, group)->last;
     const std::vector<ReplicaId> members = shape_.configurations(group).front().members();
-    auto serves = [&](ReplicaId member) {
-      const uint32_t n = nodes_.machine_of(member.node());
-      return n != 0 && cluster_.is_serving(n);
-    };
+    auto is_served = [&](ReplicaId member) { return serves(member.node()); };
     for (const ReplicaId member : members) {
-      if (!serves(member)) continue;
+      if (!is_served(member)) continue;
       const uint32_t n = nodes_.machine_of(member.node());
       const raft::View* seen = nodes_.last_seen(n, group);
-      if (!seen) return finding(fmt::format("n{} is a member of group {} but has no replica", n, group.value));
+      if (!seen) return finding(fmt::format("n{} is a member of group {} but has no replica", n, group));
       if (seen->applied != last)
-        return finding(fmt::format("n{} has applied group {} up to {}, but the leader's log ends at {}", n, group.value,
-                                   seen->applied.value, last.value));
-      if (seen->suspect) return finding(fmt::format("n{}'s replica of group {} is still suspect", n, group.value));
+        return finding(fmt::format("n{} has applied group {} up to {}, but the leader's log ends at {}", n, group,
+                                   seen->applied, last));
+      if (seen->suspect) return finding(fmt::format("n{}'s replica of group {} is still suspect", n, group));
       for (const auto& replica : replicas_.replicas_on(member.node()))
         if (replica->group() == group && (replica->checkpointer().is_due() || replica->checkpointer().is_pinned()))
-          return finding(fmt::format("n{} does not take the checkpoint of group {} that is due", n, group.value));
+          return finding(fmt::format("n{} does not take the checkpoint of group {} that is due", n, group));
     }
     const shard::Shard* shard = map_.shard(group);
     if (!shard || shard->last_report.term != nodes_.last_seen(leader, group)->term)
-      return finding(fmt::format("the shard map does not know that n{} leads group {}", leader, group.value));
+      return finding(fmt::format("the shard map does not know that n{} leads group {}", leader, group));
     auto is_quiescent = [&](ReplicaId member) { return replicas_.last_seen(member.node(), group)->quiescent; };
     // A single replica has no timer in any case.
-    if (members.size() > 1 && std::ranges::all_of(members, serves) && !std::ranges::all_of(members, is_quiescent))
-      return finding(fmt::format("group {} is idle but does not become quiescent", group.value));
+    if (members.size() > 1 && std::ranges::all_of(members, is_served) && !std::ranges::all_of(members, is_quiescent))
+      return finding(fmt::format("group {} is idle but does not become quiescent", group));
     return {};
   }
 };

@@ -10,35 +10,33 @@ namespace {
 // Each of these functions returns lines of a transcript, or a part of a pattern.
 
 std::string name_for_clients(const shard::Node& node) {
-  return fmt::format("{:016x}{:024x}", node.incarnation.value, node.id.value);
+  return fmt::format("{:016x}{:024x}", node.incarnation, node.id);
 }
 
 std::string operator_view(const shard::Map& map, NodeId self) {
   std::string nodes, shards, replicas, info;
   for (const auto& [id, node] : map.nodes())
-    nodes += fmt::format(R"({{"id":{},"address":"{}",..."state":"{}",...)", id.value, node.client_address,
-                         name_of(node.state));
+    nodes +=
+        fmt::format(R"({{"id":{},"address":"{}",..."state":"{}",...)", id, node.client_address, name_of(node.state));
   for (const auto& [group, shard] : map.shards()) {
     const shard::Report& report = shard.last_report;
     std::string members;
     for (const shard::Member& member : shard.configuration())
-      members += fmt::format(R"({{"node":{},..."role":"{}"...)", member.replica.node.value, name_of(member.role));
-    shards +=
-        fmt::format(R"({{"group":{},"slots":"{}","epoch":{},"replicas":[{}],"leader":{},"term":{},...)", group.value,
-                    shard.slots.text(), shard.epoch().value, members, report.leader.value, report.term.value);
+      members += fmt::format(R"({{"node":{},..."role":"{}"...)", member.replica.node, name_of(member.role));
+    shards += fmt::format(R"({{"group":{},"slots":"{}","epoch":{},"replicas":[{}],"leader":{},"term":{},...)", group,
+                          shard.slots.text(), shard.epoch(), members, report.leader, report.term);
     if (!member_on(shard.configuration(), self)) continue;
-    replicas +=
-        fmt::format(R"({{"group":{},..."term":{},"leader":{},..."epoch":{},"slots":"{}",..."members":[{{...)",
-                    group.value, report.term.value, report.leader.value, shard.epoch().value, shard.slots.text());
-    info += fmt::format("group{}:role={},term={},...", group.value, report.leader == self ? "leader" : "follower",
-                        report.term.value);
+    replicas += fmt::format(R"({{"group":{},..."term":{},"leader":{},..."epoch":{},"slots":"{}",..."members":[{{...)",
+                            group, report.term, report.leader, shard.epoch(), shard.slots.text());
+    info +=
+        fmt::format("group{}:role={},term={},...", group, report.leader == self ? "leader" : "follower", report.term);
   }
   return fmt::format(R"(
 MNEME.MAP -> '{{"cluster":"{0:016x}","version":{1},"cluster_version":{9},"copies":{2},..."nodes":[{3}],"shards":[{4}]}}'
 MNEME.STATUS -> '{{"node":{5},..."ready":true,"supported_version":...,"map_version":{1},..."groups":[{6}]}}'
 INFO consensus -> '...cluster_id:{0:016x}\r\nnode_id:{5}\r\n...map_version:{1}\r\nshards:{7}\r\n...{8}'
 )",
-                     map.cluster().value, map.version(), map.replication_factor(), nodes, shards, self.value, replicas,
+                     map.cluster(), map.version(), map.replication_factor(), nodes, shards, self, replicas,
                      map.shards().size() - 1, info, map.cluster_version());
 }
 

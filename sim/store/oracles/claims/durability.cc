@@ -59,7 +59,7 @@ Violation Durability::started(const replica::Replica& replica) {
   unopened_.erase(id);
   if (const auto removed = obligations_.removed.find(id);
       removed != obligations_.removed.end() && replica.id().generation() <= removed->second && !is_log_damaged())
-    return fmt::format("starts a replica of group {} whose removal was durable", id.value);
+    return fmt::format("starts a replica of group {} whose removal was durable", id);
   if (auto wrong = check_vote(replica)) return wrong;
   return check_entries(replica, true);
 }
@@ -68,19 +68,19 @@ Violation Durability::check_entries(const replica::Replica& replica, bool is_rec
   const raft::EntryLog& entries = replica.raft().log();
   const DurableLog::Group* group = log_->find(replica.group());
   if (group && group->suspect && !replica.raft().status().suspect && knows_log())
-    return fmt::format("is not suspect in group {}, but its durable log says so", replica.group().value);
+    return fmt::format("is not suspect in group {}, but its durable log says so", replica.group());
   const std::optional<Term> term = entries.term_at(entries.persisted());  // none while a snapshot is being recorded
   if (!entries.persisted() || !term || (group && group->holds({entries.persisted(), *term}))) return {};
   if (is_log_damaged(is_recovered ? 0 : first_written_)) return {};
-  return fmt::format("counts entry {} of group {} as stored, but a power loss can take it", entries.persisted().value,
-                     replica.group().value);
+  return fmt::format("counts entry {} of group {} as stored, but a power loss can take it", entries.persisted(),
+                     replica.group());
 }
 
 Violation Durability::check_vote(const replica::Replica& replica) const {
   const raft::HardState vote = replica.raft().status().hard_durable;
   if (!vote.term || replica.shared_log().failed()) return {};
   const std::string claim =
-      fmt::format("counts its term {} and vote in group {} as stored", vote.term.value, replica.group().value);
+      fmt::format("counts its term {} and vote in group {} as stored", vote.term, replica.group());
   const DurableLog::Group* group = log_->find(replica.group());
   if (!(group && raft_spec::includes(group->hard, vote)) && knows_log())
     return claim + ", but a power loss can take them";
@@ -123,7 +123,7 @@ Violation Durability::check_log() const {
     if (!replica || !group || replica->checkpointer().id() != group->checkpoint_id) continue;
     if (group->entries.empty() || group->entries.front().segment > log.segments().front().number)
       return fmt::format("keeps segment {} for group {}, which needs none of its entries",
-                         log.segments().front().number, lagging.group.value);
+                         log.segments().front().number, lagging.group);
   }
   return {};
 }
@@ -164,15 +164,15 @@ Violation Durability::check_needs(GroupId id, const DurableLog::Group& group) {
       group.entries.empty() || tree_.find(wal::segment_path(DurableLog::kDirectory, group.entries.front().segment));
   if ((!has_segment || group.first != group.checkpoint.index.next()) && !is_log_damaged())
     return fmt::format("has removed the segment with entry {} of group {}, which no durable checkpoint covers",
-                       group.checkpoint.index.next().value, id.value);
+                       group.checkpoint.index.next(), id);
   if (group.origin && damaged_.empty()) {
     const DurableLog::Group* parent = log_->find(group.origin.parent);
     if (!parent || parent->checkpoint.index >= group.origin.entry.index || !parent->holds(group.origin.entry))
-      return fmt::format("has neither a durable checkpoint of group {} nor the entry of its split", id.value);
+      return fmt::format("has neither a durable checkpoint of group {} nor the entry of its split", id);
   }
   if (group.checkpoint_id == 0) return {};
   // While a manifest is being replaced, a power loss may leave either.
-  const std::string path = fmt::format("group-{}/checkpoint-{:016x}", id.value, group.checkpoint_id);
+  const std::string path = fmt::format("group-{}/checkpoint-{:016x}", id, group.checkpoint_id);
   const std::shared_ptr<Inode> durable = find_durable(tree_, path), cached = tree_.find(path);
   if (auto wrong = check_manifest(path, durable)) return wrong;
   return cached != durable ? check_manifest(path, cached) : std::nullopt;

@@ -143,13 +143,12 @@ class LogTimeObserver final : public replica::RaftObserver {
 
   void expect(int64_t true_ms, Instant now, const char* when) {
     if (const int64_t error = real_.read(now) - true_ms; error != 0)
-      violated_(
-          fmt::format("has a log time that is wrong by {} ms {} in group {}", error, when, replica_.group().value));
+      violated_(fmt::format("has a log time that is wrong by {} ms {} in group {}", error, when, replica_.group()));
     last_ = real_;
   }
 
   void require(bool holds, const char* otherwise) {
-    if (!holds) violated_(fmt::format("{} in group {}", otherwise, replica_.group().value));
+    if (!holds) violated_(fmt::format("{} in group {}", otherwise, replica_.group()));
   }
 
   const replica::Replica& replica_;

@@ -80,8 +80,8 @@ class AppendObserver final : public replica::RaftObserver {
     if (!ends.empty() && ends.back() != m.log.index) ends.clear();  // the leader counts the others as lost
     ends.push_back(m.entries.back().index);
     if (ends.size() > max_inflight_)
-      violated_(fmt::format("has {} unanswered appends to n{}; the bound is {}", ends.size(), m.to.node().value,
-                            max_inflight_));
+      violated_(
+          fmt::format("has {} unanswered appends to n{}; the bound is {}", ends.size(), m.to.node(), max_inflight_));
     size_t bytes = 0;
     for (const raft::Entry& entry : m.entries) bytes += raft::encoded_size(entry);
     if (m.entries.size() > 1 && bytes > max_bytes_)

@@ -4,6 +4,7 @@
 // Recount reads private members (core/base/recount.h) and changes nothing. Use it between the turns of the node's
 // fibers.
 
+#include "sim/store/oracles/growth.h"
 #include "sim/store/oracles/parts.h"
 
 namespace mneme {
@@ -16,10 +17,8 @@ constexpr size_t kAroundSubscription = 256;
 
 class Recount {
  public:
-  // kAtRest: no fiber holds memory of its own, and eviction has had its time.
-  enum Moment : uint8_t { kBusy, kAtRest };
-
-  Recount(const node::Server& node, Moment moment) : node_(node), tuning_(node.env.tuning), moment_(moment) {
+  // `is_at_rest`: no fiber holds memory of its own, and eviction has had its time.
+  Recount(const node::Server& node, bool is_at_rest) : node_(node), tuning_(node.env.tuning), is_at_rest_(is_at_rest) {
     if (!node.ready) return;
     for (const auto& [group, replica] : node.replicas.all()) count_replica(*replica);
     count_cache(*node.storage.cache);
@@ -159,7 +158,7 @@ class Recount {
     size_t run_bytes = 0, event_bytes = 0;
     for (const storage::MemoryRun* run : runs_) run_bytes += run->bytes();
     // A flush or a scan may hold runs that no table has any more.
-    if (*cache.run_bytes() < run_bytes || moment_ == kAtRest)
+    if (*cache.run_bytes() < run_bytes || is_at_rest_)
       compare("bytes of runs in memory", *cache.run_bytes(), run_bytes);
     for (const kv::Event& event : cache.events.events_) {
       bound("bytes of keyspace events before another one", event_bytes, tuning_.event_bytes - 1);
@@ -168,7 +167,7 @@ class Recount {
     compare("bytes of keyspace events", cache.events.bytes(), event_bytes);
     bound("bytes as the limit of its cache", cache.limit, tuning_.cache_bytes);
     // Eviction may give up for a while if a step is too short to pass the records that must stay.
-    if (moment_ == kAtRest && clean_records_ > 0 && records_ < tuning_.tidied_records)
+    if (is_at_rest_ && clean_records_ > 0 && records_ < tuning_.tidied_records)
       bound("bytes in a cache that has records to evict", cache.bytes(), cache.limit);
   }
 
@@ -286,19 +285,16 @@ class Recount {
 
   void compare(std::string_view what, uint64_t counted, uint64_t truth) {
     if (counted == truth || finding_) return;
-    finding_ = {"account",
-                fmt::format("n{} counts {} {}, but has {}", node_.identity.node.value, counted, what, truth)};
+    finding_ = {"account", fmt::format("n{} counts {} {}, but has {}", node_.identity.node, counted, what, truth)};
   }
 
   void bound(std::string_view what, uint64_t amount, uint64_t most) {
-    if (amount <= most || finding_) return;
-    finding_ = {"resources",
-                fmt::format("n{} has {} {}; the bound is {}", node_.identity.node.value, amount, what, most)};
+    if (!finding_) finding_ = sim::beyond("resources", node_.identity.node.value, what, amount, most);
   }
 
   const node::Server& node_;
   const Tuning& tuning_;
-  const Moment moment_;
+  const bool is_at_rest_;
   std::optional<sim::Finding> finding_;
   size_t items_ = 0;
   // Of all tables so far.
@@ -309,7 +305,7 @@ class Recount {
 };
 
 sim::Recounted sim::recount(const node::Server& node, bool is_at_rest) {
-  const Recount counted(node, is_at_rest ? Recount::kAtRest : Recount::kBusy);
+  const Recount counted(node, is_at_rest);
   return {counted.finding(), counted.items()};
 }
 

@@ -1,4 +1,4 @@
-// The model of the commands about databases.
+// The model of the commands about databases and scripts.
 #include "sim/store/model/commands/call.h"
 
 namespace mneme::sim::types {
@@ -35,6 +35,27 @@ Expected manage_scripts(Call& c) {
   return c.state.has_script ? "63143b6f8007b98c53ca2149822777b3566f9241" : Expected::status();
 }
 
+Expected run_script(Call& c) {
+  c.state.may_have_script |= c[1] == "return";
+  if (c[1] == "return") return {};
+  if (c[1] != kRunCommandsLua) {  // DUMP and RESTORE
+    if (c.stored(3) == nullptr) return {};
+    c.store(4, c.stored(3)->value, c.number(5));
+    return Expected::status();
+  }
+  if (c[4] == "greedy") return Expected::error("ERR Script exceeded");
+  const int64_t selected = c.state.selected;
+  Array replies;
+  for (size_t at = 5; at < c.size(); at += 1 + c.number(at)) {
+    const auto words = c.from(at + 1).first(c.number(at));
+    Expected& reply = replies.emplace_back(execute(c.state, Words(words.begin(), words.end())));
+    if (reply.is_error("NOPERM")) reply = Expected::error("ERR ");
+    reply.pass_through_lua();
+  }
+  c.state.selected = selected;
+  return c[4] == "fails" ? Expected::error("ERR Unknown Redis command") : replies;
+}
+
 }  // namespace
 
 Rows database_rows() {
@@ -53,6 +74,17 @@ Rows server_rows() {
       {kWrites, 3, "SWAPDB <database> <database>", change_databases},
       {kWrites, 2, "SCRIPT (FLUSH|LOAD return)", manage_scripts},
       {kWrites, 1, "EVAL return 0", run_script},
+  };
+  return kRows;
+}
+
+Rows script_rows() {
+  static constexpr Row kRows[] = {
+      {kWrites, 2,
+       "EVAL `local\tv=redis.call('DUMP',KEYS[1])\treturn\tv\tand\tredis.call('RESTORE',KEYS[2],ARGV[1],v,'REPLACE')` "
+       "2 <own key> <key> (0|<seconds>000)",
+       run_script},
+      {kReads, 0, "EVAL_RO", run_script},  // see Generator::draw_script()
   };
   return kRows;
 }

@@ -1,5 +1,7 @@
-// Takes apart the lines of transcripts and procedures.
+// Takes text apart, and shortens it for people.
 #pragma once
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <charconv>
@@ -29,5 +31,22 @@ inline uint64_t leading_number(std::string_view text, int base = 10) {
   std::from_chars(text.data(), text.data() + text.size(), number, base);
   return number;
 }
+
+inline std::string abridged(std::string_view text, size_t most) {
+  return fmt::format("{}{}", text.substr(0, most), text.size() > most ? "..." : "");
+}
+
+// `also`: printable characters that need an escape.
+inline std::string escaped(std::string_view bytes, std::string_view also = {}) {
+  std::string text;
+  for (const char c : bytes)
+    text += c == '\r'                                ? "\\r"
+            : c == '\n'                              ? "\\n"
+            : c < ' ' || c > '~' || also.contains(c) ? fmt::format("\\x{:02x}", static_cast<uint8_t>(c))
+                                                     : std::string(1, c);
+  return text;
+}
+
+inline std::string shown_word(std::string_view word) { return abridged(escaped(word.substr(0, 41)), 40); }
 
 }  // namespace mneme::sim
