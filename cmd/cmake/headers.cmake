@@ -5,6 +5,7 @@ set(mneme_public_headers
     core/base/bytes.h core/base/chance.h core/base/check.h core/base/error.h core/base/hash.h core/base/text.h
     core/base/time.h
     core/env/clock.h core/env/disk.h core/env/env.h core/env/network.h core/env/random.h core/env/trace.h
+    core/env/workers.h
     core/fiber/fiber.h core/fiber/scope.h core/fiber/sync.h core/fiber/timer.h
     core/fiber/coroutine.h core/fiber/mutex.h core/message/message.h cmd/runtime/runtime.h
     sim/check/checker.h sim/check/formats.h sim/check/history.h

@@ -15,6 +15,7 @@
 #include "net/event_loop.h"
 #include "net/random.h"
 #include "net/tcp.h"
+#include "net/threads.h"
 #include "net/trace.h"
 
 namespace mneme::runtime {
@@ -61,7 +62,8 @@ Result<void> run(const Options& options, const std::function<Result<void>(Env&)>
   const bool has_data = !options.data.empty();
   const auto disk =
       TRY(disk::open_disk(scheduler, loop, {.root = has_data ? options.data : ".", .make_root = has_data}));
-  Env env{scheduler, loop, network, *disk, random, trace};
+  const net::ThreadWorkers workers(loop, (options.threads != 0 ? options.threads : cmd::usable_cores()) - 1);
+  Env env{scheduler, loop, network, *disk, random, trace, kRealTuning, workers};
 
   Result<void> result;
   scheduler.run(loop, nullptr, [&] {

@@ -33,6 +33,7 @@ struct Options {
   env::Level log = env::Level::kInfo;  // lines of this level and above go to stderr
   bool log_json = false;
   size_t stack_bytes = fiber::Scheduler::kDefaultStackBytes;  // of each spawned fiber
+  size_t threads = 0;  // the reactor and those for env.workers; 0: as many as the process has cores
 };
 
 // Runs `program` on this thread, and returns its result; for a process that reads its command line itself. SIGTERM and

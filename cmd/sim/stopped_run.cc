@@ -22,6 +22,7 @@ std::string_view describe(sim::EventKind kind) {
     case sim::EventKind::kFault: return "a fault strikes";
     case sim::EventKind::kBoot: return "a process starts";
     case sim::EventKind::kFiber: return "a fiber runs";
+    case sim::EventKind::kJob: return "a job begins, or ends";
     case sim::EventKind::kOutput: break;  // never an event
   }
   return "";

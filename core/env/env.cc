@@ -5,5 +5,6 @@
 namespace mneme {
 
 constinit const Tuning kRealTuning;
+constinit const env::Workers env::kNoWorkers;
 
 }  // namespace mneme

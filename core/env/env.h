@@ -1,5 +1,5 @@
-// Env: the scheduler and the five interfaces from which core code gets time, connections, files, random numbers and
-// log output.
+// Env: the scheduler and the interfaces from which core code gets time, connections, files, random numbers, log output
+// and further cores.
 //
 // Core code has no other source of any of these, or of concurrency. `net` and `disk` implement the interfaces for
 // real nodes, `sim` implements them for simulated ones, and core code cannot tell the difference.
@@ -10,6 +10,7 @@
 #include "core/env/network.h"
 #include "core/env/random.h"
 #include "core/env/trace.h"
+#include "core/env/workers.h"
 #include "core/fiber/fiber.h"
 
 namespace mneme {
@@ -26,6 +27,7 @@ struct Env {
   env::Random& random;
   env::Trace& trace;
   const Tuning& tuning = kRealTuning;  // of the store; other systems ignore it
+  const env::Workers& workers = env::kNoWorkers;
 };
 
 }  // namespace mneme

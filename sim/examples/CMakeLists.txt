@@ -8,7 +8,7 @@ endif()
 find_package(mneme REQUIRED)
 find_package(SQLite3 REQUIRED)  # only for sqlite.cc
 
-foreach(example quorum lease sqlite)
+foreach(example quorum lease signer sqlite)
   add_executable(${example} ${example}.cc)
   target_link_libraries(${example} PRIVATE mneme::harness)
 endforeach()

@@ -30,6 +30,7 @@ enum class EventKind : uint8_t {
   kBoot,
   kFiber,   // a fiber resumes; never in the queue
   kOutput,  // a process writes to a stream; never in the queue
+  kJob,
 };
 
 // Virtual nanoseconds since the beginning of the run. Processes never see world time, only their machine's clocks.

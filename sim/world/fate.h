@@ -42,6 +42,8 @@ enum class Choice : uint32_t {
   kDamageBits,
   kClockDrift = 50,
   kWallOffset,
+  kJobDelay = 55,
+  kJobTail,
   kScheduleRank = 60,
   kSchedulePriority,
   kSchedulePoint,

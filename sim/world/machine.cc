@@ -79,7 +79,8 @@ Machine::Process::Process(Machine& m)
       disk(std::make_unique<MachineDisk>(m, m.disk_)),
       random(std::make_unique<MachineRandom>(m)),
       trace(std::make_unique<MachineTrace>(m)),
-      env{m.world().scheduler(), clock, *network, *disk, *random, *trace} {
+      workers(m),
+      env{m.world().scheduler(), clock, *network, *disk, *random, *trace, kRealTuning, workers} {
   clock.set_tick(m.options_.tick_ns);
 }
 
@@ -152,6 +153,7 @@ void Machine::crash(CrashKind kind) {
     process_->dead = true;
     world_.network().process_ended(*this, kind);
     process_->disk->crashed();
+    process_->workers.crashed();
     if (process_->scope) process_->scope->context().kill();
     cpu_.release();
   }

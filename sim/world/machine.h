@@ -31,6 +31,7 @@
 #include "sim/world/cpu.h"
 #include "sim/world/disk.h"
 #include "sim/world/machine_clock.h"
+#include "sim/world/workers.h"
 #include "sim/world/world.h"
 
 namespace mneme::sim {
@@ -46,6 +47,7 @@ struct MachineOptions {
   size_t max_descriptors = 0;  // per process; 0: no limit
   DiskOptions disk;
   int64_t work_percent = 100;  // of the time that a process reports to env::Clock::spend(), for which it is busy
+  bool has_workers = true;     // false: a job runs at once, as in a process with one thread
 };
 
 enum class CrashKind : uint8_t { kKill, kPowerLoss };
@@ -151,6 +153,7 @@ struct Machine::Process {
   std::unique_ptr<MachineDisk> disk;
   std::unique_ptr<env::Random> random;
   std::unique_ptr<env::Trace> trace;
+  MachineWorkers workers;
   Env env;
   std::function<void()> after_wall_jump;  // may be empty; must not suspend
   // Asks the process to shut down, and returns whether it has; called again until it has. Empty: the process can only

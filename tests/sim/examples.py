@@ -19,6 +19,7 @@ EXAMPLES = [
     ("quorum", "write_back=0", "linearizable"),
     ("lease", "fencing=0", "fencing"),
     ("replicated_log", "confirm=0", "linearizable"),
+    ("signer", "copy=0", "signature"),
     ("sqlite", "synchronous=0", "durability"),
     ("leveldb", "sync_creations=0", "set"),
 ]

@@ -25,7 +25,7 @@ Tuning tuning_of(const Options& options);
 
 // `tuning` must outlive the result.
 [[nodiscard]] inline Env with_tuning(const Env& env, const Tuning& tuning) {
-  return {env.scheduler, env.clock, env.network, env.disk, env.random, env.trace, tuning};
+  return {env.scheduler, env.clock, env.network, env.disk, env.random, env.trace, tuning, env.workers};
 }
 
 // As fiber::with_deadline(), by the process's clock.

@@ -37,7 +37,7 @@ class ScriptNode final : private env::Trace {
     machine_.boot(
         scope_,
         [this](Env& own) {
-          Env env{own.scheduler, own.clock, own.network, own.disk, own.random, *this, tuning};
+          Env env{own.scheduler, own.clock, own.network, own.disk, own.random, *this, tuning, own.workers};
           return node::run_node(env, config_);
         },
         [this](const Result<void>& ended) {

@@ -57,7 +57,7 @@ class GuardedDisk final : public env::Disk {
       : base_(base), guard_(std::move(guard)), root_(std::move(root)) {}
 
   Env env(const Tuning& tuning) {
-    return {base_.scheduler, base_.clock, base_.network, *this, base_.random, base_.trace, tuning};
+    return {base_.scheduler, base_.clock, base_.network, *this, base_.random, base_.trace, tuning, base_.workers};
   }
 
   Result<std::unique_ptr<env::File>> open(const std::string& path, env::OpenMode mode) override;

@@ -1,0 +1,62 @@
+// Helper threads that take tasks from one queue, and env::Workers on top of them.
+//
+// A thread starts only when a task finds none idle, and sleeps while there is no task. So a process that never has work
+// for them has none. All signals go to the reactor's thread.
+#pragma once
+
+#include <pthread.h>
+
+#include <condition_variable>
+#include <deque>
+#include <functional>
+#include <mutex>
+#include <vector>
+
+#include "core/env/workers.h"
+#include "net/event_loop.h"
+
+namespace mneme::net {
+
+// Only the reactor's thread calls its functions.
+class Threads {
+ public:
+  // `name`: for `top -H`; a literal of at most 15 characters.
+  Threads(const char* name, size_t most) : name_(name), most_(most) {}
+  ~Threads();  // waits until all tasks have run
+  Threads(const Threads&) = delete;
+  Threads& operator=(const Threads&) = delete;
+
+  // Runs the task itself if there is no thread and the system grants none.
+  void add(std::move_only_function<void()> task);
+  size_t most() const { return most_; }
+
+ private:
+  void start();
+  void serve();
+
+  const char* const name_;
+  size_t most_;
+  std::vector<pthread_t> threads_;
+
+  std::mutex mutex_;  // guards the fields below
+  std::condition_variable wanted_;
+  std::deque<std::move_only_function<void()>> tasks_;
+  size_t busy_ = 0;
+  bool ending_ = false;
+};
+
+class ThreadWorkers final : public env::Workers {
+ public:
+  // `loop` outlives this object.
+  ThreadWorkers(EventLoop& loop, size_t threads) : loop_(loop), threads_("mneme-job", threads) {}
+
+  bool are_parallel() const override { return threads_.most() > 0; }
+
+ private:
+  void execute(const std::function<void()>& work) const override;
+
+  EventLoop& loop_;
+  mutable Threads threads_;
+};
+
+}  // namespace mneme::net
