@@ -77,6 +77,7 @@ bool EventLoop::wait() {
 void EventLoop::poll() { turn(false); }
 
 void EventLoop::turn(bool may_wait) {
+  if (before_turn) before_turn();
   int count = ask_kernel(may_wait);
   // Sources only record events and wake fibers. Posted functions and signal handlers may do anything, for example
   // unwatch a source, so they run after all events are delivered.

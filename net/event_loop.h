@@ -53,6 +53,8 @@ class EventLoop final : public fiber::EventSource, public env::Clock, public env
 
   fiber::Scheduler& scheduler() { return scheduler_; }
 
+  std::function<void()> before_turn;  // may be empty; must not suspend
+
  private:
   class Signals;
   void turn(bool may_wait);

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/base/check.h"
+#include "net/outbox.h"
 
 namespace mneme::net {
 
@@ -26,7 +27,10 @@ void Socket::ready(uint32_t events) {
   constexpr uint32_t kBroken = EPOLLHUP | EPOLLERR;
   if (events & (kBroken | EPOLLRDHUP)) ended_ = true;
   if (events & (kBroken | EPOLLRDHUP | EPOLLIN)) wake(readable_, reader_);
-  if (events & (kBroken | EPOLLOUT)) wake(writable_, writer_);
+  room = (events & (kBroken | EPOLLOUT)) == EPOLLOUT ? Outbox::kMostBytes : 0;
+  if (!(events & (kBroken | EPOLLOUT))) return;
+  wake(writable_, writer_);
+  if (on_writable) std::exchange(on_writable, nullptr)();
 }
 
 void Socket::wait(bool& worth_while, fiber::Fiber*& waiter) {

@@ -12,6 +12,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 
 #include "core/fiber/fiber.h"
 #include "net/event_loop.h"
@@ -47,6 +48,9 @@ class Socket final : public env::Completions::Source {
   void wait_writable() { wait(writable_, writer_); }
 
   void ready(uint32_t events) override;
+
+  size_t room = 0;                    // bytes that the kernel takes for sure, by its last event; the owner subtracts
+  std::function<void()> on_writable;  // may be empty; called once, like Source::ready()
 
  private:
   void wait(bool& worth_while, fiber::Fiber*& waiter);

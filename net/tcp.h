@@ -10,13 +10,16 @@
 #include "core/env/network.h"
 #include "net/address.h"
 #include "net/event_loop.h"
+#include "net/outbox.h"
 
 namespace mneme::net {
 
 class TcpNetwork final : public env::Network {
  public:
-  // `loop` must outlive this object and its streams; this object must outlive its listeners.
-  explicit TcpNetwork(EventLoop& loop) : loop_(loop), resolver_(loop) {}
+  // `loop` must outlive this object and its streams; this object must outlive its listeners. `senders`: threads that
+  // send the bytes of write_some() while the reactor is busy (outbox.h); with any, this object outlives its streams.
+  explicit TcpNetwork(EventLoop& loop, size_t senders = 0)
+      : loop_(loop), resolver_(loop), senders_(senders > 0 ? std::make_unique<Senders>(loop, senders) : nullptr) {}
 
   // Suspends if the address is a name that must be looked up. Errors as in env/network.h; also kRefused: not permitted.
   Result<std::unique_ptr<env::Listener>> listen(const env::Address& address) override;
@@ -31,7 +34,8 @@ class TcpNetwork final : public env::Network {
 
   EventLoop& loop_;
   Resolver resolver_;
-  uint64_t streams_ = 0;  // the number of streams so far; the source of Stream::id()
+  const std::unique_ptr<Senders> senders_;  // may be null
+  uint64_t streams_ = 0;                    // the number of streams so far; the source of Stream::id()
 };
 
 }  // namespace mneme::net

@@ -6,6 +6,7 @@
 #include "tests/contract/disk.h"
 #include "tests/contract/loss.h"
 #include "tests/contract/network.h"
+#include "tests/contract/workers.h"
 #include "tests/unit/contract/real_world.h"
 #include "tests/unit/contract/simulated_world.h"
 
@@ -23,7 +24,7 @@ using Simulated = SimulatedWorld<false>;
 using SimulatedBlocking = SimulatedWorld<true>;
 
 using ClockWorlds = std::tuple<Blocking, Simulated>;
-using NetworkWorlds = std::tuple<Blocking, Simulated>;
+using NetworkWorlds = std::tuple<Blocking, RealWorld<disk::Way::kBlocking, 1>, Simulated>;
 using DiskWorlds = std::tuple<Blocking, Thread, Uring, Adaptive, Simulated, SimulatedBlocking>;
 
 template <class World>
@@ -40,6 +41,11 @@ bool is_available(World& world) {
 TEMPLATE_LIST_TEST_CASE("a clock satisfies the contract of env::Clock", "[contract][clock]", ClockWorlds) {
   TestType world;
   if (is_available(world)) clock_contract(world);
+}
+
+TEMPLATE_LIST_TEST_CASE("workers satisfy the contract of env::Workers", "[contract][workers]", ClockWorlds) {
+  TestType world;
+  if (is_available(world)) workers_contract(world);
 }
 
 TEMPLATE_LIST_TEST_CASE("a network satisfies the contract of env::Network", "[contract][network]", NetworkWorlds) {

@@ -13,6 +13,7 @@
 #include "net/event_loop.h"
 #include "net/random.h"
 #include "net/tcp.h"
+#include "net/threads.h"
 #include "net/trace.h"
 #include "tests/test.h"
 #include "tests/unit/contract/socket_filter.h"
@@ -39,7 +40,8 @@ class TemporaryDirectory {
   std::string path_;
 };
 
-template <disk::Way kWay>
+// kSenders: threads that send for a busy reactor.
+template <disk::Way kWay, size_t kSenders = 0>
 class RealWorld {
  public:
   RealWorld() {
@@ -47,7 +49,7 @@ class RealWorld {
     auto opened = disk::open_disk(scheduler_, loop_, std::move(options));
     if (opened) {
       disk_ = std::move(*opened);
-      env_.emplace(Env{scheduler_, loop_, network_, *disk_, random_, trace_});
+      env_.emplace(Env{scheduler_, loop_, network_, *disk_, random_, trace_, kRealTuning, workers_});
     } else {
       if (opened.error().code != ErrorCode::kUnsupported) FAIL(opened.error().message);
       unavailable_ = opened.error().message;
@@ -72,7 +74,8 @@ class RealWorld {
   size_t calls_ = 0;  // calls of Options::busy; the varying result makes kAdaptive use both of its engines
   fiber::Scheduler scheduler_;
   net::EventLoop loop_{scheduler_};
-  net::TcpNetwork network_{loop_};
+  net::TcpNetwork network_{loop_, kSenders};
+  net::ThreadWorkers workers_{loop_, 3};
   net::SystemRandom random_;
   net::StderrTrace trace_{loop_, env::Level::kWarn};
   std::unique_ptr<env::Disk> disk_;
