@@ -12,6 +12,7 @@ namespace mneme::cmd {
 void NodeHeap::use_in_process() {
   // Under a cap each slab and each long block can be a mapping, of which Linux allows 65,530 by default.
   constexpr size_t kLargestCap = 2048 * limits::kMiB;
+  ::mallopt(M_ARENA_MAX, 1);  // each further arena would keep free memory of its own, and 64 MiB of addresses
   rlimit data{};
   rlimit addresses{};
   ::getrlimit(RLIMIT_DATA, &data);

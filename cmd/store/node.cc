@@ -32,6 +32,7 @@
 #include "net/event_loop.h"
 #include "net/random.h"
 #include "net/tcp.h"
+#include "net/threads.h"
 #include "net/trace.h"
 #include "net/turn_watch.h"
 
@@ -42,6 +43,7 @@ namespace {
 using node::NodeFlags;
 
 constexpr int64_t kPpm = 1'000'000;
+constexpr size_t kThreadsPerSender = 4;
 constexpr uint32_t kShardsOfCluster = 16;  // default of --shards with --cluster; splits add more shards later
 
 // Parses the list "1=HOST:PORT,2=HOST:PORT". Returns the members sorted by id.
@@ -340,7 +342,10 @@ int run_node(NodeFlags flags, bool listen_given) {
 
   fiber::Scheduler scheduler;
   net::EventLoop loop(scheduler);
-  net::TcpNetwork network(loop);
+  const size_t threads = flags.threads != 0 ? flags.threads : usable_cores();
+  const size_t senders = threads / kThreadsPerSender;
+  const net::ThreadWorkers workers(loop, threads - senders - 1);
+  net::TcpNetwork network(loop, senders);
   net::SystemRandom random;
   net::StderrTrace trace(loop, net::level_named(flags.log),
                          flags.log_format == "json" ? net::LogFormat::kJson : net::LogFormat::kText);
@@ -369,7 +374,7 @@ int run_node(NodeFlags flags, bool listen_given) {
     config.connections = &connections;
     node::Server* server = nullptr;
     config.server = &server;
-    Env env{scheduler, loop, tls.network(), **disk, random, trace};
+    Env env{scheduler, loop, tls.network(), **disk, random, trace, kRealTuning, workers};
     auto completed = complete(flags, listen_given, env, config);
     if (completed) completed = check_access(flags, config, config.listen);
     if (!completed) {

@@ -2,7 +2,7 @@
 // go to the C library, or in a node to NodeHeap. The linker sends the program's own calls of
 // mmap(), munmap() and madvise() here (--wrap).
 //
-// AddressSanitizer keeps its `operator new`, which finds more errors, so its builds count only mappings.
+// A sanitizer keeps its `operator new`, which finds more errors, so such builds count only mappings.
 #include <sys/mman.h>
 
 #include <new>
@@ -14,7 +14,10 @@
 using mneme::cmd::NodeHeap;
 using mneme::sim::MemoryLedger;
 
-#if !MNEME_ADDRESS_SANITIZER
+#ifdef __SANITIZE_THREAD__
+// A node with a race ends, which every test notices.
+extern "C" const char* __tsan_default_options() { return "halt_on_error=1"; }
+#elif !MNEME_ADDRESS_SANITIZER
 // The library's other forms, for arrays and without exceptions, call these.
 [[gnu::noinline]] void* operator new(size_t bytes) {
   NodeHeap* const heap = NodeHeap::of_process;

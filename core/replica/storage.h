@@ -25,7 +25,7 @@ class Storage {
       : disk(env),
         files(disk, env.scheduler, env.tuning, std::move(options)),
         cache(std::make_shared<kv::Cache>(env.tuning, &files, &env.trace)),
-        loader(env, [this] { tidy(); }),
+        loader(env, [this] { tidy_after_load(); }),
         slow_lane(env, loader, [this] { tidy(); }),
         activity(env),
         env_(env),
@@ -40,6 +40,7 @@ class Storage {
   // if much has changed.
   void tidy() {
     if (cache->tidy() || growth() - reviewed_growth_ > review_step) ask_for_review();
+    tidied_bytes_ = cache->bytes();
   }
   void ask_for_review() {
     review_due_ = true;
@@ -81,13 +82,19 @@ class Storage {
 
  private:
   static constexpr size_t kTurnsBetweenSlices = 16;
+  static constexpr size_t kUntidiedShare = 512;
 
+  // While writes have filled the cache with records that cannot leave, a search after each key would be in vain.
+  void tidy_after_load() {
+    if (cache->bytes() <= cache->limit || cache->bytes() > tidied_bytes_ + cache->limit / kUntidiedShare) tidy();
+  }
   uint64_t growth() const { return cache->counts.applied_bytes + cache->counts.loaded_keys * kv::bytes_of(0, 0); }
 
   Env& env_;
   fiber::Condition review_;
   bool review_due_ = false;
   uint64_t reviewed_growth_ = 0;
+  size_t tidied_bytes_ = 0;
 };
 
 }  // namespace mneme::replica

@@ -1,20 +1,30 @@
 #include "core/storage/cursor.h"
 
+#include <utility>
+
 #include "core/base/check.h"
 
 namespace mneme::storage {
 
-Result<void> Cursor::begin_piece(Result<std::string_view> piece) {
-  valid_ = false;
-  rest_ = TRY(std::move(piece));
-  if (rest_.empty()) return {};
-  valid_ = take_entry(rest_, entry_);
-  CHECK(valid_);
+void Cursor::begin_piece(std::string_view piece) {
+  rest_ = piece;
+  valid_ = !rest_.empty();
+  CHECK(!valid_ || take_entry(rest_, entry_));
+}
+
+bool Cursor::begin_next_piece() {
+  const std::optional<std::string_view> piece = next_piece();
+  if (piece) begin_piece(*piece);
+  return piece.has_value();
+}
+
+Result<void> Cursor::next() {
+  while (!try_next()) TRY(load());
   return {};
 }
 
 Result<void> Cursor::seek(std::string_view key) {
-  TRY(begin_piece(piece_with(key)));
+  begin_piece(TRY(piece_with(key)));
   while (valid_ && entry_.key < key) TRY(next());
   return {};
 }
@@ -32,6 +42,7 @@ Result<void> MergeCursor::seek(std::string_view key) {
   const size_t count = cursors_.size();
   tree_.clear();
   second_ = nullptr;
+  passing_.reset();
   for (const auto& cursor : cursors_) TRY(cursor->seek(key));
   tree_.resize(2 * count);
   for (size_t node = 2 * count; node-- > 1;)
@@ -58,24 +69,31 @@ bool MergeCursor::precedes_second() const {
 }
 
 Result<void> MergeCursor::next() {
+  while (!try_next()) TRY(load());
+  return {};
+}
+
+bool MergeCursor::try_next() {
   constexpr uint32_t kLongStreak = 4;
-  if (cursors_.size() == 1) return cursors_[0]->next();
-  const uint32_t first = tree_[1];
+  if (cursors_.size() == 1) return cursors_[0]->try_next();
   if (second_ != nullptr) {
-    TRY(cursors_[first]->next());
-    if (precedes_second()) return {};
+    if (!cursors_[tree_[1]]->try_next()) return false;
+    if (precedes_second()) return true;
     second_ = nullptr;
-    play_from(first);
-    return {};
+    play_from(tree_[1]);
+    return true;
   }
-  passed_ = entry().key;
+  if (!passing_) {
+    passing_ = tree_[1];
+    passed_ = entry().key;
+  }
   do {
-    TRY(cursors_[tree_[1]]->next());
+    if (!cursors_[tree_[1]]->try_next()) return false;
     play_from(tree_[1]);
   } while (valid() && entry().key == passed_);
-  streak_ = tree_[1] == first ? streak_ + 1 : 0;
+  streak_ = tree_[1] == std::exchange(passing_, std::nullopt) ? streak_ + 1 : 0;
   if (streak_ % kLongStreak == kLongStreak - 1) find_second();
-  return {};
+  return true;
 }
 
 }  // namespace mneme::storage

@@ -9,9 +9,13 @@
 //
 // A cursor over files suspends while it reads. It keeps its files alive, so it sees the same entries however long it is
 // used. After an error (sorted_file.h), destroy the cursor.
+//
+// A job (core/env/workers.h) cannot read. It calls try_next(), and if that returns false, its fiber calls load(). The
+// cursor then has no entry until try_next() has succeeded.
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -27,20 +31,20 @@ class Cursor {
 
   // Moves to the first entry whose key is not less than `key`.
   Result<void> seek(std::string_view key);
-  Result<void> next() {
-    if (!rest_.empty() && take_entry(rest_, entry_)) return {};
-    return begin_piece(next_piece());
-  }
+  Result<void> next();
+  bool try_next() { return (!rest_.empty() && take_entry(rest_, entry_)) || begin_next_piece(); }
+  virtual Result<void> load() { return {}; }
   bool valid() const { return valid_; }  // false: at the end
   const Entry& entry() const { return entry_; }
 
  protected:
   // Both return whole, valid entries, which stay in memory until the next call. Empty: the run has no more.
   virtual Result<std::string_view> piece_with(std::string_view key) = 0;  // may begin with smaller keys
-  virtual Result<std::string_view> next_piece() = 0;
+  virtual std::optional<std::string_view> next_piece() = 0;               // nothing: call load()
 
  private:
-  Result<void> begin_piece(Result<std::string_view> piece);
+  void begin_piece(std::string_view piece);
+  bool begin_next_piece();
 
   std::string_view rest_;  // of the current piece, after entry_
   Entry entry_;
@@ -54,6 +58,8 @@ class MergeCursor {
 
   Result<void> seek(std::string_view key);
   Result<void> next();
+  bool try_next();
+  Result<void> load() { return cursors_[tree_[1]]->load(); }
   bool valid() const { return !tree_.empty() && cursors_[tree_[1]]->valid(); }
   const Entry& entry() const { return cursors_[tree_[1]]->entry(); }
 
@@ -66,7 +72,8 @@ class MergeCursor {
   std::vector<std::unique_ptr<Cursor>> cursors_;
   // A tournament of indexes of cursors_. Node i has the winner of the nodes 2i and 2i + 1; the second half are leaves.
   std::vector<uint32_t> tree_;
-  std::string passed_;  // the key that next() skips in older runs
+  std::string passed_;               // the key that next() skips in older runs
+  std::optional<uint32_t> passing_;  // while it does that: the run that had the key first
   // One run often has many keys in a row, such as a collection. These need one comparison each, with the next run.
   const Cursor* second_ = nullptr;  // if not null, it has the least key of the others, which is above entry()
   uint32_t streak_ = 0;             // of entries from the same run

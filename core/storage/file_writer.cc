@@ -65,7 +65,7 @@ void FileWriter::end_block(std::string_view key, bool is_last) {
   block_.clear();
 }
 
-Result<void> FileWriter::add(const Entry& entry) {
+void FileWriter::add(const Entry& entry) {
   // A large entry gets a block of its own, so that reading its neighbours stays cheap.
   if (!block_.empty() && block_.size() + entry.key.size() + entry.value.size() > tuning_.block_bytes) {
     const std::string_view last = std::string_view(block_).substr(last_key_at_, last_key_size_);
@@ -73,10 +73,6 @@ Result<void> FileWriter::add(const Entry& entry) {
     // The shortest key between the two blocks.
     const auto common = static_cast<size_t>(std::ranges::mismatch(last, entry.key).in1 - last.begin());
     end_block(common + 1 < entry.key.size() ? entry.key.substr(0, common + 1) : last, false);
-    if (out_.size() >= tuning_.checkpoint_chunk_bytes) {
-      TRY(sink_->write(out_));
-      out_.clear();
-    }
   }
   append_entry(block_, entry);
   last_key_size_ = entry.key.size();
@@ -85,6 +81,12 @@ Result<void> FileWriter::add(const Entry& entry) {
   if (entry.key.starts_with(kFilteredKey)) probes_.emplace_back(entry.key);
   if (const std::string_view prefix = prefix_of_part(entry); !prefix.empty())
     if (const FilterProbe probe(prefix); probes_.empty() || probes_.back() != probe) probes_.push_back(probe);
+}
+
+Result<void> FileWriter::write_chunk() {
+  if (!has_chunk()) return {};
+  TRY(sink_->write(out_));
+  out_.clear();
   return {};
 }
 
@@ -97,13 +99,16 @@ void FileWriter::put_filter() {
     append_block(out_, std::string_view(filter).substr(at, kPageBytes), footer_.identity, offset(), false);
 }
 
-Result<std::shared_ptr<SortedFile>> FileWriter::finish() {
+void FileWriter::end() {
   CHECK(!block_.empty());
   end_block(std::string_view(block_).substr(last_key_at_, last_key_size_), true);
   put_filter();
   footer_.top_offset = offset();
   append_block(out_, top_, footer_.identity, footer_.top_offset, true);
   footer_.encode(out_);
+}
+
+Result<std::shared_ptr<SortedFile>> FileWriter::finish() {
   TRY(sink_->write(out_));
   return sink_->finish(footer_.identity);
 }

@@ -1,11 +1,14 @@
 // Writes sorted files (format.h): FileWriter from entries, FileSink from the bytes of another node's file.
 //
 //   auto writer = TRY(FileWriter::create(store, group));
-//   TRY(writer->add(entry));                   // for each entry, at least one, in the order of the keys
+//   writer->add(entry);                        // for each entry, at least one, in the order of the keys
+//   TRY(writer->write_chunk());                // now and then
+//   writer->end();
 //   auto file = TRY(writer->finish());         // the content is durable
 //   TRY(store.sync_directory());               // now a manifest may name the file
 //
-// Functions that return a Result suspend. After an error, destroy the writer; the store then removes the file.
+// Functions that return a Result suspend. After an error, destroy the writer; the store then removes the file. A job
+// (core/env/workers.h) may call the other functions of a FileWriter.
 #pragma once
 
 #include <memory>
@@ -47,7 +50,10 @@ class FileWriter {
  public:
   static Result<std::unique_ptr<FileWriter>> create(FileStore& store, GroupId group);
 
-  Result<void> add(const Entry& entry);
+  void add(const Entry& entry);
+  bool has_chunk() const { return out_.size() >= tuning_.checkpoint_chunk_bytes; }
+  Result<void> write_chunk();  // if there is one
+  void end();
   Result<std::shared_ptr<SortedFile>> finish();
   uint64_t entry_bytes() const { return footer_.entry_bytes + block_.size(); }
 

@@ -9,6 +9,7 @@
 #include <algorithm>
 
 #include "core/base/check.h"
+#include "core/storage/entry.h"
 
 namespace mneme::storage {
 
@@ -62,6 +63,16 @@ Result<std::string_view> open_block(std::string_view stored, uint64_t identity, 
   });
   if (buffer.size() != size) return wrong("cannot be decompressed");
   return buffer;
+}
+
+Result<std::string_view> open_entries(std::string_view stored, uint64_t identity, uint64_t offset,
+                                      std::string& buffer) {
+  const std::string_view content = TRY(open_block(stored, identity, offset, buffer));
+  Entry entry;
+  for (std::string_view rest = content; !rest.empty();)
+    if (!take_entry(rest, entry))
+      return fail(ErrorCode::kCorrupt, fmt::format("the block at byte {} is malformed", offset));
+  return content;
 }
 
 FileHash::FileHash() : state_(XXH3_createState()) { XXH3_64bits_reset(static_cast<XXH3_state_t*>(state_)); }

@@ -66,6 +66,8 @@ struct BlockPlace {
 void append_block(std::string& out, std::string_view content, uint64_t identity, uint64_t offset, bool compress);
 // Verifies a block and returns its content, which is in `stored` or `buffer`. kCorrupt.
 Result<std::string_view> open_block(std::string_view stored, uint64_t identity, uint64_t offset, std::string& buffer);
+// The same for a data block, which must consist of whole entries.
+Result<std::string_view> open_entries(std::string_view stored, uint64_t identity, uint64_t offset, std::string& buffer);
 
 struct Footer {
   uint64_t identity = 0;

@@ -32,7 +32,7 @@ class MemoryCursor final : public Cursor {
 
  private:
   Result<std::string_view> piece_with(std::string_view key) override { return run_->from(key); }
-  Result<std::string_view> next_piece() override { return std::string_view(); }
+  std::optional<std::string_view> next_piece() override { return std::string_view(); }
 
   std::shared_ptr<const MemoryRun> run_;
 };

@@ -1,6 +1,7 @@
 #include "core/storage/merge.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "core/base/store_probes.h"
 #include "core/storage/file_writer.h"
@@ -19,32 +20,65 @@ constexpr size_t kMostRunsOfWholeMerge = 16;
 // a split stop sharing files.
 constexpr uint64_t kMostStoredPercent = 180;
 constexpr uint64_t kMostStoredPercentIfShort = 110;
+// A step with so many times Tuning::merge_runs shows that merges fall behind.
+constexpr size_t kBehindFactor = 3;
 
-// Writes the cursor's entries into one file, until the file is full or the cursor ends. Null: no entry was left.
-Result<std::shared_ptr<SortedFile>> write_file(MergeCursor& cursor, bool drop_tombstones, const MergeOutput& output) {
-  std::unique_ptr<FileWriter> writer;
-  std::string dropped_prefix;
-  while (cursor.valid()) {
-    const Entry& entry = cursor.entry();
-    bool keep = !(drop_tombstones && entry.kind != EntryKind::kValue);
-    if (!keep) output.store.reached(Probe::tombstone_dropped);
-    if (!dropped_prefix.empty() && entry.key.starts_with(dropped_prefix)) {
-      keep = false;
-    } else if (entry.kind == EntryKind::kPrefixTombstone) {
-      dropped_prefix = entry.key;
+// Writes the cursor's entries into one file, until the file is full or the cursor ends. Jobs decompress, merge and
+// compress; between them the fiber reads and writes.
+class FileFilling {
+ public:
+  FileFilling(MergeCursor& cursor, bool drop_tombstones, const MergeOutput& output)
+      : cursor_(cursor), drop_tombstones_(drop_tombstones), output_(output) {}
+
+  // Null: no entry was left.
+  Result<std::shared_ptr<SortedFile>> run() {
+    for (Need need = Need::kPause; need != Need::kEnd;) {
+      output_.pace.run([&] {
+        need = fill();
+        if (need == Need::kEnd && writer_) writer_->end();
+      });
+      if (std::exchange(has_dropped_, false)) output_.store.reached(Probe::tombstone_dropped);
+      if (need == Need::kFile) writer_ = TRY(FileWriter::create(output_.store, output_.group));
+      if (need == Need::kRead) TRY(cursor_.load());
+      if (need != Need::kEnd && writer_) TRY(writer_->write_chunk());
     }
-    if (keep && !(output.is_foreign && output.is_foreign(entry.key))) {
-      // A file ends only before an entry that stays, so never among the keys that a prefix tombstone drops.
-      if (writer && writer->entry_bytes() >= output.store.tuning().file_bytes) break;
-      if (!writer) writer = TRY(FileWriter::create(output.store, output.group));
-      TRY(writer->add(entry));
-    }
-    output.pace.spend(entry.key.size() + entry.value.size());
-    TRY(cursor.next());
+    if (!writer_) return nullptr;
+    return writer_->finish();
   }
-  if (!writer) return nullptr;
-  return writer->finish();
-}
+
+ private:
+  enum class Need : uint8_t { kPause, kFile, kRead, kEnd };
+
+  Need fill() {
+    for (;;) {
+      if (is_taken_ && !cursor_.try_next()) return Need::kRead;
+      is_taken_ = false;
+      if (!cursor_.valid()) return Need::kEnd;
+      const Entry& entry = cursor_.entry();
+      const bool is_needless = drop_tombstones_ && entry.kind != EntryKind::kValue;
+      const bool is_covered = !dropped_prefix_.empty() && entry.key.starts_with(dropped_prefix_);
+      if (!is_needless && !is_covered && !(output_.is_foreign && output_.is_foreign(entry.key))) {
+        if (!writer_) return Need::kFile;
+        // A file ends only before an entry that stays, so never among the keys that a prefix tombstone drops.
+        if (writer_->entry_bytes() >= output_.store.tuning().file_bytes) return Need::kEnd;
+        writer_->add(entry);
+      }
+      if (!is_covered && entry.kind == EntryKind::kPrefixTombstone) dropped_prefix_ = entry.key;
+      has_dropped_ |= is_needless;
+      is_taken_ = true;
+      if (!output_.pace.take(entry.key.size() + entry.value.size()) || (writer_ && writer_->has_chunk()))
+        return Need::kPause;
+    }
+  }
+
+  MergeCursor& cursor_;
+  const bool drop_tombstones_;
+  const MergeOutput& output_;
+  std::unique_ptr<FileWriter> writer_;
+  std::string dropped_prefix_;
+  bool is_taken_ = false;  // the cursor's entry
+  bool has_dropped_ = false;
+};
 
 }  // namespace
 
@@ -53,19 +87,21 @@ Result<std::optional<Run>> flush(const Layers& layers, const MergeOutput& output
   TRY(cursor.seek({}));
   Run run{.id = output.store.next_run_id()};
   while (cursor.valid())
-    if (auto file = TRY(write_file(cursor, layers.files->runs.empty(), output))) run.files.push_back(std::move(file));
+    if (auto file = TRY(FileFilling(cursor, layers.files->runs.empty(), output).run()))
+      run.files.push_back(std::move(file));
   if (run.files.empty()) return std::nullopt;
   TRY(output.store.sync_directory());
   return run;
 }
 
 Result<MergedStep> run_step(const MergeStep& step, const MergeOutput& output) {
+  if (step.inputs.size() >= kBehindFactor * output.store.tuning().merge_runs) output.pace.hold_writes();
   std::vector<std::unique_ptr<Cursor>> cursors;
   cursors.reserve(step.inputs.size());
   for (const Run& run : step.inputs) cursors.push_back(cursor_of(run));
   MergeCursor cursor(std::move(cursors));
   TRY(cursor.seek({}));
-  MergedStep merged{.file = TRY(write_file(cursor, step.is_oldest, output))};
+  MergedStep merged{.file = TRY(FileFilling(cursor, step.is_oldest, output).run())};
   if (cursor.valid()) merged.rest = cursor.entry().key;
   if (merged.file) TRY(output.store.sync_directory());
   return merged;

@@ -1,7 +1,7 @@
 // Divides long work, such as a flush or a scan, into slices, between which the other fibers of the reactor run.
 //
 // A slice is short while the node is idle or serves reads. It grows with the bytes that replicas have applied since the
-// last slice, so flushes and compactions keep up with any rate of writes.
+// last slice, so flushes and compactions keep up with any rate of writes. Their slices can be jobs on other cores.
 #pragma once
 
 #include <algorithm>
@@ -20,6 +20,7 @@ class Pace {
   // `applied_bytes`: a counter that only grows, and outlives the Pace; null: all slices are short.
   explicit Pace(const Env& env, const uint64_t* applied_bytes = nullptr)
       : scheduler_(&env.scheduler),
+        workers_(&env.workers),
         applied_bytes_(applied_bytes),
         seen_(applied_bytes != nullptr ? *applied_bytes : 0),
         short_slice_(env.tuning.slice_bytes) {}
@@ -35,20 +36,42 @@ class Pace {
 
   // Counts the work for one entry of this size. May suspend, and may throw Cancelled.
   void spend(size_t bytes) {
-    credit_ -= static_cast<int64_t>(bytes + kEntryCost);
-    if (credit_ < 0) end_slice();
+    if (!take(bytes)) end_slice();
   }
+
+  // Runs a job (core/env/workers.h) that calls take() for each entry, and ends if that returns false. May suspend, and
+  // may throw Cancelled.
+  template <class Job>
+  void run(Job&& job) {
+    if (workers_->are_parallel()) {
+      credit_ = std::max(credit_, static_cast<int64_t>(kJobFactor * short_slice_));
+      workers_->run(job);
+      scheduler_->throw_if_cancelled();
+      if (credit_ < 0) begin_slice();
+    } else {
+      job();
+      if (credit_ < 0) end_slice();
+    }
+  }
+  bool take(size_t bytes) { return (credit_ -= static_cast<int64_t>(bytes + kEntryCost)) >= 0; }
+  // From now on jobs keep the reactor busy, so that writes wait for them.
+  void hold_writes() { workers_ = &env::kNoWorkers; }
 
  private:
   static constexpr size_t kEntryCost = 64;
   static constexpr uint64_t kLongSliceFactor = 32;  // times a short slice
   static constexpr uint64_t kUrgentSliceFactor = 8;
+  static constexpr uint64_t kJobFactor = 8;
   static constexpr uint64_t kBytesPerAppliedByte = 6;
 
   void end_slice() {
+    if (scheduler_ != nullptr) scheduler_->yield();
+    begin_slice();
+  }
+
+  void begin_slice() {
     credit_ = static_cast<int64_t>(short_slice_);
     if (scheduler_ == nullptr) return;
-    scheduler_->yield();
     scheduler_->throw_if_cancelled();
     if (after_slice) after_slice();
     if (applied_bytes_ == nullptr) return;
@@ -58,6 +81,7 @@ class Pace {
   }
 
   fiber::Scheduler* scheduler_ = nullptr;
+  const env::Workers* workers_ = &env::kNoWorkers;
   const uint64_t* applied_bytes_ = nullptr;
   uint64_t seen_ = 0;  // *applied_bytes_ when the slice began
   uint64_t short_slice_ = Tuning().slice_bytes;

@@ -8,8 +8,31 @@
 
 namespace mneme::storage {
 
+namespace {
+uint32_t digits_of(std::string_view key, size_t from) {
+  uint32_t digits = 0;
+  for (size_t at = from; at < from + sizeof digits; ++at)
+    digits = digits << 8 | (at < key.size() ? static_cast<uint8_t>(key[at]) : 0);
+  return digits;
+}
+}  // namespace
+
+void Page::make_digits() {
+  if (blocks.empty()) return;
+  const std::string_view first = blocks.front().last_key;
+  common_bytes = static_cast<size_t>(std::ranges::mismatch(first, blocks.back().last_key).in1 - first.begin());
+  digits.reserve(blocks.size());
+  for (const Block& block : blocks) digits.push_back(digits_of(block.last_key, common_bytes));
+}
+
 size_t Page::block_for(std::string_view key) const {
-  return static_cast<size_t>(std::ranges::lower_bound(blocks, key, {}, &Block::last_key) - blocks.begin());
+  if (blocks.empty()) return 0;
+  if (const int order = key.substr(0, common_bytes).compare(blocks.front().last_key.substr(0, common_bytes)))
+    return order < 0 ? 0 : blocks.size();
+  const auto equal = std::ranges::equal_range(digits, digits_of(key, common_bytes));
+  const auto first = blocks.begin() + (equal.begin() - digits.begin());
+  return static_cast<size_t>(std::ranges::lower_bound(first, first + std::ssize(equal), key, {}, &Block::last_key) -
+                             blocks.begin());
 }
 
 SortedFile::~SortedFile() {
@@ -73,6 +96,7 @@ Result<void> SortedFile::read_page(BlockPlace place, bool is_index, Page& page) 
   }
   if (!valid) return damaged(fmt::format("the page at byte {} is malformed", place.offset));
   page.blocks.shrink_to_fit();
+  page.make_digits();
   return {};
 }
 
@@ -139,11 +163,8 @@ bool SortedFile::lacks(const FilterProbe& probe) {
 }
 
 Result<std::string_view> SortedFile::entries_of(std::string_view stored, uint64_t offset, std::string& buffer) {
-  auto content = open_block(stored, info_.identity, offset, buffer);
+  auto content = open_entries(stored, info_.identity, offset, buffer);
   if (!content) return damaged(content.error().message);
-  Entry entry;
-  for (std::string_view rest = *content; !rest.empty();)
-    if (!take_entry(rest, entry)) return damaged(fmt::format("the block at byte {} is malformed", offset));
   return content;
 }
 

@@ -31,10 +31,14 @@ struct Page {
   };
   std::string content;
   std::vector<Block> blocks;  // empty in a filter page
+  // Four bytes of each key, behind those that all have in common. Searching them takes a quarter of the cache misses.
+  std::vector<uint32_t> digits;
+  size_t common_bytes = 0;
 
+  void make_digits();
   // The first block that may have the key or greater ones; blocks.size(): none.
   size_t block_for(std::string_view key) const;
-  size_t memory() const { return sizeof(Page) + content.size() + blocks.size() * sizeof(Block); }
+  size_t memory() const { return sizeof(Page) + content.size() + blocks.size() * (sizeof(Block) + sizeof(uint32_t)); }
 };
 
 // Memory for reading blocks, which a fiber can use again and again.

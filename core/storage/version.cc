@@ -11,6 +11,20 @@ class RunCursor final : public Cursor {
  public:
   explicit RunCursor(Run run) : run_(std::move(run)) {}
 
+  Result<void> load() override {
+    if (!damage_.empty()) return file().damaged(damage_);
+    if (block_ == page_->blocks.size()) {
+      if (++page_number_ == file().top().blocks.size()) {
+        if (++file_ == run_.files.size()) return {};
+        page_number_ = 0;
+        read_.offset = UINT64_MAX;
+      }
+      page_ = TRY(file().index_page(page_number_, false));
+      block_ = 0;
+    }
+    return read_ahead();
+  }
+
  private:
   Result<std::string_view> piece_with(std::string_view key) override {
     key = std::max<std::string_view>(key, run_.from);
@@ -20,28 +34,32 @@ class RunCursor final : public Cursor {
     page_ = TRY(file().index_page(page_number_, true));
     block_ = page_->block_for(key);
     read_ = {};
-    std::string_view piece = TRY(next_piece());
+    std::string_view piece = TRY(load_piece());
     Entry entry;
     for (std::string_view rest = piece; take_entry(rest, entry) && entry.key < key;) piece = rest;
-    return piece.empty() ? next_piece() : piece;
+    return piece.empty() ? load_piece() : piece;
   }
 
-  Result<std::string_view> next_piece() override {
+  std::optional<std::string_view> next_piece() override {
     if (file_ == run_.files.size()) return std::string_view();
-    if (block_ == page_->blocks.size()) {
-      if (++page_number_ == file().top().blocks.size()) {
-        if (++file_ == run_.files.size()) return std::string_view();
-        page_number_ = 0;
-        read_.offset = UINT64_MAX;
-      }
-      page_ = TRY(file().index_page(page_number_, false));
-      block_ = 0;
-    }
+    if (block_ == page_->blocks.size()) return std::nullopt;
     const BlockPlace place = page_->blocks[block_].place;
-    if (place.offset < read_.offset || place.end() > read_.end()) TRY(read_ahead());
+    if (place.offset < read_.offset || place.end() > read_.end()) return std::nullopt;
+    const std::string_view stored = std::string_view(buffers_.stored).substr(place.offset - read_.offset, place.size);
+    const auto entries = open_entries(stored, file().info().identity, place.offset, buffers_.content);
+    if (!entries) {
+      damage_ = entries.error().message;
+      return std::nullopt;
+    }
     ++block_;
-    return file().entries_of(std::string_view(buffers_.stored).substr(place.offset - read_.offset, place.size),
-                             place.offset, buffers_.content);
+    return *entries;
+  }
+
+  Result<std::string_view> load_piece() {
+    for (;;) {
+      if (const std::optional<std::string_view> piece = next_piece()) return *piece;
+      TRY(load());
+    }
   }
 
   // Reads the current block, and some that follow it in the same index page.
@@ -63,6 +81,7 @@ class RunCursor final : public Cursor {
   size_t block_ = 0;  // the next one in page_
   BlockPlace read_;   // the bytes in buffers_.stored
   ReadBuffers buffers_;
+  std::string damage_;  // that next_piece() has found, and load() reports
 };
 
 // The only file of the run that may have the key; null: none.

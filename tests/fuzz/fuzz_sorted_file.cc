@@ -104,9 +104,10 @@ std::vector<std::string> fuzz::corpus() {
   for (const size_t block_bytes : {1, 40, 4096}) {
     Files files({.block_bytes = block_bytes});
     const auto writer = FileWriter::create(files.store, kWritingGroup).value();
-    writer->add({"e1", {}, EntryKind::kPrefixTombstone}).value();
-    for (size_t i = 10; i < 18; ++i) writer->add({fmt::format("k{}", i), std::string(i % 3 * 40, 'v')}).value();
-    writer->add({"k2", {}, EntryKind::kTombstone}).value();
+    writer->add({"e1", {}, EntryKind::kPrefixTombstone});
+    for (size_t i = 10; i < 18; ++i) writer->add({fmt::format("k{}", i), std::string(i % 3 * 40, 'v')});
+    writer->add({"k2", {}, EntryKind::kTombstone});
+    writer->end();
     const std::shared_ptr<SortedFile> file = writer->finish().value();
     inputs.push_back(input_of(*file, *files.disk.contents.at(file->info().path())));
   }

@@ -174,6 +174,10 @@ std::span<const Row> rows() {
        .value = Choice{&NodeFlags::io, {"adaptive", "blocking", "thread", "uring"}},
        .help = "how to wait for the disk: on the main thread (blocking), on a helper\n"
                "thread (thread), with io_uring (uring), or as fits best (adaptive)"},
+      {.flag = "--threads",
+       .value = Number<uint32_t>{&NodeFlags::threads, 1, 1024},
+       .help = "cores to use; default: all that the machine or container allows. One\n"
+               "runs the commands, the others write files and, from 4 on, send replies"},
       {.flag = "--log",
        .value = Choice{&NodeFlags::log, {"debug", "info", "notice", "warn", "error"}},
        .help = "least important level to log: debug, info, notice, warn or error"},

@@ -52,6 +52,7 @@ struct NodeFlags {
   std::string data = "./mneme-data";
   std::string admin;  // empty: no HTTP port
   std::string io = "adaptive";
+  uint32_t threads = 0;
   std::string log = "info";
   std::string log_format = "text";
   std::vector<std::string> log_probes;

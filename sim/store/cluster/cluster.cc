@@ -24,6 +24,7 @@ void KvCluster::make_machines(fiber::Scope& scope) {
   scope_ = &scope;
   for (uint32_t n = 1; n <= nodes_.size(); ++n) {
     MachineOptions machine = server_options(options_, world_.fate(), n);
+    machine.has_workers = options_[KvOption::workers] != 0;
     machine.tick_ns = std::max<int64_t>(options_[KvOption::tick] * 1000, 1);
     if (options_[KvOption::idle_clients] > 0)
       machine.max_descriptors =

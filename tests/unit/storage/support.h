@@ -133,7 +133,11 @@ struct Files {
   // `entries`: at least one, in the order of their keys.
   Result<std::shared_ptr<SortedFile>> write(const std::vector<Entry>& entries) {
     const auto writer = TRY(FileWriter::create(store, kWritingGroup));
-    for (const Entry& entry : entries) TRY(writer->add(entry));
+    for (const Entry& entry : entries) {
+      writer->add(entry);
+      TRY(writer->write_chunk());
+    }
+    writer->end();
     return writer->finish();
   }
   // Does the work of FileStore::run().
