@@ -11,6 +11,7 @@ using namespace mneme::sim;
 namespace {
 
 constexpr const char* kRollbackFaults[] = {"old_copies", "lying_disks", "lost_writes", "misdirected_writes"};
+constexpr int kEnoughRollbacks = 6;  // are counted; a trace makes a run several times as slow
 
 // Counts the disks that return to an earlier state, by their lines in the trace.
 struct RollbackCounter final : Recorder {
@@ -44,7 +45,7 @@ Summary run_seeds(const char* fault, const char* limit, uint64_t seeds) {
                                {"read_errors", "0"}})
       REQUIRE(recipe.options.set(name, value).has_value());
     RollbackCounter counter;
-    const auto result = run_kv(recipe, {.recorder = &counter});
+    const auto result = run_kv(recipe, {.recorder = summary.rollbacks < kEnoughRollbacks ? &counter : nullptr});
     REQUIRE(result.has_value());
     summary.rollbacks += counter.rollbacks;
     summary.passed += result->verdict == RunVerdict::kPassed;
@@ -61,7 +62,7 @@ TEST_CASE("silent rollback within its limit violates no property", "[scenarios]"
     const Summary summary = run_seeds(fault, "kept", 18);
     CHECK(summary.violated == "");
     CHECK(summary.passed == 18);
-    CHECK(summary.rollbacks >= 6);  // a fault is cancelled if the limit does not allow it in time
+    CHECK(summary.rollbacks >= kEnoughRollbacks);  // a fault is cancelled if the limit does not allow it in time
   }
 }
 
