@@ -216,10 +216,10 @@ def redis_benchmark(port, test, connections, requests, pipeline=1, keys=None, si
     return Load(float(row["rps"]), float(row["p50_latency_ms"]) * 1000, float(row["p99_latency_ms"]) * 1000, cpu / wall)
 
 
-def mneme_bench(port, test, connections, requests, size=100, keys=1):
+def mneme_bench(port, test, connections, requests, size=100, keys=1, options=()):
     """Measures with `mneme bench`, which needs less CPU time than redis-benchmark and so leaves more to the servers."""
     out, wall, cpu, _ = run([MNEME, "bench", "-p", str(port), "--mix", test, "--clients", str(connections), "--requests",
-                             str(requests), "--size", str(size), "--keys", str(keys), "--json"], 120)
+                             str(requests), "--size", str(size), "--keys", str(keys), "--json", *options], 120)
     done = json.loads(out)
     if done["errors"] or done["lost_connections"]:
         raise Problem(f"mneme bench reported errors: {done['errors']}, {done['lost_connections']} lost connections")

@@ -41,6 +41,12 @@ def read_replies(reader: BinaryIO, count: int) -> bytes:
     return line[:-2]
 
 
+def reactor_seconds(pid: int) -> float:
+    """The CPU time of the main thread."""
+    with open(f"/proc/{pid}/task/{pid}/schedstat") as file:
+        return int(file.read().split()[0]) / 1e9
+
+
 class Server:
     def __init__(self, pid: int, port: int, connections: int = CONNECTIONS) -> None:
         self.pid = pid

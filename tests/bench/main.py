@@ -25,12 +25,13 @@ import simulator
 import single
 import storage
 import tables
+import threads
 import values
 from common import Problem, Report
 
 PARTS = {"sim": simulator.measure, "checker": checker.measure, "single": single.measure,
          "cluster": cluster.measure, "sharding": sharding.measure, "nodes": nodes.measure,
-         "hashmap": hashmap.measure,
+         "threads": threads.measure, "hashmap": hashmap.measure,
          "storage": storage.measure, "types": data_types.measure, "operations": operations.measure,
          "values": values.measure, "growth": growth.measure, "cold": cold.measure, "long": long_requests.measure,
          "costly": costly.measure, "sick": sick.measure, "guests": guests.measure, "echo": echo.measure,

@@ -3,6 +3,8 @@
 All nodes share the cores of this machine, so their rates say little. Instead this takes the CPU time of the busiest
 node for one command of the whole cluster. Its inverse is the rate that the cluster could reach with a core for each
 node. Every node has 16 connections of redis-benchmark, with pipelines of 16.
+
+Two equal processes differ by up to a sixth for as long as they live, so each row starts its nodes several times.
 """
 import argparse
 import collections
@@ -12,13 +14,14 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
+import capacity
 from common import MNEME, Figure, Problem, Report, Workspace, ask, free_ports, run, start_node
-from cpu_load import PIPELINE, REST, Comparison, Server
+from cpu_load import PIPELINE, REST, Comparison, Server, reactor_seconds
 
 CONNECTIONS = 16  # at each node
 KEYS = 200_000
-COMMANDS = {"set": 150_000, "get": 450_000}  # of the whole cluster, in one turn
-TURNS_PER_FLAG = 2
+COMMANDS = {"set": 75_000, "get": 225_000}  # of the whole cluster, in one turn
+TURNS_PER_START = 4
 
 
 @dataclass(frozen=True)
@@ -64,8 +67,8 @@ class Nodes:
         for port in self.ports:
             space.wait_until("a node", lambda: ask(port, "DBSIZE").startswith(":"))
         if count > 1:
-            self.operate("rebalance")
-            space.wait_until("an even share of leaders", lambda: self.most_leaders() <= -(-shards // count) + 1)
+            space.wait_until("an even share of leaders",
+                             lambda: self.operate("rebalance") and self.most_leaders() <= -(-shards // count) + 1)
         self.servers = [Server(one.pid, port, 1) for one, port in zip(self.processes, self.ports)]
 
     def operate(self, command: str) -> dict[str, list[dict[str, int]]]:
@@ -75,10 +78,6 @@ class Nodes:
         return max(collections.Counter(shard["leader"] for shard in self.operate("status")["shards"]).values())
 
     def readings(self) -> list[tuple[float, float, int]]:
-        def reactor_seconds(pid: int) -> float:
-            with open(f"/proc/{pid}/task/{pid}/schedstat") as file:
-                return int(file.read().split()[0]) / 1e9
-
         def syncs(server: Server) -> int:
             found = re.search(rb"wal_syncs:(\d+)", server.call("INFO", "everything"))
             if not found:
@@ -105,27 +104,48 @@ class Nodes:
         return Turn(cpu * 1e6 / total, reactor * 1e6 / total, syncs / total, seconds / total)
 
 
-def compare(report: Report, flags: argparse.Namespace, row: Row, single: Nodes, several: Nodes) -> None:
-    sides = [(single, False), (several, row.knows_slots)]
-    for nodes, knows_slots in sides:
-        nodes.turn("set", knows_slots, 2 * KEYS)
-    for test, commands in COMMANDS.items():
-        time.sleep(REST)
-        for server in (*single.servers, *several.servers):
-            server.settle()
-        turns: tuple[list[Turn], list[Turn]] = ([], [])
-        for turn in range(TURNS_PER_FLAG * flags.turns):
-            for side in (0, 1) if turn % 2 == 0 else (1, 0):
-                turns[side].append(sides[side][0].turn(test, sides[side][1], commands))
-        times = Comparison(*([one.busiest_us for one in side] for side in turns))
-        mean = Turn(*(sum(values) / len(values) for values in zip(*(vars(one).values() for one in turns[1]))))
+def take_turns(row: Row, start: int, turns: dict[str, tuple[list[Turn], list[Turn]]]) -> None:
+    """Starts both sides, and adds their turns: first those of the single node."""
+    order = (0, 1) if start % 2 == 0 else (1, 0)
+    with Workspace() as space:
+        sizes = [(1, 1), (row.nodes, row.shards)]
+        sides = {side: (Nodes(space, f"side{side}", *sizes[side]), side == 1 and row.knows_slots) for side in order}
+        for nodes, knows_slots in sides.values():
+            nodes.turn("set", knows_slots, 2 * KEYS)
+        for test, commands in COMMANDS.items():
+            time.sleep(REST)
+            for server in (*sides[0][0].servers, *sides[1][0].servers):
+                server.settle()
+            for turn in range(TURNS_PER_START):
+                for side in order if turn % 2 == 0 else reversed(order):
+                    turns[test][side].append(sides[side][0].turn(test, sides[side][1], commands))
+
+
+def compare(report: Report, flags: argparse.Namespace, row: Row) -> dict[capacity.Point, float]:
+    """Returns the microseconds of a single node, or for several nodes how many times as much they carry."""
+    turns: dict[str, tuple[list[Turn], list[Turn]]] = {test: ([], []) for test in COMMANDS}
+    for start in range(flags.turns):
+        take_turns(row, start, turns)
+    measured = {}
+    for test, sides in turns.items():
+        times = Comparison(*([one.busiest_us for one in side] for side in sides))
+        mean = Turn(*(sum(values) / len(values) for values in zip(*(vars(one).values() for one in sides[1]))))
         report.add(Figure("nodes", f"{test.upper()}, {row.name()}", "x one node", times.ratio(), row.targets.get(test),
                           details={"interval": times.details()["interval"], "busiest us": mean.busiest_us,
                                    "its reactor us": mean.reactor_us, "its syncs per 1,000": 1000 * mean.syncs,
                                    "one node us": times.details()["ours us"], "per s here": 1 / mean.seconds}))
+        point = capacity.Point(row.nodes, row.shards, row.knows_slots, test)
+        measured[point] = mean.busiest_us if row.nodes == 1 else times.ratio()
+    return measured
 
 
 def measure(report: Report, flags: argparse.Namespace) -> None:
+    measured: dict[capacity.Point, float] = {}
     for row in (row for row in ROWS if flags.only in row.name()):
-        with Workspace() as space:
-            compare(report, flags, row, Nodes(space, "single", 1, 1), Nodes(space, "several", row.nodes, row.shards))
+        measured |= compare(report, flags, row)
+    if flags.only or flags.quick:
+        return
+    # The machine's speed changes between the rows, so all times are scaled to that of the first.
+    times = {point: value if point.nodes == 1 else measured[capacity.Point(1, 1, False, point.test)] / value
+             for point, value in measured.items()}
+    capacity.extend(report, times, flags.write)

@@ -24,13 +24,18 @@ def wait_for(space, port):
     space.wait_until("the node", lambda: ask(port, "SET", "ready", "1").startswith("+OK"))
 
 
+def make_certificate(space):
+    certificate, key = (os.path.join(space.path, name) for name in ("certificate", "key"))
+    run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=n",
+         "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate])
+    return certificate, key
+
+
 def tls(report, flags, space):
     if not shutil.which("valkey-server"):
         return report.skip("operations", "TLS needs valkey-server on PATH")
     ours, theirs = free_ports(2)
-    certificate, key = (os.path.join(space.path, name) for name in ("certificate", "key"))
-    run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=n",
-         "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate])
+    certificate, key = make_certificate(space)
     start_node(space, "mneme", ours, "--tls-cert", certificate, "--tls-key", key, "--tls-ca", certificate)
     space.start("valkey", ["valkey-server", "--port", "0", "--tls-port", str(theirs), "--bind", "127.0.0.1",
                            "--tls-cert-file", certificate, "--tls-key-file", key, "--tls-auth-clients", "no",

@@ -11,8 +11,7 @@
 //   limit_s=900        virtual time limit of each other phase
 //   stop=all           the last phase: start, load, grown (after `grow`) or all
 //
-// The nodes begin with the data directories of a cluster that was just founded, because founding is meant for a few
-// nodes, and adding all others would take too long. Then each machine runs the ordinary program. The phases:
+// The nodes begin as if just founded (founded.h). Then each machine runs the ordinary program. The phases:
 //
 //   start    All groups elect leaders, and the planner spreads these evenly.
 //   idle     Nothing happens.
@@ -36,22 +35,18 @@
 
 #include "core/base/check.h"
 #include "core/client/client.h"
-#include "core/cluster/identity.h"
-#include "core/cluster/map_cache.h"
 #include "core/fiber/scope.h"
 #include "core/node/node.h"
-#include "core/shard/map.h"
-#include "core/wal/log.h"
 #include "sim/world/machine.h"
 #include "sim/world/network.h"
 #include "sim/world/world.h"
+#include "tests/bench/founded.h"
 
 using namespace mneme;
+using namespace mneme::bench;
 
 namespace {
 
-constexpr uint16_t kPort = 6399;
-constexpr sim::WorldTime kSecond = 1'000'000'000;
 constexpr size_t kKeysEach = 64;   // keys of a caller
 constexpr int64_t kLookEvery = 2;  // interval between two looks at the map, in virtual seconds
 // A phase ends after so many seconds without a change: the planner runs every second, and reports of nodes may take
@@ -106,8 +101,6 @@ double peak_mib() {
   ::getrusage(RUSAGE_SELF, &usage);
   return static_cast<double>(usage.ru_maxrss) / 1024;
 }
-
-std::string host(int64_t node) { return fmt::format("n{}", node); }
 
 // Operations of all callers.
 struct Tally {
@@ -206,44 +199,14 @@ class Trial {
             });
   }
 
-  // Writes the data directories that the nodes of a cluster have after founding it: identity, shard map, and a log
-  // without entries.
   void found() {
-    shard::FoundCluster command{.cluster = ClusterId(77),
-                                .cluster_version = 1,
-                                .replication_factor = static_cast<uint32_t>(s_.copies),
-                                .shards = static_cast<uint32_t>(s_.shards)};
-    for (int64_t n = 1; n <= s_.nodes; ++n) {
-      const std::string address = env::to_string(env::Address{host(n), kPort});
-      const auto id = static_cast<uint64_t>(n);
-      command.nodes.push_back({NodeId(id), Incarnation(1000 + id), address, address, rack_name(n)});
-    }
-    shard::Map map;
-    CHECK(map.apply(command).has_value());
-    auto shared = std::make_shared<const shard::Map>(std::move(map));
-    auto ended = fiber::with_scope(world_.scheduler(), [&](fiber::Scope& scope) {
-      for (const shard::Founder& founder : command.nodes)
-        world_.machine(static_cast<uint32_t>(founder.id.value))
-            .boot(
-                scope, [&](Env& env) { return write_directory(env, founder, command.cluster, shared); },
-                [](Result<void> result) { CHECK(result.has_value()); });
-    });
-    CHECK(ended.has_value());
-    world_.sleep_for(kSecond);
+    bench::found(world_,
+                 {.cluster = ClusterId(77),
+                  .cluster_version = 1,
+                  .replication_factor = static_cast<uint32_t>(s_.copies),
+                  .shards = static_cast<uint32_t>(s_.shards)},
+                 s_.nodes, s_.racks);
     expected_up_ = static_cast<size_t>(s_.nodes);
-  }
-
-  static Result<void> write_directory(Env& env, const shard::Founder& founder, ClusterId cluster,
-                                      std::shared_ptr<const shard::Map> map) {
-    const node::Identity identity{.node = founder.id, .incarnation = founder.incarnation, .cluster = cluster};
-    TRY(node::save_identity(env.disk, identity));
-    node::MapCache cache(env);
-    cache.adopt_if_newer(std::move(map));
-    TRY(cache.save());
-    TRY(wal::Log::open(
-        env, {identity.cluster, identity.node, identity.incarnation},
-        {.directory = "wal", .segment_bytes = limits::kMiB, .max_frame_bytes = limits::kMiB / 2, .has_peers = true}));
-    return {};
   }
 
   // --- Load

@@ -5,7 +5,7 @@ from common import Workspace, ask, compare, free_ports, mneme_bench, redis_bench
 
 # command, connections, pipelined requests, target ratio, requests per turn
 LINES = [("set", 1, 1, 1.2, 12_000), ("set", 50, 1, 1.4, 120_000), ("set", 256, 1, 1.1, 150_000),
-         ("set", 1000, 1, 1.0, 150_000), ("set", 50, 16, 2.0, 500_000), ("get", 1, 1, 1.0, 25_000),
+         ("set", 1000, 1, 1.1, 150_000), ("set", 50, 16, 2.0, 500_000), ("get", 1, 1, 1.0, 25_000),
          ("get", 50, 1, 1.0, 200_000), ("get", 256, 1, 1.0, 200_000), ("get", 1000, 1, 1.0, 200_000)]
 KEYS = 100_000
 

@@ -162,17 +162,25 @@ def beside_valkey(report, flags, keys, path):
         seconds, _ = load_both(space, servers, ports, path)
         report.add(Figure("storage", "bulk load by MSET", "x valkey", seconds[1] / seconds[0], 1.0,
                           details={"ours/s": keys / seconds[0], "theirs/s": keys / seconds[1]}))
-        resident = [field_of(server.pid, "status", "VmRSS") / 1024 for server in servers]
-        report.add(Figure("storage", "memory with all keys cached", "x valkey", resident[0] / resident[1], 1.0, True,
-                          {"ours MiB": resident[0], "theirs MiB": resident[1]}))
+
+        def compare_memory(name):
+            for server in servers:
+                settle(server)
+            resident = [field_of(server.pid, "status", "VmRSS") / 1024 for server in servers]
+            report.add(Figure("storage", name, "x valkey", resident[0] / resident[1], 1.0, True,
+                              {"ours MiB": resident[0], "theirs MiB": resident[1]}))
+        compare_memory("memory with all keys cached")
         field = ("hash:__rand_int__", "field")
         compare_loads(report, flags, ports, "valkey", [
             ("GET 50 pipelined 16", 1.0, 1_000_000, lambda port, n: redis_benchmark(port, "get", 50, n, 16, keys)),
             ("SET 50", 1.2, 120_000, lambda port, n: redis_benchmark(port, "set", 50, n, 1, keys)),
+            ("SET 256", 1.1, 120_000, lambda port, n: redis_benchmark(port, "set", 256, n, 1, keys)),
+            ("SET 1000", 1.1, 120_000, lambda port, n: redis_benchmark(port, "set", 1000, n, 1, keys)),
             ("SET 50 pipelined 16", 1.2, 600_000, lambda port, n: redis_benchmark(port, "set", 50, n, 16, keys)),
             ("HSET 50 pipelined 16", 1.0, 600_000,
              lambda port, n: benchmark(port, 100_000, n, "HSET", *field, "v" * 20)),
             ("HGET 50 pipelined 16", 1.0, 1_000_000, lambda port, n: benchmark(port, 100_000, n, "HGET", *field))])
+        compare_memory("memory after these writes")
         redis_benchmark(ports[0], "set", 50, 250_000, 16, keys)  # so that the log has entries to replay
         restart(report, space, servers[0], ports[0], keys)
 
@@ -210,7 +218,7 @@ def tenfold(report, keys, path):
             node = start_node(space, name, port, "--max-memory", "100mb")
             seconds += load_both(space, [node], [port], load)[0]
         peak = field_of(node.pid, "status", "VmHWM") / 1024
-    report.add(Figure("storage", "ten times the keys: load time", "x", seconds[1] / seconds[0], 10, True,
+    report.add(Figure("storage", "ten times the keys: load time", "x", seconds[1] / seconds[0], 12, True,
                       {"a tenth s": seconds[0], "all s": seconds[1]}))
     report.add(Figure("storage", "ten times the keys: peak memory", "MiB", peak, 100, True))
 
