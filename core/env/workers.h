@@ -7,7 +7,7 @@
 // thread; the simulator runs it at a drawn moment, so seeds repeat. The simulator therefore shows a job that reads what
 // a fiber changes meanwhile, but no data race: run real tests with ThreadSanitizer.
 //
-// Handing a job over costs about as much as 10 microseconds of work.
+// Handing a job over wakes a thread, so tiny jobs gain nothing.
 #pragma once
 
 #include <exception>

@@ -123,9 +123,12 @@ class Trial {
               for (int64_t n = 1; n <= nodes_; ++n) boot(scope, n);
               world_.sleep_for(kUntilBalanced);
               choose_keys();
-              load(true, 2);  // opens the connections between the nodes
+              // Opens the connections between the nodes. Hundreds at once exceed Tuning::unproven_peers.
+              do load(true, 2);
+              while (std::exchange(errors_, 0) > 0);
               out["set"] = load(true, set_rounds);
               out["get"] = load(false, get_rounds);
+              CHECK(errors_ == 0);
               for (int64_t n = 1; n <= nodes_; ++n) machine(n).crash(sim::CrashKind::kKill);
             }).has_value());
     });
@@ -205,7 +208,7 @@ class Trial {
     return {};
   }
 
-  static Result<void> read_replies(env::Stream& stream) {
+  Result<void> read_replies(env::Stream& stream) {
     std::string text;
     for (int64_t replies = 0; replies < kPipeline;) {
       const size_t end = text.find('\n');
@@ -213,7 +216,7 @@ class Trial {
         if (TRY(env::read_more(stream, text)) == 0) return fail(ErrorCode::kClosed, "a node has closed a connection");
         continue;
       }
-      if (text[0] == '-') return fail(ErrorCode::kRefused, text.substr(0, end));
+      if (text[0] == '-' && errors_++ == 0) fmt::print(stderr, "bench_capacity: {}\n", text.substr(0, end));
       replies += text[0] != '$' || text[1] == '-' ? 1 : 0;
       text.erase(0, end + 1);
     }
@@ -229,10 +232,12 @@ class Trial {
   std::vector<std::vector<std::string>> keys_;  // by the node that leads their shard; for plain clients all at 0
   uint64_t draws_ = 0;
   int64_t commands_ = 0;
+  int64_t errors_ = 0;
 };
 
 }  // namespace
 
+// NOLINTNEXTLINE(bugprone-exception-escape): a wrong number may end the program
 int main(int argc, char** argv) {
   const std::vector<std::string> words(argv + 1, argv + argc);
   if (words.size() != 5 + kCounts) {

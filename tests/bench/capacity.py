@@ -17,6 +17,7 @@ PLOT = Path(ROOT, "docs/reference/nodes.svg")
 SIZES = (3, 9, 30, 100, 300)
 COUNTS = ("a read, write or sync", "a byte of a client", "a byte of a peer", "an applied byte")
 FIRST_COSTS = [10_000.0, 10.0, 10.0, 20.0]
+LONE_GET = [2, 144, 0, 0]  # the counts without a pipeline; they tell the cost of a call from that of its bytes
 COMMANDS = 50_000  # of each kind in a simulation, or four rounds if that is more
 COLOURS = {("get", True): "#0072b2", ("set", True): "#009e73", ("get", False): "#d55e00", ("set", False): "#cc79a7"}
 
@@ -50,9 +51,10 @@ def busy_us(counts: Sequence[float], costs: Sequence[float]) -> float:
     return sum(count * cost for count, cost in zip(counts, costs)) / 1000
 
 
-def fit(counts: dict[Point, list[float]], measured: dict[Point, float]) -> list[float]:
+def fit(counts: dict[Point, list[float]], measured: dict[Point, float], lone_get_us: float) -> list[float]:
     """Returns the costs, none negative, with the least squares of the relative errors."""
     rows = [[count / measured[point] for count in counts[point]] for point in measured]
+    rows.append([count / lone_get_us for count in LONE_GET])
     costs = list(FIRST_COSTS)
     for _, k in itertools.product(range(2000), range(len(costs))):
         step = sum(row[k] * (1 - busy_us(row, costs)) for row in rows) / sum(row[k] ** 2 for row in rows)
@@ -76,8 +78,9 @@ def plot(measured: dict[Point, float], simulated: dict[Point, float]) -> str:
             return f'<rect x="{at_x - 4}" y="{at_y - 4}" width="8" height="8" fill="{colour}"/>'
         return f'<circle cx="{at_x}" cy="{at_y}" r="4" fill="#fff" stroke="{colour}" stroke-width="1.5"/>'
 
-    parts = ['<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 640 410" font-family="sans-serif" font-size="13">',
-             '<rect width="640" height="410" fill="#fff"/>', text(10, 20, "commands per second, with a core for each node"),
+    parts = ['<svg xmlns="http://www.w3.org/2000/svg" viewBox="-20 0 640 410" font-family="sans-serif" font-size="13">',
+             '<rect x="-20" width="640" height="410" fill="#fff"/>',
+             text(10, 20, "commands per second, with a core for each node"),
              text(300, 402, "nodes", "middle"), mark(104, 60, "#222", True), text(116, 64, "measured"),
              mark(104, 80, "#222", False), text(116, 84, "simulated")]
     for us, label in ((10, "100,000"), (1, "1 million"), (0.1, "10 million"), (0.01, "100 million")):
@@ -92,15 +95,15 @@ def plot(measured: dict[Point, float], simulated: dict[Point, float]) -> str:
         parts += [mark(*place, colour, False) for place in places]
         parts += [mark(x(one.nodes), y(measured[one]), colour, True)
                   for one in (Point(1, 1, knows_slots, test), *line) if one in measured]
-        parts.append(text(532, places[-1][1] + (-2 if test == "get" else 10), line[0].series(), colour=colour))
+        parts.append(text(532, places[-1][1] + 4, line[0].series(), colour=colour))
     return "\n".join([*parts, "</svg>\n"])
 
 
-def extend(report: Report, measured: dict[Point, float], draws: bool) -> None:
+def extend(report: Report, measured: dict[Point, float], lone_get_us: float, draws: bool) -> None:
     """`measured`: microseconds of the busiest node for one command of the cluster."""
     costs = FIRST_COSTS
     for _ in range(2):
-        costs = fit(simulate(list(measured), costs), measured)
+        costs = fit(simulate(list(measured), costs), measured, lone_get_us)
     points = [Point(nodes, shards_for(nodes), slots, test) for nodes in SIZES for test, slots in COLOURS]
     simulated = {point: busy_us(row, costs) for point, row in simulate([*measured, *points], costs).items()}
     for name, cost in zip(COUNTS, costs):

@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 import capacity
-from common import MNEME, Figure, Problem, Report, Workspace, ask, free_ports, run, start_node
+from common import MNEME, Figure, Problem, Report, Workspace, ask, free_ports, mneme_bench, run, start_node
 from cpu_load import PIPELINE, REST, Comparison, Server, reactor_seconds
 
 CONNECTIONS = 16  # at each node
@@ -139,6 +139,18 @@ def compare(report: Report, flags: argparse.Namespace, row: Row) -> dict[capacit
     return measured
 
 
+def lone_get_us() -> float:
+    """Measures a GET on one node, with 50 connections and no pipelines."""
+    with Workspace() as space:
+        single = Nodes(space, "single", 1, 1)
+        single.turn("set", False, 2 * KEYS)
+        time.sleep(REST)
+        single.servers[0].settle()
+        before = single.servers[0].cpu_seconds()
+        mneme_bench(single.ports[0], "get", 50, KEYS, keys=KEYS)
+        return (single.servers[0].cpu_seconds() - before) * 1e6 / KEYS
+
+
 def measure(report: Report, flags: argparse.Namespace) -> None:
     measured: dict[capacity.Point, float] = {}
     for row in (row for row in ROWS if flags.only in row.name()):
@@ -148,4 +160,4 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
     # The machine's speed changes between the rows, so all times are scaled to that of the first.
     times = {point: value if point.nodes == 1 else measured[capacity.Point(1, 1, False, point.test)] / value
              for point, value in measured.items()}
-    capacity.extend(report, times, flags.write)
+    capacity.extend(report, times, lone_get_us(), flags.write)

@@ -270,6 +270,7 @@ def large_writes(report):
     with Workspace() as space:
         port, = free_ports(1)
         start_node(space, "mneme", port)
+        wait_for(space, port)
         value = os.urandom(100_000).hex()
         waits = [longest_wait(port, lambda: [ask(port, "SET", f"large{i}", value) for i in range(1500)])
                  for _ in range(3)]

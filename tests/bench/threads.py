@@ -53,9 +53,9 @@ def start_pair(space: Workspace, turns: int, flags: Sequence[str] = (), is_valke
     for threads, port in zip(THREADS, ports):
         if is_valkey:
             os.mkdir(folder := os.path.join(space.path, threads))
-            process = space.start("valkey", ["valkey-server", "--port", str(port), "--bind", "127.0.0.1", "--dir", folder,
+            process = space.start("valkey", ["valkey-server", "--port", str(port), "--bind", "127.0.0.1",
                                              "--appendonly", "yes", "--appendfsync", "always", "--save", "",
-                                             "--io-threads", "1" if threads == "1" else "2"])
+                                             "--dir", folder, "--io-threads", "1" if threads == "1" else "2"])
         else:
             process = start_node(space, threads, port, "--threads", threads, *flags)
         wait_for(space, port)
