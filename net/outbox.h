@@ -61,7 +61,9 @@ class Senders {
   // Call once for each reply. False: few clients are active, and they would only wait for the thread to wake up.
   bool is_worth_while() {
     if (loop_.scheduler().ready_count() >= kLeastReadyFibers) busy_replies_ = kBusyReplies;
-    return busy_replies_ > 0 && busy_replies_-- > 0;
+    if (busy_replies_ == 0) return false;
+    --busy_replies_;
+    return true;
   }
   // False: the outbox has no room, or is stuck.
   bool send(const std::shared_ptr<Outbox>& outbox, ByteView data);

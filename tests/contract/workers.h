@@ -15,10 +15,11 @@ void each_fiber_gets_its_result(World& world) {
     Env& env = world.here();
     REQUIRE(env.workers.are_parallel());
     std::vector<Bytes> results(20);
-    CHECK(fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
-            for (size_t n = 0; n < results.size(); ++n)
-              scope.spawn("caller", [&, n] { results[n] = env.workers.run([n] { return content(n, 1000 * n); }); });
-          }).has_value());
+    const auto ended = fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+      for (size_t n = 0; n < results.size(); ++n)
+        scope.spawn("caller", [&, n] { results[n] = env.workers.run([n] { return content(n, 1000 * n); }); });
+    });
+    CHECK(ended.has_value());
     for (size_t n = 0; n < results.size(); ++n) CHECK(results[n] == content(n, 1000 * n));
   });
 }
@@ -37,14 +38,15 @@ void cancellation_waits_for_a_job(World& world) {
     Env& env = world.here();
     bool returned = false;
     size_t bytes = 0;
-    CHECK(fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
-            scope.spawn("caller", [&] {
-              env.workers.run([&] { bytes = content(1, 100'000).size(); });
-              returned = true;
-            });
-            env.scheduler.yield();
-            scope.cancel();
-          }).has_value());
+    const auto ended = fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+      scope.spawn("caller", [&] {
+        env.workers.run([&] { bytes = content(1, 100'000).size(); });
+        returned = true;
+      });
+      env.scheduler.yield();
+      scope.cancel();
+    });
+    CHECK(ended.has_value());
     CHECK(bytes == 100'000);
     CHECK(returned);
   });
