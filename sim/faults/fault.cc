@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/base/text.h"
 #include "sim/faults/words.h"
 
 namespace mneme::sim {
@@ -39,6 +40,32 @@ bool FaultDraws::aim_at_damageable(Fault& fault) const {
     return true;
   }
   return false;
+}
+
+std::string Fault::text_with_cue() const {
+  if (const auto* crash = dynamic_cast<const Crash*>(this); crash && crash->gap != 0)
+    return fmt::format("{}, after {} more changes of {}", text(), crash->gap, crash->among_names ? "names" : "files");
+  if (!cue) return text();
+  const bool is_late = cue->delay >= kMillisecond;
+  return fmt::format(
+      "{}, {}after {}{}", text(),
+      is_late ? fmt::format("{}{} ", ends_process_of(server) ? "up to " : "", format_seconds(cue->delay)) : "",
+      cue->text(), cue->server == 0 ? "" : " on " + names.of(cue->server));
+}
+
+void Crash::parameters(FaultParameters& p) {
+  Fault::parameters(p);
+  p.number("gap", gap, 0, 1'000'000);
+  p.add("among_names", FaultParameters::Type::kFlag, among_names);
+  p.add("within", FaultParameters::Type::kTime, within);
+}
+
+void Crash::draw_gap(const FaultDraws& d) {
+  constexpr WorldTime kLongestWait = 1000 * kMillisecond;
+  if (at >= d.targets.until || !d.chance(static_cast<uint32_t>(d.options["aimed_crashes"]), 20)) return;
+  gap = static_cast<uint32_t>(d.between(1, d.between(2, 8, 21), 22));
+  among_names = d.chance(500'000, 23);
+  within = std::min(kLongestWait, d.targets.until - at - 1);
 }
 
 void add_options(OptionTable& table, std::span<const FaultKind> kinds) {
@@ -80,7 +107,7 @@ Result<std::vector<FaultPtr>> plan_faults(std::span<const FaultKind> kinds, cons
     for (const std::string& line : edits.written->faults) faults.push_back(TRY(fault_from(line, kinds, targets)));
   else
     faults = draw_faults(kinds, fate, options, targets, edits);
-  std::erase_if(faults, [&](const FaultPtr& fault) { return fault->at >= edits.end; });
+  std::erase_if(faults, [&](const FaultPtr& fault) { return fault->at >= edits.end && !fault->cue; });
   std::ranges::stable_sort(faults, {}, [](const FaultPtr& fault) { return std::pair(fault->at, fault->item); });
   return faults;
 }

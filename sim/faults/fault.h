@@ -22,6 +22,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -29,6 +30,7 @@
 #include <vector>
 
 #include "core/base/chance.h"
+#include "sim/faults/cue.h"
 #include "sim/faults/edits.h"
 #include "sim/world/event.h"
 #include "sim/world/fate.h"
@@ -187,6 +189,10 @@ class Fault : public std::enable_shared_from_this<Fault> {
   std::string name() const { return names.of(server); }
   // Points the fault at the server that walked into an ambush.
   virtual void aim(uint32_t victim, const FaultTargets&) { server = victim; }
+  // True if strike() kills this server, or cuts its power.
+  virtual bool ends_process_of(uint32_t /*server*/) const { return false; }
+  // text(), and the cue if there is one.
+  std::string text_with_cue() const;
 
   const FaultKind* kind = nullptr;
   uint64_t item = 0;       // names the fault in its run: 1000 times the number of its kind, plus its place among them
@@ -194,8 +200,25 @@ class Fault : public std::enable_shared_from_this<Fault> {
   WorldTime duration = 0;  // until it ends, or until the machine is started again
   MachineNames names;      // for text()
   uint32_t server = 0;     // the machine that it strikes
+  std::optional<Cue> cue;  // decides when it strikes; `at` then only tells when it did so in the recorded run
 };
 using FaultPtr = std::shared_ptr<const Fault>;
+
+// For kills and power losses. Most crash bugs need a crash between two particular calls, which a drawn time seldom
+// meets. So the option `aimed_crashes` lets a share of them wait for a gap between two changes of files (cues.h).
+class Crash : public Fault {
+ public:
+  bool ends_process_of(uint32_t machine) const override { return machine == server; }
+  void parameters(FaultParameters& p) override;
+
+  uint32_t gap = 0;          // not 0: strikes after so many more changes
+  bool among_names = false;  // only creations, renames and removals count, because writes would hide them
+  WorldTime within = 0;      // strikes after this time at the latest
+
+ protected:
+  // Uses 20 to 24.
+  void draw_gap(const FaultDraws& d);
+};
 
 // For kinds that may strike a client's machine, too.
 class MachineFault : public Fault {

@@ -66,6 +66,7 @@ void Faults::run(fiber::Scope& scope, std::vector<FaultPtr> faults, WorldTime en
   scope_ = &scope;
   scope.spawn("ambush", [this] { strike_from_ambush(); });
   if (!replaced_) planned_ = std::move(faults);
+  cues_.begin(scope, planned_);
   do {
     replaced_ = false;
     auto struck = fiber::with_scope(world_.scheduler(), [&](fiber::Scope& striking) {
@@ -74,7 +75,10 @@ void Faults::run(fiber::Scope& scope, std::vector<FaultPtr> faults, WorldTime en
       for (const FaultPtr& fault : std::exchange(planned_, {})) {
         if (fault->at >= end || ended_) break;
         world_.sleep_until(fault->at);
-        apply(*fault);
+        if (const auto* crash = dynamic_cast<const Crash*>(fault.get()); crash && crash->gap != 0)
+          cues_.aim(*crash);
+        else
+          apply(*fault);
       }
       world_.sleep_until(end);
     });
@@ -100,6 +104,17 @@ void Faults::replace(std::vector<FaultPtr> faults) {
 
 void Faults::end() {
   ended_ = true;
+  take_back();
+}
+
+void Faults::stop_until(WorldTime until) {
+  stopped_until_ = std::max(stopped_until_, until);
+  sick_until_ = std::min(sick_until_, world_.now());
+  world_.trace().cancel_later_lines();
+  take_back();
+}
+
+void Faults::take_back() {
   over_at_ = std::min(over_at_, world_.now());
   network().heal();
   for (uint32_t n = 1; n <= targets_.exposed(); ++n) {
@@ -111,7 +126,7 @@ void Faults::end() {
 }
 
 void Faults::apply(const Fault& fault) {
-  if (ended_) return;
+  if (!may_strike()) return;
   if (!dynamic_cast<const Ambush*>(&fault)) {
     world_.trace().add_struck(words_of(fault, world_.now()));
     if (!dynamic_cast<const LastingFault*>(&fault) || !lasting_fault()) note_end(fault);
@@ -121,7 +136,7 @@ void Faults::apply(const Fault& fault) {
   if (world_.trace().recording()) {
     const bool waits = dynamic_cast<const Ambush*>(&fault) != nullptr;
     world_.trace().record_event({waits ? env::TraceEvent::kAmbushLaid : env::TraceEvent::kNone}, 0, "fault",
-                                fault.text());
+                                fault.text_with_cue());
   }
   fault.strike(*this);
 }

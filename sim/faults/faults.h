@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "core/fiber/sync.h"
+#include "sim/faults/cues.h"
 #include "sim/faults/fault.h"
 #include "sim/world/machine.h"
 
@@ -134,6 +135,9 @@ class Faults {
   bool striking() const { return striking_ != nullptr; }
   // Everything but damage and crashes is taken back, and nothing strikes any more. run() returns at its next wake.
   void end();
+  // Like end(), but faults strike again from `until` on; those that are due before are left out.
+  void stop_until(WorldTime until);
+  Cues& cues() { return cues_; }
   // The faults that struck, in words (words.h). Of an ambush, this is the fault in which it ended.
   const std::vector<std::string>& struck() const { return world_.trace().struck(); }
   // When the faults that have struck so far are all over.
@@ -171,7 +175,7 @@ class Faults {
   template <class F>
   void later(WorldTime delay, F then) {
     world_.later(*scope_, delay, [this, then = std::move(then)] {
-      if (!ended_) then();
+      if (may_strike()) then();
     });
   }
 
@@ -202,6 +206,8 @@ class Faults {
     uint64_t disk_operations = 0;
   };
 
+  bool may_strike() const { return !ended_ && world_.now() >= stopped_until_; }
+  void take_back();
   void apply(const Fault& fault);
   void note_end(const Fault& fault);
   void disk_operation_begins();
@@ -213,6 +219,7 @@ class Faults {
   FaultTargets targets_;
   fiber::Scope* scope_ = nullptr;
   bool ended_ = false;
+  WorldTime stopped_until_ = 0;
   std::vector<FaultPtr> planned_;
   fiber::Scope* striking_ = nullptr;  // run() goes through the planned faults in it
   bool replaced_ = false;             // planned_ is new, so run() begins with it again
@@ -226,6 +233,8 @@ class Faults {
   std::vector<std::shared_ptr<const GapAmbush>> gap_ambushes_;
   std::vector<Sprung> sprung_;  // about to strike
   fiber::Condition ambushed_;
+  Cues cues_{world_, targets_, [this] { return striking() && may_strike(); },
+             [this](const Fault& fault) { apply(fault); }};
 };
 
 }  // namespace mneme::sim

@@ -3,16 +3,18 @@
 
 #include "core/base/text.h"
 #include "sim/faults/faults.h"
+#include "sim/world/file_system/file_system.h"
 
 namespace mneme::sim {
 
 namespace {
 
-class Kill final : public Fault {
+class Kill final : public Crash {
  public:
   bool draw(const FaultDraws& d) override {
     duration = d.lasting(1, 4000);
     power_lost_too_ = d.chance(250'000, 5) && d.survived("power_losses");
+    draw_gap(d);
     return true;
   }
   void strike(Faults& run) const override {
@@ -24,7 +26,7 @@ class Kill final : public Fault {
                        format_seconds(duration));
   }
   void parameters(FaultParameters& p) override {
-    Fault::parameters(p);
+    Crash::parameters(p);
     p.add("then_power_loss", FaultParameters::Type::kFlag, power_lost_too_);
   }
 
@@ -32,11 +34,25 @@ class Kill final : public Fault {
   bool power_lost_too_ = false;
 };
 
-class PowerLoss final : public Fault {
+class PowerLoss final : public Crash {
  public:
-  bool draw(const FaultDraws& d) override { return duration = d.lasting(1, 5000), true; }
-  void strike(Faults& run) const override { run.host().crash_for(server, CrashKind::kPowerLoss, duration); }
+  bool draw(const FaultDraws& d) override {
+    duration = d.lasting(1, 5000);
+    draw_gap(d);
+    return true;
+  }
+  void strike(Faults& run) const override {
+    run.machine(server).disk().file_system().script_next_loss(disk_state_);
+    run.host().crash_for(server, CrashKind::kPowerLoss, duration);
+  }
   std::string text() const override { return fmt::format("power loss {} for {}", name(), format_seconds(duration)); }
+  void parameters(FaultParameters& p) override {
+    Crash::parameters(p);
+    p.add("disk_state", FaultParameters::Type::kChoice, disk_state_);
+  }
+
+ private:
+  uint64_t disk_state_ = 0;  // a code of loss_script.h
 };
 
 // A majority of the servers, or all of them, lose power at once.
@@ -66,6 +82,7 @@ class Blackout final : public Fault {
     server = victim;
     servers_ = targets.all_servers();
   }
+  bool ends_process_of(uint32_t machine) const override { return machine < 64 && (servers_ >> machine & 1) != 0; }
 
  private:
   uint64_t servers_ = 0;  // bit n: server n
@@ -219,7 +236,9 @@ class IsolateLeader final : public Fault {
 constexpr FaultKind kIsolateLeader = fault_kind<IsolateLeader>(18, {"", "isolated_leaders", ""});
 
 constexpr FaultKind kProcessFaults[] = {
-    fault_kind<Kill>(1, {"faults", "kills", "", 0, 1000, 0, 6, "processes killed"}),
+    fault_kind<Kill>(1, {"faults", "kills", "", 0, 1000, 0, 6, "processes killed"},
+                     {"faults", "aimed_crashes", "ppm", 0, 1'000'000, 0, 0,
+                      "kills and power losses that wait for a gap between two changes of files"}),
     fault_kind<PowerLoss>(2, {"faults", "power_losses", "", 0, 1000, 2, 6, "machines that lose power"}),
     fault_kind<Blackout>(3, {"faults", "blackouts", "", 0, 100, 0, 3,
                              "times that a majority of the servers, or all, lose power at once"}),

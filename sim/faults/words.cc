@@ -103,6 +103,46 @@ std::optional<int64_t> value_from(std::string_view text, const FaultParameter& p
   return {};
 }
 
+std::string words_of(const Cue& cue, const MachineNames& names) {
+  std::string words = fmt::format(" after={}:", cue.what);
+  for (const char c : cue.path)
+    words += c > ' ' && c <= '~' && c != '%' ? std::string(1, c) : fmt::format("%{:02x}", static_cast<uint8_t>(c));
+  words += fmt::format(" after_nth={}", cue.nth);
+  if (cue.delay != 0) words += " after_delay=" + seconds_text(cue.delay);
+  return cue.server == 0 ? words : words + " after_on=" + names.of(cue.server);
+}
+
+// Removes the parameters of the cue from the line. Nothing: the line has no cue.
+Result<std::optional<Cue>> take_cue(PlanLine& line, const FaultTargets& targets) {
+  constexpr std::string_view kChanges[] = {"creation", "write", "truncation", "rename", "removal", "change", "sync"};
+  const auto after = line.values.extract("after");
+  if (!after) return std::nullopt;
+  const std::string_view text = after.mapped();
+  const size_t colon = text.find(':');
+  Cue cue{.what = std::string(text.substr(0, colon))};
+  if (colon == text.npos || std::ranges::count(kChanges, cue.what) == 0)
+    return fail(ErrorCode::kInvalid,
+                fmt::format("write after=CHANGE:PATH, with one of these as the change: {}", fmt::join(kChanges, ", ")));
+  for (size_t at = colon + 1; at < text.size(); ++at) {
+    const bool is_escape =
+        text[at] == '%' && at + 2 < text.size() && hex_value(text[at + 1]) >= 0 && hex_value(text[at + 2]) >= 0;
+    cue.path += is_escape ? static_cast<char>(hex_value(text[at + 1]) * 16 + hex_value(text[at + 2])) : text[at];
+    if (is_escape) at += 2;
+  }
+  cue.path = without_numbers(cue.path);
+  cue.nth = static_cast<uint32_t>(TRY(line.take("after_nth", 1, 1, UINT32_MAX)));
+  if (const auto given = line.values.extract("after_delay")) {
+    const std::optional<WorldTime> delay = seconds_from(given.mapped());
+    if (!delay) return fail(ErrorCode::kInvalid, "after_delay must be seconds, such as 0.5s");
+    cue.delay = *delay;
+  }
+  if (const auto given = line.values.extract("after_on")) {
+    cue.server = machine_named(given.mapped(), targets.machine_names(), targets.servers);
+    if (cue.server == 0) return fail(ErrorCode::kInvalid, "after_on must be the name of a server");
+  }
+  return cue;
+}
+
 }  // namespace
 
 Result<int64_t> PlanLine::take(std::string_view name, int64_t missing, int64_t lowest, int64_t highest) {
@@ -180,7 +220,7 @@ std::string words_of(const Fault& fault, WorldTime at) {
   for (const FaultParameter& parameter : parameters_of(fault))
     if (parameter.value != 0 || parameter.type == Type::kName)
       words += fmt::format(" {}={}", parameter.name, text_of(parameter, fault.names));
-  return words;
+  return fault.cue ? words + words_of(*fault.cue, fault.names) : words;
 }
 
 Result<std::shared_ptr<Fault>> fault_from(std::string_view line, std::span<const FaultKind> kinds,
@@ -198,6 +238,7 @@ Result<std::shared_ptr<Fault>> fault_from(std::string_view line, std::span<const
   fault->at = parsed.at;
   fault->item = static_cast<uint64_t>(
       TRY(parsed.take("id", static_cast<int64_t>(fault->kind->number * 1000), 0, int64_t{1} << 32)));
+  fault->cue = TRY(take_cue(parsed, targets));
 
   std::string wrong;
   std::vector<std::string_view> names{"id"};

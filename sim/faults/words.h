@@ -5,6 +5,10 @@
 //
 // A line begins with the time and with what happens; a fault is named by the option that counts its kind. Then come
 // parameters as name=value, in any order; those that are missing are 0, or have the default of their kind.
+//
+// Any fault may have a cue (cue.h). Its path has %XX for blanks, '%' and other bytes that are no printable ASCII:
+//
+//     1.500120000s kills id=1000 on=n1 after=removal:f after_nth=3 after_delay=0.00012s      [after_on=n2]
 #pragma once
 
 #include <map>

@@ -15,6 +15,7 @@ Brancher::Brancher(Faults& faults, std::span<const FaultKind> kinds, const Optio
       redrawn_(recipe.redraw.from == INT64_MAX) {
   World& world = faults.world();
   world.synced_before_power_loss = recipe.synced;
+  faults.cues().survey = recipe.survey;
   world.trace().after_event = hooks.after_event;
   if (!recipe.branches.empty() || hooks.branch || !redrawn_)
     world.trace().after_event = [this](uint64_t number, uint64_t hash) { event_begins(number, hash); };

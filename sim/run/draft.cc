@@ -72,6 +72,17 @@ void Draft::drop_item(size_t item) {
     operations.erase(operations.begin() + static_cast<ptrdiff_t>(item - faults.size()));
 }
 
+std::optional<WorldTime> time_struck(const Fault& fault, const RunResult& result) {
+  for (const std::string& words : result.struck)
+    if (const WorldTime at = parse_line(words).value().at; words_of(fault, at) == words) return at;
+  return {};
+}
+
+void Draft::take_times_of_cues(const RunResult& result) {
+  for (size_t i = 0; i < faults.size(); ++i)
+    if (const auto at = faults[i]->cue ? time_struck(*faults[i], result) : std::nullopt) edit(i).at = *at;
+}
+
 std::vector<WorldTime> Draft::times() const {
   std::vector<WorldTime> all;
   for (const FaultPtr& fault : faults) all.push_back(fault->at);

@@ -44,10 +44,15 @@ struct Draft : RunPlan {
   void drop(WorldTime from, WorldTime to);
   // Leaves out one item. Items count from 0: first the faults, then the operations.
   void drop_item(size_t item);
+  // Gives the faults with a cue the times at which they struck in this run, which must be one of this plan.
+  void take_times_of_cues(const RunResult& result);
   // The times of all items, ascending.
   std::vector<WorldTime> times() const;
 
   Recipe base;  // everything but the plan; all options are fixed
 };
+
+// When the fault struck in this run; nothing: it did not.
+std::optional<WorldTime> time_struck(const Fault& fault, const RunResult& result);
 
 }  // namespace mneme::sim

@@ -43,6 +43,7 @@ struct Recipe {
   Redraw redraw = {};  // case files do not have this
   // Nor this: files and folders that are synced before each power loss, to learn whether a failure needs their loss.
   std::vector<std::string> synced = {};
+  FileSurvey survey = {};  // nor this; see RunResult::files
 
   uint64_t world_seed() const { return timing == 0 ? seed : fold(mix(seed), timing); }
 };
@@ -70,6 +71,15 @@ struct Evidence {
   std::string dependency = {};       // if the evidence forms a cycle: the kind of edge to the next operation, "rw"
 };
 
+// How often a run has evaluated one assertion of its programs (docs/simulator/ANTITHESIS.md).
+struct AssertionCount {
+  std::string message;
+  std::string kind;       // "always", "sometimes", "reachable" or "unreachable"
+  bool must_hit = false;  // some run must evaluate it
+  uint64_t times_true = 0;
+  uint64_t times_false = 0;  // reaching an unreachable place counts here
+};
+
 struct RunResult {
   RunVerdict verdict = RunVerdict::kPassed;
   bool cut = false;        // RunHooks::until ended the run before anything was found, so `verdict` means nothing
@@ -91,6 +101,8 @@ struct RunResult {
   std::string history = {};             // see RunHooks::history
   std::set<std::string> remarks = {};   // see RunTrace::remark()
   WorldTime faults_began = 0;           // the end of the setup, from which the times of a drawn plan count
+  FileReport files = {};                // as far as Recipe::survey asks for it
+  std::vector<AssertionCount> assertions = {};
 };
 
 struct RunHooks {

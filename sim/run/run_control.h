@@ -22,6 +22,13 @@ class RunControl {
   // Call in build(). Faults wait until `is_set_up` returns true, or a violation is reported; the system must cause one
   // of the two. Until then, Builder::faults_end() is INT64_MAX.
   virtual void delay_faults(std::function<bool()> is_set_up) = 0;
+  // Like Builder::servers() and clients(), for one machine with exactly this name.
+  virtual void server(std::string name, Builder::Program program) = 0;
+  virtual void client(std::string name, Builder::Program program) = 0;
+  // Heals everything, starts the servers that are down, and lets no fault strike for so long. Does not suspend.
+  virtual void stop_faults_for(WorldTime time) = 0;
+  // Becomes RunResult::assertions.
+  virtual std::vector<AssertionCount>& assertions() = 0;
   // Like Builder::violated(), with details.
   virtual void report(Verdict violation) = 0;
   // Lets `heal_timeout` begin again.

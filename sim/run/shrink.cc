@@ -20,6 +20,7 @@ constexpr uint64_t kCostOfGuestEvent = 3;           // the true cost is about 30
 constexpr uint64_t kBudgetToLeaveOut = 32'000'000;  // passes 1 to 5
 constexpr uint64_t kBudget = 35'000'000;
 constexpr uint64_t kBudgetOfLastPass = 2'000'000;  // besides kBudget
+constexpr uint64_t kBudgetOfCues = 2'000'000;      // too
 
 constexpr size_t kFewItems = 16;  // up to so many, trying each by itself pays
 constexpr size_t kManyItems = 800;
@@ -83,6 +84,8 @@ class Shrinker {
   void simplify_operations();
   void use_one_key();
   void simplify_clients();
+  void take_earlier_cues();
+  void give_cues();
 
   Draft best_;        // the smallest failing run so far
   RunResult failed_;  // its result
@@ -114,9 +117,10 @@ std::optional<size_t> Shrinker::attempt(size_t count, const std::function<void(D
     // A hang takes about a second if virtual time stands still, and otherwise minutes.
     if (result.property == "hang") cost_ += kBudget / (result.found_at >= 0 ? 64 : 4);
     if (signature_of(result) != signature_) return !is_spent();
-    const Draft draft = changed(nth);
+    Draft draft = changed(nth);
     if ((cut && !fails_before_end(draft.base, result)) || (!draft.is_fair() && best_.is_fair())) return !is_spent();
     found = nth;
+    draft.take_times_of_cues(result);
     best_ = Draft(draft.recipe());
     best_.clients = draft.clients;  // a plan also lists those that have no line
     failed_ = result;
@@ -368,6 +372,7 @@ void Shrinker::weaken_kind(size_t place) {
     weaker->at = fault->at;
     weaker->duration = fault->duration;
     weaker->names = fault->names;
+    weaker->cue = fault->cue;
     weaker->aim(fault->server, draft.targets);
     draft.faults[place] = weaker;
   });
@@ -417,10 +422,48 @@ void Shrinker::weaken() {
       if (parameter.is_amount()) lower({{fault, parameter}});
 }
 
+// Programs repeat themselves, so the first gap of a kind often does as well as a later one.
+void Shrinker::take_earlier_cues() {
+  for (size_t fault = 0; fault < best_.faults.size(); ++fault) {
+    if (!best_.faults[fault]->cue) continue;
+    attempt([&](Draft& draft) { draft.edit(fault).cue->delay = 0; });
+    const uint32_t earlier = std::min(best_.faults[fault]->cue.value_or(Cue()).nth - 1, 2u);
+    attempt(earlier, [&](Draft& draft, size_t nth) { draft.edit(fault).cue->nth = static_cast<uint32_t>(nth) + 1; });
+  }
+}
+
+// --- Pass 9
+
+void Shrinker::give_cues() {
+  constexpr std::string_view kKinds[] = {"kills",        "power_losses", "blackouts",
+                                         "failed_syncs", "disk_stalls",  "full_disks"};
+  const auto lacks_cue = [&](const FaultPtr& fault) {
+    return !fault->cue && std::ranges::count(kKinds, fault->kind->count.name) > 0;
+  };
+  if (best_.faults.size() > kFewItems || std::ranges::none_of(best_.faults, lacks_cue)) return;
+  budget_ = cost_ + kBudgetOfCues;
+  attempt([](Draft& draft) { draft.base.survey.lists_changes = true; });
+  best_.base.survey = {};
+  std::vector<Change> changes;
+  for (size_t i = 0; i < best_.faults.size(); ++i) {
+    const Fault& fault = *best_.faults[i];
+    std::optional<Cue> cue;
+    for (const FileChange& change : failed_.files.changes) {
+      const uint32_t server = change.cue.server;
+      if (change.at >= fault.at || (server != fault.server && !fault.ends_process_of(server))) continue;
+      cue = {change.cue.what, change.cue.path, change.cue.nth, server == fault.server ? 0 : server,
+             fault.at - change.at};
+    }
+    if (cue && lacks_cue(best_.faults[i])) changes.emplace_back([i, cue](Draft& draft) { draft.edit(i).cue = cue; });
+  }
+  apply_most(changes);
+}
+
 std::optional<Shrunk> Shrinker::run() {
   const PlanSize from = best_.size();
   if (!write_down()) return {};
   judge_less();
+  take_earlier_cues();
   end_early();
   begin_late();
   drop_operations([](const ClientOperation& op) { return op.key; });
@@ -452,7 +495,9 @@ std::optional<Shrunk> Shrinker::run() {
   drop_items();
   complete = complete && !is_spent();
   drop_needless_items();
-  Shrunk shrunk{.recipe = best_.recipe(), .from = from, .to = best_.size(), .complete = complete && !is_spent()};
+  complete = complete && !is_spent();
+  give_cues();
+  Shrunk shrunk{.recipe = best_.recipe(), .from = from, .to = best_.size(), .complete = complete && !stopped_};
   for (const size_t option : lowerable_options(best_.base.options)) {
     const OptionSpec& spec = best_.base.options.table()[option];
     shrunk.disturbances += spec.benign() == 0 && std::ranges::count(kDisturbing, spec.section) > 0;

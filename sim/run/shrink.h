@@ -14,6 +14,8 @@
 //      them to be equal.
 //   7. Give the remaining options their benign values; those of the schedule last, because they move every event.
 //   8. Leave out single items until each of the others is needed. The simplifications may have made some needless.
+//   9. Tie crashes and faults of disks to the change of a file that they follow (sim/faults/cue.h), so that the case
+//      still fails after a harmless change of the program.
 //
 // The search counts simulated events, not seconds, and ends when it has used up a fixed number of them. So the result
 // depends only on the recipe and the build, not on the machine or its processors, unless the user stops the search.

@@ -23,6 +23,8 @@ namespace mneme::sim {
 
 namespace {
 
+constexpr int64_t kAimedCrashesPpm = 500'000;
+
 // Every kind of fault that needs to know nothing of the system, except clients that vanish: a client that began again
 // would mix up its history. Attackers who change bytes only come if the user asks for them, because a system without
 // authentication cannot withstand them.
@@ -35,6 +37,7 @@ const std::vector<FaultKind>& kinds() {
         if (kind.count.name != "vanishing_clients") {
           all.push_back(kind);
           if (kind.count.name == "tamperings") all.back().count.from = all.back().count.to = 0;
+          if (kind.count.name == "kills") all.back().detail.from = all.back().detail.to = kAimedCrashesPpm;
         }
     return all;
   }();
@@ -82,6 +85,15 @@ class SystemRun final : public Builder, public RunControl, private FaultHost {
 
   // RunControl
   void delay_faults(std::function<bool()> is_set_up) override { is_set_up_ = std::move(is_set_up); }
+  void server(std::string name, Program program) override {
+    CHECK(clients_.empty());
+    servers_.push_back({std::move(name), 1, std::move(program)});
+  }
+  void client(std::string name, Program program) override {
+    clients_.push_back({std::move(name), 1, std::move(program)});
+  }
+  void stop_faults_for(WorldTime time) override;
+  std::vector<AssertionCount>& assertions() override { return assertions_; }
   void report(Verdict violation) override {
     if (finding_) return;
     found(violation.property, violation.summary);
@@ -190,9 +202,10 @@ class SystemRun final : public Builder, public RunControl, private FaultHost {
   std::optional<Faults> faults_;  // these two need the machines that build() declares
   std::optional<Brancher> brancher_;
   std::optional<Verdict> finding_;
+  std::vector<AssertionCount> assertions_;
   std::function<bool()> is_set_up_;  // empty once the faults have begun
   WorldTime faults_began_ = 0;
-  bool missed_faults_ = false;   // some were due during the setup
+  size_t needed_faults_ = 0;     // if some were due during the setup: how many a passing run must have
   WorldTime down_until_ = 0;     // the latest restart that a fault has planned
   WorldTime healing_since_ = 0;  // heal_timeout counts from here
   WorldTime found_at_ = -1;
@@ -217,6 +230,17 @@ void SystemRun::stop_for(uint32_t server, WorldTime down) {
     for (; machine.process() && !machine.unwinding() && machine.boots() == boots; world_.sleep_for(kMillisecond))
       if (const auto& shut_down = machine.process()->shut_down; world_.now() >= end || (shut_down && shut_down()))
         return crash_for(server, CrashKind::kKill, down);
+  });
+}
+
+void SystemRun::stop_faults_for(WorldTime time) {
+  scope_->spawn("no faults", [this, time] {
+    world_.scheduler().set_actor(0);  // the caller is a program
+    if (world_.now() >= faults_end()) return;
+    world_.trace().record(0, "world", "healed: everything; no fault strikes for " + format_seconds(time));
+    faults_->stop_until(world_.now() + time);
+    down_until_ = std::min(down_until_, world_.now());
+    for (uint32_t n = 1; n <= servers_.size(); ++n) boot(n);
   });
 }
 
@@ -251,9 +275,9 @@ std::vector<FaultPtr> SystemRun::wait_for_setup(const std::vector<FaultPtr>& pla
   for (const FaultPtr& fault : planned)
     if (!recipe_.edits.written)
       faults.push_back(fault_from(words_of(*fault, faults_began_ + fault->at), kinds(), faults_->targets()).value());
-    else if (fault->at >= faults_began_)
+    else if (fault->at >= faults_began_ || fault->cue)
       faults.push_back(fault);
-  missed_faults_ = faults.size() < planned.size();
+  if (recipe_.edits.written && !planned.empty() && planned.front()->at < faults_began_) needed_faults_ = planned.size();
   return faults;
 }
 
@@ -329,7 +353,7 @@ RunResult SystemRun::run(const std::vector<FaultPtr>& faults) {
   } else {
     found_at_ = -1;  // the judge has the last word
   }
-  if (verdict.verdict == RunVerdict::kPassed && missed_faults_) {
+  if (verdict.verdict == RunVerdict::kPassed && faults_->struck().size() < needed_faults_) {
     verdict.verdict = RunVerdict::kInconclusive;
     verdict.property = "setup";
     verdict.summary = fmt::format("faults of this case were due before the setup ended at {}; give them later times",
@@ -360,7 +384,9 @@ RunResult SystemRun::run(const std::vector<FaultPtr>& faults) {
           .evidence = std::move(verdict.evidence),
           .history = hooks_.history && history ? check::write_jsonl(*history) : jsonl,
           .remarks = world_.trace().remarks(),
-          .faults_began = faults_began_};
+          .faults_began = faults_began_,
+          .files = std::move(faults_->cues().report),
+          .assertions = std::move(assertions_)};
 }
 
 }  // namespace

@@ -58,6 +58,7 @@ class KvRun {
     result_.events = world_.trace().event_count();
     result_.faults = faults_.struck().size();
     result_.struck = faults_.struck();
+    result_.files = std::move(faults_.cues().report);
     result_.trace_hash = world_.trace().hash();
     result_.probes = world_.trace().probes();
     return std::move(result_);

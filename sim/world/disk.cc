@@ -106,6 +106,18 @@ Result<uint64_t> MachineDisk::take_time(Kind kind, uint64_t bytes, const RunTrac
   return nth;
 }
 
+Result<void> MachineDisk::will_change(std::string_view what, std::string_view path) {
+  World& world = machine_.world();
+  const auto& observer = world.trace().before_change;
+  if (!observer || machine_.process()->dead || !observer(machine_.actor(), {what, path})) return {};
+  machine_.cpu().keep_busy_until(world.now() + 1);  // no other fiber of the process may run before the crash
+  {
+    const fiber::Shield shield(world.scheduler());
+    world.scheduler().yield();
+  }
+  return machine_.process()->alive();
+}
+
 void MachineDisk::stall_last(WorldTime until) {
   if (!pending_.empty() && pending_.back()->scheduled())
     pending_.back()->wait_until(std::max(until, pending_.back()->at()));
@@ -124,6 +136,7 @@ Result<void> MachineDisk::sync(DiskSync what, std::string_view path, uint64_t by
   state_.file_system().begin_sync(what);
   const bool directory = what.inode->directory;
   TRY(take_time(Kind::kSync, bytes, {directory ? "sync directory" : "sync", path}));
+  TRY(will_change("sync", path));
   RunTrace& trace = machine_.world().trace();
   if (!state_.complete(what)) {
     trace.record(machine_.actor(), "fault", fmt::format("sync of {} fails", path));
@@ -145,6 +158,7 @@ Result<std::unique_ptr<env::File>> MachineDisk::open(const std::string& path, en
     if (!at.directory) return fail(ErrorCode::kNotFound, fmt::format("creating {}: no such directory", path));
     if (!state_.has_room_for_entry())
       return state_.report(ErrorCode::kNoSpace, fmt::format("creating {}: no space left on device", path));
+    TRY(will_change("creation", path));
     inode = state_.file_system().make(at, false);
     machine_.world().trace().detail(machine_.actor(), "disk", "{}: created", path);
   } else if (!inode) {
@@ -182,6 +196,7 @@ Result<void> MachineDisk::make_dir(const std::string& path) {
     return fail(ErrorCode::kNotFound, fmt::format("making directory {}: no such parent directory", path));
   if (!state_.has_room_for_entry())
     return state_.report(ErrorCode::kNoSpace, fmt::format("making directory {}: no space left on device", path));
+  TRY(will_change("creation", path));
   state_.file_system().make(at, true);
   return {};
 }
@@ -199,6 +214,7 @@ Result<void> MachineDisk::rename(const std::string& from, const std::string& to)
     return fail(ErrorCode::kExists, fmt::format("renaming {} to {}: only a file replaces a file", from, to));
   if (old.inode->directory && to.starts_with(from + '/'))
     return fail(ErrorCode::kInvalid, fmt::format("renaming {} to {}: into itself", from, to));
+  TRY(will_change("rename", from));
   state_.file_system().rename(old, now);
   machine_.world().trace().detail(machine_.actor(), "disk", "{}: renamed to {}", from, to);
   if (state_.after_effect) state_.after_effect(DiskState::Effect::kRenamed, to);
@@ -214,6 +230,7 @@ Result<void> MachineDisk::remove(const std::string& path) {
     return fail(ErrorCode::kExists, fmt::format("removing {}: the directory is not empty", path));
   if (what.inode->locked_by_boot == machine_.boots())
     return fail(ErrorCode::kBusy, fmt::format("removing {}: the directory is in use", path));
+  TRY(will_change("removal", path));
   state_.file_system().remove(what);
   machine_.world().trace().detail(machine_.actor(), "disk", "{}: removed", path);
   if (state_.after_effect) state_.after_effect(DiskState::Effect::kRemoved, path);
@@ -227,6 +244,7 @@ Result<void> MachineDisk::sync_dir(const std::string& path) {
   TRY(machine_.process()->take_descriptor_for(path));
   DiskSync what;
   what.inode = TRY(directory(path, "syncing"));
+  TRY(will_change("sync", path));
   state_.file_system().begin_sync(what);
   state_.complete(what);
   machine_.world().trace().detail(machine_.actor(), "disk", "directory {}: synced", path.empty() ? "/" : path);

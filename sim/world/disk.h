@@ -51,6 +51,11 @@ class MachineDisk final : public env::Disk {
   // failed.
   Result<void> sync(DiskSync what, std::string_view path, uint64_t bytes = 0);
 
+  // Call just before a change takes effect. `what`: "creation", "write", "truncation", "rename", "removal", "change"
+  // (of attributes) or "sync". If a crash waits for the gap before this change (sim/faults/cues.h), suspends until the
+  // crash has struck, and throws Cancelled.
+  Result<void> will_change(std::string_view what, std::string_view path);
+
  private:
   friend class MachineFile;
   struct Operation;

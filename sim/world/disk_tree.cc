@@ -34,6 +34,8 @@ std::shared_ptr<Inode> copy_durable(const Inode& from, std::map<uint64_t, std::s
   copy->attributes = from.attributes;
   copy->target = from.target;
   copy->number = from.number;
+  copy->is_adopted = from.is_adopted;
+  copy->adopted_names = from.adopted_names;
   copy->directory = from.directory;
   copy->content = FileContent(from.content.durable());
   for (auto& [name, inode] : from.durable_entries) {
@@ -43,6 +45,20 @@ std::shared_ptr<Inode> copy_durable(const Inode& from, std::map<uint64_t, std::s
   }
   copy->entries = copy->durable_entries;
   return copy;
+}
+
+// Lets the pointer, which may be null, point to a copy.
+void replace_by_copy(std::shared_ptr<Inode>& inode, std::map<uint64_t, std::shared_ptr<Inode>>& copies) {
+  if (!inode) return;
+  const auto [known, is_new] = copies.try_emplace(inode->number);
+  if (is_new) known->second = std::make_shared<Inode>(*inode);
+  inode = known->second;
+  if (!is_new) return;
+  for (Inode::Entries* entries : {&inode->entries, &inode->durable_entries})
+    for (auto& [name, below] : *entries) replace_by_copy(below, copies);
+  std::shared_ptr<Inode> parent = inode->durable_parent.lock();
+  replace_by_copy(parent, copies);
+  inode->durable_parent = parent;
 }
 
 }  // namespace
@@ -94,6 +110,17 @@ std::shared_ptr<Inode> DiskTree::make(const Place& at, bool directory) {
          .path = at.path,
          .entries = {{at.directory, at.name, inode}},
          .made = directory ? inode : nullptr});
+  return inode;
+}
+
+std::shared_ptr<Inode> DiskTree::adopt(const Place& at, bool directory) {
+  CHECK(at.directory && !at.inode);
+  auto inode = make_unnamed();
+  inode->directory = directory;
+  inode->is_adopted = true;
+  inode->durable_parent = at.directory;
+  at.directory->adopted_names.insert(at.name);
+  at.directory->entries[at.name] = at.directory->durable_entries[at.name] = inode;
   return inode;
 }
 
@@ -235,6 +262,20 @@ std::vector<std::pair<std::string, std::shared_ptr<Inode>>> DiskTree::cached() c
 DiskTree DiskTree::copy_of_durable() const {
   DiskTree copy;
   copy.become(*this);
+  return copy;
+}
+
+DiskTree DiskTree::copy(std::map<uint64_t, std::shared_ptr<Inode>>& copies) const {
+  DiskTree copy = *this;
+  replace_by_copy(copy.root_, copies);
+  for (Change& change : copy.changes_) {
+    for (auto* inode : {&change.subject, &change.made, &change.removed, &change.moved_to})
+      replace_by_copy(*inode, copies);
+    for (Change::Entry& entry : change.entries) {
+      replace_by_copy(entry.directory, copies);
+      replace_by_copy(entry.inode, copies);
+    }
+  }
   return copy;
 }
 

@@ -22,6 +22,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -39,7 +40,8 @@ struct FileAttributes {
   int64_t accessed = kFirstTime;
   int64_t modified = kFirstTime;
   int64_t changed = kFirstTime;
-  uint64_t reserved = 0;  // bytes, by fallocate()
+  uint64_t reserved = 0;                          // bytes, by fallocate()
+  std::map<std::string, std::string> extended{};  // by name; see xattr(7)
 };
 
 struct Inode {
@@ -55,6 +57,8 @@ struct Inode {
   FileAttributes attributes{};          // a power loss undoes only what DiskTree::set_attributes() has changed
   std::string target{};                 // of a symbolic link, which only stock programs follow; empty: this is none
   uint32_t running_syncs = 0;
+  bool is_adopted = false;                // see DiskTree::adopt()
+  std::set<std::string> adopted_names{};  // of a directory: entries that were adopted, even if they are gone by now
 };
 
 class DiskTree {
@@ -96,6 +100,9 @@ class DiskTree {
 
   // Creates a file or directory. `at` has a directory and no inode.
   std::shared_ptr<Inode> make(const Place& at, bool directory);
+  // Adds a file or directory that has always been there, so it is durable. A container's disk begins empty, and adopts
+  // each file of its image just before the first change. `at` is as for make(), and its directory is durable.
+  std::shared_ptr<Inode> adopt(const Place& at, bool directory);
   // Creates a file that has no entry until link() gives it one.
   std::shared_ptr<Inode> make_unnamed();
   void link(const Place& at, const std::shared_ptr<Inode>& file);
@@ -125,6 +132,8 @@ class DiskTree {
   std::vector<std::pair<std::string, std::shared_ptr<Inode>>> cached() const;
   // An independent copy of the durable entries and contents. Everything in the copy is durable.
   DiskTree copy_of_durable() const;
+  // An independent copy that also has the unsynced changes. `copies` receives its inodes, by number.
+  DiskTree copy(std::map<uint64_t, std::shared_ptr<Inode>>& copies) const;
   // Replaces this tree by a copy of the durable part of `other`. New inodes continue this tree's numbering.
   void become(const DiskTree& other);
 

@@ -130,6 +130,10 @@ class RunTrace {
   }
   std::function<void(const Step&)> after_step;  // called in the middle of a process's work, like after_probe
 
+  // Called just before a process changes a file; see MachineDisk::will_change(). True: a fault of this instant is about
+  // to end the process.
+  std::function<bool(uint32_t actor, const Step&)> before_change;
+
   void reached(Probe probe, uint32_t actor) {
     const NotCounted not_counted;
     if (is_aside_) return;

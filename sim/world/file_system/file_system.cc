@@ -1,5 +1,8 @@
 #include "sim/world/file_system/file_system.h"
 
+#include <algorithm>
+#include <set>
+
 #include "sim/world/file_system/losses.h"
 #include "sim/world/world.h"
 
@@ -7,12 +10,40 @@ namespace mneme::sim {
 
 namespace {
 
-// A small draw gives the newest version, so a small draw means no damage.
-uint64_t pick_version(uint64_t drawn, uint64_t oldest, uint64_t newest) {
-  return newest - Fate::scale(drawn, newest - oldest + 1);
+bool every_page(uint64_t /*page*/) { return true; }
+
+bool are_equal(const SparseBytes::Content& one, const SparseBytes::Content& other) {
+  return one && other ? *one == *other : one == other;
 }
 
-bool every_page(uint64_t /*page*/) { return true; }
+// The sectors whose only unsynced write has changed no byte. Databases write whole pages, so most sectors are such.
+std::set<uint64_t> rewritten_sectors(const FileContent& content) {
+  if (!std::ranges::all_of(content.unsynced(), &FileContent::Operation::is_write)) return {};
+  std::map<uint64_t, size_t> writes;  // by sector
+  for (const FileContent::Operation& write : content.unsynced())
+    for (uint64_t sector = write.first_sector(); sector < write.end_sector(); ++sector) ++writes[sector];
+  std::set<uint64_t> same;
+  for (const auto& [sector, count] : writes)
+    if (count == 1 && are_equal(content.durable().sector(sector), content.cached().sector(sector))) same.insert(sector);
+  return same;
+}
+
+// Reads the content of only those files whose numbers are in `changed`.
+uint64_t hash_of(const DiskTree& tree, const std::set<uint64_t>& changed) {
+  uint64_t hash = 0;
+  for (const auto& [path, inode] : tree.durable()) {
+    const SparseBytes& content = inode->content.durable();
+    hash = fold(fold(hash, xxh3(path)), fold(content.size(), inode->attributes.mode));
+    for (const auto& [name, value] : inode->attributes.extended) hash = fold(fold(hash, xxh3(name)), xxh3(value));
+    if (!changed.contains(inode->number)) {
+      hash = fold(hash, inode->number + 1);
+      continue;
+    }
+    for (const uint64_t sector : content.written_sectors())
+      hash = fold(fold(hash, sector), xxh3(ByteView(*content.sector(sector))));
+  }
+  return hash;
+}
 
 }  // namespace
 
@@ -76,6 +107,13 @@ void FileSystem::set_attributes(const std::shared_ptr<Inode>& inode, const std::
   change_tree([&] { tree_.set_attributes(inode, path, attributes); });
 }
 
+std::shared_ptr<Inode> FileSystem::adopt(const Place& at, bool directory, const SparseBytes& content) {
+  std::shared_ptr<Inode> inode = tree_.adopt(at, directory);
+  inode->content = FileContent(content);
+  if (journal_) journal_->add_durable(inode);
+  return inode;
+}
+
 void FileSystem::write(const std::shared_ptr<Inode>& inode, uint64_t offset, ByteView data) {
   catch_up();
   inode->content.write(offset, data);
@@ -127,34 +165,38 @@ void FileSystem::fail_sync(const DiskSync& sync, uint64_t cause) {
 
 // --- Power loss
 
+// Returns a number below `versions`. A small draw gives the newest version, so a small draw means no damage.
+uint64_t FileSystem::versions_lost(uint64_t versions, Choice choice, uint64_t a, uint64_t b, uint64_t c) {
+  return script_ ? script_->choose(versions) : Fate::scale(world_.choose(choice, a, b, c), versions);
+}
+
 void FileSystem::settle(const std::shared_ptr<Inode>& inode, uint64_t size_version, Choice choice, uint64_t cause,
                         const std::function<bool(uint64_t page)>& may_be_newer) {
   const Persisted& certain = persisted(inode);
+  const std::set<uint64_t> rewritten = script_ ? rewritten_sectors(inode->content) : std::set<uint64_t>();
   uint64_t nth = 0;  // a sector's number would name it differently if something earlier were missing in the file
   inode->content.settle_writes(size_version, [&](uint64_t sector, std::span<const uint64_t> writes) {
     const uint64_t oldest = certain.sector_version(sector, writes);
-    if (!may_be_newer(page_of_sector(sector))) return oldest;
-    return pick_version(world_.choose(choice, key(cause), inode->number, ++nth), oldest, writes.size());
+    if (!may_be_newer(page_of_sector(sector)) || rewritten.contains(sector)) return oldest;
+    return writes.size() - versions_lost(writes.size() - oldest + 1, choice, key(cause), inode->number, ++nth);
   });
 }
 
 std::vector<DiskTree::Change> FileSystem::lose_changes(uint64_t cause, bool loses_all) {
   if (is_ext4_ && !loses_all) {
-    journal_->cut([&](uint64_t choices) {
-      return pick_version(world_.choose(Choice::kTornEntry, actor_, cause), 0, choices - 1);
-    });
+    journal_->cut(
+        [&](uint64_t choices) { return choices - 1 - versions_lost(choices, Choice::kTornEntry, actor_, cause); });
     follow_journal();
   }
-  return tree_.take_lost([&](size_t i) {
-    return !is_ext4_ && !loses_all && world_.chance(500'000, Choice::kTornEntry, actor_, cause, i);
-  });
+  return tree_.take_lost(
+      [&](size_t i) { return !is_ext4_ && !loses_all && versions_lost(2, Choice::kTornEntry, actor_, cause, i) == 0; });
 }
 
 void FileSystem::lose_content(const std::shared_ptr<Inode>& inode, uint64_t cause, bool loses_all) {
   FileContent& content = inode->content;
   uint64_t nth = 0;
   const auto draw = [&](uint64_t choices) {
-    return pick_version(world_.choose(Choice::kTornSize, key(cause), inode->number, nth++), 0, choices - 1);
+    return choices - 1 - versions_lost(choices, Choice::kTornSize, key(cause), inode->number, nth++);
   };
   if (is_ext4_ || loses_all) {
     const std::set<uint64_t> torn = loses_all ? std::set<uint64_t>() : journal_->write_back_early(inode, draw);
@@ -167,6 +209,31 @@ void FileSystem::lose_content(const std::shared_ptr<Inode>& inode, uint64_t caus
   content.evict();
 }
 
+std::vector<DiskTree::Change> FileSystem::lose(uint64_t cause, bool loses_all) {
+  std::vector<DiskTree::Change> lost = lose_changes(cause, loses_all);
+  for (const auto& [path, inode] : tree_.durable())
+    if (!inode->directory) lose_content(inode, cause, loses_all);
+  return lost;
+}
+
+DiskStates FileSystem::states_after_power_loss(size_t most) {
+  catch_up();
+  std::set<uint64_t> changed;
+  return find_disk_states(most, [&](LossScript& script) {
+    std::map<uint64_t, std::shared_ptr<Inode>> copies;
+    DiskTree tree = tree_.copy(copies);
+    for (const auto& [number, inode] : copies)
+      if (!inode->content.unsynced().empty()) changed.insert(number);
+    FileSystem copy(world_, actor_, is_ext4_ ? FileSystemKind::kExt4 : FileSystemKind::kPosix, tree);
+    copy.ranges_ = ranges_;
+    copy.journal_ = journal_;
+    if (copy.journal_) copy.journal_->follow_copies(copies);
+    copy.script_ = &script;
+    copy.lose(0, false);
+    return hash_of(tree, changed);
+  });
+}
+
 void FileSystem::power_loss(uint64_t cause, std::span<const DiskSync> lies, bool loses_all) {
   catch_up();
   for (const std::string& path : world_.synced_before_power_loss) {
@@ -177,9 +244,10 @@ void FileSystem::power_loss(uint64_t cause, std::span<const DiskSync> lies, bool
   }
   std::optional<LossReport> report;
   if (world_.trace().recording()) report.emplace(tree_, *journal_, lies);
-  const std::vector<DiskTree::Change> lost = lose_changes(cause, loses_all);
-  for (const auto& [path, inode] : tree_.durable())
-    if (!inode->directory) lose_content(inode, cause, loses_all);
+  LossScript script(next_loss_);
+  if (std::exchange(next_loss_, 0) != 0) script_ = &script;
+  const std::vector<DiskTree::Change> lost = lose(cause, loses_all);
+  script_ = nullptr;
   if (report)
     for (const DiskLoss& loss : report->losses(lost)) world_.trace().record_loss(actor_, loss);
   restart();

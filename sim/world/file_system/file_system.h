@@ -15,6 +15,7 @@
 #include <span>
 
 #include "sim/world/file_system/journal.h"
+#include "sim/world/file_system/loss_script.h"
 
 namespace mneme::sim {
 
@@ -32,6 +33,7 @@ class FileSystem {
   void exchange(const Place& one, const Place& other);
   void set_attributes(const std::shared_ptr<Inode>& inode, const std::string& path, const FileAttributes& attributes);
   void become(const DiskTree& other);
+  std::shared_ptr<Inode> adopt(const Place& at, bool directory, const SparseBytes& content);
 
   // As those of FileContent.
   void write(const std::shared_ptr<Inode>& inode, uint64_t offset, ByteView data);
@@ -50,16 +52,22 @@ class FileSystem {
   // Reports the losses to the trace. `lies`: syncs that have returned without an effect. `loses_all`: nothing survives
   // that need not.
   void power_loss(uint64_t cause, std::span<const DiskSync> lies, bool loses_all);
+  // Lets a code of loss_script.h decide the next power loss.
+  void script_next_loss(uint64_t code) { next_loss_ = code; }
+  // Up to `most` states that a power loss could leave now. Changes nothing that a process or a later loss could notice.
+  DiskStates states_after_power_loss(size_t most);
 
  private:
   void change_tree(const std::function<void()>& change);
   void follow_journal();
   const Persisted& persisted(const std::shared_ptr<Inode>& inode);
   uint64_t key(uint64_t cause) const { return (uint64_t{actor_} << 48) + cause; }
+  uint64_t versions_lost(uint64_t versions, Choice choice, uint64_t a, uint64_t b, uint64_t c = 0);
   void settle(const std::shared_ptr<Inode>& inode, uint64_t size_version, Choice choice, uint64_t cause,
               const std::function<bool(uint64_t page)>& may_be_newer);
   std::vector<DiskTree::Change> lose_changes(uint64_t cause, bool loses_all);
   void lose_content(const std::shared_ptr<Inode>& inode, uint64_t cause, bool loses_all);
+  std::vector<DiskTree::Change> lose(uint64_t cause, bool loses_all);
   void restart();
 
   World& world_;
@@ -68,6 +76,8 @@ class FileSystem {
   DiskTree& tree_;
   std::optional<Journal> journal_;        // with kPosix only in a recorded run, for DiskLoss::ext4_keeps
   std::map<uint64_t, Persisted> ranges_;  // with kPosix, by Inode::number: what syncs of ranges have persisted
+  uint64_t next_loss_ = 0;                // see script_next_loss()
+  LossScript* script_ = nullptr;          // of the power loss that is under way; null: the seed decides
 };
 
 }  // namespace mneme::sim

@@ -217,10 +217,19 @@ void Journal::restart(const DiskTree& tree) {
     File& file = file_of(inode);
     file.committed.merge(before[inode->number].committed);
     cut_pages(file.committed, inode->content.size());
-    for (const uint64_t sector : inode->content.durable().written_sectors())
-      file.committed.insert(page_of_sector(sector));
-    file.allocated = file.committed;
+    add_durable(inode);
   }
+}
+
+void Journal::add_durable(const std::shared_ptr<Inode>& inode) {
+  File& file = file_of(inode);
+  for (const uint64_t sector : inode->content.durable().written_sectors())
+    file.committed.insert(page_of_sector(sector));
+  file.allocated = file.committed;
+}
+
+void Journal::follow_copies(const std::map<uint64_t, std::shared_ptr<Inode>>& copies) {
+  for (auto& [number, file] : files_) file.inode = copies.contains(number) ? copies.at(number) : nullptr;
 }
 
 }  // namespace mneme::sim

@@ -64,6 +64,11 @@ class Journal {
   std::set<uint64_t> write_back_early(const std::shared_ptr<Inode>& inode, const Draw& draw);
   void restart(const DiskTree& tree);
 
+  // Call for a new file whose content is durable.
+  void add_durable(const std::shared_ptr<Inode>& inode);
+  // Makes this copy of a journal one of the copied tree; see DiskTree::copy().
+  void follow_copies(const std::map<uint64_t, std::shared_ptr<Inode>>& copies);
+
  private:
   struct File {
     std::weak_ptr<Inode> inode;  // weak, so that a Journal that only observes changes no lifetime

@@ -63,18 +63,23 @@ Result<void> MachineFile::write(uint64_t offset, ByteView data) {
   // fiber calls meanwhile, and it is lost if the process is killed.
   World& world = machine_.world();
   const bool late = world.chance(kLatePpm, Choice::kLateWrite, machine_.actor(), state_.operations_.next(world.now()));
-  if (!late) TRY(write_now(offset, data));
+  if (!late) TRY(change(offset, data));
   TRY(disk_.take_time(MachineDisk::Kind::kWrite, data.size(), {"write", path_}));
-  if (late) TRY(write_now(offset, data));
+  if (late) TRY(change(offset, data));
   world.trace().detail(machine_.actor(), "disk", "{}: {} bytes written at {}", path_, data.size(), offset);
   return {};
 }
 
 Result<void> MachineFile::write_and_sync(uint64_t offset, ByteView data) {
-  TRY(write_now(offset, data));
+  TRY(change(offset, data));
   machine_.world().trace().detail(machine_.actor(), "disk", "{}: {} bytes written at {}, sync begins", path_,
                                   data.size(), offset);
   return disk_.sync({inode_}, path_, data.size());
+}
+
+Result<void> MachineFile::change(uint64_t offset, ByteView data) {
+  TRY(disk_.will_change("write", path_));
+  return write_now(offset, data);
 }
 
 Result<void> MachineFile::write_now(uint64_t offset, ByteView data) {
@@ -108,6 +113,7 @@ Result<void> MachineFile::admit_size(uint64_t size_bytes) {
 Result<void> MachineFile::truncate(uint64_t size_bytes) {
   TRY(machine_.process()->alive());
   TRY(admit_size(size_bytes));
+  TRY(disk_.will_change("truncation", path_));
   state_.file_system().truncate(inode_, size_bytes);
   was_emptied_ = was_emptied_ || size_bytes == 0;
   TRY(disk_.take_time(MachineDisk::Kind::kMeta, 0, {"truncate", path_}));

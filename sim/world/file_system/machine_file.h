@@ -31,6 +31,7 @@ class MachineFile final : public env::File {
 
  private:
   FileContent& content() { return inode_->content; }
+  Result<void> change(uint64_t offset, ByteView data);
   std::unexpected<Error> full() const;
   Result<size_t> read_as(uint64_t nth, uint64_t offset, std::span<uint8_t> into);  // `nth`: see take_time()
   Result<void> may_write(uint64_t offset, uint64_t bytes) const;
