@@ -84,7 +84,8 @@ void print_story(const Explained& what, const sim::RunResult& result, const Stor
   std::string foot;
   if (result.evidence.empty()) {
     foot = indented(story.lines_that_concern(result.details));
-    const size_t most = is_crash(result) ? 12 : 4;  // the stack says more than the story
+    // A stack, or the output of a program, says more than the story.
+    const size_t most = is_crash(result) || what.c.recipe.system->has_guests ? 12 : 4;
     while (count_lines(foot) > most) foot.resize(foot.rfind('\n', foot.size() - 2) + 1);
   } else if (!result.evidence.front().dependency.empty()) {
     foot = "  the cycle:\n" + result.details;
@@ -120,6 +121,12 @@ nlohmann::ordered_json to_json(const Explained& what, const sim::RunResult& resu
   auto probability = nlohmann::ordered_json::array();
   if (decision)
     for (const auto& [at, share] : decision->probability) probability.push_back({static_cast<double>(at) / 1e9, share});
+  auto properties = nlohmann::ordered_json::array();
+  for (const sim::AssertionCount& one : result.assertions)
+    properties.push_back({{"message", one.message},
+                          {"kind", one.kind},
+                          {"times_true", one.times_true},
+                          {"times_false", one.times_false}});
   return {{"case", what.path},
           {"seed", what.c.recipe.seed},
           {"property", result.property},
@@ -134,6 +141,8 @@ nlohmann::ordered_json to_json(const Explained& what, const sim::RunResult& resu
           {"probability", probability},
           {"steps", steps},
           {"power_losses", losses_json(what.run, story)},
+          {"details", result.details},
+          {"properties", properties},
           {"complete", what.complete}};
 }
 

@@ -148,7 +148,7 @@ void join_harmless_faults(RecordedRun& run) {
 }  // namespace
 
 std::string as_struck(const RecordedRun& run, const sim::Fault& fault) {
-  std::string text = fault.text();
+  std::string text = fault.text_with_cue();
   for (const LogLine& line : std::ranges::equal_range(run.lines, fault.at, {}, &LogLine::at))
     if (line.is_fault() && line.text.starts_with(text + ", but ")) return line.text;
   return text;

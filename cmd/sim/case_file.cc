@@ -11,6 +11,7 @@
 
 #include "cmd/input/text_file.h"
 #include "cmd/input/toml_file.h"
+#include "core/base/printable.h"
 #include "core/base/text.h"
 #include "sim/faults/words.h"
 
@@ -183,7 +184,8 @@ std::string text_of(const sim::Recipe& recipe) {
     std::map<std::string, std::string> meanings;  // of faults
     if (const auto options = recipe.options.expand(sim::Fate(recipe.seed)))
       if (const auto plan = recipe.system->plan(recipe, *options))
-        for (const sim::FaultPtr& fault : plan->faults) meanings[sim::words_of(*fault)] = "  # " + fault->text();
+        for (const sim::FaultPtr& fault : plan->faults)
+          meanings[sim::words_of(*fault)] = "  # " + printable(fault->text_with_cue());
     std::string table = "\n[plan]\n";
     const std::pair<std::string_view, const std::set<std::string>*> lists[] = {
         {"clients", &edits.written->clients},
@@ -284,6 +286,7 @@ Result<Case> load_case(const Harness& harness, const std::string& path) try {
   if (format == 2 && table.contains("plan"))
     for (size_t i = 0; i < system->options->size(); ++i)
       c.recipe.options.fix((*system->options)[i].name, (*system->options)[i].benign());
+  if (system->options->has("aimed_crashes")) c.recipe.options.fix("aimed_crashes", 0);  // as before the option existed
   for (auto& [key, node] : table) {
     if (key == "system" || key == "format") continue;
     if (auto read = read_key(key.str(), node, c); !read)

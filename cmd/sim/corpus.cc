@@ -2,6 +2,7 @@
 #include "cmd/sim/corpus.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstdlib>
@@ -10,6 +11,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "cmd/common/child_program.h"
 #include "cmd/common/flags.h"
 #include "cmd/common/local_path.h"
 #include "cmd/common/plain_text.h"
@@ -18,6 +20,7 @@
 #include "cmd/sim/case_file.h"
 #include "cmd/sim/seed_lanes.h"
 #include "cmd/sim/shrink.h"
+#include "sim/run/nearby.h"
 
 namespace mneme::cmd {
 
@@ -36,6 +39,8 @@ struct CorpusFlags {
   bool json = false;
   bool dry_run = false;
   bool no_shrink = false;
+  uint32_t near = kDefaultRunsNear;
+  std::string out = "cases";
 };
 
 struct Entry {
@@ -108,7 +113,7 @@ int list(const CorpusFlags& flags, const Harness& harness) {
 }
 
 int run_all(const CorpusFlags& flags, const Harness& harness) {
-  const auto result = run_corpus(harness, flags.folder, flags.jobs, flags.json, flags.github);
+  const auto result = run_corpus(harness, {flags.folder, flags.jobs, flags.json, flags.github, flags.near, flags.out});
   if (!result) return complain(kUsage, result.error().message);
   int exit = !result->failures.empty() ? kViolated : !result->inconclusive.empty() ? kInconclusive : kOk;
   if (interrupted && exit == kOk) exit = kInterrupted;
@@ -130,6 +135,9 @@ int run_all(const CorpusFlags& flags, const Harness& harness) {
                   {"operations", result->operations},
                   {"faults", result->faults},
                   {"cpu_s", static_cast<double>(result->cpu_us) / 1e6},
+                  {"runs_near", result->runs_near},
+                  {"situation_reached", result->reached},
+                  {"situation_not_reached", result->not_reached},
                   {"failures", to_json(result->failures)}});
   if (flags.junit.empty()) return exit;
   const auto written =
@@ -238,10 +246,59 @@ int prune(const CorpusFlags& flags, const Harness& harness) {
   return exit;
 }
 
+// Adds the verdict of a case whose own run has not failed.
+void judge_near(const Entry& entry, const sim::RunResult& own, const CorpusRequest& request, CorpusResult& result) {
+  const auto& [path, c] = entry;
+  TrialPool pool(c.black_box_only, request.jobs);
+  pool.begin("searching near " + printable(path));
+  sim::Nearby nearby = sim::search_nearby(c.recipe, own, c.property, request.near, std::ref(pool));
+  show_progress("");
+  result.runs_near += nearby.runs;
+  result.cpu_us += pool.cpu_us();
+  if (nearby.failing) {
+    Failure failure{.outcome = {.seed = c.recipe.seed, .result = std::move(nearby.failed)},
+                    .name = fs::path(path).stem()};
+    failure.outcome.result.details.insert(0, fmt::format("{} itself no longer fails, but a run near it does\n", path));
+    failure.case_path = fs::path(request.out) / (failure.name + "-near.case");
+    failure.replay = fmt::format("{} replay {}", program, shell_word(failure.case_path));
+    const Case near{*nearby.failing, program_build(), c.property, failure.outcome.result.trace_hash, c.black_box_only};
+    if (const auto saved = save_case(failure.case_path, near); !saved) complain(kIo, saved.error().message);
+    report_failure(failure, c.recipe, request.json, request.github);
+    result.failures.push_back(std::move(failure));
+  } else if (own.verdict == sim::RunVerdict::kInconclusive) {
+    result.inconclusive.push_back(Problem::inconclusive(path, own.summary));
+    if (!request.json) print_plain(stdout, "INCONCLUSIVE {}: {}\n", printable(path), printable(own.summary));
+  } else if (!pool.stopped()) {
+    ++result.passed;
+    result.reached += nearby.has_cues && nearby.unreached.empty();
+    if (nearby.unreached.empty()) return;
+    result.not_reached.push_back(path);
+    if (!request.json)
+      print_plain(stdout, "{} passes, but its situation was not reached: no run came to {}\n", printable(path),
+                  printable(fmt::format("{}", fmt::join(nearby.unreached, ", or to "))));
+  }
+}
+
+void print_corpus_summary(const CorpusResult& result, uint64_t count) {
+  const uint64_t done = result.passed + result.failures.size() + result.inconclusive.size();
+  print_plain(stdout, "{}\n",
+              verdicts_in_words("corpus", {.passed = result.passed,
+                                           .failed = result.failures.size(),
+                                           .inconclusive = result.inconclusive.size(),
+                                           .not_run = count - done}));
+  if (done > 0)
+    print_plain(stdout, "  {} operations checked; {} faults; {} runs near the cases; {:.1f} s of CPU time\n",
+                grouped(result.operations), grouped(result.faults), grouped(result.runs_near),
+                static_cast<double>(result.cpu_us) / 1e6);
+  if (const uint64_t with_cues = result.reached + result.not_reached.size())
+    print_plain(stdout, "  the situation was reached in {} of the {} passed cases that are tied to changes of files\n",
+                result.reached, with_cues);
+}
+
 }  // namespace
 
-Result<CorpusResult> run_corpus(const Harness& harness, const std::string& folder, unsigned jobs, bool json,
-                                bool github) {
+Result<CorpusResult> run_corpus(const Harness& harness, const CorpusRequest& request) {
+  const std::string& folder = request.folder;
   const Corpus corpus = TRY(load_corpus(harness, folder));
   if (!corpus.unreadable.empty()) {
     Error error = corpus.unreadable.front().error;
@@ -257,12 +314,14 @@ Result<CorpusResult> run_corpus(const Harness& harness, const std::string& folde
     if (folder != kDefaultFolder) return fail(ErrorCode::kNotFound, sentence);
     complain(kOk, sentence);
   }
-  const LanePlan plan{.run = [&](uint64_t number) { return corpus.cases[number].content; },
-                      .first = 0,
-                      .last = count - 1,
-                      .lanes = static_cast<unsigned>(std::min<uint64_t>(jobs ? jobs : usable_cores(), count))};
+  const LanePlan plan{
+      .run = [&](uint64_t number) { return corpus.cases[number].content; },
+      .first = 0,
+      .last = count - 1,
+      .lanes = static_cast<unsigned>(std::min<uint64_t>(request.jobs ? request.jobs : usable_cores(), count))};
   CorpusResult result;
-  std::string refusal;  // see SeedOutcome::refused()
+  std::string refusal;                        // see SeedOutcome::refused()
+  std::map<uint64_t, sim::RunResult> others;  // of the cases that have not failed, by number
   auto take = [&](SeedOutcome outcome) {
     show_progress("");
     const auto& [path, c] = corpus.cases[outcome.number];
@@ -273,40 +332,28 @@ Result<CorpusResult> run_corpus(const Harness& harness, const std::string& folde
     result.operations += outcome.result.operations;
     result.faults += outcome.result.faults;
     result.cpu_us += outcome.cpu_us;
-    if (outcome.result.verdict == sim::RunVerdict::kPassed) {
-      ++result.passed;
-    } else if (outcome.result.verdict == sim::RunVerdict::kInconclusive) {
-      result.inconclusive.push_back(Problem::inconclusive(path, outcome.result.summary));
-      if (!json) print_plain(stdout, "INCONCLUSIVE {}: {}\n", printable(path), printable(outcome.result.summary));
+    if (outcome.result.verdict != sim::RunVerdict::kFailed) {
+      others[outcome.number] = std::move(outcome.result);
     } else {
       result.failures.push_back({.outcome = std::move(outcome),
                                  .name = fs::path(path).stem(),
                                  .case_path = path,
                                  .replay = fmt::format("{} replay {}", program, path)});
-      report_failure(result.failures.back(), c.recipe, json, github);
+      report_failure(result.failures.back(), c.recipe, request.json, request.github);
     }
     return true;
   };
   result.healthy = run_lanes(plan, take, [&] {
     const uint64_t failed = result.failures.size();
-    log_progress(
-        fmt::format("{} of {} cases, {} failed", result.passed + result.inconclusive.size() + failed, count, failed));
+    log_progress(fmt::format("{} of {} cases, {} failed", others.size() + failed, count, failed));
     return !interrupted;
   });
   show_progress("");
   if (!refusal.empty()) return fail(ErrorCode::kInvalid, refusal);
+  for (const auto& [number, own] : others) judge_near(corpus.cases[number], own, request, result);
   std::ranges::sort(result.inconclusive, {}, &Problem::name);
   std::ranges::sort(result.failures, {}, &Failure::case_path);
-  if (json) return result;
-  const uint64_t done = result.passed + result.failures.size() + result.inconclusive.size();
-  print_plain(stdout, "{}\n",
-              verdicts_in_words("corpus", {.passed = result.passed,
-                                           .failed = result.failures.size(),
-                                           .inconclusive = result.inconclusive.size(),
-                                           .not_run = count - done}));
-  if (done > 0)
-    print_plain(stdout, "  {} operations checked; {} faults; {:.1f} s of CPU time\n", grouped(result.operations),
-                grouped(result.faults), static_cast<double>(result.cpu_us) / 1e6);
+  if (!request.json) print_corpus_summary(result, count);
   return result;
 }
 
@@ -330,6 +377,12 @@ void add_corpus(CLI::App& app, Run& run, const Harness& harness) {
                       "Examples:\n  {0} corpus run\n  {0} corpus run -j 4 --junit corpus.xml", run_all);
   all->add_option("-j,--jobs", flags->jobs, "number of processes; default: one per core that the process may use")
       ->check(CLI::Range(1, 1024));
+  all->add_option("--near", flags->near, "most runs near a shrunk case that passes; 0: none")
+      ->check(CLI::Range(0, 10'000))
+      ->capture_default_str();
+  all->add_option("--out", flags->out, "directory for the case of a run near a case, if that run fails")
+      ->check(local_path())
+      ->capture_default_str();
   all->add_option("--junit", flags->junit, "write a JUnit report to this file");
   all->add_flag("--github", flags->github, "print failures as GitHub annotations as well");
   all->add_flag("--json", flags->json, "print one JSON object on stdout and nothing else");

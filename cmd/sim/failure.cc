@@ -152,14 +152,18 @@ void print_object(const nlohmann::ordered_json& object) {
 }
 
 Result<void> write_junit(const std::string& path, const std::string& group, const std::string& passed,
-                         const std::vector<Failure>& failures, const std::vector<Problem>& problems) {
-  // A divergence is a bug that was found, so it is a <failure>. The other problems leave the verdict open: <error>.
-  const auto diverged = static_cast<size_t>(std::ranges::count(problems, Problem::kDivergedKind, &Problem::kind));
+                         const std::vector<Failure>& failures, const std::vector<Problem>& problems,
+                         const std::vector<std::string>& properties) {
+  // These two kinds are verdicts, so each is a <failure>. The other problems leave the verdict open: <error>.
+  const auto is_failure = [](const Problem& one) {
+    return one.kind == Problem::kDivergedKind || one.kind == Problem::kUnmetKind;
+  };
+  const auto failed = static_cast<size_t>(std::ranges::count_if(problems, is_failure));
   const std::string suite = xml(printable(group));
   std::ofstream file(path, std::ios::trunc);
   file << fmt::format(
       "<?xml version=\"1.0\"?>\n<testsuite name=\"mneme sim {}\" tests=\"{}\" failures=\"{}\" errors=\"{}\">\n", suite,
-      failures.size() + problems.size() + 1, failures.size() + diverged, problems.size() - diverged);
+      failures.size() + problems.size() + properties.size() + 1, failures.size() + failed, problems.size() - failed);
   for (const Failure& f : failures) {
     const sim::RunResult result = for_display(f.outcome.result);
     file << fmt::format(
@@ -169,8 +173,10 @@ Result<void> write_junit(const std::string& path, const std::string& group, cons
   }
   for (const Problem& one : problems)
     file << fmt::format("  <testcase classname=\"{}\" name=\"{}\"><{} type=\"{}\" message=\"{}\"/></testcase>\n", suite,
-                        xml(printable(one.name)), one.kind == Problem::kDivergedKind ? "failure" : "error", one.kind,
+                        xml(printable(one.name)), is_failure(one) ? "failure" : "error", one.kind,
                         xml(printable(one.summary)));
+  for (const std::string& message : properties)
+    file << fmt::format("  <testcase classname=\"{}\" name=\"{}\"/>\n", suite, xml(printable(message)));
   file << fmt::format("  <testcase classname=\"{}\" name=\"{}\"/>\n</testsuite>\n", suite, xml(passed));
   file.close();
   if (!file) return fail(ErrorCode::kIo, fmt::format("cannot write {}", path));

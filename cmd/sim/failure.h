@@ -23,9 +23,10 @@ struct Failure {
 // success while the exit code does not.
 struct Problem {
   static constexpr std::string_view kDivergedKind = "diverged";
+  static constexpr std::string_view kUnmetKind = "unmet";  // see properties.h
 
   std::string name;  // "seed 7"
-  std::string kind;  // "diverged", "inconclusive" or "incomplete"
+  std::string kind;  // "diverged", "unmet", "inconclusive" or "incomplete"
   std::string summary;
 
   static Problem diverged(uint64_t seed);
@@ -66,9 +67,11 @@ nlohmann::ordered_json to_json(const std::vector<Failure>& failures);
 void print_object(const nlohmann::ordered_json& object);
 
 // Writes a test case for each failure and problem, and one for all runs that passed, which `passed` names: "199 seeds
-// passed". `group`: the scenario, or "corpus". kIo: the file cannot be written.
+// passed". `group`: the scenario, or "corpus". `properties`: that have passed; each gets a test case. kIo: the file
+// cannot be written.
 Result<void> write_junit(const std::string& path, const std::string& group, const std::string& passed,
-                         const std::vector<Failure>& failures, const std::vector<Problem>& problems);
+                         const std::vector<Failure>& failures, const std::vector<Problem>& problems,
+                         const std::vector<std::string>& properties = {});
 
 // Writes the history of a run that had RunHooks::history, for `mneme check`. kIo: the file cannot be written, or the
 // run has no history.

@@ -213,6 +213,10 @@ Result<Scenario> load_scenario(const Harness& harness, const std::string& name_o
   if (std::filesystem::is_fifo(status))
     return fail(ErrorCode::kInvalid,
                 fmt::format("{} is a pipe, but a scenario is read more than once; save it in a file", name_or_path));
+  if (harness.load_compose && (name_or_path.ends_with(".yaml") || name_or_path.ends_with(".yml"))) {
+    GuestScenario services = TRY(harness.load_compose(name_or_path));
+    return Scenario{services.system, services.system->what, std::move(services.options)};
+  }
   return load(harness, name_or_path, 0, TRY(read_text(name_or_path, kMaxScenarioBytes)));
 }
 

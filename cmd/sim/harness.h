@@ -43,6 +43,8 @@ struct Harness {
   std::string failing_seed = "7";                   // with its options: a run that fails, for the examples of --help
   // `toml` has no syntax error; `where` names it in errors. Null: this program cannot run stock programs.
   Result<GuestScenario> (*load_guests)(const std::string& where, std::string_view toml) = nullptr;
+  // The same for a Compose file.
+  Result<GuestScenario> (*load_compose)(const std::string& path) = nullptr;
 
   const sim::SystemKind* find(std::string_view system) const;  // null: there is none of that name
   std::vector<std::string_view> system_names() const;

@@ -9,11 +9,14 @@
 #include <fstream>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "cmd/common/common.h"
 #include "cmd/common/plain_text.h"
+#include "cmd/sim/disks/crash_counts.h"
 #include "cmd/sim/failure.h"
 #include "cmd/sim/harness.h"
+#include "cmd/sim/properties.h"
 
 namespace mneme::cmd {
 
@@ -36,8 +39,8 @@ void add(Json& sum, const Json& more, const std::string& name) {
     for (const Json& one : more) sum.push_back(one);
   } else if (sum.is_null()) {
     sum = more;
-  } else if (name == "wall_s" || name == "peak_rss_mib") {
-    sum = std::max(sum.get<double>(), more.get<double>());
+  } else if (name == "wall_s" || name == "peak_rss_mib" || CrashCounts::is_same_in_all_parts(name)) {
+    sum = std::max(sum, more);
   } else if (more.is_number_float()) {
     sum = sum.get<double>() + more.get<double>();
   } else if (more.is_number()) {
@@ -59,6 +62,8 @@ Result<Part> read_part(const fs::path& file) {
     if (part.result["part"] >= part.result["parts"])
       return fail(ErrorCode::kInvalid, fmt::format("{} is part {} of only {}, counted from 0", file.string(),
                                                    part.result["part"].dump(), part.result["parts"].dump()));
+    if (part.result.contains("properties")) Properties().add(part.result["properties"]);
+    if (part.result.contains("crash_points")) static_cast<void>(CrashCounts::from(part.result["crash_points"]));
     for (Json& failure : part.result.at("failures")) {
       static_cast<void>(failure.at("seed").get<uint64_t>());
       for (const char* key : {"branches", "property", "summary", "name", "replay"})
@@ -112,12 +117,27 @@ std::vector<Problem> problems_of(const Json& sum) {
 std::string unlisted_trouble(const Part& part) {
   const int exit = part.result["exit_code"];
   if (exit == kOk) return part.result["passed"] == 0 ? fmt::format("{} has no seed that passed", part.file) : "";
+  const auto has_failed = [](const Json& property) { return property.value("verdict", "") == "failed"; };
+  if (exit == kViolated && std::ranges::any_of(part.result.value("properties", Json::array()), has_failed)) return "";
   const char* list = exit == kViolated ? "failures" : exit == kDiverged ? "diverged" : "inconclusive_seeds";
   if ((exit == kViolated || exit == kDiverged || exit == kInconclusive) && !part.result[list].empty()) return "";
   return fmt::format("the machine of {} ended with exit code {}", part.file, exit);
 }
 
-void print_text(const Json& sum, size_t machines, bool complete) {
+// With --crash-points, all parts run the same seeds.
+void count_seeds_once(Json& sum, size_t parts) {
+  std::set<uint64_t> failed, inconclusive(sum["inconclusive_seeds"].begin(), sum["inconclusive_seeds"].end());
+  for (const Json& failure : sum["failures"]) failed.insert(failure["seed"].get<uint64_t>());
+  for (const uint64_t seed : failed) inconclusive.erase(seed);
+  const uint64_t seeds = (sum.value("seeds", uint64_t{0}) + parts - 1) / parts;
+  sum.update({{"seeds", seeds},
+              {"passed", seeds - std::min(seeds, failed.size() + inconclusive.size())},
+              {"failed", failed.size()},
+              {"inconclusive", inconclusive.size()},
+              {"inconclusive_seeds", inconclusive}});
+}
+
+void print_text(const Json& sum, const Properties& properties, size_t machines, bool complete) {
   const Colors c = colors_for(STDOUT_FILENO);
   for (const Json& failure : sum["failures"]) {
     const std::string branches = shown(failure["branches"]);
@@ -130,8 +150,10 @@ void print_text(const Json& sum, size_t machines, bool complete) {
                 one.summary);
   const VerdictCounts counts{sum["passed"], sum["failed"], sum["inconclusive"], sum["diverged"].size(),
                              sum.value("not_run", uint64_t{0})};
-  print_plain(stdout, "{}, on {} machines{}\n", verdicts_in_words("scenario " + shown(sum["scenario"]), counts),
-              machines, complete ? "" : "; the results are incomplete");
+  properties.print();
+  print_plain(stdout, "{}, on {} machines{}{}\n", verdicts_in_words("scenario " + shown(sum["scenario"]), counts),
+              machines, unmet_in_words(properties.unmet().size()), complete ? "" : "; the results are incomplete");
+  if (sum.contains("crash_points")) print_plain(stdout, "  {}", CrashCounts::from(sum["crash_points"]).in_words());
 }
 
 // Reads the results in `folders`, by the index of their part. Adds a sentence to `mistakes` for each result that is
@@ -153,6 +175,9 @@ std::map<uint64_t, Part> read_parts(const std::vector<std::string>& folders, std
           if (const Part& other = parts.begin()->second;
               part->result.value(same, Json()) != other.result.value(same, Json()))
             mistakes.push_back(fmt::format("{} and {} differ in '{}'", other.file, file, same));
+      if (!parts.empty() &&
+          part->result.contains("crash_points") != parts.begin()->second.result.contains("crash_points"))
+        mistakes.push_back(fmt::format("only one of {} and {} has --crash-points", parts.begin()->second.file, file));
       const uint64_t index = part->result["part"];
       if (const auto [there, added] = parts.emplace(index, std::move(*part)); !added)
         mistakes.push_back(fmt::format("{} and {} are both part {}", there->second.file, file, index));
@@ -191,14 +216,21 @@ int merge_results(const std::vector<std::string>& folders, bool json, bool githu
   for (const std::string& sentence : mistakes) complain(kUsage, safe_line(sentence));
   if (parts.empty()) return kUsage;
   int exit = worst(exit_codes);
+  Properties properties;
+  properties.add(sum.value("properties", Json::array()));
+  if (mistakes.empty() && sum.value("not_run", uint64_t{0}) == 0) properties.close();
+  if (!properties.empty()) sum["properties"] = properties.to_json();
+  if (!properties.unmet().empty()) exit = worst({exit, kViolated});
+  if (sum.contains("crash_points")) count_seeds_once(sum, parts.size());
   if (exit == kOk && !mistakes.empty()) exit = kUsage;
   sum["exit_code"] = exit;
   sum["complete"] = mistakes.empty();
   if (json)
     print_object(sum);
   else
-    print_text(sum, parts.size(), mistakes.empty());
+    print_text(sum, properties, parts.size(), mistakes.empty());
   std::vector<Problem> problems = problems_of(sum);
+  std::ranges::copy(properties.unmet(), std::back_inserter(problems));
   if (!mistakes.empty()) problems.push_back(Problem::incomplete(fmt::format("{}", fmt::join(mistakes, "; "))));
   const std::vector<Failure> failures = failures_of(sum);
   if (github)
@@ -206,7 +238,8 @@ int merge_results(const std::vector<std::string>& folders, bool json, bool githu
   if (github) annotate(problems, json);
   if (junit.empty()) return exit;
   const auto written = write_junit(junit, sum["scenario"].get<std::string>(),
-                                   fmt::format("{} seeds passed", sum["passed"].get<uint64_t>()), failures, problems);
+                                   fmt::format("{} seeds passed", sum["passed"].get<uint64_t>()), failures, problems,
+                                   properties.messages_that_passed());
   if (written) return exit;
   complain(kIo, written.error().message);
   return exit == kOk ? +kIo : exit;

@@ -15,6 +15,7 @@
 #include "cmd/common/plain_text.h"
 #include "cmd/common/program_build.h"
 #include "cmd/sim/case_file.h"
+#include "cmd/sim/disks/export.h"
 #include "cmd/sim/failure.h"
 #include "cmd/sim/harness.h"
 #include "cmd/sim/seed_process.h"
@@ -22,6 +23,7 @@
 #include "cmd/sim/trial_pool.h"
 #include "cmd/sim/watch/crash_report.h"
 #include "core/base/text.h"
+#include "sim/run/nearby.h"
 
 namespace mneme::cmd {
 
@@ -44,6 +46,7 @@ struct ReplayFlags {
   uint64_t break_at = 0;
   std::string at;
   bool gdb = false;
+  std::string export_to;
   std::string history;
   bool plan = false;
   bool black_box_only = false;
@@ -226,6 +229,8 @@ void print_result(const sim::Recipe& recipe, const sim::RunResult& run) {
   const std::string name = name_of(recipe.seed, recipe.branches);
   for (const std::string& remark : result.remarks) print_plain(stdout, "note: {}\n", safe_line(remark));
   if (result.verdict == sim::RunVerdict::kPassed) {
+    for (const std::string& cue : sim::unreached_cues(recipe, run))
+      print_plain(stdout, "note: a fault did not strike, because the run never came to {}\n", safe_line(cue));
     print_plain(stdout, "{}pass{} {}: {} operations, {} faults, {} events, trace hash {:016x}\n", colors.green,
                 colors.reset, name, result.operations, result.faults, result.events, result.trace_hash);
     return;
@@ -266,6 +271,12 @@ bool misses_branch(const sim::Recipe& recipe, const sim::RunResult& result, bool
 
 int run_replay(const ReplayFlags& flags, const Harness& harness) {
   if (flags.gdb && flags.at.empty()) return complain(kUsage, "--gdb needs --at, the moment at which gdb starts");
+  if (!flags.export_to.empty()) {
+    if (flags.at.empty() || flags.gdb)
+      return complain(kUsage, "--export needs --at, such as --at 2.5s or --at end, and does not go with --gdb");
+    if (const auto usable = check_export_folder(flags.export_to); !usable)
+      return complain(kUsage, usable.error().message);
+  }
   if (!flags.at.empty() && (!flags.until.empty() || flags.break_at != 0 || !flags.history.empty()))
     return complain(kUsage, "--at cannot be combined with --until, --break or --history");
   auto found = find_case(harness, flags.what, flags.scenario, flags.settings, flags.branches);
@@ -313,7 +324,8 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
     const auto plan = c.recipe.system->plan(c.recipe, *options);
     if (!plan) return complain(kUsage, plan.error().message);
     for (const sim::FaultPtr& fault : plan->faults)
-      print_plain(stdout, "{:>6}  {:>9}  {}\n", fault->item, format_seconds(fault->at), printable(fault->text()));
+      print_plain(stdout, "{:>6}  {:>9}  {}\n", fault->item, format_seconds(fault->at),
+                  printable(fault->text_with_cue()));
   }
 
   if (!flags.at.empty()) {
@@ -321,6 +333,7 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
     if (!moment) return complain(kUsage, "--at: " + moment.error().message);
     TimeTravel travel(c.recipe, *options, [&](const sim::RunResult& result) { print_result(c.recipe, result); });
     printer.print = [&](std::string line) { travel.add_line(std::move(line)); };
+    travel.export_to = flags.export_to;
     return travel.run(*moment, hooks, flags.gdb);
   }
 
@@ -386,6 +399,8 @@ void add_replay(CLI::App& app, Run& run, const Harness& harness) {
                      "an event (81234), or a probe (election_won, or election_won:3 for the\n"
                      "third time)");
   replay->add_flag("--gdb", flags->gdb, "with --at: start gdb at that moment instead of reading commands");
+  replay->add_option("--export", flags->export_to,
+                     "with --at: write the disks of all machines into this new folder, instead\nof reading commands");
   replay->add_option("--history", flags->history, "write what the clients did to this file, for `check`");
   replay->add_flag("--black-box-only", flags->black_box_only,
                    "check only what clients see, not the state of the servers");

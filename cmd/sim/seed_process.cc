@@ -30,6 +30,33 @@ namespace {
 
 int64_t microseconds(const timeval& t) { return int64_t{t.tv_sec} * 1'000'000 + t.tv_usec; }
 
+void write_files(Writer<std::string>& w, const sim::FileReport& files) {
+  w.u64(files.changes.size());
+  for (const auto& [at, cue] : files.changes) {
+    w.i64(at);
+    w.blob(cue.what);
+    w.blob(cue.path);
+    w.u32(cue.nth);
+    w.u32(cue.server);
+  }
+  w.u64(files.changes_before);
+  w.u64(files.changes_beyond);
+  w.u64(files.disk_states.size());
+  for (const uint64_t state : files.disk_states) w.u64(state);
+  w.u8(files.has_all_disk_states);
+}
+
+sim::FileReport read_files(Reader& r) {
+  sim::FileReport files;
+  for (uint64_t left = r.u64(); left > 0 && r.ok(); --left)
+    files.changes.push_back({r.i64(), {std::string(r.blob()), std::string(r.blob()), r.u32(), r.u32()}});
+  files.changes_before = r.u64();
+  files.changes_beyond = r.u64();
+  for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) files.disk_states.push_back(r.u64());
+  files.has_all_disk_states = r.u8() != 0;
+  return files;
+}
+
 }  // namespace
 
 std::string read_all(int fd) {
@@ -110,6 +137,15 @@ std::string encode(const SeedOutcome& o) {
   w.u64(o.result.remarks.size());
   for (const std::string& remark : o.result.remarks) w.blob(remark);
   w.i64(o.result.faults_began);
+  write_files(w, o.result.files);
+  w.u64(o.result.assertions.size());
+  for (const sim::AssertionCount& one : o.result.assertions) {
+    w.blob(one.message);
+    w.blob(one.kind);
+    w.u8(one.must_hit);
+    w.u64(one.times_true);
+    w.u64(one.times_false);
+  }
   std::string frame;
   Writer(frame).blob(body);
   return frame;
@@ -170,6 +206,9 @@ bool decode(std::string_view frame, SeedOutcome& o) {
   o.result.found_at = r.i64();
   for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) o.result.remarks.emplace(r.blob());
   o.result.faults_began = r.i64();
+  o.result.files = read_files(r);
+  for (uint64_t left = r.u64(); left > 0 && r.ok(); --left)
+    o.result.assertions.push_back({std::string(r.blob()), std::string(r.blob()), r.u8() != 0, r.u64(), r.u64()});
   return r.ok() && r.at_end();
 }
 

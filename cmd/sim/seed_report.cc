@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <nlohmann/json.hpp>
 #include <tuple>
 
 #include "cmd/common/child_program.h"
@@ -177,9 +178,10 @@ int SeedReport::finish(bool healthy) {
   if (tally_.corpus)
     tally_.failures.insert(tally_.failures.begin(), tally_.corpus->failures.begin(), tally_.corpus->failures.end());
 
+  if (healthy && !stop_ && !interrupted && wanted_.part.count == 1) tally_.properties.close();
   const int exit = exit_code(healthy);
   if (flags_.json)
-    print_json(tally_, recipe_, wanted_, wall_s, hash, exit);
+    print_object(to_json(tally_, recipe_, wanted_, wall_s, hash, exit));
   else
     print_summary(tally_, recipe_, wall_s, hash, wanted_, flags_.verbose);
   for (const RunId& one : tally_.diverged) {
@@ -205,6 +207,7 @@ std::vector<Problem> SeedReport::list_problems(int exit) const {
   for (const uint64_t seed : tally_.diverged_seeds()) problems.push_back(Problem::diverged(seed));
   for (const auto& [seed, summary] : tally_.inconclusive)
     problems.push_back(Problem::inconclusive(name_of(seed, {}), summary));
+  std::ranges::copy(tally_.properties.unmet(), std::back_inserter(problems));
   if (exit == kInterrupted) problems.push_back(Problem::incomplete("the command was interrupted"));
   if (exit == kHarness)
     problems.push_back(Problem::incomplete("a worker process failed; this is a bug in the harness"));
@@ -218,7 +221,7 @@ std::vector<Problem> SeedReport::list_problems(int exit) const {
 Result<void> SeedReport::write_reports(const std::vector<Problem>& problems) {
   if (!flags_.junit.empty())
     TRY(write_junit(flags_.junit, recipe_.scenario, fmt::format("{} seeds passed", tally_.passed()), tally_.failures,
-                    problems));
+                    problems, tally_.properties.messages_that_passed()));
   if (flags_.history.empty()) return {};
   // Only this run is repeated with a history, so the others need not pass theirs on.
   sim::Recipe shown = recipe_;
@@ -233,7 +236,7 @@ Result<void> SeedReport::write_reports(const std::vector<Problem>& problems) {
 int SeedReport::exit_code(bool healthy) const {
   if (!healthy && !interrupted) return kHarness;
   if (!tally_.diverged.empty()) return kDiverged;
-  if (!tally_.failures.empty()) return kViolated;
+  if (!tally_.failures.empty() || !tally_.properties.unmet().empty()) return kViolated;
   if (!tally_.inconclusive.empty() || (tally_.corpus && !tally_.corpus->inconclusive.empty())) return kInconclusive;
   if (interrupted) return kInterrupted;
   return tally_.done == 0 ? kUsage : kOk;

@@ -13,6 +13,7 @@
 #include "cmd/common/process.h"
 #include "cmd/sim/case_file.h"
 #include "cmd/sim/corpus.h"
+#include "cmd/sim/disks/crash_search.h"
 #include "cmd/sim/divergence.h"
 #include "cmd/sim/harness.h"
 #include "cmd/sim/merge.h"
@@ -49,6 +50,7 @@ int run_sim(const SimFlags& flags, const Harness& harness) {
   if (!flags.merge.empty()) return merge_results(flags.merge, flags.json, flags.github, flags.junit);
   const auto recipe = make_recipe(harness, flags.scenario, flags.settings);
   if (!recipe) return complain(kUsage, recipe.error().message);
+  if (flags.crash_points) return search_crash_points(flags, *recipe);
   if (flags.branch > 0 && recipe->system->probes.empty())
     return complain(kUsage, fmt::format("--branch: runs branch at probes, and the system '{}' has none; declare one "
                                         "with named_probe (core/base/chance.h)",
@@ -66,7 +68,7 @@ int run_sim(const SimFlags& flags, const Harness& harness) {
   bool stop = false;
   // If several machines share the seeds, only the first runs the corpus.
   if (!flags.corpus.empty() && wanted->part.index == 0) {
-    auto result = run_corpus(harness, flags.corpus, flags.jobs, flags.json, flags.github);
+    auto result = run_corpus(harness, {flags.corpus, flags.jobs, flags.json, flags.github, flags.near, flags.out});
     if (!result) return complain(kUsage, result.error().message);
     healthy = result->healthy;
     stop = !healthy || interrupted || (!result->failures.empty() && !flags.keep_going);
@@ -143,7 +145,8 @@ void add_sim(CLI::App& app, Run& run, const Harness& harness) {
   auto flags = std::make_shared<SimFlags>();
   flags->scenario = harness.default_scenario();
   CLI::App* sim = app.add_subcommand("sim", "Simulate a scenario for many seeds");
-  sim->add_option("SCENARIO", flags->scenario, "a name that `scenarios` lists, or a TOML file")->capture_default_str();
+  sim->add_option("SCENARIO", flags->scenario, "a name that `scenarios` lists, a TOML file, or a Compose file")
+      ->capture_default_str();
   sim->add_option(
       "--seeds", flags->seeds,
       "a range such as 1..2000; git:COMMIT: 200 seeds that depend on\nthe commit, such as git:HEAD; default: 1..200");
@@ -161,6 +164,9 @@ void add_sim(CLI::App& app, Run& run, const Harness& harness) {
       "DIR...: simulate nothing; join the results of several machines,\nwhich are files *.json from --json");
   sim->add_option("--corpus", flags->corpus,
                   "first run the cases of this folder, see `corpus`; of several\nmachines, only part 0 does");
+  sim->add_option("--near", flags->near, "with --corpus: most runs near a case that passes; 0: none")
+      ->check(CLI::Range(0, 10'000))
+      ->capture_default_str();
   sim->add_flag("--keep-going", flags->keep_going, "do not stop at the first failure");
   sim->add_flag("--verify", flags->verify, "run every seed twice and compare the trace hashes");
   sim->add_option("--branch", flags->branch, "fork up to this many more runs per seed, at rare events")
@@ -174,6 +180,13 @@ void add_sim(CLI::App& app, Run& run, const Harness& harness) {
   sim->add_option("--history", flags->history,
                   "write what the clients of the first failure did to this file, for\n`check`; if nothing fails: "
                   "those of the first seed");
+  sim->add_flag("--crash-points", flags->crash_points,
+                "instead of drawn faults, crash after each change of a file, with each\n"
+                "state of the disk; default: seed 1; --shard divides the crash points")
+      ->excludes("--verify", "--branch", "--corpus", "--history");
+  sim->add_option("--disk-states", flags->disk_states, "with --crash-points: most states of the disk at one point")
+      ->check(CLI::Range(2, 100'000))
+      ->capture_default_str();
   sim->add_flag("--github", flags->github, "print failures as GitHub annotations as well");
   sim->add_flag("-v,--verbose", flags->verbose,
                 "also print speed, memory, the workload and the probes that no run reached");

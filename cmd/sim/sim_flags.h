@@ -7,6 +7,8 @@
 
 namespace mneme::cmd {
 
+inline constexpr uint32_t kDefaultRunsNear = 24;  // see corpus.h
+
 struct SimFlags {
   std::string scenario;
   std::string seeds;
@@ -17,6 +19,8 @@ struct SimFlags {
   bool keep_going = false;
   bool verify = false;
   uint64_t branch = 0;
+  bool crash_points = false;
+  uint32_t disk_states = 16;
   bool black_box_only = false;
   std::string out = "cases";
   std::string junit;
@@ -27,6 +31,7 @@ struct SimFlags {
   std::vector<std::string> settings;
   std::vector<std::string> merge;
   std::string corpus;
+  uint32_t near = kDefaultRunsNear;
 };
 
 }  // namespace mneme::cmd

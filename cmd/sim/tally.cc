@@ -40,6 +40,7 @@ std::string human_seconds(double s) {
 void count(const SeedOutcome& outcome, Tally& t) {
   for (size_t i = 0; i < t.probes.size(); ++i) t.probes[i] += outcome.result.probes[i];
   t.remarks.insert(outcome.result.remarks.begin(), outcome.result.remarks.end());
+  t.properties.add(outcome.result.assertions);
   if (!outcome.branches.empty()) {
     ++t.branches;
     t.branches_cpu_us += outcome.cpu_us;
@@ -58,8 +59,8 @@ void count(const SeedOutcome& outcome, Tally& t) {
   }
 }
 
-void print_json(const Tally& t, const sim::Recipe& recipe, const Wanted& wanted, double wall_s, uint64_t hash,
-                int exit) {
+nlohmann::ordered_json to_json(const Tally& t, const sim::Recipe& recipe, const Wanted& wanted, double wall_s,
+                               uint64_t hash, int exit) {
   nlohmann::ordered_json out;
   out["build"] = build_id();
   out["scenario"] = recipe.scenario;
@@ -98,20 +99,23 @@ void print_json(const Tally& t, const sim::Recipe& recipe, const Wanted& wanted,
                      {"cpu_s", static_cast<double>(t.corpus->cpu_us) / 1e6}};
   out["failures"] = to_json(t.failures);  // of the corpus and of seeds
   if (!t.remarks.empty()) out["remarks"] = t.remarks;
+  if (!t.properties.empty()) out["properties"] = t.properties.to_json();
   out["sometimes"] = nlohmann::ordered_json::object();
   for (Probe probe : recipe.system->probes)
     out["sometimes"][std::string(name_of(probe))] = t.probes[static_cast<size_t>(probe)];
   for (const auto& [probe, name] : recipe.system->former_probe_names)
     if (std::ranges::count(recipe.system->probes, probe) > 0)
       out["sometimes"][std::string(name)] = t.probes[static_cast<size_t>(probe)];
-  print_object(out);
+  return out;
 }
 
 void print_summary(const Tally& t, const sim::Recipe& recipe, double wall_s, uint64_t hash, const Wanted& wanted,
                    bool verbose) {
   const VerdictCounts counts{t.passed(), t.failed.size(), t.inconclusive.size(), t.diverged_seeds().size(),
                              wanted.not_run(t.done)};
-  print_plain(stdout, "{}\n  {}\n", verdicts_in_words("scenario " + recipe.scenario, counts), part_in_words(wanted));
+  t.properties.print();
+  print_plain(stdout, "{}{}\n  {}\n", verdicts_in_words("scenario " + recipe.scenario, counts),
+              unmet_in_words(t.properties.unmet().size()), part_in_words(wanted));
   if (t.done == 0) return;
   print_plain(stdout, "  {} operations checked, {:.1f}% of unknown outcome; {} faults\n", grouped(t.operations),
               t.operations ? 100.0 * static_cast<double>(t.unknown) / static_cast<double>(t.operations) : 0.0,

@@ -10,6 +10,7 @@
 
 #include "cmd/sim/corpus.h"
 #include "cmd/sim/failure.h"
+#include "cmd/sim/properties.h"
 #include "cmd/sim/seed_choice.h"
 
 namespace mneme::cmd {
@@ -52,6 +53,7 @@ struct Tally {
   std::optional<CorpusResult> corpus;  // with --corpus
   std::vector<RunId> diverged;         // both runs exist, but have different hashes, or only one exists
   std::set<std::string> remarks;       // of any run
+  Properties properties;               // including branches
 
   std::set<uint64_t> diverged_seeds() const {
     std::set<uint64_t> seeds;
@@ -76,9 +78,9 @@ void count(const SeedOutcome& outcome, Tally& t);
 // Returns "12.3 s" or "4 min 05 s".
 std::string human_seconds(double s);
 
-// `hash`: over the trace hashes of all seeds.
-void print_json(const Tally& t, const sim::Recipe& recipe, const Wanted& wanted, double wall_s, uint64_t hash,
-                int exit);
+// Returns the object of --json. `hash`: over the trace hashes of all seeds.
+nlohmann::ordered_json to_json(const Tally& t, const sim::Recipe& recipe, const Wanted& wanted, double wall_s,
+                               uint64_t hash, int exit);
 void print_summary(const Tally& t, const sim::Recipe& recipe, double wall_s, uint64_t hash, const Wanted& wanted,
                    bool verbose);
 

@@ -16,6 +16,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/common/plain_text.h"
+#include "cmd/sim/disks/export.h"
 #include "cmd/sim/watch/crash_report.h"
 #include "cmd/sim/watch/watchdog.h"
 #include "core/base/check.h"
@@ -137,6 +138,7 @@ const TimeTravel::Command TimeTravel::kCommands[] = {
     {"table", "t", "NAME [KEY]", "the machine's copy of the data: its first keys, or this key", &TimeTravel::table},
     {"flight", "f", "[NAME]", "data in flight between machines, or to and from one machine", &TimeTravel::flight},
     {"disk", "d", "NAME", "the machine's files, and how many of their bytes are not synced", &TimeTravel::disk},
+    {"export", "e", "FOLDER", "writes the disks of all machines into this new folder", &TimeTravel::export_disks},
     {"quit", "q", "", "ends the session, as the end of input does", &TimeTravel::leave},
 };
 
@@ -249,6 +251,11 @@ void TimeTravel::stop() {
   if (gdb_) {
     say(show_event(run_));
     return start_debugger();
+  }
+  if (!export_to.empty()) {
+    say(show_event(run_));
+    const Result<void> written = write_disks(export_to);
+    quit(written ? +kOk : complain(kIo, written.error().message));
   }
   // Only the number of an event tells beforehand where to leave snapshots.
   if (event_ - snapshot_ > 2 * kNearest && !session_->again && !recipe_.system->has_guests) {
@@ -425,6 +432,17 @@ bool TimeTravel::flight(std::string_view name) {
 
 bool TimeTravel::disk(std::string_view name) {
   if (sim::Machine* machine = find_machine(name)) say(show_disk(*machine));
+  return false;
+}
+
+Result<void> TimeTravel::write_disks(const std::string& folder) const {
+  TRY(check_export_folder(folder));
+  say(TRY(cmd::export_disks(*run_.world, folder)));
+  return {};
+}
+
+bool TimeTravel::export_disks(std::string_view folder) {
+  if (const Result<void> written = write_disks(std::string(folder)); !written) say(written.error().message + "\n");
   return false;
 }
 

@@ -58,6 +58,8 @@ class TimeTravel {
   // Returns the exit code.
   int run(const Moment& first, sim::RunHooks hooks, bool gdb);
 
+  std::string export_to;  // not empty: run() writes the disks there, instead of obeying commands
+
  private:
   struct Session;
   struct Command;
@@ -70,6 +72,7 @@ class TimeTravel {
   [[noreturn]] void go_back_to(const Moment& moment);
   [[noreturn]] void quit(int exit);
   void start_debugger();
+  Result<void> write_disks(const std::string& folder) const;
 
   // Commands. They return true if the run must go on.
   void obey_commands();
@@ -83,6 +86,7 @@ class TimeTravel {
   bool table(std::string_view name_and_key);
   bool flight(std::string_view name);
   bool disk(std::string_view name);
+  bool export_disks(std::string_view folder);
   bool log(std::string_view count);
   bool log_of_machine(std::string_view name_and_count);
   bool probes(std::string_view);

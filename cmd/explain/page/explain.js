@@ -97,6 +97,7 @@ addEventListener("beforeprint", () => {
 });
 
 showVerdict();
+showPrograms();
 showStory(selectStep, passing ? () => compare(true) : selectStep);
 showLosses(selectStep);
 $("compare").hidden = !passing;

@@ -11,6 +11,22 @@ function showVerdict() {
   $("cause").hidden = !run.why;
 }
 
+// Shows what the programs have said: their last lines, and their assertions, with the false ones first.
+function showPrograms() {
+  $("output").hidden = !run.details.includes("the last lines of");
+  $("report").textContent = run.details;
+  $("properties").hidden = run.properties.length === 0;
+  const isBroken = (one) => one.kind !== "sometimes" && one.times_false > 0;
+  for (const one of [...run.properties].sort((a, b) => isBroken(b) - isBroken(a))) {
+    const item = add($("assertions"), "li", {class: isBroken(one) ? "broken" : ""});
+    const count = one.times_true + one.times_false;
+    const verdict = count === 0 ? "not reached" : one.kind.endsWith("reachable") ? "reached" :
+      isBroken(one) ? "false" : one.times_true > 0 ? "true" : "never true";
+    item.append(one.message, " ");
+    add(item, "small", {}, `${one.kind}: ${verdict}`);
+  }
+}
+
 function addStep(list, step, onClick) {
   const button = add(add(list, "li"), "button", {class: `step ${step.kind}`});
   add(button, "time", {}, seconds(microseconds(step.s)));

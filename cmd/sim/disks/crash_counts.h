@@ -1,0 +1,33 @@
+// The sums of `sim --crash-points`, and its verdict in words.
+#pragma once
+
+#include <cstdint>
+#include <nlohmann/json_fwd.hpp>
+#include <string>
+#include <string_view>
+
+namespace mneme::cmd {
+
+// Of one part of the crash points (--shard), in all seeds.
+struct CrashCounts {
+  uint64_t points = 0;
+  uint64_t points_done = 0;    // with all their runs
+  uint64_t points_failed = 0;  // by the kill, or by any disk state
+  uint64_t points_beyond_bound = 0;
+  uint64_t disk_states = 0;
+  uint64_t disk_states_failed = 0;
+  uint64_t runs_without_verdict = 0;
+  uint64_t most_disk_states = 0;   // at one point; 0: there are only kills
+  uint64_t changes_in_setup = 0;   // these two are no crash points
+  uint64_t changes_left_over = 0;  // beyond sim::FileReport::kMostChanges
+
+  // The field "crash_points" of --json. from() throws nlohmann::json::exception if a number is missing.
+  nlohmann::ordered_json to_json() const;
+  static CrashCounts from(const nlohmann::ordered_json& object);
+  static bool is_same_in_all_parts(std::string_view field);
+
+  // "all 412 crash points and 3,180 disk states recover", and an indented line for each thing that was left out.
+  std::string in_words() const;
+};
+
+}  // namespace mneme::cmd
