@@ -273,12 +273,32 @@ mneme_embed_page(mneme cmd/store/admin/page status cmd/store/admin/overview.h kS
 target_link_libraries(mneme PRIVATE mneme_http mneme_guest_readers mneme_scenarios mneme_tls mneme_disk ${SYSTEMD})
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   find_library(SECCOMP seccomp REQUIRED)  # the names of system calls
-  mneme_library(mneme_guest sim/guest OPTIMISE -O1 DEPENDS mneme_run mneme_protocol ${SECCOMP})
+  find_library(ZYDIS Zydis REQUIRED)      # decodes instructions, to find RDRAND
+  find_library(YAML yaml REQUIRED)        # Compose files
+  # Images. The shared library would bring ICU and a dozen others into every node; the static one needs only these two.
+  find_library(ARCHIVE NAMES libarchive.a archive REQUIRED)
+  find_library(ZLIB z REQUIRED)
+  find_library(ZSTD zstd REQUIRED)
+  mneme_library(mneme_guest sim/guest WITHOUT antithesis/library OPTIMISE -O1
+                DEPENDS mneme_run mneme_protocol ${SECCOMP} ${ZYDIS})
+  # A library for guests, so it gets none of this build's options.
+  set(library ${PROJECT_SOURCE_DIR}/sim/guest/antithesis/library.cc)
+  add_custom_command(OUTPUT generated/sdk_library.inc
+                     DEPENDS ${library} sim/guest/antithesis/interface.h sim/guest/vdso.h cmd/cmake/embed_bytes.cmake
+                     COMMAND ${CMAKE_CXX_COMPILER} -std=c++20 -O2 -I${PROJECT_SOURCE_DIR} -fPIC -fno-exceptions
+                             -fno-stack-protector -shared -nostdlib -s -o libvoidstar.so ${library}
+                             -Wl,-e,mneme_start,-soname,libvoidstar.so,--hash-style=both,--build-id=none
+                     COMMAND ${CMAKE_COMMAND} -DINPUT=libvoidstar.so -DOUTPUT=generated/sdk_library.inc
+                             -P ${PROJECT_SOURCE_DIR}/cmd/cmake/embed_bytes.cmake)
+  add_custom_target(mneme_sdk_library DEPENDS generated/sdk_library.inc)
+  add_dependencies(mneme_guest mneme_sdk_library)
+  file(GLOB container_readers CONFIGURE_DEPENDS cmd/systems/containers/*.cc)
+  target_sources(mneme_guest_readers PRIVATE ${container_readers})
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/guest/clients/helper.py)
   file(READ sim/guest/clients/helper.py helper)
   file(CONFIGURE OUTPUT generated/python_helper.inc CONTENT [[R"text(@helper@)text"]] @ONLY)
   target_include_directories(mneme_guest PRIVATE ${PROJECT_BINARY_DIR}/generated)
-  target_link_libraries(mneme_guest_readers PUBLIC mneme_guest)
+  target_link_libraries(mneme_guest_readers PUBLIC mneme_guest ${YAML} ${ARCHIVE} ${ZLIB} ${ZSTD})
 endif()
 # See cmd/systems/counted_memory.cc.
 target_link_options(mneme PRIVATE -Wl,--wrap=mmap,--wrap=munmap,--wrap=madvise)

@@ -19,7 +19,8 @@ int main(int argc, char** argv) {
   const Harness harness{{kv_system(), real_nodes_system()},
                         built_in_scenarios(),
                         "7 --set latency=500ms heal_timeout=1s",
-                        load_guest_scenario};
+                        load_guest_scenario,
+                        load_compose_scenario};
   CLI::App app("Mneme: a replicated key-value store, and a deterministic simulator that tests it");
   app.set_version_flag("--version", "mneme " MNEME_VERSION " (" + build_id() + ")");
   set_up(app);

@@ -239,7 +239,7 @@ def lint(files: list[Path], jobs: int) -> bool:
     (WORK / "include").mkdir(parents=True, exist_ok=True)
     with contextlib.suppress(FileExistsError):
         (WORK / "include/mneme").symlink_to("../../..")  # the examples include "mneme/core/..."
-    for generated in ("python_helper.inc", "scripts.inc"):  # string literals that CMake writes
+    for generated in ("python_helper.inc", "scripts.inc", "sdk_library.inc"):  # literals that CMake writes
         (WORK / "include" / generated).write_text('""')
     headers, sources = set(having(".h")), having(".cc", ".c")
     sources += sorted(headers.difference(*map(inputs_of, sources)))

@@ -179,6 +179,10 @@ target_link_libraries(story_systems PRIVATE mneme_harness)
 mneme_test_code(story_systems FALSE)
 add_test(NAME sim_stories
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/stories.py $<TARGET_FILE:mneme> $<TARGET_FILE:story_systems>)
+add_executable(replacer sim/replacer.cc)
+target_link_libraries(replacer PRIVATE mneme_harness)
+mneme_test_code(replacer FALSE)
+add_test(NAME sim_crash_points COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/crash_points.py $<TARGET_FILE:replacer>)
 add_test(NAME sim_cycle_page COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/cycle_page.py $<TARGET_FILE:odd_systems>)
 set_tests_properties(sim_cycle_page PROPERTIES LABELS slow RUN_SERIAL ON)
 
@@ -203,7 +207,7 @@ endif()
 
 # Tests with stock programs under the simulator. They are skipped where the kernel or a container forbids guests.
 if(NOT MNEME_ASAN)
-  foreach(test calls disks machine scenarios verdicts)
+  foreach(test antithesis calls containers crashes disks machine scenarios verdicts)
     add_test(NAME guest_${test} COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/guest/${test}.py $<TARGET_FILE:mneme>)
     set_tests_properties(guest_${test} PROPERTIES SKIP_RETURN_CODE 77)
   endforeach()
@@ -275,7 +279,8 @@ foreach(test checker_mutants client_mutants core_imports guest_calls guest_machi
              released_package same_everywhere
              sanitized_history_readers sanitized_parsers sim_alike sim_branching sim_examples sim_page
              sim_ci_files sim_saved_cases sim_seed_parts sim_sweep unit_store
-             sim_coverage sim_stories guest_disks guest_verdicts docs_commands)
+             sim_coverage sim_stories guest_antithesis guest_containers guest_crashes guest_disks guest_verdicts
+             docs_commands)
   if(TEST ${test})
     set_property(TEST ${test} APPEND PROPERTY LABELS slow)
   endif()

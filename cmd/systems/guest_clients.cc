@@ -59,7 +59,10 @@ class ClientsParser {
     // A script may choose its servers itself, or use UDP.
     const bool are_needed = !machines.empty() || table_["protocol"] != "python";
     if (machines.empty())
-      for (uint32_t n = 1; n <= reader_.servers().size(); ++n) machines.push_back(n);
+      for (uint32_t n = 1; n <= reader_.servers().size(); ++n)
+        if (!scenario_.servers[n - 1].is_spared) machines.push_back(n);
+    const auto is_of_first_group = [&](uint32_t machine) { return reader_.group_of(machine) == reader_.group_of(1); };
+    if (are_needed || std::ranges::all_of(machines, is_of_first_group)) clients_.asked = machines;
     for (const uint32_t machine : machines) {
       clients_.nodes.push_back({reader_.servers()[machine - 1], port});
       if (std::optional<bool>& listens = scenario_.servers[machine - 1].listens; !listens && are_needed) listens = true;
@@ -73,10 +76,13 @@ class ClientsParser {
     if (!env::check_path(name, false)) return reader_.wrong(table_, "script must be the path of a file");
     std::string nodes;
     for (const env::Address& node : clients_.nodes) nodes += " " + node.host;
-    const auto line = [&](std::string_view mode) {
-      return fmt::format("exec python3 -B {} \"$MNEME_SCRIPT\" {{name}} {}{}", helper, mode, nodes);
+    const auto line = [&](std::string_view mode, std::string_view names) {
+      return fmt::format("exec python3 -B {} \"$MNEME_SCRIPT\" {{name}} {}{}", helper, mode, names);
     };
-    TRY(read_programs(line("work"), line("read-back")));
+    TRY(read_programs(line("work", nodes), line("read-back", nodes)));
+    clients_.ask =
+        TRY(reader_.program(table_, line("ask", ""), static_cast<uint32_t>(reader_.servers().size() + 1))).command;
+    clients_.ask->environment.push_back("MNEME_SCRIPT=" + name);
     std::string script;
     if (!clients_.programs.front().files.contains(name))
       script = TRY(reader_.file_beside(table_, path, clients_.count));

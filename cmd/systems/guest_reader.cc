@@ -9,7 +9,10 @@
 #include <filesystem>
 
 #include "cmd/input/text_file.h"
+#include "cmd/systems/containers/container.h"
+#include "cmd/systems/guest_tests.h"
 #include "core/base/limits.h"
+#include "core/base/text.h"
 #include "sim/world/ip.h"
 
 namespace mneme::cmd {
@@ -20,7 +23,12 @@ constexpr size_t kMostListTexts = 1000;  // mounts, setup commands, or nodes of 
 // Each machine has its own copy of its command, variables and files. This limits all copies together.
 constexpr size_t kMostGuestTextBytes = 128 * limits::kMiB;
 
-std::string_view group_of_machine(std::string_view name) { return name.substr(0, name.find_first_of("123456789")); }
+bool is_small_letter(char c) { return c >= 'a' && c <= 'z'; }
+
+std::string number_of_machine(const std::string& name, std::string_view group) {
+  const std::string number = name.substr(name == group ? name.find_last_not_of("0123456789") + 1 : group.size());
+  return number.empty() ? "1" : number;
+}
 
 }  // namespace
 
@@ -55,17 +63,29 @@ Result<void> GuestReader::read_yield_points(const toml::table& programs) {
 
 Result<void> GuestReader::name_servers(const toml::table& machines) {
   if (machines.empty()) return wrong(machines, "machines need a name: write [machine.NAME]");
-  for (const auto& [key, node] : machines) {
-    const std::string_view prefix = key.str();
-    if (!node.is_table() || prefix.empty() || prefix.size() > 20 || prefix == "c" || prefix == "admin" ||
-        !std::ranges::all_of(prefix, [](char c) { return c >= 'a' && c <= 'z'; }))
-      return wrong(node, "write [machine.NAME], with up to 20 small letters other than 'c' and 'admin' as the name");
-    const int64_t count = TRY(number(*node.as_table(), "count", 1, kMostServers - std::ssize(servers_)));
-    for (int64_t n = 1; n <= count; ++n) {
-      const std::string& name = servers_.emplace_back(fmt::format("{}{}", prefix, n));
-      const Texts own = placeholders_of(static_cast<uint32_t>(servers_.size()));
-      for (const char* kind : {"ip", "ip6"}) addresses_[fmt::format("{}.{}", name, kind)] = own.at(kind);
-    }
+  for (const bool has_tests : {false, true})  // see Server::is_spared
+    for (const auto& [key, node] : machines)
+      if (has_tests == static_cast<bool>(machines[key]["tests"])) TRY(name_group(key.str(), node));
+  return {};
+}
+
+Result<void> GuestReader::name_group(std::string_view group, const toml::node& node) {
+  const auto is_allowed = [](char c) { return is_small_letter(c) || is_digit(c) || c == '-'; };
+  if (!node.is_table() || group.empty() || group.size() > 40 || !is_small_letter(group[0]) ||
+      !std::ranges::all_of(group, is_allowed))
+    return wrong(
+        node, "write [machine.NAME]; a name has up to 40 small letters, digits and hyphens, and begins with a letter");
+  const toml::table& table = *node.as_table();
+  const bool is_numbered = table.contains("count") || std::ranges::all_of(group, is_small_letter);
+  const int64_t count = TRY(number(table, "count", 1, kMostServers - std::ssize(servers_)));
+  for (int64_t n = 1; n <= count; ++n) {
+    const std::string name = is_numbered ? fmt::format("{}{}", group, n) : std::string(group);
+    if (name.ends_with('-') || is_name_of_own_machine(name) || std::ranges::count(servers_, name) > 0)
+      return wrong(node, fmt::format("a machine cannot be called {}: that name is taken, or ends with a hyphen", name));
+    servers_.push_back(name);
+    groups_.emplace_back(group);
+    const Texts own = placeholders_of(static_cast<uint32_t>(servers_.size()));
+    for (const char* kind : {"ip", "ip6"}) addresses_[fmt::format("{}.{}", name, kind)] = own.at(kind);
   }
   return {};
 }
@@ -129,7 +149,7 @@ Result<std::vector<uint32_t>> GuestReader::servers_in(const toml::table& table, 
   for (const std::string& name : TRY(texts(table, key))) {
     const size_t before = machines.size();
     for (uint32_t n = 1; n <= servers_.size(); ++n)
-      if (group_of_machine(servers_[n - 1]) == name) machines.push_back(n);
+      if (group_of(n) == name) machines.push_back(n);
     if (machines.size() == before) machines.push_back(TRY(server_named(*table.get(key), name)));
   }
   return machines;
@@ -147,7 +167,7 @@ GuestReader::Texts GuestReader::placeholders_of(uint32_t machine) const {
   if (machine == 0) return {};
   const std::string name =
       machine <= servers_.size() ? servers_[machine - 1] : fmt::format("c{}", machine - servers_.size());
-  return {{"n", name.substr(group_of_machine(name).size())},
+  return {{"n", number_of_machine(name, machine <= servers_.size() ? group_of(machine) : "c")},
           {"name", name},
           {"ip", sim::ip::Address::of_machine(machine).text()},
           {"ip6", sim::ip::Address::of_machine(machine, sim::ip::Version::k6).text()}};
@@ -158,10 +178,11 @@ Result<std::string> GuestReader::filled(const toml::node& node, const std::strin
   std::string out;
   size_t copied = 0;  // bytes of `text`
   for (size_t at = 0; (at = text.find('{', at)) != text.npos; ++at) {
-    const size_t end = text.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789.", at + 1);
+    const size_t end = text.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789.-", at + 1);
     if (end == text.npos || text[end] != '}' || (at > 0 && text[at - 1] == '$')) continue;
     const std::string name = text.substr(at + 1, end - at - 1);
-    const bool is_address = name.ends_with(".ip") || name.ends_with(".ip6");
+    const bool is_address =
+        name.contains('-') ? addresses_.contains(name) : name.ends_with(".ip") || name.ends_with(".ip6");
     if (!own.contains(name) && !is_address) continue;
     if (is_address) TRY(server_named(node, name.substr(0, name.rfind('.'))));
     out.append(text, copied, at - copied);
@@ -192,12 +213,22 @@ Result<std::string> GuestReader::file_beside(const toml::node& node, const std::
 }
 
 Result<sim::guest::Program> GuestReader::program(const toml::table& table, const std::string& line, uint32_t machine) {
-  if (line.empty() && machine != 0) return wrong(table, "run is missing: the command that these machines execute");
+  if (line.empty() && machine != 0 && !table.contains("image"))
+    return wrong(table, "run is missing: the command that these machines execute");
   for (const std::string& mount : mounts_) TRY(count_text(table, mount.size()));
   sim::guest::Command command{.mounts = mounts_, .strict = strict_, .yield_points = yield_points_};
   command.line = TRY(filled(table.contains("run") ? *table.get("run") : table, line, placeholders_of(machine)));
   command.descriptors = static_cast<uint64_t>(TRY(number(table, "descriptors", 1024, 1 << 20)));
   Texts variables = TRY(named_texts(table, "env", machine));
+  if (table.contains("image")) {
+    const Result<Image> image = find_image(TRY(text(table, "image")), std::filesystem::path(where_).parent_path());
+    if (!image) return wrong(*table.get("image"), image.error().message);
+    const Result<sim::guest::Container> container = container_of(*image, "", line.empty() ? "" : "/", variables);
+    if (!container) return wrong(*table.get("image"), container.error().message);
+    command.container = *container;
+    for (const std::vector<std::string>& words : {image->entrypoint, image->command})
+      if (line.empty()) command.arguments.insert(command.arguments.end(), words.begin(), words.end());
+  }
   variables.try_emplace("PATH", sim::guest::kDefaultPath);
   for (const auto& [name, value] : variables) command.environment.push_back(fmt::format("{}={}", name, value));
   Texts files = TRY(named_texts(table, "files", machine));

@@ -35,12 +35,15 @@ class GuestReader {
   Result<sim::guest::Program> program(const toml::table& table, const std::string& line, uint32_t machine = 0);
 
   const std::vector<std::string>& servers() const { return servers_; }  // names, from machine 1 on
+  const std::string& group_of(uint32_t machine) const { return groups_[machine - 1]; }
+  const std::string& where() const { return where_; }
   // The machines in a list of names. The name of a group stands for all its machines.
   Result<std::vector<uint32_t>> servers_in(const toml::table& table, std::string_view key) const;
 
  private:
   explicit GuestReader(std::string where) : where_(std::move(where)) {}
   Result<void> name_servers(const toml::table& machines);
+  Result<void> name_group(std::string_view group, const toml::node& node);
   Result<uint32_t> server_named(const toml::node& node, std::string_view name) const;
   Result<void> count_text(const toml::node& node, size_t bytes);
   Texts placeholders_of(uint32_t machine) const;
@@ -52,8 +55,9 @@ class GuestReader {
   bool strict_ = false;
   sim::guest::YieldPoints yield_points_;
   std::vector<std::string> servers_;
-  Texts addresses_;        // placeholders such as r1.ip
-  size_t text_bytes_ = 0;  // of all programs so far
+  std::vector<std::string> groups_;  // of these
+  Texts addresses_;                  // placeholders such as r1.ip
+  size_t text_bytes_ = 0;            // of all programs so far
 };
 
 // Reads the section [clients]. The scenario has its servers.

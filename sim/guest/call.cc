@@ -114,37 +114,37 @@ const CallKind* find_call(long number) {
   static const auto kByNumber = [] {
     std::array<const CallKind*, 512> all{};
     for (const std::span<const CallKind> family :
-         {process_calls(), time_calls(), timer_calls(), signal_calls(), futex_calls(), io_calls(), polling_calls(),
-          file_calls(), socket_calls()})
+         {process_calls(), user_calls(), sdk_calls(), time_calls(), timer_calls(), signal_calls(), futex_calls(),
+          io_calls(), polling_calls(), file_calls(), socket_calls()})
       for (const CallKind& kind : family) CHECK(!std::exchange(all.at(static_cast<size_t>(kind.number)), &kind));
     return all;
   }();
   return number >= 0 && number < std::ssize(kByNumber) ? kByNumber[static_cast<size_t>(number)] : nullptr;
 }
 
-std::span<const long> unstopped_calls() {
+std::vector<long> unstopped_calls(const Command& command) {
   static constexpr long kCalls[] = {
       // Memory.
       SYS_brk, SYS_munmap, SYS_mprotect, SYS_mremap, SYS_madvise, SYS_membarrier, SYS_shmget, SYS_shmat, SYS_shmdt,
       SYS_shmctl, SYS_memfd_create, SYS_semget, SYS_semctl,
       // The process itself.
-      SYS_getpid, SYS_getppid, SYS_gettid, SYS_getuid, SYS_geteuid, SYS_getgid, SYS_getegid, SYS_getresuid,
-      SYS_getresgid, SYS_setuid, SYS_setgid, SYS_setresuid, SYS_setresgid, SYS_setgroups, SYS_capget, SYS_capset,
-      SYS_getpgrp, SYS_getpgid, SYS_setpgid, SYS_getsid, SYS_setsid, SYS_prctl, SYS_arch_prctl, SYS_set_tid_address,
-      SYS_set_robust_list, SYS_getrlimit, SYS_setrlimit, SYS_prlimit64, SYS_uname, SYS_umask, SYS_sched_getparam,
-      SYS_sched_getscheduler, SYS_sched_get_priority_min, SYS_sched_get_priority_max, SYS_fork, SYS_vfork,
-      SYS_exit_group,
+      SYS_getpid, SYS_getppid, SYS_gettid, SYS_capget, SYS_capset, SYS_getpgrp, SYS_getpgid, SYS_setpgid, SYS_getsid,
+      SYS_setsid, SYS_prctl, SYS_arch_prctl, SYS_set_tid_address, SYS_set_robust_list, SYS_getrlimit, SYS_setrlimit,
+      SYS_prlimit64, SYS_uname, SYS_umask, SYS_sched_getparam, SYS_sched_getscheduler, SYS_sched_get_priority_min,
+      SYS_sched_get_priority_max, SYS_fork, SYS_vfork, SYS_exit_group,
       // Signal handlers.
       SYS_rt_sigaction, SYS_rt_sigprocmask, SYS_rt_sigreturn, SYS_rt_sigpending, SYS_sigaltstack,
       // Descriptors.
       SYS_close, SYS_close_range, SYS_dup, SYS_dup2, SYS_dup3, SYS_pipe, SYS_pipe2, SYS_socketpair, SYS_eventfd,
       SYS_eventfd2, SYS_epoll_create, SYS_epoll_create1, SYS_inotify_init, SYS_inotify_init1, SYS_inotify_add_watch,
       SYS_inotify_rm_watch,
-      // Reading files, and what the simulated disk does not keep.
+      // Reading files.
       SYS_lseek, SYS_getdents64, SYS_readlink, SYS_readlinkat, SYS_getcwd, SYS_chdir, SYS_fchdir, SYS_fadvise64,
-      SYS_readahead, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat, SYS_getxattr, SYS_lgetxattr, SYS_fgetxattr,
-      SYS_listxattr, SYS_llistxattr, SYS_flistxattr};
-  return kCalls;
+      SYS_readahead};
+  std::vector<long> calls(std::begin(kCalls), std::end(kCalls));
+  for (const CallKind& kind : user_calls())
+    if (!command.container) calls.push_back(kind.number);
+  return calls;
 }
 
 std::string name_of_call(long number) {

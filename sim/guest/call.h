@@ -110,6 +110,8 @@ int64_t always(Call&) {
 }
 
 std::span<const CallKind> process_calls();
+std::span<const CallKind> user_calls();  // only for containers
+std::span<const CallKind> sdk_calls();
 std::span<const CallKind> time_calls();
 std::span<const CallKind> timer_calls();
 std::span<const CallKind> signal_calls();
@@ -121,7 +123,7 @@ std::span<const CallKind> socket_calls();
 
 const CallKind* find_call(long number);  // null: not supported
 // Calls that Linux executes without the simulator.
-std::span<const long> unstopped_calls();
+std::vector<long> unstopped_calls(const Command& command);
 std::string name_of_call(long number);
 
 // `directory`: the guest's descriptor to which the path is relative, or AT_FDCWD.

@@ -62,7 +62,7 @@ int64_t read_call(Call& c) {
 
 int64_t write_console(Call& c, const HostFd& fd, std::string_view bytes) {
   c.kernel.machine.world().trace().fold_bytes(EventKind::kOutput, c.kernel.machine.actor(), as_bytes(bytes));
-  c.kernel.print((fd.flags() & O_ACCMODE) == O_RDWR, bytes);
+  c.thread.process->console->print((fd.flags() & O_ACCMODE) == O_RDWR, bytes);
   return std::ssize(bytes);
 }
 

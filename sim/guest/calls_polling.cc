@@ -16,6 +16,15 @@ Instant after_milliseconds(Call& c, int timeout) {
   return timeout < 0 ? kNever : c.after(std::chrono::milliseconds(timeout));
 }
 
+// Each poll costs a stop. So a thread that does nothing but poll with a timeout of 0 waits a little for an event.
+Instant not_too_soon(Call& c, Instant deadline) {
+  constexpr uint32_t kFreePolls = 100;
+  constexpr Duration kStep = 200ns, kLongest = 200us;
+  const Instant now = c.kernel.env.clock.now();
+  if (deadline > now || ++c.thread.empty_polls <= kFreePolls) return deadline;
+  return now + std::min(c.thread.empty_polls * kStep, kLongest);
+}
+
 bool is_bad_timeout(Call& c, uint64_t address) { return address != 0 && !is_valid(c.get<timespec>(address)); }
 
 // Sets the `revents` of the guest's descriptors.
@@ -42,7 +51,7 @@ Waited wait_for_any(Call& c, std::span<pollfd> wanted, Instant deadline, uint64_
       one->revents = static_cast<short>(socket->events() & static_cast<uint16_t>(one->events | POLLERR | POLLHUP));
     return std::ranges::any_of(wanted, &pollfd::revents);
   };
-  const Waited waited = c.wait(polled, deadline, poll_sockets, mask);
+  const Waited waited = c.wait(polled, not_too_soon(c, deadline), poll_sockets, mask);
   poll_sockets();
   for (size_t i = 0; i < polled.size(); ++i) origins[i]->revents = polled[i].revents;
   return waited;
@@ -122,14 +131,14 @@ int64_t wait_for_epoll(Call& c) {
   const bool has_timespec = c.number == SYS_epoll_pwait2;
   if (has_timespec && is_bad_timeout(c, c[3])) return -EINVAL;
   const HostFd epoll = c.fd(c.as_int(0));
-  const Instant deadline = has_timespec ? deadline_at(c, c[3]) : after_milliseconds(c, c.as_int(3));
+  const Instant deadline = not_too_soon(c, has_timespec ? deadline_at(c, c[3]) : after_milliseconds(c, c.as_int(3)));
   const uint64_t mask = c.number == SYS_epoll_wait ? 0 : c[4];
   for (epoll_event events[kMostEvents];;) {
     c.kernel.sockets->notice_closes();
     const int64_t count = or_errno(::epoll_wait(epoll.get(), events, std::min(c.as_int(2), kMostEvents), 0));
     for (int64_t i = 0; i < count; ++i) events[i] = c.kernel.sockets->translate(events[i]);
     if (count > 0) c.write(c[1], events, static_cast<size_t>(count) * sizeof(epoll_event));
-    if (count != 0 || (!has_timespec && c.as_int(3) == 0)) return count;
+    if (count != 0 || (!has_timespec && c.as_int(3) == 0 && deadline <= c.kernel.env.clock.now())) return count;
     pollfd one{epoll.get(), POLLIN, 0};
     const Waited waited = c.wait({&one, 1}, deadline, {}, mask);
     if (waited == Waited::kSignal) c.interrupted(mask);  // unlike poll(), the call is never restarted

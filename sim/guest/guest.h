@@ -19,11 +19,6 @@
 
 namespace mneme::sim::guest {
 
-struct Exit {
-  int code = 0;      // as a shell reports it: 128 + n after signal n
-  std::string text;  // "ended with exit code 1: " and the last line of output
-};
-
 // Suspends until the command has ended, and kills what it has left running. A crash of the machine kills everything.
 // All output goes to the trace; `on_line`, if given, also receives each line of standard output. kUnsupported: the
 // program cannot be simulated, or is missing. kTimeout: a thread has exceeded Tracer::kMostCpuSeconds.

@@ -6,9 +6,11 @@
 #include <sys/wait.h>
 
 #include <algorithm>
-#include <cstring>
 
+#include "sim/guest/antithesis/calls.h"
 #include "sim/guest/call.h"
+#include "sim/guest/machine/random_instructions.h"
+#include "sim/guest/machine/root.h"
 #include "sim/guest/machine/spin.h"
 #include "sim/guest/machine/system_files.h"
 
@@ -17,7 +19,6 @@ namespace mneme::sim::guest {
 namespace {
 
 constexpr size_t kMostThreads = 2000;
-constexpr size_t kMostLineBytes = 1 << 20;
 // Computing takes no virtual time. But a thread that polls without ever waiting must let time pass.
 constexpr uint32_t kMostCallsInARow = 100;
 constexpr Duration kTimeOfThese = 200us;
@@ -64,12 +65,12 @@ Kernel::Kernel(Env& its_env, Machine& its_machine, Tracer& tracer, const Command
       command(its_command),
       readiness(env),
       clocks(env, machine, sandbox->root()),
-      mirror(env, machine, sandbox->root()),
+      mirror(env, machine, command, *sandbox),
       tracer_(tracer),
       sandbox_(std::move(sandbox)),
       on_line_(std::move(on_line)) {
-  for (const char* path : {"proc", ".", "data", "tmp", "dev/shm"})
-    own_devices.push_back(HostFd(::openat(root().get(), path, O_PATH)).status().st_dev);
+  own_devices = {sandbox_->device_of("proc"), sandbox_->device_of(".")};
+  for (const std::string& folder : writable_folders(command)) own_devices.push_back(sandbox_->device_of(folder));
 }
 
 Kernel::~Kernel() {
@@ -88,7 +89,9 @@ Result<Exit> Kernel::run(const std::function<void()>& wait_for_stop) {
   TRY(fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
     scope_ = &scope;
     sockets.emplace(machine, readiness, scope);
-    first = add_thread(sandbox_->process(), nullptr).process;
+    first = add_command(sandbox_->process(), "", on_line_);
+    if (command.hooks.beside)
+      scope.spawn_daemon("beside", [&] { command.hooks.beside(std::bind_front(&Kernel::run_errand, this)); });
     scope.spawn_daemon("stop", [&] {
       if (wait_for_stop)
         wait_for_stop();
@@ -100,16 +103,27 @@ Result<Exit> Kernel::run(const std::function<void()>& wait_for_stop) {
     readiness.wait({}, kNever, [&] { return has_ended(first) && std::ranges::all_of(terminated_, has_ended); });
     env.clock.sleep_for(env.scheduler, 1ms);  // the last bytes leave their sockets
   }));
-  for (const bool is_error : {false, true})
-    if (!unfinished_[is_error].empty()) print(is_error, "\n");
+  Result<Exit> exit = exit_of(*first);
   if (const auto crashed = std::ranges::find_if(terminated_, has_crashed); crashed != terminated_.end())
-    return exit_of(*(*crashed)->status);
+    return exit_of(**crashed);
   if (must_shut_down && !terminated_.empty()) {
     machine.world().trace().record(machine.actor(), "process", "has shut down");
     has_shut_down = true;
     readiness.wait({});  // the fault now ends the machine's process
   }
-  return exit_of(*first->status);
+  return exit;
+}
+
+std::optional<Exit> Kernel::run_errand(const Errand& errand, const std::function<bool()>& must_stop) {
+  constexpr Duration kPollInterval = 20ms;
+  const std::shared_ptr<Process> process = add_command(sandbox_->add_process(errand.arguments), errand.name, {});
+  while (!readiness.wait({}, env.clock.now() + kPollInterval, [&] { return process->status.has_value(); })) {
+    if (!must_stop()) continue;
+    sandbox_->kill_group(process->id_in_guest);
+    signal_sent();
+    return {};
+  }
+  return process->console->end(*process->status);
 }
 
 // A shell without a trap does not pass SIGTERM on, so its children get the signal too.
@@ -122,18 +136,13 @@ void Kernel::terminate(const std::shared_ptr<Process>& process) {
   signals.send(*process, SIGTERM);
 }
 
-Result<Exit> Kernel::exit_of(int status) const {
-  const std::string output = last_line_.empty() ? "" : ": " + last_line_;
-  if (WIFSIGNALED(status))
-    return Exit{128 + WTERMSIG(status),
-                fmt::format("ended by signal SIG{}{}", ::sigabbrev_np(WTERMSIG(status)) ?: "RT", output)};
-  const int code = WEXITSTATUS(status);
-  if (code == 126 || code == 127)  // the shell's codes
-    return fail(ErrorCode::kUnsupported,
-                fmt::format("{} cannot start its program{}; install it, or list its folder in `mounts`", machine.name(),
-                            output));
-  return Exit{code, fmt::format("ended with exit code {}{}{}", code,
-                                wanted_io_uring ? " (guests have no io_uring)" : "", output)};
+Result<Exit> Kernel::exit_of(const Process& process) const {
+  Exit exit = process.console->end(*process.status, wanted_io_uring ? " (guests have no io_uring)" : "");
+  if (exit.code != 126 && exit.code != 127) return exit;  // the shell's codes
+  return fail(ErrorCode::kUnsupported,
+              fmt::format("{} cannot start its program{}; {}", machine.name(),
+                          exit.text.substr(std::min(exit.text.find(':'), exit.text.size())),
+                          command.container ? "check its image" : "install it, or list its folder in `mounts`"));
 }
 
 // `process`: null for a new one.
@@ -154,10 +163,24 @@ Thread& Kernel::add_thread(pid_t id, std::shared_ptr<Process> process) {
   return *thread;
 }
 
+std::shared_ptr<Process> Kernel::add_command(pid_t id, const std::string& name, Console::OnLine on_line) {
+  std::shared_ptr<Process> process = add_thread(id, nullptr).process;
+  process->console = std::make_shared<Console>(env, command.hooks, name, std::move(on_line));
+  if (const std::optional<Container>& container = command.container) {
+    process->user = {container->user, container->user, container->user};
+    process->group = {container->group, container->group, container->group};
+  }
+  return process;
+}
+
 std::shared_ptr<Process> Kernel::add_child(Thread& parent) {
   std::shared_ptr<Process> child = add_thread(parent.tracee.child(), nullptr).process;
   child->parent = parent.process;
+  child->is_child = true;
   child->program = parent.process->program;
+  child->console = parent.process->console;
+  child->user = parent.process->user;
+  child->group = parent.process->group;
   return child;
 }
 
@@ -168,6 +191,7 @@ void Kernel::begin_program(Thread& thread) {
   process.giving_way = 0;
   process.holds_parent = false;
   if (!thread.tracee.prepare_program(random_bytes(16))) give_up(thread, "is a 32-bit program, which is not supported");
+  trap_random_instructions(thread.tracee);
   set_yield_points(thread);
   signal_sent(&process);  // its other threads are gone
 }
@@ -183,6 +207,7 @@ Stop Kernel::run_to_stop(Thread& thread) {
   constexpr size_t kStepsPerBusyMs = 4;  // so looking for a cycle slows a computation by about a tenth
   constexpr Duration kFirstPause = 10us, kLongestPause = 20ms;
   clocks.update();
+  if (has_coverage_calls) clocks.set_coverage_calls(draw_coverage_calls(env));
   tracer_.begin_turn();
   Stop stop = thread.tracee.resume();
   std::string name;  // of the thread, which has ended after an overrun
@@ -262,6 +287,7 @@ void Kernel::serve(Thread& thread) {
       case Stop::kCycleCounter:
         tracee.answer_cycle_counter(2 * static_cast<uint64_t>(clocks.read(ClockKind::kMonotonic).count()));
         break;
+      case Stop::kRandomNumber: tracee.answer_random_number(xxh3(random_bytes(8))); break;
       case Stop::kNewThread: add_thread(tracee.child(), thread.process); break;
       case Stop::kNewProcess: add_child(thread); break;
       case Stop::kVfork: {
@@ -291,11 +317,14 @@ void Kernel::answer_call(Thread& thread) {
     env.scheduler.yield();
     env.scheduler.throw_if_cancelled();
   }
+  const uint32_t empty_polls = thread.empty_polls;
   int64_t result = kind ? kind->answer(call) : call.unknown();
   while (result == kAgain)
     if ((result = kind->answer(call)) == kNative) result = call.execute();
   env.scheduler.throw_if_cancelled();
   if (call.bad_address()) result = -EFAULT;
+  if (kind && kind->yields && result != -EAGAIN && (result != 0 || thread.empty_polls == empty_polls))
+    thread.empty_polls = 0;
   RunTrace& trace = machine.world().trace();
   trace.fold_decision(fold(static_cast<uint64_t>(call.number) << 32 | thread.number, static_cast<uint64_t>(result)));
   if (trace.recording() && (!kind || kind->yields))
@@ -315,6 +344,9 @@ void Kernel::ended(Thread& thread) {
     sandbox_->reap_orphans();
     thread.process->status = status;
     thread.process->holds_parent = false;
+    if (WIFEXITED(status)) add_sdk_output(*this, *thread.process, "\n");
+    if (thread.process->is_child && has_crashed(thread.process) && command.hooks.on_crash)
+      command.hooks.on_crash(thread.process->program, WTERMSIG(status));
     for (Thread& other : threads_) ++other.process->signal_events;  // such as SIGCHLD
   }
   signals.forget(thread);
@@ -369,26 +401,11 @@ std::string Kernel::random_bytes(size_t count) {
   return bytes;
 }
 
-void Kernel::print(bool is_error, std::string_view bytes) {
-  std::string& line = unfinished_[is_error];
-  for (const char c : bytes) {
-    if (c != '\n') line += c;
-    if (c != '\n' && line.size() < kMostLineBytes) continue;
-    if (!is_error && on_line_) on_line_(line);
-    std::ranges::replace_if(
-        line, [](unsigned char byte) { return byte < ' '; }, ' ');  // such as escape sequences
-    env.trace.line(env::Level::kInfo, "output", line);
-    if (command.on_output) command.on_output(line);
-    if (!line.empty()) last_line_ = line.substr(0, 200);
-    line.clear();
-  }
-}
-
 Result<Exit> run_guest(Env& env, Machine& machine, Tracer& tracer, const Command& command,
                        const std::function<void(std::string_view)>& on_line,
                        const std::function<void()>& wait_for_stop) {
-  auto sandbox =
-      TRY(Sandbox::start(tracer, command, machine.name(), machine.boots(), system_files(machine), unstopped_calls()));
+  auto sandbox = TRY(Sandbox::start(tracer, command, host_name_of(machine, command), machine.boots(),
+                                    system_files(machine, command), unstopped_calls(command)));
   return Kernel(env, machine, tracer, command, std::move(sandbox), on_line).run(wait_for_stop);
 }
 

@@ -1,4 +1,4 @@
-// The state that the system calls of one guest share: its threads, timers, console, sockets and files. See guest.h.
+// The state that the system calls of one guest share: its threads, timers, sockets and files. See guest.h.
 #pragma once
 
 #include <list>
@@ -31,7 +31,6 @@ class Kernel {
   Thread* find_thread_in_guest(pid_t id_in_guest);
   Duration wall_time() { return clocks.now(ClockKind::kWall); }  // since the Unix epoch
   std::string random_bytes(size_t count);
-  void print(bool is_error, std::string_view bytes);
 
   // Call after anything that may have sent a signal, or killed a thread. `receiver`: null if it may be any process.
   void signal_sent(Process* receiver = nullptr);
@@ -51,9 +50,12 @@ class Kernel {
   std::vector<FutexWaiter*> futexes;  // oldest first
   std::vector<dev_t> own_devices;     // of the file systems that the sandbox has made; /proc comes first
   bool wanted_io_uring = false;
+  bool has_coverage_calls = false;
 
  private:
   Thread& add_thread(pid_t id, std::shared_ptr<Process> process);
+  std::shared_ptr<Process> add_command(pid_t id, const std::string& name, Console::OnLine on_line);
+  std::optional<Exit> run_errand(const Errand& errand, const std::function<bool()>& must_stop);
   std::shared_ptr<Process> add_child(Thread& parent);
   void begin_program(Thread& thread);
   void set_yield_points(const Thread& thread);
@@ -65,7 +67,7 @@ class Kernel {
   void serve(Thread& thread);
   void answer_call(Thread& thread);
   void ended(Thread& thread);
-  Result<Exit> exit_of(int status) const;
+  Result<Exit> exit_of(const Process& process) const;
 
   Tracer& tracer_;
   std::unique_ptr<Sandbox> sandbox_;
@@ -75,8 +77,6 @@ class Kernel {
   uint32_t threads_made_ = 0;
   uint64_t turns_ = 0;                                // times that a thread has run
   std::vector<std::shared_ptr<Process>> terminated_;  // have got SIGTERM for a shutdown
-  std::string unfinished_[2];  // the last line of standard output and of standard error, until its end is printed
-  std::string last_line_;
 };
 
 }  // namespace mneme::sim::guest

@@ -3,11 +3,11 @@
 #include <fmt/format.h>
 #include <linux/audit.h>
 #include <linux/filter.h>
+#include <linux/openat2.h>
 #include <linux/seccomp.h>
 #include <sched.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
-#include <sys/mount.h>
 #include <sys/personality.h>
 #include <sys/prctl.h>
 #include <sys/ptrace.h>
@@ -17,104 +17,18 @@
 #include <sys/sysmacros.h>
 #include <sys/wait.h>
 
+#include <algorithm>
 #include <csignal>
 #include <cstring>
-#include <filesystem>
 
-#include "sim/guest/vdso.h"
+#include "core/base/check.h"
+#include "sim/guest/machine/root.h"
 
 namespace mneme::sim::guest {
 
 namespace {
 
-namespace fs = std::filesystem;
-
 // --- In the new processes
-
-constexpr int kChannel = 3;  // to the simulator
-
-// Tells the simulator what has failed, and ends the process.
-void require(bool done, std::string_view what) {
-  if (done) return;
-  const std::string text = fmt::format("{}: {}", what, std::strerror(errno));
-  ::send(kChannel, text.data(), text.size(), 0);
-  ::_exit(1);
-}
-
-void write_text(const std::string& path, std::string_view text) {
-  const HostFd file(::open(path.c_str(), O_WRONLY | O_CREAT, 0644));
-  require(::write(file.get(), text.data(), text.size()) == std::ssize(text), "cannot write " + path);
-}
-
-HostFd read_only_copy(const std::string& path) {
-  HostFd tree(::open_tree(AT_FDCWD, path.c_str(), OPEN_TREE_CLONE | AT_RECURSIVE));
-  mount_attr attributes{.attr_set = MOUNT_ATTR_RDONLY | MOUNT_ATTR_NOSUID};
-  if (!S_ISCHR(tree.status().st_mode)) attributes.attr_set |= MOUNT_ATTR_NODEV;
-  require(tree && ::mount_setattr(tree.get(), "", AT_EMPTY_PATH | AT_RECURSIVE, &attributes, sizeof attributes) == 0,
-          "cannot mount " + path);
-  return tree;
-}
-
-void attach(const HostFd& tree, const fs::path& at) {
-  std::error_code ignored;
-  const bool directory = S_ISDIR(tree.status().st_mode);
-  fs::create_directories(directory ? at : at.parent_path(), ignored);
-  if (!directory) ::mknod(at.c_str(), S_IFREG, 0);
-  require(::move_mount(tree.get(), "", AT_FDCWD, at.c_str(), MOVE_MOUNT_F_EMPTY_PATH) == 0,
-          "cannot mount /" + at.string());
-}
-
-void mount_new(const char* type, const char* at, const char* options) {
-  std::error_code ignored;
-  fs::create_directories(at, ignored);
-  require(::mount(type, at, type, MS_NOSUID | MS_NODEV, options) == 0, fmt::format("cannot mount a new {}", type));
-}
-
-// Makes the file, or covers that of the host. Does nothing in a folder of the host that lacks the file.
-void provide(const fs::path& path, std::string_view text) {
-  std::error_code ignored;
-  fs::create_directories(path.parent_path(), ignored);
-  if (::mknod(path.c_str(), S_IFREG | 0644, 0) == 0) return write_text(path, text);
-  if (!fs::is_regular_file(fs::symlink_status(path, ignored))) return;
-  const fs::path cover = "run" / path;
-  fs::create_directories(cover.parent_path(), ignored);
-  write_text(cover, text);
-  attach(read_only_copy(cover), path);
-}
-
-void make_root(const Command& command, const std::map<std::string, std::string>& files) {
-  require(::mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0, "cannot make mounts private");
-  std::error_code ignored;
-  std::vector<std::pair<fs::path, HostFd>> trees;  // taken first, because the new root hides the host's /tmp
-  for (const fs::path path : {"/usr", "/etc", "/opt", "/bin", "/sbin", "/lib", "/lib64", "/dev/null", "/dev/zero",
-                              "/dev/random", "/dev/urandom"})
-    if (fs::exists(path, ignored)) trees.emplace_back(path.relative_path(), read_only_copy(path));
-  for (const std::string& path : command.mounts)
-    trees.emplace_back(fs::path(path).relative_path(), read_only_copy(path));
-  trees.emplace_back("dev/console", read_only_copy("/dev/full"));
-  // The file is out of reach if a build has just replaced it.
-  if (const fs::path own = fs::read_symlink("/proc/self/exe", ignored); fs::exists(own, ignored))
-    trees.emplace_back("run/bin/mneme", read_only_copy(own));
-
-  mount_new("tmpfs", "/tmp", "mode=755");
-  require(::chdir("/tmp") == 0, "cannot enter the new root");
-  mount_new("tmpfs", "data", "size=2g,mode=700");
-  for (const char* scratch : {"tmp", "dev/shm"}) mount_new("tmpfs", scratch, "size=1g");
-  mount_new("proc", "proc", "subset=pid");
-  for (const auto& [at, tree] : trees) attach(tree, at);
-  for (const auto& [path, text] : files) provide(path, text);
-  const char* vdso = &kVdsoPath[1];  // a mount of its own stays writable
-  provide(vdso, std::string(vdso_image()) + std::string(kVdsoPage, '\0'));
-  attach(HostFd(::open_tree(AT_FDCWD, vdso, OPEN_TREE_CLONE)), vdso);
-  fs::create_symlink("/proc/self/fd", "dev/fd", ignored);
-  for (int fd = 0; const char* name : {"dev/stdin", "dev/stdout", "dev/stderr"})
-    fs::create_symlink(fmt::format("/proc/self/fd/{}", fd++), name, ignored);
-
-  mount_attr read_only{.attr_set = MOUNT_ATTR_RDONLY};
-  require(::syscall(SYS_pivot_root, ".", ".") == 0 && ::umount2(".", MNT_DETACH) == 0 && ::chdir("/data") == 0 &&
-              ::mount_setattr(AT_FDCWD, "/", 0, &read_only, sizeof read_only) == 0,
-          "cannot change the root directory");
-}
 
 // If the ids were the same at each start, an old lock file would name a running process. The setting belongs to the new
 // namespace. A container may forbid it.
@@ -137,8 +51,9 @@ void set_up_process(const Command& command, const std::string& host_name) {
   require(::personality(ADDR_NO_RANDOMIZE) >= 0, "cannot turn off random addresses");
   require(::prctl(PR_SET_TSC, PR_TSC_SIGSEGV) == 0, "cannot trap the cycle counter");
   for (int signal = 1; signal < NSIG; ++signal) std::signal(signal, SIG_DFL);
-  const sigset_t no_signals{};
-  ::sigprocmask(SIG_SETMASK, &no_signals, nullptr);
+  sigset_t all;
+  ::sigfillset(&all);
+  ::sigprocmask(SIG_SETMASK, &all, nullptr);
 }
 
 // A condition on the lower half of an argument.
@@ -171,7 +86,7 @@ void install_filter(std::span<const long> unstopped) {
                                    BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_KILL_PROCESS),
                                    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr))};
   constexpr auto kIs = ArgumentTest::kIs, kIsNot = ArgumentTest::kIsNot;
-  allow_if(code, SYS_mmap, {{3, kIsNot, MAP_SHARED, MAP_SHARED | MAP_ANONYMOUS}});
+  allow_if(code, SYS_mmap, {{3, kIsNot, MAP_SHARED, MAP_SHARED | MAP_ANONYMOUS}, {2, kIs, 0, PROT_EXEC}});
   allow_if(code, SYS_fcntl,
            {{1, kIsNot, F_SETLK}, {1, kIsNot, F_SETLKW}, {1, kIsNot, F_OFD_SETLK}, {1, kIsNot, F_OFD_SETLKW}});
   allow_if(code, SYS_ioctl, {{0, kIs, STDIN_FILENO}, {1, kIs, TCGETS}});  // lexers ask this for each text
@@ -187,22 +102,43 @@ void install_filter(std::span<const long> unstopped) {
           "cannot install a seccomp filter");
 }
 
-[[noreturn]] void start_command(const Command& command, std::span<const long> unstopped) {
-  std::vector<const char*> environment;
-  for (const std::string& variable : command.environment) environment.push_back(variable.c_str());
-  environment.push_back(nullptr);
-  install_filter(unstopped);
+std::vector<char*> pointers_to(std::vector<std::string>& texts) {
+  std::vector<char*> pointers(texts.size() + 1);
+  std::ranges::transform(texts, pointers.begin(), [](std::string& text) { return text.data(); });
+  return pointers;
+}
+
+// The child first runs when the disk is restored, which may replace its working directory.
+void start_child(const Command& command, const char* program, std::vector<std::string> arguments, bool leads_session) {
   const long child = ::syscall(SYS_fork);
   require(child >= 0, "cannot start a process");
-  if (child == 0) {
-    ::close(kChannel);
-    ::execle("/bin/sh", "sh", "-c", command.line.c_str(), nullptr, environment.data());
-    ::_exit(127);
+  if (child > 0) return;
+  ::close(kChannel);
+  const sigset_t no_signals{};
+  ::sigprocmask(SIG_SETMASK, &no_signals, nullptr);
+  if (leads_session) ::setsid();
+  std::vector<std::string> variables = command.environment;
+  std::vector<char*> environment = pointers_to(variables);
+  environ = environment.data();  // also for the search of the program
+  if (::chdir(command.container ? command.container->directory.c_str() : "/data") == 0)
+    ::execvp(program, pointers_to(arguments).data());
+  ::dprintf(STDERR_FILENO, "%s: %s\n", program, std::strerror(errno));
+  ::_exit(127);
+}
+
+[[noreturn]] void start_commands(const Command& command) {
+  if (command.arguments.empty())
+    start_child(command, "/bin/sh", {"sh", "-c", command.line}, false);
+  else
+    start_child(command, command.arguments[0].c_str(), command.arguments, false);
+  for (std::string request(kMostErrandBytes, '\0');;) {
+    ::pause();  // the simulator executes other calls instead, or ends this one after it has sent a request
+    const ssize_t size = ::recv(kChannel, request.data(), request.size(), 0);
+    std::vector<std::string> arguments;
+    for (const char* at = request.data(); at < request.data() + size; at += arguments.back().size() + 1)
+      arguments.emplace_back(at);
+    start_child(command, request.c_str(), std::move(arguments), true);
   }
-  sigset_t all;
-  ::sigfillset(&all);
-  ::sigprocmask(SIG_SETMASK, &all, nullptr);
-  for (;;) ::pause();  // the simulator executes other calls instead
 }
 
 // --- In the simulator
@@ -224,7 +160,8 @@ Result<std::unique_ptr<Sandbox>> Sandbox::start(Tracer& tracer, const Command& c
                                                 std::span<const long> unstopped) {
   int ends[2];
   if (::socketpair(AF_UNIX, SOCK_STREAM, 0, ends) != 0) return forbidden("no descriptor is left");
-  const HostFd ours(ends[0]), theirs(ends[1]);
+  HostFd ours(ends[0]);
+  const HostFd theirs(ends[1]);
   const uid_t user = ::geteuid();
   const gid_t group = ::getegid();
   constexpr long kNamespaces = CLONE_NEWUSER | CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWNET | CLONE_NEWIPC | CLONE_NEWUTS;
@@ -236,13 +173,15 @@ Result<std::unique_ptr<Sandbox>> Sandbox::start(Tracer& tracer, const Command& c
     ::close_range(kChannel + 1, ~0u, 0);
     if (char traced = 0; ::read(kChannel, &traced, 1) != 1) ::_exit(1);
     ::umask(022);
+    const int id = command.container ? 0 : 1000;
     write_text("/proc/self/setgroups", "deny");
-    write_text("/proc/self/uid_map", fmt::format("1000 {} 1", user));
-    write_text("/proc/self/gid_map", fmt::format("1000 {} 1", group));
+    write_text("/proc/self/uid_map", fmt::format("{} {} 1", id, user));
+    write_text("/proc/self/gid_map", fmt::format("{} {} 1", id, group));
     skip_process_ids(boots);
     make_root(command, files);
     set_up_process(command, host_name);
-    start_command(command, unstopped);
+    install_filter(unstopped);
+    start_commands(command);
   }
 
   std::unique_ptr<Sandbox> sandbox(new Sandbox(tracer, first));
@@ -266,7 +205,30 @@ Result<std::unique_ptr<Sandbox>> Sandbox::start(Tracer& tracer, const Command& c
   if (char byte = 0; !sandbox->first_.read(sandbox->first_.stack(), &byte, 1))
     return forbidden(fmt::format("cannot read the memory of a process: {}", std::strerror(errno)));
   sandbox->root_ = HostFd(::open(fmt::format("/proc/{}/root", first).c_str(), O_PATH));
+  sandbox->channel_ = std::move(ours);
   return sandbox;
+}
+
+dev_t Sandbox::device_of(const std::string& folder) const {
+  const open_how how{.flags = O_PATH, .resolve = RESOLVE_IN_ROOT};
+  return HostFd(::syscall(SYS_openat2, root_.get(), folder.c_str(), &how, sizeof how)).status().st_dev;
+}
+
+pid_t Sandbox::add_process(const std::vector<std::string>& arguments) {
+  std::string request;
+  for (const std::string& argument : arguments) request += argument + '\0';
+  CHECK(request.size() <= kMostErrandBytes);
+  CHECK(::send(channel_.get(), request.data(), request.size(), MSG_DONTWAIT) == std::ssize(request));
+  first_.answer(0);
+  while (first_.resume() != Stop::kNewProcess) CHECK(!first_.ended());
+  const pid_t child = first_.child();
+  first_.resume();
+  return child;
+}
+
+void Sandbox::kill_group(pid_t id_in_guest) {
+  for (const int64_t whom : {id_in_guest, -id_in_guest})  // it may not lead its group yet
+    first_.execute(SYS_kill, {static_cast<uint64_t>(whom), SIGKILL});
 }
 
 void Sandbox::reap(int options) {

@@ -17,6 +17,7 @@ constexpr OptionSpec kGuestOptions[] = {
     {"workload", "rate", "", 1, 100'000, 50, 50, "operations per second, of all clients with a protocol together"},
     {"workload", "keys", "", 1, 100'000, 3, 8, "keys that these clients share"},
     {"workload", "timeout", "ms", 1, 600'000, 2000, 2000, "time after which these clients give up an operation"},
+    {"workload", "test_commands", "", 1, 100'000, 10, 30, "drivers of a test template that a run starts, at most"},
     {"network", "udp_loss", "ppm", 0, 1'000'000, 0, 20'000, "datagrams between machines that are lost"},
     {"network", "udp_duplication", "ppm", 0, 1'000'000, 0, 20'000, "datagrams that arrive twice"},
     {"network", "udp_reordering", "ppm", 0, 1'000'000, 0, 50'000, "datagrams that later ones may overtake"},

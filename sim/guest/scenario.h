@@ -5,6 +5,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -27,12 +28,41 @@ struct Program {
 // When a program that has ended by itself is started again. Otherwise its end is a failure.
 enum class Restart : uint8_t { kAfterFaults, kAlways, kNever };
 
+struct HealthCheck {
+  std::vector<std::string> arguments;
+  WorldTime timeout = 30'000 * kMillisecond;
+};
+
+// What a machine waits for before its first start.
+struct Dependency {
+  enum class Until : uint8_t { kStarted, kHealthy, kCompleted };
+  uint32_t machine = 0;
+  Until until = Until::kStarted;
+};
+
+// A program of a test template (antithesis/test_template.h).
+struct TestCommand {
+  std::string test;  // the name of the template
+  std::string name;  // begins with one of kTestPrefixes
+  std::string path;  // on its machine
+};
+inline constexpr std::string_view kTestPrefixes[] = {
+    "first_", "parallel_driver_", "serial_driver_", "singleton_driver_", "anytime_", "eventually_", "finally_"};
+
 struct Server {
-  std::string group;  // its machines follow each other, and have the names group + number, from 1
+  std::string name;
+  std::string group;  // of the machines that run alike
   Program program;
   std::optional<Command> prepare = {};  // fills an empty disk
   Restart restart = Restart::kAfterFaults;
   std::optional<bool> listens = {};  // whether the server has started only when it listens; nothing: see Servers
+  std::string ready = {};            // if not empty: it has started only when it has printed this
+  std::optional<HealthCheck> health = {};
+  std::vector<Dependency> dependencies = {};
+  bool may_complete = false;  // it may end for good with exit code 0, unless it must listen
+  bool may_crash = false;     // its child processes may die of signals such as SIGSEGV
+  std::vector<TestCommand> tests = {};
+  bool is_spared = false;  // faults treat it as a client, and do not end it; such machines come last
 };
 
 struct ClientGroup {
@@ -40,6 +70,8 @@ struct ClientGroup {
   std::vector<Program> programs;     // each prints its history (clients/history.h); empty: the clients are built in
   std::optional<Command> read_back;  // for c1, after the programs
   std::vector<env::Address> nodes;   // of the built-in clients
+  std::vector<uint32_t> asked;       // machines among these, each of which must answer after the faults
+  std::optional<Command> ask;        // of programs: reads keys from the node whose name is added to the line
   std::optional<HttpApi> http;       // nothing: the built-in clients speak RESP
 };
 
@@ -56,6 +88,10 @@ struct Scenario {
   bool linearizable = false;  // these two are about registers
   bool acknowledged_writes_survive = false;
   std::optional<Program> after_healing;
+  bool awaits_setup_complete = false;   // faults begin only when a program has said that
+  bool ignores_setup_complete = false;  // the user has said so
+  bool is_compose_file = false;         // for advice in reports
+  std::set<std::string> remarks;        // for the report of each run
 };
 
 // The result of a run in which run_guest() has returned this error.

@@ -21,6 +21,7 @@ namespace mneme::sim::guest {
 namespace {
 
 constexpr long kSyscallInstruction = 0x050f;
+constexpr uint8_t kHaltInstruction = 0xf4;       // raises SIGSEGV
 constexpr int kAtCallBoundary = SIGTRAP | 0x80;  // the signal of a stop after PTRACE_SYSCALL
 
 // Leaves out the flags, the stack pointer and the segments, which take longer to set.
@@ -56,6 +57,7 @@ std::optional<Stop> Tracee::examine_stop() {
       if (WSTOPSIG(status_) == kAtCallBoundary) return {};
       if (WSTOPSIG(status_) == SIGTRAP && signal().si_code == TRAP_HWBKPT) return Stop::kBreakpoint;
       if (WSTOPSIG(status_) == SIGSEGV && cycle_counter_bytes() > 0) return Stop::kCycleCounter;
+      if (WSTOPSIG(status_) == SIGSEGV && trapped_random_instruction()) return Stop::kRandomNumber;
       return WSTOPSIG(status_) == SIGSEGV && answer_cpuid() ? std::nullopt : std::optional(Stop::kSignal);
   }
 }
@@ -212,6 +214,42 @@ void Tracee::answer_cycle_counter(uint64_t cycles) {
   if (bytes == 3) registers_.rcx = 0;  // RDTSCP also tells the processor
   registers_.rip += bytes;
   set_registers(thread_, registers_);
+}
+
+void Tracee::trap_random_instruction(uint64_t address) const {
+  const uint64_t word = address & ~uint64_t{7}, shift = address % 8 * 8;
+  const auto code = static_cast<uint64_t>(::ptrace(PTRACE_PEEKTEXT, thread_, word, 0));
+  ::ptrace(PTRACE_POKETEXT, thread_, word, (code & ~(uint64_t{0xff} << shift)) | uint64_t{kHaltInstruction} << shift);
+}
+
+// The encoding is [66] [REX] 0f c7 ModRM, in which HLT has replaced 0f.
+std::optional<Tracee::RandomInstruction> Tracee::trapped_random_instruction() const {
+  uint8_t code[5] = {};
+  read(registers_.rip, code, sizeof code);
+  RandomInstruction found;
+  const uint8_t* at = code;
+  if (*at == 0x66) ++at, found.mask = UINT16_MAX;
+  if (*at >> 4 == 4) {
+    if (*at & 8) found.mask = UINT64_MAX;
+    found.target = *at++ & 1 ? 8 : 0;
+  }
+  if (at[0] != kHaltInstruction || at[1] != 0xc7 || at[2] < 0xf0) return {};
+  found.target += at[2] & 7;
+  found.bytes += static_cast<size_t>(at - code);
+  return found;
+}
+
+void Tracee::answer_random_number(uint64_t number) {
+  constexpr uint64_t kCarryFlag = 1, kArithmeticFlags = 0x8d5;
+  const std::optional<RandomInstruction> instruction = trapped_random_instruction();
+  if (!instruction) return;  // the thread has ended
+  user_regs_struct& r = registers_;
+  auto& target = *std::array{&r.rax, &r.rcx, &r.rdx, &r.rbx, &r.rsp, &r.rbp, &r.rsi, &r.rdi,
+                             &r.r8,  &r.r9,  &r.r10, &r.r11, &r.r12, &r.r13, &r.r14, &r.r15}[instruction->target];
+  target = (instruction->mask == UINT16_MAX ? target & ~instruction->mask : 0) | (number & instruction->mask);
+  r.eflags = (r.eflags & ~kArithmeticFlags) | kCarryFlag;
+  r.rip += instruction->bytes;
+  ::ptrace(PTRACE_SETREGS, thread_, 0, &r);
 }
 
 // False: the next instruction is not CPUID. Hides the instructions that give random numbers, and the number of the

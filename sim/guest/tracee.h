@@ -32,6 +32,7 @@ using Arguments = std::array<uint64_t, 6>;
 enum class Stop : uint8_t {
   kCall,          // before a system call
   kCycleCounter,  // before RDTSC or RDTSCP
+  kRandomNumber,  // before RDRAND or RDSEED; see machine/random_instructions.h
   kNewThread,     // for these three, see Tracee::child()
   kNewProcess,
   kVfork,
@@ -90,6 +91,9 @@ class Tracee {
   static constexpr int64_t kInterrupted = -512;
 
   void answer_cycle_counter(uint64_t cycles);
+  void answer_random_number(uint64_t number);
+  // Lets RDRAND or RDSEED stop threads. `address`: of its first byte behind the prefixes, in a private mapping.
+  void trap_random_instruction(uint64_t address) const;
   // At Stop::kExec: replaces the vdso (vdso.h) and the 16 random bytes that Linux gives to a program. False: the
   // program has 32 bits.
   bool prepare_program(std::string_view random);
@@ -106,6 +110,12 @@ class Tracee {
   bool answer_cpuid();
   int64_t execute_at_entry(long number, const Arguments& arguments);
   size_t cycle_counter_bytes() const;  // of the next instruction; 0: it is another one
+  struct RandomInstruction {
+    size_t bytes = 3;
+    size_t target = 0;           // the number of the register
+    uint64_t mask = UINT32_MAX;  // of the result
+  };
+  std::optional<RandomInstruction> trapped_random_instruction() const;  // nothing: the next one is another
 
   Tracer& tracer_;
   const pid_t process_;

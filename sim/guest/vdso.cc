@@ -15,8 +15,7 @@ asm(R"(
   mov .Lclocks(%rip), %rcx
   cmp .Lclocks+16(%rip), %rcx
   jge \at_limit
-  addq $100, .Lclocks(%rip)
-  addq $100, .Lclocks+8(%rip)
+  call .Ladvance
   .endm
   .globl mneme_vdso_code
 mneme_vdso_code:
@@ -88,6 +87,16 @@ mneme_vdso_code:
   mov $318, %eax            # getrandom
   syscall
   pop %rax
+  ret
+
+.Ladvance:
+  mov $100, %ecx
+  decq .Lclocks+24(%rip)
+  jg 1f
+  movq $11, .Lclocks+24(%rip)
+  mov $1100, %ecx
+1:add %rcx, .Lclocks(%rip)
+  add %rcx, .Lclocks+8(%rip)
   ret
   .org mneme_vdso_code + 512
 .Lclocks:

@@ -14,14 +14,17 @@
 namespace mneme::sim::guest {
 
 inline constexpr uint64_t kVdsoPage = 4096;
-inline constexpr char kVdsoPath[] = "/run/vdso";  // in the guest
+inline constexpr char kVdsoPath[] = "/dev/.mneme/vdso";  // in the guest
 
-// The machine code in vdso.cc knows this number and this layout.
+// The machine code in vdso.cc knows this number and this layout. There, every 11th read takes a microsecond longer:
+// .NET, for one, doubles the laps of a loop until two reads differ by that much.
 inline constexpr int64_t kVdsoStep = 100;  // ns per read
 struct VdsoClocks {
   int64_t monotonic_ns;
   int64_t wall_ns;
-  int64_t limit_ns;  // of monotonic_ns
+  int64_t limit_ns;        // of monotonic_ns
+  int64_t short_reads;     // left until the next long one
+  int64_t coverage_calls;  // left until the running thread lets others run; see antithesis/interface.h
 };
 
 // Page 0. It works at any address.

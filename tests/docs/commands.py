@@ -8,10 +8,12 @@ is MNEME. The pages name fixed ports, so the test runs in a network namespace of
 
   - Each line must end with exit code 0.
   - A line with the comment `# prints: TEXT` must print TEXT. With `# fails: TEXT`, its exit code must be 1.
-  - Blocks of `cpp` and `cmake` are files in that folder, whose names are in their first lines.
+  - Blocks of `cpp`, `cmake`, `yaml` and `bash` are files in that folder, whose names are in their first lines.
 
   - A line that begins with `script/` would build or test the project, so it is not run; the script must exist.
-    But `script/package` packs MNEME, and `script/install` installs the library from MNEME's build folder.
+    But `script/package` packs MNEME, `script/install` installs the library from MNEME's build folder, and
+    `script/image` runs.
+  - A page that this machine cannot run guests for is left out, unless MNEME_TEST_GUESTS is "required".
   - A loop counts as one line.
   - At its end, a page must have stopped all processes that it has started.
 """
@@ -31,10 +33,10 @@ import harness  # noqa: E402
 import namespace  # noqa: E402
 from harness import require  # noqa: E402
 
-PAGES = ("README.md", "docs/store/OPERATING.md", "docs/simulator/YOUR-SYSTEM.md")
+PAGES = ("README.md", "docs/store/OPERATING.md", "docs/simulator/YOUR-SYSTEM.md", "docs/simulator/COMPOSE.md")
 PAGE_SECONDS = 280  # a busy machine needs several times what an idle one does
 BLOCK = re.compile(r"^```sh\n(.*?)^```\n", re.MULTILINE | re.DOTALL)
-FILE = re.compile(r"^```(?:cpp|cmake)\n(?://|#) (\S+)\n(.*?)^```\n", re.MULTILINE | re.DOTALL)
+FILE = re.compile(r"^```(?:cpp|cmake|yaml|bash)\n(?://|#) (\S+)\n(.*?)^```\n", re.MULTILINE | re.DOTALL)
 MARK = "--- next command ---"
 
 
@@ -48,6 +50,8 @@ def commands_of(page, binary):
         elif line.startswith("script/install"):
             build = shlex.quote(os.path.dirname(binary))
             commands.append(f"cmake --install {build} --component harness --prefix {line.split()[1]}")
+        elif line.startswith("script/image"):
+            commands.append(f"{shlex.quote(str(ROOT))}/{line}")
         elif "# fails: " in line:
             commands.append("code=0; " + line.replace("# fails: ", "|| code=$?; [ $code = 1 ]  # prints: "))
         elif line.startswith("script/"):
@@ -96,9 +100,12 @@ def check_page(page, binary):
     (folder / "build/release").mkdir(parents=True)
     (folder / "build/release/mneme").symlink_to(binary)
     for name, text in FILE.findall((ROOT / page).read_text()):
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(text)
     commands = commands_of(page, binary)
     problem, outputs = run_in_bash(commands, folder)
+    if "stock programs need" in outputs[-1] and os.environ.get("MNEME_TEST_GUESTS") != "required":
+        return print(f"{page}: not run: {outputs[-1]}")
     for command, output in zip(commands, outputs):
         expected = command.partition("# prints: ")[2]
         if expected not in output:

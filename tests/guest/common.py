@@ -1,9 +1,11 @@
 """What the tests of stock programs share."""
 import json
 import os
+import pathlib
 import re
 import subprocess
 import sys
+import tempfile
 
 PASSED, VIOLATED, USAGE, INCONCLUSIVE, SKIPPED = 0, 1, 2, 4, 77
 
@@ -30,6 +32,29 @@ def output_of(mneme, path, seed=1, **how):
     """Returns the lines that the guests print, and the finished command."""
     done = run(mneme, "replay", str(seed), "--scenario", path, "-v", **how)
     return re.findall(r"^ *\d+ +[\d.]+ +\w+ +output {0,3}(.*)$", done.stdout, re.M), done
+
+
+def expect_of(mneme, folder, code, words, *arguments, **variables):
+    """Runs Mneme in the folder, and requires the exit code and the words in its output."""
+    done = run(mneme, *arguments, cwd=folder, env=os.environ | {"XDG_CACHE_HOME": f"{folder}/cache"} | variables)
+    require(done.returncode == code and all(word in done.stdout + done.stderr for word in words),
+            f"exit code {code} and {words} for {arguments}", done)
+    return done
+
+
+def write(path, text, mode=0o644):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(text)
+    path.chmod(mode)
+
+
+def run_tests(*tests):
+    """Runs the tests that the command line names, or all. Each gets Mneme and a folder of its own."""
+    mneme = pathlib.Path(sys.argv[1]).resolve()
+    for test in (skip_if_forbidden, *(test for test in tests if test.__name__ in (sys.argv[2:] or [test.__name__]))):
+        with tempfile.TemporaryDirectory() as folder:
+            test(mneme, pathlib.Path(folder))
+        print("ok:", test.__name__, flush=True)
 
 
 def skip_if_forbidden(mneme, folder, **how):

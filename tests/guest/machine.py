@@ -22,6 +22,26 @@ if (isMainThread) {
   Atomics.add(flag, 0, 1);
 }
 """
+PIPES_AND_ATTRIBUTES = """
+import errno, os, time
+def show(call, *arguments):
+    try: print(call(*arguments), flush=True)
+    except OSError as error: print(errno.errorcode[error.errno], flush=True)
+show(os.mkfifo, "pipe")
+show(os.open, "pipe", os.O_WRONLY | os.O_NONBLOCK)
+for pause in (0, 0.2):  # each end waits for the other
+    if os.fork() == 0:
+        time.sleep(pause)
+        os._exit(os.write(os.open("pipe", os.O_WRONLY), b"text"))
+    time.sleep(0.1)
+    with open("pipe") as pipe: show(pipe.read)
+    os.wait()
+show(os.getxattr, ".", "user.a")
+show(os.setxattr, ".", "user.a", b"1", os.XATTR_CREATE)
+os.setxattr(".", "user.b", b"2")
+os.removexattr(".", "user.b")
+show(lambda: [name for name in os.listxattr(".") if name.startswith("user.")])
+"""
 
 
 def unknown_calls_are_listed(mneme, folder):
@@ -71,11 +91,48 @@ def process_ids_change(mneme, folder):
 
 def random_device_follows_the_seed(mneme, folder):
     source = '#include <cstdio>\n#include <random>\nint main() { std::printf("%u\\n", std::random_device()()); }'
-    built = run("g++", "-x", "c++", "-", "-o", f"{folder}/draw", input=source)
-    require(built.returncode == 0, "draw compiles", built)
-    path = scenario(folder, f"{folder}/draw && sleep 100", 'env.LD_PRELOAD = "/run/seeded_random.so"')
-    (first, done), (again, _), (other, _) = (output_of(mneme, path, seed) for seed in (1, 1, 2))
-    require(first == again != other, "only the seed decides what std::random_device returns", done)
+    for flags, more in (([], 'env.LD_PRELOAD = "/run/seeded_random.so"'), ([], ""), (["-static"], "")):
+        built = run("g++", "-x", "c++", "-", *flags, "-o", f"{folder}/draw", input=source)
+        require(built.returncode == 0, "draw compiles", built)
+        path = scenario(folder, f"{folder}/draw && sleep 100", more)
+        (first, done), (again, _), (other, _) = (output_of(mneme, path, seed) for seed in (1, 1, 2))
+        require(first == again != other, "only the seed decides what std::random_device returns", done)
+
+
+def address_sanitizer_can_exit(mneme, folder):
+    built = run("gcc", "-x", "c", "-", "-fsanitize=address", "-o", f"{folder}/empty", input="int main(void) {}")
+    require(built.returncode == 0, "empty compiles", built)
+    _, done = output_of(mneme, scenario(folder, f"{folder}/empty && sleep 100"))
+    require(done.returncode == PASSED, "the program ends with 0", done)
+
+
+def names_have_digits_and_hyphens(mneme, folder):
+    more = '[machine.db-7]\nrun = "echo $(hostname) {n} {db-7.ip} $(getent hosts db-7); sleep 100"'
+    lines, done = output_of(mneme, scenario(folder, "sleep 100", more))
+    require(lines == ["db-7 7 10.0.0.1 10.0.0.1 db-7"], "the name stays as it is", done)
+
+
+def var_pipes_and_attributes_are_as_on_linux(mneme, folder):
+    pathlib.Path(folder, "files.py").write_text(PIPES_AND_ATTRIBUTES)
+    with tempfile.TemporaryDirectory(dir=folder) as empty:
+        native = [run("python3", f"{folder}/files.py", cwd=empty) for _ in range(2)]
+    line = f"touch /var/run/pid; mkdir -p /var/lib/x; cd /var/lib/x; python3 {folder}/files.py; sleep 100"
+    lines, done = output_of(mneme, scenario(folder, line, '[setup]\nrun = ["sleep 2"]', "kills = 1"))
+    if "Operation not supported" in native[0].stderr:
+        return print("not tested: the temporary folder has no extended attributes")
+    require(lines == "".join(one.stdout for one in native).splitlines() and len(lines) == 14, native, done)
+
+
+def a_loop_can_measure_itself(mneme, folder):
+    code = "from time import monotonic_ns as t; print(next(n for n in range(99) if -t() + t() > 1000))"
+    lines, done = output_of(mneme, scenario(folder, f"python3 -c '{code}'; sleep 100"))
+    require(int(lines[0]) < 12, "a loop that doubles its laps until they take a microsecond ends soon", done)
+
+
+def an_idle_poll_makes_few_calls(mneme, folder):
+    line = "perl -le '$end = time + 2; select(undef, undef, undef, 0), ++$n while time < $end; print $n'; sleep 100"
+    lines, done = output_of(mneme, scenario(folder, line))
+    require(1000 < int(lines[0]) < 12_000, "two seconds take at most 12,000 polls", done)
 
 
 def compiled_code_may_spin(mneme, folder):
@@ -107,5 +164,6 @@ def a_counting_loop_gets_a_remedy(mneme, folder):
 with tempfile.TemporaryDirectory() as temporary:
     for test in (skip_if_forbidden, unknown_calls_are_listed, waits_follow_the_wall_clock, stops_send_sigterm,
                  process_ids_change, random_device_follows_the_seed, compiled_code_may_spin,
-                 a_counting_loop_gets_a_remedy):
+                 a_counting_loop_gets_a_remedy, address_sanitizer_can_exit, names_have_digits_and_hyphens,
+                 var_pipes_and_attributes_are_as_on_linux, an_idle_poll_makes_few_calls, a_loop_can_measure_itself):
         test(pathlib.Path(sys.argv[1]).resolve(), temporary)

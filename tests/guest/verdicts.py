@@ -111,6 +111,44 @@ def a_fault_excuses_an_end_but_no_crash_loop():
            ["recovery=10s", "settle=8s"])
 
 
+def a_child_that_crashes_fails():
+    crash = "sh -c 'sleep 1; kill -SEGV $$'; sleep 999"
+    expect(VIOLATED, ["process crashed", "m1: sh has died of SIGSEGV", "may_crash"], crash)
+    expect(PASSED, [], crash, '[properties]\nmay_crash = ["m"]')
+    expect(PASSED, [], crash.replace("SEGV", "KILL"))
+    after_kill = "mkdir first || sh -c 'kill -ABRT $$'; sleep 999"
+    expect(PASSED, ["died of SIGABRT after a fault"], after_kill, faults="kills = 1")
+    expect(VIOLATED, ["process crashed"], after_kill, 'restart = "never"', "kills = 1")
+    expect(VIOLATED, ["admin1: sh has died"], "sleep 999", """[setup]\nrun = ["sh -c 'kill -BUS $$'; true"]""")
+
+
+def a_report_has_the_error_above_a_stack_trace():
+    expect(VIOLATED, ["Error: no such table", "frame 60"], "echo Error: no such table; seq -f 'frame %g' 60; false")
+
+
+def a_recovery_must_end():
+    works = "while :; do echo >>log; sleep 0.2; done"
+    for code, words, recovery, more in (
+        (VIOLATED, ["too late"], "sleep 6; echo too late; exit 1", ""),
+        (INCONCLUSIVE, ["still recovering"], "while :; do echo repairs; sleep 1; done", ""),
+        (VIOLATED, ['has not printed "serves"'], "sleep 999", 'ready = "serves"'),
+        (PASSED, [], "for i in 1 2 3 4 5; do echo repairs; sleep 1; done", ""),
+        (PASSED, [], "sleep 1", 'ready = "serves"'),
+    ):
+        expect(code, words, f"mkdir first 2>&- || {{ {recovery}; }}; echo serves; {works}",
+               f'restart = "never"\n{more}\n[setup]\nrun = ["sleep 2"]', "kills = 1")
+
+
+def each_server_is_asked():
+    line = f"[ {{n}} = 1 ] && exec {DURABLE}; exec {REDIS} --replicaof %s"
+    for clients in (RESP, python(REGISTERS)):
+        more = f"count = 2\n{clients}{SURVIVE}"
+        expect(PASSED, [], line % "m1 6379", more)
+        expect(VIOLATED, ["liveness", "m2 answers no read", "NOAUTH"], line % "m1 6379 --requirepass x", more)
+        expect(VIOLATED, ["convergence", "m2 has nothing"], line % "m1 1", more)
+    expect(PASSED, [], line % "m1 1", more + "each_server_answers = false")
+
+
 def a_server_that_never_starts_fails():
     line = f"[ {{n}} = 1 ] && exec {REDIS}; echo waiting for a licence; sleep 999"
     more = f'count = 2\n{RESP}nodes = ["m1"]\n'
@@ -247,7 +285,8 @@ TESTS = [
     clients_must_succeed_before_and_after_the_faults, faults_and_duration_begin_after_the_setup,
     lost_writes_are_found_by_all_clients, the_python_helper_names_mistakes_and_survives_hangs,
     the_built_in_client_follows_moved_and_ask, scenarios_name_every_model, disks_are_prepared_once,
-    time_limits_grow_with_a_slow_disk, mistakes_get_one_sentence,
+    time_limits_grow_with_a_slow_disk, mistakes_get_one_sentence, a_child_that_crashes_fails,
+    a_report_has_the_error_above_a_stack_trace, a_recovery_must_end, each_server_is_asked,
 ]
 
 with tempfile.TemporaryDirectory() as FOLDER:

@@ -43,6 +43,18 @@ bool BuiltInClient::read_back(const std::vector<std::string>& keys) {
   return perform({probe, probe}) && std::ranges::all_of(keys, [&](const std::string& key) { return perform({key}); });
 }
 
+Result<std::vector<std::string>> BuiltInClient::values_at(const env::Address& node,
+                                                          const std::vector<std::string>& keys) {
+  std::vector<std::string> values;
+  for (const std::string& key : keys) {
+    node_ = node;
+    const KeyReply reply = ask_any_node({key});
+    if (reply.kind != KeyReply::Kind::kDone) return fail(ErrorCode::kRefused, fmt::format("{:?}", reply.text));
+    values.push_back(reply.value ? fmt::format("{:?}", *reply.value) : "nothing");
+  }
+  return values;
+}
+
 // Returns whether a node has executed the request.
 bool BuiltInClient::perform(const KeyRequest& request) {
   const auto record = [&](std::string_view line) { CHECK(history_.add(number_, line, launcher_.now()).has_value()); };

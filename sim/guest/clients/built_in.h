@@ -22,6 +22,8 @@ class BuiltInClient {
   [[noreturn]] void work();
   // Reads the keys from a node that accepts a write. False: an operation has failed. Suspends.
   bool read_back(const std::vector<std::string>& keys);
+  // Reads the keys from this node, and follows its redirections. Adds nothing to the history. Suspends.
+  Result<std::vector<std::string>> values_at(const env::Address& node, const std::vector<std::string>& keys);
 
  private:
   bool perform(const KeyRequest& request);

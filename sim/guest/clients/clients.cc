@@ -36,6 +36,8 @@ Result<void> Clients::serve(Env& env, uint32_t client) {
     if (try_to_read_back(env, history_.unread_keys(begun, begun)) &&
         (!has_registers() || history_.unread_keys(begun, begun).empty()))
       break;
+  phase_ = Phase::kAsking;
+  while ((disagreement_ = ask_each_server(env))) env.clock.sleep_for(env.scheduler, 5 * kPause);
   phase_ = Phase::kDone;
   return {};
 }
@@ -51,19 +53,71 @@ void Clients::work(Env& env, uint32_t client) {
 
 bool Clients::try_to_read_back(Env& env, const std::vector<std::string>& keys) {
   if (group_.programs.empty()) return BuiltInClient(env, 1, scenario_, launcher_, history_).read_back(keys);
-  std::string lines;
-  for (const std::string& key : keys) lines += key + "\n";
-  Command command = *group_.read_back;
-  command.line.insert(0, "exec <.unread-keys; ");
-  return env::replace_file(env.disk, "", ".unread-keys", as_bytes(lines)) && run_program(env, 1, command).code == 0;
+  return run_with_keys(env, *group_.read_back, keys).code == 0;
 }
 
-Exit Clients::run_program(Env& env, uint32_t client, Command command) {
+Result<std::vector<std::string>> Clients::values_at(Env& env, uint32_t machine, const std::vector<std::string>& keys) {
+  const std::string& name = scenario_.servers[machine - 1].name;
+  if (!group_.ask)
+    return BuiltInClient(env, 1, scenario_, launcher_, history_).values_at({name, group_.nodes[0].port}, keys);
+  Command command = *group_.ask;
+  command.line += " " + name;
+  std::vector<std::string> values;
+  const Exit exit = run_with_keys(env, std::move(command), keys, [&](std::string_view line) {
+    if (line.starts_with("= ")) values.emplace_back(line.substr(2));
+  });
+  if (exit.code != 0) return fail(ErrorCode::kRefused, "the client " + exit.text);
+  values.resize(keys.size());  // a script that cannot choose its server prints none
+  return values;
+}
+
+std::optional<Verdict> Clients::ask_each_server(Env& env) {
+  constexpr size_t kSampledKeys = 16;
+  std::vector<uint32_t> machines = group_.asked;
+  std::erase_if(machines, [&](uint32_t machine) { return launcher_.control().is_damaged(machine); });
+  if (machines.size() < 2 || !has_registers()) return {};
+  std::vector<std::string> keys;
+  const std::vector<std::string> written = history_.unread_keys(INT64_MAX, INT64_MAX);
+  for (size_t i = 0; i < written.size(); ++i)
+    if (i % (written.size() / kSampledKeys + 1) == 0 || written[i].starts_with("healed.")) keys.push_back(written[i]);
+  const auto name_of = [&](uint32_t machine) { return scenario_.servers[machine - 1].name; };
+  const std::string advice = "if that is by design, " + launcher_.how_to_set("each_server_answers", "false") + "\n";
+  std::vector<std::string> first;
+  for (const uint32_t machine : machines) {
+    const Result<std::vector<std::string>> values = values_at(env, machine, keys);
+    if (!values)
+      return Verdict::violated(
+          "liveness",
+          fmt::format("{} answers no read after everything was healed: {}", name_of(machine), values.error().message),
+          advice + launcher_.last_lines(machine));
+    if (machine == machines[0]) first = *values;
+    if (const auto [one, other] = std::ranges::mismatch(first, *values); one != first.end())
+      return Verdict::violated(
+          "convergence",
+          fmt::format("after everything was healed, {} has {:.80} for the key {}, but {} has {:.80}",
+                      name_of(machines[0]), *one, keys[static_cast<size_t>(one - first.begin())], name_of(machine),
+                      *other),
+          advice + launcher_.last_lines(machine));
+  }
+  return {};
+}
+
+Exit Clients::run_with_keys(Env& env, Command command, const std::vector<std::string>& keys,
+                            const Console::OnLine& on_line) {
+  std::string lines;
+  for (const std::string& key : keys) lines += key + "\n";
+  command.line.insert(0, "exec <.unread-keys; ");
+  CHECK(env::replace_file(env.disk, "", ".unread-keys", as_bytes(lines)).has_value());  // no fault strikes this disk
+  return run_program(env, 1, std::move(command), on_line);
+}
+
+Exit Clients::run_program(Env& env, uint32_t client, Command command, const Console::OnLine& on_line) {
   const Builder& builder = launcher_.builder();
   command.environment.push_back(fmt::format(
       R"(MNEME_WORKLOAD={{"clients": {}, "rate": {}, "keys": {}, "timeout_ms": {}, "percent_of_new_keys": {}}})",
       group_.count, builder.option("rate"), builder.option("keys"), builder.option("timeout"),
       percent_of_new_keys(scenario_)));
+  if (on_line) return launcher_.run(env, std::move(command), on_line);
   return launcher_.run(env, std::move(command), [&](std::string_view line) {
     if (auto added = history_.add(client, line, launcher_.now()); !added) launcher_.give_up(added.error());
   });
@@ -106,11 +160,17 @@ std::optional<Verdict> Clients::read_back(Env& env) {
   phase_ = Phase::kReadingBack;
   const WorldTime begun = launcher_.now(), timeout = launcher_.time_limit("heal_timeout");
   const auto is_over = [&] {
-    return phase_ == Phase::kDone || launcher_.now() > std::max(begun, history_.reads().succeeded) + timeout;
+    return phase_ >= Phase::kAsking || launcher_.now() > std::max(begun, history_.reads().succeeded) + timeout;
   };
   launcher_.wait_until(env, is_over, timeout + static_cast<WorldTime>(history_.size()) * kTimePerOperation);
-  if (phase_ == Phase::kDone) return {};
+  if (phase_ >= Phase::kAsking) return {};
   return not_live(1, "the acknowledged writes cannot be read back after everything was healed");
+}
+
+std::optional<Verdict> Clients::wait_for_agreement(Env& env) {
+  const auto is_over = [&] { return phase_ != Phase::kAsking; };
+  if (launcher_.wait_until(env, is_over, launcher_.time_limit("heal_timeout"))) return {};
+  return disagreement_.value_or(not_live(1, "the servers cannot all be asked in time after everything was healed"));
 }
 
 std::optional<uint32_t> Clients::stuck_client() const {

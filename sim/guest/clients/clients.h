@@ -1,12 +1,13 @@
 // Runs the clients of a scenario, built-in ones or programs, and judges what they have seen.
 //
-// admin1 calls begin(), stop_after_progress() and read_back(), in this order. Each suspends, and returns a violation of
+// admin1 calls the functions with an Env in their order. Each suspends, and returns a violation of
 // "liveness" if the clients do not succeed in time.
 #pragma once
 
 #include <set>
 
 #include "sim/guest/clients/history.h"
+#include "sim/guest/machine/console.h"
 #include "sim/guest/system/launcher.h"
 
 namespace mneme::sim::guest {
@@ -25,17 +26,24 @@ class Clients {
   std::optional<Verdict> stop_after_progress(Env& env);
   // Lets c1 read all keys with an acknowledged write, if the clients can do that.
   std::optional<Verdict> read_back(Env& env);
+  // Waits until each of ClientGroup::asked has given c1 the same values for some of these keys.
+  std::optional<Verdict> wait_for_agreement(Env& env);
 
   // After the run. kInvalid: the programs have printed no valid history.
   Result<Verdict> judge() const;
 
  private:
-  enum class Phase : uint8_t { kWaiting, kWorking, kStopped, kReadingBack, kDone };
+  enum class Phase : uint8_t { kWaiting, kWorking, kStopped, kReadingBack, kAsking, kDone };
 
   Result<void> serve(Env& env, uint32_t client);
   void work(Env& env, uint32_t client);
   bool try_to_read_back(Env& env, const std::vector<std::string>& keys);
-  Exit run_program(Env& env, uint32_t client, Command command);
+  Result<std::vector<std::string>> values_at(Env& env, uint32_t machine, const std::vector<std::string>& keys);
+  std::optional<Verdict> ask_each_server(Env& env);
+  Exit run_with_keys(Env& env, Command command, const std::vector<std::string>& keys,
+                     const Console::OnLine& on_line = {});
+  // `on_line`: empty to add the lines to the history.
+  Exit run_program(Env& env, uint32_t client, Command command, const Console::OnLine& on_line = {});
   bool all_have_ended() const { return ended_.size() == group_.count; }
   bool can_read_back() const { return group_.programs.empty() || group_.read_back; }
   std::optional<uint32_t> stuck_client() const;
@@ -51,7 +59,8 @@ class Clients {
   Launcher& launcher_;
   PrintedHistory history_;
   Phase phase_ = Phase::kWaiting;
-  std::set<uint32_t> ended_;  // clients whose programs have ended by themselves
+  std::optional<Verdict> disagreement_;  // the newest result of ask_each_server()
+  std::set<uint32_t> ended_;             // clients whose programs have ended by themselves
 };
 
 }  // namespace mneme::sim::guest

@@ -1,6 +1,6 @@
 """A client program around the functions of a user: connect, and put and get or enqueue and dequeue.
 
-usage: helper.py FILE CLIENT work|read-back NODE...
+usage: helper.py FILE CLIENT work|read-back|ask NODE...
 
 Prints the history (history.h). The workload of registers is that of built_in.h. A library may block for ever in C code,
 so each connection has a thread of its own, and the main thread abandons a thread that exceeds the timeout.
@@ -38,6 +38,11 @@ def load() -> Functions:
     if missing := [name for name in needed if name not in functions]:
         sys.exit(f"{PATH} must define the function {missing[0]}")
     return functions
+
+
+def takes_node(user: Functions) -> bool:
+    code = getattr(user["connect"], "__code__", None)
+    return not code or code.co_argcount > 0
 
 
 def as_text(value: object) -> str | None:
@@ -81,10 +86,9 @@ class Session(threading.Thread):
 
     def run(self) -> None:
         try:
-            code = getattr(self.user["connect"], "__code__", None)
-            self.connection = self.call("connect", *([] if code and code.co_argcount == 0 else [self.node]))
+            self.connection = self.call("connect", *([self.node] if takes_node(self.user) else []))
             try:
-                self.work() if MODE == "work" else self.read_back()
+                {"work": self.work, "read-back": self.read_back, "ask": self.ask}[MODE]()
                 self.complete = True
             finally:
                 if "close" in self.user:
@@ -142,6 +146,12 @@ class Session(threading.Thread):
         for key in sys.stdin.read().splitlines():
             self.perform("get", key=key)
 
+    def ask(self) -> None:
+        """Prints the values that this node has, outside of the history."""
+        for key in sys.stdin.read().splitlines():
+            value = as_text(self.call("get", self.connection, key))
+            os.write(1, f"= {'nothing' if value is None else json.dumps(value)}\n".encode())
+
     def drain(self) -> None:
         for _ in range(2):
             time.sleep(REDELIVERY_PAUSE)
@@ -152,7 +162,9 @@ class Session(threading.Thread):
 def main() -> None:
     sys.stdout = sys.stderr  # the user's own lines are no part of the history
     user = load()
-    if MODE == "read-back":
+    if MODE == "ask" and not takes_node(user):
+        os._exit(0)
+    if MODE != "work":
         os._exit(0 if Session(user).watch() else 1)  # without waiting for the threads of a library
     while True:
         Session(user).watch()

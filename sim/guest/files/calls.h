@@ -11,6 +11,7 @@ namespace mneme::sim::guest {
 std::span<const CallKind> file_content_calls();
 std::span<const CallKind> file_sync_calls();
 std::span<const CallKind> file_attribute_calls();
+std::span<const CallKind> extended_attribute_calls();
 
 // Of pread(), pwrite() and their variants; nothing for other calls.
 std::optional<off_t> given_offset(const Call& call);
@@ -19,6 +20,10 @@ int64_t read_file(Call& call, const HostFd& fd, const struct stat& status, std::
 int64_t write_file(Call& call, const HostFd& fd, const struct stat& status, std::span<const iovec> buffers,
                    std::string_view bytes);
 
+// Answers open() for a named pipe of the guest's own, which may wait for the other end. `flags`: the argument with
+// these.
+int64_t open_named_pipe(Call& call, const HostFd& pipe, size_t flags);
+
 // Answers bind() for a Unix socket, which may add a name to a directory.
 int64_t bind_to_path(Call& call, const HostFd& socket);
 
@@ -26,7 +31,7 @@ int64_t bind_to_path(Call& call, const HostFd& socket);
 enum class FileAccess : uint8_t { kRead, kChange, kModification, kCreation };
 void touch(Call& call, const struct stat& status, FileAccess access);
 
-// Sets the size of a regular file, in or outside /data; see Mirror::resize(). Suspends.
+// Sets the size of a regular file, on the disk or not; see Mirror::resize(). Suspends.
 int64_t resize_file(Call& call, const HostFd& fd, uint64_t size, const std::function<int64_t()>& resize_real);
 
 }  // namespace mneme::sim::guest

@@ -27,15 +27,16 @@ int64_t ns_of_file_time(timespec time) {
 
 // --- Showing
 
-// Hides what differs between runs: the numbers of devices, pipes and sockets, and real times. The host's files keep
-// their time of modification, which Python compares with that in its compiled files.
+// Hides what differs between runs: the numbers of devices, pipes and sockets, and real times. The files of the host
+// and of an image keep their time of modification, which Python compares with that in its compiled files.
 void hide_host(const Kernel& kernel, struct stat& status) {
   constexpr dev_t kFirstDevice = 0xf000;  // that of /proc
   const auto& own = kernel.own_devices;
   const bool is_file = S_ISREG(status.st_mode) || S_ISDIR(status.st_mode) || S_ISLNK(status.st_mode);
   const auto device = std::ranges::find(own, status.st_dev);
+  const bool is_of_image = S_ISREG(status.st_mode) && kernel.mirror.has(status);
   if (device != own.end()) status.st_dev = kFirstDevice + static_cast<dev_t>(device - own.begin());
-  if (device != own.end() || !is_file || status.st_nlink == 0) status.st_mtim = {kEpochMs / 1000, 0};
+  if ((device != own.end() && !is_of_image) || !is_file || status.st_nlink == 0) status.st_mtim = {kEpochMs / 1000, 0};
   if (status.st_dev == kFirstDevice || (device == own.end() && (status.st_nlink == 0 || !is_file)))
     status.st_ino = 1 + status.st_rdev;
   status.st_atim = status.st_ctim = status.st_mtim;
@@ -45,6 +46,10 @@ int64_t show_status(Call& c, uint64_t address, struct stat status) {
   constexpr uint64_t kPage = FileContent::kPage;
   const FileAttributes* attributes = c.kernel.mirror.attributes_of(status);
   hide_host(c.kernel, status);
+  if (c.kernel.command.container) {
+    status.st_uid = c.thread.process->user.effective;
+    status.st_gid = c.thread.process->group.effective;
+  }
   if (attributes) {
     status.st_atim = file_time_of(attributes->accessed);
     status.st_mtim = file_time_of(attributes->modified);
@@ -59,7 +64,7 @@ int64_t show_status(Call& c, uint64_t address, struct stat status) {
 
 int64_t status_by_name(Call& c, uint64_t address) {
   int64_t error = c.execute();
-  if (error == -ENOENT) error = examine_proc(c, c.number == SYS_newfstatat ? 1 : 0).value_or(error);
+  if (error == -ENOENT) error = examine_made_up_file(c, c.number == SYS_newfstatat ? 1 : 0).value_or(error);
   return error != 0 ? error : show_status(c, address, c.get<struct stat>(address));
 }
 
@@ -81,7 +86,7 @@ int64_t status_at(Call& c) {
   return has_no_path ? status_by_descriptor(c, c[2]) : status_by_name(c, c[2]);
 }
 
-int64_t check_access(Call& c) { return examine_proc(c, c.number == SYS_access ? 0 : 1).value_or(kNative); }
+int64_t check_access(Call& c) { return examine_made_up_file(c, c.number == SYS_access ? 0 : 1).value_or(kNative); }
 
 int64_t file_system_status(Call& c) {
   if (const int64_t error = c.execute()) return error;
@@ -102,6 +107,7 @@ constexpr NewTimes kSameTimes{{{0, UTIME_OMIT}, {0, UTIME_OMIT}}};
 
 // Executes a call that sets the mode or the times of the file.
 int64_t change_attributes(Call& c, const HostFd& file, const NewTimes& times = kSameTimes) {
+  c.kernel.mirror.adopt(file);
   if (const int64_t error = c.execute()) return error;
   const struct stat status = file.status();
   const FileAttributes* before = c.kernel.mirror.attributes_of(status);
@@ -151,12 +157,6 @@ constexpr CallKind kAttributeCalls[] = {
     {SYS_utimes, [](Call& c) { return set_times(c, {c[0]}, c[1]); }},
     {SYS_futimesat, [](Call& c) { return set_times(c, path_at(c, 0), c[2]); }},
     {SYS_utimensat, [](Call& c) { return set_times(c, path_at(c, 0), c[2], c.as_int(3)); }},
-    {SYS_setxattr, always<-EOPNOTSUPP>},
-    {SYS_lsetxattr, always<-EOPNOTSUPP>},
-    {SYS_fsetxattr, always<-EOPNOTSUPP>},
-    {SYS_removexattr, always<-EOPNOTSUPP>},
-    {SYS_lremovexattr, always<-EOPNOTSUPP>},
-    {SYS_fremovexattr, always<-EOPNOTSUPP>},
 };
 
 }  // namespace

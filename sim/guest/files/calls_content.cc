@@ -4,8 +4,10 @@
 
 #include <algorithm>
 
+#include "sim/guest/antithesis/calls.h"
 #include "sim/guest/files/calls.h"
 #include "sim/guest/files/paths.h"
+#include "sim/guest/machine/random_instructions.h"
 
 namespace mneme::sim::guest {
 
@@ -73,6 +75,8 @@ bool is_open_for_writing(const HostFd& fd) { return fd && (fd.flags() & O_ACCMOD
 
 int64_t send_piece(Call& c, const HostFd& out, std::string_view bytes) {
   const struct stat status = out.status();
+  if (is_sdk_output(c.kernel, out, status))
+    return add_sdk_output(c.kernel, *c.thread.process, bytes), std::ssize(bytes);
   if (!S_ISREG(status.st_mode) || !c.kernel.mirror.attributes_of(status)) return write_bytes(c, out, bytes);
   const FileTransfer to{out, status, {}};
   return write_content(c, to, to.begin(), bytes, out.flags());
@@ -110,8 +114,10 @@ int64_t send_file(Call& c) {
 int64_t truncate_file(Call& c) {
   const bool by_name = c.number == SYS_truncate;
   const HostFd file = by_name ? locate(c, {c[0]}) : c.fd(c.as_int(0));
-  if (S_ISREG(file.status().st_mode) && c[1] <= INT64_MAX && (by_name || is_open_for_writing(file)))
+  if (S_ISREG(file.status().st_mode) && c[1] <= INT64_MAX && (by_name || is_open_for_writing(file))) {
+    c.kernel.mirror.adopt(file);
     return resize_file(c, file, c[1], [&] { return c.execute(); });
+  }
   const int64_t error = c.execute();
   return error != 0 ? error : c.unsupported();  // the simulated disk would miss the change
 }
@@ -147,8 +153,13 @@ int64_t allocate_space(Call& c) {
 // --- Mappings and locks
 
 int64_t map_file(Call& c) {
-  if (!(c[3] & MAP_SHARED) || (c[3] & MAP_ANONYMOUS)) return kNative;
+  if (c[3] & MAP_ANONYMOUS) return kNative;
   const HostFd fd = c.fd(c.as_int(4));
+  if (!(c[3] & MAP_SHARED)) {  // stops only for code
+    const int64_t address = c.execute();
+    if (address >= 0) trap_random_instructions(c.thread.tracee, fd, static_cast<uint64_t>(address), c[5], c[1]);
+    return address;
+  }
   if (const auto file = c.kernel.mirror.find(fd.status()); file && (fd.flags() & O_ACCMODE) == O_RDWR)
     c.kernel.mirror.unseen().mapped(file->inode, fd, (c[2] & PROT_WRITE) != 0);
   return kNative;
@@ -183,7 +194,7 @@ std::optional<off_t> given_offset(const Call& call) {
 }
 
 int64_t read_file(Call& call, const HostFd& fd, const struct stat& status, std::span<const iovec> buffers) {
-  if (!call.kernel.mirror.has(status) || call.number == SYS_recvfrom || call.number == SYS_recvmsg) return kNative;
+  if (!call.kernel.mirror.has(status) || !call.kernel.mirror.attributes_of(status)) return kNative;
   const FileTransfer from{fd, status, given_offset(call)};
   const off_t offset = from.begin();
   size_t wanted = 0;
@@ -208,6 +219,10 @@ int64_t write_file(Call& call, const HostFd& fd, const struct stat& status, std:
                    std::string_view bytes) {
   const FileTransfer to{fd, status, given_offset(call)};
   if (bytes.empty() || !is_valid_range(to.offset.value_or(0), bytes.size())) return kNative;
+  if (is_sdk_output(call.kernel, fd, status)) {
+    add_sdk_output(call.kernel, *call.thread.process, bytes);
+    return std::ssize(bytes);
+  }
   if (!call.kernel.mirror.has(status)) {
     touch(call, status, FileAccess::kModification);
     return kNative;

@@ -8,6 +8,7 @@
 #include <climits>
 #include <filesystem>
 
+#include "sim/guest/antithesis/calls.h"
 #include "sim/guest/files/calls.h"
 #include "sim/guest/files/paths.h"
 #include "sim/guest/machine/system_files.h"
@@ -16,13 +17,13 @@ namespace mneme::sim::guest {
 
 namespace {
 
-// A read-only mount does not protect the host's named pipes. Guests can make none of their own.
+// A read-only mount does not protect the host's named pipes.
 bool is_named_pipe(const HostFd& file) {
   struct statfs system {};
   return S_ISFIFO(file.status().st_mode) && (::fstatfs(file.get(), &system) != 0 || system.f_type != PIPEFS_MAGIC);
 }
 
-// Below /data. Leaves room for one more name, because restore() needs whole paths.
+// On the disk. Leaves room for one more name, because restore() needs whole paths.
 constexpr size_t kMostPathBytes = PATH_MAX - 2 * NAME_MAX;
 
 // Executes a call that changes these entries. A change in an unknown directory would not reach the simulated disk.
@@ -64,15 +65,20 @@ int64_t open_file(Call& c, int directory, size_t at) {
   if (const int64_t result = path.starts_with("/proc/") ? open_proc(c, path.substr(6), c[at], flags) : kNative;
       result != kNative)
     return result;
+  if (is_sdk_library(path)) return execute_on_sdk_library(c, at);
   HostFd found = open_in_guest(c, given);
   const bool asks_guest = !found && !is_plainly_missing(c, given);
   if (asks_guest) found = locate(c, {c[at], directory});
-  if (is_named_pipe(found)) return -EACCES;
+  if (is_named_pipe(found)) {
+    if (!c.kernel.mirror.attributes_of(found.status())) return -EACCES;
+    return c.number == SYS_creat ? -EOPNOTSUPP : open_named_pipe(c, found, at + 1);
+  }
   if ((flags & (O_ACCMODE | O_CREAT | O_TRUNC)) == O_RDONLY || (flags & O_PATH))
     return asks_guest ? c.execute() : kNative;
   if (path == "/dev/stderr" && is_console(found.status()))
     c.arguments[at + 1] = O_RDWR | (flags & O_CLOEXEC);  // see sandbox.h
-  c.kernel.mirror.unseen().find_closes();                // before the new descriptor hides one
+  c.kernel.mirror.adopt(found);
+  c.kernel.mirror.unseen().find_closes();  // before the new descriptor hides one
   const int64_t fd = c.execute();
   const HostFd file = c.fd(fd);
   if (!S_ISREG(file.status().st_mode)) return fd;
@@ -86,19 +92,30 @@ int64_t open_file(Call& c, int directory, size_t at) {
   return error;
 }
 
-// `access`: kChange for a hard link.
-int64_t add_entry(Call& c, const DirectoryEntry& entry, FileAccess access) {
+int64_t add_entry(Call& c, const DirectoryEntry& entry) {
   if (const int64_t error = change_entries(c, entry)) return error;
-  return name_added(c, entry.parent, entry.on_disk, entry.status(), access);
+  return name_added(c, entry.parent, entry.on_disk, entry.status(), FileAccess::kCreation);
 }
 
-int64_t add_name(Call& c, PathArgument path, FileAccess access = FileAccess::kCreation) {
-  return add_entry(c, DirectoryEntry(c, path), access);
+int64_t add_name(Call& c, PathArgument path) { return add_entry(c, DirectoryEntry(c, path)); }
+
+int64_t link_file(Call& c, PathArgument old_path, PathArgument new_path, int flags = 0) {
+  const HostFd original =
+      locate(c, old_path, (flags & AT_EMPTY_PATH) | (flags & AT_SYMLINK_FOLLOW ? 0 : AT_SYMLINK_NOFOLLOW));
+  c.kernel.mirror.adopt(original);
+  const DirectoryEntry entry(c, new_path);
+  if (const int64_t error = change_entries(c, entry)) return error;
+  c.kernel.mirror.linked(original.status(), entry.status());
+  return name_added(c, entry.parent, entry.on_disk, entry.status(), FileAccess::kChange);
+}
+
+int64_t make_node(Call& c, PathArgument path, uint64_t mode) {
+  return S_ISCHR(mode) || S_ISBLK(mode) ? -EPERM : add_name(c, path);
 }
 
 int64_t remove_name(Call& c, PathArgument path) {
   const DirectoryEntry entry(c, path);
-  const struct stat status = entry.status();
+  const struct stat status = entry.adopt(c.kernel.mirror);
   if (const int64_t error = change_entries(c, entry)) return error;
   touch(c, entry.parent.status(), FileAccess::kModification);
   touch(c, status, FileAccess::kChange);
@@ -111,7 +128,11 @@ int64_t remove_name(Call& c, PathArgument path) {
 int64_t rename_file(Call& c, PathArgument old_path, PathArgument new_path, int flags = 0) {
   if (flags & RENAME_WHITEOUT) return -EINVAL;
   const DirectoryEntry from(c, old_path), to(c, new_path);
-  const struct stat moved = from.status(), replaced = to.status();
+  const struct stat moved = from.adopt(c.kernel.mirror), replaced = to.adopt(c.kernel.mirror);
+  // As on any overlay. restore() expects these directories at their places.
+  for (const struct stat& status : {moved, flags & RENAME_EXCHANGE ? replaced : moved})
+    if (const auto file = c.kernel.mirror.find(status); file && file->inode->directory && file->inode->is_adopted)
+      return -EXDEV;
   if (const int64_t error = change_entries(c, from, to)) return error;
   if (moved.st_ino == replaced.st_ino) return 0;  // two names of one file both stay
   for (const DirectoryEntry* entry : {&from, &to}) touch(c, entry->parent.status(), FileAccess::kModification);
@@ -130,8 +151,10 @@ constexpr CallKind kNameCalls[] = {
     {SYS_mkdirat, [](Call& c) { return add_name(c, path_at(c, 0)); }},
     {SYS_symlink, [](Call& c) { return add_name(c, {c[1]}); }},
     {SYS_symlinkat, [](Call& c) { return add_name(c, path_at(c, 1)); }},
-    {SYS_link, [](Call& c) { return add_name(c, {c[1]}, FileAccess::kChange); }},
-    {SYS_linkat, [](Call& c) { return add_name(c, path_at(c, 2), FileAccess::kChange); }},
+    {SYS_link, [](Call& c) { return link_file(c, {c[0]}, {c[1]}); }},
+    {SYS_linkat, [](Call& c) { return link_file(c, path_at(c, 0), path_at(c, 2), c.as_int(4)); }},
+    {SYS_mknod, [](Call& c) { return make_node(c, {c[0]}, c[1]); }},
+    {SYS_mknodat, [](Call& c) { return make_node(c, path_at(c, 0), c[2]); }},
     {SYS_unlink, [](Call& c) { return remove_name(c, {c[0]}); }},
     {SYS_rmdir, [](Call& c) { return remove_name(c, {c[0]}); }},
     {SYS_unlinkat, [](Call& c) { return remove_name(c, path_at(c, 0)); }},
@@ -148,13 +171,14 @@ int64_t bind_to_path(Call& call, const HostFd& /*socket*/) {
   call.read(call[1], &address, std::min<size_t>(static_cast<socklen_t>(call[2]), sizeof address));
   const std::string path(address.sun_path, std::ranges::find(address.sun_path, '\0'));
   if (address.sun_family != AF_UNIX || path.empty()) return kNative;
-  return add_entry(call, DirectoryEntry(call, AT_FDCWD, path), FileAccess::kCreation);
+  return add_entry(call, DirectoryEntry(call, AT_FDCWD, path));
 }
 
 std::span<const CallKind> file_calls() {
   static const std::vector<CallKind> kAll = [] {
     std::vector<CallKind> all(std::begin(kNameCalls), std::end(kNameCalls));
-    for (const std::span<const CallKind> part : {file_content_calls(), file_sync_calls(), file_attribute_calls()})
+    for (const std::span<const CallKind> part :
+         {file_content_calls(), file_sync_calls(), file_attribute_calls(), extended_attribute_calls()})
       all.insert(all.end(), part.begin(), part.end());
     return all;
   }();

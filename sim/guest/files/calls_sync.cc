@@ -15,6 +15,7 @@ namespace {
 // The file of a call whose first argument is a descriptor. Nothing: Linux can answer the call.
 std::optional<Mirror::File> file_to_sync(Call& c) {
   const HostFd fd = c.fd(c.as_int(0));
+  if (S_ISDIR(fd.status().st_mode)) c.kernel.mirror.adopt(fd);  // its sync commits the journal
   return fd.flags() & O_PATH ? std::nullopt : c.kernel.mirror.find(fd.status());
 }
 
@@ -47,7 +48,7 @@ std::vector<std::pair<Mirror::File, FileRange>> mapped_ranges(Call& c, uint64_t 
   std::vector<std::pair<Mirror::File, FileRange>> ranges;
   std::ifstream maps(fmt::format("/proc/{}/maps", c.thread.tracee.id()));
   for (std::string line; std::getline(maps, line);) {  // "7ffff7fb0000-7ffff7fb2000 rw-s 00001000 00:2a 7   /data/f"
-    if (!line.contains(" /data/")) continue;
+    if (!line.contains("s ")) continue;
     uint64_t from = 0, to = 0, offset = 0;
     unsigned device_major = 0, device_minor = 0;
     char separator = 0;

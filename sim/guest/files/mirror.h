@@ -1,4 +1,5 @@
-// Keeps a guest's directory /data and the simulated disk of its machine alike.
+// Keeps a guest's files and the simulated disk of its machine alike. The disk has /data, and /var as the path "../var".
+// That of a container has its root.
 //
 // Guests work on real files in a tmpfs, so that paths, rights, mmap and locks need no simulation. Each change is also
 // made on the simulated disk, which answers reads and supplies latency, errors, times, and what a power loss leaves
@@ -10,8 +11,10 @@
 //   if (call.execute() == 0) mirror.removed(path, status);
 //   mirror.take_time("remove", path);
 //
+// The files that the sandbox supplies, such as those of an image, reach the disk only when they are about to change.
+//
 // Paths are those of env::Disk, and lead through no symbolic link. Results are those of system calls: -errno after an
-// error. Only take_time() and the syncs suspend.
+// error. Only take_time() and the syncs suspend, and a change before which a crash strikes (sim/faults/cues.h).
 #pragma once
 
 #include <map>
@@ -19,32 +22,37 @@
 #include <set>
 
 #include "sim/guest/files/unseen_changes.h"
+#include "sim/guest/sandbox.h"
 
 namespace mneme::sim::guest {
 
 class Mirror {
  public:
-  // A regular file, directory, symbolic link or socket of the simulated disk.
+  // A regular file, directory, symbolic link, named pipe or socket of the simulated disk.
   struct File {
     std::shared_ptr<Inode> inode;
     std::string path;  // exact for a directory; otherwise its newest name, for the trace
   };
 
-  // Writes the real files. `root`: the guest's root directory.
-  Mirror(Env& env, Machine& machine, const HostFd& root);
+  // Writes the real files.
+  Mirror(Env& env, Machine& machine, const Command& command, const Sandbox& sandbox);
   ~Mirror();
 
   bool has(const struct stat& status) const { return status.st_dev == device_; }
-  // Nothing: the file is not in /data, or has lost its last name.
+  // Nothing: the file is not on the disk yet, or has lost its last name.
   std::optional<File> find(const struct stat& status) const;
-  // The path of a name in this directory. Nothing: the directory is not in /data.
-  std::optional<std::string> path_in(const HostFd& directory, const std::string& name) const;
-  // Of a file in /data, /tmp or /dev/shm; null for others. Valid until the next change.
+  // Call before the guest changes a real file or its name. The file may get another number.
+  void adopt(const HostFd& file);
+  // The path of a name in this directory, which it adopts. Nothing: the directory is not on the disk.
+  std::optional<std::string> path_in(const HostFd& directory, const std::string& name);
+  // Null for files of the host and of an image. Valid until the next change.
   FileAttributes* attributes_of(const struct stat& status);
   UnseenChanges& unseen() { return unseen_; }
 
   // Call when the guest has changed real names. If the disk is full, added() removes the new name again and fails.
   int64_t added(const std::string& path, const struct stat& status);
+  // Call before added() for a hard link, which an overlay may give another number than its original.
+  void linked(const struct stat& original, const struct stat& link);
   void added_unnamed(const struct stat& status);
   // `status` and `replaced` are from before the call.
   void removed(const std::string& path, const struct stat& status);
@@ -68,13 +76,17 @@ class Mirror {
 
  private:
   FileSystem& file_system();
+  void adopt_name(const std::string& path);
   void forget(const struct stat& status);
+  void will_change(std::string_view what, const std::string& path);
 
   Machine& machine_;
+  const Command& command_;
   const HostFd data_;
   const dev_t device_;
   std::set<dev_t> writable_devices_;
-  std::map<ino_t, File> files_;  // a tmpfs numbers its files in the order of their creation
+  std::map<ino_t, File> files_;  // the numbers of an image's files depend on the host
+  std::vector<HostFd> adopted_;  // an overlay keeps the number of a copied file only while that is in use
   std::map<std::pair<dev_t, ino_t>, FileAttributes> others_;  // of files that find() lacks; never iterated
   UnseenChanges unseen_;
 };

@@ -69,6 +69,11 @@ DirectoryEntry::DirectoryEntry(Call& call, int directory, std::string text) {
   on_disk = call.kernel.mirror.path_in(parent, name);
 }
 
+struct stat DirectoryEntry::adopt(Mirror& mirror) const {
+  if (on_disk) mirror.adopt(HostFd(::openat(parent.get(), name.c_str(), O_PATH | O_NOFOLLOW)));
+  return status();
+}
+
 struct stat DirectoryEntry::status() const {
   struct stat found {};
   ::fstatat(parent.get(), name.c_str(), &found, AT_SYMLINK_NOFOLLOW);

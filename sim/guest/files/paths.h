@@ -26,10 +26,11 @@ struct DirectoryEntry {
   DirectoryEntry(Call& call, PathArgument path) : DirectoryEntry(call, path.directory, call.text(path.address)) {}
   DirectoryEntry(Call& call, int directory, std::string text);
   struct stat status() const;  // at present, and of a symbolic link itself; all zeros: there is no such name
+  struct stat adopt(Mirror& mirror) const;  // the same after Mirror::adopt()
 
   HostFd parent;  // none: not found
   std::string name;
-  std::optional<std::string> on_disk;  // the path on the simulated disk; nothing: not in /data
+  std::optional<std::string> on_disk;  // the path on the simulated disk; nothing: it is elsewhere
 };
 
 }  // namespace mneme::sim::guest

@@ -7,7 +7,8 @@
 
 namespace mneme::sim::guest {
 
-// `data`: an empty directory that no guest uses yet. Returns all files, and `data` itself, by their real numbers.
+// `data`: a directory that no guest uses yet. Of the files that it has, those stay that the tree has never adopted.
+// Returns the files of the tree, and `data` itself, by their real numbers.
 std::map<ino_t, Mirror::File> restore(const DiskTree& tree, const HostFd& data);
 
 }  // namespace mneme::sim::guest

@@ -10,6 +10,7 @@ int64_t EventPipe::open(Call& call, uint64_t flags) {
   if (const int64_t error = tracee.execute(SYS_pipe2, {ends.address(), flags})) return error;
   const auto [reading, writing] = ends.get();
   writing_ = call.fd(writing);
+  device_ = writing_.status().st_dev;
   inode_ = writing_.status().st_ino;
   tracee.execute(SYS_close, {static_cast<uint64_t>(writing)});
   return reading;

@@ -19,13 +19,14 @@ class EventPipe {
   // Makes the pipe in the calling thread. `flags`: O_NONBLOCK and O_CLOEXEC. Returns its descriptor, or -errno.
   int64_t open(Call& call, uint64_t flags);
   // True if the guest's descriptor with this status is the reading end.
-  bool is(const struct stat& status) const { return S_ISFIFO(status.st_mode) && status.st_ino == inode_; }
+  bool is(const struct stat& status) const { return status.st_dev == device_ && status.st_ino == inode_; }
   bool is_closed() const { return !writing_ || writing_.ready(0) != 0; }
   // Returns whether that is a change.
   bool set_readable(bool readable);
 
  private:
   HostFd writing_;
+  dev_t device_ = ~dev_t{0};
   ino_t inode_ = 0;
   bool readable_ = false;
 };

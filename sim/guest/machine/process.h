@@ -4,6 +4,7 @@
 #include <map>
 #include <memory>
 
+#include "sim/guest/machine/console.h"
 #include "sim/guest/machine/signals.h"
 #include "sim/guest/tracee.h"
 
@@ -18,6 +19,13 @@ struct PosixTimer {
   int reported_overruns = 0;  // with the last signal that was taken
 };
 
+// The ids of a user or group that a process in a container believes to have.
+struct Identity {
+  uint32_t real = 0;
+  uint32_t effective = 0;
+  uint32_t saved = 0;
+};
+
 struct Process {
   Process(Clocks& clocks, pid_t its_id);
 
@@ -25,6 +33,11 @@ struct Process {
   const pid_t id_in_guest;
   const HostFd handle;  // a pidfd
   std::weak_ptr<Process> parent;
+  bool is_child = false;  // false: it is the first process of a command
+  std::shared_ptr<Console> console;
+  std::string sdk_line;  // what it has written of a line of sdk.jsonl
+  Identity user;
+  Identity group;
   std::string program;        // its name, as of the last exec
   std::optional<int> status;  // of waitpid(), when it has ended
   bool holds_parent = false;  // made by vfork(), and has neither ended nor executed a program
@@ -46,6 +59,7 @@ struct Thread {
   uint32_t number;                // in the order of creation, from 1
   fiber::Scope* scope = nullptr;  // cancelled if something else kills the thread
   uint32_t calls_in_a_row = 0;    // without waiting
+  uint32_t empty_polls = 0;       // in a row, with a timeout of 0
   bool has_written = false;       // to a file, pipe or socket
   bool gives_way = false;         // after its present call; see Kernel::give_way()
   bool is_waiting = false;

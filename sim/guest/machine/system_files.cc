@@ -8,6 +8,8 @@
 #include <fstream>
 
 #include "core/base/text.h"
+#include "sim/guest/antithesis/calls.h"
+#include "sim/guest/antithesis/interface.h"
 #include "sim/guest/call.h"
 
 namespace mneme::sim::guest {
@@ -54,7 +56,7 @@ constexpr NamedText kSysTexts[] = {
 
 constexpr std::string_view kMountTable =
     "/dev/root / ext4 ro 0 0\nproc /proc proc rw 0 0\nsysfs /sys sysfs ro 0 0\n/dev/vda /data ext4 rw 0 0\n"
-    "tmpfs /tmp tmpfs rw 0 0\ntmpfs /dev/shm tmpfs rw 0 0";
+    "tmpfs /tmp tmpfs rw 0 0\ntmpfs /dev/shm tmpfs rw 0 0\n/dev/vda /var ext4 rw 0 0\ntmpfs /run tmpfs rw 0 0";
 
 constexpr NamedText kProcTexts[] = {
     {"cpuinfo",
@@ -100,8 +102,15 @@ constexpr NamedText kTaskTexts[] = {
     {"mounts", kMountTable},
     {"mountinfo",
      "1 1 240:1 / / ro - ext4 /dev/root ro\n2 1 240:0 / /proc rw - proc proc rw\n"
-     "3 1 240:5 / /sys ro - sysfs sysfs ro\n4 1 240:2 / /data rw - ext4 /dev/vda rw\n"
-     "5 1 240:3 / /tmp rw - tmpfs tmpfs rw\n6 1 240:4 / /dev/shm rw - tmpfs tmpfs rw"},
+     "3 1 240:7 / /sys ro - sysfs sysfs ro\n4 1 240:2 / /data rw - ext4 /dev/vda rw\n"
+     "5 1 240:3 / /tmp rw - tmpfs tmpfs rw\n6 1 240:4 / /dev/shm rw - tmpfs tmpfs rw\n"
+     "7 1 240:2 / /var rw - ext4 /dev/vda rw\n8 1 240:5 / /run rw - tmpfs tmpfs rw"},
+};
+constexpr NamedText kContainerTexts[] = {
+    {"mounts", "/dev/vda / ext4 rw 0 0\nproc /proc proc rw 0 0\nsysfs /sys sysfs ro 0 0\ntmpfs /dev/shm tmpfs rw 0 0"},
+    {"mountinfo",
+     "1 1 240:1 / / rw - ext4 /dev/vda rw\n2 1 240:0 / /proc rw - proc proc rw\n"
+     "3 1 240:5 / /sys ro - sysfs sysfs ro\n4 1 240:4 / /dev/shm rw - tmpfs tmpfs rw"},
 };
 
 // These return an empty text if there is no such file.
@@ -131,7 +140,8 @@ std::string text_about_machine(Kernel& kernel, std::string_view name) {
   }
   if (name == "net/if_inet6")
     return fmt::format("{:032x} 01 80 10 80       lo\nfd{:030x} 02 40 00 80     eth0\n", 1, machine.actor());
-  if (name == "sys/kernel/hostname") return machine.name() + "\n";
+  if (name == "sys/kernel/hostname") return host_name_of(machine, kernel.command) + "\n";
+  if (name == "mounts" && kernel.command.container) return text_among(kContainerTexts, name);
   if (name == "sys/kernel/random/uuid") return uuid_of(xxh3(kernel.random_bytes(8)));
   if (name == "sys/kernel/random/boot_id") return uuid_of(fold(mix(machine.actor()), machine.boots()));
   if (utsname host{}; (name == "version" || name == "sys/kernel/osrelease") && ::uname(&host) == 0)
@@ -164,13 +174,16 @@ std::string text_about_task(Kernel& kernel, const Thread& thread, std::string_vi
         "{} ({}) S {} 1 1 0 -1 4194560 0 0 0 0 0 0 0 0 20 0 {} 0 100 102400000 2500 18446744073709551615"
         " 0 0 0 0 0 0 0 0 0 0 0 0 17 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n",
         thread.id_in_guest, process.program, parent_id, kernel.threads_of(process));
+  if (name.starts_with("mount") && kernel.command.container) return text_among(kContainerTexts, name);
   if (name != "status") return text_among(kTaskTexts, name);
   const std::string real = status_of_task(thread.tracee.id());
   std::string text = fmt::format(
-      "Name:\t{}\nState:\tS (sleeping)\nTgid:\t{}\nPid:\t{}\nPPid:\t{}\nTracerPid:\t0\nUid:\t1000\t1000\t1000\t1000\n"
-      "Gid:\t1000\t1000\t1000\t1000\nVmPeak:\t100000 kB\nVmSize:\t100000 kB\nVmHWM:\t10000 kB\nVmRSS:\t10000 kB\n"
+      "Name:\t{0}\nState:\tS (sleeping)\nTgid:\t{1}\nPid:\t{2}\nPPid:\t{3}\nTracerPid:\t0\nUid:\t{4}\t{4}\t{4}\t{4}\n"
+      "Gid:\t{5}\t{5}\t{5}\t{5}\nVmPeak:\t100000 kB\nVmSize:\t100000 kB\nVmHWM:\t10000 kB\nVmRSS:\t10000 kB\n"
       "VmSwap:\t0 kB\n",
-      field_of_status(real, "Name"), process.id_in_guest, thread.id_in_guest, parent_id);
+      field_of_status(real, "Name"), process.id_in_guest, thread.id_in_guest, parent_id,
+      kernel.command.container ? process.user.effective : 1000,
+      kernel.command.container ? process.group.effective : 1000);
   for (const char* field : {"Threads", "SigPnd", "ShdPnd", "SigBlk", "SigIgn", "SigCgt", "CapPrm", "CapEff"})
     text += fmt::format("{}:\t{}\n", field, field_of_status(real, field));
   return text +
@@ -206,25 +219,37 @@ std::optional<std::string> text_in_proc(Call& c, std::string_view name) {
 
 }  // namespace
 
-std::map<std::string, std::string> system_files(Machine& machine) {
+const std::string& host_name_of(const Machine& machine, const Command& command) {
+  return command.container && !command.container->host_name.empty() ? command.container->host_name : machine.name();
+}
+
+std::map<std::string, std::string> system_files(Machine& machine, const Command& command) {
   std::map<std::string, std::string> files = {
       {"etc/hosts", "127.0.0.1 localhost\n::1 ip6-localhost\n"},
-      {"etc/hostname", machine.name() + "\n"},
+      {"etc/hostname", host_name_of(machine, command) + "\n"},
       {"etc/machine-id", fmt::format("{:032x}\n", mix(machine.actor()))},
-      {"etc/passwd", "guest:x:1000:1000::/data:/bin/sh\n"},
-      {"etc/group", "guest:x:1000:\n"},
-      {"etc/resolv.conf", ""},
-      {"run/seeded_random.so", std::string(seeded_random_library())},
+      {"etc/resolv.conf", "lookup file\n"},  // gRPC would wait 3 s for a name server
+      {&kVdsoPath[1], std::string(vdso_image()) + std::string(kVdsoPage, '\0')},
+      {&kOwnSdkLibrary[1], std::string(sdk_library())},
+      {&kSdkLibrary[1], std::string(sdk_library())},
       {"sys/class/net/eth0/address", fmt::format("02:00:0a:00:00:{:02x}\n", machine.actor())}};
-  for (uint32_t n = 1; n <= machine.world().machine_count(); ++n)
-    files["etc/hosts"] += fmt::format("{} {}\n", ip::Address::of_machine(n).text(), machine.world().machine(n).name());
+  if (!command.container)
+    files.insert({{"etc/passwd", "guest:x:1000:1000::/data:/bin/sh\n"},
+                  {"etc/group", "guest:x:1000:\n"},
+                  {"run/seeded_random.so", std::string(seeded_random_library())}});
+  for (uint32_t n = 1; n <= machine.world().machine_count(); ++n) {
+    std::string names = machine.world().machine(n).name();
+    for (auto [alias, end] = command.aliases.equal_range(n); alias != end; ++alias) names += " " + alias->second;
+    files["etc/hosts"] += fmt::format("{} {}\n", ip::Address::of_machine(n).text(), names);
+  }
   for (const auto& [name, text] : kSysTexts) files[fmt::format("sys/{}", name)] = fmt::format("{}\n", text);
   return files;
 }
 
-std::optional<int64_t> examine_proc(Call& call, size_t at) {
+std::optional<int64_t> examine_made_up_file(Call& call, size_t at) {
   constexpr std::string_view kFolder = "/proc/";
   const std::string path = call.text(call[at]);
+  if (is_sdk_library(path)) return execute_on_sdk_library(call, at);
   if (!path.starts_with(kFolder) || text_in_proc(call, path.substr(kFolder.size())).value_or("").empty()) return {};
   const OnStack alike(call.thread.tracee, std::to_array("/proc/self/cmdline"));
   call.arguments[at] = alike.address();

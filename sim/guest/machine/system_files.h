@@ -16,14 +16,16 @@ class Machine;
 namespace mneme::sim::guest {
 
 class Call;
+struct Command;
 
 inline constexpr uint64_t kMemoryBytes = uint64_t{8} << 30;
 
-// The files for /sys, /etc and /run, by their path from the root directory.
-std::map<std::string, std::string> system_files(Machine& machine);
+const std::string& host_name_of(const Machine& machine, const Command& command);
+// The files for /sys, /etc and others, by their path from the root directory.
+std::map<std::string, std::string> system_files(Machine& machine, const Command& command);
 
 // Executes stat() or access() if argument `at` is the absolute path of a made-up file.
-std::optional<int64_t> examine_proc(Call& call, size_t at);
+std::optional<int64_t> examine_made_up_file(Call& call, size_t at);
 // Answers open(); kNative: the real file will do. `name`: without "/proc/". `address`: of the whole path in the guest.
 int64_t open_proc(Call& call, const std::string& name, uint64_t address, int flags);
 

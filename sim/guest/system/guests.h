@@ -3,9 +3,10 @@
 //   setup     the servers start, the setup commands succeed, and so does a first operation of a client
 //   faults    for `duration`
 //   healed    the servers are back and stay up, and the clients succeed again; then the clients stop
-//   checks    after `settle`: the command `after_healing` succeeds, and c1 reads back what was acknowledged
+//   checks    after `settle`: the command `after_healing` succeeds, c1 reads back what was acknowledged,
+//             and each server answers
 //
-// At the end, the clients' history is judged.
+// A test template (antithesis/test_template.h) runs beside these steps. At the end, the clients' history is judged.
 #pragma once
 
 #include "sim/guest/scenario.h"

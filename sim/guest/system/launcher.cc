@@ -3,6 +3,10 @@
 #include <fmt/format.h>
 
 #include "core/base/text.h"
+#include "sim/guest/antithesis/interface.h"
+#include "sim/guest/antithesis/messages.h"
+#include "sim/guest/machine/console.h"
+#include "sim/guest/machine/root.h"
 #include "sim/world/datagrams.h"
 #include "sim/world/network.h"
 
@@ -10,8 +14,6 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr size_t kKeptLines = 12;  // of each machine
-constexpr size_t kKeptLineBytes = 300;
 constexpr Duration kPollInterval = 20ms;
 constexpr Duration kRetryPause = 500ms;
 
@@ -22,10 +24,31 @@ std::string abridged(std::string_view line) {
   return fmt::format("`{}{}`", first, first == line ? "" : "...");
 }
 
+// The SDKs write to the last of these files if they cannot load their library, as in a static program.
+void add_usual_variables(std::vector<std::string>& environment) {
+  const std::pair<std::string, const char*> usual[] = {
+      {"LSAN_OPTIONS=", "detect_leaks=0"},  // the search for leaks needs ptrace
+      {"ANTITHESIS_OUTPUT_DIR=", kSdkOutputFolder},
+      {"ANTITHESIS_STOP_FAULTS=", kOwnSdkLibrary},
+      {"ANTITHESIS_SDK_LOCAL_OUTPUT=", kSdkOutputFile}};
+  for (const auto& variable : usual)
+    if (std::ranges::none_of(environment, [&](const std::string& given) { return given.starts_with(variable.first); }))
+      environment.push_back(variable.first + variable.second);
+}
+
+bool has_shared_volume(const Server& server) {
+  const std::optional<Container>& container = server.program.command.container;
+  return container && std::ranges::count(container->volumes, Volume::Kind::kShared, &Volume::kind) > 0;
+}
+
 }  // namespace
 
-Launcher::Launcher(Builder& builder, std::optional<Error>& trouble)
-    : builder_(builder), control_(dynamic_cast<RunControl&>(builder)), trouble_(trouble) {}
+Launcher::Launcher(const Scenario& scenario, Builder& builder, std::optional<Error>& trouble)
+    : assertions(dynamic_cast<RunControl&>(builder).assertions()),
+      scenario_(scenario),
+      builder_(builder),
+      control_(dynamic_cast<RunControl&>(builder)),
+      trouble_(trouble) {}
 
 WorldTime Launcher::time_limit(std::string_view option) const {
   World& world = builder_.own_machine().world();
@@ -41,16 +64,74 @@ Result<void> Launcher::write_files(Env& env, const Program& program) {
   return {};
 }
 
+void Launcher::begin_run() {
+  World& world = builder_.own_machine().world();
+  tracer_.emplace();
+  auto ppm = [this](std::string_view name) { return static_cast<uint32_t>(builder_.option(name)); };
+  world.network().datagrams().set_faults({ppm("udp_loss"), ppm("udp_duplication"), ppm("udp_reordering")});
+  for (const std::string& remark : scenario_.remarks) world.trace().remark(remark);
+  if (std::ranges::any_of(scenario_.servers, has_shared_volume) && !make_room_for_shared_volumes())
+    give_up({ErrorCode::kUnsupported, "cannot mount the shared volumes; stock programs need user namespaces"});
+}
+
+void Launcher::add_hooks(Hooks& hooks) {
+  hooks.on_output = [this, former = std::move(hooks.on_output)](std::string_view line) {
+    keep_line(line);
+    if (former) former(line);
+  };
+  hooks.on_sdk_message = [this](std::string_view json) { take_sdk_message(json); };
+  hooks.stop_faults = [this](Duration time) { control_.stop_faults_for(time.count()); };
+  if (!hooks.on_crash)
+    hooks.on_crash = [this](const std::string& program, int signal) {
+      if (!is_fault_recent()) control_.report(crash_of(program, signal));
+    };
+}
+
+void Launcher::take_sdk_message(std::string_view json) {
+  Machine& machine = builder_.own_machine();
+  const Result<SdkMessage> message = parse_sdk_message(json);
+  if (!message)
+    return give_up({ErrorCode::kInvalid, fmt::format("{} has sent {:?} for Antithesis, which {}", machine.name(),
+                                                     json.substr(0, 80), message.error().message)});
+  machine.world().trace().detail(machine.actor(), "sdk", "{:?}", json.substr(0, 500));
+  if (message->kind == SdkMessage::Kind::kSetupComplete && !setup_completed_at_) setup_completed_at_ = now();
+  if (message->kind != SdkMessage::Kind::kAssertion) return;
+  if (!assertions.add(message->assertion))
+    give_up(
+        {ErrorCode::kInvalid, fmt::format("the programs have more than {} different assertions", Assertions::kMost)});
+  if (!message->is_violation()) return;
+  control_.report(Verdict::violated(
+      message->assertion.message,
+      fmt::format("this {} on {}{}{}",
+                  message->assertion.kind == "always" ? "always is false" : "unreachable is reached", machine.name(),
+                  message->place.empty() ? "" : ", at ", message->place),
+      (message->details.empty() ? "" : "details: " + message->details + "\n") + last_lines(machine.actor())));
+}
+
+bool Launcher::is_fault_recent() const {
+  const std::optional<WorldTime> over = control_.faults_over_at();
+  return over && now() <= *over + time_option("recovery");
+}
+
+Verdict Launcher::crash_of(const std::string& program, int signal) const {
+  const Machine& machine = builder_.own_machine();
+  return Verdict::violated("process crashed",
+                           fmt::format("{}: {} has died of {}", machine.name(), program, name_of_signal(signal)),
+                           last_lines(machine.actor()));
+}
+
+std::string Launcher::how_to_set(std::string_view key, std::string_view value) const {
+  return scenario_.is_compose_file ? fmt::format("write {}: {} under x-mneme", key, value)
+                                   : fmt::format("write {} = {} under [properties]", key, value);
+}
+
 Exit Launcher::run(Env& env, Command command, const std::function<void(std::string_view)>& on_line,
                    const std::function<void()>& wait_for_stop) {
-  if (!tracer_) {
-    tracer_.emplace();
-    auto ppm = [this](std::string_view name) { return static_cast<uint32_t>(builder_.option(name)); };
-    Datagrams& datagrams = builder_.own_machine().world().network().datagrams();
-    datagrams.set_faults({ppm("udp_loss"), ppm("udp_duplication"), ppm("udp_reordering")});
-  }
+  if (!tracer_) begin_run();
   if (!trouble_) {
-    command.on_output = [this](std::string_view line) { keep_line(line); };
+    add_hooks(command.hooks);
+    add_usual_variables(command.environment);
+    lines_[builder_.own_machine().actor()].forget_errors();
     auto exit = run_guest(env, builder_.own_machine(), *tracer_, command, on_line, wait_for_stop);
     if (exit) return *exit;
     give_up(std::move(exit).error());
@@ -93,20 +174,11 @@ void Launcher::work_until(Env& env, const std::function<void()>& work, const std
   });
 }
 
-void Launcher::keep_line(std::string_view line) {
-  if (line.empty()) return;
-  std::deque<std::string>& lines = lines_[builder_.own_machine().actor()];
-  if (lines.size() == kKeptLines) lines.pop_front();
-  lines.push_back(fmt::format("{:>10}  {}\n", format_seconds(now()), line.substr(0, kKeptLineBytes)));
-}
+void Launcher::keep_line(std::string_view line) { lines_[builder_.own_machine().actor()].add(now(), line); }
 
 std::string Launcher::last_lines(uint32_t machine) const {
   const std::string& name = builder_.own_machine().world().machine(machine).name();
-  const auto found = lines_.find(machine);
-  if (found == lines_.end()) return name + " has printed nothing\n";
-  std::string text = fmt::format("the last lines of {}:\n", name);
-  for (const std::string& line : found->second) text += line;
-  return text;
+  return lines_.contains(machine) ? lines_.at(machine).text(name) : LastLines().text(name);
 }
 
 void Launcher::give_up(Error trouble) {

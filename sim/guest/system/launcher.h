@@ -1,12 +1,13 @@
-// Runs the programs of one run, and keeps their last lines of output for the reports of failures.
+// Runs the programs of one run, and takes what they say: their output, their assertions and their crashes.
 //
 // Functions with an Env suspend, and concern the machine of their caller. Machines are given by their numbers.
 #pragma once
 
-#include <deque>
-
+#include "sim/guest/antithesis/assertions.h"
 #include "sim/guest/guest.h"
 #include "sim/guest/scenario.h"
+#include "sim/guest/system/errands.h"
+#include "sim/guest/system/last_lines.h"
 #include "sim/run/run_control.h"
 
 namespace mneme::sim::guest {
@@ -15,8 +16,8 @@ class Launcher {
  public:
   static constexpr WorldTime kNoLimit = INT64_MAX;
 
-  // `trouble` receives the reason why the run means nothing, if there is one. Both references outlive this object.
-  Launcher(Builder& builder, std::optional<Error>& trouble);
+  // `trouble` receives the reason why the run means nothing, if there is one. The references outlive this object.
+  Launcher(const Scenario& scenario, Builder& builder, std::optional<Error>& trouble);
 
   Builder& builder() const { return builder_; }
   RunControl& control() const { return control_; }
@@ -27,7 +28,7 @@ class Launcher {
   WorldTime time_limit(std::string_view option) const;
 
   Result<void> write_files(Env& env, const Program& program);
-  // Like run_guest(). After trouble, suspends until the run ends.
+  // Like run_guest(); fills in the hooks that are empty. After trouble, suspends until the run ends.
   Exit run(Env& env, Command command, const std::function<void(std::string_view)>& on_line = {},
            const std::function<void()>& wait_for_stop = {});
   // Repeats the program until it succeeds. If that takes longer than `limit`, returns a violation of the property.
@@ -47,13 +48,30 @@ class Launcher {
   std::string last_lines(uint32_t machine) const;
   // Ends the run without a verdict.
   void give_up(Error trouble);
+  // True while a fault lasts, and for `recovery` afterwards.
+  bool is_fault_recent() const;
+  // The violation if a child process of the caller's machine has crashed, and nothing excuses that.
+  Verdict crash_of(const std::string& program, int signal) const;
+  // How to set a key of the section [properties], in words: "write KEY = VALUE under [properties]".
+  std::string how_to_set(std::string_view key, std::string_view value) const;
+  // When a program first said that the setup is complete.
+  std::optional<WorldTime> setup_completed_at() const { return setup_completed_at_; }
+
+  Assertions assertions;
+  Errands errands;
 
  private:
+  void begin_run();
+  void add_hooks(Hooks& hooks);
+  void take_sdk_message(std::string_view json);
+
+  const Scenario& scenario_;
   Builder& builder_;
   RunControl& control_;
   std::optional<Error>& trouble_;
   std::optional<Tracer> tracer_;  // made with the first guest: System::build() is also called for a plan, without a run
-  std::map<uint32_t, std::deque<std::string>> lines_;  // by machine
+  std::map<uint32_t, LastLines> lines_;  // by machine
+  std::optional<WorldTime> setup_completed_at_;
 };
 
 }  // namespace mneme::sim::guest

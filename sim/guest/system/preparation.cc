@@ -14,12 +14,13 @@ class Preparation final : public System {
       : scenario_(scenario), disks_(disks), trouble_(trouble) {}
 
   void build(Builder& b) override {
-    launcher_.emplace(b, trouble_);
+    launcher_.emplace(scenario_, b, trouble_);
     servers_.emplace(scenario_, *launcher_, nullptr);
     launcher_->control().delay_faults([this] { return is_done_; });
     b.clients("c", scenario_.clients.count, [](Env&, uint32_t) { return Result<void>(); });  // admin1 keeps its address
     b.clients("admin", 1, [this](Env& env, uint32_t) -> Result<void> {
       if (auto violation = prepare(env)) launcher_->control().report(std::move(*violation));
+      servers_->release();
       return {};
     });
   }

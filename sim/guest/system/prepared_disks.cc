@@ -2,8 +2,10 @@
 // parents first:
 //
 //   blob path, u64 number of the inode
-//   for the first name of an inode: u8 is a directory, blob target of a link, FileAttributes, u64 size,
+//   for the first name of an inode: u8 is a directory, u8 is adopted, blob target of a link, the attributes, u64 size,
 //                                   u64 count of the sectors that are not all zeros, and for each: u64 number, content
+//
+// A directory's adopted names follow its attributes, and those of the root follow the remarks.
 #include "sim/guest/system/prepared_disks.h"
 
 #include <sys/mman.h>
@@ -14,19 +16,56 @@ namespace mneme::sim::guest {
 
 namespace {
 
+void put_texts(Writer<std::string>& out, const std::set<std::string>& texts) {
+  out.u64(texts.size());
+  for (const std::string& text : texts) out.blob(text);
+}
+
+std::set<std::string> take_texts(Reader& in) {
+  std::set<std::string> texts;
+  for (uint64_t left = in.u64(); left > 0; --left) texts.emplace(in.blob());
+  return texts;
+}
+
+void put_attributes(Writer<std::string>& out, const FileAttributes& attributes) {
+  out.u64(attributes.mode);
+  for (const int64_t time : {attributes.accessed, attributes.modified, attributes.changed})
+    out.u64(static_cast<uint64_t>(time));
+  out.u64(attributes.reserved);
+  out.u64(attributes.extended.size());
+  for (const auto& [name, value] : attributes.extended) {
+    out.blob(name);
+    out.blob(value);
+  }
+}
+
+FileAttributes take_attributes(Reader& in) {
+  FileAttributes attributes{.mode = static_cast<uint32_t>(in.u64())};
+  for (int64_t* time : {&attributes.accessed, &attributes.modified, &attributes.changed})
+    *time = static_cast<int64_t>(in.u64());
+  attributes.reserved = in.u64();
+  for (uint64_t left = in.u64(); left > 0; --left) {
+    const std::string name(in.blob());
+    attributes.extended[name] = in.blob();
+  }
+  return attributes;
+}
+
 std::string image_of(const DiskTree& tree, const std::set<std::string>& remarks) {
   std::string image;
   Writer out(image);
-  out.u64(remarks.size());
-  for (const std::string& remark : remarks) out.blob(remark);
+  put_texts(out, remarks);
+  put_texts(out, tree.find("")->adopted_names);
   std::set<uint64_t> numbers;
   for (const auto& [path, inode] : tree.cached()) {
     out.blob(path);
     out.u64(inode->number);
     if (!numbers.insert(inode->number).second) continue;
     out.u8(inode->directory);
+    out.u8(inode->is_adopted);
     out.blob(inode->target);
-    out.raw(ByteView(reinterpret_cast<const uint8_t*>(&inode->attributes), sizeof inode->attributes));
+    put_attributes(out, inode->attributes);
+    put_texts(out, inode->adopted_names);
     const SparseBytes& content = inode->content.cached();
     const std::vector<uint64_t> sectors = content.written_sectors();
     out.u64(content.size());
@@ -41,6 +80,7 @@ std::string image_of(const DiskTree& tree, const std::set<std::string>& remarks)
 
 DiskTree tree_of(Reader in) {
   DiskTree tree;
+  tree.find("")->adopted_names = take_texts(in);
   std::map<uint64_t, std::shared_ptr<Inode>> inodes;  // by their numbers in the image
   for (; !in.at_end(); tree.commit(UINT64_MAX)) {
     const DiskTree::Place place = tree.place(std::string(in.blob()));
@@ -50,8 +90,10 @@ DiskTree tree_of(Reader in) {
       continue;
     }
     inode = tree.make(place, in.u8() != 0);
+    inode->is_adopted = in.u8() != 0;
     inode->target = in.blob();
-    std::ranges::copy(in.raw(sizeof inode->attributes), reinterpret_cast<uint8_t*>(&inode->attributes));
+    inode->attributes = take_attributes(in);
+    inode->adopted_names = take_texts(in);
     SparseBytes content;
     content.resize(in.u64());
     for (uint64_t left = in.u64(); left > 0; --left) {
@@ -104,7 +146,7 @@ void PreparedDisks::install(Machine& machine) const {
   std::string image(size, '\0');
   CHECK(::pread(file_.get(), image.data(), image.size(), at) == size);
   Reader in(image);
-  for (uint64_t left = in.u64(); left > 0; --left) machine.world().trace().remark(std::string(in.blob()));
+  for (const std::string& remark : take_texts(in)) machine.world().trace().remark(remark);
   machine.disk().file_system().become(tree_of(in));
 }
 

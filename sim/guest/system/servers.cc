@@ -5,22 +5,26 @@
 #include <algorithm>
 
 #include "core/base/text.h"
+#include "sim/guest/machine/console.h"
 #include "sim/world/network.h"
 
 namespace mneme::sim::guest {
 
 Servers::Servers(const Scenario& scenario, Launcher& launcher, const PreparedDisks* disks)
-    : launcher_(launcher), disks_(disks), only_prepare_(scenario.setup_once.empty()) {
-  const auto program = [this](Env& env, uint32_t) {
-    return serve(env, processes_[launcher_.builder().own_machine().actor() - 1]);
-  };
+    : scenario_(scenario), launcher_(launcher), disks_(disks), only_prepare_(scenario.setup_once.empty()) {
   for (const Server& server : scenario.servers) {
-    if (processes_.empty() || processes_.back().server->group != server.group)
-      launcher.builder().servers(server.group, std::ranges::count(scenario.servers, server.group, &Server::group),
-                                 program);
+    const auto program = [this, at = processes_.size()](Env& env, uint32_t) -> Result<void> {
+      if (!processes_[at].server->is_spared) return serve(env, processes_[at]);
+      serve_spared(env, processes_[at]);
+      return {};
+    };
+    server.is_spared ? launcher.control().client(server.name, program)
+                     : launcher.control().server(server.name, program);
     processes_.push_back({.server = &server});
   }
 }
+
+// --- On the servers' machines
 
 Result<void> Servers::serve(Env& env, Process& process) {
   Machine& machine = launcher_.builder().own_machine();
@@ -30,15 +34,64 @@ Result<void> Servers::serve(Env& env, Process& process) {
     else
       machine.jump_wall(-PreparedDisks::kAgeMs);
   }
-  process.started_at = launcher_.now();
-  const uint64_t disk_errors = machine.disk().errors();
-  const bool is_new_disk = machine.disk().tree().find("")->entries.empty();
-  TRY(launcher_.write_files(env, process.server->program));
-  const Exit exit = run_commands(env, process, is_new_disk);
-  if (!shutting_down_) return judge_end(process, exit, machine.disk().errors() > disk_errors);
-  process.is_shut_down = true;
+  if (!process.has_started) wait_for_dependencies(env, *process.server);
+  if (!process.is_completed) {
+    const bool is_new_disk = machine.disk().tree().find("")->entries.empty();
+    process.has_started = true;
+    process.has_said_ready = false;
+    process.started_at = launcher_.now();
+    process.disk_errors = machine.disk().errors();
+    TRY(launcher_.write_files(env, process.server->program));
+    const Exit exit = run_commands(env, process, is_new_disk);
+    process.is_shut_down = shutting_down_;
+    process.is_completed =
+        exit.code == 0 && (is_in_overtime_ || (process.server->may_complete && !process.must_listen));
+    if (!process.is_shut_down && !process.is_completed) return judge_end(process, exit);
+  }
   launcher_.wait_for(env, Launcher::kNoLimit);
   return {};
+}
+
+// The run neither restarts nor ends such a machine.
+void Servers::serve_spared(Env& env, Process& process) {
+  constexpr Duration kRestartPause = 500ms;
+  const auto work = [&] {
+    while (serve(env, process).error().code == ErrorCode::kIo) env.clock.sleep_for(env.scheduler, kRestartPause);
+  };
+  launcher_.work_until(env, work, [&] { return is_released_; });
+}
+
+void Servers::wait_for_dependencies(Env& env, const Server& server) {
+  for (const Dependency& dependency : server.dependencies) {
+    const Process& other = processes_[dependency.machine - 1];
+    launcher_.wait_until(env, [&] {
+      return dependency.until == Dependency::Until::kCompleted ? other.is_completed : other.has_started;
+    });
+    if (dependency.until == Dependency::Until::kHealthy) becomes_healthy(env, other, Launcher::kNoLimit);
+  }
+}
+
+Hooks Servers::hooks_of(Env& env, Process& process) {
+  const Server& server = *process.server;
+  Hooks hooks;
+  hooks.on_output = [&](std::string_view line) {
+    process.has_said_ready |= line.contains(server.ready);
+    process.routine.note(Routine::Act::kLine, line);
+  };
+  hooks.on_file = [&](std::string_view what, const std::string& path) {
+    process.routine.note(what == "read" ? Routine::Act::kRead : Routine::Act::kChange,
+                         fmt::format("{} {}", what, path));
+  };
+  hooks.on_crash = [&](const std::string& program, int signal) {
+    if (server.may_crash || server.restart == Restart::kAlways) return;
+    if (fault_explains(process, fmt::format("died of {} after a fault", name_of_signal(signal)))) return;
+    Verdict crash = launcher_.crash_of(program, signal);
+    crash.details += lack_of_excuse(process, "may_crash");
+    launcher_.control().report(std::move(crash));
+  };
+  if (server.health || !server.tests.empty())
+    hooks.beside = [&](const RunErrand& run) { launcher_.errands.serve(env, process.machine->actor(), run); };
+  return hooks;
 }
 
 Exit Servers::run_commands(Env& env, Process& process, bool is_new_disk) {
@@ -46,41 +99,92 @@ Exit Servers::run_commands(Env& env, Process& process, bool is_new_disk) {
     if (const Exit exit = launcher_.run(env, *process.server->prepare); exit.code != 0)
       return {exit.code, "of `prepare` " + exit.text};
   process.is_prepared = true;
-  const Command& command = process.server->program.command;
-  if (disks_) return launcher_.run(env, command);
+  Command command = process.server->program.command;
+  command.hooks = hooks_of(env, process);
+  struct AtEnd {
+    Process& process;
+    ~AtEnd() { process.routine.process_ended(process.machine->world().now() - process.started_at); }
+  } const at_end{process};
+  if (disks_) return launcher_.run(env, std::move(command));
   const auto wait_for_stop = [&] { launcher_.wait_until(env, [&] { return shutting_down_; }); };
-  if (!only_prepare_) return launcher_.run(env, command, {}, wait_for_stop);
+  if (!only_prepare_) return launcher_.run(env, std::move(command), {}, wait_for_stop);
   wait_for_stop();
   return {};
 }
 
+bool Servers::is_damaged(const Process& process) const {
+  return !process.server->is_spared && process.machine && launcher_.control().is_damaged(process.machine->actor());
+}
+
+// `what`: the program has done, for a remark.
+bool Servers::fault_explains(const Process& process, std::string_view what) {
+  if (process.server->restart == Restart::kNever || !(process.is_prepared || disks_)) return false;
+  if (is_damaged(process)) return true;
+  if (process.machine->disk().errors() == process.disk_errors && !launcher_.is_fault_recent()) return false;
+  excused_uptime_ = std::max(excused_uptime_.value_or(0), launcher_.now() - process.started_at);
+  process.machine->world().trace().remark(
+      scenario_.is_compose_file ? fmt::format("a program of {} {}", process.server->group, what)
+                                : fmt::format("a program of [machine.{}] {}; restart = \"never\" makes that a failure",
+                                              process.server->group, what));
+  return true;
+}
+
+// `key`: of the scenario, which would allow what has happened.
+std::string Servers::lack_of_excuse(const Process& process, std::string_view key) const {
+  const std::optional<WorldTime> over = launcher_.control().faults_over_at();
+  if (process.server->restart == Restart::kNever || !(process.is_prepared || disks_)) return "";
+  return fmt::format(
+      "{}; to allow this, {}\n",
+      over ? "all faults had been over for " + format_seconds(launcher_.now() - *over) : "no fault had struck",
+      launcher_.how_to_set(key, fmt::format("[\"{}\"]", process.server->name)));
+}
+
 // A server that ends with kIo is started again (sim/run/system.h).
-Result<void> Servers::judge_end(const Process& process, const Exit& exit, bool disk_has_failed) {
-  RunControl& control = launcher_.control();
-  const Machine& machine = *process.machine;
-  const Restart restart = process.is_prepared || disks_ ? process.server->restart : Restart::kNever;
-  const std::optional<WorldTime> over = control.faults_over_at();
+Result<void> Servers::judge_end(const Process& process, const Exit& exit) {
   const std::string text = "the program " + exit.text;
-  if (restart == Restart::kAlways) return fail(ErrorCode::kIo, text);
-  std::string details = launcher_.last_lines(machine.actor());
-  if (restart == Restart::kAfterFaults) {
-    if (control.is_damaged(machine.actor())) return fail(ErrorCode::kIo, text);
-    if (disk_has_failed || (over && launcher_.now() <= *over + launcher_.time_option("recovery"))) {
-      excused_uptime_ = std::max(excused_uptime_.value_or(0), launcher_.now() - process.started_at);
-      process.machine->world().trace().remark(
-          fmt::format("a program of [machine.{}] ended by itself after a fault, with status {}; restart = \"never\" "
-                      "makes that a failure",
-                      process.server->group, exit.code));
-      return fail(ErrorCode::kIo, text);
-    }
-    if (exit.code == 0) details += "a server must not go into the background\n";
-    details += fmt::format(
-        "{}; to allow this, write may_fail = [\"{}\"] under [properties]\n",
-        over ? "all faults had been over for " + format_seconds(launcher_.now() - *over) : "no fault had struck",
-        machine.name());
-  }
-  control.report(Verdict::violated("server ended", machine.name() + ": " + text, details));
+  if ((process.server->restart == Restart::kAlways && (process.is_prepared || disks_)) ||
+      fault_explains(process, fmt::format("ended by itself after a fault, with status {}", exit.code)))
+    return fail(ErrorCode::kIo, text);
+  const std::string advice = lack_of_excuse(process, "may_fail");
+  std::string details = launcher_.last_lines(process.machine->actor());
+  if (exit.code == 0 && !advice.empty()) details += "a server must not go into the background\n";
+  launcher_.control().report(Verdict::violated("server ended", process.server->name + ": " + text, details + advice));
   return fail(ErrorCode::kInvalid, text);
+}
+
+// --- On admin1
+
+bool Servers::becomes_healthy(Env& env, const Process& process, WorldTime limit) {
+  constexpr Duration kPause = 1s;
+  const HealthCheck& check = *process.server->health;
+  std::optional<Exit> exit;
+  const auto attempt = [&] {
+    exit = launcher_.errands.run(env, process.machine->actor(), {"health check", check.arguments});
+  };
+  const auto insist = [&] {
+    while (launcher_.work_until(env, attempt, {}, check.timeout), !process.is_completed && (!exit || exit->code != 0))
+      env.clock.sleep_for(env.scheduler, kPause);
+  };
+  launcher_.work_until(env, insist, {}, limit);
+  return process.is_completed || (exit && exit->code == 0);
+}
+
+std::optional<Verdict> Servers::wait_for_health(Env& env, WorldTime limit) {
+  const auto not_ready = [&](const Process& process, std::string_view what) {
+    return Verdict::violated("server start",
+                             fmt::format("{} {} within {}", process.server->name, what, format_seconds(limit)),
+                             launcher_.last_lines(process.machine->actor()));
+  };
+  for (const Process& process : processes_) {
+    const Server& server = *process.server;
+    if (is_damaged(process) || server.restart == Restart::kAlways || !process.has_started) continue;
+    if (!server.ready.empty() && !launcher_.wait_until(
+                                     env, [&] { return process.has_said_ready; }, limit))
+      return not_ready(process, fmt::format("has not printed {:?}", server.ready));
+    if (server.health && !becomes_healthy(env, process, limit))
+      return not_ready(process, "has not passed its health check");
+  }
+  return {};
 }
 
 bool Servers::listens(const Process& process) {
@@ -96,14 +200,16 @@ const Servers::Process* Servers::wait_for_all(Env& env, WorldTime limit,
 Verdict Servers::not_started(const Process& process, std::string_view what) const {
   return Verdict::violated(
       "server start", fmt::format("{} {}", process.machine->name(), what),
-      fmt::format("{}other machines cannot reach a port on 127.0.0.1; if none is needed, write listens = false under "
-                  "[machine.{}]\n",
-                  launcher_.last_lines(process.machine->actor()), process.server->group));
+      fmt::format("{}other machines cannot reach a port on 127.0.0.1; if none is needed, {}\n",
+                  launcher_.last_lines(process.machine->actor()),
+                  scenario_.is_compose_file ? launcher_.how_to_set("may_fail", "[" + process.server->group + "]")
+                                            : "write listens = false under [machine." + process.server->group + "]"));
 }
 
 std::optional<Verdict> Servers::set_up(Env& env, const std::vector<Program>& programs) {
   constexpr WorldTime kMostWait = 5000 * kMillisecond;  // some programs listen only after the setup, or never
-  wait_for_all(env, kMostWait, [](const Process& one) { return one.server->listens == false || listens(one); });
+  wait_for_all(env, kMostWait,
+               [](const Process& one) { return one.server->listens == false || one.is_completed || listens(one); });
   for (const Program& program : programs)
     if (auto violation = launcher_.insist(env, program, "setup", launcher_.time_limit("setup_timeout"))) {
       violation->details += last_lines();
@@ -122,10 +228,17 @@ std::optional<Verdict> Servers::wait_for_preparation(Env& env) {
 }
 
 std::optional<Verdict> Servers::wait_for_start(Env& env) {
+  const WorldTime limit = launcher_.time_limit("setup_timeout");
+  const Process* waiting = wait_for_all(env, limit, &Process::has_started);
+  if (auto violation = wait_for_health(env, limit)) return violation;
+  if (waiting)
+    return Verdict::violated("server start",
+                             fmt::format("{} still waits for the services in its depends_on after {}",
+                                         waiting->server->name, format_seconds(limit)),
+                             launcher_.last_lines(waiting->server->dependencies.front().machine));
   for (Process& process : processes_)
     process.must_listen = process.server->listens.value_or(std::ranges::any_of(
         processes_, [&](const Process& one) { return one.server->group == process.server->group && listens(one); }));
-  const WorldTime limit = launcher_.time_limit("setup_timeout");
   const Process* late = wait_for_all(env, limit, [](const Process& one) { return !one.must_listen || listens(one); });
   if (!late) return {};
   return not_started(*late, "has not started: it listens on no port after " + format_seconds(limit));
@@ -134,10 +247,9 @@ std::optional<Verdict> Servers::wait_for_start(Env& env) {
 std::optional<Verdict> Servers::wait_for_recovery(Env& env) {
   constexpr WorldTime kLeastUptime = 1000 * kMillisecond;  // many programs listen before they read their files
   constexpr WorldTime kLoopTime = 5000 * kMillisecond;     // for the pause before a restart, and a slower start
-  const RunControl& control = launcher_.control();
-  const std::optional<WorldTime> over = control.faults_over_at();
+  const std::optional<WorldTime> over = launcher_.control().faults_over_at();
   const auto is_back = [&](const Process& one) {
-    if (!one.machine || control.is_damaged(one.machine->actor())) return true;
+    if (!one.machine || one.is_completed || is_damaged(one)) return true;
     if (one.must_listen && !listens(one)) return false;
     return one.server->restart == Restart::kAlways || !over ||
            (one.machine->running() && launcher_.now() >= one.started_at + kLeastUptime);
@@ -146,14 +258,45 @@ std::optional<Verdict> Servers::wait_for_recovery(Env& env) {
   const Process* late = wait_for_all(env, limit + kLeastUptime, is_back);
   const WorldTime recovered = over.value_or(0) + launcher_.time_option("recovery");
   if (excused_uptime_) launcher_.wait_for(env, recovered + kLoopTime + *excused_uptime_ - launcher_.now());
-  if (!late) return {};
+  if (!late) return wait_for_health(env, limit);
   return not_started(*late, fmt::format("does not listen {} after everything was healed", format_seconds(limit)));
+}
+
+std::optional<Verdict> Servers::wait_for_routines(Env& env) {
+  constexpr WorldTime kQuietTime = 5000 * kMillisecond;
+  const auto has_tests = [](const Server& server) { return !server.tests.empty(); };
+  const bool is_used =
+      scenario_.clients.count > 0 || scenario_.after_healing || std::ranges::any_of(scenario_.servers, has_tests);
+  const WorldTime begun = launcher_.now(), limit = launcher_.time_option("setup_timeout");
+  const auto has_recovered = [&](const Process& one) {
+    const Server& server = *one.server;
+    if (!one.routine.has_restarted() || one.is_completed || is_damaged(one) || server.restart == Restart::kAlways)
+      return true;
+    if (server.health || !server.ready.empty() || (is_used && one.must_listen) || one.routine.is_resumed()) return true;
+    return launcher_.now() >= one.started_at + launcher_.time_option("recovery") &&
+           (listens(one) || one.routine.seems_resumed());
+  };
+  is_in_overtime_ = true;
+  const Process* doubtful = wait_for_all(env, limit, has_recovered);
+  if (!doubtful) return {};
+  std::vector<uint64_t> acts;
+  for (const Process& process : processes_) acts.push_back(process.routine.acts());
+  launcher_.wait_for(env, kQuietTime);
+  for (size_t i = 0; i < processes_.size(); ++i)
+    if (const Process& busy = processes_[i]; !has_recovered(busy) && busy.routine.acts() != acts[i])
+      return Verdict{
+          RunVerdict::kInconclusive, "recovery",
+          fmt::format("{} seems to be still recovering: {} after the faults it is busy, but not as before its restart",
+                      busy.server->name, format_seconds(launcher_.now() - begun)),
+          launcher_.last_lines(busy.machine->actor()) + "raise setup_timeout, or give it " +
+              (scenario_.is_compose_file ? "a healthcheck\n" : "a line to wait for: ready = \"TEXT\"\n")};
+  return {};
 }
 
 void Servers::shut_down(Env& env) {
   constexpr WorldTime kMostWait = 10'000 * kMillisecond;
   shutting_down_ = true;
-  wait_for_all(env, kMostWait, &Process::is_shut_down);
+  wait_for_all(env, kMostWait, [](const Process& one) { return one.is_shut_down || one.is_completed; });
 }
 
 std::optional<Verdict> Servers::none_started() const {

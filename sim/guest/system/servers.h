@@ -2,14 +2,17 @@
 //
 // Ends. A program that ends by itself is a failure, unless a fault explains the end: a fault of any machine lasts or
 // was over less than `recovery` ago, the disk has returned an error to this process, or the disk is damaged for good.
-// Then the program is started again, as by systemd.
+// Then the program is started again, as by systemd. The same holds for a child process that crashes.
 //
 // Starts. A server must listen for TCP connections before the faults and after them if Server::listens says so. Without
-// that word, it must listen if a server of its group does so at the end of the setup.
+// that word, it must listen if a server of its group does so at the end of the setup. It must also print
+// Server::ready, and pass its health check. If nothing shows that it has recovered from a restart, the run goes on
+// until it is back at its routine (routine.h).
 #pragma once
 
 #include "sim/guest/system/launcher.h"
 #include "sim/guest/system/prepared_disks.h"
+#include "sim/guest/system/routine.h"
 
 namespace mneme::sim::guest {
 
@@ -27,6 +30,10 @@ class Servers {
   std::optional<Verdict> wait_for_start(Env& env);
   // Waits after the healing until all servers are back, and a crash loop would have shown.
   std::optional<Verdict> wait_for_recovery(Env& env);
+  // After all other checks: waits for the servers of which these have shown nothing. The result may be inconclusive.
+  std::optional<Verdict> wait_for_routines(Env& env);
+  // Call last: ends the machines that faults spare.
+  void release() { is_released_ = true; }
   // Sends SIGTERM to the servers, and gives them some seconds to end.
   void shut_down(Env& env);
   // The violation to report if no server listens at all, and clients have failed for that reason.
@@ -43,23 +50,40 @@ class Servers {
     bool must_listen = false;
     bool is_prepared = false;
     bool is_shut_down = false;
-    WorldTime started_at = 0;  // of the newest process
+    bool has_started = false;
+    bool is_completed = false;
+    bool has_said_ready = false;  // of the newest process, like the next two
+    WorldTime started_at = 0;
+    uint64_t disk_errors = 0;  // before it
+    Routine routine = {};
   };
 
   Result<void> serve(Env& env, Process& process);
+  void serve_spared(Env& env, Process& process);
+  void wait_for_dependencies(Env& env, const Server& server);
+  Hooks hooks_of(Env& env, Process& process);
   Exit run_commands(Env& env, Process& process, bool is_new_disk);
-  Result<void> judge_end(const Process& process, const Exit& exit, bool disk_has_failed);
+  bool fault_explains(const Process& process, std::string_view what);
+  std::string lack_of_excuse(const Process& process, std::string_view key) const;
+  Result<void> judge_end(const Process& process, const Exit& exit);
   static bool listens(const Process& process);
+  bool is_damaged(const Process& process) const;
+  // Suspends until the health check passes; false: it has not within `limit`.
+  bool becomes_healthy(Env& env, const Process& process, WorldTime limit);
+  std::optional<Verdict> wait_for_health(Env& env, WorldTime limit);
   // Waits until `holds` is true of all servers. Returns one of which it is false after `limit`, or null.
   const Process* wait_for_all(Env& env, WorldTime limit, const std::function<bool(const Process&)>& holds);
   Verdict not_started(const Process& process, std::string_view what) const;
 
+  const Scenario& scenario_;
   Launcher& launcher_;
   const PreparedDisks* const disks_;
   const bool only_prepare_;                  // the preparation needs no running server
   std::vector<Process> processes_;           // by machine, from 0
   std::optional<WorldTime> excused_uptime_;  // the longest life of a process whose end a fault has explained
   bool shutting_down_ = false;
+  bool is_in_overtime_ = false;  // only wait_for_routines() keeps the run going
+  bool is_released_ = false;
 };
 
 }  // namespace mneme::sim::guest

@@ -1,0 +1,344 @@
+#include "cmd/systems/containers/compose.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <charconv>
+
+#include "cmd/common/child_program.h"
+#include "cmd/input/values.h"
+#include "cmd/systems/containers/compose_reader.h"
+#include "cmd/systems/containers/container.h"
+#include "cmd/systems/guest_tests.h"
+#include "core/base/text.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+constexpr size_t kMostMachines = 60;
+constexpr const char* kTestFolder = "/opt/antithesis/test/v1";
+
+// The keys of a service, with a blank before and behind each.
+constexpr std::string_view kHonouredKeys =
+    " build command configs container_name depends_on deploy entrypoint env_file environment healthcheck hostname image"
+    " links networks profiles restart scale secrets tmpfs ulimits user volumes working_dir ";
+constexpr std::string_view kKeysWithoutMeaning =  // in a simulation
+    " annotations attach develop expose init labels logging platform ports pull_policy stdin_open tty ";
+constexpr std::string_view kIgnoredKeys =  // each gets a remark
+    " blkio_config cap_add cap_drop cgroup cgroup_parent cpu_count cpu_percent cpu_period cpu_quota cpu_shares cpus "
+    "cpuset"
+    " dns dns_opt dns_search domainname external_links extra_hosts group_add mac_address mem_limit mem_reservation"
+    " mem_swappiness memswap_limit oom_kill_disable oom_score_adj pids_limit privileged read_only runtime security_opt"
+    " shm_size stop_grace_period stop_signal storage_opt sysctls userns_mode ";
+constexpr std::string_view kRefusedKeys =
+    " devices extends gpus ipc network_mode pid post_start pre_stop uts volumes_from ";
+
+bool is_among(std::string_view keys, const std::string& key) {
+  return !key.contains(' ') && keys.contains(" " + key + " ");
+}
+
+bool is_host_name(std::string_view name) {
+  constexpr size_t kMostBytes = 63;
+  const auto is_plain = [](char c) { return is_digit(c) || (to_lower(c) >= 'a' && to_lower(c) <= 'z'); };
+  return !name.empty() && name.size() <= kMostBytes && is_plain(name[0]) &&
+         std::ranges::all_of(name, [&](char c) { return is_plain(c) || c == '-' || c == '_' || c == '.'; });
+}
+
+class ComposeParser {
+ public:
+  ComposeParser(ComposeReader reader, const Yaml& top, const std::function<decltype(find_image)>& find)
+      : reader_(std::move(reader)), top_(top), find_(find), servers_(file_.scenario.servers) {}
+
+  Result<ComposeFile> parse() {
+    const Yaml* services = top_.find("services");
+    if (!services || services->kind != Yaml::Kind::kMap)
+      return reader_.wrong(top_, "this is no Compose file: it has no map `services`");
+    for (const Yaml& node : top_.items)
+      if (!node.key.starts_with("x-") &&
+          !is_among(" configs name networks secrets services version volumes ", node.key))
+        return reader_.wrong(
+            node, fmt::format("the key '{}' is not supported; `docker compose config` writes a file without `include`",
+                              node.key));
+    for (const Yaml& service : services->items)
+      if (TRY(is_enabled(service))) TRY(read_service(service));
+    if (servers_.empty())
+      return reader_.wrong(*services, "no service is to start; set COMPOSE_PROFILES if all have profiles");
+    std::ranges::stable_partition(servers_, [](const sim::guest::Server& server) { return server.tests.empty(); });
+    TRY(connect_services(*services));
+    sim::guest::Scenario& scenario = file_.scenario;
+    scenario.what = fmt::format("{} containers of a Compose file", servers_.size());
+    scenario.is_compose_file = true;
+    spare_test_machines(scenario);
+    scenario.awaits_setup_complete = may_send_setup_complete(scenario);
+    if (const Yaml* own = top_.find("x-mneme")) TRY(read_settings(*own));
+    scenario.remarks = std::move(reader_.remarks);
+    return std::move(file_);
+  }
+
+ private:
+  Result<bool> is_enabled(const Yaml& service) {
+    const std::vector<std::string> profiles = TRY(reader_.texts(service, "profiles"));
+    const std::vector<std::string> chosen = split_list({reader_.variable("COMPOSE_PROFILES").value_or("")});
+    return profiles.empty() || std::ranges::find_first_of(profiles, chosen) != profiles.end();
+  }
+
+  void ignore(const Yaml& node) {
+    reader_.remarks.insert(fmt::format("{}{} has no effect in the simulation", reader_.place_of(node), node.key));
+  }
+
+  Result<void> check_keys(const Yaml& service) {
+    if (service.kind != Yaml::Kind::kMap) return reader_.wrong(service, "a service must be a map with the key `image`");
+    for (const Yaml& node : service.items) {
+      if (node.key.starts_with("x-") || is_among(kHonouredKeys, node.key) || is_among(kKeysWithoutMeaning, node.key))
+        continue;
+      if (is_among(kRefusedKeys, node.key) && node.text != "bridge")
+        return reader_.wrong(node,
+                             fmt::format("{} is not supported: {}", node.key,
+                                         node.key == "extends" ? "`docker compose config` writes a file without it"
+                                                               : "each service is a machine of its own"));
+      if (!is_among(kIgnoredKeys, node.key) && node.text != "bridge")
+        return reader_.wrong(node, fmt::format("unknown key '{}' of a service", node.key));
+      ignore(node);
+    }
+    for (const auto& [key, honoured] : {std::pair("deploy", "replicas"), std::pair("ulimits", "nofile")})
+      for (const Yaml& node : service.find(key) ? service.find(key)->items : std::vector<Yaml>())
+        if (node.key != honoured) ignore(node);
+    return {};
+  }
+
+  Result<uint64_t> number(const Yaml* node, uint64_t missing, uint64_t highest) {
+    if (!node) return missing;
+    const std::string text = TRY(reader_.text(*node));
+    uint64_t given = 0;
+    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), given);
+    if (error == std::errc() && *end == '\0' && given <= highest) return given;
+    return reader_.wrong(*node, fmt::format("{} must be a whole number of up to {}", node->key, highest));
+  }
+
+  Result<Image> image_of(const Yaml& service) {
+    std::string name = TRY(reader_.text(service, "image"));
+    if (name.empty() && !service.find("build"))
+      return reader_.wrong(service, fmt::format("the service {} needs an image", service.key));
+    if (name.empty()) {
+      std::string project = TRY(reader_.text(top_, "name"));
+      if (project.empty()) project = reader_.path_of(".").parent_path().filename();
+      name = project + "-" + service.key;
+      std::ranges::transform(name, name.begin(), [](char c) { return to_lower(c); });
+    }
+    Result<Image> image = find_(name, reader_.folder());
+    if (image) return image;
+    const std::string first =
+        service.find("build") ? "docker compose build " + service.key : "docker pull " + shell_word(name);
+    return reader_.wrong(service.find("image") ? *service.find("image") : service,
+                         fmt::format("{}: {}{}", name, image.error().message,
+                                     image.error().code == ErrorCode::kNotFound ? ", after `" + first + "`" : ""));
+  }
+
+  Result<sim::guest::Command> command_of(const Yaml& service, const Image& image) {
+    constexpr uint64_t kUsualDescriptors = 4096, kMostDescriptors = 65'536;
+    sim::guest::Command command;
+    const bool has_entrypoint = service.find("entrypoint") != nullptr;  // it cancels the image's command
+    command.arguments = has_entrypoint ? TRY(reader_.command(service, "entrypoint")) : image.entrypoint;
+    std::erase(command.arguments, "");
+    const std::vector<std::string> rest =
+        has_entrypoint || service.find("command") ? TRY(reader_.command(service, "command")) : image.command;
+    command.arguments.insert(command.arguments.end(), rest.begin(), rest.end());
+    if (command.arguments.empty())
+      return reader_.wrong(service, fmt::format("neither {} nor its image has a command", service.key));
+    const Yaml* limit = service.find("ulimits") ? service.find("ulimits")->find("nofile") : nullptr;
+    command.descriptors =
+        std::min(TRY(number(limit && limit->find("soft") ? limit->find("soft") : limit, kUsualDescriptors, INT64_MAX)),
+                 kMostDescriptors);
+    Variables variables = TRY(reader_.environment(service));
+    const Result<sim::guest::Container> container =
+        container_of(image, TRY(reader_.text(service, "user")), TRY(reader_.text(service, "working_dir")), variables);
+    if (!container) return reader_.wrong(service, container.error().message);
+    command.container = *container;
+    command.container->volumes = TRY(read_volumes(reader_, top_, service));
+    command.container->host_name = TRY(reader_.text(service, "hostname"));
+    for (const auto& [name, value] : variables) command.environment.push_back(fmt::format("{}={}", name, value));
+    return command;
+  }
+
+  Result<std::optional<sim::guest::HealthCheck>> health_check_of(const Yaml& service, const Image& image) {
+    const Yaml none, &given = service.find("healthcheck") ? *service.find("healthcheck") : none;
+    std::vector<std::string> test = given.find("test") ? TRY(reader_.texts(given, "test")) : image.health_test;
+    if (given.find("test") && given.find("test")->kind == Yaml::Kind::kText) test.emplace(test.begin(), "CMD-SHELL");
+    if (test.empty() || test[0] == "NONE" || TRY(reader_.flag(given, "disable", false))) return std::nullopt;
+    const std::string line = fmt::format("{}", fmt::join(test.begin() + 1, test.end(), " "));
+    if (test.size() < 2 || (test[0] != "CMD" && test[0] != "CMD-SHELL") ||
+        line.size() > sim::guest::kMostErrandBytes / 2)
+      return reader_.wrong(service.find("healthcheck") ? given : service,
+                           R"(a health check must be ["CMD", PROGRAM...] or ["CMD-SHELL", LINE], of up to 32 KiB)");
+    sim::guest::HealthCheck check{test[0] == "CMD" ? std::vector(test.begin() + 1, test.end())
+                                                   : std::vector<std::string>{"/bin/sh", "-c", line}};
+    if (const Yaml* timeout = given.find("timeout")) {
+      const Result<int64_t> time = parse_duration(TRY(reader_.text(*timeout)));
+      if (!time) return reader_.wrong(*timeout, time.error().message);
+      if (*time > 0) check.timeout = *time;
+    }
+    return check;
+  }
+
+  Result<void> read_service(const Yaml& service) {
+    if (!is_host_name(service.key) || service.key == "admin1")
+      return reader_.wrong(service,
+                           "the name of a service has up to 63 letters, digits, '-', '_' and '.', and is not admin1");
+    TRY(check_keys(service));
+    const Image image = TRY(image_of(service));
+    sim::guest::Server server{.group = service.key,
+                              .program = {TRY(command_of(service, image))},
+                              .health = TRY(health_check_of(service, image))};
+    const Result<std::vector<sim::guest::TestCommand>> tests = find_test_commands(server.program.command, kTestFolder);
+    if (!tests) return reader_.wrong(service, tests.error().message);
+    server.tests = *tests;
+    server.may_complete = server.tests.empty();
+    const Yaml* replicas = service.find("deploy") ? service.find("deploy")->find("replicas") : nullptr;
+    const uint64_t count = TRY(number(replicas ? replicas : service.find("scale"), 1, kMostMachines));
+    for (uint64_t n = 1; n <= count; ++n) {
+      server.name = count == 1 ? service.key : fmt::format("{}-{}", service.key, n);
+      if (servers_.size() == kMostMachines || std::ranges::count(servers_, server.name, &sim::guest::Server::name) > 0)
+        return reader_.wrong(service, fmt::format("{} is there twice, or beyond the limit of {} containers",
+                                                  server.name, kMostMachines));
+      sim::guest::Command& command = servers_.emplace_back(server).program.command;
+      const std::string& host_name = command.container->host_name;
+      command.environment.push_back("HOSTNAME=" + (host_name.empty() ? server.name : host_name));
+    }
+    return {};
+  }
+
+  std::vector<uint32_t> machines_of(std::string_view service) const {
+    std::vector<uint32_t> machines;
+    for (uint32_t n = 1; n <= servers_.size(); ++n)
+      if (servers_[n - 1].group == service || servers_[n - 1].name == service) machines.push_back(n);
+    return machines;
+  }
+
+  // Pairs of a service and another name of it.
+  Result<std::vector<std::pair<std::string, std::string>>> aliases_in(const Yaml& service) {
+    std::vector<std::pair<std::string, std::string>> aliases{{service.key, service.key}};
+    for (const char* key : {"hostname", "container_name"})
+      if (service.find(key)) aliases.emplace_back(service.key, TRY(reader_.text(service, key)));
+    for (const std::string& link : TRY(reader_.texts(service, "links")))
+      aliases.emplace_back(link.substr(0, link.find(':')), link.substr(link.find(':') + 1));
+    for (const Yaml& network : service.find("networks") ? service.find("networks")->items : std::vector<Yaml>()) {
+      for (const std::string& alias : TRY(reader_.texts(network, "aliases"))) aliases.emplace_back(service.key, alias);
+      for (const Yaml& node : network.items)
+        if (node.key != "aliases") ignore(node);
+    }
+    return aliases;
+  }
+
+  Result<void> read_dependencies(const Yaml& service, sim::guest::Server& server) {
+    using Until = sim::guest::Dependency::Until;
+    const std::map<std::string, Until> conditions{{"", Until::kStarted},
+                                                  {"service_started", Until::kStarted},
+                                                  {"service_healthy", Until::kHealthy},
+                                                  {"service_completed_successfully", Until::kCompleted}};
+    for (const std::string& name : TRY(reader_.texts(service, "depends_on"))) {
+      const Yaml &all = *service.find("depends_on"), &entry = all.find(name) ? *all.find(name) : all;
+      const auto condition = conditions.find(TRY(reader_.text(entry, "condition")));
+      if (condition == conditions.end())
+        return reader_.wrong(entry,
+                             "condition must be service_started, service_healthy or service_completed_successfully");
+      if (machines_of(name).empty() && TRY(reader_.flag(entry, "required", true)))
+        return reader_.wrong(entry, fmt::format("there is no service '{}' that starts", name));
+      for (const uint32_t machine : machines_of(name)) {
+        if (condition->second == Until::kHealthy && !servers_[machine - 1].health)
+          return reader_.wrong(entry, name + " has no health check");
+        server.dependencies.push_back({machine, condition->second});
+      }
+    }
+    return {};
+  }
+
+  Result<void> check_for_cycle(const Yaml& services) const {
+    std::set<uint32_t> started;
+    const auto is_met = [&](const sim::guest::Dependency& dependency) { return started.contains(dependency.machine); };
+    for (size_t round = 0; round < servers_.size() && started.size() < servers_.size(); ++round)
+      for (uint32_t n = 1; n <= servers_.size(); ++n)
+        if (std::ranges::all_of(servers_[n - 1].dependencies, is_met)) started.insert(n);
+    for (uint32_t n = 1; n <= servers_.size(); ++n)
+      if (const std::string& name = servers_[n - 1].group; !started.contains(n))
+        return reader_.wrong(*services.find(name), name + " can never start, because depends_on has a cycle");
+    return {};
+  }
+
+  Result<void> connect_services(const Yaml& services) {
+    constexpr size_t kMostAliases = 1000;
+    std::set<std::pair<uint32_t, std::string>> aliases;
+    std::vector<sim::guest::Container*> containers;
+    for (sim::guest::Server& server : servers_) {
+      const Yaml& service = *services.find(server.group);
+      TRY(read_dependencies(service, server));
+      containers.push_back(&*server.program.command.container);
+      for (const auto& [whose, alias] : TRY(aliases_in(service))) {
+        if (!is_host_name(alias) || aliases.size() > kMostAliases)
+          return reader_.wrong(service, fmt::format("'{}' is no host name, or one too many", alias));
+        for (const uint32_t machine : machines_of(whose))
+          if (alias != servers_[machine - 1].name) aliases.emplace(machine, alias);
+      }
+    }
+    for (sim::guest::Server& server : servers_) server.program.command.aliases = {aliases.begin(), aliases.end()};
+    settle_volumes(containers);
+    return check_for_cycle(services);
+  }
+
+  Result<void> read_allowance(const Yaml& section, const Yaml& node) {
+    for (const std::string& name : TRY(reader_.texts(section, node.key))) {
+      if (machines_of(name).empty())
+        return reader_.wrong(node, fmt::format("there is no service '{}' that starts", name));
+      for (const uint32_t machine : machines_of(name)) {
+        sim::guest::Server& server = servers_[machine - 1];
+        server.may_crash = true;
+        if (node.key == "may_crash") continue;
+        server.restart = sim::guest::Restart::kAlways;
+        server.listens = false;
+      }
+    }
+    return {};
+  }
+
+  // Options may stand under the names of their sections.
+  Result<void> read_settings(const Yaml& section) {
+    sim::guest::Scenario& scenario = file_.scenario;
+    if (section.kind != Yaml::Kind::kMap && section.kind != Yaml::Kind::kNull)
+      return reader_.wrong(section, section.key + " must be a map of options");
+    for (const Yaml& node : section.items) {
+      if (node.key == "faults") {
+        file_.lists_faults = scenario.damages_disk = true;
+        scenario.loses_power = node.find("power_losses") && node.find("power_losses")->text != "0";
+      }
+      if (node.key == "faults" || node.kind == Yaml::Kind::kMap) {
+        TRY(read_settings(node));
+      } else if (node.key == "setup_complete") {
+        scenario.awaits_setup_complete = TRY(reader_.flag(section, node.key, true));
+        scenario.ignores_setup_complete = !scenario.awaits_setup_complete;
+      } else if (node.key == "may_fail" || node.key == "may_crash") {
+        TRY(read_allowance(section, node));
+      } else {
+        const std::vector<std::string> range = TRY(reader_.texts(section, node.key));
+        file_.options.push_back({reader_.place_of(node), node.key, fmt::format("{}", fmt::join(range, ".."))});
+      }
+    }
+    return {};
+  }
+
+  ComposeReader reader_;
+  const Yaml& top_;
+  const std::function<decltype(find_image)>& find_;
+  ComposeFile file_;
+  std::vector<sim::guest::Server>& servers_;  // of file_
+};
+
+}  // namespace
+
+Result<ComposeFile> read_compose(const std::string& where, std::string_view text,
+                                 const std::function<decltype(find_image)>& find) {
+  const Yaml top = TRY(parse_yaml(where, text));
+  return ComposeParser(TRY(ComposeReader::open(where)), top, find).parse();
+}
+
+}  // namespace mneme::cmd

@@ -1,0 +1,26 @@
+// Reads a Compose file as a scenario, in which each service is a machine (docs/reference/CONTAINERS.md).
+#pragma once
+
+#include "cmd/systems/containers/images.h"
+#include "sim/guest/scenario.h"
+
+namespace mneme::cmd {
+
+struct ComposeFile {
+  // As for --set; from the key x-mneme.
+  struct Option {
+    std::string place;  // "WHERE:LINE: "
+    std::string name;
+    std::string value;
+  };
+
+  sim::guest::Scenario scenario;
+  std::vector<Option> options;
+  bool lists_faults = false;
+};
+
+// `where`: the path of the file. kInvalid: the sentence names file and line.
+Result<ComposeFile> read_compose(const std::string& where, std::string_view text,
+                                 const std::function<decltype(find_image)>& find = find_image);
+
+}  // namespace mneme::cmd

@@ -1,0 +1,56 @@
+// Reads the values of a Compose file (compose.h), with their variables filled in.
+//
+// All errors are kInvalid, and name file and line. A key that is missing gives an empty value.
+#pragma once
+
+#include <filesystem>
+#include <set>
+
+#include "cmd/systems/containers/variables.h"
+#include "cmd/systems/containers/yaml.h"
+#include "sim/guest/command.h"
+
+namespace mneme::cmd {
+
+class ComposeReader {
+ public:
+  // Reads the file ".env" beside the Compose file `where`. The variables of this process come before its own.
+  static Result<ComposeReader> open(const std::string& where);
+
+  std::string place_of(const Yaml& node) const;  // "WHERE:LINE: "
+  std::unexpected<Error> wrong(const Yaml& node, std::string_view what) const;
+  const std::filesystem::path& folder() const { return folder_; }
+  std::filesystem::path path_of(const std::string& given) const;  // absolute
+  std::optional<std::string> variable(const std::string& name) const;
+
+  Result<std::string> text(const Yaml& node);
+  Result<std::string> text(const Yaml& map, std::string_view key);
+  Result<bool> flag(const Yaml& map, std::string_view key, bool missing);
+  // A list of texts, one text, or the keys of a map.
+  Result<std::vector<std::string>> texts(const Yaml& map, std::string_view key);
+  // A list, or a line that is split into words.
+  Result<std::vector<std::string>> command(const Yaml& map, std::string_view key);
+  // Of the keys env_file and environment.
+  Result<Variables> environment(const Yaml& service);
+
+  std::set<std::string> remarks;  // about what is not honoured
+
+ private:
+  explicit ComposeReader(const std::string& where)
+      : where_(where), folder_(std::filesystem::path(where).parent_path()) {}
+  Result<void> add_file(const Yaml& entry, Variables& variables);
+  Result<void> count(const Yaml& node, size_t bytes);
+
+  std::string where_;
+  std::filesystem::path folder_;
+  Variables variables_;  // of .env
+  size_t bytes_ = 0;     // of all texts so far
+};
+
+// Reads the keys volumes, tmpfs, configs and secrets of a service in the file `top`. Until settle_volumes(), a volume
+// that others may share has the kind kShared.
+Result<std::vector<sim::guest::Volume>> read_volumes(ComposeReader& reader, const Yaml& top, const Yaml& service);
+// Puts the volumes that only one machine uses on its disk.
+void settle_volumes(const std::vector<sim::guest::Container*>& containers);
+
+}  // namespace mneme::cmd

@@ -1,0 +1,132 @@
+// Reads the volumes of a Compose file. Guests never write to the host's files.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <ranges>
+
+#include "cmd/systems/containers/compose_reader.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+namespace fs = std::filesystem;
+using sim::guest::Volume;
+
+// A copy is made at each start of a machine.
+constexpr uint64_t kMostCopiedBytes = 64 << 20, kMostCopiedFiles = 5000;
+
+struct Mount {
+  std::string type;
+  std::string source;
+  std::string target;
+  bool is_read_only = false;
+};
+
+bool is_small(const fs::path& path) {
+  std::error_code error;
+  if (!fs::is_directory(path, error)) return fs::file_size(path, error) <= kMostCopiedBytes;
+  uint64_t bytes = 0, files = 0;
+  for (fs::recursive_directory_iterator at(path, error); !error && at != end(at); at.increment(error)) {
+    if (fs::is_regular_file(at->symlink_status(error))) bytes += at->file_size(error);
+    if (bytes > kMostCopiedBytes || ++files > kMostCopiedFiles) return false;
+  }
+  return !error;
+}
+
+Result<Mount> read_mount(ComposeReader& reader, const Yaml& entry) {
+  if (entry.kind == Yaml::Kind::kMap)
+    return Mount{TRY(reader.text(entry, "type")), TRY(reader.text(entry, "source")), TRY(reader.text(entry, "target")),
+                 TRY(reader.flag(entry, "read_only", false))};
+  const std::string text = TRY(reader.text(entry));
+  std::vector<std::string> parts;
+  for (const auto part : std::views::split(text, ':')) parts.emplace_back(part.begin(), part.end());
+  if (parts.size() == 1) parts.emplace(parts.begin());
+  parts.resize(3);
+  const bool is_path = parts[0].find_first_of("./~") == 0;
+  return Mount{is_path ? "bind" : "volume", parts[0], parts[1], ("," + parts[2] + ",").contains(",ro,")};
+}
+
+// `kind`: "configs" or "secrets".
+Result<Mount> read_file_mount(ComposeReader& reader, const Yaml& top, const std::string& kind, const Yaml& entry) {
+  const std::string name = TRY(entry.kind == Yaml::Kind::kMap ? reader.text(entry, "source") : reader.text(entry));
+  const Yaml* defined = top.find(kind) ? top.find(kind)->find(name) : nullptr;
+  const std::string file = defined ? TRY(reader.text(*defined, "file")) : "",
+                    target = TRY(reader.text(entry, "target"));
+  if (std::error_code ignored; file.empty() || !fs::exists(reader.path_of(file), ignored))
+    return reader.wrong(
+        entry, fmt::format("'{}' needs an entry under {} whose key `file` names a file that exists", name, kind));
+  return Mount{"bind", file, fs::path(kind == "secrets" ? "/run/secrets" : "/") / (target.empty() ? name : target),
+               true};
+}
+
+Result<void> add_volume(ComposeReader& reader, const Yaml& entry, const Mount& mount, std::vector<Volume>& volumes) {
+  std::string target = fs::path(mount.target + "/").lexically_normal();
+  target.pop_back();
+  if (!target.starts_with('/')) return reader.wrong(entry, "the target of a volume must be an absolute path below /");
+  if (mount.type != "bind" && mount.type != "volume" && mount.type != "tmpfs")
+    return reader.wrong(entry, "the type of a volume must be bind, volume or tmpfs");
+  std::error_code ignored;
+  const fs::path path = reader.path_of(mount.source);
+  const auto is_below = [&](std::string_view folder) { return (target + "/").starts_with(folder); };
+  const auto remark = [&](std::string_view what) {
+    reader.remarks.insert(fmt::format("{}the volume {} {}", reader.place_of(entry), target, what));
+  };
+  if (std::ranges::any_of(std::array{"/dev/", "/proc/", "/sys/"}, is_below) ||
+      (mount.type == "bind" && fs::is_other(path, ignored)))
+    remark("is left out: a machine has its own devices and sockets");
+  else if (mount.type != "bind")
+    volumes.push_back({mount.type == "tmpfs"  ? Volume::Kind::kMemory
+                       : mount.source.empty() ? Volume::Kind::kFolder
+                                              : Volume::Kind::kShared,
+                       mount.source, target});
+  else if (!fs::exists(path, ignored) || (fs::is_directory(path, ignored) && fs::is_empty(path, ignored)))
+    volumes.push_back({Volume::Kind::kShared, path / "", target});
+  else if (!mount.is_read_only && is_small(path))
+    volumes.push_back({Volume::Kind::kCopy, path, target});
+  else
+    volumes.push_back({Volume::Kind::kReadOnly, path, target});
+  if (!mount.is_read_only && !volumes.empty() && volumes.back().target == target &&
+      volumes.back().kind == Volume::Kind::kReadOnly)
+    remark(fmt::format("is read-only, because it has more than {} MiB or {} files", kMostCopiedBytes >> 20,
+                       kMostCopiedFiles));
+  return {};
+}
+
+}  // namespace
+
+Result<std::vector<Volume>> read_volumes(ComposeReader& reader, const Yaml& top, const Yaml& service) {
+  constexpr size_t kMostEntries = 100;
+  std::vector<Volume> volumes;
+  for (const std::string key : {"volumes", "configs", "secrets", "tmpfs"}) {
+    const Yaml* list = service.find(key);
+    if (!list) continue;
+    if (list->kind == Yaml::Kind::kMap || list->items.size() > kMostEntries)
+      return reader.wrong(*list, fmt::format("{} must be a list of up to {} entries", key, kMostEntries));
+    for (const Yaml& entry : list->kind == Yaml::Kind::kList ? list->items : std::vector{*list}) {
+      const std::string folder = key == "tmpfs" ? TRY(reader.text(entry)) : "";
+      const Mount mount = key == "tmpfs"     ? Mount{key, "", folder.substr(0, folder.find(':'))}
+                          : key == "volumes" ? TRY(read_mount(reader, entry))
+                                             : TRY(read_file_mount(reader, top, key, entry));
+      TRY(add_volume(reader, entry, mount, volumes));
+    }
+  }
+  std::ranges::stable_sort(volumes, {}, &Volume::target);
+  return volumes;
+}
+
+void settle_volumes(const std::vector<sim::guest::Container*>& containers) {
+  std::map<std::string, std::set<size_t>> users;  // by source
+  for (size_t i = 0; i < containers.size(); ++i)
+    for (const Volume& volume : containers[i]->volumes)
+      if (volume.kind == Volume::Kind::kShared) users[volume.source].insert(i);
+  for (sim::guest::Container* container : containers)
+    for (Volume& volume : container->volumes) {
+      if (volume.kind != Volume::Kind::kShared) continue;
+      const auto used = users.find(volume.source);
+      if (used->second.size() == 1) volume.kind = Volume::Kind::kFolder;
+      volume.source = std::to_string(std::distance(users.begin(), used));
+    }
+}
+
+}  // namespace mneme::cmd

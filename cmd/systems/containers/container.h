@@ -1,0 +1,19 @@
+// Makes the container of a machine from an image, for Compose files and for the key `image` of a scenario.
+#pragma once
+
+#include "cmd/systems/containers/images.h"
+#include "cmd/systems/containers/variables.h"
+#include "sim/guest/command.h"
+#include "sim/guest/host_fd.h"
+
+namespace mneme::cmd {
+
+// `user`, such as "redis" or "7:7", and `directory`: empty for those of the image. Adds the image's variables, HOME and
+// PATH to `variables`, unless they are there. kInvalid: the image has no such user.
+Result<sim::guest::Container> container_of(const Image& image, const std::string& user, const std::string& directory,
+                                           Variables& variables);
+
+// Opens a file with O_PATH that the machine will have at this absolute path; none: there is none.
+sim::guest::HostFd open_in_machine(const sim::guest::Command& command, const std::string& path);
+
+}  // namespace mneme::cmd

@@ -1,0 +1,28 @@
+// The small languages within a Compose file: variables, files of variables, and commands. All errors are kInvalid.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/base/error.h"
+
+namespace mneme::cmd {
+
+using Variables = std::map<std::string, std::string>;  // by name
+// Nothing: the variable is not set.
+using LookUpVariable = std::function<std::optional<std::string>(const std::string& name)>;
+
+// Replaces $$, $NAME, ${NAME}, and ${NAME-TEXT} with one of - :- + :+ ? :? as in a shell. A variable that is not set is
+// empty.
+Result<std::string> with_variables(std::string_view text, const LookUpVariable& look_up);
+
+// Parses lines such as NAME=value, `export NAME="a $B"` and NAME='text'. An error begins with "WHERE:LINE: ".
+Result<Variables> parse_variables(std::string_view where, std::string_view text, const LookUpVariable& look_up);
+
+// Splits at blanks, and removes quotes and backslashes as a shell does.
+Result<std::vector<std::string>> split_command(std::string_view line);
+
+}  // namespace mneme::cmd

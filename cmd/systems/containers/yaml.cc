@@ -1,0 +1,162 @@
+#include "cmd/systems/containers/yaml.h"
+
+#include <fmt/format.h>
+#include <yaml.h>
+
+#include <algorithm>
+#include <map>
+#include <set>
+
+#include "cmd/input/text_file.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+class YamlReader {
+ public:
+  YamlReader(std::string_view where, std::string_view text) : where_(where), text_(text) {
+    yaml_parser_initialize(&parser_);
+    yaml_parser_set_input_string(&parser_, reinterpret_cast<const unsigned char*>(text.data()), text.size());
+  }
+  ~YamlReader() {
+    yaml_event_delete(&event_);
+    yaml_parser_delete(&parser_);
+  }
+  YamlReader(const YamlReader&) = delete;
+
+  Result<Yaml> document() {
+    Yaml top;
+    TRY(advance());  // to the start of the stream
+    while (TRY(advance()) == YAML_DOCUMENT_START_EVENT) {
+      TRY(advance());
+      if (Yaml next = TRY(value(0)); top.kind == Yaml::Kind::kNull)
+        top = std::move(next);
+      else if (next.kind != Yaml::Kind::kNull)
+        return wrong(next.line, "a second document begins here; keep only one");
+      TRY(advance());
+    }
+    return top;
+  }
+
+ private:
+  struct Size {
+    size_t values = 0;
+    size_t bytes = 0;
+    size_t depth = 0;  // the greatest so far
+  };
+
+  std::unexpected<Error> wrong(size_t line, std::string_view what) const {
+    return fail(ErrorCode::kInvalid, fmt::format("{}:{}: {}", where_, line, what));
+  }
+
+  Result<yaml_event_type_t> advance() {
+    yaml_event_delete(&event_);
+    if (yaml_parser_parse(&parser_, &event_)) return event_.type;
+    const std::string_view problem = parser_.problem ? parser_.problem : "no memory";
+    if (parser_.error == YAML_READER_ERROR)
+      return wrong(1 + static_cast<size_t>(std::ranges::count(text_.substr(0, parser_.problem_offset), '\n')),
+                   fmt::format("{}; save the file as UTF-8", problem));
+    const std::vector<std::string_view> lines = lines_of(text_);
+    const size_t line = parser_.problem_mark.line;
+    const bool has_tab = line < lines.size() && lines[line].contains('\t');
+    return wrong(line + 1,
+                 fmt::format("{}{}", problem, has_tab ? "; YAML is indented with blanks, not with tabs" : ""));
+  }
+
+  Result<void> count(size_t line, Size more) {
+    size_ = {size_.values + more.values, size_.bytes + more.bytes, std::max(size_.depth, more.depth)};
+    if (size_.depth > kMaxYamlDepth)
+      return wrong(line, fmt::format("values are nested deeper than the limit of {}", kMaxYamlDepth));
+    if (size_.values <= kMaxYamlValues && size_.bytes <= kMaxYamlTextBytes) return {};
+    return wrong(line, fmt::format("with its aliases, the file is beyond the limit of {} values or {} MiB",
+                                   kMaxYamlValues, kMaxYamlTextBytes >> 20));
+  }
+
+  static std::string text_of(const yaml_char_t* text) { return text ? reinterpret_cast<const char*>(text) : ""; }
+
+  // Reads the value that begins with the present event.
+  Result<Yaml> value(size_t depth) {
+    Yaml node{.line = event_.start_mark.line + 1};
+    if (event_.type == YAML_ALIAS_EVENT) {
+      const auto found = anchors_.find(text_of(event_.data.alias.anchor));
+      if (found == anchors_.end()) return wrong(node.line, "this alias has no anchor above it");
+      const auto& [copy, size] = found->second;
+      TRY(count(node.line, {size.values, size.bytes, depth + size.depth}));
+      return copy;
+    }
+    const Size before = std::exchange(size_, {size_.values, size_.bytes, depth});
+    const std::string anchor = text_of(event_.type == YAML_SCALAR_EVENT           ? event_.data.scalar.anchor
+                                       : event_.type == YAML_SEQUENCE_START_EVENT ? event_.data.sequence_start.anchor
+                                                                                  : event_.data.mapping_start.anchor);
+    if (event_.type == YAML_SCALAR_EVENT) read_scalar(node);
+    TRY(count(node.line, {1, node.text.size()}));
+    if (event_.type != YAML_SCALAR_EVENT)
+      TRY(event_.type == YAML_SEQUENCE_START_EVENT ? read_list(node, depth) : read_map(node, depth));
+    if (!anchor.empty()) {
+      const Size own{size_.values - before.values, size_.bytes - before.bytes, size_.depth - depth};
+      anchors_[anchor] = {node, own};
+    }
+    size_.depth = std::max(size_.depth, before.depth);
+    return node;
+  }
+
+  void read_scalar(Yaml& node) const {
+    node.text.assign(reinterpret_cast<const char*>(event_.data.scalar.value), event_.data.scalar.length);
+    const bool says_null = node.text.empty() || node.text == "~" || node.text == "null";
+    if (!says_null || event_.data.scalar.style != YAML_PLAIN_SCALAR_STYLE) node.kind = Yaml::Kind::kText;
+  }
+
+  Result<void> read_list(Yaml& node, size_t depth) {
+    node.kind = Yaml::Kind::kList;
+    while (TRY(advance()) != YAML_SEQUENCE_END_EVENT) node.items.push_back(TRY(value(depth + 1)));
+    return {};
+  }
+
+  Result<void> read_map(Yaml& node, size_t depth) {
+    node.kind = Yaml::Kind::kMap;
+    std::set<std::string> keys;
+    std::vector<Yaml> merged;
+    while (TRY(advance()) != YAML_MAPPING_END_EVENT) {
+      const Yaml key = TRY(value(depth + 1));
+      TRY(advance());
+      Yaml item = TRY(value(depth + 1));
+      if (key.kind != Yaml::Kind::kText) return wrong(key.line, "a key must be text");
+      if (key.text == "<<") {
+        for (Yaml& one : item.kind == Yaml::Kind::kList ? item.items : std::vector{item}) {
+          if (one.kind != Yaml::Kind::kMap) return wrong(key.line, "<< can merge only maps");
+          std::ranges::move(one.items, std::back_inserter(merged));
+        }
+        continue;
+      }
+      if (!keys.insert(key.text).second)
+        return wrong(key.line, fmt::format("the key '{:.100}' is there twice", key.text));
+      item.key = key.text;
+      item.line = key.line;
+      node.items.push_back(std::move(item));
+    }
+    for (Yaml& item : merged)
+      if (keys.insert(item.key).second) node.items.push_back(std::move(item));
+    return {};
+  }
+
+  const std::string_view where_;
+  const std::string_view text_;
+  yaml_parser_t parser_{};
+  yaml_event_t event_{};
+  Size size_;
+  std::map<std::string, std::pair<Yaml, Size>> anchors_;
+};
+
+}  // namespace
+
+const Yaml* Yaml::find(std::string_view name) const {
+  const auto found = std::ranges::find(items, name, &Yaml::key);
+  return kind != Kind::kMap || found == items.end() || found->kind == Kind::kNull ? nullptr : &*found;
+}
+
+Result<Yaml> parse_yaml(std::string_view where, std::string_view text) {
+  return YamlReader(where, text.empty() ? "\n" : text).document();
+}
+
+}  // namespace mneme::cmd

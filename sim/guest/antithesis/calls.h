@@ -1,0 +1,21 @@
+// Takes what guests say through the SDKs of Antithesis (interface.h), and passes it to Command::hooks.
+#pragma once
+
+#include "sim/guest/call.h"
+
+namespace mneme::sim::guest {
+
+std::string_view sdk_library();  // the file
+// The host's /usr/lib has no place for the library, so calls that name it get kOwnSdkLibrary as argument `at`.
+bool is_sdk_library(std::string_view path);
+int64_t execute_on_sdk_library(Call& call, size_t at);
+
+// What a process writes to sdk.jsonl never reaches the file.
+bool is_sdk_output(const Kernel& kernel, const HostFd& file, const struct stat& status);
+void add_sdk_output(Kernel& kernel, Process& process, std::string_view bytes);
+
+// How many coverage calls a thread may make before others run. All magnitudes are equally likely, so that threads
+// change within short turns, too, and long computations seldom stop.
+int64_t draw_coverage_calls(Env& env);
+
+}  // namespace mneme::sim::guest

@@ -1,0 +1,79 @@
+// What a machine runs (guest.h), and what the simulator learns of it.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/base/time.h"
+
+namespace mneme::sim::guest {
+
+// By the name of a program: addresses of instructions before which its threads let others run.
+using YieldPoints = std::map<std::string, std::vector<uint64_t>>;
+
+struct Volume {
+  enum class Kind : uint8_t {
+    kFolder,    // of the machine's own disk
+    kReadOnly,  // `source` of the host
+    kCopy,      // of `source`, on the machine's disk
+    kMemory,    // empty at each start
+    kShared,    // by all machines that name the same `source`; loses nothing
+  };
+  Kind kind = Kind::kFolder;
+  std::string source;
+  std::string target;  // absolute, and not the root
+};
+
+// A machine whose root directory is an image, which it can change on its disk.
+struct Container {
+  std::string image;            // the folder of the host that has its files
+  std::string directory = "/";  // in which commands begin
+  uint32_t user = 0;            // see machine/calls_users.cc
+  uint32_t group = 0;
+  std::vector<Volume> volumes = {};  // parents first
+  std::string host_name = {};        // empty: that of the machine
+};
+
+struct Exit {
+  int code = 0;      // as a shell reports it: 128 + n after signal n
+  std::string text;  // "ended with exit code 1: " and the last line of output
+};
+
+inline constexpr size_t kMostErrandBytes = 64 << 10;  // of all arguments, with their zero bytes
+
+// A further command for a machine that runs already, as with `docker exec`.
+struct Errand {
+  std::string name;  // begins each line of its output
+  std::vector<std::string> arguments;
+};
+// Suspends until the errand has ended. Nothing: `must_stop` has returned true, and the errand was killed.
+using RunErrand = std::function<std::optional<Exit>(const Errand&, const std::function<bool()>& must_stop)>;
+
+// Each may be empty. Only `beside` may suspend.
+struct Hooks {
+  std::function<void(std::string_view line)> on_output = {};  // of standard output and error, as the trace has it
+  std::function<void(std::string_view what, const std::string& path)> on_file = {};  // see RunTrace::Step
+  // A child process has died of a signal such as SIGSEGV.
+  std::function<void(const std::string& program, int signal)> on_crash = {};
+  std::function<void(std::string_view json)> on_sdk_message = {};  // for these two, see antithesis/interface.h
+  std::function<void(Duration)> stop_faults = {};
+  std::function<void(const RunErrand&)> beside = {};  // runs in a fiber of its own, which ends with the guest
+};
+
+struct Command {
+  std::string line;                      // for /bin/sh -c
+  std::vector<std::string> environment;  // "NAME=value"; nothing is inherited
+  std::vector<std::string> mounts;       // absolute paths of the host
+  uint64_t descriptors = 1024;           // limit per process
+  bool strict = false;                   // an unknown system call ends the run, instead of failing with ENOSYS
+  YieldPoints yield_points = {};
+  std::vector<std::string> arguments = {};  // if there are any: the program and its arguments, in place of `line`
+  std::optional<Container> container = {};  // nothing: the machine has the host's programs
+  std::multimap<uint32_t, std::string> aliases = {};  // further names of machines, by their numbers
+  Hooks hooks = {};
+};
+
+}  // namespace mneme::sim::guest

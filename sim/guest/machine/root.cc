@@ -1,0 +1,229 @@
+#include "sim/guest/machine/root.h"
+
+#include <fmt/format.h>
+#include <sched.h>
+#include <sys/mount.h>
+#include <sys/syscall.h>
+
+#include <cstring>
+#include <filesystem>
+#include <set>
+
+#include "sim/guest/antithesis/interface.h"
+#include "sim/guest/host_fd.h"
+
+namespace mneme::sim::guest {
+
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr const char* kOwnFolder = "dev/.mneme";
+constexpr const char* kSharedVolumes = "/dev/shm";  // in the simulator's own namespace
+
+// A file or folder, on its way into the new root.
+struct Tree {
+  fs::path at;
+  HostFd mount;
+  bool is_copied = false;
+};
+
+void make_folder(const fs::path& path) {
+  std::error_code ignored;
+  fs::create_directories(path, ignored);
+}
+
+HostFd mount_of(const std::string& path) {
+  HostFd tree(::open_tree(AT_FDCWD, path.c_str(), OPEN_TREE_CLONE | AT_RECURSIVE));
+  require(static_cast<bool>(tree), "cannot mount " + path);
+  return tree;
+}
+
+HostFd read_only_mount_of(const std::string& path) {
+  HostFd tree = mount_of(path);
+  mount_attr attributes{.attr_set = MOUNT_ATTR_RDONLY | MOUNT_ATTR_NOSUID};
+  if (!S_ISCHR(tree.status().st_mode)) attributes.attr_set |= MOUNT_ATTR_NODEV;
+  require(::mount_setattr(tree.get(), "", AT_EMPTY_PATH | AT_RECURSIVE, &attributes, sizeof attributes) == 0,
+          "cannot mount " + path);
+  return tree;
+}
+
+void attach(const HostFd& tree, const fs::path& at) {
+  const bool directory = S_ISDIR(tree.status().st_mode);
+  make_folder(directory ? at : at.parent_path());
+  if (!directory) ::mknod(at.c_str(), S_IFREG, 0);
+  const unsigned flags = MOVE_MOUNT_F_EMPTY_PATH | (directory ? MOVE_MOUNT_T_SYMLINKS : 0);
+  require(::move_mount(tree.get(), "", AT_FDCWD, at.c_str(), flags) == 0, "cannot mount /" + at.string());
+}
+
+void mount_new(const char* type, const fs::path& at, const char* options) {
+  make_folder(at);
+  require(::mount(type, at.c_str(), type, MS_NOSUID | MS_NODEV, options) == 0,
+          fmt::format("cannot mount a new {}", type));
+}
+
+Tree new_tree(const fs::path& at, const char* options, const char* type = "tmpfs") {
+  mount_new(type, "new", options);
+  return {at, mount_of("new")};
+}
+
+// Keeps the times of files, because Python compares them with those in its compiled files.
+void copy_tree(const fs::path& from, fs::file_status status, const fs::path& to) {
+  std::error_code error;
+  fs::remove_all(to, error);
+  make_folder(fs::is_directory(status) ? to : to.parent_path());
+  if (fs::is_symlink(status)) fs::copy_symlink(from, to, error);
+  if (fs::is_regular_file(status) && fs::copy_file(from, to, error))
+    fs::last_write_time(to, fs::last_write_time(from, error), error);
+  require(!error, "cannot copy the volume /" + to.string());
+  if (!fs::is_directory(status)) return;
+  for (const fs::path& inner : std::set<fs::path>(fs::directory_iterator(from, error), {}))
+    copy_tree(inner, fs::symlink_status(inner, error), to / inner.filename());
+}
+
+// Makes the file, or covers the one that is there. Does nothing in a folder of the host that lacks the file.
+void provide(const fs::path& path, std::string_view text, bool is_container) {
+  std::error_code ignored;
+  make_folder(path.parent_path());
+  const bool is_on_disk = is_container && *path.begin() != "dev" && *path.begin() != "sys";
+  const mode_t mode = path.string().starts_with(kOwnFolder) ? 0755 : 0644;
+  if (!is_on_disk && ::mknod(path.c_str(), S_IFREG | mode, 0) == 0) return write_text(path, text);
+  if (!is_on_disk && !fs::is_regular_file(fs::symlink_status(path, ignored))) return;
+  const fs::path cover = kOwnFolder / path;
+  make_folder(cover.parent_path());
+  write_text(cover, text);
+  attach(is_container ? mount_of(cover) : read_only_mount_of(cover), path);
+}
+
+std::vector<Tree> trees_of_host(const Command& command) {
+  std::error_code ignored;
+  std::vector<Tree> trees;
+  const auto add = [&](const fs::path& at, const fs::path& path) {
+    trees.push_back({at.relative_path(), read_only_mount_of(path)});
+  };
+  for (const char* path : {"/dev/null", "/dev/zero", "/dev/random", "/dev/urandom"}) add(path, path);
+  add("/dev/console", "/dev/full");
+  if (!command.container) {
+    for (const char* path : {"/usr", "/etc", "/opt", "/bin", "/sbin", "/lib", "/lib64"})
+      if (fs::exists(path, ignored)) add(path, path);
+    // The file is out of reach if a build has just replaced it.
+    if (const fs::path own = fs::read_symlink("/proc/self/exe", ignored); fs::exists(own, ignored))
+      add("/run/bin/mneme", own);
+  }
+  for (const std::string& path : command.mounts) add(path, path);
+  for (const Volume& volume : command.container.value_or(Container()).volumes) {
+    Tree& tree = trees.emplace_back(fs::path(volume.target).relative_path());
+    tree.is_copied = volume.kind == Volume::Kind::kCopy;
+    if (tree.is_copied || volume.kind == Volume::Kind::kReadOnly) tree.mount = read_only_mount_of(volume.source);
+    if (volume.kind != Volume::Kind::kShared) continue;
+    const std::string folder = fmt::format("{}/{}", kSharedVolumes, volume.source);
+    make_folder(folder);
+    tree.mount = mount_of(folder);
+  }
+  return trees;
+}
+
+// These two mount the new root at "root", and return its writable parts. "disk" is there.
+std::vector<Tree> begin_machine() {
+  mount_new("tmpfs", "root", "mode=755");
+  ::mkdir("disk/data", 0700);
+  for (const char* name : {"cache", "lib", "log", "spool", "tmp"}) make_folder(fs::path("disk/var") / name);
+  require(::symlink("/run", "disk/var/run") == 0 && ::symlink("/run/lock", "disk/var/lock") == 0, "cannot fill /var");
+  std::vector<Tree> trees;
+  for (const char* name : {"data", "var"}) trees.push_back({name, mount_of(fs::path("disk") / name)});
+  trees.push_back(new_tree("tmp", "size=1g"));
+  trees.push_back(new_tree("run", "size=1g,mode=755"));
+  trees.push_back({"run/lock"});
+  return trees;
+}
+
+std::vector<Tree> begin_container(const HostFd& image) {
+  attach(image, "image");
+  for (const char* folder : {"disk/changes", "disk/work"}) make_folder(folder);
+  mount_new("overlay", "root", "lowerdir=image,upperdir=disk/changes,workdir=disk/work,userxattr,xino=on");
+  std::vector<Tree> trees;
+  for (const char* name : {"dev", "sys"}) trees.push_back(new_tree(name, "size=64m,mode=755"));
+  return trees;
+}
+
+void add_tree(const Tree& tree) {
+  std::error_code ignored;
+  if (!tree.mount)
+    make_folder(tree.at);
+  else if (tree.is_copied)
+    copy_tree(tree.mount.link(), fs::status(tree.mount.link(), ignored), tree.at);
+  else
+    attach(tree.mount, tree.at);
+}
+
+}  // namespace
+
+void require(bool done, std::string_view what) {
+  if (done) return;
+  const std::string text = fmt::format("{}: {}", what, std::strerror(errno));
+  ::send(kChannel, text.data(), text.size(), 0);
+  ::_exit(1);
+}
+
+void write_text(const std::string& path, std::string_view text) {
+  const HostFd file(::open(path.c_str(), O_WRONLY | O_CREAT, 0644));
+  require(::write(file.get(), text.data(), text.size()) == std::ssize(text), "cannot write " + path);
+}
+
+// The trees are added only in the new root, from which no link of an image leads to the host's files.
+void make_root(const Command& command, const std::map<std::string, std::string>& files) {
+  const std::optional<Container>& container = command.container;
+  require(::mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0, "cannot make mounts private");
+  std::vector<Tree> of_host = trees_of_host(command);  // taken first, because the work below hides the host's /tmp
+  const HostFd image = container ? read_only_mount_of(container->image) : HostFd();
+  mount_new("tmpfs", "/tmp", "mode=755");
+  require(::chdir("/tmp") == 0, "cannot enter the new root");
+  mount_new("tmpfs", "disk", "size=2g,mode=755");
+  std::vector<Tree> own = container ? begin_container(image) : begin_machine();
+  for (const char* folder : {"dev/shm", kOwnFolder}) own.push_back(new_tree(folder, "size=1g"));
+  own.push_back(new_tree("proc", "subset=pid", "proc"));
+  for (size_t i = 0; container && i < container->volumes.size(); ++i)
+    if (Tree& tree = of_host[of_host.size() - container->volumes.size() + i];
+        container->volumes[i].kind == Volume::Kind::kMemory)
+      tree = new_tree(tree.at, "size=1g");
+
+  require(::chdir("root") == 0 && ::syscall(SYS_pivot_root, ".", ".") == 0 && ::umount2(".", MNT_DETACH) == 0 &&
+              ::chdir("/") == 0,
+          "cannot change the root directory");
+  for (const std::vector<Tree>* trees : {&own, &of_host}) std::ranges::for_each(*trees, add_tree);
+  for (const auto& [path, text] : files) provide(path, text, container.has_value());
+  make_folder(kSdkOutputFolder);
+  std::error_code ignored;
+  fs::create_symlink("/proc/self/fd", "dev/fd", ignored);
+  for (int fd = 0; const char* name : {"dev/stdin", "dev/stdout", "dev/stderr"})
+    fs::create_symlink(fmt::format("/proc/self/fd/{}", fd++), name, ignored);
+  if (container) return make_folder(container->directory);
+  mount_attr read_only{.attr_set = MOUNT_ATTR_RDONLY};
+  require(::mount_setattr(AT_FDCWD, "/", 0, &read_only, sizeof read_only) == 0, "cannot protect the root directory");
+}
+
+std::vector<std::string> writable_folders(const Command& command) {
+  if (!command.container) return {"data", "tmp", "dev/shm", "run", kOwnFolder};
+  std::vector<std::string> folders{".", "dev", "dev/shm", "sys", kOwnFolder};
+  for (const Volume& volume : command.container->volumes)
+    if (volume.kind == Volume::Kind::kMemory || volume.kind == Volume::Kind::kShared) folders.push_back(volume.target);
+  return folders;
+}
+
+// A mount in a namespace of its own vanishes with the process, however that ends.
+bool make_room_for_shared_volumes() {
+  const std::pair<const char*, std::string> identity[] = {{"setgroups", "deny"},
+                                                          {"uid_map", fmt::format("{0} {0} 1", ::geteuid())},
+                                                          {"gid_map", fmt::format("{0} {0} 1", ::getegid())}};
+  if (::unshare(CLONE_NEWNS) != 0) {
+    if (::unshare(CLONE_NEWUSER | CLONE_NEWNS) != 0) return false;
+    for (const auto& [name, text] : identity) {
+      const HostFd file(::open(fmt::format("/proc/self/{}", name).c_str(), O_WRONLY));
+      if (::write(file.get(), text.data(), text.size()) < 0) return false;
+    }
+  }
+  return ::mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0 &&
+         ::mount("tmpfs", kSharedVolumes, "tmpfs", MS_NOSUID | MS_NODEV, "size=2g") == 0;
+}
+
+}  // namespace mneme::sim::guest

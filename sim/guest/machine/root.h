@@ -1,0 +1,37 @@
+// Builds the files that a guest sees, in the new process of its sandbox (sim/guest/sandbox.h).
+//
+//   /dev/console                   standard output (opened O_WRONLY) and standard error (O_RDWR)
+//   /dev/shm                       empty at each start
+//   /dev/.mneme                    the simulator's own files
+//   /etc/hosts, /sys, /proc        see system_files.h
+//
+// A machine with the host's programs also has these:
+//
+//   /data, /var                    one tmpfs that mirrors the simulated disk (files/mirror.h); it starts in /data
+//   /tmp, /run                     empty at each start, but for this program as /run/bin/mneme
+//   /usr, /etc, /opt, /bin, ...    the host's, read-only; so are Command::mounts
+//
+// The root of a container is an overlay of such a tmpfs over its image.
+#pragma once
+
+#include "sim/guest/command.h"
+
+namespace mneme::sim::guest {
+
+inline constexpr int kChannel = 3;  // the descriptor with which the new process reaches the simulator
+
+// Unless `done`, tells the simulator what has failed, and ends the new process.
+void require(bool done, std::string_view what);
+void write_text(const std::string& path, std::string_view text);
+
+// `files`: see system_files().
+void make_root(const Command& command, const std::map<std::string, std::string>& files);
+
+// For the simulator: a folder of each file system in which the guest can write. That of the disk comes first.
+std::vector<std::string> writable_folders(const Command& command);
+
+// For the simulator, before the first guest of a run starts: gives this process an empty place for Volume::kShared.
+// False: Linux refuses that.
+bool make_room_for_shared_volumes();
+
+}  // namespace mneme::sim::guest

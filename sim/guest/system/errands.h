@@ -1,0 +1,32 @@
+// Lets one machine run a command on another, beside the program of that machine (see Errand in command.h).
+#pragma once
+
+#include <map>
+#include <memory>
+
+#include "core/env/env.h"
+#include "sim/guest/command.h"
+
+namespace mneme::sim::guest {
+
+class Errands {
+ public:
+  bool is_served(uint32_t machine) const { return queues_.contains(machine); }
+  // Suspends until the errand has ended, and kills it if the caller is cancelled. Nothing: the machine's program does
+  // not run, or has ended meanwhile.
+  std::optional<Exit> run(Env& env, uint32_t machine, Errand errand);
+  // For Hooks::beside of that machine. Suspends until it is cancelled.
+  void serve(Env& env, uint32_t machine, const RunErrand& run_errand);
+
+ private:
+  struct Order {
+    Errand errand;
+    std::optional<Exit> exit = {};
+  };
+  // The caller owns an order, so it is abandoned when the pointer expires.
+  using Queue = std::vector<std::weak_ptr<Order>>;
+
+  std::map<uint32_t, std::shared_ptr<Queue>> queues_;  // by machine; each start has a new one
+};
+
+}  // namespace mneme::sim::guest

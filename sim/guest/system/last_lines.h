@@ -1,0 +1,30 @@
+// Keeps the newest lines that one machine has printed, for the report of a failure.
+#pragma once
+
+#include <deque>
+#include <string>
+
+#include "sim/world/event.h"
+
+namespace mneme::sim::guest {
+
+class LastLines {
+ public:
+  void add(WorldTime now, std::string_view line);
+  // The machine's program starts again, so the errors so far explain nothing.
+  void forget_errors() { errors_.clear(); }
+  // At most a dozen lines. A stack trace often follows the line that matters, so earlier errors are among them.
+  std::string text(const std::string& machine) const;
+
+ private:
+  struct Line {
+    uint64_t number;
+    std::string text;
+  };
+
+  std::deque<Line> lines_;
+  std::deque<Line> errors_;  // lines that look like one
+  uint64_t count_ = 0;
+};
+
+}  // namespace mneme::sim::guest
