@@ -39,6 +39,10 @@ class PageLines {
       if (step.kind == Step::Kind::kContext && clients_.size() < kMostClients &&
           std::ranges::count(clients_, step.machine) == 0)
         clients_.push_back(step.machine);
+    for (const LogLine& line : run.lines)  // such as the commands of a test template
+      if (line.area == "output" && line.actor > run.servers && run.outcome.result.evidence.empty() &&
+          clients_.size() < kMostClients && std::ranges::count(clients_, run.machines[line.actor]) == 0)
+        clients_.push_back(run.machines[line.actor]);
     if (!clients_.empty()) return;
     // Clients have numbers; machines without one, such as an operator, only support the run.
     for (size_t actor = run.servers + 1; actor < run.machines.size() && clients_.size() < kMostClients; ++actor)

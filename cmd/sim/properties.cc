@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "cmd/common/plain_text.h"
@@ -79,7 +80,9 @@ void Properties::print() const {
   constexpr size_t kMostLines = 40;  // for each verdict
   if (sums_.empty()) return;
   const Colors colors = colors_for(STDOUT_FILENO);
-  print_plain(stdout, "properties{}:\n", is_closed_ ? "" : " (those that need all seeds are still open)");
+  const bool has_open =
+      std::ranges::any_of(sums_, [&](const auto& one) { return verdict_of(one.first, one.second) == "open"; });
+  print_plain(stdout, "properties{}:\n", has_open ? " (open ones need all seeds)" : "");
   const std::pair<std::string_view, std::string_view> verdicts[] = {
       {"failed", colors.red}, {"open", colors.yellow}, {"passed", colors.green}};
   for (const auto& [verdict, color] : verdicts) {

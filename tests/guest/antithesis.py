@@ -43,7 +43,8 @@ int main() {
 
 def assertion(kind, message, condition=True, must_hit=True, hit=True):
     return {"antithesis_assert": {"assert_type": kind, "message": message, "condition": condition, "hit": hit,
-                                  "must_hit": must_hit, "details": {"n": 7}, "location": {"file": "a.c", "begin_line": 3}}}
+                                  "must_hit": must_hit, "details": {"n": 7},
+                                  "location": {"file": "a.c", "begin_line": 3}}}
 
 
 def say(*messages):
@@ -58,9 +59,12 @@ def false_assertions_fail_a_seed(mneme, folder):
     expect = functools.partial(expect_of, mneme, folder)
     write(folder / "sdk.py", THROUGH_LIBRARY)
     message = shlex.quote(json.dumps(assertion("always", "sums <b>match</b>", False)))
-    path = scenario(folder, f"mkdir once || python3 {folder}/sdk.py {message}; sleep 999", faults="kills = 3\npauses = 2")
-    done = expect(VIOLATED, ["sums <b>match</b>", "a.c:3", '{"n":7}', " 0 5"], "sim", path, "--seed", "1", "--verify", *SHORT)
-    expect(VIOLATED, ["needs 1 of 5 faults", "sums <b>match</b>"], "explain", "cases/guest-scenario-1.case", "--html", "p.html")
+    path = scenario(folder, f"mkdir once || python3 {folder}/sdk.py {message}; sleep 999",
+                    faults="kills = 3\npauses = 2")
+    done = expect(VIOLATED, ["sums <b>match</b>", "a.c:3", '{"n":7}', " 0 5"], "sim", path, "--seed", "1", "--verify",
+                  *SHORT)
+    expect(VIOLATED, ["needs 1 of 5 faults", "sums <b>match</b>"], "explain", "cases/guest-scenario-1.case", "--html",
+           "p.html")
     require("<b>match" not in (folder / "p.html").read_text(), "a message stays text in the page", done)
     path = scenario(folder, say(assertion("reachability", "no way", False, must_hit=False)) + "sleep 999")
     expect(VIOLATED, ["no way", "unreachable is reached"], "sim", path, "--seed", "1")
@@ -80,7 +84,8 @@ def other_assertions_need_all_seeds(mneme, folder):
     require((cases["restarts"], cases["holds"]) == (1, 0), "JUnit lists the properties", done)
     for kills, code in (("kills=0", VIOLATED), ("kills=1", PASSED)):
         for part in "01":
-            write(folder / f"parts/{part}.json", expect(PASSED, [], *seeds, kills, "--shard", f"{part}/2", "--json").stdout)
+            write(folder / f"parts/{part}.json",
+                  expect(PASSED, [], *seeds, kills, "--shard", f"{part}/2", "--json").stdout)
         expect(code, ["restarts"], "sim", "--merge", "parts")
     path = scenario(folder, say(assertion("always", "far away", hit=False)) + "sleep 999")
     done = expect(VIOLATED, [], "sim", path, "--seed", "1", "--json")
@@ -95,8 +100,10 @@ def faults_wait_for_the_setup_and_can_be_stopped(mneme, folder):
     require(30 < min(faults) and max(faults) > calm + 10 and not any(calm < time < calm + 9.9 for time in faults),
             "faults strike after the setup, and pause", done)
     hidden = say(SETUP_COMPLETE).replace("_setup", "_''setup")
-    expect(INCONCLUSIVE, ["complete = true"], "replay", "1", "--scenario", scenario(folder, f"sleep 9; {hidden} sleep 999", faults="pauses = 1"))
-    expect(VIOLATED, ["no program has sent setup_complete"], "replay", "1", "--scenario", scenario(folder, "sleep 999", "[setup]\ncomplete = true"))
+    expect(INCONCLUSIVE, ["complete = true"], "replay", "1", "--scenario",
+           scenario(folder, f"sleep 9; {hidden} sleep 999", faults="pauses = 1"))
+    expect(VIOLATED, ["no program has sent setup_complete"], "replay", "1", "--scenario",
+           scenario(folder, "sleep 999", "[setup]\ncomplete = true"))
 
 
 def templates_run_by_their_prefixes(mneme, folder):
@@ -110,7 +117,8 @@ def templates_run_by_their_prefixes(mneme, folder):
         done = expect(PASSED, [], "replay", str(seed), "--scenario", path, "-v", *SHORT)
         steps = re.findall(r"output +(\w+?)(?:_driver)?_a: (begins|ends)", done.stdout)
         kinds, running = {kind for kind, _ in steps}, []
-        require(steps[:2] == [("first", "begins"), ("first", "ends")] and steps[-1][0] in ("eventually", "finally"), "order", done)
+        require(steps[:2] == [("first", "begins"), ("first", "ends")] and steps[-1][0] in ("eventually", "finally"),
+                "order", done)
         require(times_of("output +first_a: ends", done) < times_of("fault", done), "first_ has no faults", done)
         require(("singleton" in kinds) != bool(kinds & {"parallel", "serial"}), "a singleton is the only driver", done)
         for kind, step in steps:
@@ -120,14 +128,16 @@ def templates_run_by_their_prefixes(mneme, folder):
             require("finally" not in running or len(running) == 1, "finally_ waits for all", done)
             seen |= {kind, "several"} if len(drivers) > 1 else {kind}
         require("kill a1" not in done.stdout, "the machine with the tests is spared", done)
-    require(seen == {"first", "parallel", "serial", "singleton", "anytime", "eventually", "finally", "several"}, seen, done)
+    require(seen == {"first", "parallel", "serial", "singleton", "anytime", "eventually", "finally", "several"}, seen,
+            done)
 
     write(folder / "checks/main/first_a", "#!/bin/sh\necho no table; exit 3\n", 0o755)
     expect(VIOLATED, ["main/first_a", "exit code 3: no table"], "sim", path, "--seed", "1")
     write(folder / "checks/main/first_a", "#!/bin/sh\n")
     expect(USAGE, ["first_a is not executable"], "sim", path)
     write(folder / "hangs/singleton_driver_a", "#!/bin/sh\nsleep 999\n", 0o755)
-    expect(VIOLATED, ["singleton_driver_a completes"], "sim", scenario(folder, "sleep 999", 'tests = "hangs"'), "--seed", "1", *SHORT)
+    expect(VIOLATED, ["singleton_driver_a completes"], "sim", scenario(folder, "sleep 999", 'tests = "hangs"'),
+           "--seed", "1", *SHORT)
 
 
 def coverage_calls_show_a_race(mneme, folder):

@@ -26,7 +26,8 @@ def comparable(lines):
 def same_output(mneme, folder, program, how):
     with tempfile.TemporaryDirectory() as empty:
         native = run(f"{folder}/{program}", cwd=empty, env={"PATH": "/usr/bin:/bin"})
-    path = scenario(folder, f"{folder}/{program} && sleep 100", 'restart = "never"')
+    aborts = '[properties]\nmay_crash = ["m"]' if program == "processes" else ""  # to see the status of such a child
+    path = scenario(folder, f"{folder}/{program} && sleep 100", f'restart = "never"\n{aborts}')
     lines, done = output_of(mneme, path, **how)
     require(comparable(lines) == comparable(native.stdout.splitlines()), f"{program} prints\n{native.stdout}", done)
     done = run(mneme, "sim", path, "--seeds", "1..6", "--verify", **how)

@@ -31,7 +31,7 @@ def scenario(folder, line, more="", faults=""):
 def output_of(mneme, path, seed=1, **how):
     """Returns the lines that the guests print, and the finished command."""
     done = run(mneme, "replay", str(seed), "--scenario", path, "-v", **how)
-    return re.findall(r"^ *\d+ +[\d.]+ +\w+ +output {0,3}(.*)$", done.stdout, re.M), done
+    return re.findall(r"^ *\d+ +[\d.]+ +\S+ +output {0,3}(.*)$", done.stdout, re.M), done
 
 
 def expect_of(mneme, folder, code, words, *arguments, **variables):

@@ -17,7 +17,8 @@ import tarfile
 from common import PASSED, USAGE, VIOLATED, expect_of, require, run, run_tests, write
 
 BUSYBOX = pathlib.Path(shutil.which("busybox")).read_bytes()
-BASE = {"bin/busybox": BUSYBOX, "tmp/empty": b"", "etc/passwd": b"root:x:0:0::/root:/bin/sh\nweb:x:33:34::/srv:/bin/sh\n",
+BASE = {"bin/busybox": BUSYBOX, "tmp/empty": b"",
+        "etc/passwd": b"root:x:0:0::/root:/bin/sh\nweb:x:33:34::/srv:/bin/sh\n",
         **{f"bin/{name}": "busybox" for name in run("busybox", "--list").stdout.split() if name != "busybox"}}
 CALM = "x-mneme: {duration: 2s, faults: }\n"
 
@@ -43,22 +44,26 @@ def layout_of(name, layers, architecture="amd64", **config):
         files[f"blobs/sha256/{hashlib.sha256(content).hexdigest()}"] = content
         return {"digest": f"sha256:{hashlib.sha256(content).hexdigest()}"}
 
-    manifest = blob({"config": blob({"architecture": architecture, "config": config}), "layers": list(map(blob, layers))})
+    manifest = blob({"config": blob({"architecture": architecture, "config": config}),
+                     "layers": list(map(blob, layers))})
     index = blob({"manifests": [{"digest": "sha256:0", "platform": {"architecture": "arm64"}},
                                 manifest | {"platform": {"architecture": "amd64"}}]})
-    files["index.json"] = json.dumps({"manifests": [index | {"annotations": {"io.containerd.image.name": name}}]}).encode()
+    index["annotations"] = {"io.containerd.image.name": name}
+    files["index.json"] = json.dumps({"manifests": [index]}).encode()
     return files
 
 
 def save(folder, *layers, **config):
     (folder / "images").mkdir(exist_ok=True)
-    (folder / "images/box.tar").write_bytes(tar_of(layout_of("registry.test/library/box:latest", [tar_of(BASE), *layers], **config)))
+    (folder / "images/box.tar").write_bytes(tar_of(layout_of("registry.test/library/box:latest",
+                                                             [tar_of(BASE), *layers], **config)))
 
 
 def printed(mneme, folder, compose, *settings, code=PASSED, words=(), **variables):
     """Returns the lines that each machine prints, and the finished command."""
     write(folder / "compose.yaml", compose)
-    done = expect_of(mneme, folder, code, words, "replay", "1", "--scenario", "compose.yaml", "-v", *settings, **variables)
+    done = expect_of(mneme, folder, code, words, "replay", "1", "--scenario", "compose.yaml", "-v", *settings,
+                     **variables)
     lines = {}
     for machine, line in re.findall(r"(?m)^ *\d+ +[\d.]+ +(\S+) +output +(.*)$", done.stdout):
         lines.setdefault(machine, []).append(line)
@@ -94,16 +99,19 @@ def the_root_is_on_the_disk(mneme, folder):
     change = ("echo new >>appended; rm removed; mv moved there; chmod 600 kept; ln linked second; rm -r d; mkdir d; "
               "mkfifo pipe; echo new >/tmp/f; sync; echo late >>there")
     show = "echo $$(find . | sort) $$(cat appended there /tmp/f) $$(stat -c %a,%Y kept) $$(stat -c %h second)"
-    compose = f"services:\n  s:\n    image: box\n    command: sh -c 'cd /a; [ -p pipe ] || {{ {change}; }}; {show}; sleep 999'\n"
+    line = f"cd /a; [ -p pipe ] || {{ {change}; }}; {show}; sleep 999"
+    compose = f"services:\n  s:\n    image: box\n    command: sh -c '{line}'\n"
     state = ". ./appended ./d ./kept ./linked ./pipe ./second ./there old new old %snew 600,1000000000 2"
     lines, done = printed(mneme, folder, compose + "x-mneme: {duration: 1s, faults: {kills: 1}}")
     require(lines["s"] == [state % "late "] * 2, "a kill loses nothing", done)
     write(folder / "compose.yaml", compose + "x-mneme: {duration: 1s, faults: {power_losses: 1}}")
-    seen = {expect_of(mneme, folder, PASSED, [], "replay", str(seed), "--scenario", "compose.yaml", "-v").stdout.count(state % "")
+    seen = {expect_of(mneme, folder, PASSED, [], "replay", str(seed), "--scenario", "compose.yaml",
+                      "-v").stdout.count(state % "")
             for seed in range(1, 7)}
     require(seen == {0, 1}, "a power loss may take what is not synced", done)
     expect_of(mneme, folder, PASSED, ["3 passed"], "sim", "compose.yaml", "--seeds", "1..3", "--verify")
-    require([path.read_text() for path in folder.glob("cache/mneme/images/*/a/appended")] == ["old\n"], "the image stays", done)
+    require([path.read_text() for path in folder.glob("cache/mneme/images/*/a/appended")] == ["old\n"],
+            "the image stays", done)
 
     write(folder / "s.toml", '[machine.m]\nimage = "images/box.tar"\nprepare = "rm /a/kept"\nfiles.f = "own"\n'
                              'run = "[ ! -e a/kept ] && cat f a/moved && sleep 999"\n[faults]\n')
@@ -118,7 +126,8 @@ secrets: {key: {file: conf/f}}
 services:
   one:
     image: box
-    command: sh -c 'echo one >>/conf/f; echo $$(cat /conf/f /run/secrets/key); touch /ro/g; echo passed >/both/f; touch /new/f'
+    command: sh -c 'echo one >>/conf/f; echo $$(cat /conf/f /run/secrets/key); touch /ro/g;
+      echo passed >/both/f; touch /new/f'
     volumes: [./conf:/conf, './conf:/ro:ro', 'both:/both', ./missing:/new]
     secrets: [key]
   two:
@@ -127,8 +136,10 @@ services:
     volumes: ['both:/both', {type: bind, source: conf/f, target: /f}]
     depends_on: {one: {condition: service_completed_successfully}}
 """)
-    require(lines == {"one": ["host one host", "touch: /ro/g: Read-only file system"], "two": ["passed", "host"]}, lines, done)
-    require((folder / "conf/f").read_text() == "host\n" and not (folder / "missing").exists(), "the host is as before", done)
+    require(lines == {"one": ["host one host", "touch: /ro/g: Read-only file system"], "two": ["passed", "host"]},
+            lines, done)
+    require((folder / "conf/f").read_text() == "host\n" and not (folder / "missing").exists(), "the host is as before",
+            done)
 
 
 def health_is_checked_before_and_after_the_faults(mneme, folder):
@@ -136,12 +147,14 @@ def health_is_checked_before_and_after_the_faults(mneme, folder):
     compose = """
 x-mneme: {duration: 2s, heal_timeout: 5s, faults: {kills: 2}}
 services:
-  db: {image: box, command: sh -c '%s sleep 3 && touch /dev/shm/up; sleep 999', healthcheck: {test: test -e /dev/shm/up}}
+  db: {image: box, command: sh -c '%s sleep 3 && touch /dev/shm/up; sleep 999',
+       healthcheck: {test: test -e /dev/shm/up}}
   app: {image: box, command: sh -c 'cat /proc/uptime; sleep 999', depends_on: {db: {condition: service_healthy}}}
 """
     _, done = printed(mneme, folder, compose % "")
     require(float(re.search(r"([\d.]+) +app +output", done.stdout)[1]) > 3, "a service waits for the other", done)
-    printed(mneme, folder, compose % "mkdir /once &&", "--set", "kills=9", code=VIOLATED, words=["db has not passed its health check"])
+    printed(mneme, folder, compose % "mkdir /once &&", "--set", "kills=9", code=VIOLATED,
+            words=["db has not passed its health check"])
 
 
 def images_come_in_all_forms(mneme, folder):
@@ -151,7 +164,8 @@ def images_come_in_all_forms(mneme, folder):
     layout = layout_of("box:1", [gzip.compress(tar_of(BASE)), lower, packed], Cmd=["sh", "-c", "echo a/* b/* é*"])
     manifest = [{"Config": "c.json", "RepoTags": ["box:1"], "Layers": ["1/layer.tar", "2/layer.tar", "3/layer.tar"]}]
     saved = {"1/layer.tar": tar_of(BASE), "0/layer.tar": lower, "2/layer.tar": "../0/layer.tar", "3/layer.tar": upper,
-             "c.json": b'{"config": {"Cmd": ["sh", "-c", "echo a/* b/* \\u00e9*"]}}', "manifest.json": json.dumps(manifest).encode()}
+             "c.json": b'{"config": {"Cmd": ["sh", "-c", "echo a/* b/* \\u00e9*"]}}',
+             "manifest.json": json.dumps(manifest).encode()}
     for place, files in enumerate(({f"box/{path}": content for path, content in layout.items()},
                                    {"box.tar": tar_of(layout)}, {"box.tar.gz": gzip.compress(tar_of(saved), 1)})):
         for path, content in files.items():
@@ -166,7 +180,8 @@ def bad_images_are_refused(mneme, folder):
     refused(words=["compose.yaml:1: box", "docker pull box", "docker save -o images/box-latest.tar box"])
     huge = tarfile.TarInfo("huge")
     huge.size = 17 << 30
-    for layer, words in ((tar_of({"../../out": b""}), "leads out of its folder"), (huge.tobuf(tarfile.GNU_FORMAT), "limit of 16 GiB"),
+    for layer, words in ((tar_of({"../../out": b""}), "leads out of its folder"),
+                         (huge.tobuf(tarfile.GNU_FORMAT), "limit of 16 GiB"),
                          (tar_of({"f": b"x" * 9999})[:2000], "cut short"), (b"text" * 999, "no tar archive")):
         save(folder, layer)
         refused(words=["images/box.tar", words])
@@ -187,9 +202,11 @@ def mistakes_name_their_line(mneme, folder):
         ("    comand: a", "4: unknown key 'comand'"), ("    network_mode: host", "4: network_mode is not supported"),
         ("\tuser: a", "not with tabs"), ("    image: box", "4: the key 'image' is there twice"),
         ("    depends_on: [s]", "has a cycle"), ("    depends_on: [t]", "4: there is no service 't'"),
-        ("    user: nobody", "no user or group 'nobody'"), ("    command: ${A:?tell me}", "4: the variable A must be set: tell me"),
+        ("    user: nobody", "no user or group 'nobody'"),
+        ("    command: ${A:?tell me}", "4: the variable A must be set: tell me"),
         ("    env_file: none", "4: there is no file"), ("    volumes: ['a:b']", "4: the target of a volume"),
-        ("x-mneme: {kils: 1}", "compose.yaml:4: "), (bomb, "beyond the limit"), ("    x-a: " + "[" * 9999, "nested deeper"),
+        ("x-mneme: {kils: 1}", "compose.yaml:4: "), (bomb, "beyond the limit"),
+        ("    x-a: " + "[" * 9999, "nested deeper"),
         ("    command: nothing", "s cannot start its program: nothing: No such file"),
     ):
         _, done = printed(mneme, folder, f"services:\n  s:\n    image: box\n{more}\n", code=USAGE, words=[sentence])

@@ -59,9 +59,11 @@ class YamlReader {
                    fmt::format("{}; save the file as UTF-8", problem));
     const std::vector<std::string_view> lines = lines_of(text_);
     const size_t line = parser_.problem_mark.line;
-    const bool has_tab = line < lines.size() && lines[line].contains('\t');
-    return wrong(line + 1,
-                 fmt::format("{}{}", problem, has_tab ? "; YAML is indented with blanks, not with tabs" : ""));
+    const std::string_view shown = line < lines.size() ? lines[line] : "";
+    const std::string_view advice = shown.contains('\t')         ? "; YAML is indented with blanks, not with tabs"
+                                    : text_.contains("\xc2\xa0") ? "; the file has no-break spaces, which are no blanks"
+                                                                 : "";
+    return wrong(line + 1, fmt::format("{}, in {:?}{}", problem, shown.substr(0, 60), advice));
   }
 
   Result<void> count(size_t line, Size more) {

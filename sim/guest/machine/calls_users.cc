@@ -21,10 +21,11 @@ int64_t get_all_ids(Call& c) {
   return c.put(c[0], ids.real), c.put(c[1], ids.effective), c.put(c[2], ids.saved), 0;
 }
 
+// Programs check that they cannot become root again. But setpriv(1) changes its group after its user.
 int64_t change_ids(Process& process, Identity& ids, Identity wanted) {
+  const bool is_free = process.user.effective == 0 || &ids == &process.group;
   for (const uint32_t id : {wanted.real, wanted.effective, wanted.saved})
-    if (process.user.effective != 0 && id != kSameId && id != ids.real && id != ids.effective && id != ids.saved)
-      return -EPERM;
+    if (!is_free && id != kSameId && id != ids.real && id != ids.effective && id != ids.saved) return -EPERM;
   for (uint32_t Identity::*which : {&Identity::real, &Identity::effective, &Identity::saved})
     if (wanted.*which != kSameId) ids.*which = wanted.*which;
   return 0;

@@ -75,7 +75,7 @@ Hooks Servers::hooks_of(Env& env, Process& process) {
   const Server& server = *process.server;
   Hooks hooks;
   hooks.on_output = [&](std::string_view line) {
-    process.has_said_ready |= line.contains(server.ready);
+    process.has_said_ready |= !server.ready.empty() && line.contains(server.ready);
     process.routine.note(Routine::Act::kLine, line);
   };
   hooks.on_file = [&](std::string_view what, const std::string& path) {
@@ -208,8 +208,9 @@ Verdict Servers::not_started(const Process& process, std::string_view what) cons
 
 std::optional<Verdict> Servers::set_up(Env& env, const std::vector<Program>& programs) {
   constexpr WorldTime kMostWait = 5000 * kMillisecond;  // some programs listen only after the setup, or never
-  wait_for_all(env, kMostWait,
-               [](const Process& one) { return one.server->listens == false || one.is_completed || listens(one); });
+  wait_for_all(env, kMostWait, [](const Process& one) {
+    return one.server->listens == false || one.is_completed || one.has_said_ready || listens(one);
+  });
   for (const Program& program : programs)
     if (auto violation = launcher_.insist(env, program, "setup", launcher_.time_limit("setup_timeout"))) {
       violation->details += last_lines();
