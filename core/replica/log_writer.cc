@@ -85,6 +85,11 @@ Result<void> LogWriter::run() {
       env_.clock.sleep_for(env_.scheduler, env_.random.draw_below(kLatestFlush, Site::kLateFlush, frames_, 0));
     std::unique_ptr<Frame> frame = std::move(waiting_.front());
     waiting_.pop_front();
+    // If this fiber fails or is cancelled, the frame may be on the disk all the same. Its callbacks own the checkpoints
+    // that it names, whose files another fiber would otherwise remove before the node has ended.
+    const fiber::Finally put_back(env_.scheduler, [&] {
+      if (frame) waiting_.push_front(std::move(frame));
+    });
     const uint64_t segment = log_.segments().back().number;
     while (!frame->batch.empty()) {
       auto appended = watched(watch_, frame->batch.bytes(), [&] { return log_.append(frame->batch); });
