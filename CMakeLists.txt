@@ -224,6 +224,9 @@ endif()
 mneme_library(mneme_script core/script OPTIMISE -O2 DEPENDS mneme_fiber mneme_protocol)
 include(core/script/lua.cmake)
 mneme_library(mneme_kv core/kv DEPENDS mneme_script mneme_shard mneme_storage ${LZF})
+# A fused multiply-add rounds once, so replicas on different processors would compute different distances.
+set_source_files_properties(core/kv/commands/geo/sphere.cc PROPERTIES
+  COMPILE_OPTIONS -ffp-contract=off SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
 mneme_library(mneme_wal core/wal DEPENDS mneme_env mneme_raft)
 mneme_library(mneme_replica core/replica DEPENDS mneme_wal mneme_raft mneme_kv mneme_protocol)
 mneme_library(mneme_cluster core/cluster OPTIMISE -O2 DEPENDS mneme_env mneme_shard)

@@ -3,6 +3,9 @@
 #include <fmt/format.h>
 #include <linux/tcp.h>
 #include <netinet/in.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -35,6 +38,18 @@ void set_options(int descriptor) {
   set(IPPROTO_TCP, TCP_KEEPIDLE, 60);
   set(IPPROTO_TCP, TCP_KEEPINTVL, 20);
   set(IPPROTO_TCP, TCP_KEEPCNT, 3);
+}
+
+// Whether the file is the socket of a process that has ended.
+bool is_abandoned(const sockaddr_un& address) {
+  struct stat file {};
+  if (::lstat(address.sun_path, &file) != 0 || !S_ISSOCK(file.st_mode)) return false;
+  const int probe = ::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  if (probe < 0) return false;
+  const bool is_refused =
+      ::connect(probe, reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 && errno == ECONNREFUSED;
+  ::close(probe);
+  return is_refused;
 }
 
 class TcpStream final : public env::Stream {
@@ -100,7 +115,7 @@ class TcpStream final : public env::Stream {
   }
 
   void limit_silence(Duration limit) override {
-    if (socket_.is_open()) silence_limit_.emplace(loop_, socket_.descriptor(), limit);
+    if (socket_.is_open() && !peer_.is_path()) silence_limit_.emplace(loop_, socket_.descriptor(), limit);
   }
 
   bool has_ended() const override { return broken_ || socket_.has_ended(); }
@@ -192,6 +207,27 @@ class TcpListener final : public env::Listener {
     return socket_.attach();
   }
 
+  // Only the process's user can connect until the file's mode is changed.
+  Result<void> start_at_path(const std::string& path) {
+    address_ = {path};
+    sockaddr_un wanted{.sun_family = AF_UNIX};
+    if (path.size() >= sizeof wanted.sun_path)
+      return fail(ErrorCode::kInvalid,
+                  fmt::format("cannot listen on {}: the limit is {} bytes", path, sizeof wanted.sun_path - 1));
+    path.copy(wanted.sun_path, path.size());
+    if (is_abandoned(wanted)) ::unlink(path.c_str());
+    ::fchmod(socket_.descriptor(), S_IRUSR | S_IWUSR);
+    if (::bind(socket_.descriptor(), reinterpret_cast<const sockaddr*>(&wanted), sizeof wanted) != 0)
+      return refused("bind", errno);
+    owns_path_ = true;
+    if (::listen(socket_.descriptor(), kBacklog) != 0) return refused("listen", errno);
+    return socket_.attach();
+  }
+
+  ~TcpListener() override {
+    if (owns_path_) ::unlink(address_.host.c_str());
+  }
+
   Result<std::unique_ptr<env::Stream>> accept() override {
     network_.loop_.scheduler().throw_if_cancelled();
     network_.loop_.scheduler().yield_if_due();
@@ -199,8 +235,8 @@ class TcpListener final : public env::Listener {
       SocketAddress peer;
       int descriptor = ::accept4(socket_.descriptor(), peer.get(), &peer.size, SOCK_NONBLOCK | SOCK_CLOEXEC);
       if (descriptor >= 0) {
-        auto stream = std::make_unique<TcpStream>(network_.loop_, descriptor, to_address(peer), ++network_.streams_,
-                                                  network_.senders_.get());
+        auto stream = std::make_unique<TcpStream>(network_.loop_, descriptor, owns_path_ ? address_ : to_address(peer),
+                                                  ++network_.streams_, owns_path_ ? nullptr : network_.senders_.get());
         if (stream->socket().attach()) return stream;
         wait_out_shortage();
         continue;
@@ -236,15 +272,25 @@ class TcpListener final : public env::Listener {
                      : error == EACCES || error == EPERM         ? ErrorCode::kRefused
                      : error == EADDRNOTAVAIL || error == EINVAL ? ErrorCode::kInvalid
                                                                  : ErrorCode::kIo;
-    return fail(code, fmt::format("cannot listen on {}: {}: {}", env::to_string(address_), call, text_of(error)));
+    return fail(code, fmt::format("cannot listen on {}: {}: {}",
+                                  address_.is_path() ? address_.host : env::to_string(address_), call, text_of(error)));
   }
 
   TcpNetwork& network_;
   Socket socket_;
   env::Address address_;
+  bool owns_path_ = false;
 };
 
 Result<std::unique_ptr<env::Listener>> TcpNetwork::listen(const env::Address& address) {
+  if (address.is_path()) {
+    const int descriptor = ::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (descriptor < 0)
+      return fail(ErrorCode::kIo, fmt::format("cannot listen on {}: socket: {}", address.host, text_of(errno)));
+    auto listener = std::make_unique<TcpListener>(*this, descriptor);
+    TRY(listener->start_at_path(address.host));
+    return listener;
+  }
   auto targets = resolver_.resolve(address);
   if (!targets)
     return fail(targets.error().code,

@@ -281,6 +281,7 @@ class TlsListener final : public env::Listener {
 }  // namespace
 
 Result<std::unique_ptr<env::Listener>> TlsNetwork::listen(const env::Address& address) {
+  if (address.is_path()) return below_.listen(address);
   return std::make_unique<TlsListener>(*this, TRY(below_.listen(address)));
 }
 

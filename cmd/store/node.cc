@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <csignal>
@@ -314,6 +315,9 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
     auto listening = [&](const env::Address& bound) {
       allowed = check_access(flags, config, bound);
       if (!allowed) return scope.cancel();
+      if (const auto mode = static_cast<mode_t>(std::stoi(flags.unix_socket_mode, nullptr, 8));
+          !config.unix_socket.empty() && ::chmod(config.unix_socket.c_str(), mode) != 0)
+        env::log(env.trace, env::Level::kWarn, "node", "cannot apply --unixsocketperm to {}", config.unix_socket);
       say_address(bound);
       scope.spawn_daemon("systemd", [&] { report_to_systemd(*config.server); });
     };

@@ -9,6 +9,7 @@
 #include "core/backup/reader.h"
 #include "core/base/store_probes.h"
 #include "core/base/tuning.h"
+#include "core/kv/commands/libraries.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/text.h"
 #include "core/protocol/reply.h"
@@ -109,6 +110,7 @@ class Sender {
   size_t window_commands_ = 0;
   uint8_t database_ = 0;           // of the window's last command
   std::set<std::string> scripts_;  // that were sent, by SHA-1
+  bool has_sent_libraries_ = false;
 };
 
 Result<void> Sender::run() {
@@ -137,7 +139,12 @@ Result<void> Sender::send_shard(const SavedShard& saved) {
     return had_expired ? Result<void>() : send_key(reader, key, summary.wall_minus_log_ms);
   }));
   for (const auto& [sha, script] : reader.scripts())
-    if (script.order == 0 && scripts_.insert(sha).second) TRY(cluster_.call({"SCRIPT", "LOAD", *script.source}));
+    if (kv::ScriptTable::is_script(sha) && script.order == 0 && scripts_.insert(sha).second)
+      TRY(cluster_.call({"SCRIPT", "LOAD", *script.source}));
+  // Shards are saved one after the other, so their libraries may differ. Those of one shard fit together.
+  if (!std::exchange(has_sent_libraries_, true))
+    for (const kv::StoredLibrary& library : kv::all_libraries(reader.scripts()))
+      TRY(cluster_.call({"FUNCTION", "LOAD", "REPLACE", std::string(library.code)}));
   return send_window();
 }
 

@@ -139,7 +139,11 @@ namespace mneme {
   X(excused_log_damaged_twice)       \
   X(excused_stray_write)             \
   X(excused_majority_damaged)        \
-  X(excused_needed_machine_down)
+  X(excused_needed_machine_down)     \
+  X(caches_dropped_for_silence)      \
+  X(tracked_key_evicted)             \
+  X(cached_key_invalidated)          \
+  X(caches_audited)
 
 enum class Probe : uint16_t {  // NOLINT(performance-enum-size): named probes have higher values
 #define MNEME_ROW(name) name,

@@ -128,6 +128,8 @@ struct Tuning {
   size_t awaited_bytes = limits::kMaxAwaitedBytes;
   size_t subscriber_bytes = limits::kMaxSubscriberBytes;
   size_t subscription_bytes = limits::kMaxSubscriptionBytes;
+  size_t tracked_bytes = 16 * limits::kMiB;         // of the keys and prefixes that the node's clients cache
+  size_t recent_change_bytes = 512 * limits::kKiB;  // that a replica keeps for them
   size_t published_bytes = limits::kMaxPublishedBytes;
   size_t audience_bytes = 24 * limits::kKiB;  // of the subscriptions that the log entry of a script lists
   size_t event_bytes = 16 * limits::kMiB;     // of keyspace events that are not sent yet; further ones are dropped

@@ -48,7 +48,7 @@ struct Usage {
   size_t unused_map_versions = 0;  // by which the replica of the meta group is ahead of the node's map
   size_t waiters = 0;              // blocking commands of this node's clients
   size_t queued_waiters = 0;       // of all nodes, in the shards that this node leads
-  size_t subscription_bytes = 0;   // of subscriptions, and of messages that no connection has taken yet
+  size_t subscription_bytes = 0;   // of subscriptions, tracked keys, and messages that no connection has taken yet
 };
 
 // The operating system's account of a node's process.
@@ -70,7 +70,8 @@ struct ProcessUsage {
 //
 // Version 2 has the commands with kv::kVersion2, databases other than 0, and the frames from kForwardInTerm on.
 // Version 3 has the commands with kv::kVersion3, and users.
-// Version 4 has batches of format 3, whose units have a budget (core/kv/meter.h); paged values; staging.
+// Version 4 has batches of format 3, whose units have a budget (core/kv/meter.h); paged values; staging; the
+// commands with kv::kVersion4, and the replies of Valkey 9.1.
 inline constexpr uint32_t kClusterVersion = 4;
 
 struct Config {
@@ -145,7 +146,10 @@ struct Config {
   // DBSIZE, KEYS and SCAN answer for the shards that this node leads, as a master of Redis Cluster does, because
   // cluster clients add up the replies of all nodes. False: they answer for all shards.
   bool led_keyspace = false;
-  std::string notify_keyspace_events;  // the letters of a kv::EventFilter, until CONFIG SET replaces them
+  bool appears_standalone = false;       // clients are told of one server, whatever the cluster has
+  std::string master_name = "mymaster";  // for clients of Sentinel (core/service/sentinel/sentinel.h)
+  std::string unix_socket;               // a path at which clients can connect, too; empty: none
+  std::string notify_keyspace_events;    // the letters of a kv::EventFilter, until CONFIG SET replaces them
 
   uint32_t cluster_version = kClusterVersion;  // tests set it to play another release
   size_t* connections = nullptr;               // if not null, the node keeps the number of its client connections here

@@ -34,6 +34,9 @@ struct Address {
   std::string host;
   uint16_t port = 0;
 
+  // The host is the path of a Unix socket. Only a real network listens on one.
+  bool is_path() const { return host.starts_with('/'); }
+
   auto operator<=>(const Address&) const = default;
 };
 

@@ -41,7 +41,7 @@
 //        2    2  reserved, 0
 //        4    4  number of arguments, including the name; at least 1
 //        8    8  session; 0: none
-//       16    8  sequence number within the session
+//       16    8  sequence number within the session; without one, a number that names the writer, or 0
 //       24    8  ack: the client has received the replies to all sequence numbers up to this one
 //       32       the arguments, each with a 4-byte length in front
 //                with flag 8, from cluster version 3 on: the permissions, with a 4-byte length in front
@@ -114,6 +114,7 @@ struct CommandMeta {
   // Of the user who runs a script (acl/permissions.h); empty: everything is allowed. A view, like the arguments.
   std::string_view permissions;
 
+  uint64_t writer() const { return session ? 0 : sequence; }  // see recent_changes.h
   bool operator==(const CommandMeta&) const = default;
 };
 

@@ -102,6 +102,7 @@ std::span<const CommandSpec> data_commands() {
              sorted_range_commands(), sorted_set_commands(),  stream_entry_commands(),
              stream_group_commands(), stream_info_commands(), stream_pending_commands(),
              stream_read_commands(),  string_commands(),      watch_commands(),
+             geo_commands(),          function_commands(),    position_commands(),
          })
       rows.insert(rows.end(), some.begin(), some.end());
     return rows;
@@ -184,7 +185,7 @@ bool has_short_reply(const CommandSpec& spec, Args args) {
 }
 
 uint32_t needed_version(const CommandSpec& spec, Args args) {
-  const uint32_t of_command = spec.is(kVersion3) ? 3 : spec.is(kVersion2) ? 2 : 1;
+  const uint32_t of_command = spec.is(kVersion4) ? 4 : spec.is(kVersion3) ? 3 : spec.is(kVersion2) ? 2 : 1;
   return spec.traits.find_version == nullptr ? of_command : std::max(of_command, spec.traits.find_version(args));
 }
 
@@ -203,7 +204,7 @@ uint16_t named_slot(const CommandSpec& spec, Args args) {
 }
 
 void SlotUse::add(const CommandSpec& spec, Args args) {
-  if (spec.is(kAllKeys)) several_ = true;
+  if (spec.is(kAllKeys) || spec.traits.gather == Gather::kCursor) several_ = true;
   if (const uint16_t named = named_slot(spec, args); named != kNoSlot) add_slot(named);
   for_each_key(spec, args, [&](std::string_view key) {
     if (several_ && first_key_ != kNoSlot) return;

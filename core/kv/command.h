@@ -75,12 +75,15 @@ enum CommandFlag : uint64_t {
   kVersion3 = uint64_t{1} << 34,  // the same for version 3
 
   kBlockOption = uint64_t{1} << 35,      // with kBlocking: only with BLOCK (commands/streams/read_arguments.h)
-  kNamesScript = uint64_t{1} << 36,      // with kScript: its second word is the script's SHA-1, not its source
+  kNamesScript = uint64_t{1} << 36,      // with kScript: its second word is a SHA-1 or a name, not the source
   kNamesSession = uint64_t{1} << 37,     // with kMeta: its third word is a session, which the user must own
   kPops = uint64_t{1} << 38,             // removes the elements that it returns
   kReturnsAnyValue = uint64_t{1} << 39,  // returns values of keys that it does not name, so it needs all keys
 
-  kLongArgument = uint64_t{1} << 45,  // an argument may be as long as a string, although it is of another group
+  kLongArgument = uint64_t{1} << 45,        // an argument may be as long as a string, although it is of another group
+  kVersion4 = uint64_t{1} << 46,            // see kVersion2
+  kNoOpBeforeVersion4 = uint64_t{1} << 47,  // with kVersion4: is answered with OK until then
+
   // The remaining flags are for local commands.
   // Waits for the earlier commands of its pipeline: it shows or resets their effects, or changes which messages the
   // client gets and in which form.
@@ -89,6 +92,7 @@ enum CommandFlag : uint64_t {
   kUsesShards = uint64_t{1} << 42,      // sends commands to shards, so it waits for the current users as those do
   kStaleUsers = uint64_t{1} << 43,      // with kAdmin: does not wait until the node knows the current users
   kBeforeFounding = uint64_t{1} << 44,  // the same, but only while the node is in no cluster
+  kAwaitsReplicas = uint64_t{1} << 48,  // outside of transactions, waits for the count that it asks for
 };
 
 // Usual combinations of flags.
@@ -152,6 +156,8 @@ struct CommandTraits {
   acl::KeyNeeds (*find_needs)(Args args) = nullptr;
   // The option that computes names of keys, such as "BY", or empty. The user must then be allowed to read all keys.
   std::string_view (*find_lookup)(Args args) = nullptr;
+  // The databases that it needs, for the client's `selected` one. Default: that one, if the command is about data.
+  acl::Databases (*find_databases)(Args args, uint8_t selected) = nullptr;
   ChannelUse channels = ChannelUse::kNone;
   // Its categories beside those that follow from its flags. Default: that of its group.
   std::optional<acl::Categories> subject;
@@ -228,6 +234,11 @@ class CommandTable {
 [[nodiscard]] std::span<const CommandSpec> data_commands();
 // PUBLISH and SPUBLISH as parts of a transaction or script. Connections have rows of their own for them.
 [[nodiscard]] std::span<const CommandSpec> unit_commands();
+// For CommandTraits::find_version: options from cluster version 4 on.
+template <bool (*has_new_option)(Args)>
+uint32_t version_4_if(Args args) {
+  return has_new_option(args) ? 4 : 1;
+}
 // Commands that consist of sub-commands, some of which the store executes, such as MEMORY.
 [[nodiscard]] std::span<const CommandSpec> container_commands();
 
@@ -251,8 +262,9 @@ void for_each_key(const CommandSpec& spec, Args args, Fn fn) {
     for (auto at = static_cast<size_t>(spec.first_key); at < number_at; ++at) fn(args[at]);
     // The command replies with an error to a wrong number.
     const int64_t count = parse_integer(args[number_at]).value_or(0);
-    if (count > 0 && static_cast<size_t>(count) < args.size() - number_at)
-      for (const std::string_view key : args.subspan(number_at + 1, static_cast<size_t>(count))) fn(key);
+    const auto step = static_cast<size_t>(spec.key_step);
+    if (count > 0 && static_cast<size_t>(count) <= (args.size() - number_at - 1) / step)
+      for (size_t nth = 0; nth < static_cast<size_t>(count); ++nth) fn(args[number_at + 1 + nth * step]);
     return;
   }
   auto last = spec.last_key >= 0 ? spec.last_key : static_cast<int>(args.size()) + spec.last_key;

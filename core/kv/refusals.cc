@@ -17,22 +17,34 @@ bool is_one_of(std::string_view name, std::initializer_list<std::string_view> na
 }  // namespace
 
 std::string_view refusal_of(std::string_view name) {
-  if (is_one_of(name, {"cluster|addslots", "cluster|addslotsrange", "cluster|bumpepoch", "cluster|delslots",
-                       "cluster|delslotsrange", "cluster|failover", "cluster|flushslots", "cluster|forget",
-                       "cluster|meet", "cluster|replicate", "cluster|reset", "cluster|saveconfig",
-                       "cluster|set-config-epoch", "cluster|setslot", "failover", "migrate", "replicaof", "slaveof"}))
+  if (is_one_of(name, {"cluster|addslots",
+                       "cluster|addslotsrange",
+                       "cluster|bumpepoch",
+                       "cluster|delslots",
+                       "cluster|delslotsrange",
+                       "cluster|failover",
+                       "cluster|flushslots",
+                       "cluster|forget",
+                       "cluster|meet",
+                       "cluster|replicate",
+                       "cluster|reset",
+                       "cluster|saveconfig",
+                       "cluster|set-config-epoch",
+                       "cluster|setslot",
+                       "failover",
+                       "migrate",
+                       "sentinel|failover",
+                       "sentinel|monitor",
+                       "sentinel|remove",
+                       "sentinel|set",
+                       "replicaof",
+                       "slaveof"}))
     return "ERR topology is managed by consensus; use `mneme cluster ...`";
-  if (is_one_of(name, {"wait", "waitaof"}))
-    return "ERR waiting for replicas is not supported: every acknowledged write is already durable on a majority";
-  if (is_one_of(name, {"fcall", "fcall_ro", "function|delete", "function|dump", "function|kill", "function|list",
-                       "function|load", "function|restore", "function|stats"}))
-    return "ERR there are no functions; use EVAL, or SCRIPT LOAD and EVALSHA";
+  if (is_one_of(name, {"psync", "sync", "replconf"}))
+    return "ERR Redis's replication is not supported; add a node with `mneme node --join`, or use `mneme backup`";
   // A script ends by itself before a node reads the next command.
-  if (equals_ignoring_case(name, "script|kill")) return "NOTBUSY No scripts in execution right now.";
+  if (is_one_of(name, {"script|kill", "function|kill"})) return "NOTBUSY No scripts in execution right now.";
   if (equals_ignoring_case(name, "script|debug")) return "ERR there is no debugger for scripts; try them with EVAL_RO";
-  if (is_one_of(name, {"geoadd", "geodist", "geohash", "geopos", "georadius", "georadius_ro", "georadiusbymember",
-                       "georadiusbymember_ro", "geosearch", "geosearchstore"}))
-    return "ERR there are no geo commands; compute geohashes in the client, and keep them in a sorted set";
   if (is_one_of(name, {"module", "module|load", "module|loadex", "module|unload"}))
     return "ERR there are no modules; use Lua scripts";
   if (is_one_of(name, {"acl|load", "acl|save"}))

@@ -17,6 +17,10 @@ std::optional<uint64_t> parse_cursor(std::string_view text) {
 
 std::optional<std::string_view> parse_scan_options(Args words, ScanOptions& options) {
   for (size_t i = 0; i < words.size(); i += 2) {
+    while (!options.names_option.empty() && equals_ignoring_case(words[i], options.names_option)) {
+      options.has_only_names = true;
+      if (++i == words.size()) return {};
+    }
     if (i + 1 == words.size()) return kSyntaxError;
     if (equals_ignoring_case(words[i], "count")) {
       auto number = parse_integer(words[i + 1]);

@@ -20,6 +20,8 @@ struct ScanOptions {
   std::string_view pattern = "*";
   std::optional<std::string_view> type;
   int64_t count = 10;
+  std::string_view names_option;  // set by the caller: the option that leaves the values out; empty: there is none
+  bool has_only_names = false;
 };
 
 // Parses a cursor as Redis does, with strtoul().

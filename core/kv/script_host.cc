@@ -24,6 +24,26 @@ constexpr std::string_view kOfConnections[] = {
     "hello", "info",       "multi",     "psubscribe",   "pubsub",      "punsubscribe", "quit", "reset",
     "role",  "ssubscribe", "subscribe", "sunsubscribe", "unsubscribe", "unwatch",      "wait", "watch"};
 constexpr std::string_view kOfConnectionsInVersion3[] = {"acl", "latency", "slowlog"};
+constexpr std::string_view kOfConnectionsInVersion4[] = {"bgrewriteaof", "bgsave", "commandlog", "lastsave",
+                                                         "monitor",      "save",   "sentinel",   "waitaof"};
+
+// The error with which cluster version 3 refuses a command that version 4 treats otherwise; empty: there is none.
+std::string_view error_of_version_3(Args args) {
+  const auto is_any = [&](std::initializer_list<std::string_view> names) {
+    return std::ranges::any_of(names, [&](std::string_view name) { return equals_ignoring_case(args[0], name); });
+  };
+  const CommandSpec* spec = store_commands().find(args[0]);
+  if (spec != nullptr && spec->group == "geo")
+    return "ERR there are no geo commands; compute geohashes in the client, and keep them in a sorted set";
+  if (is_any({"fcall", "fcall_ro"})) return "ERR there are no functions; use EVAL, or SCRIPT LOAD and EVALSHA";
+  if (is_any({"waitaof"}))
+    return "ERR waiting for replicas is not supported: every acknowledged write is already durable on a majority";
+  if (is_any({"function"})) return kNotFromScript;
+  if (is_any({"zrank", "zrevrank"}) && args.size() > 3) return kWrongArityInScript;
+  const bool shows_script = is_any({"script"}) && args.size() > 1 && equals_ignoring_case(args[1], "show");
+  const bool is_new = shows_script || is_any({"psync", "sync", "replconf"}) || (spec != nullptr && spec->is(kVersion4));
+  return is_new ? kUnknownInScript : std::string_view();
+}
 
 void time_in_script(Args /*args*/, RunningUnit& unit, std::string& out) {
   const int64_t us = unit.script_time_us() + unit.table.wall_minus_log_ms() * 1000;
@@ -55,7 +75,7 @@ constexpr CommandSpec kAlsoInScripts[] = {
     {"echo", 2, kFast, 0, 0, 0, "connection", "", "", echo_in_script},
     {"ping", 1, kFast, 0, 0, 0, "connection", "", "", echo_in_script},
     {"ping", 2, kFast, 0, 0, 0, "connection", "", "", echo_in_script},
-    {"select", 2, kFast, 0, 0, 0, "connection", "", "", select_in_script},
+    {"select", 2, kFast, 0, 0, 0, "connection", "", "", select_in_script, {.find_databases = acl::database_at<1>}},
     {"time", 1, kFast, 0, 0, 0, "server", "", "", time_in_script},
 };
 
@@ -128,6 +148,8 @@ const CommandSpec* ScriptHost::find(Args args, std::string& error) const {
   if (unit_.cluster_version < 3)
     if (const CommandSpec* named = store_commands().find(args[0]); named != nullptr && named->is(kVersion3))
       return refuse(kUnknownInScript);
+  if (unit_.cluster_version < 4)
+    if (const std::string_view old = error_of_version_3(args); !old.empty()) return refuse(old);
   std::string why;
   const protocol::CommandBounds bounds =
       unit_.table.writes_pages ? protocol::kLargestCommand : protocol::CommandBounds();
@@ -148,13 +170,14 @@ const CommandSpec* ScriptHost::find(Args args, std::string& error) const {
 bool ScriptHost::is_of_connections(std::string_view name) const {
   const auto is = [&](std::string_view known) { return equals_ignoring_case(name, known); };
   return std::ranges::any_of(kOfConnections, is) ||
-         (unit_.cluster_version >= 3 && std::ranges::any_of(kOfConnectionsInVersion3, is));
+         (unit_.cluster_version >= 3 && std::ranges::any_of(kOfConnectionsInVersion3, is)) ||
+         (unit_.cluster_version >= 4 && std::ranges::any_of(kOfConnectionsInVersion4, is));
 }
 
 std::optional<acl::Denial> ScriptHost::denial_of(const CommandSpec& spec, Args args) {
   if (!permissions_) return std::nullopt;
   uint64_t work = unit_.permissions.size();
-  std::optional<acl::Denial> denial = permissions_->check(spec, args, &work);
+  std::optional<acl::Denial> denial = permissions_->check(spec, args, unit_.table.database, &work);
   unit_.table.meter.spend(work);
   return denial;
 }

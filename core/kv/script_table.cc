@@ -5,13 +5,6 @@
 
 namespace mneme::kv {
 
-namespace {
-
-// With the containers around it.
-size_t bytes_of_script(std::string_view source) { return 512 + source.size(); }
-
-}  // namespace
-
 ScriptTable::Script ScriptTable::exchange(const std::string& sha, Script script) {
   changed_.insert(sha);
   Script old;
@@ -50,11 +43,13 @@ void ScriptTable::remember(const std::string& sha, std::string_view source, size
 }
 
 void ScriptTable::clear() {
-  while (!scripts_.empty()) replace(scripts_.begin()->first, {});
+  for (auto next = scripts_.begin(); next != scripts_.end();)
+    if (const std::string& name = (next++)->first; is_script(name)) replace(name, {});
 }
 
-void ScriptTable::undo() {
-  for (; !replaced_.empty(); replaced_.pop_back()) exchange(replaced_.back().first, std::move(replaced_.back().second));
+void ScriptTable::undo(size_t savepoint) {
+  for (; replaced_.size() > savepoint; replaced_.pop_back())
+    exchange(replaced_.back().first, std::move(replaced_.back().second));
 }
 
 std::string ScriptTable::encode(const Script& script) {

@@ -1,8 +1,9 @@
 // The Lua scripts that a shard knows, by their SHA-1. Replicated state, so EVALSHA has one outcome on all replicas.
 //
 // A script of SCRIPT LOAD stays until SCRIPT FLUSH. A script of EVAL stays until later ones need its room; clients then
-// get NOSCRIPT and send it again. Tuning has both bounds. Like a Table, this one is changed by units, each of which
-// ends with commit() or undo().
+// get NOSCRIPT and send it again. Tuning has both bounds. The libraries of FUNCTION LOAD (commands/libraries.h) have
+// entries here, too, which count as loaded scripts. Their names have a colon. Like a Table, this one is changed by
+// units, each of which ends with commit() or undo().
 #pragma once
 
 #include <cstdint>
@@ -31,9 +32,21 @@ class ScriptTable {
   [[nodiscard]] bool load(const std::string& sha, std::string_view source,
                           size_t max_bytes);                                         // false: there is no room
   void remember(const std::string& sha, std::string_view source, size_t max_bytes);  // for EVAL
-  void clear();
+  void clear();                                                                      // only the scripts
+
+  static bool is_script(std::string_view name) { return !name.contains(':'); }
+  // For the entries of libraries. set() ignores the bound.
+  void set(std::string name, std::string value) {
+    replace(std::move(name), {std::make_shared<const std::string>(std::move(value))});
+  }
+  void erase(std::string name) { replace(std::move(name), {}); }
+  size_t loaded_bytes() const { return loaded_bytes_; }
+  static size_t bytes_of_script(std::string_view source) {
+    return 512 + source.size();
+  }  // with the containers around it
   void commit() { replaced_.clear(); }
-  void undo();
+  size_t savepoint() const { return replaced_.size(); }
+  void undo(size_t savepoint = 0);
 
   // For flushes: the scripts that were added, changed or removed since the last call.
   std::set<std::string> take_changed() { return std::exchange(changed_, {}); }

@@ -227,6 +227,8 @@ bool StateMachine::pauses(uint64_t turn_begun) {
 
 void StateMachine::end_entry() {
   table_.end_entry();
+  table_.recent_changes.writer = 0;
+  if (table_.recent_changes.bytes() > 0 && table_.cache()->on_recent_changes) table_.cache()->on_recent_changes();
   if (progress_->budget.has_many_values()) had_values_cached_ = progress_->budget.has_loaded_little();
   progress_.reset();
   if (staged_.is_complete()) staged_.take();
@@ -429,6 +431,7 @@ size_t StateMachine::execute_unit(BatchReader& reader, size_t position, ReplySin
   Attempt attempt{position, kept != nullptr, kept != nullptr || sink.listens(),
                   kept ? 0 : progress_->budget.read_work()};
   table_.lookups = {};
+  table_.recent_changes.writer = command_.meta.writer();
   const bool has_ended = execute_commands(reader, attempt, sink);
   const Meter::Limit exceeded = meter.exceeded();
   const bool must_repeat = unit_.must_wait() || (!has_ended && exceeded == Meter::Limit::kNone);

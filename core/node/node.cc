@@ -19,7 +19,10 @@
 #include "core/service/reconciler.h"
 #include "core/service/resp_session.h"
 #include "core/service/router.h"
+#include "core/service/sentinel/sentinel.h"
 #include "core/service/server.h"
+#include "core/service/session/client_commands.h"
+#include "core/service/session/replica_count.h"
 #include "core/service/sexp_session.h"
 #include "core/service/status.h"
 #include "core/transport/peers.h"
@@ -80,7 +83,7 @@ class Node {
 
  private:
   Result<void> listen();
-  Result<void> accept(fiber::Scope& scope);
+  Result<void> accept(env::Listener& listener, fiber::Scope& scope);
   void serve(Connection& connection);
   Result<std::string> answer(std::string_view question);
   void hand_over();
@@ -105,6 +108,7 @@ class Node {
                                .take_wait_notice = std::bind_front(&Waiters::take_notice, &server_.waiters),
                                .respond = std::bind_front(&Node::answer, this)};
   std::unique_ptr<env::Listener> listener_;
+  std::unique_ptr<env::Listener> unix_listener_;  // may be null
 };
 
 Usage Node::usage() {
@@ -131,7 +135,7 @@ Usage Node::usage() {
           .unused_map_versions = newest_map - map_.version(),
           .waiters = server_.waiters.size(),
           .queued_waiters = server_.waiters.queues().size(),
-          .subscription_bytes = server_.channels.subscriptions.bytes()};
+          .subscription_bytes = server_.channels.subscriptions.bytes() + server_.tracker.bytes()};
 }
 
 // Waits for the node's own name: an orchestrator may publish it only after the process has started.
@@ -147,9 +151,9 @@ Result<void> Node::listen() {
   }
 }
 
-Result<void> Node::accept(fiber::Scope& scope) {
+Result<void> Node::accept(env::Listener& listener, fiber::Scope& scope) {
   for (;;) {
-    auto connection = Connection::accept(server_, TRY(listener_->accept()));
+    auto connection = Connection::accept(server_, TRY(listener.accept()));
     scope.spawn("connection", [this, connection] { serve(*connection); });
   }
 }
@@ -178,6 +182,8 @@ Result<std::string> Node::answer(std::string_view question) {
   if (question.starts_with(DigestWatch::kQuestion)) return server_.digest_watch.answer(question);
   if (question.starts_with(kRescueQuestion)) return answer_halted_replica(server_, question);
   if (question.starts_with(kUsersQuestion)) return answer_about_users(server_);
+  if (question.starts_with(kClientsQuestion)) return answer_about_clients(server_, question);
+  if (question.starts_with(kReplicasQuestion)) return answer_about_replicas(server_, question);
   return server_.channels.answer(question);
 }
 
@@ -231,9 +237,11 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     TRY(server_.clients.check_descriptors());
     if (config_.monitored) scope.spawn("census", [this] { server_.census.run(server_); });
     TRY(listen());
+    if (!config_.unix_socket.empty()) unix_listener_ = TRY(env_.network.listen({config_.unix_socket}));
     if (listening) listening(listener_->address());
     env_.scheduler.throw_if_cancelled();
-    scope.spawn("accept", [this, &scope] { return accept(scope); });
+    scope.spawn("accept", [this, &scope] { return accept(*listener_, scope); });
+    if (unix_listener_) scope.spawn("accept", [this, &scope] { return accept(*unix_listener_, scope); });
     peers_.start(scope);
     const bool is_new = !identity_.founded();
     if (is_new) TRY(config_.founders.empty() ? membership_.enter() : discovery_.enter());
@@ -265,6 +273,8 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     if (config_.monitored) scope.spawn("digests", [this] { server_.digest_watch.run(); });
     scope.spawn("waiters", [this] { server_.waiters.run(); });
     scope.spawn("events", [this] { server_.channels.notifier.run(); });
+    scope.spawn("sentinel", [this] { announce_masters(server_); });
+    scope.spawn("tracker", [this] { server_.tracker.run(); });
     scope.spawn("memory", [this] { return server_.memory.run(); });
     scope.spawn("address", [this] { return membership_.keep_address(); });
     if (!config_.founders.empty()) scope.spawn("replaced nodes", [this] { discovery_.retire_replaced_nodes(); });

@@ -169,6 +169,11 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   // memory, or is due to expire. Only if can_peek().
   std::optional<std::string> peek(kv::Args args, uint8_t database);
   bool can_peek() const { return leads() && !machine().is_busy(); }
+  // The keys that the applied entries after `index` have changed. See kv::RecentChanges.
+  kv::ChangeList changes_after(LogIndex index) {
+    kv::Table& table = applier_.machine().table();
+    return table.recent_changes.after(index, table.clock);
+  }
 
   // Offers a snapshot whose files are durable and loaded. It replaces the state if Raft accepts `message`.
   void snapshot_received(raft::Message message, std::shared_ptr<CheckpointStore::Keep> checkpoint,

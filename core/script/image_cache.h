@@ -13,8 +13,9 @@ namespace mneme::script {
 struct CompiledScript {
   std::string sha;
   Traits traits;
-  std::string image;  // the heap just before a run
-  uint64_t work = 0;  // of its compilation
+  std::string image;                // the heap just before a run
+  uint64_t work = 0;                // of its compilation
+  std::vector<Function> functions;  // of a library
 };
 
 // A returned script is valid until the next add().

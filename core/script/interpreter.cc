@@ -1,5 +1,6 @@
 // Every compilation begins with a copy of one heap, which has only the libraries. Every run begins with a copy of the
-// heap that its compilation left. In that heap, Lua's stack holds the error handler and the script's function.
+// heap that its compilation left. In that heap, Lua's stack holds the error handler and the script's function; for a
+// library, in its place a thread whose stack has the registered functions.
 #include "core/script/interpreter.h"
 
 #include <fmt/core.h>
@@ -10,6 +11,7 @@
 #include "core/script/library/libraries.h"
 #include "core/script/library/support.h"
 #include "core/script/shebang.h"
+#include "core/script/vm/numbers.h"
 
 namespace mneme::script {
 
@@ -17,6 +19,8 @@ namespace {
 
 constexpr int kHandlerIndex = 1;
 constexpr const char* kChunkName = "@user_script";
+constexpr const char* kLibraryChunkName = "@user_function";
+constexpr uint64_t kLibraryWork = Interpreter::kDefaultWork / 4;  // to compile it and to run its code
 constexpr size_t kKeptBufferBytes = 64 * limits::kKiB;
 
 // The handler of errors that the script does not catch. Returns {text, place}; the place may be nil.
@@ -62,13 +66,17 @@ std::string limit_of(Stop stop, uint64_t work) {
   return fmt::format("{} MiB for its reply", kMaxResultBytes / limits::kMiB);
 }
 
-void set_global_list(lua_State* lua, const char* name, std::span<const std::string_view> texts) {
+void push_list(lua_State* lua, std::span<const std::string_view> texts) {
   lua_createtable(lua, static_cast<int>(texts.size()), 0);
   int index = 0;
   for (const std::string_view text : texts) {
     push_text(lua, text);
     lua_rawseti(lua, -2, ++index);
   }
+}
+
+void set_global_list(lua_State* lua, const char* name, std::span<const std::string_view> texts) {
+  push_list(lua, texts);
   Sandbox::current().set_global(name);
 }
 
@@ -81,10 +89,12 @@ int append_bytecode(lua_State*, const void* bytes, size_t size, void* bytecode) 
 
 class Interpreter::Engine {
  public:
-  explicit Engine(size_t cache_bytes) : cache_(cache_bytes) {
+  Engine(size_t cache_bytes, Dialect dialect) : dialect_(dialect), cache_(cache_bytes) {
+    state_.digits = dialect == Dialect::kRedis70 ? NumberText::kExactDigits : NumberText::kFewestDigits;
     const Stop stop = sandbox_.enter(kDefaultWork, nullptr, [this](lua_State* lua) {
       open_standard(lua, state_.run);
       open_redis(lua, state_);
+      if (dialect_ == Dialect::kValkey) open_server(lua, state_.run);
       for (const auto open : {open_patterns, open_cjson, open_cmsgpack, open_struct, open_bit}) open(lua);
       for (const char* name : {"KEYS", "ARGV"}) set_global_list(lua, name, {});
       lua_pushcfunction(lua, describe_error);
@@ -95,23 +105,27 @@ class Interpreter::Engine {
     libraries_ = sandbox_.image();
   }
 
-  const CompiledScript* find_or_compile(std::string_view sha, std::string_view source, Compilation& costs,
-                                        std::string& error_reply) {
+  Dialect dialect() const { return dialect_; }
+
+  const CompiledScript* find_or_compile(std::string_view sha, std::string_view source, bool is_library,
+                                        Compilation& costs, std::string& error_reply) {
     if (const CompiledScript* known = cache_.find(sha)) {
       costs = {known->work, known->image.size(), true};
       return known;
     }
     costs = {};
+    if (is_library) source.remove_prefix(std::min(source.find('\n'), source.size()));
     const auto traits = take_shebang(source);
     if (!traits) {
       put_line(error_reply, '-', traits.error());
       return nullptr;
     }
-    auto image = compile(source);
+    std::vector<Function> functions;
+    auto image = compile(source, is_library ? &functions : nullptr);
     sandbox_.trim();
     costs = {sandbox_.take_work(), image ? image->size() : 0};
-    if (image) return cache_.add({std::string(sha), *traits, std::move(*image), costs.work});
-    put_line(error_reply, '-', "ERR Error compiling script (new function): " + image.error());
+    if (image) return cache_.add({std::string(sha), *traits, std::move(*image), costs.work, std::move(functions)});
+    put_line(error_reply, '-', image.error());
     return nullptr;
   }
 
@@ -123,10 +137,21 @@ class Interpreter::Engine {
     state_.run = {.host = &host, .random = mix(invocation.seed)};
     sandbox_.restore(script.image);
     const Stop stop = sandbox_.enter(work, &host, [&](lua_State* lua) {
-      set_global_list(lua, "KEYS", invocation.keys);
-      set_global_list(lua, "ARGV", invocation.arguments);
-      if (lua_pcall(lua, 0, 1, kHandlerIndex) != 0) return put_script_error(lua, invocation.sha, out);
-      pop_reply(lua, state_.run.resp, out);
+      if (invocation.function) {
+        lua_State* callbacks = lua_tothread(lua, -1);
+        lua_pushvalue(callbacks, static_cast<int>(*invocation.function) + 1);
+        lua_xmove(callbacks, lua, 1);
+        push_list(lua, invocation.keys);
+        push_list(lua, invocation.arguments);
+      } else {
+        set_global_list(lua, "KEYS", invocation.keys);
+        set_global_list(lua, "ARGV", invocation.arguments);
+      }
+      if (lua_pcall(lua, invocation.function ? 2 : 0, 1, kHandlerIndex) != 0)
+        return put_script_error(
+            lua, invocation.function ? std::string_view(script.functions[*invocation.function].name) : invocation.sha,
+            out);
+      pop_reply(lua, state_.run.resp, state_.digits, out);
     });
     host.spend(sandbox_.take_work());  // the script has ended anyway
     return stop;
@@ -142,29 +167,51 @@ class Interpreter::Engine {
     }
   }
 
-  // Returns the image or an error. The function moves to a fresh heap as bytecode; otherwise every run would copy the
-  // garbage of the parser.
-  std::expected<std::string, std::string> compile(std::string_view source) {
+  // Runs the code of a library, which is on top of the stack. False: an error is there instead.
+  bool register_functions(lua_State* lua, std::vector<Function>& functions) {
+    state_.run = {.functions = &functions, .callbacks = lua_newthread(lua)};
+    lua_insert(lua, -2);
+    if (lua_pcall(lua, 0, 0, kHandlerIndex) == 0) {
+      sandbox_.collect_garbage(lua);
+      return true;
+    }
+    if (lua_istable(lua, -1)) lua_rawgeti(lua, -1, 1);
+    return false;
+  }
+
+  // Returns the image or an error reply. The function moves to a fresh heap as bytecode; otherwise every run would copy
+  // the garbage of the parser. `functions`: null unless the source is a library.
+  std::expected<std::string, std::string> compile(std::string_view source, std::vector<Function>* functions) {
+    const char* const name = functions != nullptr ? kLibraryChunkName : kChunkName;
+    const uint64_t work = functions != nullptr ? kLibraryWork : kDefaultWork;
+    std::string_view step = functions != nullptr ? "compiling function" : "compiling script (new function)";
     std::string bytecode;
     std::string error;
     sandbox_.restore(libraries_);
-    const Stop stop = sandbox_.enter(kDefaultWork, nullptr, [&](lua_State* lua) {
-      if (sandbox_.load(lua, source, kChunkName)) {
+    const Stop stop = sandbox_.enter(work, nullptr, [&](lua_State* lua) {
+      if (sandbox_.load(lua, source, name)) {
         lua_dump(lua, append_bytecode, &bytecode);
         sandbox_.restore(libraries_);
-        if (luaL_loadbuffer(lua, bytecode.data(), bytecode.size(), kChunkName) == 0) return;
+        if (luaL_loadbuffer(lua, bytecode.data(), bytecode.size(), name) == 0) {
+          if (functions == nullptr) return;
+          step = "registering functions";
+          if (register_functions(lua, *functions)) return;
+        }
       }
       error = text_at(lua, -1);
+      if (error.empty()) error = "unknown error";
     });
     if (stop != Stop::kNone) {
-      error = "exceeded the limit of " + limit_of(stop, kDefaultWork);
+      error = "exceeded the limit of " + limit_of(stop, work);
     } else if (error.empty() && sandbox_.image().size() > kMaxCompiledBytes) {
       error = fmt::format("exceeded the limit of {} MiB of code", kMaxCompiledBytes / limits::kMiB);
     }
-    if (!error.empty()) return std::unexpected(std::move(error));
+    if (!error.empty()) return std::unexpected(fmt::format("ERR Error {}: {}", step, error));
+    if (functions != nullptr && functions->empty()) return std::unexpected("ERR No functions registered");
     return std::string(sandbox_.image());
   }
 
+  const Dialect dialect_;
   Sandbox sandbox_;
   LibraryState state_;
   std::string libraries_;  // the image without a script
@@ -176,18 +223,30 @@ Interpreter::Interpreter(uint64_t work) : Interpreter(work, kMaxCompiledBytes) {
 Interpreter::Interpreter(uint64_t work, size_t cache_bytes) : work_(work), cache_bytes_(cache_bytes) {}
 Interpreter::~Interpreter() = default;
 
-Interpreter::Engine& Interpreter::engine() {
-  if (!engine_) engine_ = std::make_unique<Engine>(cache_bytes_);
+Interpreter::Engine& Interpreter::engine(Dialect dialect) {
+  if (engine_ && engine_->dialect() != dialect) engine_.reset();
+  if (!engine_) engine_ = std::make_unique<Engine>(cache_bytes_, dialect);
   return *engine_;
 }
 
-std::optional<Traits> Interpreter::compile(std::string_view sha, std::string_view source, std::string& error_reply) {
-  const CompiledScript* script = engine().find_or_compile(sha, source, last_compilation_, error_reply);
+std::optional<Traits> Interpreter::compile(std::string_view sha, std::string_view source, std::string& error_reply,
+                                           Dialect dialect) {
+  const CompiledScript* script =
+      engine(dialect).find_or_compile(sha, source, /*is_library=*/false, last_compilation_, error_reply);
   return script != nullptr ? std::optional(script->traits) : std::nullopt;
 }
 
+const std::vector<Function>* Interpreter::compile_library(std::string_view sha, std::string_view source,
+                                                          std::string& error_reply) {
+  const CompiledScript* library =
+      engine(Dialect::kValkey).find_or_compile(sha, source, /*is_library=*/true, last_compilation_, error_reply);
+  return library != nullptr ? &library->functions : nullptr;
+}
+
 Ending Interpreter::run(const Invocation& invocation, Host& host, std::string& out) {
-  const CompiledScript* script = engine().find_or_compile(invocation.sha, invocation.source, last_compilation_, out);
+  const CompiledScript* script =
+      engine(invocation.dialect)
+          .find_or_compile(invocation.sha, invocation.source, invocation.function.has_value(), last_compilation_, out);
   if (script == nullptr) return Ending::kReturned;
   const size_t size_before = out.size();
   // The host may suspend, so the run takes the engine with it. Another run then makes a second one, which ends here.

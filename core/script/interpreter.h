@@ -1,4 +1,4 @@
-// Runs the Lua scripts of EVAL, with the libraries, conversions and error texts of Redis 7.0.
+// Runs the Lua scripts of EVAL and the functions of FCALL, with the libraries, conversions and error texts of Redis.
 //
 //   if (auto traits = interpreter.compile(sha, source, out)) ending = interpreter.run({sha, source, ...}, host, out);
 //
@@ -8,12 +8,14 @@
 // Scripts run on a stack of their own, so they need little of the caller's. The host is called on the caller's stack.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace mneme::script {
 
@@ -33,12 +35,32 @@ class Host {
   virtual bool spend(uint64_t /*work*/) { return true; }
 };
 
+// Log entries of cluster version 3 must replay as they ran, down to the addresses of Lua's tables.
+enum class Dialect : uint8_t {
+  kRedis70,
+  kValkey,  // has the global `server` and functions, and prints numbers with the fewest digits
+};
+
+// What a library has registered.
+struct Function {
+  static constexpr std::array<std::string_view, 5> kFlagNames{"no-writes", "allow-oom", "allow-stale", "no-cluster",
+                                                              "allow-cross-slot-keys"};
+  static constexpr uint8_t kNoWrites = 1;
+
+  std::string name;
+  std::optional<std::string> description;
+  uint8_t flags = 0;  // one bit for each of kFlagNames
+};
+
 struct Invocation {
   std::string_view sha;  // sha1_hex(source)
   std::string_view source;
   std::span<const std::string_view> keys;
   std::span<const std::string_view> arguments;
   uint64_t seed = 0;  // of math.random
+  Dialect dialect = Dialect::kRedis70;
+  // If set, `source` is a library, whose function at this position is called. Its `sha` must differ from the script's.
+  std::optional<size_t> function;
 };
 
 enum class Ending : uint8_t {
@@ -73,7 +95,10 @@ class Interpreter {
   ~Interpreter();
 
   // Returns nothing, and appends an error reply, if `source` is no valid script. Cheap for a script in the cache.
-  std::optional<Traits> compile(std::string_view sha, std::string_view source, std::string& error_reply);
+  std::optional<Traits> compile(std::string_view sha, std::string_view source, std::string& error_reply,
+                                Dialect dialect = Dialect::kRedis70);
+  // The same for a library, whose code it runs. The result is valid until the next call of the interpreter.
+  const std::vector<Function>* compile_library(std::string_view sha, std::string_view source, std::string& error_reply);
   // Compiles the script if necessary, runs it, and appends one canonical reply.
   Ending run(const Invocation& invocation, Host& host, std::string& out);
 
@@ -82,7 +107,7 @@ class Interpreter {
 
  private:
   class Engine;
-  Engine& engine();
+  Engine& engine(Dialect dialect);
 
   uint64_t work_;
   size_t cache_bytes_;

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "core/base/text.h"
+
 namespace mneme::script {
 
 namespace {
@@ -44,6 +46,37 @@ std::expected<Traits, std::string> take_shebang(std::string_view& source) {
     }
   }
   return traits;
+}
+
+bool is_valid_name(std::string_view name) {
+  return !name.empty() && std::ranges::all_of(name, [](char c) {
+    return c == '_' || (c >= '0' && c <= '9') || (to_lower(c) >= 'a' && to_lower(c) <= 'z');
+  });
+}
+
+std::expected<std::string_view, std::string> name_of_library(std::string_view source) {
+  constexpr std::string_view kBlanks = " \t\r";
+  constexpr std::string_view kName = "name=";
+  constexpr size_t kShownBytes = 128;
+  if (!source.starts_with("#!")) return bad_shebang("Missing library metadata");
+  if (!source.contains('\n')) return bad_shebang("Invalid library metadata");
+  std::string_view line = source.substr(2, source.find('\n') - 2);
+  const std::string_view engine = take_until(line, kBlanks);
+  std::optional<std::string_view> name;
+  while (!line.empty()) {
+    const std::string_view option = take_until(line, kBlanks);
+    if (option.empty()) continue;
+    if (!equals_ignoring_case(option.substr(0, kName.size()), kName))
+      return bad_shebang("Invalid metadata value given: ", option.substr(0, kShownBytes));
+    if (name) return bad_shebang("Invalid metadata value, name argument was given multiple times");
+    name = option.substr(kName.size());
+    if (name->size() >= 2 && name->starts_with('"') && name->ends_with('"')) name = name->substr(1, name->size() - 2);
+  }
+  if (!name) return bad_shebang("Library name was not given");
+  if (!is_valid_name(*name)) return bad_shebang(kInvalidName);
+  if (!equals_ignoring_case(engine, "lua"))
+    return bad_shebang("Engine '", std::string(engine.substr(0, kShownBytes)) + "' not found");
+  return *name;
 }
 
 }  // namespace mneme::script

@@ -102,7 +102,7 @@ void put_key_specs(std::string& out, const CommandSpec& spec) {
   }
   if (spec.is(kNumKeys))
     put_key_spec(out, spec, {"index", {{"index", spec.last_key}}},
-                 {"keynum", {{"keynumidx", 0}, {"firstkey", 1}, {"keystep", 1}}});
+                 {"keynum", {{"keynumidx", 0}, {"firstkey", 1}, {"keystep", spec.key_step}}});
   else if (has_movable_keys(spec))
     put_key_spec(out, spec, {}, {});
 }
@@ -275,6 +275,7 @@ std::span<const CommandSpec> command_commands() {
     {"client|help", 2, kAnywhere, 0, 0, 0, "connection", "5.0.0", "Lists the sub-commands", help_of_container},
     {"cluster|help", 2, kAnywhere, 0, 0, 0, "cluster", "5.0.0", "Lists the sub-commands", help_of_container},
     {"command|help", 2, kAnywhere, 0, 0, 0, "server", "5.0.0", "Lists the sub-commands", help_of_container, {.subject = acl::categories({"connection"})}},
+    {"commandlog|help", 2, kAnywhere | kAfterEarlier, 0, 0, 0, "server", "8.1.0", "Lists the sub-commands", help_of_container},
     {"config|help", 2, kAnywhere, 0, 0, 0, "server", "5.0.0", "Lists the sub-commands", help_of_container},
     {"function|help", 2, kAnywhere, 0, 0, 0, "scripting", "7.0.0", "Lists the sub-commands", help_of_container},
     {"latency|help", 2, kAnywhere | kAfterEarlier, 0, 0, 0, "server", "2.8.13", "Lists the sub-commands", help_of_container},
@@ -284,6 +285,7 @@ std::span<const CommandSpec> command_commands() {
     {"mneme.restore|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.2.0", "Lists the sub-commands", help_of_container},
     {"pubsub|help", 2, kAnywhere | kAfterEarlier, 0, 0, 0, "pubsub", "6.2.0", "Lists the sub-commands", help_of_container, {.subject = acl::categories({})}},
     {"script|help", 2, kAnywhere, 0, 0, 0, "scripting", "5.0.0", "Lists the sub-commands", help_of_container},
+    {"sentinel|help", 2, kAnywhere, 0, 0, 0, "connection", "6.2.0", "Lists the sub-commands", help_of_container},
     {"session|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.2.0", "Lists the sub-commands", help_of_container, {.subject = acl::categories({"connection"})}},
     {"command|count", 2, kAnywhere, 0, 0, 0, "server", "2.8.13", "Counts the commands", command_count, {.subject = acl::categories({"connection"})}},
     {"command|docs", -2, kAnywhere, 0, 0, 0, "server", "7.0.0", "Says what commands are for", command_docs, {.subject = acl::categories({"connection"})}},

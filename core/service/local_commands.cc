@@ -1,6 +1,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 
 #include "core/base/hash.h"
 #include "core/base/text.h"
@@ -12,6 +13,7 @@
 #include "core/service/access/replication.h"
 #include "core/service/commands.h"
 #include "core/service/config/commands.h"
+#include "core/service/observe/monitor.h"
 #include "core/service/resp_session.h"
 #include "core/service/status.h"
 #include "core/service/topology.h"
@@ -226,6 +228,7 @@ std::span<const kv::CommandSpec> connection_commands() {
     {"asking", 1, kLocal | kFast, 0, 0, 0, "cluster", "3.0.0", "Accepted for cluster clients; has no effect", asking, {.subject = acl::categories({"connection"})}},
     {"auth", -2, kAnywhere | kNoScript | kFast | kNoAuth, 0, 0, 0, "connection", "1.0.0", "Authenticates the connection", auth, {.secrets_from = 1}},
     {"client", -2, kLocal | kContainer, 0, 0, 0, "connection", "2.4.0", "Commands about connections"},
+    {"client|capa", -3, kAnywhere | kNoScript, 0, 0, 0, "connection", "8.0.0", "Accepted; every node serves, so none redirects", accept},
     {"client|getname", 2, kAnywhere | kNoScript, 0, 0, 0, "connection", "2.6.9", "Returns the connection's name", client_getname},
     {"client|id", 2, kAnywhere | kNoScript, 0, 0, 0, "connection", "5.0.0", "Returns the connection's number", client_id},
     {"client|no-evict", 3, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "7.0.0", "Accepted; connections are not evicted", accept},
@@ -243,16 +246,15 @@ std::span<const kv::CommandSpec> connection_commands() {
     {"config|resetstat", 2, kAnywhere | kAdmin | kNoScript | kAfterEarlier, 0, 0, 0, "server", "2.0.0", "Sets INFO's counters back", config_resetstat},
     {"config|set", -4, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "server", "2.0.0", "Changes settings", config_set, {.secrets_from = 3}},
     {"echo", 2, kAnywhere | kFast, 0, 0, 0, "connection", "1.0.0", "Returns its argument", echo},
-    {"function", -2, kLocal | kContainer, 0, 0, 0, "scripting", "7.0.0", "Commands about functions, of which there are none"},
-    {"function|flush", -2, kLocal | kNoScript, 0, 0, 0, "scripting", "7.0.0", "Accepted; there are no functions", accept, {.subject = acl::categories({"scripting", "write"})}},
     {"hello", -1, kAnywhere | kNoScript | kFast | kNoAuth | kNoMulti | kAfterEarlier, 0, 0, 0, "connection", "6.0.0", "Chooses the protocol version", hello, {.secrets_from = 2}},
     {"info", -1, kAnywhere | kDangerous | kAfterEarlier, 0, 0, 0, "server", "1.0.0", "Describes the server", info},
     {"mneme.status", 1, kAnywhere | kAdmin | kNoScript | kStaleUsers, 0, 0, 0, "mneme", "0.1.0", "Describes this node and its groups as JSON", status},
+    {"monitor", 1, kAnywhere | kAdmin | kNoScript | kNoMulti | kAfterEarlier, 0, 0, 0, "server", "1.0.0", "Shows the commands that this node receives", begin_monitoring},
     {"ping", -1, kLocal | kFast | kForSubscribers, 0, 0, 0, "connection", "1.0.0", "Returns PONG or its argument", ping},
     {"readonly", 1, kAnywhere | kFast, 0, 0, 0, "cluster", "3.0.0", "Lets this node answer reads itself; they stay linearizable", read_from_replicas<true>, {.subject = acl::categories({"connection"})}},
     {"readwrite", 1, kAnywhere | kFast, 0, 0, 0, "cluster", "3.0.0", "Lets leaders answer reads again", read_from_replicas<false>, {.subject = acl::categories({"connection"})}},
     {"role", 1, kAnywhere | kNoScript | kFast | kDangerous, 0, 0, 0, "server", "2.8.12", "Returns the role, which is always master", role, {.subject = acl::categories({"admin"})}},
-    {"select", 2, kAnywhere | kFast, 0, 0, 0, "connection", "1.0.0", "Chooses one of the 16 databases", select, {.transaction = TransactionEffect::kSelectsDatabase}},
+    {"select", 2, kAnywhere | kFast, 0, 0, 0, "connection", "1.0.0", "Chooses one of the 16 databases", select, {.find_databases = acl::database_at<1>, .transaction = TransactionEffect::kSelectsDatabase}},
     {"time", 1, kAnywhere | kFast, 0, 0, 0, "server", "2.6.0", "Returns the node's wall clock", time},
   };
   // clang-format on
@@ -263,8 +265,30 @@ const kv::CommandTable& commands() {
   static const kv::CommandTable table({kv::data_commands(), kv::StateMachine::commands(), kv::container_commands(),
                                        connection_commands(), command_commands(), operator_commands(),
                                        client_commands(), pubsub_commands(), latency_commands(), backup_commands(),
-                                       acl_commands(), RespSession::commands()});
+                                       acl_commands(), sentinel_commands(), tracking_commands(), waiting_commands(),
+                                       saving_commands(), RespSession::commands()});
   return table;
+}
+
+const kv::CommandSpec& no_op_for(const kv::CommandSpec& spec) {
+  static const std::map<std::string_view, kv::CommandSpec> kNoOps = [] {
+    std::map<std::string_view, kv::CommandSpec> rows;
+    for (const kv::CommandSpec* row : commands().all())
+      if (row->is(kv::kNoOpBeforeVersion4))
+        rows[row->name] = {row->name,
+                           row->arity,
+                           kv::kLocal,
+                           0,
+                           0,
+                           0,
+                           row->group,
+                           row->since,
+                           row->summary,
+                           accept,
+                           {.subject = row->traits.subject}};
+    return rows;
+  }();
+  return kNoOps.at(spec.name);
 }
 
 void execute_local(Server& server, Client& client, const kv::CommandSpec& spec, Args args, std::string& out) {

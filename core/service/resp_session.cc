@@ -13,6 +13,8 @@
 #include "core/service/blocking/blocking_command.h"
 #include "core/service/blocking/waiter.h"
 #include "core/service/commands.h"
+#include "core/service/observe/monitor.h"
+#include "core/service/session/replica_count.h"
 #include "core/service/session/version_gate.h"
 #include "core/service/topology.h"
 
@@ -45,6 +47,7 @@ std::optional<std::string> redirect(const Server& server, const Client& client, 
 void RespSession::run() {
   (void)fiber::with_scope(server_.env.scheduler, [&](fiber::Scope& scope) {
     scope_ = &scope;
+    const ClientOutput::Pushing pushing(output_, scope);
     serve();
     output_.finish();
   });
@@ -118,21 +121,30 @@ void RespSession::dispatch(Args args) {
   std::string error;
   const kv::CommandSpec* spec = node::commands().check(args, error, kv::Sender::kClient, input_.bounds());
   if (!spec) return transaction_.answer_malformed(args[0], error);
+  if (spec->is(kv::kNoOpBeforeVersion4) && server_.map.map().cluster_version() < 4) spec = &no_op_for(*spec);
   batch_.begin_command(*spec, args);
   client_.last_command = spec->name;
   if (const auto refusal = refuse_command(*spec, args)) return transaction_.answer_refusal(*spec, *refusal);
-  if (transaction_.is_open() && !spec->is(kv::kImmediate)) return transaction_.queue(*spec, args);
-  if (spec->is(kv::kMeta)) return open_or_close_session(*spec, args);
-  if (!spec->is(kv::kLocal)) return add_data_command(*spec, args);
-  if (const auto* function = std::get_if<kv::SessionFunction>(&spec->execute)) return (this->**function)(args);
-  batch_.answer_locally(*spec, args);
+  if (!server_.monitors.empty()) show_to_monitors(server_, client_, *spec, args);
+  execute(*spec, args);
+  if (client_.tracking != nullptr && !transaction_.is_open()) client_.tracking->end_command(client_.commands);
+}
+
+void RespSession::execute(const kv::CommandSpec& spec, Args args) {
+  if (transaction_.is_open() && !spec.is(kv::kImmediate)) return transaction_.queue(spec, args);
+  if (spec.is(kv::kMeta)) return open_or_close_session(spec, args);
+  if (!spec.is(kv::kLocal)) return add_data_command(spec, args);
+  if (const auto* function = std::get_if<kv::SessionFunction>(&spec.execute)) return (this->**function)(args);
+  if (spec.is(kv::kAwaitsReplicas)) return await_replicas(spec, args);
+  batch_.answer_locally(spec, args);
 }
 
 std::optional<std::string> RespSession::refuse_command(const kv::CommandSpec& spec, Args args) {
   if (!knows_users(server_) && !server_.must_authenticate(client_) && needs_current_users(server_, spec) &&
       !wait_for_users(server_, client_) && server_.identity.founded())
     return std::string(kUsersUnknown);
-  if (auto refusal = refusal_for_user(server_, client_, spec, args, transaction_.is_open() ? "multi" : "toplevel"))
+  if (auto refusal = refusal_for_user(server_, client_, spec, args, transaction_.is_open() ? "multi" : "toplevel",
+                                      transaction_.database()))
     return refusal;
   if (client_.only_listens() && !spec.is(kv::kForSubscribers))
     return fmt::format(
@@ -177,19 +189,36 @@ void RespSession::block(const kv::CommandSpec& spec, Args args) {
   ClientRequest request = request_of(client_, spec, args, {});
   request.keep_args();  // reading invalidates `args`
   Waiter waiter(server_, client_, request, *BlockingCommand::parse(spec, request.args()));
-  (void)fiber::with_scope(server_.env.scheduler, [&](fiber::Scope& scope) {
-    scope.spawn_daemon("blocked client", [&] {
-      input_.read_until_closed(transaction_.memory_bytes());
-      client_.killed = true;
-      waiter.unblock(Waiter::Unblock::kTimeout);
-    });
-    waiter.run();
-  });
+  watch_client_during([&] { waiter.run(); }, [&] { waiter.unblock(Waiter::Unblock::kTimeout); });
   batch_.measure_from(begun + waiter.waited());
   // A client that has only closed its sending side must not take this for a timeout.
   if (client_.killed && is_null_reply(request.text)) return;
   batch_.add(std::move(request));
   batch_.execute();
+}
+
+void RespSession::await_replicas(const kv::CommandSpec& spec, Args args) {
+  batch_.execute();
+  if (!output_.send(*scope_)) client_.killed = true;
+  ClientRequest request = request_of(client_, spec, args, {});
+  request.keep_args();
+  std::string reply;
+  watch_client_during([&] { put_replica_count(server_, client_, request.args(), /*may_wait=*/true, reply); }, [] {});
+  request.settle(replica::Outcome::kDone, reply);
+  batch_.measure_from(server_.env.clock.now());
+  batch_.add(std::move(request));
+  batch_.execute();
+}
+
+void RespSession::watch_client_during(const std::function<void()>& wait, const std::function<void()>& left) {
+  (void)fiber::with_scope(server_.env.scheduler, [&](fiber::Scope& scope) {
+    scope.spawn_daemon("blocked client", [&] {
+      input_.read_until_closed(transaction_.memory_bytes());
+      client_.killed = true;
+      left();
+    });
+    wait();
+  });
 }
 
 void RespSession::client_reply(Args args) {
@@ -218,7 +247,10 @@ void RespSession::quit(Args /*args*/) {
 }
 
 void RespSession::reset(Args /*args*/) {
-  if (client_.is_subscribed()) batch_.execute();  // no message may follow the reply
+  if (client_.is_subscribed() || client_.is_monitor || client_.tracking != nullptr)
+    batch_.execute();  // no message may follow the reply
+  server_.tracker.turn_off(client_);
+  client_.is_monitor = false;
   client_.subscriber->remove_all();
   client_.database = 0;
   transaction_.clear();

@@ -38,6 +38,10 @@ class RespSession {
         input_(server, client, stream, std::move(first)),
         output_(server, client, stream) {}
 
+  ~RespSession() { server_.tracker.turn_off(client_); }
+  RespSession(const RespSession&) = delete;
+  RespSession& operator=(const RespSession&) = delete;
+
   // The rows of the commands that change how the session treats later ones.
   static std::span<const kv::CommandSpec> commands();
 
@@ -59,6 +63,10 @@ class RespSession {
   void add_data_command(const kv::CommandSpec& spec, kv::Args args);  // for commands that a shard executes
   void open_or_close_session(const kv::CommandSpec& spec, kv::Args args);
   void block(const kv::CommandSpec& spec, kv::Args args);
+  void await_replicas(const kv::CommandSpec& spec, kv::Args args);
+  void execute(const kv::CommandSpec& spec, kv::Args args);  // chooses among them
+  // Calls wait(), and left() if the client leaves meanwhile. Invalidates the words of the input.
+  void watch_client_during(const std::function<void()>& wait, const std::function<void()>& left);
 
   // The functions of commands().
   void client_reply(kv::Args args);

@@ -77,11 +77,11 @@ std::optional<std::string_view> refuse_in_transaction(const CommandSpec& spec, A
       if (shards > 1) return kv::kCrossSlot;
       slot = route.slot;
       return {};
+    case Spread::kScan:
     case Spread::kShards:
       if (shards <= 1) return {};
       return "ERR Command not allowed inside a transaction: it concerns all shards, and a transaction is executed by "
              "one";
-    case Spread::kScan:
     case Spread::kMeta: return kv::kNotInTransaction;
   }
   return {};

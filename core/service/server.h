@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -18,11 +19,13 @@
 #include "core/service/memory.h"
 #include "core/service/observe/digest_watch.h"
 #include "core/service/observe/latency.h"
+#include "core/service/observe/saves.h"
 #include "core/service/pubsub/channels.h"
 #include "core/service/router.h"
 #include "core/service/session/client_table.h"
 #include "core/service/stats.h"
 #include "core/service/topology.h"
+#include "core/service/tracking/tracker.h"
 #include "core/transport/peers.h"
 
 namespace mneme::node {
@@ -56,9 +59,12 @@ struct Client {
   Instant last_active = since;  // when its last commands arrived
   int64_t queued = -1;          // commands of its open transaction; -1: there is none
   uint8_t database = 0;
-  uint64_t pattern_steps = 0;             // of its current batch (pattern_budget.h)
-  Waiter* waiter = nullptr;               // during a blocking command
-  Subscriber* subscriber = nullptr;       // of each Redis client
+  uint64_t pattern_steps = 0;        // of its current batch (pattern_budget.h)
+  Waiter* waiter = nullptr;          // during a blocking command
+  Subscriber* subscriber = nullptr;  // of each Redis client
+  Tracking* tracking = nullptr;      // while CLIENT TRACKING is on
+  bool is_monitor = false;
+  uint64_t written_slots = 0;             // for WAIT; see session/replica_count.h
   std::shared_ptr<BackupPin> backup_pin;  // of MNEME.BACKUP PIN
 
   bool is_subscribed() const { return subscriber != nullptr && subscriber->is_subscribed(); }
@@ -85,6 +91,7 @@ struct Server {
   // Whether to tell clients that this is a cluster. A node that starts for the first time has no map yet, but must not
   // deny the cluster: clients would believe it and give up.
   bool clustered() const {
+    if (config.appears_standalone) return false;
     if (map.version() != 0) return shards() != nullptr;
     return config.cluster.size() > 1 || config.shards > 1 || !config.join.empty() || config.founders.size() > 1;
   }
@@ -96,11 +103,12 @@ struct Server {
   bool must_authenticate(const Client& client) const { return !client.login.is_accepted && !access.users.is_open(); }
 
   // The parts that serve clients. Each keeps its own state, and knows only what its initialiser names.
-  ClientTable clients{env, config, map};
+  ClientTable clients{env, config, identity, map};
   MemoryBudget memory{env, config, identity, replicas, storage};
   Access access{env, config, map};
   Waiters waiters{env, config, identity, replicas, peers};
   Channels channels{env, config, map, replicas, storage.cache->events, peers.broadcast};
+  Tracker tracker{env, map, replicas, *storage.cache, router, clients};
 
   // For operators and monitoring.
   Instant started = env.clock.now();
@@ -110,6 +118,8 @@ struct Server {
   Health health{env, config, identity, map, replicas, peers.liveness};
   Census census{env.scheduler};
   DigestWatch digest_watch{env, config, identity, map, replicas, peers.broadcast};
+  Saves saves{env, replicas};
+  std::set<uint64_t> monitors;  // ids of clients, some of which may have left (observe/monitor.h)
   std::optional<Instant> cross_slot_logged_at;
 };
 

@@ -126,7 +126,7 @@ void execute(Server& server, Client& client, const std::vector<SexpCommand>& com
     for (Request* request : pending) request->settle(Outcome::kNotDone, refusal);
   else if (!pending.empty())
     server.router.execute(pending);
-  BatchMeter meter(server, client, server.env.clock.now() - client.last_active);
+  BatchMeter meter(server, client, server.env.clock.now() - client.last_active, /*bytes=*/0);
   for (const Request* request : pending) meter.add(*request->spec, *request);
   meter.finish();
   protocol::SexpReplyWriter writer(out, commands.size(), server.env.tuning.sexp_answer_bytes);

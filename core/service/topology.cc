@@ -21,27 +21,6 @@ using shard::SlotRange;
 
 namespace {
 
-// The host has no brackets if it is an IPv6 address, as in Redis; clients split at the last colon.
-struct Endpoint {
-  std::string_view host;
-  uint16_t port = 0;
-};
-
-// Nothing if clients cannot use the address, or if it would break a line of CLUSTER NODES.
-std::optional<Endpoint> endpoint_of(std::string_view address) {
-  const size_t colon = address.rfind(':');
-  if (colon == std::string_view::npos) return {};
-  std::string_view host = address.substr(0, colon);
-  auto port = kv::parse_integer(address.substr(colon + 1));
-  if (!port || *port < 1 || *port > UINT16_MAX) return {};
-  if (host.size() > 2 && host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
-  const bool usable = !host.empty() && std::all_of(host.begin(), host.end(), [](char c) {
-    return c > ' ' && c <= '~' && c != '@' && c != ',' && c != '[' && c != ']';
-  });
-  if (!usable) return {};
-  return Endpoint{host, static_cast<uint16_t>(*port)};
-}
-
 std::string id_of(const shard::Node& node) { return cluster_node_id(node.id, node.incarnation); }
 
 bool is_alive(const Topology& topology, NodeId node) { return node == topology.self || topology.alive(node); }
@@ -156,6 +135,20 @@ std::string flags_of(const Topology& topology, const shard::Node& node) {
 }
 
 }  // namespace
+
+std::optional<Endpoint> endpoint_of(std::string_view address) {
+  const size_t colon = address.rfind(':');
+  if (colon == std::string_view::npos) return {};
+  std::string_view host = address.substr(0, colon);
+  auto port = kv::parse_integer(address.substr(colon + 1));
+  if (!port || *port < 1 || *port > UINT16_MAX) return {};
+  if (host.size() > 2 && host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
+  const bool usable = !host.empty() && std::all_of(host.begin(), host.end(), [](char c) {
+    return c > ' ' && c <= '~' && c != '@' && c != ',' && c != '[' && c != ']';
+  });
+  if (!usable) return {};
+  return Endpoint{host, static_cast<uint16_t>(*port)};
+}
 
 std::string cluster_node_id(NodeId node, Incarnation incarnation) {
   return fmt::format("{:016x}{:024x}", incarnation.value, node.value);

@@ -32,6 +32,14 @@ struct Topology {
   bool replicas = false;
 };
 
+// The host has no brackets if it is an IPv6 address, as in Redis; clients split at the last colon.
+struct Endpoint {
+  std::string_view host;
+  uint16_t port = 0;
+};
+// Nothing if clients cannot use the address, or if it would break a line of CLUSTER NODES.
+[[nodiscard]] std::optional<Endpoint> endpoint_of(std::string_view address);
+
 // 40 hexadecimal digits, as Redis names nodes. The random incarnation comes first, because people often see only the
 // beginning.
 [[nodiscard]] std::string cluster_node_id(NodeId node, Incarnation incarnation);

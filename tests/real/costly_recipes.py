@@ -13,6 +13,7 @@ APPEND @almost x
 APPEND @new% $value
 DECR @string ! not an integer
 DECRBY @string 1 ! not an integer
+DELIFEQ @string $value
 GET @string
 GETDEL @string
 GETEX @string EX 100000%
@@ -27,6 +28,7 @@ MGET [@string]
 MGET {80 @strings#}
 MGET [@keys#]
 MSET [@new%.# $word]
+MSETEX 2 @new%.1 $half @new%.2 $half EX 100000
 MSETNX [@new%.# $word]
 PSETEX @new% 100000000 $value
 SET @string $value GET
@@ -51,6 +53,16 @@ BITPOS @zeros 1
 GETBIT @string 67108863
 SETBIT @string % 1; SETBIT @string % 0
 SETBIT @new% 67108863 1
+GEOADD @new% [1 2 #]
+GEODIST @zset 1 2
+GEOHASH @zset [#]
+GEOPOS @zset [#]
+GEORADIUS @zset 0 0 30000 km ASC STOREDIST @new%
+GEORADIUS_RO @zset 0 0 30000 km ASC WITHCOORD WITHDIST
+GEORADIUSBYMEMBER @zset 1 30000 km DESC STORE @new%
+GEORADIUSBYMEMBER_RO @zset 1 30000 km COUNT 1
+GEOSEARCH @zset BYPOLYGON 3000 {1000 -180 -85 180 85 -180 85}
+GEOSEARCHSTORE @new% @zset FROMLONLAT 0 0 BYBOX 50000 50000 km ASC
 PFADD @new% [%.#]
 PFCOUNT [@counter]
 PFMERGE @new% [@counter]
@@ -59,6 +71,7 @@ HDEL @hash [#]
 HEXISTS @hash 1
 HGET @wide_hash 0
 HGETALL @hash
+HGETDEL @hash FIELDS N [#]
 HINCRBY @hash 1 1
 HINCRBY @packed_hash 1 1
 HINCRBYFLOAT @wide_hash 0 1 ! not a float
@@ -266,6 +279,8 @@ EVAL_RO $reads_all 1 @strings
 EVAL_RO $reads_all 1 @sets
 EVALSHA $digest N [@keys#] ! NOSCRIPT
 EVALSHA_RO $digest N [@keys#] ! NOSCRIPT
+FCALL none N [@keys#] ! not found
+FCALL_RO none N [@keys#] ! not found
 SCRIPT EXISTS [$digest]
 SCRIPT LOAD $long_source
 

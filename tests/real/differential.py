@@ -2,10 +2,12 @@
 """Sends the same commands to a node and to Debian's redis-server, and compares the replies byte by byte.
 
     tests/real/differential.py build/release/mneme [--seed N] [--commands N] [--follower] [--only MODULE...]
+                               [--version-3]
 
 The fixed dialogues of dialogues.py come first. Then commands are drawn from the seed: every command of the store, with
 valid and invalid arguments, one by one, pipelined and in transactions, in RESP2 and RESP3. ALLOWED lists every allowed
 difference with its reason; any other one fails the test. With --follower the node is a follower in a cluster of three.
+With --version-3 it stays at that cluster version, where scores and streams must be exactly those of Redis 7.0.
 Commands on strings and keys are drawn here, all others by the modules of generators/, or --only by some of them.
 """
 
@@ -103,7 +105,7 @@ def without_modules(raw):
     return raw[:raw.index(b"modules\r\n")] + b"modules\r\n*0\r\n"
 
 
-# Mneme answers as Redis 7.0 does. These differences are allowed only if the installed Redis is newer.
+# Here Mneme answers as Redis 7.0 does. These differences are allowed only if the installed Redis is newer.
 ALLOWED_IF_NEWER = [
     ("modules", "Redis 8 has a built-in module", named(b"hello"),
      lambda words, ours, theirs: hello_fields(words, ours, without_modules(theirs))),
@@ -494,6 +496,7 @@ def test(binary, arguments):
     parser.add_argument("--commands", type=int, default=10000)
     parser.add_argument("--follower", action="store_true")
     parser.add_argument("--only", nargs="+")
+    parser.add_argument("--version-3", action="store_true")
     options = parser.parse_args(arguments)
     if not shutil.which("redis-server"):
         return "redis-server not found (apt install redis-server)"
@@ -501,18 +504,22 @@ def test(binary, arguments):
     directory = harness.temporary_directory()
     redis, port = harness.start_redis(directory)
     is_newer = " v=7.0." not in harness.run(["redis-server", "--version"]).stdout
-    generator = Generator(options.seed, list(generators.load(options.only, is_newer)), is_newer)
+    version = 3 if options.version_3 else harness.CLUSTER_VERSION
+    generator = Generator(options.seed, list(generators.load(options.only, is_newer, version)), is_newer)
     ALLOWED.extend(row for module in generator.modules for row in module.ALLOWED)
     if is_newer:
         ALLOWED.extend(sum(generator.hooks("ALLOWED_IF_NEWER"), ALLOWED_IF_NEWER))
+    if is_newer or version > 3:
+        ALLOWED.extend(sum(generator.hooks("ALLOWED_IF_EITHER_IS_NEWER"), []))
+    flags = ["--max-memory", "0", "--cluster-version", str(version)]
     if options.follower:
-        cluster = harness.Cluster(binary, directory, flags=["--max-memory", "0"])
-        cluster.start()
+        cluster = harness.Cluster(binary, directory, flags=flags)
+        cluster.start(version)
         leader = cluster.leader()
         nodes = cluster.nodes
         node = next(n for n in nodes if n is not leader)
     else:
-        node = harness.Node(binary, directory, flags=["--max-memory", "0"]).started()
+        node = harness.Node(binary, directory, flags=flags).started()
         nodes = [node]
 
     counts, differences = {}, []

@@ -5,6 +5,7 @@
 
 sim/store/scripts/README.md specifies the format. NAME is a file of commands/ there, such as `lists`.
 With --node, a node takes the place of Redis. With --record, each line that ends in an arrow gets Redis's reply.
+Scripts with the mark [Valkey] need valkey-server 9.1, and are left out if it is not installed.
 """
 import argparse
 import re
@@ -130,11 +131,13 @@ def answers_as_redis_7(port):
     return b"redis_version:7.0." in info
 
 
-def play_file(file, port, record):
+def play_file(file, ports, record):
+    """`ports`: of the server for the scripts with the mark [Valkey], which may be None, and of that for the others."""
     head, *sections = ("\n" + file.read_text()).split("\n== ")
     for number, section in enumerate(sections):
         heading, *lines = section.split("\n")
-        if "[ours]" not in heading and ("[Redis 7]" not in heading or answers_as_redis_7(port)):
+        port = ports["[Valkey]" not in heading]
+        if port and "[ours]" not in heading and ("[Redis 7]" not in heading or answers_as_redis_7(port)):
             player = Player(port, f"t.{file.stem}{number}", record)
             sections[number] = "\n".join([heading, *map(player.play, lines)])
             player.close()
@@ -151,13 +154,14 @@ def test(binary, arguments):
     parser.add_argument("names", nargs="*")
     options = parser.parse_args(arguments)
     if options.node:
-        port = harness.Node(binary, harness.temporary_directory()).started().port
+        port = valkey = harness.Node(binary, harness.temporary_directory()).started().port
     elif shutil.which("redis-server"):
         _, port = harness.start_redis(harness.temporary_directory())
+        valkey = shutil.which("valkey-server") and harness.start_redis(harness.temporary_directory(), "valkey-server")[1]
     else:
         return "redis-server not found (apt install redis-server)"
     for file in [FOLDER / f"{name}.txt" for name in options.names] or sorted(FOLDER.glob("*.txt")):
-        play_file(file, port, options.record)
+        play_file(file, (valkey, port), options.record)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 // Sends generated commands to a server, and judges the replies with the simulator's model. See type_model.py.
 //
-//   type_model GENERATORS [without-streams]     standard input is a socket that is connected to the server
+//   type_model GENERATORS [without-streams | current]     standard input is a socket that is connected to the server
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -68,11 +68,13 @@ Result<void> check_that_model_objects(Model& model, Generator& generator) {
   return {};
 }
 
-Result<void> compare_generator(uint64_t seed, bool with_streams) {
+Result<void> compare_generator(uint64_t seed, bool with_streams, Release release) {
   constexpr uint64_t kTurns = 40;
-  Generator generator(fmt::format("{{{}}}", seed), mix(seed), {.is_private = seed % 2 == 0, .is_redis = true});
+  Generator generator(fmt::format("{{{}}}", seed), mix(seed),
+                      {.is_private = seed % 2 == 0, .is_redis = true, .release = release});
   if (!with_streams && generator.main_keys().contains(generator.tag() + "stream1")) return {};
   Model model;
+  model.set_release(release);
   TRY(compare(model, {Words{"SELECT", "0"}, {"FLUSHALL"}, Words{"SCRIPT", "FLUSH"}}));
   for (uint64_t turn = 0; turn < kTurns; ++turn) {
     generator.begin_turn(mix(seed * kTurns + turn));
@@ -88,16 +90,18 @@ Result<void> compare_generator(uint64_t seed, bool with_streams) {
 
 int main(int count, char** arguments) try {
   CHECK(count >= 2);
-  const bool with_streams = count == 2;
+  const Release release = count > 2 && std::string_view(arguments[2]) == "current" ? kCurrent : kRedis70;
+  const bool with_streams = count == 2 || release == kCurrent;
   int failures = 0;
   for (uint64_t seed = std::strtoull(arguments[1], nullptr, 10); seed > 0; --seed) {
-    const Result<void> result = compare_generator(seed, with_streams);
+    const Result<void> result = compare_generator(seed, with_streams, release);
     if (result) continue;
     std::puts(result.error().message.c_str());
     ++failures;
   }
   for (const auto& [name, row] : rows_by_name()) {
-    if (compared_names.contains(name) || row->weight == 0 || (name[0] == 'X' && !with_streams)) continue;
+    if (compared_names.contains(name) || row->weight == 0 || row->since > release || (name[0] == 'X' && !with_streams))
+      continue;
     std::printf("never drawn: %s\n", name.c_str());
     ++failures;
   }

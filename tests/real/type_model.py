@@ -3,7 +3,7 @@
 
     tests/real/type_model.py build/release/mneme build/release/tests/type_model [--node] [--generators N]
 
-With --node, a node takes the place of Redis.
+With --node, a node takes the place of Redis. So does valkey-server, if it is installed; it must be 9.1 or later.
 """
 import argparse
 import os
@@ -23,6 +23,11 @@ def test(binary, arguments):
     command = [options.program, options.generators]
     if options.node:
         port = harness.Node(binary, harness.temporary_directory()).started().port
+        command.append("current")
+    elif shutil.which("valkey-server"):
+        os.environ["LC_ALL"] = "C"
+        _, port = harness.start_redis(harness.temporary_directory(), program="valkey-server")
+        command.append("current")
     elif shutil.which("redis-server"):
         os.environ["LC_ALL"] = "C"  # Redis sorts text by its locale
         _, port = harness.start_redis(harness.temporary_directory())

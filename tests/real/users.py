@@ -78,6 +78,7 @@ def compare_with_redis(ours, directory):
         require(not different, f"after {commands[0]}, Mneme and Redis differ: {different}")
 
     names = texts(ours, "COMMAND", "LIST") & texts(theirs, "COMMAND", "LIST")
+    names.remove("wait")  # later versions count it as @blocking
     categories = sorted(texts(theirs, "ACL", "CAT"))
     for category in categories:
         different = (texts(ours, "ACL", "CAT", category) ^ texts(theirs, "ACL", "CAT", category)) & names
@@ -113,7 +114,7 @@ def hidden_names(node, admin):
         found = set()
         for name in texts(admin, "COMMAND", "LIST"):
             if re.match(r"flush|quit|reset|multi|auth|hello|client\|(reply|kill)|b[lrz]|wait|.*subscribe|"
-                        r".*\|(reset|flush)|acl\|(set|del)|swapdb|select|mneme\.(rebalance|restore)", name):
+                        r"monitor|.*\|(reset|flush)|acl\|(set|del)|swapdb|select|mneme\.(rebalance|restore)", name):
                 continue  # they would change the connection or the cluster, or wait
             connection = node.connect(20)
             if b"hidden name" in b"".join(connection.ask_all([login, *([*name.split("|"), *rest]

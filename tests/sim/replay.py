@@ -146,7 +146,7 @@ def branches_can_leave_at_an_event(mneme):
 
 def stories_have_about_100_lines(mneme):
     lengths = []
-    for seed in "12345678":
+    for seed in map(str, range(1, 17)):
         done = run(mneme, "replay", seed, "--trace")
         lengths.append(done.stdout.count("\n"))
         require(not re.search(r" c\d+ +process | ambush: | over: ", done.stdout), "routine lines are left out", done)

@@ -52,8 +52,17 @@ Result<void> check_target_is_empty(Target& target, std::optional<uint32_t> wante
 
 void warn_of_omissions(const Master& master) {
   const std::string name = env::to_string(master.address);
-  if (master.function_libraries > 0) warn(name + " has functions, which are not copied; turn them into scripts");
   if (master.is_stale_replica) warn(name + " is a replica that has lost its master, so its keys may be out of date");
+}
+
+// The keys are worth copying without them, so a failure is only a warning.
+void copy_libraries(const Source& source, const Master& master, Target& target) {
+  if (master.function_libraries == 0) return;
+  const Result<std::string> payload = source.dump_libraries(master.address);
+  const Result<void> copied = payload ? target.restore_libraries(*payload) : std::unexpected(payload.error());
+  if (!copied)
+    warn(fmt::format("the functions of {} are not copied: {}; load them with FUNCTION LOAD",
+                     env::to_string(master.address), copied.error().message));
 }
 
 // Reads the next page while the last one is written.
@@ -90,6 +99,7 @@ Result<ImportReport> import_keys(fiber::Scheduler& scheduler, env::Clock& clock,
   TRY(with_advice(target.open(), "check --node, --password and --tls"));
   if (!options.replaces) TRY(check_target_is_empty(target, options.database));
   for (const Master& master : state.masters) warn_of_omissions(master);
+  for (const Master& master : state.masters) copy_libraries(source, master, target);
 
   ImportReport report{.masters = state.masters.size()};
   const auto progressed = [&](const Account& account, size_t pieces) {

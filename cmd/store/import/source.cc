@@ -109,6 +109,10 @@ Result<Pipeline> Source::log_in(const env::Address& address) const {
   return server;
 }
 
+Result<std::string> Source::dump_libraries(const env::Address& master) const {
+  return TRY(TRY(log_in(master)).call({"FUNCTION", "DUMP"})).text;
+}
+
 Result<SourceState> Source::survey() const {
   Pipeline server = TRY(log_in(url_.address));
   InfoFields info = TRY(server.info());

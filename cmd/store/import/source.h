@@ -53,6 +53,7 @@ class Source {
   Source(Dialer dialer, RedisUrl url) : dialer_(std::move(dialer)), url_(std::move(url)) {}
 
   Result<SourceState> survey() const;
+  Result<std::string> dump_libraries(const env::Address& master) const;  // the payload for FUNCTION RESTORE
   // Gives each key that exists during the whole scan to `take`, at least once.
   Result<void> scan(const env::Address& master, uint32_t database, const std::function<void(Page)>& take) const;
 

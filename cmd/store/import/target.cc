@@ -51,6 +51,11 @@ Result<void> Target::open_session() {
 }
 
 // Not by DBSIZE, which with --keyspace led counts only some shards.
+Result<void> Target::restore_libraries(std::string_view payload) {
+  TRY(call(0, {"FUNCTION", "RESTORE", payload, "REPLACE"}));
+  return {};
+}
+
 Result<bool> Target::has_keys(uint32_t database) {
   return TRY(call(database, {"RANDOMKEY"})).kind != Reply::Kind::kNull;
 }

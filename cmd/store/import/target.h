@@ -24,6 +24,7 @@ class Target {
   // Call first. Fails at once if the node takes no connection.
   Result<void> open();
   Result<bool> has_keys(uint32_t database);
+  Result<void> restore_libraries(std::string_view payload);  // replaces those of the same names
 
   // Appends a unit. Called again for each attempt, so a time to live can be up to date.
   using PutUnit = std::function<void(size_t unit, Commands& out)>;

@@ -20,6 +20,7 @@ constexpr std::pair<std::string_view, Categories> kCategoryOfGroup[] = {
     {"stream", bit_of("stream")},
     {"bitmap", bit_of("bitmap")},
     {"hyperloglog", bit_of("hyperloglog")},
+    {"geo", bit_of("geo")},
     {"connection", bit_of("connection")},
     {"pubsub", bit_of("pubsub")},
     {"scripting", bit_of("scripting")},

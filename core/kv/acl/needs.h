@@ -5,6 +5,7 @@
 
 #include <cstdint>
 
+#include "core/base/limits.h"
 #include "core/kv/text.h"
 
 namespace mneme::kv {
@@ -35,6 +36,18 @@ inline constexpr KeyNeeds kCopiesToSecondKey{kReading, kWriting};
 inline constexpr KeyNeeds kMovesToSecondKey{kFullAccess, kWriting};
 
 [[nodiscard]] KeyNeeds key_needs(const kv::CommandSpec& spec, kv::Args args);
+
+// One bit for each database.
+using Databases = uint32_t;
+[[nodiscard]] Databases needed_databases(const kv::CommandSpec& spec, kv::Args args, uint8_t selected);
+
+// For kv::CommandTraits::find_databases. A word that names no database needs none, because the command fails then.
+[[nodiscard]] Databases named_database(std::string_view word);
+inline Databases all_databases(kv::Args /*args*/, uint8_t /*selected*/) { return (1U << limits::kDatabases) - 1; }
+template <size_t... positions>
+Databases database_at(kv::Args args, uint8_t /*selected*/) {
+  return (... | named_database(args[positions]));
+}
 
 // The channels or patterns that the command publishes or subscribes to.
 [[nodiscard]] kv::Args needed_channels(const kv::CommandSpec& spec, kv::Args args);

@@ -61,11 +61,12 @@ Result<void> Permissions::apply(std::string_view rule, const kv::CommandTable* k
   return {};
 }
 
-std::optional<Denial> Permissions::check(const kv::CommandSpec& spec, kv::Args args, uint64_t* work) const {
+std::optional<Denial> Permissions::check(const kv::CommandSpec& spec, kv::Args args, uint8_t database,
+                                         uint64_t* work) const {
   kv::GlobBudget budget;
-  std::optional<Denial> best = selectors_.front().check(spec, args, budget);
+  std::optional<Denial> best = selectors_.front().check(spec, args, database, budget);
   for (size_t i = 1; best && i < selectors_.size(); ++i) {
-    const std::optional<Denial> denial = selectors_[i].check(spec, args, budget);
+    const std::optional<Denial> denial = selectors_[i].check(spec, args, database, budget);
     if (!denial || std::tie(denial->kind, denial->passed) > std::tie(best->kind, best->passed)) best = denial;
   }
   if (work != nullptr) *work += budget.steps;
@@ -76,6 +77,11 @@ bool Permissions::allows_channel(std::string_view name, bool is_pattern) const {
   kv::GlobBudget budget;
   return std::ranges::any_of(selectors_,
                              [&](const Selector& one) { return one.allows_channel(name, is_pattern, budget); });
+}
+
+bool Permissions::allows_reading(std::string_view key) const {
+  kv::GlobBudget budget;
+  return std::ranges::any_of(selectors_, [&](const Selector& one) { return one.allows_reading(key, budget); });
 }
 
 bool Permissions::allows_everything() const { return std::ranges::any_of(selectors_, &Selector::allows_everything); }
@@ -89,6 +95,7 @@ std::string Permissions::text() const {
 std::string error_for_client(const Denial& denial) {
   if (denial.kind == Denial::Kind::kSortOption)
     return fmt::format("ERR {} option of SORT denied due to insufficient ACL permissions.", denial.object);
+  if (denial.kind == Denial::Kind::kDatabase) return "NOPERM No permissions to access database";
   if (denial.kind == Denial::Kind::kCommand)
     return fmt::format("NOPERM this user has no permissions to run the '{}' command", denial.object);
   return fmt::format("NOPERM this user has no permissions to access one of the {} used as arguments",
@@ -98,6 +105,7 @@ std::string error_for_client(const Denial& denial) {
 std::string error_for_script(const Denial& denial) {
   const std::string cannot = "ERR The user executing the script can't ";
   switch (denial.kind) {
+    case Denial::Kind::kDatabase: return cannot + "access the database";
     case Denial::Kind::kCommand: return cannot + "run this command or subcommand";
     case Denial::Kind::kKey: return cannot + "access at least one of the keys mentioned in the command arguments";
     case Denial::Kind::kChannel: return cannot + "publish to the channel mentioned in the command";

@@ -23,8 +23,10 @@ class Permissions {
   Result<void> apply(std::string_view rule, const kv::CommandTable* known);
 
   // Returns the denial of the selector that allows most of the command. Adds the cost of the check to `*work`.
-  std::optional<Denial> check(const kv::CommandSpec& spec, kv::Args args, uint64_t* work = nullptr) const;
+  std::optional<Denial> check(const kv::CommandSpec& spec, kv::Args args, uint8_t database = 0,
+                              uint64_t* work = nullptr) const;
   bool allows_channel(std::string_view name, bool is_pattern) const;
+  bool allows_reading(std::string_view key) const;  // by the patterns alone
   bool allows_everything() const;
 
   std::span<const Selector> selectors() const { return selectors_; }  // the root first

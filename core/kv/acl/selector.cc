@@ -18,9 +18,8 @@ constexpr std::pair<std::string_view, std::string_view> kRuleAliases[] = {
 // an error, because a mistyped rule would deny nothing.
 // clang-format off
 constexpr std::string_view kOnlyInRedis[] = {
-    "bgrewriteaof", "bgsave", "client|pause", "client|tracking", "client|unpause", "config|rewrite", "lastsave", "lolwut",
-    "memory|doctor", "memory|malloc-stats", "memory|purge", "memory|stats", "monitor", "pfdebug", "pfselftest", "psync",
-    "replconf", "save", "shutdown", "sync"};
+    "client|pause", "client|unpause", "config|rewrite", "lolwut", "memory|doctor", "memory|malloc-stats", "memory|purge",
+    "memory|stats", "pfdebug", "pfselftest", "shutdown"};
 // clang-format on
 
 std::unexpected<Error> bad_rule(std::string_view why) { return fail(ErrorCode::kInvalid, std::string(why)); }
@@ -74,7 +73,12 @@ Result<void> Selector::apply(std::string_view rule, const kv::CommandTable* know
   if (rule[0] == '+' || rule[0] == '-') return add_command_rule(rule, known);
   if (rule[0] == '~' || rule[0] == '%') return add_key_pattern(rule);
   if (rule[0] == '&') return add_channel_pattern(rule.substr(1));
-  if (equals_ignoring_case(rule, "resetkeys"))
+  if (equals_ignoring_case(rule.substr(0, 3), "db=")) return set_databases(rule.substr(3));
+  if (equals_ignoring_case(rule, "alldbs"))
+    databases_.reset();
+  else if (equals_ignoring_case(rule, "resetdbs"))
+    databases_ = 0;
+  else if (equals_ignoring_case(rule, "resetkeys"))
     keys_.clear();
   else if (equals_ignoring_case(rule, "resetchannels"))
     channels_.clear();
@@ -129,6 +133,25 @@ Result<void> Selector::add_channel_pattern(std::string_view glob) {
   return {};
 }
 
+// A database that does not exist here is left out.
+Result<void> Selector::set_databases(std::string_view list) {
+  Databases allowed = 0;
+  for (size_t begin = 0, end = 0; begin <= list.size(); begin = end + 1) {
+    end = std::min(list.find(',', begin), list.size());
+    const std::string_view number = list.substr(begin, end - begin);
+    if (kv::parse_integer(number).value_or(-1) < 0) return bad_rule(kRuleSyntaxError);
+    allowed |= named_database(number);
+  }
+  databases_ = allowed;
+  return {};
+}
+
+bool Selector::allows_reading(std::string_view key, kv::GlobBudget& budget) const {
+  return std::ranges::any_of(keys_, [&](const KeyPattern& pattern) {
+    return (pattern.access & kReading) != 0 && kv::glob_matches(pattern.glob, key, &budget);
+  });
+}
+
 bool Selector::has_all_keys(KeyAccess access) const {
   return std::ranges::any_of(keys_, [&](const KeyPattern& pattern) {
     return pattern.glob == std::string_view("*") && (pattern.access & access) == access;
@@ -137,7 +160,7 @@ bool Selector::has_all_keys(KeyAccess access) const {
 
 bool Selector::allows_everything() const {
   return allows_other_commands_ && std::ranges::all_of(commands_, &CommandRule::allows) && has_all_keys(kFullAccess) &&
-         has_all_channels();
+         has_all_channels() && !databases_;
 }
 
 bool Selector::allows_command(const kv::CommandSpec& spec, kv::Args args) const {
@@ -177,7 +200,10 @@ std::optional<Denial> Selector::check_keys(const kv::CommandSpec& spec, kv::Args
   return std::nullopt;
 }
 
-std::optional<Denial> Selector::check(const kv::CommandSpec& spec, kv::Args args, kv::GlobBudget& budget) const {
+std::optional<Denial> Selector::check(const kv::CommandSpec& spec, kv::Args args, uint8_t database,
+                                      kv::GlobBudget& budget) const {
+  if (databases_ && (needed_databases(spec, args, database) & ~*databases_) != 0)
+    return Denial{Denial::Kind::kDatabase, spec.name};
   if (!allows_command(spec, args)) return Denial{Denial::Kind::kCommand, spec.name};
   if (spec.group != "pubsub") return check_keys(spec, args, budget);
   const kv::Args channels = needed_channels(spec, args);
@@ -206,10 +232,19 @@ std::string Selector::channels_text() const {
   return line;
 }
 
+std::string Selector::databases_text() const {
+  if (!databases_) return {};
+  std::string list;
+  for (size_t number = 0; number < limits::kDatabases; ++number)
+    if ((*databases_ >> number & 1) != 0) list += (list.empty() ? "db=" : ",") + std::to_string(number);
+  return list.empty() ? "resetdbs" : list;
+}
+
 std::string Selector::text() const {
   std::string line = keys_text();
   if (!has_all_channels()) append_rule(line, "resetchannels");
   append_rule(line, channels_text());
+  append_rule(line, databases_text());
   append_rule(line, commands_text());
   return line;
 }

@@ -3,6 +3,7 @@
 //   +get  -@admin  +config|get  +select|0  allcommands  nocommands    the last rule that matches a command decides
 //   ~app:*  %R~shared:*  %W~log:*  allkeys  resetkeys                 one pattern must give all access that a key needs
 //   &news.*  allchannels  resetchannels
+//   db=0,5  alldbs  resetdbs                                          the last rule decides; at first, all are allowed
 //
 // Rules stay names and are not expanded to commands. So they mean the same in every table of commands, and a category
 // includes the commands of later releases.
@@ -25,7 +26,7 @@ inline constexpr std::string_view kRuleSyntaxError = "Syntax error";
 [[nodiscard]] bool has_separator(std::string_view text);
 
 struct Denial {
-  enum class Kind : uint8_t { kCommand, kKey, kSortOption, kChannel };  // in the order of the checks
+  enum class Kind : uint8_t { kDatabase, kCommand, kKey, kSortOption, kChannel };  // in the order of the checks
 
   Kind kind;
   std::string_view object;  // the command's name, or the key, option or channel
@@ -38,16 +39,19 @@ class Selector {
   Result<void> apply(std::string_view rule, const kv::CommandTable* known);
 
   // `args` passed check(). A pattern matches nothing once `budget` is spent.
-  std::optional<Denial> check(const kv::CommandSpec& spec, kv::Args args, kv::GlobBudget& budget) const;
+  std::optional<Denial> check(const kv::CommandSpec& spec, kv::Args args, uint8_t database,
+                              kv::GlobBudget& budget) const;
   // A pattern of PSUBSCRIBE must equal an allowed one.
   bool allows_channel(std::string_view name, bool is_pattern, kv::GlobBudget& budget) const;
+  bool allows_reading(std::string_view key, kv::GlobBudget& budget) const;  // by its patterns alone
   bool allows_everything() const;
 
-  // The rules that make this selector from a new one, and their three parts.
+  // The rules that make this selector from a new one, and their parts.
   std::string text() const;
   std::string commands_text() const;
   std::string keys_text() const;
   std::string channels_text() const;
+  std::string databases_text() const;  // empty: all are allowed; earlier releases know no such rule
 
   bool operator==(const Selector&) const = default;
 
@@ -67,6 +71,7 @@ class Selector {
   Result<void> add_command_rule(std::string_view rule, const kv::CommandTable* known);
   Result<void> add_key_pattern(std::string_view rule);
   Result<void> add_channel_pattern(std::string_view glob);
+  Result<void> set_databases(std::string_view list);
   bool allows_command(const kv::CommandSpec& spec, kv::Args args) const;
   std::optional<Denial> check_keys(const kv::CommandSpec& spec, kv::Args args, kv::GlobBudget& budget) const;
   bool has_all_keys(KeyAccess access) const;
@@ -74,8 +79,9 @@ class Selector {
 
   bool allows_other_commands_ = false;  // those that no rule matches
   std::vector<CommandRule> commands_;
-  std::vector<KeyPattern> keys_;       // "*" with full access stands alone
-  std::vector<std::string> channels_;  // "*" stands alone
+  std::vector<KeyPattern> keys_;        // "*" with full access stands alone
+  std::vector<std::string> channels_;   // "*" stands alone
+  std::optional<Databases> databases_;  // nothing: all
 };
 
 }  // namespace mneme::acl

@@ -82,11 +82,11 @@ Result<size_t> parse_unit(std::string_view word) {
 
 // `words`: the arguments after the key.
 Result<int64_t> count_ones(const StringValue& value, Args words, Meter& meter) {
-  if (words.size() == 1 || words.size() > 3) return rejected(kSyntaxError);
+  if (words.size() > 3) return rejected(kSyntaxError);
   BitRange range;
   if (!words.empty()) {
     range.first = TRY(checked_integer(words[0]));
-    range.last = TRY(checked_integer(words[1]));
+    if (words.size() > 1) range.last = TRY(checked_integer(words[1]));
     if (range.first < 0 && range.last < range.first) return 0;
   }
   if (words.size() == 3) range.unit_bits = TRY(parse_unit(words[2]));
@@ -100,8 +100,11 @@ Result<int64_t> count_ones(const StringValue& value, Args words, Meter& meter) {
   return ones;
 }
 
+bool has_only_start(Args args) { return args.size() == 3; }
+
 Result<void> count_bits(Args args, Reading& reading, std::string& out) {
   const std::optional<StringValue> value = TRY(bitmap_of(reading, args[1]));
+  if (value && has_only_start(args) && reading.store.keeps_old_rules()) return rejected(kSyntaxError);
   put_integer(out, value ? TRY(count_ones(*value, args.subspan(2), reading.store.meter)) : 0);
   return {};
 }
@@ -376,7 +379,7 @@ acl::KeyNeeds needs_of_bitfield(Args args) {
 
 // clang-format off
 constexpr CommandSpec kRows[] = {
-  {"bitcount", -2, kRead | kVersion2, 1, 1, 1, "bitmap", "2.6.0", "Counts the bits that are set", replying<count_bits>},
+  {"bitcount", -2, kRead | kVersion2, 1, 1, 1, "bitmap", "2.6.0", "Counts the bits that are set", replying<count_bits>, {.find_version = version_4_if<has_only_start>}},
   {"bitfield", -2, kGrow | kVersion2, 1, 1, 1, "bitmap", "3.2.0", "Reads and changes integers of any width within a value", replying<access_bit_fields>, {.find_needs = needs_of_bitfield}},
   {"bitfield_ro", -2, kReadFast | kVersion2, 1, 1, 1, "bitmap", "6.0.0", "Reads integers of any width within a value", replying<read_bit_fields>},
   {"bitop", -4, kGrow | kVersion2, 2, -1, 1, "bitmap", "2.6.0", "Combines values bit by bit, and stores the result", replying<combine_bits>, {.needs = acl::kStoresInFirstKey}},

@@ -107,25 +107,34 @@ void random_fields(Args args, Reading& reading, std::string& out, const FieldFor
   too_long(out, bound);
 }
 
+bool scans_only_names(Args args) {
+  for (size_t at = 3; at < args.size(); at += 2)
+    if (equals_ignoring_case(args[at], "novalues") || equals_ignoring_case(args[at], "noscores")) return true;
+  return false;
+}
+
 void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm& form) {
   const std::optional<uint64_t> cursor = parse_cursor(args[2]);
   if (!cursor) return put_error(out, "ERR invalid cursor");
   const auto view = collection_of(reading, args[1], form.type, out);
   if (!view) return;
   ScanOptions options;
+  if (form.put_value != nullptr && !reading.store.keeps_old_rules())
+    options.names_option = form.type == Type::kHash ? "novalues" : "noscores";
   if (view->size() > 0) {  // Redis does not look at the options for a missing key
     if (const auto wrong = parse_scan_options(args.subspan(3), options)) return put_error(out, *wrong);
     if (options.type) return put_error(out, kSyntaxError);
   }
   GlobBudget glob = glob_budget(*reading.store.tuning);
+  const bool has_values = form.put_value != nullptr && !options.has_only_names;
   std::string fields;
   size_t count = 0;
   size_t left = std::min(static_cast<size_t>(options.count), reading.store.tuning->scan_items);
   const uint64_t next = view->visit(*cursor, [&](FieldView field) {
     if (glob_matches(options.pattern, field.name, &glob)) {
       put_bulk(fields, field.name);
-      if (form.put_value != nullptr) form.put_value(fields, field.value);
-      count += form.put_value != nullptr ? 2 : 1;
+      if (has_values) form.put_value(fields, field.value);
+      count += has_values ? 2 : 1;
     }
     left -= left > 0 ? 1 : 0;
     return left > 0 && fields.size() <= reading.store.tuning->scan_bytes;

@@ -73,8 +73,9 @@ struct FieldForm {
 
 // COMMAND key [count [OPTION]]. A negative count allows repetitions.
 void random_fields(Args args, Reading& reading, std::string& out, const FieldForm& form);
-// COMMAND key cursor [MATCH pattern] [COUNT n]. The cursor is a position (collection_view.h), so any replica can
-// continue.
+// COMMAND key cursor [MATCH pattern] [COUNT n] [NOVALUES | NOSCORES]. The cursor is a position (collection_view.h), so
+// any replica can continue.
+bool scans_only_names(Args args);
 void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm& form);
 
 }  // namespace mneme::kv

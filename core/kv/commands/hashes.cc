@@ -1,4 +1,6 @@
 // The commands on hashes.
+#include <set>
+
 #include "core/kv/commands/collections.h"
 #include "core/kv/commands/decimal.h"
 #include "core/kv/commands/rows.h"
@@ -93,6 +95,28 @@ void set_field_if_new(Args args, Store& store, std::string& out) {
   put_integer(out, 1);
 }
 
+// HGETDEL key FIELDS count field...
+void get_and_delete_fields(Args args, Store& store, std::string& out) {
+  if (!equals_ignoring_case(args[2], "fields")) return put_error(out, kSyntaxError);
+  const std::optional<int64_t> count = parse_integer(args[3]);
+  if (!count) return put_error(out, kNotAnInteger);
+  const Args names = args.subspan(4);
+  if (*count != std::ssize(names))
+    return put_error(out, "ERR numfields should be greater than 0 and match the provided number of fields");
+  const auto hash = hash_of(args, store, out);
+  if (!hash) return;
+  const ReplyBound bound(store, out);
+  std::set<std::string_view> found;
+  put_array(out, names.size());
+  for (const std::string_view name : names) {
+    const std::optional<std::string_view> value = hash->find(name);
+    put_field_value(out, value && found.insert(name).second ? value : std::nullopt);
+    if (too_long(out, bound)) return;
+  }
+  for (const std::string_view name : found) store.erase_field(args[1], name);
+  if (!found.empty()) store.notify_removal(EventClass::kHash, "hdel", args[1]);
+}
+
 void add_to_field(Args args, Store& store, std::string& out) {
   const std::optional<int64_t> amount = parse_integer(args[3]);
   if (!amount) return put_error(out, kNotAnInteger);
@@ -132,6 +156,7 @@ std::span<const CommandSpec> hash_commands() {
     {"hexists", 3, kReadFast, 1, 1, 1, "hash", "2.0.0", "Tells whether a field exists", has_field<Type::kHash>, {.needs = acl::kShowsNoValue}},
     {"hget", 3, kReadFast | kReturnsValues, 1, 1, 1, "hash", "2.0.0", "Returns the value of a field", get_field},
     {"hgetall", 2, kLists, 1, 1, 1, "hash", "2.0.0", "Returns all fields with their values", list_fields<true, true>, {.most_values = all_values}},
+    {"hgetdel", -5, kWriteFast | kReturnsValues | kVersion4, 1, 1, 1, "hash", "9.1.0", "Returns the values of fields, and deletes them", get_and_delete_fields},
     {"hincrby", 4, kGrowFast, 1, 1, 1, "hash", "2.0.0", "Adds an amount to the number in a field", add_to_field},
     {"hincrbyfloat", 4, kGrowFast, 1, 1, 1, "hash", "2.6.0", "Adds a decimal number to the number in a field", add_decimal_to_field},
     {"hkeys", 2, kLists, 1, 1, 1, "hash", "2.0.0", "Returns the names of all fields", list_fields<true, false>, {.most_values = all_values}},
@@ -139,7 +164,7 @@ std::span<const CommandSpec> hash_commands() {
     {"hmget", -3, kReadFast | kReturnsValues, 1, 1, 1, "hash", "2.0.0", "Returns the values of several fields", get_fields},
     {"hmset", -4, kGrowFast, 1, 1, 1, "hash", "2.0.0", "Sets fields", set_fields<false>, {.needs = acl::kOnlyWrites}},
     {"hrandfield", -2, kLists, 1, 1, 1, "hash", "6.2.0", "Returns some fields", random_hash_fields},
-    {"hscan", -3, kLists, 1, 1, 1, "hash", "2.8.0", "Iterates over the fields", scan_hash},
+    {"hscan", -3, kLists, 1, 1, 1, "hash", "2.8.0", "Iterates over the fields", scan_hash, {.find_version = version_4_if<scans_only_names>}},
     {"hset", -4, kGrowFast, 1, 1, 1, "hash", "2.0.0", "Sets fields and counts the new ones", set_fields<true>, {.needs = acl::kOnlyWrites}},
     {"hsetnx", 4, kGrowFast, 1, 1, 1, "hash", "2.0.0", "Sets a field if it does not exist", set_field_if_new, {.needs = acl::kOnlyWrites}},
     {"hstrlen", 3, kReadFast, 1, 1, 1, "hash", "3.2.0", "Returns the length of a field's value", length_of_field, {.needs = acl::kShowsNoValue}},

@@ -3,6 +3,7 @@
 #include "core/kv/commands/rows.h"
 #include "core/kv/errors.h"
 #include "core/kv/execute.h"
+#include "core/kv/scan_cursor.h"
 #include "core/kv/scan_options.h"
 #include "core/kv/stored/listing.h"
 
@@ -72,6 +73,22 @@ class ScanPage {
     return parse_scan_options(args.subspan(4), options_);
   }
 
+  // Looks at the keys from a scan position on. Returns the position of the next page, if there is one.
+  std::optional<uint32_t> fill(uint32_t from) {
+    std::optional<uint32_t> next;
+    uint32_t last = 0;
+    listing_.visit_positions(from, [&](const KeyEntry& entry) {
+      if (full() && entry.position != last) {  // a page has all keys of a position
+        next = entry.position;
+        return false;
+      }
+      last = entry.position;
+      look_at(entry);
+      return true;
+    });
+    return next;
+  }
+
   // Counts the key if its slot is in [begin, end), and adds it to the page if it also matches the options.
   void look_at(const KeyEntry& entry) {
     ++seen_;
@@ -117,18 +134,7 @@ void page_by_position(Args args, Listing& listing, std::string& out) {
   if (!from || *from < 0 || *from >= kScanPositions) return put_error(out, kNotAnInteger);
   ScanPage page(listing);
   if (auto wrong = page.parse(args)) return put_error(out, *wrong);
-  std::optional<std::string> next;
-  uint32_t last = 0;
-  listing.visit_positions(static_cast<uint32_t>(*from), [&](const KeyEntry& entry) {
-    if (page.full() && entry.position != last) {  // a page has all keys of a position
-      next = std::to_string(entry.position);
-      return false;
-    }
-    last = entry.position;
-    page.look_at(entry);
-    return true;
-  });
-  page.write(next, out);
+  page.write(page.fill(static_cast<uint32_t>(*from)).transform([](uint32_t at) { return std::to_string(at); }), out);
 }
 
 // mneme.scan key begin end [COUNT n] [MATCH pattern] [TYPE type]
@@ -149,8 +155,18 @@ void page_by_key(Args args, Listing& listing, std::string& out) {
   page.write(next, out);
 }
 
-// Nodes translate SCAN to mneme.page, so it arrives here only in a transaction.
-void refuse_scan(Args /*args*/, Reading& /*reading*/, std::string& out) { put_error(out, kNotInTransaction); }
+// Nodes translate SCAN to mneme.page, so it arrives here only in a transaction, whose shard has all slots.
+void scan_whole_shard(Args args, Listing& listing, std::string& out) {
+  const Result<ScanCursor> cursor = parse_scan_cursor(args[1]);
+  if (!cursor) return put_error(out, cursor.error().message);
+  const std::string end = std::to_string(kSlots);
+  std::vector<std::string_view> words{args[0], args[1], "0", end};
+  words.insert(words.end(), args.begin() + 2, args.end());
+  ScanPage page(listing);
+  if (const auto wrong = page.parse(words)) return put_error(out, *wrong);
+  const std::optional<uint32_t> next = page.fill(cursor->position);
+  page.write(std::to_string(next ? number_of({0, *next}) : 0), out);
+}
 
 // RANGE start end [LIMIT n] [PREFIX]
 //
@@ -255,14 +271,14 @@ std::span<const CommandSpec> keyspace_commands() {
     {"cluster|countkeysinslot", 3, kRead | kStale | kNamesSlot, 0, 0, 0, "cluster", "3.0.0", "Counts the keys in a slot", count_keys_in_slot},
     {"cluster|getkeysinslot", 4, kRead | kStale | kNamesSlot, 0, 0, 0, "cluster", "3.0.0", "Lists keys in a slot", list_keys_in_slot},
     {"dbsize", 1, kReadFast | kAllKeys | kPerMaster, 0, 0, 0, "server", "1.0.0", "Counts the keys", count_keys, {.gather = Gather::kSum}},
-    {"flushall", -1, kWrite | kDangerous | kAllKeys, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush<&Store::clear>, {.gather = Gather::kAllOk}},
+    {"flushall", -1, kWrite | kDangerous | kAllKeys, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush<&Store::clear>, {.gather = Gather::kAllOk, .find_databases = acl::all_databases}},
     {"flushdb", -1, kWrite | kDangerous | kAllKeys, 0, 0, 0, "server", "1.0.0", "Deletes all keys of the database", flush<&Store::clear_database>, {.gather = Gather::kAllOk}},
     {"keys", 2, kRead | kDangerous | kLongReply | kAllKeys | kPerMaster, 0, 0, 0, "generic", "1.0.0", "Lists all keys that match a pattern", list_keys, {.gather = Gather::kConcatenated}},
     {"mneme.page", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Iterates over the keys of some slots by scan position", page_by_position},
     {"mneme.scan", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.1.0", "Iterates over the keys of some slots in byte order", page_by_key},
     {"randomkey", 1, kRead | kAllKeys, 0, 0, 0, "generic", "1.0.0", "Returns some key", random_key, {.gather = Gather::kAny}},
     {"range", -3, kRead | kLongReply | kAllKeys | kReturnsAnyValue, 0, 0, 0, "mneme", "0.1.0", "Lists keys and values in byte order", range, {.gather = Gather::kByKey}},
-    {"scan", -2, kRead | kNoMulti | kLongReply | kPerMaster, 0, 0, 0, "generic", "2.8.0", "Iterates over the keys", refuse_scan, {.gather = Gather::kCursor}},
+    {"scan", -2, kRead | kLongReply | kPerMaster, 0, 0, 0, "generic", "2.8.0", "Iterates over the keys", scan_whole_shard, {.gather = Gather::kCursor}},
   };
   // clang-format on
   return kRows;

@@ -9,6 +9,8 @@ namespace mneme::kv {
 [[nodiscard]] std::span<const CommandSpec> bit_commands();
 [[nodiscard]] std::span<const CommandSpec> database_commands();
 [[nodiscard]] std::span<const CommandSpec> dump_commands();
+[[nodiscard]] std::span<const CommandSpec> function_commands();
+[[nodiscard]] std::span<const CommandSpec> geo_commands();
 [[nodiscard]] std::span<const CommandSpec> hash_commands();
 [[nodiscard]] std::span<const CommandSpec> hyperloglog_commands();
 [[nodiscard]] std::span<const CommandSpec> key_commands();
@@ -16,6 +18,7 @@ namespace mneme::kv {
 [[nodiscard]] std::span<const CommandSpec> lcs_commands();
 [[nodiscard]] std::span<const CommandSpec> list_commands();
 [[nodiscard]] std::span<const CommandSpec> object_commands();
+[[nodiscard]] std::span<const CommandSpec> position_commands();
 [[nodiscard]] std::span<const CommandSpec> restore_commands();
 [[nodiscard]] std::span<const CommandSpec> script_commands();
 [[nodiscard]] std::span<const CommandSpec> set_algebra_commands();

@@ -63,7 +63,11 @@ std::optional<double> parse_loose_score(std::string_view text, OutOfRange out_of
   return parse_c_double(text.substr(std::min(text.find_first_not_of(" \t\n\v\f\r"), text.size())), out_of_range);
 }
 
-ScoreText::ScoreText(double score) {
+ScoreText::ScoreText(double score, bool is_old) {
+  if (!is_old) {
+    size_ = protocol::print_shortest(score, text_);
+    return;
+  }
   constexpr int kDigits = 17;
   constexpr double kLeastWithExponent = 1e17;
   char* const begin = text_.data();

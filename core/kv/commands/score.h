@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "core/base/check.h"
+#include "core/protocol/double_text.h"
 
 namespace mneme::kv {
 
@@ -58,15 +59,14 @@ enum class OutOfRange : uint8_t { kRefuse, kRound };
 // zero byte ends the text, and the empty text is 0.
 [[nodiscard]] std::optional<double> parse_loose_score(std::string_view text, OutOfRange out_of_range);
 
-// A score as Redis 7.0 prints it, with 17 significant digits: "3", "0.10000000000000001", "1e+17", "-inf".
+// A score as Valkey 9.1 prints it: "3", "0.1", "1e+20", "-inf". `is_old`: as Redis 7.0, with 17 significant digits.
 class ScoreText {
  public:
-  explicit ScoreText(double score);
-
+  explicit ScoreText(double score, bool is_old = false);
   operator std::string_view() const { return {text_.data(), size_}; }
 
  private:
-  std::array<char, 32> text_;
+  protocol::DoubleBuffer text_;
   size_t size_;
 };
 

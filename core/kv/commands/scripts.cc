@@ -1,4 +1,6 @@
 // The commands that run and keep Lua scripts. core/script has the interpreter.
+#include "core/kv/commands/scripts.h"
+
 #include "core/base/text.h"
 #include "core/kv/commands/rows.h"
 #include "core/kv/execute.h"
@@ -17,71 +19,28 @@ constexpr size_t kShaDigits = 40;
 
 // `sha` may have any case. Null: the shard does not know the script.
 const ScriptTable::Scripts::value_type* find_script(const ScriptTable& scripts, std::string_view sha) {
-  if (sha.size() != kShaDigits) return nullptr;
+  if (sha.size() != kShaDigits || !ScriptTable::is_script(sha)) return nullptr;
   char lower[kShaDigits];
   std::ranges::transform(sha, lower, [](char c) { return to_lower(c); });
   const auto found = scripts.all().find(std::string_view(lower, kShaDigits));
   return found != scripts.all().end() ? &*found : nullptr;
 }
 
-// Fills in the keys and the arguments. False, and an error reply: the number of keys is wrong.
-bool parse_invocation(Args args, script::Invocation& invocation, std::string& out) {
-  const std::optional<int64_t> keys = parse_integer(args[2]);
-  if (!keys) {
-    put_error(out, kNotAnInteger);
-  } else if (*keys > std::ssize(args) - 3) {
-    put_error(out, "ERR Number of keys can't be greater than number of args");
-  } else if (*keys < 0) {
-    put_error(out, "ERR Number of keys can't be negative");
-  } else {
-    invocation.keys = args.subspan(3, static_cast<size_t>(*keys));
-    invocation.arguments = args.subspan(3 + invocation.keys.size());
-    return true;
-  }
-  return false;
+script::Dialect dialect_of(const RunningUnit& unit) {
+  return unit.cluster_version >= kVersionWithBudgets ? script::Dialect::kValkey : script::Dialect::kRedis70;
 }
 
-// Whether a script must be compiled depends on the node's cache. So a unit pays once for each of its scripts, and again
-// when they are more than a cache holds.
 std::optional<script::Traits> compile_script(std::string_view sha, std::string_view source, RunningUnit& unit,
                                              std::string& out) {
-  script::Interpreter& interpreter = unit.table.cache()->interpreter();
-  const std::optional<script::Traits> traits = interpreter.compile(sha, source, out);
-  const script::Compilation costs = interpreter.last_compilation();
-  Meter& meter = unit.table.meter;
-  const uint64_t id = hash_of_key(sha);
-  if (!traits || !unit.compiled.contains(id)) {
-    meter.charge(kWorkOfLuaUnit * costs.work);
-    if (unit.compiled.bytes() + costs.image_bytes > script::kMaxCompiledBytes) unit.compiled.clear();
-    unit.compiled.add(id, costs.image_bytes);
-  }
-  meter.spend_unpriced(work_of_starting_script(costs.image_bytes));
-  if (!costs.was_cached) meter.spend_aside(kWorkOfLuaUnit * costs.work);
+  const auto traits = unit.table.cache()->interpreter().compile(sha, source, out, dialect_of(unit));
+  pay_for_compilation(sha, traits.has_value(), unit);
   return traits;
-}
-
-void run_script(const script::Invocation& invocation, script::Traits traits, bool read_only, RunningUnit& unit,
-                std::string& out) {
-  if (read_only && traits.has_shebang && !traits.no_writes)
-    return put_error(out, "ERR Can not execute a script with write flag using *_ro command.");
-  // Otherwise a pipeline of endless scripts would stop the node for minutes.
-  if (unit.overruns >= limits::kMaxScriptOverruns)
-    return put_error(out, "ERR script not executed, because earlier scripts of the pipeline exceeded their budget");
-  const RunningUnit::Savepoint savepoint = unit.savepoint();
-  ScriptHost host(unit, !read_only && !traits.no_writes);
-  const script::Ending ending = unit.table.cache()->interpreter().run(invocation, host, out);
-  unit.lacks_writes = unit.must_wait();
-  if (ending == script::Ending::kReturned) return;
-  unit.undo_to(savepoint);
-  ++unit.overruns;
-  if (ending == script::Ending::kAbandoned)
-    put_error(out, "ERR script exceeded its budget: its commands read, write or list too much; it had no effect");
 }
 
 template <bool read_only>
 void eval_source(Args args, RunningUnit& unit, std::string& out) {
   const std::string sha = script::sha1_hex(args[1]);
-  script::Invocation invocation{.sha = sha, .source = args[1], .seed = unit.table.pick};
+  script::Invocation invocation{.sha = sha, .source = args[1], .seed = unit.table.pick, .dialect = dialect_of(unit)};
   if (!parse_invocation(args, invocation, out)) return;
   const auto traits = compile_script(sha, args[1], unit, out);
   if (!traits) return;
@@ -91,7 +50,7 @@ void eval_source(Args args, RunningUnit& unit, std::string& out) {
 
 template <bool read_only>
 void eval_known(Args args, RunningUnit& unit, std::string& out) {
-  script::Invocation invocation{.seed = unit.table.pick};
+  script::Invocation invocation{.seed = unit.table.pick, .dialect = dialect_of(unit)};
   if (args[1].size() == kShaDigits && !parse_invocation(args, invocation, out)) return;
   const auto* known = find_script(unit.scripts, args[1]);
   if (known == nullptr) return put_error(out, kUnknownScript);
@@ -115,6 +74,11 @@ void has_scripts(Args args, RunningUnit& unit, std::string& out) {
     put_integer(out, find_script(unit.scripts, sha) != nullptr ? 1 : 0);
 }
 
+void show_script(Args args, RunningUnit& unit, std::string& out) {
+  const auto* known = find_script(unit.scripts, args[2]);
+  known != nullptr ? put_bulk(out, *known->second.source) : put_error(out, "NOSCRIPT No matching script.");
+}
+
 void flush_scripts(Args args, RunningUnit& unit, std::string& out) {
   if (args.size() > 3 ||
       (args.size() == 3 && !equals_ignoring_case(args[2], "sync") && !equals_ignoring_case(args[2], "async")))
@@ -127,6 +91,55 @@ constexpr uint64_t kRunsScript = kScript | kNumKeys | kNoScript;
 
 }  // namespace
 
+bool parse_invocation(Args args, script::Invocation& invocation, std::string& out) {
+  const std::optional<int64_t> keys = parse_integer(args[2]);
+  if (!keys) {
+    put_error(out, kNotAnInteger);
+  } else if (*keys > std::ssize(args) - 3) {
+    put_error(out, "ERR Number of keys can't be greater than number of args");
+  } else if (*keys < 0) {
+    put_error(out, "ERR Number of keys can't be negative");
+  } else {
+    invocation.keys = args.subspan(3, static_cast<size_t>(*keys));
+    invocation.arguments = args.subspan(3 + invocation.keys.size());
+    return true;
+  }
+  return false;
+}
+
+// Whether a script must be compiled depends on the node's cache. So a unit pays once for each of its scripts, and again
+// when they are more than a cache holds.
+void pay_for_compilation(std::string_view sha, bool has_succeeded, RunningUnit& unit) {
+  const script::Compilation costs = unit.table.cache()->interpreter().last_compilation();
+  Meter& meter = unit.table.meter;
+  const uint64_t id = hash_of_key(sha);
+  if (!has_succeeded || !unit.compiled.contains(id)) {
+    meter.charge(kWorkOfLuaUnit * costs.work);
+    if (unit.compiled.bytes() + costs.image_bytes > script::kMaxCompiledBytes) unit.compiled.clear();
+    unit.compiled.add(id, costs.image_bytes);
+  }
+  meter.spend_unpriced(work_of_starting_script(costs.image_bytes));
+  if (!costs.was_cached) meter.spend_aside(kWorkOfLuaUnit * costs.work);
+}
+
+void run_script(const script::Invocation& invocation, script::Traits traits, bool read_only, RunningUnit& unit,
+                std::string& out) {
+  if (read_only && traits.has_shebang && !traits.no_writes)
+    return put_error(out, "ERR Can not execute a script with write flag using *_ro command.");
+  // Otherwise a pipeline of endless scripts would stop the node for minutes.
+  if (unit.overruns >= limits::kMaxScriptOverruns)
+    return put_error(out, "ERR script not executed, because earlier scripts of the pipeline exceeded their budget");
+  const RunningUnit::Savepoint savepoint = unit.savepoint();
+  ScriptHost host(unit, !read_only && !traits.no_writes);
+  const script::Ending ending = unit.table.cache()->interpreter().run(invocation, host, out);
+  unit.lacks_writes = unit.must_wait();
+  if (ending == script::Ending::kReturned) return;
+  unit.undo_to(savepoint);
+  ++unit.overruns;
+  if (ending == script::Ending::kAbandoned)
+    put_error(out, "ERR script exceeded its budget: its commands read, write or list too much; it had no effect");
+}
+
 std::span<const CommandSpec> script_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
@@ -138,6 +151,7 @@ std::span<const CommandSpec> script_commands() {
     {"script|exists", -3, kNoScript | kAllKeys | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Tells which scripts all shards know", has_scripts, {.gather = Gather::kAllHave}},
     {"script|flush", -2, kWrite | kNoScript | kAllKeys | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Forgets all scripts", flush_scripts, {.gather = Gather::kAllOk}},
     {"script|load", 3, kGrow | kNoScript | kAllKeys | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Makes a script known on all nodes", load_script, {.gather = Gather::kAny}},
+    {"script|show", 3, kNoScript | kLongReply | kVersion4, 0, 0, 0, "scripting", "8.0.0", "Returns the source of a loaded script", show_script},
   };
   // clang-format on
   return kRows;

@@ -107,11 +107,12 @@ void put_until(Store& store, std::string_view key, std::string_view bytes, int64
   }
 }
 
-// The options of SET and GETEX. Both commands follow the same rules about which options exclude each other.
+// The options of SET, MSETEX and GETEX. These commands follow the same rules about which options exclude each other.
 struct Options {
-  bool only_new = false;       // NX
-  bool only_existing = false;  // XX
-  bool get = false;            // SET ... GET: reply with the old value
+  bool only_new = false;                          // NX
+  bool only_existing = false;                     // XX
+  bool get = false;                               // SET ... GET: reply with the old value
+  std::optional<std::string_view> only_if_equal;  // IFEQ
   bool keep_ttl = false;
   bool persist = false;
   enum class Expiry { kNone, kEx, kPx, kExat, kPxat } expiry = Expiry::kNone;
@@ -121,7 +122,8 @@ struct Options {
   bool absolute() const { return expiry == Expiry::kExat || expiry == Expiry::kPxat; }
 };
 
-bool parse_options(Args words, bool set, Options& o) {
+// `may_compare`: IFEQ is an option.
+bool parse_options(Args words, bool set, Options& o, bool may_compare = false) {
   using Expiry = Options::Expiry;
   for (size_t i = 0; i < words.size(); ++i) {
     std::string_view word = words[i];
@@ -132,10 +134,13 @@ bool parse_options(Args words, bool set, Options& o) {
       o.time = words[++i];
       return true;
     };
-    if (set && equals_ignoring_case(word, "nx") && !o.only_existing) {
+    if (set && equals_ignoring_case(word, "nx") && !o.only_existing && !o.only_if_equal) {
       o.only_new = true;
-    } else if (set && equals_ignoring_case(word, "xx") && !o.only_new) {
+    } else if (set && equals_ignoring_case(word, "xx") && !o.only_new && !o.only_if_equal) {
       o.only_existing = true;
+    } else if (may_compare && equals_ignoring_case(word, "ifeq") && i + 1 < words.size() && !o.only_new &&
+               !o.only_existing && !o.only_if_equal) {
+      o.only_if_equal = words[++i];
     } else if (set && equals_ignoring_case(word, "get")) {
       o.get = true;
     } else if (set && equals_ignoring_case(word, "keepttl") && o.expiry == Expiry::kNone) {
@@ -150,6 +155,13 @@ bool parse_options(Args words, bool set, Options& o) {
   return true;
 }
 
+// `head`: of the key, which is no collection. Loads no value of another length.
+bool has_value(Store& store, std::string_view key, const std::optional<Head>& head, std::string_view bytes) {
+  if (!head || head->size != bytes.size()) return false;
+  const std::optional<Value> value = store.find(key);
+  return value && value->bytes == bytes;
+}
+
 void set(Args args, Store& store, std::string& out) {
   std::string_view key = args[1];
   std::string_view bytes = args[2];
@@ -158,7 +170,7 @@ void set(Args args, Store& store, std::string& out) {
     return put_ok(out);
   }
   Options o;
-  if (!parse_options(args.subspan(3), true, o)) return put_error(out, kSyntaxError);
+  if (!parse_options(args.subspan(3), true, o, !store.keeps_old_rules())) return put_error(out, kSyntaxError);
   int64_t deadline = 0;
   if (o.expiry != Options::Expiry::kNone) {
     auto ms = positive_deadline(o.time, o.unit(), o.absolute(), store, args[0], out);
@@ -167,8 +179,9 @@ void set(Args args, Store& store, std::string& out) {
   }
   auto before = store.head(key);
   if (o.get) store.count_lookup(before.has_value());
-  if (o.get && is_no_string(before, out)) return;
-  bool done = !(o.only_new && before) && !(o.only_existing && !before);
+  if ((o.get || o.only_if_equal) && is_no_string(before, out)) return;
+  bool done = !(o.only_new && before) && !(o.only_existing && !before) &&
+              (!o.only_if_equal || has_value(store, key, before, *o.only_if_equal));
   if (o.get) {
     if (!put_value_or_null(out, store, store.string(key))) return;
   } else if (done) {
@@ -245,6 +258,38 @@ void set_many_if_new(Args args, Store& store, std::string& out) {
     if (store.head(args[i])) return put_integer(out, 0);
   for (size_t i = 1; i < args.size(); i += 2) set_and_notify(store, args[i], {Kind::kString, args[i + 1], 0});
   put_integer(out, 1);
+}
+
+// MSETEX numkeys (key value)... [NX | XX] [EX | PX | EXAT | PXAT time | KEEPTTL]
+void set_many_until(Args args, Store& store, std::string& out) {
+  const int64_t keys = parse_integer(args[1]).value_or(0);
+  if (keys < 1 || keys > INT32_MAX) return put_error(out, "ERR invalid numkeys value or out of range");
+  if (2 + 2 * keys > std::ssize(args)) return put_error(out, kSyntaxError);
+  const Args pairs = args.subspan(2, static_cast<size_t>(2 * keys));
+  Options o;
+  if (!parse_options(args.subspan(2 + pairs.size()), true, o) || o.get) return put_error(out, kSyntaxError);
+  std::optional<int64_t> deadline;
+  if (o.expiry != Options::Expiry::kNone) {
+    deadline = positive_deadline(o.time, o.unit(), o.absolute(), store, args[0], out);
+    if (!deadline) return;
+  }
+  for (size_t i = 0; (o.only_new || o.only_existing) && i < pairs.size(); i += 2)
+    if (store.head(pairs[i]).has_value() != o.only_existing) return put_integer(out, 0);
+  for (size_t i = 0; i < pairs.size(); i += 2) {
+    if (deadline) {
+      put_until(store, pairs[i], pairs[i + 1], *deadline);
+    } else {
+      const int64_t kept = o.keep_ttl ? store.head(pairs[i]).value_or(Head()).expire_at_ms : 0;
+      set_and_notify(store, pairs[i], {Kind::kString, pairs[i + 1], kept});
+    }
+  }
+  put_integer(out, 1);
+}
+
+void delete_if_equal(Args args, Store& store, std::string& out) {
+  const std::optional<Head> head = store.head(args[1]);
+  if (is_no_string(head, out)) return;
+  put_integer(out, has_value(store, args[1], head, args[2]) && store.erase_and_notify(args[1]) ? 1 : 0);
 }
 
 // CAS key expected new: a missing key never matches. The key keeps its time to live, as with INCR and APPEND.
@@ -334,6 +379,8 @@ void set_range(Args args, Store& store, std::string& out) {
   put_integer(out, static_cast<int64_t>(std::max(size, end)));
 }
 
+bool compares_old_value(Args args) { return has_word(args.subspan(3), "ifeq"); }
+
 acl::KeyNeeds needs_of_set(Args args) {
   return has_word(args.subspan(3), "get") ? acl::kReadsAndWrites : acl::kOnlyWrites;
 }
@@ -347,6 +394,7 @@ std::span<const CommandSpec> string_commands() {
     {"cas", 4, kGrowFast, 1, 1, 1, "mneme", "0.1.0", "Replaces a value if it equals the expected one", compare_and_set},
     {"decr", 2, kGrowFast, 1, 1, 1, "string", "1.0.0", "Takes one from a number", add<-1>},
     {"decrby", 3, kGrowFast, 1, 1, 1, "string", "1.0.0", "Takes an amount from a number", add_amount<-1>},
+    {"delifeq", 3, kWriteFast | kVersion4, 1, 1, 1, "string", "9.0.0", "Deletes a key if it has the given value", delete_if_equal, {.needs = acl::kOnlyWrites}},
     {"get", 2, kReadFast | kReturnsValues, 1, 1, 1, "string", "1.0.0", "Returns a value", get},
     {"getdel", 2, kWriteFast | kReturnsValues, 1, 1, 1, "string", "6.2.0", "Returns a value and deletes it", get_and_delete},
     {"getex", -2, kWriteFast | kMayExpire | kReturnsValues, 1, 1, 1, "string", "6.2.0", "Returns a value and changes its time to live", get_and_expire},
@@ -359,9 +407,10 @@ std::span<const CommandSpec> string_commands() {
     {"mneme.gettyped", 2, kReadFast | kReturnsValues, 1, 1, 1, "mneme", "0.1.0", "Returns a value with its kind", get_typed},
     {"mneme.setnum", 3, kGrowFast, 1, 1, 1, "mneme", "0.1.0", "Sets a 32-bit number that keeps its kind", set_num, {.needs = acl::kOnlyWrites}},
     {"mset", -3, kGrow, 1, -1, 2, "string", "1.0.1", "Sets several values", set_many, {.gather = Gather::kAllOk, .needs = acl::kOnlyWrites, .is_cheap = true}},
+    {"msetex", -4, kGrow | kMayExpire | kNumKeys | kVersion4, 1, 1, 2, "string", "9.1.0", "Sets several values with one time to live", set_many_until, {.needs = acl::kOnlyWrites}},
     {"msetnx", -3, kGrow, 1, -1, 2, "string", "1.0.1", "Sets several values if none of the keys exists", set_many_if_new, {.needs = acl::kOnlyWrites}},
     {"psetex", 4, kGrow | kMayExpire, 1, 1, 1, "string", "2.6.0", "Sets a value with a time to live in milliseconds", set_for<Unit::kMs>, {.needs = acl::kOnlyWrites, .is_cheap = true}},
-    {"set", -3, kGrow | kMayExpire | kOptionReturnsValue, 1, 1, 1, "string", "1.0.0", "Sets a value", set, {.find_needs = needs_of_set, .is_cheap = true}},
+    {"set", -3, kGrow | kMayExpire | kOptionReturnsValue, 1, 1, 1, "string", "1.0.0", "Sets a value", set, {.find_needs = needs_of_set, .find_version = version_4_if<compares_old_value>, .is_cheap = true}},
     {"setex", 4, kGrow | kMayExpire, 1, 1, 1, "string", "2.0.0", "Sets a value with a time to live in seconds", set_for<Unit::kSeconds>, {.needs = acl::kOnlyWrites, .is_cheap = true}},
     {"setnx", 3, kGrowFast, 1, 1, 1, "string", "1.0.0", "Sets a value if the key does not exist", set_if_new, {.needs = acl::kOnlyWrites}},
     {"setrange", 4, kGrow, 1, 1, 1, "string", "2.2.0", "Overwrites part of a value", set_range, {.needs = acl::kOnlyWrites}},

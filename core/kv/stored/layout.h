@@ -5,7 +5,7 @@
 //   element  'e' slot u16, generation u64, space, name   the value of a field of a flat collection
 //   page     'g' generation u64, space, page u48, part u8   a part of a page of a paged value (page_format.h)
 //   head     'k' space, key                              kind u8, expiry varint, version varint, the bytes of the Value
-//   script   'l' SHA-1 in hexadecimal                    ScriptTable::encode()
+//   script   'l' SHA-1 in hexadecimal                    ScriptTable::encode(); also the entries of libraries
 //   map      'm'                                         shard::Map::encode()
 //   scan     'p' space, scan position u32, key           kind u8, expiry varint
 //   session  's' id u64                                  SessionTable::encode()

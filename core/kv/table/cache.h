@@ -10,6 +10,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <list>
 #include <map>
 #include <memory>
@@ -92,7 +93,8 @@ class Cache {
     }
   } counts;
 
-  EventQueue events;  // of all shards
+  EventQueue events;                        // of all shards
+  std::function<void()> on_recent_changes;  // an entry has added to a shard's RecentChanges; may be empty
 
   script::Interpreter& interpreter() { return interpreter_; }  // has the compiled scripts of all shards
   Heap& heap() { return heap_; }

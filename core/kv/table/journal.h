@@ -112,6 +112,7 @@ class Journal {
   void replace(const HashedKey& key, Record* old, Record* record, Elements elements = Elements::kDrop);
   Step& add_step(Step::What what, Fields& fields);
   void undo_in_fields(const Step& step);
+  void note_change(const Step& step);
   void notify_replacement(const HashedKey& key, const Record* old, const Record* record);
 
   Cache& cache_;

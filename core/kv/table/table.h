@@ -61,7 +61,6 @@ class Table final : public Store {
   // Gets the large collections that collection() returns, whether or not they had to be loaded. May be null.
   ValueSet* footprint = nullptr;
   std::optional<Miss> loaded_flat;  // the last flat collection that was read from files; its leader converts it
-  bool may_have_pages = false;      // see Summary
 
   // --- Store
 

@@ -14,6 +14,9 @@ struct RunState {
   Host* host = nullptr;
   uint64_t random = 0;   // the state of math.random
   Resp resp = Resp::k2;  // set by redis.setresp
+  // Only while a library's code runs, which has no host: what it has registered, and a stack with these functions.
+  std::vector<Function>* functions = nullptr;
+  lua_State* callbacks = nullptr;
 };
 
 // The memory of redis.call. Only the capacity is used again after a call.
@@ -25,11 +28,13 @@ struct CallBuffers {
 struct LibraryState {
   RunState run;
   CallBuffers buffers;
+  int digits = 0;  // of numbers in commands and replies; see NumberText
 };
 
 void open_standard(lua_State* lua, RunState& run);  // Lua's own, without access to the system; must come first
 void open_patterns(lua_State* lua);                 // string.find, match, gmatch and gsub
 void open_redis(lua_State* lua, LibraryState& state);
+void open_server(lua_State* lua, RunState& run);  // what Dialect::kValkey adds to that table
 void open_cjson(lua_State* lua);
 void open_cmsgpack(lua_State* lua);
 void open_struct(lua_State* lua);

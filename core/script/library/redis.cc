@@ -17,14 +17,16 @@ namespace {
 }
 
 // Fills `args` from the stack. Returns an error, or "".
-std::string_view read_command(lua_State* lua, std::vector<std::string_view>& args) {
+std::string_view read_command(lua_State* lua, LibraryState& state) {
+  if (state.run.host == nullptr) return "ERR a library cannot call commands while it is loaded, only its functions can";
+  std::vector<std::string_view>& args = state.buffers.args;
   const int count = lua_gettop(lua);
   if (count == 0) return "ERR Please specify at least one argument for this redis lib call";
   args.clear();
   size_t bytes = 0;
   for (int i = 1; i <= count; ++i) {
     if (lua_type(lua, i) == LUA_TNUMBER) {
-      push_text(lua, NumberText(lua_tonumber(lua, i), NumberText::kExactDigits).view());
+      push_text(lua, NumberText(lua_tonumber(lua, i), state.digits).view());
       lua_replace(lua, i);
     }
     if (lua_type(lua, i) != LUA_TSTRING) return "ERR Lua redis lib command arguments must be strings or integers";
@@ -37,8 +39,8 @@ std::string_view read_command(lua_State* lua, std::vector<std::string_view>& arg
 // Pushes the reply of the command on the stack. False if the reply is an error.
 bool call_host(lua_State* lua) {
   auto& state = upvalue_of<LibraryState>(lua);
-  auto& [run, buffers] = state;
-  if (const std::string_view error = read_command(lua, buffers.args); !error.empty()) {
+  auto& [run, buffers, digits] = state;
+  if (const std::string_view error = read_command(lua, state); !error.empty()) {
     push_error_table(lua, error);
     return false;
   }
@@ -127,9 +129,9 @@ int return_boolean(lua_State* lua) {
 }
 
 int redis_acl_check_cmd(lua_State* lua) {
-  auto& [run, buffers] = upvalue_of<LibraryState>(lua);
-  if (const std::string_view error = read_command(lua, buffers.args); !error.empty()) raise_reply(lua, error);
-  const Host::Permission permission = run.host->check(buffers.args);
+  auto& state = upvalue_of<LibraryState>(lua);
+  if (const std::string_view error = read_command(lua, state); !error.empty()) raise_reply(lua, error);
+  const Host::Permission permission = state.run.host->check(state.buffers.args);
   if (permission == Host::Permission::kAbandon) Sandbox::current().stop(Stop::kAbandoned);
   if (permission == Host::Permission::kInvalidCommand)
     raise_reply(lua, "ERR Invalid command passed to redis.acl_check_cmd()");

@@ -101,6 +101,7 @@ struct ReplyToLua {
 struct LuaToReply {
   lua_State* lua;
   Resp resp;
+  int digits;
   std::string& out;
   size_t begin = out.size();
 
@@ -139,7 +140,7 @@ struct LuaToReply {
     if (push_field_if(lua, "err", LUA_TSTRING)) return put_line(out, '-', before_zero(top_text()));
     if (push_field_if(lua, "ok", LUA_TSTRING)) return put_line(out, '+', before_zero(top_text()));
     if (push_field_if(lua, "double", LUA_TNUMBER)) {
-      return put_line(out, ',', NumberText(lua_tonumber(lua, -1), NumberText::kExactDigits).view());
+      return put_line(out, ',', NumberText(lua_tonumber(lua, -1), digits).view());
     }
     if (push_field_if(lua, "big_number", LUA_TSTRING)) return put_big_number();
     if (put_verbatim()) return;
@@ -227,7 +228,7 @@ void push_error_table(lua_State* lua, std::string_view text) {
   wrap_in_table(lua, "err");
 }
 
-void pop_reply(lua_State* lua, Resp resp, std::string& out) { LuaToReply{lua, resp, out}.pop(0); }
+void pop_reply(lua_State* lua, Resp resp, int digits, std::string& out) { LuaToReply{lua, resp, digits, out}.pop(0); }
 
 void put_line(std::string& out, char type, std::string_view text) {
   out += type;

@@ -27,7 +27,7 @@ void push_reply(lua_State* lua, std::string_view reply, Resp resp, std::string& 
 // Pushes {err = text}. A text of one word gets the prefix ERR.
 void push_error_table(lua_State* lua, std::string_view text);
 // Pops a value and appends its canonical reply. Calls no metamethod and raises no Lua error.
-void pop_reply(lua_State* lua, Resp resp, std::string& out);
+void pop_reply(lua_State* lua, Resp resp, int digits, std::string& out);
 // Appends a reply of one line. CR and LF become blanks, and the text is cut where other nodes would refuse it.
 void put_line(std::string& out, char type, std::string_view text);
 

@@ -8,6 +8,7 @@
 #include <limits>
 #include <string_view>
 
+#include "core/protocol/double_text.h"
 #include "core/script/vm/sandbox.h"
 
 namespace mneme::script {
@@ -30,8 +31,15 @@ class NumberText {
   static constexpr int kLuaDigits = 14;
   static constexpr int kExactDigits = 17;
 
+  static constexpr int kFewestDigits = 0;  // that give the same number; not printf's form
+
   NumberText(double number, int digits) {
     charge(cost::kValue);
+    if (digits == kFewestDigits) {
+      if (!is_int64(number)) charge(cost::kNumberText);
+      size_ = protocol::print_shortest(number, bytes_);
+      return;
+    }
     if (is_int64(number) && (number != 0 || !std::signbit(number))) {
       print(to_int64(number));
       if (size_ <= static_cast<size_t>(digits)) return;
@@ -46,7 +54,7 @@ class NumberText {
     size_ = static_cast<size_t>(std::to_chars(bytes_.begin(), bytes_.end(), arguments...).ptr - bytes_.begin());
   }
 
-  std::array<char, 32> bytes_{};
+  protocol::DoubleBuffer bytes_{};
   size_t size_ = 0;
 };
 

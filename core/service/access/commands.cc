@@ -67,6 +67,15 @@ void set_user(Server& server, Client& client, Args args, std::string& out) {
   put_ok(out);
 }
 
+bool restricts_databases(Args args) {
+  return std::ranges::any_of(args.subspan(3), [](std::string_view word) {
+    return std::ranges::any_of(acl::split_rules(word), [](std::string_view rule) {
+      rule.remove_prefix(rule.starts_with('(') ? 1 : 0);
+      return equals_ignoring_case(rule.substr(0, 3), "db=") || equals_ignoring_case(rule.substr(0, 8), "resetdbs");
+    });
+  });
+}
+
 void delete_users(Server& server, Client& client, Args args, std::string& out) {
   const std::set<std::string_view> names(args.begin() + 2, args.end());
   if (names.contains(acl::kDefaultUser)) return put_error(out, "ERR The 'default' user cannot be removed");
@@ -82,17 +91,20 @@ void delete_users(Server& server, Client& client, Args args, std::string& out) {
   put_integer(out, std::ssize(deletions));
 }
 
+size_t fields_of(const acl::Selector& selector) { return selector.databases_text().empty() ? 3 : 4; }
+
 void put_selector(std::string& out, const acl::Selector& selector) {
   put_field(out, "commands", selector.commands_text());
   put_field(out, "keys", selector.keys_text());
   put_field(out, "channels", selector.channels_text());
+  if (fields_of(selector) == 4) put_field(out, "databases", selector.databases_text());
 }
 
 void get_user(Server& server, Client& /*client*/, Args args, std::string& out) {
   const SharedUser user = server.access.users.find(args[2]);
   if (!user) return put_null(out);
   const auto selectors = user->permissions.selectors();
-  put_map(out, 6);
+  put_map(out, 3 + fields_of(selectors.front()));
   put_bulk(out, "flags");
   put_set(out, user->flags().size());
   for (const std::string_view flag : user->flags()) put_bulk(out, flag);
@@ -102,7 +114,7 @@ void get_user(Server& server, Client& /*client*/, Args args, std::string& out) {
   put_bulk(out, "selectors");
   put_array(out, selectors.size() - 1);
   for (const acl::Selector& selector : selectors.subspan(1)) {
-    put_map(out, 3);
+    put_map(out, fields_of(selector));
     put_selector(out, selector);
   }
 }
@@ -149,7 +161,7 @@ void generate_password(Server& server, Client& client, Args args, std::string& o
 }
 
 // ACL DRYRUN user command [argument...]
-void dry_run(Server& server, Client& /*client*/, Args args, std::string& out) {
+void dry_run(Server& server, Client& client, Args args, std::string& out) {
   using Kind = acl::Denial::Kind;
   const SharedUser user = server.access.users.find(args[2]);
   if (!user) return put_error(out, fmt::format("ERR User '{}' not found", args[2]));
@@ -158,12 +170,13 @@ void dry_run(Server& server, Client& /*client*/, Args args, std::string& out) {
   if (error.starts_with("-ERR unknown")) return put_error(out, fmt::format("ERR Command '{}' not found", args[3]));
   out += error;
   if (spec == nullptr) return;
-  const std::optional<acl::Denial> denial = user->permissions.check(*spec, args.subspan(3));
+  const std::optional<acl::Denial> denial = user->permissions.check(*spec, args.subspan(3), client.database);
   if (!denial) return put_ok(out);
   const auto put = [&](std::string_view verb, std::string_view noun) {
     put_bulk(out, fmt::format("This user has no permissions to {} the '{}' {}", verb, denial->object, noun));
   };
   switch (denial->kind) {
+    case Kind::kDatabase: return put("use this database with", "command");
     case Kind::kCommand: return put("run", "command");
     case Kind::kKey: return put("access", "key");
     case Kind::kSortOption: return put("use", "option");
@@ -223,7 +236,7 @@ std::span<const mneme::kv::CommandSpec> mneme::node::acl_commands() {
     {"acl|getuser", 3, kForAdmins, 0, 0, 0, "server", "6.0.0", "Describes a user", get_user},
     {"acl|list", 2, kForAdmins, 0, 0, 0, "server", "6.0.0", "Lists the users with their rules", list_users<true>},
     {"acl|log", -2, kForAdmins, 0, 0, 0, "server", "6.0.0", "Lists the logins and commands that this node has refused", with_one_option<show_denials>, {.secrets_from = 3}},
-    {"acl|setuser", -3, kForAdmins | kv::kVersion3, 0, 0, 0, "server", "6.0.0", "Creates or changes a user on all nodes", set_user, {.secrets_from = 3}},
+    {"acl|setuser", -3, kForAdmins | kv::kVersion3, 0, 0, 0, "server", "6.0.0", "Creates or changes a user on all nodes", set_user, {.find_version = kv::version_4_if<restricts_databases>, .secrets_from = 3}},
     {"acl|users", 2, kForAdmins, 0, 0, 0, "server", "6.0.0", "Lists the users' names", list_users<false>},
     {"acl|whoami", 2, kForAll, 0, 0, 0, "server", "6.0.0", "Returns the connection's user", who_am_i},
   };

@@ -10,8 +10,8 @@
 
 namespace mneme::node {
 
-enum class DenialReason : uint8_t { kAuth, kCommand, kKey, kChannel };
-inline constexpr std::array<std::string_view, 4> kDenialReasons{"auth", "command", "key", "channel"};
+enum class DenialReason : uint8_t { kAuth, kCommand, kKey, kChannel, kDatabase };
+inline constexpr std::array<std::string_view, 5> kDenialReasons{"auth", "command", "key", "channel", "database"};
 
 class DenialLog {
  public:

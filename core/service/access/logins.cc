@@ -13,6 +13,7 @@ using acl::Denial;
 constexpr size_t kLoggedNameBytes = 64;
 
 DenialReason reason_of(Denial::Kind kind) {
+  if (kind == Denial::Kind::kDatabase) return DenialReason::kDatabase;
   if (kind == Denial::Kind::kCommand) return DenialReason::kCommand;
   return kind == Denial::Kind::kChannel ? DenialReason::kChannel : DenialReason::kKey;
 }
@@ -87,11 +88,11 @@ std::optional<std::string_view> log_in(Server& server, Client& client, std::stri
 }
 
 std::optional<std::string> refusal_for_user(Server& server, const Client& client, const kv::CommandSpec& spec,
-                                            kv::Args args, std::string_view context) {
+                                            kv::Args args, std::string_view context, std::optional<uint8_t> database) {
   if (server.must_authenticate(client) && !spec.is(kv::kNoAuth)) return std::string(kNotAuthenticated);
   const acl::User& user = *client.login.user;
   if (!user.is_restricted()) return std::nullopt;
-  const std::optional<Denial> denial = user.permissions.check(spec, args);
+  const std::optional<Denial> denial = user.permissions.check(spec, args, database.value_or(client.database));
   if (!denial) return std::nullopt;
   note_denial(server, client, {reason_of(denial->kind), context, std::string(denial->object), user.name});
   return acl::error_for_client(*denial);
@@ -99,7 +100,7 @@ std::optional<std::string> refusal_for_user(Server& server, const Client& client
 
 void note_script_reply(Server& server, const Client& client, const replica::Request& request) {
   if (request.outcome != replica::Outcome::kDone || request.succeeded()) return;
-  for (const auto kind : {Denial::Kind::kCommand, Denial::Kind::kKey, Denial::Kind::kChannel})
+  for (const auto kind : {Denial::Kind::kDatabase, Denial::Kind::kCommand, Denial::Kind::kKey, Denial::Kind::kChannel})
     if (std::string_view(request.text).substr(1).starts_with(acl::error_for_script({kind})))
       note_denial(server, client, {reason_of(kind), "lua", std::string(request.spec->name), client.login.user->name});
 }

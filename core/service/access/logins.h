@@ -17,7 +17,8 @@ std::optional<std::string_view> log_in(Server& server, Client& client, std::stri
 
 // Checks a command against the permissions of the client's user. `context`: see DenialLog.
 std::optional<std::string> refusal_for_user(Server& server, const Client& client, const kv::CommandSpec& spec,
-                                            kv::Args args, std::string_view context = "toplevel");
+                                            kv::Args args, std::string_view context = "toplevel",
+                                            std::optional<uint8_t> database = {});
 // Notes it if a script has ended with a denial. Its reply is all that this node learns of the run.
 void note_script_reply(Server& server, const Client& client, const replica::Request& request);
 

@@ -3,7 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <forward_list>
 
+#include "core/kv/commands/streams/id.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
 #include "core/service/access/logins.h"
@@ -17,6 +19,12 @@ using replica::Request;
 namespace {
 
 constexpr Duration kShortestWaiterPause = 5ms;
+
+std::string id_before(std::string_view text) {
+  const kv::streams::EntryId id = kv::streams::parse_id(text).value_or(kv::streams::kMinId);
+  if (id == kv::streams::kMinId) return "0-0";
+  return fmt::format("{}-{}", id.ms - (id.sequence == 0 ? 1 : 0), id.sequence - 1);
+}
 
 }  // namespace
 
@@ -61,11 +69,12 @@ bool Waiter::prepare() {
   return false;
 }
 
-// Replaces each `$` by the id of the stream's last entry, so that all attempts ask for the same entries.
+// Replaces each `$` by the stream's last id, and each `+` by the id before, so that all attempts ask for the same
+// entries.
 bool Waiter::resolve_last_ids() {
   std::vector<Request> reads;
   for (size_t i = 0; i < command_.keys.size(); ++i)
-    if (command_.ids[i] == "$")
+    if (command_.ids[i] == "$" || command_.ids[i] == "+")
       reads.emplace_back(std::vector<std::string>{"mneme.lastid", std::string(command_.keys[i])});
   server_.router.read(reads, place_.database);
   const auto failed = std::ranges::find_if_not(reads, &Request::succeeded);
@@ -74,10 +83,12 @@ bool Waiter::resolve_last_ids() {
     return true;
   }
   auto read = reads.begin();
+  std::forward_list<std::string> earlier_ids;
   for (std::string_view& id : std::span(request_.words.data(), request_.words.size()).last(command_.ids.size())) {
-    if (id != "$") continue;
+    if (id != "$" && id != "+") continue;
     std::string_view reply = (read++)->text;
-    id = take_element(reply).value_or(Element{}).text.value_or("");
+    const std::string_view last = take_element(reply).value_or(Element{}).text.value_or("");
+    id = id == "$" ? last : earlier_ids.emplace_front(id_before(last));
   }
   request_.keep_args();
   return false;

@@ -31,6 +31,23 @@ Mistake check_client_silence(const Config& config) {
   return "must be at least 2s, or 0";
 }
 
+Mistake check_appearance(const Config& config) {
+  if (!config.appears_standalone || !config.led_keyspace) return std::nullopt;
+  return "standalone contradicts --keyspace led, which is for cluster clients";
+}
+
+Mistake check_master_name(const Config& config) {
+  if (!config.master_name.empty() &&
+      std::ranges::all_of(config.master_name, [](char c) { return c > ' ' && c <= '~'; }))
+    return std::nullopt;
+  return "must consist of printable ASCII characters without spaces";
+}
+
+Mistake check_unix_socket(const Config& config) {
+  if (config.unix_socket.empty() || config.unix_socket.starts_with('/')) return std::nullopt;
+  return "must be an absolute path, such as /run/mneme/mneme.sock";
+}
+
 Mistake check_events(const Config& config) {
   if (kv::EventFilter::parse(config.notify_keyspace_events)) return std::nullopt;
   return fmt::format("has an invalid letter. {}", kv::EventFilter::kHint);
@@ -269,6 +286,23 @@ std::span<const Row> rows() {
        .value = Either{&Config::led_keyspace, "all", "led"},
        .help = "shards that DBSIZE, KEYS and SCAN cover: all, or those that this node\n"
                "leads (led), for cluster clients that add up the replies of all nodes"},
+      {.flag = "--appear",
+       .value = Either{&Config::appears_standalone, "cluster", "standalone"},
+       .help = "what INFO, HELLO and CLUSTER say of several nodes or shards: cluster,\n"
+               "or standalone, with which CLIENT LIST and KILL cover all nodes",
+       .check = check_appearance},
+      {.flag = "--master-name",
+       .value = Text{&Config::master_name},
+       .help = "name for which clients of Sentinel ask; the same on all nodes",
+       .check = check_master_name},
+      {.flag = "--unixsocket",
+       .value = Text{&Config::unix_socket, "PATH"},
+       .help = "Unix socket at which clients can connect, too, without TLS",
+       .check = check_unix_socket},
+      {.flag = "--unixsocketperm",
+       .value = Choice{&NodeFlags::unix_socket_mode, {"600", "660", "666", "700", "770", "777"}},
+       .help = "who may use that socket: the node's user (600 or 700), also its group\n"
+               "(660 or 770), or all (666 or 777)"},
 
       // The log
       {.flag = "--segment",
@@ -278,7 +312,13 @@ std::span<const Row> rows() {
        .value = Size{&Config::checkpoint_log_bytes, limits::kMiB, kMegabyte, 1'000'000 * limits::kMiB},
        .help = "log that a replica applies before it takes a checkpoint, such as\n64mb; without a unit: MiB"},
 
-      // SLOWLOG and LATENCY
+      // COMMANDLOG, SLOWLOG and LATENCY
+      {.setting = integer_from<-1, &LatencySettings::slower_than_us>("commandlog-execution-slower-than")},
+      {.setting = integer_from<0, &LatencySettings::slow_log_length>("commandlog-slow-execution-max-len")},
+      {.setting = integer_from<-1, &LatencySettings::request_larger_than>("commandlog-request-larger-than")},
+      {.setting = integer_from<0, &LatencySettings::large_requests_length>("commandlog-large-request-max-len")},
+      {.setting = integer_from<-1, &LatencySettings::reply_larger_than>("commandlog-reply-larger-than")},
+      {.setting = integer_from<0, &LatencySettings::large_replies_length>("commandlog-large-reply-max-len")},
       {.setting = yes_or_no<&LatencySettings::is_tracking>("latency-tracking")},
       {.setting = integer_from<0, &LatencySettings::threshold_ms>("latency-monitor-threshold")},
       {.setting = integer_from<-1, &LatencySettings::slower_than_us>("slowlog-log-slower-than")},

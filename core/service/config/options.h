@@ -56,7 +56,8 @@ struct NodeFlags {
   std::string log = "info";
   std::string log_format = "text";
   std::vector<std::string> log_probes;
-  Duration slow_turns{0};  // 0: do not measure
+  Duration slow_turns{0};                // 0: do not measure
+  std::string unix_socket_mode = "600";  // octal
   bool no_auth = false;
   std::string tls_certificate;
   std::string tls_key;

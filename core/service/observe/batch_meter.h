@@ -1,6 +1,6 @@
-// Adds the commands of one finished batch to the statistics by command, SLOWLOG and LATENCY.
+// Adds the commands of one finished batch to the statistics by command, COMMANDLOG, SLOWLOG and LATENCY.
 //
-//   BatchMeter meter(server, client, taken);
+//   BatchMeter meter(server, client, taken, bytes);
 //   for (...) meter.add(spec, request);   // the requests live until finish()
 //   meter.finish();
 //
@@ -16,15 +16,20 @@ namespace mneme::node {
 
 class BatchMeter {
  public:
-  BatchMeter(Server& server, const Client& client, Duration taken)
+  // `bytes`: of the commands for shards, as a log entry has them.
+  BatchMeter(Server& server, const Client& client, Duration taken, size_t bytes)
       : latency_(server.latency),
         stats_(server.stats.by_command),
         client_(client),
         taken_(taken),
-        is_slow_(latency_.is_slow(taken) || latency_.is_spike(taken)) {}
+        is_slow_(latency_.is_slow(taken) || latency_.is_spike(taken)),
+        may_have_large_request_(2 * bytes + limits::kMaxInlineBytes >=
+                                static_cast<size_t>(latency_.settings.request_larger_than)) {}
 
   void add(const kv::CommandSpec& spec, const replica::Request& request) {
     if (is_slow_) consider(spec, request);
+    if (may_have_large_request_ || request.text.size() >= static_cast<size_t>(latency_.settings.reply_larger_than))
+      latency_.log_if_large(client_, spec, request.args(), request.text.size());
     if (!latency_.settings.is_tracking) return;
     if (&spec != repeated_) count_repeated();
     repeated_ = &spec;
@@ -42,6 +47,7 @@ class BatchMeter {
   const Client& client_;
   const Duration taken_;
   const bool is_slow_;
+  const bool may_have_large_request_;
   // Pipelines often repeat one command. These last calls are not in `stats_` yet.
   const kv::CommandSpec* repeated_ = nullptr;
   uint64_t repeats_ = 0;

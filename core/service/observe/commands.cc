@@ -1,4 +1,4 @@
-// SLOWLOG and LATENCY.
+// COMMANDLOG, SLOWLOG and LATENCY.
 #include "core/service/commands.h"
 
 #include <fmt/format.h>
@@ -20,21 +20,17 @@ using protocol::put_map;
 
 namespace {
 
-void slowlog_get(Server& server, Client& /*client*/, Args args, std::string& out) {
-  constexpr int64_t kDefaultEntries = 10;
-  if (args.size() > 3)
-    return put_error(
-        out, fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try SLOWLOG HELP.", args[1]));
-  const auto wanted = args.size() == 3 ? kv::parse_integer(args[2]) : kDefaultEntries;
+void put_logged_commands(const CommandLog& log, std::string_view wanted_text, std::string& out) {
+  const auto wanted = kv::parse_integer(wanted_text);
   if (!wanted || *wanted < -1) return put_error(out, "ERR count should be greater than or equal to -1");
-  const size_t count = std::min(server.latency.slow_log.size(), static_cast<size_t>(*wanted));  // -1: all
+  const size_t count = std::min(log.entries.size(), static_cast<size_t>(*wanted));  // -1: all
   put_array(out, count);
   for (size_t i = 0; i < count; ++i) {
-    const SlowCommand& command = server.latency.slow_log[i];
+    const LoggedCommand& command = log.entries[i];
     put_array(out, 6);
     put_integer(out, command.id);
     put_integer(out, command.at_s);
-    put_integer(out, command.taken / 1us);
+    put_integer(out, command.amount);
     put_array(out, command.words.size());
     for (const std::string& word : command.words) put_bulk(out, word);
     put_bulk(out, command.address);
@@ -42,12 +38,34 @@ void slowlog_get(Server& server, Client& /*client*/, Args args, std::string& out
   }
 }
 
-void slowlog_len(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
-  put_integer(out, std::ssize(server.latency.slow_log));
+void slowlog_get(Server& server, Client& /*client*/, Args args, std::string& out) {
+  if (args.size() > 3)
+    return put_error(
+        out, fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try SLOWLOG HELP.", args[1]));
+  put_logged_commands(server.latency.slow_log, args.size() == 3 ? args[2] : "10", out);
 }
 
-void slowlog_reset(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
-  server.latency.slow_log.clear();
+// The log that the last word of COMMANDLOG names; for SLOWLOG, the slow one. Null, and an error reply: there is none.
+CommandLog* log_named_by(Server& server, Args args, std::string& out) {
+  if (args.size() == 2 || equals_ignoring_case(args.back(), "slow")) return &server.latency.slow_log;
+  if (equals_ignoring_case(args.back(), "large-request")) return &server.latency.large_requests;
+  if (equals_ignoring_case(args.back(), "large-reply")) return &server.latency.large_replies;
+  put_error(out, "ERR type should be one of the following: slow, large-request, large-reply");
+  return nullptr;
+}
+
+void commandlog_get(Server& server, Client& /*client*/, Args args, std::string& out) {
+  if (const CommandLog* log = log_named_by(server, args, out)) put_logged_commands(*log, args[2], out);
+}
+
+void count_logged(Server& server, Client& /*client*/, Args args, std::string& out) {
+  if (const CommandLog* log = log_named_by(server, args, out)) put_integer(out, std::ssize(log->entries));
+}
+
+void reset_log(Server& server, Client& /*client*/, Args args, std::string& out) {
+  CommandLog* log = log_named_by(server, args, out);
+  if (log == nullptr) return;
+  log->entries.clear();
   protocol::put_ok(out);
 }
 
@@ -154,7 +172,7 @@ void latency_doctor(Server& server, Client& /*client*/, Args /*args*/, std::stri
   if (readings.leaderless > 0) text += "A shard has no leader, so its commands wait; see `mneme cluster status`.\n";
   if (server.storage.cache->counts.evicted_keys > 0)
     text += "Not all keys fit into memory, so some commands read files; a larger --max-memory avoids that.\n";
-  if (!latency.slow_log.empty()) text += "SLOWLOG GET shows the latest slow commands.\n";
+  if (!latency.slow_log.entries.empty()) text += "SLOWLOG GET shows the latest slow commands.\n";
   protocol::put_verbatim(out, "txt", text);
 }
 
@@ -164,6 +182,10 @@ std::span<const kv::CommandSpec> latency_commands() {
   using namespace kv;  // the flags
   // clang-format off
   static constexpr CommandSpec kRows[] = {
+    {"commandlog", -2, kLocal | kContainer, 0, 0, 0, "server", "8.1.0", "Commands about this node's logs of slow and large commands"},
+    {"commandlog|get", 4, kAnywhere | kAdmin | kAfterEarlier, 0, 0, 0, "server", "8.1.0", "Lists the latest commands of a log", commandlog_get},
+    {"commandlog|len", 3, kAnywhere | kAdmin | kAfterEarlier, 0, 0, 0, "server", "8.1.0", "Counts the commands of a log", count_logged},
+    {"commandlog|reset", 3, kAnywhere | kAdmin | kAfterEarlier, 0, 0, 0, "server", "8.1.0", "Forgets the commands of a log", reset_log},
     {"latency", -2, kLocal | kContainer, 0, 0, 0, "server", "2.8.13", "Commands about this node's latency"},
     {"latency|doctor", 2, kAnywhere | kAdmin | kNoScript | kAfterEarlier, 0, 0, 0, "server", "2.8.13", "Names likely causes of latency", latency_doctor},
     {"latency|graph", 3, kAnywhere | kAdmin | kNoScript | kAfterEarlier, 0, 0, 0, "server", "2.8.13", "Draws the spikes of an event", latency_graph},
@@ -173,8 +195,8 @@ std::span<const kv::CommandSpec> latency_commands() {
     {"latency|reset", -2, kAnywhere | kAdmin | kNoScript | kAfterEarlier, 0, 0, 0, "server", "2.8.13", "Forgets the spikes of some or all events", latency_reset},
     {"slowlog", -2, kLocal | kContainer, 0, 0, 0, "server", "2.2.12", "Commands about this node's log of slow commands"},
     {"slowlog|get", -2, kAnywhere | kAdmin | kAfterEarlier, 0, 0, 0, "server", "2.2.12", "Lists the latest slow commands", slowlog_get},
-    {"slowlog|len", 2, kAnywhere | kAdmin | kAfterEarlier, 0, 0, 0, "server", "2.2.12", "Counts the logged commands", slowlog_len},
-    {"slowlog|reset", 2, kAnywhere | kAdmin | kAfterEarlier, 0, 0, 0, "server", "2.2.12", "Forgets the logged commands", slowlog_reset},
+    {"slowlog|len", 2, kAnywhere | kAdmin | kAfterEarlier, 0, 0, 0, "server", "2.2.12", "Counts the logged commands", count_logged},
+    {"slowlog|reset", 2, kAnywhere | kAdmin | kAfterEarlier, 0, 0, 0, "server", "2.2.12", "Forgets the logged commands", reset_log},
   };
   // clang-format on
   return kRows;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
+#include "core/kv/commands/libraries.h"
 #include "core/service/observe/readings.h"
 #include "core/service/server.h"
 
@@ -46,6 +47,8 @@ void put_server(const Server& server, Fields field) {
   field("redis_version", "7.2.4");
   field("mneme_version", MNEME_VERSION);
   field("redis_mode", server.clustered() ? "cluster" : "standalone");
+  field("server_mode", server.clustered() ? "cluster" : "standalone");
+  field("arch_bits", 8 * sizeof(void*));
   const uint64_t process = fold(server.identity.incarnation.value, static_cast<uint64_t>(server.started_wall_ms));
   field("run_id",
         fmt::format("{:016x}{:016x}{:08x}", server.identity.cluster.value, process, server.identity.node.value));
@@ -62,6 +65,7 @@ void put_clients(const Server& server, Fields field) {
   field("blocked_clients", blocked_clients(server));
   field("pubsub_clients",
         std::ranges::count_if(server.clients, [](const auto& one) { return one.second->is_subscribed(); }));
+  field("tracking_clients", server.tracker.clients());
   field("cluster_connections",
         std::ranges::count_if(server.peers.connections.links(), [](const auto& link) { return link->connected; }));
 }
@@ -76,6 +80,8 @@ void put_memory(const Server& server, Fields field) {
     field("used_memory_rss_human", human(usage.resident_bytes));
     field("used_memory_peak", usage.peak_resident_bytes);
     field("used_memory_peak_human", human(usage.peak_resident_bytes));
+    const uint64_t share = 10'000 * used / std::max<uint64_t>({usage.peak_resident_bytes, used, 1});
+    field("used_memory_peak_perc", fmt::format("{}.{:02}%", share / 100, share % 100));
   }
   field("used_memory_overhead", used - std::min(used, server.storage.cache->heap().bytes()));
   field("used_memory_dataset", server.replicas.bytes_used());
@@ -87,15 +93,27 @@ void put_memory(const Server& server, Fields field) {
   field("maxmemory", server.memory.limit());
   field("maxmemory_human", human(server.memory.limit()));
   field("maxmemory_policy", "noeviction");
-  size_t scripts = 0;  // of the shard here that knows most
-  for (const auto& [group, replica] : server.replicas.all())
-    scripts = std::max(scripts, replica->machine().scripts().all().size());
+  // Of the shard here that knows most.
+  size_t scripts = 0;
+  size_t libraries = 0;
+  size_t functions = 0;
+  for (const auto& [group, replica] : server.replicas.all()) {
+    const kv::ScriptTable::Scripts& entries = replica->machine().scripts().all();
+    const size_t own_libraries = kv::all_libraries(entries).size();
+    const size_t own_functions = kv::all_functions(entries).size();
+    scripts = std::max(scripts, entries.size() - own_libraries - own_functions);
+    libraries = std::max(libraries, own_libraries);
+    functions = std::max(functions, own_functions);
+  }
   field("number_of_cached_scripts", scripts);
+  field("number_of_libraries", libraries);
+  field("number_of_functions", functions);
 }
 
 // In Redis's terms, the sorted files are the base of the append-only file, and a checkpoint is a rewrite.
 void put_persistence(const Server& server, Fields field) {
   field("loading", server.ready ? 0 : 1);
+  field("rdb_bgsave_in_progress", server.saves.is_running() ? 1 : 0);
   field("aof_enabled", 1);
   const replica::Activity& activity = server.storage.activity;
   field("aof_rewrite_in_progress", take_readings(server).checkpointing > 0 ? 1 : 0);
@@ -158,7 +176,7 @@ void put_stats(const Server& server, Fields field) {
   field("total_reads_processed", server.stats.received.transfers);
   field("total_writes_processed", server.stats.sent.transfers);
   field("rejected_connections", server.stats.rejected_connections);
-  for (size_t reason = 0; const std::string_view name : {"auth", "cmd", "key", "channel"})
+  for (size_t reason = 0; const std::string_view name : {"auth", "cmd", "key", "channel", "db"})
     field(fmt::format("acl_access_denied_{}", name), server.stats.denials[reason++]);
   field("evicted_clients", server.memory.buffers.closed() - server.stats.evicted_clients_at_reset);
   field("expired_keys", expired - std::min(expired, server.stats.expired_keys_at_reset));
@@ -168,6 +186,8 @@ void put_stats(const Server& server, Fields field) {
   field("pubsub_channels", server.channels.subscriptions.of(Topic::kChannel).size());
   field("pubsub_patterns", server.channels.subscriptions.of(Topic::kPattern).size());
   field("pubsubshard_channels", server.channels.subscriptions.of(Topic::kShardChannel).size());
+  field("tracking_total_keys", server.tracker.keys());
+  field("tracking_total_prefixes", server.tracker.prefixes());
   field("total_error_replies", server.stats.error_replies);
   field("unknown_outcomes", server.stats.unknown_outcomes);
 }
@@ -247,7 +267,8 @@ void put_errors(const Server& server, Fields field) {
 void put_cluster(const Server& server, Fields field) { field("cluster_enabled", server.clustered() ? 1 : 0); }
 
 // Counts the shards that this node leads, so the sum over all nodes has each key once. With
-// Config::led_keyspace, these are the shards that DBSIZE counts.
+// Config::led_keyspace, these are the shards that DBSIZE counts. A node that appears as the only server counts all its
+// replicas.
 void put_database(const Server& server, uint8_t database, Fields field) {
   size_t keys = 0;
   size_t expires = 0;
@@ -255,7 +276,9 @@ void put_database(const Server& server, uint8_t database, Fields field) {
   const ShardFilter as_dbsize = server.router.shards_covered_by(*kv::store_commands().find("dbsize"));
   for (const auto& [group, replica] : server.replicas.all()) {
     const shard::Shard* shard = server.map.map().shard(group);
-    if (as_dbsize ? shard == nullptr || !as_dbsize(*shard) : !server.replicas.has_leader_of(group)) continue;
+    if (as_dbsize ? shard == nullptr || !as_dbsize(*shard)
+                  : !server.config.appears_standalone && !server.replicas.has_leader_of(group))
+      continue;
     const kv::Table& table = replica->machine().table();
     kv::Totals live = kv::totals_of_database(table.contents.keys, database);
     if (live.keys == 0) continue;

@@ -30,14 +30,29 @@ std::vector<std::string> logged_words(const kv::CommandSpec& spec, kv::Args args
 
 }  // namespace
 
+void Latency::add(CommandLog& log, int64_t length, int64_t amount, const Client& client, const kv::CommandSpec& spec,
+                  kv::Args args) {
+  log.entries.push_front({.id = log.next_id++,
+                          .at_s = clock_.wall().ms / 1000,
+                          .amount = amount,
+                          .words = logged_words(spec, args),
+                          .address = env::to_string(client.stream->peer()),
+                          .client_name = logged_word(client.name)});
+  log.entries.resize(std::min({log.entries.size(), static_cast<size_t>(length), kMaxSlowCommands}));
+}
+
 void Latency::log_slow(const Client& client, const kv::CommandSpec& spec, kv::Args args, Duration taken) {
-  slow_log.push_front({.id = next_id_++,
-                       .at_s = clock_.wall().ms / 1000,
-                       .taken = taken,
-                       .words = logged_words(spec, args),
-                       .address = env::to_string(client.stream->peer()),
-                       .client_name = logged_word(client.name)});
-  slow_log.resize(std::min({slow_log.size(), static_cast<size_t>(settings.slow_log_length), kMaxSlowCommands}));
+  add(slow_log, settings.slow_log_length, taken / 1us, client, spec, args);
+}
+
+void Latency::log_if_large(const Client& client, const kv::CommandSpec& spec, kv::Args args, size_t reply_bytes) {
+  const auto framing = [](size_t number) { return static_cast<int64_t>(std::to_string(number).size()) + 3; };
+  int64_t request_bytes = framing(args.size());
+  for (const std::string_view word : args) request_bytes += framing(word.size()) + std::ssize(word) + 2;
+  if (settings.request_larger_than >= 0 && request_bytes >= settings.request_larger_than)
+    add(large_requests, settings.large_requests_length, request_bytes, client, spec, args);
+  if (settings.reply_larger_than >= 0 && std::cmp_greater_equal(reply_bytes, settings.reply_larger_than))
+    add(large_replies, settings.large_replies_length, static_cast<int64_t>(reply_bytes), client, spec, args);
 }
 
 void Latency::note(std::string_view event, Duration taken) {

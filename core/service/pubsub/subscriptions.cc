@@ -102,6 +102,7 @@ void Subscriber::push(std::string_view message) {
   if (has_room_for(message.size())) {
     messages_ += message;
     all_.message_bytes_ += message.size();
+    if (on_push) on_push();
     return arrived_.notify_one();
   }
   const size_t waiting = unsent_bytes_ + take_messages().size();

@@ -10,6 +10,7 @@
 #include "core/service/access/logins.h"
 #include "core/service/commands.h"
 #include "core/service/observe/batch_meter.h"
+#include "core/service/session/replica_count.h"
 #include "core/service/session/reply_size.h"
 
 namespace mneme::node {
@@ -133,6 +134,12 @@ void ClientBatch::add_for_shard(const kv::CommandSpec& spec, Args args, const kv
   if (!is_alone) reply_bytes_ += expected_reply_bytes(server_, spec, args, client_.database);
   ClientRequest& request = add_command(spec, args, meta);
   bytes_ += request.restrict_to(client_.login.user);
+  if (client_.tracking != nullptr) track(request);
+}
+
+void ClientBatch::track(ClientRequest& request) {
+  if (!request.meta.session) request.meta.sequence = client_.tracking->writer;
+  server_.tracker.before_request(client_, request);
 }
 
 void ClientBatch::add_message(const kv::CommandSpec& spec, Args args) {
@@ -158,6 +165,7 @@ void ClientBatch::add_transaction(std::span<ClientRequest> requests, size_t byte
     meta.database = request.meta.database;
     meta.permissions = request.meta.permissions;
     request.meta = meta;
+    if (client_.tracking != nullptr) track(request);
     meta.flags = kv::kInTransaction;
     last = requests_.size() - 1;
   }
@@ -183,8 +191,11 @@ void ClientBatch::execute() {
   if (!pending.empty())
     server_.router.execute(pending, client_.readonly ? Router::Reads::kHere : Router::Reads::kJoined);
   if (take_last_) std::exchange(take_last_, nullptr)(requests_.back());
-  for (const replica::Request* request : pending)
+  for (const replica::Request* request : pending) {
     if (!request->meta.permissions.empty()) note_script_reply(server_, client_, *request);
+    client_.written_slots |= written_slots_of(*request);
+  }
+  if (client_.tracking != nullptr) server_.tracker.after_requests(client_, pending);
   server_.channels.survey.after(pending);
   publish_batch(requests_, server_.channels.pubsub);
   complete_replies();
@@ -261,7 +272,7 @@ void ClientBatch::count_error(std::string_view reply) {
 
 void ClientBatch::measure() {
   const Instant now = server_.env.clock.now();
-  BatchMeter meter(server_, client_, now - std::exchange(begun_, now));
+  BatchMeter meter(server_, client_, now - std::exchange(begun_, now), bytes_);
   for (const ClientRequest& request : requests_) {
     if (is_executed_transaction(request))
       for (const ClientRequest& queued : std::span(&request + 1, *request.transaction))

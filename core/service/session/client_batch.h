@@ -66,6 +66,7 @@ class ClientBatch {
 
  private:
   ClientRequest& add_command(const kv::CommandSpec& spec, kv::Args args, const kv::CommandMeta& meta);
+  void track(ClientRequest& request);                // for a client that caches
   void let_others_run(const kv::CommandSpec& spec);  // before a local command
   void complete_replies();                           // gives each executed request its text
   std::string finish_transaction(std::span<ClientRequest> requests);

@@ -1,12 +1,16 @@
-// The sub-commands of CLIENT that show, close or unblock the connections of this node.
+// The sub-commands of CLIENT that show, close or unblock connections.
+#include "core/service/session/client_commands.h"
+
 #include <fmt/format.h>
 
 #include <set>
 
+#include "core/kv/commands/replying.h"
 #include "core/kv/errors.h"
 #include "core/protocol/request.h"
 #include "core/service/blocking/waiter.h"
 #include "core/service/commands.h"
+#include "core/service/session/client_filter.h"
 
 namespace mneme::node {
 
@@ -17,103 +21,102 @@ using protocol::put_ok;
 
 std::string describe_client(const Server& server, const Client& client) {
   const Instant now = server.env.clock.now();
-  const std::string flags = fmt::format("{}{}{}{}", client.is_subscribed() ? "P" : "", client.queued >= 0 ? "x" : "",
-                                        client.waiter ? "b" : "", client.readonly ? "r" : "");
   const auto count = [&](Topic topic) { return client.subscriber ? client.subscriber->names(topic).size() : 0; };
   return fmt::format(
       "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} multi={} cmd={} "
       "user={} resp={} lib-name={} lib-ver={}\n",
       client.id, env::to_string(client.stream->peer()), env::to_string(server.config.listen), client.name,
-      (now - client.since) / 1s, (now - client.last_active) / 1s, flags.empty() ? "N" : flags, client.database,
+      (now - client.since) / 1s, (now - client.last_active) / 1s, flags_of_client(client), client.database,
       count(Topic::kChannel), count(Topic::kPattern), count(Topic::kShardChannel), client.queued, client.last_command,
       client.login.user->name, client.protocol, client.library, client.library_version);
 }
 
 namespace {
 
-// For the filter TYPE. Appends an error if Redis has no such type.
-bool is_client_type(std::string_view type, std::string& out) {
-  for (const std::string_view known : {"normal", "pubsub", "master", "replica", "slave"})
-    if (equals_ignoring_case(type, known)) return true;
-  put_error(out, fmt::format("ERR Unknown client type '{}'", type));
-  return false;
+enum class ClientAction : uint8_t { kList, kKill, kUnblock, kUnblockWithError };
+
+// The clients to which an action was applied.
+struct Affected {
+  static constexpr uint64_t kTooLong = UINT64_MAX;
+
+  uint64_t count = 0;
+  std::string lines;  // of kList
+};
+
+bool apply_to_client(Server& server, ClientAction action, Client& client, bool is_caller, std::string& lines) {
+  switch (action) {
+    case ClientAction::kList: lines += describe_client(server, client); break;
+    case ClientAction::kKill:
+      client.killed = true;
+      if (!is_caller) client.stream->close();
+      break;
+    case ClientAction::kUnblock: return client.waiter != nullptr && client.waiter->unblock(Waiter::Unblock::kTimeout);
+    case ClientAction::kUnblockWithError:
+      return client.waiter != nullptr && client.waiter->unblock(Waiter::Unblock::kError);
+  }
+  return true;
 }
 
-bool is_of_type(const Client& client, std::string_view type) {
-  return equals_ignoring_case(type, client.is_subscribed() ? "pubsub" : "normal");
+Affected apply_here(Server& server, ClientAction action, const ClientFilter& filter, uint64_t caller,
+                    size_t most_bytes) {
+  Affected affected;
+  for (const auto& [id, client] : server.clients) {
+    if ((id == caller && filter.skips_caller.value_or(action == ClientAction::kKill)) || !filter.accepts(*client))
+      continue;
+    affected.count += apply_to_client(server, action, *client, id == caller, affected.lines) ? 1 : 0;
+    if (affected.lines.size() > most_bytes) return {Affected::kTooLong};
+  }
+  return affected;
+}
+
+// `words`: the filters. Suspends. Nodes that do not answer are left out.
+Result<Affected> apply_to_clients(Server& server, const Client& caller, ClientAction action, Args words) {
+  const ClientFilter filter = TRY(ClientFilter::parse(server, words));
+  const bool can_ask = server.map.map().cluster_version() >= 4;
+  if (filter.covers_all_nodes == true && !can_ask && server.map.map().nodes().size() > 1)
+    return kv::rejected("ERR the clients of other nodes need cluster version 4; upgrade all nodes");
+  const size_t most_bytes = server.env.tuning.reply_bytes;
+  Affected all = apply_here(server, action, filter, caller.id, most_bytes);
+  if (all.count == Affected::kTooLong) return kv::rejected(kv::kReplyTooLong);
+  if (!can_ask || !filter.covers_all_nodes.value_or(server.config.appears_standalone)) return all;
+
+  std::string question{kClientsQuestion, static_cast<char>(action)};
+  Writer(question).u64(caller.id);
+  for (const std::string_view word : words) Writer(question).blob(word);
+  for (const std::string& answer : server.peers.broadcast.ask(question)) {
+    Reader in(answer);
+    const uint64_t count = in.u64();
+    if (count == Affected::kTooLong || all.lines.size() + in.remaining() > most_bytes)
+      return kv::rejected(kv::kReplyTooLong);
+    all.count += count;
+    all.lines += as_text(in.raw(in.remaining()));
+  }
+  return all;
+}
+
+void put_count(std::string& out, const Result<Affected>& affected) {
+  affected ? kv::put_number(out, affected->count) : put_error(out, affected.error().message);
 }
 
 void client_info(Server& server, Client& client, Args /*args*/, std::string& out) {
   protocol::put_verbatim(out, "txt", describe_client(server, client));
 }
 
-// CLIENT LIST [TYPE type | ID id...]
-void client_list(Server& server, Client& /*client*/, Args args, std::string& out) {
-  const bool by_type = args.size() == 4 && equals_ignoring_case(args[2], "type");
-  if (by_type && !is_client_type(args[3], out)) return;
-  std::set<std::string_view> ids;
-  if (args.size() > 3 && equals_ignoring_case(args[2], "id")) ids.insert(args.begin() + 3, args.end());
-  if (args.size() > 2 && !by_type && ids.empty()) return put_error(out, kv::kSyntaxError);
-  std::string list;
-  for (const auto& [id, other] : server.clients) {
-    if (by_type ? !is_of_type(*other, args[3]) : !ids.empty() && !ids.contains(std::to_string(id))) continue;
-    const std::string line = describe_client(server, *other);
-    if (list.size() + line.size() > server.env.tuning.reply_bytes) return put_error(out, kv::kReplyTooLong);
-    list += line;
-  }
-  protocol::put_verbatim(out, "txt", list);
+void client_list(Server& server, Client& client, Args args, std::string& out) {
+  const Result<Affected> listed = apply_to_clients(server, client, ClientAction::kList, args.subspan(2));
+  listed ? protocol::put_verbatim(out, "txt", listed->lines) : put_error(out, listed.error().message);
 }
 
-void client_kill(Server& server, Client& self, Args args, std::string& out) {
-  // CLIENT KILL addr:port, or filters ID n, ADDR a, TYPE t, USER u, SKIPME yes|no in pairs.
-  std::string_view address;
-  std::string_view type;
-  std::string_view user;
-  std::optional<int64_t> id;
-  bool skip_me = true;
-  const bool old_form = args.size() == 3;
-  if (old_form) {
-    address = args[2];
-    skip_me = false;
-  } else {
-    for (size_t i = 2; i + 1 < args.size(); i += 2) {
-      if (equals_ignoring_case(args[i], "id")) {
-        id = protocol::parse_integer(args[i + 1]);
-        if (!id) return put_error(out, "ERR client-id should be greater than 0");
-      } else if (equals_ignoring_case(args[i], "addr")) {
-        address = args[i + 1];
-      } else if (equals_ignoring_case(args[i], "type")) {
-        type = args[i + 1];
-        if (!is_client_type(type, out)) return;
-      } else if (equals_ignoring_case(args[i], "user")) {
-        user = args[i + 1];
-        if (!server.access.users.find(user)) return put_error(out, fmt::format("ERR No such user '{}'", user));
-      } else if (equals_ignoring_case(args[i], "skipme")) {
-        skip_me = equals_ignoring_case(args[i + 1], "yes");
-      } else {
-        return put_error(out, kv::kSyntaxError);
-      }
-    }
-    if (args.size() % 2 != 0) return put_error(out, kv::kSyntaxError);
-  }
-  int64_t killed = 0;
-  for (auto& [number, other] : server.clients) {
-    if (id && static_cast<int64_t>(number) != *id) continue;
-    if (!address.empty() && env::to_string(other->stream->peer()) != address) continue;
-    if (other == &self && skip_me) continue;
-    if (!type.empty() && !is_of_type(*other, type)) continue;
-    if (!user.empty() && other->login.user->name != user) continue;
-    other->killed = true;
-    if (other != &self) other->stream->close();
-    ++killed;
-  }
-  if (!old_form) return put_integer(out, killed);
-  if (killed > 0) return put_ok(out);
-  put_error(out, "ERR No such client");
+// CLIENT KILL address, or CLIENT KILL filter...
+void client_kill(Server& server, Client& client, Args args, std::string& out) {
+  if (args.size() > 3) return put_count(out, apply_to_clients(server, client, ClientAction::kKill, args.subspan(2)));
+  const std::array<std::string_view, 4> filter{"addr", args[2], "skipme", "no"};
+  const Result<Affected> killed = apply_to_clients(server, client, ClientAction::kKill, filter);
+  killed && killed->count > 0 ? put_ok(out) : put_error(out, "ERR No such client");
 }
 
 // CLIENT UNBLOCK id [TIMEOUT | ERROR]
-void client_unblock(Server& server, Client& /*client*/, Args args, std::string& out) {
+void client_unblock(Server& server, Client& client, Args args, std::string& out) {
   if (args.size() > 4)
     return put_error(
         out, fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try CLIENT HELP.", args[1]));
@@ -123,12 +126,30 @@ void client_unblock(Server& server, Client& /*client*/, Args args, std::string& 
     return put_error(out, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
   const auto id = protocol::parse_integer(args[2]);
   if (!id) return put_error(out, kv::kNotAnInteger);
-  const Client* found = server.clients.find(static_cast<uint64_t>(*id));
-  Waiter* waiter = found ? found->waiter : nullptr;
-  put_integer(out, waiter && waiter->unblock(with_error ? Waiter::Unblock::kError : Waiter::Unblock::kTimeout) ? 1 : 0);
+  if (*id <= 0) return put_integer(out, 0);
+  const std::array<std::string_view, 2> filter{"id", args[2]};
+  put_count(out, apply_to_clients(server, client, with_error ? ClientAction::kUnblockWithError : ClientAction::kUnblock,
+                                  filter));
 }
 
 }  // namespace
+
+Result<std::string> answer_about_clients(Server& server, std::string_view question) {
+  Reader in(question.substr(1));
+  const auto action = static_cast<ClientAction>(in.u8());
+  const uint64_t caller = in.u64();
+  std::vector<std::string_view> words;
+  while (in.ok() && !in.at_end() && words.size() < limits::kMaxCommandArgs) words.push_back(in.blob());
+  if (!in.ok() || action > ClientAction::kUnblockWithError)
+    return fail(ErrorCode::kCorrupt, "a question about clients is malformed");
+  // The filter may name a user of whom this node has not heard yet.
+  const Result<ClientFilter> filter = ClientFilter::parse(server, words);
+  const Affected affected =
+      filter ? apply_here(server, action, *filter, caller, server.env.tuning.command_bytes) : Affected();
+  std::string answer;
+  Writer(answer).u64(affected.count);
+  return answer + affected.lines;
+}
 
 std::span<const kv::CommandSpec> client_commands() {
   using namespace kv;  // the flags
@@ -136,7 +157,7 @@ std::span<const kv::CommandSpec> client_commands() {
   static constexpr CommandSpec kRows[] = {
     {"client|info", 2, kAnywhere | kNoScript, 0, 0, 0, "connection", "6.2.0", "Describes this connection", client_info},
     {"client|kill", -3, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "2.4.0", "Closes connections", client_kill},
-    {"client|list", -2, kAnywhere | kAdmin | kNoScript | kBeforeFounding, 0, 0, 0, "connection", "2.4.0", "Describes all connections", client_list},
+    {"client|list", -2, kAnywhere | kAdmin | kNoScript | kBeforeFounding, 0, 0, 0, "connection", "2.4.0", "Describes connections", client_list},
     {"client|unblock", -3, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "5.0.0", "Ends the wait of a blocked connection", client_unblock},
   };
   // clang-format on

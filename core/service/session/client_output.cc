@@ -12,6 +12,13 @@ ClientOutput::ClientOutput(Server& server, Client& client, env::Stream& stream)
   client_.subscriber = &subscriber_;
 }
 
+ClientOutput::Pushing::Pushing(ClientOutput& output, fiber::Scope& scope) : output_(output) {
+  output.subscriber_.on_push = [&output, &scope] {
+    if (!std::exchange(output.sends_messages_, true))
+      scope.spawn_daemon("messages", [&output, &scope] { output.keep_sending_messages(scope); });
+  };
+}
+
 void ClientOutput::append(std::string_view canonical, int version) {
   // A string that grows takes up to three times its size, so long replies get one of their own.
   if (out_.size() + canonical.size() > 4 * tuning_.batch_reply_bytes) {
@@ -30,8 +37,6 @@ void ClientOutput::end_replies() {
 }
 
 bool ClientOutput::send(fiber::Scope& scope) {
-  if (subscriber_.is_subscribed() && !std::exchange(sends_messages_, true))
-    scope.spawn_daemon("messages", [this, &scope] { keep_sending_messages(scope); });
   append_messages();
   return out_.empty() || sender_.send(scope, out_);
 }

@@ -1,4 +1,5 @@
-// What a Redis client gets, in order and in its RESP version: replies, and the messages of its subscriptions.
+// What a Redis client gets, in order and in its RESP version: replies, and messages: of subscriptions, caching and
+// MONITOR.
 //
 //   const bool is_wanted = output.expect_reply();   // for each command of a batch; messages wait from now on
 //   if (is_wanted) output.append(reply, version);   // when the batch is executed
@@ -21,6 +22,18 @@ class ClientOutput {
   ~ClientOutput() { client_.subscriber = nullptr; }
   ClientOutput(const ClientOutput&) = delete;
   ClientOutput& operator=(const ClientOutput&) = delete;
+
+  // While this object exists, messages are also sent between the client's commands, by a fiber in `scope`.
+  class Pushing {
+   public:
+    Pushing(ClientOutput& output, fiber::Scope& scope);
+    ~Pushing() { output_.subscriber_.on_push = nullptr; }
+    Pushing(const Pushing&) = delete;
+    Pushing& operator=(const Pushing&) = delete;
+
+   private:
+    ClientOutput& output_;
+  };
 
   // The modes of CLIENT REPLY.
   void turn_replies_on() { silent_ = skip_next_ = false; }

@@ -11,7 +11,7 @@ namespace mneme::node {
 
 bool ClientTable::add(Client& client) {
   if (size() >= places()) return false;
-  client.id = ++last_id_;
+  client.id = (std::max<uint64_t>(identity_.node.value, 1) - 1) << kNumberBits | ++last_id_;
   by_id_[client.id] = &client;
   if (config_.connections) *config_.connections = size();
   return true;

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "core/cluster/config.h"
+#include "core/cluster/identity.h"
 #include "core/cluster/map_cache.h"
 #include "core/env/env.h"
 
@@ -17,7 +18,12 @@ struct Client;
 class ClientTable {
  public:
   // All references outlive the table.
-  ClientTable(Env& env, const Config& config, const MapCache& map) : env_(env), config_(config), map_(map) {}
+  ClientTable(Env& env, const Config& config, const Identity& identity, const MapCache& map)
+      : env_(env), config_(config), identity_(identity), map_(map) {}
+
+  // The high bits of a client's id name its node, so behind a load balancer no id means another node's client.
+  static constexpr unsigned kNumberBits = 40;
+  static NodeId node_of(uint64_t id) { return NodeId((id >> kNumberBits) + 1); }
 
   // Gives the client a place and an id. False: no place is free.
   [[nodiscard]] bool add(Client& client);
@@ -48,6 +54,7 @@ class ClientTable {
 
   Env& env_;
   const Config& config_;
+  const Identity& identity_;
   const MapCache& map_;
   std::map<uint64_t, Client*> by_id_;
   uint64_t last_id_ = 0;

@@ -35,6 +35,9 @@ class KvClientFactory {
       case ClientStyle::kBank: return client_of(make_bank());
       case ClientStyle::kConsumerGroup: return client_of(make_consumer_group());
       case ClientStyle::kSubscribers: return client_of(make_subscribers());
+      case ClientStyle::kCaches: return client_of(make_caches());
+      case ClientStyle::kFunctions: return client_of(make_functions());
+      case ClientStyle::kConnections: return client_of(make_connections());
       case ClientStyle::kDataTypes: return client_of(make_data_types());
       case ClientStyle::kCostly: return client_of(make_costly(*run_options));
     }

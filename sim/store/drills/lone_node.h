@@ -97,7 +97,6 @@ class LoneNode {
   Mixer& mixer() { return mixer_; }
 
   Result<void> take_turns(const Mixer::Client& client, uint64_t count) {
-    mixer_.set_previous_version(has_previous_version());
     // Each FLUSHDB moves its database to a higher space, and high spaces are stored in another form.
     if (machine_.draw(0, 7) == 0) {
       types::Commands flushes{Words{"SELECT", types::Generator::kDatabases[1]}};
@@ -132,10 +131,14 @@ class LoneNode {
       return fail(ErrorCode::kUnavailable, "the node has not founded its cluster");
     TRY(caller.call({"PING"}));  // fails until the replicas are open
     TRY(mixer_.catch_up(caller));
+    // After an upgrade, reads get the current replies from the shard's first entry on.
+    if (mixer_.has_previous_version() && !has_previous_version()) TRY(caller.call({"DEL", "absent"}));
+    mixer_.set_previous_version(has_previous_version());
     // Without the audit, the first writes meet the warming of the cache.
     if (!mixer_.is_lost()) return machine_.draw(0, 2) == 0 ? Result<void>() : mixer_.audit(caller);
     TRY(caller.transact({{"FLUSHALL"}, Words{"SCRIPT", "FLUSH"}}));
     mixer_ = new_mixer();
+    mixer_.set_previous_version(has_previous_version());
     return {};
   }
 

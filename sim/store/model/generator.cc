@@ -26,7 +26,7 @@ constexpr Family kLists{"list", list_rows,
                         "RPUSH <key> {<member>}"};
 constexpr Family kSortedSets{"sorted", sorted_set_rows,
                              "BZPOP(MIN|MAX) <key> 0|BZMPOP 0 1 <key> (MIN|MAX) [COUNT <1..3>]",
-                             "ZADD <key> {<score> <member>}"};
+                             "ZADD <key> {<score> <member>}", geo_rows};
 constexpr Family kStreams{"stream", stream_rows, "XREAD BLOCK 0 STREAMS <key> 0", "XADD <key> <next> first <value>",
                           stream_group_rows};
 constexpr Family kStrings{"string", string_rows}, kBits{"bits", bit_rows}, kHashes{"hash", hash_rows},
@@ -72,6 +72,8 @@ constexpr GrammarRule kGrammar[] = {
     {"weighted keys",
      "(2 <key> <key> [WEIGHTS <-1..2> <-1..2>]|3 <key> <tag>unsorted <key> [WEIGHTS 1 <-1..2> -1]) [AGGREGATE "
      "(SUM|MIN|MAX)]"},
+    {"place", "(<-3..3>|<177..179>|-<177..179>).<1..9> (<-3..3>|<80..84>).<1..9>"},
+    {"circle", "<place> (BYRADIUS <1..999>|BYRADIUS <1..20>001) km"},
     {"sequence", "<0..2>", "<238..241>|<255..256>|18446744073709550000"},
     {"id", "<recent>(||-<sequence>)"},
     {"from id", R"(-|[\(]<id>)"},
@@ -167,7 +169,7 @@ const Row& Generator::draw_row(Access most, bool is_generic) {
        is_generic ? Tables{key_rows(), database_rows(), script_rows(), server_.is_private ? server_rows() : Rows()}
                   : Tables{family.rows(), family.more_rows()})
     for (const Row& row : rows) {
-      if (row.access > most) continue;
+      if (row.access > most || row.since > server_.release) continue;
       const uint64_t weight =
           row.access == kReads ? row.weight : 2 * row.weight;  // reads also have series of their own
       total += weight;

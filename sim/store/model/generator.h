@@ -22,6 +22,7 @@ class Generator {
   struct Server {
     bool is_private = false;  // has one shard and no other client, so commands may concern all keys
     bool is_redis = false;    // does not undo scripts
+    Release release = kVersion3;
   };
   // A blocking command, and a write that ends its wait.
   struct Wait {
@@ -49,6 +50,7 @@ class Generator {
 
   const std::string& tag() const { return tag_; }
   const Server& server() const { return server_; }
+  void set_release(Release release) { server_.release = release; }
   Set main_keys() const;  // a few forms name further ones
 
  private:

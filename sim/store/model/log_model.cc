@@ -50,6 +50,8 @@ const std::vector<KvModel::Answer>& KvModel::apply(LogIndex index, std::string_v
   auto reader = kv::BatchReader::open(payload);
   CHECK(reader.has_value());
   last_ = index;
+  is_old_entry_ = reader->header().cluster_version < 4;
+  if (!is_old_entry_) first_current_ = std::min(first_current_, index);
   times_.push_back(std::max(times_.back(), reader->header().log_time_ms));
   for (auto due = deadlines_.begin(); due != deadlines_.end() && due->first <= times_.back();
        due = deadlines_.erase(due))
@@ -171,6 +173,7 @@ void KvModel::split(GroupId id, const kv::ShardState& state) {
   child.shard_ = state;
   child.times_ = {times_.back(), times_.back()};
   child.last_ = LogIndex(1);
+  if (first_current_ <= last_) child.first_current_ = {};
   child.wall_ahead_ = wall_ahead_;
   child.forgotten_ = forgotten_;
   child.sessions_ = sessions_;
@@ -222,6 +225,7 @@ types::Expected KvModel::execute_on_keys(types::Words command, uint8_t database,
   if (life.ttl_ms != 0 && called != 0) found_.push_back({command[1], life, called});
   const std::optional<Lifetime> begun = begin_lifetime(command, called, times.applied);
   types::State state = state_for(command, database, last_);
+  state.has_old_replies = is_old_entry_;
   types::Expected reply = types::execute(state, command);
   for (const std::string& key : command) {
     if (!is_followed(key)) continue;
@@ -238,6 +242,7 @@ types::Expected KvModel::execute_on_keys(types::Words command, uint8_t database,
 types::Expected KvModel::read(LogIndex at, uint8_t database, const Words& args) const {
   if (!types::rows_by_name().contains(args[0])) return types::Expected::error(kUnknownCommand);
   types::State state = state_for(args, database, at);
+  state.has_old_replies = at < first_current_;
   return types::execute(state, args);
 }
 

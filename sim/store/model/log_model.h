@@ -100,8 +100,10 @@ class KvModel {
   types::Expected execute_on_keys(types::Words command, uint8_t database, size_t position, const Times& times);
 
   LogIndex last_;
-  std::vector<int64_t> times_{0};  // by index: log time after the entry
-  int64_t wall_ahead_ = 0;         // the wall clock's lead over log time, in milliseconds
+  bool is_old_entry_ = false;           // the one that is applied has a cluster version below 4
+  LogIndex first_current_{UINT64_MAX};  // from this entry on, reads get the current replies
+  std::vector<int64_t> times_{0};       // by index: log time after the entry
+  int64_t wall_ahead_ = 0;              // the wall clock's lead over log time, in milliseconds
   std::map<std::string, std::vector<Version>, std::less<>> keys_;
   struct Session {
     int64_t used_ms = 0;                       // log time of the last use

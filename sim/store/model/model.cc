@@ -32,7 +32,7 @@ const std::map<std::string, const Row*, std::less<>>& rows_by_name() {
   static const auto kByName = [] {
     std::map<std::string, const Row*, std::less<>> all;
     for (const Rows rows :
-         {string_rows(), bit_rows(), hash_rows(), list_rows(), set_rows(), sorted_set_rows(), stream_rows(),
+         {string_rows(), bit_rows(), hash_rows(), list_rows(), set_rows(), sorted_set_rows(), geo_rows(), stream_rows(),
           stream_group_rows(), key_rows(), database_rows(), server_rows(), script_rows()})
       for (const Row& row : rows)
         for (const std::string& name : names_in(row.form))

@@ -24,6 +24,7 @@ class Model {
 
   // Whether a blocking command finds nothing.
   bool would_block(const Words& command) const { return Model(*this).check(command, {}).has_value(); }
+  void set_release(Release release) { state_.has_old_replies = release != kCurrent; }
   void limit_user(bool is_limited) { state_.is_limited = is_limited; }
   // The model has no clock. This deletes the keys whose time to live is not years long; the client waits for them.
   void expire();

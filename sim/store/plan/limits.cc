@@ -50,6 +50,8 @@ namespace {
   X(listings_at_once, "", 1, 2, "commands about all keys that a transaction starts at once")                           \
   X(loading_bytes, "bytes", 1, 4096, "records that loaders may hold together")                                         \
   X(compiled_script_bytes, "bytes", 32768, 262144, "compiled scripts that are cached")                                 \
+  X(tracked_bytes, "bytes", 512, 2048, "keys that the clients of a node cache") \
+  X(recent_change_bytes, "bytes", 256, 16384, "changed keys that a replica keeps for caching clients") \
   X(checkpoint_fibers, "", 1, 1, "checkpoints that are written at once")                                               \
   X(least_share_bytes, "bytes", 1024, 16384, "runs in memory that a replica may always have")                          \
   X(least_freed_bytes, "bytes", 512, 8192, "size from which a checkpoint is renewed after deletions")                  \

@@ -83,9 +83,11 @@ PlannedClient draw_application(const Fate& fate, const Options& options, uint32_
   constexpr uint64_t kCommandsPerOperation = 3;
   constexpr uint64_t kMaxOperations = 200;
   constexpr auto kFirst = static_cast<uint64_t>(ClientStyle::kCollections);
-  constexpr auto kLast = static_cast<uint64_t>(ClientStyle::kSubscribers);
+  constexpr auto kFirstMinor = static_cast<uint64_t>(ClientStyle::kCaches);  // from here on they share one chance
+  constexpr auto kLast = static_cast<uint64_t>(ClientStyle::kConnections);
   const auto named = static_cast<uint64_t>(options[KvOption::application]);
-  const uint64_t style = named == 0 ? fate.between(kFirst, kLast, Choice::kClient, client, 23) : kFirst + named - 1;
+  uint64_t style = named == 0 ? fate.between(kFirst, kFirstMinor, Choice::kClient, client, 23) : kFirst + named - 1;
+  if (named == 0 && style == kFirstMinor) style = fate.between(kFirstMinor, kLast, Choice::kClient, client, 61);
   const uint64_t count = std::min(1 + operations / kCommandsPerOperation, kMaxOperations);
   return {.style = static_cast<ClientStyle>(style), .operations = draw_operations(fate, options, client, false, count)};
 }

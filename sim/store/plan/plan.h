@@ -53,6 +53,9 @@ enum class ClientStyle : uint8_t {
   kBank,
   kConsumerGroup,
   kSubscribers,
+  kCaches,
+  kFunctions,
+  kConnections,
   kDataTypes,  // also workloads, each with an option of its own
   kCostly
 };

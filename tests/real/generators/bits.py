@@ -20,6 +20,8 @@ ALLOWED_IF_NEWER = [
 
 def is_comparable(words):
     """Redis saturates in the wrong direction if a narrow field is set to -2^63."""
+    if words[0] == b"BITCOUNT":  # Redis 7.0 needs both ends of a range
+        return len(words) != 3
     return words[0] != b"BITFIELD" or b"-9223372036854775808" not in words
 
 

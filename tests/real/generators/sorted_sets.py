@@ -34,7 +34,7 @@ ALLOWED = [
     ("random score", "any members are a correct reply, if their number is", lambda words: words[0] == b"zrandmember",
      lambda words, *replies: same_shape(words, *(re.sub(rb"\n,[^\r]+", b"\n,", raw) for raw in replies))),
 ]
-ALLOWED_IF_NEWER = [
+ALLOWED_IF_EITHER_IS_NEWER = [
     ("digits", "Redis 7.0 prints 17 digits of a score, later versions as few as needed", has_scores,
      lambda words, ours, theirs: with_shortest_scores(ours) == with_shortest_scores(theirs)),
 ]

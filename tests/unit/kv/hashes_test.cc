@@ -167,6 +167,7 @@ TEST_CASE("every command on hashes refuses a string") {
   d.run({"SET", "s", "1"});
   for (const CommandSpec& spec : hash_commands()) {
     Words words = {std::string(spec.name), "s"};
+    if (spec.name == "hgetdel") words.emplace_back("FIELDS");
     words.resize(static_cast<size_t>(std::abs(spec.arity)), "1");
     INFO(spec.name);
     CHECK(d.run(words) == error(kWrongType));
@@ -176,23 +177,20 @@ TEST_CASE("every command on hashes refuses a string") {
 
 TEST_CASE("every command on strings refuses a hash, unless it ignores or replaces the key as in Redis") {
   Hashes run;
-  const std::map<std::string_view, std::string> others = {{"mget", "*1\r\n" + kNull},
-                                                          {"msetnx", integer(0)},
-                                                          {"setnx", integer(0)},
-                                                          {"mset", kOk},
-                                                          {"set", kOk},
-                                                          {"setex", kOk},
-                                                          {"psetex", kOk},
-                                                          {"mneme.setnum", kOk}};
+  const std::map<std::string_view, std::string> others = {
+      {"mget", "*1\r\n" + kNull}, {"msetnx", integer(0)}, {"setnx", integer(0)}, {"mset", kOk},
+      {"msetex", integer(1)},     {"set", kOk},           {"setex", kOk},        {"psetex", kOk},
+      {"mneme.setnum", kOk}};
   for (const CommandSpec& spec : string_commands()) {
     run({"DEL", "h"});
     run({"HSET", "h", "a", "1"});
     Words words = {std::string(spec.name), "h"};
+    if (spec.name == "msetex") words.insert(words.begin() + 1, "1");
     words.resize(static_cast<size_t>(std::abs(spec.arity)), "1");
     INFO(spec.name);
     const std::string reply = run(words);
     CHECK(reply == (others.contains(spec.name) ? others.at(spec.name) : error(kWrongType)));
-    CHECK(run({"HGET", "h", "a"}) == (reply == kOk ? error(kWrongType) : bulk("1")));
+    CHECK(run({"HGET", "h", "a"}) == (reply == kOk || reply == integer(1) ? error(kWrongType) : bulk("1")));
   }
   run({"HSET", "other", "a", "1"});
   CHECK(run({"SET", "other", "v", "GET"}) == error(kWrongType));

@@ -207,9 +207,10 @@ TEST_CASE("mneme.scan refuses malformed arguments, and clients") {
   CHECK(d.read({"mneme.scan", "", "0", "5"}).starts_with("-ERR unknown command"));
 }
 
-TEST_CASE("the state machine refuses SCAN, which nodes run over all shards") {
+TEST_CASE("the state machine scans its own keys, for transactions") {
   Driver d;
-  CHECK(d.read({"SCAN", "0"}) == error("ERR Command not allowed inside a transaction"));
+  d.run({"SET", "a", "1"});
+  CHECK(d.read({"SCAN", "0"}) == "*2\r\n" + bulk("0") + "*1\r\n" + bulk("a"));
 }
 
 TEST_CASE("mneme.scan visits a bounded number of keys in one call") {

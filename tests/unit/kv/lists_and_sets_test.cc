@@ -18,7 +18,8 @@ TEST_CASE("scores keep their value as text and as bytes, and the bytes sort as t
     const double score =
         i % 2 == 0 ? std::bit_cast<double>(mix(i)) : static_cast<double>(static_cast<int64_t>(mix(i)) >> (i % 64));
     if (std::isnan(score)) continue;
-    REQUIRE(std::string(ScoreText(score)) == fmt::format("{:.17g}", score));
+    REQUIRE(std::string(ScoreText(score, /*is_old=*/true)) == fmt::format("{:.17g}", score));
+    REQUIRE(std::string(ScoreText(score)).size() <= 25);
     REQUIRE(parse_score(ScoreText(score)) == score);
     REQUIRE(decode_score(encode_score(score)) == score);
     REQUIRE((std::string(encode_score(previous)) < std::string(encode_score(score))) == (previous < score));

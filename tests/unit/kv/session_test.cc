@@ -183,9 +183,8 @@ TEST_CASE("a transaction executes without interruption, and an error in it undoe
   CHECK(collected.replies == std::vector{kOk, integer(2), error("ERR wrong number of arguments for 'incr' command"),
                                          error("ERR unknown command 'NOPE', with args beginning with: "), bulk("2"),
                                          bulk("2")});
-  CHECK(d.apply(Batch(d.now).transaction({{"SCAN", "0"}, {"SESSION", "OPEN"}, {"PING"}}).finish()).replies ==
+  CHECK(d.apply(Batch(d.now).transaction({{"SESSION", "OPEN"}, {"PING"}}).finish()).replies ==
         std::vector{error("ERR Command not allowed inside a transaction"),
-                    error("ERR Command not allowed inside a transaction"),
                     error("ERR unknown command 'PING', with args beginning with: ")});
 }
 

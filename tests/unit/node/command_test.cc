@@ -52,7 +52,9 @@ TEST_CASE("every command is a read, a write or local, and its other flags fit") 
     INFO(spec.name);
     // These only read, but through the log.
     const bool is_logged_read = spec.name == "eval_ro" || spec.name == "evalsha_ro" || spec.name == "script|exists" ||
-                                spec.name == "mneme.restore|state";
+                                spec.name == "mneme.restore|state" || spec.name == "script|show" ||
+                                spec.name == "fcall_ro" || spec.name == "function|dump" ||
+                                spec.name == "function|list" || spec.name == "function|stats";
     CHECK(int(spec.is(kRead)) + int(spec.is(kWrite)) + int(spec.is(kLocal)) + int(is_logged_read) == 1);
     CHECK((!spec.is(kInternal) || (!spec.is(kLocal) && spec.is(kNoMulti) == (spec.first_key == 0))));
     CHECK((spec.first_key == 0) == (spec.key_step == 0));
@@ -76,7 +78,9 @@ TEST_CASE("the traits of every command fit its flags") {
 
 // Nodes of version 1 would skip a new command whose row names no version.
 TEST_CASE("cluster version 1 gets no new commands on data") {
-  const auto is_of_version_1 = [](const CommandSpec& spec) { return !spec.is(kVersion2) && !spec.is(kVersion3); };
+  const auto is_of_version_1 = [](const CommandSpec& spec) {
+    return !spec.is(kVersion2) && !spec.is(kVersion3) && !spec.is(kVersion4);
+  };
   CHECK(std::ranges::count_if(data_commands(), is_of_version_1) == 69);
 }
 
@@ -107,13 +111,10 @@ TEST_CASE("deliberately unsupported commands reply with the reason or an alterna
   for (const Words& words : {Words{"CLUSTER", "MEET", "h", "1"}, Words{"cluster", "SetSlot"},
                              Words{"REPLICAOF", "h", "1"}, Words{"MIGRATE"}, Words{"CLUSTER", "SET-CONFIG-EPOCH", "1"}})
     CHECK(check_error(words) == kTopology);
-  CHECK(contains(check_error({"WAIT", "1", "0"}), "durable on a majority"));
-  CHECK(contains(check_error({"FUNCTION", "LOAD", "x"}), "no functions"));
-  CHECK(check_error({"FUNCTION", "FLUSH"}) == "accepted as function|flush");
-  CHECK(contains(check_error({"GEOADD", "g"}), "no geo"));
+  CHECK(contains(check_error({"PSYNC", "?", "-1"}), "mneme node --join"));
   CHECK(contains(check_error({"MODULE", "LOAD", "m"}), "no modules"));
   CHECK(contains(check_error({"DEBUG", "SLEEP", "1"}), "no DEBUG"));
-  for (const char* name : {"wait", "fcall", "migrate", "geoadd"}) {
+  for (const char* name : {"psync", "migrate", "debug"}) {
     CHECK(commands().find(name) == nullptr);
     CHECK(command_reply({"COMMAND", "INFO", name}) == "*1\r\n_\r\n");
   }

@@ -91,7 +91,7 @@ TEST_CASE("a cursor keeps its slot and position, and fits into a double") {
     CHECK(number_of(cursor) < uint64_t{1} << 53);
     CHECK(parse_scan_cursor(std::to_string(number_of(cursor))).value() == cursor);
   }
-  CHECK(number_of({.slot = kSlots}) == 0);
+  CHECK(kv::number_of({.slot = kSlots}) == 0);
   for (const char* zero : {"0", "", "+0", "-0", "00"}) CHECK(parse_scan_cursor(zero).value() == ScanCursor());
 }
 

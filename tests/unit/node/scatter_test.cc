@@ -109,6 +109,7 @@ std::vector<std::string> sorted_texts(const std::string& reply) {
 }  // namespace
 
 TEST_CASE("every command for the state machine has a route") {
+  const std::set<std::string_view> kOfAnyShard = {"function|dump", "function|list", "function|stats", "script|show"};
   size_t routed = 0;
   for (const kv::CommandSpec* row : kv::store_commands().all()) {
     const kv::CommandSpec& spec = *row;
@@ -117,8 +118,8 @@ TEST_CASE("every command for the state machine has a route") {
     Words words(static_cast<size_t>(std::abs(spec.arity)), "7");
     const Route where = route_of(spec, views(words));
     // These may have no key, and then go to the owner of slot 0.
-    const bool is_keyless = where.slot == kv::kNoSlot &&
-                            (spec.is(kv::kNumKeys) || spec.traits.find_keys != nullptr || spec.group == "pubsub");
+    const bool is_keyless = where.slot == kv::kNoSlot && (spec.is(kv::kNumKeys) || spec.traits.find_keys != nullptr ||
+                                                          spec.group == "pubsub" || kOfAnyShard.contains(spec.name));
     CHECK((where.spread == Spread::kSlot) == (where.slot != kv::kNoSlot || is_keyless));
     ++routed;
   }

@@ -47,7 +47,7 @@ TEST_CASE("a play tells a wrong reply from an interruption", "[scenarios]") {
 
 TEST_CASE("CONFIG GET takes classes of characters, and patterns with many stars", "[scenarios]") {
   std::string stars;
-  for (int nth = 0; nth < 26; ++nth) stars += "*?";
+  for (int nth = 0; nth < 34; ++nth) stars += "*?";
   const Transcript transcript = transcript_of("CONFIG GET <1..5000:" + stars + "> [c-e]ataBases -> ['databases' '16']");
   node::Cluster cluster;
   cluster.run([&] {

@@ -5,6 +5,33 @@
 
 namespace mneme::kv {
 
+namespace {
+
+template <bool is_old>
+struct ScorePrinter {
+  static void score(std::string& out, std::string_view stored) {
+    protocol::put_double(out, ScoreText(decode_score(stored), is_old));
+  }
+  static void string(std::string& out, std::string_view stored) {
+    protocol::put_bulk(out, ScoreText(decode_score(stored), is_old));
+  }
+  static void name_and_score(std::string& out, FieldView field) {
+    protocol::put_bulk(out, field.name);
+    score(out, field.value);
+  }
+  static void pair(std::string& out, FieldView field) {
+    protocol::put_array(out, 2);
+    name_and_score(out, field);
+  }
+  static constexpr ScoreForm kForm{score, string, name_and_score, pair};
+};
+
+}  // namespace
+
+const ScoreForm& score_form(const Store& store) {
+  return store.has_old_replies() ? ScorePrinter<true>::kForm : ScorePrinter<false>::kForm;
+}
+
 bool may_hold_member(const Store& store, const CollectionView& view, std::string_view name, std::string& out) {
   return is_short_name(name, out) && (!is_full(store, view) || view.find(name) || may_grow(store, view, out));
 }

@@ -13,14 +13,14 @@ struct ScoredMember {
   double score = 0;
 };
 
-inline void put_stored_score(std::string& out, std::string_view value) {
-  protocol::put_double(out, ScoreText(decode_score(value)));
-}
-
-inline void put_name_and_score(std::string& out, FieldView field) {
-  protocol::put_bulk(out, field.name);
-  put_stored_score(out, field.value);
-}
+// How replies show scores. Each function exists for both values of Store::has_old_replies().
+struct ScoreForm {
+  void (*put_score)(std::string& out, std::string_view stored);
+  void (*put_score_as_string)(std::string& out, std::string_view stored);
+  PutField put_name_and_score;
+  PutField put_pair;  // the same in an array
+};
+[[nodiscard]] const ScoreForm& score_form(const Store& store);
 
 // False, and an error reply: the name is too long, or it is new and the collection is full.
 bool may_hold_member(const Store& store, const CollectionView& view, std::string_view name, std::string& out);

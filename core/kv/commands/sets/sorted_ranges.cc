@@ -122,7 +122,7 @@ void get_sorted_range(Args args, Reading& reading, std::string& out) {
   const ReplyBound bound(reading, out);
   (query.with_scores ? put_pairs : put_array)(out, range->ranks.size());
   put_ranks(out, bound, range->set, range->ranks, *query.direction,
-            query.with_scores ? put_name_and_score : put_field_name);
+            query.with_scores ? score_form(reading.store).put_name_and_score : put_field_name);
 }
 
 template <auto... fixed>

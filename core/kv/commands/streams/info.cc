@@ -25,18 +25,20 @@ Result<Stream> open_for_xinfo(Args args, Reading& reading) {
 }
 
 // The number of entries that the group has yet to deliver, if the counters tell.
-std::optional<uint64_t> lag_of(const Group& group, const Extent& extent) {
-  const bool is_counted = group.entries_read && extent.entries_added > 0 && !extent.has_gap_from(group.last_delivered);
+std::optional<uint64_t> lag_of(const Group& group, const Extent& extent, bool is_old) {
+  const bool has_gap =
+      is_old ? extent.has_gap_from(group.last_delivered) : extent.has_deletion_from(group.last_delivered);
+  const bool is_counted = group.entries_read && extent.entries_added > 0 && !has_gap;
   const std::optional<uint64_t> read = is_counted ? group.entries_read : extent.added_through(group.last_delivered);
   if (!read) return std::nullopt;
   return extent.entries_added - *read;
 }
 
 constexpr size_t kProgressPairs = 3;
-void put_progress(std::string& out, const Group& group, const Extent& extent) {
+void put_progress(std::string& out, const Group& group, const Extent& extent, bool is_old) {
   put_id(under(out, "last-delivered-id"), group.last_delivered);
   put_if_known(under(out, "entries-read"), group.entries_read);
-  put_if_known(under(out, "lag"), lag_of(group, extent));
+  put_if_known(under(out, "lag"), lag_of(group, extent, is_old));
 }
 
 constexpr size_t kExtentPairs = 7;
@@ -62,7 +64,7 @@ Result<void> describe_groups(Args args, Reading& reading, std::string& out) {
     put_bulk(under(out, "name"), group.name);
     put_number(under(out, "consumers"), stream.consumers(group).size());
     put_number(under(out, "pending"), stream.pending_ranks(group).size());
-    put_progress(out, group, extent);
+    put_progress(out, group, extent, reading.store.has_old_replies());
   }
   return {};
 }
@@ -72,12 +74,15 @@ Result<void> describe_consumers(Args args, Reading& reading, std::string& out) {
   const std::optional<Group> group = stream.group(args[3]);
   if (!group) return no_such_group(args[2], args[3]);
   const std::vector<Consumer> consumers = stream.consumers(*group);
+  const bool has_old_form = reading.store.has_old_replies();
   put_array(out, consumers.size());
   for (const Consumer& consumer : consumers) {
-    put_map(out, 3);
+    put_map(out, has_old_form ? 3 : 4);
     put_bulk(under(out, "name"), consumer.name);
     put_number(under(out, "pending"), stream.pending_ranks(consumer).size());
     put_integer(under(out, "idle"), reading.now_ms - consumer.seen_ms);
+    if (!has_old_form)
+      put_integer(under(out, "inactive"), consumer.active_ms ? reading.now_ms - *consumer.active_ms : -1);
   }
   return {};
 }
@@ -87,6 +92,7 @@ struct FullDescription {
   const Stream& stream;
   size_t count;  // at most so many entries in each list
   int64_t wall_minus_log_ms;
+  bool has_old_form;
   std::string& out;
   ReplyBound bound;
 
@@ -104,14 +110,16 @@ struct FullDescription {
   Result<void> put_group(const Group& group, const Extent& extent) const {
     put_map(out, 2 + kProgressPairs + kPendingPairs);
     put_bulk(under(out, "name"), group.name);
-    put_progress(out, group, extent);
+    put_progress(out, group, extent, has_old_form);
     TRY(put_pending(group, stream.pending_ranks(group), true));
     const std::vector<Consumer> consumers = stream.consumers(group);
     put_array(under(out, "consumers"), consumers.size());
     for (const Consumer& consumer : consumers) {
-      put_map(out, 2 + kPendingPairs);
+      put_map(out, (has_old_form ? 2 : 3) + kPendingPairs);
       put_bulk(under(out, "name"), consumer.name);
       put_integer(under(out, "seen-time"), consumer.seen_ms + wall_minus_log_ms);
+      if (!has_old_form)
+        put_integer(under(out, "active-time"), consumer.active_ms ? *consumer.active_ms + wall_minus_log_ms : -1);
       TRY(put_pending(group, stream.pending_ranks(consumer), false));
     }
     return {};
@@ -149,7 +157,12 @@ Result<void> describe_stream(Args args, Reading& reading, std::string& out) {
   const Stream stream = TRY(open_for_xinfo(args, reading));
   if (args.size() > 3) {
     const size_t count = TRY(parse_full_count(args));
-    return FullDescription{stream, count, reading.store.wall_minus_log_ms(), out, ReplyBound(reading, out)}
+    return FullDescription{stream,
+                           count,
+                           reading.store.wall_minus_log_ms(),
+                           reading.store.has_old_replies(),
+                           out,
+                           ReplyBound(reading, out)}
         .put_stream();
   }
   put_map(out, kExtentPairs + 3);

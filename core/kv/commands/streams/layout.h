@@ -3,7 +3,8 @@
 //   field          name                             value
 //   header         00                               last id, greatest deleted id, removed entries, last serial
 //   group          01, name                         serial, last delivered id, entries read + 1 (0: unknown)
-//   consumer       02, serial of the group, name    serial, time when last seen
+//   consumer       02, serial of the group, name    serial, time when last seen; from cluster version 4 on also the
+//                                                   time of its last delivery + 2 (1: never)
 //   consumer name  03, serial of the consumer       name
 //   pending entry  04, serial of the group, id      serial of the consumer, time of delivery, number of deliveries
 //   ownership      05, serial of the consumer, id   empty; one for each pending entry

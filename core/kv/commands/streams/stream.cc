@@ -18,7 +18,10 @@ Group decode_group(std::string_view name, std::string_view value) {
 
 Consumer decode_consumer(std::string_view name, std::string_view value) {
   Decoder decoder(value);
-  return {std::string(name), decoder.number(), decoder.time_ms()};
+  Consumer consumer{std::string(name), decoder.number(), decoder.time_ms()};
+  if (const int64_t active = decoder.time_ms(); active != 1)
+    consumer.active_ms = active == 0 ? consumer.seen_ms : active - 2;
+  return consumer;
 }
 
 Pending decode_pending(EntryId id, std::string_view value) {
@@ -229,28 +232,34 @@ void WritableStream::erase_group(const Group& group) {
   erase(encoded(Section::kGroups, group.name));
 }
 
-Result<Consumer> WritableStream::add_consumer(const Group& group, std::string_view name, int64_t seen_ms) {
+Result<Consumer> WritableStream::add_consumer(const Group& group, std::string_view name, int64_t seen_ms,
+                                              bool is_active) {
   const uint64_t serial = TRY(serial_for(name));
-  Consumer added{std::string(name), serial, seen_ms};
+  Consumer added{std::string(name), serial, seen_ms, is_active ? std::optional(seen_ms) : std::nullopt};
   set(encoded(Section::kConsumerNames, serial), name);
   put_consumer(group, added);
   return added;
 }
 
-Result<Consumer> WritableStream::meet_consumer(const Group& group, std::string_view name) {
+Result<Consumer> WritableStream::meet_consumer(const Group& group, std::string_view name, bool is_active) {
+  const int64_t now_ms = store_.log_time_ms();
   std::optional<Consumer> met = consumer(group, name);
   if (!met) {
-    met = TRY(add_consumer(group, name, store_.log_time_ms()));
+    met = TRY(add_consumer(group, name, now_ms, is_active));
     store_.notify(EventClass::kStream, "xgroup-createconsumer", key_);
-  } else if (met->seen_ms != store_.log_time_ms()) {
-    met->seen_ms = store_.log_time_ms();
+  } else if (met->seen_ms != now_ms || (is_active && met->active_ms != now_ms && !store_.has_old_replies())) {
+    met->seen_ms = now_ms;
+    if (is_active) met->active_ms = now_ms;
     put_consumer(group, *met);
   }
   return *std::move(met);
 }
 
 void WritableStream::put_consumer(const Group& group, const Consumer& consumer) {
-  set(encoded(Section::kConsumers, group.serial, consumer.name), encoded(consumer.serial, consumer.seen_ms));
+  std::string value = encoded(consumer.serial, consumer.seen_ms);
+  if (!store_.has_old_replies())
+    append_part(value, consumer.active_ms ? std::max<int64_t>(*consumer.active_ms, 0) + 2 : int64_t{1});
+  set(encoded(Section::kConsumers, group.serial, consumer.name), value);
 }
 
 size_t WritableStream::erase_consumer(const Group& group, const Consumer& consumer) {

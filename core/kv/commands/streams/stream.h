@@ -34,6 +34,8 @@ struct Extent {
 
   // Whether XDEL may have left a gap between the entries, at or after `id`.
   bool has_gap_from(EntryId id) const { return length > 0 && max_deleted_id >= std::max(first_id, id); }
+  // The same also if the gap has been trimmed since. Entries are not counted across it.
+  bool has_deletion_from(EntryId id) const { return length > 0 && max_deleted_id != kMinId && max_deleted_id >= id; }
   // The number of entries that were ever added up to `id`. Known only at the two ends of the stream.
   std::optional<uint64_t> added_through(EntryId id) const;
 };
@@ -48,7 +50,8 @@ struct Group {
 struct Consumer {
   std::string name;
   uint64_t serial = 0;
-  int64_t seen_ms = 0;  // log time
+  int64_t seen_ms = 0;               // log time
+  std::optional<int64_t> active_ms;  // of its last delivery or claim; nothing: it has had none
 };
 
 // An entry that was delivered and is not acknowledged.
@@ -128,9 +131,9 @@ class WritableStream : public Stream {
   void erase_group(const Group& group);
 
   // The group has no consumer of this name.
-  Result<Consumer> add_consumer(const Group& group, std::string_view name, int64_t seen_ms);
-  // Finds or creates the consumer, and notes that it was seen now.
-  Result<Consumer> meet_consumer(const Group& group, std::string_view name);
+  Result<Consumer> add_consumer(const Group& group, std::string_view name, int64_t seen_ms, bool is_active = true);
+  // Finds or creates the consumer, and notes that it was seen now. `is_active`: it gets an entry.
+  Result<Consumer> meet_consumer(const Group& group, std::string_view name, bool is_active = false);
   // Returns the number of pending entries that are erased with the consumer.
   size_t erase_consumer(const Group& group, const Consumer& consumer);
 

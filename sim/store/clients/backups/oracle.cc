@@ -68,8 +68,13 @@ Result<BackupContents> read_contents(Env& env) {
       contents.keys[{key.database, std::string(key.name)}] = {hash, kv::shifted_expiry(expiry, to_unix_ms)};
       return {};
     }));
-    for (const auto& [sha, script] : reader.scripts())
-      if (script.order == 0) ++contents.loaded_scripts[sha];
+    for (const auto& [name, script] : reader.scripts()) {
+      if (script.order != 0) continue;
+      const bool is_script = kv::ScriptTable::is_script(name);
+      const std::string entry = is_script ? name : name + *script.source;
+      ++contents.loaded_scripts[entry];
+      if (is_script || &saved == &contents.catalogue.shards.front()) contents.scripts_to_restore.insert(entry);
+    }
   }
   if (visited != contents.catalogue.keys()) return corrupt("the reader of a backup leaves out keys");
   return contents;
@@ -87,8 +92,8 @@ Result<void> judge_restore(const BackupContents& saved, const BackupContents& re
     const bool has_expired = key.expiry_ms != 0 && key.expiry_ms <= shard.log_time_ms + unix_minus_log_ms(shard);
     if (!has_expired && !restored.keys.contains(name)) return wrong_key("lacks", name);
   }
-  std::map<std::string, size_t> scripts = saved.loaded_scripts;
-  for (auto& [sha, shards] : scripts) shards = restored.catalogue.shards.size();
+  std::map<std::string, size_t> scripts;
+  for (const std::string& entry : saved.scripts_to_restore) scripts[entry] = restored.catalogue.shards.size();
   if (scripts != restored.loaded_scripts) return corrupt("the restored cluster has other scripts");
   for (const std::string& user : saved.catalogue.users)
     if (!user.starts_with("user default ") && std::ranges::count(restored.catalogue.users, user) == 0)

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 
 #include "core/backup/catalogue.h"
 #include "core/env/env.h"
@@ -22,7 +23,8 @@ struct BackupContents {
     bool operator==(const Key&) const = default;
   };
   std::map<std::pair<int, std::string>, Key> keys;  // by database and name
-  std::map<std::string, size_t> loaded_scripts;     // by SHA-1: the number of shards that know it
+  std::map<std::string, size_t> loaded_scripts;     // by SHA-1 or entry of a library: the shards that know it
+  std::set<std::string> scripts_to_restore;  // of those: the scripts of any shard, and the libraries of the first
   backup::Catalogue catalogue;
 };
 // Of the backup on Env::disk. Suspends.

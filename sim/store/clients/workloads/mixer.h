@@ -32,11 +32,17 @@ class Mixer {
   // `is_alone`: the server is one node without other clients, and with a true clock.
   Mixer(std::string tag, uint64_t seed, bool is_alone)
       : seed_(seed),
-        generator_(std::move(tag), seed, {.is_private = is_alone}),
+        generator_(std::move(tag), seed, {.is_private = is_alone, .release = types::kCurrent}),
         uses_transactions_(mix(seed) % 4 != 0) {}
 
-  // In cluster version 3, WATCH misses a key that one unit creates and deletes.
-  void set_previous_version(bool is_previous) { has_previous_version_ = is_previous; }
+  // Cluster version 3 has fewer commands and older replies, and its WATCH misses a key that one unit creates and
+  // deletes.
+  void set_previous_version(bool is_previous) {
+    has_previous_version_ = is_previous;
+    generator_.set_release(is_previous ? types::kVersion3 : types::kCurrent);
+    model_.set_release(generator_.server().release);
+  }
+  bool has_previous_version() const { return has_previous_version_; }
   // True if the state of the keys cannot be known any more.
   bool is_lost() const { return is_lost_; }
   // Must succeed after an error, and unless alone, before each other call. kUnavailable: a key has not expired yet.

@@ -71,6 +71,9 @@ std::unique_ptr<Workload> make_work_queue();
 std::unique_ptr<Workload> make_bank();
 std::unique_ptr<Workload> make_consumer_group();
 std::unique_ptr<Workload> make_subscribers();
+std::unique_ptr<Workload> make_caches();
+std::unique_ptr<Workload> make_functions();
+std::unique_ptr<Workload> make_connections();
 std::unique_ptr<Workload> make_data_types();
 std::unique_ptr<Workload> make_costly(const Options& options);
 uint64_t longest_costly_value(const Options& options);  // in bytes; 0: no client sends costly commands

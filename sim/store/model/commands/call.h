@@ -76,11 +76,15 @@ enum Access : uint8_t {
   kBlocks,   // unless in a transaction
 };
 
+// The servers that have a row. Each has more than the one before.
+enum Release : uint8_t { kVersion3, kRedis70, kCurrent };
+
 struct Row {
   Access access;
   uint32_t weight;        // among the rows of its family
   std::string_view form;  // see generator.h
   Expected (*execute)(Call&);
+  Release since = kVersion3;
 };
 using Rows = std::span<const Row>;
 
@@ -91,6 +95,7 @@ Rows hash_rows();
 Rows list_rows();
 Rows set_rows();
 Rows sorted_set_rows();
+Rows geo_rows();
 Rows stream_rows();
 
 Rows stream_group_rows();

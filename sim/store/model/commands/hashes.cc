@@ -21,6 +21,15 @@ Expected get_fields(Call& c) {
   return c[0] == "HGET" ? values[0] : values;
 }
 
+Expected take_fields(Call& c) {
+  Array values;
+  for (const std::string& name : c.from(4)) {
+    const auto field = c.open<Hash>(1).extract(name);
+    values.push_back(field ? field.mapped() : Expected());
+  }
+  return values;
+}
+
 Expected field_length(Call& c) {
   const Hash& hash = c.open<Hash>(1);
   return hash.contains(c[2]) ? hash.at(c[2]).size() : 0;
@@ -55,6 +64,7 @@ Rows hash_rows() {
       {kWrites, 7, "(HSET|HSET|HMSET) <key> {+<member> <value>}", set_fields},
       {kWrites, 2, "HSETNX <key> <member> <value>", set_fields},
       {kWrites, 6, "HDEL <key> {+<member>} [decimal]", remove_members<Hash>},
+      {kWrites, 2, "HGETDEL <key> FIELDS (1|3 <member> <member>) <member>", take_fields, kCurrent},
       {kWrites, 4, "HINCRBY <key> <member> <integer>|HINCRBYFLOAT <key> decimal <decimal>", add_to_field},
   };
   return kRows;

@@ -56,7 +56,9 @@ Expected get_scores(Call& c) {
 Expected get_rank(Call& c) {
   const List members = in_order(c.open<SortedSet>(1), c.name_has("REV"));
   const auto found = std::ranges::find(members, c[2]);
-  return found == members.end() ? Expected() : found - members.begin();
+  if (found == members.end()) return {};
+  if (c.has("WITHSCORE")) return Array{found - members.begin(), number_text(c.open<SortedSet>(1).at(c[2]))};
+  return found - members.begin();
 }
 
 std::partial_ordering compare_to_bound(const SortedSet::value_type& member, const std::string& bound, bool by_name) {
@@ -180,6 +182,7 @@ Rows sorted_set_rows() {
       {kReads, 1, "ZCARD <key>", [](Call& c) -> Expected { return c.open<SortedSet>(1).size(); }},
       {kReads, 2, "ZSCORE <key> <member>|ZMSCORE <key> {<member>}", get_scores},
       {kReads, 3, "Z[REV]RANK <key> <member>", get_rank},
+      {kReads, 1, "Z[REV]RANK <key> <member> WITHSCORE", get_rank, kCurrent},
       {kReads, 1, "ZRANDMEMBER <key> (|<signed count>|<signed count> WITHSCORES)",
        [](Call& c) -> Expected { return random_members(c, pairs_of(c.open<SortedSet>(1))); }},
       {kReads, 4, "Z(UNION|INTER) <weighted keys> (|WITHSCORES|WITHSCORES)", combine_sorted_sets},

@@ -80,7 +80,8 @@ Expected delete_entries(Call& c) {
 Expected set_last_id(Call& c) {
   auto* stream = c.find<Stream>(1);
   if (stream == nullptr) return Expected::error("ERR no such key");
-  if (stream->entries.upper_bound(id_of(c[2])) != stream->entries.end())
+  if (stream->entries.upper_bound(id_of(c[2])) != stream->entries.end() ||
+      (!c.state.has_old_replies && id_of(c[2]) < stream->last_deleted))
     return Expected::error("ERR The ID specified in XSETID is smaller");
   stream->last = id_of(c[2]);
   return Expected::status();
@@ -101,7 +102,9 @@ Expected read_streams(Call& c) {
   for (size_t at = first; at < first + streams; ++at) {
     const auto* stream = c.find<Stream>(at);
     if (c[at + streams] == "$") continue;
-    const Array entries = entries_between(stream, "(" + c[at + streams], "+", c.bound("COUNT"));
+    const std::string first_id =
+        c[at + streams] == "+" && stream != nullptr ? id_text(stream->last) : "(" + c[at + streams];
+    const Array entries = entries_between(stream, first_id, "+", c.bound("COUNT"));
     if (!entries.empty()) reply.emplace_back(Array{c[at], entries});
   }
   return reply.empty() ? Expected() : reply;
@@ -173,6 +176,7 @@ Expected read_as_group(Call& c) {
     Stream::Group& group = stream.groups[c[2]];
     const std::string& after = c[at + streams];
     const Array entries = after == ">" ? deliver_new(c, stream, group) : deliver_again(c, stream, group, id_of(after));
+    if (!c.state.has_old_replies) group.consumers.insert(c[3]);
     if (after == ">" && entries.empty()) continue;
     group.consumers.insert(c[3]);
     reply.emplace_back(Array{c[at], entries});
@@ -210,6 +214,7 @@ struct Claims {
 Expected claim_by_id(Call& c) {
   Stream::Group* group = find_group(c, 1, c[2]);
   if (group == nullptr) return no_group();
+  if (!c.state.has_old_replies) group->consumers.insert(c[3]);
   Claims claims;
   for (size_t at = 5; at < c.size() && c[at][0] <= '9'; ++at) claims.consider(c, *group, id_of(c[at]));
   if (c.has("LASTID")) group->last_delivered = std::max(group->last_delivered, id_of(c[c.after("LASTID")]));
@@ -221,6 +226,7 @@ Expected claim_by_scan(Call& c) {
   if (group == nullptr) return no_group();
   const size_t count = c.option("COUNT", 100);
   size_t attempts = 0;
+  if (!c.state.has_old_replies) group->consumers.insert(c[3]);
   Claims claims;
   for (const auto& [id, delivery] : Deliveries(group->pending)) {
     if (!is_id_between(id, c[5], "+")) continue;
@@ -278,13 +284,19 @@ Array first_deliveries(const Deliveries& all, int64_t count, bool with_consumers
   return {"pel-count", all.size(), "pending", listed};
 }
 
-Array groups_in_full(const Stream& stream, int64_t count) {
+// A field that Redis 7.0 lacks.
+Array newer_field(const Call& c, const char* name) {
+  return c.state.has_old_replies ? Array() : Array{name, Expected::anything()};
+}
+
+Array groups_in_full(const Call& c, const Stream& stream, int64_t count) {
   Array groups;
   for (const auto& [name, group] : stream.groups) {
     Array consumers;
     for (const std::string& consumer : group.consumers)
-      consumers.emplace_back(concatenated({"name", consumer, "seen-time", Expected::anything()},
-                                          first_deliveries(owned_by(group, consumer), count, false)));
+      consumers.emplace_back(concatenated(
+          concatenated({"name", consumer, "seen-time", Expected::anything()}, newer_field(c, "active-time")),
+          first_deliveries(owned_by(group, consumer), count, false)));
     const Array rest = concatenated(first_deliveries(group.pending, count, true), {"consumers", consumers});
     groups.emplace_back(concatenated(concatenated({"name", name}, progress_of(group)), rest));
   }
@@ -300,7 +312,7 @@ Expected describe_entries(const Call& c, const Stream& stream) {
   const int64_t count = c.option("COUNT", -1) < 0 ? 10 : c.bound("COUNT");
   if (c.has("FULL"))
     return concatenated(
-        head, {"entries", entries_between(&stream, "-", "+", count), "groups", groups_in_full(stream, count)});
+        head, {"entries", entries_between(&stream, "-", "+", count), "groups", groups_in_full(c, stream, count)});
   auto entry = [&](auto place) { return entries.empty() ? Expected() : entry_reply(stream, place->first); };
   return concatenated(head, {"groups", stream.groups.size(), "first-entry", entry(entries.begin()), "last-entry",
                              entry(entries.rbegin())});
@@ -320,7 +332,8 @@ Expected describe_stream(Call& c) {
   reply.clear();
   for (const std::string& name : group->consumers)
     reply.emplace_back(
-        Array{"name", name, "pending", owned_by(*group, name).size(), "idle", Expected(0, kTimeToleranceMs)});
+        concatenated({"name", name, "pending", owned_by(*group, name).size(), "idle", Expected(0, kTimeToleranceMs)},
+                     newer_field(c, "inactive")));
   return reply;
 }
 
@@ -333,6 +346,7 @@ Rows stream_rows() {
       {kReads, 1, "XLEN <key>", stream_length},
       {kReads, 5, "(XRANGE <key> <from id> <to id>|XREVRANGE <key> <to id> <from id>) [COUNT <count>]", list_entries},
       {kReads, 2, "XREAD [COUNT <count>] STREAMS (<key>|<key> <key> (<id>|$)) <id>", read_streams},
+      {kReads, 1, "XREAD STREAMS <key> +", read_streams, kCurrent},
       {kWrites, 16, "XADD <key> <next>[-*|-<sequence>] first <value> [<member> <value>]", add_entry},
       {kWrites, 5, "XADD <key> [NOMKSTREAM] [<trimming>] (<next>|<last>-*|<last>-<sequence>) first <value>", add_entry},
       {kWrites, 4, "XDEL <key> {<id>}", delete_entries},

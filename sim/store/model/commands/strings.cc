@@ -13,7 +13,8 @@ int64_t ttl_option(const Call& c) { return c.option("PX", 1000 * c.option("EX", 
 
 Expected set_string(Call& c) {
   const Stored* old = c.stored(1);
-  const bool is_refused = c.has(old != nullptr ? "NX" : "XX");
+  const bool differs = c.has("IFEQ") && (c.find<std::string>(1) == nullptr || c.text(1) != c[c.after("IFEQ")]);
+  const bool is_refused = differs || c.has(old != nullptr ? "NX" : "XX");
   Expected reply = c.has("GET") || c.name_has("GET") ? get_string(c) : is_refused ? Expected() : Expected::status();
   if (!is_refused) c.store(1, c[2], c.has("KEEPTTL") && old != nullptr ? old->ttl_ms : ttl_option(c));
   return reply;
@@ -29,6 +30,19 @@ Expected set_strings(Call& c) {
     if (c.name_has("NX") && c.stored(at) != nullptr) return 0;
   for (size_t at = 1; at < c.size(); at += 2) c.store(at, c[at + 1]);
   return c.name_has("NX") ? 1 : Expected::status();
+}
+
+Expected set_strings_with_ttl(Call& c) {
+  const size_t end = 2 + 2 * c.number(1);
+  for (size_t at = 2; at < end; at += 2)
+    if (c.has(c.stored(at) != nullptr ? "NX" : "XX")) return 0;
+  for (size_t at = 2; at < end; at += 2)
+    c.store(at, c[at + 1], c.has("KEEPTTL") && c.stored(at) != nullptr ? c.stored(at)->ttl_ms : ttl_option(c));
+  return 1;
+}
+
+Expected delete_if_equal(Call& c) {
+  return c.find<std::string>(1) != nullptr && c.text(1) == c[2] && c.keys.erase(c[1]) != 0;
 }
 
 Expected get_strings(Call& c) {
@@ -99,6 +113,10 @@ Rows string_rows() {
       {kWrites, 1, "SET <tag>short m<0..99999999>", set_string},
       {kWrites, 6, "SET <key> <value> [NX|XX] [GET] [KEEPTTL|EX <seconds>|PX <seconds>000]", set_string},
       {kWrites, 0, "CAS <key> <value> <value>", compare_and_set},  // Redis lacks it, so only plans have it
+      {kWrites, 2, "SET <key> m<0..1> IFEQ m<0..1> [GET] [KEEPTTL|EX <seconds>]", set_string, kCurrent},
+      {kWrites, 1, "DELIFEQ <key> m<0..1>", delete_if_equal, kCurrent},
+      {kWrites, 2, "MSETEX (1|2 <key> <value>) <key> <value> [NX|XX] [KEEPTTL|EX <seconds>]", set_strings_with_ttl,
+       kCurrent},
       {kWrites, 1, "GETSET <key> <value>", set_string},
       {kWrites, 2, "(SETEX <key> <seconds>|PSETEX <key> <seconds>000) <value>", set_with_ttl},
       {kWrites, 2, "(MSET|MSETNX) {<key> <value>}|SETNX <key> <value>", set_strings},

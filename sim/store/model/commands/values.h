@@ -58,7 +58,8 @@ struct State {
   bool has_script = false;       // the one that SCRIPT LOAD loads
   bool may_have_script = false;  // EVAL has run it, and may forget it
   int64_t selected = 0;
-  bool is_limited = false;  // the user has kLimitedKeys
+  bool has_old_replies = false;  // as Redis 7.0 and cluster version 3
+  bool is_limited = false;       // the user has kLimitedKeys
 };
 
 // The keys of the limited user: all but <tag>any.

@@ -87,6 +87,25 @@ CLUSTER SLOTS -> [... :16383 [...]
                      address.host, redirections(map, self));
 }
 
+// Only if all nodes serve.
+std::string replication_view(const shard::Map& map) {
+  const shard::Shard& first = *map.shard(map.owner_of(0));
+  const env::Address master = env::parse_address(map.node(first.last_report.leader)->client_address).value();
+  std::string replicas;
+  for (const auto& [id, node] : map.nodes())
+    if (node.state != shard::NodeState::kRemoved && id != first.last_report.leader)
+      replicas += fmt::format("['name' '{}' ... 'flags' 'slave' ...]...", node.client_address);
+  std::string lines = fmt::format(R"(
+until SENTINEL GET-MASTER-ADDR-BY-NAME mymaster -> ['{0}' '{1}']
+SENTINEL MASTERS -> [['name' 'mymaster' 'ip' '{0}' 'port' '{1}' ... 'flags' 'master' ...]]
+until SENTINEL REPLICAS mymaster -> [{2}]
+until SENTINEL CKQUORUM mymaster -> +OK ...
+)",
+                                  master.host, master.port, replicas);
+  if (map.cluster_version() < kv::kVersionWithBudgets) return lines;
+  return lines + fmt::format("until WAIT {0} 100 -> :{0}\n", first.configuration().size() - 1);
+}
+
 struct ViewAudit : ClusterView {
   Result<void> run(KvPlayer& player) const {
     for (const uint32_t n : cluster_.serving()) TRY(player.repeat([&] { return ask(player, n, nodes_.id(n)); }));
@@ -97,7 +116,11 @@ struct ViewAudit : ClusterView {
   Result<void> ask(KvPlayer& player, uint32_t n, NodeId self) const {
     const uint64_t version = player.common_map();
     if (version == 0) return fail(ErrorCode::kUnavailable, "the nodes do not agree on the shard map");
-    auto played = player.play(transcript_of(operator_view(map_, self) + users_view(map_) + client_view(map_, self)), n);
+    const auto members = std::ranges::count_if(
+        map_.nodes(), [](const auto& node) { return node.second.state != shard::NodeState::kRemoved; });
+    std::string lines = operator_view(map_, self) + users_view(map_);
+    if (std::ssize(cluster_.serving()) == members) lines += replication_view(map_);
+    auto played = player.play(transcript_of(lines + client_view(map_, self)), n);
     if (!played && player.common_map() != version) played.error().code = ErrorCode::kUnavailable;
     return error_of(played);
   }

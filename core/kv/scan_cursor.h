@@ -15,7 +15,7 @@
 
 #include "core/base/error.h"
 
-namespace mneme::node {
+namespace mneme::kv {
 
 struct ScanCursor {
   uint16_t slot = 0;  // kSlots: the scan is complete
@@ -31,4 +31,4 @@ struct ScanCursor {
 // accepts any number too. kInvalid: the text is no number, or 2^53 or more; the message is the text of an error reply.
 Result<ScanCursor> parse_scan_cursor(std::string_view text);
 
-}  // namespace mneme::node
+}  // namespace mneme::kv
