@@ -76,7 +76,7 @@ Result<std::vector<sim::guest::TestCommand>> find_test_commands(const sim::guest
   std::set<std::string> tests = names_in(command, folder);
   tests.insert("");
   for (const std::string& test : tests) {
-    const std::string inner = test.empty() ? folder : folder + "/" + test;
+    const std::string inner = test.empty() ? folder : fmt::format("{}/{}", folder, test);
     for (const std::string& name : test.starts_with("helper_") ? std::set<std::string>() : names_in(command, inner)) {
       const std::string path = fmt::format("{}/{}", inner, name);
       const mode_t mode = open_in_machine(command, path).status().st_mode;

@@ -120,7 +120,9 @@ void Cues::gap_opens(const Cue& cue) {
   for (Waiting& waiting : waiting_) {
     if (waiting.is_in_gap || waiting.is_due || waiting.server() != cue.server) continue;
     std::optional<Cue>& own = waiting.fault->cue;
-    if (waiting.gaps_left > 0 && (!waiting.among_names || changes_name(cue)) && --waiting.gaps_left == 0) {
+    const bool counts = waiting.gaps_left > 0 && (!waiting.among_names || changes_name(cue));
+    if (counts) --waiting.gaps_left;
+    if (counts && waiting.gaps_left == 0) {
       const uint64_t delay = world_.fate().magnitude(1000, kLongestDelay, Choice::kPlan, waiting.fault->item, 24);
       own = {cue.what, cue.path, cue.nth, 0, std::min(static_cast<WorldTime>(delay), waiting.at() - world_.now())};
     }

@@ -55,10 +55,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
 std::vector<std::string> fuzz::corpus() {
   std::vector<std::string> inputs = {
       "    command: a 'b c' \"${X:-${Y+z}}\" $$d\n    environment: [A=1, B]\n    user: '7:7'\n    working_dir: w\n",
-      "    entrypoint: [a]\n    environment: {A: 1, B: }\n    env_file: [{path: e, required: false}]\n    privileged: "
-      "true\n",
-      "    depends_on: {a: {condition: service_healthy}}\n    deploy: {replicas: 2}\n    ulimits: {nofile: {soft: "
-      "9}}\n",
+      "    entrypoint: [a]\n    environment: {A: 1, B: }\n    env_file: [{path: e, required: false}]\n",
+      "    depends_on: {a: {condition: service_healthy}}\n    deploy: {replicas: 2}\n",
+      "    privileged: true\n    ulimits: {nofile: {soft: 9}}\n",
       "    volumes: [/v, 'n:/w:ro', ./h:/h, {type: tmpfs, target: /t}]\n    tmpfs: /run\n    links: ['a:c']\n",
       "    networks: {n: {aliases: [c]}}\nx-mneme: {duration: 1s, faults: {kills: [1, 2]}, may_fail: [b]}\n",
   };

@@ -5,10 +5,8 @@
 """
 
 import os
-import sys
 import time
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
 from harness import Cluster, Node, require
 

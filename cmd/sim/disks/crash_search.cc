@@ -54,7 +54,7 @@ class CrashSearch {
   bool run_points(const sim::CrashPoints& points, std::span<const size_t> batch);
   sim::Recipe recipe_of(const sim::CrashPoints& points, CrashRun run) const;
   void judge(const sim::CrashPoints& points, CrashRun run, SeedOutcome outcome);
-  void add_failure(sim::Recipe failed, SeedOutcome outcome, const std::string& suffix, std::string_view where);
+  void add_failure(const sim::Recipe& failed, SeedOutcome outcome, const std::string& suffix, std::string_view where);
   int finish();
 
   const SimFlags& flags_;
@@ -156,7 +156,7 @@ bool CrashSearch::run_points(const sim::CrashPoints& points, std::span<const siz
 }
 
 // `where`: lines about all crash points that have this cause.
-void CrashSearch::add_failure(sim::Recipe failed, SeedOutcome outcome, const std::string& suffix,
+void CrashSearch::add_failure(const sim::Recipe& failed, SeedOutcome outcome, const std::string& suffix,
                               std::string_view where) {
   sim::Draft draft(failed);
   draft.take_times_of_cues(outcome.result);
@@ -182,6 +182,7 @@ void CrashSearch::add_failure(sim::Recipe failed, SeedOutcome outcome, const std
 std::string gaps_in_words(const CrashCause& cause) {
   constexpr size_t kMostLines = 6;
   std::vector<std::pair<size_t, std::string>> gaps;
+  gaps.reserve(cause.gaps.size());
   for (const auto& [gap, points] : cause.gaps) gaps.emplace_back(points.size(), gap);
   std::ranges::stable_sort(gaps, std::greater(), [](const auto& gap) { return gap.first; });
   std::string text;
@@ -194,7 +195,7 @@ std::string gaps_in_words(const CrashCause& cause) {
 void CrashSearch::search_seed() {
   constexpr size_t kPointsPerJob = 8;  // in a batch
   std::optional<SeedOutcome> calm;
-  const sim::Recipe survey = sim::CrashPoints::survey(recipe_);
+  sim::Recipe survey = sim::CrashPoints::survey(recipe_);
   if (!run_all(
           1, [&](size_t) { return survey; }, [&](SeedOutcome outcome) { calm = std::move(outcome); }))
     return;
@@ -237,6 +238,7 @@ int CrashSearch::finish() {
   tally_.properties = {};  // they count seeds, and the runs end early
   for (const uint64_t seed : tally_.failed) tally_.inconclusive.erase(seed);
   std::vector<Problem> problems;
+  problems.reserve(tally_.inconclusive.size());
   for (const auto& [seed, summary] : tally_.inconclusive)
     problems.push_back(Problem::inconclusive(name_of(seed, {}), summary));
   int exit = !tally_.failures.empty() ? kViolated : !problems.empty() ? kInconclusive : kOk;

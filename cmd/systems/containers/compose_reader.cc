@@ -36,7 +36,8 @@ std::optional<std::string> ComposeReader::variable(const std::string& name) cons
 
 Result<void> ComposeReader::count(const Yaml& node, size_t bytes) {
   constexpr size_t kMostBytes = 64 << 20;
-  if ((bytes_ += bytes) <= kMostBytes) return {};
+  bytes_ += bytes;
+  if (bytes_ <= kMostBytes) return {};
   return wrong(node, fmt::format("with their variables, the texts of all services are beyond the limit of {} MiB",
                                  kMostBytes >> 20));
 }

@@ -94,11 +94,11 @@ Result<Json> images_in_layout(const fs::path& holder) {
     const std::string reference = string_of(field_of(notes, "org.opencontainers.image.ref.name"));  // may be only a tag
     Json layers = Json::array();
     for (const Json& layer : field_of(manifest, "layers")) layers.push_back(path_of_blob(layer));
-    images.push_back(
-        {{"RepoTags",
-          {field_of(notes, "io.containerd.image.name"), reference, reference.empty() ? own : own + ":" + reference}},
-         {"Config", path_of_blob(field_of(manifest, "config"))},
-         {"Layers", layers}});
+    images.push_back({{"RepoTags",
+                       {field_of(notes, "io.containerd.image.name"), reference,
+                        reference.empty() ? own : fmt::format("{}:{}", own, reference)}},
+                      {"Config", path_of_blob(field_of(manifest, "config"))},
+                      {"Layers", layers}});
   }
   return images;
 }
@@ -153,7 +153,7 @@ Result<void> unpack(const fs::path& holder, const Json& layers, const fs::path& 
 // The folder gets its name last, so that it is whole, also if two processes unpack the image at once.
 Result<fs::path> unpacked(const fs::path& holder, const Json& image) {
   const Json content = {field_of(image, "Config"), field_of(image, "Layers")};
-  const fs::path folder =
+  fs::path folder =
       TRY(cache_folder()) / fmt::format("{:016x}", xxh3(content.dump(-1, ' ', true, Json::error_handler_t::replace)));
   std::error_code error;
   if (fs::exists(folder, error)) return folder;

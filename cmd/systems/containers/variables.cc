@@ -54,11 +54,10 @@ Result<std::string> take_expanded(std::string_view& text, const LookUpVariable& 
   while (!text.empty() && (depth == 0 || text[0] != '}')) {
     const char c = text[0];
     text.remove_prefix(1);
-    if (c != '$' || take_char(text, '$'))
-      out += c;
-    else if (take_char(text, '{'))
+    const bool may_name = c == '$' && !take_char(text, '$');
+    if (may_name && take_char(text, '{'))
       out += TRY(take_braces(text, look_up, depth, is_used));
-    else if (const std::string name = take_name(text); !name.empty())
+    else if (const std::string name = may_name ? take_name(text) : ""; !name.empty())
       out += look_up(name).value_or("");
     else
       out += c;
@@ -128,7 +127,8 @@ Result<Variables> parse_variables(std::string_view where, std::string_view text,
     rest.remove_prefix(line.find('=') + 1);
     const Result<std::string> value = take_value(rest, known);
     if (!value) return wrong(value.error().message);
-    if ((bytes += value->size()) > kMostBytes) return wrong("the values are longer than the limit of 16 MiB");
+    bytes += value->size();
+    if (bytes > kMostBytes) return wrong("the values are longer than the limit of 16 MiB");
     variables[std::string(name)] = *value;
   }
   return variables;

@@ -33,6 +33,7 @@ guest::VdsoClocks* map_shared_page() {
   const long fd = system_call(SYS_open, address_of(guest::kVdsoPath), O_RDWR | O_CLOEXEC);
   const long page = system_call(SYS_mmap, 0, kPage, PROT_READ | PROT_WRITE, MAP_SHARED, fd, kPage);
   system_call(SYS_close, fd);
+  // NOLINTNEXTLINE(performance-no-int-to-ptr): the kernel returns the address as a number
   return page < 0 ? nullptr : reinterpret_cast<guest::VdsoClocks*>(page);
 }
 
@@ -67,12 +68,14 @@ size_t init_coverage_module(size_t count, const char* /*symbol_file*/) { return 
 // True: the program is to call again at this edge.
 bool notify_coverage(size_t /*edge*/) { return may_switch(), true; }
 
+// NOLINTBEGIN(clang-diagnostic-reserved-identifier): compilers call these names
 void __sanitizer_cov_trace_pc_guard_init(uint32_t* first, const uint32_t* end) {
   for (; first != end; ++first) *first = static_cast<uint32_t>(++edges);
 }
 void __sanitizer_cov_trace_pc_guard_internal(uint32_t* /*guard*/, uint64_t /*edge*/) { may_switch(); }
 void __sanitizer_cov_trace_pc_guard(uint32_t* /*guard*/) { may_switch(); }
 void __sanitizer_cov_trace_pc() { may_switch(); }
+// NOLINTEND(clang-diagnostic-reserved-identifier)
 
 // `stack`: the number of arguments, and these.
 [[gnu::used, gnu::visibility("hidden")]] void mneme_stop_faults(const char* const* stack) {

@@ -1,5 +1,7 @@
 #include "sim/guest/files/restore.h"
 
+#include <fmt/format.h>
+
 #include <filesystem>
 #include <ranges>
 
@@ -37,7 +39,7 @@ void remove_real(const HostFd& data, const std::string& path) {
 
 void remove_former_names(const HostFd& data, const std::string& path, const Inode& directory) {
   for (const std::string& name : directory.adopted_names)
-    if (!directory.entries.contains(name)) remove_real(data, path.empty() ? name : path + "/" + name);
+    if (!directory.entries.contains(name)) remove_real(data, path.empty() ? name : fmt::format("{}/{}", path, name));
 }
 
 }  // namespace

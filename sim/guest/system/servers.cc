@@ -281,6 +281,7 @@ std::optional<Verdict> Servers::wait_for_routines(Env& env) {
   const Process* doubtful = wait_for_all(env, limit, has_recovered);
   if (!doubtful) return {};
   std::vector<uint64_t> acts;
+  acts.reserve(processes_.size());
   for (const Process& process : processes_) acts.push_back(process.routine.acts());
   launcher_.wait_for(env, kQuietTime);
   for (size_t i = 0; i < processes_.size(); ++i)

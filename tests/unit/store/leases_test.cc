@@ -77,7 +77,7 @@ TEST_CASE("beyond that, leases of two leaders overlap", "[scenarios]") {
 }
 
 TEST_CASE("beyond that, clients see stale values", "[scenarios]") {
-  const Ensemble all = run("2000", "1000000", 80, {.white_box = false});
+  const Ensemble all = run("2000", "1000000", 160, {.white_box = false});
   CHECK(all.violated.size() - all.violated.count("keyspace") == 1);  // a stale SCAN violates that property
   CHECK(all.violated.at("linearizable") > 1);
 }

@@ -115,7 +115,10 @@ double distance_in_latitude(Place a, Place b) {
 int level_for(double radius, double latitude) {
   constexpr double kHalfEquator = 20037726.37;
   int level = -1;
-  for (; radius < kHalfEquator && level < 2 * kFinestLevel; radius *= 2) ++level;
+  while (radius < kHalfEquator && level < 2 * kFinestLevel) {
+    radius *= 2;
+    ++level;
+  }
   level -= (std::abs(latitude) > 66 ? 1 : 0) + (std::abs(latitude) > 80 ? 1 : 0);
   return std::clamp(level, 1, kFinestLevel);
 }
