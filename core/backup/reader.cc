@@ -7,6 +7,7 @@
 #include "core/kv/stored/checkpoint.h"
 #include "core/kv/stored/listing.h"
 #include "core/kv/stored/value_reader.h"
+#include "core/kv/table/deadlines.h"
 
 namespace mneme::backup {
 
@@ -46,8 +47,22 @@ Result<void> ShardReader::visit_keys(const std::function<Result<void>(const Save
 
 Result<void> ShardReader::visit_fields(const SavedKey& collection,
                                        const std::function<Result<void>(kv::FieldView)>& visitor) {
+  if (!kv::is_timed(collection.value.kind)) return visit_stored_fields(collection, visitor);
+  std::optional<kv::ValueReader> large;
+  if (kv::is_large(collection.value.kind))
+    large.emplace(saved_.manifest.summary.spaces[collection.database], slot_of(collection.name), collection.value);
+  const kv::Deadlines packed(large ? "" : kv::PackedHash::of(collection.value).deadlines, {}, nullptr);
+  return visit_stored_fields(collection, [&](kv::FieldView field) -> Result<void> {
+    const Result<int64_t> deadline_ms = large ? large->find_deadline(layers_, field.name) : packed.find(field.name);
+    if (!deadline_ms) return damaged(deadline_ms.error().message);
+    return visitor({field.name, kv::TimedValue{*deadline_ms, field.value}.encoded()});
+  });
+}
+
+Result<void> ShardReader::visit_stored_fields(const SavedKey& collection,
+                                              const std::function<Result<void>(kv::FieldView)>& visitor) {
   if (!kv::is_large(collection.value.kind)) {
-    for (std::string_view rest = collection.value.bytes; !rest.empty();) {
+    for (std::string_view rest = kv::PackedHash::of(collection.value).fields; !rest.empty();) {
       storage::Entry entry;
       if (!take_entry(rest, entry)) return damaged("a packed collection is malformed");
       TRY(visitor({entry.key, entry.value}));
@@ -74,7 +89,7 @@ Result<void> ShardReader::verify_form(const SavedKey& key) {
   if (kv::is_whole_string(kind)) return expect(kv::is_well_formed(kind, key.value.bytes));
   if (kv::is_large(kind))
     largest_collection_ = std::max(largest_collection_, kv::CollectionHead::decode(key.value.bytes).sums.bytes);
-  return visit_fields(key, [&](kv::FieldView field) { return expect(kv::is_well_formed(kv::type_of(kind), field)); });
+  return visit_fields(key, [&](kv::FieldView field) { return expect(kv::is_well_formed(kind, field)); });
 }
 
 Result<void> ShardReader::verify(const Progress& progress) {

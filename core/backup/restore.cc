@@ -131,7 +131,7 @@ Result<void> Sender::send_shard(const SavedShard& saved) {
   TRY(reader.visit_keys([&](const SavedKey& key) -> Result<void> {
     if (window_.empty()) progress_.advanced(Phase::kRestoring, saved.group, keys, summary.keys);
     ++keys;
-    const int64_t expire_at_ms = key.value.expire_at_ms;
+    const int64_t expire_at_ms = key.value.end_ms();
     const bool had_expired = expire_at_ms != 0 && expire_at_ms <= summary.log_time_ms;
     if (had_expired || (expire_at_ms != 0 && expire_at_ms <= env_.clock.wall().ms - summary.wall_minus_log_ms))
       ++restored_.expired_keys;
@@ -159,7 +159,7 @@ Result<void> Sender::send_key(ShardReader& reader, const SavedKey& key, int64_t 
     // A packed collection is one command, because a retry may change the order of commands.
     if (kv::is_large(key.value.kind) && content_.size() >= options_.command_bytes) TRY(end_put(key, expiry_ms));
     add_word(field.name);
-    add_word(kv::shifted_value(kv::type_of(key.value.kind), field, to_unix_ms, buffer));
+    add_word(kv::shifted_value(key.value.kind, field, to_unix_ms, buffer));
     return {};
   }));
   return end_put(key, expiry_ms);

@@ -140,4 +140,7 @@ static_assert(4 * kMaxSexpFrameBytes < kMaxBufferedBytes);
 static_assert(4 * kMaxSnapshotTransfers + kMaxUnplacedConnections + kOwnSortedFiles < kOwnDescriptors);
 static_assert(kSegmentBytes % kSectorBytes == 0);
 
+// Expired fields of one hash that are removed together, so their pages must be in memory together.
+inline constexpr size_t kSweptFields = 64;
+
 }  // namespace mneme::limits

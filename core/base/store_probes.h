@@ -84,6 +84,9 @@ namespace mneme {
   X(applying_waited_for_flush)       \
   X(append_dropped_for_backlog)      \
   X(expiries_loaded)                 \
+  X(fields_swept)                    \
+  X(field_sweep_waited_for_pages)    \
+  X(large_hash_lost_last_deadline)   \
   X(large_hash_made)                 \
   X(large_hash_loaded)               \
   X(page_loaded)                     \
@@ -143,7 +146,10 @@ namespace mneme {
   X(caches_dropped_for_silence)      \
   X(tracked_key_evicted)             \
   X(cached_key_invalidated)          \
-  X(caches_audited)
+  X(caches_audited)                  \
+  X(function_called)                 \
+  X(libraries_audited)               \
+  X(connection_killed)
 
 enum class Probe : uint16_t {  // NOLINT(performance-enum-size): named probes have higher values
 #define MNEME_ROW(name) name,

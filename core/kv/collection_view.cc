@@ -3,7 +3,9 @@
 #include <boost/container/small_vector.hpp>
 #include <tuple>
 
+#include "core/kv/execute.h"
 #include "core/kv/meter.h"
+#include "core/kv/table/deadlines.h"
 #include "core/kv/table/pager.h"
 #include "core/kv/text.h"
 #include "core/kv/work.h"
@@ -23,6 +25,61 @@ bool packs_before(Type type, FieldView a, FieldView b) {
 
 CollectionView::CollectionView(const LargeValue& value) : type_(value.fields->type()), large_(value) {}
 
+CollectionView::CollectionView(const Value& value, const LargeValue& large, int64_t log_time_ms)
+    : end_ms(value.end_ms()),
+      type_(type_of(value.kind)),
+      large_(large),
+      first_deadline_ms_(value.field_times().first_ms),
+      log_time_ms_(log_time_ms) {
+  if (is_large()) {
+    bytes = type_ == Type::kString ? CollectionHead::decode(value.bytes).length : large.fields->sums().bytes;
+    return;
+  }
+  const PackedHash parts = PackedHash::of(value);
+  packed_ = parts.fields;
+  packed_deadlines_ = parts.deadlines;
+  bytes = packed_.size();
+}
+
+// --- Deadlines
+
+Deadlines CollectionView::deadlines() const { return {packed_deadlines_, large_, meter}; }
+
+int64_t CollectionView::deadline_of(std::string_view name) const { return is_timed() ? deadlines().find(name) : 0; }
+
+bool CollectionView::has_due_deadlines() const {
+  return first_deadline_ms_ <= (reading != nullptr ? reading->now_ms : log_time_ms_);
+}
+
+bool CollectionView::has_expired(std::string_view name) const {
+  const int64_t deadline_ms = deadlines().find(name);
+  if (deadline_ms > log_time_ms_ && reading != nullptr) reading->note(deadline_ms);
+  return deadline_ms != 0 && deadline_ms <= log_time_ms_;
+}
+
+size_t CollectionView::count_expired() const {
+  const size_t expired = deadlines().count_until(log_time_ms_);
+  if (reading != nullptr && reading->now_ms > log_time_ms_ && deadlines().count_until(reading->now_ms) > expired)
+    reading->expiry_due = true;
+  return expired;
+}
+
+CollectionView::Visitor CollectionView::without_expired(const Visitor& visitor) const {
+  return [this, &visitor](FieldView field) { return has_expired(field.name) || visitor(field); };
+}
+
+void CollectionView::visit_ranks(size_t begin, size_t end, Direction direction, Viewed viewed,
+                                 const Visitor& visitor) const {
+  if (!may_have_expired()) return visit_stored_ranks(begin, end, direction, viewed, visitor);
+  visit_stored_ranks(begin, end, direction, viewed, without_expired(visitor));
+}
+
+uint64_t CollectionView::visit(uint64_t from, const Visitor& visitor) const {
+  return may_have_expired() ? visit_stored(from, without_expired(visitor)) : visit_stored(from, visitor);
+}
+
+// --- Fields
+
 FieldView CollectionView::counted(FieldView field) const {
   if (meter == nullptr) return field;
   meter->spend(kWorkOfVisit + work_of_reading(field.name.size() + field.value.size()));
@@ -36,7 +93,7 @@ void CollectionView::count_unpriced(size_t passed, size_t visited) const {
   meter->check();
 }
 
-size_t CollectionView::size() const {
+size_t CollectionView::ranks() const {
   if (is_large()) return large_.fields->size();
   size_t count = 0;
   storage::Entry entry;
@@ -46,6 +103,7 @@ size_t CollectionView::size() const {
 }
 
 std::optional<std::string_view> CollectionView::find(std::string_view name) const {
+  if (may_have_expired() && has_expired(name)) return std::nullopt;
   if (is_large()) {
     counted({name});
     const Field* field = large_.pager->find(large_, name);
@@ -87,8 +145,8 @@ size_t CollectionView::lower_bound(FieldView field) const {
   return rank;
 }
 
-void CollectionView::visit_ranks(size_t begin, size_t end, Direction direction, Viewed viewed,
-                                 const Visitor& visitor) const {
+void CollectionView::visit_stored_ranks(size_t begin, size_t end, Direction direction, Viewed viewed,
+                                        const Visitor& visitor) const {
   if (is_large())
     return large_.pager->visit(large_, order_of_ranks(type_), {begin, end, direction}, viewed,
                                [&](FieldTree::Item item) { return visitor(counted(item.field->view())); });
@@ -123,7 +181,7 @@ uint64_t CollectionView::scan_large(uint64_t from, const Visitor& visitor) const
   return next;
 }
 
-uint64_t CollectionView::visit(uint64_t from, const Visitor& visitor) const {
+uint64_t CollectionView::visit_stored(uint64_t from, const Visitor& visitor) const {
   if (is_large()) return scan_large(from, visitor);
   storage::Entry entry;
   for (std::string_view rest = packed_; take_entry(rest, entry);) {

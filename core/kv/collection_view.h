@@ -10,6 +10,8 @@
 //   stream       see commands/streams  by name
 //   string       offset     chunk      by name; see string_value.h
 //
+// A field of a hash whose deadline has passed keeps its rank until it is removed. Only nth() returns such a field.
+//
 // In a large collection, finding a name or a rank takes logarithmic time, and loads only the pages on its path.
 #pragma once
 
@@ -22,9 +24,11 @@
 
 namespace mneme::kv {
 
+class Deadlines;
 class Fields;
 class Meter;
 class Pager;
+struct Reading;
 
 struct FieldView {
   std::string_view name;
@@ -55,17 +59,26 @@ class CollectionView {
   // `packed`: one entry (core/storage/entry.h) for each field.
   CollectionView(Type type, std::string_view packed) : type_(type), packed_(packed) {}
   explicit CollectionView(const LargeValue& value);
+  // Of a value in either form, with the fields that exist at this log time.
+  CollectionView(const Value& value, const LargeValue& large, int64_t log_time_ms);
 
-  int64_t expire_at_ms = 0;  // of the key
-  uint64_t bytes = 0;        // about what the fields take
-  Meter* meter = nullptr;    // if not null, reading tells it, so each function may throw or suspend
+  int64_t end_ms = 0;          // of the key; see Value
+  uint64_t bytes = 0;          // about what the fields take
+  Meter* meter = nullptr;      // if not null, reading tells it, so each function may throw or suspend
+  Reading* reading = nullptr;  // if not null, is told the deadlines on which a result depends
 
   Type type() const { return type_; }
-  size_t size() const;
+  size_t size() const { return ranks() - (may_have_expired() ? count_expired() : 0); }
+  size_t ranks() const;  // size() with the expired fields
   std::optional<std::string_view> find(std::string_view name) const;
-  FieldView nth(size_t rank) const;  // `rank` is below size()
+  FieldView nth(size_t rank) const;  // `rank` is below ranks()
   // The number of fields that sort before `field`, which need not exist. Not for hashes and sets.
   size_t lower_bound(FieldView field) const;
+
+  bool is_timed() const { return first_deadline_ms_ != 0; }
+  int64_t deadline_of(std::string_view name) const;  // of a field that find() returns; 0: it has none
+  Deadlines deadlines() const;
+  int64_t log_time_ms() const { return log_time_ms_; }
 
   using Visitor = std::function<bool(FieldView field)>;
   // Visits the fields with the ranks [begin, end) until the visitor returns false. `end` may exceed size().
@@ -77,6 +90,13 @@ class CollectionView {
 
  private:
   bool is_large() const { return large_.fields != nullptr; }
+  bool may_have_expired() const { return is_timed() && has_due_deadlines(); }
+  bool has_due_deadlines() const;
+  bool has_expired(std::string_view name) const;
+  size_t count_expired() const;
+  Visitor without_expired(const Visitor& visitor) const;
+  void visit_stored_ranks(size_t begin, size_t end, Direction direction, Viewed viewed, const Visitor& visitor) const;
+  uint64_t visit_stored(uint64_t from, const Visitor& visitor) const;
   uint64_t scan_large(uint64_t from, const Visitor& visitor) const;
   FieldView counted(FieldView field) const;
   void count_unpriced(size_t passed, size_t visited) const;
@@ -84,6 +104,9 @@ class CollectionView {
   Type type_ = Type::kHash;
   std::string_view packed_;
   LargeValue large_;  // without fields: the collection is packed
+  std::string_view packed_deadlines_;
+  int64_t first_deadline_ms_ = 0;
+  int64_t log_time_ms_ = 0;
 };
 
 }  // namespace mneme::kv

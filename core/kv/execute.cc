@@ -18,21 +18,21 @@ void Reading::count(std::string_view key, bool found) {
 
 std::optional<Head> Reading::head(std::string_view key) {
   const std::optional<Head> head = store.head(key);
-  if (head) note(head->expire_at_ms);
+  if (head) note(head->end_ms);
   count(key, head.has_value());
   return head;
 }
 
 std::optional<Value> Reading::find(std::string_view key) {
   const std::optional<Value> value = store.find(key);
-  if (value) note(value->expire_at_ms);
+  if (value) note(value->end_ms());
   count(key, value.has_value());
   return value;
 }
 
 std::optional<StringValue> Reading::string(std::string_view key) {
   std::optional<StringValue> value = store.string(key);
-  if (value) note(value->expire_at_ms);
+  if (value) note(value->end_ms());
   count(key, value.has_value());
   return value;
 }
@@ -40,7 +40,8 @@ std::optional<StringValue> Reading::string(std::string_view key) {
 std::optional<CollectionView> Reading::collection(std::string_view key, Type type) {
   std::optional<CollectionView> view = store.collection(key, type);
   if (view) {
-    note(view->expire_at_ms);
+    view->reading = this;
+    note(view->end_ms);
     count(key, view->bytes > 0);
   } else {
     head(key);

@@ -290,11 +290,13 @@ bool StateMachine::sweep_keys() {
       demand_in(waiting_).want(Demand::Expiries());
       return false;
     }
+    table_.expired = {};
     const size_t removed = table_.sweep(progress_->keys_to_sweep);
     progress_->keys_to_sweep -= removed;
-    expired_keys_ += removed;
-    if (removed > 0) reached(Probe::key_expired);
+    expired_ += table_.expired;
+    if (table_.expired.keys > 0) reached(Probe::key_expired);
     if (take_misses(waiting_)) return false;
+    if (waiting_ && waiting_->has_pinned_enough()) waiting_ = nullptr;
   }
   waiting_ = nullptr;
   return true;
@@ -431,6 +433,7 @@ size_t StateMachine::execute_unit(BatchReader& reader, size_t position, ReplySin
   Attempt attempt{position, kept != nullptr, kept != nullptr || sink.listens(),
                   kept ? 0 : progress_->budget.read_work()};
   table_.lookups = {};
+  table_.expired = {};
   table_.recent_changes.writer = command_.meta.writer();
   const bool has_ended = execute_commands(reader, attempt, sink);
   const Meter::Limit exceeded = meter.exceeded();
@@ -455,6 +458,7 @@ size_t StateMachine::execute_unit(BatchReader& reader, size_t position, ReplySin
     // After a few endless scripts the later ones are refused, which is better than running each in a later entry.
     progress_->budget.add_unit(meter, unit_.overruns == overruns_before);
     progress_->unspilled_bytes += meter.written();
+    expired_ += table_.expired;
     if (unit_.is_aborted) {
       std::string null;
       put_null_array(null);

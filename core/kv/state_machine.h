@@ -155,7 +155,7 @@ class StateMachine {
   const SessionTable& sessions() const { return sessions_; }
   const ScriptTable& scripts() const { return scripts_; }
   // Number of expired keys removed since this object was constructed; for INFO.
-  uint64_t expired_keys() const { return expired_keys_; }
+  const Expired& expired() const { return expired_; }
 
   // For flushes, loading and the jobs of a Demand (stored/).
   Table& table() { return table_; }
@@ -258,7 +258,7 @@ class StateMachine {
   bool all_slots_ = false;                      // the shard has all slots, so no slot needs to be checked
   shard::Map map_;                              // empty outside the meta group
   mutable std::optional<uint64_t> map_digest_;  // cached; nullopt after a change of the map
-  uint64_t expired_keys_ = 0;
+  Expired expired_;
   std::optional<Progress> progress_;  // nothing: between two entries
   StagedBatch staged_;
   std::shared_ptr<Demand> waiting_;  // of the current unit

@@ -14,7 +14,8 @@
 // Log time. Keys expire by log time, a clock in milliseconds that only log entries advance. It started at the wall
 // clock of the first leader and runs at the rate of true time, even when wall clocks are changed
 // (core/replica/log_clock.h). A key exists while its expire_at_ms is 0 or greater than log time. After that no call
-// returns it, even if it is not removed yet.
+// returns it, even if it is not removed yet. The same holds for the fields of a hash that have a deadline, and a hash
+// ends with its last field.
 //
 // Wall clock. Commands that name a time of day, such as EXPIREAT, convert it to log time with wall_minus_log_ms(), the
 // wall clock minus log time. Each log entry carries the leader's wall clock. wall_minus_log_ms() changes only if it is
@@ -45,6 +46,14 @@ namespace mneme::kv {
 struct Lookups {
   uint64_t hits = 0;
   uint64_t misses = 0;
+};
+
+// What has been removed because its time was over.
+struct Expired {
+  uint64_t keys = 0;
+  uint64_t fields = 0;
+
+  Expired& operator+=(const Expired& other) { return *this = {keys + other.keys, fields + other.fields}; }
 };
 
 // Views of bytes that the store returns stay valid until their key is written.
@@ -84,6 +93,10 @@ class Store : public UnitContext {
   // long as it has a field.
   virtual bool set_field(std::string_view key, Type type, std::string_view name, std::string_view value) = 0;
   virtual bool erase_field(std::string_view key, std::string_view name) = 0;
+  // For a hash, whose fields lose their deadlines by the two functions above. Sets a field with a deadline, which is 0
+  // or after log time. Without a value, the field exists and keeps its value.
+  virtual void set_timed_field(std::string_view key, std::string_view name, std::optional<std::string_view> value,
+                               int64_t deadline_ms) = 0;
   // For a key that does not exist: as set_field() of field(0) to field(count - 1), whose names differ, but faster. It
   // asks for them in this order, and each must stay valid until the next call.
   virtual void fill(std::string_view key, Type type, size_t count, const std::function<FieldView(size_t)>& field) = 0;
@@ -116,6 +129,12 @@ class Store : public UnitContext {
     if (head(key)) return notify(type, name, key);
     if (existed) notify(EventClass::kGeneric, "del", key);
   }
+  // For a key that has got a time in the past. Redis 7.0 calls that a deletion.
+  void expire_now(std::string_view key) {
+    if (!erase(key)) return;
+    ++expired.keys;
+    has_old_replies() ? notify(EventClass::kGeneric, "del", key) : notify(EventClass::kExpired, "expired", key);
+  }
   bool erase_and_notify(std::string_view key) {
     const bool existed = erase(key);
     if (existed) notify(EventClass::kGeneric, "del", key);
@@ -126,6 +145,7 @@ class Store : public UnitContext {
   int64_t wall_minus_log_ms() const { return clock.wall_minus_log_ms(); }
 
   Lookups lookups;  // of the current attempt
+  Expired expired;  // the same: by times in the past
   void count_lookup(bool found) { ++(found ? lookups.hits : lookups.misses); }
 
   const Tuning* tuning = nullptr;  // never null in a Table

@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <string_view>
 
 namespace mneme::kv {
@@ -26,18 +27,25 @@ enum class Kind : uint8_t {
   kPackedStream,
   kLargeStream,
   kLargeString,
+  kPackedTimedHash,  // a timed hash has fields with a deadline, at which they expire (table/deadlines.h)
+  kLargeTimedHash,
 };
-inline constexpr Kind kLastKind = Kind::kLargeString;
+inline constexpr Kind kLastKind = Kind::kLargeTimedHash;
 
+constexpr bool is_timed(Kind kind) { return kind >= Kind::kPackedTimedHash; }
 constexpr Type type_of(Kind kind) {
-  return kind == Kind::kLargeString ? Type::kString : static_cast<Type>(static_cast<int>(kind) / 2);
+  if (kind < Kind::kLargeString) return static_cast<Type>(static_cast<int>(kind) / 2);
+  return is_timed(kind) ? Type::kHash : Type::kString;
 }
 constexpr Kind packed_kind(Type type) { return static_cast<Kind>(2 * static_cast<int>(type)); }
 constexpr Kind large_kind(Type type) {
   return type == Type::kString ? Kind::kLargeString : static_cast<Kind>(2 * static_cast<int>(type) + 1);
 }
 constexpr bool is_string(Kind kind) { return type_of(kind) == Type::kString; }
-constexpr bool is_large(Kind kind) { return kind > Kind::kNum && kind == large_kind(type_of(kind)); }
+constexpr bool is_large(Kind kind) {
+  if (kind >= Kind::kLargeString) return kind != Kind::kPackedTimedHash;
+  return kind > Kind::kNum && static_cast<int>(kind) % 2 == 1;
+}
 constexpr bool is_whole_string(Kind kind) { return kind <= Kind::kNum; }
 // As TYPE replies.
 constexpr std::string_view type_name(Kind kind) {
@@ -45,18 +53,40 @@ constexpr std::string_view type_name(Kind kind) {
   return kNames[static_cast<size_t>(type_of(kind))];
 }
 
+// The earlier of two expiries, where 0 is never.
+constexpr int64_t earlier_expiry(int64_t a, int64_t b) { return a == 0 || (b != 0 && b < a) ? b : a; }
+
+// The last bytes of a timed hash.
+struct FieldTimes {
+  int64_t first_ms = 0;  // the earliest deadline
+  int64_t last_ms = 0;   // the latest one; 0: some field has none
+  bool operator==(const FieldTimes&) const = default;
+};
+
 struct Value {
   Kind kind = Kind::kString;
   std::string_view bytes;    // commands use them only if is_whole_string(kind)
   int64_t expire_at_ms = 0;  // log time; 0: never
 
   bool operator==(const Value&) const = default;
+
+  // When the key ceases to exist: by its own expiry, or with its last field. 0: never.
+  int64_t end_ms() const { return earlier_expiry(expire_at_ms, field_times().last_ms); }
+  // When the key or one of its fields expires next. 0: never.
+  int64_t due_ms() const { return earlier_expiry(expire_at_ms, field_times().first_ms); }
+  FieldTimes field_times() const {
+    FieldTimes times;
+    if (is_timed(kind) && bytes.size() >= sizeof times)
+      std::memcpy(static_cast<void*>(&times), bytes.end() - sizeof times, sizeof times);
+    return times;
+  }
 };
 
 struct Head {
   Kind kind = Kind::kString;
-  size_t size = 0;           // bytes of the string, or of all elements of the collection
-  int64_t expire_at_ms = 0;  // log time; 0: never
+  size_t size = 0;                // bytes of the string, or of all elements of the collection
+  int64_t expire_at_ms = 0;       // log time; 0: never
+  int64_t end_ms = expire_at_ms;  // see Value
 };
 
 // The size of a key by which shards are split and which MEMORY USAGE reports. A formula, because it must be the same on

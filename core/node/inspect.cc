@@ -6,6 +6,7 @@
 #include <bit>
 
 #include "core/kv/stored/layout.h"
+#include "core/kv/table/deadlines.h"
 #include "core/storage/format.h"
 
 namespace mneme::node {
@@ -35,7 +36,7 @@ std::string described_value(const kv::Value& value) {
                        in_quotes(value.bytes, kShownValueBytes));
   std::string text(kv::type_name(value.kind));
   storage::Entry field;
-  for (std::string_view rest = value.bytes; storage::take_entry(rest, field);)
+  for (std::string_view rest = kv::PackedHash::of(value).fields; storage::take_entry(rest, field);)
     text += fmt::format(" {}={}", in_quotes(field.key, kShownValueBytes), in_quotes(field.value, kShownValueBytes));
   return text;
 }
@@ -49,12 +50,13 @@ std::string described_key_entry(const storage::Entry& entry) {
   const std::string key =
       in_quotes(decoded->key) + (decoded->space != 0 ? fmt::format(" in space {}", decoded->space) : "");
   const kv::Value& value = decoded->value;
-  if (entry.key.starts_with(kv::kExpiryEntries)) return fmt::format("expiry {} at {}", key, value.expire_at_ms);
+  if (entry.key.starts_with(kv::kExpiryEntries)) return fmt::format("expiry {} at {}", key, decoded->due_ms);
   const bool is_head = entry.key.starts_with(kv::kHeadEntries);
   std::string text = is_head ? "head " + key : fmt::format("scan {} at position {}", key, decoded->position);
   if (!is_value) return text;
   text += is_head ? fmt::format(": {}, version {}", described_value(value), decoded->version)
                   : fmt::format(": {}", kv::type_name(value.kind));
+  if (is_head && is_timed(value.kind)) text += fmt::format(", first field expires at {}", value.field_times().first_ms);
   return value.expire_at_ms != 0 ? fmt::format("{}, expires at {}", text, value.expire_at_ms) : text;
 }
 

@@ -68,7 +68,7 @@ std::string GroupTime::stamp(std::string payload) {
 
 bool GroupTime::wall_has_moved() {
   const kv::StateMachine& machine = applier_.machine();
-  return machine.table().totals().expiring > 0 &&
+  return machine.table().totals().has_expiries() &&
          std::abs(wall_ms() - now() - machine.table().wall_minus_log_ms()) > kv::kMaxWallDeviationMs;
 }
 

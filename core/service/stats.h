@@ -59,6 +59,7 @@ struct Stats {
   static constexpr size_t kMaxErrorPrefixes = 128;
   // Counters that other objects keep, as they were at the last CONFIG RESETSTAT.
   uint64_t expired_keys_at_reset = 0;
+  uint64_t expired_fields_at_reset = 0;
   uint64_t evicted_clients_at_reset = 0;
 };
 

@@ -78,7 +78,18 @@ class PieceWriter {
     return exists;
   }
 
+  Result<void> add_timed_fields(const Contents& part) {
+    for (size_t at = 0; at < part.deadlines.size(); ++at) {
+      const std::string_view name = part.words[2 * at], value = part.words[2 * at + 1];
+      TRY(part.deadlines[at] == 0
+              ? add("HSET", {name, value})
+              : add("HSETEX", {"PXAT", std::to_string(part.deadlines[at]), "FIELDS", "1", name, value}));
+    }
+    return {};
+  }
+
   Result<void> add_elements(const Contents& part) {
+    if (!part.deadlines.empty()) return add_timed_fields(part);
     constexpr std::string_view kOfType[] = {"APPEND", "HSET", "RPUSH", "SADD", "ZADD"};
     const std::string_view command = kOfType[static_cast<size_t>(part.type)];
     const auto& all = part.words;

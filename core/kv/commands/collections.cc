@@ -15,6 +15,15 @@ using namespace protocol;
 
 namespace {
 constexpr size_t kLeastFieldBytes = 6;  // in a reply
+
+// Visits the fields from a rank on, and then those before it. For a hash in which some ranks have expired fields.
+void visit_ring(const CollectionView& view, size_t rank, const CollectionView::Visitor& visitor) {
+  bool goes_on = true;
+  for (const auto& [begin, end] : {std::pair(rank, SIZE_MAX), std::pair(size_t{0}, rank)})
+    if (goes_on)
+      view.visit_ranks(begin, end, Direction::kForward, Viewed::kUntilWritten,
+                       [&](FieldView field) { return goes_on = visitor(field); });
+}
 }  // namespace
 
 bool may_grow(const Store& store, const CollectionView& view, std::string& out) {
@@ -32,7 +41,7 @@ bool is_short_name(std::string_view name, std::string& out) {
 }
 
 bool exceeds_reply(const Store& store, const CollectionView& view) {
-  return !store.keeps_old_rules() && view.bytes > store.tuning->reply_bytes &&
+  return !store.keeps_old_rules() && view.bytes > store.tuning->reply_bytes && view.size() == view.ranks() &&
          view.bytes > store.tuning->reply_bytes + view.size() * (bytes_of_element(0) - kLeastFieldBytes);
 }
 
@@ -40,6 +49,8 @@ void count_fields_of(Type type, Args args, Reading& reading, std::string& out) {
   const std::optional<StringValue> value = reading.string(args[1]);
   if (!value) return put_integer(out, 0);
   if (type_of(value->kind) != type) return put_error(out, kWrongType);
+  if (is_timed(value->kind) && (!is_large(value->kind) || value->due_ms() <= reading.now_ms))
+    return put_integer(out, static_cast<int64_t>(reading.collection(args[1], type).value_or(CollectionView()).size()));
   const uint64_t count = is_large(value->kind) ? CollectionHead::decode(value->bytes).sums.count
                                                : CollectionView(type, value->bytes).size();
   put_integer(out, static_cast<int64_t>(count));
@@ -84,7 +95,17 @@ void random_fields(Args args, Reading& reading, std::string& out, const FieldFor
   const auto view = collection_of(reading, args[1], form.type, out);
   if (!view) return;
   const size_t size = view->size();
-  if (args.size() == 2) return size == 0 ? put_null(out) : put_bulk(out, view->nth(mix(reading.pick) % size).name);
+  const bool has_expired = view->is_timed() && size < view->ranks();
+  const auto draw = [&](uint64_t pick) {
+    if (!has_expired) return view->nth(mix(pick) % size);
+    FieldView drawn;
+    visit_ring(*view, mix(pick) % view->ranks(), [&](FieldView field) {
+      drawn = field;
+      return false;
+    });
+    return drawn;
+  };
+  if (args.size() == 2) return size == 0 ? put_null(out) : put_bulk(out, draw(reading.pick).name);
 
   const auto wanted = static_cast<size_t>(std::abs(*count));
   const size_t returned = *count < 0 && size > 0 ? wanted : std::min(wanted, size);
@@ -97,9 +118,12 @@ void random_fields(Args args, Reading& reading, std::string& out, const FieldFor
     return bound.holds(out);
   };
   if (*count < 0) {
-    for (size_t i = 0; i < returned && put(view->nth(mix(reading.pick + i) % size));) ++i;
+    for (size_t i = 0; i < returned && put(draw(reading.pick + i));) ++i;
   } else if (returned == size) {
     view->visit(0, put);
+  } else if (has_expired) {
+    size_t left = returned;
+    visit_ring(*view, mix(reading.pick) % view->ranks(), [&](FieldView field) { return left-- > 0 && put(field); });
   } else {
     for (const size_t rank : distinct_ranks(returned, size, reading.pick, reading.store.meter))
       if (!put(view->nth(rank))) break;
@@ -121,7 +145,7 @@ void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm&
   ScanOptions options;
   if (form.put_value != nullptr && !reading.store.keeps_old_rules())
     options.names_option = form.type == Type::kHash ? "novalues" : "noscores";
-  if (view->size() > 0) {  // Redis does not look at the options for a missing key
+  if (view->ranks() > 0) {  // Redis does not look at the options for a missing key
     if (const auto wrong = parse_scan_options(args.subspan(3), options)) return put_error(out, *wrong);
     if (options.type) return put_error(out, kSyntaxError);
   }

@@ -117,16 +117,26 @@ void get_and_delete_fields(Args args, Store& store, std::string& out) {
   if (!found.empty()) store.notify_removal(EventClass::kHash, "hdel", args[1]);
 }
 
+// Keeps the deadline of the field, whose present value is `old`.
+void replace_value(Args args, Store& store, const CollectionView& hash, std::optional<std::string_view> old,
+                   std::string_view value) {
+  if (old && hash.is_timed())
+    store.set_timed_field(args[1], args[2], value, hash.deadline_of(args[2]));
+  else
+    store.set_field(args[1], Type::kHash, args[2], value);
+}
+
 void add_to_field(Args args, Store& store, std::string& out) {
   const std::optional<int64_t> amount = parse_integer(args[3]);
   if (!amount) return put_error(out, kNotAnInteger);
   const auto hash = hash_to_write(args, store, out);
   if (!hash) return;
-  const std::optional<int64_t> number = parse_integer(hash->find(args[2]).value_or("0"));
+  const std::optional<std::string_view> old = hash->find(args[2]);
+  const std::optional<int64_t> number = parse_integer(old.value_or("0"));
   if (!number) return put_error(out, "ERR hash value is not an integer");
   int64_t sum = 0;
   if (__builtin_add_overflow(*number, *amount, &sum)) return put_error(out, kOverflow);
-  store.set_field(args[1], Type::kHash, args[2], std::to_string(sum));
+  replace_value(args, store, *hash, old, std::to_string(sum));
   store.notify(EventClass::kHash, "hincrby", args[1]);
   put_integer(out, sum);
 }
@@ -137,11 +147,12 @@ void add_decimal_to_field(Args args, Store& store, std::string& out) {
   if (!is_finite(*amount)) return put_error(out, "ERR value is NaN or Infinity");
   const auto hash = hash_to_write(args, store, out);
   if (!hash) return;
-  const std::optional<Decimal> number = parse_decimal(hash->find(args[2]).value_or("0"));
+  const std::optional<std::string_view> old = hash->find(args[2]);
+  const std::optional<Decimal> number = parse_decimal(old.value_or("0"));
   if (!number) return put_error(out, "ERR hash value is not a float");
   const std::optional<std::string> sum = sum_as_text(*number, *amount);
   if (!sum) return put_error(out, kNotFinite);
-  store.set_field(args[1], Type::kHash, args[2], *sum);
+  replace_value(args, store, *hash, old, *sum);
   store.notify(EventClass::kHash, "hincrbyfloat", args[1]);
   put_bulk(out, *sum);
 }

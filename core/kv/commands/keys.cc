@@ -25,18 +25,11 @@ void type_of_key(Args args, Reading& reading, std::string& out) {
   put_simple(out, head ? type_name(head->kind) : "none");
 }
 
-enum class TimeForm : uint8_t { kLeftSeconds, kLeftMs, kAtSeconds, kAtMs };
-
 template <TimeForm form>
 void time_to_live(Args args, Reading& reading, std::string& out) {
   auto value = reading.head(args[1]);
   if (!value) return put_integer(out, -2);
-  if (value->expire_at_ms == 0) return put_integer(out, -1);
-  bool absolute = form == TimeForm::kAtSeconds || form == TimeForm::kAtMs;
-  int64_t ms = absolute ? value->expire_at_ms + reading.store.wall_minus_log_ms()
-                        : std::max<int64_t>(value->expire_at_ms - reading.now_ms, 0);
-  bool whole_ms = form == TimeForm::kLeftMs || form == TimeForm::kAtMs;
-  put_integer(out, whole_ms ? ms : ms / 1000 + (ms % 1000 >= 500));
+  put_integer(out, shown_expiry(value->expire_at_ms, form, reading));
 }
 
 void memory_usage(Args args, Reading& reading, std::string& out) {
@@ -52,52 +45,6 @@ void memory_usage(Args args, Reading& reading, std::string& out) {
   put_integer(out, static_cast<int64_t>(bytes_of(args[2].size(), value->size)));
 }
 
-struct ExpireConditions {
-  bool if_none = false;     // NX: the key has no expiry
-  bool if_some = false;     // XX: the key has an expiry
-  bool if_later = false;    // GT: the new expiry is later
-  bool if_earlier = false;  // LT: the new expiry is earlier
-
-  // Whether the expiry may change from `current` to `wanted`. `current` 0 means never, which is later than any time.
-  bool allow(int64_t current, int64_t wanted) const {
-    if (if_none && current != 0) return false;
-    if (if_some && current == 0) return false;
-    if (if_later && (current == 0 || wanted <= current)) return false;
-    return !(if_earlier && current != 0 && wanted >= current);
-  }
-};
-
-bool parse_conditions(Args words, ExpireConditions& c, std::string& out) {
-  for (std::string_view word : words) {
-    if (equals_ignoring_case(word, "nx")) {
-      c.if_none = true;
-    } else if (equals_ignoring_case(word, "xx")) {
-      c.if_some = true;
-    } else if (equals_ignoring_case(word, "gt")) {
-      c.if_later = true;
-    } else if (equals_ignoring_case(word, "lt")) {
-      c.if_earlier = true;
-    } else {
-      out += "-ERR Unsupported option ";
-      for (char ch : word) {
-        if (ch == '\0') break;
-        out += ch == '\r' || ch == '\n' ? ' ' : ch;
-      }
-      out += "\r\n";
-      return false;
-    }
-  }
-  if (c.if_none && (c.if_some || c.if_later || c.if_earlier)) {
-    put_error(out, "ERR NX and XX, GT or LT options at the same time are not compatible");
-    return false;
-  }
-  if (c.if_later && c.if_earlier) {
-    put_error(out, "ERR GT and LT options at the same time are not compatible");
-    return false;
-  }
-  return true;
-}
-
 // Implements EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT. A time in the past deletes the key.
 template <Unit unit, bool absolute>
 void expire(Args args, Store& store, std::string& out) {
@@ -110,7 +57,7 @@ void expire(Args args, Store& store, std::string& out) {
   auto value = store.head(args[1]);
   if (!value || !conditions.allow(value->expire_at_ms, deadline)) return put_integer(out, 0);
   if (deadline <= store.log_time_ms()) {
-    store.erase_and_notify(args[1]);
+    store.expire_now(args[1]);
   } else {
     store.set_expiry(args[1], deadline);
     store.notify(EventClass::kGeneric, "expire", args[1]);

@@ -9,6 +9,7 @@ namespace mneme::kv {
 [[nodiscard]] std::span<const CommandSpec> bit_commands();
 [[nodiscard]] std::span<const CommandSpec> database_commands();
 [[nodiscard]] std::span<const CommandSpec> dump_commands();
+[[nodiscard]] std::span<const CommandSpec> field_expiry_commands();
 [[nodiscard]] std::span<const CommandSpec> function_commands();
 [[nodiscard]] std::span<const CommandSpec> geo_commands();
 [[nodiscard]] std::span<const CommandSpec> hash_commands();

@@ -100,7 +100,7 @@ std::optional<int64_t> positive_deadline(std::string_view text, Unit unit, bool 
 // Sets a value that expires at `deadline_ms`. If that time has passed already, the key is deleted instead.
 void put_until(Store& store, std::string_view key, std::string_view bytes, int64_t deadline_ms) {
   if (deadline_ms <= store.log_time_ms()) {
-    store.erase_and_notify(key);
+    store.expire_now(key);
   } else {
     set_and_notify(store, key, {Kind::kString, bytes, deadline_ms});
     store.notify(EventClass::kGeneric, "expire", key);
@@ -234,7 +234,7 @@ void get_and_expire(Args args, Store& store, std::string& out) {
     if (!deadline) return;
     if (!put_string(out, store, *value)) return;
     if (*deadline <= store.log_time_ms()) {
-      store.erase_and_notify(args[1]);
+      store.expire_now(args[1]);
     } else {
       store.set_expiry(args[1], *deadline);
       store.notify(EventClass::kGeneric, "expire", args[1]);

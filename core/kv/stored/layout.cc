@@ -3,6 +3,7 @@
 #include <bit>
 
 #include "core/base/limits.h"
+#include "core/kv/table/deadlines.h"
 #include "core/kv/table/totals.h"
 
 namespace mneme::kv {
@@ -68,7 +69,7 @@ std::optional<KeyEntry> decode_entry_key(std::string_view entry_key) {
   const auto type = static_cast<char>(in.u8());
   if (type != kHeadEntries[0] && type != kScanEntries[0] && type != kExpiryEntries[0]) return std::nullopt;
   KeyEntry decoded;
-  if (type == kExpiryEntries[0]) decoded.value.expire_at_ms = std::byteswap(in.i64());
+  if (type == kExpiryEntries[0]) decoded.due_ms = std::byteswap(in.i64());
   decoded.space = read_space(in);
   if (type == kScanEntries[0]) decoded.position = std::byteswap(in.u32());
   decoded.key = as_text(in.raw(in.remaining()));
@@ -77,8 +78,12 @@ std::optional<KeyEntry> decode_entry_key(std::string_view entry_key) {
 
 bool is_valid(const Value& value) {
   if (value.kind == Kind::kLargeString)
-    return value.bytes.size() == sizeof(CollectionHead) &&
+    return value.bytes.size() == CollectionHead::kStringBytes &&
            CollectionHead::decode(value.bytes).length - 1 < limits::kMaxStringBytes;
+  if (value.kind == Kind::kLargeTimedHash)
+    return value.bytes.size() == sizeof(CollectionHead) && CollectionHead::decode(value.bytes).deadlines.count > 0 &&
+           value.field_times().first_ms > 0;
+  if (value.kind == Kind::kPackedTimedHash && !PackedHash::is_valid(value)) return false;
   if (is_large(value.kind)) return value.bytes.size() == CollectionHead::kBytes;
   return value.bytes.size() <= limits::kMaxValueBytes;
 }
@@ -132,7 +137,7 @@ void put_head_entry(storage::MemoryRunBuilder& out, Space space, std::string_vie
 void put_scan_entry(storage::MemoryRunBuilder& out, Space space, std::string_view key, uint64_t key_hash,
                     const Value& value) {
   out.add({kScanEntries, SpaceBytes(space), BigEndian(scan_position(key_hash)), key},
-          {ValuePrefix(value, std::nullopt)});
+          {ValuePrefix({.kind = value.kind, .expire_at_ms = value.end_ms()}, std::nullopt)});
 }
 
 void erase_key_entries(storage::MemoryRunBuilder& out, Space space, std::string_view key, uint64_t key_hash) {
@@ -140,8 +145,10 @@ void erase_key_entries(storage::MemoryRunBuilder& out, Space space, std::string_
   out.add({kScanEntries, SpaceBytes(space), BigEndian(scan_position(key_hash)), key}, {}, EntryKind::kTombstone);
 }
 
-void put_expiry_entry(storage::MemoryRunBuilder& out, Space space, int64_t expire_at_ms, std::string_view key) {
-  out.add({kExpiryEntries, BigEndian(expire_at_ms), SpaceBytes(space), key}, {});
+void put_expiry_entry(storage::MemoryRunBuilder& out, Space space, std::string_view key, const Value& value) {
+  std::string end;
+  if (value.end_ms() != value.due_ms()) storage::append_varint(end, static_cast<uint64_t>(value.end_ms()));
+  out.add({kExpiryEntries, BigEndian(value.due_ms()), SpaceBytes(space), key}, {end});
 }
 
 void erase_expiry_entry(storage::MemoryRunBuilder& out, Space space, int64_t expire_at_ms, std::string_view key) {
@@ -164,8 +171,14 @@ std::optional<KeyEntry> decode_key_entry(const storage::Entry& entry) {
   std::optional<KeyEntry> found = decode_entry_key(entry.key);
   if (!found) return std::nullopt;
   KeyEntry& decoded = *found;
-  if (entry.key[0] == kExpiryEntries[0]) return decoded.value.expire_at_ms > 0 ? found : std::nullopt;
   std::string_view rest = entry.value;
+  if (entry.key[0] == kExpiryEntries[0]) {
+    auto end_ms = static_cast<uint64_t>(decoded.due_ms);
+    if (decoded.due_ms <= 0 || (!rest.empty() && !storage::take_varint(rest, end_ms)) || end_ms > INT64_MAX)
+      return std::nullopt;
+    decoded.value.expire_at_ms = static_cast<int64_t>(end_ms);
+    return found;
+  }
   uint64_t kind = 0;
   uint64_t expiry = 0;
   if (!storage::take_varint(rest, kind) || !storage::take_varint(rest, expiry) ||

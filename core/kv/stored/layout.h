@@ -9,7 +9,10 @@
 //   map      'm'                                         shard::Map::encode()
 //   scan     'p' space, scan position u32, key           kind u8, expiry varint
 //   session  's' id u64                                  SessionTable::encode()
-//   expiry   'x' expiry u64, space, key                  empty; only for keys that expire
+//   expiry   'x' expiry u64, space, key                  empty; or the end as a varint, if it differs
+//
+// Only keys that expire, or whose fields do, have an expiry entry; its key has Value::due_ms(). A scan entry has
+// Value::end_ms() as its expiry.
 //
 // A large value gets a new Generation when it is made. Deleting it writes one prefix tombstone, which ends with the
 // generation, and compaction then drops its elements or pages.
@@ -84,7 +87,7 @@ void put_scan_entry(storage::MemoryRunBuilder& out, Space space, std::string_vie
                     const Value& value);
 void erase_key_entries(storage::MemoryRunBuilder& out, Space space, std::string_view key,
                        uint64_t key_hash);  // head and scan
-void put_expiry_entry(storage::MemoryRunBuilder& out, Space space, int64_t expire_at_ms, std::string_view key);
+void put_expiry_entry(storage::MemoryRunBuilder& out, Space space, std::string_view key, const Value& value);
 void erase_expiry_entry(storage::MemoryRunBuilder& out, Space space, int64_t expire_at_ms, std::string_view key);
 // Without a value, removes the element.
 void put_element(storage::MemoryRunBuilder& out, Space space, uint16_t slot, Generation generation,
@@ -94,7 +97,8 @@ void erase_elements(storage::MemoryRunBuilder& out, uint16_t slot, Generation ge
 // A head, scan or expiry entry. The views are into the entry.
 struct KeyEntry {
   std::string_view key;
-  Value value;            // a scan entry has no bytes, an expiry entry only the expiry
+  Value value;            // scan and expiry entries have no bytes, and the key's end as its expiry
+  int64_t due_ms = 0;     // of an expiry entry
   uint64_t version = 0;   // of a head entry
   uint32_t position = 0;  // of a scan entry
   Space space = 0;

@@ -35,7 +35,7 @@ Listing::Visitor without_expired(Listing& listing, const Listing::Visitor& visit
   return [&listing, &visitor](const KeyEntry& entry) {
     listing.work += work_of_listing_key(entry.key.size() + entry.value.bytes.size());
     if (listing.work > listing.most_work) return false;
-    return (entry.value.expire_at_ms != 0 && entry.value.expire_at_ms <= listing.log_time_ms) || visitor(entry);
+    return (entry.value.end_ms() != 0 && entry.value.end_ms() <= listing.log_time_ms) || visitor(entry);
   };
 }
 
@@ -71,11 +71,15 @@ uint64_t Listing::count(std::optional<uint16_t> slot) {
   uint64_t expired = 0;
   if (first_expiry_ms > now_ms) return keys;
   list_entries(*this, kExpiryEntries, expiry_key(0, first_expiry_ms, {}), [&](const KeyEntry& entry) {
-    if (entry.value.expire_at_ms > log_time_ms) {
-      note(entry);
+    if (entry.due_ms > log_time_ms) {
+      expiry_due |= entry.due_ms <= now_ms;
       return false;
     }
     work += work_of_listing_key(entry.key.size());
+    if (entry.value.expire_at_ms == 0 || entry.value.expire_at_ms > log_time_ms) {  // only some fields have expired
+      note(entry);
+      return true;
+    }
     if (entry.space == space && (!slot || slot_of(entry.key) == *slot)) ++expired;
     return true;
   });

@@ -51,7 +51,7 @@ struct Listing {
   bool matches(std::string_view pattern, std::string_view key, GlobBudget& glob);
   // Sets expiry_due if the key expires by now_ms. For each key that a reply shows.
   void note(const KeyEntry& entry) {
-    if (entry.value.expire_at_ms != 0 && entry.value.expire_at_ms <= now_ms) expiry_due = true;
+    if (entry.value.end_ms() != 0 && entry.value.end_ms() <= now_ms) expiry_due = true;
   }
 };
 

@@ -15,7 +15,7 @@ std::unexpected<Error> damaged_manifest(std::string_view what) {
   return fail(ErrorCode::kCorrupt, fmt::format("checkpoint is damaged: {}", what));
 }
 
-void encode_totals(const SlotTotals& of_slot, std::string& payload) {
+void encode_totals(const SlotTotals& of_slot, uint32_t version, std::string& payload) {
   const auto& [database, slot, totals] = of_slot;
   Writer out(payload);
   out.u8(database);
@@ -25,6 +25,7 @@ void encode_totals(const SlotTotals& of_slot, std::string& payload) {
        {totals.keys, totals.bytes, totals.entry_bytes, totals.expiring, static_cast<uint64_t>(totals.expiry_sum),
         static_cast<uint64_t>(totals.expiry_sum >> 64)})
     storage::append_varint(payload, number);
+  if (version >= kManifestVersionWithPages) storage::append_varint(payload, totals.timed);
 }
 
 uint64_t read_varint(Reader& in) {
@@ -64,7 +65,7 @@ Result<void> decode_head(Reader& in, uint32_t version, Summary& summary) {
   return {};
 }
 
-Result<void> decode_totals(Reader& in, Summary& summary) {
+Result<void> decode_totals(Reader& in, uint32_t version, Summary& summary) {
   uint64_t keys = 0;
   for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) {
     const uint8_t database = in.u8();
@@ -74,6 +75,7 @@ Result<void> decode_totals(Reader& in, Summary& summary) {
       *number = read_varint(in);
     totals.expiry_sum = read_varint(in);
     totals.expiry_sum |= static_cast<unsigned __int128>(read_varint(in)) << 64;
+    if (version >= kManifestVersionWithPages) totals.timed = read_varint(in);
     const bool ascending =
         summary.slot_totals.empty() ||
         std::pair(summary.slot_totals.back().database, summary.slot_totals.back().slot) < std::pair(database, slot);
@@ -195,7 +197,7 @@ std::string encode_manifest(const Summary& summary, const std::vector<storage::R
   out.u64(summary.entry_bytes);
   out.u64(summary.longest.value);
   out.u32(static_cast<uint32_t>(summary.slot_totals.size()));
-  for (const SlotTotals& totals : summary.slot_totals) encode_totals(totals, payload);
+  for (const SlotTotals& totals : summary.slot_totals) encode_totals(totals, manifest_version_of(summary), payload);
   out.u32(static_cast<uint32_t>(runs.size()));
   for (const storage::RunInfo& run : runs) {
     out.blob(run.from);
@@ -243,7 +245,7 @@ Result<Manifest> decode_manifest(std::string_view bytes) {
     summary.first_expiry_ms = in.i64();
     summary.entry_bytes = in.u64();
     summary.longest.entry = summary.longest.value = in.u64();
-    TRY(decode_totals(in, summary));
+    TRY(decode_totals(in, manifest.version, summary));
     TRY(decode_runs(in, manifest.runs));
     if (manifest.version >= kManifestVersionWithPages) TRY(decode_time_and_moves(in, summary));
     if (!in.at_end()) TRY(decode_tail(in, summary));

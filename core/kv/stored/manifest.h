@@ -27,7 +27,8 @@
 //   from here on only from version 5 on:
 //          6x 8  owner, version base, generations, first expiry, entry bytes, longest value (summary.h)
 //             4  number of totals. Each: database u8, slot u16, digest u64; then as varints keys, bytes,
-//                entry bytes, expiring keys, and the lower and upper 64 bits of the sum of their expiries
+//                entry bytes, expiring keys, and the lower and upper 64 bits of the sum of their expiries; in
+//                version 6 also the number of timed hashes
 //             4  number of runs, newest first. Each: its first key with a 4-byte length, and the number of its
 //                files u32. Each file: group, number, identity, bytes and hash, 8 bytes each
 //   only in version 6, which is written if the runs may have pages or if this is not 0:

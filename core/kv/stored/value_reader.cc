@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "core/kv/table/deadlines.h"
 #include "core/kv/table/field.h"
 
 namespace mneme::kv {
@@ -29,8 +30,10 @@ struct ValueReader::Walk {
 Result<PageDirectory> ValueReader::read_directory(const storage::Layers& layers) {
   const auto parts = TRY(parts_.read(layers, PageKey(head_.generation, space_, 0).view(), 1));
   std::optional<PageDirectory> directory = PageDirectory::decode(parts[0]);
-  if (!directory || directory->roots.size() != trees_of(type_) ||
-      std::ranges::any_of(directory->roots, [this](const PageLink& root) { return root.sums != head_.sums; }))
+  const bool is_timed_hash = head_.deadlines.count > 0;
+  if (!directory || directory->roots.size() != (type_ == Type::kSortedSet || is_timed_hash ? 2 : 1) ||
+      directory->roots.front().sums != head_.sums ||
+      directory->roots.back().sums != (is_timed_hash ? head_.deadlines : head_.sums))
     return fail(ErrorCode::kInvalid, "the pages of a large value do not match its head");
   return std::move(*directory);
 }
@@ -88,6 +91,27 @@ Result<void> ValueReader::visit(const storage::Layers& layers, storage::Pace& pa
   const PageDirectory directory = TRY(read_directory(layers));
   Walk state{layers, pace, visitor};
   return walk(state, directory.roots[0]);
+}
+
+Result<int64_t> ValueReader::find_deadline(const storage::Layers& layers, std::string_view name) {
+  const FieldKey key = DeadlineItems::key_of_item(DeadlineItems(name, 0).by_name());
+  if (!keys_of_page_ || key < keys_of_page_->first.view() || key >= keys_of_page_->second.view()) {
+    keys_of_page_.reset();
+    std::pair<OwnedFieldKey, OwnedFieldKey> keys{{}, {UINT64_MAX}};
+    for (PageLink link = TRY(read_directory(layers)).roots.back();
+         TRY(read_page(layers, link)) != nullptr && link.height > 0;) {
+      const auto bound_at = [&](size_t at) { return FieldKey::decode(page_.elements[at].name); };
+      size_t next = 1;
+      while (next < page_.children.size() && bound_at(next) <= key) ++next;
+      if (next > 1) keys.first = OwnedFieldKey::of(bound_at(next - 1));
+      if (next < page_.children.size()) keys.second = OwnedFieldKey::of(bound_at(next));
+      link = page_.children[next - 1];
+    }
+    keys_of_page_ = std::move(keys);
+  }
+  const auto item = std::ranges::lower_bound(page_.elements, key, {}, DeadlineItems::key_of_item);
+  return item != page_.elements.end() && DeadlineItems::key_of_item(*item) == key ? DeadlineItems::time_of(item->value)
+                                                                                  : 0;
 }
 
 Result<std::string> ValueReader::read_string(const storage::Layers& layers, storage::Pace& pace) {

@@ -22,11 +22,12 @@ struct Sums {
 
 uint64_t scan_hash(const KeyEntry& entry, uint32_t position) {
   return fold(fold(fold(hash_of_key(entry.key) + entry.space, position), static_cast<uint64_t>(entry.value.kind)),
-              static_cast<uint64_t>(entry.value.expire_at_ms));
+              static_cast<uint64_t>(entry.value.end_ms()));
 }
 
-uint64_t expiry_hash(const KeyEntry& entry) {
-  return fold(hash_of_key(entry.key) + entry.space, static_cast<uint64_t>(entry.value.expire_at_ms));
+uint64_t expiry_hash(const KeyEntry& entry, int64_t due_ms) {
+  return fold(fold(hash_of_key(entry.key) + entry.space, static_cast<uint64_t>(due_ms)),
+              static_cast<uint64_t>(entry.value.end_ms()));
 }
 
 uint64_t collection_hash(std::string_view prefix, ElementSums sums) {
@@ -107,9 +108,9 @@ Result<void> verify_entries(const storage::Layers& layers, const Ownership& owne
     const HashedKey key(entry.key);
     const Value& value = entry.value;
     found[{entry.space, key.slot}] +=
-        totals_of(key.key.size(), key.hash, content_of(value.kind, value.bytes), value.expire_at_ms);
+        totals_of(key.key.size(), key.hash, value.kind, content_of(value.kind, value.bytes), value.expire_at_ms);
     expected.scan += scan_hash(entry, scan_position(key.hash));
-    if (value.expire_at_ms != 0) expected.expiries += expiry_hash(entry);
+    if (value.due_ms() != 0) expected.expiries += expiry_hash(entry, value.due_ms());
     if (!is_large(value.kind)) return;
     const CollectionHead head = CollectionHead::decode(value.bytes);
     if (!head.generation.is_paged()) {
@@ -130,7 +131,7 @@ Result<void> verify_entries(const storage::Layers& layers, const Ownership& owne
 
   Sums sums{.collections = TRY(sum_of_elements(layers, ownership, pace))};
   TRY(for_each(kScanEntries, [&](const KeyEntry& entry) { sums.scan += scan_hash(entry, entry.position); }));
-  TRY(for_each(kExpiryEntries, [&](const KeyEntry& entry) { sums.expiries += expiry_hash(entry); }));
+  TRY(for_each(kExpiryEntries, [&](const KeyEntry& entry) { sums.expiries += expiry_hash(entry, entry.due_ms); }));
   if (sums.scan != expected.scan) return fail(ErrorCode::kInvalid, "the index for SCAN does not match the keys");
   if (sums.expiries != expected.expiries)
     return fail(ErrorCode::kInvalid, "the index of expiries does not match the keys");

@@ -21,7 +21,7 @@ void Changes::note(const Record* old, Record& record, Space space, uint64_t key_
   const bool existed = old != nullptr && !old->is_absent();
   const uint32_t bytes = bytes_of_change(record);
   changes_.push_back(
-      {&record, space, key_hash, bytes, 0, existed ? old->expire_at_ms() : 0, existed ? old->kind() : Kind(), existed});
+      {&record, space, key_hash, bytes, 0, existed ? old->due_ms() : 0, existed ? old->kind() : Kind(), existed});
   record.change = static_cast<uint32_t>(changes_.size());
   bytes_ += bytes;
 }
@@ -63,17 +63,16 @@ void Changes::truncate_entries(size_t count) {
 void Changes::encode(const Change& change, storage::MemoryRunBuilder& out) {
   const Record& record = *change.record;
   const std::string_view key = record.key();
-  const int64_t expire_at_ms = record.expire_at_ms();
-  if (change.expired_at_ms != expire_at_ms) {
-    if (change.expired_at_ms != 0) erase_expiry_entry(out, change.space, change.expired_at_ms, key);
-    if (expire_at_ms != 0) put_expiry_entry(out, change.space, expire_at_ms, key);
-  }
+  const int64_t due_ms = record.due_ms();
+  const bool has_other_times = change.due_ms != due_ms || is_timed(change.kind) || is_timed(record.kind());
+  if (change.due_ms != due_ms && change.due_ms != 0) erase_expiry_entry(out, change.space, change.due_ms, key);
+  if (has_other_times && due_ms != 0) put_expiry_entry(out, change.space, key, record.value());
   if (record.is_absent()) {
     if (change.existed) erase_key_entries(out, change.space, key, change.key_hash);
     return;
   }
   put_head_entry(out, change.space, key, record.value(), record.version());
-  if (!change.existed || change.kind != record.kind() || change.expired_at_ms != expire_at_ms)
+  if (!change.existed || change.kind != record.kind() || has_other_times)
     put_scan_entry(out, change.space, key, change.key_hash, record.value());
 }
 

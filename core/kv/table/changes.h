@@ -66,7 +66,7 @@ class Changes {
     uint32_t bytes;  // its share of bytes_
     uint32_t step;
     // What the runs say of the key:
-    int64_t expired_at_ms;
+    int64_t due_ms;
     Kind kind;
     bool existed;
   };

@@ -31,9 +31,11 @@ class CollectionWriter {
         pager_(pager),
         journal_(journal) {}
 
-  // Store describes these four.
+  // Store describes these five.
   bool set_field(const HashedKey& key, Type type, std::string_view name, std::string_view value);
   bool erase_field(const HashedKey& key, std::string_view name);
+  void set_timed_field(const HashedKey& key, std::string_view name, std::optional<std::string_view> value,
+                       int64_t deadline_ms);
   void fill(const HashedKey& key, Type type, size_t count, const std::function<FieldView(size_t)>& field);
   bool erase_ranks(const HashedKey& key, size_t begin, size_t end);
 
@@ -50,6 +52,20 @@ class CollectionWriter {
   bool change_field(const HashedKey& key, Record& record, std::string_view name, std::optional<std::string_view> value);
 
  private:
+  // What becomes of a field of a hash.
+  struct TimedChange {
+    std::string_view name;
+    std::optional<std::string_view> value;  // nothing: it is removed, unless it keeps its value
+    int64_t deadline_ms = 0;
+    bool keeps_value = false;
+  };
+  bool change_timed(const HashedKey& key, Record* old, const TimedChange& change);
+  bool change_packed_timed(const HashedKey& key, Record* old, const TimedChange& change);
+  bool change_large_timed(const HashedKey& key, Record& record, const TimedChange& change, int64_t old_deadline_ms);
+  void exchange_deadline_item(Fields& fields, FieldView item, bool is_added);
+  enum class Effect : uint8_t { kNone, kReplaced, kCounted };
+  Effect exchange_field(const HashedKey& key, Fields& fields, CollectionHead& head, std::string_view name,
+                        std::optional<std::string_view> value);
   void write(const HashedKey& key, Record* old, const Value& value);
   bool erase(const HashedKey& key);
   bool change_packed(const HashedKey& key, Record* old, Type type, std::string_view name,

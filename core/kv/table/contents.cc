@@ -11,8 +11,9 @@ namespace {
 // Flattened, because every write comes here and GCC would not inline totals_of().
 [[gnu::flatten]] Totals change_of_totals(uint64_t hash, const Record* old, const Record* record) {
   Totals change;
-  if (is_key(old)) change -= totals_of(old->key().size(), hash, old->content(), old->expire_at_ms());
-  if (is_key(record)) change += totals_of(record->key().size(), hash, record->content(), record->expire_at_ms());
+  if (is_key(old)) change -= totals_of(old->key().size(), hash, old->kind(), old->content(), old->expire_at_ms());
+  if (is_key(record))
+    change += totals_of(record->key().size(), hash, record->kind(), record->content(), record->expire_at_ms());
   return change;
 }
 
@@ -24,8 +25,8 @@ void TableContents::exchange(Space space, uint16_t slot_number, uint64_t hash, c
   keys.add_resident(slot, static_cast<int64_t>(change.keys));
   if (generation_of(old) != generation_of(record))
     keys.note_generation(space, slot_number, generation_of(old), generation_of(record));
-  const int64_t old_expiry = old != nullptr ? old->expire_at_ms() : 0;
-  if (const int64_t expiry = record != nullptr ? record->expire_at_ms() : 0; expiry != old_expiry) {
+  const int64_t old_expiry = old != nullptr ? old->due_ms() : 0;
+  if (const int64_t expiry = record != nullptr ? record->due_ms() : 0; expiry != old_expiry) {
     if (old_expiry != 0) expiries.remove(old_expiry, space, old->key());
     if (expiry != 0) expiries.add(expiry, space, record->key());
   }
@@ -75,7 +76,7 @@ void TableContents::restore(std::shared_ptr<const Summary> summary, std::shared_
   keys.spaces = summary->spaces;
   for (const SlotTotals& one : summary->slot_totals) keys.add(keys.spaces[one.database], one.slot, one.totals);
   for (const MovedValue& value : summary->moved) keys.note_generation(value.space, value.slot, {}, value.generation);
-  if (keys.totals().expiring > 0) expiries.horizon = ExpiryWindow::Item{summary->first_expiry_ms};
+  if (keys.totals().has_expiries()) expiries.horizon = ExpiryWindow::Item{summary->first_expiry_ms};
   runs.restore(std::move(summary), std::move(files));
 }
 
@@ -93,14 +94,15 @@ void TableContents::split(uint16_t at, TableContents& to) {
 
 void TableContents::import(std::string_view text, const Value& value) {
   const HashedKey key(text);
-  const Totals totals = totals_of(text.size(), key.hash, content_of(value.kind, value.bytes), value.expire_at_ms);
+  const Totals totals =
+      totals_of(text.size(), key.hash, value.kind, content_of(value.kind, value.bytes), value.expire_at_ms);
   keys.add(key.space, key.slot, totals);
   note_value(value.bytes.size());
   // Replicas convert checkpoints of different indexes. With version 0, WATCH has the same outcome on all of them.
   put_head_entry(entries(), key.space, text, value, 0);
   put_scan_entry(entries(), key.space, text, key.hash, value);
   if (value.expire_at_ms != 0) {
-    put_expiry_entry(entries(), key.space, value.expire_at_ms, text);
+    put_expiry_entry(entries(), key.space, text, value);
     expiries.add(value.expire_at_ms, key.space, text);
     expiries.trim(cache_->tuning().expiry_window);
   }

@@ -1,4 +1,5 @@
-// The keys of a table that expire next, ordered by expiry, space and key.
+// The keys of a table that expire next, ordered by expiry, space and key. For a timed hash, the expiry is
+// Value::due_ms().
 //
 // The window has exactly the keys before its horizon. All later ones are found in the expiry entries of the runs
 // (core/kv/stored/layout.h) when the window is empty and log time reaches the horizon. So its memory is bounded, and

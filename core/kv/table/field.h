@@ -61,9 +61,9 @@ struct OwnedFieldKey {
   FieldKey view() const { return {number, name}; }
 };
 
-// Every large value has a tree that finds fields by name. A sorted set has a second one, by score.
+// Every large value has a tree that finds fields by name. A sorted set has a second one, by score; so has a
+// timed hash, for its deadlines (deadlines.h).
 enum class Order : uint8_t { kByName, kByValue };
-constexpr size_t trees_of(Type type) { return type == Type::kSortedSet ? 2 : 1; }
 constexpr Order order_of_ranks(Type type) { return type == Type::kSortedSet ? Order::kByValue : Order::kByName; }
 
 // The first 8 bytes, as a number that sorts as they do.

@@ -29,6 +29,8 @@ class FieldTree {
   TreePage root;
 
   size_t size() const { return root.count(); }
+  // The tree is empty, and has no page that the next save must drop.
+  bool is_unused() const { return size() == 0 && root.link.number == 0 && !root.inner; }
   // The searches end at a leaf or a gap, and mark the path as used.
   struct Place {
     TreePage* page = nullptr;

@@ -1,5 +1,6 @@
 #include "core/kv/table/fields.h"
 
+#include "core/kv/table/deadlines.h"
 #include "core/kv/table/prefetch.h"
 
 namespace mneme::kv {
@@ -89,10 +90,21 @@ void FieldsBuilder::add(FieldView field) {
   const Type type = fields_->type();
   Field* const made = Field::make(heap_, field.name, field.value);
   fields_->note_field(*made);
-  made->owners = static_cast<uint8_t>(trees_of(type));
+  const uint8_t trees = type == Type::kSortedSet ? 2 : 1;
+  made->owners = trees;
   by_name_.add({key_of(type, Order::kByName, field).number, made});
   if (type == Type::kSortedSet) by_value_.add({key_of(type, Order::kByValue, field).number, made});
-  heap_.resized(0, trees_of(type) * TreePage::kItemBytes);
+  heap_.resized(0, trees * TreePage::kItemBytes);
+}
+
+void FieldsBuilder::add_deadline(std::string_view name, int64_t deadline_ms) {
+  const DeadlineItems items(name, deadline_ms);
+  for (const FieldView item : {items.by_time(), items.by_name()}) {
+    Field* const made = Field::make(heap_, item.name, item.value);
+    fields_->note_field(*made);
+    by_value_.add({DeadlineItems::key_of_item(item).number, made});
+    heap_.resized(0, TreePage::kItemBytes);
+  }
 }
 
 void FieldsBuilder::fill(FieldTree& tree, ItemSorter& sorter, const std::function<void()>& step) {

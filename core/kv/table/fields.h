@@ -36,8 +36,8 @@ class Fields final : public Garbage, public UnsavedHook {
   const ElementSums& sums() const { return trees_[0].root.link.sums; }
   size_t size() const { return sums().count; }
   FieldTree& tree(Order order) { return trees_[static_cast<size_t>(order)]; }
-  std::span<FieldTree> trees() { return std::span(trees_).first(trees_of(type_)); }
-  std::span<const FieldTree> trees() const { return std::span(trees_).first(trees_of(type_)); }
+  std::span<FieldTree> trees() { return std::span(trees_).first(tree_count()); }
+  std::span<const FieldTree> trees() const { return std::span(trees_).first(tree_count()); }
   bool has_pages() const { return !trees().front().root.is_gap() || !trees().back().root.is_gap(); }  // in memory
 
   // Makes new Fields those of a stored value, with a gap for each tree.
@@ -67,6 +67,8 @@ class Fields final : public Garbage, public UnsavedHook {
   }
 
  private:
+  size_t tree_count() const { return type_ == Type::kSortedSet || !trees_[1].is_unused() ? 2 : 1; }
+
   Type type_;
   std::array<FieldTree, 2> trees_{FieldTree(ledger), FieldTree(ledger)};
 };
@@ -80,6 +82,7 @@ class FieldsBuilder {
   FieldsBuilder& operator=(const FieldsBuilder&) = delete;
 
   void add(FieldView field);  // with a new name
+  void add_deadline(std::string_view name, int64_t deadline_ms);
   // Calls step() once or twice for each field. That may suspend or throw.
   std::unique_ptr<Fields> finish(const std::function<void()>& step);
 

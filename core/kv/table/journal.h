@@ -53,6 +53,8 @@ class Journal {
   }
   // The caller has put `field` in the place of `old`, which the journal now owns. One of the two may be null.
   void add_field_step(Fields& fields, Fields::Replaced old, Field* field);
+  // The same for an item in the tree of deadlines.
+  void add_deadline_step(Fields& fields, Field* old, Field* item);
   // The caller has taken fields out of the tree by name, with FieldTree::exchange_range().
   struct Cut {
     OwnedFieldKey from;
@@ -94,7 +96,7 @@ class Journal {
  private:
   // One step of the running unit. The step owns what it has replaced.
   struct Step {
-    enum class What : uint8_t { kRecord, kField, kCut, kConversion, kDatabases };
+    enum class What : uint8_t { kRecord, kField, kDeadline, kCut, kConversion, kDatabases };
     What what = What::kRecord;
     bool had_key = false;  // between `old` and `record`
     uint8_t database = 0;

@@ -108,6 +108,10 @@ bool save_pages(Fields& fields, storage::MemoryRunBuilder& out, size_t most_byte
   PageSaver saver{ledger, {fields, out}, most_bytes};
   PageDirectory directory{.longest_field = fields.longest_field};
   for (FieldTree& tree : fields.trees()) {
+    if (tree.size() == 0) {  // a hash has lost its last deadline
+      ledger.discard(std::exchange(tree.root, {}));
+      continue;
+    }
     if (!saver.save(tree, tree.root)) return false;
     directory.roots.push_back(tree.root.link);
   }
@@ -126,7 +130,8 @@ void copy_unsaved_pages(const Fields& fields, storage::MemoryRunBuilder& out) {
   PageOutput output(fields, out);
   PageDirectory directory{.last_page = fields.ledger.last_page, .longest_field = fields.longest_field};
   for (const FieldTree& tree : fields.trees())
-    directory.roots.push_back(copy_page(tree.root, directory.last_page, output));
+    if (const PageLink root = copy_page(tree.root, directory.last_page, output); tree.size() > 0)
+      directory.roots.push_back(root);
   for (const uint64_t page : fields.ledger.dropped) output.drop(page);
   output.put(0, 0, directory.encoded());
 }

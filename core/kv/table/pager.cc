@@ -15,10 +15,12 @@ uint64_t mean_bytes(const Fields& fields) { return fields.sums().bytes / fields.
 
 // Returns the ranks of the nominal page.
 RankSpan Pager::charge_page(const LargeValue& value, Order order, size_t rank) {
-  const size_t fields = std::max<size_t>(tuning_.nominal_page_bytes / mean_bytes(*value.fields), 1);
-  const size_t page = std::min(rank, value.fields->size() - 1) / fields;
+  const ElementSums& sums = value.fields->tree(order).root.link.sums;
+  if (sums.count == 0) return {};
+  const size_t fields = std::max<size_t>(tuning_.nominal_page_bytes / (sums.bytes / sums.count), 1);
+  const size_t page = std::min(rank, sums.count - 1) / fields;
   meter_.keep_pages(fold(id_of(value), 2 * page + static_cast<size_t>(order)),
-                    std::min<uint64_t>(tuning_.nominal_page_bytes, value.fields->sums().bytes));
+                    std::min<uint64_t>(tuning_.nominal_page_bytes, sums.bytes));
   return {page * fields, (page + 1) * fields};
 }
 
@@ -65,6 +67,11 @@ const Field* Pager::find(const LargeValue& value, std::string_view name) {
   const Field* field = find_counted(value, name, counts_lookup(*value.fields));
   if (field != nullptr) charge_if_long(value, *field);
   return field;
+}
+
+const Field* Pager::find_item(const LargeValue& value, FieldKey key) {
+  const FieldTree::Place place = leaf_for(value, Order::kByValue, key, counts_lookup(*value.fields));
+  return place.page != nullptr && place.page->has_at(place.at, key) ? place.page->items[place.at].field : nullptr;
 }
 
 size_t Pager::lower_bound(const LargeValue& value, Order order, FieldKey key) {
@@ -119,6 +126,11 @@ const Field& Pager::nth(const LargeValue& value, size_t rank) {
   hold(leaf);
   charge_lookup(value, order, rank, *leaf.items[place].field);
   return *leaf.items[place].field;
+}
+
+uint64_t Pager::number_at(const LargeValue& value, size_t rank) {
+  const TreePage& leaf = leaf_at(value, Order::kByValue, rank, {rank, rank + 1});
+  return leaf.items[rank].number;
 }
 
 void Pager::reach_inner_pages(const LargeValue& value, RankSpan ranks) {

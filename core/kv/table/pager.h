@@ -21,6 +21,9 @@ class Pager {
       : tuning_(tuning), meter_(meter), residency_(residency) {}
 
   const Field* find(const LargeValue& value, std::string_view name);  // null: there is none
+  const Field* find_item(const LargeValue& value, FieldKey key);      // the same in the tree by value
+  // The number in the key of an item in that tree. The meter does not count the leaf.
+  uint64_t number_at(const LargeValue& value, size_t rank);
   const Field& nth(const LargeValue& value, size_t rank);
   size_t lower_bound(const LargeValue& value, Order order, FieldKey key);
   // Calls fn(item) for the ranks until it returns false. Their end may exceed the size.
@@ -67,7 +70,7 @@ template <class Fn>
 void Pager::visit(const LargeValue& value, Order order, RankSpan ranks, Viewed viewed, Fn fn) {
   const bool forward = ranks.direction == Direction::kForward;
   const bool keeps = viewed == Viewed::kUntilWritten && value.fields->generation.is_paged();
-  ranks.end = std::min(ranks.end, value.fields->size());
+  ranks.end = std::min(ranks.end, value.fields->tree(order).size());
   RankSpan charged;
   for (size_t visited = 0; ranks.begin < ranks.end;) {
     size_t first = forward ? ranks.begin : ranks.end - 1;

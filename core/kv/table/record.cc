@@ -109,8 +109,8 @@ Content Record::content() const {
 }
 
 Head Record::head() const {
-  if (is_large(kind_)) return {kind_, collection().size(), expire_at_ms()};
-  return {kind_, partial_ ? content().size : value_size_, expire_at_ms()};
+  if (is_large(kind_)) return {kind_, collection().size(), expire_at_ms(), end_ms()};
+  return {kind_, partial_ ? content().size : value_size_, expire_at_ms(), end_ms()};
 }
 
 }  // namespace mneme::kv

@@ -40,6 +40,8 @@ class Record {
   // The rest is for records that are not absent.
   Kind kind() const { return kind_; }
   int64_t expire_at_ms() const { return expires_ ? behind_value<int64_t>(0) : 0; }
+  int64_t end_ms() const { return is_timed(kind_) ? value().end_ms() : expire_at_ms(); }  // see Value
+  int64_t due_ms() const { return is_timed(kind_) ? value().due_ms() : expire_at_ms(); }
   Value value() const { return {kind_, bytes(), expire_at_ms()}; }  // not of a partial record
   Head head() const;
   Content content() const;
@@ -99,7 +101,9 @@ inline Generation generation_of(const Record* record) {
   return is_key(record) && is_large(record->kind()) ? record->collection().generation : Generation();
 }
 inline bool is_live(const Record* record, const EntryClock& clock) {
-  return is_key(record) && (record->expire_at_ms() == 0 || record->expire_at_ms() > clock.log_time_ms());
+  if (!is_key(record)) return false;
+  const int64_t end_ms = record->end_ms();
+  return end_ms == 0 || end_ms > clock.log_time_ms();
 }
 
 }  // namespace mneme::kv

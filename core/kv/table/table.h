@@ -82,6 +82,8 @@ class Table final : public Store {
   std::optional<CollectionView> collection(std::string_view key, Type type) override;
   bool set_field(std::string_view key, Type type, std::string_view name, std::string_view value) override;
   bool erase_field(std::string_view key, std::string_view name) override;
+  void set_timed_field(std::string_view key, std::string_view name, std::optional<std::string_view> value,
+                       int64_t deadline_ms) override;
   void fill(std::string_view key, Type type, size_t count, const std::function<FieldView(size_t)>& field) override;
   bool erase_ranks(std::string_view key, size_t begin, size_t end) override;
 
@@ -90,8 +92,9 @@ class Table final : public Store {
   // Moves log time forward, never back. Writes until end_entry() get a version that stands for `index`.
   void begin_entry(LogIndex index, int64_t log_time_ms);
   void end_entry() { clock.end_entry(); }
-  // Removes up to `most` expired keys, those that expired first before others, ties by key, and commits that. Returns
-  // their number. Stops early after a miss, or if the expiry window is used up.
+  // Removes expired keys and fields, those that expired first before others, ties by key, and commits that. Adds them
+  // to `expired`. Returns the effort, which is up to `most`, and 1 for a key or a short field. Stops early after a
+  // miss, after the fields of one hash, or if the expiry window is used up.
   size_t sweep(size_t most);
 
   // Makes a flat collection paged.
@@ -133,6 +136,7 @@ class Table final : public Store {
  private:
   HashedKey hashed(std::string_view key) const { return HashedKey(key, contents.keys.spaces[database]); }
   CollectionView view_of(std::string_view key, const Record& record);
+  size_t sweep_fields(const HashedKey& key, size_t most);
   bool can_move(const HashedKey& key);
   void write_copy(const HashedKey& key, Record* old, const Record& source, int64_t expire_at_ms);
 

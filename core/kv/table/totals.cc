@@ -1,5 +1,7 @@
 #include "core/kv/table/totals.h"
 
+#include <cstring>
+
 #include "core/base/check.h"
 #include "core/base/hash.h"
 
@@ -24,9 +26,11 @@ ElementSums ElementSums::of(std::string_view name, std::string_view value) {
 }
 
 CollectionHead CollectionHead::decode(std::string_view bytes) {
-  CHECK(bytes.size() == kBytes || bytes.size() == sizeof(CollectionHead));
-  const auto word = [bytes](size_t at) { return load_le<uint64_t>(as_bytes(bytes).data() + 8 * at); };
-  return {{word(0)}, {word(1), word(2), word(3)}, bytes.size() > kBytes ? word(4) : 0};
+  CHECK(bytes.size() == kBytes || bytes.size() == kStringBytes || bytes.size() == sizeof(CollectionHead));
+  CollectionHead head;
+  std::memcpy(static_cast<void*>(&head), bytes.data(), kBytes);
+  if (bytes.size() > kBytes) std::memcpy(static_cast<void*>(&head), bytes.data(), bytes.size());
+  return head;
 }
 
 uint64_t hash_of_key(std::string_view key) { return xxh3(key, kKeySeed); }
@@ -36,18 +40,21 @@ Content content_of(Kind kind, std::string_view bytes) {
   if (!is_large(kind)) return {bytes.size(), xxh3(bytes, seed)};
   const CollectionHead head = CollectionHead::decode(bytes);
   const uint64_t trees = kind == Kind::kLargeSortedSet ? 2 : 1;
-  return {head.size(), xxh3(bytes.substr(sizeof(Generation)), seed),
-          head.generation.is_paged() ? trees * most_stored_bytes(head.sums.bytes) : head.sums.bytes};
+  return {
+      head.size(), xxh3(bytes.substr(sizeof(Generation)), seed),
+      head.generation.is_paged() ? trees * most_stored_bytes(head.sums.bytes + head.deadlines.bytes) : head.sums.bytes};
 }
 
-Totals totals_of(size_t key_bytes, uint64_t key_hash, Content content, int64_t expire_at_ms) {
+Totals totals_of(size_t key_bytes, uint64_t key_hash, Kind kind, Content content, int64_t expire_at_ms) {
   const uint64_t words[3] = {key_hash, content.hash, static_cast<uint64_t>(expire_at_ms)};
   const bool expires = expire_at_ms != 0;
   return {.keys = 1,
           .bytes = bytes_of(key_bytes, content.size),
-          .entry_bytes = kHeadOverhead + 2 * key_bytes + content.stored + (expires ? kExpiryOverhead + key_bytes : 0),
+          .entry_bytes = kHeadOverhead + 2 * key_bytes + content.stored +
+                         (expires || is_timed(kind) ? kExpiryOverhead + key_bytes : 0),
           .digest = xxh3(ByteView(reinterpret_cast<const uint8_t*>(words), sizeof words), kRecordSeed),
           .expiring = expires,
+          .timed = is_timed(kind),
           .expiry_sum = static_cast<uint64_t>(expire_at_ms)};
 }
 

@@ -18,7 +18,10 @@ struct Totals {
   uint64_t entry_bytes = 0;  // about what the keys take in one run, before compression
   uint64_t digest = 0;       // the sum of a hash of each key with its value and expiry, modulo 2^64
   uint64_t expiring = 0;     // keys with an expiry
+  uint64_t timed = 0;        // hashes with fields that expire
   unsigned __int128 expiry_sum = 0;
+
+  bool has_expiries() const { return expiring > 0 || timed > 0; }
 
   bool operator==(const Totals&) const = default;
   Totals& operator+=(const Totals& other) {
@@ -27,6 +30,7 @@ struct Totals {
     entry_bytes += other.entry_bytes;
     digest += other.digest;
     expiring += other.expiring;
+    timed += other.timed;
     expiry_sum += other.expiry_sum;
     return *this;
   }
@@ -36,6 +40,7 @@ struct Totals {
     entry_bytes -= other.entry_bytes;
     digest -= other.digest;
     expiring -= other.expiring;
+    timed -= other.timed;
     expiry_sum -= other.expiry_sum;
     return *this;
   }
@@ -99,25 +104,29 @@ struct Generation {
   auto operator<=>(const Generation&) const = default;
 };
 
-// The bytes of a large value, as numbers of 8 bytes. Only a string has the last one.
+// The bytes of a large value, as numbers of 8 bytes. They end behind the last member that the value uses.
 struct CollectionHead {
-  static constexpr size_t kBytes = 32;  // without the length
+  static constexpr size_t kBytes = 32;  // up to `sums`
+  static constexpr size_t kStringBytes = 40;
 
   Generation generation;
   ElementSums sums;
-  uint64_t length = 0;
+  uint64_t length = 0;    // of a string
+  ElementSums deadlines;  // of a timed hash: its second tree
+  FieldTimes times;       // the same
 
-  uint64_t size() const { return length != 0 ? length : sums.bytes; }  // see Head::size
-
+  uint64_t size() const { return length != 0 ? length : sums.bytes + deadlines.bytes; }  // see Head::size
   bool operator==(const CollectionHead&) const = default;
   std::string_view encoded() const {
-    return {reinterpret_cast<const char*>(this), length != 0 ? sizeof *this : kBytes};
+    return {reinterpret_cast<const char*>(this), deadlines.count != 0 ? sizeof *this
+                                                 : length != 0        ? kStringBytes
+                                                                      : kBytes};
   }
-  static CollectionHead decode(std::string_view bytes);  // of one of the two sizes
+  static CollectionHead decode(std::string_view bytes);  // of one of the three sizes
 };
 
 [[nodiscard]] uint64_t hash_of_key(std::string_view key);
 [[nodiscard]] Content content_of(Kind kind, std::string_view bytes);
-[[nodiscard]] Totals totals_of(size_t key_bytes, uint64_t key_hash, Content content, int64_t expire_at_ms);
+[[nodiscard]] Totals totals_of(size_t key_bytes, uint64_t key_hash, Kind kind, Content content, int64_t expire_at_ms);
 
 }  // namespace mneme::kv

@@ -160,14 +160,14 @@ void put_storage(const Server& server, Fields field) {
 }
 
 // Of all replicas on this node. Falls when a replica is removed or loads a snapshot.
-uint64_t expired_keys(const Server& server) {
-  uint64_t expired = 0;
-  for (const auto& [group, replica] : server.replicas.all()) expired += replica->machine().expired_keys();
+kv::Expired all_expired(const Server& server) {
+  kv::Expired expired;
+  for (const auto& [group, replica] : server.replicas.all()) expired += replica->machine().expired();
   return expired;
 }
 
 void put_stats(const Server& server, Fields field) {
-  const uint64_t expired = expired_keys(server);
+  const kv::Expired expired = all_expired(server);
   field("total_connections_received", server.stats.connections);
   field("total_commands_processed", server.stats.commands);
   field("instantaneous_ops_per_sec", server.stats.command_rate.per_second(server.env.clock.now()));
@@ -179,7 +179,8 @@ void put_stats(const Server& server, Fields field) {
   for (size_t reason = 0; const std::string_view name : {"auth", "cmd", "key", "channel", "db"})
     field(fmt::format("acl_access_denied_{}", name), server.stats.denials[reason++]);
   field("evicted_clients", server.memory.buffers.closed() - server.stats.evicted_clients_at_reset);
-  field("expired_keys", expired - std::min(expired, server.stats.expired_keys_at_reset));
+  field("expired_keys", expired.keys - std::min(expired.keys, server.stats.expired_keys_at_reset));
+  field("expired_fields", expired.fields - std::min(expired.fields, server.stats.expired_fields_at_reset));
   field("evicted_keys", 0);  // no key is ever deleted for lack of memory
   field("keyspace_hits", server.storage.cache->counts.keyspace_hits);
   field("keyspace_misses", server.storage.cache->counts.keyspace_misses);
@@ -272,6 +273,7 @@ void put_cluster(const Server& server, Fields field) { field("cluster_enabled", 
 void put_database(const Server& server, uint8_t database, Fields field) {
   size_t keys = 0;
   size_t expires = 0;
+  size_t timed = 0;
   unsigned __int128 ttl_sum_ms = 0;
   const ShardFilter as_dbsize = server.router.shards_covered_by(*kv::store_commands().find("dbsize"));
   for (const auto& [group, replica] : server.replicas.all()) {
@@ -285,18 +287,20 @@ void put_database(const Server& server, uint8_t database, Fields field) {
     // Leaves out the expired keys that are known without reading files.
     for (const auto& [expire_at_ms, space, key] : table.contents.expiries.items) {
       if (expire_at_ms > table.log_time_ms()) break;
-      if (space == table.contents.keys.spaces[database])
+      if (space == table.contents.keys.spaces[database] && live.timed == 0)  // else it may be only a field
         live -= {.keys = 1, .expiring = 1, .expiry_sum = static_cast<uint64_t>(expire_at_ms)};
     }
     // The table's log time stands still while the shard is idle.
     const int64_t now_ms = std::max(table.log_time_ms(), server.env.clock.wall().ms - table.wall_minus_log_ms());
     keys += live.keys;
     expires += live.expiring;
+    timed += live.timed;
     ttl_sum_ms += live.expiry_sum - std::min(live.expiry_sum, static_cast<unsigned __int128>(now_ms) * live.expiring);
   }
   const int64_t mean_ttl_ms = expires == 0 ? 0 : static_cast<int64_t>(ttl_sum_ms / expires);
   if (keys > 0)
-    field(fmt::format("db{}", database), fmt::format("keys={},expires={},avg_ttl={}", keys, expires, mean_ttl_ms));
+    field(fmt::format("db{}", database),
+          fmt::format("keys={},expires={},avg_ttl={},keys_with_volatile_items={}", keys, expires, mean_ttl_ms, timed));
 }
 
 void put_keyspace(const Server& server, Fields field) {
@@ -330,7 +334,8 @@ constexpr Section kSections[] = {
 }  // namespace
 
 void reset_stats(Server& server) {
-  server.stats = {.expired_keys_at_reset = expired_keys(server),
+  server.stats = {.expired_keys_at_reset = all_expired(server).keys,
+                  .expired_fields_at_reset = all_expired(server).fields,
                   .evicted_clients_at_reset = server.memory.buffers.closed()};
   server.storage.cache->counts.keyspace_hits = server.storage.cache->counts.keyspace_misses = 0;
 }

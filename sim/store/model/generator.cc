@@ -29,10 +29,10 @@ constexpr Family kSortedSets{"sorted", sorted_set_rows,
                              "ZADD <key> {<score> <member>}", geo_rows};
 constexpr Family kStreams{"stream", stream_rows, "XREAD BLOCK 0 STREAMS <key> 0", "XADD <key> <next> first <value>",
                           stream_group_rows};
-constexpr Family kStrings{"string", string_rows}, kBits{"bits", bit_rows}, kHashes{"hash", hash_rows},
-    kSets{"set", set_rows};
+constexpr Family kStrings{"string", string_rows}, kBits{"bits", bit_rows},
+    kHashes{"hash", hash_rows, "", "", field_expiry_rows}, kSets{"set", set_rows};
 // Families with much code occur twice.
-constexpr Family kFamilies[] = {kStrings, kBits,       kHashes,     kSets,    kLists,
+constexpr Family kFamilies[] = {kStrings, kBits,       kHashes,     kHashes,  kSets,   kLists,
                                 kLists,   kSortedSets, kSortedSets, kStreams, kStreams};
 
 // A rule gives its second form once in kRarely times. Generator::expand_rule() has the rules that need state.
@@ -59,6 +59,8 @@ constexpr GrammarRule kGrammar[] = {
     {"index", "<signed count>", "<huge>|-9223372036854775808"},
     {"limit", "LIMIT <0..3> (<count>|<count>|-1)"},
     {"seconds", "<1..9>00000000"},
+    {"fields", "FIELDS (1|2 <member>|4 <member> <member> <member>) <member>"},
+    {"field seconds", "<1..9>00000000", "0"},
     {"bit", "<0..17>|<0..200>"},
     {"bit field", "((i|u)<1..4>|(i|u)<1..63>|(i64|u63)) (<bit>|#<0..2>)"},
     {"end", "LEFT|RIGHT"},

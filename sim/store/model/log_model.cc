@@ -203,8 +203,7 @@ types::State KvModel::state_for(const types::Words& command, uint8_t database, L
   types::State state{.selected = database};
   for (const std::string& key : command)
     for (const auto& [number, stored] : version_at(key, at).values)
-      if (stored.ttl_ms == 0 || stored.ttl_ms > times_[at.value])
-        state.databases[number][key] = {stored.value, stored.ttl_ms == 0 ? 0 : stored.ttl_ms - times_[at.value]};
+      if (types::Stored now = stored; now.shift_times(-times_[at.value])) state.databases[number][key] = std::move(now);
   return state;
 }
 
@@ -232,8 +231,7 @@ types::Expected KvModel::execute_on_keys(types::Words command, uint8_t database,
     Version next{.life = begun.value_or(life)};
     for (const auto& [number, keys] : state.databases)
       if (const auto found = keys.find(key); found != keys.end() && found->second.ttl_ms >= 0)
-        next.values[number] = {found->second.value,
-                               found->second.ttl_ms == 0 ? 0 : found->second.ttl_ms + times_.back()};
+        (next.values[number] = found->second).shift_times(times_.back());
     if (begun || next.values != version_at(key, last_).values) put(key, std::move(next));
   }
   return reply;

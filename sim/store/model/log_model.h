@@ -74,7 +74,7 @@ class KvModel {
   Lifetime lifetime(LogIndex at, std::string_view key) const;
 
  private:
-  // The values of a key by database, from `index` on. Their `ttl_ms` is the log time of the expiry.
+  // The values of a key by database, from `index` on. Their times to live are log times of expiry.
   struct Version {
     LogIndex index;
     std::map<int64_t, types::Stored> values;

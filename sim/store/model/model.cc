@@ -32,8 +32,8 @@ const std::map<std::string, const Row*, std::less<>>& rows_by_name() {
   static const auto kByName = [] {
     std::map<std::string, const Row*, std::less<>> all;
     for (const Rows rows :
-         {string_rows(), bit_rows(), hash_rows(), list_rows(), set_rows(), sorted_set_rows(), geo_rows(), stream_rows(),
-          stream_group_rows(), key_rows(), database_rows(), server_rows(), script_rows()})
+         {string_rows(), bit_rows(), hash_rows(), field_expiry_rows(), list_rows(), set_rows(), sorted_set_rows(),
+          geo_rows(), stream_rows(), stream_group_rows(), key_rows(), database_rows(), server_rows(), script_rows()})
       for (const Row& row : rows)
         for (const std::string& name : names_in(row.form))
           CHECK(all.emplace(name, &row).first->second->execute == row.execute);
@@ -71,7 +71,8 @@ Result<void> Model::check(const Words& command, const protocol::Reply& reply) {
 
 void Model::expire() {
   for (auto& [number, keys] : state_.databases)
-    std::erase_if(keys, [](const auto& key) { return key.second.ttl_ms != 0 && key.second.ttl_ms < kTimeToleranceMs; });
+    for (auto key = keys.begin(); key != keys.end();)
+      key = key->second.shift_times(0, kTimeToleranceMs) ? std::next(key) : keys.erase(key);
 }
 
 std::optional<Stored> Model::find(int64_t database, const std::string& key) const {

@@ -21,6 +21,7 @@ struct StreamContents {
   struct Consumer {
     std::string_view name;
     int64_t seen_ms = 0;
+    std::optional<int64_t> active_ms = seen_ms;  // nothing: it has had no entry
   };
   struct Pending {
     streams::EntryId id;  // its entry may be deleted
@@ -50,7 +51,8 @@ class Contents {
   Type type;
   // The string; the elements or members; of a hash or stream, fields and values in turn.
   std::vector<std::string_view> words;
-  std::vector<double> scores;  // of a sorted set, one for each word
+  std::vector<double> scores;      // of a sorted set, one for each word
+  std::vector<int64_t> deadlines;  // of a hash, one for each field, or none. Unix times; 0: never
   StreamContents stream;
 
   Args words_of(const StreamContents::Entry& entry) const { return Args(words).subspan(entry.first_word, entry.words); }
@@ -59,6 +61,7 @@ class Contents {
   void forget_words() {
     words.clear();
     scores.clear();
+    deadlines.clear();
     stream.entries.clear();
     kept_.clear();
   }

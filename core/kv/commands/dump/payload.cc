@@ -47,6 +47,32 @@ Result<void> read_sequence(Input& in, Type type, Result<void> (*read_second)(Inp
   return {};
 }
 
+Result<void> add_deadline(Input& in, int64_t unix_ms) {
+  if (unix_ms != 0 && !in.allows_deadlines()) return not_supported(kExpiringFields);
+  if (unix_ms < 0) return malformed("a field has a negative expiry");
+  in.contents.deadlines.push_back(unix_ms);
+  return {};
+}
+
+Result<void> read_value_and_deadline(Input& in) {
+  TRY(read_string(in));
+  const int64_t unix_ms = TRY(in.signed_little_endian(8));
+  return add_deadline(in, unix_ms == -1 ? 0 : unix_ms == 0 ? 1 : unix_ms);
+}
+
+Result<void> read_expiring_hash(Input& in) {
+  in.contents.type = Type::kHash;
+  const uint64_t first_ms = TRY(in.little_endian(8));
+  for (uint64_t left = TRY(in.length()); left > 0; --left) {
+    const uint64_t distance = TRY(in.length());
+    TRY(add_deadline(in, distance == 0 ? 0 : static_cast<int64_t>(first_ms + distance - 1)));
+    TRY(read_string(in));
+    TRY(read_string(in));
+    TRY(in.end_element());
+  }
+  return {};
+}
+
 Result<void> read_packed(Input& in, Type type, Packing packing, bool has_expiries = false) {
   in.contents.type = type;
   PackedReader items = TRY(PackedReader::open(in, packing));
@@ -54,7 +80,7 @@ Result<void> read_packed(Input& in, Type type, Packing packing, bool has_expirie
     TRY(in.add_word(TRY(items.word())));
     if (type == Type::kHash) TRY(in.add_word(TRY(items.word())));
     if (type == Type::kSortedSet) TRY(add_score(in, parse_score(TRY(items.word()))));
-    if (has_expiries && TRY(items.integer()) != 0) return not_supported(kExpiringFields);
+    if (has_expiries) TRY(add_deadline(in, TRY(items.integer())));
   }
   return items.finish();
 }
@@ -108,7 +134,10 @@ Result<void> read_value(Input& in, uint16_t version) {
       TRY(in.bytes(8));
       return read_packed(in, Type::kHash, Packing::kListpack, /*has_expiries=*/true);
     case kExpiringHash:
-    case kExpiringHashOfValkey: return not_supported(kExpiringFields);
+    case kExpiringHashOfValkey:
+      if (!in.allows_deadlines()) return not_supported(kExpiringFields);
+      if (encoding == kExpiringHash) return read_expiring_hash(in);
+      return version >= kFirstVersionOfValkey ? read_sequence(in, Type::kHash, read_value_and_deadline) : unknown();
     case kStream1:
     case kStream2:
     case kStream3:
@@ -183,7 +212,8 @@ Result<Contents> decode(std::string_view payload, Budget& budget) {
 std::string encode(const Contents& contents) {
   using enum Encoding;
   constexpr Encoding kOfType[] = {kString, kHash, kList, kSet, kSortedSet, kStream2};
-  const Encoding encoding = kOfType[static_cast<size_t>(contents.type)];
+  const bool has_deadlines = !contents.deadlines.empty();
+  const Encoding encoding = has_deadlines ? kExpiringHashOfValkey : kOfType[static_cast<size_t>(contents.type)];
   std::string out(1, static_cast<char>(encoding));
   if (encoding == kStream2) {
     put_stream(out, contents);
@@ -191,13 +221,14 @@ std::string encode(const Contents& contents) {
     size_t bytes = kFooterBytes + (1 + contents.words.size()) * (encoding == kSortedSet ? 16 : 8);
     for (const std::string_view word : contents.words) bytes += word.size();
     out.reserve(bytes);
-    if (encoding != kString) put_length(out, contents.words.size() / (encoding == kHash ? 2 : 1));
+    if (encoding != kString) put_length(out, contents.words.size() / (contents.type == Type::kHash ? 2 : 1));
     for (size_t i = 0; i < contents.words.size(); ++i) {
       put_string(out, contents.words[i]);
       if (encoding == kSortedSet) Writer(out).u64(std::bit_cast<uint64_t>(contents.scores[i]));
+      if (has_deadlines && i % 2 == 1) Writer(out).i64(contents.deadlines[i / 2] != 0 ? contents.deadlines[i / 2] : -1);
     }
   }
-  return with_footer(std::move(out));
+  return with_footer(std::move(out), has_deadlines ? kFirstVersionOfValkey : kWrittenVersion);
 }
 
 }  // namespace mneme::kv::dump

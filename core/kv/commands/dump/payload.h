@@ -38,9 +38,10 @@ enum class Encoding : uint8_t {
   kStream2 = 19,
   kSetListpack = 20,
   kStream3 = 21,
-  kExpiringHashOfValkey = 22,
+  kExpiringHashOfValkey = 22,  // n times two strings, and an expiry in 8 bytes; -1: never
   // Valkey 9 gives other meanings to the remaining numbers.
-  kExpiringHash = 24,
+  kExpiringHash =
+      24,  // a time in 8 bytes; n times a length (0: never; else 1 + the expiry - that time) and two strings
   kExpiringHashListpack = 25,  // 8 bytes, then a listpack with field, value and expiry in turn; 0: never
   kStream4 = 26,
   kStream5 = 27,
@@ -56,6 +57,7 @@ struct Budget {
   uint64_t unpacked = 0;                         // bytes of all words, and kItemBytes for each word and other item
   size_t string_bytes = limits::kMaxValueBytes;  // of a value that is a string
   Meter* meter = nullptr;                        // if not null, decode() may throw or suspend
+  bool allows_deadlines = true;                  // of fields
 
   // Tells the meter that so many bytes were handled, and that `new_bytes` of memory were taken.
   void step(uint64_t bytes, uint64_t new_bytes = 0) const {
@@ -80,7 +82,8 @@ using TakePart = std::function<Result<void>(const Contents& part)>;
 Result<Contents> decode_in_parts(std::string_view payload, size_t part_bytes, const TakePart& take);
 Result<void> check_checksum(std::string_view payload, const Budget& budget = {});
 
-// For Redis 7.0 and later. Compresses nothing, because the output of LZF may differ between replicas.
+// For Redis 7.0 and later; a hash with deadlines only for Valkey 9. Compresses nothing, because
+// the output of LZF may differ between replicas.
 [[nodiscard]] std::string encode(const Contents& contents);
 
 inline constexpr size_t kFooterBytes = 10;

@@ -47,6 +47,7 @@ class Input : public ByteCursor {
   Input(std::string_view bytes, Budget& budget) : ByteCursor(bytes), budget_(budget) {}
 
   Result<std::string_view> string();
+  bool allows_deadlines() const { return budget_.allows_deadlines; }
   // Call for each item that takes memory.
   Result<void> spend(size_t bytes);
   Result<void> add_word(std::string_view word, size_t most_bytes = limits::kMaxValueBytes);

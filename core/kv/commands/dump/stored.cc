@@ -6,6 +6,7 @@
 #include "core/kv/commands/collections.h"
 #include "core/kv/commands/dump/payload.h"
 #include "core/kv/commands/lists.h"
+#include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/commands/score.h"
 #include "core/kv/commands/streams/layout.h"
 
@@ -56,8 +57,10 @@ Result<void> store_group(const Store& store, streams::WritableStream& stream, co
       {.name = std::string(from.name), .last_delivered = from.last_delivered, .entries_read = from.entries_read}));
   std::vector<streams::Consumer> consumers;
   consumers.reserve(from.consumers.size());
-  for (const auto& [name, seen_ms] : from.consumers)
-    consumers.push_back(TRY(stream.add_consumer(group, name, past_log_time(store, seen_ms))));
+  for (const auto& [name, seen_ms, active_ms] : from.consumers) {
+    const auto active_log_ms = active_ms.transform([&](int64_t unix_ms) { return past_log_time(store, unix_ms); });
+    consumers.push_back(TRY(stream.add_consumer(group, name, past_log_time(store, seen_ms), active_log_ms)));
+  }
   for (const auto& [id, delivered_ms, deliveries, consumer] : from.pending)
     stream.put_pending(group, {.id = id, .delivered_ms = past_log_time(store, delivered_ms), .deliveries = deliveries},
                        consumers[consumer]);
@@ -86,6 +89,16 @@ void store_elements(Store& store, std::string_view key, const Contents& contents
   });
 }
 
+void store_deadlines(Store& store, std::string_view key, const Contents& contents) {
+  for (size_t at = 0; at < contents.deadlines.size(); ++at) {
+    const int64_t deadline_ms = shifted_expiry(contents.deadlines[at], -store.wall_minus_log_ms());
+    if (deadline_ms > store.log_time_ms())
+      store.set_timed_field(key, contents.words[2 * at], std::nullopt, deadline_ms);
+    else if (deadline_ms != 0)
+      store.erase_field(key, contents.words[2 * at]);
+  }
+}
+
 // Estimates CollectionView::bytes, without positions, scores and ids.
 uint64_t bytes_when_stored(const Contents& contents) {
   uint64_t fields = contents.words.size() / (contents.type == Type::kHash ? 2 : 1);
@@ -109,15 +122,15 @@ Result<Contents> contents_of(Reading& reading, std::string_view key, Type type) 
   } else if (type == Type::kStream) {
     TRY(collect_stream(contents, TRY(streams::Stream::open(reading, key)), reading.store));
   } else {
-    reading.collection(key, type)->visit_ranks(0, SIZE_MAX, Direction::kForward, Viewed::kUntilWritten,
-                                               [&](FieldView field) {
-                                                 if (type != Type::kList) contents.words.push_back(field.name);
-                                                 if (type == Type::kList || type == Type::kHash)
-                                                   contents.words.push_back(field.value);
-                                                 if (type == Type::kSortedSet)
-                                                   contents.scores.push_back(decode_score(field.value));
-                                                 return true;
-                                               });
+    const CollectionView view = reading.collection(key, type).value_or(CollectionView());
+    view.visit_ranks(0, SIZE_MAX, Direction::kForward, Viewed::kUntilWritten, [&](FieldView field) {
+      if (type != Type::kList) contents.words.push_back(field.name);
+      if (type == Type::kList || type == Type::kHash) contents.words.push_back(field.value);
+      if (type == Type::kSortedSet) contents.scores.push_back(decode_score(field.value));
+      if (view.is_timed())
+        contents.deadlines.push_back(shifted_expiry(view.deadline_of(field.name), reading.store.wall_minus_log_ms()));
+      return true;
+    });
   }
   return contents;
 }
@@ -136,6 +149,7 @@ Result<void> store_contents(Store& store, std::string_view key, const Contents& 
     TRY(store_stream(store, key, contents));
   else
     store_elements(store, key, contents);
+  store_deadlines(store, key, contents);
   if (expire_at_ms != 0) store.set_expiry(key, expire_at_ms);
   return {};
 }

@@ -130,8 +130,9 @@ Result<void> read_pending(Input& in, StreamContents::Group& group) {
 }
 
 Result<void> read_consumer(Input& in, Encoding encoding, StreamContents::Group& group) {
-  const StreamContents::Consumer consumer{TRY(in.string()), TRY(in.signed_little_endian(8))};
-  if (encoding >= Encoding::kStream3) TRY(in.bytes(8));
+  StreamContents::Consumer consumer{TRY(in.string()), TRY(in.signed_little_endian(8))};
+  if (encoding >= Encoding::kStream3) consumer.active_ms = TRY(in.signed_little_endian(8));
+  if (consumer.active_ms == -1) consumer.active_ms.reset();
   for (uint64_t left = TRY(in.length()); left > 0; --left) {
     const EntryId id = TRY(read_raw_id(in));
     const auto pending = std::ranges::lower_bound(group.pending, id, {}, &StreamContents::Pending::id);

@@ -60,12 +60,13 @@ void end_restore_attempt(Args args, RunningUnit& unit, std::string& out) {
 bool is_stored_content(Kind kind, Args content) {
   if (is_whole_string(kind)) return content.size() == 1 && is_well_formed(kind, content[0]);
   for (; content.size() >= 2; content = content.subspan(2))
-    if (!is_well_formed(type_of(kind), {content[0], content[1]})) return false;
+    if (!is_well_formed(kind, FieldView{content[0], content[1]})) return false;
   return content.empty();
 }
 
 // False, and an error reply: the collection is full. A repetition adds nothing, so it is not refused.
-bool put_restored_fields(Table& table, std::string_view key, Type type, Args fields, std::string& out) {
+bool put_restored_fields(Table& table, std::string_view key, Kind kind, Args fields, std::string& out) {
+  const Type type = type_of(kind);
   const std::optional<CollectionView> old = table.collection(key, type);
   if (!old)
     table.erase(key);
@@ -73,8 +74,14 @@ bool put_restored_fields(Table& table, std::string_view key, Type type, Args fie
            !may_grow(table, *old, out))
     return false;
   const int64_t to_log_ms = -table.restore_mark.wall_minus_log_ms;
-  for (std::string buffer; !fields.empty(); fields = fields.subspan(2))
-    table.set_field(key, type, fields[0], shifted_value(type, {fields[0], fields[1]}, to_log_ms, buffer));
+  for (std::string buffer; !fields.empty(); fields = fields.subspan(2)) {
+    const std::string_view value = shifted_value(kind, {fields[0], fields[1]}, to_log_ms, buffer);
+    const TimedValue timed = is_timed(kind) ? TimedValue::decode(value) : TimedValue{0, value};
+    if (timed.deadline_ms == 0)
+      table.set_field(key, type, fields[0], timed.value);
+    else if (timed.deadline_ms > table.log_time_ms())
+      table.set_timed_field(key, fields[0], timed.value, timed.deadline_ms);
+  }
   return true;
 }
 
@@ -109,7 +116,7 @@ void put_restored_key(Args args, RunningUnit& unit, std::string& out) {
     put_restored_chunks(table, key, content);
     table.set_expiry(key, expire_at_ms);
   } else {
-    if (!put_restored_fields(table, key, type_of(kind), content, out)) return;
+    if (!put_restored_fields(table, key, kind, content, out)) return;
     table.set_expiry(key, expire_at_ms);
   }
   protocol::put_ok(out);

@@ -43,13 +43,23 @@ bool is_well_formed(Kind kind, std::string_view string) {
   return kind == Kind::kString || std::in_range<int32_t>(parse_integer(string).value_or(INT64_MAX));
 }
 
-bool is_well_formed(Type type, FieldView field) {
+TimedValue TimedValue::decode(std::string_view bytes) {
+  return {static_cast<int64_t>(SortableBytes::decode(bytes.substr(0, sizeof(int64_t)))), bytes.substr(sizeof(int64_t))};
+}
+
+std::string TimedValue::encoded() const {
+  return std::string(SortableBytes(static_cast<uint64_t>(deadline_ms))).append(value);
+}
+
+bool is_well_formed(Kind kind, FieldView field) {
   const bool is_short = field.name.size() <= limits::kMaxKeyBytes;
-  switch (type) {
+  switch (type_of(kind)) {
     case Type::kString:
       return field.name.size() == sizeof(uint64_t) &&
              SortableBytes::decode(field.name) <= limits::kMaxStringBytes - field.value.size();
-    case Type::kHash: return is_short;
+    case Type::kHash:
+      return is_short && (!is_timed(kind) ||
+                          (field.value.size() >= sizeof(int64_t) && TimedValue::decode(field.value).deadline_ms >= 0));
     case Type::kList: return field.name.size() == sizeof(uint64_t);
     case Type::kSet: return is_short && field.value.empty();
     case Type::kSortedSet:
@@ -63,15 +73,23 @@ int64_t shifted_expiry(int64_t expire_at_ms, int64_t by_ms) {
   return expire_at_ms == 0 ? 0 : clamped_sum(expire_at_ms, by_ms, 1, INT64_MAX);
 }
 
-std::string_view shifted_value(Type type, FieldView field, int64_t by_ms, std::string& buffer) {
-  if (type != Type::kStream || field.name.empty()) return field.value;
+std::string_view shifted_value(Kind kind, FieldView field, int64_t by_ms, std::string& buffer) {
+  if (is_timed(kind)) {
+    const auto [deadline_ms, value] = TimedValue::decode(field.value);
+    return buffer = TimedValue{shifted_expiry(deadline_ms, by_ms), value}.encoded();
+  }
+  if (type_of(kind) != Type::kStream || field.name.empty()) return field.value;
   const auto section = static_cast<streams::Section>(field.name[0]);
   if (section != streams::Section::kConsumers && section != streams::Section::kPending) return field.value;
   streams::Decoder value(field.value);
   const uint64_t serial = value.number();
   const int64_t time_ms = clamped_sum(value.time_ms(), by_ms, -kMaxStreamTimeMs, kMaxStreamTimeMs);
   buffer = streams::encoded(serial, time_ms);
-  if (section == streams::Section::kPending) streams::append_part(buffer, value.number());
+  const uint64_t third = value.number();  // deliveries, or the time of a consumer's last one
+  if (section == streams::Section::kPending || third == 1)
+    streams::append_part(buffer, third);
+  else if (third != 0)
+    streams::append_part(buffer, clamped_sum(static_cast<int64_t>(third), by_ms, 2, kMaxStreamTimeMs));
   return buffer;
 }
 

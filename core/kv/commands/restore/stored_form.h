@@ -11,13 +11,22 @@ namespace mneme::kv {
 
 // Whether the commands of the type can work with this string or field.
 [[nodiscard]] bool is_well_formed(Kind kind, std::string_view string);
-[[nodiscard]] bool is_well_formed(Type type, FieldView field);
+[[nodiscard]] bool is_well_formed(Kind kind, FieldView field);
+
+// A field of a timed hash travels with its deadline: 8 bytes, big-endian, before its value. 0: it has none.
+struct TimedValue {
+  int64_t deadline_ms = 0;
+  std::string_view value;
+
+  static TimedValue decode(std::string_view bytes);  // of a well-formed field
+  std::string encoded() const;
+};
 
 // Adds `by_ms` to an expiry. 0 (never) stays; any other result is from 1 to INT64_MAX.
 [[nodiscard]] int64_t shifted_expiry(int64_t expire_at_ms, int64_t by_ms);
-// The value of the field, with `by_ms` added to its time. Only consumers and pending entries of streams have a time.
+// The value of the field, with `by_ms` added to its time. Only timed hashes and the groups of streams have times.
 // The result is in `field` or in `buffer`.
-[[nodiscard]] std::string_view shifted_value(Type type, FieldView field, int64_t by_ms, std::string& buffer);
+[[nodiscard]] std::string_view shifted_value(Kind kind, FieldView field, int64_t by_ms, std::string& buffer);
 
 // A restored collection may have so many times the usual limit, because a command that begins below the limit may end
 // above it, and a full stream still delivers its entries.

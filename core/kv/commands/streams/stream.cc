@@ -233,9 +233,9 @@ void WritableStream::erase_group(const Group& group) {
 }
 
 Result<Consumer> WritableStream::add_consumer(const Group& group, std::string_view name, int64_t seen_ms,
-                                              bool is_active) {
+                                              std::optional<int64_t> active_ms) {
   const uint64_t serial = TRY(serial_for(name));
-  Consumer added{std::string(name), serial, seen_ms, is_active ? std::optional(seen_ms) : std::nullopt};
+  Consumer added{std::string(name), serial, seen_ms, active_ms};
   set(encoded(Section::kConsumerNames, serial), name);
   put_consumer(group, added);
   return added;
@@ -245,7 +245,7 @@ Result<Consumer> WritableStream::meet_consumer(const Group& group, std::string_v
   const int64_t now_ms = store_.log_time_ms();
   std::optional<Consumer> met = consumer(group, name);
   if (!met) {
-    met = TRY(add_consumer(group, name, now_ms, is_active));
+    met = TRY(add_consumer(group, name, now_ms, is_active ? std::optional(now_ms) : std::nullopt));
     store_.notify(EventClass::kStream, "xgroup-createconsumer", key_);
   } else if (met->seen_ms != now_ms || (is_active && met->active_ms != now_ms && !store_.has_old_replies())) {
     met->seen_ms = now_ms;

@@ -131,7 +131,8 @@ class WritableStream : public Stream {
   void erase_group(const Group& group);
 
   // The group has no consumer of this name.
-  Result<Consumer> add_consumer(const Group& group, std::string_view name, int64_t seen_ms, bool is_active = true);
+  Result<Consumer> add_consumer(const Group& group, std::string_view name, int64_t seen_ms,
+                                std::optional<int64_t> active_ms);
   // Finds or creates the consumer, and notes that it was seen now. `is_active`: it gets an entry.
   Result<Consumer> meet_consumer(const Group& group, std::string_view name, bool is_active = false);
   // Returns the number of pending entries that are erased with the consumer.

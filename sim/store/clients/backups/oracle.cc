@@ -17,7 +17,9 @@ int64_t unix_minus_log_ms(const kv::Summary& summary) {
   return summary.restore_mark.attempt != 0 ? summary.restore_mark.wall_minus_log_ms : summary.wall_minus_log_ms;
 }
 
-Result<uint64_t> hash_of_saved(backup::ShardReader& reader, const backup::SavedKey& key, int64_t to_unix_ms) {
+// Leaves out the fields that have a deadline, and passes each to `on_timed`. 0: there are no others.
+Result<uint64_t> hash_of_saved(backup::ShardReader& reader, const backup::SavedKey& key, int64_t to_unix_ms,
+                               const std::function<void(std::string_view name, kv::TimedValue)>& on_timed) {
   if (kv::is_whole_string(key.value.kind)) return xxh3(key.value.bytes, static_cast<uint64_t>(key.value.kind));
   if (kv::is_string(key.value.kind)) {  // a restore may change its form
     std::string bytes(kv::CollectionHead::decode(key.value.bytes).length, '\0');
@@ -27,11 +29,17 @@ Result<uint64_t> hash_of_saved(backup::ShardReader& reader, const backup::SavedK
     }));
     return xxh3(bytes, static_cast<uint64_t>(kv::Kind::kString));
   }
-  const kv::Type type = kv::type_of(key.value.kind);
-  auto sum = static_cast<uint64_t>(type);
+  const kv::Kind kind = key.value.kind;
+  uint64_t sum = 0;
   std::string buffer;
   TRY(reader.visit_fields(key, [&](kv::FieldView field) -> Result<void> {
-    sum += xxh3(kv::shifted_value(type, field, to_unix_ms, buffer), xxh3(field.name));
+    const kv::TimedValue timed = kv::is_timed(kind)
+                                     ? kv::TimedValue::decode(field.value)
+                                     : kv::TimedValue{0, kv::shifted_value(kind, field, to_unix_ms, buffer)};
+    if (timed.deadline_ms != 0)
+      on_timed(field.name, timed);
+    else
+      sum += xxh3(timed.value, xxh3(field.name, static_cast<uint64_t>(kv::type_of(kind))));
     return {};
   }));
   return sum;
@@ -64,8 +72,16 @@ Result<BackupContents> read_contents(Env& env) {
       ++visited;
       const int64_t expiry = key.value.expire_at_ms;
       if (expiry != 0 && expiry <= saved.manifest.summary.log_time_ms) return {};
-      const uint64_t hash = TRY(hash_of_saved(reader, key, to_unix_ms));
-      contents.keys[{key.database, std::string(key.name)}] = {hash, kv::shifted_expiry(expiry, to_unix_ms)};
+      // A field with a deadline counts like a key of its own, which the hash tag keeps in its slot.
+      const uint64_t hash =
+          TRY(hash_of_saved(reader, key, to_unix_ms, [&](std::string_view name, kv::TimedValue timed) {
+            const int64_t end_ms = kv::earlier_expiry(expiry, timed.deadline_ms);
+            if (end_ms > saved.manifest.summary.log_time_ms)
+              contents.keys[{key.database, fmt::format("{} field {}", key.name, name)}] = {
+                  xxh3(timed.value), kv::shifted_expiry(end_ms, to_unix_ms)};
+          }));
+      if (hash != 0)
+        contents.keys[{key.database, std::string(key.name)}] = {hash, kv::shifted_expiry(expiry, to_unix_ms)};
       return {};
     }));
     for (const auto& [name, script] : reader.scripts()) {

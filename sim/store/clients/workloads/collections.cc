@@ -1,4 +1,4 @@
-// Clients send generated commands to a few shared lists, sets, sorted sets and streams in two databases.
+// Clients send generated commands to a few shared collections in two databases.
 //
 // The commands enter the run's history, so the model judges their replies and their order (model/log_model.h).
 // The model sees FLUSHDB only in the logs that have it, so the workload itself checks that FLUSHDB misses no shard
@@ -29,6 +29,8 @@ class Collections final : public Workload {
     auto perform = [&](const Words& command) { return record(turn, caller, database, command); };
     const uint64_t choice = turn.draw(40);
     if (choice == 0 && database != 0) return flush(turn, caller);
+    if (choice >= 7 && &generator == &generators_.back() && TRY(has_field_expiry(caller)))
+      for (uint64_t left = turn.draw(4); left > 0; --left) TRY(perform(generator.words_of(kFieldExpiries)));
     if (choice < 7)
       return perform(generator.words_of("DEL <key>|MOVE <key> (0|11)|MOVE <own key> (0|11)|RENAME <own key> <key>"));
     TRY(perform(generator.draw_one(types::kWrites)));
@@ -47,6 +49,16 @@ class Collections final : public Workload {
 
  private:
   static constexpr std::array<uint8_t, 2> kDatabases = {0, 11};  // only this workload uses 11, so it may flush it
+  // Many fields expire together, so that commands meet those that are not removed yet.
+  static constexpr std::string_view kFieldExpiries =
+      "HSETEX <own key> (PX (<1..50>|<1..9>00)|KEEPTTL) FIELDS 4 m<n> a m<n> b m<n> c m<n> d|"
+      "HPEXPIRE <own key> (<1..50>|<1..9>00) FIELDS 8 m<0..1> m2 m3 m4 m5 m6 m<n> m<n>|"
+      "HLEN <own key>|HRANDFIELD <own key> <signed count>|HMGET <own key> m0 m2 m4 m<n>|COPY <own key> <own key> "
+      "REPLACE";
+
+  static Result<bool> has_field_expiry(Caller& caller) {
+    return !is_error(TRY(caller.call({"HTTL", "absent", "FIELDS", "1", "a"}, {.error = "needs cluster version"})));
+  }
 
   Result<void> record(const Turn& turn, Caller& caller, uint8_t database, const Words& command) {
     HistoryRecorder recorder(turn.world, history_, turn.client);
@@ -58,7 +70,8 @@ class Collections final : public Workload {
     // The model judges which of these is right, but only where the logs are known.
     constexpr std::string_view kErrors =
         "WRONGTYPE ... | NOGROUP ... | BUSYGROUP ... | ERR no such key | ERR index out of range | ERR source and "
-        "dest... | ERR The ID specified ... | ERR The XGROUP ... | ERR resulting score ...";
+        "dest... | ERR The ID specified ... | ERR The XGROUP ... | ERR resulting score ... | ERR hash value ... | ERR "
+        "increment ...";
     if (reply && is_error(*reply) && !reply_matches(kErrors, reply->text))
       return corrupt("no fault explains {} -> {}", command[0], reply->text);
     return error_of(reply);
@@ -74,9 +87,10 @@ class Collections final : public Workload {
   }
 
   ClientHistory& history_;
-  std::array<types::Generator, 2> generators_{
+  std::array<types::Generator, 3> generators_{
       types::Generator(fmt::format("{}{{a}}", KvModel::kSharedPrefix), {"list", "set"}, 12),
-      types::Generator(fmt::format("{}{{b}}", KvModel::kSharedPrefix), {"sorted", "stream"}, 12)};
+      types::Generator(fmt::format("{}{{b}}", KvModel::kSharedPrefix), {"sorted", "stream"}, 12),
+      types::Generator(fmt::format("{}{{c}}", KvModel::kSharedPrefix), {"hash", "hash"}, 12)};
 };
 
 }  // namespace

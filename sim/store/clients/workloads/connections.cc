@@ -4,6 +4,7 @@
 // them. A connection that is reported as killed answers no more.
 #include <fmt/format.h>
 
+#include "core/base/store_probes.h"
 #include "sim/store/clients/workloads/workload.h"
 
 namespace mneme::sim {
@@ -78,6 +79,7 @@ class Connections final : public Workload {
     if (TRY(caller.call({"CLIENT", "KILL", "ID", named.id, "NAME", named.name}, kVersionError)).integer == 0)
       return false;
     if (named.caller.call({"PING"})) return corrupt("{} answers after it was killed", named.name);
+    turn.world.trace().note(Probe::connection_killed);
     return list.text.empty() != passes;
   }
 

@@ -7,6 +7,7 @@
 #include <map>
 #include <set>
 
+#include "core/base/store_probes.h"
 #include "sim/store/clients/workloads/workload.h"
 
 namespace mneme::sim {
@@ -33,19 +34,20 @@ class Functions final : public Workload {
     Caller caller = TRY(turn.connect_to_one_of(machines));
     for (const auto& [client, editions] : by_client_) TRY(called_edition(turn, caller, client));
     const protocol::Reply dump = TRY(caller.call({"FUNCTION", "DUMP"}, kVersionError));
-    if (is_error(dump) || is_error(TRY(caller.call({"FUNCTION", "RESTORE", dump.text, "FLUSH"}, kAnyError)))) return {};
+    if (is_error(dump) || !TRY(is_done(caller, {"FUNCTION", "RESTORE", dump.text, "FLUSH"}))) return {};
     for (const auto& [client, editions] : by_client_) {
       const int64_t listed = TRY(listed_edition(caller, client));
       if (const int64_t called = TRY(called_edition(turn, caller, client)); called != listed)
         return corrupt("after FUNCTION RESTORE, {} has the editions {} and {}", name_of(client), listed, called);
     }
+    turn.world.trace().note(Probe::libraries_audited);
     return {};
   }
 
  private:
   static constexpr int64_t kAbsent = 0;
   static constexpr Caller::Expected kVersionError{.error = "needs cluster version"};
-  static constexpr Caller::Expected kAnyError{.error = ""};  // the room for libraries may be small
+  static constexpr Caller::Expected kAnyError{.error = ""};
 
   struct Editions {
     int64_t acknowledged = kAbsent;
@@ -64,10 +66,24 @@ class Functions final : public Workload {
            fmt::format(fmt::runtime(kForms[turn.draw(2)]), name);
   }
 
+  // False: some shard has refused, and others may have made the change.
+  static Result<bool> is_done(Caller& caller, const Words& command) {
+    const protocol::Reply reply = TRY(caller.call(command, kAnyError));
+    if (!is_error(reply)) return true;
+    if (reply.text.contains(*kVersionError.error) || reply.text.contains("loaded scripts exceed") ||
+        (command[1] == "DELETE" && reply.text.contains("Library not found")))
+      return false;
+    return corrupt("no fault explains FUNCTION {} -> {}", command[1], reply.text);
+  }
+
   Result<void> change(Caller& caller, uint32_t client, int64_t edition, const Words& command) {
     Editions& editions = by_client_[client];
     editions.unknown.insert(edition);
-    if (is_error(TRY(caller.call(command, kAnyError)))) return {};
+    if (!TRY(is_done(caller, command)))
+      return caller.last_reply().contains("not found") && editions.unknown.size() == 1 &&
+                     editions.acknowledged != kAbsent
+                 ? corrupt("FUNCTION DELETE does not find {}", name_of(client))
+                 : Result<void>();
     editions.unknown.erase(editions.unknown.find(edition));
     editions.acknowledged = edition;
     return {};
@@ -83,7 +99,10 @@ class Functions final : public Workload {
   Result<int64_t> called_edition(Turn& turn, Caller& caller, uint32_t client) {
     const protocol::Reply reply =
         TRY(caller.call({"FCALL", name_of(client), "1", fmt::format("place{}", turn.draw(64))}, kAnyError));
-    if (!is_error(reply)) return judged(client, reply.integer);
+    if (!is_error(reply)) {
+      turn.world.trace().note(Probe::function_called);
+      return judged(client, reply.integer);
+    }
     if (reply.text.contains("Function not found")) return judged(client, kAbsent);
     if (reply.text.contains(*kVersionError.error)) return kAbsent;
     return corrupt("no fault explains FCALL -> {}", reply.text);

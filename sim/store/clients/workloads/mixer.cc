@@ -175,18 +175,27 @@ Result<void> Mixer::write_and_expire(const Client& client) {
   writes.push_back(select_home());
   for (size_t left = 1 + generator_.below(32); left > 0; --left)
     writes.push_back({"PSETEX", brief + std::string(left - 1, '.'), std::to_string(ms), "v"});
-  writes.insert(writes.end(), {{"PEXPIRE", key, std::to_string(ms + 1)}, {"EXISTS", key, brief}});
+  // Either the key expires, or some of its fields do together with another key.
+  const bool is_whole =
+      !key.contains("hash") || generator_.server().release != types::kCurrent || generator_.below(4) == 0;
+  const std::string last = is_whole ? key : brief + "-last";
+  if (!is_whole) {
+    writes.push_back({"SET", last, "v"});
+    for (uint64_t left = 1 + generator_.below(4); left > 0; --left)
+      writes.push_back(generator_.words_of(fmt::format("HPEXPIRE <key> {} <fields>", ms + 1), key));
+  }
+  writes.insert(writes.end(), {{"PEXPIRE", last, std::to_string(ms + 1)}, {"EXISTS", last, brief}});
   TRY(write(client.caller, writes));
   if (!generator_.server().is_private) return {};  // only catch_up() can tell when the time is over
   Caller watcher = TRY(client.connect());
   TRY(watcher.call(select_home()));
-  TRY(watcher.call({"WATCH", key}));
-  const bool was_alive = TRY(watcher.call({"EXISTS", key})).integer == 1;
+  TRY(watcher.call({"WATCH", last}));
+  const bool was_alive = TRY(watcher.call({"EXISTS", last})).integer == 1;
   sleep_for(client.env, 1ms * (ms + 3));
   if (generator_.below(3) == 0)
     TRY(pipeline(client.caller,
                  {select_home(), generator_.words_of("(STRLEN|HLEN|LLEN|SCARD|ZCARD|XLEN) <key>", key)}));
-  if (was_alive && generator_.below(2) == 0) TRY(expect_abort(watcher, key));
+  if (was_alive && generator_.below(2) == 0) TRY(expect_abort(watcher, last));
   return generator_.below(2) == 0 ? audit(client.caller) : write(client.caller, draw_writes());
 }
 

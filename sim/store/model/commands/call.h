@@ -92,6 +92,7 @@ using Rows = std::span<const Row>;
 Rows string_rows();
 Rows bit_rows();
 Rows hash_rows();
+Rows field_expiry_rows();
 Rows list_rows();
 Rows set_rows();
 Rows sorted_set_rows();

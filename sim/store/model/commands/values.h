@@ -46,8 +46,18 @@ struct Stored {
   using Value = std::variant<std::string, Hash, List, Set, SortedSet, Stream>;
 
   Value value;
-  int64_t ttl_ms = 0;  // 0: never expires
+  int64_t ttl_ms = 0;                            // 0: never expires
+  std::map<std::string, int64_t> field_ttls_ms;  // of the fields of a hash that expire
+
   bool operator==(const Stored&) const = default;
+
+  // Adds `ms` to all times, and removes the fields whose time is then not above `least_ms`. False: the key is gone.
+  bool shift_times(int64_t ms, int64_t least_ms = 0) {
+    for (auto& [name, field_ttl_ms] : field_ttls_ms)
+      if ((field_ttl_ms += ms) <= least_ms) std::get<Hash>(value).erase(name);
+    const bool has_lost = std::erase_if(field_ttls_ms, [&](const auto& field) { return field.second <= least_ms; }) > 0;
+    return (ttl_ms == 0 || (ttl_ms += ms) > least_ms) && !(has_lost && std::get<Hash>(value).empty());
+  }
 };
 
 using Keys = std::map<std::string, Stored>;

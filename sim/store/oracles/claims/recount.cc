@@ -190,7 +190,8 @@ class Recount {
     compare("keys in a shard", contents.keys.totals().keys, all.keys);
     compare("bytes in a shard", contents.keys.totals().bytes, all.bytes);
     compare("keys of a shard in memory", contents.keys.resident_keys(), resident);
-    if (!contents.expiries.horizon) compare("expiring keys", contents.expiries.items.size(), all.expiring);
+    if (const uint64_t due = contents.expiries.items.size(); !contents.expiries.horizon)  // a hash may count twice
+      compare("expiring keys", due, std::clamp(due, std::max(all.expiring, all.timed), all.expiring + all.timed));
 
     size_t run_bytes = 0, changed_bytes = 0;
     for (const auto& run : contents.runs.layers().recent) {
@@ -237,7 +238,9 @@ class Recount {
     if (node_.config.cluster_version < kv::kVersionWithPages)
       bound("paged values, which its release cannot read", fields->generation.is_paged(), 0);
     for (const kv::FieldTree& tree : fields->trees()) {
-      compare("elements of a collection", record.collection().sums.count, tree.size());
+      const bool has_deadlines = fields->type() == kv::Type::kHash && &tree != fields->trees().data();
+      const kv::CollectionHead head = record.collection();
+      compare("elements of a collection", (has_deadlines ? head.deadlines : head.sums).count, tree.size());
       count_page(tree.root, fields->is_linked() || !fields->generation.is_paged());
     }
     compare("records of one collection", fields->records, 1);
