@@ -100,6 +100,7 @@ struct Config {
   Duration request_timeout{5s};  // after which a client is told that there is no leader, or that the outcome is unknown
   // A client whose machine answers nothing for so long is disconnected (env::Stream::limit_silence()). 0: no limit.
   Duration client_silence{8s};
+  uint32_t idle_timeout_s = 0;  // for clients that send no command; 0: none
 
   // The leader lease: so long after a majority has answered, a leader may serve reads without asking again. At most
   // election_timeout, and the same on all nodes; 0: the leader always asks. Safe while the monotonic clocks of any two

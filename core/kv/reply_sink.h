@@ -34,6 +34,8 @@ class ReplySink {
   virtual bool listens() const { return true; }
   // Whether the lookups of these commands count as keyspace hits and misses of this node.
   virtual bool counts_lookups() const { return false; }
+  // The id of the stream on which a client of this node has sent the command; 0: there is none.
+  virtual uint64_t connection_of(size_t /*position*/) const { return 0; }
   // `position`: number of the command in the batch, from 0. `reply` is canonical and valid during the call.
   virtual void reply(size_t position, Execution outcome, std::string_view reply) = 0;
   // No command of the batch was executed, because the shard's slots have changed since the batch was routed.

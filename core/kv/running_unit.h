@@ -11,6 +11,7 @@
 #pragma once
 
 #include "core/kv/reply_sink.h"
+#include "core/kv/script_calls.h"
 #include "core/kv/script_table.h"
 #include "core/kv/stored/demand.h"
 #include "core/kv/table/table.h"
@@ -57,6 +58,7 @@ class RunningUnit {
   bool is_aborted = false;          // a watched key has changed, so no more commands of the transaction are executed
   bool lacks_writes = false;        // a script must wait and has not run to its end, so a later listing would be wrong
   size_t overruns = 0;              // scripts of the entry that have exceeded their budget
+  ScriptCalls script_calls;         // of this attempt
   ValueSet compiled;                // the scripts for whose compilation this attempt has paid
   int64_t last_script_time_us = 0;  // of a committed unit; replicated state
 
@@ -66,6 +68,7 @@ class RunningUnit {
 
   std::shared_ptr<Demand>& demand_;
   std::vector<Publication> publications_;
+  size_t position_ = 0;      // of the current command
   size_t next_listing_ = 0;  // its ListCommand::position
   size_t committed_overruns_ = 0;
   int64_t script_time_us_ = 0;    // the last one of this attempt; 0: none

@@ -63,6 +63,11 @@ void echo_in_script(Args args, RunningUnit& /*unit*/, std::string& out) {
   args.size() == 1 ? put_simple(out, "PONG") : put_bulk(out, args[1]);
 }
 
+// No replica has the effects of a script before it has ended.
+void wait_in_script(Args args, RunningUnit& /*unit*/, std::string& out) {
+  out += args.size() == 3 ? ":0\r\n" : "*2\r\n:0\r\n:0\r\n";
+}
+
 void publish_in_script(Args args, bool is_sharded, RunningUnit& unit, std::string& out) {
   unit.publish({std::string(args[1]), std::string(args[2]), is_sharded});
   uint64_t work = 0;
@@ -77,6 +82,8 @@ constexpr CommandSpec kAlsoInScripts[] = {
     {"ping", 2, kFast, 0, 0, 0, "connection", "", "", echo_in_script},
     {"select", 2, kFast, 0, 0, 0, "connection", "", "", select_in_script, {.find_databases = acl::database_at<1>}},
     {"time", 1, kFast, 0, 0, 0, "server", "", "", time_in_script},
+    {"wait", 3, kVersion4, 0, 0, 0, "generic", "", "", wait_in_script},
+    {"waitaof", 4, kVersion4, 0, 0, 0, "generic", "", "", wait_in_script},
 };
 
 }  // namespace
@@ -84,6 +91,7 @@ constexpr CommandSpec kAlsoInScripts[] = {
 ScriptHost::ScriptHost(RunningUnit& unit, bool may_write)
     : unit_(unit),
       may_write_(may_write),
+      shows_calls_(unit.table.cache()->script_watcher != nullptr && unit.table.cache()->script_watcher->wants_words()),
       priced_before_(unit.table.meter.priced()),
       work_before_(unit.table.meter.work()) {
   unit.table.footprint = &footprint_;
@@ -129,8 +137,9 @@ void ScriptHost::execute(Args args, std::string& reply) {
   if (spec == nullptr) return;
   if (const std::string_view refusal = refusal_of(*spec, args); !refusal.empty()) return put_error(reply, refusal);
   if (const auto denial = denial_of(*spec, args)) return put_error(reply, acl::error_for_script(*denial));
-  if (spec->is(kBlockOption) && locate_stream_read(args).timeout_at != 0)
+  if (unit_.cluster_version < 4 && spec->is(kBlockOption) && locate_stream_read(args).timeout_at != 0)
     return put_error(reply, fmt::format("ERR {} command is not allowed with BLOCK option from scripts", args[0]));
+  unit_.script_calls.add(*spec, args, unit_.table.database, shows_calls_);
   if (spec->traits.gather == Gather::kCursor) return scan(args, reply);
   if (spec->lists()) return list(*spec, args, reply);
   if (spec->publishes() && unit_.cluster_version >= kVersionWithBudgets)
@@ -156,13 +165,16 @@ const CommandSpec* ScriptHost::find(Args args, std::string& error) const {
   if (const CommandSpec* spec = store_commands().check(args, why, Sender::kClient, bounds)) return spec;
   bool has_wrong_arity = why.starts_with("-ERR wrong number");
   for (const CommandSpec& row : kAlsoInScripts) {
-    if (!equals_ignoring_case(args[0], row.name)) continue;
+    if (!equals_ignoring_case(args[0], row.name) || (row.is(kVersion4) && unit_.cluster_version < 4)) continue;
     if (row.arity == std::ssize(args)) return &row;
     has_wrong_arity = true;
   }
   if (is_of_connections(args[0])) return refuse(kNotFromScript);
-  if (has_wrong_arity) return refuse(kWrongArityInScript);
-  if (why.starts_with("-ERR unknown")) return refuse(kUnknownInScript);
+  const bool is_old = unit_.cluster_version < 4;
+  if (has_wrong_arity)
+    return refuse(is_old ? kWrongArityInScript : "ERR Wrong number of args calling command from script");
+  if (why.starts_with("-ERR unknown"))
+    return refuse(is_old ? kUnknownInScript : "ERR Unknown command called from script");
   error += why;
   return nullptr;
 }
@@ -194,7 +206,8 @@ ScriptHost::Permission ScriptHost::check(Args args) {
 }
 
 std::string_view ScriptHost::refusal_of(const CommandSpec& spec, Args args) const {
-  if (spec.is(kNoScript) || spec.is(kMeta) || spec.is(kLocal)) return kNotFromScript;
+  const bool makes_one_attempt = spec.is(kBlocking) && unit_.cluster_version >= 4;
+  if ((spec.is(kNoScript) && !makes_one_attempt) || spec.is(kMeta) || spec.is(kLocal)) return kNotFromScript;
   if (!may_write_ && spec.is(kWrite)) return "ERR Write commands are not allowed from read-only scripts.";
   if (unit_.table.shard->slots.size() == kSlots) return {};
   bool is_served = !spec.is(kAllKeys) && !spec.is(kNamesSlot) && spec.traits.gather != Gather::kCursor;

@@ -38,6 +38,7 @@ class ScriptHost final : public script::Host {
 
   RunningUnit& unit_;
   bool may_write_;
+  bool shows_calls_;
   std::optional<acl::Permissions> permissions_;  // nothing: everything is allowed
   uint64_t priced_before_;                       // of the meter, when the script began
   uint64_t work_before_;

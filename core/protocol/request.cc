@@ -26,7 +26,7 @@ constexpr std::string_view kBigInline = "ERR Protocol error: too big inline requ
 constexpr std::string_view kUnbalanced = "ERR Protocol error: unbalanced quotes in request";
 constexpr std::string_view kUnauthenticatedCount = "ERR Protocol error: unauthenticated multibulk length";
 constexpr std::string_view kUnauthenticatedLength = "ERR Protocol error: unauthenticated bulk length";
-constexpr std::string_view kNoBulkEnd = "ERR Protocol error: expected CRLF after bulk string";
+constexpr std::string_view kNoLineEnd = "ERR Protocol error: invalid CRLF in request";
 
 // Fast path for a complete header line with at most nine digits. Sets `value` and returns the beginning of the next
 // line. Returns null for any other input, which read_header() must then parse.
@@ -134,7 +134,8 @@ RequestParser::Line RequestParser::read_header(std::string_view bytes, std::stri
     return bad(std::string("ERR Protocol error: expected '$', got '") + got + "'");
   }
   auto number = parse_integer(bytes.substr(at_ + 1, end - at_ - 1));
-  if (!number || bytes[end + 1] != '\n') return bad(invalid);
+  if (!number) return bad(invalid);
+  if (bytes[end + 1] != '\n') return bad(kNoLineEnd);
   value = *number;
   at_ = end + 2;
   scanned_ = 0;
@@ -152,8 +153,8 @@ RequestParser::Line RequestParser::read_inline(std::string_view bytes) {
   return Line::kRead;
 }
 
-// Splits a line like Redis' sdssplitargs(): arguments end at blanks; "..." may contain escapes, '...' only \'; a blank
-// or the end of the line must follow a closing quote; a quote may open in the middle of an argument.
+// Splits a line as Valkey does: arguments end at blanks; "..." may contain escapes, '...' only \'; a quote may open and
+// close in the middle of an argument.
 bool RequestParser::split_inline(std::string_view line) {
   unquoted_.clear();
   unquoted_.reserve(line.size());  // must not reallocate, because args_ has views into it; never outgrows `line`
@@ -175,10 +176,7 @@ bool RequestParser::split_inline(std::string_view line) {
           unquoted_ += c;
         }
       } else if (c == quote) {
-        if (i + 1 < line.size() && !is_space(line[i + 1])) return false;
         quote = 0;
-        ++i;
-        break;
       } else if (quote == '\'') {
         if (c == '\\' && at(i + 1) == '\'') c = line[++i];
         unquoted_ += c;
@@ -261,7 +259,7 @@ RequestParser::Step RequestParser::skip(std::string_view bytes) {
     bulk_ -= static_cast<int64_t>(arrived);
     if (bytes.size() - at_ < 2) return more(bytes, at_);
     if (bytes.substr(at_, 2) != "\r\n") {
-      bad(kNoBulkEnd);
+      bad(kNoLineEnd);
       return failed(at_);
     }
     at_ += 2;
@@ -311,7 +309,7 @@ RequestParser::Step RequestParser::next(std::string_view bytes) {
       return more(bytes, begin);
     }
     if (p[bulk_] != '\r' || p[bulk_ + 1] != '\n') [[unlikely]] {
-      bad(kNoBulkEnd);
+      bad(kNoLineEnd);
       return failed(begin);
     }
     args_.emplace_back(p, static_cast<size_t>(bulk_));

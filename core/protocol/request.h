@@ -36,7 +36,7 @@ namespace mneme::protocol {
 
 // A header that announces more than this is taken for garbage.
 inline constexpr int64_t kMaxSkippedArgs = int64_t{1} << 26;
-inline constexpr int64_t kMaxSkippedArgumentBytes = int64_t{1} << 32;
+inline constexpr int64_t kMaxSkippedArgumentBytes = int64_t{1} << 30;
 
 // Parses a decimal integer as Redis does in commands and headers: an optional '-', no '+', no blanks, no leading zeros,
 // no "-0".

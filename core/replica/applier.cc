@@ -138,6 +138,10 @@ void Applier::published(const kv::Publication& publication) {
   published_.push_back({std::string(publication.channel), std::string(publication.message), publication.is_sharded});
 }
 
+uint64_t Applier::connection_of(size_t position) const {
+  return replying_ ? replying_->requests[position]->connection : 0;
+}
+
 void Applier::reply(size_t position, kv::Execution outcome, std::string_view reply) {
   if (!replying_) return;
   Request& request = *replying_->requests[position];

@@ -70,6 +70,7 @@ class Applier final : private kv::ReplySink {
   void begin(const kv::BatchHeader& header, size_t commands) override;  // kv::ReplySink
   bool listens() const override { return replying_ != nullptr; }
   bool counts_lookups() const override { return leads; }
+  uint64_t connection_of(size_t position) const override;
   void reply(size_t position, kv::Execution outcome, std::string_view reply) override;
   void published(const kv::Publication& publication) override;
   bool wants_changes() const override { return keys_ != nullptr && keys_->has_waiters(); }

@@ -43,6 +43,7 @@ class ImageCache {
     return &scripts_.front();
   }
 
+  void clear() { *this = ImageCache(capacity_bytes_); }
   size_t bytes() const { return bytes_; }
 
  private:

@@ -91,6 +91,7 @@ class Interpreter::Engine {
  public:
   Engine(size_t cache_bytes, Dialect dialect) : dialect_(dialect), cache_(cache_bytes) {
     state_.digits = dialect == Dialect::kRedis70 ? NumberText::kExactDigits : NumberText::kFewestDigits;
+    state_.dialect = dialect;
     const Stop stop = sandbox_.enter(kDefaultWork, nullptr, [this](lua_State* lua) {
       open_standard(lua, state_.run);
       open_redis(lua, state_);
@@ -115,7 +116,7 @@ class Interpreter::Engine {
     }
     costs = {};
     if (is_library) source.remove_prefix(std::min(source.find('\n'), source.size()));
-    const auto traits = take_shebang(source);
+    const auto traits = take_shebang(source, dialect_);
     if (!traits) {
       put_line(error_reply, '-', traits.error());
       return nullptr;
@@ -158,6 +159,7 @@ class Interpreter::Engine {
   }
 
   size_t cached_bytes() const { return cache_.bytes(); }
+  void forget_compiled() { cache_.clear(); }
 
  private:
   void trim() {
@@ -171,7 +173,9 @@ class Interpreter::Engine {
   bool register_functions(lua_State* lua, std::vector<Function>& functions) {
     state_.run = {.functions = &functions, .callbacks = lua_newthread(lua)};
     lua_insert(lua, -2);
+    restrict_globals(lua);
     if (lua_pcall(lua, 0, 0, kHandlerIndex) == 0) {
+      release_globals(lua);
       sandbox_.collect_garbage(lua);
       return true;
     }
@@ -203,6 +207,7 @@ class Interpreter::Engine {
     });
     if (stop != Stop::kNone) {
       error = "exceeded the limit of " + limit_of(stop, work);
+      if (functions != nullptr && stop == Stop::kOutOfWork) error.insert(0, "FUNCTION LOAD timeout: ");
     } else if (error.empty() && sandbox_.image().size() > kMaxCompiledBytes) {
       error = fmt::format("exceeded the limit of {} MiB of code", kMaxCompiledBytes / limits::kMiB);
     }
@@ -261,6 +266,10 @@ Ending Interpreter::run(const Invocation& invocation, Host& host, std::string& o
   if (stop == Stop::kAbandoned) return Ending::kAbandoned;
   put_line(out, '-', fmt::format("ERR Script exceeded the limit of {} and had no effect", limit_of(stop, work_)));
   return Ending::kOverBudget;
+}
+
+void Interpreter::forget_compiled() {
+  if (engine_) engine_->forget_compiled();
 }
 
 size_t Interpreter::cached_bytes() const { return engine_ ? engine_->cached_bytes() : 0; }

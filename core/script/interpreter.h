@@ -103,6 +103,7 @@ class Interpreter {
   Ending run(const Invocation& invocation, Host& host, std::string& out);
 
   const Compilation& last_compilation() const { return last_compilation_; }  // of compile()
+  void forget_compiled();                                                    // frees that memory
   size_t cached_bytes() const;                                               // of compiled scripts
 
  private:

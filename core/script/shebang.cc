@@ -20,7 +20,7 @@ std::unexpected<std::string> bad_shebang(std::string_view what, std::string_view
 
 }  // namespace
 
-std::expected<Traits, std::string> take_shebang(std::string_view& source) {
+std::expected<Traits, std::string> take_shebang(std::string_view& source, Dialect dialect) {
   constexpr std::string_view kBlanks = " \t\r";
   constexpr std::string_view kFlags = "flags=";
   if (!source.starts_with("#!")) return Traits{};
@@ -28,6 +28,8 @@ std::expected<Traits, std::string> take_shebang(std::string_view& source) {
   std::string_view line = source.substr(0, source.find('\n'));
   source.remove_prefix(line.size());
   if (const std::string_view engine = take_until(line, kBlanks); engine != "#!lua") {
+    if (dialect == Dialect::kValkey)
+      return bad_shebang("Could not find scripting engine '", std::string(engine.substr(2)) + "'");
     return bad_shebang("Unexpected engine in script shebang: ", engine);
   }
   Traits traits{.has_shebang = true};

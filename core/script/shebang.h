@@ -8,7 +8,7 @@
 namespace mneme::script {
 
 // Removes the line from `source`, except its end, so line numbers stay the same. An error is the text of a reply.
-std::expected<Traits, std::string> take_shebang(std::string_view& source);
+std::expected<Traits, std::string> take_shebang(std::string_view& source, Dialect dialect = Dialect::kValkey);
 
 // The NAME in the first line of a library, `#!lua name=NAME`. An error is the text of a reply.
 std::expected<std::string_view, std::string> name_of_library(std::string_view source);

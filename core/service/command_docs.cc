@@ -28,7 +28,9 @@ constexpr FlagName kFlagNames[] = {
 };
 
 // Clients must ask COMMAND GETKEYS for the keys of such a command, or use its key specifications.
-bool has_movable_keys(const CommandSpec& spec) { return spec.is(kNumKeys) || spec.traits.find_keys != nullptr; }
+bool has_movable_keys(const CommandSpec& spec) {
+  return spec.is(kNumKeys) || spec.traits.find_keys != nullptr || spec.traits.find_lookup != nullptr;
+}
 
 // The keys that every call of a command has at the same positions; all 0: none.
 struct FixedKeys {
@@ -221,6 +223,19 @@ void command_info(Server& server, Client& client, Args args, std::string& out) {
   put_named(server, names, put_info, "_\r\n", out);
 }
 
+// Valkey's flags for a key, as far as the command's row tells them.
+std::vector<std::string_view> key_flags(const CommandSpec& spec, acl::KeyNeeds needs, bool is_first) {
+  const acl::KeyAccess access = is_first ? needs.first : needs.others;
+  if (access == 0) return {"RO"};
+  if (access == acl::kReading) return {"RO", "access"};
+  const bool removes = !spec.is(kDenyOom) || (is_first && needs.others == acl::kWriting);
+  if (access == acl::kFullAccess) return {"RW", "access", removes ? "delete" : "update"};
+  if (!spec.is(kDenyOom)) return {"RW", spec.is(kMayExpire) ? "update" : "delete"};
+  if (spec.group == "string" || needs.first == acl::kReading || needs.others == acl::kReading) return {"OW", "update"};
+  return {"RW", "insert"};
+}
+
+template <bool with_flags>
 void command_getkeys(Server& /*server*/, Client& /*client*/, Args args, std::string& out) {
   const Args command = args.subspan(2);
   std::string ignored;
@@ -236,14 +251,21 @@ void command_getkeys(Server& /*server*/, Client& /*client*/, Args args, std::str
   for_each_key(*spec, command, [&](std::string_view) { ++count; });
   if (count == 0 && !spec->is(kScript)) return put_error(out, "ERR Invalid arguments specified for command");
   put_array(out, count);
-  for_each_key(*spec, command, [&](std::string_view key) { put_bulk(out, key); });
+  const acl::KeyNeeds needs = acl::key_needs(*spec, command);
+  bool is_first = true;
+  for_each_key(*spec, command, [&](std::string_view key) {
+    if (with_flags) put_array(out, 2);
+    put_bulk(out, key);
+    if (with_flags) put_words(out, key_flags(*spec, needs, std::exchange(is_first, false)));
+  });
 }
 
-// COMMAND LIST [FILTERBY PATTERN glob | FILTERBY ACLCAT category]. The filter MODULE is a syntax error.
+// COMMAND LIST [FILTERBY PATTERN glob | FILTERBY ACLCAT category | FILTERBY MODULE name]
 void command_list(Server& server, Client& client, Args args, std::string& out) {
   const auto has_filter = [&](std::string_view name) {
     return args.size() == 5 && equals_ignoring_case(args[2], "filterby") && equals_ignoring_case(args[3], name);
   };
+  if (has_filter("module")) return put_array(out, 0);
   if (args.size() != 2 && !has_filter("pattern") && !has_filter("aclcat")) return put_error(out, kSyntaxError);
   const std::string_view pattern = has_filter("pattern") ? args[4] : "*";
   const acl::Categories categories = has_filter("aclcat") ? acl::find_category(args[4]) : ~acl::Categories();
@@ -289,7 +311,8 @@ std::span<const CommandSpec> command_commands() {
     {"session|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.2.0", "Lists the sub-commands", help_of_container, {.subject = acl::categories({"connection"})}},
     {"command|count", 2, kAnywhere, 0, 0, 0, "server", "2.8.13", "Counts the commands", command_count, {.subject = acl::categories({"connection"})}},
     {"command|docs", -2, kAnywhere, 0, 0, 0, "server", "7.0.0", "Says what commands are for", command_docs, {.subject = acl::categories({"connection"})}},
-    {"command|getkeys", -4, kAnywhere, 0, 0, 0, "server", "2.8.13", "Picks the keys out of a command", command_getkeys, {.subject = acl::categories({"connection"})}},
+    {"command|getkeys", -4, kAnywhere, 0, 0, 0, "server", "2.8.13", "Picks the keys out of a command", command_getkeys<false>, {.subject = acl::categories({"connection"})}},
+    {"command|getkeysandflags", -4, kAnywhere, 0, 0, 0, "server", "7.0.0", "The same, with the access to each key", command_getkeys<true>, {.subject = acl::categories({"connection"})}},
     {"command|info", -2, kAnywhere, 0, 0, 0, "server", "2.8.13", "Describes the named commands", command_info, {.subject = acl::categories({"connection"})}},
     {"command|list", -2, kAnywhere, 0, 0, 0, "server", "7.0.0", "Lists the names of commands", command_list, {.subject = acl::categories({"connection"})}},
   };

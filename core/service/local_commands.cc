@@ -6,6 +6,7 @@
 #include "core/base/hash.h"
 #include "core/base/text.h"
 #include "core/kv/commands/databases.h"
+#include "core/kv/commands/replying.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/request.h"
@@ -14,6 +15,7 @@
 #include "core/service/commands.h"
 #include "core/service/config/commands.h"
 #include "core/service/observe/monitor.h"
+#include "core/service/observe/readings.h"
 #include "core/service/resp_session.h"
 #include "core/service/status.h"
 #include "core/service/topology.h"
@@ -68,7 +70,7 @@ void hello(Server& server, Client& client, Args args, std::string& out) {
         "the same time");
   client.protocol = version;
   if (!name.empty()) client.name = name;
-  put_map(out, 7);
+  put_map(out, server.zone.empty() ? 7 : 8);
   put_bulk(out, "server");
   put_bulk(out, "redis");
   put_bulk(out, "version");
@@ -83,6 +85,9 @@ void hello(Server& server, Client& client, Args args, std::string& out) {
   put_bulk(out, "master");
   put_bulk(out, "modules");
   put_array(out, 0);
+  if (server.zone.empty()) return;
+  put_bulk(out, "availability_zone");
+  put_bulk(out, server.zone);
 }
 
 // A master without replicas, as in INFO: replication offset 0, no replicas.
@@ -161,8 +166,51 @@ void client_setinfo(Server& /*server*/, Client& client, Args args, std::string& 
 // For commands that clients send out of habit and that have no effect here.
 void accept(Server& /*server*/, Client& /*client*/, Args /*args*/, std::string& out) { put_ok(out); }
 
+void accept_switch(Server& /*server*/, Client& /*client*/, Args args, std::string& out) {
+  kv::has_option(args, 2, "on") || kv::has_option(args, 2, "off") ? put_ok(out) : put_error(out, kv::kSyntaxError);
+}
+
+void client_capa(Server& /*server*/, Client& client, Args args, std::string& out) {
+  for (size_t at = 2; at < args.size(); ++at) client.can_redirect |= kv::has_option(args, at, "redirect");
+  put_ok(out);
+}
+
+// A script ends by itself before a node reads the next command.
+void kill_script(Server& /*server*/, Client& /*client*/, Args /*args*/, std::string& out) {
+  put_error(out, "NOTBUSY No scripts in execution right now.");
+}
+
+void shut_down(Server& /*server*/, Client& /*client*/, Args /*args*/, std::string& out) {
+  put_error(out, "ERR clients cannot stop a node; send it SIGTERM, as `systemctl stop mneme` does");
+}
+
+void config_rewrite(Server& /*server*/, Client& /*client*/, Args /*args*/, std::string& out) {
+  put_error(out, "ERR a node does not write its configuration; edit the file of --config");
+}
+
 void info(Server& server, Client& /*client*/, Args args, std::string& out) {
   protocol::put_verbatim(out, "txt", info_text(server, args.subspan(1)));
+}
+
+void memory_report(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
+  protocol::put_verbatim(out, "txt", info_text(server, std::array<std::string_view, 2>{"memory", "storage"}));
+}
+
+void memory_stats(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
+  const Readings readings = take_readings(server);
+  const std::pair<std::string_view, uint64_t> parts[] = {
+      {"total.allocated", server.memory.bytes()},
+      {"replication.backlog", server.memory.log_bytes()},
+      {"clients.slaves", peer_queue_bytes(server)},
+      {"clients.normal", server.memory.buffers.bytes()},
+      {"lua.caches", server.storage.cache->interpreter().cached_bytes()},
+      {"keys.count", readings.keys},
+      {"dataset.bytes", server.replicas.bytes_used()}};
+  put_map(out, std::size(parts));
+  for (const auto& [name, bytes] : parts) {
+    put_bulk(out, name);
+    kv::put_number(out, bytes);
+  }
 }
 
 void time(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
@@ -207,11 +255,9 @@ void cluster_keyslot(Server& /*server*/, Client& /*client*/, Args args, std::str
 }
 
 template <bool readonly>
-void read_from_replicas(Server& server, Client& client, Args /*args*/, std::string& out) {
-  with_topology(server, out, [&](const Topology&) {
-    client.readonly = readonly;
-    put_ok(out);
-  });
+void read_from_replicas(Server& /*server*/, Client& client, Args /*args*/, std::string& out) {
+  client.readonly = readonly;
+  put_ok(out);
 }
 
 // Slots never migrate key by key, so ASK is never sent and this has no effect.
@@ -228,11 +274,11 @@ std::span<const kv::CommandSpec> connection_commands() {
     {"asking", 1, kLocal | kFast, 0, 0, 0, "cluster", "3.0.0", "Accepted for cluster clients; has no effect", asking, {.subject = acl::categories({"connection"})}},
     {"auth", -2, kAnywhere | kNoScript | kFast | kNoAuth, 0, 0, 0, "connection", "1.0.0", "Authenticates the connection", auth, {.secrets_from = 1}},
     {"client", -2, kLocal | kContainer, 0, 0, 0, "connection", "2.4.0", "Commands about connections"},
-    {"client|capa", -3, kAnywhere | kNoScript, 0, 0, 0, "connection", "8.0.0", "Accepted; every node serves, so none redirects", accept},
+    {"client|capa", -3, kAnywhere | kNoScript, 0, 0, 0, "connection", "8.0.0", "Accepted; every node serves, so none redirects", client_capa},
     {"client|getname", 2, kAnywhere | kNoScript, 0, 0, 0, "connection", "2.6.9", "Returns the connection's name", client_getname},
     {"client|id", 2, kAnywhere | kNoScript, 0, 0, 0, "connection", "5.0.0", "Returns the connection's number", client_id},
-    {"client|no-evict", 3, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "7.0.0", "Accepted; connections are not evicted", accept},
-    {"client|no-touch", 3, kAnywhere | kNoScript, 0, 0, 0, "connection", "7.2.0", "Accepted; reads never touch", accept},
+    {"client|no-evict", 3, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "7.0.0", "Accepted; connections are not evicted", accept_switch},
+    {"client|no-touch", 3, kAnywhere | kNoScript, 0, 0, 0, "connection", "7.2.0", "Accepted; reads never touch", accept_switch},
     {"client|setinfo", 4, kAnywhere | kNoScript, 0, 0, 0, "connection", "7.2.0", "Notes the client library's name or version", client_setinfo},
     {"client|setname", 3, kAnywhere | kNoScript, 0, 0, 0, "connection", "2.6.9", "Names the connection", client_setname},
     {"cluster|info", 2, kLocal | kStale, 0, 0, 0, "cluster", "3.0.0", "Describes the cluster's state", cluster_info},
@@ -244,17 +290,23 @@ std::span<const kv::CommandSpec> connection_commands() {
     {"config", -2, kLocal | kContainer, 0, 0, 0, "server", "2.0.0", "Commands about the configuration"},
     {"config|get", -3, kAnywhere | kAdmin | kNoScript | kBeforeFounding, 0, 0, 0, "server", "2.0.0", "Returns settings that match patterns", config_get},
     {"config|resetstat", 2, kAnywhere | kAdmin | kNoScript | kAfterEarlier, 0, 0, 0, "server", "2.0.0", "Sets INFO's counters back", config_resetstat},
+    {"config|rewrite", 2, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "server", "2.8.0", "Refused; the operator owns the file", config_rewrite},
     {"config|set", -4, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "server", "2.0.0", "Changes settings", config_set, {.secrets_from = 3}},
     {"echo", 2, kAnywhere | kFast, 0, 0, 0, "connection", "1.0.0", "Returns its argument", echo},
+    {"function|kill", 2, kAnywhere | kNoScript, 0, 0, 0, "scripting", "7.0.0", "Finds no function, because each ends within its budget", kill_script},
     {"hello", -1, kAnywhere | kNoScript | kFast | kNoAuth | kNoMulti | kAfterEarlier, 0, 0, 0, "connection", "6.0.0", "Chooses the protocol version", hello, {.secrets_from = 2}},
     {"info", -1, kAnywhere | kDangerous | kAfterEarlier, 0, 0, 0, "server", "1.0.0", "Describes the server", info},
+    {"memory|malloc-stats", 2, kAnywhere | kNoScript, 0, 0, 0, "server", "4.0.0", "Describes the memory of this node", memory_report},
+    {"memory|stats", 2, kAnywhere | kNoScript, 0, 0, 0, "server", "4.0.0", "Returns the parts of this node's memory", memory_stats},
     {"mneme.status", 1, kAnywhere | kAdmin | kNoScript | kStaleUsers, 0, 0, 0, "mneme", "0.1.0", "Describes this node and its groups as JSON", status},
     {"monitor", 1, kAnywhere | kAdmin | kNoScript | kNoMulti | kAfterEarlier, 0, 0, 0, "server", "1.0.0", "Shows the commands that this node receives", begin_monitoring},
     {"ping", -1, kLocal | kFast | kForSubscribers, 0, 0, 0, "connection", "1.0.0", "Returns PONG or its argument", ping},
     {"readonly", 1, kAnywhere | kFast, 0, 0, 0, "cluster", "3.0.0", "Lets this node answer reads itself; they stay linearizable", read_from_replicas<true>, {.subject = acl::categories({"connection"})}},
     {"readwrite", 1, kAnywhere | kFast, 0, 0, 0, "cluster", "3.0.0", "Lets leaders answer reads again", read_from_replicas<false>, {.subject = acl::categories({"connection"})}},
     {"role", 1, kAnywhere | kNoScript | kFast | kDangerous, 0, 0, 0, "server", "2.8.12", "Returns the role, which is always master", role, {.subject = acl::categories({"admin"})}},
+    {"script|kill", 2, kAnywhere | kNoScript, 0, 0, 0, "scripting", "2.6.0", "Finds no script, because each ends within its budget", kill_script},
     {"select", 2, kAnywhere | kFast, 0, 0, 0, "connection", "1.0.0", "Chooses one of the 16 databases", select, {.find_databases = acl::database_at<1>, .transaction = TransactionEffect::kSelectsDatabase}},
+    {"shutdown", -1, kAnywhere | kAdmin | kNoScript | kNoMulti, 0, 0, 0, "server", "1.0.0", "Refused; a node stops on SIGTERM", shut_down},
     {"time", 1, kAnywhere | kFast, 0, 0, 0, "server", "2.6.0", "Returns the node's wall clock", time},
   };
   // clang-format on

@@ -227,6 +227,7 @@ Result<void> MemoryBudget::run() {
   const uint64_t& applied = storage_.cache->counts.applied_bytes;
   Alarm full_disk;
   Instant make_room_at{INT64_MIN};  // each flush adds a run, and reviews may follow each other at once
+  size_t cached_peak = 0;           // since the last rest
   for (uint64_t rested_at = applied;;) {
     set_cache_limit();
     bound_requests();
@@ -239,11 +240,16 @@ Result<void> MemoryBudget::run() {
       storage_.ask_for_review();
     }
     const uint64_t before = applied;
-    const bool needs_rest = applied - rested_at >= env_.tuning.resting_bytes;
+    cached_peak = std::max(cached_peak, storage_.cache->bytes());
+    const bool needs_rest = applied - rested_at >= env_.tuning.resting_bytes ||
+                            cached_peak - storage_.cache->bytes() >= env_.tuning.resting_bytes;
     const Instant until =
         env_.clock.now() + (storage_.is_short_of_space || needs_rest ? kShortReviewInterval : kReviewInterval);
     storage_.wait_for_review(until);
-    if (needs_rest && applied == before && env_.clock.now() >= until && rest()) rested_at = applied;
+    if (needs_rest && applied == before && env_.clock.now() >= until && rest()) {
+      rested_at = applied;
+      cached_peak = storage_.cache->bytes();
+    }
   }
 }
 

@@ -12,6 +12,7 @@ namespace mneme::node {
 bool ReplySender::send(fiber::Scope& scope, std::string& replies) {
   if (closed_) return false;
   server_.stats.sent.add(replies.size());
+  client_.sent_bytes += replies.size();
   if (queue_.empty()) {
     // Sometimes queues without need, because simulated clients hardly ever fill a connection.
     const bool queued = server_.env.random.rarely(Site::kQueuedReply, client_.commands);
@@ -30,6 +31,7 @@ bool ReplySender::send(fiber::Scope& scope, std::string& replies) {
 
 void ReplySender::add(std::string& replies) {
   server_.stats.sent.add(replies.size());
+  client_.sent_bytes += replies.size();
   enqueue(replies);
 }
 

@@ -27,7 +27,7 @@ class ReplySender {
  public:
   static constexpr Duration kStalledClientTimeout = 10s;
 
-  ReplySender(Server& server, const Client& client, env::Stream& stream)
+  ReplySender(Server& server, Client& client, env::Stream& stream)
       : server_(server), client_(client), stream_(stream), moved_(server.env.scheduler) {}
   ~ReplySender() { server_.memory.replies.unsent_bytes -= unsent_; }
   ReplySender(const ReplySender&) = delete;
@@ -49,7 +49,7 @@ class ReplySender {
   void write_queue();
 
   Server& server_;
-  const Client& client_;
+  Client& client_;
   env::Stream& stream_;
   std::deque<std::string> queue_;
   size_t begin_ = 0;      // bytes of the first string in the queue that are sent already

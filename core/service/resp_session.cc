@@ -62,6 +62,7 @@ void RespSession::serve() {
     const AfterBatch after = fill_batch();
     server_.stats.command_rate.add(client_.last_active, client_.commands - commands_before);
     client_.queued = transaction_.is_open() ? static_cast<int64_t>(transaction_.commands()) : -1;
+    client_.watched_keys = transaction_.watched_keys();
     batch_.execute();
     if (client_.pattern_steps > server_.env.tuning.turn_work) {
       server_.env.clock.spend(Duration(client_.pattern_steps));
@@ -122,11 +123,34 @@ void RespSession::dispatch(Args args) {
   const kv::CommandSpec* spec = node::commands().check(args, error, kv::Sender::kClient, input_.bounds());
   if (!spec) return transaction_.answer_malformed(args[0], error);
   if (spec->is(kv::kNoOpBeforeVersion4) && server_.map.map().cluster_version() < 4) spec = &no_op_for(*spec);
-  batch_.begin_command(*spec, args);
-  client_.last_command = spec->name;
-  if (const auto refusal = refuse_command(*spec, args)) return transaction_.answer_refusal(*spec, *refusal);
-  if (!server_.monitors.empty()) show_to_monitors(server_, client_, *spec, args);
-  execute(*spec, args);
+  server_.pause.is_on() && is_paused(*spec, args) ? dispatch_after_pause(*spec, args) : dispatch_checked(*spec, args);
+}
+
+// A client that has not logged in gets its error at once.
+bool RespSession::is_paused(const kv::CommandSpec& spec, Args args) const {
+  if (server_.must_authenticate(client_)) return false;
+  if (!transaction_.is_open()) return server_.pause.holds(spec, args);
+  return spec.traits.transaction == kv::TransactionEffect::kExecutes && transaction_.is_held_by(server_.pause);
+}
+
+void RespSession::dispatch_after_pause(const kv::CommandSpec& spec, Args args) {
+  ClientRequest kept = request_of(client_, spec, args, {});
+  kept.keep_args();  // reading invalidates `args`
+  batch_.execute();
+  if (!output_.send(*scope_)) client_.killed = true;
+  watch_client_during([&] { server_.pause.wait(client_.killed); }, [&] { server_.pause.wake(); });
+  if (client_.killed) return;
+  client_.last_active = server_.env.clock.now();
+  batch_.measure_from(client_.last_active);
+  dispatch_checked(spec, kept.args());
+}
+
+void RespSession::dispatch_checked(const kv::CommandSpec& spec, Args args) {
+  batch_.begin_command(spec, args);
+  client_.last_command = spec.name;
+  if (const auto refusal = refuse_command(spec, args)) return transaction_.answer_refusal(spec, *refusal);
+  if (!server_.monitors.is_empty()) server_.monitors.show(client_, spec, args);
+  execute(spec, args);
   if (client_.tracking != nullptr && !transaction_.is_open()) client_.tracking->end_command(client_.commands);
 }
 

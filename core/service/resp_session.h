@@ -59,6 +59,9 @@ class RespSession {
 
   // Each of these either answers the command or adds it to the batch.
   void dispatch(kv::Args args);
+  bool is_paused(const kv::CommandSpec& spec, kv::Args args) const;
+  void dispatch_after_pause(const kv::CommandSpec& spec, kv::Args args);
+  void dispatch_checked(const kv::CommandSpec& spec, kv::Args args);
   void refuse_oversized(std::string_view error);
   void add_data_command(const kv::CommandSpec& spec, kv::Args args);  // for commands that a shard executes
   void open_or_close_session(const kv::CommandSpec& spec, kv::Args args);

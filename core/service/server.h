@@ -19,10 +19,13 @@
 #include "core/service/memory.h"
 #include "core/service/observe/digest_watch.h"
 #include "core/service/observe/latency.h"
+#include "core/service/observe/monitor.h"
 #include "core/service/observe/saves.h"
 #include "core/service/pubsub/channels.h"
 #include "core/service/router.h"
+#include "core/service/session/client_pause.h"
 #include "core/service/session/client_table.h"
+#include "core/service/session/idle_clients.h"
 #include "core/service/stats.h"
 #include "core/service/topology.h"
 #include "core/service/tracking/tracker.h"
@@ -57,7 +60,13 @@ struct Client {
   std::string_view last_command = "NULL";
   Login login;
   Instant last_active = since;  // when its last commands arrived
-  int64_t queued = -1;          // commands of its open transaction; -1: there is none
+  Instant idle_since = kNever;  // while the node waits for its next command
+  uint64_t received_bytes = 0;
+  uint64_t sent_bytes = 0;
+  size_t input_bytes = 0;  // memory of its unfinished and queued commands
+  size_t watched_keys = 0;
+  bool can_redirect = false;  // by CLIENT CAPA
+  int64_t queued = -1;        // commands of its open transaction; -1: there is none
   uint8_t database = 0;
   uint64_t pattern_steps = 0;        // of its current batch (pattern_budget.h)
   Waiter* waiter = nullptr;          // during a blocking command
@@ -104,6 +113,8 @@ struct Server {
 
   // The parts that serve clients. Each keeps its own state, and knows only what its initialiser names.
   ClientTable clients{env, config, identity, map};
+  IdleClients idle_clients{env, clients, config.idle_timeout_s};
+  ClientPause pause{env, replicas};
   MemoryBudget memory{env, config, identity, replicas, storage};
   Access access{env, config, map};
   Waiters waiters{env, config, identity, replicas, peers};
@@ -119,7 +130,9 @@ struct Server {
   Census census{env.scheduler};
   DigestWatch digest_watch{env, config, identity, map, replicas, peers.broadcast};
   Saves saves{env, replicas};
-  std::set<uint64_t> monitors;  // ids of clients, some of which may have left (observe/monitor.h)
+  Monitors monitors{env, clients, *storage.cache, stats, latency};
+  std::string zone = config.rack;                            // that clients are told
+  std::map<std::string_view, std::string> ignored_settings;  // as CONFIG SET has changed them
   std::optional<Instant> cross_slot_logged_at;
 };
 

@@ -61,6 +61,7 @@ struct Stats {
   uint64_t expired_keys_at_reset = 0;
   uint64_t expired_fields_at_reset = 0;
   uint64_t evicted_clients_at_reset = 0;
+  uint64_t discarded_values_at_reset = 0;
 };
 
 }  // namespace mneme::node

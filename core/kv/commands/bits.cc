@@ -102,7 +102,19 @@ Result<int64_t> count_ones(const StringValue& value, Args words, Meter& meter) {
 
 bool has_only_start(Args args) { return args.size() == 3; }
 
+// Redis 7.0 looks at the key first. `words`: the range.
+Result<void> check_bit_range(Args words, const Store& store, bool is_unit_first) {
+  if (store.has_old_replies()) return {};
+  if (words.size() > 3) return rejected(kSyntaxError);
+  for (size_t at = 0; at < words.size(); ++at) {
+    if (at == (is_unit_first ? 1 : 2) && words.size() == 3) TRY(parse_unit(words[2]));
+    if (at < 2) TRY(checked_integer(words[at]));
+  }
+  return {};
+}
+
 Result<void> count_bits(Args args, Reading& reading, std::string& out) {
+  TRY(check_bit_range(args.subspan(2), reading.store, /*is_unit_first=*/false));
   const std::optional<StringValue> value = TRY(bitmap_of(reading, args[1]));
   if (value && has_only_start(args) && reading.store.keeps_old_rules()) return rejected(kSyntaxError);
   put_integer(out, value ? TRY(count_ones(*value, args.subspan(2), reading.store.meter)) : 0);
@@ -145,6 +157,7 @@ Result<int64_t> position_of(bool bit, const StringValue& value, Args words, Mete
 Result<void> find_bit(Args args, Reading& reading, std::string& out) {
   const int64_t bit = TRY(checked_integer(args[2]));
   if (bit != 0 && bit != 1) return rejected("ERR The bit argument must be 1 or 0.");
+  TRY(check_bit_range(args.subspan(3), reading.store, /*is_unit_first=*/true));
   if (const std::optional<StringValue> value = TRY(bitmap_of(reading, args[1]))) {
     put_integer(out, TRY(position_of(bit == 1, *value, args.subspan(3), reading.store.meter)));
   } else {

@@ -61,26 +61,25 @@ Result<CompiledLibrary> compile_library(std::string_view code, RunningUnit& unit
 // What becomes of the libraries that exist.
 enum class Policy : uint8_t { kAppend, kReplace, kFlush };
 
-// Adds all of the libraries, or none.
-Result<void> install(std::span<const CompiledLibrary> libraries, Policy policy, RunningUnit& unit) {
+// Adds all of the libraries, or none. `quote`: around a name in an error.
+Result<void> install(std::span<const CompiledLibrary> libraries, Policy policy, RunningUnit& unit,
+                     std::string_view quote = "") {
   ScriptTable& table = unit.scripts;
   const size_t savepoint = table.savepoint();
   const auto refuse = [&](std::string_view error) {
     table.undo(savepoint);
     return rejected(error);
   };
-  std::set<std::string> replaced;
-  for (const StoredLibrary& old : all_libraries(table.all()))
-    if (policy == Policy::kFlush ||
-        (policy == Policy::kReplace && std::ranges::count(libraries, old.name, &CompiledLibrary::name) > 0))
-      replaced.emplace(old.name);
-  for (const std::string& name : replaced) {
-    pay_for_entries(unit);
-    erase_library(table, name);
-  }
+  std::set<std::string, std::less<>> replaced;
+  if (policy == Policy::kFlush)
+    for (const StoredLibrary& old : all_libraries(table.all())) replaced.emplace(old.name);
+  for (const CompiledLibrary& library : libraries)
+    if (policy == Policy::kReplace && find_library(table.all(), library.name)) replaced.emplace(library.name);
+  if (!replaced.empty()) pay_for_entries(unit);
+  erase_libraries(table, replaced);
   for (const CompiledLibrary& library : libraries) {
     if (find_library(table.all(), library.name))
-      return refuse(fmt::format("ERR Library '{}' already exists", library.name));
+      return refuse(fmt::format("ERR Library {1}{0}{1} already exists", library.name, quote));
     for (const script::Function& function : library.functions)
       if (find_function(table.all(), function.name))
         return refuse(fmt::format("ERR Function {} already exists", function.name));
@@ -97,8 +96,7 @@ Result<void> load_library(Args args, RunningUnit& unit, std::string& out) {
   for (const std::string_view option : args.subspan(2, args.size() - 3))
     if (!equals_ignoring_case(option, "replace")) return rejected("ERR Unknown option given: " + quoted_word(option));
   const CompiledLibrary library = TRY(compile_library(args.back(), unit));
-  pay_for_entries(unit);
-  TRY(install({&library, 1}, args.size() > 3 ? Policy::kReplace : Policy::kAppend, unit));
+  TRY(install({&library, 1}, args.size() > 3 ? Policy::kReplace : Policy::kAppend, unit, "'"));
   put_bulk(out, library.name);
   return {};
 }
@@ -106,7 +104,7 @@ Result<void> load_library(Args args, RunningUnit& unit, std::string& out) {
 Result<void> delete_library(Args args, RunningUnit& unit, std::string& out) {
   if (!find_library(unit.scripts.all(), args[2])) return rejected("ERR Library not found");
   pay_for_entries(unit);
-  erase_library(unit.scripts, args[2]);
+  erase_libraries(unit.scripts, {std::string(args[2])});
   put_ok(out);
   return {};
 }
@@ -116,6 +114,7 @@ Result<void> flush_libraries(Args args, RunningUnit& unit, std::string& out) {
   if (args.size() == 3 && !has_option(args, 2, "sync") && !has_option(args, 2, "async"))
     return rejected("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
   TRY(install({}, Policy::kFlush, unit));
+  unit.table.cache()->interpreter().forget_compiled();
   put_ok(out);
   return {};
 }

@@ -97,9 +97,9 @@ void set_field_if_new(Args args, Store& store, std::string& out) {
 
 // HGETDEL key FIELDS count field...
 void get_and_delete_fields(Args args, Store& store, std::string& out) {
-  if (!equals_ignoring_case(args[2], "fields")) return put_error(out, kSyntaxError);
   const std::optional<int64_t> count = parse_integer(args[3]);
   if (!count) return put_error(out, kNotAnInteger);
+  if (!equals_ignoring_case(args[2], "fields")) return put_error(out, kSyntaxError);
   const Args names = args.subspan(4);
   if (*count != std::ssize(names))
     return put_error(out, "ERR numfields should be greater than 0 and match the provided number of fields");

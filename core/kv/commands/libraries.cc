@@ -81,10 +81,11 @@ void add_library(ScriptTable& table, const StoredLibrary& library, const std::ve
   }
 }
 
-void erase_library(ScriptTable& table, std::string_view name) {
+void erase_libraries(ScriptTable& table, const std::set<std::string, std::less<>>& names) {
+  if (names.empty()) return;
   for (const StoredFunction& function : all_functions(table.all()))
-    if (function.library == name) table.erase(entry_of_function(function.name));
-  table.erase(entry_of_library(name));
+    if (names.contains(function.library)) table.erase(entry_of_function(function.name));
+  for (const std::string& name : names) table.erase(entry_of_library(name));
 }
 
 }  // namespace mneme::kv

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -39,6 +40,6 @@ struct StoredFunction {
 
 // Neither the library nor one of the functions may exist.
 void add_library(ScriptTable& table, const StoredLibrary& library, const std::vector<script::Function>& functions);
-void erase_library(ScriptTable& table, std::string_view name);  // with its functions
+void erase_libraries(ScriptTable& table, const std::set<std::string, std::less<>>& names);  // with its functions
 
 }  // namespace mneme::kv

@@ -84,6 +84,7 @@ void flush_scripts(Args args, RunningUnit& unit, std::string& out) {
       (args.size() == 3 && !equals_ignoring_case(args[2], "sync") && !equals_ignoring_case(args[2], "async")))
     return put_error(out, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
   unit.scripts.clear();
+  unit.table.cache()->interpreter().forget_compiled();
   put_ok(out);
 }
 

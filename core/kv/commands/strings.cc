@@ -226,6 +226,9 @@ void get_and_delete(Args args, Store& store, std::string& out) {
 void get_and_expire(Args args, Store& store, std::string& out) {
   Options o;
   if (!parse_options(args.subspan(2), false, o)) return put_error(out, kSyntaxError);
+  if (o.expiry != Options::Expiry::kNone && !store.has_old_replies() &&
+      !positive_deadline(o.time, o.unit(), o.absolute(), store, args[0], out))
+    return;
   auto value = find_counted(store, args[1]);
   if (!value) return put_null(out);
   if (is_no_string(value, out)) return;

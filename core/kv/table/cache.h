@@ -28,6 +28,8 @@
 
 namespace mneme::kv {
 
+class ScriptWatcher;
+
 class Evictor;
 
 class Cache {
@@ -94,6 +96,7 @@ class Cache {
   } counts;
 
   EventQueue events;                        // of all shards
+  ScriptWatcher* script_watcher = nullptr;  // may be null
   std::function<void()> on_recent_changes;  // an entry has added to a shard's RecentChanges; may be empty
 
   script::Interpreter& interpreter() { return interpreter_; }  // has the compiled scripts of all shards

@@ -63,6 +63,7 @@ class Fields final : public Garbage, public UnsavedHook {
   void release() {
     if (--records > 0) return;
     unlink();
+    ++ledger.heap.discarded_values;
     ledger.heap.discard(std::unique_ptr<Garbage>(this));
   }
 

@@ -51,6 +51,7 @@ class Heap {
   size_t bytes() const { return bytes_; }  // includes garbage
 
   void discard(std::unique_ptr<Garbage> garbage) { garbage_.push_back(std::move(garbage)); }
+  uint64_t discarded_values = 0;  // large ones, so far
   bool has_garbage() const { return !garbage_.empty(); }
   void collect(ptrdiff_t work) {
     while (work > 0 && !garbage_.empty() && garbage_.front()->free_some(work)) take_garbage().reset();

@@ -28,13 +28,18 @@ struct CallBuffers {
 struct LibraryState {
   RunState run;
   CallBuffers buffers;
+  Dialect dialect = Dialect::kRedis70;
   int digits = 0;  // of numbers in commands and replies; see NumberText
 };
 
 void open_standard(lua_State* lua, RunState& run);  // Lua's own, without access to the system; must come first
 void open_patterns(lua_State* lua);                 // string.find, match, gmatch and gsub
 void open_redis(lua_State* lua, LibraryState& state);
-void open_server(lua_State* lua, RunState& run);  // what Dialect::kValkey adds to that table
+void open_server(lua_State* lua, RunState& run);  // what Dialect::kValkey adds
+// As in Valkey, the code of a library sees only a part of the table `server`, and its functions see all globals. Call
+// the first with that code on top of the stack, and the second when it has run.
+void restrict_globals(lua_State* lua);
+void release_globals(lua_State* lua);
 void open_cjson(lua_State* lua);
 void open_cmsgpack(lua_State* lua);
 void open_struct(lua_State* lua);

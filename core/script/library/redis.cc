@@ -18,10 +18,12 @@ namespace {
 
 // Fills `args` from the stack. Returns an error, or "".
 std::string_view read_command(lua_State* lua, LibraryState& state) {
-  if (state.run.host == nullptr) return "ERR a library cannot call commands while it is loaded, only its functions can";
+  const bool is_old = state.dialect == Dialect::kRedis70;
   std::vector<std::string_view>& args = state.buffers.args;
   const int count = lua_gettop(lua);
-  if (count == 0) return "ERR Please specify at least one argument for this redis lib call";
+  if (count == 0)
+    return is_old ? "ERR Please specify at least one argument for this redis lib call"
+                  : "ERR Please specify at least one argument for this call";
   args.clear();
   size_t bytes = 0;
   for (int i = 1; i <= count; ++i) {
@@ -29,7 +31,9 @@ std::string_view read_command(lua_State* lua, LibraryState& state) {
       push_text(lua, NumberText(lua_tonumber(lua, i), state.digits).view());
       lua_replace(lua, i);
     }
-    if (lua_type(lua, i) != LUA_TSTRING) return "ERR Lua redis lib command arguments must be strings or integers";
+    if (lua_type(lua, i) != LUA_TSTRING)
+      return is_old ? "ERR Lua redis lib command arguments must be strings or integers"
+                    : "ERR Command arguments must be strings or integers";
     bytes += args.emplace_back(text_at(lua, i)).size();
   }
   charge(cost::kCommand + cost::kValue * args.size() + cost::kArgumentByte * bytes);
@@ -39,7 +43,7 @@ std::string_view read_command(lua_State* lua, LibraryState& state) {
 // Pushes the reply of the command on the stack. False if the reply is an error.
 bool call_host(lua_State* lua) {
   auto& state = upvalue_of<LibraryState>(lua);
-  auto& [run, buffers, digits] = state;
+  auto& [run, buffers, dialect, digits] = state;
   if (const std::string_view error = read_command(lua, state); !error.empty()) {
     push_error_table(lua, error);
     return false;
@@ -134,7 +138,8 @@ int redis_acl_check_cmd(lua_State* lua) {
   const Host::Permission permission = state.run.host->check(state.buffers.args);
   if (permission == Host::Permission::kAbandon) Sandbox::current().stop(Stop::kAbandoned);
   if (permission == Host::Permission::kInvalidCommand)
-    raise_reply(lua, "ERR Invalid command passed to redis.acl_check_cmd()");
+    raise_reply(lua, state.dialect == Dialect::kRedis70 ? "ERR Invalid command passed to redis.acl_check_cmd()"
+                                                        : "ERR Invalid command passed to server.acl_check_cmd()");
   lua_pushboolean(lua, permission == Host::Permission::kGranted ? 1 : 0);
   return 1;
 }

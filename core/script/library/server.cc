@@ -1,8 +1,10 @@
-// The name `server` for the table `redis`, and its function register_function.
+// What Valkey has added: the name `server` for the table `redis`, os.clock, and the globals of a library's code.
 #include <algorithm>
+#include <cstring>
 
 #include "core/base/text.h"
 #include "core/script/library/libraries.h"
+#include "core/script/library/replies.h"
 #include "core/script/library/support.h"
 #include "core/script/shebang.h"
 
@@ -74,7 +76,7 @@ int register_function(lua_State* lua) {
   const uint8_t flags = read_function_flags(lua);
   if (std::max(name.size(), description.value_or("").size()) > kMaxFunctionTextBytes)
     fail(lua, "a function's name or description exceeds %d bytes", static_cast<int>(kMaxFunctionTextBytes));
-  if (!is_valid_name(name)) fail(lua, "%s", kInvalidName);
+  if (!is_valid_name(name)) fail(lua, "Function%s", std::strchr(kInvalidName, ' '));
   charge(run.functions->size() * cost::of_scanning(name.size()));
   if (std::ranges::any_of(*run.functions, [&](const Function& one) { return equals_ignoring_case(one.name, name); }))
     fail(lua, "Function already exists in the library");
@@ -86,16 +88,95 @@ int register_function(lua_State* lua) {
   return 0;
 }
 
+// Writes nothing, like redis.log.
+int server_log(lua_State* lua) {
+  const char* error = lua_gettop(lua) < 2         ? "ERR server.log() requires two arguments or more."
+                      : lua_isnumber(lua, 1) == 0 ? "ERR First argument must be a number (log level)."
+                      : static_cast<uint64_t>(to_int64(lua_tonumber(lua, 1))) > 3 ? "ERR Invalid log level."
+                                                                                  : nullptr;
+  if (error == nullptr) return 0;
+  push_error_table(lua, error);
+  return lua_error(lua);
+}
+
+// Changes nothing, like redis.set_repl.
+int server_set_repl(lua_State* lua) {
+  if (lua_gettop(lua) == 1 && static_cast<uint64_t>(to_int64(lua_tonumber(lua, 1))) <= 3) return 0;
+  push_error_table(lua, lua_gettop(lua) != 1
+                            ? "ERR server.set_repl() requires one argument."
+                            : "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
+  return lua_error(lua);
+}
+
+// Replicas must agree, so this clock counts work, at about the speed of a slow machine.
+int os_clock(lua_State* lua) {
+  constexpr double kWorkPerSecond = 5e7;
+  const uint64_t left = std::min(Sandbox::current().work_left(), Interpreter::kDefaultWork);
+  lua_pushnumber(lua, static_cast<double>(Interpreter::kDefaultWork - left) / kWorkPerSecond);
+  return 1;
+}
+
+constexpr const char* kLoadingGlobals = "globals while loading";  // in Lua's registry
+
+// Pushes a table in which unknown names are errors, as among the globals.
+void push_strict_table(lua_State* lua) {
+  lua_newtable(lua);
+  lua_getmetatable(lua, LUA_GLOBALSINDEX);
+  lua_setmetatable(lua, -2);
+}
+
+// Pops a table, to which the metatable below it then forwards all reads and writes.
+void forward_to(lua_State* lua) {
+  lua_pushvalue(lua, -1);
+  lua_setfield(lua, -3, "__index");
+  lua_setfield(lua, -2, "__newindex");
+}
+
 }  // namespace
 
 void open_server(lua_State* lua, RunState& run) {
   lua_getglobal(lua, "redis");
-  set_functions(lua, {{"register_function", register_function}}, &run);
+  set_functions(lua, {{"log", server_log}, {"set_repl", server_set_repl}});
   set_text(lua, "SERVER_NAME", "mneme");
   set_text(lua, "REDIS_VERSION", "7.2.4");
   lua_pushinteger(lua, 0x070204);
   lua_setfield(lua, -2, "REDIS_VERSION_NUM");
+
+  push_strict_table(lua);
+  push_strict_table(lua);
+  set_functions(lua, {{"register_function", register_function}}, &run);
+  for (const char* name : {"log", "LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING", "SERVER_NAME",
+                           "REDIS_VERSION", "REDIS_VERSION_NUM"}) {
+    lua_getfield(lua, -3, name);
+    lua_setfield(lua, -2, name);
+  }
+  lua_pushvalue(lua, -1);
+  lua_setfield(lua, -3, "redis");
+  lua_setfield(lua, -2, "server");
+  lua_setfield(lua, LUA_REGISTRYINDEX, kLoadingGlobals);
   lua_setglobal(lua, "server");
+
+  lua_newtable(lua);
+  set_functions(lua, {{"clock", os_clock}});
+  lua_setglobal(lua, "os");
+}
+
+// The metatable waits below the code on the stack.
+void restrict_globals(lua_State* lua) {
+  lua_newtable(lua);
+  lua_getfield(lua, LUA_REGISTRYINDEX, kLoadingGlobals);
+  forward_to(lua);
+  lua_insert(lua, -2);
+  lua_newtable(lua);
+  lua_pushvalue(lua, -3);
+  lua_setmetatable(lua, -2);
+  lua_setfenv(lua, -2);
+}
+
+void release_globals(lua_State* lua) {
+  lua_pushvalue(lua, LUA_GLOBALSINDEX);
+  forward_to(lua);
+  lua_pop(lua, 1);
 }
 
 }  // namespace mneme::script

@@ -38,6 +38,7 @@ class Sandbox {
   }
   // The work that no host has heard of, since the last call or enter().
   uint64_t take_work() { return std::exchange(slice_, slice_left_) - slice_left_ + std::exchange(unreported_, 0); }
+  uint64_t work_left() const { return work_left_ + slice_left_; }  // of the budget of enter()
   std::string_view image() const { return heap_.image(); }
   void restore(std::string_view image);
   void trim() { heap_.trim(); }

@@ -35,6 +35,7 @@ class Waiter {
   bool unblock(Unblock how);
   // A leader has found nothing for the client, and has given it a place.
   bool is_blocked() const { return place_.is_blocked; }
+  const BlockingCommand& command() const { return command_; }
   Duration waited() const { return waited_; }  // between its attempts
 
   // --- For Waiters

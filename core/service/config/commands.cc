@@ -9,6 +9,7 @@
 #include "core/protocol/reply.h"
 #include "core/service/access/logins.h"
 #include "core/service/commands.h"
+#include "core/service/config/ignored.h"
 #include "core/service/config/options.h"
 #include "core/service/pattern_budget.h"
 #include "core/service/session/version_gate.h"
@@ -17,13 +18,12 @@ namespace mneme::node {
 
 namespace {
 
-// In the order of CONFIG GET: by name, and then the settings that only CONFIG SET changes.
+// By name.
 std::vector<options::Setting> listed_settings() {
-  std::vector<options::Setting> all, last;
+  std::vector<options::Setting> all = ignored_settings();
   for (const options::Row& row : options::rows())
-    if (!row.setting.name.empty()) (row.flag.empty() && row.setting.set ? last : all).push_back(row.setting);
+    if (!row.setting.name.empty()) all.push_back(row.setting);
   std::ranges::sort(all, {}, &options::Setting::name);
-  all.insert(all.end(), last.begin(), last.end());
   return all;
 }
 
@@ -48,7 +48,11 @@ std::optional<std::string> stage_setting(Server& server, std::string_view name, 
 LiveSettings current_settings(const Server& server) {
   return {.max_memory_bytes = server.memory.limit(),
           .password = server.access.users.password(),
-          .latency = server.latency.settings};
+          .latency = server.latency.settings,
+          .idle_timeout_s = server.idle_clients.timeout_s(),
+          .tracked_keys = server.tracker.most_keys(),
+          .zone = server.zone,
+          .ignored = server.ignored_settings};
 }
 
 void apply_settings(Server& server, LiveSettings next) {
@@ -56,6 +60,10 @@ void apply_settings(Server& server, LiveSettings next) {
   server.access.users.set_password(std::move(next.password));
   review_logins(server, GivenPasswords::kKeep);
   server.latency.settings = next.latency;
+  server.idle_clients.set_timeout(next.idle_timeout_s);
+  server.tracker.set_most_keys(next.tracked_keys);
+  server.zone = std::move(next.zone);
+  server.ignored_settings = std::move(next.ignored);
   if (next.filter) server.channels.notifier.set_filter(*next.filter);  // last, because it suspends
 }
 
@@ -85,9 +93,15 @@ void config_get(Server& server, Client& client, kv::Args args, std::string& out)
 void config_set(Server& server, Client& /*client*/, kv::Args args, std::string& out) {
   if (args.size() % 2 != 0) return kv::put_arity_error(out, "config|set");
   LiveSettings next = current_settings(server);
-  for (size_t i = 2; i < args.size(); i += 2)
+  for (size_t i = 2; i < args.size(); i += 2) {
     if (const auto refusal = stage_setting(server, args[i], args[i + 1], next))
       return protocol::put_error(out, *refusal);
+    for (size_t earlier = 2; earlier < i; earlier += 2)
+      if (std::ranges::equal(args[earlier], args[i], {}, to_lower, to_lower))
+        return protocol::put_error(
+            out,
+            fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - duplicate parameter", args[i]));
+  }
   apply_settings(server, std::move(next));
   protocol::put_ok(out);
 }

@@ -1,6 +1,7 @@
 // CONFIG GET and CONFIG SET, for the settings in the rows of options.h.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 
@@ -13,6 +14,10 @@ struct LiveSettings {
   size_t max_memory_bytes = 0;
   std::string password;
   LatencySettings latency;
+  uint32_t idle_timeout_s = 0;
+  uint64_t tracked_keys = 0;
+  std::string zone;
+  std::map<std::string_view, std::string> ignored;
   std::optional<kv::EventFilter> filter;  // nothing: unchanged, so other nodes need not be told
 };
 

@@ -66,9 +66,24 @@ Mistake set_max_memory(std::string_view value, LiveSettings& next) {
   return std::nullopt;
 }
 
+// Changes only what clients are told.
+Mistake set_zone(std::string_view value, LiveSettings& next) {
+  next.zone = value;
+  return check_rack(Config{.rack = next.zone});
+}
+
 Mistake set_password(std::string_view value, LiveSettings& next) {
   if (value.size() > kMaxPasswordBytes) return "the password is too long";
   next.password = value;
+  return std::nullopt;
+}
+
+template <auto kField>
+Mistake set_count(std::string_view value, LiveSettings& next) {
+  const auto number = kv::parse_integer(value);
+  if (!number) return "argument couldn't be parsed into an integer";
+  if (*number < 0 || *number > INT32_MAX) return fmt::format("argument must be between 0 and {} inclusive", INT32_MAX);
+  next.*kField = static_cast<uint32_t>(*number);
   return std::nullopt;
 }
 
@@ -158,7 +173,8 @@ std::span<const Row> rows() {
       {.flag = "--rack",
        .value = Text{&Config::rack},
        .help = "rack of a node that joins; nodes of the same rack may fail together",
-       .check = check_rack},
+       .check = check_rack,
+       .setting = {"availability-zone", [](const Server& server) { return server.zone; }, set_zone}},
       {.flag = "--no-balance",
        .value = Switch{.field = &Config::balance, .if_given = false},
        .help = "do not repair, split and balance shards automatically; give this to\n"
@@ -242,6 +258,12 @@ std::span<const Row> rows() {
        .help = "milliseconds until a client is disconnected whose machine answers no\n"
                "packet; idle and slow clients stay; 0: leave that to the kernel",
        .check = check_client_silence},
+      {.flag = "--idle-timeout",
+       .value = Number<uint32_t>{&Config::idle_timeout_s, 0, INT32_MAX},
+       .help = "seconds until a client that sends no command is disconnected, unless it\n"
+               "is blocked or subscribed; 0: never",
+       .setting = {"timeout", [](const Server& server) { return std::to_string(server.idle_clients.timeout_s()); },
+                   set_count<&LiveSettings::idle_timeout_s>}},
       {.flag = "--requirepass",
        .value = Text{&Config::password},
        .help = "password that clients must give; --password-file is safer, because\n"
@@ -327,15 +349,16 @@ std::span<const Row> rows() {
       // Parameters of Redis that clients and tools ask for
       {.setting = {"appendfsync", [](const Server&) { return std::string("always"); }}},
       {.setting = {"appendonly", [](const Server&) { return std::string("yes"); }}},
+      {.setting = {"daemonize", [](const Server&) { return std::string("no"); }}},
       {.setting = {"databases", [](const Server&) { return std::to_string(limits::kDatabases); }}},
       {.setting = {"dir", [](const Server&) { return std::string("."); }}},
-      {.setting = {"hz", [](const Server&) { return std::string("10"); }}},
       {.setting = {"maxmemory-policy", [](const Server&) { return std::string("noeviction"); }}},
       {.setting = {"port", [](const Server& server) { return std::to_string(server.config.listen.port); }}},
       {.setting = {"proto-max-bulk-len",
                    [](const Server& server) { return std::to_string(request_bounds(server).command.string_bytes); }}},
-      {.setting = {"save", [](const Server&) { return std::string(); }}},
-      {.setting = {"timeout", [](const Server&) { return std::string("0"); }}},
+      {.setting = {"tracking-table-max-keys",
+                   [](const Server& server) { return std::to_string(server.tracker.most_keys()); },
+                   set_count<&LiveSettings::tracked_keys>}},
   };
   return kRows;
 }

@@ -1,9 +1,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 #include "core/base/hash.h"
 #include "core/kv/commands/libraries.h"
+#include "core/service/blocking/waiter.h"
 #include "core/service/observe/readings.h"
 #include "core/service/server.h"
 
@@ -45,6 +47,8 @@ class Fields {
 
 void put_server(const Server& server, Fields field) {
   field("redis_version", "7.2.4");
+  field("redis_git_sha1", "00000000");
+  field("server_name", "mneme");
   field("mneme_version", MNEME_VERSION);
   field("redis_mode", server.clustered() ? "cluster" : "standalone");
   field("server_mode", server.clustered() ? "cluster" : "standalone");
@@ -53,6 +57,7 @@ void put_server(const Server& server, Fields field) {
   field("run_id",
         fmt::format("{:016x}{:016x}{:08x}", server.identity.cluster.value, process, server.identity.node.value));
   if (server.config.process_usage) field("process_id", server.config.process_usage().id);
+  field("availability_zone", server.zone);
   field("tcp_port", server.config.listen.port);
   field("server_time_usec", server.env.clock.wall().ms * 1000);
   field("uptime_in_seconds", (server.env.clock.now() - server.started) / 1s);
@@ -66,6 +71,23 @@ void put_clients(const Server& server, Fields field) {
   field("pubsub_clients",
         std::ranges::count_if(server.clients, [](const auto& one) { return one.second->is_subscribed(); }));
   field("tracking_clients", server.tracker.clients());
+  field("watching_clients",
+        std::ranges::count_if(server.clients, [](const auto& one) { return one.second->watched_keys > 0; }));
+  std::set<std::pair<uint8_t, std::string_view>> awaited, awaited_by_groups;
+  for (const auto& [id, client] : server.clients) {
+    if (client->waiter == nullptr || !client->waiter->is_blocked()) continue;
+    for (const std::string_view key : client->waiter->command().keys) {
+      awaited.emplace(client->database, key);
+      if (client->waiter->command().source == WaitSource::kConsumerGroup)
+        awaited_by_groups.emplace(client->database, key);
+    }
+  }
+  field("total_blocking_keys", awaited.size());
+  field("total_blocking_keys_on_nokey", awaited_by_groups.size());
+  const ClientPause& pause = server.pause;
+  field("paused_reason", pause.is_on() ? "client_pause" : "none");
+  field("paused_actions", !pause.is_on() ? "none" : pause.holds_all() ? "all" : "write");
+  field("paused_timeout_milliseconds", pause.is_on() ? pause.left() / 1ms : 0);
   field("cluster_connections",
         std::ranges::count_if(server.peers.connections.links(), [](const auto& link) { return link->connected; }));
 }
@@ -86,6 +108,7 @@ void put_memory(const Server& server, Fields field) {
   field("used_memory_overhead", used - std::min(used, server.storage.cache->heap().bytes()));
   field("used_memory_dataset", server.replicas.bytes_used());
   field("used_memory_lua", server.storage.cache->interpreter().cached_bytes());
+  field("used_memory_vm_functions", server.storage.cache->interpreter().cached_bytes());
   field("used_memory_scripts", take_readings(server).script_bytes);
   field("mem_replication_backlog", server.memory.log_bytes());
   field("mem_clients_slaves", peer_queue_bytes(server));
@@ -93,6 +116,8 @@ void put_memory(const Server& server, Fields field) {
   field("maxmemory", server.memory.limit());
   field("maxmemory_human", human(server.memory.limit()));
   field("maxmemory_policy", "noeviction");
+  field("lazyfree_pending_objects", server.storage.cache->heap().has_garbage() ? 1 : 0);
+  field("lazyfreed_objects", server.storage.cache->heap().discarded_values - server.stats.discarded_values_at_reset);
   // Of the shard here that knows most.
   size_t scripts = 0;
   size_t libraries = 0;
@@ -113,6 +138,8 @@ void put_memory(const Server& server, Fields field) {
 // In Redis's terms, the sorted files are the base of the append-only file, and a checkpoint is a rewrite.
 void put_persistence(const Server& server, Fields field) {
   field("loading", server.ready ? 0 : 1);
+  field("rdb_changes_since_last_save", 0);  // every acknowledged write is durable
+  field("rdb_last_bgsave_status", "ok");
   field("rdb_bgsave_in_progress", server.saves.is_running() ? 1 : 0);
   field("aof_enabled", 1);
   const replica::Activity& activity = server.storage.activity;
@@ -188,6 +215,7 @@ void put_stats(const Server& server, Fields field) {
   field("pubsub_patterns", server.channels.subscriptions.of(Topic::kPattern).size());
   field("pubsubshard_channels", server.channels.subscriptions.of(Topic::kShardChannel).size());
   field("tracking_total_keys", server.tracker.keys());
+  field("tracking_total_items", server.tracker.items());
   field("tracking_total_prefixes", server.tracker.prefixes());
   field("total_error_replies", server.stats.error_replies);
   field("unknown_outcomes", server.stats.unknown_outcomes);
@@ -203,6 +231,7 @@ size_t groups_led(const Server& server) {
 void put_replication(const Server& /*server*/, Fields field) {
   field("role", "master");
   field("connected_slaves", 0);
+  field("master_repl_offset", 0);
 }
 
 void put_consensus(const Server& server, Fields field) {
@@ -246,13 +275,14 @@ void put_cpu(const Server& server, Fields field) {
   field("used_cpu_user", millionths(usage.cpu.user / 1us));
   field("used_cpu_sys_main_thread", millionths(usage.reactor_cpu.system / 1us));
   field("used_cpu_user_main_thread", millionths(usage.reactor_cpu.user / 1us));
+  field("used_active_time_main_thread", millionths((usage.reactor_cpu.user + usage.reactor_cpu.system) / 1us));
 }
 
 void put_command_stats(const Server& server, Fields field) {
   for (const auto& [name, counts] : server.stats.by_command.all())
     field(fmt::format("cmdstat_{}", name),
           fmt::format("calls={},usec={},usec_per_call={},rejected_calls={},failed_calls={}",
-                      counts->durations.count() - counts->rejected, counts->durations.sum_us(),
+                      counts->durations.count() - counts->rejected + counts->in_scripts, counts->durations.sum_us(),
                       microseconds_text(counts->durations.mean()), counts->rejected, counts->failed));
 }
 
@@ -336,7 +366,8 @@ constexpr Section kSections[] = {
 void reset_stats(Server& server) {
   server.stats = {.expired_keys_at_reset = all_expired(server).keys,
                   .expired_fields_at_reset = all_expired(server).fields,
-                  .evicted_clients_at_reset = server.memory.buffers.closed()};
+                  .evicted_clients_at_reset = server.memory.buffers.closed(),
+                  .discarded_values_at_reset = server.storage.cache->heap().discarded_values};
   server.storage.cache->counts.keyspace_hits = server.storage.cache->counts.keyspace_misses = 0;
 }
 

@@ -59,7 +59,7 @@ std::vector<SickState> sick_states(const Server& server) {
 }
 
 size_t blocked_clients(const Server& server) {
-  size_t blocked = 0;
+  size_t blocked = server.pause.waiting();
   for (const auto& [id, client] : server.clients) blocked += client->waiter != nullptr && client->waiter->is_blocked();
   return blocked;
 }

@@ -79,6 +79,7 @@ class Subscriber {
   void cut_off(std::string_view why);  // closes the connection, and logs why
   bool is_cut_off() const { return is_cut_off_; }
   std::function<void()> on_push;  // may be empty; must not suspend
+  size_t unsent_bytes() const { return unsent_bytes_; }
   bool has_messages() const { return !messages_.empty(); }
   std::string take_messages();
   // Suspends until there are messages, and can_send() is true when one of them arrives.

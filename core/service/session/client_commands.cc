@@ -1,4 +1,4 @@
-// The sub-commands of CLIENT that show, close or unblock connections.
+// The sub-commands of CLIENT that show, close, unblock or pause connections.
 #include "core/service/session/client_commands.h"
 
 #include <fmt/format.h>
@@ -22,18 +22,27 @@ using protocol::put_ok;
 std::string describe_client(const Server& server, const Client& client) {
   const Instant now = server.env.clock.now();
   const auto count = [&](Topic topic) { return client.subscriber ? client.subscriber->names(topic).size() : 0; };
+  const size_t output_bytes = client.subscriber != nullptr ? client.subscriber->unsent_bytes() : 0;
+  const bool has_transaction = client.queued >= 0;
+  // Tools expect all fields of Valkey. Those about its buffers are 0.
   return fmt::format(
-      "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} multi={} cmd={} "
-      "user={} resp={} lib-name={} lib-ver={}\n",
+      "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} capa={} db={} sub={} psub={} ssub={} multi={} "
+      "watch={} "
+      "qbuf={} qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} tot-mem={} events={} cmd={} "
+      "user={} redir={} resp={} lib-name={} lib-ver={} tot-net-in={} tot-net-out={} tot-cmds={}\n",
       client.id, env::to_string(client.stream->peer()), env::to_string(server.config.listen), client.name,
-      (now - client.since) / 1s, (now - client.last_active) / 1s, flags_of_client(client), client.database,
-      count(Topic::kChannel), count(Topic::kPattern), count(Topic::kShardChannel), client.queued, client.last_command,
-      client.login.user->name, client.protocol, client.library, client.library_version);
+      (now - client.since) / 1s, (now - client.last_active) / 1s, flags_of_client(client),
+      client.can_redirect ? "r" : "", client.database, count(Topic::kChannel), count(Topic::kPattern),
+      count(Topic::kShardChannel), client.queued, client.watched_keys, has_transaction ? 0 : client.input_bytes,
+      has_transaction ? client.input_bytes : 0, output_bytes, client.input_bytes + output_bytes,
+      output_bytes > 0 ? "rw" : "r", client.last_command, client.login.user->name,
+      client.tracking != nullptr ? static_cast<int64_t>(client.tracking->mode.target) : -1, client.protocol,
+      client.library, client.library_version, client.received_bytes, client.sent_bytes, client.commands);
 }
 
 namespace {
 
-enum class ClientAction : uint8_t { kList, kKill, kUnblock, kUnblockWithError };
+enum class ClientAction : uint8_t { kList, kKill, kUnblock, kUnblockWithError, kPause, kPauseWrites, kUnpause };
 
 // The clients to which an action was applied.
 struct Affected {
@@ -53,6 +62,7 @@ bool apply_to_client(Server& server, ClientAction action, Client& client, bool i
     case ClientAction::kUnblock: return client.waiter != nullptr && client.waiter->unblock(Waiter::Unblock::kTimeout);
     case ClientAction::kUnblockWithError:
       return client.waiter != nullptr && client.waiter->unblock(Waiter::Unblock::kError);
+    default: return false;
   }
   return true;
 }
@@ -132,16 +142,47 @@ void client_unblock(Server& server, Client& client, Args args, std::string& out)
                                   filter));
 }
 
+void pause_here(Server& server, ClientAction action, uint64_t ms) {
+  constexpr uint64_t kLongestMs = std::chrono::years(100) / 1ms;
+  if (action == ClientAction::kUnpause) return server.pause.end();
+  server.pause.begin(static_cast<int64_t>(std::min(ms, kLongestMs)) * 1ms, action == ClientAction::kPause);
+}
+
+// CLIENT PAUSE ms [WRITE | ALL], or CLIENT UNPAUSE
+void client_pause(Server& server, Client& /*client*/, Args args, std::string& out) {
+  if (args.size() > 4) return put_error(out, kv::kSyntaxError);
+  const bool holds_writes = kv::has_option(args, 3, "write");
+  if (args.size() == 4 && !holds_writes && !kv::has_option(args, 3, "all"))
+    return put_error(out, "ERR CLIENT PAUSE mode must be WRITE or ALL");
+  const std::optional<int64_t> ms = args.size() == 2 ? 0 : protocol::parse_integer(args[2]);
+  if (!ms) return put_error(out, "ERR timeout is not an integer or out of range");
+  if (*ms < 0) return put_error(out, "ERR timeout is negative");
+  const ClientAction action = args.size() == 2 ? ClientAction::kUnpause
+                              : holds_writes   ? ClientAction::kPauseWrites
+                                               : ClientAction::kPause;
+  pause_here(server, action, static_cast<uint64_t>(*ms));
+  if (server.config.appears_standalone && server.map.map().cluster_version() >= 4) {
+    std::string question{kClientsQuestion, static_cast<char>(action)};
+    Writer(question).i64(*ms);
+    server.peers.broadcast.ask(question);
+  }
+  put_ok(out);
+}
+
 }  // namespace
 
 Result<std::string> answer_about_clients(Server& server, std::string_view question) {
   Reader in(question.substr(1));
   const auto action = static_cast<ClientAction>(in.u8());
-  const uint64_t caller = in.u64();
+  const uint64_t caller = in.u64();  // or the length of a pause
   std::vector<std::string_view> words;
   while (in.ok() && !in.at_end() && words.size() < limits::kMaxCommandArgs) words.push_back(in.blob());
-  if (!in.ok() || action > ClientAction::kUnblockWithError)
+  if (!in.ok() || action > ClientAction::kUnpause)
     return fail(ErrorCode::kCorrupt, "a question about clients is malformed");
+  if (action >= ClientAction::kPause) {
+    pause_here(server, action, caller);
+    return std::string();
+  }
   // The filter may name a user of whom this node has not heard yet.
   const Result<ClientFilter> filter = ClientFilter::parse(server, words);
   const Affected affected =
@@ -158,6 +199,8 @@ std::span<const kv::CommandSpec> client_commands() {
     {"client|info", 2, kAnywhere | kNoScript, 0, 0, 0, "connection", "6.2.0", "Describes this connection", client_info},
     {"client|kill", -3, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "2.4.0", "Closes connections", client_kill},
     {"client|list", -2, kAnywhere | kAdmin | kNoScript | kBeforeFounding, 0, 0, 0, "connection", "2.4.0", "Describes connections", client_list},
+    {"client|pause", -3, kAnywhere | kAdmin | kNoScript | kAfterEarlier, 0, 0, 0, "connection", "3.0.0", "Holds back the commands of clients for a while", client_pause},
+    {"client|unpause", 2, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "6.2.0", "Ends a pause", client_pause},
     {"client|unblock", -3, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "5.0.0", "Ends the wait of a blocked connection", client_unblock},
   };
   // clang-format on

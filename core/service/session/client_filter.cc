@@ -13,8 +13,6 @@ namespace {
 
 using ClientTest = std::function<bool(const Client&)>;
 
-constexpr size_t kMaxClientFilters = 64;
-
 Result<ClientTest> parse_type_test(std::string_view type) {
   for (const std::string_view known : {"normal", "pubsub", "master", "primary", "replica", "slave"})
     if (equals_ignoring_case(type, known))
@@ -49,10 +47,15 @@ Result<ClientTest> parse_client_test(const Server& server, std::string_view name
   }
   if (is("flags")) {
     if (value.size() > 32 || value.find_first_not_of("AbcdeEiMNOPrRStTuUxBI") != std::string_view::npos)
-      return kv::rejected("ERR Unknown flags found in the provided filter: " + kv::quoted_word(value));
+      return kv::rejected("ERR Unknown flags found in the provided filter: " + std::string(value.substr(0, 32)));
     return [value](const Client& client) {
       return value.find_first_not_of(flags_of_client(client)) == std::string_view::npos;
     };
+  }
+  if (is("capa")) {
+    if (value != "r")
+      return kv::rejected("ERR Unknown capa found in the provided filter: " + std::string(value.substr(0, 32)));
+    return [](const Client& client) { return client.can_redirect; };
   }
   if (!is("db")) return kv::rejected(kv::kSyntaxError);
   const int64_t database = TRY(kv::checked_integer(value, "ERR DB is not an integer or out of range"));
@@ -79,16 +82,16 @@ std::string flags_of_client(const Client& client) {
   return flags.empty() ? "N" : flags;
 }
 
-Result<ClientFilter::Test> ClientFilter::parse_ids(const Server& server, kv::Args& words, bool is_negated) {
-  std::set<uint64_t> ids;
-  for (; !words.empty() && (ids.empty() || kv::parse_integer(words[0])); words = words.subspan(1)) {
+Result<void> ClientFilter::parse_ids(const Server& server, kv::Args& words, bool is_negated) {
+  if (!kv::parse_integer(words[0])) return kv::rejected(kv::kSyntaxError);
+  for (; !words.empty() && kv::parse_integer(words[0]); words = words.subspan(1)) {
     const int64_t id = kv::parse_integer(words[0]).value_or(0);
     if (id <= 0) return kv::rejected("ERR client-id should be greater than 0");
-    ids.insert(static_cast<uint64_t>(id));
+    (is_negated ? other_ids_ : ids_).insert(static_cast<uint64_t>(id));
     if (!is_negated && !covers_all_nodes && ClientTable::node_of(static_cast<uint64_t>(id)) != server.identity.node)
       covers_all_nodes = true;
   }
-  return [ids = std::move(ids)](const Client& client) { return ids.contains(client.id); };
+  return {};
 }
 
 Result<ClientFilter> ClientFilter::parse(const Server& server, kv::Args words) {
@@ -96,12 +99,11 @@ Result<ClientFilter> ClientFilter::parse(const Server& server, kv::Args words) {
   ClientFilter filter;
   while (!words.empty()) {
     if (words.size() < 2) return kv::rejected(kv::kSyntaxError);
-    if (filter.tests_.size() == kMaxClientFilters)
-      return kv::rejected(fmt::format("ERR the limit is {} filters", kMaxClientFilters));
-    const std::string_view word = words[0];
+    std::string word(words[0]);
+    std::ranges::transform(word, word.begin(), to_lower);
     const std::string_view value = words[1];
     const bool is_negated = equals_ignoring_case(word.substr(0, kNot.size()), kNot);
-    const std::string_view name = word.substr(is_negated ? kNot.size() : 0);
+    const std::string_view name = std::string_view(word).substr(is_negated ? kNot.size() : 0);
     const bool has_ids = equals_ignoring_case(name, "id");
     words = words.subspan(has_ids ? 1 : 2);
     if (equals_ignoring_case(word, "skipme")) {
@@ -109,19 +111,22 @@ Result<ClientFilter> ClientFilter::parse(const Server& server, kv::Args words) {
     } else if (equals_ignoring_case(word, "nodes")) {
       filter.covers_all_nodes = TRY(parse_either(value, "all", "this"));
     } else if (equals_ignoring_case(word, "maxage")) {
-      filter.tests_.push_back(TRY(parse_age_test(server, "maxage", value, &Client::since)));
+      filter.tests_[word] = TRY(parse_age_test(server, "maxage", value, &Client::since));
     } else if (equals_ignoring_case(word, "idle")) {
-      filter.tests_.push_back(TRY(parse_age_test(server, "idle", value, &Client::last_active)));
+      filter.tests_[word] = TRY(parse_age_test(server, "idle", value, &Client::last_active));
+    } else if (has_ids) {
+      TRY(filter.parse_ids(server, words, is_negated));
     } else {
-      Test test = TRY(has_ids ? filter.parse_ids(server, words, is_negated) : parse_client_test(server, name, value));
-      filter.tests_.push_back(is_negated ? Test(std::not_fn(std::move(test))) : std::move(test));
+      Test test = TRY(parse_client_test(server, name, value));
+      filter.tests_[word] = is_negated ? Test(std::not_fn(std::move(test))) : std::move(test);
     }
   }
   return filter;
 }
 
 bool ClientFilter::accepts(const Client& client) const {
-  return std::ranges::all_of(tests_, [&](const Test& test) { return test(client); });
+  return (ids_.empty() || ids_.contains(client.id)) && !other_ids_.contains(client.id) &&
+         std::ranges::all_of(tests_, [&](const auto& test) { return test.second(client); });
 }
 
 }  // namespace mneme::node

@@ -1,8 +1,11 @@
-// The filters of CLIENT LIST and CLIENT KILL, such as `TYPE pubsub NOT-USER default`. A client must pass all of them.
+// The filters of CLIENT LIST and CLIENT KILL, such as `TYPE pubsub NOT-USER default`. A client must pass all of
+// them. A repeated filter replaces the earlier one, but ids add up.
 #pragma once
 
 #include <functional>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -26,9 +29,11 @@ class ClientFilter {
  private:
   using Test = std::function<bool(const Client&)>;
 
-  Result<Test> parse_ids(const Server& server, kv::Args& words, bool is_negated);
+  Result<void> parse_ids(const Server& server, kv::Args& words, bool is_negated);
 
-  std::vector<Test> tests_;
+  std::map<std::string, Test> tests_;  // by name, in lower case
+  std::set<uint64_t> ids_;
+  std::set<uint64_t> other_ids_;  // NOT-ID
 };
 
 }  // namespace mneme::node

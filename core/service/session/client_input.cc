@@ -12,9 +12,12 @@ bool ClientInput::read(size_t queued_bytes) {
   ticket_.wait_for_room(held + need_);
   report_memory(queued_bytes);
   const size_t wanted = server_.env.random.rarely(Site::kTinyRead, client_.commands) ? 1 : 16 * limits::kKiB;
+  client_.idle_since = server_.idle_clients.timeout_s() != 0 ? server_.env.clock.now() : client_.last_active;
   const auto got = env::read_more(stream_, buffer_, std::max(need_, wanted));
+  client_.idle_since = kNever;
   if (!got || *got == 0) return false;
   server_.stats.received.add(*got);
+  client_.received_bytes += *got;
   parser_.bounds = request_bounds(server_).command;
   return true;
 }
@@ -25,6 +28,7 @@ void ClientInput::read_until_closed(size_t queued_bytes) {
     report_memory(queued_bytes);
     if (env::read_more(stream_, bytes).value_or(0) == 0) return;
     server_.stats.received.add(bytes.size());
+    client_.received_bytes += bytes.size();
     buffer_ += bytes;
   }
 }
@@ -40,7 +44,8 @@ void ClientInput::discard_rest() {
 void ClientInput::report_memory(size_t queued_bytes) {
   const size_t unfinished =
       buffer_.empty() ? 0 : buffer_.size() + std::min(need_, limits::kReadChunkBytes) + parser_.kept_bytes();
-  memory_share_.hold(unfinished + queued_bytes);
+  client_.input_bytes = unfinished + queued_bytes;
+  memory_share_.hold(client_.input_bytes);
 }
 
 }  // namespace mneme::node

@@ -19,7 +19,7 @@ namespace mneme::node {
 class ClientInput {
  public:
   // `first`: the bytes already read from the stream.
-  ClientInput(Server& server, const Client& client, env::Stream& stream, std::string first)
+  ClientInput(Server& server, Client& client, env::Stream& stream, std::string first)
       : server_(server), client_(client), stream_(stream), buffer_(std::move(first)) {
     parser_.bounds = request_bounds(server).command;
   }
@@ -52,7 +52,7 @@ class ClientInput {
   void report_memory(size_t queued_bytes);
 
   Server& server_;
-  const Client& client_;
+  Client& client_;
   env::Stream& stream_;
   protocol::RequestParser parser_;
   std::string buffer_;

@@ -23,6 +23,8 @@ class Transaction {
 
   bool is_open() const { return state_ != State::kNone; }
   size_t commands() const { return requests_.size() - watched_.size(); }
+  size_t watched_keys() const { return watched_.size(); }
+  bool is_held_by(const ClientPause& pause) const;  // one of its commands is
   size_t memory_bytes() const { return bytes_ + requests_.size() * sizeof(ClientRequest); }
   uint8_t database() const { return is_open() ? database_ : client_.database; }  // of the client's next command
 
@@ -53,6 +55,7 @@ class Transaction {
   std::optional<std::string_view> refuse_queued(const kv::CommandSpec& spec, kv::Args args, uint16_t& slot) const;
   std::optional<std::string> refuse_exec();
 
+  void refuse_inside(std::string_view name, std::string_view old_error);
   void submit();
 
   Server& server_;

@@ -27,13 +27,15 @@ Result<uint64_t> parse_target(const Server& server, std::string_view text) {
 }
 
 // An error if one of the two begins with the other.
-Result<void> check_overlap(const TrackingMode::Prefixes& prefixes, std::string_view prefix, std::string_view which) {
+Result<void> check_overlap(const TrackingMode::Prefixes& prefixes, std::string_view prefix, bool is_existing) {
   const auto after = prefixes.lower_bound(prefix);
   const bool has_longer = after != prefixes.end() && after->starts_with(prefix);
   if (!has_longer && (after == prefixes.begin() || !prefix.starts_with(*std::prev(after)))) return {};
+  std::string_view other = has_longer ? *after : *std::prev(after);
+  if (!is_existing) std::swap(prefix, other);
   return rejected(
       fmt::format("ERR Prefix {} overlaps with {} prefix {}. Prefixes for a single client must not overlap.",
-                  kv::quoted_word(prefix), which, kv::quoted_word(has_longer ? *after : *std::prev(after))));
+                  kv::quoted_word(prefix), is_existing ? "an existing" : "another provided", kv::quoted_word(other)));
 }
 
 Result<TrackingMode> parse_mode(const Server& server, Args args) {
@@ -43,7 +45,7 @@ Result<TrackingMode> parse_mode(const Server& server, Args args) {
       if (mode.target != 0) return rejected("ERR A client can only redirect to a single other client");
       mode.target = TRY(parse_target(server, args[++at]));
     } else if (has_option(args, at, "prefix", 1)) {
-      TRY(check_overlap(mode.prefixes, args[++at], "another provided"));
+      TRY(check_overlap(mode.prefixes, args[++at], /*is_existing=*/false));
       mode.prefixes.emplace(args[at]);
     } else if (has_option(args, at, "bcast")) {
       mode.broadcasts = true;
@@ -75,7 +77,7 @@ Result<void> check_mode(const TrackingMode& mode, const TrackingMode* old) {
   if ((mode.opts_in && old->opts_out) || (mode.opts_out && old->opts_in))
     return rejected(fmt::format(kSwitch, "OPTIN/OPTOUT mode"));
   for (const std::string& prefix : mode.prefixes)
-    if (!old->prefixes.contains(prefix)) TRY(check_overlap(old->prefixes, prefix, "an existing"));
+    if (!old->prefixes.contains(prefix)) TRY(check_overlap(old->prefixes, prefix, /*is_existing=*/true));
   return {};
 }
 

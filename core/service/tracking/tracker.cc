@@ -175,8 +175,27 @@ void Tracker::track(uint64_t client, std::string_view key) {
     key_bytes_ += kBytesOfTrackedText + key.size();
   }
   key_bytes_ += tracked->second.insert(client).second ? kBytesOfTrackingClient : 0;
-  // The neighbours of the newest key are as good a choice as any.
-  for (auto next = std::next(tracked); bytes() > env_.tuning.tracked_bytes && !keys_.empty();) {
+  evict(key);  // the neighbours of the newest key are as good a choice as any
+}
+
+void Tracker::set_most_keys(uint64_t count) {
+  most_keys_ = count;
+  evict({});
+  tell_clients();
+}
+
+size_t Tracker::items() const {
+  size_t count = 0;
+  for (const auto& [key, clients] : keys_) count += clients.size();
+  return count;
+}
+
+void Tracker::evict(std::string_view after) {
+  const auto is_full = [this] {
+    return bytes() > env_.tuning.tracked_bytes || (most_keys_ != 0 && keys_.size() > most_keys_);
+  };
+  if (!is_full()) return;
+  for (auto next = keys_.upper_bound(after); is_full() && !keys_.empty();) {
     env_.trace.reached(Probe::tracked_key_evicted);
     if (next == keys_.end()) next = keys_.begin();
     invalidate(next++, 0);

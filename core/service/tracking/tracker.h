@@ -75,6 +75,11 @@ class Tracker {
   void before_request(Client& client, const replica::Request& request);
   void after_requests(Client& client, std::span<replica::Request* const> requests);
 
+  // A bound beside that on bytes; 0: none.
+  uint64_t most_keys() const { return most_keys_; }
+  void set_most_keys(uint64_t count);
+
+  size_t items() const;  // pairs of a key and a client
   size_t clients() const { return by_client_.size(); }
   size_t keys() const { return keys_.size(); }
   size_t prefixes() const { return prefixes_.size(); }
@@ -88,6 +93,7 @@ class Tracker {
   Instant overdue_at() const;
   void track(uint64_t client, std::string_view key);
   void invalidate(ClientsByText::iterator tracked, uint64_t writer);
+  void evict(std::string_view after);
   void note_change(const kv::ChangeList::Change& change);
   void note_key(uint64_t client, std::string_view key);
   void drop_all(bool has_changed);
@@ -101,6 +107,7 @@ class Tracker {
   std::map<uint64_t, Tracking> by_client_;
   ClientsByText keys_;  // may name clients that have left
   ClientsByText prefixes_;
+  uint64_t most_keys_ = 0;
   size_t key_bytes_ = 0;
   size_t prefix_bytes_ = 0;
   std::set<uint64_t> untold_;          // the clients with news

@@ -109,7 +109,7 @@ TEST_CASE("expired keys are invisible before they are removed, and each entry re
   }
   CHECK(entries > 3);
   CHECK(!d.sweep_pending());
-  CHECK(d.machine().expired_keys() == kKeys);
+  CHECK(d.machine().expired().keys == kKeys);
 }
 
 TEST_CASE("a read reports a key that has expired by the caller's time but not by log time") {

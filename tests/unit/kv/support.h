@@ -111,8 +111,12 @@ struct Collected final : ReplySink {
 
 // Builds the payload of a log entry: Batch(now).add({"SET", "k", "v"}).finish().
 struct Batch {
-  explicit Batch(int64_t log_time_ms = 0, Epoch epoch = Epoch(1), int64_t wall_time_ms = 0)
-      : builder(BatchHeader{.epoch = epoch, .log_time_ms = log_time_ms, .wall_time_ms = wall_time_ms}) {}
+  explicit Batch(int64_t log_time_ms = 0, Epoch epoch = Epoch(1), int64_t wall_time_ms = 0,
+                 uint32_t cluster_version = kVersionWithDatabases)
+      : builder(BatchHeader{.cluster_version = cluster_version,
+                            .epoch = epoch,
+                            .log_time_ms = log_time_ms,
+                            .wall_time_ms = wall_time_ms}) {}
   Batch& add(const Words& words, CommandMeta meta = {}) {
     builder.add(meta, views(words));
     return *this;
@@ -143,7 +147,7 @@ class Driver {
   }
 
   // An empty batch, routed at the shard's current epoch.
-  Batch batch() const { return Batch(now, machine_->shard().epoch, now + wall_ahead); }
+  Batch batch() const { return Batch(now, machine_->shard().epoch, now + wall_ahead, cluster_version); }
   Collected apply(std::string_view payload) {
     Collected collected;
     auto result = apply_fully(*machine_, payload, collected);
@@ -215,10 +219,11 @@ class Driver {
            machine_->sessions().sweep_pending(log_time_ms);
   }
 
-  int64_t now = 1'000'000'000'000;  // log time of the next entries, in milliseconds
-  int64_t wall_ahead = 0;           // the leader's wall clock minus log time
-  uint64_t pick = 0;                // random number of the next reads
-  bool due = false;                 // the last read() has ended with kExpiryDue
+  int64_t now = 1'000'000'000'000;                   // log time of the next entries, in milliseconds
+  int64_t wall_ahead = 0;                            // the leader's wall clock minus log time
+  uint32_t cluster_version = kVersionWithDatabases;  // of the next entries
+  uint64_t pick = 0;                                 // random number of the next reads
+  bool due = false;                                  // the last read() has ended with kExpiryDue
 
  private:
   std::unique_ptr<StateMachine> machine_;

@@ -40,7 +40,9 @@ Expected run_script(Call& c) {
   if (c[1] == "return") return {};
   if (c[1] != kRunCommandsLua) {  // DUMP and RESTORE
     if (c.stored(3) == nullptr) return {};
-    c.store(4, c.stored(3)->value, c.number(5));
+    Stored copy = *c.stored(3);
+    copy.ttl_ms = c.number(5);
+    c.keys[c[4]] = std::move(copy);
     return Expected::status();
   }
   if (c[4] == "greedy") return Expected::error("ERR Script exceeded");
