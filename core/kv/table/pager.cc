@@ -90,6 +90,11 @@ void Pager::reach(const LargeValue& value, std::string_view name, std::optional<
     if (score) leaf_for(value, Order::kByValue, key_of(fields.type(), Order::kByValue, {name, *score}), is_counted);
 }
 
+void Pager::reach_item(const LargeValue& value, FieldKey key) {
+  if (const bool is_counted = counts_lookup(*value.fields); is_counted || value.fields->may_have_gaps)
+    leaf_for(value, Order::kByValue, key, is_counted);
+}
+
 // --- By rank
 
 // A visit with a distant end often stops early, so it reads ahead only as far as it has come.

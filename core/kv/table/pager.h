@@ -32,6 +32,7 @@ class Pager {
 
   // Gets the leaves that Fields::exchange() needs to give the name this value, or to remove it.
   void reach(const LargeValue& value, std::string_view name, std::optional<std::string_view> new_value);
+  void reach_item(const LargeValue& value, FieldKey key);  // the same for a key of the tree by value
   // Gets all inner pages above these ranks. They stay only until the unit next suspends.
   void reach_inner_pages(const LargeValue& value, RankSpan ranks);
 

@@ -136,6 +136,7 @@ class Table final : public Store {
  private:
   HashedKey hashed(std::string_view key) const { return HashedKey(key, contents.keys.spaces[database]); }
   CollectionView view_of(std::string_view key, const Record& record);
+  std::vector<std::string> reach_expired(std::string_view key, const Record& record, size_t count);
   size_t sweep_fields(const HashedKey& key, size_t most);
   bool can_move(const HashedKey& key);
   void write_copy(const HashedKey& key, Record* old, const Record& source, int64_t expire_at_ms);

@@ -67,8 +67,8 @@ TEST_CASE("a value that is malformed or not supported is refused with its reason
       {"00 c3 02 807fffffff 0061", "wrong length"},
       {"00 c3 02 03 2005", "damaged"},
       {"07 8145e25238df912c03", "module type ReJSON-RL are not supported"},
-      {"19 0000000000000000 0d 0d000000 0300 0101 0201 0301 ff ff", "bytes follow"},
-      {"18 0000000000000080 01 01 0161 0162", "negative expiry"},
+      {"19 0000000000000000 0d 0d000000 0300 0101 0201 0301 ff",
+       "fields with a time to live"},  // at this cluster version
       {"1a 00 00 0000 0000 0000 00 00 0101 01", "idempotent producers"},
       {"63", "type 99 in RDB version 10"},
   };

@@ -111,17 +111,18 @@ TEST_CASE("a read waits for log time only if a field that it shows is due") {
 }
 
 TEST_CASE("the first deadline of a huge hash in files loads only a few pages") {
-  Driver d{Tuning{.cache_bytes = 1}};
+  Driver d;
   d.cluster_version = kVersionWithPages;
-  for (int begin = 0; begin < 50'000; begin += 1000) {
+  for (int begin = 0; begin < 50'000; begin += 100) {
     Words words{"HSET", "h"};
-    for (int i = begin; i < begin + 1000; ++i) words.insert(words.end(), {fmt::format("f{}", i), "value"});
+    for (int i = begin; i < begin + 100; ++i) words.insert(words.end(), {fmt::format("f{}", i), "value"});
     d.run(words);
   }
-  d.flush();
+  d.replace(load(checkpoint_of(d.machine())).value());
   const uint64_t before = d.engine().counts.loaded_pages;
   CHECK(d.run({"HEXPIRE", "h", "9", "FIELDS", "1", "f77"}) == integers({1}));
   CHECK(d.engine().counts.loaded_pages - before <= 8);
+  CHECK(d.engine().counts.loaded_pages > before);
 }
 
 TEST_CASE("deadlines of fields pass through DUMP, and come from the payloads of Redis 7.4") {
