@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 import harness
-import redis
+import redis.sentinel
 from admin_port import metric
 from certificates import Authority, openssl
 from harness import Cluster, Connection, Node, bulk, request, require, run, wait_until
@@ -192,6 +192,12 @@ def wrong_files_are_refused(binary, authority, foreign):
         require(not os.path.exists(data), "nothing has changed")
 
 
+def a_client_of_sentinel_works(cluster, authority, own):
+    tls = {"ssl": True, "ssl_ca_certs": authority.certificate, "ssl_certfile": own[0], "ssl_keyfile": own[1]}
+    sentinel = redis.sentinel.Sentinel([("127.0.0.1", node.port) for node in cluster.nodes], sentinel_kwargs=tls, **tls)
+    require(sentinel.master_for("mymaster").get(1) == b"1", "a client of Sentinel works with TLS")
+
+
 def a_cluster_turns_tls_on_while_it_serves(binary, authority, foreign):
     own = authority.issue("member")
     cluster = Cluster(binary, harness.temporary_directory())
@@ -209,6 +215,7 @@ def a_cluster_turns_tls_on_while_it_serves(binary, authority, foreign):
             wait_until(lambda: secure(node.port, authority, own).ask("SET", count, 1) == b"+OK\r\n", 30, "it writes")
     port = cluster.nodes[0].port
     require(secure(port, authority, own).ask("DBSIZE") == b":9\r\n", "all writes are there")
+    a_client_of_sentinel_works(cluster, authority, own)
     for stranger in (None, foreign, authority.issue("expired", validity=EXPIRED)):
         require(not serves(port, authority, stranger), f"a client with the certificate {stranger} is refused")
     done = run([binary, "cluster", "init", "--node", f"127.0.0.1:{port}", *authority.flags(own)])

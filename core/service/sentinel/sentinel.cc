@@ -140,7 +140,13 @@ void about_master(Server& server, Client& /*client*/, Args args, std::string& ou
                     : put_error(out, "ERR this node has no address for clients; give it --advertise");
 }
 
+// go-redis asks all nodes at once, and stays with the first that answers. If that one dies as the master, the client
+// dials it for three seconds before it asks another. So the master answers last.
 void get_master_address(Server& server, Client& client, Args args, std::string& out) {
+  constexpr Duration kLeadOfOthers = 25ms;
+  const shard::Node* leader = first_leader(server);
+  if (leader != nullptr && leader->id == server.identity.node && !nodes_but(server, leader->id).empty())
+    server.env.clock.sleep_for(server.env.scheduler, kLeadOfOthers);
   args[2] == server.config.master_name ? about_master<put_address>(server, client, args, out) : put_null_array(out);
 }
 
