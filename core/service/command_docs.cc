@@ -311,8 +311,8 @@ std::span<const CommandSpec> command_commands() {
     {"session|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.2.0", "Lists the sub-commands", help_of_container, {.subject = acl::categories({"connection"})}},
     {"command|count", 2, kAnywhere, 0, 0, 0, "server", "2.8.13", "Counts the commands", command_count, {.subject = acl::categories({"connection"})}},
     {"command|docs", -2, kAnywhere, 0, 0, 0, "server", "7.0.0", "Says what commands are for", command_docs, {.subject = acl::categories({"connection"})}},
-    {"command|getkeys", -4, kAnywhere, 0, 0, 0, "server", "2.8.13", "Picks the keys out of a command", command_getkeys<false>, {.subject = acl::categories({"connection"})}},
-    {"command|getkeysandflags", -4, kAnywhere, 0, 0, 0, "server", "7.0.0", "The same, with the access to each key", command_getkeys<true>, {.subject = acl::categories({"connection"})}},
+    {"command|getkeys", -3, kAnywhere, 0, 0, 0, "server", "2.8.13", "Picks the keys out of a command", command_getkeys<false>, {.subject = acl::categories({"connection"})}},
+    {"command|getkeysandflags", -3, kAnywhere, 0, 0, 0, "server", "7.0.0", "The same, with the access to each key", command_getkeys<true>, {.subject = acl::categories({"connection"})}},
     {"command|info", -2, kAnywhere, 0, 0, 0, "server", "2.8.13", "Describes the named commands", command_info, {.subject = acl::categories({"connection"})}},
     {"command|list", -2, kAnywhere, 0, 0, 0, "server", "7.0.0", "Lists the names of commands", command_list, {.subject = acl::categories({"connection"})}},
   };

@@ -16,11 +16,7 @@ constexpr std::pair<std::string_view, std::string_view> kRuleAliases[] = {
 
 // Rules that were written for Redis may name these commands, and those of kv::refusal_of(). Any other unknown name is
 // an error, because a mistyped rule would deny nothing.
-// clang-format off
-constexpr std::string_view kOnlyInRedis[] = {
-    "client|pause", "client|unpause", "config|rewrite", "lolwut", "memory|doctor", "memory|malloc-stats", "memory|purge",
-    "memory|stats", "pfdebug", "pfselftest", "shutdown"};
-// clang-format on
+constexpr std::string_view kOnlyInRedis[] = {"lolwut", "memory|doctor", "memory|purge", "pfdebug", "pfselftest"};
 
 std::unexpected<Error> bad_rule(std::string_view why) { return fail(ErrorCode::kInvalid, std::string(why)); }
 

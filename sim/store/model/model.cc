@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/base/check.h"
 #include "sim/store/model/words.h"
 
 namespace mneme::sim::types {

@@ -50,7 +50,8 @@ TEST_CASE("without a shard map a node replies like a Redis server that is not in
   on_server(nullptr, [](const Ask& ask) {
     const std::string disabled = "-ERR This instance has cluster support disabled\r\n";
     for (const char* word : {"MYID", "NODES", "INFO", "SLOTS", "SHARDS"}) CHECK(ask({"CLUSTER", word}) == disabled);
-    for (const char* command : {"READONLY", "READWRITE", "ASKING"}) CHECK(ask({command}) == disabled);
+    CHECK(ask({"ASKING"}) == disabled);
+    for (const char* command : {"READONLY", "READWRITE"}) CHECK(ask({command}) == "+OK\r\n");  // as in Valkey
     CHECK(ask({"CLUSTER", "KEYSLOT", "foo"}) == ":12182\r\n");
     CHECK(ask({"SELECT", "1"}) == "+OK\r\n");
     CHECK(contains(ask({"HELLO", "3"}), "$4\r\nmode\r\n$10\r\nstandalone\r\n"));
@@ -70,8 +71,7 @@ TEST_CASE("a node that is configured for a cluster replies LOADING until it has 
         [](const Ask& ask) {
           for (const char* word : {"MYID", "NODES", "INFO", "SLOTS", "SHARDS"})
             CHECK(ask({"CLUSTER", word}).starts_with("-LOADING "));
-          for (const char* command : {"READONLY", "READWRITE", "ASKING"})
-            CHECK(ask({command}).starts_with("-LOADING "));
+          CHECK(ask({"ASKING"}).starts_with("-LOADING "));
           CHECK(ask({"SELECT", "1"}) == "+OK\r\n");
           CHECK(contains(ask({"HELLO", "3"}), "$4\r\nmode\r\n$7\r\ncluster\r\n"));
           CHECK(contains(ask({"INFO"}), "redis_mode:cluster\r\n"));

@@ -76,8 +76,9 @@ TEST_CASE("CLIENT LIST shows how long a client is idle, and its open transaction
     REQUIRE(client.ask({"GET", "k"}));
     cluster.sleep(3100ms);
     const std::string list = cluster.ask(1, {"CLIENT", "LIST"}).text;
-    CHECK(list.contains("age=5 idle=3 flags=x db=0 sub=0 psub=0 ssub=0 multi=1 "));
-    CHECK(list.contains("idle=0 flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 cmd=client|list"));
+    CHECK(list.contains("age=5 idle=3 flags=x capa= db=0 sub=0 psub=0 ssub=0 multi=1 "));
+    CHECK(list.contains("idle=0 flags=N capa= db=0 sub=0 psub=0 ssub=0 multi=-1 "));
+    CHECK(list.contains(" cmd=client|list "));
   });
 }
 

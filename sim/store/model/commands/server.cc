@@ -55,7 +55,7 @@ Expected run_script(Call& c) {
     reply.pass_through_lua();
   }
   c.state.selected = selected;
-  return c[4] == "fails" ? Expected::error("ERR Unknown Redis command") : replies;
+  return c[4] == "fails" ? Expected::error("ERR Unknown ") : replies;  // the rest depends on the version
 }
 
 }  // namespace

@@ -53,8 +53,10 @@ struct Stored {
 
   // Adds `ms` to all times, and removes the fields whose time is then not above `least_ms`. False: the key is gone.
   bool shift_times(int64_t ms, int64_t least_ms = 0) {
-    for (auto& [name, field_ttl_ms] : field_ttls_ms)
-      if ((field_ttl_ms += ms) <= least_ms) std::get<Hash>(value).erase(name);
+    for (auto& [name, field_ttl_ms] : field_ttls_ms) {
+      field_ttl_ms += ms;
+      if (field_ttl_ms <= least_ms) std::get<Hash>(value).erase(name);
+    }
     const bool has_lost = std::erase_if(field_ttls_ms, [&](const auto& field) { return field.second <= least_ms; }) > 0;
     return (ttl_ms == 0 || (ttl_ms += ms) > least_ms) && !(has_lost && std::get<Hash>(value).empty());
   }
