@@ -6,7 +6,7 @@ import argparse
 import random
 import shutil
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from common import Figure, Report, Workspace, free_ports, start_node
@@ -41,6 +41,31 @@ def cached_values() -> Iterator[Command]:
     yield from filling("SADD", "set1", 20_000, lambda i: [f"member{i + 10_000}"])
     for first in range(0, 200_000, 500):
         yield ["MSET", *(word for i in range(first, first + 500) for word in (f"key:{i}", digits()))]
+
+
+def place() -> list[str]:
+    return [f"{CHANCE.uniform(5, 15):.5f}", f"{CHANCE.uniform(47, 55):.5f}"]
+
+
+def newer_values() -> Iterator[Command]:
+    """For the commands that Redis 7.0 lacks, and for places and functions."""
+    yield from (("HSETEX", f"user:{i}", "EX", 9999, "FIELDS", 3, "a", digits(20), "b", digits(20), "c", digits(20))
+                for i in range(20_000))
+    yield from filling("HSET", "tokens", 200_000, lambda i: [f"t{i}", digits(20)])
+    yield from (("HEXPIRE", "tokens", 9999 + i, "FIELDS", 100, *(f"t{i + n}" for n in range(100)))
+                for i in range(0, 200_000, 100))
+    yield from filling("GEOADD", "places", 100_000, lambda i: [*place(), f"p{i}"])
+    yield from (("SET", f"lock:{i}", "owner") for i in range(20_000))
+    add = "server.register_function('add', function(k) return server.call('incr', k[1]) end)"
+    yield "FUNCTION", "LOAD", "#!lua name=a\n" + add
+
+
+def of_user(name: str, *words: object) -> Callable[[int], Command]:
+    return lambda _: (name, f"user:{below(20_000)}", *words)
+
+
+def of_token(name: str, *options: object, value: Sequence[str] = ()) -> Callable[[int], Command]:
+    return lambda _: (name, "tokens", *options, "FIELDS", 1, f"t{below(200_000)}", *value)
 
 
 def hashes() -> Iterator[Command]:
@@ -87,6 +112,22 @@ ROWS = [
     Row("RANDOMKEY", 3, cached_values, lambda _: ("RANDOMKEY",), 2048),
     Row("SUNIONSTORE, 2 x 20,000", 2, cached_values, lambda _: ("SUNIONSTORE", "union", "set0", "set1"), 4),
     Row("INFO", 2, cached_values, lambda _: ("INFO",), 512),
+    Row("HSETEX, 3 fields", 1.5, newer_values, of_user("HSETEX", "EX", 9999, "FIELDS", 1, "a", "x" * 20)),
+    Row("HEXPIRE, 3 fields", 1.5, newer_values, of_user("HEXPIRE", 9999, "FIELDS", 1, "b")),
+    Row("HTTL, 3 fields", 1.5, newer_values, of_user("HTTL", "FIELDS", 1, "b")),
+    Row("HSETEX, 200,000 fields", 1.5, newer_values, of_token("HSETEX", "EX", 999_999, value=["x" * 20])),
+    Row("HGETEX, 200,000 fields", 1.5, newer_values, of_token("HGETEX", "EX", 999_999)),
+    Row("HTTL, 200,000 fields", 1.5, newer_values, of_token("HTTL")),
+    Row("HGETDEL, 200,000 fields", 1.5, newer_values, of_token("HGETDEL"), 2048),
+    Row("MSETEX, 2 keys", 1.5, newer_values,
+        lambda i: ("MSETEX", 2, f"a{i % 9999}", "v", f"b{i % 9999}", "v", "EX", 999)),
+    Row("SET IFEQ", 1.5, newer_values, lambda _: ("SET", f"lock:{below(20_000)}", "owner", "IFEQ", "owner")),
+    Row("DELIFEQ after SET", 1.5, newer_values, lambda i: ("DELIFEQ" if i % 2 else "SET", f"held:{i // 2}", "owner")),
+    Row("GEOADD, 100,000", 1.5, newer_values, lambda _: ("GEOADD", "places", *place(), f"p{below(100_000)}")),
+    Row("GEODIST", 1.5, newer_values, lambda _: ("GEODIST", "places", f"p{below(100_000)}", f"p{below(100_000)}")),
+    Row("GEOSEARCH, 10 km", 1.5, newer_values,
+        lambda _: ("GEOSEARCH", "places", "FROMLONLAT", *place(), "BYRADIUS", 10, "km", "ASC"), 1024),
+    Row("FCALL", 1.5, newer_values, lambda _: ("FCALL", "add", 1, f"count:{below(20_000)}"), 4096),
     Row("HGET, 100 hashes", 2, hashes, lambda _: ("HGET", f"hash{below(100)}", f"field{below(20_000)}")),
     Row("HSET, 100 hashes", 1.5, hashes, lambda _: ("HSET", f"hash{below(100)}", f"field{below(20_000)}", digits())),
     Row("RPUSH, 1,000 lists", 1, lists, lambda _: ("RPUSH", f"list{below(1000)}", digits())),
@@ -117,12 +158,13 @@ def compare(row: Row, servers: list[Server], peer: str, flags: argparse.Namespac
 def measure(report: Report, flags: argparse.Namespace) -> None:
     rows = [row for row in ROWS if flags.only in row.name]
     for data in dict.fromkeys(row.data for row in rows):
-        peer, program = ("Valkey", "valkey-server") if data is cached_values else ("Kvrocks", "kvrocks")
+        is_cached = data in (cached_values, newer_values)
+        peer, program = ("Valkey", "valkey-server") if is_cached else ("Kvrocks", "kvrocks")
         if not shutil.which(program):
             report.skip("values", f"{data.__name__.replace('_', ' ')}: {program} is not on PATH")
             continue
         with Workspace() as space:
-            servers = start_pair(space, data is cached_values)
+            servers = start_pair(space, is_cached)
             for server in servers:
                 CHANCE.seed(0)
                 server.load(data())
