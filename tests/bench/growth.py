@@ -29,14 +29,21 @@ CASES = {
         BITCOUNT v {r}0 {r}9; BITPOS zeros 1; GETBIT v {r}; SETBIT v {r}0 1; BITFIELD v INCRBY u16 #{r} 1;
         BITFIELD_RO v GET u16 #{r}; BITOP XOR d v v2; EXPIRE v 9{i}000; PEXPIRE v 9{i}000000 & PERSIST v;
         RENAME v d & RENAME d v; COPY v d REPLACE; DUMP v; RESTORE v 0 {dump} REPLACE; INCR c; DECR c; INCRBY c 2;
-        DECRBY c 2; INCRBYFLOAT f 1.5; LCS short short LEN""",
+        DECRBY c 2; INCRBYFLOAT f 1.5; LCS short short LEN; DELIFEQ v 1; MSETEX 1 v {value} EX 9000""",
     "p": "PFADD p n{i}; PFCOUNT p; PFCOUNT p p2; PFMERGE d p p2",
     "h": """HGET h m{r}; HMGET h m{r} m1; HEXISTS h m{r}; HSTRLEN h m{r}; HLEN h; HSET h m{r} {i}; HMSET h m{r} {i};
         HSETNX h n{i} 1; HDEL h m{i}; HINCRBY h m{r} 1; HINCRBYFLOAT h m{r} 1.5; HGETALL h; HKEYS h; HVALS h;
         HRANDFIELD h 5; HSCAN h 0 COUNT 100; EXISTS h; TOUCH h; TYPE h; TTL h; PTTL h; EXPIRETIME h; PEXPIRETIME h;
         EXPIREAT h 9{i}000000000; PEXPIREAT h 9{r}000000000000; RENAMENX h d & RENAMENX d h; OBJECT ENCODING h;
         MEMORY USAGE h; WATCH h & UNWATCH; COPY h d & DEL d; COPY h d & UNLINK d; DUMP h; RESTORE h 0 {dump} REPLACE;
-        MOVE h 1 & SELECT 1 & MOVE h 0 & SELECT 0""",
+        MOVE h 1 & SELECT 1 & MOVE h 0 & SELECT 0; HGETDEL h FIELDS 1 m{i}""",
+    "t": """HEXPIRE t 9{i}000 FIELDS 1 m{r}; HPEXPIRE t 9{i}000000 FIELDS 1 m{r}; HPERSIST t FIELDS 1 m{i};
+        HEXPIREAT t 9{i}00000000 FIELDS 1 m{r}; HPEXPIREAT t 9{i}00000000000 FIELDS 1 m{r}; HTTL t FIELDS 1 m{r};
+        HPTTL t FIELDS 1 m{r}; HEXPIRETIME t FIELDS 1 m{r}; HPEXPIRETIME t FIELDS 1 m{r}; HLEN t; HGETALL t;
+        HGETEX t EX 9{i}000 FIELDS 1 m{r}; HSETEX t EX 9000 FIELDS 1 n{i} 1""",
+    "g": """GEOADD g 1.{r} 2 n{i}; GEODIST g m{r} m1; GEOHASH g m{r}; GEOPOS g m{r}; GEORADIUS g 0 0 9 km;
+        GEORADIUS_RO g 0 0 9 km; GEORADIUSBYMEMBER g m{r} 9 km; GEORADIUSBYMEMBER_RO g m{r} 9 km;
+        GEOSEARCH g FROMMEMBER m{r} BYBOX 9 9 km ASC; GEOSEARCHSTORE d g FROMMEMBER m{r} BYRADIUS 9 km""",
     "l": """LPUSH l e; RPUSH l e; LPUSHX l e; RPUSHX l e; LPOP l; RPOP l; BLPOP l 1; BRPOP l 1; LMPOP 1 l LEFT COUNT 2;
         BLMPOP 1 1 l RIGHT; LMOVE l l2 LEFT RIGHT; BLMOVE l l2 LEFT RIGHT 1; RPOPLPUSH l l; BRPOPLPUSH l l 1; LLEN l;
         LINDEX l {r}; LSET l {r} e; LRANGE l 0 99; LRANGE l 0 -1; LPOS l m{r}; LREM l 1 m{r}; LINSERT l AFTER m{r} e;
@@ -58,8 +65,8 @@ CASES = {
         XGROUP CREATE x g2 0 & XGROUP DESTROY x g2""",
 }
 # Valkey lacks these, they only run other commands, or their cost does not depend on a value.
-WITHOUT_CASE = {"cas", "eval", "evalsha", "eval_ro", "evalsha_ro", "restore-asking", "spublish", "ssubscribe",
-                "sunsubscribe"}
+WITHOUT_CASE = {"cas", "eval", "evalsha", "eval_ro", "evalsha_ro", "fcall", "fcall_ro", "restore-asking", "spublish",
+                "ssubscribe", "sunsubscribe"}
 FILL_STREAM = "for i = ARGV[1] + 1, ARGV[1] + 1000 do redis.call('xadd', KEYS[1], i .. '-0', 'field', i) end"
 
 
@@ -68,6 +75,10 @@ def data(key: str, size: int) -> Iterator[Command]:
     yield ("FLUSHALL",)
     if key == "v":
         yield "MSET", "v", digits(40 * size), "v2", digits(40 * size), "zeros", bytes(40 * size), "short", digits()
+    elif key == "t":
+        yield from (("HSETEX", "t", "EX", 9000 + i, "FIELDS", 1, f"m{i}", i) for i in range(size))
+    elif key == "g":
+        yield from filling("GEOADD", "g", size, lambda i: [i % 250 / 50, i // 250 / 50, f"m{i}"])
     elif key == "x":
         yield from (("EVAL", FILL_STREAM, 1, "x", first) for first in range(0, size, 1000))
         yield "XGROUP", "CREATE", "x", "g", 0

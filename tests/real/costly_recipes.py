@@ -69,9 +69,14 @@ PFMERGE @new% [@counter]
 
 HDEL @hash [#]
 HEXISTS @hash 1
+HEXPIRE @hash 100000% FIELDS N [#]
+HEXPIRE @wide_hash 100000% FIELDS N [0]
+HEXPIREAT @hash 1 FIELDS N [#]
+HEXPIRETIME @hash FIELDS N [#]
 HGET @wide_hash 0
 HGETALL @hash
 HGETDEL @hash FIELDS N [#]
+HGETEX @wide_hash EX 100000% FIELDS N [0]
 HINCRBY @hash 1 1
 HINCRBY @packed_hash 1 1
 HINCRBYFLOAT @wide_hash 0 1 ! not a float
@@ -80,6 +85,11 @@ HLEN @hash
 HMGET @wide_hash [0]
 HMGET @hash [#]
 HMSET @hash [# %]
+HPERSIST @hash FIELDS N [#]
+HPEXPIRE @hash 1 FIELDS N [#]
+HPEXPIREAT @packed_hash 400000000000% FIELDS N [1]
+HPEXPIRETIME @wide_hash FIELDS N [0]
+HPTTL @hash FIELDS N [#]
 HRANDFIELD @hash -1000000000 WITHVALUES
 HRANDFIELD @wide_hash -1000000 WITHVALUES
 HRANDFIELD @hash 500000
@@ -87,8 +97,10 @@ HSCAN @hash 0 COUNT 1000000000 MATCH $pattern
 HSCAN @wide_hash 0 MATCH $pattern
 HSET @new% [# $word]
 HSET @wide_hash 0 $value
+HSETEX @new% EX 100000 FIELDS N [# $word]
 HSETNX @new% 0 $value
 HSTRLEN @wide_hash 0
+HTTL @hash FIELDS N [#]
 HVALS @hash
 
 BLMOVE @wide_list @wide_list LEFT RIGHT 0.001
@@ -297,8 +309,10 @@ COMMAND
 COMMAND DOCS
 COMMAND DOCS [client]
 COMMAND GETKEYS MSET [# #]
+COMMAND GETKEYSANDFLAGS MSET [# #]
 COMMAND INFO [xgroup]
 COMMAND LIST FILTERBY PATTERN $long_pattern
+CLIENT PAUSE 1
 CONFIG GET [*]
 CONFIG GET $long_pattern
 INFO [everything]
