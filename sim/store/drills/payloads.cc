@@ -49,6 +49,7 @@ class DrawnPayload : public PayloadParts {
     std::string raw() const { return big_endian(ms, 8) + big_endian(sequence, 8); }
   };
   static constexpr uint64_t kDeliveredMs = 1'505'000'000'000;  // clock faults do not change the first three digits
+  static constexpr uint64_t kFirstDeadlineMs = 4'500'000'000'000;
 
   static void add(std::string& list, std::string_view element) { (list += list.empty() ? "" : " ") += element; }
   static std::string as_reply(const Words& words) {
@@ -142,24 +143,34 @@ class DrawnPayload : public PayloadParts {
   }
 
   void put_hash() {
-    constexpr std::string_view kExpiring = "hash fields with a time to live are not supported";
-    const char encoding = put_encoding({4, 13, 16, 25});
+    const char encoding = put_encoding({4, 13, 16, 22, 24, 25});
     const Words names = draw_names();
     const Words values = draw_words(names.size());
     charge(values);
+    if (encoding >= 24) out += little_endian(kFirstDeadlineMs, 8);
+    if (encoding == 4 || encoding == 22 || encoding == 24) length(names.size());
     Words items;
+    std::string deadlines;
     for (size_t i = 0; i < names.size(); ++i) {
+      const uint64_t digit = encoding < 22 ? 0 : draw(3);  // 0: the field persists
+      uint64_t deadline_ms = digit == 0 ? 0 : kFirstDeadlineMs + (digit - 1) * 1'000'000'000'000;
+      add(deadlines, digit == 0 ? ":-1" : fmt::format(":{}<12?>", 3 + digit));
+      if (encoding >= 22 && has_flaw("a field has a negative expiry")) deadline_ms = static_cast<uint64_t>(-2);
       items.insert(items.end(), {names[i], values[i]});
-      if (encoding == 25) items.emplace_back(has_flaw(kExpiring) ? "1" : "0");
+      if (encoding == 25) items.push_back(std::to_string(static_cast<int64_t>(deadline_ms)));
+      if (encoding == 24) length(deadline_ms == 0 ? 0 : deadline_ms - kFirstDeadlineMs + 1);
+      if (encoding == 4 || encoding == 22 || encoding == 24) {
+        string(names[i]);
+        string(values[i]);
+      }
+      if (encoding == 22) out += little_endian(deadline_ms == 0 ? UINT64_MAX : deadline_ms, 8);
     }
-    if (encoding == 4) put_strings(names.size(), items);
     if (encoding == 13) ziplist(items);
-    if (encoding == 25) out += little_endian(0, 8);
-    if (encoding >= 16) listpack(items);
-    if (encoding != 25 && draw(4) == 0) version = 80;  // of Valkey 9
+    if (encoding == 16 || encoding == 25) listpack(items);
+    if (encoding == 22 || (encoding < 22 && draw(4) == 0)) version = 80;  // of Valkey 9
     if (encoding == 25 && has_flaw("values of type 25 in RDB version 80 are not supported")) version = 80;
-    if (has_flaw(kExpiring)) out[0] = version == 80 ? 22 : 24;
-    reads = fmt::format("HLEN ~a -> :{}\nHMGET ~a {} -> {}\n", names.size(), as_arguments(names), as_reply(values));
+    reads = fmt::format("HLEN ~a -> :{0}\nHMGET ~a {1} -> {2}\nHPEXPIRETIME ~a FIELDS {0} {1} -> [{3}]\n", names.size(),
+                        as_arguments(names), as_reply(values), deadlines);
   }
 
   void put_sorted_set() {
