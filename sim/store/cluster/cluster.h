@@ -9,6 +9,8 @@
 // Parameters of type uint32_t are machine numbers (nodes.h).
 #pragma once
 
+#include <map>
+
 #include "core/node/node.h"
 #include "sim/faults/faults.h"
 #include "sim/store/cluster/damage.h"
@@ -91,6 +93,8 @@ class KvCluster final : public FaultHost {
 
   bool has_finding = false;  // the run has failed
   bool clients_work = true;  // until the audit ends them
+  // By the id of each fiber that takes checkpoints and is held by a fault: its machine.
+  std::map<uint64_t, uint32_t> held_checkpointers;
 
  private:
   friend class ClusterView;

@@ -59,10 +59,13 @@ class KvBounds final : public RunPart {
       // A crash ends the connections at once, and the fibers a moment later.
       if (const auto usage = cluster_.usage(n); usage && !world_.machine(n).unwinding())
         check_usage(n, *usage, groups.size());
+      const bool is_held =
+          std::ranges::any_of(cluster_.held_checkpointers, [&](const auto& held) { return held.second == n; });
       for (const GroupId group : groups) {
         // A power loss may bring removed files back. The replica removes them again before it hears of a leader.
         const raft::View* seen = nodes_.last_seen(n, group);
         const bool counts = seen && seen->leader;
+        if (seen && is_held) growth_.checkpoint_is_held(n, group, seen->applied);
         note(growth_.check(n, group, counts ? disk.contents(fmt::format("group-{}", group)).files : 0, seen));
       }
     }

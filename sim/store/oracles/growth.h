@@ -58,6 +58,9 @@ class KvGrowth {
     bytes.back() += entry.payload_bytes() + kLeastEntryBytes;
   }
 
+  // A fault holds a checkpoint of the node for any time, so the spans in memory count only from here.
+  void checkpoint_is_held(uint64_t node, GroupId group, LogIndex applied) { held_upto_[{node, group}] = applied; }
+
   // `log_bytes`: the size of all files of the node's write-ahead log.
   // Each group may keep as much as if it were alone: an idle group keeps the log from being removed that others wrote
   // next to it.
@@ -71,7 +74,7 @@ class KvGrowth {
   std::optional<Finding> check(uint64_t node, GroupId group, uint64_t files, const raft::View* replica) {
     if (auto found = beyond("disk growth", node, "files of checkpoints", files, checkpoint_files_, group)) return found;
     if (!replica) return std::nullopt;
-    const LogIndex wanted(replica->first.prev().value + keep_entries_);
+    const LogIndex wanted = std::max(LogIndex(replica->first.prev().value + keep_entries_), held_upto_[{node, group}]);
     if (wanted < replica->applied) {
       const uint64_t bytes = bytes_upto(group, replica->applied) - bytes_upto(group, wanted);
       if (auto found = beyond("memory growth", node, "bytes of applied entries in memory", bytes, span_bytes_, group))
@@ -122,8 +125,9 @@ class KvGrowth {
   uint64_t checkpoint_files_;                       // checkpoint files of one group
   uint64_t unstored_;                               // entries that a follower has not stored
   std::map<GroupId, std::vector<uint64_t>> bytes_;  // by index - 1: bytes applied up to there, as a replica counts them
-  std::map<uint64_t, std::pair<uint64_t, WorldTime>> errors_;  // by node: the last arguments of check_errors()
-  std::map<std::pair<uint64_t, GroupId>, LogIndex> proposed_;  // the last entry of each replica when it last led
+  std::map<uint64_t, std::pair<uint64_t, WorldTime>> errors_;   // by node: the last arguments of check_errors()
+  std::map<std::pair<uint64_t, GroupId>, LogIndex> proposed_;   // the last entry of each replica when it last led
+  std::map<std::pair<uint64_t, GroupId>, LogIndex> held_upto_;  // the last arguments of checkpoint_is_held()
 };
 
 inline constexpr size_t kOwnFiles = 4;    // the current segment of the log, the next one, and the two anchors

@@ -74,6 +74,15 @@ TEST_CASE("a log in memory that is never trimmed is found", "[scenarios]") {
   CHECK(node.property() == "memory growth");
 }
 
+TEST_CASE("only what is applied after the hold of a checkpoint counts", "[scenarios]") {
+  Watched node;
+  node.replica.first = LogIndex(1);
+  node.growth.checkpoint_is_held(2, kGroup, LogIndex(kEntries / 2));
+  CHECK(node.property() == "memory growth");
+  node.growth.checkpoint_is_held(2, kGroup, LogIndex(kEntries - 150));
+  CHECK(node.property() == "");
+}
+
 TEST_CASE("a follower that is sent more than the window is found", "[scenarios]") {
   Watched node;
   node.replica.last = LogIndex(node.replica.persisted.value + 500);

@@ -172,13 +172,21 @@ class KvHolds final : public RunPart {
       return false;
     if (!held.conflict.is_in_process(world_.machine(wait.fiber.actor()))) return false;
     held.fibers.push_back(wait.fiber.id());
-    world_.hold_fiber(wait.fiber.id());
+    hold(wait.fiber);
     world_.trace().record(wait.fiber.actor(), "fault", "also holds its fiber " + wait.text(), env::Level::kInfo);
     return true;
   }
 
+  void hold(const fiber::Fiber& fiber) {
+    world_.hold_fiber(fiber.id());
+    if (fiber.name() == std::string_view("checkpoints")) cluster_.held_checkpointers[fiber.id()] = fiber.actor();
+  }
+
   void release(const Held& held) {
-    for (const uint64_t fiber : held.fibers) world_.release_fiber(fiber);
+    for (const uint64_t fiber : held.fibers) {
+      world_.release_fiber(fiber);
+      cluster_.held_checkpointers.erase(fiber);
+    }
     released_ = held.fibers;
     released_at_ = world_.now();
   }
@@ -198,7 +206,7 @@ class KvHolds final : public RunPart {
     const std::string text =
         fmt::format("hold n{}'s fiber {} until {} (group {})", machine, wait.text(), ambush->conflict().until, group);
     held_.push_back({{wait.fiber.id()}, ambush, conflict, text});
-    world_.hold_fiber(wait.fiber.id());
+    hold(wait.fiber);
     world_.trace().record(0, "fault", text);
     world_.trace().add_struck(words_of(*ambush));
     changed_.notify_one();
