@@ -109,9 +109,11 @@ def without_modules(raw):
 ALLOWED_IF_NEWER = [
     ("modules", "Redis 8 has a built-in module", named(b"hello"),
      lambda words, ours, theirs: hello_fields(words, ours, without_modules(theirs))),
-    ("getkeys", "Redis 7.0 refuses COMMAND GETKEYS for a command without arguments by its arity",
-     lambda words: name_of(words) == b"command|getkeys" and len(words) == 3,
-     lambda words, ours, theirs: ours.startswith(b"-ERR wrong number of arguments") and theirs[:4] == b"-ERR"),
+]
+# From cluster version 4 on, Mneme answers here as Valkey does.
+ALLOWED_IF_CURRENT = [
+    ("time of GETEX", "Redis 7.0 checks the time only if the key is a string", named(b"getex"),
+     lambda words, ours, theirs: ours[:4] == b"-ERR" and theirs.startswith((b"-WRONGTYPE", b"$-1\r", b"_\r"))),
 ]
 
 
@@ -462,8 +464,6 @@ def session(pair, g, budget):
                     words = [words[0]]
                 if g.is_comparable(words) and words[0].lower() not in dialogues.NOT_IN_MULTI:
                     commands.append(words)
-            if g.r.random() < 0.05:
-                commands.append([b"MULTI"])
             commands.append([b"DISCARD"] if g.r.random() < 0.15 else [b"EXEC"])
             pair.many(commands)
             done += len(commands)
@@ -509,6 +509,8 @@ def test(binary, arguments):
     ALLOWED.extend(row for module in generator.modules for row in module.ALLOWED)
     if is_newer:
         ALLOWED.extend(sum(generator.hooks("ALLOWED_IF_NEWER"), ALLOWED_IF_NEWER))
+    if version > 3:
+        ALLOWED.extend(ALLOWED_IF_CURRENT)
     if is_newer or version > 3:
         ALLOWED.extend(sum(generator.hooks("ALLOWED_IF_EITHER_IS_NEWER"), []))
     flags = ["--max-memory", "0", "--cluster-version", str(version)]

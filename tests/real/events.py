@@ -14,6 +14,8 @@ from harness import Connection, require
 
 SETTING = "notify-keyspace-events"
 MARK = ["MSET", "mark", "1"]
+# With a time in the past, their event is `del` in Redis 7.0, and `expired` in Valkey.
+SETS_EXPIRY = {b"EXPIRE", b"PEXPIRE", b"EXPIREAT", b"PEXPIREAT", b"GETEX"}
 
 
 def subscribed(port):
@@ -60,6 +62,8 @@ def compare_with_redis(binary, options, version):
     names, differences = set(), []
     for words, ours, theirs in zip(commands, events_of(node.port), events_of(port)):
         names.update(event.split()[0].split(b":")[1] for event in ours)
+        if version > 3 and words[0].upper() in SETS_EXPIRY:
+            theirs = [event.replace(b":del ", b":expired ", 1) for event in theirs]
         if ours != theirs:
             differences.append(f"{shown(words[:12])}\n  ours   {shown(ours)}\n  theirs {shown(theirs)}")
     require(not differences, f"seed {options.seed}: other events than Redis's\n" + "\n".join(differences[:12]))

@@ -1,5 +1,5 @@
 """Runs the scripts of scripts.txt, and seeded random input for the libraries' parsers, on a node and on
-redis-server 7.0. The replies must be the same bytes.
+redis-server 7.0. The replies must be the same bytes; from cluster version 4 on, except for the errors of CHANGED.
 
 usage: scripts.py MNEME [--seed N] [--inputs N]
 """
@@ -30,6 +30,9 @@ PATTERN_PARTS = ("a b . %a %d %S %p %z [ab] [^a] [a-c] [%d-] []] [ ] ^ $ * + - ?
 # Without i9: Redis garbles signed integers of more than 8 bytes, even small positive ones.
 FORMAT_PARTS = "b B h H l L T i I i3 I5 I9 f d x s c c2 c0 > < ! !2 !3 ?".split()
 JSON_PARTS = r'{ } [ ] : , " \ \u \ud83d \ude00 \u00e9 0 1 - + . e 0x inf true nul'.split() + [" ", "\0", ""]
+# Valkey has other replies in place of these errors. sim/store/scripts/commands/current.txt has them.
+CHANGED = (b"redis lib", b"Redis command from", b"Unknown Redis command", b"redis.log() requires", b"debug level",
+           b"redis.set_repl() requires", b"Unexpected engine", b"with BLOCK option")
 
 
 def showing(expressions):
@@ -83,15 +86,20 @@ def test(binary, arguments):
     if not shutil.which("redis-server") or " v=7.0." not in harness.run(["redis-server", "--version"]).stdout:
         return "redis-server 7.0 not found; other versions have other error texts"
     os.environ["LC_ALL"] = "C"  # Redis compares Lua's strings by its locale
+    compare_with_redis(binary, options, 3, ())
+    compare_with_redis(binary, options, harness.CLUSTER_VERSION, CHANGED)
+
+
+def compare_with_redis(binary, options, cluster_version, changed):
     redis = harness.Connection(harness.start_redis(harness.temporary_directory())[1])
-    port = harness.Node(binary, harness.temporary_directory(), flags=["--shards", "1"]).started().port
-    node = harness.Connection(port)
+    flags = ["--shards", "1", "--cluster-version", str(cluster_version)]
+    node = harness.Connection(harness.Node(binary, harness.temporary_directory(), flags=flags).started().port)
     differences = []
 
     def compare(scripts):
         commands = [("EVAL", *script) for script in scripts]
         for command, expected, got in zip(commands, redis.ask_all(commands), node.ask_all(commands)):
-            if got != expected:
+            if got != expected and not any(text in expected for text in changed):
                 differences.append(f"{command[1].removeprefix(SHOW)} {command[3:]}\n  Redis {expected}\n  Mneme {got}")
 
     for version in 2, 3:

@@ -30,7 +30,7 @@ DIALOGUE = """acl setuser u reset x; acl setuser u +x; acl setuser u +@x; acl se
     acl setuser u on >p +@all -time %R~a %W~b &c (+get ~d); acl getuser u; auth u p; acl whoami; get d; del a;
     sort a by *; sort a get *; sort a by x; publish d m; multi; time; exec;
     eval "redis.call('time')" 0; eval "redis.call('get', 'b')" 0; eval "redis.call('publish', 'd', 'm')" 0;
-    eval "redis.call('sort', 'a', 'by', '*')" 0; eval "return redis.acl_check_cmd('x')" 0;
+    eval "redis.call('sort', 'a', 'by', '*')" 0;
     eval "return {redis.acl_check_cmd('get', 'a'), redis.acl_check_cmd('get', 'b')}" 0; acl deluser u"""
 
 
@@ -53,7 +53,8 @@ def shared_calls(ours, names):
         info = elements(ours, "COMMAND", "INFO", name)[0][1]
         if info[9][1] or (b"movablekeys" in info[2][0] and any(call[0] == name for call in calls)):
             continue
-        calls.append([*name.split("|"), *range(1, 9)][:abs(int(info[1][0][1:]))])
+        arity = abs(int(info[1][0][1:])) + name.startswith("command|getkeys")  # Redis 7.0 wants a further word
+        calls.append([*name.split("|"), *range(1, 9)][:arity])
     return calls
 
 

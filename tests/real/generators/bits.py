@@ -11,10 +11,11 @@ ALLOWED = [
      lambda words: words[0] == b"lcs",
      lambda words, ours, theirs: theirs.endswith(b"exceeds proto-max-bulk-len\r\n") and ours[:1] != b"-"),
 ]
-ALLOWED_IF_NEWER = [
+ALLOWED_IF_EITHER_IS_NEWER = [
     ("bit ranges", "Redis 7.0 checks the range only if the key is a string",
      lambda words: words[0] in (b"bitcount", b"bitpos"),
-     lambda words, ours, theirs: theirs[:4] == b"-ERR" and ours.startswith((b":0\r", b":-1\r", b"-WRONGTYPE"))),
+     lambda words, ours, theirs: any(newer[:4] == b"-ERR" and older.startswith((b":0\r", b":-1\r", b"-WRONGTYPE"))
+                                     for newer, older in ((ours, theirs), (theirs, ours)))),
 ]
 
 
