@@ -43,7 +43,7 @@ void Connection::wake(int side) {
 }
 
 void Connection::schedule(Pipe& pipe) {
-  if (!pipe.segments.empty()) world_.events().schedule(pipe, pipe.segments.front().at);
+  if (!pipe.segments.empty()) world_.events().schedule(pipe, std::max(pipe.segments.front().at, world_.now()));
 }
 
 void Connection::add_in_flight(std::vector<Network::InFlight>& all) const {
@@ -275,6 +275,8 @@ void Connection::deliver(int from) {
   Side& receiver = sides_[1 - from];
   Segment& segment = pipe.segments.front();
   const WorldTime now = world_.now();
+  // A kernel receives while the process is blocked, so the pauses between the parts of a segment pass meanwhile.
+  WorldTime arrived_at = std::min(segment.at, now);
   if (segment.kind == Segment::Kind::kFin) {
     receiver.ended = true;
     note(from, "end of stream");
@@ -301,12 +303,13 @@ void Connection::deliver(int from) {
     }
     if (count < segment.bytes) {
       segment.bytes -= count;
-      segment.at = now + rest_after;
+      arrived_at += rest_after;
+      segment.at = arrived_at;
     } else {
       pipe.segments.erase(pipe.segments.begin());
     }
   }
-  if (!pipe.segments.empty()) pipe.segments.front().at = std::max(pipe.segments.front().at, now);
+  if (!pipe.segments.empty()) pipe.segments.front().at = std::max(pipe.segments.front().at, arrived_at);
   schedule(pipe);
   wake(1 - from);
 }

@@ -264,6 +264,23 @@ TEST_CASE("the first bytes of a segment may arrive one at a time", "[network]") 
   CHECK(std::count_if(pieces.begin(), pieces.end(), [](size_t piece) { return piece > 20; }) > 30);
 }
 
+TEST_CASE("segments in parts arrive while the receiver's process is blocked", "[network]") {
+  WorldOptions options = TwoMachines::calm();
+  options.crumble_ppm = 1'000'000;
+  TwoMachines two(options);
+  two.run([&] {
+    two.connect();
+    two.server.cpu().keep_busy_until(two.world.now() + 100 * kMs);
+    const std::string text(100, '.');
+    for (int i = 0; i < 5; ++i) {
+      two.write(two.near, 0, text);
+      two.world.sleep_for(10 * kMs);
+    }
+    two.world.sleep_for(100 * kMs);
+    CHECK(two.far[0].pieces == std::vector<size_t>{5 * text.size()});
+  });
+}
+
 TEST_CASE("a segment may wait for the next one and arrive together with it", "[network]") {
   WorldOptions options = TwoMachines::calm();
   options.coalesce_ppm = 1'000'000;
