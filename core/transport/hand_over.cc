@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/base/tuning.h"
+#include "core/transport/replacing.h"
 
 namespace mneme::node {
 
@@ -14,16 +15,16 @@ constexpr int kRetryTimeouts = 4;
 
 // Such a leader may run often enough for heartbeats, and too seldom to complete a transfer.
 void HandOver::leave_starved_leaders() {
-  const auto is_healthy = [this](NodeId node) {
-    return liveness_.is_heard(node) && liveness_.symptoms_of(node).severity() == 0;
-  };
   const Instant now = env_.clock.now();
   const std::map<GroupId, Instant> before = std::exchange(leave_at_, {});
   for (const auto& [group, replica] : replicas_.all()) {
     const raft::Status& status = replica->raft().status();
     if (!status.leader || status.leader == status.id || !liveness_.symptoms_of(status.leader.node()).starved) continue;
     const auto& voters = replica->raft().memberships().now().voters;
-    if (2 * std::ranges::count_if(voters, is_healthy, &ReplicaId::node) <= std::ssize(voters)) continue;
+    std::vector<Symptoms> heard;
+    for (const ReplicaId voter : voters)
+      if (liveness_.is_heard(voter.node())) heard.push_back(liveness_.symptoms_of(voter.node()));
+    if (!can_replace(liveness_.symptoms_of(status.leader.node()), heard, voters.size())) continue;
     const Instant at = leave_at_[group] = before.contains(group) ? before.at(group) : now + config_.election_timeout;
     if (now >= at) replica->ignore_leader();
   }

@@ -1,6 +1,7 @@
 // Tests that a node with a sick disk, a starved process or a broken link does no more harm than a dead one.
 #include "core/shard/map.h"
 #include "core/transport/delay_meter.h"
+#include "core/transport/replacing.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;
@@ -100,6 +101,22 @@ TEST_CASE("a starved leader is replaced, although it runs often enough for heart
     CHECK(leader_of(cluster, healthy) != sick);
     CHECK(time_to_serve(cluster, healthy) < 100ms);
   });
+}
+
+TEST_CASE("a follower that was starved a moment ago helps to replace a starved leader", "[sickness]") {
+  const Symptoms healthy;
+  const Symptoms starving{.starved = true, .lagging = true};
+  const Symptoms recovered{.disk_slow = true, .starved = true};
+  const auto replaces = [](const Symptoms& leader, const Symptoms& one, const Symptoms& other) {
+    return can_replace(leader, std::array{leader, one, other}, 3);
+  };
+  CHECK(replaces(starving, healthy, healthy));
+  CHECK(replaces(starving, healthy, recovered));
+  CHECK(!replaces(recovered, healthy, recovered));
+  CHECK(!replaces(starving, recovered, recovered));
+  CHECK(!replaces(starving, healthy, starving));
+  CHECK(!replaces(starving, healthy, {.disk_stalled = true}));
+  CHECK(!can_replace(starving, std::array{starving, healthy}, 3));
 }
 
 TEST_CASE("a leader is replaced if its pauses are short, but a write waits for several of them", "[sickness]") {
