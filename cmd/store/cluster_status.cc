@@ -6,6 +6,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/store/cluster_asker.h"
+#include "cmd/store/loan_status.h"
 #include "cmd/store/sickness.h"
 #include "core/node/recover/report.h"
 
@@ -240,6 +241,7 @@ std::vector<std::string> troubles(const Survey& all) {
   for (const Sickness& sickness : sicknesses(all)) out.push_back(sickness.sentence);
   add_recovery_trouble(all.map, out);
   for (const Json& shard : all.map["shards"]) add_shard_troubles(all, shard, out);
+  std::ranges::move(stuck_locks(all), std::back_inserter(out));
   for (const std::string& sentence : all.plan)
     if (!is_plan_of_change(sentence)) out.push_back(sentence.substr(sentence.find(' ') + 1));
   return out;
@@ -257,6 +259,7 @@ void print(const Survey& all, bool every_shard) {
                version_in(all.map, "cluster_version"));
     print_nodes(all, colors);
     print_shards(all, every_shard, colors);
+    if (const std::string loans = loans_text(loans_of(all)); !loans.empty()) fmt::print("\n{}\n", loans);
     const auto changes = std::count_if(all.plan.begin(), all.plan.end(), is_plan_of_change);
     if (changes > 0 && !all.map["balance"])
       fmt::print("\n{} change{} recommended; `mneme cluster rebalance --dry-run` shows the list\n", changes,
@@ -301,6 +304,7 @@ Json to_json(const Survey& all) {
       shown["behind"] = worst_lag(all, shard);
     }
     out["plan"] = all.plan;
+    out["loans"] = loans_of(all);
   }
   out["sick"] = Json::array();
   for (const Sickness& sickness : sicknesses(all)) out["sick"].push_back(to_json(sickness));

@@ -3,12 +3,14 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <deque>
 #include <map>
 #include <set>
 #include <tuple>
 
 #include "core/backup/folder.h"
 #include "core/base/store_probes.h"
+#include "core/kv/loans/loan.h"
 #include "core/protocol/request.h"
 
 namespace mneme::backup {
@@ -16,7 +18,21 @@ namespace mneme::backup {
 namespace {
 
 constexpr uint64_t kChunksInFlight = 4;  // a node answers them in one turn, while its clients wait
-constexpr Duration kCheckpointPoll = 10ms;
+constexpr Duration kCheckpointPoll = 2ms;
+// A pause that ends before all checkpoints are complete is repeated for twice as long.
+constexpr Duration kFirstPause = 1s;
+constexpr Duration kLongestPause = 8s;
+
+// A replica whose checkpoint is pinned by this connection.
+struct Source {
+  uint16_t slot;  // by which it was chosen
+  NodeId node;
+  NodeConnection connection;
+  GroupId group = {};
+  std::string index = {};  // that the checkpoint must cover
+  kv::Manifest manifest = {};
+  bool is_usable = true;  // its connection
+};
 
 class Copier {
  public:
@@ -26,13 +42,21 @@ class Copier {
   Result<Taken> run();
 
  private:
-  const shard::Shard& next_shard() const { return *cluster_.map().shard(cluster_.map().owner_of(missing_.nth(0))); }
-  NodeId choose_source() const;
-  Result<void> try_next_shard();
-  Result<void> copy_shard(NodeId node);
-  Result<SavedShard> pin(NodeConnection& connection, NodeId node);
+  const shard::Shard& shard_of(uint16_t slot) const { return *cluster_.map().shard(cluster_.map().owner_of(slot)); }
+  NodeId choose_source(uint16_t slot) const;
+  Result<void> blame(uint16_t slot, NodeId node, Result<void> result);
+  Result<void> advance();
+  Result<void> add_source(uint16_t slot, NodeId node);
+  Result<void> pin_together();
+  Result<void> pin_all(Instant deadline);
+  Result<void> ask_for_checkpoint(Source& source);
+  Result<void> note_checkpoint(Source& source);
+  Result<void> pin(Source& source, Instant deadline);
+  Result<void> copy_sources();
+  Result<void> copy_shard(Source& source);
   Result<void> copy_file(NodeConnection& connection, size_t place, const storage::FileInfo& file,
                          const std::function<void(uint64_t)>& count);
+  void keep_pins();
   void limit_rate(uint64_t bytes);
 
   Env& env_;
@@ -42,10 +66,14 @@ class Copier {
   Folder& folder_;
   RemoteCluster cluster_;
   Taken taken_;
-  shard::SlotSet missing_ = shard::SlotSet::all();
-  std::vector<NodeId> failed_;  // the nodes of all failed attempts; the latest is the last
-  std::set<NodeId> unusable_;   // for the next shard: they refuse, or their copy is damaged
-  Instant paid_until_;          // when the bytes so far are due at the rate
+  shard::SlotSet missing_ = shard::SlotSet::all();  // neither copied nor in a source
+  std::deque<Source> sources_;                      // that are not copied yet
+  std::vector<NodeId> failed_;                      // the nodes of all failed attempts; the latest is the last
+  std::set<std::pair<uint16_t, NodeId>> unusable_;  // for a slot: they refuse, or their copy is damaged
+  bool has_seen_loans_ = false;                     // a checkpoint of a cluster version that has them
+  Duration pause_ = kFirstPause;
+  Instant pins_kept_at_;
+  Instant paid_until_;  // when the bytes so far are due at the rate
 };
 
 Result<Taken> Copier::run() {
@@ -55,8 +83,8 @@ Result<Taken> Copier::run() {
   catalogue.cluster = cluster_.map().cluster();
   if (folder_.earlier() && folder_.earlier()->cluster != catalogue.cluster)
     return fail(ErrorCode::kInvalid, "the folder has a backup of another cluster; choose an empty folder");
-  for (; !missing_.empty(); unusable_.clear()) {
-    Result<void> copied = cluster_.retry([this] { return try_next_shard(); });
+  while (!missing_.empty()) {
+    Result<void> copied = cluster_.retry([this] { return advance(); });
     // After other errors the files stay, so that the next backup need not copy them.
     if (!copied && copied.error().code == ErrorCode::kNoSpace) (void)folder_.remove_unfinished();
     TRY(std::move(copied));
@@ -67,91 +95,193 @@ Result<Taken> Copier::run() {
 
 // Each replica writes files of its own, so only the source of the earlier backup has the files in the folder. Otherwise
 // a follower is best, because no client waits for it. 0: all are unusable.
-NodeId Copier::choose_source() const {
-  const shard::Shard& shard = next_shard();
-  const NodeId earlier = folder_.earlier() ? folder_.earlier()->shard_of(missing_.nth(0)).node : NodeId();
+NodeId Copier::choose_source(uint16_t slot) const {
+  const shard::Shard& shard = shard_of(slot);
+  const NodeId earlier = folder_.earlier() ? folder_.earlier()->shard_of(slot).node : NodeId();
   auto cost = [&](NodeId node) {
     const auto last_failure = failed_.rend() - std::find(failed_.rbegin(), failed_.rend(), node);
     return std::tuple(last_failure, node != earlier, node == shard.last_report.leader);
   };
   NodeId best;
   for (const shard::Member& member : shard.configuration())
-    if (const NodeId node = member.replica.node; !unusable_.contains(node) && (!best || cost(node) < cost(best)))
+    if (const NodeId node = member.replica.node;
+        !unusable_.contains({slot, node}) && (!best || cost(node) < cost(best)))
       best = node;
   return best;
 }
 
-Result<void> Copier::try_next_shard() {
-  const NodeId node = choose_source();
-  Result<void> copied = copy_shard(node);
-  if (copied) return {};
-  const auto& [code, message] = copied.error();
-  if (code != ErrorCode::kUnavailable && code != ErrorCode::kRefused) return copied;  // no replica can help
+// After a failure, makes the next attempt prefer another replica, and says which shard has failed.
+Result<void> Copier::blame(uint16_t slot, NodeId node, Result<void> result) {
+  if (result) return {};
+  const auto& [code, message] = result.error();
+  if (code != ErrorCode::kUnavailable && code != ErrorCode::kRefused) return result;  // no replica can help
   std::erase(failed_, node);
   failed_.push_back(node);
-  if (code == ErrorCode::kRefused) unusable_.insert(node);
+  if (code == ErrorCode::kRefused) unusable_.insert({slot, node});
   (void)cluster_.renew_map();  // the old map may do, too
-  std::string sentence = fmt::format("shard {} cannot be copied: {}", next_shard().group().value, message);
-  if (!choose_source()) return fail(ErrorCode::kRefused, std::move(sentence));
+  std::string sentence = fmt::format("shard {} cannot be copied: {}", shard_of(slot).group().value, message);
+  if (!choose_source(slot)) return fail(ErrorCode::kRefused, std::move(sentence));
   if (code == ErrorCode::kRefused) progress_.warn("trying another replica, because " + message);
   return fail(ErrorCode::kUnavailable, sentence + "; see `mneme cluster status`");
 }
 
-Result<SavedShard> Copier::pin(NodeConnection& connection, NodeId node) {
-  const std::string cluster = fmt::format("{:016x}", cluster_.map().cluster().value);
-  const protocol::Reply begun =
-      TRY(connection.call({"MNEME.BACKUP", "BEGIN", cluster, fmt::to_string(missing_.nth(0))}));
-  if (begun.elements.size() != 2) return connection.wrong_reply();
-  const GroupId group(static_cast<uint64_t>(begun.elements[0].integer));
-  const std::string index = fmt::to_string(begun.elements[1].integer);
-  for (const Instant deadline = env_.clock.now() + access_.retry_timeout; env_.clock.now() < deadline;) {
-    const protocol::Reply pinned = TRY(connection.call({"MNEME.BACKUP", "PIN", fmt::to_string(group.value), index}));
-    if (pinned.kind != protocol::Reply::Kind::kNull) {
-      auto manifest = kv::decode_manifest(pinned.text);
-      if (!manifest) return connection.wrong_reply();
-      manifest->summary.watch_history = {};
-      return SavedShard{group, node, std::move(*manifest)};
-    }
-    progress_.advanced(Phase::kCheckpoint, group, 0, 0);
-    env_.clock.sleep_for(env_.scheduler, kCheckpointPoll);
+// Copies all shards, or in a cluster that cannot pause the next one.
+Result<void> Copier::advance() {
+  const bool can_pause = has_seen_loans_ || cluster_.map().cluster_version() >= kv::kVersionWithLoans;
+  if (can_pause && !taken_.catalogue.shards.empty()) {  // the cluster was upgraded meanwhile
+    taken_.catalogue.shards.clear();
+    missing_ = shard::SlotSet::all();
   }
-  return fail(ErrorCode::kUnavailable, fmt::format("node {} completes no checkpoint", node.value));
+  const shard::SlotSet missing_before = can_pause ? shard::SlotSet::all() : missing_;
+  do {
+    const uint16_t slot = missing_.nth(0);
+    const NodeId node = choose_source(slot);
+    if (!node)
+      return fail(ErrorCode::kRefused,
+                  fmt::format("no replica of shard {} can be copied", shard_of(slot).group().value));
+    TRY(blame(slot, node, add_source(slot, node)));
+  } while (can_pause && !missing_.empty());
+  if (!can_pause && sources_.back().manifest.summary.has_pages) {  // the map is older than the checkpoint
+    has_seen_loans_ = true;
+    missing_ = missing_before;
+    sources_.clear();
+    return {};
+  }
+  Result<void> copied = sources_.size() > 1 ? pin_together() : Result<void>();
+  if (copied) copied = copy_sources();
+  if (!copied) missing_ = missing_before;
+  sources_.clear();
+  return copied;
 }
 
-Result<void> Copier::copy_shard(NodeId node) {
-  NodeConnection connection = TRY(cluster_.connect(node));
-  SavedShard saved = TRY(pin(connection, node));
-  if (const kv::RestoreMark& mark = saved.manifest.summary.restore_mark; mark.is_open)
+Result<void> Copier::add_source(uint16_t slot, NodeId node) {
+  Source source{slot, node, TRY(cluster_.connect(node))};
+  TRY(ask_for_checkpoint(source));
+  TRY(note_checkpoint(source));
+  TRY(pin(source, env_.clock.now() + access_.retry_timeout));
+  if (const kv::RestoreMark& mark = source.manifest.summary.restore_mark; mark.is_open)
     return fail(ErrorCode::kBusy,
                 fmt::format("shard {} has only a part of a backup; let `mneme restore` finish, or repeat it; to keep "
                             "the cluster as it is, send MNEME.RESTORE END {}",
-                            saved.group.value, mark.attempt));
+                            source.group.value, mark.attempt));
   shard::SlotSet still_missing = missing_;
-  if (!cover_slots(still_missing, saved.manifest.summary.shard.slots))
+  if (!cover_slots(still_missing, source.manifest.summary.shard.slots))
     return fail(ErrorCode::kUnavailable, fmt::format("node {} has not made the shard's last split", node.value));
   // This node has just reached a majority. Access::node may be cut off, and know only old users.
-  if (taken_.catalogue.shards.empty()) taken_.catalogue.users = texts_of(TRY(connection.call({"ACL", "LIST"})));
+  if (taken_.catalogue.shards.empty() && sources_.empty())
+    taken_.catalogue.users = texts_of(TRY(source.connection.call({"ACL", "LIST"})));
+  missing_ = std::move(still_missing);
+  sources_.push_back(std::move(source));
+  return {};
+}
 
+Result<void> Copier::ask_for_checkpoint(Source& source) {
+  std::string command;
+  protocol::put_command(command, {"MNEME.BACKUP", "BEGIN", fmt::format("{:016x}", cluster_.map().cluster().value),
+                                  fmt::to_string(source.slot)});
+  return source.connection.send(command);
+}
+
+Result<void> Copier::note_checkpoint(Source& source) {
+  const protocol::Reply begun = TRY(source.connection.receive());
+  if (begun.elements.size() != 2) return source.connection.wrong_reply();
+  source.group = GroupId(static_cast<uint64_t>(begun.elements[0].integer));
+  source.index = fmt::to_string(begun.elements[1].integer);
+  return {};
+}
+
+Result<void> Copier::pin(Source& source, Instant deadline) {
+  do {
+    const protocol::Reply pinned =
+        TRY(source.connection.call({"MNEME.BACKUP", "PIN", fmt::to_string(source.group.value), source.index}));
+    if (pinned.kind != protocol::Reply::Kind::kNull) {
+      auto manifest = kv::decode_manifest(pinned.text);
+      if (!manifest) return source.connection.wrong_reply();
+      source.manifest = std::move(*manifest);
+      source.manifest.summary.watch_history = {};
+      return {};
+    }
+    progress_.advanced(Phase::kCheckpoint, source.group, 0, 0);
+    env_.clock.sleep_for(env_.scheduler, kCheckpointPoll);
+  } while (env_.clock.now() < deadline);
+  return fail(ErrorCode::kUnavailable, fmt::format("node {} completes no checkpoint", source.node.value));
+}
+
+// The pause has a connection of its own, so a source that fails cannot keep it from ending.
+Result<void> Copier::pin_together() {
+  const Source& first = sources_.front();
+  std::optional<NodeConnection> control;
+  const auto tell = [&](std::initializer_list<std::string_view> words) -> Result<void> {
+    if (!control) control = TRY(cluster_.connect(first.node));
+    TRY(control->call(words));
+    return {};
+  };
+  const Instant begun = env_.clock.now();
+  TRY(blame(first.slot, first.node, tell({"MNEME.BACKUP", "PAUSE", fmt::to_string(pause_ / 1ms)})));
+  Result<void> pinned = pin_all(begun + pause_);
+  if (env_.clock.now() >= begun + pause_) pause_ = std::min(2 * pause_, kLongestPause);
+  Result<void> resumed = tell({"MNEME.BACKUP", "RESUME"});
+  taken_.paused = env_.clock.now() - begun;
+  return pinned ? blame(first.slot, first.node, std::move(resumed)) : pinned;
+}
+
+Result<void> Copier::pin_all(Instant deadline) {
+  for (Source& source : sources_) TRY(blame(source.slot, source.node, ask_for_checkpoint(source)));
+  for (Source& source : sources_) TRY(blame(source.slot, source.node, note_checkpoint(source)));
+  for (Source& source : sources_) {
+    const shard::SlotSet slots = source.manifest.summary.shard.slots;
+    TRY(blame(source.slot, source.node, pin(source, deadline)));
+    if (source.manifest.summary.shard.slots != slots)
+      return fail(ErrorCode::kUnavailable, fmt::format("shard {} was split meanwhile", source.group.value));
+  }
+  return {};
+}
+
+Result<void> Copier::copy_sources() {
+  std::vector<SavedShard> saved;
+  for (pins_kept_at_ = env_.clock.now(); !sources_.empty();) {
+    Source source = std::move(sources_.front());
+    sources_.pop_front();
+    TRY(blame(source.slot, source.node, copy_shard(source)));
+    saved.push_back({source.group, source.node, std::move(source.manifest)});
+  }
+  std::ranges::move(saved, std::back_inserter(taken_.catalogue.shards));
+  return {};
+}
+
+Result<void> Copier::copy_shard(Source& source) {
+  if (!source.is_usable)
+    return fail(ErrorCode::kUnavailable, fmt::format("node {} has lost its checkpoint", source.node.value));
   std::vector<storage::FileInfo*> files;
-  for (storage::RunInfo& run : saved.manifest.runs)
+  for (storage::RunInfo& run : source.manifest.runs)
     for (storage::FileInfo& file : run.files) files.push_back(&file);
   uint64_t done = 0;
   uint64_t total = 0;
   for (const storage::FileInfo* file : files) total += file->bytes;
-  auto count = [&](uint64_t bytes) { progress_.advanced(Phase::kCopying, saved.group, done += bytes, total); };
+  auto count = [&](uint64_t bytes) {
+    progress_.advanced(Phase::kCopying, source.group, done += bytes, total);
+    keep_pins();
+  };
   for (size_t place = 0; place < files.size(); ++place) {
     storage::FileInfo& file = *files[place];
     const std::string path_on_node = file.path();
     file.number = fold(fold(file.identity, file.hash), file.group.value) | 1;
-    Result<void> copied = copy_file(connection, place, file, count);
+    Result<void> copied = copy_file(source.connection, place, file, count);
     if (!copied && copied.error().code == ErrorCode::kCorrupt)
       return fail(ErrorCode::kRefused, fmt::format("{} of node {} is damaged; stop that node, and run `mneme verify`",
-                                                   path_on_node, node.value));
+                                                   path_on_node, source.node.value));
     TRY(std::move(copied));
   }
-  missing_ = std::move(still_missing);
-  taken_.catalogue.shards.push_back(std::move(saved));
   return {};
+}
+
+// Of the sources that wait.
+void Copier::keep_pins() {
+  if (env_.clock.now() < pins_kept_at_ + std::min<Duration>(env_.tuning.backup_pin / 4, 5s)) return;
+  for (Source& source : sources_)
+    if (!source.manifest.runs.empty() && source.is_usable)
+      source.is_usable = source.connection.call({"MNEME.BACKUP", "READ", "0", "0", "0"}).has_value();
+  pins_kept_at_ = env_.clock.now();
 }
 
 Result<void> Copier::copy_file(NodeConnection& connection, size_t place, const storage::FileInfo& file,

@@ -1,9 +1,11 @@
 // Takes a backup of a running cluster into the root of Env::disk.
 //
-// While a slot is missing, a replica that has the slot makes a checkpoint, and its files are copied
-// (core/service/backup/commands.cc). The checkpoint itself says which slots it covers, so shards may split and move
-// meanwhile. Each shard is saved at one log index, with every write that was acknowledged before the backup began.
-// Different shards are saved at different moments.
+// While a slot is missing, a replica that has the slot makes a checkpoint (core/service/backup/commands.cc). The
+// checkpoint itself says which slots it covers, so shards may split and move meanwhile. With several shards, the
+// cluster then pauses its writes while each replica makes another checkpoint, which has little left to write. So all
+// shards are saved at one moment, with every write that was acknowledged before the backup began.
+//
+// A cluster before version 4 cannot pause, and has no transactions over shards. Each shard is copied at once there.
 #pragma once
 
 #include "core/backup/catalogue.h"
@@ -21,6 +23,7 @@ struct Taken {
   Catalogue catalogue;
   uint64_t copied_files = 0;  // the folder had the others
   uint64_t copied_bytes = 0;
+  Duration paused{0};  // the cluster's writes, for the checkpoints that were copied
 };
 
 // Suspends. kInvalid: the folder has a backup of another cluster. kBusy: a restore into the cluster has not ended. Also

@@ -121,6 +121,17 @@ namespace mneme {
   X(reads_joined)                    \
   X(joined_read_deferred)            \
   X(joined_batch_left)               \
+  X(loan_committed)                  \
+  X(loan_waited)                     \
+  X(loan_gave_way)                   \
+  X(loan_fetched_window)             \
+  X(loan_ended_by_lender)            \
+  X(loan_of_old_round)               \
+  X(debt_paid_by_home)               \
+  X(lock_followed_split)             \
+  X(command_met_lock)                \
+  X(read_met_lock)                   \
+  X(read_repeated_for_change)        \
   X(calm_stretch_judged)             \
   X(restore_judged)                  \
   X(service_audited)                 \
@@ -149,7 +160,8 @@ namespace mneme {
   X(caches_audited)                  \
   X(function_called)                 \
   X(libraries_audited)               \
-  X(connection_killed)
+  X(connection_killed)               \
+  X(units_over_shards_judged)
 
 enum class Probe : uint16_t {  // NOLINT(performance-enum-size): named probes have higher values
 #define MNEME_ROW(name) name,

@@ -168,6 +168,10 @@ struct Tuning {
   // Sizes that only the client's node checks. Error replies may name the real ones.
   size_t command_bytes = limits::kMaxCommandBytes;  // also of a transaction, and of the commands of one frame
   size_t large_command_bytes = limits::kMaxLargeCommandBytes;  // the same from cluster version 4 on
+  size_t loan_bytes =
+      32 * limits::kMiB;                 // that a unit may read of the keys that it borrows, and as many that it writes
+  size_t loan_keys = 64 * limits::kKiB;  // that it may borrow
+  size_t loan_work = 200'000'000;        // of one attempt of such a unit, which cannot pause
   size_t sexp_answer_bytes = limits::kMaxSexpFrameBytes;
 };
 

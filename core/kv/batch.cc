@@ -20,7 +20,7 @@ constexpr uint8_t kHasAudience = 1;     // of the header
 constexpr uint8_t kIsCached = 2;        // the same
 constexpr uint8_t kIsPart = 4;          // the same
 constexpr uint8_t kHasPermissions = 8;  // only in the encoding, never in CommandMeta::flags
-constexpr uint8_t kKnownFlags = kInTransaction | kFirstOfTransaction | kLastOfTransaction;
+constexpr uint8_t kKnownFlags = kInTransaction | kFirstOfTransaction | kLastOfTransaction | kNextClient;
 
 CommandMeta load_meta(const char* from) {
   auto* at = reinterpret_cast<const uint8_t*>(from);
@@ -60,7 +60,7 @@ bool may_follow(const CommandMeta* before, const CommandMeta& meta) {
   bool inside = before != nullptr && (before->flags & kInTransaction) && !(before->flags & kLastOfTransaction);
   bool in_transaction = (meta.flags & kInTransaction) != 0;
   bool first = (meta.flags & kFirstOfTransaction) != 0;
-  if (!in_transaction && meta.flags != 0) return false;
+  if (!in_transaction && (meta.flags & ~kNextClient) != 0) return false;
   if (inside != (in_transaction && !first)) return false;
   return !inside || (meta.session == before->session && meta.sequence == before->sequence);
 }

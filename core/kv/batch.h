@@ -36,7 +36,8 @@
 // written.
 //
 //   A command:
-//        0    1  flags: 1 in a transaction, 2 first command of it, 4 last command of it, 8 has permissions
+//        0    1  flags: 1 in a transaction, 2 first command of it, 4 last command of it, 8 has permissions;
+//                from cluster version 4 on: 16 the earlier commands are of other clients
 //        1    1  database; other than 0 only from cluster version 2 on
 //        2    2  reserved, 0
 //        4    4  number of arguments, including the name; at least 1
@@ -102,7 +103,7 @@ struct BatchHeader {
   bool operator==(const BatchHeader&) const = default;
 };
 
-enum BatchFlag : uint8_t { kInTransaction = 1, kFirstOfTransaction = 2, kLastOfTransaction = 4 };
+enum BatchFlag : uint8_t { kInTransaction = 1, kFirstOfTransaction = 2, kLastOfTransaction = 4, kNextClient = 16 };
 
 // The fields of a command beside its arguments, as in the format above.
 struct CommandMeta {

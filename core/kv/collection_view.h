@@ -68,6 +68,7 @@ class CollectionView {
   Reading* reading = nullptr;  // if not null, is told the deadlines on which a result depends
 
   Type type() const { return type_; }
+  const LargeValue& large() const { return large_; }  // without fields: the collection is packed
   size_t size() const { return ranks() - (may_have_expired() ? count_expired() : 0); }
   size_t ranks() const;  // size() with the expired fields
   std::optional<std::string_view> find(std::string_view name) const;
@@ -103,7 +104,7 @@ class CollectionView {
 
   Type type_ = Type::kHash;
   std::string_view packed_;
-  LargeValue large_;  // without fields: the collection is packed
+  LargeValue large_;
   std::string_view packed_deadlines_;
   int64_t first_deadline_ms_ = 0;
   int64_t log_time_ms_ = 0;

@@ -116,7 +116,8 @@ std::span<const CommandSpec> data_commands() {
 }
 
 const CommandTable& store_commands() {
-  static const CommandTable table({container_commands(), data_commands(), unit_commands(), StateMachine::commands()});
+  static const CommandTable table(
+      {container_commands(), data_commands(), unit_commands(), loan_commands(), StateMachine::commands()});
   return table;
 }
 

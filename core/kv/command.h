@@ -70,7 +70,7 @@ enum CommandFlag : uint64_t {
   kPerMaster = 1 << 29,           // cluster clients combine the replies of all masters; see Config::led_keyspace
   kNumKeys = 1 << 30,             // an argument says how many keys follow it; see CommandSpec::last_key
   kBlocking = uint64_t{1} << 31,  // the node repeats it while its reply is a null (blocking.h)
-  kScript = uint64_t{1} << 32,    // may use any key of its shard; without keys it goes to the shard with slot 0
+  kScript = uint64_t{1} << 32,    // may use any key; without keys it goes to the shard with slot 0
   kVersion2 = uint64_t{1} << 33,  // refused until the cluster has version 2
   kVersion3 = uint64_t{1} << 34,  // the same for version 3
 
@@ -83,6 +83,8 @@ enum CommandFlag : uint64_t {
   kLongArgument = uint64_t{1} << 45,        // an argument may be as long as a string, although it is of another group
   kVersion4 = uint64_t{1} << 46,            // see kVersion2
   kNoOpBeforeVersion4 = uint64_t{1} << 47,  // with kVersion4: is answered with OK until then
+  kCallsFunction = uint64_t{1} << 50,       // with kNamesScript: its second word is the name of a function
+  kLoanStep = uint64_t{1} << 49,            // a command of loans/messages.h, which no lock stops
 
   // The remaining flags are for local commands.
   // Waits for the earlier commands of its pipeline: it shows or resets their effects, or changes which messages the
@@ -281,8 +283,8 @@ inline constexpr uint16_t kNoSlot = 0xffff;
 
 // The hash slots of a unit: of a single command, or of all commands of a transaction.
 //
-// Call add() for each command of the unit. If several() is true, a transaction or a command with a session is executed
-// only by a shard that has all slots.
+// Call add() for each command of the unit. Before cluster version 4, if several() is true, a transaction or a command
+// with a session is executed only by a shard that has all slots.
 class SlotUse {
  public:
   void add(const CommandSpec& spec, Args args);

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <cstdlib>
+#include <string_view>
 
 #include "core/base/ids.h"
 #include "core/base/limits.h"
@@ -12,8 +13,12 @@ namespace mneme::kv {
 
 inline constexpr int64_t kMaxWallDeviationMs = 250;
 
+class Locks;
+
 class EntryClock {
  public:
+  const Locks* locks = nullptr;  // of the table; may be null
+
   EntryClock() = default;
   // The clock after the entry at `index`.
   EntryClock(uint64_t version_base, LogIndex index, int64_t log_time_ms, int64_t wall_minus_log_ms)
@@ -42,6 +47,8 @@ class EntryClock {
   uint64_t version() const { return version_; }                          // of that entry
   uint64_t version_base() const { return version_base_; }                // version minus log index
   int64_t log_time_ms() const { return log_time_ms_; }
+  // The time by which the key and its fields expire: that of its lock (loans/locks.h), or else log time.
+  int64_t log_time_of(std::string_view key) const;
   int64_t wall_minus_log_ms() const { return wall_minus_log_ms_; }
 
  private:

@@ -28,6 +28,7 @@ struct Reading {
   int64_t now_ms = 0;       // estimate of the current log time, at or after that of the store
   uint64_t pick = 0;        // random number from which HRANDFIELD derives its choice
   bool expiry_due = false;  // set if the command met a key that exists in the store but expires at or before now_ms
+  bool is_locked = false;   // set by a command that waits for locks itself
 
   const char* counted_key = nullptr;  // the argument that Store::lookups has counted last
 

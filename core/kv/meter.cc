@@ -38,6 +38,12 @@ void Meter::begin(const Terms& terms) {
   plan_check();
 }
 
+void Meter::lift_budget() {
+  terms_.budget = {};
+  allowed_work_ = kNoLimit;
+  plan_check();
+}
+
 void Meter::plan_check() {
   check_at_ = exceeded() != Limit::kNone ? 0 : std::min(begun_ + allowed_work_ + 1, pause_at_);
 }

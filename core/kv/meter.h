@@ -91,6 +91,9 @@ class Meter {
   // The opposite: counts against the budget, but takes no time. For work that a cache may have saved.
   void charge(uint64_t work);
 
+  // The attempt has no budget from now on, but still pauses or needs a lane.
+  void lift_budget();
+
   // Bytes. hold(): written, until the unit ends; may be negative. reserve(): until end_command(). borrow(): a
   // temporary.
   void hold(int64_t bytes) {

@@ -33,6 +33,7 @@ std::optional<ChangeList> ChangeList::decode(std::string_view bytes) {
 }
 
 void RecentChanges::add(const EntryClock& clock, std::optional<std::string_view> key, size_t max_bytes) {
+  if (!is_on()) return;
   std::deque<Kept>& kept = *kept_;
   bytes_ +=
       kept.emplace_back(Kept{{clock.index(), writer, std::optional<std::string>(key)}, clock.log_time_ms()}).bytes();

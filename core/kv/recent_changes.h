@@ -39,7 +39,7 @@ class RecentChanges {
   static constexpr int64_t kKeptMs = 5000;  // of log time
 
   bool is_on() const { return complete_after_.has_value(); }
-  // For a committed write of the current entry. Only if is_on().
+  // For a committed write of the current entry. Does nothing unless is_on(), which it may end.
   void add(const EntryClock& clock, std::optional<std::string_view> key, size_t max_bytes);
   // The changes of the entries after `index`, up to the last one that has ended. Leaves `slots` to the caller.
   ChangeList after(LogIndex index, const EntryClock& clock);

@@ -10,6 +10,9 @@
 // before commit(). execute() throws what the table's meter does (meter.h).
 #pragma once
 
+#include <functional>
+
+#include "core/kv/loans/obstacle.h"
 #include "core/kv/reply_sink.h"
 #include "core/kv/script_calls.h"
 #include "core/kv/script_table.h"
@@ -30,6 +33,9 @@ class RunningUnit {
   // For all commands but those with a MachineFunction. `args` passed check().
   void execute(const CommandSpec& spec, Args args, std::string& out);
   void publish(Publication publication);
+  std::vector<Publication> take_publications() { return std::exchange(publications_, {}); }
+  // True if the unit may end with Obstacle::Cause::kForeign.
+  bool may_borrow() const;
   // The log time in microseconds that TIME shows to the current script. From kVersionWithBudgets on, each script that
   // asks gets a later one than all before it.
   int64_t script_time_us();
@@ -52,12 +58,17 @@ class RunningUnit {
 
   Table& table;
   ScriptTable& scripts;
-  uint32_t cluster_version = 0;     // of the entry
-  std::string_view audience;        // of the entry; see audience.h
-  std::string_view permissions;     // of the current command; see CommandMeta
-  bool is_aborted = false;          // a watched key has changed, so no more commands of the transaction are executed
-  bool lacks_writes = false;        // a script must wait and has not run to its end, so a later listing would be wrong
-  size_t overruns = 0;              // scripts of the entry that have exceeded their budget
+  uint32_t cluster_version = 0;      // of the entry
+  std::string_view audience;         // of the entry; see audience.h
+  std::string_view permissions;      // of the current command; see CommandMeta
+  bool is_aborted = false;           // a watched key has changed, so no more commands of the transaction are executed
+  bool lacks_writes = false;         // a script must wait and has not run to its end, so a later listing would be wrong
+  size_t overruns = 0;               // scripts of the entry that have exceeded their budget
+  std::optional<Obstacle> obstacle;  // that a script has met; the unit must be undone
+  // Set by the RUN of a loan that commits: what the session keeps in place of its reply. A view of the arguments.
+  std::optional<std::string_view> replies_of_loan;
+  // Only in a private table: answers a script's KEYS or SCAN, or appends nothing if the unit must be repeated.
+  std::function<void(const CommandSpec&, Args, std::string&)> list_all_shards;
   ScriptCalls script_calls;         // of this attempt
   ValueSet compiled;                // the scripts for whose compilation this attempt has paid
   int64_t last_script_time_us = 0;  // of a committed unit; replicated state

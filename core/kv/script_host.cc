@@ -75,6 +75,8 @@ void publish_in_script(Args args, bool is_sharded, RunningUnit& unit, std::strin
   unit.table.meter.spend(work);
 }
 
+bool lists_names(const CommandSpec& spec) { return spec.name == "keys" || spec.name == "scan"; }
+
 // The commands of connections that scripts have too, with a row for each arity.
 constexpr CommandSpec kAlsoInScripts[] = {
     {"echo", 2, kFast, 0, 0, 0, "connection", "", "", echo_in_script},
@@ -95,6 +97,8 @@ ScriptHost::ScriptHost(RunningUnit& unit, bool may_write)
       priced_before_(unit.table.meter.priced()),
       work_before_(unit.table.meter.work()) {
   unit.table.footprint = &footprint_;
+  // There, each further attempt costs round trips.
+  if (unit.table.is_private) calls_after_miss_ = 256;
   // Unreadable permissions allow nothing.
   if (!unit.permissions.empty()) permissions_ = acl::Permissions::parse(unit.permissions).value_or(acl::Permissions());
 }
@@ -131,15 +135,30 @@ bool ScriptHost::call(Args args, std::string& reply) {
   return calls_after_miss_ > 0;
 }
 
-// Appends no reply if a listing must be made first.
+bool ScriptHost::meets_obstacle(const CommandSpec& spec, Args args) {
+  const Table& table = unit_.table;
+  const auto serves = [&](std::string_view key) { return table.serves(key); };
+  if (unit_.may_borrow() && (lists_names(spec) || !has_all_keys(spec, args, serves)))
+    unit_.obstacle.emplace();
+  else if (!table.loans.locks.is_idle())
+    unit_.obstacle = lock_before(table, spec, args);
+  return unit_.obstacle.has_value();
+}
+
+// Appends no reply if a listing must be made first, or at an obstacle.
 void ScriptHost::execute(Args args, std::string& reply) {
   const CommandSpec* spec = find(args, reply);
   if (spec == nullptr) return;
   if (const std::string_view refusal = refusal_of(*spec, args); !refusal.empty()) return put_error(reply, refusal);
   if (const auto denial = denial_of(*spec, args)) return put_error(reply, acl::error_for_script(*denial));
+  if (meets_obstacle(*spec, args)) return;
   if (unit_.cluster_version < 4 && spec->is(kBlockOption) && locate_stream_read(args).timeout_at != 0)
     return put_error(reply, fmt::format("ERR {} command is not allowed with BLOCK option from scripts", args[0]));
   unit_.script_calls.add(*spec, args, unit_.table.database, shows_calls_);
+  if (unit_.table.is_private && lists_names(*spec)) {
+    if (++listings_ <= limits::kMaxScriptListings) unit_.list_all_shards(*spec, args, reply);
+    return;
+  }
   if (spec->traits.gather == Gather::kCursor) return scan(args, reply);
   if (spec->lists()) return list(*spec, args, reply);
   if (spec->publishes() && unit_.cluster_version >= kVersionWithBudgets)
@@ -211,6 +230,11 @@ std::string_view ScriptHost::refusal_of(const CommandSpec& spec, Args args) cons
   if (!may_write_ && spec.is(kWrite)) return "ERR Write commands are not allowed from read-only scripts.";
   if (unit_.table.shard->slots.size() == kSlots) return {};
   bool is_served = !spec.is(kAllKeys) && !spec.is(kNamesSlot) && spec.traits.gather != Gather::kCursor;
+  if (unit_.cluster_version >= kVersionWithLoans)
+    return is_served || lists_names(spec)
+               ? ""
+               : "ERR Script attempted to access a non local key in a cluster node; of the commands about all "
+                 "keys, only KEYS and SCAN work without --shards 1";
   for_each_key(spec, args, [&](std::string_view key) { is_served = is_served && unit_.table.serves(key); });
   if (is_served) return {};
   // Not CROSSSLOT, which would say that nothing was executed.

@@ -30,6 +30,9 @@ constexpr std::string_view kNotKept = "EXPIRED the reply was too long to be kept
 // Stored in a session instead of replies that are too long. Real replies are never empty.
 constexpr std::string_view kNoReplies = {};
 
+// Of refusal_of_unit(); stands for the error of Obstacle::Cause::kForeign.
+constexpr std::string_view kNeedsLoan = "loan";
+
 constexpr std::string_view kFewerKept = "ERR the transaction that first used this number had fewer commands";
 
 const CommandSpec* find_spec(Args args) {
@@ -82,6 +85,7 @@ StateMachine::StateMachine(std::shared_ptr<Cache> cache, ShardState shard)
     : table_(std::move(cache)), sessions_(table_.cache()->tuning()) {
   CHECK(shard.valid());
   table_.shard = &shard_;
+  table_.scripts = &scripts_;
   set_shard(std::move(shard));
 }
 
@@ -111,6 +115,7 @@ uint64_t StateMachine::digest() const {
   if (sessions_.forgotten()) digest = fold(digest, sessions_.forgotten().value);
   if (scripts_.digest() != 0) digest = fold(digest, scripts_.digest());
   if (unit_.last_script_time_us != 0) digest = fold(digest, static_cast<uint64_t>(unit_.last_script_time_us));
+  if (const uint64_t loans = table_.loans.digest(); loans != 0) digest = fold(digest, loans);
   return digest;
 }
 
@@ -168,6 +173,7 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
     table_.may_have_pages |= table_.writes_pages;
     table_.collection_limit = table_.writes_pages ? 0 : reader.header().limits.collection_kib * limits::kKiB;
     table_.databases = reader.header().cluster_version >= kVersionWithDatabases ? limits::kDatabases : 1;
+    if (!table_.loans.locks.is_idle()) table_.loans.locks.expire(log_time_ms());
     unit_.begin_entry();
     table_.notes_passing_keys = reader.header().cluster_version >= kVersionWithBudgets;
     unit_.cluster_version = reader.header().cluster_version;
@@ -285,7 +291,7 @@ bool StateMachine::serves(const CommandSpec& spec, Args args) const {
 }
 
 bool StateMachine::sweep_keys() {
-  while (progress_->keys_to_sweep > 0 && table_.contents.expiries.first_ms() <= log_time_ms()) {
+  while (progress_->keys_to_sweep > 0 && table_.next_sweep_ms() <= log_time_ms()) {
     if (table_.contents.expiries.is_used_up(log_time_ms())) {
       demand_in(waiting_).want(Demand::Expiries());
       return false;
@@ -311,13 +317,21 @@ size_t StateMachine::apply_unit(BatchReader& reader, size_t position, ReplySink&
   auto refuse = [&](std::string_view text) {
     return answer_unit(reader, position, sink, Execution::kRefused, kNoReplies, text);
   };
+  if (meta.flags & kNextClient) progress_->defers_client = false;
+  if (progress_->defers_client) return refuse(kDeferred);
   if (progress_->budget.is_used_up()) {
     reached(Probe::units_deferred);
     return refuse(kDeferred);
   }
-  const std::string_view refusal = refusal_of_unit(reader);
+  std::string_view refusal = refusal_of_unit(reader);
+  const bool needs_loan = refusal == kNeedsLoan;
+  if (needs_loan) refusal = {};
   // A unit that crosses slots now may have been executed before the shard was split, so look in the session first.
   if (!refusal.empty() && !(meta.session && refusal == kCrossSlot)) return refuse(refusal);
+  const std::optional<Obstacle> obstacle = needs_loan        ? Obstacle()
+                                           : refusal.empty() ? lock_before_unit(reader)
+                                                             : std::nullopt;
+  if (obstacle && !meta.session) return refuse(note_obstacle(*obstacle));
   if (!meta.session) return execute_unit(reader, position, sink, lane, nullptr);
   if (shard_.begun() && sessions_.never_seen(meta.session)) open_session(meta.session);
   const uint16_t slot = slots_of_unit(reader).first_key();
@@ -338,54 +352,88 @@ size_t StateMachine::apply_unit(BatchReader& reader, size_t position, ReplySink&
     }
     case SessionTable::Verdict::kExecute:
       if (!refusal.empty()) return refuse(refusal);
+      if (obstacle) return refuse(note_obstacle(*obstacle));
       break;
   }
+  const CommandSpec* first = find_spec(command_.args);
+  unit_.replies_of_loan.reset();
   std::string replies;
   size_t commands = execute_unit(reader, position, sink, lane, &replies);
   if (commands == 0) return 0;  // admit() has changed nothing that it would not change again
+  if (progress_->defers_client) return commands;
+  if (first != nullptr && first->is(kLoanStep)) {
+    if (!unit_.replies_of_loan) return commands;
+    replies = *unit_.replies_of_loan;
+  }
   if (replies.size() > table_.tuning->kept_reply_bytes) replies = kNoReplies;
   sessions_.keep(meta.session, meta.sequence, slot, std::move(replies));
   return commands;
 }
 
+// Calls fn(spec, args) for each command of the unit. `spec` is null for an invalid one.
+template <class Fn>
+void StateMachine::visit_unit(BatchReader reader, Fn fn) const {
+  fn(find_spec(command_.args), Args(command_.args));
+  CommandMeta meta = command_.meta;
+  for (std::vector<std::string_view> args; !ends_unit(meta); fn(find_spec(args), Args(args)))
+    CHECK(reader.next(meta, args));
+}
+
 SlotUse StateMachine::slots_of_unit(BatchReader reader) const {
   SlotUse slots;
-  CommandMeta meta = command_.meta;
-  std::vector<std::string_view> args = command_.args;
-  for (;;) {
-    if (const CommandSpec* spec = find_spec(args)) slots.add(*spec, args);
-    if (ends_unit(meta)) return slots;
-    CHECK(reader.next(meta, args));
-  }
+  visit_unit(reader, [&](const CommandSpec* spec, Args args) {
+    if (spec != nullptr) slots.add(*spec, args);
+  });
+  return slots;
 }
 
 // A transaction is refused as a whole if one of its commands must be. A shard does not refuse invalid commands here,
 // because execute() replies with the error that belongs to each.
 std::string_view StateMachine::refusal_of_unit(BatchReader reader) const {
   if (all_slots_) return {};
-  auto served = [this](const CommandSpec* spec, Args args) {
-    return spec != nullptr ? serves(*spec, args) : shard_.begun();
-  };
-  const CommandSpec* spec = find_spec(command_.args);
-  CommandMeta meta = command_.meta;
-  const bool transaction = (meta.flags & kInTransaction) != 0;
-  // Each shard executes its part of a command about all keys, such as DBSIZE.
-  if (!transaction && (!meta.session || spec == nullptr || spec->is(kAllKeys)))
-    return served(spec, command_.args) ? std::string_view() : kNotServed;
-
-  SlotUse slots;
+  const bool is_single = !(command_.meta.flags & kInTransaction);
   bool all_served = true;
-  std::vector<std::string_view> args = command_.args;
-  for (;;) {
-    all_served = all_served && served(spec, args);
-    if (spec != nullptr) slots.add(*spec, args);
-    if (ends_unit(meta)) break;
-    CHECK(reader.next(meta, args));
-    spec = find_spec(args);
-  }
+  bool has_lookups_here = true;
+  bool may_cross = true;
+  bool can_borrow = unit_.cluster_version >= kVersionWithLoans;
+  visit_unit(reader, [&](const CommandSpec* spec, Args args) {
+    all_served = all_served && (spec != nullptr ? serves(*spec, args) : shard_.begun());
+    if (spec != nullptr && spec->traits.find_lookup != nullptr)
+      has_lookups_here &= has_all_keys(*spec, args, [this](std::string_view key) { return table_.serves(key); });
+    // Each shard executes its part of a command about all keys, such as DBSIZE.
+    if (is_single) may_cross = command_.meta.session && spec != nullptr && !spec->is(kAllKeys);
+    can_borrow = can_borrow && (spec == nullptr || !(spec->is(kAllKeys) || concerns_all_keys(*spec)));
+  });
+  if (all_served && (can_borrow ? has_lookups_here : !may_cross)) return {};
+  const SlotUse slots = slots_of_unit(reader);
   const bool first_is_here = shard_.begun() && (slots.slot() == kNoSlot || shard_.slots.contains(slots.slot()));
-  if (slots.several() && first_is_here) return kCrossSlot;
+  if (can_borrow && first_is_here) return kNeedsLoan;
+  if (may_cross && slots.several() && first_is_here) return kCrossSlot;
   return all_served ? std::string_view() : kNotServed;
+}
+
+// If one of the unit's keys is locked, reserves all of them. Otherwise ends their reservations.
+std::optional<Obstacle> StateMachine::lock_before_unit(const BatchReader& reader) {
+  Locks& locks = table_.loans.locks;
+  if (locks.is_idle()) return std::nullopt;
+  std::optional<Obstacle> obstacle;
+  visit_unit(reader, [&](const CommandSpec* spec, Args args) {
+    if (spec != nullptr && !obstacle) obstacle = lock_before(table_, *spec, args);
+  });
+  if (obstacle && obstacle->grant == 0) return obstacle;
+  visit_unit(reader, [&](const CommandSpec* spec, Args args) {
+    if (spec == nullptr || spec->is(kLoanStep)) return;
+    for_each_key(*spec, args, [&](std::string_view key) {
+      obstacle ? locks.reserve(key, kAgeOfPlainCommand, log_time_ms()) : locks.end_reservation(key, kAgeOfPlainCommand);
+    });
+  });
+  return obstacle;
+}
+
+std::string StateMachine::note_obstacle(const Obstacle& obstacle) {
+  progress_->defers_client = true;
+  if (obstacle.grant != 0) reached(Probe::command_met_lock);
+  return obstacle.error();
 }
 
 bool StateMachine::execute_commands(BatchReader& reader, Attempt& attempt, ReplySink& sink) {
@@ -447,7 +495,13 @@ size_t StateMachine::execute_unit(BatchReader& reader, size_t position, ReplySin
   if (sink.counts_lookups()) table_.cache()->counts.add(table_.lookups);
   if (kept == nullptr) progress_->budget.note_reads(attempt.read_work);
   // Where a unit is stopped depends on the pauses, so only its budget counts.
-  if (exceeded != Meter::Limit::kNone) {
+  if (exceeded == Meter::Limit::kNone && unit_.obstacle) {
+    progress_->budget.add_unit(meter, true);
+    std::string error;
+    put_error(error, note_obstacle(*unit_.obstacle));
+    unit_.undo();
+    replace_replies(error);
+  } else if (exceeded != Meter::Limit::kNone) {
     progress_->budget.add_overrun();
     std::string error;
     put_overrun(error, meter);
@@ -471,7 +525,7 @@ size_t StateMachine::execute_unit(BatchReader& reader, size_t position, ReplySin
   for (const size_t end : reply_ends_) {
     const std::string_view reply = std::string_view(reply_).substr(begin, end - begin);
     if (kept != nullptr && kept->size() <= table_.tuning->kept_reply_bytes) Writer(*kept).blob(reply);
-    sink.reply(position++, Execution::kExecuted, reply);
+    sink.reply(position++, progress_->defers_client ? Execution::kRefused : Execution::kExecuted, reply);
     begin = end;
   }
   return reply_ends_.size();
@@ -495,7 +549,7 @@ void StateMachine::execute(Attempt& attempt, const MachineCall& call) {
   const Args args = command_.args;
   const Tuning& tuning = *table_.tuning;
   const CommandSpec* spec = store_commands().check(args, call.out, Sender::kNode);
-  if (spec == nullptr || unit_.is_aborted) return;
+  if (spec == nullptr || unit_.is_aborted || unit_.obstacle) return;
   if ((command_.meta.flags & kInTransaction) && spec->is(kNoMulti)) return put_error(call.out, kNotInTransaction);
   if (const auto* function = std::get_if<MachineFunction>(&spec->execute)) return (this->**function)(args, call);
   const size_t begin = call.out.size();
@@ -553,6 +607,12 @@ StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const 
     put_error(out, kNotServed);
     return Read::kDone;
   }
+  if (options.heeds_locks && !table_.loans.locks.all().empty()) {
+    if (const auto obstacle = lock_before(table_, spec, args, options.last_grant)) {
+      put_error(out, obstacle->error());
+      return Read::kLocked;
+    }
+  }
   table_.database = options.database;
   if (const auto* read = std::get_if<ReadFunction>(&spec.execute)) {
     Reading reading{.store = table_, .now_ms = std::max(options.now_ms, log_time_ms()), .pick = options.pick};
@@ -567,6 +627,7 @@ StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const 
       out.resize(begin);
     }
     table_.meter.end_command();
+    if (reading.is_locked) return Read::kLocked;
     const bool has_missed = take_misses(demand);
     const Meter::Limit exceeded = has_missed ? Meter::Limit::kNone : table_.meter.exceeded();
     const bool has_met_gap = has_missed && !table_.meter.needs_lane();

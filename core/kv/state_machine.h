@@ -27,7 +27,9 @@
 // CLOSE. The meta group begins with an empty set of slots, so it never executes commands on keys. A shard refuses:
 //   - a batch that was routed before the shard's slots last changed, as a whole (ReplySink::stale);
 //   - a command with a key whose slot the shard does not have;
-//   - a transaction over several slots, or with a command about all keys, unless the shard has all slots.
+//   - a transaction with a command about all keys, unless the shard has all slots; before cluster version 4 also any
+//     other transaction over several slots;
+//   - a unit that meets a locked key or one of another shard (loans/obstacle.h).
 // Refused commands were certainly not executed, so the sender may send them to another shard.
 //
 // Shard map. The machine of the meta group also holds the shard map (core/shard/map.h), which only mneme.alter changes.
@@ -130,12 +132,15 @@ class StateMachine {
     size_t position = 0;  // of the command among those that share a Demand
     uint8_t database = 0;
     Lookups* lookups = nullptr;  // if not null, those of the command are added
+    bool heeds_locks = true;
+    uint64_t last_grant = UINT64_MAX;  // see lock_before()
   };
   enum class Read : uint8_t {
     kDone,
     kExpiryDue,  // advance log time, and read again (see above)
     kWaiting,    // run the jobs of the demand, and read again
     kTooSlow,    // read again in a lane
+    kLocked,     // read again after a later entry; the reply is that of the Obstacle
   };
   // Executes a command with the flag kRead and appends its reply, which counts only with kDone. The reply is an error
   // if the shard lacks the slot of a key. The caller first asks shard().accepts() whether the read reached the right
@@ -166,7 +171,8 @@ class StateMachine {
   // Gives a new machine the state of a checkpoint, except for the sessions and the shard map. Call mark_saved() after
   // these were restored from `files`.
   void restore(const std::shared_ptr<const Summary>& summary, std::shared_ptr<const storage::Version> files);
-  Result<void> restore_map(std::string_view encoded);  // kCorrupt, kUnsupported
+  Result<void> restore_map(std::string_view encoded);                    // kCorrupt, kUnsupported
+  Result<void> restore_loans(std::string_view encoded, uint32_t parts);  // kCorrupt
   void mark_saved();
 
  private:
@@ -177,6 +183,7 @@ class StateMachine {
     bool has_begun = false;  // the sweep is done, and the sink has got begin()
     size_t position = 0;     // of the next unit
     EntryBudget budget;
+    bool defers_client = false;  // a unit of the current client has met an obstacle
     // The rest differs between replicas.
     uint64_t unspilled_bytes = 0;  // that units have written since the last look at the runs
     uint64_t wasted_work = 0;      // in attempts of the next unit
@@ -244,6 +251,11 @@ class StateMachine {
   bool serves(const CommandSpec& spec, Args args) const;
   // The error text if this shard must not execute the unit; otherwise empty.
   std::string_view refusal_of_unit(BatchReader reader) const;
+  std::optional<Obstacle> lock_before_unit(const BatchReader& reader);
+  std::string note_obstacle(const Obstacle& obstacle);  // returns its error text
+  template <class Fn>
+  void visit_unit(BatchReader reader, Fn fn) const;
+  void save_loans(bool has_other_runs);
   SessionId id_at(size_t position) const;
   void reached(Probe probe) const { table_.cache()->reached(probe); }
 
@@ -270,6 +282,10 @@ class StateMachine {
   uint64_t saved_lineage_ = 0;  // Runs::lineage() of the runs that have them
   bool map_changed_ = false;
   uint64_t saved_map_bytes_ = 0;
+  struct SavedLoans {
+    uint64_t digest = 0;
+    uint32_t parts = 0;
+  } saved_loans_;
   // Kept between calls to avoid allocations:
   Prefetcher prefetcher_;           // for a long batch; the caller prefetches for short ones
   Command command_;                 // the command being applied

@@ -34,6 +34,7 @@
 #include "core/base/tuning.h"
 #include "core/kv/collection_view.h"
 #include "core/kv/events.h"
+#include "core/kv/loans/state.h"
 #include "core/kv/meter.h"
 #include "core/kv/shard_state.h"
 #include "core/kv/string_value.h"
@@ -41,6 +42,8 @@
 #include "core/kv/value.h"
 
 namespace mneme::kv {
+
+class ScriptTable;
 
 // The keys that commands have looked up in order to read them.
 struct Lookups {
@@ -110,7 +113,7 @@ class Store : public UnitContext {
   virtual bool has_changed(std::string_view key, LogIndex index, bool existed) = 0;
 
   // For commands that compute the names of keys: they must not use a key of another shard.
-  bool serves(std::string_view key) const { return shard->slots.contains(slot_of(key)); }
+  bool serves(std::string_view key) const { return is_private || shard->slots.contains(slot_of(key)); }
 
   // Keyspace notifications, after the write. `name` has static storage. The store itself adds `new` and `expired`.
   void notify(EventClass type, std::string_view name, std::string_view key) { notify(type, name, key, database); }
@@ -150,7 +153,10 @@ class Store : public UnitContext {
 
   const Tuning* tuning = nullptr;  // never null in a Table
 
+  LoanState loans;  // an undo does not change it
+
   // The state machine sets the rest.
+  const ScriptTable* scripts = nullptr;
   const ShardState* shard = nullptr;
   uint8_t database = 0;
   uint64_t pick = 0;                      // random number of the command, the same on all replicas

@@ -24,6 +24,8 @@ struct UnitContext {
   bool notes_passing_keys = false;
   // Whether the entry may make paged values. Otherwise a replica of an earlier release may have to read the files.
   bool writes_pages = false;
+  // The table has only copies of borrowed keys, so any other key is a miss (loans/private_run.h).
+  bool is_private = false;
   bool may_have_pages = false;  // see Summary
   uint64_t loading_work = 0;    // of all that was read from files on demand (work.h); differs between replicas
 

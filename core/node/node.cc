@@ -55,7 +55,7 @@ class Node {
               return membership_.admit(incarnation, address, rack);
             },
             [this] { return memory_flags(server_); }),
-        router_(env, config, identity, replicas_, map, peers_.liveness, peers_.forwarding),
+        router_(env, config, identity, replicas_, map, peers_.liveness, peers_.forwarding, storage_),
         reconciler_(env, config, identity, replicas_, map, peers_.liveness, router_),
         membership_(env, config, identity, map, peers_.connections, peers_.joining, reconciler_),
         discovery_(env, config, identity, map, peers_.joining, reconciler_),
@@ -180,6 +180,7 @@ void Node::serve(Connection& connection) {
 Result<std::string> Node::answer(std::string_view question) {
   if (question.starts_with(Census::kQuestion)) return report_json(server_);
   if (question.starts_with(DigestWatch::kQuestion)) return server_.digest_watch.answer(question);
+  if (question.starts_with(LoanSettler::kQuestion)) return server_.loan_settler.answer(question);
   if (question.starts_with(kRescueQuestion)) return answer_halted_replica(server_, question);
   if (question.starts_with(kUsersQuestion)) return answer_about_users(server_);
   if (question.starts_with(kClientsQuestion)) return answer_about_clients(server_, question);
@@ -266,6 +267,8 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     server_.ready = true;
     manager_.start(scope);
     scope.spawn("joiner", [this] { router_.run_joiner(); });
+    router_.coordinator().start(scope);
+    scope.spawn("loans", [this] { return server_.loan_settler.run(); });
     reconciler_.start(scope);
     scope.spawn("rescue", [this] { rescue_halted_replicas(server_); });
     scope.spawn("users", [this] { follow_users(server_); });

@@ -12,10 +12,6 @@
 
 namespace mneme::replica {
 
-namespace {
-
-// True if an executed script has ended with an error by which nodes say that a command was not executed. Clients would
-// repeat the script's writes.
 bool imitates_refusal(kv::Execution execution, std::string_view reply) {
   constexpr std::string_view kCodes[] = {"-ASK",   "-CLUSTERDOWN", "-CROSSSLOT", "-EXPIRED",  "-LOADING",
                                          "-MOVED", "-OOM",         "-TRYAGAIN",  "-UNCERTAIN"};
@@ -24,8 +20,6 @@ bool imitates_refusal(kv::Execution execution, std::string_view reply) {
   return std::ranges::count(kCodes, reply.substr(0, reply.find_first_of(" \r"))) != 0 ||
          reply.starts_with("-ERR session ") || reply.starts_with("-ERR max number of clients");
 }
-
-}  // namespace
 
 Result<void> apply_entry(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink, kv::Lane* lane) {
   switch (entry.kind) {

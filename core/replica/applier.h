@@ -19,6 +19,10 @@
 
 namespace mneme::replica {
 
+// True if an executed script has ended with an error by which nodes say that a command was not executed. Clients would
+// repeat the script's writes.
+[[nodiscard]] bool imitates_refusal(kv::Execution execution, std::string_view reply);
+
 // The error of a batch whose shard has been split or moved since the batch was routed.
 inline constexpr std::string_view kSlotsChanged = "the shard's slots have changed";
 

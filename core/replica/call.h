@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "core/base/ids.h"
+#include "core/base/time.h"
 #include "core/fiber/sync.h"
 #include "core/kv/batch.h"
 #include "core/replica/request.h"
@@ -102,8 +103,10 @@ class Call {
   struct Reads {
     size_t answered = 0;  // requests
     size_t reply_bytes = 0;
-    int64_t now_ms = 0;        // log time when the batch was first served; 0: not yet
-    bool awaits_time = false;  // a key was due to expire
+    int64_t now_ms = 0;             // log time when the batch was first served; 0: not yet
+    bool awaits_time = false;       // a key was due to expire
+    uint64_t last_grant = 0;        // of the shard's locks at that time
+    Instant locked_until = kNever;  // set when the next unit has met a lock
     std::shared_ptr<kv::Demand> demand;
     uint64_t wasted_work = 0;        // in attempts of the next unit
     bool is_slow = false;            // that unit

@@ -283,6 +283,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   kv::StateMachine::Read answer_reads(Call& call, kv::Lane* lane);
   void answer_at_once(Call& call);
   void read_in_lane(Call& call);
+  bool wait_for_lock(Call& call);
   void pass_fatal_entry();
   void propose_time();
   void propose_conversion(uint32_t cluster_version);
@@ -333,7 +334,8 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   struct {
     LogIndex index;
     std::optional<Instant> at;
-  } next_slow_read_;  // waits until that entry is applied, and for that time
+  } next_slow_read_;                      // waits until that entry is applied, and for that time
+  Instant locked_reads_end_at_ = kNever;  // of the reads that wait for locks, the first gives up then
   bool heard_leader_ = false;
   bool retired_ = false;
   // The state of this replica in ReplicaScheduler.

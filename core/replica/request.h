@@ -60,12 +60,14 @@ struct Request {
   boost::container::small_vector<std::string_view, 4> words;  // most commands need no allocation
   kv::Args args() const { return {words.data(), words.size()}; }
   kv::CommandMeta meta;
-  std::string_view audience;  // for the header of its batch (core/kv/audience.h); owned like the words
+  std::string_view audience;       // for the header of its batch (core/kv/audience.h); owned like the words
+  bool covers_all_shards = false;  // even with --keyspace led
 
   // Set by the router.
   uint16_t slot = kv::kNoSlot;     // the owner of this slot executes the request
   GroupId group;                   // if set, this group executes it instead
-  bool atomic_over_slots = false;  // must be atomic over several slots, so only a shard that has all slots executes it
+  bool atomic_over_slots = false;  // its unit must be atomic over several slots
+  bool may_borrow = false;         // its unit may need keys of other shards
 
   Outcome outcome = Outcome::kPending;
   std::string text;  // kDone: the canonical reply; kNotDone, kUnknown: the reason, for the client

@@ -23,8 +23,8 @@ constexpr Duration kLatestJoin = 40ms;  // upper bound of the pause that Site::k
 constexpr size_t kLoneReadsForDeferred = 16;
 
 bool is_plain_command_on_keys(const Request& request) {
-  return request.spec->first_key != 0 && !request.spec->is(kv::kInternal) && !request.spec->lists() &&
-         !(request.meta.flags & kv::kInTransaction);
+  return request.spec->first_key != 0 && (!request.spec->is(kv::kInternal) || request.spec->is(kv::kRead)) &&
+         !request.spec->lists() && !(request.meta.flags & kv::kInTransaction);
 }
 
 bool may_share_entry(const Request* request) {
@@ -140,6 +140,7 @@ void Joiner::Member::join(Part& part, bool joins_reads) {
       joiner_.fits(part.batch->call.requests.size() + requests.size(), part.batch->bytes + bytes)) {
     std::vector<Request*>& all = part.batch->call.requests;
     part.position = all.size();
+    if (writes) requests.front()->meta.flags |= kv::kNextClient;
     all.insert(all.end(), requests.begin(), requests.end());
   } else {
     open = part.batch = joiner_.open(part.group, requests);

@@ -7,6 +7,7 @@
 #include "core/base/text.h"
 #include "core/kv/commands/databases.h"
 #include "core/kv/commands/replying.h"
+#include "core/kv/commands/rows.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/request.h"
@@ -315,10 +316,10 @@ std::span<const kv::CommandSpec> connection_commands() {
 
 const kv::CommandTable& commands() {
   static const kv::CommandTable table({kv::data_commands(), kv::StateMachine::commands(), kv::container_commands(),
-                                       connection_commands(), command_commands(), operator_commands(),
-                                       client_commands(), pubsub_commands(), latency_commands(), backup_commands(),
-                                       acl_commands(), sentinel_commands(), tracking_commands(), waiting_commands(),
-                                       saving_commands(), RespSession::commands()});
+                                       kv::loan_commands(), connection_commands(), command_commands(),
+                                       operator_commands(), client_commands(), pubsub_commands(), latency_commands(),
+                                       backup_commands(), acl_commands(), sentinel_commands(), tracking_commands(),
+                                       waiting_commands(), saving_commands(), RespSession::commands()});
   return table;
 }
 

@@ -8,7 +8,9 @@
 // 3. At the first attempt, cheap commands share their batch with those of other clients (joiner.h).
 // 4. If this node leads the shard, its own replica gets the batch. Otherwise the batch is forwarded to the leader's
 //    node. If no leader is known, the router waits for one (dispatcher.h).
-// 5. Only requests that were certainly not executed (kNotDone) are sent again, with a newer map if there is one.
+// 5. A unit with keys of several shards borrows them (loans/coordinator.h), or reads them twice (steady_read.h).
+//    waves.h says which requests of a pipeline may overlap. A unit that has met a lock waits here.
+// 6. Only requests that were certainly not executed (kNotDone) are sent again, with a newer map if there is one.
 #pragma once
 
 #include <list>
@@ -19,12 +21,16 @@
 #include "core/cluster/identity.h"
 #include "core/cluster/map_cache.h"
 #include "core/env/env.h"
+#include "core/kv/loans/obstacle.h"
 #include "core/replica/replica_table.h"
 #include "core/replica/request.h"
 #include "core/service/dispatcher.h"
 #include "core/service/joiner.h"
+#include "core/service/loans/barrier.h"
+#include "core/service/loans/coordinator.h"
 #include "core/service/scan.h"
 #include "core/service/scatter.h"
+#include "core/service/waves.h"
 #include "core/transport/forwarding.h"
 #include "core/transport/liveness.h"
 
@@ -32,8 +38,8 @@ namespace mneme::node {
 
 class Router {
  public:
-  Router(Env& env, const Config& config, const Identity& identity, const replica::ReplicaTable& replicas, MapCache& map,
-         const Liveness& liveness, Forwarding& forwarding);
+  Router(Env& env, const Config& config, const Identity& identity, replica::ReplicaTable& replicas, MapCache& map,
+         const Liveness& liveness, Forwarding& forwarding, replica::Storage& storage);
 
   // Which replica answers reads. All are linearizable.
   enum class Reads : uint8_t {
@@ -49,11 +55,17 @@ class Router {
   void execute(std::span<replica::Request* const> requests, Reads reads = Reads::kJoined);
   // The same for reads that the node itself needs of one database.
   void read(std::span<replica::Request> reads, uint8_t database);
-  // Sends the request to the owner of the slot, and does not try again. Suspends.
-  void try_once(replica::Request& request, uint16_t slot);
+  // Like execute(), but gives up when the request's shard cannot be reached.
+  void try_once(replica::Request& request);
   // Executes the requests, of which there is at least one, as one batch in one group. Tries again until `deadline`
   // while the outcome is kNotDone. Returns the outcome that they have in common. Suspends.
-  replica::Outcome execute_in(GroupId group, std::vector<replica::Request*> requests, Instant deadline);
+  replica::Outcome execute_in(GroupId group, const std::vector<replica::Request*>& requests, Instant deadline) {
+    return calls_.send(group, requests, deadline);
+  }
+  // It is not raised yet.
+  ClusterBarrier make_barrier(Duration duration, bool stops_writes);
+  ShardCalls& calls() { return calls_; }
+  Coordinator& coordinator() { return coordinator_; }
   // The shards that a command over shards covers on this node.
   ShardFilter shards_covered_by(const kv::CommandSpec& spec) const;
 
@@ -73,8 +85,17 @@ class Router {
     std::vector<replica::Request*> sent;  // in the order in which each group executes them
     std::list<Scatter> scatters;          // requests that are cut into parts, which are in `sent`
     Reads reads = Reads::kLeader;
+    bool tries_once = false;
+    bool has_waves = false;
+    // How often the first unfinished unit has lost its keys to loans or writes, and the last lock that it has met.
+    size_t conflicts = 0;
+    uint64_t last_grant = 0;
   };
+  // What an attempt calls for.
+  enum class Next : uint8_t { kPause, kRetry, kNewTimeout };
 
+  bool has_loans() const;
+  ShardFilter shards_covered_by(const replica::Request& request) const;
   Work route(std::span<replica::Request* const> requests) const;
   void refuse_crossing(const std::vector<replica::Request*>& requests) const;
   // One call per group, in the order in which the groups first occur.
@@ -82,8 +103,16 @@ class Router {
   void follow_splits(Work& work, std::vector<replica::Request*>& unfinished);
 
   // These functions suspend. run() and scan() try again until `deadline`; the others make one attempt.
+  void execute_together(Requests requests, Reads reads, Instant& deadline);
   void run(Work& work, Instant& deadline);  // moves it after costly units
   void scan(replica::Request& request, Instant deadline);
+  void clear_shards(replica::Request& request, Instant deadline);
+  Next attempt_wave(Work& work, const std::vector<replica::Request*>& unfinished, bool is_first, Instant& deadline);
+  Next attempt_batches(Work& work, const std::vector<replica::Request*>& requests, bool is_first, Instant& deadline);
+  Next attempt_steady_reads(Work& work, Requests reads, bool is_first, Instant deadline);
+  Next overcome(Work& work, Requests unit, const kv::Obstacle& obstacle, Instant deadline);
+  Next borrow(Requests unit, Instant deadline);
+  static Next after_loan(Requests unit);
   Joiner::Member::Summary attempt_first(const std::vector<replica::Request*>& requests, Reads reads, Instant deadline);
   // Returns the group of a costly batch (Call::was_costly); 0: none.
   GroupId attempt_all(const std::vector<replica::Request*>& requests, Dispatcher::Place place, Instant deadline);
@@ -96,6 +125,8 @@ class Router {
   const Liveness& liveness_;
   Dispatcher dispatcher_;
   Joiner joiner_;
+  ShardCalls calls_;
+  Coordinator coordinator_;
 };
 
 }  // namespace mneme::node

@@ -63,18 +63,18 @@ Route route_of(const CommandSpec& spec, Args args) {
   return route;
 }
 
-std::optional<std::string_view> refuse_in_transaction(const CommandSpec& spec, Args args, size_t shards,
+std::optional<std::string_view> refuse_in_transaction(const CommandSpec& spec, Args args, size_t shards, bool has_loans,
                                                       uint16_t& slot) {
   const Route route = route_of(spec, args);
   switch (route.spread) {
     case Spread::kSlot:
       if (route.slot == kv::kNoSlot) return {};
-      if (shards > 1 && slot != kv::kNoSlot && slot != route.slot) return kv::kCrossSlot;
+      if (shards > 1 && !has_loans && slot != kv::kNoSlot && slot != route.slot) return kv::kCrossSlot;
       slot = route.slot;
       return {};
     case Spread::kSlots:
     case Spread::kAtomicOverSlots:
-      if (shards > 1) return kv::kCrossSlot;
+      if (shards > 1 && !has_loans) return kv::kCrossSlot;
       slot = route.slot;
       return {};
     case Spread::kScan:
@@ -107,26 +107,30 @@ Scatter::Part& Scatter::add_part() {
   return part;
 }
 
-Scatter::Scatter(Request& whole) : whole_(whole) {
+Scatter::Scatter(Request& whole, const shard::Map* by_shard) : whole_(whole) {
   const CommandSpec& spec = *whole.spec;
   const Args args = whole.args();
   CHECK(is_divisible(spec, args));
   CHECK(spec.first_key == 1);  // a part consists of the name and its keys
   struct Key {
-    uint16_t slot;
+    uint64_t part;  // a slot or a group
     uint32_t at;
+    uint16_t slot;
   };
   const auto step = static_cast<size_t>(spec.key_step);
   std::vector<Key> keys;
   keys.reserve(args.size() / step);
-  for (size_t at = 1; at < args.size(); at += step) keys.push_back({slot_of(args[at]), static_cast<uint32_t>(at)});
+  for (size_t at = 1; at < args.size(); at += step) {
+    const uint16_t slot = slot_of(args[at]);
+    keys.push_back({by_shard != nullptr ? by_shard->owner_of(slot).value : slot, static_cast<uint32_t>(at), slot});
+  }
   // Keeps the order within a slot: if MSET names a key twice, its last value counts.
   std::sort(keys.begin(), keys.end(),
-            [](const Key& a, const Key& b) { return std::tie(a.slot, a.at) < std::tie(b.slot, b.at); });
+            [](const Key& a, const Key& b) { return std::tie(a.part, a.at) < std::tie(b.part, b.at); });
 
   if (spec.traits.gather == Gather::kInOrder) part_of_key_.resize(keys.size());
-  for (const Key& key : keys) {
-    if (parts_.empty() || parts_.back().slot != key.slot) {
+  for (uint64_t last = UINT64_MAX; const Key& key : keys) {
+    if (std::exchange(last, key.part) != key.part) {
       Part& part = add_part();
       part.slot = key.slot;
       part.words.push_back(args[0]);

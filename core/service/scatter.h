@@ -3,7 +3,7 @@
 // Pure. The router asks route_of() for each command. Most commands have all keys in one slot; the shard that owns it
 // executes them as they are. A Scatter cuts the others:
 //
-//   over slots    MGET, MSET, DEL, UNLINK, EXISTS, TOUCH: one part per slot
+//   over slots    MSET, DEL, UNLINK: one part per slot. MGET, EXISTS, TOUCH: see steady_read.h
 //   over shards   DBSIZE, KEYS, RANDOMKEY, RANGE, FLUSHALL, FLUSHDB, SWAPDB, SCRIPT: one part per shard
 //
 // Parts are per slot, not per shard, because a session finds its replies by (session, sequence, slot). A retry after a
@@ -46,7 +46,7 @@ enum class Spread : uint8_t {
   kShards,           // a Scatter cuts the command into one part per shard
   kScan,             // core/service/scan.h
   kMeta,             // the meta group executes the command as it is: it is about sessions
-  kAtomicOverSlots,  // must be atomic over several slots: only a shard that has all slots executes it
+  kAtomicOverSlots,  // must be atomic over several slots
 };
 
 struct Route {
@@ -60,11 +60,11 @@ struct Route {
 [[nodiscard]] Route route_of(const kv::CommandSpec& spec, kv::Args args);
 
 // Checks whether the command can be part of a transaction whose keys are in `slot` (kNoSlot: no key yet). Returns the
-// text of an error if not; otherwise updates `slot`. Not for commands with kNoMulti. With one data shard a transaction
-// may have any keys; with more, all its keys must be in one slot. A shard may be split while commands are queued, so
-// EXEC must check again.
+// text of an error if not; otherwise updates `slot`. Not for commands with kNoMulti. With several data shards and
+// without loans, all its keys must be in one slot. A shard may be split while commands are queued, so EXEC must check
+// again.
 [[nodiscard]] std::optional<std::string_view> refuse_in_transaction(const kv::CommandSpec& spec, kv::Args args,
-                                                                    size_t shards, uint16_t& slot);
+                                                                    size_t shards, bool has_loans, uint16_t& slot);
 
 // The outcome of the whole command. kDone: all parts are. kNotDone: no part of a write was executed, or some part of a
 // read was not. Otherwise kUnknown. No part may be kPending.
@@ -81,8 +81,8 @@ class Scatter {
     shard::SlotSet slots;  // over shards: the slots that the group had in the map
   };
 
-  // For Spread::kSlots: one part per slot, in ascending order.
-  explicit Scatter(replica::Request& whole);
+  // For Spread::kSlots: one part per slot, in ascending order; with a map, one per shard.
+  explicit Scatter(replica::Request& whole, const shard::Map* by_shard = nullptr);
   // For Spread::kShards: one part per covered shard, in ascending order of groups. The cluster must be founded.
   Scatter(replica::Request& whole, const shard::Map& map, const ShardFilter& covers = {});
 

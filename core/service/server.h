@@ -16,6 +16,7 @@
 #include "core/service/blocking/waiters.h"
 #include "core/service/census/census.h"
 #include "core/service/health.h"
+#include "core/service/loans/settler.h"
 #include "core/service/memory.h"
 #include "core/service/observe/digest_watch.h"
 #include "core/service/observe/latency.h"
@@ -34,6 +35,7 @@
 namespace mneme::node {
 
 struct BackupPin;
+class ClusterBarrier;
 class Reconciler;
 class Waiter;
 
@@ -73,8 +75,9 @@ struct Client {
   Subscriber* subscriber = nullptr;  // of each Redis client
   Tracking* tracking = nullptr;      // while CLIENT TRACKING is on
   bool is_monitor = false;
-  uint64_t written_slots = 0;             // for WAIT; see session/replica_count.h
-  std::shared_ptr<BackupPin> backup_pin;  // of MNEME.BACKUP PIN
+  uint64_t written_slots = 0;                    // for WAIT; see session/replica_count.h
+  std::shared_ptr<BackupPin> backup_pin;         // of MNEME.BACKUP PIN
+  std::shared_ptr<ClusterBarrier> backup_pause;  // of MNEME.BACKUP PAUSE
 
   bool is_subscribed() const { return subscriber != nullptr && subscriber->is_subscribed(); }
   bool only_listens() const { return is_subscribed() && protocol == 2; }
@@ -120,6 +123,7 @@ struct Server {
   Waiters waiters{env, config, identity, replicas, peers};
   Channels channels{env, config, map, replicas, storage.cache->events, peers.broadcast};
   Tracker tracker{env, map, replicas, *storage.cache, router, clients};
+  LoanSettler loan_settler{env, config, identity, replicas, router.calls(), router.coordinator(), peers.broadcast};
 
   // For operators and monitoring.
   Instant started = env.clock.now();

@@ -77,7 +77,7 @@ Json members(const raft::Raft& raft) {
   return list;
 }
 
-Json group_json(const replica::Replica& replica) {
+Json group_json(const replica::Replica& replica, Instant now) {
   const raft::Raft& raft = replica.raft();
   const kv::StateMachine& machine = replica.machine();
   Json out = json_object({{"group", replica.group().value},
@@ -95,6 +95,10 @@ Json group_json(const replica::Replica& replica) {
                           {"commit", raft.status().commit.value},
                           {"applied", machine.applied().value}});
   if (machine.table().restore_mark.is_open) out["restoring"] = true;
+  if (const kv::Lock* oldest = machine.table().loans.locks.oldest())
+    out["locks"] = json_object({{"keys", machine.table().loans.locks.all().size()},
+                                {"oldest_ms", oldest_lock_ms(replica, now)},
+                                {"home", oldest->loan.home.value}});
   out["checkpoint"] = replica.checkpointer().index().value;
   out["bytes"] = machine.bytes_used();
   out["members"] = members(raft);
@@ -122,6 +126,16 @@ Json digest_mismatches(const Server& server) {
                                 {"odd", node_list(mismatch.odd)},
                                 {"has_majority", mismatch.has_majority}}));
   return list;
+}
+
+Json loans_json(const Coordinator::Counts& counts) {
+  Json prefixes = Json::array();
+  for (const auto& [prefix, loans] : counts.crossings.all())
+    prefixes.push_back(json_object({{"prefix", json_bytes(prefix)}, {"loans", loans}}));
+  return json_object({{"committed", counts.committed},
+                      {"waits", counts.waits + counts.restarts},
+                      {"refused", counts.refused},
+                      {"prefixes", std::move(prefixes)}});
 }
 
 Json node_json(const Server& server, const shard::Node& node) {
@@ -190,8 +204,10 @@ Json own_status(const Server& server) {
   out["map_version"] = server.map.version();
   out["full"] = (memory_flags(server) & kMemoryFull) != 0;
   out["older_copy"] = server.peers.rollback_watch.rolled_back();
+  out["loans"] = loans_json(server.router.coordinator().counts);
   Json& groups = out["groups"] = Json::array();
-  for (const auto& [group, replica] : server.replicas.all()) groups.push_back(group_json(*replica));
+  for (const auto& [group, replica] : server.replicas.all())
+    groups.push_back(group_json(*replica, server.env.clock.now()));
   return out;
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs unchanged Redis applications on one node and on three, and kills the leader under each job queue.
+"""Runs unchanged Redis applications on one node and on three, and kills a leader under each job queue.
 
     script/bootstrap apps
     tests/apps/run.py build/release/mneme                    all applications
@@ -24,8 +24,8 @@ WAIT_SECONDS = 120  # reached only by a test that fails
 
 @contextlib.contextmanager
 def running_cluster(binary, size):
-    """Yields the nodes, the leader first."""
-    cluster = harness.Cluster(binary, harness.temporary_directory(), size)
+    """Yields nodes with default flags; first the leader of the first shard."""
+    cluster = harness.Cluster(binary, harness.temporary_directory(), size, shards=None, balance=True)
     cluster.start()
     leader = cluster.leader()
     try:

@@ -15,6 +15,7 @@ import echo
 import growth
 import guests
 import hashmap
+import loans
 import long_requests
 import nodes
 import operations
@@ -30,7 +31,7 @@ import values
 from common import Problem, Report
 
 PARTS = {"sim": simulator.measure, "checker": checker.measure, "single": single.measure,
-         "cluster": cluster.measure, "sharding": sharding.measure, "nodes": nodes.measure,
+         "cluster": cluster.measure, "sharding": sharding.measure, "loans": loans.measure, "nodes": nodes.measure,
          "threads": threads.measure, "hashmap": hashmap.measure,
          "storage": storage.measure, "types": data_types.measure, "operations": operations.measure,
          "values": values.measure, "growth": growth.measure, "cold": cold.measure, "long": long_requests.measure,

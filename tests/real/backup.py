@@ -121,8 +121,8 @@ def check_later_backups(tool, folder, source):
     require(before.items() <= files_of(folder).items(), "an interrupted backup has changed the earlier one")
     harness.require_intact(tool.binary, folder)
 
-    # Compaction may still replace files.
-    wait_until(lambda: tool.succeeds("backup", folder, source)["copied_files"] == 0, 60, "a backup copies nothing")
+    # Compaction may still replace files. The pause itself is a change of each shard, which makes a tiny file.
+    wait_until(lambda: tool.succeeds("backup", folder, source)["copied_bytes"] < 4096, 60, "a backup copies no data")
     flip(largest_file(folder))
     last = tool.succeeds("backup", folder, source)
     require(last["files"] == len(os.listdir(folder / "sorted")), "the folder has files that the backup does not need")

@@ -337,10 +337,10 @@ class Node:
 
 class Cluster:
     """Nodes 1 to `count` with a common --cluster list. By default the cluster has one shard, so one node leads all
-    data, and does not balance itself."""
+    data, and does not balance itself. With `shards=None`, the nodes choose the number."""
 
     def __init__(self, binary, directory, count=3, shards=1, flags=(), wrapper=lambda id: (), balance=False):
-        flags = ["--shards", str(shards), *([] if balance else ["--no-balance"]), *flags]
+        flags = [*(["--shards", str(shards)] if shards else []), *([] if balance else ["--no-balance"]), *flags]
         ports = free_ports(count)
         self.list = ",".join(f"{i + 1}=127.0.0.1:{port}" for i, port in enumerate(ports))
         self.nodes = [

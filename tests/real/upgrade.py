@@ -72,7 +72,7 @@ class Upgrade:
             self.install(node, old)
         self.cluster.start(OLD_VERSION)
         addresses = [f"127.0.0.1:{node.port}" for node in self.nodes]
-        self.clients = Clients(program_beside(binary), directory, 1, SECONDS, addresses)
+        self.clients = Clients(program_beside(binary), directory, 1, SECONDS, addresses, ["--no-loans"])
 
     def install(self, node, release):
         node.command = [release.binary, *self.arguments[node], *release.flags]

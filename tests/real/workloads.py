@@ -22,12 +22,12 @@ def program_beside(binary):
 
 
 class Clients:
-    def __init__(self, program, directory, seed, longest_s, addresses):
+    def __init__(self, program, directory, seed, longest_s, addresses, flags=()):
         self.acknowledged = self.unknown = self.refused = 0  # operations of the history
         self.findings = []  # "PROPERTY: SENTENCE"
         self.audited = []  # workloads
         self.history = os.path.join(directory, "history.jsonl")
-        command = [program, str(seed), f"{longest_s:.0f}s", self.history, *addresses]
+        command = [program, *flags, str(seed), f"{longest_s:.0f}s", self.history, *addresses]
         self._process = harness.adopt(subprocess.Popen(command, stdout=subprocess.PIPE, errors="replace"))
         self._reader = threading.Thread(target=self._read, daemon=True)
         self._reader.start()

@@ -146,12 +146,15 @@ int read_backup_folder(const BackupFlags& flags, BackupWork work) {
 
 Result<std::string> take_backup(Env& env, const backup::Access& access, const BackupFlags& flags) {
   const Instant began = env.clock.now();
-  const auto [catalogue, files, bytes] = TRY(backup::take(env, access, flags.copying, backup_progress()));
+  const auto [catalogue, files, bytes, paused] = TRY(backup::take(env, access, flags.copying, backup_progress()));
   const Duration took = env.clock.now() - began;
   if (flags.json)
-    return backup_json(catalogue, {{"copied_files", files}, {"copied_bytes", bytes}, {"took_ms", took / 1ms}});
-  return fmt::format("{}copied {} of {} to {} in {}", describe_backup(catalogue), number_of(files, "new file"),
-                     format_size(bytes), safe_line(flags.directory), format_seconds(took.count()));
+    return backup_json(
+        catalogue,
+        {{"copied_files", files}, {"copied_bytes", bytes}, {"took_ms", took / 1ms}, {"paused_ms", paused / 1ms}});
+  return fmt::format("{}copied {} of {} to {} in {}{}", describe_backup(catalogue), number_of(files, "new file"),
+                     format_size(bytes), safe_line(flags.directory), format_seconds(took.count()),
+                     paused > 0s ? fmt::format("; writes paused for {} ms", paused / 1ms) : "");
 }
 
 Result<std::string> restore_backup(Env& env, const backup::Access& access, const BackupFlags& flags) {

@@ -244,7 +244,7 @@ void call_function(Args args, RunningUnit& unit, std::string& out) {
   if (is_compiled) run_script(invocation, traits, read_only, unit, out);
 }
 
-constexpr uint64_t kCalls = kScript | kNamesScript | kNumKeys | kNoScript | kVersion4;
+constexpr uint64_t kCalls = kScript | kNamesScript | kCallsFunction | kNumKeys | kNoScript | kVersion4;
 constexpr uint64_t kChanges = kWrite | kNoScript | kAllKeys | kVersion4;
 constexpr uint64_t kShows = kNoScript | kLongReply | kVersion4;
 constexpr acl::Categories kChanging = acl::categories({"scripting", "write"});

@@ -99,6 +99,7 @@ Result<void> StateMachine::shard_divide(Args args, const MachineCall& call) {
   table_.split(request.at, child->table_);
   sessions_.split(request.at, child->sessions_);
   child->scripts_ = scripts_;
+  child->saved_loans_ = saved_loans_;
   child->unit_.last_script_time_us = unit_.last_script_time_us;
   set_shard(std::move(lower));
   call.sink.split(request, std::move(child));
@@ -108,7 +109,7 @@ Result<void> StateMachine::shard_divide(Args args, const MachineCall& call) {
 namespace {
 
 void convert_collection(Args args, RunningUnit& unit, std::string& out) {
-  if (unit.table.serves(args[1])) unit.table.convert(args[1]);
+  if (unit.table.serves(args[1]) && unit.table.loans.locks.find(args[1]) == nullptr) unit.table.convert(args[1]);
   protocol::put_ok(out);
 }
 

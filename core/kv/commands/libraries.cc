@@ -58,6 +58,12 @@ std::optional<StoredFunction> find_function(const ScriptTable::Scripts& entries,
   return found != entries.end() ? std::optional(decode_function(*found)) : std::nullopt;
 }
 
+std::vector<std::string> entries_of_function(const ScriptTable::Scripts& entries, std::string_view name) {
+  const std::optional<StoredFunction> function = find_function(entries, name);
+  if (!function) return {};
+  return {entry_of_function(name), entry_of_library(function->library)};
+}
+
 std::vector<StoredLibrary> all_libraries(const ScriptTable::Scripts& entries) {
   return decode_entries(entries, kLibraryPrefix, decode_library);
 }

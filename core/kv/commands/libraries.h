@@ -34,6 +34,8 @@ struct StoredFunction {
 
 [[nodiscard]] std::optional<StoredLibrary> find_library(const ScriptTable::Scripts& entries, std::string_view name);
 [[nodiscard]] std::optional<StoredFunction> find_function(const ScriptTable::Scripts& entries, std::string_view name);
+// The names of the entries that a call of the function needs; none if it does not exist.
+[[nodiscard]] std::vector<std::string> entries_of_function(const ScriptTable::Scripts& entries, std::string_view name);
 // Both are sorted by name.
 [[nodiscard]] std::vector<StoredLibrary> all_libraries(const ScriptTable::Scripts& entries);
 [[nodiscard]] std::vector<StoredFunction> all_functions(const ScriptTable::Scripts& entries);

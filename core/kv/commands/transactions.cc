@@ -1,10 +1,13 @@
-// The commands that a node puts into transactions: those behind WATCH, and PUBLISH.
+// The commands that a node puts into transactions or around reads: those behind WATCH, and PUBLISH.
 //
-//   mneme.watch key             at WATCH; replies with a token: slots epoch u64, log index u64, whether the key exists
-//   u8 mneme.unchanged key token   before all other commands of the transaction; aborts it if the key has changed
+//   mneme.watch key ...           replies with a token: slots epoch u64, log index u64, for each key whether it exists
+//   u8 mneme.unchanged key token     before all other commands of a transaction; aborts it if the key has changed
+//   mneme.steady token key ...    replies 1 if none of the keys has changed
 //
 // A shard keeps nothing for a watching client, so a change of leader does not disturb it. A split child has a log of
 // its own, so a token from before a split counts as changed.
+#include "core/kv/commands/transactions.h"
+
 #include "core/kv/commands/rows.h"
 #include "core/kv/execute.h"
 #include "core/kv/running_unit.h"
@@ -18,17 +21,26 @@ void give_token(Args args, Reading& reading, std::string& out) {
   Writer writer(token);
   writer.id(reading.store.shard->slots_epoch);
   writer.id(reading.store.last_index());
-  writer.u8(reading.head(args[1]) ? 1 : 0);
+  for (const std::string_view key : args.subspan(1)) writer.u8(reading.head(key) ? 1 : 0);
   protocol::put_bulk(out, token);
 }
 
-void check_token(Args args, RunningUnit& unit, std::string& out) {
-  Reader token(args[2]);
+bool has_any_changed(Store& store, Args keys, std::string_view bytes) {
+  Reader token(bytes);
   const auto epoch = token.id<Epoch>();
   const auto index = token.id<LogIndex>();
-  const bool existed = token.u8() != 0;
-  const bool has_changed =
-      !token.ok() || epoch != unit.table.shard->slots_epoch || unit.table.has_changed(args[1], index, existed);
+  if (!token.ok() || token.remaining() < keys.size() || epoch != store.shard->slots_epoch) return true;
+  bool has_changed = false;
+  for (const std::string_view key : keys) has_changed |= store.has_changed(key, index, token.u8() != 0);
+  return has_changed;
+}
+
+void is_steady(Args args, Reading& reading, std::string& out) {
+  protocol::put_integer(out, has_any_changed(reading.store, args.subspan(2), args[1]) ? 0 : 1);
+}
+
+void check_token(Args args, RunningUnit& unit, std::string& out) {
+  const bool has_changed = has_changed_since(unit.table, args[1], args[2]);
   // After a miss, the later commands run to gather their own misses.
   unit.is_aborted = has_changed && !unit.must_wait();
   protocol::put_ok(out);
@@ -43,11 +55,16 @@ void publish_at_commit(Args args, RunningUnit& unit, std::string& out) {
 
 }  // namespace
 
+bool has_changed_since(Store& store, std::string_view key, std::string_view token) {
+  return has_any_changed(store, {&key, 1}, token);
+}
+
 std::span<const CommandSpec> watch_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
+    {"mneme.steady", -3, kRead | kInternal | kVersion4, 2, -1, 1, "mneme", "0.2.0", "Tells whether keys are as they were", is_steady},
     {"mneme.unchanged", 3, kWriteFast | kInternal | kVersion2, 1, 1, 1, "mneme", "0.2.0", "Aborts its transaction if a watched key has changed", check_token},
-    {"mneme.watch", 2, kReadFast | kInternal | kVersion2, 1, 1, 1, "mneme", "0.2.0", "Returns a token for the state of a key", give_token},
+    {"mneme.watch", -2, kReadFast | kInternal | kVersion2, 1, -1, 1, "mneme", "0.2.0", "Returns a token for the state of keys", give_token},
   };
   // clang-format on
   return kRows;

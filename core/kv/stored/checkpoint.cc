@@ -18,6 +18,20 @@ storage::MergeOutput output_for(const Summary& summary, storage::FileStore& stor
   return output;
 }
 
+Result<void> load_loans(StateMachine& machine, storage::MergeCursor& cursor) {
+  std::string state;
+  uint32_t parts = 0;
+  TRY(cursor.seek(kLoanEntries));
+  while (cursor.valid() && cursor.entry().key.starts_with(kLoanEntries)) {
+    if (cursor.entry().kind == storage::EntryKind::kValue) {
+      state += cursor.entry().value;
+      ++parts;
+    }
+    TRY(cursor.next());
+  }
+  return parts > 0 ? machine.restore_loans(state, parts) : Result<void>();
+}
+
 }  // namespace
 
 Result<Checkpoint> flush(StateMachine& machine, Term term, storage::FileStore& store, GroupId group,
@@ -70,6 +84,7 @@ Result<void> load(StateMachine& machine, Manifest manifest, storage::FileStore& 
     TRY(cursor.seek(kMapEntry));
     if (cursor.valid() && cursor.entry().key == kMapEntry) TRY(machine.restore_map(cursor.entry().value));
   }
+  if (summary->has_pages) TRY(load_loans(machine, cursor));  // both came with one cluster version
   if (summary->sessions > 0) {
     TRY(cursor.seek(kSessionEntries));
     for (std::optional<uint64_t> id; cursor.valid() && (id = decode_session_key(cursor.entry().key));) {

@@ -8,8 +8,33 @@
 
 namespace mneme::kv {
 
+void StateMachine::save_loans(bool has_other_runs) {
+  const uint64_t digest = table_.loans.digest();
+  if (std::exchange(saved_loans_.digest, digest) == digest && !has_other_runs) return;
+  const std::string state = digest != 0 ? table_.loans.encoded() : std::string();
+  const size_t part_bytes = table_.tuning->staged_bytes;
+  const auto parts = static_cast<uint32_t>((state.size() + part_bytes - 1) / part_bytes);
+  for (uint32_t part = 0; part < std::max(parts, saved_loans_.parts); ++part) {
+    const uint32_t big_endian = std::byteswap(part);
+    const std::string_view number(reinterpret_cast<const char*>(&big_endian), sizeof big_endian);
+    if (part < parts)
+      table_.contents.entries().add({kLoanEntries, number},
+                                    {std::string_view(state).substr(part * part_bytes, part_bytes)});
+    else
+      table_.contents.entries().add({kLoanEntries, number}, {}, storage::EntryKind::kTombstone);
+  }
+  saved_loans_.parts = parts;
+}
+
+Result<void> StateMachine::restore_loans(std::string_view encoded, uint32_t parts) {
+  if (!table_.loans.decode(encoded)) return fail(ErrorCode::kCorrupt, "checkpoint is damaged: its locks are not valid");
+  saved_loans_ = {table_.loans.digest(), parts};
+  return {};
+}
+
 Frozen StateMachine::freeze(Summary& summary) {
   CHECK(!progress_);
+  save_loans(saved_lineage_ != table_.committed().runs.lineage());
   std::set<uint64_t> changed = sessions_.take_changed();
   std::set<std::string> changed_scripts = scripts_.take_changed();
   // FLUSHALL has dropped all runs, or a split has given this machine those of another.

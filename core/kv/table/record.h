@@ -103,7 +103,7 @@ inline Generation generation_of(const Record* record) {
 inline bool is_live(const Record* record, const EntryClock& clock) {
   if (!is_key(record)) return false;
   const int64_t end_ms = record->end_ms();
-  return end_ms == 0 || end_ms > clock.log_time_ms();
+  return end_ms == 0 || end_ms > clock.log_time_ms() || end_ms > clock.log_time_of(record->key());
 }
 
 }  // namespace mneme::kv

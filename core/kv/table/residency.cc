@@ -11,8 +11,8 @@ namespace mneme::kv {
 
 bool Residency::suffices(const HashedKey& key, const Slot* slot, const Record* record, Need need) const {
   if (record == nullptr)
-    return slot == nullptr || slot->is_resident() ||
-           contents_.runs.layers().files->lacks(HeadKey(key.space, key.key).view());
+    return !context_.is_private && (slot == nullptr || slot->is_resident() ||
+                                    contents_.runs.layers().files->lacks(HeadKey(key.space, key.key).view()));
   if (need == Need::kHead || !is_live(record, context_.clock)) return true;
   if (is_large(record->kind())) return need == Need::kValue || record->fields() != nullptr;
   return !record->is_partial();

@@ -96,6 +96,8 @@ class Table final : public Store {
   // to `expired`. Returns the effort, which is up to `most`, and 1 for a key or a short field. Stops early after a
   // miss, after the fields of one hash, or if the expiry window is used up.
   size_t sweep(size_t most);
+  // No sweep is due earlier. Sweeps stop at a locked key. INT64_MAX: none is due.
+  int64_t next_sweep_ms() const;
 
   // Makes a flat collection paged.
   void convert(std::string_view key) { collections_.convert(hashed(key)); }

@@ -89,6 +89,15 @@ Result<std::shared_ptr<kv::StateMachine>> take_slots(SurvivingReplica& replica, 
   return machine;
 }
 
+// The new cluster settles the locks and debts that have survived, as any cluster does (core/service/loans/settler.h).
+void note_torn_transactions(Plan& plan) {
+  const auto has_lent = [](const auto& machine) { return machine && machine->table().loans.locks.last_grant() != 0; };
+  const auto is_complete = [](const ShardReport& shard) { return shard.verdict == Verdict::kComplete; };
+  if (std::ranges::any_of(plan.machines, has_lent) && !std::ranges::all_of(plan.report.shards, is_complete))
+    plan.report.warnings.emplace_back(
+        "a transaction over several shards may be torn: shards that are not complete may lack their part of it");
+}
+
 void note_skipping(const SurvivingReplica& replica, ShardReport& shard, Report& report) {
   if (replica.passed > 0)
     report.warnings.push_back(fmt::format("shard {} continues from n{}, which has applied the entry of --skip",
@@ -159,6 +168,7 @@ Result<Plan> make_plan(Remains& remains, const Survivors& survivors, const std::
     plan.machines.push_back(std::move(machine));
   }
   for (const GroupId group : accepted_losses) TRY(accept_loss(plan, group, survivors.begin()->second));
+  note_torn_transactions(plan);
   return plan;
 }
 

@@ -1,4 +1,4 @@
-// The commands with which `mneme backup` copies checkpoints from this node (core/backup/take.h). They write to no log.
+// The commands with which `mneme backup` copies checkpoints from this node (core/backup/take.h).
 //
 //   MNEME.BACKUP MAP                   this node's id, and the encoded shard map
 //   MNEME.BACKUP BEGIN cluster slot    the group of the replica here that has the slot, and an index that covers all
@@ -6,6 +6,8 @@
 //                                      checkpoint, unless its last one covers the index
 //   MNEME.BACKUP PIN group index       the manifest of a checkpoint that covers the index; null: there is none yet
 //   MNEME.BACKUP READ file offset n    n bytes of a file of that manifest; `file` is its place there, from 0
+//   MNEME.BACKUP PAUSE ms              stops the writes of all shards for at most so long, and waits for all loans
+//   MNEME.BACKUP RESUME                ends this connection's pause; an error unless it has lasted until now
 //
 // A connection pins one checkpoint: its files stay on disk until the next PIN, the end of the connection, or
 // Tuning::backup_pin without a READ. TRYAGAIN means that another replica, or this one later, may succeed.
@@ -111,6 +113,26 @@ Result<void> read_pinned_file(Server& server, Client& client, kv::Args args, std
   return {};
 }
 
+Result<void> pause_for_backup(Server& server, Client& client, kv::Args args, std::string& out) {
+  constexpr uint64_t kLongestPauseMs = 10'000;
+  const Duration duration = 1ms * std::max<uint64_t>(TRY(backup_argument(args[2], kLongestPauseMs)), 1);
+  client.backup_pause = std::make_shared<ClusterBarrier>(server.router.make_barrier(duration, /*stops_writes=*/true));
+  if (client.backup_pause->raise(server.env.clock.now() + std::min(duration, server.config.request_timeout) / 2)) {
+    protocol::put_ok(out);
+    return {};
+  }
+  std::exchange(client.backup_pause, nullptr)->lift(server.env.clock.now() + server.config.request_timeout / 2);
+  return fail(ErrorCode::kUnavailable, "a shard does not answer, or a transaction does not end");
+}
+
+Result<void> resume_after_backup(Server& server, Client& client, kv::Args /*args*/, std::string& out) {
+  const std::shared_ptr<ClusterBarrier> pause = std::exchange(client.backup_pause, nullptr);
+  if (!pause || !pause->lift(server.env.clock.now() + server.config.request_timeout))
+    return fail(ErrorCode::kUnavailable, "the pause has ended early, or a shard was split");
+  protocol::put_ok(out);
+  return {};
+}
+
 template <auto function>
 void answer_backup_command(Server& server, Client& client, kv::Args args, std::string& out) {
   if (!server.ready || server.map.version() == 0) return protocol::put_error(out, kStarting);
@@ -130,8 +152,10 @@ std::span<const kv::CommandSpec> backup_commands() {
     {"mneme.backup", -2, kLocal | kContainer, 0, 0, 0, "mneme", "0.2.0", "Commands that `mneme backup` sends"},
     {"mneme.backup|begin", 4, kCopying, 0, 0, 0, "mneme", "0.2.0", "Begins a checkpoint with all acknowledged writes of a shard", answer_backup_command<begin_backup_checkpoint>},
     {"mneme.backup|map", 2, kCopying, 0, 0, 0, "mneme", "0.2.0", "Returns the encoded shard map", answer_backup_command<show_encoded_map>},
+    {"mneme.backup|pause", 3, kCopying | kVersion4, 0, 0, 0, "mneme", "0.2.0", "Stops the writes of all shards for a moment", answer_backup_command<pause_for_backup>},
     {"mneme.backup|pin", 4, kCopying, 0, 0, 0, "mneme", "0.2.0", "Keeps the files of a checkpoint, and returns its manifest", answer_backup_command<pin_backup_checkpoint>},
     {"mneme.backup|read", 5, kCopying | kLongReply | kReturnsAnyValue, 0, 0, 0, "mneme", "0.2.0", "Returns a part of a pinned file", answer_backup_command<read_pinned_file>},
+    {"mneme.backup|resume", 2, kCopying | kVersion4, 0, 0, 0, "mneme", "0.2.0", "Ends the pause of writes", answer_backup_command<resume_after_backup>},
   };
   // clang-format on
   return kRows;

@@ -36,24 +36,23 @@ Waiter::Waiter(Server& server, Client& client, Request& request, const BlockingC
       route_(route_of(*request.spec, request.args())),
       deadline_(now() + command.timeout),
       time_out_at_(deadline_),
-      place_{.waiter = server.waiters.add(*this),
-             .database = request.meta.database,
-             .source = command.source,
-             .count = command.count},
-      renew_at_(now()),
       woken_(server.env.scheduler) {
   client_.waiter = this;
 }
 
 Waiter::~Waiter() {
   client_.waiter = nullptr;
-  server_.waiters.remove(place_.waiter);
+  for (const Place& place : places_) server_.waiters.remove(place.request.waiter);
 }
 
 void Waiter::run() {
   for (bool is_settled = prepare(); !is_settled;) is_settled = step();
-  leave_place();
+  drop_places();
   end_turn();
+}
+
+bool Waiter::is_blocked() const {
+  return !places_.empty() && std::ranges::all_of(places_, [](const Place& place) { return place.request.is_blocked; });
 }
 
 bool Waiter::prepare() {
@@ -65,7 +64,7 @@ bool Waiter::prepare() {
   }
   if (command_.source == WaitSource::kStream && resolve_last_ids()) return true;
   for (size_t i = 0; i < command_.keys.size(); ++i)
-    place_.keys.push_back({std::string(command_.keys[i]), std::string(command_.detail(i))});
+    keys_.push_back({std::string(command_.keys[i]), std::string(command_.detail(i))});
   return false;
 }
 
@@ -76,7 +75,7 @@ bool Waiter::resolve_last_ids() {
   for (size_t i = 0; i < command_.keys.size(); ++i)
     if (command_.ids[i] == "$" || command_.ids[i] == "+")
       reads.emplace_back(std::vector<std::string>{"mneme.lastid", std::string(command_.keys[i])});
-  server_.router.read(reads, place_.database);
+  server_.router.read(reads, request_.meta.database);
   const auto failed = std::ranges::find_if_not(reads, &Request::succeeded);
   if (failed != reads.end()) {
     request_.settle(failed->outcome, failed->text);
@@ -97,17 +96,22 @@ bool Waiter::resolve_last_ids() {
 bool Waiter::step() {
   if (unblocked_ == Unblock::kError) return finish_with_error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
   if (unblocked_ || client_.killed) return finish_with_null();
-  if (route_.spread != Spread::kSlot && server_.data_shards() > 1) return finish_with_error(kv::kCrossSlot);
+  if (route_.spread != Spread::kSlot && server_.data_shards() > 1 &&
+      server_.map.map().cluster_version() < kv::kVersionWithLoans)
+    return finish_with_error(kv::kCrossSlot);
   if (has_turn_) return attempt();
-  if (now() >= renew_at_) {
+  make_places();
+  if (now() >= next_renewal()) {
     if (command_.reads_streams() && !has_found_nothing_) return attempt();
-    renew_place();
+    for (Place& place : places_)
+      if (now() >= place.renew_at) renew(place);
     if (has_turn_) return attempt();
   }
   if (now() >= time_out_at_) return time_out();
-  const Instant until = std::min(renew_at_, time_out_at_);
+  const Instant until = std::min(next_renewal(), time_out_at_);
   const Instant since = now();
-  woken_.wait_until(server_.env.clock.timers(), until, [&] { return has_turn_ || unblocked_ || renew_at_ < until; });
+  woken_.wait_until(server_.env.clock.timers(), until,
+                    [&] { return has_turn_ || unblocked_ || next_renewal() < until; });
   waited_ += now() - since;
   return false;
 }
@@ -116,17 +120,19 @@ bool Waiter::attempt() {
   if (const auto refusal = refusal_for_user(server_, client_, *request_.spec, request_.args()))
     return finish_with_error(*refusal);
   is_attempting_ = true;
-  server_.router.try_once(request_, route_.slot);
+  server_.router.try_once(request_);
   is_attempting_ = false;
   end_turn();
   if (request_.outcome == Outcome::kNotDone) {
-    leave_place();
-    retry_soon();
+    for (Place& place : places_) {
+      leave(place);
+      retry_soon(place);
+    }
     return false;
   }
   if (request_.outcome == Outcome::kUnknown || !is_null_reply(request_.text)) return true;
   has_found_nothing_ = true;
-  renew_at_ = now();
+  for (Place& place : places_) place.renew_at = now();
   return now() >= deadline_ && finish_with_null();
 }
 
@@ -141,17 +147,17 @@ bool Waiter::time_out() {
   bool has_wrong_type = false;
   if (!command_.reads_streams()) {
     std::vector<Request> reads;
-    for (const AwaitedKey& awaited : place_.keys) {
-      const std::vector<std::string_view> words = counting_read(place_.source, awaited);
+    for (const AwaitedKey& awaited : keys_) {
+      const std::vector<std::string_view> words = counting_read(command_.source, awaited);
       reads.emplace_back(*kv::store_commands().find(words[0]), words);
     }
-    server_.router.read(reads, place_.database);
+    server_.router.read(reads, request_.meta.database);
     if (std::ranges::all_of(reads, [](const Request& read) { return read.text == ":0\r\n"; }))
       return finish_with_null();
     has_wrong_type =
         std::ranges::any_of(reads, [](const Request& read) { return read.text.starts_with("-WRONGTYPE"); });
   }
-  time_out_at_ = now() + std::max(pause_, kShortestWaiterPause);
+  time_out_at_ = now() + std::max(places_.front().pause, kShortestWaiterPause);
   // Such a key gives a blocked client no turn, but may have had its type all the time.
   return has_wrong_type && attempt();
 }
@@ -175,25 +181,55 @@ bool Waiter::unblock(Unblock how) {
   return true;
 }
 
-void Waiter::renew_place() {
-  if (leader_ && !is_answered_) server_.router.note_failure(place_.group, leader_, {});
-  const Router::Destination to = server_.router.destination_of(route_.slot);
-  if (to.leader != leader_) leave_place();
-  leader_ = to.leader;
-  place_.group = to.group;
-  place_.epoch = to.epoch;
-  is_answered_ = false;
-  renew_at_ = now() + server_.config.heartbeat_interval;
-  if (leader_ && !server_.waiters.send(leader_, place_)) retry_soon();
+// Keeps the places, and so the client's rank in their queues, unless a split has divided the keys of one.
+void Waiter::make_places() {
+  if (std::exchange(map_version_, server_.map.version()) == server_.map.version() && !places_.empty()) return;
+  std::map<GroupId, std::vector<AwaitedKey>> by_shard;
+  for (const AwaitedKey& awaited : keys_) by_shard[server_.router.calls().owner_of(awaited.key)].push_back(awaited);
+  if (by_shard.size() == places_.size()) return;
+  drop_places();
+  for (auto& [group, keys] : by_shard) {
+    const uint16_t slot = slot_of(keys.front().key);
+    places_.push_back({.request = {.waiter = server_.waiters.add(*this),
+                                   .database = request_.meta.database,
+                                   .source = command_.source,
+                                   .count = command_.count,
+                                   .keys = std::move(keys)},
+                       .slot = slot,
+                       .renew_at = now()});
+  }
 }
 
-void Waiter::leave_place() {
-  if (const NodeId leader = std::exchange(leader_, {})) server_.waiters.send(leader, {.waiter = place_.waiter});
+void Waiter::drop_places() {
+  for (Place& place : places_) {
+    leave(place);
+    server_.waiters.remove(place.request.waiter);
+  }
+  places_.clear();
 }
 
-void Waiter::retry_soon() {
-  pause_ = std::min(std::max(2 * pause_, kShortestWaiterPause), server_.config.heartbeat_interval);
-  renew_at_ = now() + pause_;
+Instant Waiter::next_renewal() const { return std::ranges::min_element(places_, {}, &Place::renew_at)->renew_at; }
+
+void Waiter::renew(Place& place) {
+  if (place.leader && !place.is_answered) server_.router.note_failure(place.request.group, place.leader, {});
+  const Router::Destination to = server_.router.destination_of(place.slot);
+  if (to.leader != place.leader) leave(place);
+  place.leader = to.leader;
+  place.request.group = to.group;
+  place.request.epoch = to.epoch;
+  place.is_answered = false;
+  place.renew_at = now() + server_.config.heartbeat_interval;
+  if (place.leader && !server_.waiters.send(place.leader, place.request)) retry_soon(place);
+}
+
+void Waiter::leave(Place& place) {
+  if (const NodeId leader = std::exchange(place.leader, {}))
+    server_.waiters.send(leader, {.waiter = place.request.waiter});
+}
+
+void Waiter::retry_soon(Place& place) {
+  place.pause = std::min(std::max(2 * place.pause, kShortestWaiterPause), server_.config.heartbeat_interval);
+  place.renew_at = now() + place.pause;
 }
 
 void Waiter::end_turn() {
@@ -202,35 +238,38 @@ void Waiter::end_turn() {
 }
 
 void Waiter::take(NodeId from, const WaitNotice& notice) {
-  if (from != leader_) return;
-  is_answered_ = true;
-  if (place_.arrival == 0) place_.arrival = notice.arrival;
+  Place& place = *std::ranges::find(places_, notice.waiter, [](const Place& one) { return one.request.waiter; });
+  if (from != place.leader) return;
+  place.is_answered = true;
+  if (place.request.arrival == 0) place.request.arrival = notice.arrival;
   switch (notice.kind) {
     case WaitNotice::Kind::kQueued:
-      place_.is_blocked = true;
-      pause_ = Duration(0);
-      renew_at_ = now() + server_.config.election_timeout;
+      place.request.is_blocked = true;
+      place.pause = Duration(0);
+      place.renew_at = now() + server_.config.election_timeout;
       return;
     case WaitNotice::Kind::kTurn:
-      if (has_turn_ || notice.turn == place_.used_turn) return;
-      place_.used_turn = notice.turn;
+      if (has_turn_ || notice.turn == place.request.used_turn) return;
+      place.request.used_turn = notice.turn;
       has_turn_ = true;
-      has_claim_ = is_blocked() && place_.count != 0;
+      has_claim_ = is_blocked() && command_.count != 0;
       if (has_claim_) server_.waiters.claim(request_);
       break;
     case WaitNotice::Kind::kRefused:
-      server_.router.note_failure(place_.group, from, notice.leader);
-      retry_soon();
+      server_.router.note_failure(place.request.group, from, notice.leader);
+      retry_soon(place);
       break;
   }
   woken_.notify_one();
 }
 
 void Waiter::follow_leader() {
-  const Router::Destination to = server_.router.destination_of(route_.slot);
-  if (to.leader == leader_ && to.group == place_.group && to.epoch == place_.epoch) return;
-  renew_at_ = now();
-  woken_.notify_one();
+  for (Place& place : places_) {
+    const Router::Destination to = server_.router.destination_of(place.slot);
+    if (to.leader == place.leader && to.group == place.request.group && to.epoch == place.request.epoch) continue;
+    place.renew_at = now();
+    woken_.notify_one();
+  }
 }
 
 }  // namespace mneme::node

@@ -2,10 +2,10 @@
 //
 //   Waiter(server, client, request, command).run();   // suspends; then `request` is settled
 //
-// The waiter keeps a place in the queues of its shard's leader (wait_queues.h), and makes one attempt in each turn that
-// it gets. An attempt is the client's command, which the state machine executes without waiting. The waiter goes on
-// only if the attempt has found nothing or was certainly not executed, so no element is taken twice. It begins no
-// attempt for a client that is known to be gone, and never abandons one: a timeout or CLIENT UNBLOCK takes effect
+// The waiter keeps a place in the queues of each of its shards' leaders (wait_queues.h), and makes one attempt in each
+// turn that it gets. An attempt is the client's command, which the state machine executes without waiting. The waiter
+// goes on only if the attempt has found nothing or was certainly not executed, so no element is taken twice. It begins
+// no attempt for a client that is known to be gone, and never abandons one: a timeout or CLIENT UNBLOCK takes effect
 // afterwards.
 //
 // XREAD and XREADGROUP make their first attempt before they queue, because only their shard can check their arguments,
@@ -33,8 +33,8 @@ class Waiter {
   // Ends the wait as a timeout does, or with an error. False: too late, because an attempt is under way.
   enum class Unblock : uint8_t { kTimeout, kError };
   bool unblock(Unblock how);
-  // A leader has found nothing for the client, and has given it a place.
-  bool is_blocked() const { return place_.is_blocked; }
+  // The leaders have found nothing for the client, and have given it its places.
+  bool is_blocked() const;
   const BlockingCommand& command() const { return command_; }
   Duration waited() const { return waited_; }  // between its attempts
 
@@ -44,6 +44,16 @@ class Waiter {
   void follow_leader();  // leaders or shards may have changed
 
  private:
+  // The keys of one shard.
+  struct Place {
+    WaitRequest request;
+    uint16_t slot = 0;
+    NodeId leader;  // the node that has got `request`; 0: none
+    bool is_answered = false;
+    Instant renew_at;
+    Duration pause{0};  // before the last retry
+  };
+
   // These return true if the request is settled. They may suspend.
   bool prepare();
   bool resolve_last_ids();
@@ -53,9 +63,12 @@ class Waiter {
   bool finish_with_error(std::string_view text);
   bool finish_with_null();
 
-  void renew_place();
-  void leave_place();
-  void retry_soon();
+  void make_places();
+  void drop_places();
+  Instant next_renewal() const;
+  void renew(Place& place);
+  void leave(Place& place);
+  void retry_soon(Place& place);
   void end_turn();
   Instant now() const { return server_.env.clock.now(); }
 
@@ -67,11 +80,9 @@ class Waiter {
   const Instant deadline_;
   Instant time_out_at_;  // deadline_, or later while the keys have elements that no turn has reached
 
-  WaitRequest place_;
-  NodeId leader_;  // the node that has got `place_`; 0: none
-  bool is_answered_ = false;
-  Instant renew_at_;
-  Duration pause_{0};  // before the last retry
+  std::vector<AwaitedKey> keys_;
+  std::vector<Place> places_;
+  uint64_t map_version_ = 0;  // by which make_places() has last divided the keys
   Duration waited_{0};
 
   bool has_turn_ = false;

@@ -93,6 +93,20 @@ void expose_clients(const Server& server, Exposition& out) {
   out.counter("mneme_network_sent_bytes_total", "Bytes for clients.").add(stats.sent.bytes);
 }
 
+void expose_loans(const Server& server, const Readings& readings, Exposition& out) {
+  const Coordinator::Counts& counts = server.router.coordinator().counts;
+  out.counter("mneme_loans_total", "Transactions, scripts and commands that have used keys of several shards.")
+      .add(counts.committed);
+  out.counter("mneme_loan_waits_total", "Times that one of them waited for the keys of another, or began again.")
+      .add(counts.waits + counts.restarts);
+  out.counter("mneme_loans_refused_total", "Those that exceeded a limit.").add(counts.refused);
+  out.gauge("mneme_locked_keys", "Lent keys in the shards that this node leads.").add(readings.locked_keys);
+  out.gauge("mneme_oldest_lock_seconds", "For how long the first of these keys has been lent.")
+      .add(Duration(1ms * readings.oldest_lock_ms));
+  out.gauge("mneme_loan_debts", "Committed transactions whose changes other shards may still lack.")
+      .add(readings.debts);
+}
+
 void expose_raft(const Server& server, const Readings& readings, Exposition& out) {
   const replica::Activity& activity = server.storage.activity;
   out.counter("mneme_raft_committed_entries_total", "Log entries committed by all replicas here.")
@@ -232,6 +246,7 @@ std::string metrics_text(const Server& server) {
   Exposition out;
   expose_commands(server, out);
   expose_clients(server, out);
+  expose_loans(server, readings, out);
   expose_raft(server, readings, out);
   expose_sickness(server, out);
   expose_digests(server, out);

@@ -26,8 +26,15 @@ struct Readings {
   uint64_t compaction_debt_bytes = 0;
   size_t session_bytes = 0;
   size_t script_bytes = 0;
+  // Of the shards that this node leads:
+  size_t locked_keys = 0;
+  size_t debts = 0;
+  int64_t oldest_lock_ms = 0;
 };
 [[nodiscard]] Readings take_readings(const Server& server);
+
+// For how long the replica has had its oldest lock; 0: it has none.
+[[nodiscard]] int64_t oldest_lock_ms(const replica::Replica& replica, Instant now);
 
 struct DiskHealth {
   bool is_full = false;

@@ -288,8 +288,9 @@ void explain_cross_slot(Server& server, const Client& client) {
   if (server.cross_slot_logged_at && now < *server.cross_slot_logged_at + kInterval) return;
   server.cross_slot_logged_at = now;
   env::log(server.env.trace, env::Level::kWarn, "client",
-           "answered CROSSSLOT to {}: with several shards, keys that are used together need the same hash tag, as in "
-           "{{jobs}}:waiting and {{jobs}}:active; a cluster that is founded with --shards 1 takes any keys together",
+           "answered CROSSSLOT to {}: keys of several slots can be used together only when all nodes are upgraded, and "
+           "never beside a command about a whole slot; until then give them one hash tag, as in {{jobs}}:waiting and "
+           "{{jobs}}:active",
            env::to_string(client.stream->peer()));
 }
 

@@ -10,11 +10,15 @@ namespace {
 constexpr int kRetries = 3;
 constexpr Duration kPauseAfterFailure = 30ms;
 
+bool is_refused_for_slots(std::string_view reply) {
+  return reply.starts_with("-CROSSSLOT") || (reply.starts_with("-ERR") && reply.contains(kLoanLimit));
+}
+
 ClientOutcome outcome_of_reply(std::string_view reply) {
   if (reply.empty() || reply.starts_with("-UNCERTAIN")) return ClientOutcome::kUnknown;
-  for (std::string_view prefix : {"-MOVED", "-EXPIRED", "-OOM", "-CROSSSLOT", "-EXECABORT"})
+  for (std::string_view prefix : {"-MOVED", "-EXPIRED", "-OOM", "-EXECABORT"})
     if (reply.starts_with(prefix)) return ClientOutcome::kFailed;
-  return is_temporary_error(reply) ? ClientOutcome::kFailed : ClientOutcome::kOk;
+  return is_temporary_error(reply) || is_refused_for_slots(reply) ? ClientOutcome::kFailed : ClientOutcome::kOk;
 }
 
 }  // namespace
@@ -151,8 +155,8 @@ void KvClient::exchange(Env& env, Units& open) {
 // False: the session must send the unit again. Clears session_ if the session has expired.
 bool KvClient::conclude(Unit& unit, const std::string& reply) {
   const ClientOutcome outcome = outcome_of_reply(reply);
-  // A node refuses a numbered transaction with -CROSSSLOT only if no earlier attempt was executed.
-  const bool is_final = unit.sequence == 0 || outcome == ClientOutcome::kOk || reply.starts_with("-CROSSSLOT");
+  // A node refuses a numbered transaction for its slots only if no earlier attempt was executed.
+  const bool is_final = unit.sequence == 0 || outcome == ClientOutcome::kOk || is_refused_for_slots(reply);
   if (is_final) finish(unit, outcome, reply);
   unit.may_have_happened |= outcome == ClientOutcome::kUnknown;
   if (reply.starts_with("-EXPIRED")) {

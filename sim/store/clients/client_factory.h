@@ -31,14 +31,15 @@ class KvClientFactory {
       case ClientStyle::kKeyspace: return make_keyspace_client(parts);
       case ClientStyle::kTransfers: return make_transfer_client(parts);
       case ClientStyle::kCollections: return client_of(make_collections(history_));
-      case ClientStyle::kWorkQueue: return client_of(make_work_queue());
-      case ClientStyle::kBank: return client_of(make_bank());
+      case ClientStyle::kWorkQueue: return client_of(make_work_queue(may_borrow));
+      case ClientStyle::kBank: return client_of(make_bank(may_borrow));
       case ClientStyle::kConsumerGroup: return client_of(make_consumer_group());
       case ClientStyle::kSubscribers: return client_of(make_subscribers());
       case ClientStyle::kCaches: return client_of(make_caches());
       case ClientStyle::kFunctions: return client_of(make_functions());
       case ClientStyle::kConnections: return client_of(make_connections());
-      case ClientStyle::kDataTypes: return client_of(make_data_types());
+      case ClientStyle::kListAppend: return client_of(make_list_append());
+      case ClientStyle::kDataTypes: return client_of(make_data_types(may_borrow));
       case ClientStyle::kCostly: return client_of(make_costly(*run_options));
     }
     return make_plain(plan, number);
@@ -52,6 +53,7 @@ class KvClientFactory {
   Workloads& workloads() { return workloads_; }  // those that have a client
 
   const Options* run_options = nullptr;  // only costly clients need them
+  bool may_borrow = true;                // units may have keys of several shards, from the start
 
  private:
   World& world_;

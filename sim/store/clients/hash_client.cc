@@ -7,6 +7,7 @@
 #include "sim/store/clients/call_log.h"
 #include "sim/store/clients/client_process.h"
 #include "sim/store/model/model.h"
+#include "sim/store/model/words.h"
 #include "sim/world/world.h"
 
 namespace mneme::sim {
@@ -52,7 +53,9 @@ class HashClient final : public KvClientProcess {
     if (op.kind != OpKind::kGet && generator.below(10) == 0) {
       const Words rename = generator.words_of(fmt::format("RENAME <own key> moved{}.{}", own_.number, op.nth));
       const protocol::Reply reply = TRY(ask(rename));
-      return reply.text.starts_with("CROSSSLOT") ? Result<void>() : hashes->model.check(rename, reply);
+      return reply.text.starts_with("CROSSSLOT") || reply.text.contains(kLoanLimit)
+                 ? Result<void>()
+                 : hashes->model.check(rename, reply);
     }
     const Words command = op.kind == OpKind::kGet ? generator.read_whole({})
                           : generator.below(8) == 0

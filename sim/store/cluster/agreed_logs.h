@@ -51,6 +51,7 @@ struct AgreedLogs {
     WorldTime at = 0;     // when the first replica applied it
     NodeId node = {};     // of that replica
     Term term = {};
+    bool has_locks = false;  // the shard, after the entry
   };
 
   LogEnds ends() const {

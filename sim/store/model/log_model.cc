@@ -4,6 +4,7 @@
 
 #include "core/base/check.h"
 #include "core/base/hash.h"
+#include "core/kv/command.h"
 #include "core/kv/internal.h"
 
 namespace mneme::sim {
@@ -59,12 +60,15 @@ const std::vector<KvModel::Answer>& KvModel::apply(LogIndex index, std::string_v
       expired_.push_back({due->second, version.life, times.applied});
   const int64_t wall_ms = reader->header().wall_time_ms;
   if (wall_ms > 0 && std::abs(wall_ms - times_.back() - wall_ahead_) > 250) wall_ahead_ = wall_ms - times_.back();
+  std::erase_if(barriers_, [this](const auto& one) { return one.second.until_ms <= times_.back(); });
+  defers_client_ = false;
   if (is_stale(*reader)) return answers_;
   kv::CommandMeta meta;
   std::vector<Command> unit(1);
   std::vector<uint8_t> databases;
   while (reader->next(meta, unit.back())) {
     databases.push_back(meta.database);
+    if (meta.flags & kv::kNextClient) defers_client_ = false;
     if ((meta.flags & kv::kInTransaction) && !(meta.flags & kv::kLastOfTransaction)) {
       unit.emplace_back();
       continue;
@@ -84,7 +88,12 @@ void KvModel::apply_unit(const std::vector<Command>& commands, const std::vector
   const bool spread = std::any_of(commands.begin(), commands.end(), [&](const Command& command) {
     return command.size() > 1 && commands[0].size() > 1 && slot_of(command[1]) != slot_of(commands[0][1]);
   });
-  const bool crosses = spread && shard_.slots.size() < kSlots;
+  const auto is_foreign = [&](const Command& command) {
+    return command.size() > 1 && is_followed(command[1]) && !owns(command);
+  };
+  const bool crosses = is_old_entry_ && spread && shard_.slots.size() < kSlots;
+  const bool is_stopped = (!is_old_entry_ && std::ranges::any_of(commands, is_foreign)) || is_barred(commands, times);
+  if (defers_client_) return refuse("TRYAGAIN");
   if (!owns(commands[0])) return refuse("CLUSTERDOWN Hash slot not served");
   if (crosses && !meta.session) return refuse("CROSSSLOT");
   Session* session = meta.session ? use_session(meta.session.value) : nullptr;
@@ -97,12 +106,31 @@ void KvModel::apply_unit(const std::vector<Command>& commands, const std::vector
       return;
     }
   if (crosses) return refuse("CROSSSLOT");
+  defers_client_ = is_stopped;
+  if (is_stopped) return refuse("TRYAGAIN");
   types::Array replies;
   for (size_t i = 0; i < commands.size(); ++i) {
     replies.push_back(execute(commands[i], databases[i], answers_.size(), times));
     answers_.push_back({replies.back(), true});
   }
   if (session) session->replies[meta.sequence] = std::move(replies);
+}
+
+bool KvModel::is_barred(const std::vector<Command>& commands, const Times& times) const {
+  const bool stops_writes = std::ranges::any_of(barriers_, [](const auto& one) { return one.second.stops_writes; });
+  return std::ranges::any_of(commands, [&](const Command& command) {
+    if (command[0] == "FLUSHDB") return stops_writes || times.has_locks;
+    const kv::CommandSpec* spec = stops_writes ? kv::store_commands().find(command[0]) : nullptr;
+    return spec != nullptr && spec->is(kv::kWrite) && !spec->is(kv::kInternal) && spec->first_key != 0;
+  });
+}
+
+void KvModel::change_barrier(std::string_view word) {
+  const kv::BarrierChange change = *kv::decode_word<kv::BarrierChange>(word);
+  if (change.duration_ms == 0)
+    barriers_.erase(change.id);
+  else
+    barriers_.try_emplace(change.id, times_.back() + static_cast<int64_t>(change.duration_ms), change.stops_writes);
 }
 
 KvModel::Session* KvModel::use_session(uint64_t id) {
@@ -177,6 +205,7 @@ void KvModel::split(GroupId id, const kv::ShardState& state) {
   child.wall_ahead_ = wall_ahead_;
   child.forgotten_ = forgotten_;
   child.sessions_ = sessions_;
+  child.barriers_ = barriers_;
   for (const auto& [key, versions] : keys_)
     if (child.shard_.slots.contains(slot_of(key))) child.put(key, versions.back());
 }
@@ -184,6 +213,7 @@ void KvModel::split(GroupId id, const kv::ShardState& state) {
 types::Expected KvModel::execute(const Command& args, uint8_t database, size_t position, const Times& times) {
   const std::string_view name = args[0];
   if (name == "SESSION" || name == "mneme.touch") return manage_sessions(args, position, times.applied);
+  if (name == "mneme.barrier") change_barrier(args[1]);
   if (name.starts_with("mneme.")) {
     if (const auto child = change_shard(shard_, args)) split(kv::SplitRequest::decode(args[1])->child, *child);
   } else if (name == "FLUSHDB" &&

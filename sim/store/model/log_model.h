@@ -10,8 +10,10 @@
 //
 // Shard: the group's log alone decides which slots the group has, and since which epoch. A batch that was routed before
 // the slots last changed is not executed, nor is a command on a slot of another group. A split child begins with the
-// parent's data of its slots. A transaction is executed whole or not at all. A transaction over several slots is
-// executed only while the group has all slots; but if its session has a reply from that time, the reply is repeated.
+// parent's data of its slots. A transaction is executed whole or not at all. A transaction with keys of
+// another shard is refused, and before cluster version 4 any over several slots unless the group has all slots; but if
+// its session has a reply from an earlier time, the reply is repeated. A barrier may refuse writes. After a refusal for
+// another shard or a barrier, the client's later commands in the entry are not executed.
 //
 // Expiry: a key that an entry of log time t sets with a time to live of d exists while the greatest log time applied so
 // far is below t + d. A time of day is converted by the proposers' wall clocks, which the entries carry; errors up to
@@ -23,6 +25,7 @@
 // forgets the least recently used session to make room, ties by id.
 #pragma once
 
+#include "core/kv/loans/messages.h"
 #include "sim/store/model/commands/call.h"
 #include "sim/store/model/lifetimes.h"
 #include "sim/store/model/shape.h"
@@ -42,6 +45,7 @@ class KvModel {
   struct Times {
     WorldTime applied = 0;          // by the first replica that applied the entry
     std::vector<WorldTime> called;  // by position: when the client called the command; 0 or missing: not known
+    bool has_locks = false;         // the shard has lent keys, which the model does not follow
   };
   // A key with a time to live that expired or was found. `at`: when its expiry was applied, or when the client called
   // the command that found it.
@@ -89,6 +93,8 @@ class KvModel {
   // Whether the slots have changed since the batch was routed.
   bool is_stale(kv::BatchReader reader) const;
   void split(GroupId id, const kv::ShardState& state);
+  bool is_barred(const std::vector<Command>& commands, const Times& times) const;
+  void change_barrier(std::string_view word);
   bool owns(const std::vector<std::string_view>& args) const;
   const Version& version_at(std::string_view key, LogIndex at) const;
   void put(const std::string& key, Version version);
@@ -121,6 +127,8 @@ class KvModel {
   std::map<uint64_t, WorldTime> denied_;  // by session: when it was first asked for in vain
   uint64_t forgotten_ = 0;                // the highest id of a session that was removed
   kv::ShardState shard_;
+  std::map<uint64_t, kv::Barrier> barriers_;
+  bool defers_client_ = false;
   std::vector<std::pair<GroupId, KvModel>> children_;
   std::vector<Answer> answers_;
   std::multimap<int64_t, std::string> deadlines_;  // by expiry; includes keys whose expiry has changed since

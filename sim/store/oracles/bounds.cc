@@ -44,6 +44,11 @@ class KvBounds final : public RunPart {
   }
 
  private:
+  size_t loans_of(uint32_t machine) const {
+    const node::Server* server = cluster_.service(machine);
+    return server == nullptr ? 0 : 1 + server->router.coordinator().open_loans() + server->loan_settler.tasks();
+  }
+
   void note(const std::optional<Finding>& finding) const {
     if (finding) cluster_.found(*finding);
   }
@@ -79,7 +84,8 @@ class KvBounds final : public RunPart {
     // A connection has a fiber that reads, one that writes, and one for each shard that its batch concerns. For each
     // peer there is a link, and each group may have a snapshot waiting for it.
     const size_t fibers = own_fibers(cluster_.config(n)) + world_.network().open_streams(n) * (2 + groups) +
-                          nodes_.size() * (1 + groups) + usage.forwards_served + usage.loaders;
+                          nodes_.size() * (1 + groups) + usage.forwards_served + usage.loaders +
+                          loans_of(n) * (1 + groups);
     note(first_beyond(n, "",
                       {{"uncommitted bytes in one group", most_uncommitted(n), size_of(KvOption::uncommitted)},
                        {"connections without a proof", usage.unproven_peers, tuning.unproven_peers},

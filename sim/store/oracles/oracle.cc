@@ -196,6 +196,8 @@ void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& logged, ui
     // A copy, so that the node's memory is free when the node drops the entry.
     auto payload = entry.payload ? std::make_shared<const std::string>(*entry.payload) : nullptr;
     slot = {true, entry.kind, std::move(payload), known == 0 ? digest : known, world_time(), node, entry.term};
+    if (const auto replica = replicas_[{node, group}].lock())
+      slot.has_locks = !replica->machine().table().loans.locks.all().empty();
   }
   compare_digest(node, group, entry.index, digest);
 }

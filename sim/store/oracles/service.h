@@ -11,6 +11,7 @@
 #pragma once
 
 #include "sim/store/clients/client.h"
+#include "sim/store/model/words.h"
 #include "sim/store/oracles/oracle.h"
 
 namespace mneme::sim {
@@ -96,7 +97,7 @@ class KvService {
  private:
   // Whether the operation succeeded, or was refused for a reason that lies in the command.
   static bool is_served(const OpRecord& record) {
-    constexpr std::string_view kValidRefusals[] = {"CROSSSLOT", "EXECABORT", "EXPIRED"};
+    constexpr std::string_view kValidRefusals[] = {"CROSSSLOT", "EXECABORT", "EXPIRED", kLoanLimit};
     return record.outcome == ClientOutcome::kOk ||
            std::ranges::any_of(kValidRefusals, [&](std::string_view word) { return record.reply.contains(word); });
   }

@@ -150,6 +150,10 @@ Tuning tuning_of(const Options& options) {
         &Tuning::compiled_script_bytes, &Tuning::peer_queue_bytes, &Tuning::forward_piece_bytes,
         &Tuning::long_request_bytes, &Tuning::backlog_bytes, &Tuning::kept_reply_bytes, &Tuning::whole_string_bytes})
     tuning.*limit = std::min(tuning.*limit, Tuning().*limit / static_cast<size_t>(options[KvOption::scale]));
+  // The model of the logs cannot follow the keys of plain clients through a loan. Their transactions meet a limit
+  // instead, once a split has divided their keys.
+  if (options[KvOption::shards] == 1 && options[KvOption::transactions] > 0 && options[KvOption::pipelining] > 0)
+    tuning.loan_keys = 1;
   tuning.nominal_page_bytes = std::max(2 * tuning.page_bytes, limits::kKiB);
   // A value of thousands of chunks or parts takes long, and shows no more than one of a hundred.
   const auto value_bytes = static_cast<size_t>(options[KvOption::value_bytes]);
@@ -203,6 +207,9 @@ Tuning with_reply_limits(Tuning tuning) {
   tuning.published_bytes = 500;
   tuning.audience_bytes = 24;  // one channel, or one word
   tuning.event_bytes = 200;
+  tuning.loan_bytes = 1500;
+  tuning.loan_keys = 5;
+  tuning.loan_work = 5'000'000;
   tuning.backup_pin = 2s;
   return tuning;
 }

@@ -88,6 +88,8 @@ PlannedClient draw_application(const Fate& fate, const Options& options, uint32_
   const auto named = static_cast<uint64_t>(options[KvOption::application]);
   uint64_t style = named == 0 ? fate.between(kFirst, kFirstMinor, Choice::kClient, client, 23) : kFirst + named - 1;
   if (named == 0 && style == kFirstMinor) style = fate.between(kFirstMinor, kLast, Choice::kClient, client, 61);
+  if (named == 0 && fate.between(0, 3, Choice::kClient, client, 62) == 0)
+    style = static_cast<uint64_t>(ClientStyle::kListAppend);
   const uint64_t count = std::min(1 + operations / kCommandsPerOperation, kMaxOperations);
   return {.style = static_cast<ClientStyle>(style), .operations = draw_operations(fate, options, client, false, count)};
 }

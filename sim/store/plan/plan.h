@@ -56,6 +56,7 @@ enum class ClientStyle : uint8_t {
   kCaches,
   kFunctions,
   kConnections,
+  kListAppend,
   kDataTypes,  // also workloads, each with an option of its own
   kCostly
 };

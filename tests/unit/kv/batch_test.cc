@@ -117,7 +117,7 @@ TEST_CASE("unknown versions and flags are kUnsupported; reserved bytes and broke
   CHECK(code(with(0, 4)) == unsupported);
   CHECK(code(with(1, 1)) == unsupported);
   CHECK(code(with(2, 1)) == corrupt);
-  CHECK(code(with(kSecondHeaderBytes, 16)) == unsupported);
+  CHECK(code(with(kSecondHeaderBytes, 32)) == unsupported);
   CHECK(code(with(kSecondHeaderBytes, 8)) == corrupt);  // announces permissions
   CHECK(code(with(kSecondHeaderBytes + 1, limits::kDatabases)) == corrupt);
   CHECK(code(with(kSecondHeaderBytes + 2, 1)) == corrupt);

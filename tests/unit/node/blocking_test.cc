@@ -88,7 +88,8 @@ TEST_CASE("waiters keep their order through a failover, a split and a move", "[n
     CHECK(serves(0));
     cluster.in_world([&] { cluster.boot(leader); });
     CHECK(cluster.outcome(4, cluster.begin(4, {"MNEME.SPLIT", "2", "AT", "8192"})) == "done");
-    CHECK(crossing.read().starts_with("CROSSSLOT"));
+    CHECK(Talker(cluster, follower).ask("RPUSH bar y") == "1");
+    CHECK(crossing.read() == "[bar y]");
     CHECK(serves(1));
     const std::string from = cluster.shard(4, 3)["leader"].dump();
     CHECK(cluster.outcome(4, cluster.begin(4, {"MNEME.MOVE", "3", "FROM", from, "TO", "4"})) == "done");

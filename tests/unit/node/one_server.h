@@ -29,7 +29,7 @@ inline void on_server(const shard::Map* map, const std::function<void(const Ask&
       Peers peers(
           env, config, identity, cache, replicas, storage,
           [](Incarnation, const std::string&, const std::string&) { return NodeId(); }, [] { return uint8_t{0}; });
-      Router router(env, config, identity, replicas, cache, peers.liveness, peers.forwarding);
+      Router router(env, config, identity, replicas, cache, peers.liveness, peers.forwarding, storage);
       Reconciler reconciler(env, config, identity, replicas, cache, peers.liveness, router);
       Server server{.env = env,
                     .config = config,

@@ -255,11 +255,11 @@ TEST_CASE("a part whose shard was split is followed by parts for all shards that
   CHECK(divided.gather({"+OK\r\n", "+OK\r\n", "+OK\r\n", "+OK\r\n"}) == "+OK\r\n");
 }
 
-TEST_CASE("with several shards, all keys of a transaction must be in one slot") {
+TEST_CASE("with several shards and no loans, all keys of a transaction must be in one slot") {
   uint16_t slot = kv::kNoSlot;  // of the transaction's keys so far
-  auto refuse = [&](const Words& words, size_t shards = 2) {
+  auto refuse = [&](const Words& words, size_t shards = 2, bool has_loans = false) {
     Command command(words);
-    return std::string(refuse_in_transaction(*command.spec, command.args, shards, slot).value_or(""));
+    return std::string(refuse_in_transaction(*command.spec, command.args, shards, has_loans, slot).value_or(""));
   };
   CHECK(refuse({"DBSIZE"}, 1).empty());
   CHECK(slot == kv::kNoSlot);
@@ -275,7 +275,9 @@ TEST_CASE("with several shards, all keys of a transaction must be in one slot") 
   CHECK(refuse({"RENAME", "foo", "bar"}) == kv::kCrossSlot);
   CHECK(slot == kFooSlot);
   for (const Words& words : {Words{"KEYS", "*"}, Words{"FLUSHALL"}, Words{"RANGE", "a", "b"}})
-    CHECK(refuse(words).starts_with("ERR Command not allowed inside a transaction"));
+    for (const bool has_loans : {false, true})
+      CHECK(refuse(words, 2, has_loans).starts_with("ERR Command not allowed inside a transaction"));
+  for (const Words& words : {Words{"GET", "bar"}, Words{"RENAME", "foo", "bar"}}) CHECK(refuse(words, 2, true).empty());
 }
 
 TEST_CASE("a combined reply above the size limit is refused, like that of a single shard") {

@@ -1,5 +1,5 @@
-// Tests transactions over several slots: a cluster with one data shard executes them, and a larger one refuses each of
-// them as a whole.
+// Tests transactions over several slots: a cluster with one data shard executes them. A larger one borrows their keys,
+// or before cluster version 4 refuses each of them as a whole.
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;
@@ -12,6 +12,11 @@ using Commands = std::vector<std::vector<std::string_view>>;
 constexpr std::string_view kAtomicOverSlots = "CROSSSLOT Keys in request don't hash to the same slot";
 
 void with_one_shard(Config& config) { config.shards = 1; }
+
+void with_one_shard_and_no_loans(Config& config) {
+  config.shards = 1;
+  config.cluster_version = 3;
+}
 
 // Returns a reply as text: "OK 2" for the replies of a transaction, a number, or an error.
 std::string text_of(const Reply& reply) {
@@ -39,9 +44,8 @@ void split(Cluster& cluster) {
   }));
 }
 
-TEST_CASE("a transaction over several slots is executed with one shard, and refused as a whole after a split",
-          "[node]") {
-  Cluster cluster(with_one_shard);
+TEST_CASE("without loans, a transaction over several slots is refused as a whole after a split", "[node]") {
+  Cluster cluster(with_one_shard_and_no_loans);
   cluster.run([&] {
     REQUIRE(cluster.serves());
     ClientConnection client = cluster.connect(4);
@@ -72,7 +76,8 @@ TEST_CASE("a transaction over several slots is executed with one shard, and refu
 }
 
 TEST_CASE("a numbered transaction that was executed before a split gets the same reply after it", "[node]") {
-  Cluster cluster(with_one_shard);
+  const bool has_loans = GENERATE(false, true);
+  Cluster cluster(has_loans ? with_one_shard : with_one_shard_and_no_loans);
   cluster.run([&] {
     REQUIRE(cluster.serves());
     ClientConnection client = cluster.connect(1);
@@ -94,12 +99,12 @@ TEST_CASE("a numbered transaction that was executed before a split gets the same
       CHECK(numbered(node, "1", both) == "1 1");
       CHECK(numbered(node, "2", {{"RENAME", "foo", "qux"}}) == "OK");
       CHECK(numbered(node, "3", {{"SET", "foo", "5"}, {"FLUSHALL"}, {"SET", "bar", "7"}}) == "OK OK OK");
-      // These were not executed before the split, and are refused now.
-      CHECK(numbered(node, "4", both) == kAtomicOverSlots);
-      CHECK(numbered(node, "5", {{"RENAME", "bar", "foo"}}) == kAtomicOverSlots);
+      // These were not executed before the split. A loan executes them once, through whichever node is first.
+      CHECK(numbered(node, "4", both) == (has_loans ? "1 8" : kAtomicOverSlots));
+      CHECK(numbered(node, "5", {{"RENAME", "bar", "foo"}}) == (has_loans ? "OK" : kAtomicOverSlots));
     }
     CHECK(cluster.ask(1, {"DBSIZE"}).integer == 1);
-    CHECK(cluster.ask(1, {"GET", "bar"}).text == "7");
+    CHECK(cluster.ask(1, {"GET", has_loans ? "foo" : "bar"}).text == (has_loans ? "8" : "7"));
   });
 }
 

@@ -129,6 +129,7 @@ class KvBackups final : public RunPart {
       const auto catalogue = backup::verify(env.disk, env.scheduler, {});
       if (fails_with(catalogue, ErrorCode::kNotFound) && !promised_) return {};
       if (!catalogue) return fail(ErrorCode::kCorrupt, "the backup is unusable: " + catalogue.error().message);
+      TRY(read_contents(env));
       return logs_ != nullptr ? judge_backup(*catalogue, *logs_, promised_.value_or(LogEnds())) : Result<void>();
     });
   }

@@ -7,6 +7,8 @@
 #include "core/backup/reader.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/table/field.h"
+#include "core/kv/text.h"
+#include "sim/store/model/words.h"
 
 namespace mneme::sim {
 
@@ -64,12 +66,15 @@ Result<void> judge_backup(const backup::Catalogue& catalogue, const AgreedLogs& 
 Result<BackupContents> read_contents(Env& env) {
   BackupContents contents{.catalogue = TRY(backup::Catalogue::read(env.disk))};
   uint64_t visited = 0;
+  int64_t bank_total = 0;
   for (const backup::SavedShard& saved : contents.catalogue.shards) {
     const int64_t to_unix_ms = unix_minus_log_ms(saved.manifest.summary);
     backup::ShardReader reader(env.disk, env.scheduler, saved);
     TRY(reader.open());
     TRY(reader.visit_keys([&](const backup::SavedKey& key) -> Result<void> {
       ++visited;
+      if (key.name.starts_with(kBankOverShards) && kv::is_whole_string(key.value.kind))
+        bank_total += kv::parse_integer(key.value.bytes).value_or(0);
       const int64_t expiry = key.value.expire_at_ms;
       if (expiry != 0 && expiry <= saved.manifest.summary.log_time_ms) return {};
       // A field with a deadline counts like a key of its own, which the hash tag keeps in its slot.
@@ -93,6 +98,7 @@ Result<BackupContents> read_contents(Env& env) {
     }
   }
   if (visited != contents.catalogue.keys()) return corrupt("the reader of a backup leaves out keys");
+  if (bank_total != 0) return corrupt("the accounts in the backup have a total of {}, not 0", bank_total);
   return contents;
 }
 

@@ -27,7 +27,7 @@ struct BackupContents {
   std::set<std::string> scripts_to_restore;  // of those: the scripts of any shard, and the libraries of the first
   backup::Catalogue catalogue;
 };
-// Of the backup on Env::disk. Suspends.
+// Of the backup on Env::disk. The accounts of kBankOverShards must have their total. Suspends.
 Result<BackupContents> read_contents(Env& env);
 
 // `restored`: a backup of the cluster into which `saved` was restored. It must be equal, except for expired keys.

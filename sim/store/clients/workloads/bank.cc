@@ -10,6 +10,7 @@
 #include "core/kv/text.h"
 #include "sim/store/clients/client_process.h"
 #include "sim/store/clients/workloads/workload.h"
+#include "sim/store/model/words.h"
 #include "sim/world/world.h"
 
 namespace mneme::sim {
@@ -40,6 +41,7 @@ constexpr const char* kBalancesLua = "return redis.call('MGET', KEYS[1] .. 0, KE
 
 class Bank final : public Workload {
  public:
+  explicit Bank(bool may_borrow) : names_(std::span(kNames).first(may_borrow ? 3 : 2)) {}
   const char* property() const override { return "bank"; }
 
   Result<void> act(Turn& turn, Caller& caller) override {
@@ -76,7 +78,7 @@ class Bank final : public Workload {
   Result<void> audit(Turn& turn, Machines machines) override {
     Caller caller = TRY(turn.connect_to_one_of(machines));
     TRY(load_script(caller));
-    for (const char* bank : kNames) {
+    for (const char* bank : names_) {
       TRY(caller.call(by_script({bank, 0, 1}, "random")));
       TRY(balances(caller, reading(bank)));
     }
@@ -84,17 +86,17 @@ class Bank final : public Workload {
   }
 
  private:
-  static constexpr const char* kNames[] = {"{north}", "{south}"};  // each has the accounts 0, 1 and 2
+  static constexpr const char* kNames[] = {"{north}", "{south}", kBankOverShards};  // each has the accounts 0, 1 and 2
   struct Transfer {
     std::string bank;
     uint64_t from;
     uint64_t to;
   };
 
-  static Transfer draw_transfer(Turn& turn) {
+  Transfer draw_transfer(Turn& turn) const {
     const uint64_t from = turn.draw(3);
     const uint64_t to = (from + 1 + turn.draw(2)) % 3;
-    return {kNames[turn.draw(std::size(kNames))], from, to};
+    return {names_[std::min<size_t>(turn.draw(2 * names_.size() - 2), names_.size() - 1)], from, to};
   }
   static uint64_t third_account(const Transfer& transfer) { return 3 - transfer.from - transfer.to; }
   static Words reading(const std::string& bank) { return {"MGET", bank + "0", bank + "1", bank + "2"}; }
@@ -122,11 +124,12 @@ class Bank final : public Workload {
     return {};
   }
 
+  const std::span<const char* const> names_;
   std::string sha_;  // of kTransferLua; empty until a SCRIPT LOAD is acknowledged
 };
 
 }  // namespace
 
-std::unique_ptr<Workload> make_bank() { return std::make_unique<Bank>(); }
+std::unique_ptr<Workload> make_bank(bool may_borrow) { return std::make_unique<Bank>(may_borrow); }
 
 }  // namespace mneme::sim

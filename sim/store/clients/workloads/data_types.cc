@@ -1,4 +1,5 @@
-// Each client has a Mixer (property "data types"), and takes new keys when that is lost.
+// Each client has a Mixer (property "data types"), and takes new keys when that is lost. The keys of some
+// mixers have no hash tag, so their transactions, scripts and commands on several keys borrow.
 #include <fmt/format.h>
 
 #include "core/base/hash.h"
@@ -11,14 +12,17 @@ namespace {
 
 class DataTypes final : public Workload {
  public:
+  explicit DataTypes(bool may_borrow) : may_borrow_(may_borrow) {}
   const char* property() const override { return "data types"; }
   bool attends() const override { return false; }
 
   Result<void> act(Turn& turn, Caller& caller) override {
     std::optional<Mixer>& keys = of_client_[turn.client];
     if (keys) TRY(keys->catch_up(caller));
-    if (!keys || keys->is_lost())
-      keys.emplace("{" + turn.name() + "}", fold(mix(turn.key), keys ? turn.nth : 0), false);
+    if (!keys || keys->is_lost()) {
+      const uint64_t seed = fold(mix(turn.key), keys ? turn.nth : 0);
+      keys.emplace((may_borrow_ && mix(seed + 1) % 3 == 0 ? "" : "{") + turn.name() + "}", seed, false);
+    }
     return keys->turn({turn.env, caller, [&] { return turn.connect_anywhere(); }}, turn.bits);
   }
 
@@ -43,11 +47,12 @@ class DataTypes final : public Workload {
     return {};
   }
 
+  const bool may_borrow_;
   std::map<uint32_t, std::optional<Mixer>> of_client_;
 };
 
 }  // namespace
 
-std::unique_ptr<Workload> make_data_types() { return std::make_unique<DataTypes>(); }
+std::unique_ptr<Workload> make_data_types(bool may_borrow) { return std::make_unique<DataTypes>(may_borrow); }
 
 }  // namespace mneme::sim

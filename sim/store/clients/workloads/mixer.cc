@@ -137,7 +137,8 @@ Result<void> Mixer::write_beside_waiter(const Client& client) {
   return {};
 }
 
-// The first reads may see the state before the transaction; the others see the state after it.
+// The first reads may see the state before the transaction; the others see the state after it. Reads of different
+// shards have no order.
 Result<void> Mixer::write_beside_reader(const Client& client) {
   Caller reader = TRY(client.connect());
   const types::Commands reads = generator_.draw(types::kReads);
@@ -145,7 +146,8 @@ Result<void> Mixer::write_beside_reader(const Client& client) {
   TRY(write(client.caller, draw_writes(), [&] { return reader.send(reads); }));
   for (bool is_before = true; const Words& read : reads) {
     const protocol::Reply reply = TRY(reader.receive(read[0], kAnyError));
-    is_before = is_before && before.check(read, reply);
+    const bool has_one_slot = generator_.tag().starts_with('{');
+    is_before = (is_before || !has_one_slot) && before.check(read, reply);
     if (Result<void> after = model_.check(read, reply); !is_before && !after) return after;
   }
   return {};

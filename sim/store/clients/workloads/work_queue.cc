@@ -3,9 +3,11 @@
 // There are three queues: a list for BLPOP, a sorted set for BZPOPMIN, and a list from which BLMOVE moves each job to a
 // list of started jobs, until the worker removes it there. A JobLedger judges each queue. Half of the workers wait
 // without a timeout, so they stay blocked through elections, splits and moves; release() demands that they still wake.
+//
+// Two further queues have keys in several slots: one for BLMOVE, and one whose workers also wait for two empty lists.
 #include <fmt/format.h>
 
-#include <array>
+#include <vector>
 
 #include "core/base/store_probes.h"
 #include "sim/store/clients/workloads/job_ledger.h"
@@ -18,6 +20,9 @@ namespace {
 
 class WorkQueue final : public Workload {
  public:
+  explicit WorkQueue(bool may_borrow) {
+    if (may_borrow) queues_.insert(queues_.end(), {{"moved:", "BLMOVE"}, {"ordinary", "BLPOP", true}});
+  }
   const char* property() const override { return "work queue"; }
 
   Result<void> act(Turn& turn, Caller& caller) override {
@@ -66,6 +71,7 @@ class WorkQueue final : public Workload {
 
     std::string key;
     std::string pop;
+    bool is_among_others = false;
     JobLedger ledger = {};
   };
 
@@ -88,7 +94,7 @@ class WorkQueue final : public Workload {
 
   // Waits for one job, and finishes it. `timeout_ms`: 0 is none.
   static Result<void> work(const Turn& turn, Caller& caller, Queue& queue, uint64_t timeout_ms) {
-    Words command{queue.pop, queue.key};
+    Words command = queue.is_among_others ? Words{queue.pop, "urgent", queue.key, "idle"} : Words{queue.pop, queue.key};
     if (queue.keeps_started()) command.insert(command.end(), {queue.started(), "LEFT", "RIGHT"});
     command.push_back(fmt::format("{}.{:03}", timeout_ms / 1000, timeout_ms % 1000));
     if (!queue.keeps_started()) queue.ledger.begin_removal(JobLedger::kAnyJob);
@@ -106,12 +112,12 @@ class WorkQueue final : public Workload {
     return remove_job(caller, queue.ledger, job, {"LREM", queue.started(), "1", job});
   }
 
-  std::array<Queue, 3> queues_{{{"{jobs}", "BLPOP"}, {"{ranked}", "BZPOPMIN"}, {"{reliable}", "BLMOVE"}}};
+  std::vector<Queue> queues_{{"{jobs}", "BLPOP"}, {"{ranked}", "BZPOPMIN"}, {"{reliable}", "BLMOVE"}};
   bool releasing_ = false;  // workers begin no further pop
 };
 
 }  // namespace
 
-std::unique_ptr<Workload> make_work_queue() { return std::make_unique<WorkQueue>(); }
+std::unique_ptr<Workload> make_work_queue(bool may_borrow) { return std::make_unique<WorkQueue>(may_borrow); }
 
 }  // namespace mneme::sim

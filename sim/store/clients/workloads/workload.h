@@ -65,16 +65,18 @@ class Workload {
 
 using Workloads = std::map<ClientStyle, std::unique_ptr<Workload>>;
 
-// Each is described in its file. `history` must outlive the workload.
+// Each is described in its file. `history` must outlive the workload. `may_borrow`: some of its units have keys of
+// several shards.
 std::unique_ptr<Workload> make_collections(ClientHistory& history);
-std::unique_ptr<Workload> make_work_queue();
-std::unique_ptr<Workload> make_bank();
+std::unique_ptr<Workload> make_work_queue(bool may_borrow);
+std::unique_ptr<Workload> make_bank(bool may_borrow);
 std::unique_ptr<Workload> make_consumer_group();
 std::unique_ptr<Workload> make_subscribers();
 std::unique_ptr<Workload> make_caches();
 std::unique_ptr<Workload> make_functions();
 std::unique_ptr<Workload> make_connections();
-std::unique_ptr<Workload> make_data_types();
+std::unique_ptr<Workload> make_data_types(bool may_borrow);
+std::unique_ptr<Workload> make_list_append();
 std::unique_ptr<Workload> make_costly(const Options& options);
 uint64_t longest_costly_value(const Options& options);  // in bytes; 0: no client sends costly commands
 

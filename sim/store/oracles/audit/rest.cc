@@ -172,6 +172,16 @@ class KvRest : public ClusterView {
     return files - std::min(files, used.size());
   }
 
+  size_t loans_at(uint32_t n) const {
+    const node::Server* server = cluster_.service(n);
+    size_t loans = server != nullptr ? server->router.coordinator().open_loans() : 0;
+    for (const auto& replica : replicas_of(n)) {
+      const kv::LoanState& state = replica->machine().table().loans;
+      loans += replica->leads() ? state.locks.all().size() + state.debts().size() : 0;
+    }
+    return loans;
+  }
+
   std::optional<Finding> holds_resources(uint32_t n) const {
     const auto usage = cluster_.usage(n);
     if (!usage) return {};
@@ -190,6 +200,7 @@ class KvRest : public ClusterView {
          {"forwarded requests without an outcome", usage->forwards_waiting},
          {"blocked clients", usage->waiters},
          {"places in the queues of blocked clients", usage->queued_waiters},
+         {"locks, debts and open loans", loans_at(n)},
          {"bytes of subscriptions", usage->subscription_bytes},
          {"snapshot transfers", usage->snapshots},
          {"unsaved versions of the shard map", usage->unsaved_map_versions},

@@ -1,0 +1,43 @@
+// What a unit has done to a borrowed key: the coordinator computes it, and the lender applies it.
+//
+// A Repayment has one change for each database in which the key was written. Times are the lender's. Little-endian:
+//
+//   database u8, action u8 (0 erase, 1 replace, 2 edit); unless it erases:
+//   kind u8, expiry i64, the blob of a whole string, number of fields u32
+//   each field: name blob, 1 if it is removed u8, value blob, deadline i64
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "core/kv/table/table.h"
+
+namespace mneme::kv {
+
+// A copy of what a table has of one value in memory.
+struct KnownValue {
+  struct Element {
+    std::string name;
+    std::string value;
+    int64_t deadline_ms = 0;
+  };
+
+  bool exists = false;
+  Kind kind = Kind::kString;
+  int64_t expire_at_ms = 0;
+  const Fields* identity = nullptr;  // of a large value; only compared
+  std::string string;
+  std::vector<Element> elements;  // in the order of the value
+
+  static KnownValue of(const Record* record);
+};
+
+// Appends the change from `before` to `after`, with `shift_ms` added to all times. If they are not the same large
+// value, `after` has no gaps.
+void append_change(uint8_t database, const KnownValue& before, const KnownValue& after, int64_t shift_ms,
+                   std::string& out);
+
+// Misses, throws and suspends like the functions of Store. Skips what is malformed.
+void apply_changes(Table& table, std::string_view key, std::string_view changes);
+
+}  // namespace mneme::kv

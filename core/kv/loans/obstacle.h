@@ -1,0 +1,50 @@
+// Decides whether a shard can execute a command now, or whether loans (loan.h) stand in its way.
+//
+// apply() never waits for a lock. It refuses the unit, and defers the later commands of the same client in the batch.
+// The client's node then waits outside the log, or borrows the keys (core/service/router.h).
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "core/kv/command.h"
+
+namespace mneme::kv {
+
+class Store;
+
+struct Obstacle {
+  enum class Cause : uint8_t {
+    kForeign,  // the unit needs a key or a script of another shard
+    kLocked,
+  };
+
+  Cause cause = Cause::kForeign;
+  uint64_t grant = 0;  // of the lock; 0: a barrier
+
+  std::string error() const;  // the text of the reply to each command of the unit
+  static std::optional<Obstacle> of_reply(std::string_view reply);
+};
+
+// True for commands that read or replace all keys of a shard or slot. No loan can serve them.
+[[nodiscard]] bool concerns_all_keys(const CommandSpec& spec);
+
+// Whether the hash tag of a pattern of SORT decides the slot of all keys that the pattern can name.
+[[nodiscard]] bool has_fixed_slot(std::string_view pattern);
+
+// True if is_here(key) holds for all keys that the command names or computes, except those of a script.
+template <class Fn>
+bool has_all_keys(const CommandSpec& spec, Args args, Fn is_here) {
+  bool has_all = true;
+  for_each_key(spec, args, [&](std::string_view key) { has_all = has_all && is_here(key); });
+  if (spec.traits.find_lookup == nullptr || spec.traits.find_lookup(args).empty()) return has_all;
+  for (const std::string_view word : args.subspan(2))
+    has_all = has_all && (!word.contains('*') || (has_fixed_slot(word) && is_here(word)));
+  return has_all;
+}
+
+// The lock or barrier that stops the command. A command about all keys ignores the grants after `last_grant`.
+[[nodiscard]] std::optional<Obstacle> lock_before(const Store& store, const CommandSpec& spec, Args args,
+                                                  uint64_t last_grant = UINT64_MAX);
+
+}  // namespace mneme::kv

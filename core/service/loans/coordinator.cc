@@ -1,0 +1,304 @@
+#include "core/service/loans/coordinator.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/base/store_probes.h"
+#include "core/base/store_sites.h"
+#include "core/kv/errors.h"
+#include "core/replica/applier.h"
+#include "core/replica/long_requests.h"
+#include "core/service/backoff.h"
+
+namespace mneme::node {
+
+using replica::Outcome;
+using replica::Request;
+
+namespace {
+
+constexpr unsigned kNodeBitsOfAge = 16;
+
+// The named keys of a unit, each with its token of WATCH, if any.
+std::vector<kv::WantedPart> named_parts(std::span<Request* const> unit) {
+  std::map<kv::Borrowed::Name, std::string_view> tokens;
+  for (const Request* request : unit) {
+    kv::for_each_key(*request->spec, request->args(), [&](std::string_view key) {
+      std::string_view& token = tokens[{std::string(key), request->meta.database}];
+      if (request->spec->is(kv::kInternal)) token = request->words.back();
+    });
+  }
+  std::vector<kv::WantedPart> parts;
+  parts.reserve(tokens.size());
+  for (const auto& [name, token] : tokens)
+    parts.push_back({.database = name.second, .key = name.first, .token = std::string(token)});
+  return parts;
+}
+
+std::optional<std::string_view> first_key_of(std::span<Request* const> unit) {
+  std::optional<std::string_view> first;
+  for (const Request* request : unit)
+    kv::for_each_key(*request->spec, request->args(), [&](std::string_view key) { first = first.value_or(key); });
+  return first;
+}
+
+// As KeptReplies has them; empty if they are too long.
+std::string replies_to_keep(const std::vector<std::string>& replies, size_t most_bytes) {
+  std::string kept;
+  for (const std::string& reply : replies) {
+    if (kept.size() + sizeof(uint32_t) + reply.size() > most_bytes) return {};
+    Writer(kept).blob(reply);
+  }
+  return kept;
+}
+
+// Simulated loans are so short that faults and splits hardly ever meet one.
+void rarely_dawdle(Env& env, const Config& config, uint64_t cause) {
+  if (env.random.rarely(Site::kSlowLoan, cause))
+    env.clock.sleep_for(env.scheduler, env.random.draw_below(config.election_timeout / 2, Site::kSlowLoan, cause, 0));
+}
+
+}  // namespace
+
+// What stays the same over all loans of a unit.
+struct Coordinator::Unit {
+  void settle(Outcome outcome, std::string_view text) const {
+    for (Request* request : requests) request->settle(outcome, text);
+  }
+
+  std::span<Request* const> requests;
+  Instant deadline;
+  kv::Age age = 0;
+  kv::PrivateUnit runnable;
+  std::optional<std::string_view> first_key;
+  std::vector<kv::WantedPart> parts;
+  Duration longest_step;  // for which a loan keeps its locks while it waits for a lender
+  Loan::Obstacle obstacle;
+  size_t listed_bytes = 0;
+};
+
+// The loan is open while a fiber has a pointer to this object.
+struct Coordinator::OpenLoan {
+  OpenLoan(std::set<uint64_t>& all, const Loan::Context& context, const kv::LoanId& id, kv::Age age)
+      : all(all), loan(context, id, age) {
+    all.insert(id.number);
+  }
+  ~OpenLoan() { all.erase(loan.id().number); }
+  OpenLoan(const OpenLoan&) = delete;
+  OpenLoan& operator=(const OpenLoan&) = delete;
+
+  std::set<uint64_t>& all;
+  Loan loan;
+  // Both only after the commit:
+  std::map<std::string, std::string> changes;
+  std::string is_returned;  // see CommitReply
+};
+
+Coordinator::Coordinator(Env& env, const Config& config, const Identity& identity, const MapCache& map,
+                         ShardCalls& calls, replica::Storage& storage, replica::ReplyMemory& reply_memory, Lister list)
+    : env_(env),
+      config_(config),
+      identity_(identity),
+      map_(map),
+      calls_(calls),
+      storage_(storage),
+      reply_memory_(reply_memory),
+      list_(std::move(list)),
+      queues_(env, 2 * config.heartbeat_interval),
+      last_number_(env.random.draw(Site::kRequestNumbers, identity.node.value, 2)) {}
+
+size_t Coordinator::most_bytes() const {
+  return std::min<size_t>(env_.tuning.loan_bytes, storage_.read_budget.bytes / 4);
+}
+
+bool Coordinator::execute(std::span<Request* const> requests, Instant deadline) {
+  const kv::Age ticks = (news_.newest_age >> kNodeBitsOfAge) + 1;
+  news_.newest_age = ticks << kNodeBitsOfAge | identity_.node.value % (1U << kNodeBitsOfAge);
+  Unit unit{.requests = requests,
+            .deadline = deadline,
+            .age = news_.newest_age,
+            .runnable = {.cluster_version = map_.map().cluster_version(),
+                         .pick = mix(++last_number_),
+                         .budget = {env_.tuning.loan_work, storage_.read_budget.bytes, env_.tuning.loan_work}},
+            .first_key = first_key_of(requests),
+            .parts = named_parts(requests),
+            .longest_step = config_.election_timeout / 2};
+  for (const Request* request : requests) {
+    unit.runnable.commands.push_back({request->spec, request->args(), request->meta});
+    if (!request->audience.empty()) unit.runnable.audience = request->audience;
+  }
+  std::set<uint64_t> hashes;
+  for (const kv::WantedPart& part : unit.parts) hashes.insert(kv::hash_of_key(part.key));
+  KeyQueues::Place place(queues_, std::move(hashes));
+  place.wait(deadline);
+  for (Backoff backoff; scope_ != nullptr && env_.clock.now() + Backoff::kFirstPause < deadline; ++counts.restarts) {
+    const GroupId home = unit.first_key ? calls_.owner_of(*unit.first_key) : map_.map().owner_of(0);
+    const auto round = news_.rounds.find(home);
+    const kv::LoanId id{home, round != news_.rounds.end() ? round->second : 0, identity_.node, ++last_number_};
+    const Loan::Context context{env_, calls_, news_, most_bytes()};
+    const Ending ending = attempt(unit, std::make_shared<OpenLoan>(open_, context, id, unit.age));
+    if (ending == Ending::kSettled || ending == Ending::kRefused) return ending == Ending::kSettled;
+    // Without locks, so a shard that has no majority blocks no keys of others meanwhile.
+    const Loan::Obstacle obstacle = std::exchange(unit.obstacle, {});
+    if (obstacle.group && !calls_.await(obstacle.group, {{id, unit.age}}, obstacle.keys, deadline)) break;
+    if (ending == Ending::kRestartLater && !backoff.sleep(env_, deadline)) break;
+  }
+  unit.settle(Outcome::kNotDone, "its keys could not be borrowed in time");
+  return true;
+}
+
+Coordinator::Ending Coordinator::attempt(Unit& unit, const std::shared_ptr<OpenLoan>& open) {
+  Loan& loan = open->loan;
+  const auto step_deadline = [&] { return std::min(unit.deadline, env_.clock.now() + unit.longest_step); };
+  UnitScripts scripts(unit.requests, script_cache_, env_.tuning.eval_script_bytes);
+  Loan::Result gathered = loan.gather(unit.parts, scripts.wanted(), step_deadline());
+  if (gathered != Loan::Result::kGathered) return stop(unit, open, gathered);
+  auto learnt = scripts.complete(loan.borrowed().scripts, calls_, map_.map(), step_deadline());
+  if (!learnt) return stop(unit, open, Loan::Result::kBroken);
+  for (;;) {
+    kv::PrivateResult result = kv::run_privately(storage_.cache, unit.runnable, loan.borrowed());
+    storage_.tidy();
+    env_.clock.spend(Duration(result.work));
+    if (result.work > env_.tuning.turn_work) env_.scheduler.yield();
+    if (result.wanted_listing) return add_listing(unit, open, std::move(*result.wanted_listing));
+    if (result.is_over_budget) {
+      give_back(open, 0);
+      return refuse(unit, fmt::format("{} units of work or {} bytes of memory", env_.tuning.loan_work,
+                                      unit.runnable.budget.bytes));
+    }
+    if (result.wanted.empty()) return commit(unit, open, std::move(result), std::move(*learnt));
+    gathered = loan.gather(std::move(result.wanted), {}, step_deadline());
+    if (gathered != Loan::Result::kGathered) return stop(unit, open, gathered);
+  }
+}
+
+// A listing waits for all locks, so the loan ends first.
+Coordinator::Ending Coordinator::add_listing(Unit& unit, const std::shared_ptr<OpenLoan>& open, kv::ListingCall call) {
+  give_back(open, 0);
+  Request listing(call.words);
+  listing.meta.database = call.database;
+  listing.covers_all_shards = true;
+  if (listing.spec->traits.gather == kv::Gather::kCursor)
+    listing.words.insert(listing.words.end(), {"count", "4096"});  // as on one shard
+  list_(listing);
+  if (listing.outcome != Outcome::kDone) return Ending::kRestartLater;
+  unit.listed_bytes += listing.text.size();
+  if (unit.listed_bytes > most_bytes()) return refuse(unit, fmt::format("{} bytes", most_bytes()));
+  unit.runnable.listings[std::move(call)] = std::move(listing.text);
+  return Ending::kRestart;
+}
+
+Coordinator::Ending Coordinator::stop(Unit& unit, const std::shared_ptr<OpenLoan>& open, Loan::Result why) {
+  const bool gives_way = why == Loan::Result::kMustGiveWay;
+  give_back(open, gives_way ? unit.age : 0);
+  if (why == Loan::Result::kTooLarge)
+    return refuse(unit, fmt::format("{} keys or {} bytes", env_.tuning.loan_keys, most_bytes()));
+  if (why == Loan::Result::kBroken) return Ending::kRestartLater;
+  unit.obstacle = open->loan.obstacle();
+  if (gives_way)
+    env_.trace.reached(Probe::loan_gave_way);
+  else
+    unit.longest_step *= 2;  // the lender may only be slow
+  return Ending::kRestart;
+}
+
+Coordinator::Ending Coordinator::refuse(Unit& unit, std::string_view limit) {
+  std::string error;
+  protocol::put_error(error, fmt::format("{}{} for keys of several shards, and had no effect; give the keys one hash "
+                                         "tag, as in {{jobs}}:waiting and {{jobs}}:active",
+                                         kv::kOverBudget, limit));
+  unit.settle(Outcome::kDone, error);
+  return Ending::kRefused;
+}
+
+Coordinator::Ending Coordinator::commit(Unit& unit, const std::shared_ptr<OpenLoan>& open, kv::PrivateResult result,
+                                        std::vector<kv::ScriptEntry> scripts) {
+  const kv::LoanId& id = open->loan.id();
+  const kv::CommandMeta& meta = unit.requests.front()->meta;
+  size_t bytes = 0;
+  for (const auto& [key, changes] : result.changes) bytes += key.size() + changes.size();
+  if (bytes > most_bytes()) return stop(unit, open, Loan::Result::kTooLarge);
+  const std::string kept = meta.session ? replies_to_keep(result.replies, env_.tuning.kept_reply_bytes) : "";
+  std::vector<kv::LoanId> paid;
+  if (auto some = paid_.extract(id.home)) paid = std::move(some.mapped());
+  const std::string word =
+      kv::encode_word(kv::Commit{id, open->loan.repayments(result.changes), std::move(paid), std::move(scripts), kept});
+  std::vector<std::string_view> words{"mneme.run", word};
+  if (unit.first_key) words.push_back(*unit.first_key);
+  Request run(*kv::store_commands().find(words[0]), words,
+              {.session = meta.session, .sequence = meta.sequence, .ack = meta.ack});
+  rarely_dawdle(env_, config_, 2 * id.number);
+  calls_.send(id.home, {&run}, std::max(unit.deadline, env_.clock.now() + config_.election_timeout));
+
+  const bool has_effects = !result.changes.empty() || meta.session;
+  if (run.outcome == Outcome::kUnknown && has_effects) {  // the lenders will ask the home
+    unit.settle(Outcome::kUnknown, run.text);
+    return Ending::kSettled;
+  }
+  const auto reply = reply_of<kv::CommitReply>(run);
+  const bool is_answered = reply && reply->loan == id;
+  if (is_answered) news_.note_round(id.home, reply->round);
+  if (!is_answered || reply->round != id.round) {
+    give_back(open, is_answered ? unit.age : 0);
+    if (is_answered) return Ending::kRestart;
+    if (!meta.session) return Ending::kRestartLater;
+    unit.settle(Outcome::kNotDone, "the session has not admitted the command");
+    return Ending::kSettled;
+  }
+  open->is_returned = reply->is_returned;
+  open->changes = std::move(result.changes);
+  give_back(open, 0);
+  deliver(unit, result);
+  return Ending::kSettled;
+}
+
+void Coordinator::deliver(Unit& unit, kv::PrivateResult& result) {
+  env_.trace.reached(Probe::loan_committed);
+  counts.committed += unit.requests.front()->meta.flags & kv::kInTransaction ? 1 : unit.requests.size();
+  if (!unit.parts.empty()) counts.crossings.add(unit.parts.front().key, unit.parts.back().key);
+  size_t reply_bytes = 0;
+  for (size_t at = 0; Request * request : unit.requests) {
+    request->outcome = Outcome::kDone;
+    request->text = std::move(result.replies[at++]);
+    if (request->spec->is(kv::kScript) && replica::imitates_refusal(kv::Execution::kExecuted, request->text))
+      request->text.insert(1, "ERR script: ");
+    reply_memory_.keep(*request, std::exchange(reply_bytes, reply_bytes + request->text.size()));
+  }
+  Request& first = *unit.requests.front();
+  for (kv::Publication& one : result.publications)
+    first.published.push_back({std::move(one.channel), std::move(one.message), one.is_sharded});
+  kv::Cache& cache = *storage_.cache;
+  cache.events.commit_from(result.events);
+  cache.counts.add(result.lookups);
+  if (cache.script_watcher != nullptr && !result.script_calls.counts.empty())
+    cache.script_watcher->called(result.script_calls, true, unit.requests.back()->connection);
+}
+
+void Coordinator::give_back(const std::shared_ptr<OpenLoan>& open, kv::Age reserving) {
+  counts.waits += open->loan.waits();
+  scope_->spawn("loan return", [this, open, reserving] {
+    const kv::LoanId& id = open->loan.id();
+    rarely_dawdle(env_, config_, 2 * id.number + 1);
+    kv::Repayments repayments;
+    for (size_t at = 0; const kv::Repayment& one : open->loan.repayments(open->changes)) {
+      if (at >= open->is_returned.size() || open->is_returned[at] == 0) repayments.push_back(one);
+      ++at;
+    }
+    const bool is_owed = std::ranges::any_of(repayments, [](const kv::Repayment& one) { return !one.changes.empty(); });
+    const Instant deadline = env_.clock.now() + config_.election_timeout;
+    if (calls_.give_back(id, std::move(repayments), reserving, deadline) && is_owed) paid_[id.home].push_back(id);
+  });
+}
+
+void Coordinator::report_paid_debts() {
+  ShardBatches batches;
+  for (const auto& [home, loans] : std::exchange(paid_, {})) {
+    std::vector<std::string> words{"mneme.paid"};
+    for (const kv::LoanId& loan : loans) words.push_back(kv::encode_word(loan));
+    batches[home].emplace_back(words);
+  }
+  if (!batches.empty()) calls_.send(batches, env_.clock.now() + config_.election_timeout);
+}
+
+}  // namespace mneme::node

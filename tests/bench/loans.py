@@ -1,0 +1,172 @@
+"""Measures transactions over shards on three nodes: latency, rates, fairness, and pauses in failures and backups."""
+import argparse
+import binascii
+import itertools
+import json
+import os
+import pathlib
+import selectors
+import signal
+import socket
+import statistics
+import threading
+import time
+from collections.abc import Callable, Sequence
+
+from common import MNEME, Figure, Problem, Report, Workspace, ask, run
+from sharding import SLOTS, Cluster, Prober
+
+SHARDS = 16
+BULLMQ = pathlib.Path(__file__).resolve().parents[1] / "apps/bullmq_throughput.js"
+END = b"$3\r\nend\r\n"
+Request = Callable[[int], bytes]  # for the number of a client or variant
+
+
+def key_of(shard: int, name: str) -> str:
+    """Returns a key of one of 16 equal shards, counted from 0."""
+    keys = (f"{name}:{i}" for i in range(10_000))
+    return next(key for key in keys if binascii.crc_hqx(key.encode(), 0) % SLOTS * SHARDS // SLOTS == shard % SHARDS)
+
+
+def transfer(source: str, target: str) -> bytes:
+    return f"MULTI\r\nDECR {source}\r\nINCR {target}\r\nEXEC\r\n".encode()
+
+
+def latencies(ports: Sequence[int], clients: int, request: Request, seconds: float,
+              variants: int = 1) -> list[list[float]]:
+    """Each client goes round its variants of the request, one at a time. Returns the seconds of each, by client."""
+    requests = [itertools.cycle([request(variants * client + one) + b"ECHO end\r\n" for one in range(variants)])
+                for client in range(clients)]
+    taken: list[list[float]] = [[] for _ in requests]
+    streams = [socket.create_connection(("127.0.0.1", ports[client % len(ports)])) for client in range(clients)]
+    sent_at, replies = [time.monotonic()] * clients, [b""] * clients
+    with selectors.DefaultSelector() as selector:
+        for client, stream in enumerate(streams):
+            selector.register(stream, selectors.EVENT_READ, client)
+            stream.sendall(next(requests[client]))
+        end = time.monotonic() + seconds
+        while selector.get_map():
+            ready = selector.select(20)
+            if not ready:
+                raise Problem("no reply within 20 s")
+            for key, _ in ready:
+                client = key.data
+                received = streams[client].recv(65536)
+                replies[client] += received
+                if not received or b"\n-" in b"\n" + replies[client]:
+                    raise Problem(f"a request has failed: {replies[client][:200]!r}")
+                if not replies[client].endswith(END):
+                    continue
+                now = time.monotonic()
+                taken[client].append(now - sent_at[client])
+                sent_at[client], replies[client] = now, b""
+                if now < end:
+                    streams[client].sendall(next(requests[client]))
+                else:
+                    selector.unregister(streams[client])
+                    streams[client].close()
+    return taken
+
+
+def compare(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
+    def within(client: int) -> bytes:
+        return transfer(f"{{{key_of(client, 'a')}}}from{client}", f"{{{key_of(client, 'a')}}}to{client}")
+
+    def across(client: int) -> bytes:
+        return transfer(key_of(client, f"from{client}"), key_of(client + 1, f"to{client}"))
+
+    def measured(clients: int, request: Request) -> list[float]:
+        return [one for some in latencies(cluster.ports, clients, request, 2 * flags.scale, 16) for one in some]
+
+    times = [[statistics.median(measured(1, request)) * 1e6 for request in (within, across)]
+             for _ in range(flags.turns)]
+    alone, borrowed = (statistics.median(side) for side in zip(*times))
+    report.add(Figure("loans", "MULTI over two shards, latency", "x one shard", borrowed / alone, 2.5, at_most=True,
+                      details={"two us": borrowed, "one us": alone}))
+    rates = [[len(measured(50, request)) / (2 * flags.scale) for request in (within, across)]
+             for _ in range(flags.turns)]
+    alone, borrowed = (statistics.median(side) for side in zip(*rates))
+    report.add(Figure("loans", "MULTI over two shards, 50 clients", "x one shard", borrowed / alone, 0.3,
+                      details={"two/s": borrowed, "one/s": alone}))
+
+
+def fight(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
+    def request(client: int) -> bytes:
+        return transfer(key_of(client % 10, "hot"), key_of((client + 1 + client // 10) % 10, "hot"))
+
+    seconds = 5 * flags.scale
+    taken = latencies(cluster.ports, 50, request, seconds)
+    counts = [len(some) for some in taken]
+    report.add(Figure("loans", "50 clients on 10 keys, longest wait", "ms", 1000 * max(map(max, taken)), None, details={
+        "transactions/s": sum(counts) / seconds, "fewest of a client": min(counts), "most": max(counts)}))
+
+
+def backup(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
+    run([MNEME, "bench", "-p", str(cluster.ports[0]), "--clients", "50", "--pipeline", "16", "--requests", "200000",
+         "--keys", "200000", "--size", "100", "--json"], 200)
+    prober = Prober(cluster.ports, "probe")
+    pauses, gaps = [], []
+    for turn in range(flags.turns):
+        time.sleep(0.5)
+        begin = time.monotonic()
+        out, *_ = run([MNEME, "backup", os.path.join(cluster.space.path, f"backup{turn}"), "--node",
+                       f"127.0.0.1:{cluster.ports[0]}", "--json"], 100)
+        pauses.append(json.loads(out)["paused_ms"])
+        gaps.append(prober.longest_gap(begin, time.monotonic()))
+    prober.stop()
+    report.add(Figure("loans", "backup, longest wait of a write", "ms", statistics.median(gaps), 100, at_most=True,
+                      details={"all ms": "/".join(f"{gap:.0f}" for gap in gaps),
+                               "paused ms": "/".join(map(str, pauses))}))
+
+
+def death(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
+    """Kills a node that leads homes and coordinates loans, and times one read of all keys that those use."""
+    times = []
+    for turn in range(flags.turns):
+        victim, keys = turn % 3, [key_of(shard, "dying") for shard in range(SHARDS)]
+        port, other = cluster.ports[victim], cluster.ports[(victim + 1) % 3]
+
+        def load(port: int = port, keys: Sequence[str] = keys) -> None:
+            try:
+                latencies([port], SHARDS // 2, lambda client: transfer(*keys[2 * client:2 * client + 2]), 30)
+            except (Problem, OSError):
+                pass  # the node is dead
+
+        loader = threading.Thread(target=load, daemon=True)
+        loader.start()
+        time.sleep(1)
+        node = cluster.nodes[victim]
+        cluster.space.servers.remove(node)
+        begin = time.monotonic()
+        node.send_signal(signal.SIGKILL)
+        node.wait()
+        while not ask(other, "EXISTS", *keys).startswith(":"):
+            if time.monotonic() > begin + 30:
+                raise Problem("keys are still locked 30 s after a node was killed")
+        times.append(time.monotonic() - begin)
+        loader.join(30)
+        cluster.nodes[victim] = cluster.start(victim)
+        cluster.space.wait_until("three nodes", lambda: all(n["answers"] for n in cluster.status().get("nodes", [{
+            "answers": False}])))
+        time.sleep(2)
+        cluster.operate("rebalance")
+    report.add(Figure("loans", "node killed to all keys free", "s", statistics.median(times), 2.0, at_most=True,
+                      details={"all s": "/".join(f"{one:.2f}" for one in sorted(times))}))
+
+
+def bullmq(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
+    out, *_ = run(["node", str(BULLMQ), str(cluster.ports[0]), str(int(2000 * flags.scale))], 300)
+    report.add(Figure("loans", "BullMQ on 16 shards", "jobs/s", float(out), 300))
+
+
+def measure(report: Report, flags: argparse.Namespace) -> None:
+    for part in (compare, fight, backup, death, bullmq):
+        if flags.only not in part.__name__:
+            continue
+        try:
+            with Workspace() as space:
+                cluster = Cluster(space, SHARDS)
+                cluster.operate("rebalance")
+                part(report, flags, cluster)
+        except Problem as problem:
+            report.skip(part.__name__, str(problem))

@@ -1,0 +1,85 @@
+// Tests who gets a key next (core/kv/loans/locks.h), and the rounds of a home (state.h).
+#include <array>
+
+#include "core/base/hash.h"
+#include "core/kv/loans/state.h"
+#include "tests/test.h"
+
+using namespace mneme;
+using namespace mneme::kv;
+
+namespace {
+
+constexpr Age kOld = 10;
+constexpr Age kMiddle = 20;
+constexpr Age kYoung = 30;
+constexpr std::array<std::string_view, 1> kOnlyFoo{"foo"};
+constexpr std::array<std::string_view, 2> kFooAndBar{"foo", "bar"};
+
+LoanId loan_of(Age age) { return {GroupId(2), 0, NodeId(1), age}; }
+
+LendVerdict lend_to(Locks& locks, Age age, Locks::Keys keys, int64_t now_ms = 0) {
+  return locks.lend(loan_of(age), age, keys, now_ms);
+}
+
+}  // namespace
+
+TEST_CASE("a loan waits only for a younger one, and locks all of its keys or none", "[loans]") {
+  Locks locks;
+  REQUIRE(lend_to(locks, kMiddle, kOnlyFoo) == LendVerdict::kTake);
+  CHECK(lend_to(locks, kYoung, kFooAndBar) == LendVerdict::kGiveWay);
+  CHECK(lend_to(locks, kOld, kFooAndBar) == LendVerdict::kWait);
+  CHECK(locks.find("bar") == nullptr);
+  const uint64_t grant = locks.find("foo")->grant;
+  CHECK(lend_to(locks, kMiddle, kOnlyFoo) == LendVerdict::kTake);
+  CHECK(locks.find("foo")->grant == grant);
+}
+
+TEST_CASE("a freed key is kept for the oldest waiter, but not for ever", "[loans]") {
+  constexpr int64_t kFreedMs = 500;
+  Locks locks;
+  REQUIRE(lend_to(locks, kMiddle, kOnlyFoo) == LendVerdict::kTake);
+  REQUIRE(lend_to(locks, kOld, kOnlyFoo) == LendVerdict::kWait);
+  locks.unlock("foo", kFreedMs);
+  const int64_t end_ms = kFreedMs + Locks::kReservedMs;
+  CHECK(locks.judge(loan_of(kYoung), kYoung, kOnlyFoo, end_ms - 1) == LendVerdict::kGiveWay);
+  CHECK(locks.judge(loan_of(kOld), kOld, kOnlyFoo, end_ms - 1) == LendVerdict::kTake);
+  CHECK(locks.judge(loan_of(kYoung), kYoung, kOnlyFoo, end_ms) == LendVerdict::kTake);
+  locks.expire(end_ms);
+  CHECK(locks.is_idle());
+}
+
+TEST_CASE("a barrier ends by itself, and a lock never does", "[loans]") {
+  Locks locks;
+  REQUIRE(lend_to(locks, kYoung, kOnlyFoo) == LendVerdict::kTake);
+  CHECK(locks.raise_barrier(7, {100, true}) == 100);
+  CHECK(locks.raise_barrier(7, {200, true}) == 100);
+  CHECK(locks.stops_writes(99));
+  CHECK(lend_to(locks, kOld, std::span(kFooAndBar).last(1), 99) == LendVerdict::kGiveWay);
+  locks.expire(1'000'000'000);
+  CHECK(locks.lift_barrier(7) == 0);
+  CHECK(locks.find("foo") != nullptr);
+}
+
+TEST_CASE("locks follow their keys in a split, and no grant is given twice", "[loans]") {
+  Locks parent;
+  Locks child;
+  REQUIRE(lend_to(parent, kOld, kFooAndBar) == LendVerdict::kTake);
+  parent.split(slot_of("foo"), child);
+  CHECK(parent.find("foo") == nullptr);
+  CHECK(parent.find("bar") != nullptr);
+  REQUIRE(child.all().size() == 1);
+  const uint64_t grant = child.find("foo")->grant;
+  child.unlock("foo", 0);
+  REQUIRE(lend_to(child, kOld, kOnlyFoo) == LendVerdict::kTake);
+  CHECK(child.find("foo")->grant > grant);
+}
+
+TEST_CASE("asking about a loan without a debt ends its round, once", "[loans]") {
+  LoanState home;
+  home.add_debt(loan_of(kOld), "changes");
+  CHECK(home.resolve(loan_of(kOld)));
+  CHECK(home.round() == 0);
+  for (int times = 0; times < 2; ++times) CHECK_FALSE(home.resolve(loan_of(kYoung)));
+  CHECK(home.round() == 1);
+}
