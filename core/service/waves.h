@@ -19,7 +19,7 @@ using Requests = std::span<replica::Request* const>;
 struct Wave {
   enum class Way : uint8_t {
     kBatches,      // one for each group
-    kLoan,         // one unit with keys of several shards
+    kLoan,         // a unit with keys of several shards, or successive commands that share its loan
     kSteadyReads,  // see steady_read.h
   };
 
