@@ -165,15 +165,15 @@ void change_barrier(Args args, RunningUnit& unit, std::string& out) {
 }  // namespace
 
 std::span<const CommandSpec> loan_commands() {
-  constexpr uint64_t kStep = kInternal | kLoanStep | kNoMulti | kNoScript | kVersion4;
+  constexpr uint64_t kStep = kInternal | kLoanStep | kNoScript | kVersion4;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.await", -2, kStep | kRead, 2, -1, 1, "mneme", "0.2.0", "Waits until keys are no longer locked", await_keys},
-    {"mneme.barrier", 2, kStep | kWrite, 0, 0, 0, "mneme", "0.2.0", "Stops loans for a while, or admits them again", change_barrier},
-    {"mneme.fetch", 2, kStep | kRead | kLongReply, 0, 0, 0, "mneme", "0.2.0", "Returns parts of lent keys", fetch_parts},
-    {"mneme.paid", -2, kStep | kWrite, 0, 0, 0, "mneme", "0.2.0", "Drops debts that are paid", forget_debts},
+    {"mneme.barrier", 2, kStep | kWrite | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Stops loans for a while, or admits them again", change_barrier},
+    {"mneme.fetch", 2, kStep | kRead | kLongReply | kReturnsAnyValue | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Returns parts of lent keys", fetch_parts},
+    {"mneme.paid", -2, kStep | kWrite | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Drops debts that are paid", forget_debts},
     {"mneme.lend", -2, kStep | kWrite, 2, -1, 1, "mneme", "0.2.0", "Locks keys for a loan", lend_keys},
-    {"mneme.resolve", 2, kStep | kWrite, 0, 0, 0, "mneme", "0.2.0", "Ends a loan unless it has committed", resolve_loan},
+    {"mneme.resolve", 2, kStep | kWrite | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Ends a loan unless it has committed", resolve_loan},
     {"mneme.return", 3, kStep | kWrite | kLongArgument, 2, 2, 1, "mneme", "0.2.0", "Changes and unlocks lent keys", return_keys},
     {"mneme.run", -2, kStep | kWrite | kLongArgument, 2, 2, 1, "mneme", "0.2.0", "Commits a loan", commit_loan},
   };
