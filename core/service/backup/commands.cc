@@ -7,7 +7,7 @@
 //   MNEME.BACKUP PIN group index       the manifest of a checkpoint that covers the index; null: there is none yet
 //   MNEME.BACKUP READ file offset n    n bytes of a file of that manifest; `file` is its place there, from 0
 //   MNEME.BACKUP PAUSE ms              stops the writes of all shards for at most so long, and waits for all loans
-//   MNEME.BACKUP RESUME                ends this connection's pause; an error unless it has lasted until now
+//   MNEME.BACKUP RESUME                ends this connection's pause; an error if it has already ended
 //
 // A connection pins one checkpoint: its files stay on disk until the next PIN, the end of the connection, or
 // Tuning::backup_pin without a READ. TRYAGAIN means that another replica, or this one later, may succeed.
