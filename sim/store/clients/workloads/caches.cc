@@ -7,6 +7,7 @@
 
 #include <map>
 
+#include "core/base/store_probes.h"
 #include "sim/store/clients/workloads/workload.h"
 
 namespace mneme::sim {
