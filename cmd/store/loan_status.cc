@@ -7,6 +7,7 @@
 
 #include "cmd/common/common.h"
 #include "core/base/printable.h"
+#include "core/shard/slot_rules.h"
 
 namespace mneme::cmd {
 
@@ -20,6 +21,14 @@ std::map<uint64_t, Json> locks_by_shard(const Survey& all) {
     if (const Json* leader = all.leader_of(shard["group"]); leader != nullptr && leader->contains("locks"))
       locks[shard["group"]] = (*leader)["locks"];
   return locks;
+}
+
+// "bull:mail:" gives "bull:*:", which also serves the other queues. Null: no rule can name this prefix.
+Json rule_for(std::string_view prefix) {
+  const size_t colon = prefix.substr(0, prefix.size() - 1).rfind(':');
+  const std::string rule =
+      colon == std::string_view::npos ? std::string(prefix) : fmt::format("{}:*:", prefix.substr(0, colon));
+  return !rule.contains(',') && shard::SlotRules::parse(rule) ? Json(rule) : Json();
 }
 
 }  // namespace
@@ -44,7 +53,8 @@ Json loans_of(const Survey& all) {
   std::ranges::stable_sort(ranked, std::greater(), [](const auto& one) { return one.second; });
   ranked.resize(std::min(ranked.size(), kShownPrefixes));
   out["prefixes"] = Json::array();
-  for (const auto& [prefix, loans] : ranked) out["prefixes"].push_back({{"prefix", prefix}, {"loans", loans}});
+  for (const auto& [prefix, loans] : ranked)
+    out["prefixes"].push_back({{"prefix", prefix}, {"loans", loans}, {"rule", rule_for(prefix)}});
   return out;
 }
 
@@ -56,9 +66,11 @@ std::string loans_text(const Json& loans) {
                   number("committed"), number("waits"), number("refused"), number("locked_keys"));
   if (loans["locked_keys"] != 0) text += fmt::format(", the oldest for {} ms", number("oldest_lock_ms"));
   for (const Json& one : loans["prefixes"]) {
-    const std::string prefix = printable(one["prefix"].get<std::string>());
-    text += fmt::format("\n  {} had the prefix {}; as {{{}}}: its keys would share a shard",
-                        grouped(one["loans"].get<uint64_t>()), prefix, prefix.substr(0, prefix.size() - 1));
+    text += fmt::format("\n  {} had the prefix {}", grouped(one["loans"].get<uint64_t>()),
+                        printable(one["prefix"].get<std::string>()));
+    if (!one["rule"].is_null())
+      text +=
+          fmt::format(" and would be faster in a cluster founded with --together '{}'", one["rule"].get<std::string>());
   }
   return text;
 }

@@ -165,6 +165,8 @@ Result<void> check_combinations(const NodeFlags& flags, const node::Config& conf
     if (flags.id) return impossible("the cluster assigns the id of a node that joins; leave out --id");
     if (flags.shards || flags.copies)
       return impossible("--shards and --copies apply only when a cluster is founded; leave them out with --join");
+    if (!flags.together.empty())
+      return impossible("a node that joins gets the placement rules from its cluster; leave out --together");
   }
   if (!config.rack.empty() && !only_joins)
     return impossible("--rack works only with --join; the founding nodes of a cluster have no rack");
@@ -193,6 +195,15 @@ Result<void> check_access(const NodeFlags& flags, const node::Config& config, co
                   env::to_string(address)));
 }
 
+Result<shard::SlotRules> placement_rules(const NodeFlags& flags) {
+  auto rules = shard::SlotRules::parse(fmt::to_string(fmt::join(split_list(flags.together), ",")));
+  if (!rules) return impossible(fmt::format("--together: {}", rules.error().message));
+  if (!rules->empty() && flags.config.cluster_version < shard::SlotRules::kClusterVersion)
+    return impossible(fmt::format("--together needs cluster version {}; leave out --cluster-version",
+                                  shard::SlotRules::kClusterVersion));
+  return rules;
+}
+
 // Makes the configuration from the flags. complete() adds later what depends on the data directory. All errors are
 // usage errors.
 Result<node::Config> make_config(const NodeFlags& flags) {
@@ -214,6 +225,7 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   config.shards = flags.shards                                        ? flags.shards
                   : config.cluster.empty() && config.founders.empty() ? 1
                                                                       : kShardsOfCluster;
+  config.together = TRY(placement_rules(flags));
   config.wants_one_shard = flags.shards == 1;
   if (flags.copies) config.replication_factor = flags.copies;
   config.max_memory_bytes = TRY(memory_limit(flags.max_memory));

@@ -50,7 +50,8 @@ Result<void> ShardReader::visit_fields(const SavedKey& collection,
   if (!kv::is_timed(collection.value.kind)) return visit_stored_fields(collection, visitor);
   std::optional<kv::ValueReader> large;
   if (kv::is_large(collection.value.kind))
-    large.emplace(saved_.manifest.summary.spaces[collection.database], slot_of(collection.name), collection.value);
+    large.emplace(saved_.manifest.summary.spaces[collection.database],
+                  saved_.manifest.summary.shard.rules.slot_of(collection.name), collection.value);
   const kv::Deadlines packed(large ? "" : kv::PackedHash::of(collection.value).deadlines, {}, nullptr);
   return visit_stored_fields(collection, [&](kv::FieldView field) -> Result<void> {
     const Result<int64_t> deadline_ms = large ? large->find_deadline(layers_, field.name) : packed.find(field.name);
@@ -73,9 +74,8 @@ Result<void> ShardReader::visit_stored_fields(const SavedKey& collection,
   storage::Pace pace;
   Result<void> visited;
   Result<void> read =
-      kv::ValueReader(space, slot_of(collection.name), collection.value).visit(layers_, pace, [&](kv::FieldView field) {
-        return visited = visitor(field);
-      });
+      kv::ValueReader(space, saved_.manifest.summary.shard.rules.slot_of(collection.name), collection.value)
+          .visit(layers_, pace, [&](kv::FieldView field) { return visited = visitor(field); });
   if (visited && !read && read.error().code == ErrorCode::kInvalid) return damaged(read.error().message);
   return read;
 }

@@ -99,7 +99,7 @@ Answer Client::call(std::span<const std::string_view> args, const CallOptions& o
             .deadline = options.deadline.value_or(env_.clock.now() + options_.timeout),
             .tag = options.tag};
   protocol::put_command(call.bytes, args);
-  if (spec) call.slot = kv::slot_of_command(*spec, args);
+  if (spec) call.slot = kv::slot_of_command(*spec, args, {});  // any node forwards the keys of placement rules
   call.wants_number = options_.sessions && spec && spec->is(kv::kWrite);
   if (spec && spec->is(kv::kRead))
     call.repeatable = Repeatable::kRead;

@@ -10,6 +10,7 @@
 #include "core/base/limits.h"
 #include "core/base/time.h"
 #include "core/env/network.h"
+#include "core/shard/slot_rules.h"
 
 namespace mneme::replica {
 class Observer;
@@ -71,7 +72,7 @@ struct ProcessUsage {
 // Version 2 has the commands with kv::kVersion2, databases other than 0, and the frames from kForwardInTerm on.
 // Version 3 has the commands with kv::kVersion3, and users.
 // Version 4 has batches of format 3, whose units have a budget (core/kv/meter.h); paged values; staging; the
-// commands with kv::kVersion4, and the replies of Valkey 9.1.
+// commands with kv::kVersion4; loans and placement rules; and the replies of Valkey 9.1.
 inline constexpr uint32_t kClusterVersion = 4;
 
 struct Config {
@@ -84,6 +85,7 @@ struct Config {
   uint32_t shards = 1;              // of a cluster that is founded
   bool wants_one_shard = false;     // the operator has chosen that, so a cluster with more is worth a warning
   uint32_t replication_factor = 3;  // of each shard, if the cluster has that many nodes
+  shard::SlotRules together;        // of a cluster that is founded
   // To join a running cluster: the addresses of some of its nodes, tried in turn. `id` and `cluster` mean nothing then.
   std::vector<env::Address> join;
   // In place of `id` and `cluster`: the node finds out whether to found or to join (core/node/discovery.h). The same

@@ -4,6 +4,7 @@
 
 #include "core/base/hash.h"
 #include "core/base/limits.h"
+#include "core/cluster/config.h"
 
 namespace mneme::node {
 
@@ -28,15 +29,16 @@ Incarnation Identity::incarnation_of(NodeId id) const {
   return Incarnation();
 }
 
-ClusterId cluster_id_of(const std::vector<std::pair<NodeId, Incarnation>>& members, uint32_t shards, uint32_t copies) {
+ClusterId cluster_id_of(const std::vector<std::pair<NodeId, Incarnation>>& members, const Config& config) {
   Bytes bytes;
   Writer writer(bytes);
-  writer.u32(shards);
-  writer.u32(copies);
+  writer.u32(config.shards);
+  writer.u32(config.replication_factor);
   for (auto& [node, incarnation] : members) {
     writer.id(node);
     writer.id(incarnation);
   }
+  writer.raw(config.together.text());
   uint64_t hash = xxh3(ByteView(bytes));
   return ClusterId(hash == 0 ? 1 : hash);
 }

@@ -2,9 +2,10 @@
 //
 // A data directory gets a random incarnation when it is created. To found a cluster, every node in the list first
 // learns the incarnations of all others, from them or from a member. The cluster id is the hash of all (node id,
-// incarnation) pairs, the number of shards and the replication factor. From then on a node accepts only nodes with the
-// known incarnations. If a node's disk is wiped and the node starts again with the same flags, it has another
-// incarnation. The members refuse it, so it never votes, and the cluster cannot lose acknowledged writes through it.
+// incarnation) pairs, the number of shards, the replication factor and the placement rules. From then on a node accepts
+// only nodes with the known incarnations. If a node's disk is wiped and the node starts again with the same flags, it
+// has another incarnation. The members refuse it, so it never votes, and the cluster cannot lose acknowledged writes
+// through it.
 //
 // File `identity`, always replaced as a whole, and then its second copy `identity-copy`. Version 1, little-endian:
 //
@@ -44,9 +45,10 @@ struct Identity {
   Incarnation incarnation_of(NodeId id) const;
 };
 
-// The id of the cluster whose founders are `members`. `shards`: the number of shards; `copies`: the replication factor.
-[[nodiscard]] ClusterId cluster_id_of(const std::vector<std::pair<NodeId, Incarnation>>& members, uint32_t shards,
-                                      uint32_t copies);
+struct Config;
+
+// The id of the cluster that `members` found with this configuration.
+[[nodiscard]] ClusterId cluster_id_of(const std::vector<std::pair<NodeId, Incarnation>>& members, const Config& config);
 
 [[nodiscard]] Bytes encode(const Identity& identity);
 // kCorrupt: damaged. kUnsupported: written by a newer release.

@@ -195,10 +195,10 @@ uint32_t needed_version(const CommandSpec& spec, Args args) {
   return spec.traits.find_version == nullptr ? of_command : std::max(of_command, spec.traits.find_version(args));
 }
 
-uint16_t slot_of_command(const CommandSpec& spec, Args args) {
+uint16_t slot_of_command(const CommandSpec& spec, Args args, const shard::SlotRules& rules) {
   uint16_t slot = kNoSlot;
   for_each_key(spec, args, [&](std::string_view key) {
-    if (slot == kNoSlot) slot = slot_of(key);
+    if (slot == kNoSlot) slot = rules.slot_of(key);
   });
   return slot;
 }
@@ -209,12 +209,12 @@ uint16_t named_slot(const CommandSpec& spec, Args args) {
   return slot && *slot >= 0 && *slot < kSlots ? static_cast<uint16_t>(*slot) : uint16_t{0};
 }
 
-void SlotUse::add(const CommandSpec& spec, Args args) {
+void SlotUse::add(const CommandSpec& spec, Args args, const shard::SlotRules& rules) {
   if (spec.is(kAllKeys) || spec.traits.gather == Gather::kCursor) several_ = true;
   if (const uint16_t named = named_slot(spec, args); named != kNoSlot) add_slot(named);
   for_each_key(spec, args, [&](std::string_view key) {
     if (several_ && first_key_ != kNoSlot) return;
-    const uint16_t slot = slot_of(key);
+    const uint16_t slot = rules.slot_of(key);
     if (first_key_ == kNoSlot) first_key_ = slot;
     add_slot(slot);
   });

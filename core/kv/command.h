@@ -32,6 +32,7 @@
 #include "core/kv/acl/needs.h"
 #include "core/kv/text.h"
 #include "core/protocol/size_errors.h"
+#include "core/shard/slot_rules.h"
 
 // Defined in core/service. The store only passes pointers to functions that have them as parameters.
 namespace mneme::node {
@@ -275,7 +276,7 @@ void for_each_key(const CommandSpec& spec, Args args, Fn fn) {
 
 // The slot of a command's first key; kNoSlot if it has no keys.
 inline constexpr uint16_t kNoSlot = 0xffff;
-[[nodiscard]] uint16_t slot_of_command(const CommandSpec& spec, Args args);
+[[nodiscard]] uint16_t slot_of_command(const CommandSpec& spec, Args args, const shard::SlotRules& rules);
 
 // The slot argument of a command with kNamesSlot; kNoSlot for other commands. An invalid slot counts as 0, because
 // every shard answers it with the same error.
@@ -287,7 +288,7 @@ inline constexpr uint16_t kNoSlot = 0xffff;
 // with a session is executed only by a shard that has all slots.
 class SlotUse {
  public:
-  void add(const CommandSpec& spec, Args args);
+  void add(const CommandSpec& spec, Args args, const shard::SlotRules& rules);
   // Slot of the first key; kNoSlot without keys. A session stores the unit's replies under this slot.
   uint16_t first_key() const { return first_key_; }
   // Slot by which the unit is routed; kNoSlot if it names neither a key nor a slot.

@@ -30,7 +30,7 @@ bool EntryBudget::names_cached_values(std::string_view payload, const Table& tab
     const CommandSpec* spec = store_commands().check(args, ignored, Sender::kNode);
     if (spec == nullptr) continue;
     for_each_key(*spec, args, [&](std::string_view name) {
-      const HashedKey key(name, table.contents.keys.spaces[meta.database]);
+      const HashedKey key(name, table.contents.keys.spaces[meta.database], table.slot_rules);
       const Record* record = table.contents.keys.record_of(key);
       const bool may_have_gaps = record != nullptr && record->fields() != nullptr && record->fields()->may_have_gaps;
       if (!may_have_gaps && table.residency.has(key, Need::kElements)) return;

@@ -65,9 +65,10 @@ Result<SplitRequest> SplitRequest::decode(std::string_view bytes) {
   return request;
 }
 
-std::vector<std::string> begin_command(Epoch epoch, const shard::SlotSet& slots) {
+std::vector<std::string> begin_command(Epoch epoch, const shard::SlotSet& slots, const shard::SlotRules& rules) {
   std::vector<std::string> words = {"mneme.begin", encode_number(epoch.value), {}};
   slots.encode(words.back());
+  if (!rules.empty()) words.emplace_back(rules.text());
   return words;
 }
 

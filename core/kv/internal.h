@@ -1,7 +1,7 @@
 // Internal commands, which only nodes may send to a group's state machine: their arguments, encodings and replies.
 //
 //   mneme.begin epoch slots   Makes the group a shard with these slots. Fails if the group is a shard already or holds
-//                             data.
+//                             data. A further word has the placement rules, if there are any.
 //   mneme.raise epoch         Raises the shard's epoch by one if the shard is at `epoch`. An operation that requires
 //                             `epoch` can then never be carried out.
 //   mneme.divide request      Splits the shard: moves some of its slots and their keys to a new one (SplitRequest).
@@ -53,7 +53,7 @@ struct SplitRequest {
 };
 
 // The arguments of mneme.begin, raise, alter, divide, touch and open, including the name.
-std::vector<std::string> begin_command(Epoch epoch, const shard::SlotSet& slots);
+std::vector<std::string> begin_command(Epoch epoch, const shard::SlotSet& slots, const shard::SlotRules& rules = {});
 std::vector<std::string> raise_command(Epoch epoch);
 std::vector<std::string> map_command(const shard::Command& command);
 // The encoded command of mneme.alter; nothing if `args` is another command.

@@ -28,10 +28,10 @@ bool Prefetcher::add(const Table& table, Args args, uint8_t database) {
   const Space space = table.contents.keys.spaces[database];
   std::string ignored;
   if (args.size() <= kMostWordsOfShortCommand && !equals_ignoring_case(args[0], "evalsha"))
-    add_key(table, HashedKey(args[1], space));
+    add_key(table, HashedKey(args[1], space, table.slot_rules));
   else if (const CommandSpec* spec = store_commands().check(args, ignored, Sender::kNode))
     for_each_key(*spec, args, [&](std::string_view key) {
-      if (keys_.size() < 4 * table.tuning->prefetched_keys) add_key(table, HashedKey(key, space));
+      if (keys_.size() < 4 * table.tuning->prefetched_keys) add_key(table, HashedKey(key, space, table.slot_rules));
     });
   return keys_.size() < table.tuning->prefetched_keys;
 }

@@ -7,14 +7,16 @@
 #include <string>
 
 #include "core/base/ids.h"
+#include "core/shard/slot_rules.h"
 #include "core/shard/slot_set.h"
 
 namespace mneme::kv {
 
 struct ShardState {
-  Epoch epoch;           // 0: the group is not a shard yet
-  Epoch slots_epoch;     // epoch at which the slots last changed; at most `epoch`
-  shard::SlotSet slots;  // empty before the shard has begun, and always in the meta group
+  Epoch epoch;             // 0: the group is not a shard yet
+  Epoch slots_epoch;       // epoch at which the slots last changed; at most `epoch`
+  shard::SlotSet slots;    // empty before the shard has begun, and always in the meta group
+  shard::SlotRules rules;  // of the cluster; none before the shard has begun
 
   bool operator==(const ShardState&) const = default;
 

@@ -12,6 +12,7 @@
 
 #include "core/base/hash.h"
 #include "core/base/limits.h"
+#include "core/shard/slot_rules.h"
 #include "core/shard/slot_set.h"
 
 namespace mneme::kv {
@@ -31,6 +32,7 @@ struct Spaces : std::array<Space, limits::kDatabases> {
 struct Ownership {
   shard::SlotSet slots = shard::SlotSet::all();
   Spaces spaces;
+  shard::SlotRules rules;
   std::vector<uint64_t> moved;  // sorted: the Generations that belong to the shard, whatever their home is
 
   bool is_everything() const { return slots.size() == kSlots && std::ranges::max(spaces) < limits::kDatabases; }

@@ -91,12 +91,14 @@ StateMachine::StateMachine(std::shared_ptr<Cache> cache, ShardState shard)
 
 void StateMachine::set_shard(ShardState shard) {
   shard_ = std::move(shard);
+  table_.slot_rules = shard_.rules;
   all_slots_ = shard_.slots.size() == kSlots;
   std::string bytes;
   Writer out(bytes);
   out.id(shard_.epoch);
   out.id(shard_.slots_epoch);
   shard_.slots.encode(bytes);
+  bytes += shard_.rules.text();
   shard_digest_ = shard_.begun() ? xxh3(bytes, kShardSeed) : 0;
 }
 
@@ -263,7 +265,7 @@ std::shared_ptr<Demand> StateMachine::look_ahead(std::string_view payload) const
     if (spec == nullptr) continue;
     const Space space = table_.contents.keys.spaces[command.meta.database];
     for_each_key(*spec, command.args, [&](std::string_view key) {
-      if (!table_.residency.has(HashedKey(key, space), Need::kHead))
+      if (!table_.residency.has(HashedKey(key, space, table_.slot_rules), Need::kHead))
         demand_in(demand).want(Miss{std::string(key), Need::kHead, space});
     });
   }
@@ -286,7 +288,7 @@ bool StateMachine::is_stale(BatchReader reader) {
 bool StateMachine::serves(const CommandSpec& spec, Args args) const {
   if (all_slots_ || needs_no_shard(spec)) return true;
   bool served = shard_.begun();
-  for_each_key(spec, args, [&](std::string_view key) { served = served && shard_.slots.contains(slot_of(key)); });
+  for_each_key(spec, args, [&](std::string_view key) { served = served && table_.serves(key); });
   return served;
 }
 
@@ -382,7 +384,7 @@ void StateMachine::visit_unit(BatchReader reader, Fn fn) const {
 SlotUse StateMachine::slots_of_unit(BatchReader reader) const {
   SlotUse slots;
   visit_unit(reader, [&](const CommandSpec* spec, Args args) {
-    if (spec != nullptr) slots.add(*spec, args);
+    if (spec != nullptr) slots.add(*spec, args, shard_.rules);
   });
   return slots;
 }

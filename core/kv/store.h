@@ -113,7 +113,7 @@ class Store : public UnitContext {
   virtual bool has_changed(std::string_view key, LogIndex index, bool existed) = 0;
 
   // For commands that compute the names of keys: they must not use a key of another shard.
-  bool serves(std::string_view key) const { return is_private || shard->slots.contains(slot_of(key)); }
+  bool serves(std::string_view key) const { return is_private || shard->slots.contains(slot_rules.slot_of(key)); }
 
   // Keyspace notifications, after the write. `name` has static storage. The store itself adds `new` and `expired`.
   void notify(EventClass type, std::string_view name, std::string_view key) { notify(type, name, key, database); }

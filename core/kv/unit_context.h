@@ -10,12 +10,14 @@
 #include "core/kv/meter.h"
 #include "core/kv/recent_changes.h"
 #include "core/kv/work.h"
+#include "core/shard/slot_rules.h"
 
 namespace mneme::kv {
 
 struct UnitContext {
   EntryClock clock;  // commands only read it
   Meter meter;
+  shard::SlotRules slot_rules;   // of the shard
   EventQueue* events = nullptr;  // null: nobody wants the events of this entry
   RecentChanges recent_changes;
   // Of the entry that is applied: a collection of this many bytes may not grow. 0: no limit.

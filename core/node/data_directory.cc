@@ -101,7 +101,10 @@ Result<void> check_cluster_version(const Config& config, const shard::Map& map) 
 
 shard::FoundCluster founding_command(const Config& config, const Identity& identity) {
   shard::FoundCluster command{
-      .cluster = identity.cluster, .cluster_version = kFoundingVersion, .shards = config.shards};
+      .cluster = identity.cluster,
+      .cluster_version = config.together.empty() ? kFoundingVersion : shard::SlotRules::kClusterVersion,
+      .shards = config.shards,
+      .rules = config.together};
   for (auto& [node, incarnation] : identity.members) {
     std::string address = configured_address(config, node);
     for (const Member& member : config.cluster)
@@ -111,6 +114,20 @@ shard::FoundCluster founding_command(const Config& config, const Identity& ident
   }
   command.replication_factor = std::min(config.replication_factor, static_cast<uint32_t>(command.nodes.size()));
   return command;
+}
+
+void warn_of_late_options(Env& env, const Config& config, const shard::Map& map) {
+  const size_t data_shards = map.shards().size() - 1;
+  if (config.wants_one_shard && data_shards > 1)
+    env::log(env.trace, env::Level::kWarn, "node",
+             "--shards 1 has no effect: the cluster has {} shards, which never merge; for one shard, start a new "
+             "cluster with empty directories",
+             data_shards);
+  if (!config.together.empty() && config.together != map.rules())
+    env::log(env.trace, env::Level::kWarn, "node",
+             "--together has no effect: the cluster was founded with {}; for other rules, restore a backup into a new "
+             "cluster",
+             map.rules().empty() ? "no rules" : map.rules().text());
 }
 
 Result<void> load_map(Env& env, const Config& config, const Identity& identity, MapCache& map) {
@@ -123,13 +140,12 @@ Result<void> load_map(Env& env, const Config& config, const Identity& identity, 
   env::log(env.trace, env::Level::kWarn, "node", "{}", loaded.error().message);
   const bool has_founding_options =
       (names_founders(config, identity) || (config.cluster.empty() && identity.members.size() == 1)) &&
-      !identity.members.empty() &&
-      identity.cluster == cluster_id_of(identity.members, config.shards, config.replication_factor);
+      !identity.members.empty() && identity.cluster == cluster_id_of(identity.members, config);
   if (!has_founding_options && !other_addresses(config, identity.node).empty()) return {};
   if (!has_founding_options)
     return fail(ErrorCode::kCorrupt,
                 fmt::format("{}; to restore the file map, start the node with its --listen and with --join, "
-                            "or with the --cluster, --shards and --copies of its first start",
+                            "or with the --cluster, --together, --shards and --copies of its first start",
                             loaded.error().message));
   auto first = std::make_shared<shard::Map>();
   TRY(first->apply(founding_command(config, identity)));

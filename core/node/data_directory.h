@@ -27,5 +27,7 @@ Result<void> check_cluster_version(const Config& config, const shard::Map& map);
 
 // The command that founds the shard map. Every founder makes the same one, without asking the others.
 shard::FoundCluster founding_command(const Config& config, const Identity& identity);
+// Logs the options of founders that the existing cluster does not follow.
+void warn_of_late_options(Env& env, const Config& config, const shard::Map& map);
 
 }  // namespace mneme::node

@@ -68,16 +68,17 @@ Result<void> Discovery::enter_through(const env::Address& member, ClusterId clus
   Founders founders;
   for (const auto& [id, node] : map.nodes())
     if (id.value <= config_.founders.size()) founders.emplace_back(id, node.incarnation);
-  if (cluster != cluster_id_of(founders, config_.shards, config_.replication_factor))
-    return fail(ErrorCode::kRefused, fmt::format("cluster {:016x} was founded with other --founders, --shards or "
-                                                 "--copies: give all nodes the same",
-                                                 cluster.value));
+  if (cluster != cluster_id_of(founders, config_))
+    return fail(ErrorCode::kRefused,
+                fmt::format("cluster {:016x} was founded with other --founders, --together, --shards or "
+                            "--copies: give all nodes the same",
+                            cluster.value));
   return found(self, std::move(founders));
 }
 
 Result<void> Discovery::found(NodeId self, Founders founders) {
   identity_.node = self;
-  identity_.cluster = cluster_id_of(founders, config_.shards, config_.replication_factor);
+  identity_.cluster = cluster_id_of(founders, config_);
   identity_.members = std::move(founders);
   auto map = std::make_shared<shard::Map>();
   if (auto made = map->apply(founding_command(config_, identity_)); !made)

@@ -218,6 +218,7 @@ Result<void> inspect_manifest(env::File& file, const InspectedLine& line) {
   line(fmt::format("index {}, term {}, log time {} ms, digest {:016x}", summary.index.value, summary.term.value,
                    summary.log_time_ms, summary.digest));
   line(fmt::format("shard of {} slots, epoch {}", summary.shard.slots.size(), summary.shard.epoch.value));
+  if (!summary.shard.rules.empty()) line(fmt::format("placement rules {}", summary.shard.rules.text()));
   line(fmt::format("{} keys, {} sessions", summary.keys, summary.sessions) +
        (summary.map_bytes > 0 ? fmt::format(", a shard map of {} bytes", summary.map_bytes) : ""));
   if (is_old) return {};

@@ -42,10 +42,11 @@ Result<std::vector<std::pair<NodeId, Incarnation>>> Membership::learn_founders()
                                                                   : connections_.known_incarnation(member.id);
       if (incarnation) founders.emplace_back(member.id, incarnation);
     }
-    if (told.cluster() && told.cluster() != cluster_id_of(founders, config_.shards, config_.replication_factor))
-      return fail(ErrorCode::kRefused, fmt::format("cluster {:016x} was founded with another --cluster, --shards or "
-                                                   "--copies: give all nodes the same",
-                                                   told.cluster().value));
+    if (told.cluster() && told.cluster() != cluster_id_of(founders, config_))
+      return fail(ErrorCode::kRefused,
+                  fmt::format("cluster {:016x} was founded with another --cluster, --together, --shards or "
+                              "--copies: give all nodes the same",
+                              told.cluster().value));
     if (founders.size() == config_.cluster.size()) return founders;
     auto news = fiber::with_deadline(env_.scheduler, env_.clock.timers(), ask_at,
                                      [this] { return connections_.wait_for_news(); });
@@ -63,15 +64,17 @@ Result<void> Membership::found() {
   auto members = TRY(learn_founders());
   // If this node's disk was wiped, the others have founded the cluster with its former incarnation. Then their cluster
   // id differs from the one that this node computes.
-  const ClusterId cluster = cluster_id_of(members, config_.shards, config_.replication_factor);
+  const ClusterId cluster = cluster_id_of(members, config_);
   for (const Member& member : config_.cluster) {
     const ClusterId theirs = member.id == identity_.node ? ClusterId() : connections_.known_cluster(member.id);
     if (theirs && theirs != cluster)
-      return fail(ErrorCode::kRefused,
-                  fmt::format("node {} belongs to cluster {:016x}, which was founded with other data directories, "
-                              "--shards or --copies; a wiped or replaced node cannot come back under its old id: start "
-                              "it with an empty directory and --join",
-                              member.id.value, theirs.value));
+      return fail(
+          ErrorCode::kRefused,
+          fmt::format(
+              "node {} belongs to cluster {:016x}, which was founded with other data directories, "
+              "--together, --shards or --copies; a wiped or replaced node cannot come back under its old id: start "
+              "it with an empty directory and --join",
+              member.id.value, theirs.value));
   }
   identity_.members = std::move(members);
   identity_.cluster = cluster;

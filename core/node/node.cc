@@ -249,11 +249,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     if (!map_.map().cluster()) TRY(membership_.fetch_map());
     if (!is_new) membership_.watch(scope);
     TRY(check_cluster_version(config_, map_.map()));
-    if (config_.wants_one_shard && server_.data_shards() > 1)
-      env::log(env_.trace, env::Level::kWarn, "node",
-               "--shards 1 has no effect: the cluster has {} shards, which never merge; for one shard, start a new "
-               "cluster with empty directories",
-               server_.data_shards());
+    warn_of_late_options(env_, config_, map_.map());
     server_.memory.set_cache_limit();
     TRY(manager_.open(is_new));
     const bool may_have_pages =

@@ -78,7 +78,7 @@ Result<void> Loader::run_job(kv::Demand& demand, Task& task, storage::Pace& pace
   if (miss == nullptr || miss->need != kv::Need::kElements || miss->pages) return demand.run(task.job, table, pace);
   kv::Demand::Job for_head = kv::Miss{miss->key, kv::Need::kValue, miss->space};
   TRY(demand.run(for_head, table, pace));
-  const kv::Record* record = table.contents.keys.record_of(kv::HashedKey(miss->key, miss->space));
+  const kv::Record* record = table.contents.keys.record_of(kv::HashedKey(miss->key, miss->space, table.slot_rules));
   if (!kv::is_key(record) || kv::generation_of(record).is_paged() ||
       record->head().size <= loading_bytes(*table.cache()) / keys_.most_fibers)
     return demand.run(task.job, table, pace);

@@ -276,9 +276,9 @@ std::optional<std::string> refusal_for_room(const Server& server, const kv::Comm
     if (const shard::Shard* shard = server.map.map().shard(group))
       flags |= flags_of_voters(server, *shard) | flags_by_leader(server, *shard);
   };
-  if (kv::slot_of_command(spec, args) == kv::kNoSlot)
+  if (kv::slot_of_command(spec, args, server.map.map().rules()) == kv::kNoSlot)
     look_at(spec.is(kv::kMeta) ? shard::kMetaGroup : server.map.map().owner_of(0));
-  kv::for_each_key(spec, args, [&](std::string_view key) { look_at(server.map.map().owner_of(slot_of(key))); });
+  kv::for_each_key(spec, args, [&](std::string_view key) { look_at(server.map.map().owner_of_key(key)); });
   if (flags == 0) return std::nullopt;
   server.env.trace.reached((flags & kDiskFull) != 0 ? Probe::disk_full_refused : Probe::out_of_memory_refused);
   return std::string((flags & kDiskFull) != 0 ? kDiskIsFull : kv::kOutOfMemory);

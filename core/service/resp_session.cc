@@ -31,7 +31,7 @@ namespace {
 std::optional<std::string> redirect(const Server& server, const Client& client, const kv::CommandSpec& spec,
                                     Args args) {
   if (!client.redirected || !server.shards()) return std::nullopt;
-  const uint16_t slot = kv::slot_of_command(spec, args);
+  const uint16_t slot = kv::slot_of_command(spec, args, server.map.map().rules());
   const shard::Shard* shard = slot == kv::kNoSlot ? nullptr : server.map.map().shard(server.map.map().owner_of(slot));
   if (!shard) return std::nullopt;
   const replica::Replica* here = server.replicas.find(shard->group());
@@ -39,6 +39,8 @@ std::optional<std::string> redirect(const Server& server, const Client& client, 
     return std::nullopt;
   // If the map still names this node, MOVED would send the client back here; the router forwards the command instead.
   if (shard->last_report.leader == server.identity.node) return std::nullopt;
+  // Clients know no placement rules, so MOVED would not correct the slot by which they route this key.
+  if (slot != kv::slot_of_command(spec, args, {})) return std::nullopt;
   return moved_text(server.topology(), slot);
 }
 

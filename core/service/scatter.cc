@@ -48,14 +48,14 @@ uint64_t limit_of_range(Args args) {
 
 }  // namespace
 
-Route route_of(const CommandSpec& spec, Args args) {
+Route route_of(const CommandSpec& spec, Args args, const shard::SlotRules& rules) {
   CHECK(!spec.is(kv::kLocal));
   if (spec.first_key == 0) return route_without_keys(spec, args);
   Route route;
   bool crossed = false;
   kv::for_each_key(spec, args, [&](std::string_view key) {
     if (crossed) return;
-    const uint16_t slot = slot_of(key);
+    const uint16_t slot = rules.slot_of(key);
     if (route.slot == kv::kNoSlot) route.slot = slot;
     crossed = slot != route.slot;
   });
@@ -65,7 +65,7 @@ Route route_of(const CommandSpec& spec, Args args) {
 
 std::optional<std::string_view> refuse_in_transaction(const CommandSpec& spec, Args args, size_t shards, bool has_loans,
                                                       uint16_t& slot) {
-  const Route route = route_of(spec, args);
+  const Route route = route_of(spec, args, {});  // slots matter only without loans, and so without placement rules
   switch (route.spread) {
     case Spread::kSlot:
       if (route.slot == kv::kNoSlot) return {};
@@ -107,7 +107,7 @@ Scatter::Part& Scatter::add_part() {
   return part;
 }
 
-Scatter::Scatter(Request& whole, const shard::Map* by_shard) : whole_(whole) {
+Scatter::Scatter(Request& whole, const shard::SlotRules& rules, const shard::Map* by_shard) : whole_(whole) {
   const CommandSpec& spec = *whole.spec;
   const Args args = whole.args();
   CHECK(is_divisible(spec, args));
@@ -121,7 +121,7 @@ Scatter::Scatter(Request& whole, const shard::Map* by_shard) : whole_(whole) {
   std::vector<Key> keys;
   keys.reserve(args.size() / step);
   for (size_t at = 1; at < args.size(); at += step) {
-    const uint16_t slot = slot_of(args[at]);
+    const uint16_t slot = rules.slot_of(args[at]);
     keys.push_back({by_shard != nullptr ? by_shard->owner_of(slot).value : slot, static_cast<uint32_t>(at), slot});
   }
   // Keeps the order within a slot: if MSET names a key twice, its last value counts.

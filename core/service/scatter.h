@@ -57,7 +57,7 @@ struct Route {
 };
 
 // `args` passed check() as a client's command, and the state machine executes it. Allocates nothing.
-[[nodiscard]] Route route_of(const kv::CommandSpec& spec, kv::Args args);
+[[nodiscard]] Route route_of(const kv::CommandSpec& spec, kv::Args args, const shard::SlotRules& rules);
 
 // Checks whether the command can be part of a transaction whose keys are in `slot` (kNoSlot: no key yet). Returns the
 // text of an error if not; otherwise updates `slot`. Not for commands with kNoMulti. With several data shards and
@@ -82,7 +82,7 @@ class Scatter {
   };
 
   // For Spread::kSlots: one part per slot, in ascending order; with a map, one per shard.
-  explicit Scatter(replica::Request& whole, const shard::Map* by_shard = nullptr);
+  Scatter(replica::Request& whole, const shard::SlotRules& rules, const shard::Map* by_shard = nullptr);
   // For Spread::kShards: one part per covered shard, in ascending order of groups. The cluster must be founded.
   Scatter(replica::Request& whole, const shard::Map& map, const ShardFilter& covers = {});
 

@@ -22,7 +22,7 @@ Wave::Way way_of(Requests unit, const shard::Map& map) {
   // Only the shard knows whether a numbered unit is a retry.
   if (!first.may_borrow || first.meta.session) return Wave::Way::kBatches;
   const auto is_at_home = [&map, home = group_of(first, map)](std::string_view key) {
-    return map.owner_of(slot_of(key)) == home;
+    return map.owner_of_key(key) == home;
   };
   const auto stays_at_home = [&](const Request* one) { return kv::has_all_keys(*one->spec, one->args(), is_at_home); };
   if (std::ranges::all_of(unit, stays_at_home) || !can_borrow(unit)) return Wave::Way::kBatches;

@@ -47,6 +47,10 @@ class Encoder {
   }
   void text(const std::string& value, size_t) { writer_.blob(value); }
   void slots(const SlotSet& value) { value.encode(out_); }
+  // Only as the last field. Without rules, the encoding is that of releases that know none.
+  void rules(const SlotRules& value) {
+    if (!value.empty()) writer_.blob(value.text());
+  }
   template <class T, class Each>
   void list(const std::vector<T>& values, size_t, Each each) {
     writer_.u32(static_cast<uint32_t>(values.size()));
@@ -98,6 +102,11 @@ class Decoder {
     auto decoded = SlotSet::decode(reader_);
     if (!decoded) return refuse(decoded.error().code, std::move(decoded.error().message));
     value = std::move(*decoded);
+  }
+  void rules(SlotRules& value) {
+    if (!ok() || reader_.at_end()) return;
+    value = SlotRules::parse(reader_.blob()).value_or(SlotRules());
+    if (value.empty()) refuse(ErrorCode::kCorrupt, "the bytes after its end are no placement rules");
   }
   template <class T, class Each>
   void list(std::vector<T>& values, size_t max, Each each) {
@@ -247,6 +256,7 @@ void fields(auto& c, Of<FoundCluster> auto& f) {
   c.number(f.replication_factor);
   c.number(f.shards);
   c.list(f.nodes, limits::kMaxClusterNodes, kEach);
+  c.rules(f.rules);
 }
 
 void fields(auto& c, Of<AddNode> auto& a) {

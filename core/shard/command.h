@@ -16,6 +16,7 @@
 
 #include "core/base/error.h"
 #include "core/base/ids.h"
+#include "core/shard/slot_rules.h"
 #include "core/shard/types.h"
 
 namespace mneme::shard {
@@ -41,6 +42,7 @@ struct FoundCluster {
   uint32_t replication_factor = 0;
   uint32_t shards = 0;
   std::vector<Founder> nodes;  // sorted by id
+  SlotRules rules;
 
   bool operator==(const FoundCluster&) const = default;
 };

@@ -176,6 +176,7 @@ void Map::encode(std::string& out) const {
   c.number(static_cast<uint32_t>(shards_.size()));
   for (const auto& [id, shard] : shards_) fields(c, shard);
   if (has_users) put_users(c, *users_);
+  c.rules(rules_);
 }
 
 Result<Map> Map::decode(std::string_view bytes) {
@@ -204,6 +205,7 @@ Result<Map> Map::decode(std::string_view bytes) {
     map.shards_.set(group, std::move(shard));
   });
   if (version == kMapVersionWithUsers) map.users_ = Shared(take_users(c, {}));
+  c.rules(map.rules_);
   TRY(c.finish(kMapName));
   if (auto wrong = map.check()) return fail(ErrorCode::kCorrupt, fmt::format("{}: {}", kMapName, *wrong));
   return map;

@@ -87,6 +87,8 @@ class Map {
   const Shard* shard(GroupId id) const { return shards_.find(id); }
   // The shard that has the slot; 0 before the founding. Takes constant time.
   GroupId owner_of(uint16_t slot) const { return owners_->empty() ? GroupId() : (*owners_)[slot]; }
+  GroupId owner_of_key(std::string_view key) const { return owner_of(rules_.slot_of(key)); }
+  const SlotRules& rules() const { return rules_; }
   const NextIds& next_ids() const { return next_ids_; }
   const Users& users() const { return *users_; }
 
@@ -94,7 +96,7 @@ class Map {
   [[nodiscard]] std::optional<std::string> check() const;
 
   // Appends the encoded map: version u8, the scalar fields, all nodes and all shards, sorted by id. Two maps are equal
-  // if and only if their encodings are equal. The users follow if they were ever changed.
+  // if and only if their encodings are equal. The users follow if they were ever changed, and then any placement rules.
   void encode(std::string& out) const;
   // kUnsupported: another version; kTooLarge: exceeds a bound; kCorrupt: malformed, or check() finds a violation.
   static Result<Map> decode(std::string_view bytes);
@@ -160,6 +162,7 @@ class Map {
   Table<NodeId, Node> nodes_;
   Table<GroupId, Shard> shards_;
   Shared<Users> users_;
+  SlotRules rules_;
   Shared<std::vector<GroupId>> owners_;  // owner of each slot, derived from shards_; empty before the founding
 };
 

@@ -100,6 +100,7 @@ Result<Answer> Map::on(const FoundCluster& command) {
   owners_.edit().resize(kSlots);
   cluster_ = command.cluster;
   founding_ = founding;
+  rules_ = command.rules;
   cluster_version_ = command.cluster_version;
   replication_factor_ = static_cast<uint16_t>(command.replication_factor);
   for (const Founder& f : command.nodes)
@@ -151,7 +152,8 @@ FoundCluster Map::founding() const {
   FoundCluster command{.cluster = cluster_,
                        .cluster_version = cluster_version_,
                        .replication_factor = replication_factor_,
-                       .shards = static_cast<uint32_t>(shards_.size() - 1)};
+                       .shards = static_cast<uint32_t>(shards_.size() - 1),
+                       .rules = rules_};
   for (const auto& [id, node] : nodes_)
     command.nodes.push_back({id, node.incarnation, node.peer_address, node.client_address, node.rack});
   return command;

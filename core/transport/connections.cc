@@ -21,7 +21,7 @@ uint32_t founding_settings_of(const Config& config) {
   std::vector<std::pair<NodeId, Incarnation>> founders;
   founders.reserve(config.cluster.size());
   for (const Member& member : config.cluster) founders.emplace_back(member.id, Incarnation());
-  return static_cast<uint32_t>(cluster_id_of(founders, config.shards, config.replication_factor).value);
+  return static_cast<uint32_t>(cluster_id_of(founders, config).value);
 }
 
 }  // namespace
@@ -294,9 +294,9 @@ protocol::Answer Connections::judge(const protocol::Hello& hello) {
   if (identity_.founded() && hello.cluster && hello.cluster != identity_.cluster)
     return refuse(fmt::format("node {} belongs to another cluster", identity_.node.value));
   if (!identity_.founded() && !hello.cluster && hello.founding_settings != founding_settings_)
-    return refuse(
-        fmt::format("node {} was started with another --cluster, --shards or --copies: give all nodes the same",
-                    identity_.node.value));
+    return refuse(fmt::format(
+        "node {} was started with another --cluster, --together, --shards or --copies: give all nodes the same",
+        identity_.node.value));
   answer.accepted = true;
   return answer;
 }

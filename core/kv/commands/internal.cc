@@ -60,7 +60,8 @@ void StateMachine::map_alter(Args args, const MachineCall& call) {
 
 Result<void> StateMachine::shard_begin(Args args, const MachineCall& /*call*/) {
   const Epoch epoch(TRY(decode_number(args[1])));
-  ShardState begun{epoch, epoch, TRY(decode_slots(args[2]))};
+  ShardState begun{epoch, epoch, TRY(decode_slots(args[2])),
+                   TRY(shard::SlotRules::parse(args.size() > 3 ? args[3] : ""))};
   if (shard_.begun())
     return fail(ErrorCode::kExists, fmt::format("the group is a shard already, at epoch {}", shard_.epoch.value));
   if (!epoch || !begun.valid()) return fail(ErrorCode::kInvalid, "a new shard needs an epoch other than 0");
@@ -88,8 +89,8 @@ Result<void> StateMachine::shard_divide(Args args, const MachineCall& call) {
     return fail(ErrorCode::kRefused, fmt::format("the shard is at epoch {}, so it cannot be split at epoch {}",
                                                  shard_.epoch.value, request.epoch.value));
   const Epoch next = request.epoch.next();
-  ShardState lower{next, next, shard_.slots};
-  ShardState upper{next, next, lower.slots.split_at(request.at)};
+  ShardState lower{next, next, shard_.slots, shard_.rules};
+  ShardState upper{next, next, lower.slots.split_at(request.at), shard_.rules};
   if (lower.slots.empty() || upper.slots.empty())
     return fail(ErrorCode::kInvalid,
                 fmt::format("slot {} does not divide the slots {} of the shard", request.at, shard_.slots.text()));
@@ -120,7 +121,7 @@ std::span<const CommandSpec> StateMachine::commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.alter", 2, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Changes the shard map", &StateMachine::map_alter},
-    {"mneme.begin", 3, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Turns a group into a shard", &StateMachine::answer<&StateMachine::shard_begin>},
+    {"mneme.begin", -3, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Turns a group into a shard", &StateMachine::answer<&StateMachine::shard_begin>},
     {"mneme.convert", 2, kFromNodes, 0, 0, 0, "mneme", "0.2.0", "Stores an old collection in pages", convert_collection},
     {"mneme.divide", 2, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Splits a shard", &StateMachine::answer<&StateMachine::shard_divide>},
     {"mneme.open", 2, kFromNodes | kMeta | kDenyOom | kVersion3, 0, 0, 0, "mneme", "0.2.0", "Begins a user's session", &StateMachine::session_open_for},

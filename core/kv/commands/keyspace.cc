@@ -93,7 +93,7 @@ class ScanPage {
   void look_at(const KeyEntry& entry) {
     ++seen_;
     if (end_ - begin_ < kSlots) {
-      const uint16_t slot = slot_of(entry.key);
+      const uint16_t slot = listing_.ownership.rules.slot_of(entry.key);
       if (slot < begin_ || slot >= end_) return;
     }
     --options_.count;
@@ -245,7 +245,7 @@ void list_keys_in_slot(Args args, Listing& listing, std::string& out) {
   ArrayReply reply(listing);
   if (uint64_t left = std::min(static_cast<uint64_t>(*count), listing.keys); left > 0) {
     listing.visit({}, [&](const KeyEntry& entry) {
-      if (slot_of(entry.key) != *slot) return true;
+      if (listing.ownership.rules.slot_of(entry.key) != *slot) return true;
       listing.note(entry);
       reply.add(entry.key);
       return --left > 0 && !reply.too_long();

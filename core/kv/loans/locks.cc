@@ -149,14 +149,14 @@ bool Locks::stops_writes(int64_t now_ms) const {
 
 // --- The state as a whole
 
-void Locks::split(uint16_t at, Locks& to) {
+void Locks::split(uint16_t at, const shard::SlotRules& rules, Locks& to) {
   to.barriers_ = barriers_;
   to.last_grant_ = last_grant_;
   to.newest_age_ = newest_age_;
   for (auto next = reservations_.begin(); next != reservations_.end();)
-    next = slot_of(next->first.first) >= at ? erase_reservation(next) : std::next(next);
+    next = rules.slot_of(next->first.first) >= at ? erase_reservation(next) : std::next(next);
   std::erase_if(locks_, [&](const auto& one) {
-    if (slot_of(one.first) < at) return false;
+    if (rules.slot_of(one.first) < at) return false;
     sum_ -= hash_of_lock(one.first, one.second);
     to.add_lock(one.first, one.second);
     return true;

@@ -14,6 +14,7 @@
 #include <string_view>
 
 #include "core/kv/loans/loan.h"
+#include "core/shard/slot_rules.h"
 
 namespace mneme::kv {
 
@@ -58,7 +59,7 @@ class Locks {
 
   void expire(int64_t now_ms);  // reservations and barriers; for each entry
   // Moves the keys with slots from `at` on to `to`, which is new.
-  void split(uint16_t at, Locks& to);
+  void split(uint16_t at, const shard::SlotRules& rules, Locks& to);
 
   uint64_t digest() const;  // 0 if the shard has never had a loan or a barrier
   void encode(std::string& out) const;

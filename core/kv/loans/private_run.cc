@@ -66,7 +66,7 @@ class PrivateTable {
 
  private:
   HashedKey hashed(const Borrowed::Name& name) const {
-    return HashedKey(name.first, table_.contents.keys.spaces[name.second]);
+    return HashedKey(name.first, table_.contents.keys.spaces[name.second], table_.slot_rules);
   }
 
   // Corrects a reply of KEYS by the present state of the borrowed keys, so that the unit sees its own writes.
@@ -120,7 +120,7 @@ class PrivateTable {
   // each round trip. Instead the run goes on as if the missed keys were absent.
   void guess_absent(std::vector<WantedPart>& wanted) {
     for (const Miss& miss : table_.residency.take_misses()) {
-      const HashedKey key(miss.key, miss.space);
+      const HashedKey key(miss.key, miss.space, table_.slot_rules);
       wanted.push_back(wanted_for(miss));
       if (table_.contents.keys.record_of(key) == nullptr) BorrowedValue(0).install(table_, key);
     }

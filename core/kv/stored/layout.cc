@@ -219,7 +219,7 @@ bool is_foreign(std::string_view entry_key, const Ownership& ownership) {
   auto lacks = [&](Space space, uint16_t slot) {
     return !ownership.spaces.contains(space) || !ownership.slots.contains(slot % kSlots);
   };
-  if (const auto entry = decode_entry_key(entry_key)) return lacks(entry->space, slot_of(entry->key));
+  if (const auto entry = decode_entry_key(entry_key)) return lacks(entry->space, ownership.rules.slot_of(entry->key));
   if (const auto page = decode_page_key(entry_key))
     return lacks(page->space, page->generation.home()) &&
            !std::ranges::binary_search(ownership.moved, page->generation.bits);

@@ -50,7 +50,8 @@ void Listing::visit_positions(uint32_t from, const Visitor& visitor) {
 }
 
 std::string Listing::large_string(const KeyEntry& entry) {
-  Result<std::string> bytes = ValueReader(entry.space, slot_of(entry.key), entry.value).read_string(layers, pace);
+  Result<std::string> bytes =
+      ValueReader(entry.space, ownership.rules.slot_of(entry.key), entry.value).read_string(layers, pace);
   if (!bytes) {
     error = std::move(bytes).error();
     return {};
@@ -80,7 +81,7 @@ uint64_t Listing::count(std::optional<uint16_t> slot) {
       note(entry);
       return true;
     }
-    if (entry.space == space && (!slot || slot_of(entry.key) == *slot)) ++expired;
+    if (entry.space == space && (!slot || ownership.rules.slot_of(entry.key) == *slot)) ++expired;
     return true;
   });
   return keys - expired;

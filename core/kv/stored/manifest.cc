@@ -178,7 +178,7 @@ std::string encode_manifest(const Summary& summary, const std::vector<storage::R
   Writer out(payload);
   out.raw(kCheckpointMagic);
   out.u32(manifest_version_of(summary));
-  out.u32(0);
+  out.u32(static_cast<uint32_t>(summary.shard.rules.text().size()));
   out.id(summary.index);
   out.id(summary.term);
   out.i64(summary.log_time_ms);
@@ -206,6 +206,7 @@ std::string encode_manifest(const Summary& summary, const std::vector<storage::R
       for (const uint64_t number : {file.group.value, file.number, file.identity, file.bytes, file.hash})
         out.u64(number);
   }
+  out.raw(summary.shard.rules.text());
   if (manifest_version_of(summary) >= kManifestVersionWithPages) encode_time_and_moves(summary, payload);
   encode_tail(summary, payload);
 
@@ -230,7 +231,7 @@ Result<Manifest> decode_manifest(std::string_view bytes) {
   Reader in(payload);
   const std::string_view magic = as_text(in.raw(kCheckpointMagic.size()));
   Manifest manifest{.version = in.u32()};
-  const uint32_t reserved = in.u32();
+  const uint32_t rules_bytes = in.u32();
   if (!in.ok() || type != 0 || magic != kCheckpointMagic) return damaged_manifest("its magic number is wrong");
   if (manifest.version == 0 || manifest.version > kManifestVersionWithPages)
     return fail(ErrorCode::kUnsupported,
@@ -247,12 +248,16 @@ Result<Manifest> decode_manifest(std::string_view bytes) {
     summary.longest.entry = summary.longest.value = in.u64();
     TRY(decode_totals(in, manifest.version, summary));
     TRY(decode_runs(in, manifest.runs));
-    if (manifest.version >= kManifestVersionWithPages) TRY(decode_time_and_moves(in, summary));
+    if (manifest.version >= kManifestVersionWithPages) {
+      summary.shard.rules = shard::SlotRules::parse(as_text(in.raw(rules_bytes))).value_or(shard::SlotRules());
+      TRY(decode_time_and_moves(in, summary));
+    }
     if (!in.at_end()) TRY(decode_tail(in, summary));
     for (MovedValue& value : summary.moved) value.space = summary.spaces[value.space];
     if (!block.at_end()) return damaged_manifest("it has bytes after its end");
   }
-  if (!in.ok() || !in.at_end() || reserved != 0) return damaged_manifest("its header is not valid");
+  if (!in.ok() || !in.at_end() || rules_bytes != summary.shard.rules.text().size())
+    return damaged_manifest("its header is not valid");
   return manifest;
 }
 

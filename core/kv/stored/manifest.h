@@ -10,7 +10,7 @@
 //
 //        0    8  magic "MNEMECKP"
 //        8    4  format version
-//       12    4  reserved, 0
+//       12    4  length of the placement rules; 0 before version 6
 //       16    8  applied index
 //       24    8  term of the entry at that index
 //       32    8  log time, milliseconds
@@ -31,7 +31,8 @@
 //                version 6 also the number of timed hashes
 //             4  number of runs, newest first. Each: its first key with a 4-byte length, and the number of its
 //                files u32. Each file: group, number, identity, bytes and hash, 8 bytes each
-//   only in version 6, which is written if the runs may have pages or if this is not 0:
+//   only in version 6, which is written if the runs may have pages, or if one of the first two is not empty or 0:
+//                the placement rules, as text (core/shard/slot_rules.h)
 //             8  the last time that a script has seen, microseconds of log time
 //             8  longest entry
 //             4  number of values that RENAME has moved. Each: generation u64, database u8, present slot u16
@@ -69,7 +70,8 @@ struct Manifest {
 };
 
 [[nodiscard]] inline uint32_t manifest_version_of(const Summary& summary) {
-  return summary.has_pages || summary.script_time_us != 0 ? kManifestVersionWithPages : kManifestVersion;
+  return summary.has_pages || summary.script_time_us != 0 || !summary.shard.rules.empty() ? kManifestVersionWithPages
+                                                                                          : kManifestVersion;
 }
 [[nodiscard]] std::string encode_manifest(const Summary& summary, const std::vector<storage::RunInfo>& runs);
 // `bytes`: a checkpoint file, or of an old version at least its first block. kCorrupt; kUnsupported: a later release

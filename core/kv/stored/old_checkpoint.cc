@@ -84,7 +84,7 @@ Result<void> OldCheckpointReader::take_records(std::string_view payload) {
                  (kind != static_cast<uint8_t>(Kind::kNum) || valid_num(bytes));
     if (!valid) return corrupt("a record is not valid");
     if (table.totals().keys > 0 && key <= last_key_) return corrupt("its records are out of order");
-    if (machine_.shard().begun() && !machine_.shard().slots.contains(slot_of(key)))
+    if (machine_.shard().begun() && !machine_.shard().slots.contains(machine_.shard().rules.slot_of(key)))
       return corrupt("a record belongs to a slot of another shard");
     table.contents.import(key, {static_cast<Kind>(kind), bytes, expire_at_ms});
     last_key_ = key;

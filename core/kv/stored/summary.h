@@ -54,7 +54,7 @@ struct Summary {
   std::vector<MovedValue> moved;  // sorted
 
   Ownership ownership() const {
-    Ownership owned{shard.begun() ? shard.slots : shard::SlotSet::all(), spaces};
+    Ownership owned{shard.begun() ? shard.slots : shard::SlotSet::all(), spaces, shard.rules};
     for (const MovedValue& value : moved) owned.moved.push_back(value.generation.bits);
     return owned;
   }

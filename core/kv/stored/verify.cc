@@ -105,7 +105,7 @@ Result<void> verify_entries(const storage::Layers& layers, const Ownership& owne
   Sums expected;
   Result<uint64_t> pages = 0;  // of the last paged value
   TRY(for_each(kHeadEntries, [&](const KeyEntry& entry) {
-    const HashedKey key(entry.key);
+    const HashedKey key(entry.key, entry.space, ownership.rules);
     const Value& value = entry.value;
     found[{entry.space, key.slot}] +=
         totals_of(key.key.size(), key.hash, value.kind, content_of(value.kind, value.bytes), value.expire_at_ms);

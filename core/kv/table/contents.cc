@@ -80,7 +80,7 @@ void TableContents::restore(std::shared_ptr<const Summary> summary, std::shared_
   runs.restore(std::move(summary), std::move(files));
 }
 
-void TableContents::split(uint16_t at, TableContents& to) {
+void TableContents::split(uint16_t at, const shard::SlotRules& rules, TableContents& to) {
   runs.share_with(to.runs);
   keys.split(at, to.keys);
   // The half with the home of a moved value would otherwise keep its pages for ever.
@@ -89,11 +89,11 @@ void TableContents::split(uint16_t at, TableContents& to) {
   to.longest_ = longest_;
   for (const Grave& grave : std::exchange(graves_, {})) (grave.slot >= at ? to.graves_ : graves_).push_back(grave);
   to.expiries.horizon = expiries.horizon;
-  to.expiries.items = expiries.take_if([at](const ExpiryWindow::Item& item) { return slot_of(item.key) >= at; });
+  to.expiries.items = expiries.take_if([&](const ExpiryWindow::Item& item) { return rules.slot_of(item.key) >= at; });
 }
 
 void TableContents::import(std::string_view text, const Value& value) {
-  const HashedKey key(text);
+  const HashedKey key(text, 0, {});  // old formats have no databases and no placement rules
   const Totals totals =
       totals_of(text.size(), key.hash, value.kind, content_of(value.kind, value.bytes), value.expire_at_ms);
   keys.add(key.space, key.slot, totals);

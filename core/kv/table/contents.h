@@ -52,7 +52,7 @@ class TableContents {
   // The parts of Table::freeze(), restore() and split() that are about the contents.
   void describe(Summary& summary) const;
   void restore(std::shared_ptr<const Summary> summary, std::shared_ptr<const storage::Version> files);
-  void split(uint16_t at, TableContents& to);
+  void split(uint16_t at, const shard::SlotRules& rules, TableContents& to);
   // Adds a key to the runs, but not to the cache. For conversions: flush the table before it is used.
   void import(std::string_view key, const Value& value);
 

@@ -65,7 +65,8 @@ struct PageSweep {
 }  // namespace
 
 void Evictor::evict_pages(Eviction& eviction) {
-  const Record* record = contents_.keys.record_of(HashedKey(paged_keys_.back().first, paged_keys_.back().second));
+  const Record* record =
+      contents_.keys.record_of(HashedKey(paged_keys_.back().first, paged_keys_.back().second, context_.slot_rules));
   Fields* const fields = generation_of(record).is_paged() ? record->fields() : nullptr;
   if (fields == nullptr || evicted_tree_ >= fields->trees().size()) {
     paged_keys_.pop_back();

@@ -20,8 +20,8 @@ namespace mneme::kv {
 
 // A key with the numbers by which its record is found.
 struct HashedKey {
-  explicit HashedKey(std::string_view text, Space space = 0)
-      : key(text), space(space), hash(hash_of_key(text)), slot(slot_of(text)) {}
+  HashedKey(std::string_view text, Space space, const shard::SlotRules& rules)
+      : key(text), space(space), hash(hash_of_key(text)), slot(rules.slot_of(text)) {}
 
   std::string_view key;
   Space space;

@@ -82,7 +82,7 @@ Record* Residency::load_in_lane(const HashedKey& key, Need need) {
 }
 
 bool Residency::load_pages(const LargeValue& value, WantedPages pages, std::shared_ptr<Demand>& demand) {
-  const HashedKey key(value.key, value.fields->space);
+  const HashedKey key(value.key, value.fields->space, context_.slot_rules);
   const Record* record = contents_.keys.record_of(key);
   CHECK(record != nullptr && record->fields() == value.fields);
   Lane* const lane = context_.meter.lane();
@@ -104,7 +104,7 @@ void Residency::expect(Space space, size_t count, const std::function<std::strin
   if (context_.meter.lane() == nullptr || contents_.keys.is_resident()) return;
   const auto demand = std::make_shared<Demand>(cache_);
   for (size_t i = 0; i < count; ++i) {
-    const HashedKey key(name(i), space);
+    const HashedKey key(name(i), space, context_.slot_rules);
     if (key.key.size() > kShortBytes || has(key, Need::kValue)) continue;
     context_.meter.pin(key.hash);
     demand->want(Miss{std::string(key.key), Need::kValue, key.space});

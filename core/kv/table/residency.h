@@ -74,7 +74,7 @@ class Residency {
   // The head of a key that exists and is in memory. For estimates.
   std::optional<Head> peek(const HashedKey& key) const;
   std::optional<Head> peek(std::string_view key, uint8_t database = 0) const {
-    return peek(HashedKey(key, contents_.keys.spaces[database]));
+    return peek(HashedKey(key, contents_.keys.spaces[database], context_.slot_rules));
   }
 
   // --- Loading. Never while a unit runs, unless it is suspended.

@@ -109,7 +109,8 @@ class Table final : public Store {
   uint64_t digest() const;  // of all keys, and of the database of each
   Ownership ownership() const;
   Ownership key_ownership() const {  // not for pages
-    return {shard != nullptr && shard->begun() ? shard->slots : shard::SlotSet::all(), contents.keys.spaces};
+    return {shard != nullptr && shard->begun() ? shard->slots : shard::SlotSet::all(), contents.keys.spaces,
+            slot_rules};
   }
   // All entries as they are now, including those of the running unit; its pages only on request.
   storage::Layers snapshot(bool with_pages = false);
@@ -136,7 +137,7 @@ class Table final : public Store {
   void split(uint16_t at, Table& to);
 
  private:
-  HashedKey hashed(std::string_view key) const { return HashedKey(key, contents.keys.spaces[database]); }
+  HashedKey hashed(std::string_view key) const { return HashedKey(key, contents.keys.spaces[database], slot_rules); }
   CollectionView view_of(std::string_view key, const Record& record);
   std::vector<std::string> reach_expired(std::string_view key, const Record& record, size_t count);
   size_t sweep_fields(const HashedKey& key, size_t most);

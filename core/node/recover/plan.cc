@@ -122,7 +122,7 @@ LogIndex last_meta_index(const Remains& remains) {
   return LogIndex(last);
 }
 
-Result<void> accept_loss(Plan& plan, GroupId group, const Survivor& owner) {
+Result<void> accept_loss(Plan& plan, GroupId group, const Survivor& owner, const shard::SlotRules& rules) {
   std::vector<ShardReport>& shards = plan.report.shards;
   const auto lost = std::ranges::find(shards, group, &ShardReport::group);
   if (lost == shards.end())
@@ -136,7 +136,7 @@ Result<void> accept_loss(Plan& plan, GroupId group, const Survivor& owner) {
   lost->verdict = Verdict::kEmptied;
   lost->node = owner.identity.node;
   plan.machines[static_cast<size_t>(lost - shards.begin())] = std::make_shared<kv::StateMachine>(
-      owner.storage.cache, kv::ShardState{Epoch(1), Epoch(1), shard::SlotSet(lost->slots)});
+      owner.storage.cache, kv::ShardState{Epoch(1), Epoch(1), shard::SlotSet(lost->slots), rules});
   return {};
 }
 
@@ -167,7 +167,7 @@ Result<Plan> make_plan(Remains& remains, const Survivors& survivors, const std::
     plan.report.shards.push_back(shard);
     plan.machines.push_back(std::move(machine));
   }
-  for (const GroupId group : accepted_losses) TRY(accept_loss(plan, group, survivors.begin()->second));
+  for (const GroupId group : accepted_losses) TRY(accept_loss(plan, group, survivors.begin()->second, map.rules()));
   note_torn_transactions(plan);
   return plan;
 }

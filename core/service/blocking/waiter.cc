@@ -33,7 +33,7 @@ Waiter::Waiter(Server& server, Client& client, Request& request, const BlockingC
       client_(client),
       request_(request),
       command_(command),
-      route_(route_of(*request.spec, request.args())),
+      route_(route_of(*request.spec, request.args(), server.map.map().rules())),
       deadline_(now() + command.timeout),
       time_out_at_(deadline_),
       woken_(server.env.scheduler) {
@@ -185,11 +185,11 @@ bool Waiter::unblock(Unblock how) {
 void Waiter::make_places() {
   if (std::exchange(map_version_, server_.map.version()) == server_.map.version() && !places_.empty()) return;
   std::map<GroupId, std::vector<AwaitedKey>> by_shard;
-  for (const AwaitedKey& awaited : keys_) by_shard[server_.router.calls().owner_of(awaited.key)].push_back(awaited);
+  for (const AwaitedKey& awaited : keys_) by_shard[server_.map.map().owner_of_key(awaited.key)].push_back(awaited);
   if (by_shard.size() == places_.size()) return;
   drop_places();
   for (auto& [group, keys] : by_shard) {
-    const uint16_t slot = slot_of(keys.front().key);
+    const uint16_t slot = server_.map.map().rules().slot_of(keys.front().key);
     places_.push_back({.request = {.waiter = server_.waiters.add(*this),
                                    .database = request_.meta.database,
                                    .source = command_.source,

@@ -164,8 +164,13 @@ std::span<const Row> rows() {
       {.flag = "--shards",
        .value = Number<uint32_t>{&NodeFlags::shards, 1, kSlots},
        .help = "number of shards of a new cluster; default: 16 with --cluster or\n"
-               "--founders, else 1. A single shard takes any keys together, and never\n"
-               "splits by itself"},
+               "--founders, else 1. A single shard never splits by itself"},
+      {.flag = "--together",
+       .value = List{&NodeFlags::together},
+       .help = "placement rule of a new cluster, such as 'bull:*:': keys with the same\n"
+               "such prefix share a slot, which makes their transactions faster.\n"
+               "May be repeated; give the same rules to each founder",
+       .setting = {"together", [](const Server& server) { return std::string(server.map.map().rules().text()); }}},
       {.flag = "--copies",
        .value = Number<uint32_t>{&NodeFlags::copies, 1, limits::kMaxReplicas - 1},
        .help = "replicas of each shard of a new cluster; default: 3, or the number of\n"

@@ -43,6 +43,7 @@ struct NodeFlags {
   std::string secret_file;
   uint32_t shards = 0;
   uint32_t copies = 0;  // the replication factor
+  std::vector<std::string> together;
   std::string lost_after = "5m";
   uint32_t max_drift_ppm = 0;
   std::string max_memory;

@@ -1,4 +1,4 @@
-// Counts which prefixes of keys most often need loans, so that an operator can give them a hash tag.
+// Counts which prefixes of keys most often need loans, so that an operator can give them a placement rule.
 #pragma once
 
 #include <algorithm>
@@ -8,23 +8,29 @@
 
 namespace mneme::node {
 
-// Has the Misra-Gries bound: a prefix with more than 1/kPrefixes of all loans is never lost.
+// As in the summary of Misra and Gries, a prefix without a place lowers all counts, so the frequent ones stay.
 class Crossings {
  public:
   static constexpr size_t kPrefixes = 16;
 
-  // Counts the longest prefix that both keys share and that ends with a colon, if there is one.
-  void add(std::string_view lowest_key, std::string_view highest_key) {
+  // Counts the longest prefix that both keys share and that ends with a colon, if there is one. Ids are left out, so
+  // user:7: and user:8: both count as user:*:.
+  void add(std::string_view lowest_key, std::string_view highest_key, uint64_t units) {
     constexpr size_t kLongestPrefix = 64;
     const auto shared = static_cast<size_t>(std::ranges::mismatch(lowest_key, highest_key).in1 - lowest_key.begin());
     const std::string_view common = lowest_key.substr(0, std::min(shared, kLongestPrefix));
-    const std::string prefix(common.substr(0, common.rfind(':') + 1));
+    std::string prefix;
+    for (size_t begin = 0, end = 0; (end = common.find(':', begin)) != std::string_view::npos; begin = end + 1) {
+      const std::string_view part = common.substr(begin, end - begin);
+      prefix += begin > 0 && part.find_first_of("0123456789") != std::string_view::npos ? "*" : part;
+      prefix += ':';
+    }
     if (prefix.empty()) return;
     if (counts_.size() < kPrefixes || counts_.contains(prefix)) {
-      ++counts_[prefix];
+      counts_[prefix] += units;
       return;
     }
-    for (auto& [other, count] : counts_) --count;
+    for (auto& [other, count] : counts_) count -= std::min(count, units);
     std::erase_if(counts_, [](const auto& one) { return one.second == 0; });
   }
   const std::map<std::string, uint64_t>& all() const { return counts_; }

@@ -10,7 +10,7 @@ namespace mneme::node {
 using replica::Outcome;
 using replica::Request;
 
-GroupId ShardCalls::owner_of(std::string_view key) const { return map_.map().owner_of(slot_of(key)); }
+GroupId ShardCalls::owner_of(std::string_view key) const { return map_.map().owner_of_key(key); }
 
 Outcome ShardCalls::send(GroupId group, const std::vector<Request*>& requests, Instant deadline) {
   for (Backoff backoff;;) {

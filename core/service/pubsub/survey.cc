@@ -151,7 +151,7 @@ Survey::Habit Survey::habit_of(const Request& script) {
   std::string_view source = word;
   const bool is_sha = script.spec->is(kv::kNamesScript);
   if (is_sha) {
-    const uint16_t slot = kv::slot_of_command(*script.spec, script.args());
+    const uint16_t slot = kv::slot_of_command(*script.spec, script.args(), map_.map().rules());
     const replica::Replica* here = replicas_.find(map_.map().owner_of(slot == kv::kNoSlot ? 0 : slot));
     if (here == nullptr) return Habit::kUntried;
     const auto& scripts = here->machine().scripts().all();

@@ -25,11 +25,12 @@ size_t bytes_of_keys(const Server& server, const kv::CommandSpec& spec, kv::Args
                      size_t elements, size_t unknown) {
   size_t bytes = 0;
   kv::for_each_key(spec, args, [&](std::string_view key) {
-    const replica::Replica* here = server.replicas.find(server.map.map().owner_of(slot_of(key)));
+    const replica::Replica* here = server.replicas.find(server.map.map().owner_of_key(key));
     if (here == nullptr) return;
     const kv::Table& table = here->machine().table();
     const kv::Keyspaces& keys = table.contents.keys;
-    if (const kv::Record* record = keys.record_of(kv::HashedKey(key, keys.spaces[database])); kv::is_key(record))
+    if (const kv::Record* record = keys.record_of(kv::HashedKey(key, keys.spaces[database], table.slot_rules));
+        kv::is_key(record))
       bytes += bytes_of_record(*record, elements, server.storage.cache->longest.entry);
     else if (!keys.is_resident())
       bytes += unknown;
@@ -43,7 +44,7 @@ size_t bytes_of_elements(const Server& server, const kv::CommandSpec& spec, kv::
   const size_t values = std::min(spec.traits.most_values(args), server.env.tuning.batch_reply_bytes);
   const size_t most = values * (server.storage.cache->longest.entry + kBytesAroundValue);
   if (most <= server.env.tuning.batch_reply_bytes / kScriptsPerBatch) return most;
-  const uint16_t slot = kv::slot_of_command(spec, args);
+  const uint16_t slot = kv::slot_of_command(spec, args, server.map.map().rules());
   if (slot == kv::kNoSlot || server.replicas.find(server.map.map().owner_of(slot)) == nullptr) return most;
   return server.env.tuning.batch_reply_bytes / kScriptsPerBatch +
          bytes_of_keys(server, spec, args, database, values, most);

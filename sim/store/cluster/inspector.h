@@ -47,9 +47,11 @@ class KvInspector final : public Inspector, ClusterView {
   }
 
   std::string value_of(uint32_t machine, std::string_view key) const override {
+    uint16_t slot = slot_of(key);
     for (const auto& replica : replicas_of(machine)) {
       const kv::StateMachine& state = replica->machine();
-      if (!state.shard().slots.contains(slot_of(key))) continue;
+      if (state.shard().begun()) slot = state.shard().rules.slot_of(key);
+      if (!state.table().serves(key)) continue;
       std::string text = fmt::format("absent, in group {}", replica->group());
       const auto visited = visit_stored(world_.machine(machine), state.table(), key, [&](const kv::KeyEntry& entry) {
         if (entry.key != key) return false;
@@ -62,7 +64,7 @@ class KvInspector final : public Inspector, ClusterView {
       });
       return visited ? text : visited.error().message;
     }
-    return fmt::format("no replica here has the slot of this key, {}", slot_of(key));
+    return fmt::format("no replica here has the slot of this key, {}", slot);
   }
 
   std::string table_of(uint32_t machine) const override {

@@ -92,7 +92,8 @@ Result<void> verify_stored(Machine& machine, const kv::Table& table, const std::
   std::optional<std::string> stale;
   TRY(kv::visit_key_entries(
       all, table.ownership(), kv::kHeadEntries, kv::kHeadEntries, pace, [&](const kv::KeyEntry& entry) {
-        const kv::Record* record = table.contents.keys.record_of(kv::HashedKey(entry.key, entry.space));
+        const kv::Record* record =
+            table.contents.keys.record_of(kv::HashedKey(entry.key, entry.space, table.slot_rules));
         if (record == nullptr) return true;
         ++resident;
         if (record->is_absent() || record->expire_at_ms() != entry.value.expire_at_ms ||

@@ -86,7 +86,8 @@ void KvModel::apply_unit(const std::vector<Command>& commands, const std::vector
     answers_.insert(answers_.end(), commands.size(), {types::Expected::error(why), false});
   };
   const bool spread = std::any_of(commands.begin(), commands.end(), [&](const Command& command) {
-    return command.size() > 1 && commands[0].size() > 1 && slot_of(command[1]) != slot_of(commands[0][1]);
+    return command.size() > 1 && commands[0].size() > 1 &&
+           shard_.rules.slot_of(command[1]) != shard_.rules.slot_of(commands[0][1]);
   });
   const auto is_foreign = [&](const Command& command) {
     return command.size() > 1 && is_followed(command[1]) && !owns(command);
@@ -193,7 +194,7 @@ bool KvModel::is_stale(kv::BatchReader reader) const {
 
 bool KvModel::owns(const std::vector<std::string_view>& args) const {
   if (args.size() < 2 || args[0] == "SESSION" || args[0].starts_with("mneme.")) return true;
-  return shard_.slots.contains(slot_of(first_key(args)));
+  return shard_.slots.contains(shard_.rules.slot_of(first_key(args)));
 }
 
 void KvModel::split(GroupId id, const kv::ShardState& state) {
@@ -207,7 +208,7 @@ void KvModel::split(GroupId id, const kv::ShardState& state) {
   child.sessions_ = sessions_;
   child.barriers_ = barriers_;
   for (const auto& [key, versions] : keys_)
-    if (child.shard_.slots.contains(slot_of(key))) child.put(key, versions.back());
+    if (child.shard_.slots.contains(shard_.rules.slot_of(key))) child.put(key, versions.back());
 }
 
 types::Expected KvModel::execute(const Command& args, uint8_t database, size_t position, const Times& times) {

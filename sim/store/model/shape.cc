@@ -48,15 +48,16 @@ std::optional<kv::ShardState> change_shard(kv::ShardState& state, const std::vec
   const Epoch epoch(args.size() > 1 ? kv::decode_number(args[1]).value_or(0) : 0);
   if (args[0] == "mneme.raise" && state.begun() && state.epoch == epoch) state.epoch = epoch.next();
   if (args[0] == "mneme.begin" && !state.begun())
-    if (const auto slots = kv::decode_slots(args[2])) state = {epoch, epoch, *slots};
+    if (const auto slots = kv::decode_slots(args[2]))
+      state = {epoch, epoch, *slots, shard::SlotRules::parse(args.size() > 3 ? args[3] : "").value()};
   if (args[0] != "mneme.divide") return {};
   const auto request = kv::SplitRequest::decode(args[1]);
   if (!request || request->epoch != state.epoch) return {};
   shard::SlotSet kept = state.slots;
   const shard::SlotSet given = kept.split_at(request->at);
   if (kept.empty() || given.empty()) return {};  // a split that leaves one side without slots is refused
-  state = {state.epoch.next(), state.epoch.next(), kept};
-  return kv::ShardState{state.epoch, state.epoch, given};
+  state = {state.epoch.next(), state.epoch.next(), kept, state.rules};
+  return kv::ShardState{state.epoch, state.epoch, given, state.rules};
 }
 
 std::vector<GroupId> KvShape::groups() const {

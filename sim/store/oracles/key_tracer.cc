@@ -59,7 +59,7 @@ class KeyTracer final : public RunPart {
       Reading before{fmt::format("group {} before its split", parent), readings_[{parent, index}].keys};
       std::erase_if(before.keys, [&](const auto& key) {
         const bool is_swept = key.second.second <= state.table().log_time_ms() && !now.keys.contains(key.first);
-        return is_swept || !state.shard().slots.contains(slot_of(key.first.first));
+        return is_swept || !state.table().serves(key.first.first);
       });
       compare(before, now, replica);
       for (const auto& [key, value] : before.keys)

@@ -33,7 +33,7 @@ std::string describe(const check::Violation& violation, const check::History& hi
 }
 
 Evidence evidence(const KvOracle& oracle, const OpRecord& record) {
-  const GroupId group = oracle.shape().map().owner_of(slot_of(record.args[1]));  // at the end of the run
+  const GroupId group = oracle.shape().map().owner_of_key(record.args[1]);  // at the end of the run
   return {.key = record.args[1],
           .called = record.called,
           .returned = record.returned,

@@ -13,6 +13,7 @@ env::Address script_address(std::string_view text) {
 
 void set_flag(env::Address& address, std::string_view text) { address = script_address(text); }
 void set_flag(std::string& word, std::string_view text) { word = text; }
+void set_flag(shard::SlotRules& rules, std::string_view text) { rules = shard::SlotRules::parse(text).value(); }
 void set_flag(NodeId& id, std::string_view text) { id = NodeId(leading_number(text)); }
 void set_flag(Duration& time, std::string_view text) { time = std::chrono::milliseconds(leading_number(text)); }
 
@@ -68,6 +69,7 @@ constexpr ScriptFlag kScriptFlags[] = {
     script_flag<&node::Config::secrets>("--secrets"),
     script_flag<&node::Config::shards>("--shards"),
     script_flag<&node::Config::split_bytes>("--split-above"),
+    script_flag<&node::Config::together>("--together"),
     script_flag<&node::Config::unlock_default>("--unlock-default"),
 };
 

@@ -76,7 +76,7 @@ class TwoReplicas {
 };
 
 bool is_in_memory(Driver& d, std::string_view key) {
-  return d.machine().table().contents.keys.record_of(HashedKey(key)) != nullptr;
+  return d.machine().table().contents.keys.record_of(HashedKey(key, 0, {})) != nullptr;
 }
 
 // Loads the key while `meanwhile` runs during the reads of the files.

@@ -65,7 +65,7 @@ TEST_CASE("locks follow their keys in a split, and no grant is given twice", "[l
   Locks parent;
   Locks child;
   REQUIRE(lend_to(parent, kOld, kFooAndBar) == LendVerdict::kTake);
-  parent.split(slot_of("foo"), child);
+  parent.split(slot_of("foo"), {}, child);
   CHECK(parent.find("foo") == nullptr);
   CHECK(parent.find("bar") != nullptr);
   REQUIRE(child.all().size() == 1);

@@ -178,8 +178,8 @@ TEST_CASE("for_each_key finds the keys by first position, last position and step
   CHECK(keys({"mset", "a", "1", "b", "2"}) == Words{"a", "b"});
   CHECK(keys({"copy", "a", "b", "replace"}) == Words{"a", "b"});
   CHECK(keys({"dbsize"}).empty());
-  CHECK(slot_of_command(*commands().find("mget"), views({"mget", "foo", "b"})) == 12182);
-  CHECK(slot_of_command(*commands().find("dbsize"), views({"dbsize"})) == kNoSlot);
+  CHECK(slot_of_command(*commands().find("mget"), views({"mget", "foo", "b"}), {}) == 12182);
+  CHECK(slot_of_command(*commands().find("dbsize"), views({"dbsize"}), {}) == kNoSlot);
 }
 
 TEST_CASE("COMMAND INFO describes a command as Redis 7.0 does, and an unknown one with null") {

@@ -161,7 +161,7 @@ TEST_CASE("a founder with other settings than the first one ends, and names them
   cluster.expects_errors = true;
   cluster.run([&] {
     REQUIRE(cluster.within(10, [&] { return !cluster.errors.empty(); }));
-    CHECK(cluster.errors.front().contains("other --founders, --shards or --copies"));
+    CHECK(cluster.errors.front().contains("other --founders, --together, --shards or --copies"));
     cluster.config(2).shards = cluster.config(1).shards;
     start(cluster, 2);
     CHECK(becomes_whole(cluster));

@@ -44,12 +44,12 @@ struct Command {
 
 Route route(const Words& words) {
   Command command(words);
-  return route_of(*command.spec, command.args);
+  return route_of(*command.spec, command.args, {});
 }
 
 // A command that is cut into parts.
 struct Divided {
-  explicit Divided(const Words& command) : whole(command), scatter(whole) {}
+  explicit Divided(const Words& command) : whole(command), scatter(whole, shard::SlotRules()) {}
   Divided(const Words& command, const shard::Map& map) : whole(command), scatter(whole, map) {}
 
   std::vector<Words> parts() {
@@ -80,7 +80,7 @@ struct ShardedAndSingle {
   explicit ShardedAndSingle(uint32_t shards) : map(shard::founded({.shards = shards})) {}
 
   std::string execute_sharded(const Command& command) {
-    const Route where = route_of(*command.spec, command.args);
+    const Route where = route_of(*command.spec, command.args, {});
     if (where.spread == Spread::kSlot) return execute(sharded[map.owner_of(where.slot)], *command.spec, command.args);
     REQUIRE((where.spread == Spread::kSlots || where.spread == Spread::kShards));
     Divided divided = where.spread == Spread::kSlots ? Divided(command.words) : Divided(command.words, map);
@@ -116,7 +116,7 @@ TEST_CASE("every command for the state machine has a route") {
     if (spec.is(kv::kLocal) || spec.is(kv::kInternal)) continue;
     // All arguments are "7", so all keys are in one slot.
     Words words(static_cast<size_t>(std::abs(spec.arity)), "7");
-    const Route where = route_of(spec, views(words));
+    const Route where = route_of(spec, views(words), {});
     // These may have no key, and then go to the owner of slot 0.
     const bool is_keyless = where.slot == kv::kNoSlot && (spec.is(kv::kNumKeys) || spec.traits.find_keys != nullptr ||
                                                           spec.group == "pubsub" || kOfAnyShard.contains(spec.name));

@@ -137,6 +137,14 @@ TEST_CASE("the generic simulator includes neither the store's probes nor its sit
     }
 }
 
+TEST_CASE("the store computes slots by its placement rules", "[tidy]") {
+  for (const char* folder : {"core/kv", "core/replica", "core/service", "core/node", "core/backup"})
+    for (const fs::path& path : sources(folder)) {
+      INFO(path.string());
+      CHECK_FALSE((text_of(path).contains(" slot_of(") || text_of(path).contains("(slot_of(")));
+    }
+}
+
 TEST_CASE("no folder is a heap of files", "[tidy]") {
   constexpr int kMostFiles = 23;
   std::map<fs::path, int> files;  // by folder

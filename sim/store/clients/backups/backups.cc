@@ -43,6 +43,7 @@ class KvBackups final : public RunPart {
     target_config_.secrets = {"the secret of the restored cluster"};
     target_config_.segment_bytes = 64 * limits::kKiB;
     target_config_.checkpoint_log_bytes = limits::kKiB << draw(0, 8);
+    if (target_config_.shards % 2 == 0) target_config_.together = shard::SlotRules::parse("k2,*.").value();
   }
 
   void during_faults() override { report_error("backup", take_during_faults()); }

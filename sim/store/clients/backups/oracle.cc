@@ -110,7 +110,8 @@ Result<void> judge_restore(const BackupContents& saved, const BackupContents& re
     if (const auto old = saved.keys.find(name); old == saved.keys.end() || old->second != key)
       return wrong_key("differs from the backup at", name);
   for (const auto& [name, key] : saved.keys) {
-    const kv::Summary& shard = restored.catalogue.shard_of(slot_of(name.second)).manifest.summary;
+    const uint16_t slot = restored.catalogue.shards.front().manifest.summary.shard.rules.slot_of(name.second);
+    const kv::Summary& shard = restored.catalogue.shard_of(slot).manifest.summary;
     const bool has_expired = key.expiry_ms != 0 && key.expiry_ms <= shard.log_time_ms + unix_minus_log_ms(shard);
     if (!has_expired && !restored.keys.contains(name)) return wrong_key("lacks", name);
   }

@@ -1,0 +1,84 @@
+#include "core/shard/slot_rules.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <span>
+
+namespace mneme::shard {
+
+namespace {
+
+std::vector<std::string> pieces_around(char separator, std::string_view text) {
+  std::vector<std::string> pieces(1);
+  for (const char c : text) {
+    if (c == separator)
+      pieces.emplace_back();
+    else
+      pieces.back() += c;
+  }
+  return pieces;
+}
+
+// A rule cannot be corrected later, so whatever looks like a mistake is refused.
+Result<void> check_rule(std::string_view rule) {
+  if (rule.empty()) return fail(ErrorCode::kInvalid, "a rule is empty; write the beginning of keys, such as bull:*:");
+  if (rule.size() > SlotRules::kLongestRule)
+    return fail(ErrorCode::kInvalid,
+                fmt::format("a rule has {} bytes; the limit is {}", rule.size(), SlotRules::kLongestRule));
+  if (std::ranges::any_of(rule, [](char c) { return c <= ' ' || c > '~'; }))
+    return fail(ErrorCode::kInvalid, "a rule must consist of printable ASCII characters without spaces");
+  if (const size_t at = rule.find_first_of("?[]{}\\'\""); at != std::string_view::npos)
+    return fail(
+        ErrorCode::kInvalid,
+        fmt::format("the rule {} has the character {}; write only plain text and *, as in bull:*:", rule, rule[at]));
+  if (rule.ends_with('*'))
+    return fail(ErrorCode::kInvalid,
+                fmt::format("the rule {} ends with *; write jobs: to give all keys with that prefix one slot, or "
+                            "jobs:*: for one slot per name",
+                            rule));
+  return {};
+}
+
+bool has_hash_tag(std::string_view key) {
+  const size_t open = key.find('{');
+  const size_t close = key.find('}', open);
+  return close != std::string_view::npos && close > open + 1;
+}
+
+// The length of the shortest prefix that matches; 0: none does.
+size_t matching_prefix(std::span<const std::string> pieces, std::string_view key) {
+  if (!key.starts_with(pieces.front())) return 0;
+  size_t end = pieces.front().size();
+  for (const std::string& piece : pieces.subspan(1)) {
+    const size_t at = key.find(piece, end);
+    if (at == std::string_view::npos) return 0;
+    end = at + piece.size();
+  }
+  return end;
+}
+
+}  // namespace
+
+Result<SlotRules> SlotRules::parse(std::string_view text) {
+  SlotRules rules;
+  if (text.empty()) return rules;
+  if (const auto count = static_cast<size_t>(std::ranges::count(text, ',')) + 1; count > kMostRules)
+    return fail(ErrorCode::kInvalid, fmt::format("there are {} rules; the limit is {}", count, kMostRules));
+  Parsed parsed{std::string(text)};
+  for (const std::string& rule : pieces_around(',', text)) {
+    TRY(check_rule(rule));
+    parsed.rules.push_back(pieces_around('*', rule));
+  }
+  rules.parsed_ = std::make_shared<const Parsed>(std::move(parsed));
+  return rules;
+}
+
+std::string_view SlotRules::hashed_part(std::string_view key) const {
+  for (const std::vector<std::string>& pieces : parsed_->rules)
+    if (const size_t length = matching_prefix(pieces, key); length > 0)
+      return has_hash_tag(key) ? key : key.substr(0, length);
+  return key;
+}
+
+}  // namespace mneme::shard

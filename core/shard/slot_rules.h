@@ -1,0 +1,52 @@
+// The placement rules of a cluster (--together), which give related keys one slot without renaming them.
+//
+//   const SlotRules rules = TRY(SlotRules::parse("bull:*:,rq:"));
+//   rules.slot_of("bull:mail:wait")   // the slot of "bull:mail:"
+//   rules.slot_of("rq:job:7")         // the slot of "rq:"
+//   rules.slot_of("rq:{a}:7")         // the slot of "a"
+//
+// In a rule, * stands for any bytes. The shortest prefix of a key that matches the rule acts as the key's hash tag. An
+// explicit tag wins, and then the first rule that matches.
+//
+// The rules are fixed when the cluster is founded: sorted files keep stale keys after a split, and another slot would
+// revive these. So the shard map and each shard have the same rules. Copies are cheap.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/base/error.h"
+#include "core/base/hash.h"
+
+namespace mneme::shard {
+
+class SlotRules {
+ public:
+  static constexpr size_t kMostRules = 32;  // each is tried on each key
+  static constexpr size_t kLongestRule = 128;
+  static constexpr size_t kLongestText = kMostRules * (kLongestRule + 1);
+  static constexpr uint32_t kClusterVersion = 4;  // with which a cluster that has rules begins
+
+  // `text`: rules with commas between them; may be empty. kInvalid, with a sentence for operators.
+  static Result<SlotRules> parse(std::string_view text);
+  // As parse() has got it. This is also the encoding in logs and files.
+  std::string_view text() const { return empty() ? std::string_view() : parsed_->text; }
+  bool empty() const { return parsed_ == nullptr; }
+  bool operator==(const SlotRules& other) const { return text() == other.text(); }
+
+  uint16_t slot_of(std::string_view key) const { return mneme::slot_of(empty() ? key : hashed_part(key)); }
+
+ private:
+  struct Parsed {
+    std::string text;
+    std::vector<std::vector<std::string>> rules;  // of each, the pieces around its stars
+  };
+
+  std::string_view hashed_part(std::string_view key) const;
+
+  std::shared_ptr<const Parsed> parsed_;
+};
+
+}  // namespace mneme::shard
