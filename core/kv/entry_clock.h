@@ -8,12 +8,11 @@
 
 #include "core/base/ids.h"
 #include "core/base/limits.h"
+#include "core/kv/loans/locks.h"
 
 namespace mneme::kv {
 
 inline constexpr int64_t kMaxWallDeviationMs = 250;
-
-class Locks;
 
 class EntryClock {
  public:
@@ -48,7 +47,10 @@ class EntryClock {
   uint64_t version_base() const { return version_base_; }                // version minus log index
   int64_t log_time_ms() const { return log_time_ms_; }
   // The time by which the key and its fields expire: that of its lock (loans/locks.h), or else log time.
-  int64_t log_time_of(std::string_view key) const;
+  int64_t log_time_of(std::string_view key) const {
+    const Lock* lock = locks != nullptr && !locks->all().empty() ? locks->find(key) : nullptr;
+    return lock != nullptr ? lock->at_ms : log_time_ms_;
+  }
   int64_t wall_minus_log_ms() const { return wall_minus_log_ms_; }
 
  private:

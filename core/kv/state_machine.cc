@@ -6,6 +6,7 @@
 #include "core/base/hash.h"
 #include "core/base/store_probes.h"
 #include "core/kv/errors.h"
+#include "core/kv/loans/admission.h"
 #include "core/kv/session_id.h"
 #include "core/kv/work.h"
 
@@ -30,20 +31,7 @@ constexpr std::string_view kNotKept = "EXPIRED the reply was too long to be kept
 // Stored in a session instead of replies that are too long. Real replies are never empty.
 constexpr std::string_view kNoReplies = {};
 
-// Of refusal_of_unit(); stands for the error of Obstacle::Cause::kForeign.
-constexpr std::string_view kNeedsLoan = "loan";
-
 constexpr std::string_view kFewerKept = "ERR the transaction that first used this number had fewer commands";
-
-const CommandSpec* find_spec(Args args) {
-  std::string ignored;
-  return store_commands().check(args, ignored, Sender::kNode);
-}
-
-// Whether a group executes the command before it is a shard. Reads need a shard, even the internal mneme.page.
-bool needs_no_shard(const CommandSpec& spec) { return spec.is(kMeta) || (spec.is(kInternal) && spec.is(kWrite)); }
-
-bool ends_unit(const CommandMeta& meta) { return !(meta.flags & kInTransaction) || (meta.flags & kLastOfTransaction); }
 
 void put_overrun(std::string& out, const Meter& meter) {
   const Meter::Budget allowed = meter.allowed();
@@ -285,13 +273,6 @@ bool StateMachine::is_stale(BatchReader reader) {
   return false;
 }
 
-bool StateMachine::serves(const CommandSpec& spec, Args args) const {
-  if (all_slots_ || needs_no_shard(spec)) return true;
-  bool served = shard_.begun();
-  for_each_key(spec, args, [&](std::string_view key) { served = served && table_.serves(key); });
-  return served;
-}
-
 bool StateMachine::sweep_keys() {
   while (progress_->keys_to_sweep > 0 && table_.next_sweep_ms() <= log_time_ms()) {
     if (table_.contents.expiries.is_used_up(log_time_ms())) {
@@ -325,18 +306,15 @@ size_t StateMachine::apply_unit(BatchReader& reader, size_t position, ReplySink&
     reached(Probe::units_deferred);
     return refuse(kDeferred);
   }
-  std::string_view refusal = refusal_of_unit(reader);
-  const bool needs_loan = refusal == kNeedsLoan;
-  if (needs_loan) refusal = {};
+  const Admission admission(table_, reader, meta, command_.args);
+  auto [refusal, obstacle] = all_slots_ ? Admission::Verdict() : admission.check_slots(unit_.cluster_version);
   // A unit that crosses slots now may have been executed before the shard was split, so look in the session first.
   if (!refusal.empty() && !(meta.session && refusal == kCrossSlot)) return refuse(refusal);
-  const std::optional<Obstacle> obstacle = needs_loan        ? Obstacle()
-                                           : refusal.empty() ? lock_before_unit(reader)
-                                                             : std::nullopt;
+  if (refusal.empty() && !obstacle && !table_.loans.locks.is_idle()) obstacle = admission.check_locks();
   if (obstacle && !meta.session) return refuse(note_obstacle(*obstacle));
   if (!meta.session) return execute_unit(reader, position, sink, lane, nullptr);
   if (shard_.begun() && sessions_.never_seen(meta.session)) open_session(meta.session);
-  const uint16_t slot = slots_of_unit(reader).first_key();
+  const uint16_t slot = admission.slots().first_key();
   auto [verdict, kept] = sessions_.admit(meta.session, meta.sequence, slot, meta.ack, log_time_ms());
   switch (verdict) {
     case SessionTable::Verdict::kUnknown: return refuse(unknown_session(meta.session));
@@ -370,66 +348,6 @@ size_t StateMachine::apply_unit(BatchReader& reader, size_t position, ReplySink&
   if (replies.size() > table_.tuning->kept_reply_bytes) replies = kNoReplies;
   sessions_.keep(meta.session, meta.sequence, slot, std::move(replies));
   return commands;
-}
-
-// Calls fn(spec, args) for each command of the unit. `spec` is null for an invalid one.
-template <class Fn>
-void StateMachine::visit_unit(BatchReader reader, Fn fn) const {
-  fn(find_spec(command_.args), Args(command_.args));
-  CommandMeta meta = command_.meta;
-  for (std::vector<std::string_view> args; !ends_unit(meta); fn(find_spec(args), Args(args)))
-    CHECK(reader.next(meta, args));
-}
-
-SlotUse StateMachine::slots_of_unit(BatchReader reader) const {
-  SlotUse slots;
-  visit_unit(reader, [&](const CommandSpec* spec, Args args) {
-    if (spec != nullptr) slots.add(*spec, args, shard_.rules);
-  });
-  return slots;
-}
-
-// A transaction is refused as a whole if one of its commands must be. A shard does not refuse invalid commands here,
-// because execute() replies with the error that belongs to each.
-std::string_view StateMachine::refusal_of_unit(BatchReader reader) const {
-  if (all_slots_) return {};
-  const bool is_single = !(command_.meta.flags & kInTransaction);
-  bool all_served = true;
-  bool has_lookups_here = true;
-  bool may_cross = true;
-  bool can_borrow = unit_.cluster_version >= kVersionWithLoans;
-  visit_unit(reader, [&](const CommandSpec* spec, Args args) {
-    all_served = all_served && (spec != nullptr ? serves(*spec, args) : shard_.begun());
-    if (spec != nullptr && spec->traits.find_lookup != nullptr)
-      has_lookups_here &= has_all_keys(*spec, args, [this](std::string_view key) { return table_.serves(key); });
-    // Each shard executes its part of a command about all keys, such as DBSIZE.
-    if (is_single) may_cross = command_.meta.session && spec != nullptr && !spec->is(kAllKeys);
-    can_borrow = can_borrow && (spec == nullptr || !(spec->is(kAllKeys) || concerns_all_keys(*spec)));
-  });
-  if (all_served && (can_borrow ? has_lookups_here : !may_cross)) return {};
-  const SlotUse slots = slots_of_unit(reader);
-  const bool first_is_here = shard_.begun() && (slots.slot() == kNoSlot || shard_.slots.contains(slots.slot()));
-  if (can_borrow && first_is_here) return kNeedsLoan;
-  if (may_cross && slots.several() && first_is_here) return kCrossSlot;
-  return all_served ? std::string_view() : kNotServed;
-}
-
-// If one of the unit's keys is locked, reserves all of them. Otherwise ends their reservations.
-std::optional<Obstacle> StateMachine::lock_before_unit(const BatchReader& reader) {
-  Locks& locks = table_.loans.locks;
-  if (locks.is_idle()) return std::nullopt;
-  std::optional<Obstacle> obstacle;
-  visit_unit(reader, [&](const CommandSpec* spec, Args args) {
-    if (spec != nullptr && !obstacle) obstacle = lock_before(table_, *spec, args);
-  });
-  if (obstacle && obstacle->grant == 0) return obstacle;
-  visit_unit(reader, [&](const CommandSpec* spec, Args args) {
-    if (spec == nullptr || spec->is(kLoanStep)) return;
-    for_each_key(*spec, args, [&](std::string_view key) {
-      obstacle ? locks.reserve(key, kAgeOfPlainCommand, log_time_ms()) : locks.end_reservation(key, kAgeOfPlainCommand);
-    });
-  });
-  return obstacle;
 }
 
 std::string StateMachine::note_obstacle(const Obstacle& obstacle) {
@@ -605,7 +523,7 @@ void StateMachine::execute_read(const CommandSpec& spec, Attempt& attempt, std::
 StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const ReadOptions& options,
                                       std::shared_ptr<Demand>& demand, std::string& out) {
   CHECK(!progress_);
-  if (!serves(spec, args)) {
+  if (!all_slots_ && !serves(table_, spec, args)) {
     put_error(out, kNotServed);
     return Read::kDone;
   }

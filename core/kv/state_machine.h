@@ -246,15 +246,7 @@ class StateMachine {
   // Answers the unit without executing it: from `kept`, and with `error` for commands that have no reply there.
   size_t answer_unit(BatchReader& reader, size_t position, ReplySink& sink, Execution outcome, std::string_view kept,
                      std::string_view error);
-  SlotUse slots_of_unit(BatchReader reader) const;
-  // Whether the shard has the slots of all keys of the command. `args` passed check().
-  bool serves(const CommandSpec& spec, Args args) const;
-  // The error text if this shard must not execute the unit; otherwise empty.
-  std::string_view refusal_of_unit(BatchReader reader) const;
-  std::optional<Obstacle> lock_before_unit(const BatchReader& reader);
   std::string note_obstacle(const Obstacle& obstacle);  // returns its error text
-  template <class Fn>
-  void visit_unit(BatchReader reader, Fn fn) const;
   void save_loans(bool has_other_runs);
   SessionId id_at(size_t position) const;
   void reached(Probe probe) const { table_.cache()->reached(probe); }

@@ -9,6 +9,7 @@
 
 #include "core/base/ids.h"
 #include "core/kv/batch.h"
+#include "core/kv/loans/loan.h"
 #include "core/kv/shard_state.h"
 #include "core/raft/raft.h"
 #include "core/replica/raft_observer.h"
@@ -49,6 +50,8 @@ class Observer {
   virtual void frame_refused(NodeId /*node*/, NodeId /*peer*/, const Error& /*why*/) {}
   // The node reports to its operators that the replicas of the group differ at `index`.
   virtual void digests_differ(NodeId /*node*/, GroupId /*group*/, LogIndex /*index*/) {}
+  // The lender has told the loan to wait, so the loan keeps its locks meanwhile.
+  virtual void loan_waits(const kv::LoanId& /*loan*/, GroupId /*lender*/) {}
   // The state at index `applied` answered the reads of a batch from position `begin` up to `end`.
   virtual void read_served(NodeId /*node*/, GroupId /*group*/, const kv::Origin& /*origin*/, LogIndex /*applied*/,
                            size_t /*begin*/, size_t /*end*/) {}

@@ -1,17 +1,20 @@
 """Implements script/bench --against: the CPU time and memory of this build beside those of another commit.
 
-All values are small and cached. Both nodes share one core, and the load generator has another.
+All values are small and cached. Both nodes share one core, and the load generator has another. Only the rows
+"three nodes" compare rates, of clusters with 16 shards.
 """
 import argparse
 import os
+import statistics
 import subprocess
 import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
-from common import MNEME, ROOT, Figure, Problem, Report, Workspace, free_ports
+from common import MNEME, ROOT, Figure, Problem, Report, Workspace, free_ports, run
 from cpu_load import PIPELINE, REST, Command, Server, compare_cpu, encoded
 from data_types import RATE_LIMITER
+from sharding import Cluster
 from storage import field_of, wait_for
 from values import CHANCE, SHORT_TURNS, below, digits, filling
 
@@ -60,6 +63,14 @@ MEMORY: dict[str, Callable[[], Iterable[Command]]] = {
 }
 
 
+# The number of requests in a turn, the least ratio, and the command.
+CLUSTER_ROWS = {
+    "three nodes: SET": (20_000, 0.97, ["SET", "key:__rand_int__", "x" * 100]),
+    "three nodes: GET": (40_000, 0.97, ["GET", "key:__rand_int__"]),
+    "three nodes: MGET of 48": (4000, 0.6, ["MGET", *["key:__rand_int__"] * 48]),
+}
+
+
 def built(commit: str, report: Report) -> tuple[str, str]:
     """Returns the commit's short hash, and its release build, which stays in build/against."""
     named = subprocess.run(["git", "rev-parse", "--verify", "--quiet", "--short=7", "--end-of-options",
@@ -97,9 +108,30 @@ def start_builds(space: Workspace, other: str, data: Iterable[Command]) -> list[
     return servers
 
 
+def compare_clusters(report: Report, flags: argparse.Namespace, commit: str, other: str) -> None:
+    def rate(cluster: Cluster, turn: int, requests: int, command: list[str]) -> float:
+        out, *_ = run(["redis-benchmark", "-p", str(cluster.ports[turn % 3]), "-n", str(requests), "-r", "10000",
+                       "--csv", *command], 120)
+        return float(out.splitlines()[-1].split('","')[1])
+
+    with Workspace() as own_space, Workspace() as other_space:
+        clusters = [Cluster(own_space, 16), Cluster(other_space, 16, binary=other)]
+        for cluster in clusters:
+            cluster.operate("rebalance")
+        for name, (requests, target, command) in CLUSTER_ROWS.items():
+            ratios = []
+            for turn in range(3 * flags.turns):
+                rates = {side: rate(clusters[side], turn, requests, command) for side in (turn % 2, 1 - turn % 2)}
+                ratios.append(rates[0] / rates[1])
+            report.add(Figure("against", name, f"x rate of {commit}", statistics.median(ratios), target,
+                              details={"range": f"{min(ratios):.2f} to {max(ratios):.2f}"}))
+
+
 def measure(report: Report, flags: argparse.Namespace) -> None:
     commit, other = built(flags.against, report)
     CHANCE.seed(0)
+    if flags.only in "three nodes":
+        compare_clusters(report, flags, commit, other)
     with Workspace() as space:
         servers = start_builds(space, other, small_values())
         for name in (name for name in ROWS if flags.only in name):

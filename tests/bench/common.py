@@ -247,6 +247,6 @@ def compare(report, part, name, target, ours, theirs, turns, peer):
     return [statistics.median(l.p99_us for l in side) for side in loads]
 
 
-def start_node(space, name, port, *flags):
-    return space.start(name, [MNEME, "node", "--listen", f"127.0.0.1:{port}", "--data", os.path.join(space.path, name),
+def start_node(space, name, port, *flags, binary=MNEME):
+    return space.start(name, [binary, "node", "--listen", f"127.0.0.1:{port}", "--data", os.path.join(space.path, name),
                               "--log", "warn", *flags])

@@ -155,8 +155,22 @@ def death(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
 
 
 def bullmq(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
-    out, *_ = run(["node", str(BULLMQ), str(cluster.ports[0]), str(int(2000 * flags.scale))], 300)
-    report.add(Figure("loans", "BullMQ on 16 shards", "jobs/s", float(out), 300))
+    def rate(port: int, jobs: int) -> float:
+        return float(run(["node", str(BULLMQ), str(port), str(int(jobs * flags.scale))], 300)[0])
+
+    report.add(Figure("loans", "BullMQ on 16 shards", "jobs/s", rate(cluster.ports[0], 2000), 300))
+    cluster.close()
+    with Workspace() as space:
+        ruled, single = Cluster(space, SHARDS, "--together", "bull:*:"), Cluster(space, 1)
+        # On both sides the client is at the leader of the queue's shard.
+        port = ruled.leader_port(2)
+        for group in range(3, SHARDS + 2):
+            if ruled.leader_port(group) != port:
+                ruled.operate("transfer", str(group), str(ruled.ports.index(port) + 1))
+        rates = [(rate(port, 10_000), rate(single.leader_port(2), 10_000)) for _ in range(flags.turns)]
+    ours, theirs = (statistics.median(side) for side in zip(*rates))
+    report.add(Figure("loans", "BullMQ on 16 shards with a rule", "x one shard", ours / theirs, 0.9,
+                      details={"16/s": ours, "1/s": theirs}))
 
 
 def measure(report: Report, flags: argparse.Namespace) -> None:

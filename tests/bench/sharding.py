@@ -67,7 +67,8 @@ class Prober(threading.Thread):
 
 
 class Cluster:
-    def __init__(self, space, shards, *flags):
+    def __init__(self, space, shards, *flags, binary=MNEME):
+        self.binary = binary
         self.space = space
         self.ports = free_ports(3)
         self.flags = flags
@@ -80,7 +81,7 @@ class Cluster:
 
     def start(self, i):
         return start_node(self.space, f"{self.shards}-n{i + 1}", self.ports[i], "--id", str(i + 1), "--cluster", self.everyone, "--shards",
-                          str(self.shards), "--no-balance", *self.flags)
+                          str(self.shards), "--no-balance", *self.flags, binary=self.binary)
 
     def operate(self, *words, port=None):
         out, *_ = run([MNEME, "cluster", *words, "--node", f"127.0.0.1:{port or self.ports[0]}", "--json"], 100)

@@ -42,7 +42,9 @@ void await_keys(Args args, Reading& reading, std::string& out) {
   if (!await) return protocol::put_error(out, kMalformedLoanWord);
   const Locks& locks = reading.store.loans.locks;
   const auto& [loan, age] = await->claim;
-  if (age != kAgeOfPlainCommand)
+  if (await->keeps_locks)
+    reading.is_locked = locks.judge(loan, age, args.subspan(2), reading.now_ms) == LendVerdict::kWait;
+  else if (age != kAgeOfPlainCommand)
     reading.is_locked = locks.judge(loan, age, args.subspan(2), reading.now_ms) != LendVerdict::kTake;
   else if (await->grant == 0)
     reading.is_locked = locks.stops_writes(reading.now_ms);

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "core/base/hash.h"
-#include "core/kv/entry_clock.h"
 
 namespace mneme::kv {
 
@@ -36,9 +35,8 @@ const Lock* Locks::find(std::string_view key) const {
   return found != locks_.end() ? &found->second : nullptr;
 }
 
-int64_t EntryClock::log_time_of(std::string_view key) const {
-  const Lock* lock = locks != nullptr ? locks->find(key) : nullptr;
-  return lock != nullptr ? lock->at_ms : log_time_ms_;
+bool Locks::has_lent_to(const LoanId& loan) const {
+  return std::ranges::any_of(locks_, [&](const auto& one) { return one.second.loan == loan; });
 }
 
 const Lock* Locks::oldest() const {
@@ -67,8 +65,7 @@ LendVerdict Locks::judge(const LoanId& loan, Age age, Keys keys, int64_t now_ms)
   }
   if (!is_reserved_for_command) return verdict;
   // The command may also need a key that this loan has locked.
-  const bool has_locks = std::ranges::any_of(locks_, [&](const auto& one) { return one.second.loan == loan; });
-  return has_locks ? verdict : LendVerdict::kWait;
+  return has_lent_to(loan) ? verdict : LendVerdict::kWait;
 }
 
 LendVerdict Locks::lend(const LoanId& loan, Age age, Keys keys, int64_t now_ms) {

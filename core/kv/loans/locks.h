@@ -42,6 +42,7 @@ class Locks {
   bool is_idle() const { return locks_.empty() && reservations_.empty() && barriers_.empty(); }
   const Lock* find(std::string_view key) const;  // null: the key is free
   const Lock* oldest() const;                    // by grant; null: there is none
+  bool has_lent_to(const LoanId& loan) const;
   uint64_t last_grant() const { return last_grant_; }
   Age newest_age() const { return newest_age_; }  // that a LEND has had
 

@@ -15,7 +15,7 @@ auto members_of(Self& m) {
   if constexpr (std::is_same_v<T, LoanId>) return std::tie(m.home.value, m.round, m.coordinator.value, m.number);
   if constexpr (std::is_same_v<T, Claim>) return std::tie(m.loan, m.age);
   if constexpr (std::is_same_v<T, LendReply>) return std::tie(m.verdict, m.newest_age, m.round, m.log_time_ms, m.wall_minus_log_ms, m.script_time_us);
-  if constexpr (std::is_same_v<T, Await>) return std::tie(m.claim, m.grant);
+  if constexpr (std::is_same_v<T, Await>) return std::tie(m.claim, m.grant, m.keeps_locks);
   if constexpr (std::is_same_v<T, WantedPart>) return std::tie(m.database, m.key, m.extent, m.token, m.order, m.number, m.name, m.offset, m.count);
   if constexpr (std::is_same_v<T, WantedScript>) return std::tie(m.name, m.is_function, m.needs_source);
   if constexpr (std::is_same_v<T, Fetch>) return std::tie(m.loan, m.margin_bytes, m.most_bytes, m.parts, m.scripts);

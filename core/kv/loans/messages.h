@@ -41,7 +41,8 @@ struct LendReply {
 
 struct Await {
   Claim claim;
-  uint64_t grant = 0;  // of a lock that a plain command has met; 0: a barrier, or nothing
+  uint64_t grant = 0;        // of a lock that a plain command has met; 0: a barrier, or nothing
+  bool keeps_locks = false;  // the loan does meanwhile, so it also ends the wait if it must give way
 };
 
 // --- Fetching

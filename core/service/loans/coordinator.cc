@@ -9,6 +9,7 @@
 #include "core/kv/errors.h"
 #include "core/replica/applier.h"
 #include "core/replica/long_requests.h"
+#include "core/replica/observer.h"
 #include "core/service/backoff.h"
 
 namespace mneme::node {
@@ -66,6 +67,7 @@ struct Coordinator::Unit {
   void settle(Outcome outcome, std::string_view text) const {
     for (Request* request : requests) request->settle(outcome, text);
   }
+  Instant end_of_step(Instant now) const { return std::min(deadline, now + longest_step); }
 
   std::span<Request* const> requests;
   Instant deadline;
@@ -90,9 +92,6 @@ struct Coordinator::OpenLoan {
 
   std::set<uint64_t>& all;
   Loan loan;
-  // Both only after the commit:
-  std::map<std::string, std::string> changes;
-  std::string is_returned;  // see CommitReply
 };
 
 Coordinator::Coordinator(Env& env, const Config& config, const Identity& identity, const MapCache& map,
@@ -133,10 +132,10 @@ bool Coordinator::execute(std::span<Request* const> requests, Instant deadline) 
   KeyQueues::Place place(queues_, std::move(hashes));
   place.wait(deadline);
   for (Backoff backoff; scope_ != nullptr && env_.clock.now() + Backoff::kFirstPause < deadline; ++counts.restarts) {
-    const GroupId home = unit.first_key ? calls_.owner_of(*unit.first_key) : map_.map().owner_of(0);
+    const GroupId home = unit.first_key ? map_.map().owner_of_key(*unit.first_key) : map_.map().owner_of(0);
     const auto round = news_.rounds.find(home);
     const kv::LoanId id{home, round != news_.rounds.end() ? round->second : 0, identity_.node, ++last_number_};
-    const Loan::Context context{env_, calls_, news_, most_bytes()};
+    const Loan::Context context{env_.tuning, env_.trace, news_, most_bytes()};
     const Ending ending = attempt(unit, std::make_shared<OpenLoan>(open_, context, id, unit.age));
     if (ending == Ending::kSettled || ending == Ending::kRefused) return ending == Ending::kSettled;
     // Without locks, so a shard that has no majority blocks no keys of others meanwhile.
@@ -150,12 +149,12 @@ bool Coordinator::execute(std::span<Request* const> requests, Instant deadline) 
 
 Coordinator::Ending Coordinator::attempt(Unit& unit, const std::shared_ptr<OpenLoan>& open) {
   Loan& loan = open->loan;
-  const auto step_deadline = [&] { return std::min(unit.deadline, env_.clock.now() + unit.longest_step); };
   UnitScripts scripts(unit.requests, script_cache_, env_.tuning.eval_script_bytes);
-  Loan::Result gathered = loan.gather(unit.parts, scripts.wanted(), step_deadline());
-  if (gathered != Loan::Result::kGathered) return stop(unit, open, gathered);
-  auto learnt = scripts.complete(loan.borrowed().scripts, calls_, map_.map(), step_deadline());
-  if (!learnt) return stop(unit, open, Loan::Result::kBroken);
+  loan.want(unit.parts, scripts.wanted());
+  Loan::Answer gathered = gather(unit, loan);
+  if (gathered != Loan::Answer::kTaken) return stop(unit, open, gathered);
+  auto learnt = scripts.complete(loan.borrowed().scripts, calls_, map_.map(), unit.end_of_step(env_.clock.now()));
+  if (!learnt) return stop(unit, open, Loan::Answer::kBroken);
   for (;;) {
     kv::PrivateResult result = kv::run_privately(storage_.cache, unit.runnable, loan.borrowed());
     storage_.tidy();
@@ -168,8 +167,28 @@ Coordinator::Ending Coordinator::attempt(Unit& unit, const std::shared_ptr<OpenL
                                       unit.runnable.budget.bytes));
     }
     if (result.wanted.empty()) return commit(unit, open, std::move(result), std::move(*learnt));
-    gathered = loan.gather(std::move(result.wanted), {}, step_deadline());
-    if (gathered != Loan::Result::kGathered) return stop(unit, open, gathered);
+    loan.want(std::move(result.wanted));
+    gathered = gather(unit, loan);
+    if (gathered != Loan::Answer::kTaken) return stop(unit, open, gathered);
+  }
+}
+
+// kWait, kAskAgain: the time for this step is over.
+Loan::Answer Coordinator::gather(const Unit& unit, Loan& loan) {
+  const Instant deadline = unit.end_of_step(env_.clock.now());
+  for (Backoff backoff;;) {
+    std::optional<ShardBatches> batches = loan.ask(calls_.owners());
+    if (!batches) return Loan::Answer::kTooLarge;
+    calls_.send(*batches, deadline);
+    const Loan::Answer answer = loan.take(*batches);
+    if (answer == Loan::Answer::kAskAgain && backoff.sleep(env_, deadline)) continue;
+    if (answer != Loan::Answer::kWait) return answer;
+    const auto& [lender, keys] = loan.obstacle();
+    ++counts.waits;
+    env_.trace.reached(Probe::loan_waited);
+    if (config_.observer != nullptr) config_.observer->loan_waits(loan.id(), lender);
+    const kv::Await await{.claim = {loan.id(), unit.age}, .keeps_locks = true};
+    if (!calls_.await(lender, await, keys, deadline) || env_.clock.now() >= deadline) return answer;
   }
 }
 
@@ -189,12 +208,12 @@ Coordinator::Ending Coordinator::add_listing(Unit& unit, const std::shared_ptr<O
   return Ending::kRestart;
 }
 
-Coordinator::Ending Coordinator::stop(Unit& unit, const std::shared_ptr<OpenLoan>& open, Loan::Result why) {
-  const bool gives_way = why == Loan::Result::kMustGiveWay;
+Coordinator::Ending Coordinator::stop(Unit& unit, const std::shared_ptr<OpenLoan>& open, Loan::Answer why) {
+  const bool gives_way = why == Loan::Answer::kGiveWay;
   give_back(open, gives_way ? unit.age : 0);
-  if (why == Loan::Result::kTooLarge)
+  if (why == Loan::Answer::kTooLarge)
     return refuse(unit, fmt::format("{} keys or {} bytes", env_.tuning.loan_keys, most_bytes()));
-  if (why == Loan::Result::kBroken) return Ending::kRestartLater;
+  if (why == Loan::Answer::kBroken) return Ending::kRestartLater;
   unit.obstacle = open->loan.obstacle();
   if (gives_way)
     env_.trace.reached(Probe::loan_gave_way);
@@ -218,45 +237,35 @@ Coordinator::Ending Coordinator::commit(Unit& unit, const std::shared_ptr<OpenLo
   const kv::CommandMeta& meta = unit.requests.front()->meta;
   size_t bytes = 0;
   for (const auto& [key, changes] : result.changes) bytes += key.size() + changes.size();
-  if (bytes > most_bytes()) return stop(unit, open, Loan::Result::kTooLarge);
+  if (bytes > most_bytes()) return stop(unit, open, Loan::Answer::kTooLarge);
   const std::string kept = meta.session ? replies_to_keep(result.replies, env_.tuning.kept_reply_bytes) : "";
   std::vector<kv::LoanId> paid;
   if (auto some = paid_.extract(id.home)) paid = std::move(some.mapped());
-  const std::string word =
-      kv::encode_word(kv::Commit{id, open->loan.repayments(result.changes), std::move(paid), std::move(scripts), kept});
-  std::vector<std::string_view> words{"mneme.run", word};
-  if (unit.first_key) words.push_back(*unit.first_key);
-  Request run(*kv::store_commands().find(words[0]), words,
-              {.session = meta.session, .sequence = meta.sequence, .ack = meta.ack});
+  Request run = open->loan.commit(std::move(result.changes),
+                                  {.paid = std::move(paid), .scripts = std::move(scripts), .replies = kept},
+                                  unit.first_key, meta);
   rarely_dawdle(env_, config_, 2 * id.number);
   calls_.send(id.home, {&run}, std::max(unit.deadline, env_.clock.now() + config_.election_timeout));
 
-  const bool has_effects = !result.changes.empty() || meta.session;
-  if (run.outcome == Outcome::kUnknown && has_effects) {  // the lenders will ask the home
-    unit.settle(Outcome::kUnknown, run.text);
-    return Ending::kSettled;
+  const Loan::State state = open->loan.take_commit(run);
+  give_back(open, state == Loan::State::kOldRound ? unit.age : 0);
+  switch (state) {
+    case Loan::State::kCommitted: deliver(unit, open->loan.borrowed(), result); break;
+    case Loan::State::kInDoubt: unit.settle(Outcome::kUnknown, run.text); break;
+    case Loan::State::kOldRound: return Ending::kRestart;
+    case Loan::State::kOpen:
+      if (!meta.session) return Ending::kRestartLater;
+      unit.settle(Outcome::kNotDone, "the session has not admitted the command");
   }
-  const auto reply = reply_of<kv::CommitReply>(run);
-  const bool is_answered = reply && reply->loan == id;
-  if (is_answered) news_.note_round(id.home, reply->round);
-  if (!is_answered || reply->round != id.round) {
-    give_back(open, is_answered ? unit.age : 0);
-    if (is_answered) return Ending::kRestart;
-    if (!meta.session) return Ending::kRestartLater;
-    unit.settle(Outcome::kNotDone, "the session has not admitted the command");
-    return Ending::kSettled;
-  }
-  open->is_returned = reply->is_returned;
-  open->changes = std::move(result.changes);
-  give_back(open, 0);
-  deliver(unit, result);
   return Ending::kSettled;
 }
 
-void Coordinator::deliver(Unit& unit, kv::PrivateResult& result) {
+void Coordinator::deliver(Unit& unit, const kv::Borrowed& borrowed, kv::PrivateResult& result) {
   env_.trace.reached(Probe::loan_committed);
-  counts.committed += unit.requests.front()->meta.flags & kv::kInTransaction ? 1 : unit.requests.size();
-  if (!unit.parts.empty()) counts.crossings.add(unit.parts.front().key, unit.parts.back().key);
+  const size_t units = unit.requests.front()->meta.flags & kv::kInTransaction ? 1 : unit.requests.size();
+  counts.committed += units;
+  if (borrowed.values.size() > 1)
+    counts.crossings.add(borrowed.values.begin()->first.first, borrowed.values.rbegin()->first.first, units);
   size_t reply_bytes = 0;
   for (size_t at = 0; Request * request : unit.requests) {
     request->outcome = Outcome::kDone;
@@ -276,28 +285,18 @@ void Coordinator::deliver(Unit& unit, kv::PrivateResult& result) {
 }
 
 void Coordinator::give_back(const std::shared_ptr<OpenLoan>& open, kv::Age reserving) {
-  counts.waits += open->loan.waits();
   scope_->spawn("loan return", [this, open, reserving] {
     const kv::LoanId& id = open->loan.id();
     rarely_dawdle(env_, config_, 2 * id.number + 1);
-    kv::Repayments repayments;
-    for (size_t at = 0; const kv::Repayment& one : open->loan.repayments(open->changes)) {
-      if (at >= open->is_returned.size() || open->is_returned[at] == 0) repayments.push_back(one);
-      ++at;
-    }
-    const bool is_owed = std::ranges::any_of(repayments, [](const kv::Repayment& one) { return !one.changes.empty(); });
-    const Instant deadline = env_.clock.now() + config_.election_timeout;
-    if (calls_.give_back(id, std::move(repayments), reserving, deadline) && is_owed) paid_[id.home].push_back(id);
+    Returning returning = open->loan.give_back(reserving);
+    const bool is_returned = calls_.give_back(returning, env_.clock.now() + config_.election_timeout);
+    if (is_returned && returning.pays_debt()) paid_[id.home].push_back(id);
   });
 }
 
 void Coordinator::report_paid_debts() {
   ShardBatches batches;
-  for (const auto& [home, loans] : std::exchange(paid_, {})) {
-    std::vector<std::string> words{"mneme.paid"};
-    for (const kv::LoanId& loan : loans) words.push_back(kv::encode_word(loan));
-    batches[home].emplace_back(words);
-  }
+  for (const auto& [home, loans] : std::exchange(paid_, {})) batches[home].push_back(paid_request(loans));
   if (!batches.empty()) calls_.send(batches, env_.clock.now() + config_.election_timeout);
 }
 

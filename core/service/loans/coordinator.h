@@ -55,12 +55,13 @@ class Coordinator {
   enum class Ending : uint8_t { kSettled, kRefused, kRestart, kRestartLater };
 
   Ending attempt(Unit& unit, const std::shared_ptr<OpenLoan>& open);
+  Loan::Answer gather(const Unit& unit, Loan& loan);
   Ending commit(Unit& unit, const std::shared_ptr<OpenLoan>& open, kv::PrivateResult result,
                 std::vector<kv::ScriptEntry> scripts);
   Ending add_listing(Unit& unit, const std::shared_ptr<OpenLoan>& open, kv::ListingCall call);
-  Ending stop(Unit& unit, const std::shared_ptr<OpenLoan>& open, Loan::Result why);
+  Ending stop(Unit& unit, const std::shared_ptr<OpenLoan>& open, Loan::Answer why);
   Ending refuse(Unit& unit, std::string_view limit);
-  void deliver(Unit& unit, kv::PrivateResult& result);
+  void deliver(Unit& unit, const kv::Borrowed& borrowed, kv::PrivateResult& result);
   void give_back(const std::shared_ptr<OpenLoan>& open, kv::Age reserving);
   size_t most_bytes() const;
 

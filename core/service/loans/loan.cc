@@ -6,7 +6,6 @@
 
 #include "core/base/store_probes.h"
 #include "core/kv/errors.h"
-#include "core/service/backoff.h"
 
 namespace mneme::node {
 
@@ -20,22 +19,20 @@ constexpr size_t kBytesOfWantedPart = 48;
 
 }  // namespace
 
-kv::Repayments Loan::repayments(const std::map<std::string, std::string>& changes) const {
+kv::Repayments Loan::repayments(bool with_changes) const {
   kv::Repayments all;
   for (const auto& [key, grant] : grants_) {
-    const auto changed = changes.find(key);
-    all.push_back({key, grant, changed != changes.end() ? std::string_view(changed->second) : std::string_view()});
+    const auto changed = with_changes ? changes_.find(key) : changes_.end();
+    all.push_back({key, grant, changed != changes_.end() ? std::string_view(changed->second) : std::string_view()});
   }
   return all;
 }
 
-std::map<GroupId, Loan::Asking> Loan::plan(std::vector<kv::WantedPart> parts,
-                                           const std::vector<kv::WantedScript>& scripts) {
-  std::map<GroupId, Asking> askings;
-  if (!knows_home_) askings[id_.home] = {.fetch = {.scripts = scripts}, .lends = true};
-  for (kv::WantedPart& part : parts) {
-    const GroupId group = context_.calls.owner_of(part.key);
-    Asking& asking = askings[group];
+void Loan::plan(const OwnerOfKey& owner_of) {
+  if (!knows_home_) askings_[id_.home] = {.fetch = {.scripts = wanted_scripts_}, .lends = true};
+  for (kv::WantedPart& part : std::exchange(wanted_, {})) {
+    const GroupId group = owner_of(part.key);
+    Asking& asking = askings_[group];
     const auto [grant, is_new] = grants_.try_emplace(part.key);
     key_bytes_ += is_new ? part.key.size() + kBytesOfWantedPart : 0;
     if (grant->second == 0) asking.keys.push_back(part.key);
@@ -43,13 +40,12 @@ std::map<GroupId, Loan::Asking> Loan::plan(std::vector<kv::WantedPart> parts,
     asking.fetch.parts.push_back(std::move(part));
   }
   // A unit that keeps missing walks through a large value, so the windows grow.
-  const size_t margin_bytes = context_.env.tuning.page_bytes / 4 << std::min<size_t>(gatherings_ / 2, 8);
-  for (auto& [group, asking] : askings) {
+  const size_t margin_bytes = context_.tuning.page_bytes / 4 << std::min<size_t>(gatherings_ / 2, 8);
+  for (auto& [group, asking] : askings_) {
     asking.fetch.loan = id_;
     asking.fetch.margin_bytes = margin_bytes;
     asking.fetch.most_bytes = context_.most_bytes - fetched_bytes_;
   }
-  return askings;
 }
 
 // In one batch, so only the replica that answers reads the values.
@@ -102,16 +98,14 @@ Loan::Answer Loan::take_fetched(GroupId group, const kv::Fetch& fetch, Request& 
     grant = excerpt.grant;
     const auto value = borrowed_.values.try_emplace({part.key, part.database}, shifts_ms_.at(group)).first;
     if (!value->second.add(std::move(excerpt))) return Answer::kBroken;
-    if (part.extent == kv::WantedPart::Extent::kWindow) context_.env.trace.reached(Probe::loan_fetched_window);
+    if (part.extent == kv::WantedPart::Extent::kWindow) context_.probes.reached(Probe::loan_fetched_window);
   }
   for (kv::ScriptEntry& entry : reply->scripts) borrowed_.scripts[entry.name] = std::move(entry.value);
   knows_home_ |= group == id_.home;
   return Answer::kTaken;
 }
 
-Loan::Result Loan::gather(std::vector<kv::WantedPart> parts, const std::vector<kv::WantedScript>& scripts,
-                          Instant deadline) {
-  Env& env = context_.env;
+void Loan::want(std::vector<kv::WantedPart> parts, std::vector<kv::WantedScript> scripts) {
   size_t wanted_bytes = 0;
   std::set<std::tuple<std::string, uint8_t, kv::WantedPart::Extent>> whole;
   std::erase_if(parts, [&](const kv::WantedPart& part) {
@@ -121,36 +115,63 @@ Loan::Result Loan::gather(std::vector<kv::WantedPart> parts, const std::vector<k
     return wanted_bytes > kMaxWantedBytes / 2;
   });
   ++gatherings_;
-  for (Backoff backoff;;) {
-    std::map<GroupId, Asking> askings = plan(std::exchange(parts, {}), scripts);
-    if (grants_.size() > env.tuning.loan_keys || key_bytes_ > kMaxWantedBytes) return Result::kTooLarge;
-    ShardBatches batches;
-    for (const auto& [group, asking] : askings) add_requests(asking, batches[group]);
-    context_.calls.send(batches, deadline);
-    Answer worst = Answer::kTaken;
-    for (auto& [group, asking] : askings) {
-      const Answer answer = take(group, asking, batches[group]);
-      if (answer > worst) obstacle_ = {group, std::move(asking.keys)};
-      worst = std::max(worst, answer);
-      if (answer != Answer::kTaken) std::ranges::move(asking.fetch.parts, std::back_inserter(parts));
-    }
-    switch (worst) {
-      case Answer::kTaken: return Result::kGathered;
-      case Answer::kTooLarge: return Result::kTooLarge;
-      case Answer::kBroken: return Result::kBroken;
-      case Answer::kGiveWay: return Result::kMustGiveWay;
-      case Answer::kAskAgain:
-        if (!backoff.sleep(env, deadline)) return Result::kTimedOut;
-        break;
-      case Answer::kWait:
-        ++waits_;
-        env.trace.reached(Probe::loan_waited);
-        if (!context_.calls.await(obstacle_.group, {{id_, age_}}, obstacle_.keys, deadline) ||
-            env.clock.now() >= deadline)
-          return Result::kTimedOut;
-        break;
-    }
+  wanted_ = std::move(parts);
+  wanted_scripts_ = std::move(scripts);
+}
+
+std::optional<ShardBatches> Loan::ask(const OwnerOfKey& owner_of) {
+  plan(owner_of);
+  if (grants_.size() > context_.tuning.loan_keys || key_bytes_ > kMaxWantedBytes) return std::nullopt;
+  ShardBatches batches;
+  for (const auto& [group, asking] : askings_) add_requests(asking, batches[group]);
+  return batches;
+}
+
+Loan::Answer Loan::take(ShardBatches& answered) {
+  Answer worst = Answer::kTaken;
+  for (auto& [group, asking] : std::exchange(askings_, {})) {
+    const Answer answer = take(group, asking, answered.at(group));
+    if (answer > worst) obstacle_ = {group, std::move(asking.keys)};
+    worst = std::max(worst, answer);
+    if (answer != Answer::kTaken) std::ranges::move(asking.fetch.parts, std::back_inserter(wanted_));
   }
+  return worst;
+}
+
+Request Loan::commit(std::map<std::string, std::string> changes, kv::Commit rest,
+                     std::optional<std::string_view> first_key, const kv::CommandMeta& meta) {
+  changes_ = std::move(changes);
+  if (!changes_.empty() || meta.session) state_ = State::kInDoubt;
+  rest.loan = id_;
+  rest.repayments = repayments(/*with_changes=*/true);
+  const std::string word = kv::encode_word(rest);
+  std::vector<std::string_view> words{"mneme.run", word};
+  if (first_key) words.push_back(*first_key);
+  Request run(*kv::store_commands().find(words[0]), words,
+              {.session = meta.session, .sequence = meta.sequence, .ack = meta.ack});
+  run.keep_args();
+  return run;
+}
+
+Loan::State Loan::take_commit(const Request& run) {
+  if (run.outcome == replica::Outcome::kUnknown) return state_;
+  state_ = State::kOpen;
+  if (auto reply = reply_of<kv::CommitReply>(run); reply && reply->loan == id_) {
+    context_.news.note_round(id_.home, reply->round);
+    is_returned_ = std::move(reply->is_returned);
+    state_ = reply->round == id_.round ? State::kCommitted : State::kOldRound;
+  }
+  return state_;
+}
+
+Returning Loan::give_back(kv::Age reserving) const {
+  if (state_ == State::kInDoubt) return {};  // the lenders will ask the home
+  kv::Return all{id_, reserving};
+  for (size_t at = 0; const kv::Repayment& one : repayments(state_ == State::kCommitted)) {
+    if (at >= is_returned_.size() || is_returned_[at] == 0) all.repayments.push_back(one);
+    ++at;
+  }
+  return Returning(std::move(all));
 }
 
 }  // namespace mneme::node

@@ -1,17 +1,25 @@
-// One attempt of a unit to borrow its keys: sends LEND and FETCH, and keeps what the lenders reply.
+// One attempt of a unit to borrow its keys and to commit: the coordinator's part in core/kv/loans/loan.h.
 //
-//   Loan loan(context, id, age);
-//   if (loan.gather(parts, scripts, deadline) == Loan::Result::kGathered) ... run_privately(loan.borrowed()) ...
-//   calls.give_back(id, loan.repayments(changes), ...);
+// Pure: it makes requests and judges their replies. The caller sends them, and has all timeouts (coordinator.h).
 //
-// core/kv/loans/loan.h has the protocol.
+//   loan.want(parts, scripts);
+//   do {
+//     auto batches = loan.ask(owner_of);        // LEND and FETCH; send them
+//     answer = loan.take(*batches);
+//   } while (answer == kWait || answer == kAskAgain);
+//   ... run_privately(loan.borrowed()), and want() whatever that misses ...
+//   Request run = loan.commit(changes, ...);    // send it to the home
+//   loan.take_commit(run);
+//   Returning returning = loan.give_back(0);    // allowed at any step, and always the last
+//
+// tests/golden/loans has scripts that show each rule.
 #pragma once
 
 #include <map>
-#include <set>
+#include <optional>
 
 #include "core/kv/loans/private_run.h"
-#include "core/service/loans/shard_calls.h"
+#include "core/service/loans/returning.h"
 
 namespace mneme::node {
 
@@ -28,22 +36,41 @@ struct LenderNews {
 class Loan {
  public:
   struct Context {
-    Env& env;
-    ShardCalls& calls;
+    const Tuning& tuning;
+    Probes& probes;
     LenderNews& news;
     size_t most_bytes;  // that the loan may fetch
   };
   Loan(const Context& context, const kv::LoanId& id, kv::Age age) : context_(context), id_(id), age_(age) {}
 
-  enum class Result : uint8_t {
-    kGathered,
-    kMustGiveWay,  // to an older loan or a barrier, at obstacle()
-    kTimedOut,     // at obstacle()
+  // Begins to lock the keys of the parts, and to fetch these. Only the first call may ask the home for scripts.
+  void want(std::vector<kv::WantedPart> parts, std::vector<kv::WantedScript> scripts = {});
+  // The requests for all that is still wanted. Nothing: the loan has too many keys.
+  std::optional<ShardBatches> ask(const OwnerOfKey& owner_of);
+  // The worst is last.
+  enum class Answer : uint8_t {
+    kTaken,
+    kWait,      // for a younger loan, at obstacle()
+    kAskAgain,  // the lender at obstacle() has not answered, or was split
+    kGiveWay,   // to an older loan or a barrier, at obstacle()
+    kBroken,    // a lock is lost
     kTooLarge,
-    kBroken,  // a lock is lost
   };
-  // Locks the keys of the parts, and fetches these. Asks the home for the scripts. Waits for younger loans. Suspends.
-  Result gather(std::vector<kv::WantedPart> parts, const std::vector<kv::WantedScript>& scripts, Instant deadline);
+  Answer take(ShardBatches& answered);
+
+  // `changes`: by key. `rest`: without loan and repayments. The session of `meta` keeps its replies at `first_key`.
+  replica::Request commit(std::map<std::string, std::string> changes, kv::Commit rest,
+                          std::optional<std::string_view> first_key, const kv::CommandMeta& meta);
+  enum class State : uint8_t {
+    kOpen,     // the loan has no effect
+    kInDoubt,  // RUN may commit at any time
+    kCommitted,
+    kOldRound,  // the home has refused RUN, and LenderNews has its round
+  };
+  State take_commit(const replica::Request& run);
+
+  // Has no keys while the loan is in doubt. Refers to this object. `reserving`: see kv::Return.
+  Returning give_back(kv::Age reserving) const;
 
   struct Obstacle {
     GroupId group;
@@ -52,9 +79,6 @@ class Loan {
   const Obstacle& obstacle() const { return obstacle_; }
   const kv::LoanId& id() const { return id_; }
   kv::Borrowed& borrowed() { return borrowed_; }
-  size_t waits() const { return waits_; }
-  // One for each key that may be locked, with its entry of `changes`, if any. Refers to this object and to `changes`.
-  kv::Repayments repayments(const std::map<std::string, std::string>& changes) const;
 
  private:
   // What one lender is asked for in a round.
@@ -63,9 +87,9 @@ class Loan {
     kv::Fetch fetch;
     bool lends = false;
   };
-  enum class Answer : uint8_t { kTaken, kWait, kAskAgain, kGiveWay, kBroken, kTooLarge };  // the worst is last
 
-  std::map<GroupId, Asking> plan(std::vector<kv::WantedPart> parts, const std::vector<kv::WantedScript>& scripts);
+  void plan(const OwnerOfKey& owner_of);
+  kv::Repayments repayments(bool with_changes) const;  // one for each key that may be locked
   void add_requests(const Asking& asking, std::deque<replica::Request>& requests) const;
   Answer take(GroupId group, const Asking& asking, std::deque<replica::Request>& requests);
   Answer take_fetched(GroupId group, const kv::Fetch& fetch, replica::Request& request);
@@ -82,8 +106,13 @@ class Loan {
   size_t fetched_bytes_ = 0;
   replica::ReplyMemory::Share held_;  // for those
   size_t gatherings_ = 0;
-  size_t waits_ = 0;
+  std::vector<kv::WantedPart> wanted_;
+  std::vector<kv::WantedScript> wanted_scripts_;
+  std::map<GroupId, Asking> askings_;  // between ask() and take()
   Obstacle obstacle_;
+  State state_ = State::kOpen;
+  std::map<std::string, std::string> changes_;
+  std::string is_returned_;  // see kv::CommitReply
 };
 
 }  // namespace mneme::node

@@ -1,7 +1,7 @@
 // Finds the scripts and functions that a unit calls, when the unit runs on its coordinator.
 //
 //   UnitScripts scripts(unit, cache);
-//   loan.gather(parts, scripts.wanted(), deadline);          // asks the home
+//   loan.want(parts, scripts.wanted());   // asks the home
 //   commit.scripts = scripts.complete(borrowed.scripts, ...);
 //
 // The node's cache only saves sending a source. Whether EVALSHA knows a script is decided by the shards.

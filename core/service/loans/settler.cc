@@ -1,6 +1,7 @@
 #include "core/service/loans/settler.h"
 
 #include "core/base/store_probes.h"
+#include "core/base/store_sites.h"
 
 namespace mneme::node {
 
@@ -49,36 +50,32 @@ bool LoanSettler::is_open(const kv::LoanId& loan) {
   return std::ranges::count(broadcast_.ask(kQuestion + kv::encode_word(loan), &asked), kOpen) != 0;
 }
 
+// Null: the replica has gone meanwhile.
+const kv::LoanState* LoanSettler::state_of(GroupId group) const {
+  const replica::Replica* replica = replicas_.find(group);
+  return replica != nullptr ? &replica->machine().table().loans : nullptr;
+}
+
 void LoanSettler::settle_locks(const Task& task) {
-  const auto locked_keys = [&] {
-    std::vector<std::string> keys;
-    if (const replica::Replica* replica = replicas_.find(task.group))
-      for (const auto& [key, lock] : replica->machine().table().loans.locks.all())
-        if (lock.loan == task.loan) keys.push_back(key);
-    return keys;
-  };
-  if (is_open(task.loan) || locked_keys().empty()) return;
-  const Instant deadline = env_.clock.now() + config_.request_timeout;
-  const replica::Request resolved =
-      calls_.send(task.loan.home, {"mneme.resolve", kv::encode_word(task.loan)}, deadline);
-  if (resolved.outcome != replica::Outcome::kDone || resolved.text != ":0\r\n") return;
-  env_.trace.reached(Probe::loan_ended_by_lender);
-  const std::vector<std::string> keys = locked_keys();
-  kv::Repayments unchanged;
-  for (const std::string& key : keys) unchanged.push_back({key});
-  calls_.give_back(task.loan, std::move(unchanged), 0, env_.clock.now() + config_.request_timeout);
+  const bool is_doubted = env_.random.rarely(Site::kSlowLoan, ~task.loan.number);
+  if (!is_doubted && is_open(task.loan)) return;
+  const kv::LoanState* lender = state_of(task.group);
+  if (lender == nullptr || !lender->locks.has_lent_to(task.loan)) return;
+  const replica::Request resolved = calls_.send(task.loan.home, resolve_request(task.loan), deadline());
+  lender = state_of(task.group);
+  if (lender == nullptr) return;
+  Returning returning = Returning::of_locks(lender->locks, task.loan, resolved);
+  if (!returning.is_done()) env_.trace.reached(Probe::loan_ended_by_lender);
+  calls_.give_back(returning, deadline());
 }
 
 void LoanSettler::pay_debt(const Task& task) {
-  const replica::Replica* replica = replicas_.find(task.group);
-  if (replica == nullptr || !replica->machine().table().loans.debts().contains(task.loan)) return;
-  const std::shared_ptr<const std::string> debt = replica->machine().table().loans.debts().at(task.loan);
-  auto repayments = kv::decode_word<kv::Repayments>(*debt);
-  if (!repayments ||
-      !calls_.give_back(task.loan, std::move(*repayments), 0, env_.clock.now() + config_.request_timeout))
-    return;
+  const kv::LoanState* home = state_of(task.group);
+  if (home == nullptr) return;
+  Returning returning = Returning::of_debt(*home, task.loan);
+  if (!returning.pays_debt() || !calls_.give_back(returning, deadline())) return;
   env_.trace.reached(Probe::debt_paid_by_home);
-  calls_.send(task.group, {"mneme.paid", kv::encode_word(task.loan)}, env_.clock.now() + config_.request_timeout);
+  calls_.send(task.group, paid_request({task.loan}), deadline());
 }
 
 }  // namespace mneme::node

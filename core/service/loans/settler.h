@@ -47,6 +47,8 @@ class LoanSettler {
   };
 
   std::set<Task> find_tasks() const;
+  const kv::LoanState* state_of(GroupId group) const;
+  Instant deadline() const { return env_.clock.now() + config_.request_timeout; }
   bool is_open(const kv::LoanId& loan);
   void settle_locks(const Task& task);
   void pay_debt(const Task& task);

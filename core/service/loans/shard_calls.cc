@@ -1,16 +1,16 @@
 #include "core/service/loans/shard_calls.h"
 
-#include "core/base/hash.h"
 #include "core/fiber/scope.h"
 #include "core/service/backoff.h"
-#include "core/service/elements.h"
 
 namespace mneme::node {
 
 using replica::Outcome;
 using replica::Request;
 
-GroupId ShardCalls::owner_of(std::string_view key) const { return map_.map().owner_of_key(key); }
+OwnerOfKey ShardCalls::owners() const {
+  return [this](std::string_view key) { return map_.map().owner_of_key(key); };
+}
 
 Outcome ShardCalls::send(GroupId group, const std::vector<Request*>& requests, Instant deadline) {
   for (Backoff backoff;;) {
@@ -21,8 +21,7 @@ Outcome ShardCalls::send(GroupId group, const std::vector<Request*>& requests, I
   }
 }
 
-Request ShardCalls::send(GroupId group, const std::vector<std::string>& words, Instant deadline) {
-  Request request(words);
+Request ShardCalls::send(GroupId group, Request request, Instant deadline) {
   send(group, {&request}, deadline);
   return request;
 }
@@ -41,18 +40,12 @@ void ShardCalls::send(ShardBatches& batches, Instant deadline) {
   CHECK(ended.has_value());
 }
 
-bool ShardCalls::give_back(const kv::LoanId& loan, kv::Repayments repayments, kv::Age reserving, Instant deadline) {
-  for (Backoff backoff; !repayments.empty();) {
-    std::map<GroupId, kv::Repayments> by_owner;
-    for (const kv::Repayment& one : std::exchange(repayments, {})) by_owner[owner_of(one.key)].push_back(one);
-    ShardBatches batches;
-    for (const auto& [group, some] : by_owner)
-      batches[group].emplace_back(std::vector<std::string>{
-          "mneme.return", kv::encode_word(kv::Return{loan, reserving, some}), std::string(some.front().key)});
+bool ShardCalls::give_back(Returning& returning, Instant deadline) {
+  for (Backoff backoff; !returning.is_done();) {
+    ShardBatches batches = returning.ask(owners());
     send(batches, deadline);
-    for (const auto& [group, some] : by_owner)
-      if (!batches[group].front().succeeded()) repayments.insert(repayments.end(), some.begin(), some.end());
-    if (!repayments.empty() && !backoff.sleep(env_, deadline)) return false;
+    returning.take(batches);
+    if (!returning.is_done() && !backoff.sleep(env_, deadline)) return false;
   }
   return true;
 }
@@ -60,13 +53,7 @@ bool ShardCalls::give_back(const kv::LoanId& loan, kv::Repayments repayments, kv
 bool ShardCalls::await(GroupId group, const kv::Await& await, std::span<const std::string> keys, Instant deadline) {
   std::vector<std::string> words{"mneme.await", kv::encode_word(await)};
   words.insert(words.end(), keys.begin(), keys.end());
-  return send(group, words, deadline).outcome == Outcome::kDone;
-}
-
-std::string_view bulk_reply_of(const Request& request) {
-  std::string_view reply = request.text;
-  if (request.outcome != Outcome::kDone || !reply.starts_with('$')) return {};
-  return take_element(reply).value_or(Element{}).text.value_or("");
+  return send(group, Request(words), deadline).outcome == Outcome::kDone;
 }
 
 }  // namespace mneme::node

@@ -196,10 +196,17 @@ void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& logged, ui
     // A copy, so that the node's memory is free when the node drops the entry.
     auto payload = entry.payload ? std::make_shared<const std::string>(*entry.payload) : nullptr;
     slot = {true, entry.kind, std::move(payload), known == 0 ? digest : known, world_time(), node, entry.term};
-    if (const auto replica = replicas_[{node, group}].lock())
-      slot.has_locks = !replica->machine().table().loans.locks.all().empty();
+    if (const auto replica = replicas_[{node, group}].lock()) {
+      const kv::Locks& locks = replica->machine().table().loans.locks;
+      slot.has_locks = !locks.all().empty();
+      if (auto wrong = lock_rules_.applied(group, entry, locks)) violate(group, "locks", *wrong);
+    }
   }
   compare_digest(node, group, entry.index, digest);
+}
+
+void KvOracle::loan_waits(const kv::LoanId& loan, GroupId lender) {
+  if (auto wrong = lock_rules_.waits(loan, lender)) violate(lender, "locks", *wrong);
 }
 
 void KvOracle::installed(NodeId node, GroupId group, LogIndex index, uint64_t digest) {

@@ -23,6 +23,7 @@
 #include "sim/store/cluster/replicas.h"
 #include "sim/store/model/finding.h"
 #include "sim/store/model/lifetimes.h"
+#include "sim/store/oracles/lock_rules.h"
 
 namespace mneme::sim {
 
@@ -45,6 +46,7 @@ class KvOracle final : public KvReplicas {
   void shard_changed(NodeId node, GroupId group, LogIndex applied, const kv::ShardState& shard) override;
   void frame_refused(NodeId node, NodeId peer, const Error& why) override;
   void digests_differ(NodeId node, GroupId group, LogIndex index) override;
+  void loan_waits(const kv::LoanId& loan, GroupId lender) override;
   void read_served(NodeId node, GroupId group, const kv::Origin& origin, LogIndex applied, size_t begin,
                    size_t end) override;
   // Called after each step of a replica without a violation, and for each entry that a replica applies.
@@ -110,6 +112,7 @@ class KvOracle final : public KvReplicas {
   Found violated_;
   KvShape shape_;
   KvLifetimes lifetimes_;
+  LockRules lock_rules_;
   bool found_ = false;
   std::map<GroupId, Group> groups_;
   std::map<std::pair<NodeId, GroupId>, std::weak_ptr<const replica::Replica>> replicas_;  // the last of each
