@@ -7,6 +7,7 @@
 #include "cmd/common/common.h"
 #include "cmd/store/cluster_asker.h"
 #include "cmd/store/loan_status.h"
+#include "cmd/store/safety_status.h"
 #include "cmd/store/sickness.h"
 #include "core/base/printable.h"
 #include "core/node/recover/report.h"
@@ -260,8 +261,9 @@ void print(const Survey& all, bool every_shard) {
                version_in(all.map, "cluster_version"));
     print_nodes(all, colors);
     print_shards(all, every_shard, colors);
+    fmt::print("\n{}", safety_text(all.map));
     if (const std::string rules = all.map.value("together", ""); !rules.empty())
-      fmt::print("\nplacement rules: {}\n", printable(rules));
+      fmt::print("placement rules: {}\n", printable(rules));
     if (const std::string loans = loans_text(loans_of(all)); !loans.empty()) fmt::print("\n{}\n", loans);
     const auto changes = std::count_if(all.plan.begin(), all.plan.end(), is_plan_of_change);
     if (changes > 0 && !all.map["balance"])
@@ -282,7 +284,7 @@ Json to_json(const Survey& all) {
   Json out{{"cluster", text(all.asked, "cluster")}, {"ready", !all.map.is_null()}};
   if (!all.map.is_null()) {
     for (const char* key : {"version", "copies", "balance"}) out[key] = all.map[key];
-    for (const char* key : {"cluster_version", "wanted_copies", "together"})
+    for (const char* key : {"cluster_version", "wanted_copies", "together", "last_backup_ms"})
       if (all.map.contains(key)) out[key] = all.map[key];
     out["nodes"] = Json::array();
     for (const Json& node : all.map["nodes"]) {
@@ -307,6 +309,7 @@ Json to_json(const Survey& all) {
       shown["behind"] = worst_lag(all, shard);
     }
     out["plan"] = all.plan;
+    out["racks"] = racks_of(all.map);
     out["loans"] = loans_of(all);
   }
   out["sick"] = Json::array();

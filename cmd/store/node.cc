@@ -168,8 +168,6 @@ Result<void> check_combinations(const NodeFlags& flags, const node::Config& conf
     if (!flags.together.empty())
       return impossible("a node that joins gets the placement rules from its cluster; leave out --together");
   }
-  if (!config.rack.empty() && !only_joins)
-    return impossible("--rack works only with --join; the founding nodes of a cluster have no rack");
   const size_t founders = std::max<size_t>({config.cluster.size(), config.founders.size(), 1});
   if (flags.copies > founders && !only_joins)
     return impossible(

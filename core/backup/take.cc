@@ -56,6 +56,7 @@ class Copier {
   Result<void> copy_shard(Source& source);
   Result<void> copy_file(NodeConnection& connection, size_t place, const storage::FileInfo& file,
                          const std::function<void(uint64_t)>& count);
+  void tell_cluster(Instant begun);
   void keep_pins();
   void limit_rate(uint64_t bytes);
 
@@ -79,6 +80,7 @@ class Copier {
 Result<Taken> Copier::run() {
   Catalogue& catalogue = taken_.catalogue;
   catalogue.began = {std::clamp<int64_t>(env_.clock.wall().ms, 0, limits::kMaxTimeMs)};
+  const Instant begun = env_.clock.now();
   TRY(cluster_.open());
   catalogue.cluster = cluster_.map().cluster();
   if (folder_.earlier() && folder_.earlier()->cluster != catalogue.cluster)
@@ -90,7 +92,16 @@ Result<Taken> Copier::run() {
     TRY(std::move(copied));
   }
   TRY(folder_.commit(catalogue));
+  tell_cluster(begun);
   return std::move(taken_);
+}
+
+// The backup is complete anyway, so a failure is only a warning.
+void Copier::tell_cluster(Instant begun) {
+  if (!has_seen_loans_ && cluster_.map().cluster_version() < shard::kVersionWithNoteBackup) return;
+  if (const auto told = cluster_.call({"MNEME.BACKUP", "DONE", fmt::to_string((env_.clock.now() - begun) / 1ms)});
+      !told)
+    progress_.warn("the backup is complete, but the cluster does not know that: " + told.error().message);
 }
 
 // Each replica writes files of its own, so only the source of the earlier backup has the files in the folder. Otherwise

@@ -91,7 +91,7 @@ struct Config {
   // In place of `id` and `cluster`: the node finds out whether to found or to join (core/node/discovery.h). The same
   // list on every node, without addresses of `join`. Needs `advertise`.
   std::vector<env::Address> founders;
-  std::string rack;          // of this node, when it founds or joins a cluster; nodes of one rack fail together
+  std::string rack;          // of this node; nodes of one rack fail together. Empty: as the map has it
   bool accept_loss = false;  // start although a damaged log lost data that no other node has (wal::Options)
   // The cluster secrets, which nodes prove to each other. Empty: this node accepts no other nodes. Two while one
   // replaces the other: either is accepted.

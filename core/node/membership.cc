@@ -160,6 +160,21 @@ Result<void> Membership::keep_address() {
   }
 }
 
+void Membership::tell_rack() {
+  for (;;) {
+    const auto map = map_.shared();
+    const shard::Node* own = map->node(identity_.node);
+    if (own && (own->rack == config_.rack || own->state == shard::NodeState::kRemoved)) return;
+    if (!own || map->cluster_version() < shard::kVersionWithSetRack) {
+      map_.wait_for_change(map->version());
+      continue;
+    }
+    (void)reconciler_.tell({shard::SetRack{own->id, own->revision, config_.rack}},
+                           env_.clock.now() + config_.request_timeout);
+    env_.clock.sleep_for(env_.scheduler, env_.tuning.member_pause);
+  }
+}
+
 // For a node that was started on another address than the cluster knows, without being told to change it. Suspends.
 void Membership::warn_if_unreachable() {
   const auto map = map_.shared();

@@ -38,6 +38,8 @@ class Membership {
   void watch(fiber::Scope& scope);
   // The fiber that keeps this node's address in the shard map up to date. The replicas must be open.
   Result<void> keep_address();
+  // Suspends until the map has Config::rack as the rack of this node.
+  void tell_rack();
 
   // Adds a node to the shard map: see Admit in core/transport/joining.h. The replicas must be open. Suspends.
   Result<NodeId> admit(Incarnation incarnation, const std::string& address, const std::string& rack);

@@ -276,6 +276,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     scope.spawn("tracker", [this] { server_.tracker.run(); });
     scope.spawn("memory", [this] { return server_.memory.run(); });
     scope.spawn("address", [this] { return membership_.keep_address(); });
+    if (!config_.rack.empty()) scope.spawn("rack", [this] { membership_.tell_rack(); });
     if (!config_.founders.empty()) scope.spawn("replaced nodes", [this] { discovery_.retire_replaced_nodes(); });
     return map_.run(identity_.node);
   });

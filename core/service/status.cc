@@ -246,6 +246,7 @@ std::string map_json(const Server& server) {
                                 {"copies", map->replication_factor()},
                                 {"wanted_copies", map->wanted_replicas()},
                                 {"balance", server.config.balance},
+                                {"last_backup_ms", map->last_backup_ms()},
                                 {"together", json_bytes(map->rules().text())},
                                 {"nodes", std::move(nodes)},
                                 {"shards", std::move(shards)}}));

@@ -279,6 +279,17 @@ void fields(auto& c, Of<DrainNode> auto& d) {
 
 void fields(auto& c, Of<RemoveNode> auto& r) { c.id(r.node); }
 
+void fields(auto& c, Of<SetRack> auto& s) {
+  c.id(s.node);
+  c.number(s.revision);
+  c.text(s.rack, limits::kMaxRackBytes);
+}
+
+void fields(auto& c, Of<NoteBackup> auto& n) {
+  c.number(n.previous_ms);
+  c.number(n.began_ms);
+}
+
 void fields(auto& c, Of<SetAddress> auto& s) {
   c.id(s.node);
   c.number(s.revision);

@@ -151,10 +151,31 @@ struct ChangeUsers {
   bool operator==(const ChangeUsers&) const = default;
 };
 
+// The cluster versions of the next two commands.
+inline constexpr uint32_t kVersionWithSetRack = 4;
+inline constexpr uint32_t kVersionWithNoteBackup = 4;
+
+// All founders must make the same first map, so they tell their racks afterwards.
+struct SetRack {
+  NodeId node;
+  uint64_t revision = 0;  // Node::revision when this was decided
+  std::string rack;
+
+  bool operator==(const SetRack&) const = default;
+};
+
+// A backup is complete. Unix times in milliseconds.
+struct NoteBackup {
+  int64_t previous_ms = 0;  // Map::last_backup_ms() when this was decided
+  int64_t began_ms = 0;
+
+  bool operator==(const NoteBackup&) const = default;
+};
+
 // The position of a type is its kind in the encoding, so add new types only at the end. A Report updates Shard::last.
-using Command =
-    std::variant<FoundCluster, AddNode, NodeUp, DrainNode, RemoveNode, SetReplicationFactor, RaiseClusterVersion,
-                 BeginOperation, AdvanceOperation, AbandonOperation, Report, SetAddress, ChangeUsers>;
+using Command = std::variant<FoundCluster, AddNode, NodeUp, DrainNode, RemoveNode, SetReplicationFactor,
+                             RaiseClusterVersion, BeginOperation, AdvanceOperation, AbandonOperation, Report,
+                             SetAddress, ChangeUsers, SetRack, NoteBackup>;
 
 // Whether `encoded` has the kind of a T. Does not validate the rest.
 template <class T>

@@ -54,6 +54,7 @@ Result<Map> Map::successor(ClusterId cluster, const std::vector<Node>& nodes, co
   Map map = *this;
   map.cluster_ = cluster;
   ++map.version_;
+  map.last_backup_ms_ = 0;
   map.nodes_ = {};
   map.shards_ = {};
   for (const Node& node : nodes) {
@@ -160,10 +161,27 @@ std::optional<std::string> Map::check_operation(const Shard& shard, const Operat
   return {};
 }
 
+void Map::put_format(Encoder& c, bool has_users) const {
+  const uint8_t version = has_users ? kMapVersionWithUsers : kMapVersion;
+  if (last_backup_ms_ == 0) return c.number(version);
+  c.number(static_cast<uint8_t>(version + kMapHasBackupTime));
+  c.number(last_backup_ms_);
+}
+
+uint8_t Map::take_format(Decoder& c, int64_t& last_backup_ms) {
+  uint8_t version = 0;
+  c.number(version);
+  if (version != kMapHasBackupTime + kMapVersion && version != kMapHasBackupTime + kMapVersionWithUsers) return version;
+  c.number(last_backup_ms);
+  if (last_backup_ms <= 0 || last_backup_ms > limits::kMaxTimeMs)
+    c.refuse(ErrorCode::kCorrupt, "the time of the last backup is not valid");
+  return version - kMapHasBackupTime;
+}
+
 void Map::encode(std::string& out) const {
   Encoder c(out);
   const bool has_users = users_->revision != 0;
-  c.number(has_users ? kMapVersionWithUsers : kMapVersion);
+  put_format(c, has_users);
   c.id(cluster_);
   c.number(founding_);
   c.number(cluster_version_);
@@ -183,12 +201,11 @@ Result<Map> Map::decode(std::string_view bytes) {
   if (bytes.size() > limits::kMaxMapBytes)
     return fail(ErrorCode::kTooLarge, fmt::format("{} has {} bytes", kMapName, bytes.size()));
   Decoder c(bytes);
-  uint8_t version = 0;
-  c.number(version);
+  Map map;
+  const uint8_t version = take_format(c, map.last_backup_ms_);
   if (c.ok() && version != kMapVersion && version != kMapVersionWithUsers)
     return fail(ErrorCode::kUnsupported, fmt::format("{} has version {}; this build reads versions up to {}", kMapName,
                                                      version, kMapVersionWithUsers));
-  Map map;
   c.id(map.cluster_);
   c.number(map.founding_);
   c.number(map.cluster_version_);

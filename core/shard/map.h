@@ -49,6 +49,8 @@ namespace mneme::shard {
 inline constexpr uint8_t kMapVersion = 1;
 // Users follow. Builds without users then report a newer format; they would take a longer version 1 for damaged.
 inline constexpr uint8_t kMapVersionWithUsers = 2;
+// Added to either version: the time of the last backup follows the version.
+inline constexpr uint8_t kMapHasBackupTime = 0x80;
 
 // The ids that a command created or found; 0 for those that do not apply.
 struct Answer {
@@ -61,6 +63,9 @@ struct Answer {
 
 // Whether the report shows that the current step of the shard's pending operation was made.
 [[nodiscard]] bool shows_step(const Shard& shard, const Report& report);
+
+class Encoder;
+class Decoder;
 
 class Map {
  public:
@@ -91,6 +96,8 @@ class Map {
   const SlotRules& rules() const { return rules_; }
   const NextIds& next_ids() const { return next_ids_; }
   const Users& users() const { return *users_; }
+  // The Unix time at which the last complete backup began; 0: none is known.
+  int64_t last_backup_ms() const { return last_backup_ms_; }
 
   // Checks all invariants of the map. Returns a sentence about the first violation, or nothing.
   [[nodiscard]] std::optional<std::string> check() const;
@@ -124,6 +131,8 @@ class Map {
   Result<Answer> on(const DrainNode& command);
   Result<Answer> on(const RemoveNode& command);
   Result<Answer> on(const SetAddress& command);
+  Result<Answer> on(const SetRack& command);
+  Result<Answer> on(const NoteBackup& command);
   Result<Answer> on(const SetReplicationFactor& command);
   Result<Answer> on(const RaiseClusterVersion& command);
   // users.cc
@@ -134,6 +143,8 @@ class Map {
   Result<Answer> on(const AbandonOperation& command);
   Result<Answer> on(const Report& report);
 
+  void put_format(Encoder& c, bool has_users) const;
+  static uint8_t take_format(Decoder& c, int64_t& last_backup_ms);
   Result<const Node*> known_node(NodeId id);
   size_t nodes_up() const;
   Result<void> check_takes_replica(const Shard& shard, NodeId node) const;
@@ -158,6 +169,7 @@ class Map {
   uint16_t replication_factor_ = 0;
   uint16_t factor_before_recovery_ = 0;  // 0, or higher than replication_factor_; always 0 below cluster version 4
   uint64_t version_ = 0;
+  int64_t last_backup_ms_ = 0;
   NextIds next_ids_;
   Table<NodeId, Node> nodes_;
   Table<GroupId, Shard> shards_;

@@ -29,7 +29,7 @@ void put_list(Encoder& c, const std::vector<const Value*>& values) {
 void Map::encode_change_since(const Map& before, std::string& out) const {
   Encoder c(out);
   const bool has_users = users_->revision != before.users_->revision;
-  c.number(has_users ? kMapVersionWithUsers : kMapVersion);
+  put_format(c, has_users);
   c.id(before.cluster_);
   c.number(before.version_);
   c.number(cluster_version_);
@@ -46,8 +46,8 @@ Result<Map> Map::with_change(std::string_view bytes) const {
   if (bytes.size() > limits::kMaxMapBytes)
     return fail(ErrorCode::kTooLarge, fmt::format("{} has {} bytes", kMapChangeName, bytes.size()));
   Decoder c(bytes);
-  uint8_t format = 0;
-  c.number(format);
+  int64_t last_backup_ms = 0;
+  const uint8_t format = take_format(c, last_backup_ms);
   if (c.ok() && format != kMapVersion && format != kMapVersionWithUsers)
     return fail(ErrorCode::kUnsupported, fmt::format("{} has version {}; this build reads versions up to {}",
                                                      kMapChangeName, format, kMapVersionWithUsers));
@@ -60,6 +60,7 @@ Result<Map> Map::with_change(std::string_view bytes) const {
                                                  "{:016x}",
                                                  kMapChangeName, from, cluster.value, version_, cluster_.value));
   Map map = *this;
+  map.last_backup_ms_ = last_backup_ms;
   c.number(map.cluster_version_);
   c.number(map.replication_factor_);
   c.number(map.factor_before_recovery_);

@@ -272,6 +272,29 @@ Result<Answer> Map::on(const SetAddress& command) {
   return Answer{.node = command.node};
 }
 
+Result<Answer> Map::on(const SetRack& command) {
+  Node node = *TRY(known_node(command.node));
+  if (node.rack == command.rack) return Answer{.node = node.id};
+  TRY(check_texts(node.peer_address, node.client_address, command.rack));
+  if (node.revision != command.revision)
+    return fail(ErrorCode::kRefused, fmt::format("node {} has changed in the meantime", node.id.value));
+  node.rack = command.rack;
+  change_state(node, node.state);
+  return Answer{.node = command.node};
+}
+
+// The time may go back; otherwise one wrong clock could hide missing backups for years.
+Result<Answer> Map::on(const NoteBackup& command) {
+  if (command.began_ms <= 0 || command.began_ms > limits::kMaxTimeMs)
+    return fail(ErrorCode::kInvalid, "the time of the backup is not valid");
+  if (last_backup_ms_ == command.began_ms) return Answer{};
+  if (last_backup_ms_ != command.previous_ms)
+    return fail(ErrorCode::kRefused, "another backup has ended in the meantime");
+  last_backup_ms_ = command.began_ms;
+  ++version_;
+  return Answer{};
+}
+
 Result<Answer> Map::on(const SetReplicationFactor& command) {
   if (replication_factor_ == command.to && factor_before_recovery_ == 0) return Answer{};
   if (replication_factor_ != command.from)

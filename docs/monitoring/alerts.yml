@@ -144,3 +144,11 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }}, or one of its authorities, expires within two weeks"
           description: "The log says which. Replace the files, and send SIGHUP to the node."
+
+      - alert: MnemeBackupOld
+        expr: time() - (max by (job) (mneme_last_backup_timestamp_seconds) > 0) > 26 * 3600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last complete backup of {{ $labels.job }} is older than 26 hours"
+          description: "Read the log of the job that runs `mneme backup`."

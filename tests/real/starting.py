@@ -74,7 +74,6 @@ def flags(binary, directory):
     refused(node + ["--lease", "1000", "--max-drift", "850000"], USAGE, "--max-drift 850000 ppm")
     refused(node + ["--lease", "1000", "--max-drift", "0"], USAGE, "--max-drift")
     refused(node + ["--max-drift", "1000"], USAGE, "give --lease MS too")
-    refused(node + ["--rack", "r1"], USAGE, "--rack")
     refused(node + ["--join", "127.0.0.1:4", "--rack", "r 1"], USAGE, "--rack")
     refused(node + ["--lost-after", "soon"], USAGE, "--lost-after")
     refused(node + ["--lost-after", "1s"], USAGE, "--lost-after")

@@ -8,6 +8,7 @@
 //   MNEME.BACKUP READ file offset n    n bytes of a file of that manifest; `file` is its place there, from 0
 //   MNEME.BACKUP PAUSE ms              stops the writes of all shards for at most so long, and waits for all loans
 //   MNEME.BACKUP RESUME                ends this connection's pause; an error if it has already ended
+//   MNEME.BACKUP DONE ms               notes in the shard map that a backup, which began so long ago, is complete
 //
 // A connection pins one checkpoint: its files stay on disk until the next PIN, the end of the connection, or
 // Tuning::backup_pin without a READ. TRYAGAIN means that another replica, or this one later, may succeed.
@@ -17,6 +18,7 @@
 
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
+#include "core/service/reconciler.h"
 
 namespace mneme::node {
 
@@ -133,6 +135,15 @@ Result<void> resume_after_backup(Server& server, Client& client, kv::Args /*args
   return {};
 }
 
+Result<void> note_complete_backup(Server& server, Client& /*client*/, kv::Args args, std::string& out) {
+  const auto age_ms = static_cast<int64_t>(TRY(backup_argument(args[2], limits::kMaxTimeMs)));
+  const shard::NoteBackup note{server.map.map().last_backup_ms(), server.env.clock.wall().ms - age_ms};
+  auto answers = TRY(server.reconciler.tell({note}, server.env.clock.now() + server.config.request_timeout));
+  TRY(std::move(answers.front()));
+  protocol::put_ok(out);
+  return {};
+}
+
 template <auto function>
 void answer_backup_command(Server& server, Client& client, kv::Args args, std::string& out) {
   if (!server.ready || server.map.version() == 0) return protocol::put_error(out, kStarting);
@@ -151,6 +162,7 @@ std::span<const kv::CommandSpec> backup_commands() {
   static constexpr CommandSpec kRows[] = {
     {"mneme.backup", -2, kLocal | kContainer, 0, 0, 0, "mneme", "0.2.0", "Commands that `mneme backup` sends"},
     {"mneme.backup|begin", 4, kCopying, 0, 0, 0, "mneme", "0.2.0", "Begins a checkpoint with all acknowledged writes of a shard", answer_backup_command<begin_backup_checkpoint>},
+    {"mneme.backup|done", 3, kCopying | kVersion4, 0, 0, 0, "mneme", "0.2.0", "Notes that a backup is complete", answer_backup_command<note_complete_backup>},
     {"mneme.backup|map", 2, kCopying, 0, 0, 0, "mneme", "0.2.0", "Returns the encoded shard map", answer_backup_command<show_encoded_map>},
     {"mneme.backup|pause", 3, kCopying | kVersion4, 0, 0, 0, "mneme", "0.2.0", "Stops the writes of all shards for a moment", answer_backup_command<pause_for_backup>},
     {"mneme.backup|pin", 4, kCopying, 0, 0, 0, "mneme", "0.2.0", "Keeps the files of a checkpoint, and returns its manifest", answer_backup_command<pin_backup_checkpoint>},

@@ -177,7 +177,8 @@ std::span<const Row> rows() {
                "nodes if that is less"},
       {.flag = "--rack",
        .value = Text{&Config::rack},
-       .help = "rack of a node that joins; nodes of the same rack may fail together",
+       .help = "rack or zone of this node; the replicas of a shard are spread over\n"
+               "different ones",
        .check = check_rack,
        .setting = {"availability-zone", [](const Server& server) { return server.zone; }, set_zone}},
       {.flag = "--no-balance",

@@ -247,6 +247,8 @@ std::string metrics_text(const Server& server) {
   expose_commands(server, out);
   expose_clients(server, out);
   expose_loans(server, readings, out);
+  out.gauge("mneme_last_backup_timestamp_seconds", "When the last complete backup began; 0: none is known.")
+      .add(static_cast<uint64_t>(server.map.map().last_backup_ms() / 1000));
   expose_raft(server, readings, out);
   expose_sickness(server, out);
   expose_digests(server, out);

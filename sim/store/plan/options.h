@@ -34,7 +34,7 @@ namespace mneme::sim {
   X(cluster, link_all_up_to, "", 0, 1000, 1, 1, "most nodes that all connect to each other", kSeldom, 16)              \
   X(cluster, split_above, "KiB", 16, 8388608, 8388608, 8388608, "size above which a shard is split automatically")     \
   X(cluster, discovery, "", 0, 1, 1, 1, "1: founders have no ids, and find each other as with --founders", kSeldom, 0) \
-  X(cluster, racks, "", 0, 9, 1, 2, "racks over which the nodes that join are spread; 0: they have none", kEven, 0)    \
+  X(cluster, racks, "", 0, 9, 1, 2, "racks over which the nodes are spread; 0: they have none", kEven, 0)              \
   X(cluster, previous_release, "", 0, 2, 0, 0, "founders are so many cluster versions behind until an upgrade")        \
   X(cluster, scale, "", 1, 256, 1, 1, "divides the limits of a command, transaction or script, and of replies")        \
   X(cluster, workers, "", 0, 1, 0, 1, "1: flushes and merges are jobs on other cores, as with --threads 2")            \

@@ -66,6 +66,7 @@ constexpr ScriptFlag kScriptFlags[] = {
     script_flag<&node::Config::max_memory_bytes>("--max-memory"),
     script_flag<&node::Config::monitored>("--monitored"),
     script_flag<&node::Config::password>("--password"),
+    script_flag<&node::Config::rack>("--rack"),
     script_flag<&node::Config::secrets>("--secrets"),
     script_flag<&node::Config::shards>("--shards"),
     script_flag<&node::Config::split_bytes>("--split-above"),
