@@ -213,6 +213,7 @@ find_library(URING uring REQUIRED)                    # see above
 find_library(LZ4 lz4 REQUIRED)                        # compresses the blocks of sorted files
 find_library(LZF lzf REQUIRED)                        # decompresses the strings in payloads of RESTORE
 find_library(SYSTEMD systemd REQUIRED)                # sd_notify
+find_path(CURL_INCLUDE curl/curl.h REQUIRED)          # S3; the tools load the library when they need it
 mneme_library(mneme_raft core/raft DEPENDS mneme_base)
 mneme_library(mneme_protocol core/protocol DEPENDS mneme_base OpenSSL::Crypto)
 mneme_library(mneme_shard core/shard OPTIMISE -O2 DEPENDS mneme_base)

@@ -7,8 +7,9 @@
 
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
-#include "cmd/common/local_path.h"
 #include "cmd/store/backup/commands.h"
+#include "cmd/store/backup/s3_request.h"
+#include "cmd/store/backup/tool.h"
 #include "cmd/store/directory_tools.h"
 #include "disk/real_disk.h"
 #include "net/event_loop.h"
@@ -52,6 +53,7 @@ int verify_and_report(Env& env, const std::string& directory) {
 }
 
 int run_verify(const std::string& directory) {
+  if (directory.starts_with(kS3Scheme)) return verify_backup(directory);
   std::error_code error;
   if (!std::filesystem::is_directory(directory, error))
     return complain(kUsage, fmt::format("there is no directory {}; give the --data of a node", directory));
@@ -82,9 +84,9 @@ int run_verify(const std::string& directory) {
 void add_verify(CLI::App& app, Run& run) {
   CLI::App* verify = app.add_subcommand("verify", "Check all files of a stopped node, or of a backup; never writes");
   auto directory = std::make_shared<std::string>();
-  verify->add_option("DIR", *directory, "the data directory, or the folder of the backup")
+  verify->add_option("DIR", *directory, "the data directory, the folder of the backup, or s3://BUCKET/PREFIX")
       ->required()
-      ->check(local_path());
+      ->check(backup_place());
   verify->footer(
       "Exit codes: 0 intact, 69 a node uses the directory, 74 a file is damaged, missing or of another\n"
       "node, 78 a newer release has written a file.\n\n"

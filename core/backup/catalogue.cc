@@ -39,6 +39,39 @@ bool cover_slots(shard::SlotSet& missing, const shard::SlotSet& slots) {
   return true;
 }
 
+void Catalogue::follow(const Catalogue& before) {
+  if (keep == 0) keep = before.keep;
+  if (keep == 0) return;
+  generation = before.generation + 1;
+  earlier = before.earlier;
+  earlier.insert(earlier.begin(), before.only_generation(0)->encode());
+  earlier.resize(std::min<size_t>(earlier.size(), keep - 1));
+}
+
+Result<void> Catalogue::visit_generations(const std::function<Result<void>(const Catalogue&)>& visitor) const {
+  for (size_t left = earlier.size(); left > 0; --left) {
+    const Catalogue one = TRY(decode(earlier[left - 1]));
+    TRY(visitor(one));
+  }
+  return visitor(*this);
+}
+
+Result<Catalogue> Catalogue::only_generation(uint64_t number) const {
+  if (number == 0 || number == generation) return Catalogue{cluster, began, shards, users, generation, keep};
+  if (number < generation && generation - number <= earlier.size()) return decode(earlier[generation - number - 1]);
+  return fail(ErrorCode::kInvalid, fmt::format("there is no generation {}; the oldest is {}, and the newest {}", number,
+                                               generation - earlier.size(), generation));
+}
+
+Result<std::map<uint64_t, storage::FileInfo>> Catalogue::kept_files() const {
+  std::map<uint64_t, storage::FileInfo> all;
+  TRY(visit_generations([&](const Catalogue& one) -> Result<void> {
+    for (const storage::FileInfo& file : one.files()) all[file.number] = file;
+    return {};
+  }));
+  return all;
+}
+
 uint64_t Catalogue::id() const {
   uint64_t hash = fold(cluster.value, static_cast<uint64_t>(began.ms));
   for (const SavedShard& saved : shards) hash = fold(hash, saved.manifest.summary.digest);
@@ -86,7 +119,7 @@ std::string Catalogue::encode() const {
   Writer out(body);
   const bool has_pages =
       std::ranges::any_of(shards, [](const SavedShard& saved) { return saved.manifest.summary.has_pages; });
-  out.u32(has_pages ? kFormatVersion : 1);
+  out.u32(has_pages || keep != 0 ? kFormatVersion : 1);
   out.id(cluster);
   out.i64(began.ms);
   out.u32(static_cast<uint32_t>(shards.size()));
@@ -97,6 +130,12 @@ std::string Catalogue::encode() const {
   }
   out.u32(static_cast<uint32_t>(users.size()));
   for (const std::string& user : users) out.blob(user);
+  if (keep != 0) {
+    out.u64(generation);
+    out.u32(keep);
+    out.u32(static_cast<uint32_t>(earlier.size()));
+    for (const std::string& one : earlier) out.blob(one);
+  }
   std::string head(kMagic);
   Writer(head).u64(xxh3(body));
   return head + body;
@@ -116,6 +155,11 @@ Result<Catalogue> Catalogue::decode(std::string_view bytes) {
   Catalogue catalogue{.cluster = in.id<ClusterId>(), .began = {in.i64()}};
   catalogue.shards = TRY(decode_shards(in));
   for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) catalogue.users.emplace_back(in.blob());
+  if (in.ok() && !in.at_end()) {
+    catalogue.generation = in.u64();
+    catalogue.keep = in.u32();
+    for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) catalogue.earlier.emplace_back(in.blob());
+  }
   if (!in.ok() || !in.at_end() || catalogue.began.ms < 0 || catalogue.began.ms > limits::kMaxTimeMs)
     return damaged_catalogue("it is malformed");
   return catalogue;

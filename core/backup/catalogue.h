@@ -16,10 +16,16 @@
 //       36    4  number of shards. Each: group u64, the node that it was copied from u64, and as a string its
 //                manifest (core/kv/stored/manifest.h), with the numbers that the files have in this folder
 //             4  number of users. Each: a line of ACL LIST, as a string
+//   only in version 2, and only if --keep was ever given:
+//             8  number of this generation
+//             4  generations to keep
+//             4  number of earlier generations, newest first. Each: as a string, a catalogue without earlier ones
 //
 // Each hash slot belongs to exactly one shard.
 #pragma once
 
+#include <functional>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -32,6 +38,7 @@ namespace mneme::backup {
 inline constexpr char kCatalogueFile[] = "catalogue";
 inline constexpr uint32_t kFormatVersion = 2;
 inline constexpr size_t kMaxCatalogueBytes = 256 * limits::kMiB;  // five million files
+inline constexpr uint32_t kMaxGenerations = 100;
 
 struct SavedShard {
   GroupId group;
@@ -44,7 +51,19 @@ struct Catalogue {
   WallTime began;
   std::vector<SavedShard> shards;
   std::vector<std::string> users;
+  uint64_t generation = 1;
+  uint32_t keep = 0;                 // 0: one, by default
+  std::vector<std::string> earlier;  // encoded, because a decoded generation may take megabytes
 
+  // Makes this the generation after `before`, and keeps as many as `keep` says, or else as `before` does.
+  void follow(const Catalogue& before);
+  // Visits the generations from the oldest to this one, until an error. kCorrupt.
+  Result<void> visit_generations(const std::function<Result<void>(const Catalogue&)>& visitor) const;
+  // 0: this one. The result has no earlier ones. kInvalid: it is not kept.
+  Result<Catalogue> only_generation(uint64_t number) const;
+  Result<std::map<uint64_t, storage::FileInfo>> kept_files() const;  // of all generations, by number
+
+  // The next six are about this generation alone.
   uint64_t id() const;  // differs between backups; from 1 to INT64_MAX
   uint64_t keys() const;
   const SavedShard& shard_of(uint16_t slot) const;

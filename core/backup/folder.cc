@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <set>
 
 #include "core/base/tuning.h"
 
@@ -58,7 +57,8 @@ Result<Folder> Folder::open(const Env& env) {
   return folder;
 }
 
-bool Folder::has(const storage::FileInfo& file) {
+bool Folder::has(storage::FileInfo& file) {
+  file.number = content_number(file);
   return hash_of_file(disk_, file.path(), tuning_.checkpoint_chunk_bytes) == file.hash;
 }
 
@@ -90,8 +90,7 @@ Result<void> Folder::commit(const Catalogue& catalogue) {
 Result<void> Folder::remove_unfinished() { return keep_only(earlier_.value_or(Catalogue())); }
 
 Result<void> Folder::keep_only(const Catalogue& catalogue) {
-  std::set<uint64_t> needed;
-  for (const storage::FileInfo& file : catalogue.files()) needed.insert(file.number);
+  const auto needed = TRY(catalogue.kept_files());
   for (const std::string& name : TRY(disk_.list(kFilesDirectory)))
     if (const storage::FileInfo file = storage::parse_file_name(name);
         file.number != 0 && !needed.contains(file.number))

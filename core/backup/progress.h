@@ -10,10 +10,11 @@
 namespace mneme::backup {
 
 enum class Phase : uint8_t {
-  kCheckpoint,  // the node writes one; nothing is counted
-  kCopying,     // counts bytes
-  kVerifying,   // counts keys
-  kRestoring,   // counts keys
+  kCheckpoint,   // the node writes one; nothing is counted
+  kCopying,      // counts bytes
+  kVerifying,    // counts keys
+  kRestoring,    // counts keys
+  kDownloading,  // counts the bytes of all shards
 };
 
 // Neither function may suspend.

@@ -106,15 +106,26 @@ Result<void> ShardReader::verify(const Progress& progress) {
   });
 }
 
-Result<Catalogue> verify(env::Disk& disk, fiber::Scheduler& scheduler, const Progress& progress,
-                         uint64_t* largest_collection) {
-  Catalogue catalogue = TRY(Catalogue::read(disk));
-  for (const SavedShard& saved : catalogue.shards) {
+Result<uint64_t> verify_generation(env::Disk& disk, fiber::Scheduler& scheduler, const Catalogue& generation,
+                                   const Progress& progress) {
+  uint64_t largest_collection = 0;
+  for (const SavedShard& saved : generation.shards) {
     ShardReader reader(disk, scheduler, saved);
     TRY(reader.open());
     TRY(reader.verify(progress));
-    if (largest_collection) *largest_collection = std::max(*largest_collection, reader.largest_collection());
+    largest_collection = std::max(largest_collection, reader.largest_collection());
   }
+  return largest_collection;
+}
+
+Result<Catalogue> verify(env::Disk& disk, fiber::Scheduler& scheduler, const Progress& progress) {
+  Catalogue catalogue = TRY(Catalogue::read(disk));
+  TRY(catalogue.visit_generations([&](const Catalogue& one) -> Result<void> {
+    const Result<uint64_t> verified = verify_generation(disk, scheduler, one, progress);
+    if (verified) return {};
+    const std::string place = catalogue.earlier.empty() ? "" : fmt::format("generation {}: ", one.generation);
+    return fail(verified.error().code, place + verified.error().message);
+  }));
   return catalogue;
 }
 

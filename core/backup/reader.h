@@ -51,8 +51,10 @@ class ShardReader {
   uint64_t largest_collection_ = 0;
 };
 
-// Verifies all shards. Also the errors of Catalogue::read().
-Result<Catalogue> verify(env::Disk& disk, fiber::Scheduler& scheduler, const Progress& progress,
-                         uint64_t* largest_collection = nullptr);
+// Verifies all shards of one generation. Returns the bytes of its largest collection.
+Result<uint64_t> verify_generation(env::Disk& disk, fiber::Scheduler& scheduler, const Catalogue& generation,
+                                   const Progress& progress);
+// Verifies all generations. Also the errors of Catalogue::read().
+Result<Catalogue> verify(env::Disk& disk, fiber::Scheduler& scheduler, const Progress& progress);
 
 }  // namespace mneme::backup

@@ -217,8 +217,8 @@ Result<void> Sender::send_users(const std::vector<std::string>& existing) {
 }  // namespace
 
 Result<Restored> restore(Env& env, const Access& access, const SendOptions& options, const Progress& progress) {
-  uint64_t largest_collection = 0;
-  Restored restored{TRY(verify(env.disk, env.scheduler, progress, &largest_collection))};
+  Restored restored{TRY(TRY(Catalogue::read(env.disk)).only_generation(options.generation))};
+  const uint64_t largest_collection = TRY(verify_generation(env.disk, env.scheduler, restored.catalogue, progress));
   if (!options.accepts_partial) TRY(restored.catalogue.check_complete());
   RemoteCluster cluster(env, access);
   TRY(cluster.open());

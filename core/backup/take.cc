@@ -36,8 +36,8 @@ struct Source {
 
 class Copier {
  public:
-  Copier(Env& env, const Access& access, const CopyOptions& options, const Progress& progress, Folder& folder)
-      : env_(env), access_(access), options_(options), progress_(progress), folder_(folder), cluster_(env, access) {}
+  Copier(Env& env, const Access& access, const CopyOptions& options, const Progress& progress, Destination& to)
+      : env_(env), access_(access), options_(options), progress_(progress), to_(to), cluster_(env, access) {}
 
   Result<Taken> run();
 
@@ -54,8 +54,9 @@ class Copier {
   Result<void> pin(Source& source, Instant deadline);
   Result<void> copy_sources();
   Result<void> copy_shard(Source& source);
-  Result<void> copy_file(NodeConnection& connection, size_t place, const storage::FileInfo& file,
+  Result<void> copy_file(NodeConnection& connection, size_t place, storage::FileInfo& file,
                          const std::function<void(uint64_t)>& count);
+  Result<void> commit(Catalogue& catalogue);
   void tell_cluster(Instant begun);
   void keep_pins();
   void limit_rate(uint64_t bytes);
@@ -64,7 +65,7 @@ class Copier {
   const Access& access_;
   const CopyOptions& options_;
   const Progress& progress_;
-  Folder& folder_;
+  Destination& to_;
   RemoteCluster cluster_;
   Taken taken_;
   shard::SlotSet missing_ = shard::SlotSet::all();  // neither copied nor in a source
@@ -83,17 +84,32 @@ Result<Taken> Copier::run() {
   const Instant begun = env_.clock.now();
   TRY(cluster_.open());
   catalogue.cluster = cluster_.map().cluster();
-  if (folder_.earlier() && folder_.earlier()->cluster != catalogue.cluster)
+  if (to_.earlier() && to_.earlier()->cluster != catalogue.cluster)
     return fail(ErrorCode::kInvalid, "the folder has a backup of another cluster; choose an empty folder");
   while (!missing_.empty()) {
     Result<void> copied = cluster_.retry([this] { return advance(); });
     // After other errors the files stay, so that the next backup need not copy them.
-    if (!copied && copied.error().code == ErrorCode::kNoSpace) (void)folder_.remove_unfinished();
+    if (!copied && copied.error().code == ErrorCode::kNoSpace) (void)to_.remove_unfinished();
     TRY(std::move(copied));
   }
-  TRY(folder_.commit(catalogue));
-  tell_cluster(begun);
+  TRY(commit(catalogue));
+  if (options_.tells_cluster) tell_cluster(begun);
   return std::move(taken_);
+}
+
+Result<void> Copier::commit(Catalogue& catalogue) {
+  const std::optional<Catalogue>& earlier = to_.earlier();
+  catalogue.keep = options_.keep;
+  if (earlier) catalogue.follow(*earlier);
+  if (catalogue.encode().size() > kMaxCatalogueBytes)
+    return fail(ErrorCode::kInvalid, "the catalogue has no room for so many generations; lower --keep");
+  TRY(to_.commit(catalogue));
+  if (earlier && 2 * catalogue.keys() < earlier->keys())
+    progress_.warn(
+        fmt::format("the number of keys has fallen by over half, from {} to {}; {}", earlier->keys(), catalogue.keys(),
+                    catalogue.earlier.empty() ? "the earlier backup is replaced, which --keep prevents"
+                                              : fmt::format("generation {} still has them", earlier->generation)));
+  return {};
 }
 
 // The backup is complete anyway, so a failure is only a warning.
@@ -108,7 +124,7 @@ void Copier::tell_cluster(Instant begun) {
 // a follower is best, because no client waits for it. 0: all are unusable.
 NodeId Copier::choose_source(uint16_t slot) const {
   const shard::Shard& shard = shard_of(slot);
-  const NodeId earlier = folder_.earlier() ? folder_.earlier()->shard_of(slot).node : NodeId();
+  const NodeId earlier = to_.earlier() ? to_.earlier()->shard_of(slot).node : NodeId();
   auto cost = [&](NodeId node) {
     const auto last_failure = failed_.rend() - std::find(failed_.rbegin(), failed_.rend(), node);
     return std::tuple(last_failure, node != earlier, node == shard.last_report.leader);
@@ -276,7 +292,6 @@ Result<void> Copier::copy_shard(Source& source) {
   for (size_t place = 0; place < files.size(); ++place) {
     storage::FileInfo& file = *files[place];
     const std::string path_on_node = file.path();
-    file.number = fold(fold(file.identity, file.hash), file.group.value) | 1;
     Result<void> copied = copy_file(source.connection, place, file, count);
     if (!copied && copied.error().code == ErrorCode::kCorrupt)
       return fail(ErrorCode::kRefused, fmt::format("{} of node {} is damaged; stop that node, and run `mneme verify`",
@@ -295,10 +310,10 @@ void Copier::keep_pins() {
   pins_kept_at_ = env_.clock.now();
 }
 
-Result<void> Copier::copy_file(NodeConnection& connection, size_t place, const storage::FileInfo& file,
+Result<void> Copier::copy_file(NodeConnection& connection, size_t place, storage::FileInfo& file,
                                const std::function<void(uint64_t)>& count) {
   const std::string place_text = fmt::to_string(place);
-  if (folder_.has(file)) {
+  if (to_.has(file)) {
     env_.trace.reached(Probe::backup_file_reused);
     count(file.bytes);
     TRY(connection.call({"MNEME.BACKUP", "READ", place_text, "0", "0"}));  // keeps the pin
@@ -309,7 +324,7 @@ Result<void> Copier::copy_file(NodeConnection& connection, size_t place, const s
   const uint64_t window = options_.chunk_bytes * (options_.bytes_per_second == 0 ? kChunksInFlight : 1);
   uint64_t asked = 0;
   uint64_t received = 0;
-  TRY(folder_.add(file, [&]() -> Result<std::string> {
+  TRY(to_.add(file, [&]() -> Result<std::string> {
     std::string reads;
     for (; asked < std::min(file.bytes, received + window); asked += size_at(asked))
       protocol::put_command(
@@ -337,9 +352,14 @@ void Copier::limit_rate(uint64_t bytes) {
 
 }  // namespace
 
+Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, const Progress& progress,
+                   Destination& to) {
+  return Copier(env, access, options, progress, to).run();
+}
+
 Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, const Progress& progress) {
   Folder folder = TRY(Folder::open(env));
-  return Copier(env, access, options, progress, folder).run();
+  return take(env, access, options, progress, folder);
 }
 
 }  // namespace mneme::backup

@@ -1,4 +1,4 @@
-// Takes a backup of a running cluster into the root of Env::disk.
+// Takes a backup of a running cluster.
 //
 // While a slot is missing, a replica that has the slot makes a checkpoint (core/service/backup/commands.cc). The
 // checkpoint itself says which slots it covers, so shards may split and move meanwhile. With several shards, the
@@ -8,7 +8,7 @@
 // A cluster before version 4 cannot pause, and has no transactions over shards. Each shard is copied at once there.
 #pragma once
 
-#include "core/backup/catalogue.h"
+#include "core/backup/destination.h"
 #include "core/backup/progress.h"
 #include "core/backup/remote.h"
 
@@ -17,6 +17,8 @@ namespace mneme::backup {
 struct CopyOptions {
   uint64_t bytes_per_second = 0;             // 0: no limit
   uint64_t chunk_bytes = 64 * limits::kKiB;  // a node reads so much from the page cache without another thread
+  uint32_t keep = 0;                         // generations; 0: as many as before
+  bool tells_cluster = true;                 // that it has a new backup
 };
 
 struct Taken {
@@ -28,6 +30,9 @@ struct Taken {
 
 // Suspends. kInvalid: the folder has a backup of another cluster. kBusy: a restore into the cluster has not ended. Also
 // the errors of folder.h and remote.h.
+Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, const Progress& progress,
+                   Destination& to);
+// The same into the root of Env::disk.
 Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, const Progress& progress);
 
 }  // namespace mneme::backup

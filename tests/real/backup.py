@@ -149,7 +149,7 @@ def check_bad_input(tool, folder, source, target):
     require(left == [b":0\r\n", b"+OK\r\n", b":1\r\n"], f"a refused restore has changed the cluster: {left}")
 
     for words in (["backup"], ["restore"], ["verify"], ["inspect", "wal"], ["node", "--data"], ["sim", "--out"]):
-        for remote in "s3://bucket/x", "user@host:/x":
+        for remote in "gs://bucket/x", "user@host:/x":
             done = harness.run([tool.binary, *words, remote], cwd=folder.parent,
                                env=harness.surroundings({"MNEME_NODE": f"127.0.0.1:{source.port}",
                                                          "MNEME_LISTEN": "127.0.0.1:0"}))

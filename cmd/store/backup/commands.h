@@ -5,8 +5,7 @@
 
 namespace mneme::cmd {
 
-bool has_backup(const std::string& directory);
 // Prints the result, and returns the exit code.
-int verify_backup(const std::string& directory);
+int verify_backup(const std::string& place);
 
 }  // namespace mneme::cmd

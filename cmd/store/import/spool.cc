@@ -7,21 +7,17 @@
 #include <cstdlib>
 #include <system_error>
 
+#include "cmd/store/backup/scratch.h"
+
 namespace mneme::cmd::importing {
 
 namespace {
-
-// Not /tmp, which is often in memory.
-std::string spool_folder() {
-  const char* named = std::getenv("TMPDIR");
-  return named != nullptr && *named != '\0' ? named : "/var/tmp";
-}
 
 std::unexpected<Error> spool_error() {
   const std::string why = std::generic_category().message(errno);
   return fail(ErrorCode::kIo,
               fmt::format("a large value cannot be kept in {}: {}; set TMPDIR to a folder with room for it",
-                          spool_folder(), why));
+                          scratch_root(), why));
 }
 
 }  // namespace
@@ -33,7 +29,7 @@ Spool::~Spool() {
 
 Result<void> Spool::append(std::string_view bytes) {
   if (file_ < 0) {
-    std::string path = spool_folder() + "/mneme-import-XXXXXX";
+    std::string path = scratch_root() + "/mneme-import-XXXXXX";
     file_ = ::mkstemp(path.data());
     if (file_ < 0 || ::unlink(path.c_str()) != 0) return spool_error();
   }

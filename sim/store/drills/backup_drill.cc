@@ -3,6 +3,7 @@
 //
 //   - A command fails only after such a failure, and the last repetition restores all keys, scripts and users.
 //   - An operator's mistake is refused with the advice that helps.
+//   - Backups that race for one bucket, whose requests are slow or lost, leave whole generations and lose none.
 #include <fmt/format.h>
 
 #include "core/backup/reader.h"
@@ -11,12 +12,14 @@
 #include "sim/store/cluster/disks/image.h"
 #include "sim/store/drills/drills.h"
 #include "sim/store/drills/lone_node.h"
+#include "sim/store/drills/memory_bucket.h"
 
 namespace mneme::sim {
 
 namespace {
 
 constexpr char kBackupDirectory[] = "backup";
+constexpr char kDownloadDirectory[] = "download";
 constexpr char kWeakUser[] = "weak";  // may begin a backup, but not finish it
 constexpr size_t kLargeFieldBytes = 17 * limits::kKiB;
 
@@ -53,6 +56,7 @@ class BackupDrill {
     TRY(connection_.call(
         {"ACL", "SETUSER", kWeakUser, "reset", "on", fmt::format(">{}", LoneNode::kPassword), "+mneme.backup"}));
     TRY(node_.take_turns(client_, draw(1, 6)));
+    if (draw(0, 1) == 0) TRY(race_for_bucket());
     const bool is_large = draw(0, 3) == 0;
     if (is_large)
       TRY(node_.mixer().write(connection_,
@@ -130,6 +134,51 @@ class BackupDrill {
     }
   }
 
+  Result<void> back_up_to_bucket() {
+    const backup::Progress progress;
+    backup::BucketWriter writer = TRY(backup::BucketWriter::open(bucket_, ++bucket_backups_, progress));
+    const backup::Catalogue taken =
+        TRY(backup::take(env_, access_, {.keep = static_cast<uint32_t>(draw(1, 3))}, progress, writer)).catalogue;
+    if (ids_by_generation_.try_emplace(taken.generation, taken.id()).first->second == taken.id()) return {};
+    return corrupt("two backups have succeeded as generation {}", taken.generation);
+  }
+
+  Result<void> race_for_bucket() {
+    bucket_.repeats = [this] { return draw(0, 5) == 0; };
+    bucket_.travel = [this]() -> Result<void> {
+      env_.clock.sleep_for(env_.scheduler, 1ms * draw(0, draw(0, 12) == 0 ? 300 : 1));
+      return draw(0, 80) == 0 ? fail(ErrorCode::kIo, "the bucket does not answer") : Result<void>();
+    };
+    TRY(fiber::with_scope(env_.scheduler, [this](fiber::Scope& scope) -> Result<void> {
+      for (uint64_t left = draw(2, 6); left > 0; --left) {
+        scope.spawn("backup", [this] {
+          Result<void> taken = back_up_to_bucket();
+          return fails_with(taken, ErrorCode::kIo) || fails_with(taken, ErrorCode::kBusy) ? Result<void>() : taken;
+        });
+        env_.clock.sleep_for(env_.scheduler, 1ms * draw(0, 300));
+        TRY(node_.take_turns(client_, 1));
+      }
+      return {};
+    }));
+    bucket_.travel = [] { return Result<void>(); };
+    if (!ids_by_generation_.empty()) TRY(verify_bucket());
+    TRY(back_up_to_bucket());
+    const size_t needed = TRY(verify_bucket());
+    if (TRY(bucket_.list(std::string(storage::kSortedDirectory))).size() == needed) return {};
+    return corrupt("a backup leaves unused files in its bucket");
+  }
+
+  // Returns the number of files.
+  Result<size_t> verify_bucket() {
+    GuardedDisk folder(env_, nullptr, kDownloadDirectory);
+    Env env = folder.env(env_.tuning);
+    const backup::Catalogue catalogue = TRY(backup::read_catalogue(bucket_));
+    if (catalogue.generation < ids_by_generation_.rbegin()->first) return corrupt("a bucket has lost a generation");
+    TRY(backup::download(env, bucket_, catalogue, {}));
+    TRY(backup::verify(folder, env_.scheduler, {}));
+    return TRY(catalogue.kept_files()).size();
+  }
+
   Result<void> refuses(Tool tool, const backup::Access& access, std::string_view advice) {
     const Result<void> ended = run_tool(tool, access);
     if (fails_with(ended, ErrorCode::kRefused) && ended.error().message.contains(advice)) return {};
@@ -172,6 +221,9 @@ class BackupDrill {
   Env& env_ = client_.env;
   Caller& connection_ = client_.caller;
   const backup::Access access_ = node_.access(env_);
+  MemoryBucket bucket_;
+  uint64_t bucket_backups_ = 0;                     // that have begun
+  std::map<uint64_t, uint64_t> ids_by_generation_;  // of those that have succeeded
   bool has_backup_ = false;
   bool has_warned_ = false;  // the last command
 };
@@ -179,7 +231,8 @@ class BackupDrill {
 }  // namespace
 
 Result<void> drill_backup(ToolMachine& machine, uint64_t rounds) {
-  install(machine.disk(), {{kBackupDirectory, std::nullopt}, {LoneNode::kDirectory, std::nullopt}});
+  install(machine.disk(),
+          {{kBackupDirectory, std::nullopt}, {kDownloadDirectory, std::nullopt}, {LoneNode::kDirectory, std::nullopt}});
   LoneNode node(machine);
   if (machine.draw(0, 2) == 0) node.begin_with_previous_version();
   return node.run([&](const Mixer::Client& client) -> Result<void> {

@@ -109,12 +109,13 @@ class KvBackups final : public RunPart {
   }
 
   // The processes of this function and the next hold no reference to the calling fiber, which may be cancelled.
-  Result<void> take(uint32_t through_machine, Duration retry_timeout, bool may_crash) {
+  Result<void> take(uint32_t through_machine, Duration retry_timeout, bool may_crash, bool keeps_one = false) {
     const backup::Access access{.node = nodes_.address(through_machine),
                                 .reply_timeout = duration_of(KvOption::request_timeout) + 1s,
                                 .retry_timeout = retry_timeout};
     const backup::CopyOptions copying{.bytes_per_second = draw(0, 1) * limits::kMiB,
-                                      .chunk_bytes = 512ULL << draw(0, 9)};
+                                      .chunk_bytes = 512ULL << draw(0, 9),
+                                      .keep = keeps_one ? 1 : static_cast<uint32_t>(draw(0, 3))};
     auto program = [this, access, copying](Env& env) -> Result<void> {
       const LogEnds at_start = logs_ != nullptr ? logs_->ends() : LogEnds();
       TRY(backup::take(env, access, copying, progress_));
@@ -141,7 +142,7 @@ class KvBackups final : public RunPart {
     TRY(run_tool([&](Env& env) -> Result<void> {
       DiskImage all = image_of(tool_.disk().tree());  // a power loss may have brought back unused files
       const backup::Catalogue catalogue = TRY(backup::Catalogue::read(env.disk));
-      for (const storage::FileInfo& file : catalogue.files()) intact.insert(all.extract(file.path()));
+      for (const auto& [number, file] : TRY(catalogue.kept_files())) intact.insert(all.extract(file.path()));
       intact.insert(all.extract(backup::kCatalogueFile));
       return {};
     }));
@@ -155,7 +156,7 @@ class KvBackups final : public RunPart {
       if (!backup::verify(env.disk, env.scheduler, {})) return {};
       return corrupt("a backup is verified although {} is damaged", path);
     }));
-    if (!take(through_machine, 2s, false))
+    if (!take(through_machine, 2s, false, /*keeps_one=*/true))  // no node has the files of earlier generations
       install(tool_.disk(), intact);
     else if (has_foreign_file || (path == backup::kCatalogueFile && damaged.contains(path)))
       return corrupt("a backup goes into a folder with a damaged catalogue or with other content");

@@ -1,0 +1,42 @@
+// Blocking HTTP requests through libcurl.
+//
+// The library is loaded on demand, because linking it would bring two dozen others into every node.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "core/base/error.h"
+#include "core/base/time.h"
+
+namespace mneme::cmd {
+
+class HttpClient {
+ public:
+  struct Options {
+    std::string authorities;  // a file of certificates; empty: those of the system
+    Duration silence;         // after which a request fails
+    size_t most_reply_bytes;
+  };
+  static Result<HttpClient> open(Options options);
+
+  struct Reply {
+    long status = 0;
+    std::string tag;     // the header ETag
+    std::string region;  // the header x-amz-bucket-region
+    std::string body;
+  };
+  // `headers`: each is "name:value". Follows no redirection. kUnavailable: a retry may succeed; otherwise kIo.
+  Result<Reply> send(const char* method, const std::string& url, const std::vector<std::string>& headers,
+                     std::string_view body);
+
+ private:
+  struct Curl;
+  HttpClient(Options options, std::shared_ptr<Curl> curl) : options_(std::move(options)), curl_(std::move(curl)) {}
+
+  Options options_;
+  std::shared_ptr<Curl> curl_;
+};
+
+}  // namespace mneme::cmd

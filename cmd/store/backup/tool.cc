@@ -1,0 +1,160 @@
+#include "cmd/store/backup/tool.h"
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+
+#include <filesystem>
+
+#include "cmd/common/local_path.h"
+#include "cmd/store/backup/s3_bucket.h"
+#include "cmd/store/backup/s3_request.h"
+#include "cmd/store/backup/scratch.h"
+#include "cmd/store/connect.h"
+#include "cmd/store/directory_tools.h"
+#include "core/backup/folder.h"
+#include "core/base/printable.h"
+#include "disk/real_disk.h"
+#include "net/event_loop.h"
+#include "net/random.h"
+#include "net/trace.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+void show_backup_phase(backup::Phase phase, GroupId group, uint64_t done, uint64_t total) {
+  using enum backup::Phase;
+  if (phase == kCheckpoint) return show_progress(fmt::format("shard {}: waiting for its checkpoint", group.value));
+  if (phase == kDownloading)
+    return show_progress(fmt::format("downloaded {} of {}", format_size(done), format_size(total)));
+  if (phase == kCopying)
+    return show_progress(fmt::format("shard {}: copied {} of {}", group.value, format_size(done), format_size(total)));
+  show_progress(fmt::format("shard {}: {} {} of {}", group.value, phase == kVerifying ? "verified" : "restored",
+                            grouped(done), number_of(total, "key")));
+}
+
+void show_backup_retry(const Error& error) {
+  constexpr size_t kShownBytes = 62;  // so that the line fits a terminal
+  show_progress("trying again: " + printable(error.message, kShownBytes));
+}
+
+backup::Progress backup_progress() {
+  return {show_backup_phase, [](std::string_view sentence) {
+            show_progress("");
+            warn(sentence);
+          }};
+}
+
+int report_backup_error(const std::string& directory, const Error& error) {
+  const std::string in_folder = fmt::format("{}: {}", directory, error.message);
+  switch (error.code) {
+    case ErrorCode::kUnavailable:
+    case ErrorCode::kRefused:
+    case ErrorCode::kExists:
+    case ErrorCode::kBusy: return complain(kUnavailable, error.message);
+    case ErrorCode::kInvalid: return complain(kUsage, in_folder);
+    case ErrorCode::kUnsupported: return complain(kConfiguration, in_folder);
+    case ErrorCode::kCorrupt: return complain(kIo, in_folder + "; use another folder or copy");
+    case ErrorCode::kNoSpace: return complain(kIo, error.message + "; make room, and repeat the command");
+    default: return complain(kIo, error.message);
+  }
+}
+
+}  // namespace
+
+void add_backup_flags(CLI::App& command, BackupToolFlags& flags) {
+  command.add_option("--node", flags.node, "HOST:PORT of any node of the cluster")
+      ->envname("MNEME_NODE")
+      ->capture_default_str();
+  command.add_option("--timeout", flags.timeout_ms, "milliseconds for which a step that fails is tried again")
+      ->transform(as_milliseconds())
+      ->check(CLI::Range(1, 86'400'000))
+      ->capture_default_str();
+  command.add_flag("--json", flags.json, "print one JSON object");
+  add_password(command);
+}
+
+void add_generation(CLI::App& command, uint64_t& generation) {
+  command.add_option("--generation", generation, "one of `mneme backup --list`; default: the newest")
+      ->check(CLI::Range(1, INT32_MAX));
+}
+
+CLI::Validator backup_place() {
+  const auto complaint = [](const std::string& place) -> std::string {
+    if (place.empty()) return "the name is empty";
+    return place.starts_with(kS3Scheme) ? "" : local_path()(place);
+  };
+  return {complaint, ""};
+}
+
+Result<backup::Catalogue> BackupTool::catalogue() const {
+  if (bucket == nullptr) return backup::Catalogue::read(env.disk);
+  Result<backup::Catalogue> read = backup::read_catalogue(*bucket);
+  if (read || read.error().code != ErrorCode::kNotFound) return read;
+  return fail(ErrorCode::kInvalid, "there is no catalogue; give a place at which `mneme backup` has succeeded");
+}
+
+Result<void> BackupTool::fetch(const backup::Catalogue& wanted) const {
+  return bucket != nullptr ? backup::download(env, *bucket, wanted, progress) : Result<void>();
+}
+
+bool has_backup(const std::string& directory) {
+  std::error_code error;
+  // Without a permission this is not known, and opening the folder says why.
+  return std::filesystem::exists(directory + "/" + backup::kCatalogueFile, error) || error ||
+         std::filesystem::exists(directory + "/" + backup::kIncomingFile, error);
+}
+
+int run_backup_tool(const BackupToolFlags& flags, const BackupWork& work) {
+  const auto address = parse_address_of("--node", flags.node);
+  if (!address) return complain(kUsage, address.error().message);
+  ::umask(::umask(0) | S_IRWXG | S_IRWXO);  // a backup has all values, and the hashes of passwords
+  const bool is_in_bucket = flags.place.starts_with(kS3Scheme);
+  const bool is_temporary = is_in_bucket || flags.place.empty();
+  ScratchFolder scratch;
+  const Result<std::string> root = is_temporary ? scratch.make() : flags.place;
+  if (!root) return complain(kIo, root.error().message);
+  const auto bucket = is_in_bucket ? open_s3_bucket(flags.place, 1ms * flags.timeout_ms) : nullptr;
+  if (!bucket)
+    return complain(bucket.error().code == ErrorCode::kInvalid ? kUsage : kConfiguration, bucket.error().message);
+  fiber::Scheduler scheduler;
+  net::EventLoop loop(scheduler);
+  ToolNetwork network(loop);
+  net::SystemRandom random;
+  net::StderrTrace trace(loop, env::Level::kError);
+  const backup::Access access{.node = *address,
+                              .connect = [&](const env::Address& node) { return connect(network, node); },
+                              .retry_timeout = std::chrono::milliseconds(flags.timeout_ms),
+                              .on_retry = show_backup_retry};
+  int exit = kOk;
+  scheduler.run(loop, nullptr, [&] {
+    auto disk = disk::open_disk(scheduler, loop, {.root = *root, .make_root = true, .way = disk::Way::kBlocking});
+    if (!disk) {
+      exit = complain(kIo, disk.error().message);
+      return;
+    }
+    Env env{scheduler, loop, network, **disk, random, trace};
+    const Result<std::string> text = work({env, access, bucket->get(), backup_progress()});
+    show_progress("");
+    if (!text && is_temporary && text.error().code == ErrorCode::kNoSpace)
+      exit = complain(kIo, text.error().message + "; set TMPDIR to a folder with room for the data");
+    else if (!text)
+      exit = report_backup_error(flags.place.empty() ? *root : flags.place, text.error());
+    else if (!text->empty())
+      fmt::print("{}\n", *text);
+  });
+  return exit;
+}
+
+int read_backup(const BackupToolFlags& flags, const BackupWork& work) {
+  if (flags.place.starts_with(kS3Scheme)) return run_backup_tool(flags, work);
+  if (!has_backup(flags.place))
+    return complain(kUsage, fmt::format("{} has no file '{}'; give a folder in which `mneme backup` has succeeded",
+                                        flags.place, backup::kCatalogueFile));
+  const ReadersLock lock(flags.place);
+  if (lock.is_refused())
+    return complain(kUnavailable, fmt::format("a backup into {} is running; wait for its end", flags.place));
+  return run_backup_tool(flags, work);
+}
+
+}  // namespace mneme::cmd

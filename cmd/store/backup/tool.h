@@ -1,0 +1,39 @@
+// What the commands around backups share: their flags, the place of the backup, progress, and exit codes.
+#pragma once
+
+#include "cmd/common/flags.h"
+#include "core/backup/bucket.h"
+#include "core/backup/remote.h"
+
+namespace mneme::cmd {
+
+struct BackupToolFlags {
+  std::string place;  // a folder or s3://BUCKET/PREFIX; empty: a temporary folder
+  std::string node = "127.0.0.1:6399";
+  int64_t timeout_ms = backup::Access().retry_timeout / 1ms;
+  bool json = false;
+};
+void add_backup_flags(CLI::App& command, BackupToolFlags& flags);  // all but the place
+void add_generation(CLI::App& command, uint64_t& generation);
+CLI::Validator backup_place();
+
+struct BackupTool {
+  Env& env;  // its disk is the folder; with a bucket, a temporary one
+  const backup::Access& access;
+  backup::Bucket* bucket;  // may be null
+  backup::Progress progress;
+
+  Result<backup::Catalogue> catalogue() const;
+  // Brings the files of a catalogue from the bucket, if there is one, to the disk.
+  Result<void> fetch(const backup::Catalogue& wanted) const;
+};
+
+// Returns the text for stdout.
+using BackupWork = std::function<Result<std::string>(const BackupTool&)>;
+// Both return the exit code. The second demands a backup at the place, and keeps writers out of a folder.
+int run_backup_tool(const BackupToolFlags& flags, const BackupWork& work);
+int read_backup(const BackupToolFlags& flags, const BackupWork& work);
+
+bool has_backup(const std::string& directory);
+
+}  // namespace mneme::cmd

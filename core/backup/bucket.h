@@ -1,0 +1,71 @@
+// Backups in an object store such as S3. The objects have the names of a folder's files (catalogue.h).
+//
+// A bucket has no locks, and a lease would depend on clocks. Three rules keep concurrent backups apart instead:
+//
+//   1. The catalogue is replaced only if it is still the one that the backup read at its beginning.
+//   2. A backup uses only the files that this catalogue names, and its own. These have names that no other backup uses.
+//   3. A backup lists the files before it replaces the catalogue, and removes the unnamed ones afterwards.
+//
+// So a removed file belongs to a dropped generation, or to a backup that can no longer succeed.
+#pragma once
+
+#include <map>
+
+#include "core/backup/destination.h"
+#include "core/backup/progress.h"
+#include "core/env/env.h"
+
+namespace mneme::backup {
+
+// The objects below one prefix. All functions may suspend. They retry by themselves, and then fail with kIo; a request
+// may have taken effect all the same.
+class Bucket {
+ public:
+  virtual ~Bucket() = default;
+
+  struct Object {
+    std::string bytes;
+    std::string tag;  // differs for other bytes
+  };
+  virtual Result<Object> get(const std::string& name) = 0;  // kNotFound
+  // kBusy: the object lacks `expected_tag`. An empty tag expects that there is no object.
+  virtual Result<void> put(const std::string& name, std::string_view bytes,
+                           std::optional<std::string_view> expected_tag) = 0;
+  virtual Result<void> remove(const std::string& name) = 0;  // also if there is none
+  using Sizes = std::map<std::string, uint64_t>;
+  virtual Result<Sizes> list(const std::string& folder) = 0;  // by the names within the folder
+};
+
+class BucketWriter final : public Destination {
+ public:
+  // `nonce`: differs for each backup. Both references outlive the result. kUnsupported: the server ignores conditions.
+  // Errors of Catalogue::decode().
+  static Result<BucketWriter> open(Bucket& bucket, uint64_t nonce, const Progress& progress);
+  const std::optional<Catalogue>& earlier() const override { return earlier_; }
+
+  // Compares only the size, because reading all files again would cost as much as a restore.
+  bool has(storage::FileInfo& file) override;
+  Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) override;
+  // kBusy: another backup has ended first.
+  Result<void> commit(const Catalogue& catalogue) override;
+
+ private:
+  BucketWriter(Bucket& bucket, uint64_t nonce, const Progress& progress)
+      : bucket_(bucket), nonce_(nonce), progress_(progress) {}
+  Result<void> replace_catalogue(const std::string& bytes);
+
+  Bucket& bucket_;
+  const uint64_t nonce_;
+  const Progress& progress_;
+  std::optional<Catalogue> earlier_;
+  std::string earlier_tag_;
+  std::map<uint64_t, uint64_t> numbers_;  // of the usable files, by content_number()
+};
+
+// Also kNotFound.
+Result<Catalogue> read_catalogue(Bucket& bucket);
+// Makes the root of Env::disk a backup with this catalogue. Readers jump between files, which would cost a request
+// each time. kCorrupt: a file is damaged or missing.
+Result<void> download(Env& env, Bucket& bucket, const Catalogue& catalogue, const Progress& progress);
+
+}  // namespace mneme::backup

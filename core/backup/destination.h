@@ -1,0 +1,37 @@
+// Where a backup goes, beside its earlier generations: a Folder or a BucketWriter.
+//
+//   if (!to.has(file)) TRY(to.add(file, next_piece));   // for each file
+//   TRY(to.commit(catalogue));
+//
+// Until commit() has replaced the catalogue, the earlier generations are complete; from then on those of the new
+// catalogue are. All functions but earlier() suspend.
+#pragma once
+
+#include <functional>
+#include <optional>
+
+#include "core/backup/catalogue.h"
+
+namespace mneme::backup {
+
+class Destination {
+ public:
+  virtual ~Destination() = default;
+  virtual const std::optional<Catalogue>& earlier() const = 0;
+
+  // Gives the file the number that it has or will have here. Returns whether it is here.
+  virtual bool has(storage::FileInfo& file) = 0;
+  // Calls `next_piece` until it has all bytes. kCorrupt: they do not match the file's hash.
+  virtual Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) = 0;
+  // Also removes the files that the catalogue does not name.
+  virtual Result<void> commit(const Catalogue& catalogue) = 0;
+  // After kNoSpace: removes the files of backups that have not reached commit(), if that is safe.
+  virtual Result<void> remove_unfinished() { return {}; }
+};
+
+// The same for the same file in each backup. Never 0.
+inline uint64_t content_number(const storage::FileInfo& file) {
+  return fold(fold(file.identity, file.hash), file.group.value) | 1;
+}
+
+}  // namespace mneme::backup

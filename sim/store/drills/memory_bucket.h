@@ -1,0 +1,57 @@
+// An object store for the drill of backups. Each request takes effect at one moment, between two calls of `travel`.
+#pragma once
+
+#include "core/backup/bucket.h"
+
+namespace mneme::sim {
+
+class MemoryBucket final : public backup::Bucket {
+ public:
+  std::function<Result<void>()> travel;  // may suspend; an error loses the request or its reply
+  std::function<bool()> repeats;         // true: a PUT is sent again, as after a lost reply
+
+  Result<Object> get(const std::string& name) override {
+    TRY(travel());
+    if (!objects_.contains(name)) return fail(ErrorCode::kNotFound, name + " does not exist");
+    Object object{objects_.at(name), tag_of(name)};
+    TRY(travel());
+    return object;
+  }
+
+  Result<void> put(const std::string& name, std::string_view bytes,
+                   std::optional<std::string_view> expected_tag) override {
+    do {
+      TRY(travel());
+      if (expected_tag && expected_tag != tag_of(name)) return fail(ErrorCode::kBusy, name + " has changed");
+      objects_[name] = bytes;
+    } while (repeats());
+    return travel();
+  }
+
+  Result<void> remove(const std::string& name) override {
+    TRY(travel());
+    objects_.erase(name);
+    return travel();
+  }
+
+  // Each name is a page of its own.
+  Result<Sizes> list(const std::string& folder) override {
+    Sizes sizes;
+    for (std::string last = folder + "/";;) {
+      TRY(travel());
+      const auto next = objects_.upper_bound(last);
+      if (next == objects_.end() || !next->first.starts_with(folder + "/")) return sizes;
+      last = next->first;
+      sizes[last.substr(folder.size() + 1)] = next->second.size();
+    }
+  }
+
+ private:
+  std::string tag_of(const std::string& name) const {
+    return objects_.contains(name) ? std::to_string(xxh3(objects_.at(name))) : "";
+  }
+
+  std::map<std::string, std::string> objects_;
+};
+
+}  // namespace mneme::sim
