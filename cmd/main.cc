@@ -33,6 +33,7 @@ int main(int argc, char** argv) {
   add_verify(app, run);
   add_backup_and_restore(app, run);
   add_import(app, run);
+  add_export(app, run);
   add_bench(app, run);
   app.footer("Examples:\n  mneme sim\n  mneme node");
   return parse_and_run(app, run, argc, argv);

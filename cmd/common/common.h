@@ -45,6 +45,7 @@ void add_inspect(CLI::App& app, Run& run);
 void add_verify(CLI::App& app, Run& run);
 void add_backup_and_restore(CLI::App& app, Run& run);
 void add_import(CLI::App& app, Run& run);
+void add_export(CLI::App& app, Run& run);
 void add_bench(CLI::App& app, Run& run);
 
 // Adds the options that all sub-commands have. To be called before any sub-command is added, because a sub-command

@@ -15,6 +15,7 @@ enum class Phase : uint8_t {
   kVerifying,    // counts keys
   kRestoring,    // counts keys
   kDownloading,  // counts the bytes of all shards
+  kExporting,    // counts the keys of all shards
 };
 
 // Neither function may suspend.

@@ -27,6 +27,8 @@ void show_backup_phase(backup::Phase phase, GroupId group, uint64_t done, uint64
   if (phase == kCheckpoint) return show_progress(fmt::format("shard {}: waiting for its checkpoint", group.value));
   if (phase == kDownloading)
     return show_progress(fmt::format("downloaded {} of {}", format_size(done), format_size(total)));
+  if (phase == kExporting)
+    return show_progress(fmt::format("exported {} of {}", grouped(done), number_of(total, "key")));
   if (phase == kCopying)
     return show_progress(fmt::format("shard {}: copied {} of {}", group.value, format_size(done), format_size(total)));
   show_progress(fmt::format("shard {}: {} {} of {}", group.value, phase == kVerifying ? "verified" : "restored",

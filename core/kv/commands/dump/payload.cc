@@ -16,7 +16,6 @@ namespace mneme::kv::dump {
 
 namespace {
 
-constexpr uint16_t kFirstVersionOfValkey = 80;  // until its release 9, Valkey has the versions of Redis
 constexpr std::string_view kExpiringFields = "hash fields with a time to live";
 
 Result<void> add_score(Input& in, std::optional<double> score) {

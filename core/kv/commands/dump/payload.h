@@ -88,6 +88,7 @@ Result<void> check_checksum(std::string_view payload, const Budget& budget = {})
 
 inline constexpr size_t kFooterBytes = 10;
 inline constexpr uint16_t kWrittenVersion = 10;
+inline constexpr uint16_t kFirstVersionOfValkey = 80;  // until its release 9, Valkey has the versions of Redis
 // Appends the version and the checksum.
 [[nodiscard]] std::string with_footer(std::string body, uint16_t version = kWrittenVersion);
 

@@ -266,15 +266,24 @@ Result<void> read_stream(Input& in, Encoding encoding) {
 }
 
 void put_stream(std::string& out, const Contents& contents) {
-  const std::vector<EntrySpan> nodes = nodes_of(contents);
-  put_length(out, nodes.size());
-  for (const EntrySpan entries : nodes) put_node(out, contents, entries);
-  const streams::Extent& extent = contents.stream.extent;
+  put_length(out, nodes_of(contents).size());
+  put_stream_nodes(out, contents);
+  put_stream_end(out, contents.stream);
+}
+
+size_t put_stream_nodes(std::string& out, const Contents& entries) {
+  const std::vector<EntrySpan> nodes = nodes_of(entries);
+  for (const EntrySpan node : nodes) put_node(out, entries, node);
+  return nodes.size();
+}
+
+void put_stream_end(std::string& out, const StreamContents& stream) {
+  const streams::Extent& extent = stream.extent;
   put_length(out, extent.length);
   for (const EntryId id : {extent.last_id, extent.first_id, extent.max_deleted_id}) put_id_lengths(out, id);
   put_length(out, extent.entries_added);
-  put_length(out, contents.stream.groups.size());
-  for (const StreamContents::Group& group : contents.stream.groups) put_group(out, group);
+  put_length(out, stream.groups.size());
+  for (const StreamContents::Group& group : stream.groups) put_group(out, group);
 }
 
 }  // namespace mneme::kv::dump

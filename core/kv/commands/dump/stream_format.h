@@ -22,5 +22,8 @@ namespace mneme::kv::dump {
 Result<void> read_stream(Input& in, Encoding encoding);
 // In Encoding::kStream2.
 void put_stream(std::string& out, const Contents& contents);
+// The same in parts. The caller writes the number of nodes before them.
+size_t put_stream_nodes(std::string& out, const Contents& entries);  // returns how many
+void put_stream_end(std::string& out, const StreamContents& stream);
 
 }  // namespace mneme::kv::dump

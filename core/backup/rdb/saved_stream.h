@@ -1,0 +1,36 @@
+// Turns the stored fields of a stream (core/kv/commands/streams/layout.h) into its form in an RDB file.
+//
+//   stream.add(field, out);   // for each field, in their order
+//   stream.finish(out);
+//
+// Only the groups stay in memory. The number of nodes must precede them, so the caller does all this twice.
+#pragma once
+
+#include <map>
+
+#include "core/kv/commands/dump/contents.h"
+
+namespace mneme::backup::rdb {
+
+class SavedStream {
+ public:
+  explicit SavedStream(int64_t wall_minus_log_ms) : to_unix_ms_(wall_minus_log_ms) {}
+
+  Result<void> add(kv::FieldView field, std::string& out);  // kCorrupt
+  void finish(std::string& out);
+  uint64_t nodes() const { return nodes_; }
+
+ private:
+  void add_entry(kv::FieldView field, std::string& out);
+  void put_nodes(std::string& out);
+
+  const int64_t to_unix_ms_;
+  kv::dump::Contents outline_;  // the extent and the groups
+  kv::dump::Contents entries_;  // that are not written yet
+  size_t entry_bytes_ = 0;      // of those
+  uint64_t nodes_ = 0;
+  std::map<uint64_t, size_t> groups_;                        // their places, by serial
+  std::map<std::pair<size_t, uint64_t>, size_t> consumers_;  // their places, by that of the group and serial
+};
+
+}  // namespace mneme::backup::rdb

@@ -1,0 +1,25 @@
+// Writes a generation of a backup as an RDB file (format.h), in little memory however large a value is.
+//
+// The file has the version of Redis 7.0, unless a hash has fields that expire; then it has that of Valkey 9.
+#pragma once
+
+#include "core/backup/catalogue.h"
+#include "core/backup/progress.h"
+#include "core/env/env.h"
+
+namespace mneme::backup::rdb {
+
+struct Written {
+  uint16_t version = 0;
+  uint64_t keys = 0;
+  uint64_t libraries = 0;
+  uint64_t bytes = 0;
+  uint64_t timed_hashes = 0;  // which decide the version
+  std::string first_timed_hash;
+};
+
+using Sink = std::function<Result<void>(std::string_view bytes)>;
+// The generation is in the root of Env::disk, and verified. Suspends. Errors: those of the sink and of a ShardReader.
+Result<Written> write(Env& env, const Catalogue& generation, const Sink& sink, const Progress& progress);
+
+}  // namespace mneme::backup::rdb
