@@ -213,6 +213,7 @@ find_library(URING uring REQUIRED)                    # see above
 find_library(LZ4 lz4 REQUIRED)                        # compresses the blocks of sorted files
 find_library(LZF lzf REQUIRED)                        # decompresses the strings in payloads of RESTORE
 find_library(SYSTEMD systemd REQUIRED)                # sd_notify
+find_library(ZLIB z REQUIRED)                         # gzipped files of an import, and images
 find_path(CURL_INCLUDE curl/curl.h REQUIRED)          # S3; the tools load the library when they need it
 mneme_library(mneme_raft core/raft DEPENDS mneme_base)
 mneme_library(mneme_protocol core/protocol DEPENDS mneme_base OpenSSL::Crypto)
@@ -274,14 +275,14 @@ add_executable(mneme ${cmd_sources} ${PROJECT_BINARY_DIR}/built_in_scenarios.cc)
 add_custom_target(mneme_built_in_scenarios DEPENDS built_in_scenarios.cc)
 add_dependencies(mneme mneme_built_in_scenarios)
 mneme_embed_page(mneme cmd/store/admin/page status cmd/store/admin/overview.h kStatusPage)
-target_link_libraries(mneme PRIVATE mneme_http mneme_guest_readers mneme_scenarios mneme_tls mneme_disk ${SYSTEMD})
+target_link_libraries(mneme PRIVATE mneme_http mneme_guest_readers mneme_scenarios mneme_tls mneme_disk ${SYSTEMD}
+                                    ${ZLIB})
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   find_library(SECCOMP seccomp REQUIRED)  # the names of system calls
   find_library(ZYDIS Zydis REQUIRED)      # decodes instructions, to find RDRAND
   find_library(YAML yaml REQUIRED)        # Compose files
-  # Images. The shared library would bring ICU and a dozen others into every node; the static one needs only these two.
+  # Images. The shared library would bring ICU and a dozen others into every node; the static one needs only zlib and zstd.
   find_library(ARCHIVE NAMES libarchive.a archive REQUIRED)
-  find_library(ZLIB z REQUIRED)
   find_library(ZSTD zstd REQUIRED)
   mneme_library(mneme_guest sim/guest WITHOUT antithesis/library OPTIMISE -O1
                 DEPENDS mneme_run mneme_protocol ${SECCOMP} ${ZYDIS})

@@ -9,6 +9,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
+#include "cmd/input/redis_conf.h"
 #include "cmd/input/text_file.h"
 #include "cmd/input/toml_file.h"
 #include "core/base/text.h"
@@ -57,7 +58,9 @@ void read_config(CLI::App& app, const std::string& path) {
   options.erase("config");
   auto text = read_text(path, kMaxConfigBytes);
   if (!text) throw CLI::ValidationError("--config", text.error().message);
-  const auto table = parse_toml(path, std::move(*text));
+  const auto table = parse_toml(path, *text);
+  if (const auto advice = table || !options.contains("max-clients") ? std::nullopt : explain_redis_conf(*text))
+    throw CLI::ValidationError("--config", fmt::format("{}: {}", path, *advice));
   if (!table) throw CLI::ValidationError("--config", table.error().message);
   for (auto& [key, value] : *table) {
     const auto found = options.find(key.str());

@@ -1,17 +1,18 @@
-// mneme import: its flags and output.
+// mneme import: its flags, and which way of importing they choose.
 #include <fmt/format.h>
-
-#include <nlohmann/json.hpp>
 
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
 #include "cmd/input/credentials.h"
 #include "cmd/store/connect.h"
-#include "cmd/store/directory_tools.h"
-#include "cmd/store/import/import.h"
+#include "cmd/store/import/compare.h"
+#include "cmd/store/import/follow.h"
+#include "cmd/store/import/from_files.h"
+#include "cmd/store/import/from_server.h"
+#include "cmd/store/import/report.h"
+#include "cmd/store/import/source_files.h"
+#include "cmd/store/import/users.h"
 #include "cmd/store/tls/files.h"
-#include "core/base/printable.h"
-#include "core/base/text.h"
 #include "net/event_loop.h"
 
 namespace mneme::cmd::importing {
@@ -26,12 +27,17 @@ struct ImportFlags {
   net::TlsFiles source_tls;
   std::string node = "127.0.0.1:6399";
   int64_t timeout_ms = 60'000;
+  std::string acl_file;
+  bool no_users = false;
+  bool follow = false;
+  bool finish = false;
+  bool verify = false;
+  bool dry_run = false;
   bool replace = false;
   bool json = false;
 };
 
 Result<RedisUrl> source_url(const ImportFlags& flags) {
-  if (flags.urls.size() != 1) return fail(ErrorCode::kInvalid, "give one URL, of the source; --node names the target");
   RedisUrl url = TRY(parse_redis_url(flags.urls[0]));
   if (url.password.empty()) url.password = without_file_marks(flags.source_password);
   const net::TlsFiles& files = flags.source_tls;
@@ -42,72 +48,99 @@ Result<RedisUrl> source_url(const ImportFlags& flags) {
   return url;
 }
 
-Result<ImportReport> connect_and_import(fiber::Scheduler& scheduler, net::EventLoop& loop, const ImportFlags& flags) {
+Result<void> check_modes(const ImportFlags& flags) {
+  const auto refuse = [](const char* sentence) { return fail(ErrorCode::kInvalid, sentence); };
+  if (flags.finish && (flags.verify || flags.dry_run))
+    return refuse("--finish goes with neither --verify nor --dry-run");
+  if (flags.finish) return {};
+  if (flags.urls.size() != 1) return refuse("give one URL or file, of the source; --node names the target");
+  if (flags.dry_run && flags.verify)
+    return refuse("--dry-run comes before an import, and --verify after it; give one of them");
+  if (flags.follow && flags.replace)
+    return refuse("--follow needs an empty cluster, or continues its own import; leave out --replace");
+  if (flags.follow && names_files(flags.urls[0])) return refuse("--follow needs the URL of a server, not a file");
+  return {};
+}
+
+Result<void> work_on_server(const Job& job, net::EventLoop& loop, const ImportFlags& flags, const UserLines& users,
+                            Report& report) {
   const RedisUrl url = TRY(source_url(flags));
-  if (flags.node.contains('@')) return fail(ErrorCode::kInvalid, "--node takes HOST:PORT; use --user and --password");
-  const env::Address node = TRY(parse_address_of("--node", flags.node));
+  if (flags.follow && url.database)
+    return fail(ErrorCode::kInvalid, "--follow copies all databases; leave the number out of the URL");
   net::TcpNetwork tcp(loop);
   std::optional<net::TlsNetwork> tls;
   if (url.uses_tls) tls.emplace(tcp, TRY(load_tls(flags.source_tls)));
-  ToolNetwork network(loop);
   const auto to_source = [&](const env::Address& address) {
     return tls ? tls->connect(address) : tcp.connect(address);
   };
+  const Source source({job.scheduler, loop, to_source, job.timeout}, url);
+  SourceState state = TRY(survey_source(source));
+  report.masters = state.masters.size();
+  TRY(flags.dry_run ? find_missing_commands(source, state, job.account) : job.open_target());
+  const auto copy_users = [&] {
+    return create_users(job, flags.acl_file.empty() && !flags.no_users ? list_users(source) : users);
+  };
+  if (report.has_followed) {
+    TRY(follow_source(job, source, state, {copy_users, [&](std::string_view sentence) {
+                                             show_progress("");
+                                             fmt::print(flags.json ? stderr : stdout, "{}\n", sentence);
+                                             (void)std::fflush(stdout);
+                                           }}));
+    if (flags.verify) state = TRY(survey_source(source));
+  } else if (!flags.verify) {
+    report.source_changes = TRY(import_keys(job, source, state));
+    if (!flags.dry_run) TRY(copy_users());
+  }
+  if (!flags.verify) return {};
+  return compare_keys(
+      job, [&](const TakePage& take) { return read_all_pages(source, state, take); }, url.database);
+}
+
+Result<void> connect_and_import(fiber::Scheduler& scheduler, net::EventLoop& loop, const ImportFlags& flags,
+                                Report& report) {
+  TRY(check_modes(flags));
+  if (flags.node.contains('@')) return fail(ErrorCode::kInvalid, "--node takes HOST:PORT; use --user and --password");
+  const env::Address node = TRY(parse_address_of("--node", flags.node));
+  const UserLines users = flags.acl_file.empty() ? UserLines() : TRY(read_acl_file(flags.acl_file));
+  ToolNetwork network(loop);
   const auto to_node = [&](const env::Address& address) { return connect(network, address); };
   const Duration timeout = std::chrono::milliseconds(flags.timeout_ms);
-  const Source source({scheduler, loop, to_source, timeout}, url);
   Target target({scheduler, loop, to_node, std::min(timeout, kNodeSilence)}, node, timeout);
-  return import_keys(scheduler, loop, source, target, {.database = url.database, .replaces = flags.replace});
+  const Job job{scheduler, loop, target, report.account, timeout, flags.replace, flags.dry_run};
+  if (flags.finish) {
+    TRY(job.open_target());
+    return finish_import(target);
+  }
+  if (!names_files(flags.urls[0])) return work_on_server(job, loop, flags, users, report);
+  const std::vector<std::string> paths = TRY(find_source_files(flags.urls[0]));
+  report.files = paths.size();
+  if (flags.verify) return compare_file(job, paths);
+  TRY(import_files(job, paths));
+  return flags.dry_run ? Result<void>() : create_users(job, users);
 }
 
-void print_as_json(const ImportReport& report, Duration took) {
-  using Object = nlohmann::ordered_json;
-  const Account& account = report.account;
-  Object json{{"keys", account.keys},
-              {"expiring_keys", account.expiring_keys},
-              {"bytes", account.bytes},
-              {"databases", Object::object()},
-              {"masters", report.masters},
-              {"source_changes", report.source_changes ? Object(*report.source_changes) : Object()},
-              {"refused_keys", account.refused_keys},
-              {"refused", Object::array()},
-              {"took_ms", took / 1ms}};
-  for (const auto& [database, keys] : account.keys_by_database) json["databases"][std::to_string(database)] = keys;
-  for (const auto& [database, name, reason] : report.refused)
-    json["refused"].push_back({{"database", database}, {"key", printable(name)}, {"reason", printable(reason)}});
-  fmt::print("{}\n", json.dump());
-}
-
-void print_as_text(const ImportReport& report, Duration took) {
-  const Account& account = report.account;
-  fmt::print("imported {} of {} from {} in {}; {} with a time to live\n", number_of(account.keys, "key"),
-             format_size(account.bytes), number_of(report.masters, "server"), format_seconds(took.count()),
-             grouped(account.expiring_keys));
-  for (const auto& [database, keys] : account.keys_by_database)
-    fmt::print("  database {}: {}\n", database, number_of(keys, "key"));
-  if (report.source_changes == 0) fmt::print("the source had no writes meanwhile\n");
+int exit_of_import(ErrorCode code, bool reads_files) {
+  if (code == ErrorCode::kInvalid) return kUsage;
+  if (code == ErrorCode::kClosed) return kInterrupted;
+  const bool is_of_file = code == ErrorCode::kCorrupt || code == ErrorCode::kUnsupported ||
+                          code == ErrorCode::kTooLarge || code == ErrorCode::kIo;
+  return reads_files && is_of_file ? kIo : kUnavailable;
 }
 
 int run_import(const ImportFlags& flags) {
   fiber::Scheduler scheduler;
   net::EventLoop loop(scheduler);
   const Instant began = loop.now();
-  Result<ImportReport> report;
-  scheduler.run(loop, nullptr, [&] { report = connect_and_import(scheduler, loop, flags); });
+  Report report{
+      .is_dry_run = flags.dry_run, .has_followed = flags.follow && !flags.dry_run, .has_compared = flags.verify};
+  Result<void> done;
+  scheduler.run(loop, nullptr, [&] { done = connect_and_import(scheduler, loop, flags, report); });
   show_progress("");
-  if (!report)
-    return complain(report.error().code == ErrorCode::kInvalid ? kUsage : kUnavailable, report.error().message);
-  (flags.json ? print_as_json : print_as_text)(*report, loop.now() - began);
-  if (!report->source_changes)
-    warn("the source does not tell whether it had writes meanwhile, as after a save; the copy may lack such writes");
-  else if (*report->source_changes > 0)
-    warn(
-        fmt::format("the source had {} meanwhile, which the copy may lack; for an exact copy, stop its writers and "
-                    "import into an empty cluster",
-                    number_of(*report->source_changes, "change")));
-  if (report->account.refused_keys == 0) return kOk;
-  return complain(kViolated, fmt::format("the copy lacks {} that the warnings name; all others are imported",
-                                         number_of(report->account.refused_keys, "key")));
+  if (!done) return complain(exit_of_import(done.error().code, report.files > 0), done.error().message);
+  report.took = loop.now() - began;
+  if (!flags.finish) return print_report(report, flags.json);
+  fmt::print("{}\n", flags.json ? R"({"finished":true})" : "the import is finished, and its keys expire again");
+  return kOk;
 }
 
 }  // namespace
@@ -116,9 +149,17 @@ int run_import(const ImportFlags& flags) {
 
 void mneme::cmd::add_import(CLI::App& app, Run& run) {
   auto flags = std::make_shared<importing::ImportFlags>();
-  CLI::App* command = app.add_subcommand("import", "Copy the keys of a running Redis or Valkey into a cluster");
-  command->add_option("URL", flags->urls, "redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]; rediss:// for TLS")
-      ->required();
+  CLI::App* command =
+      app.add_subcommand("import", "Copy the keys of Redis or Valkey, or of their files, into a cluster");
+  command->add_option("URL", flags->urls,
+                      "redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]; rediss:// for TLS.\n"
+                      "Or an RDB file, an append-only file or its folder; - for standard input");
+  command->add_flag("--follow", flags->follow, "go on as a replica of the source, and say when the switch is safe");
+  command->add_flag("--finish", flags->finish, "only end an interrupted --follow, so that its keys expire again");
+  command->add_flag("--verify", flags->verify, "write nothing, and compare both sides; with --follow, at its end");
+  command->add_flag("--dry-run", flags->dry_run, "only tell what would not work; needs no cluster");
+  command->add_option("--acl-file", flags->acl_file, "take the users from this file instead of the server");
+  command->add_flag("--no-users", flags->no_users, "copy no users of the server");
   command->add_option("--node", flags->node, "HOST:PORT of any node of the cluster")
       ->envname("MNEME_NODE")
       ->capture_default_str();
@@ -135,10 +176,10 @@ void mneme::cmd::add_import(CLI::App& app, Run& run) {
   command->add_flag("--json", flags->json, "print one JSON object");
   add_password(*command);
   command->footer(
-      "Copies all types, databases and times to live; of a Redis Cluster, from all masters. The copy may\n"
-      "lack writes that the source gets meanwhile. After an interruption, repeat it with --replace.\n"
-      "Exit codes: 0 done, 1 done without some keys that Mneme cannot hold, 2 wrong arguments,\n"
-      "69 a side is unavailable or refuses, or the cluster is not empty.\n\n"
+      "Copies all types, databases and times to live; of a Redis Cluster, from all masters. Without\n"
+      "--follow, the copy may lack writes that the source gets meanwhile.\n"
+      "Exit codes: 0 done, 1 Mneme cannot hold some keys, or they differ, 2 wrong arguments, 69 a side\n"
+      "is unavailable or refuses, or the cluster is not empty, 74 a file is damaged, 130 interrupted.\n\n"
       "Examples:\n  mneme import redis://127.0.0.1:6379\n"
       "  mneme import redis://127.0.0.1:6379/0 --node 127.0.0.1:6399 --replace");
   add_config(*command, "MNEME_IMPORT_", Configurable::kFlagsOnly);

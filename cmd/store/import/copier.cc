@@ -1,79 +1,130 @@
 #include "cmd/store/import/copier.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
+#include "cmd/common/common.h"
 #include "cmd/store/import/pieces.h"
 #include "core/kv/commands/dump/primitives.h"
+#include "core/protocol/reply.h"
 
 namespace mneme::cmd::importing {
 
 namespace {
 
-// The bytes that the key adds to a batch of RESTORE. Nothing: it must be copied in pieces, or refused.
-std::optional<uint64_t> bytes_to_restore(const DumpedKey& key) {
-  kv::dump::Budget budget{.limit = kFullPieceBytes};
-  if (key.name.size() > limits::kMaxKeyBytes || key.payload().size() > kFullPieceBytes ||
-      !kv::dump::decode(key.payload(), budget))
-    return std::nullopt;
-  return std::max<uint64_t>({key.payload().size(), budget.decompressed, budget.unpacked});
+constexpr size_t kKeysOfUnit = 1000;  // a session must keep their replies
+constexpr size_t kBytesUnderWay = 4 * kFullPieceBytes;
+
+// Nothing: the key must be copied in pieces, or refused.
+std::optional<kv::dump::Contents> decode_short(const DumpedKey& key, kv::dump::Budget& budget) {
+  if (key.name.size() > limits::kMaxKeyBytes || key.payload().size() > budget.limit) return std::nullopt;
+  auto contents = kv::dump::decode(key.payload(), budget);
+  return contents ? std::optional(std::move(*contents)) : std::nullopt;
 }
 
 // Reads the whole payload, so that a refused key changes nothing.
 Result<kv::dump::Contents> outline_of(const DumpedKey& key) {
   TRY(kv::dump::check_size(key.name.size(), limits::kMaxKeyBytes, "key"));
-  TRY(kv::dump::check_checksum(key.payload()));
-  return kv::dump::decode_in_parts(key.payload(), kFullPieceBytes,
-                                   [](const kv::dump::Contents&) { return Result<void>(); });
+  TRY(key.check_checksum());
+  return key.decode_in_parts([](const kv::dump::Contents&) { return Result<void>(); });
 }
 
 }  // namespace
 
-// Each payload is decoded here, too, because its length says little about the work that it causes in a node.
-Result<void> Copier::copy(const Page& page) {
-  std::vector<const DumpedKey*> batch;
-  uint64_t batch_bytes = 0;
-  for (const DumpedKey& key : page.keys) {
-    if (const std::optional<uint64_t> bytes = bytes_to_restore(key)) {
-      batch.push_back(&key);
-      batch_bytes += *bytes;
-    } else {
-      TRY(copy_in_pieces(page, key));
-    }
-    if (batch.size() == Target::kMaxUnits || batch_bytes >= kFullPieceBytes) {
-      TRY(restore(page, std::exchange(batch, {})));
-      batch_bytes = 0;
-    }
-  }
-  return restore(page, batch);
+void load_library(Target& target, std::string_view code) {
+  if (const auto loaded = target.call(0, {"FUNCTION", "LOAD", "REPLACE", code}); !loaded)
+    warn(fmt::format("a library of functions is not copied: {}; load it with FUNCTION LOAD", loaded.error().message));
 }
 
-Result<void> Copier::restore(const Page& page, std::span<const DumpedKey* const> keys) {
-  const std::vector<std::string> refusals =
-      TRY(target_.execute(page.database, keys.size(), [&](size_t i, Commands& out) {
-        out.add({"RESTORE", keys[i]->name, ttl_of(page, *keys[i]), keys[i]->payload(), "REPLACE"});
-      }));
-  for (size_t i = 0; i < keys.size(); ++i) record(page, *keys[i], refusals[i]);
-  observer_.progressed(account_, 0);
+// Each payload is decoded here, too, because its length says little about the work that it causes in a node.
+Result<void> Copier::copy(const Page& page) {
+  std::vector<Unit> units;
+  std::map<GroupId, size_t> open_units;  // their places
+  uint64_t all_bytes = 0;
+  for (const DumpedKey& key : page.keys) {
+    kv::dump::Budget budget{.limit = kFullPieceBytes};
+    const auto contents = target_ != nullptr ? decode_short(key, budget) : std::nullopt;
+    if (!contents) {
+      TRY(copy_in_pieces(page, key));
+      continue;
+    }
+    const auto [place, is_new] = open_units.try_emplace(target_->map().owner_of_key(key.name), units.size());
+    Unit& unit = is_new ? units.emplace_back() : units[place->second];
+    unit.keys.push_back(&key);
+    if (contents->type == kv::Type::kString && !key.ttl_ms) {
+      protocol::put_bulk(unit.mset, key.name);
+      protocol::put_bulk(unit.mset, contents->words[0]);
+    } else {
+      unit.restored.push_back(&key);
+    }
+    const uint64_t bytes =
+        key.name.size() + std::max<uint64_t>({key.payload().size(), budget.decompressed, budget.unpacked});
+    unit.bytes += bytes;
+    all_bytes += bytes;
+    if (!target_->has_loans() || unit.keys.size() == kKeysOfUnit || unit.bytes >= kFullPieceBytes)
+      open_units.erase(place);
+    if (units.size() == Target::kMaxUnits || all_bytes >= kBytesUnderWay) {
+      TRY(write_units(page, std::exchange(units, {})));
+      open_units.clear();
+      all_bytes = 0;
+    }
+  }
+  if (!units.empty()) TRY(write_units(page, units));
+  show(0);
   return {};
+}
+
+void Copier::put_unit(const Page& page, const Unit& unit, Commands& out) const {
+  if (unit.keys.size() > 1) out.add({"MULTI"});
+  if (!unit.mset.empty()) {
+    protocol::put_array(out.bytes, 1 + 2 * (unit.keys.size() - unit.restored.size()));
+    protocol::put_bulk(out.bytes, "MSET");
+    out.bytes += unit.mset;
+    ++out.count;
+  }
+  for (const DumpedKey* key : unit.restored) {
+    const std::string ttl = ttl_of(page, *key);
+    const std::string_view words[] = {"RESTORE", key->name, ttl, key->payload(), "REPLACE", "ABSTTL"};
+    out.add(std::span(words).first(std::size(words) - (page.read_at ? 1 : 0)));
+  }
+  if (unit.keys.size() > 1) out.add({"EXEC"});
+}
+
+Result<void> Copier::write_units(const Page& page, const std::vector<Unit>& units) {
+  const std::vector<std::string> refusals = TRY(
+      target_->execute(page.database, units.size(), [&](size_t i, Commands& out) { put_unit(page, units[i], out); }));
+  for (size_t i = 0; i < units.size(); ++i)
+    for (const DumpedKey* key : units[i].keys) record(page, *key, refusals[i]);
+  return {};
+}
+
+// `pieces`: written so far of a large key; 0 between such keys.
+void Copier::show(size_t pieces) const {
+  log_progress(fmt::format("{} {}{} keys, {}{}", target_ != nullptr ? "copied" : "read", grouped(account_.keys),
+                           expected_keys_ == 0 ? "" : " of about " + grouped(expected_keys_),
+                           format_size(account_.bytes),
+                           pieces == 0 ? "" : fmt::format("; piece {} of a large key", grouped(pieces))));
 }
 
 // The time to live comes last; otherwise the key could expire between two pieces, and the later ones would stay.
 Result<void> Copier::copy_in_pieces(const Page& page, const DumpedKey& key) {
   const Result<kv::dump::Contents> outline = outline_of(key);
-  if (!outline) {
-    record(page, key, outline.error().message);
+  if (!outline || target_ == nullptr) {
+    record(page, key, outline ? "" : outline.error().message);
     return {};
   }
   size_t pieces = 0;
-  Result<void> written = for_each_piece(key.name, key.payload(), *outline, [&](const Commands& piece) {
-    observer_.progressed(account_, ++pieces);
+  Result<void> written = for_each_piece(key, *outline, [&](const Commands& piece) {
+    show(++pieces);
     return write_piece(page.database, piece);
   });
   if (!written && written.error().code != ErrorCode::kTooLarge) return written;
   if (!written || key.ttl_ms) {
-    TRY(target_.execute(page.database, 1, [&](size_t /*unit*/, Commands& out) {
-      written ? out.add({"PEXPIRE", key.name, ttl_of(page, key)}) : out.add({"DEL", key.name});
+    TRY(target_->execute(page.database, 1, [&](size_t /*unit*/, Commands& out) {
+      written ? out.add({page.read_at ? "PEXPIRE" : "PEXPIREAT", key.name, ttl_of(page, key)})
+              : out.add({"DEL", key.name});
     }));
   }
   record(page, key, written ? "" : written.error().message + "; the cluster now has no key of this name");
@@ -82,7 +133,7 @@ Result<void> Copier::copy_in_pieces(const Page& page, const DumpedKey& key) {
 
 // kTooLarge: the key exceeds a limit of the target.
 Result<void> Copier::write_piece(uint32_t database, const Commands& piece) {
-  const std::vector<std::string> refusals = TRY(target_.execute(database, 1, [&](size_t /*unit*/, Commands& out) {
+  const std::vector<std::string> refusals = TRY(target_->execute(database, 1, [&](size_t /*unit*/, Commands& out) {
     out.add({"MULTI"});
     out.bytes += piece.bytes;
     out.count += piece.count;
@@ -95,14 +146,12 @@ Result<void> Copier::write_piece(uint32_t database, const Commands& piece) {
 // What is left now, so the wall clocks of source and target need not agree. "0": the key never expires.
 std::string Copier::ttl_of(const Page& page, const DumpedKey& key) const {
   if (!key.ttl_ms) return "0";
-  return std::to_string(std::clamp<int64_t>(*key.ttl_ms - (clock_.now() - page.read_at) / 1ms, 1, limits::kMaxTimeMs));
+  const int64_t passed_ms = page.read_at ? (clock_.now() - *page.read_at) / 1ms : 0;
+  return std::to_string(std::clamp<int64_t>(*key.ttl_ms - passed_ms, 1, limits::kMaxTimeMs));
 }
 
 void Copier::record(const Page& page, const DumpedKey& key, const std::string& refusal) {
-  if (!refusal.empty()) {
-    ++account_.refused_keys;
-    return observer_.refused({page.database, key.name, refusal});
-  }
+  if (!refusal.empty()) return account_.refused.add({page.database, key.name, refusal});
   ++account_.keys;
   ++account_.keys_by_database[page.database];
   account_.expiring_keys += key.ttl_ms ? 1 : 0;

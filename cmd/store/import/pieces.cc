@@ -27,9 +27,8 @@ std::string text_of(kv::streams::EntryId id) { return fmt::format("{}-{}", id.ms
 
 class PieceWriter {
  public:
-  PieceWriter(std::string_view key, std::string_view payload, const Contents& outline,
-              const std::function<Result<void>(const Commands&)>& take)
-      : key_(key), payload_(payload), outline_(outline), take_(take) {}
+  PieceWriter(const DumpedKey& key, const Contents& outline, const std::function<Result<void>(const Commands&)>& take)
+      : key_(key), outline_(outline), take_(take) {}
 
   Result<void> write() {
     TRY(add("DEL", {}));
@@ -51,14 +50,14 @@ class PieceWriter {
       TRY(take_(std::exchange(piece_, {})));
       piece_bytes_ = 0;
     }
-    words.insert(words.begin(), {command, key_});
+    words.insert(words.begin(), {command, key_.name});
     for (const std::string_view word : words) piece_bytes_ += kWordBytes + word.size();
     piece_.add(words);
     return {};
   }
 
   Result<void> for_each_part(const kv::dump::TakePart& take) const {
-    TRY(kv::dump::decode_in_parts(payload_, kFullPieceBytes, take));
+    TRY(key_.decode_in_parts(take));
     return {};
   }
 
@@ -152,8 +151,7 @@ class PieceWriter {
     return add("XSETID", {text_of(extent.last_id), "ENTRIESADDED", std::to_string(extent.entries_added)});
   }
 
-  std::string_view key_;
-  std::string_view payload_;
+  const DumpedKey& key_;
   const Contents& outline_;
   const std::function<Result<void>(const Commands&)>& take_;
   Commands piece_;
@@ -162,9 +160,9 @@ class PieceWriter {
 
 }  // namespace
 
-Result<void> for_each_piece(std::string_view key, std::string_view payload, const Contents& outline,
+Result<void> for_each_piece(const DumpedKey& key, const Contents& outline,
                             const std::function<Result<void>(const Commands&)>& take) {
-  return PieceWriter(key, payload, outline, take).write();
+  return PieceWriter(key, outline, take).write();
 }
 
 }  // namespace mneme::cmd::importing

@@ -18,7 +18,6 @@ using protocol::Reply;
 namespace {
 
 constexpr size_t kMaxBulkHeaderBytes = 24;
-constexpr size_t kMaxUnspooledBytes = 16 * limits::kMiB;
 constexpr size_t kMaxBulkBytes = size_t{1} << 32;
 
 // 0 unless `bytes` begin with the whole first line of a bulk string.
@@ -46,11 +45,27 @@ Result<Pipeline> Pipeline::open(const Dialer& dialer, const env::Address& addres
   return pipeline;
 }
 
-Result<std::vector<Reply>> Pipeline::exchange(const Commands& commands, Spools* spools) {
+Result<void> Pipeline::send(const Commands& commands) {
   const std::string_view bytes = commands.bytes;
   // In chunks, so that the timeout is for silence and not for a slow network.
   for (size_t at = 0; at < bytes.size(); at += limits::kReadChunkBytes)
     TRY(in_time([&] { return stream_->write(as_bytes(bytes.substr(at, limits::kReadChunkBytes))); }));
+  return {};
+}
+
+Result<std::string_view> Pipeline::receive_bytes() {
+  if (unread().empty()) TRY(fill());
+  return std::string_view(buffer_).substr(std::exchange(consumed_, buffer_.size()));
+}
+
+Result<void> Pipeline::check_available(std::span<const Reply> replies) const {
+  for (const Reply& reply : replies)
+    if (is_error(reply) && refusal(reply.text).error().code == ErrorCode::kUnavailable) return refusal(reply.text);
+  return {};
+}
+
+Result<std::vector<Reply>> Pipeline::exchange(const Commands& commands, Spools* spools) {
+  TRY(send(commands));
   std::vector<Reply> replies(commands.count);
   for (size_t number = 0; number < replies.size(); ++number) replies[number] = TRY(receive(spools, number));
   return replies;
@@ -64,8 +79,8 @@ Result<Reply> Pipeline::call(std::initializer_list<std::string_view> words) {
   return std::move(replies[0]);
 }
 
-Result<InfoFields> Pipeline::info() {
-  const Reply reply = TRY(call({"INFO"}));
+Result<InfoFields> Pipeline::info(std::string_view section) {
+  const Reply reply = TRY(section.empty() ? call({"INFO"}) : call({"INFO", section}));
   InfoFields fields;
   std::istringstream lines(reply.text);
   for (std::string line; std::getline(lines >> std::ws, line, '\r');) {
@@ -86,7 +101,7 @@ std::unexpected<Error> Pipeline::refusal(std::string_view error) const {
 Result<Reply> Pipeline::receive(Spools* spools, size_t number) {
   for (protocol::ReplyParser parser;;) {
     const size_t size = announced_bulk_size(unread());
-    if (spools != nullptr && size > kMaxUnspooledBytes)
+    if (spools != nullptr && size > Spool::kLeastBytes)
       return receive_into(*((*spools)[number] = std::make_unique<Spool>()), size);
     if (size > limits::kReadChunkBytes) return receive_long_bulk(size);
     const auto step = parser.next(unread());

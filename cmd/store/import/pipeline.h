@@ -58,7 +58,12 @@ class Pipeline {
   Result<std::vector<protocol::Reply>> exchange(const Commands& commands, Spools* spools = nullptr);
   // Makes a refusal() of an error reply.
   Result<protocol::Reply> call(std::initializer_list<std::string_view> words);
-  Result<InfoFields> info();
+  Result<InfoFields> info(std::string_view section = {});
+  // For a connection on which replies do not follow commands. One fiber may send while another one receives.
+  Result<void> send(const Commands& commands);
+  Result<std::string_view> receive_bytes();  // at least one; valid until the next call
+  // The first refusal() with kUnavailable among these replies, if any.
+  Result<void> check_available(std::span<const protocol::Reply> replies) const;
   // kUnavailable if a later attempt may succeed, as after CLUSTERDOWN; otherwise kRefused.
   std::unexpected<Error> refusal(std::string_view error) const;
 

@@ -77,6 +77,12 @@ Result<std::vector<DumpedKey>> dump_keys(Pipeline& server, std::span<const Reply
 
 }  // namespace
 
+uint64_t Master::all_keys() const {
+  uint64_t sum = 0;
+  for (const auto& [database, count] : keys) sum += count;
+  return sum;
+}
+
 bool SourceState::has_same_slots(const SourceState& earlier) const {
   return std::ranges::equal(masters, earlier.masters, [](const Master& a, const Master& b) {
     return a.address == b.address && a.slots == b.slots;
@@ -113,8 +119,11 @@ Result<std::string> Source::dump_libraries(const env::Address& master) const {
   return TRY(TRY(log_in(master)).call({"FUNCTION", "DUMP"})).text;
 }
 
-Result<SourceState> Source::survey() const {
-  Pipeline server = TRY(log_in(url_.address));
+Result<SourceState> Source::survey(std::span<const env::Address> others) const {
+  Result<Pipeline> reached = log_in(url_.address);
+  for (const env::Address& other : others)
+    if (!reached) reached = log_in(other);
+  Pipeline server = TRY(std::move(reached));
   InfoFields info = TRY(server.info());
   if (info.contains("mneme_version"))
     return fail(ErrorCode::kInvalid, "the source is a node of Mneme; copy it with `mneme backup` and `mneme restore`");
@@ -137,6 +146,7 @@ Result<SourceState> Source::survey_cluster(Pipeline& any_node) const {
   for (auto& [address, slots] : slots_of) {
     Pipeline server = TRY(log_in(address));
     state.masters.emplace_back(describe_master(address, TRY(server.info()))).slots = std::move(slots);
+    std::ranges::copy(topology.nodes(), std::back_inserter(state.masters.back().peers));
     // A node that receives its first slot has keys, but is not in CLUSTER SLOTS yet. Only the giving node tells.
     if (TRY(server.call({"CLUSTER", "NODES"})).text.contains("->-"))
       return fail(ErrorCode::kUnavailable, kSlotsAreMoving);
@@ -144,7 +154,7 @@ Result<SourceState> Source::survey_cluster(Pipeline& any_node) const {
   return state;
 }
 
-Result<void> Source::scan(const env::Address& master, uint32_t database, const std::function<void(Page)>& take) const {
+Result<void> Source::scan(const env::Address& master, uint32_t database, const TakePage& take) const {
   Pipeline server = TRY(log_in(master));
   if (database != 0) TRY(server.call({"SELECT", std::to_string(database)}));
   std::string cursor = "0";
@@ -155,7 +165,7 @@ Result<void> Source::scan(const env::Address& master, uint32_t database, const s
     const auto pages = TRY(paginate(server, reply.elements[1].elements));
     for (const std::span<const Reply> names : pages) {
       std::vector<DumpedKey> keys = TRY(dump_keys(server, names));
-      take({database, dialer_.clock.now(), std::move(keys)});
+      TRY(take({database, dialer_.clock.now(), std::move(keys)}));
     }
   } while (cursor != "0");
   return {};

@@ -11,6 +11,7 @@
 #include <optional>
 
 #include "cmd/input/redis_url.h"
+#include "cmd/store/import/page.h"
 #include "cmd/store/import/pipeline.h"
 
 namespace mneme::cmd::importing {
@@ -22,7 +23,10 @@ struct Master {
   std::optional<int64_t> changes;     // a counter of writes, which each save and restart resets
   std::string last_reset;             // differs after such a reset
   int64_t function_libraries = 0;
-  bool is_stale_replica = false;  // the server of the URL is a replica that has lost its master
+  bool is_stale_replica = false;    // the server of the URL is a replica that has lost its master
+  std::vector<env::Address> peers;  // all nodes of its cluster
+
+  uint64_t all_keys() const;
 };
 
 struct SourceState {
@@ -33,32 +37,19 @@ struct SourceState {
   std::optional<uint64_t> changes_since(const SourceState& earlier) const;
 };
 
-struct DumpedKey {
-  std::string name;
-  std::string short_payload;
-  std::unique_ptr<Spool> long_payload;
-  std::optional<int64_t> ttl_ms;  // at Page::read_at
-
-  std::string_view payload() const { return long_payload ? long_payload->bytes() : short_payload; }
-};
-
-struct Page {
-  uint32_t database = 0;
-  Instant read_at;
-  std::vector<DumpedKey> keys;
-};
-
 class Source {
  public:
   Source(Dialer dialer, RedisUrl url) : dialer_(std::move(dialer)), url_(std::move(url)) {}
 
-  Result<SourceState> survey() const;
+  // Asks one of `others` if the server of the URL takes no connection.
+  Result<SourceState> survey(std::span<const env::Address> others = {}) const;
   Result<std::string> dump_libraries(const env::Address& master) const;  // the payload for FUNCTION RESTORE
   // Gives each key that exists during the whole scan to `take`, at least once.
-  Result<void> scan(const env::Address& master, uint32_t database, const std::function<void(Page)>& take) const;
+  Result<void> scan(const env::Address& master, uint32_t database, const TakePage& take) const;
+  Result<Pipeline> log_in(const env::Address& address) const;
+  const RedisUrl& url() const { return url_; }
 
  private:
-  Result<Pipeline> log_in(const env::Address& address) const;
   Result<SourceState> survey_cluster(Pipeline& any_node) const;
 
   Dialer dialer_;

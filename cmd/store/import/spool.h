@@ -9,8 +9,13 @@
 
 namespace mneme::cmd::importing {
 
+// Opens a temporary file, unless `file` is one, and writes there. kIo.
+Result<void> write_temporary(int& file, uint64_t offset, std::string_view bytes);
+
 class Spool {
  public:
+  static constexpr size_t kLeastBytes = 16 << 20;  // anything shorter stays in memory
+
   Spool() = default;
   ~Spool();
   Spool(const Spool&) = delete;
@@ -20,6 +25,8 @@ class Spool {
   Result<void> append(std::string_view bytes);
   Result<void> finish();
   std::string_view bytes() const { return {static_cast<const char*>(mapped_), size_}; }  // after finish()
+  // Takes the pages that were read out of the memory of this process. bytes() stays valid.
+  void release() const;
 
  private:
   int file_ = -1;

@@ -1,8 +1,9 @@
 #include "cmd/store/import/target.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
-#include "core/client/topology.h"
 #include "core/fiber/scope.h"
 #include "core/kv/session.h"
 
@@ -31,14 +32,30 @@ Result<void> Target::open() {
   node = TRY(Pipeline::open(dialer_, first));
   InfoFields info = TRY(node->info());
   if (!info.contains("mneme_version")) return fail(ErrorCode::kRefused, env::to_string(first) + " is no node of Mneme");
-  if (info["cluster_enabled"] == "1") {
-    client::Topology topology;
-    TRY(topology.learn(TRY(call(0, {"CLUSTER", "SLOTS"})), first));
-    cluster_id_ = TRY(node->info())["cluster_id"];  // the node has joined its cluster by now
-    std::ranges::remove_copy(topology.nodes(), std::back_inserter(nodes_), first);
-    node.reset();  // a connection that has asked for the slots gets MOVED
-  }
+  TRY(read_map());
+  cluster_id_ = TRY(node->info())["cluster_id"];  // the node has joined its cluster by now
+  for (const auto& [id, member] : map_.nodes())
+    if (const auto address = env::parse_address(member.client_address);
+        address && *address != first && member.state != shard::NodeState::kRemoved && !cluster_id_.empty())
+      nodes_.push_back(*address);
   return open_session();
+}
+
+Result<void> Target::read_map() {
+  const Reply reply = TRY(call(0, {"MNEME.BACKUP", "MAP"}));
+  map_ = TRY(shard::Map::decode(reply.elements.size() == 2 ? reply.elements[1].text : ""));
+  return {};
+}
+
+Result<void> Target::require_loans() {
+  for (const Instant deadline = dialer_.clock.now() + std::min<Duration>(retry_timeout_, 5s); !has_loans();) {
+    if (dialer_.clock.now() >= deadline)
+      return fail(ErrorCode::kRefused,
+                  fmt::format("this needs cluster version {}; upgrade all nodes first", kv::kVersionWithLoans));
+    dialer_.clock.sleep_for(dialer_.scheduler, 50ms);
+    TRY(read_map());
+  }
+  return {};
 }
 
 // A shard forgets a session that it has not seen for an hour, so a long import needs several.
@@ -50,12 +67,29 @@ Result<void> Target::open_session() {
   return {};
 }
 
-// Not by DBSIZE, which with --keyspace led counts only some shards.
-Result<void> Target::restore_libraries(std::string_view payload) {
-  TRY(call(0, {"FUNCTION", "RESTORE", payload, "REPLACE"}));
+Result<std::vector<Reply>> Target::exchange(uint32_t database, const Commands& commands, Pipeline::Spools* spools) {
+  std::vector<Reply> replies;
+  TRY(with_node(database, [&](Pipeline& node) -> Result<void> {
+    if (spools != nullptr) spools->clear();
+    replies = TRY(node.exchange(commands, spools));
+    return node.check_available(replies);
+  }));
+  return replies;
+}
+
+// In a script, because with --keyspace led a plain SCAN covers only some shards.
+Result<void> Target::scan(uint32_t database, const std::function<Result<void>(std::span<const Reply>)>& take) {
+  std::string cursor = "0";
+  do {
+    const Reply reply = TRY(call(database, {"EVAL", "return redis.call('scan', ARGV[1], 'count', 4096)", "0", cursor}));
+    if (reply.elements.size() != 2) return fail(ErrorCode::kRefused, "the cluster's reply to SCAN has a wrong form");
+    cursor = reply.elements[0].text;
+    TRY(take(reply.elements[1].elements));
+  } while (cursor != "0");
   return {};
 }
 
+// Not by DBSIZE, for the same reason.
 Result<bool> Target::has_keys(uint32_t database) {
   return TRY(call(database, {"RANDOMKEY"})).kind != Reply::Kind::kNull;
 }
@@ -64,11 +98,12 @@ Result<std::vector<std::string>> Target::execute(uint32_t database, size_t units
   CHECK(units <= kMaxUnits);
   if (dialer_.clock.now() >= session_end_) TRY(open_session());
   std::vector<std::string> results(units);
+  const size_t per_lane = (units + kLanes - 1) / kLanes;
   TRY(fiber::with_scope(dialer_.scheduler, [&](fiber::Scope& scope) {
-    for (size_t first = 0; first < units; first += kUnitsPerLane) {
+    for (size_t first = 0; first < units; first += per_lane) {
       scope.spawn("lane", [&, first] {
-        const auto part = std::span(results).subspan(first, std::min(kUnitsPerLane, units - first));
-        return retry(lanes_[first / kUnitsPerLane], database,
+        const auto part = std::span(results).subspan(first, std::min(per_lane, units - first));
+        return retry(lanes_[first / per_lane], database,
                      [&](Pipeline& node) { return attempt(node, first, part, put); });
       });
     }

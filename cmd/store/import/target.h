@@ -10,6 +10,8 @@
 
 #include "cmd/store/import/pipeline.h"
 #include "core/base/limits.h"
+#include "core/kv/loans/loan.h"
+#include "core/shard/map.h"
 
 namespace mneme::cmd::importing {
 
@@ -23,8 +25,22 @@ class Target {
 
   // Call first. Fails at once if the node takes no connection.
   Result<void> open();
+  // Another Target for the same nodes, which is not open yet. Each serves one fiber.
+  Target sibling() const { return {dialer_, nodes_.front(), retry_timeout_}; }
+  const shard::Map& map() const { return map_; }  // as of open()
+  bool has_loans() const { return map_.cluster_version() >= kv::kVersionWithLoans; }
+  Result<void> require_loans();  // waits briefly, because a new cluster begins with a lower version
+
+  // These three are for commands that may be repeated. exchange() returns the error replies that are final.
+  Result<protocol::Reply> call(uint32_t database, std::initializer_list<std::string_view> words);
+  Result<std::vector<protocol::Reply>> exchange(uint32_t database, const Commands& commands,
+                                                Pipeline::Spools* spools = nullptr);
+  Result<void> with_node(uint32_t database, const std::function<Result<void>(Pipeline&)>& step) {
+    return retry(lanes_[0], database, step);
+  }
   Result<bool> has_keys(uint32_t database);
-  Result<void> restore_libraries(std::string_view payload);  // replaces those of the same names
+  // Gives the names of all keys to `take`, some thousands at a time. Needs loans.
+  Result<void> scan(uint32_t database, const std::function<Result<void>(std::span<const protocol::Reply>)>& take);
 
   // Appends a unit. Called again for each attempt, so a time to live can be up to date.
   using PutUnit = std::function<void(size_t unit, Commands& out)>;
@@ -33,7 +49,7 @@ class Target {
 
  private:
   // A node commits about a hundred short commands of a connection at a time, but those of all connections together.
-  static constexpr size_t kUnitsPerLane = 64;
+  static constexpr size_t kLanes = 16;
 
   // A connection, which moves on to the next node when it fails.
   struct Lane {
@@ -42,8 +58,8 @@ class Target {
     uint32_t database = 0;  // that the pipeline has selected
   };
 
+  Result<void> read_map();
   Result<void> open_session();
-  Result<protocol::Reply> call(uint32_t database, std::initializer_list<std::string_view> words);
   Result<void> attempt(Pipeline& node, size_t first_unit, std::span<std::string> results, const PutUnit& put) const;
   Result<void> retry(Lane& lane, uint32_t database, const std::function<Result<void>(Pipeline&)>& step) const;
   Result<void> prepare(Lane& lane, uint32_t database) const;
@@ -51,7 +67,8 @@ class Target {
   Dialer dialer_;
   std::vector<env::Address> nodes_;
   Duration retry_timeout_;
-  std::array<Lane, kMaxUnits / kUnitsPerLane + 1> lanes_;
+  std::array<Lane, kLanes> lanes_;
+  shard::Map map_;
   std::string cluster_id_;  // empty: only the given node is known
   std::string session_;     // empty: not opened yet
   Instant session_end_;

@@ -1,0 +1,14 @@
+// Recognises a redis.conf or valkey.conf that was given in place of a TOML file.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace mneme::cmd {
+
+// A sentence with the options of a node that stand for its directives. It shows no password. Nothing: `text` is no such
+// file.
+std::optional<std::string> explain_redis_conf(std::string_view text);
+
+}  // namespace mneme::cmd

@@ -1,0 +1,20 @@
+#include "cmd/store/import/account.h"
+
+#include <fmt/format.h>
+
+#include "cmd/common/common.h"
+#include "core/base/printable.h"
+
+namespace mneme::cmd::importing {
+
+void Account::Flaws::add(Flaw flaw) {
+  constexpr size_t kShownKeyBytes = 200;
+  if (++count > kMostListed) return;
+  show_progress("");
+  warn(fmt::format("key '{}' of database {} {}: {}", printable(flaw.key, kShownKeyBytes), flaw.database, verb,
+                   flaw.reason));
+  if (count == kMostListed) warn("further such keys are only counted");
+  listed.push_back(std::move(flaw));
+}
+
+}  // namespace mneme::cmd::importing

@@ -1,0 +1,45 @@
+// What an import has copied or compared, and what it could not.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+namespace mneme::cmd::importing {
+
+struct Account {
+  static constexpr size_t kMostListed = 1000;
+
+  struct Flaw {
+    uint32_t database = 0;
+    std::string key;
+    std::string reason;
+  };
+  // Counts, lists and prints the flaws of one kind.
+  struct Flaws {
+    const char* verb;
+    uint64_t count = 0;
+    std::vector<Flaw> listed;  // the first kMostListed
+
+    void add(Flaw flaw);
+  };
+
+  std::map<uint32_t, uint64_t> keys_by_database;
+  uint64_t keys = 0;
+  uint64_t expiring_keys = 0;
+  uint64_t expired_keys = 0;  // of a file, which are left out
+  uint64_t bytes = 0;         // of names and payloads
+  uint64_t writes = 0;        // commands that were replayed
+  uint64_t users = 0;
+  Flaws refused{"is not copied"};
+  Flaws refused_writes{"lacks a write"};
+  std::map<std::string, uint64_t> missing_commands;  // that the source has executed, with how often
+  // Of a comparison:
+  uint64_t equal_keys = 0;
+  uint64_t extra_keys = 0;  // that only the cluster has
+  Flaws differing{"differs"};
+  Flaws uncompared{"is not compared"};
+};
+
+}  // namespace mneme::cmd::importing

@@ -1,0 +1,135 @@
+#include "cmd/store/import/compare.h"
+
+#include <fmt/format.h>
+
+#include <bit>
+
+#include "cmd/store/directory_tools.h"
+#include "cmd/store/import/held_times.h"
+#include "cmd/store/import/replayer.h"
+#include "core/storage/format.h"
+
+namespace mneme::cmd::importing {
+
+using protocol::Reply;
+
+namespace {
+
+constexpr int64_t kToleratedMs = 2000;
+
+uint64_t fold_id(uint64_t digest, kv::streams::EntryId id) { return fold(fold(digest, id.ms), id.sequence); }
+
+uint64_t digest_of_groups(const kv::dump::StreamContents& stream) {
+  uint64_t sum = fold_id(0, stream.extent.last_id);
+  for (const auto& group : stream.groups) {
+    const uint64_t seed = fold_id(xxh3(group.name), group.last_delivered);
+    sum += seed;
+    for (const auto& pending : group.pending)
+      sum += fold(fold_id(xxh3(group.consumers[pending.consumer].name, seed), pending.id), pending.deliveries);
+  }
+  return sum;
+}
+
+Result<uint64_t> digest_of_value(const DumpedKey& key) {
+  using enum kv::Type;
+  storage::FileHash of_string;
+  uint64_t of_order = 0;
+  uint64_t sum = 0;
+  const kv::dump::Contents outline = TRY(key.decode_in_parts([&](const kv::dump::Contents& part) -> Result<void> {
+    for (size_t at = 0; at < part.words.size(); ++at) {
+      const std::string_view word = part.words[at];
+      if (part.type == kString) of_string.add(word);
+      if (part.type == kList || part.type == kStream) of_order = xxh3(word, of_order);
+      if (part.type == kSet) sum += xxh3(word);
+      if (part.type == kSortedSet) sum += xxh3(word, std::bit_cast<uint64_t>(part.scores[at] + 0.0));  // -0 is 0
+      if (part.type == kHash && at % 2 == 1)
+        sum += xxh3(word, xxh3(part.words[at - 1], part.deadlines.empty() || part.deadlines[at / 2] == 0 ? 0 : 1));
+    }
+    for (const auto& entry : part.stream.entries) sum += fold_id(entry.words, entry.id);
+    return {};
+  }));
+  return fold(fold(fold(of_string.value(), of_order), sum + digest_of_groups(outline.stream)),
+              std::to_underlying(outline.type));
+}
+
+class Comparer {
+ public:
+  explicit Comparer(const Job& job) : job_(job) {}
+
+  Result<void> compare(const Page& page) {
+    constexpr size_t kKeysAtOnce = 256;
+    for (std::span rest(page.keys); !rest.empty();) {
+      const std::span keys = rest.first(std::min(rest.size(), kKeysAtOnce));
+      rest = rest.subspan(keys.size());
+      Commands commands;
+      for (const DumpedKey& key : keys) commands.add({"PTTL", key.name});
+      for (const DumpedKey& key : keys) commands.add({"DUMP", key.name});
+      Pipeline::Spools spools;
+      const int64_t now_ms = job_.clock.wall().ms;
+      const int64_t read_ms = page.read_at ? now_ms - (job_.clock.now() - *page.read_at) / 1ms : 0;
+      std::vector<Reply> replies = TRY(job_.target.exchange(page.database, commands, &spools));
+      for (size_t at = 0; at < keys.size(); ++at) {
+        Reply& dump = replies[keys.size() + at];
+        const int64_t theirs_ms = end_of(read_ms, keys[at].ttl_ms.value_or(-1));
+        const int64_t ours_ms = released_time(end_of(now_ms, replies[at].integer));
+        const bool is_missing = dump.kind == Reply::Kind::kNull || is_error(replies[at]);
+        found_ += is_missing ? 0 : 1;
+        Account::Flaw flaw{page.database, keys[at].name};
+        if (is_missing && theirs_ms <= job_.clock.wall().ms + kToleratedMs) continue;
+        if (is_missing)
+          flaw.reason = "the cluster lacks it";
+        else if (std::abs(ours_ms - theirs_ms) > kToleratedMs)
+          flaw.reason = "it has another time to live";
+        else if (is_error(dump))
+          job_.account.uncompared.add({page.database, keys[at].name, dump.text});
+        else if (has_value(keys[at], {{}, std::move(dump.text), std::move(spools[keys.size() + at])}))
+          ++job_.account.equal_keys;
+        else
+          flaw.reason = "it has another value";
+        if (!flaw.reason.empty()) job_.account.differing.add(std::move(flaw));
+      }
+      log_progress("compared " + number_of(job_.account.equal_keys + job_.account.differing.count, "key"));
+    }
+    return {};
+  }
+
+  Result<void> count_extra_keys(std::optional<uint32_t> only_database) {
+    uint64_t all = 0;
+    for (uint32_t database = 0; database < limits::kDatabases; ++database) {
+      if (database != only_database.value_or(database) || !TRY(job_.target.has_keys(database))) continue;
+      TRY(job_.target.scan(database, [&](std::span<const Reply> names) -> Result<void> {
+        for (const Reply& name : names)
+          all += database == kMarkerDatabase && name.text.starts_with(kMarkerPrefix) ? 0 : 1;
+        log_progress("counted " + number_of(all, "key"));
+        return {};
+      }));
+    }
+    job_.account.extra_keys = all - std::min(all, found_);
+    return {};
+  }
+
+ private:
+  // A negative time to live is none.
+  static int64_t end_of(int64_t from_ms, int64_t ttl_ms) {
+    return ttl_ms < 0 ? 2 * limits::kMaxTimeMs
+                      : std::min(from_ms + std::min(ttl_ms, limits::kMaxTimeMs), limits::kMaxTimeMs);
+  }
+  static bool has_value(const DumpedKey& theirs, const DumpedKey& ours) {
+    const Result<uint64_t> digest = digest_of_value(theirs);
+    return digest && digest_of_value(ours) == *digest;
+  }
+
+  const Job& job_;
+  uint64_t found_ = 0;  // keys of the source that the target has
+};
+
+}  // namespace
+
+Result<void> compare_keys(const Job& job, const Job::ReadPages& read, std::optional<uint32_t> only_database) {
+  TRY(job.target.require_loans());
+  Comparer comparer(job);
+  TRY(job.pass_pages(read, [&](const Page& page) { return comparer.compare(page); }));
+  return comparer.count_extra_keys(only_database);
+}
+
+}  // namespace mneme::cmd::importing

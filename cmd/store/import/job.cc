@@ -1,0 +1,38 @@
+#include "cmd/store/import/job.h"
+
+#include <fmt/format.h>
+
+#include "core/fiber/scope.h"
+#include "core/fiber/sync.h"
+
+namespace mneme::cmd::importing {
+
+Result<void> Job::open_target() const { return with_advice(target.open(), "check --node, --password and --tls"); }
+
+Result<void> Job::require_empty(std::optional<uint32_t> only_database, std::string_view advice) const {
+  for (uint32_t database = 0; database < limits::kDatabases; ++database)
+    if (database == only_database.value_or(database) && TRY(target.has_keys(database)))
+      return fail(ErrorCode::kExists, fmt::format("database {} of the cluster is not empty; {}", database, advice));
+  return {};
+}
+
+// If reading fails, the pages before are still taken, so the account says what was written.
+Result<void> Job::pass_pages(const ReadPages& read, const TakePage& take) const {
+  fiber::Channel<Page> pages(scheduler, 1);
+  Result<void> was_read;
+  TRY(fiber::with_scope(scheduler, [&](fiber::Scope& scope) -> Result<void> {
+    scope.spawn("source", [&] {
+      was_read = read([&](Page page) -> Result<void> {
+        pages.send(std::move(page));
+        clock.sleep_for(scheduler, 100us);  // reading a file never suspends, so the requests must leave first
+        return {};
+      });
+      pages.close();
+    });
+    while (std::optional<Page> page = pages.receive()) TRY(take(std::move(*page)));
+    return {};
+  }));
+  return was_read;
+}
+
+}  // namespace mneme::cmd::importing

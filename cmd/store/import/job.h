@@ -1,0 +1,36 @@
+// What all ways of importing work with, and the steps that they share. Functions that return a Result suspend.
+#pragma once
+
+#include "cmd/store/import/account.h"
+#include "cmd/store/import/page.h"
+#include "cmd/store/import/target.h"
+
+namespace mneme::cmd::importing {
+
+struct Job {
+  fiber::Scheduler& scheduler;
+  env::Clock& clock;
+  Target& target;
+  Account& account;
+  Duration timeout;
+  bool replaces = false;  // the target may have keys
+  bool is_dry_run = false;
+
+  Result<void> open_target() const;
+  // kExists, with `advice`.
+  Result<void> require_empty(std::optional<uint32_t> only_database, std::string_view advice) const;
+  // Reads the next page while `take` waits for the cluster.
+  using ReadPages = std::function<Result<void>(const TakePage&)>;
+  Result<void> pass_pages(const ReadPages& read, const TakePage& take) const;
+};
+
+inline constexpr std::string_view kAdviceToReplace =
+    "give --replace to overwrite the keys that the source has too, for example after an interrupted import";
+
+template <class T>
+Result<T> with_advice(Result<T> result, std::string_view advice) {
+  if (!result && result.error().code != ErrorCode::kInvalid) result.error().message.append("; ").append(advice);
+  return result;
+}
+
+}  // namespace mneme::cmd::importing

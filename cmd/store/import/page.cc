@@ -1,0 +1,72 @@
+#include "cmd/store/import/page.h"
+
+#include <fmt/format.h>
+
+#include "cmd/store/import/pieces.h"
+#include "core/base/bytes.h"
+#include "core/kv/commands/dump/checksum.h"
+
+namespace mneme::cmd::importing {
+
+Result<void> DumpedKey::check_checksum() const {
+  if (!long_payload) return kv::dump::check_checksum(short_payload);
+  uint64_t checksum = 0;
+  const std::string_view body = payload().substr(0, payload().size() - sizeof checksum);
+  for (size_t at = 0; at < body.size(); at += Spool::kLeastBytes) {
+    checksum = kv::dump::crc64(body.substr(at, Spool::kLeastBytes), checksum);
+    long_payload->release();
+  }
+  if (checksum == Reader(payload().substr(body.size())).u64()) return {};
+  return fail(ErrorCode::kCorrupt, "its payload does not match its checksum");
+}
+
+Result<kv::dump::Contents> DumpedKey::decode_in_parts(const kv::dump::TakePart& take) const {
+  return kv::dump::decode_in_parts(payload(), kFullPieceBytes, [&](const kv::dump::Contents& part) {
+    if (long_payload) long_payload->release();
+    return take(part);
+  });
+}
+
+Result<uint32_t> checked_database(uint64_t number) {
+  if (number < limits::kDatabases) return static_cast<uint32_t>(number);
+  return fail(ErrorCode::kInvalid,
+              fmt::format("Mneme has no database {}, only 0 to {}; renumber it with SWAPDB on the source", number,
+                          limits::kDatabases - 1));
+}
+
+Result<void> read_pages(backup::rdb::ByteStream& in, const TakePage& take, std::vector<std::string>& libraries,
+                        const std::function<void()>& commands_follow) {
+  constexpr size_t kBytesOfPage = 2 * limits::kMiB;
+  Page page;
+  size_t page_bytes = 0;
+  std::string gathered;
+  std::unique_ptr<Spool> spool;
+  const auto end_page = [&] {
+    page_bytes = 0;
+    return page.keys.empty() ? Result<void>() : take(std::exchange(page, {}));
+  };
+  backup::rdb::FileVisitor visitor{.library = [&](std::string code) { libraries.push_back(std::move(code)); },
+                                   .commands_follow = commands_follow};
+  if (take)
+    visitor.payload = [&](std::string_view piece) -> Result<void> {
+      if (spool) return spool->append(piece);
+      if ((gathered += piece).size() <= Spool::kLeastBytes) return {};
+      spool = std::make_unique<Spool>();
+      return spool->append(std::exchange(gathered, {}));
+    };
+  visitor.key = [&](backup::rdb::FileKey key) -> Result<void> {
+    const uint32_t database = TRY(checked_database(key.database));
+    if (!take) return {};
+    if (database != page.database) TRY(end_page());
+    if (spool) TRY(spool->finish());
+    page.database = database;
+    page.keys.push_back({std::move(key.name), gathered, std::move(spool), key.expire_at_ms});
+    gathered.clear();
+    page_bytes += sizeof(DumpedKey) + page.keys.back().name.size() + page.keys.back().payload().size();
+    return page_bytes >= kBytesOfPage ? end_page() : Result<void>();
+  };
+  TRY(backup::rdb::read(in, visitor));
+  return end_page();
+}
+
+}  // namespace mneme::cmd::importing

@@ -1,0 +1,40 @@
+// Keys on their way from a server or an RDB file, a few megabytes at a time.
+#pragma once
+
+#include <memory>
+#include <optional>
+
+#include "cmd/store/import/spool.h"
+#include "core/backup/rdb/reader.h"
+#include "core/base/time.h"
+#include "core/kv/commands/dump/payload.h"
+
+namespace mneme::cmd::importing {
+
+struct DumpedKey {
+  std::string name;
+  std::string short_payload;
+  std::unique_ptr<Spool> long_payload;
+  std::optional<int64_t> ttl_ms;  // see Page::read_at
+
+  std::string_view payload() const { return long_payload ? long_payload->bytes() : short_payload; }
+  // As the functions of core/kv/commands/dump/payload.h, but a long payload does not gather in memory.
+  Result<void> check_checksum() const;
+  Result<kv::dump::Contents> decode_in_parts(const kv::dump::TakePart& take) const;
+};
+
+struct Page {
+  uint32_t database = 0;
+  std::optional<Instant> read_at;  // from which the times to live count; nothing: they are Unix times
+  std::vector<DumpedKey> keys;
+};
+using TakePage = std::function<Result<void>(Page)>;
+
+// Reads an RDB file. Without `take`, only checks the file.
+// kInvalid: it has a database that Mneme lacks.
+Result<void> read_pages(
+    backup::rdb::ByteStream& in, const TakePage& take, std::vector<std::string>& libraries,
+    const std::function<void()>& commands_follow = [] {});
+Result<uint32_t> checked_database(uint64_t number);
+
+}  // namespace mneme::cmd::importing

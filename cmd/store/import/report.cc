@@ -1,0 +1,100 @@
+#include "cmd/store/import/report.h"
+
+#include <fmt/format.h>
+
+#include <nlohmann/json.hpp>
+
+#include "cmd/store/directory_tools.h"
+#include "core/base/printable.h"
+#include "core/base/text.h"
+
+namespace mneme::cmd::importing {
+
+namespace {
+
+void print_as_json(const Report& report) {
+  using Object = nlohmann::ordered_json;
+  const Account& account = report.account;
+  Object json{{"keys", account.keys},
+              {"expiring_keys", account.expiring_keys},
+              {"expired_keys", account.expired_keys},
+              {"bytes", account.bytes},
+              {"writes", account.writes},
+              {"users", account.users},
+              {"databases", Object::object()},
+              {"masters", report.masters},
+              {"source_changes", report.source_changes ? Object(*report.source_changes) : Object()},
+              {"took_ms", report.took / 1ms}};
+  for (const auto& [database, keys] : account.keys_by_database) json["databases"][std::to_string(database)] = keys;
+  const auto add = [&](const char* count, const char* list, const Account::Flaws& flaws) {
+    json[count] = flaws.count;
+    if (!json.contains(list)) json[list] = Object::array();
+    for (const auto& [database, key, reason] : flaws.listed)
+      json[list].push_back({{"database", database}, {"key", printable(key)}, {"reason", printable(reason)}});
+  };
+  add("refused_keys", "refused", account.refused);
+  add("refused_writes", "refused", account.refused_writes);
+  if (report.is_dry_run) json["missing_commands"] = account.missing_commands;
+  if (report.has_compared) {
+    json["equal_keys"] = account.equal_keys;
+    json["extra_keys"] = account.extra_keys;
+    add("differing_keys", "differing", account.differing);
+    add("uncompared_keys", "uncompared", account.uncompared);
+  }
+  fmt::print("{}\n", json.dump());
+}
+
+void print_copy(const Report& report) {
+  const Account& account = report.account;
+  fmt::print("{} {} of {} from {} in {}; {} with a time to live\n", report.is_dry_run ? "read" : "imported",
+             number_of(account.keys, "key"), format_size(account.bytes),
+             report.files > 0 ? number_of(report.files, "file") : number_of(report.masters, "server"),
+             format_seconds(report.took.count()), grouped(account.expiring_keys));
+  for (const auto& [database, keys] : account.keys_by_database)
+    fmt::print("  database {}: {}\n", database, number_of(keys, "key"));
+  if (account.writes > 0) fmt::print("  then {}\n", number_of(account.writes, "write"));
+  if (account.users > 0) fmt::print("  {}\n", number_of(account.users, "new user"));
+  if (account.expired_keys > 0) fmt::print("{} had expired\n", number_of(account.expired_keys, "more key"));
+  for (const auto& [name, calls] : account.missing_commands)
+    fmt::print("Mneme lacks the command {}, which the source has run {}\n", safe_line(name), number_of(calls, "time"));
+  if (report.is_dry_run && account.missing_commands.empty() && account.refused.count == 0)
+    fmt::print("Mneme can hold all keys, and lacks no command that the source shows\n");
+  else if (!report.is_dry_run && !report.has_followed && report.masters > 0 && report.source_changes == 0)
+    fmt::print("the source had no writes meanwhile\n");
+}
+
+void warn_of_changes(std::optional<uint64_t> changes) {
+  if (!changes)
+    warn("the source does not tell whether it had writes meanwhile, as after a save; the copy may lack such writes");
+  else if (*changes > 0)
+    warn(
+        fmt::format("the source had {} meanwhile, which the copy may lack; for an exact copy, import into an empty "
+                    "cluster with --follow, or stop the writers",
+                    number_of(*changes, "change")));
+}
+
+}  // namespace
+
+int print_report(const Report& report, bool as_json) {
+  const Account& account = report.account;
+  if (as_json) print_as_json(report);
+  if (!as_json && (!report.has_compared || report.has_followed)) print_copy(report);
+  if (!as_json && report.has_compared)
+    fmt::print("equal keys: {}; missing or different: {}; only in the cluster: {}\n", grouped(account.equal_keys),
+               grouped(account.differing.count), grouped(account.extra_keys));
+  (void)std::fflush(stdout);
+  if (report.is_dry_run) return account.refused.count == 0 && account.missing_commands.empty() ? kOk : kViolated;
+  warn_of_changes(report.source_changes);
+  if (account.refused.count > 0)
+    return complain(kViolated, fmt::format("the copy lacks {} that the warnings name; all others are imported",
+                                           number_of(account.refused.count, "key")));
+  if (account.refused_writes.count > 0)
+    return complain(kViolated, fmt::format("the copy lacks {} that the warnings name",
+                                           number_of(account.refused_writes.count, "write")));
+  if (account.differing.count + account.extra_keys > 0)
+    return complain(kViolated, "the two sides differ; --verify only compares, so import first, and stop all writers");
+  if (account.uncompared.count == 0) return kOk;
+  return complain(kInconclusive, fmt::format("{} could not be compared", number_of(account.uncompared.count, "key")));
+}
+
+}  // namespace mneme::cmd::importing
