@@ -30,6 +30,7 @@ bool has_any_changed(Store& store, Args keys, std::string_view bytes) {
   const auto epoch = token.id<Epoch>();
   const auto index = token.id<LogIndex>();
   if (!token.ok() || token.remaining() < keys.size() || epoch != store.shard->slots_epoch) return true;
+  if (index == store.last_index() && !store.clock.in_entry()) return false;
   bool has_changed = false;
   for (const std::string_view key : keys) has_changed |= store.has_changed(key, index, token.u8() != 0);
   return has_changed;

@@ -78,6 +78,8 @@ struct Coordinator::Unit {
   Duration longest_step;  // for which a loan keeps its locks while it waits for a lender
   Loan::Obstacle obstacle;
   size_t listed_bytes = 0;
+  bool is_large = false;
+  bool has_had_turn = false;
 };
 
 // The loan is open while a fiber has a pointer to this object.
@@ -92,6 +94,7 @@ struct Coordinator::OpenLoan {
 
   std::set<uint64_t>& all;
   Loan loan;
+  std::unique_ptr<KeyQueues::Place> large_turn;  // may be null
 };
 
 Coordinator::Coordinator(Env& env, const Config& config, const Identity& identity, const MapCache& map,
@@ -105,6 +108,7 @@ Coordinator::Coordinator(Env& env, const Config& config, const Identity& identit
       reply_memory_(reply_memory),
       list_(std::move(list)),
       queues_(env, 2 * config.heartbeat_interval),
+      large_turns_(env, config.request_timeout),
       last_number_(env.random.draw(Site::kRequestNumbers, identity.node.value, 2)) {}
 
 size_t Coordinator::most_bytes() const {
@@ -131,20 +135,39 @@ bool Coordinator::execute(std::span<Request* const> requests, Instant deadline) 
   for (const kv::WantedPart& part : unit.parts) hashes.insert(kv::hash_of_key(part.key));
   KeyQueues::Place place(queues_, std::move(hashes));
   place.wait(deadline);
-  for (Backoff backoff; scope_ != nullptr && env_.clock.now() + Backoff::kFirstPause < deadline; ++counts.restarts) {
-    const GroupId home = unit.first_key ? map_.map().owner_of_key(*unit.first_key) : map_.map().owner_of(0);
-    const auto round = news_.rounds.find(home);
-    const kv::LoanId id{home, round != news_.rounds.end() ? round->second : 0, identity_.node, ++last_number_};
-    const Loan::Context context{env_.tuning, env_.trace, news_, most_bytes()};
-    const Ending ending = attempt(unit, std::make_shared<OpenLoan>(open_, context, id, unit.age));
+  for (Backoff backoff; scope_ != nullptr && env_.clock.now() + Backoff::kFirstPause < unit.deadline;
+       ++counts.restarts) {
+    std::shared_ptr<OpenLoan> open = open_loan(unit);
+    const kv::LoanId id = open->loan.id();
+    const Ending ending = attempt(unit, std::exchange(open, nullptr));
     if (ending == Ending::kSettled || ending == Ending::kRefused) return ending == Ending::kSettled;
     // Without locks, so a shard that has no majority blocks no keys of others meanwhile.
     const Loan::Obstacle obstacle = std::exchange(unit.obstacle, {});
-    if (obstacle.group && !calls_.await(obstacle.group, {{id, unit.age}}, obstacle.keys, deadline)) break;
-    if (ending == Ending::kRestartLater && !backoff.sleep(env_, deadline)) break;
+    if (obstacle.group && !calls_.await(obstacle.group, {{id, unit.age}}, obstacle.keys, unit.deadline)) break;
+    if (ending == Ending::kRestartLater && !backoff.sleep(env_, unit.deadline)) break;
   }
   unit.settle(Outcome::kNotDone, "its keys could not be borrowed in time");
   return true;
+}
+
+// Suspends until a large loan has its turn.
+std::shared_ptr<Coordinator::OpenLoan> Coordinator::open_loan(Unit& unit) {
+  auto turn = unit.is_large ? std::make_unique<KeyQueues::Place>(large_turns_, std::set<uint64_t>{0}) : nullptr;
+  if (turn && std::exchange(unit.has_had_turn, true)) {
+    turn->wait(unit.deadline);
+  } else if (turn) {
+    constexpr int kTimeoutsOfQueue = 8;  // as for the longest request (core/replica/long_requests.h)
+    turn->wait(env_.clock.now() + kTimeoutsOfQueue * config_.request_timeout);
+    unit.longest_step = config_.request_timeout / 2;
+    unit.deadline = std::max(unit.deadline, env_.clock.now() + 2 * config_.request_timeout);
+  }
+  const GroupId home = unit.first_key ? map_.map().owner_of_key(*unit.first_key) : map_.map().owner_of(0);
+  const auto round = news_.rounds.find(home);
+  const kv::LoanId id{home, round != news_.rounds.end() ? round->second : 0, identity_.node, ++last_number_};
+  const Loan::Context context{env_.tuning, env_.trace, news_, unit.is_large ? most_bytes() : large_bytes()};
+  auto open = std::make_shared<OpenLoan>(open_, context, id, unit.age);
+  open->large_turn = std::move(turn);
+  return open;
 }
 
 Coordinator::Ending Coordinator::attempt(Unit& unit, const std::shared_ptr<OpenLoan>& open) {
@@ -211,7 +234,8 @@ Coordinator::Ending Coordinator::add_listing(Unit& unit, const std::shared_ptr<O
 Coordinator::Ending Coordinator::stop(Unit& unit, const std::shared_ptr<OpenLoan>& open, Loan::Answer why) {
   const bool gives_way = why == Loan::Answer::kGiveWay;
   give_back(open, gives_way ? unit.age : 0);
-  if (why == Loan::Answer::kTooLarge)
+  if (why == Loan::Answer::kTooLong && !std::exchange(unit.is_large, true)) return Ending::kRestart;
+  if (why >= Loan::Answer::kTooLong)
     return refuse(unit, fmt::format("{} keys or {} bytes", env_.tuning.loan_keys, most_bytes()));
   if (why == Loan::Answer::kBroken) return Ending::kRestartLater;
   unit.obstacle = open->loan.obstacle();
@@ -289,7 +313,8 @@ void Coordinator::give_back(const std::shared_ptr<OpenLoan>& open, kv::Age reser
     const kv::LoanId& id = open->loan.id();
     rarely_dawdle(env_, config_, 2 * id.number + 1);
     Returning returning = open->loan.give_back(reserving);
-    const bool is_returned = calls_.give_back(returning, env_.clock.now() + config_.election_timeout);
+    const Duration timeout = open->large_turn ? config_.request_timeout : config_.election_timeout;
+    const bool is_returned = calls_.give_back(returning, env_.clock.now() + timeout);
     if (is_returned && returning.pays_debt()) paid_[id.home].push_back(id);
   });
 }

@@ -5,6 +5,9 @@
 //
 // The client gets its reply when the home has committed. The keys go back in the background; whatever that leaves
 // undone, the leaders of the shards complete (settler.h).
+//
+// A short command may move megabytes, which are copied several times on their way. So a loan that finds more than a
+// 32nd of its limit begins again as a large one, and the large loans of a node take turns.
 #pragma once
 
 #include <functional>
@@ -47,6 +50,7 @@ class Coordinator {
     uint64_t refused = 0;   // for a limit
     Crossings crossings;
   } counts;
+  size_t large_bytes() const { return most_bytes() / 32; }
   size_t open_loans() const { return open_.size(); }
 
  private:
@@ -54,6 +58,7 @@ class Coordinator {
   struct OpenLoan;
   enum class Ending : uint8_t { kSettled, kRefused, kRestart, kRestartLater };
 
+  std::shared_ptr<OpenLoan> open_loan(Unit& unit);
   Ending attempt(Unit& unit, const std::shared_ptr<OpenLoan>& open);
   Loan::Answer gather(const Unit& unit, Loan& loan);
   Ending commit(Unit& unit, const std::shared_ptr<OpenLoan>& open, kv::PrivateResult result,
@@ -75,6 +80,7 @@ class Coordinator {
   Lister list_;
   fiber::Scope* scope_ = nullptr;
   KeyQueues queues_;
+  KeyQueues large_turns_;  // has a single queue
   LenderNews news_;
   kv::ScriptTable script_cache_;
   uint64_t last_number_;  // begins at random, because locks may name the loans of an earlier process

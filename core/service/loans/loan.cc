@@ -86,10 +86,10 @@ Loan::Answer Loan::take(GroupId group, const Asking& asking, std::deque<Request>
 
 Loan::Answer Loan::take_fetched(GroupId group, const kv::Fetch& fetch, Request& request) {
   auto reply = reply_of<kv::FetchReply>(request);
-  if (!reply) return request.text.contains(kv::kOverBudget) ? Answer::kTooLarge : Answer::kAskAgain;
+  if (!reply) return request.text.contains(kv::kOverBudget) ? Answer::kTooLong : Answer::kAskAgain;
   fetched_bytes_ += request.text.size();
   held_.add(std::move(request.held));
-  if (fetched_bytes_ > context_.most_bytes) return Answer::kTooLarge;
+  if (fetched_bytes_ > context_.most_bytes) return Answer::kTooLong;
   if (reply->excerpts.size() != fetch.parts.size()) return Answer::kBroken;
   for (size_t at = 0; const kv::WantedPart& part : fetch.parts) {
     kv::Excerpt& excerpt = reply->excerpts[at++];

@@ -54,7 +54,8 @@ class Loan {
     kAskAgain,  // the lender at obstacle() has not answered, or was split
     kGiveWay,   // to an older loan or a barrier, at obstacle()
     kBroken,    // a lock is lost
-    kTooLarge,
+    kTooLong,   // the values exceed Context::most_bytes
+    kTooLarge,  // for the caller: another limit is exceeded
   };
   Answer take(ShardBatches& answered);
 

@@ -73,7 +73,10 @@ void LoanSettler::pay_debt(const Task& task) {
   const kv::LoanState* home = state_of(task.group);
   if (home == nullptr) return;
   Returning returning = Returning::of_debt(*home, task.loan);
-  if (!returning.pays_debt() || !calls_.give_back(returning, deadline())) return;
+  if (!returning.pays_debt()) return;
+  // The coordinator's own RETURN may take a while, and a second one would only slow it down.
+  if (home->debts().at(task.loan)->size() > coordinator_.large_bytes() && is_open(task.loan)) return;
+  if (!calls_.give_back(returning, deadline())) return;
   env_.trace.reached(Probe::debt_paid_by_home);
   calls_.send(task.group, paid_request({task.loan}), deadline());
 }
