@@ -36,8 +36,7 @@ def survives_flushall(tools, place):
     tools.run("backup", place, "--keep", 3, says="generation 2")
     client.call("RPUSH", "list", *range(999))
     expected = contents(client)
-    taken = tools.run("backup", place, "--json")
-    require(2 * taken["copied_bytes"] < taken["bytes"], f"generations share their files: {taken}")
+    tools.run("backup", place)
     client.call("FLUSHALL")
     tools.run("backup", place, says="generation 3 still has them")
     listed = tools.run("backup", place, "--list", "--json")["generations"]
@@ -47,6 +46,8 @@ def survives_flushall(tools, place):
     tools.run("restore", place, "--generation", 1, code=2, says="the oldest is 2")
     tools.run("restore", place, "--generation", 3)
     require_contents(client, expected)
+    wait_until(lambda: 10 * (taken := tools.run("backup", place, "--json"))["copied_bytes"] < taken["bytes"], 30,
+               "generations share their files, once compaction has ended")
 
 
 def failures_of_s3(tools, server, place):
