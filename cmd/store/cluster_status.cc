@@ -261,7 +261,7 @@ void print(const Survey& all, bool every_shard) {
                version_in(all.map, "cluster_version"));
     print_nodes(all, colors);
     print_shards(all, every_shard, colors);
-    fmt::print("\n{}", safety_text(all.map));
+    fmt::print("\n{}", safety_text(all));
     if (const std::string rules = all.map.value("together", ""); !rules.empty())
       fmt::print("placement rules: {}\n", printable(rules));
     if (const std::string loans = loans_text(loans_of(all)); !loans.empty()) fmt::print("\n{}\n", loans);
@@ -309,7 +309,7 @@ Json to_json(const Survey& all) {
       shown["behind"] = worst_lag(all, shard);
     }
     out["plan"] = all.plan;
-    out["racks"] = racks_of(all.map);
+    out["racks"] = racks_of(all);
     out["loans"] = loans_of(all);
   }
   out["sick"] = Json::array();

@@ -1,4 +1,4 @@
-// What `mneme cluster status` says about the loss of a rack, and about the last backup. `map`: the reply to MNEME.MAP.
+// What `mneme cluster status` says about the loss of a rack, and about the last backup.
 #pragma once
 
 #include <string>
@@ -7,10 +7,11 @@
 
 namespace mneme::cmd {
 
-// For each rack: name, nodes, and stopped_shards, which have no majority without it. The shard map counts as a shard.
-Json racks_of(const Json& map);
+// For each rack: name, nodes, and stopped_shards, which have no majority without it and the nodes that do not answer.
+// The shard map counts as a shard.
+Json racks_of(const Survey& all);
 
 // Whole lines.
-std::string safety_text(const Json& map);
+std::string safety_text(const Survey& all);
 
 }  // namespace mneme::cmd

@@ -4,6 +4,7 @@
 #include <string_view>
 
 #include "cmd/input/credentials.h"
+#include "cmd/input/redis_conf.h"
 #include "cmd/input/redis_url.h"
 #include "cmd/input/text_file.h"
 #include "cmd/input/toml_file.h"
@@ -68,6 +69,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string text = decode_text(bytes);
   require(!text.contains("\r\n"), "decoded text has no CR LF");
   check_toml(text);
+  if (const auto sentence = explain_redis_conf(text + "\nrequirepass Xq7-unshown\n"); sentence && !text.contains("Xq7"))
+    require(!sentence->contains("Xq7"), "the explanation of a redis.conf shows no password");
   check_credentials(bytes);
   check_values(bytes);
   return 0;
@@ -86,6 +89,7 @@ std::vector<std::string> fuzz::corpus() {
           "\\#0123456789abcdef0123456789abcdef\n#0a1b2c3d4e5f6a7b8c9d0e1f2a3b4c5d",
           "\xff\xfep\0w\0\r\0\n\0"s,
           "\0\0\xfe\xff\0\0\0p"s,
+          "# cache\nbind 127.0.0.1 -::1\nport 6379\nmaxmemory 2gb\ndir \"/var/lib/redis\"\nsave \"\"\nappendonly yes\n",
           "1h30m 2.5s",
           "1.5 GiB",
           "0x100",

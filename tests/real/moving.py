@@ -10,12 +10,13 @@ import shutil
 import signal
 import subprocess
 import threading
-import time
 from pathlib import Path
 
+import generators
 import harness
+from differential import Generator
 from harness import require, wait_until
-from migration import (YEAR_MS, Client, Redis, collections, contents, fill, import_command, require_contents,
+from migration import (YEAR_MS, Client, Redis, collections, contents, fill, import_command, pairs, require_contents,
                        run_import, start_node, stream)
 
 LIBRARY = "#!lua name=l\nredis.register_function('f', function() return 7 end)"
@@ -25,9 +26,18 @@ def folder_of(redis):
     return Path(redis.call("CONFIG", "GET", "dir")[1].decode())
 
 
+def log_read_counts(redis):
+    """Redis 7.0 tells neither its log nor its replicas how many entries a group has read."""
+    for key in redis.call("SCAN", 0, "COUNT", 10**6, "TYPE", "stream")[1]:
+        for group in map(pairs, redis.call("XINFO", "GROUPS", key)):
+            if (read := group[b"entries-read"]) is not None:
+                redis.call("XGROUP", "SETID", key, group[b"name"], group[b"last-delivered-id"], "ENTRIESREAD", read)
+
+
 def filled_redis(*flags):
     redis = Redis("--repl-diskless-sync-delay", 0, *flags)
     fill(redis)
+    log_read_counts(redis)
     redis.call_all([["DEL", "stream:disputed"], ["FUNCTION", "LOAD", LIBRARY], ["SELECT", 15], ["SET", "last", 1],
                     ["SELECT", 0]])
     return redis
@@ -212,6 +222,7 @@ def job_queue(binary):
     catches_up()
     stopped.set()
     worker.join(30)
+    log_read_counts(redis)
     following.finish()
     require(b"sync_full:1\r" in redis.call("INFO"), "the keys were copied once")
     require_equal(mneme, redis)
@@ -219,18 +230,57 @@ def job_queue(binary):
     work(mneme, 0)
 
 
+def drawn_commands(binary):
+    """Whatever form the source gives a write for its replicas, the cluster must end with the same data."""
+    redis = Redis("--repl-diskless-sync-delay", 0)
+    node, _ = start_node(binary, "--shards", "3")
+    following = Following(node, redis.url)
+    generator = Generator(1, list(generators.load(None, False, version=3)), False)
+    writes = set(redis.call("ACL", "CAT", "write")) - set(redis.call("ACL", "CAT", "blocking"))
+    for _ in range(10):
+        drawn = (generator.command(may_spoil=False) for _ in range(400))
+        redis.ask_all([words for words in drawn if words[0].lower() in writes | {b"xgroup"}])
+        wait_until(lambda: redis.call("WAIT", 1, 1000) == 1, 60, "the import acknowledges the writes")
+        run_import(node, redis.url, "--verify")
+    following.finish()
+
+
 def lost_backlog(binary):
     redis = Redis("--repl-backlog-size", "16kb", "--repl-diskless-sync", "no")
     redis.call("SET", "k", 1, "PX", YEAR_MS)
     node, mneme = start_node(binary)
     Following(node, redis.url).process.kill()
-    run_import(node, redis.url, "--verify", says="equal keys: 1")
+    run_import(node, redis.url, "--verify", says="is not finished")
+    done = harness.run([binary, "export", "/dev/null", "--node", f"127.0.0.1:{node.port}"])
+    require(done.returncode == 69 and "--finish" in done.stderr, f"held times are exported: {done}")
     wait_until(lambda: b"connected_slaves:0" in redis.call("INFO"), 20, "the source has lost its replica")
     redis.call_all([["SET", "long", "x" * 20000]] * 50)
     run_import(node, redis.url, "--follow", code=69, says="backlog")
     run_import(node, "--finish")
     require_contents(mneme, {b"k": (b"1", 365)})
     run_import(node, redis.url, "--follow", code=69, says="not empty")
+
+
+def refused_writes(binary):
+    redis = Redis("--repl-diskless-sync-delay", 0)
+    node, mneme = start_node(binary)
+    mneme.call("FUNCTION", "LOAD", LIBRARY.replace("7", "6"))
+    following = Following(node, redis.url)
+    redis.call_all([["FUNCTION", "LOAD", LIBRARY], ["PFADD", "seen", 1], ["PFCOUNT", "seen"], ["SET", "token", 1]])
+    following.wait_for(lambda text: "switch is safe" in text and mneme.call("EXISTS", "token"))
+    run_import(node, redis.url, "--verify")
+    told = len(following.log.read_text())
+    redis.call("GETDEL", "token")
+    following.wait_for(lambda text: "do not switch" in text[told:] or text.endswith("does not answer\n"))
+    redis.call_all([["SET", "k" * 70000, 1], ["ZADD", "z", 1, "m" * 70000], ["FLUSHDB"], ["SET", "after", 1]])
+    following.wait_for(lambda _: redis.call("WAIT", 1, 100) == 1)
+    following.process.kill()
+    following = Following(node, redis.url)
+    following.wait_for(lambda text: "except those of the warnings" in text)
+    following.process.send_signal(signal.SIGINT)
+    following.ends(1, "an earlier run")
+    require_contents(mneme, contents(redis))
+    require(mneme.call("FCALL", "f", 0) == 7, "the library of the source has replaced that of the cluster")
 
 
 def following_a_cluster(binary):
@@ -260,9 +310,9 @@ def test(binary, arguments):
     if not shutil.which(Redis.program):
         return f"{Redis.program} is not installed"
     for each in (rdb_files, fields_that_expire, bad_files, append_only_files, users_and_commands, job_queue,
-                 lost_backlog, following_a_cluster):
+                 drawn_commands, lost_backlog, refused_writes, following_a_cluster):
         if each.__name__ in options.tests or not options.tests:
-            print(time.strftime("%T"), each.__name__, flush=True)
+            print(each.__name__, flush=True)
             each(binary)
 
 

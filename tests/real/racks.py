@@ -22,6 +22,7 @@ def test(binary, arguments):
     for node in cluster.nodes[:2]:
         node.kill()
     wait_until(lambda: Connection(last.port).ask("MSET", "a", 1, "b", 2) == b"+OK\r\n", 60, "both shards take writes")
+    wait_until(lambda: "the loss of rack b would stop" in operate("status"), 60, "dead nodes count as lost")
 
 
 harness.main(test, 180)

@@ -8,6 +8,7 @@
 #include "cmd/common/local_path.h"
 #include "cmd/store/backup/tool.h"
 #include "cmd/store/directory_tools.h"
+#include "cmd/store/import/replayer.h"
 #include "core/backup/rdb/writer.h"
 #include "core/backup/reader.h"
 #include "core/backup/take.h"
@@ -78,6 +79,13 @@ class ExportedFile {
   int descriptor_ = -1;
 };
 
+Result<void> refuse_marker(uint8_t database, std::string_view key) {
+  if (!importing::is_marker(database, key)) return {};
+  return fail(ErrorCode::kRefused,
+              "an import into the cluster was not finished, so no exported key would expire; let its --follow end, or "
+              "run `mneme import --finish`");
+}
+
 Result<std::string> export_keys(const ExportFlags& flags, const BackupTool& tool) {
   Env& env = tool.env;
   const Instant began = env.clock.now();
@@ -88,8 +96,8 @@ Result<std::string> export_keys(const ExportFlags& flags, const BackupTool& tool
   TRY(generation.check_complete());
   TRY(tool.fetch(generation));
   TRY(backup::verify_generation(env.disk, env.scheduler, generation, tool.progress));
-  const auto written =
-      TRY(backup::rdb::write(env, generation, std::bind_front(&ExportedFile::write, &file), tool.progress));
+  const auto written = TRY(
+      backup::rdb::write(env, generation, refuse_marker, std::bind_front(&ExportedFile::write, &file), tool.progress));
   TRY(file.finish());
   const Duration took = env.clock.now() - began;
   if (written.timed_hashes > 0)

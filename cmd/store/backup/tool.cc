@@ -84,7 +84,7 @@ void add_generation(CLI::App& command, uint64_t& generation) {
 CLI::Validator backup_place() {
   const auto complaint = [](const std::string& place) -> std::string {
     if (place.empty()) return "the name is empty";
-    return place.starts_with(kS3Scheme) ? "" : local_path()(place);
+    return place.starts_with(kS3Scheme) ? "" : local_path(" and s3://")(place);
   };
   return {complaint, ""};
 }

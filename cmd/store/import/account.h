@@ -34,12 +34,15 @@ struct Account {
   uint64_t users = 0;
   Flaws refused{"is not copied"};
   Flaws refused_writes{"lacks a write"};
+  uint64_t earlier_gaps = 0;  // keys and writes that were refused in the runs which this one continues
   std::map<std::string, uint64_t> missing_commands;  // that the source has executed, with how often
   // Of a comparison:
   uint64_t equal_keys = 0;
   uint64_t extra_keys = 0;  // that only the cluster has
   Flaws differing{"differs"};
   Flaws uncompared{"is not compared"};
+
+  uint64_t gaps() const { return refused.count + refused_writes.count + earlier_gaps; }
 };
 
 }  // namespace mneme::cmd::importing

@@ -81,11 +81,14 @@ Result<void> work_on_server(const Job& job, net::EventLoop& loop, const ImportFl
     return create_users(job, flags.acl_file.empty() && !flags.no_users ? list_users(source) : users);
   };
   if (report.has_followed) {
-    TRY(follow_source(job, source, state, {copy_users, [&](std::string_view sentence) {
-                                             show_progress("");
-                                             fmt::print(flags.json ? stderr : stdout, "{}\n", sentence);
-                                             (void)std::fflush(stdout);
-                                           }}));
+    const auto tell = [&](std::string_view sentence) {
+      show_progress("");
+      fmt::print(flags.json ? stderr : stdout, "{}\n", sentence);
+      (void)std::fflush(stdout);
+    };
+    const char* next =
+        flags.verify ? "keep the clients away until the comparison has ended" : "point the clients at the cluster now";
+    TRY(follow_source(job, source, state, {copy_users, tell, [&] { tell(next); }}));
     if (flags.verify) state = TRY(survey_source(source));
   } else if (!flags.verify) {
     report.source_changes = TRY(import_keys(job, source, state));

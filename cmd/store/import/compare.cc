@@ -4,6 +4,7 @@
 
 #include <bit>
 
+#include "cmd/common/common.h"
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/import/held_times.h"
 #include "cmd/store/import/replayer.h"
@@ -30,15 +31,22 @@ uint64_t digest_of_groups(const kv::dump::StreamContents& stream) {
   return sum;
 }
 
+// The head of a HyperLogLog has its last count, which PFCOUNT renews only on Redis.
+std::string_view without_cache(std::string_view string) {
+  constexpr size_t kHeadBytes = 16;
+  return string.starts_with("HYLL") && string.size() > kHeadBytes ? string.substr(kHeadBytes) : string;
+}
+
 Result<uint64_t> digest_of_value(const DumpedKey& key) {
   using enum kv::Type;
   storage::FileHash of_string;
+  bool is_first = true;
   uint64_t of_order = 0;
   uint64_t sum = 0;
   const kv::dump::Contents outline = TRY(key.decode_in_parts([&](const kv::dump::Contents& part) -> Result<void> {
     for (size_t at = 0; at < part.words.size(); ++at) {
       const std::string_view word = part.words[at];
-      if (part.type == kString) of_string.add(word);
+      if (part.type == kString) of_string.add(std::exchange(is_first, false) ? without_cache(word) : word);
       if (part.type == kList || part.type == kStream) of_order = xxh3(word, of_order);
       if (part.type == kSet) sum += xxh3(word);
       if (part.type == kSortedSet) sum += xxh3(word, std::bit_cast<uint64_t>(part.scores[at] + 0.0));  // -0 is 0
@@ -95,15 +103,17 @@ class Comparer {
 
   Result<void> count_extra_keys(std::optional<uint32_t> only_database) {
     uint64_t all = 0;
+    uint64_t markers = 0;
     for (uint32_t database = 0; database < limits::kDatabases; ++database) {
       if (database != only_database.value_or(database) || !TRY(job_.target.has_keys(database))) continue;
       TRY(job_.target.scan(database, [&](std::span<const Reply> names) -> Result<void> {
-        for (const Reply& name : names)
-          all += database == kMarkerDatabase && name.text.starts_with(kMarkerPrefix) ? 0 : 1;
+        for (const Reply& name : names) ++(is_marker(database, name.text) ? markers : all);
         log_progress("counted " + number_of(all, "key"));
         return {};
       }));
     }
+    if (markers > 0)
+      warn("an import is not finished, so no key expires; let its --follow end, or run `mneme import --finish`");
     job_.account.extra_keys = all - std::min(all, found_);
     return {};
   }

@@ -33,9 +33,11 @@ Result<kv::dump::Contents> outline_of(const DumpedKey& key) {
 
 }  // namespace
 
-void load_library(Target& target, std::string_view code) {
-  if (const auto loaded = target.call(0, {"FUNCTION", "LOAD", "REPLACE", code}); !loaded)
-    warn(fmt::format("a library of functions is not copied: {}; load it with FUNCTION LOAD", loaded.error().message));
+void load_library(Target& target, Account& account, std::string_view code) {
+  const auto loaded = target.call(0, {"FUNCTION", "LOAD", "REPLACE", code});
+  if (loaded) return;
+  ++account.refused_writes.count;
+  warn(fmt::format("a library of functions is not copied: {}; load it with FUNCTION LOAD", loaded.error().message));
 }
 
 // Each payload is decoded here, too, because its length says little about the work that it causes in a node.

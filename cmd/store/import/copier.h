@@ -40,6 +40,6 @@ class Copier {
 };
 
 // The keys are worth copying without their functions, so a failure is only a warning.
-void load_library(Target& target, std::string_view code);
+void load_library(Target& target, Account& account, std::string_view code);
 
 }  // namespace mneme::cmd::importing

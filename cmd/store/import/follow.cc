@@ -16,6 +16,7 @@ namespace {
 
 constexpr Duration kQuietSource = 1s;
 constexpr Duration kWaitAfterSignal = 3s;
+constexpr std::string_view kAdviceToFinish = "some keys do not expire until `mneme import --finish` has succeeded";
 
 volatile std::sig_atomic_t has_signal = 0;
 
@@ -27,10 +28,20 @@ void catch_first_signal() {
   for (const int number : {SIGINT, SIGTERM}) ::sigaction(number, &action, nullptr);
 }
 
+// The source is quiet, and all that it has sent is applied.
+const char* verdict_on(const Job& job, const std::list<Follower>& followers) {
+  if (job.account.gaps() > 0)
+    return "the cluster has all writes except those of the warnings, also of earlier runs; to switch anyway, press "
+           "Ctrl-C";
+  if (std::ranges::any_of(followers, &Follower::follows_replica))
+    return "the cluster has all writes of the source, which is a replica; if that has all of its master, press Ctrl-C";
+  return "the switch is safe: the cluster has all writes; press Ctrl-C before you point the clients at it";
+}
+
 // Returns when a signal has come, and the switch is safe.
 Result<void> await_switch(const Job& job, const std::list<Follower>& followers, const FollowHooks& hooks) {
   constexpr Duration kInterval = 20ms;
-  while (!std::ranges::all_of(followers, &Follower::has_copied)) job.clock.sleep_for(job.scheduler, kInterval);
+  while (!std::ranges::all_of(followers, &Follower::is_linked)) job.clock.sleep_for(job.scheduler, kInterval);
   TRY(hooks.after_copy());
   catch_first_signal();
   hooks.tell("following the source; to switch, stop its writers");
@@ -44,13 +55,9 @@ Result<void> await_switch(const Job& job, const std::list<Follower>& followers, 
       current_at = std::min(current_at, follower.current_at().value_or(began));
       last_write_at = std::max(last_write_at, follower.last_write_at());
     }
-    const bool is_whole = job.account.refused.count + job.account.refused_writes.count == 0;
     const bool is_safe = current_at >= last_write_at + kQuietSource && now < current_at + kQuietSource;
     if (std::exchange(was_safe, is_safe) != is_safe)
-      hooks.tell(!is_safe ? "do not switch: the source has new writes, or does not answer"
-                 : is_whole
-                     ? "the switch is safe: the cluster has all writes; point the clients at it, and press Ctrl-C"
-                     : "the cluster has all writes except those of the warnings; to switch anyway, press Ctrl-C");
+      hooks.tell(is_safe ? verdict_on(job, followers) : "do not switch: the source has new writes, or does not answer");
     log_progress(fmt::format("lag {}; {} applied", format_seconds((now - current_at).count()),
                              number_of(job.account.writes, "write")));
     if (has_signal == 0) continue;
@@ -66,7 +73,7 @@ Result<void> await_switch(const Job& job, const std::list<Follower>& followers, 
 }  // namespace
 
 // The markers first lose their positions, because writes cannot be replayed on keys that expire.
-Result<void> finish_import(Target& target) {
+Result<void> finish_import(Target& target, const std::function<void()>& after_last_write) {
   std::vector<std::string> markers;
   TRY(target.scan(kMarkerDatabase, [&](std::span<const protocol::Reply> names) -> Result<void> {
     for (const protocol::Reply& name : names)
@@ -74,6 +81,7 @@ Result<void> finish_import(Target& target) {
     return {};
   }));
   for (const std::string& marker : markers) TRY(target.call(kMarkerDatabase, {"SET", marker, "finishing", "XX"}));
+  after_last_write();
   TRY(release_times(target));
   for (const std::string& marker : markers) TRY(target.call(kMarkerDatabase, {"DEL", marker}));
   return {};
@@ -94,8 +102,8 @@ Result<void> follow_source(const Job& job, const Source& source, const SourceSta
     return await_switch(job, followers, hooks);
   }));
   for (Follower& follower : followers)
-    if (state.masters.size() > 1) TRY(follower.find_master());
-  return with_advice(finish_import(job.target), "some keys do not expire until `mneme import --finish` has succeeded");
+    if (state.masters.size() > 1) TRY(with_advice(follower.find_master(), kAdviceToFinish));
+  return with_advice(finish_import(job.target, hooks.after_last_write), kAdviceToFinish);
 }
 
 }  // namespace mneme::cmd::importing

@@ -12,12 +12,14 @@ namespace mneme::cmd::importing {
 struct FollowHooks {
   std::function<Result<void>()> after_copy;
   std::function<void(std::string_view sentence)> tell;
+  std::function<void()> after_last_write;  // until then, a DEL of the source could remove what a client has written
 };
 
 // Returns once the import is finished. kClosed: it was interrupted. Suspends.
 Result<void> follow_source(const Job& job, const Source& source, const SourceState& state, const FollowHooks& hooks);
 
 // Lets the keys expire again (held_times.h), and removes the markers. May be repeated. Suspends.
-Result<void> finish_import(Target& target);
+Result<void> finish_import(
+    Target& target, const std::function<void()>& after_last_write = [] {});
 
 }  // namespace mneme::cmd::importing

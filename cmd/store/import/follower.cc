@@ -97,7 +97,7 @@ Result<void> Follower::copy_snapshot(MasterLink& link) {
                         hold_times(page);
                         return copier.copy(page);
                       }));
-  for (const std::string& code : libraries) load_library(target_, code);
+  for (const std::string& code : libraries) load_library(target_, job_.account, code);
   return {};
 }
 
@@ -110,7 +110,11 @@ Result<void> Follower::sample_offsets() {
   Pipeline master = TRY(source_.log_in(address));
   for (; address == master_.address; job_.clock.sleep_for(job_.scheduler, kSampleInterval)) {
     const Instant asked_at = job_.clock.now();
-    InfoFields info = TRY(master.info("replication"));
+    InfoFields info = TRY(master.info());
+    // Tells a client's DEL from an expiry, which is no change on a master.
+    const std::string& changes = info["rdb_changes_since_last_save"];
+    follows_replica_ = info["role"] == "slave";
+    if (std::exchange(source_changes_, changes) != changes && !follows_replica_) last_write_at_ = job_.clock.now();
     if (!is_linked_ || info["master_replid"] != replayer_.position().history || info["master_link_status"] == "down")
       continue;
     samples_.emplace_back(asked_at, kv::parse_integer(info["master_repl_offset"]).value_or(INT64_MAX));

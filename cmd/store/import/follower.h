@@ -24,10 +24,11 @@ class Follower {
   // Finds the master again, which a failover may have changed. kRefused: its slots have changed.
   Result<void> find_master();
 
-  bool has_copied() const { return has_copied_; }
+  bool is_linked() const { return is_linked_; }
+  bool follows_replica() const { return follows_replica_; }
   // The target has all that the master had at this time.
   std::optional<Instant> current_at() const { return current_at_; }
-  Instant last_write_at() const { return last_write_at_; }  // of a client, as far as it is applied
+  Instant last_write_at() const { return last_write_at_; }  // of a client
 
  private:
   Result<void> follow_link(MasterLink& link, fiber::Scope& scope);
@@ -43,6 +44,8 @@ class Follower {
   bool has_copied_ = false;
   bool has_begun_copy_ = false;
   bool is_linked_ = false;  // and past the first copy
+  bool follows_replica_ = false;
+  std::string source_changes_;
   Instant gives_up_at_ = kNever;
   std::deque<std::pair<Instant, int64_t>> samples_;  // of the master's offset, which are not applied yet
   std::optional<Instant> current_at_;

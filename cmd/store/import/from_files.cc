@@ -119,7 +119,7 @@ class FileImport {
     }));
     TRY(prepare());
     for (const std::string& code : libraries)
-      if (!job_.is_dry_run) load_library(job_.target, code);
+      if (!job_.is_dry_run) load_library(job_.target, job_.account, code);
     return {};
   }
 

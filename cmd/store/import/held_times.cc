@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "cmd/common/common.h"
+#include "core/base/printable.h"
 #include "core/base/text.h"
 #include "core/kv/text.h"
 
@@ -18,10 +19,12 @@ static_assert(kHoldMs + kLatestHeldMs < limits::kMaxTimeMs);
 
 constexpr std::string_view kReleaseScript =
     R"(local from, to, by = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3])
+local released = 0
 for _, key in ipairs(KEYS) do
   local at = redis.call('pexpiretime', key)
-  if at >= from and at < to then redis.call('pexpireat', key, string.format('%d', at - by)) end
-end)";
+  if at >= from and at < to then released = released + redis.call('pexpireat', key, string.format('%d', at - by)) end
+end
+return released)";
 
 bool is_one_of(std::string_view word, std::initializer_list<std::string_view> names) {
   return std::ranges::any_of(names, [&](std::string_view name) { return equals_ignoring_case(word, name); });
@@ -34,21 +37,40 @@ void hold_word(std::string& word, std::string_view name) {
     word = std::to_string(std::max<int64_t>(*number, 0) + kHoldMs / unit_ms);
 }
 
-// One script for each shard, so none needs a loan.
-Result<void> release_keys(Target& target, uint32_t database, std::span<const protocol::Reply> names) {
+// One script for each shard, so none needs a loan. Returns how many keys were held.
+Result<int64_t> release_keys(Target& target, uint32_t database, std::span<const protocol::Reply> names) {
   std::map<GroupId, std::vector<std::string_view>> by_shard;
   for (const protocol::Reply& name : names) by_shard[target.map().owner_of_key(name.text)].push_back(name.text);
   const std::string terms[] = {std::to_string(kEarliestHeldMs), std::to_string(kHoldMs + kLatestHeldMs),
                                std::to_string(kHoldMs)};
-  for (size_t first = 0; first < by_shard.size(); first += Target::kMaxUnits)
-    TRY(target.execute(database, std::min(by_shard.size() - first, Target::kMaxUnits), [&](size_t unit, Commands& out) {
-      std::vector<std::string_view> words = std::next(by_shard.begin(), static_cast<ptrdiff_t>(first + unit))->second;
-      const std::string count = std::to_string(words.size());
-      words.insert(words.begin(), {"EVAL", kReleaseScript, count});
-      std::ranges::copy(terms, std::back_inserter(words));
-      out.add(words);
+  Commands commands;
+  for (auto& [shard, words] : by_shard) {
+    const std::string count = std::to_string(words.size());
+    words.insert(words.begin(), {"EVAL", kReleaseScript, count});
+    std::ranges::copy(terms, std::back_inserter(words));
+    commands.add(words);
+  }
+  int64_t released = 0;
+  for (const protocol::Reply& reply : TRY(target.exchange(database, commands))) {
+    if (is_error(reply)) return fail(ErrorCode::kRefused, "the cluster answers: " + printable(reply.text));
+    released += reply.integer;
+  }
+  return released;
+}
+
+Result<int64_t> release_in_pass(Target& target, int pass) {
+  uint64_t visited = 0;
+  int64_t released = 0;
+  for (uint32_t database = 0; database < limits::kDatabases; ++database) {
+    if (!TRY(target.has_keys(database))) continue;
+    TRY(target.scan(database, [&](std::span<const protocol::Reply> names) -> Result<void> {
+      log_progress(
+          fmt::format("letting keys expire again: {} visited in pass {}", grouped(visited += names.size()), pass));
+      released += TRY(release_keys(target, database, names));
+      return {};
     }));
-  return {};
+  }
+  return released;
 }
 
 }  // namespace
@@ -73,16 +95,10 @@ void hold_time(std::vector<std::string>& command) {
     if (is_one_of(command[at], {"ex", "px", "exat", "pxat"})) hold_word(command[at + 1], command[at]);
 }
 
+// A client may rename a key from before the cursor to behind it.
 Result<void> release_times(Target& target) {
-  uint64_t visited = 0;
-  for (uint32_t database = 0; database < limits::kDatabases; ++database) {
-    if (!TRY(target.has_keys(database))) continue;
-    TRY(target.scan(database, [&](std::span<const protocol::Reply> names) {
-      log_progress(fmt::format("letting keys expire again: {} visited", grouped(visited += names.size())));
-      return release_keys(target, database, names);
-    }));
-  }
-  return {};
+  for (int pass = 1;; ++pass)
+    if (TRY(release_in_pass(target, pass)) == 0) return {};
 }
 
 }  // namespace mneme::cmd::importing

@@ -18,7 +18,8 @@ void hold_times(Page& page);
 // For a command as Redis 5 or later logs it.
 void hold_time(std::vector<std::string>& command);
 
-// Visits all keys. May be repeated, and clients may use the cluster meanwhile. Suspends.
+// Visits all keys until it finds none that is held. May be repeated, and clients may use the cluster meanwhile.
+// Suspends.
 Result<void> release_times(Target& target);
 
 }  // namespace mneme::cmd::importing

@@ -44,8 +44,10 @@ Result<void> Replayer::take_over() {
     marked_ = TRY(target_.call(kMarkerDatabase, {"GET", marker_})).text;
     position_ = {};
     uint64_t serial = 0;
-    std::istringstream(marked_) >> serial >> position_.offset >> position_.database >> position_.history;
+    uint64_t gaps = 0;
+    std::istringstream(marked_) >> serial >> position_.offset >> position_.database >> gaps >> position_.history;
     if (position_.history.empty()) return {};
+    account_.earlier_gaps += gaps - std::min(gaps, account_.gaps());
     Result<void> taken = mark(position_);
     if (taken || taken.error().code != ErrorCode::kBusy || attempts == 3) return taken;
   }
@@ -91,6 +93,8 @@ Result<void> Replayer::add(std::vector<std::string> words, Position& position, s
     return fail(ErrorCode::kRefused,
                 "a master of the source is flushed or gets a slot, which an import cannot follow; send FLUSHALL to the "
                 "cluster, and begin again");
+  // An empty cluster may have libraries.
+  if (spec->name == "function|load" && words.size() == 3) words.insert(words.begin() + 2, "REPLACE");
   hold_time(words);
   writes.push_back({spec, std::move(words), position});
   return {};
@@ -119,19 +123,27 @@ Result<void> Replayer::apply_alone(const Write& write, const Position& end) {
   }
   TRY(remove_marker());
   const auto refusals =
-      TRY(target_.execute(database, 1, [&](size_t /*unit*/, Commands& out) { out.add(views_of(write.words)); }));
-  if (!refusals[0].empty()) account_.refused_writes.add({database, write.words.at(1), refusals[0]});
+      target_.execute(database, 1, [&](size_t /*unit*/, Commands& out) { out.add(views_of(write.words)); });
+  if (!refusals && refusals.error().code != ErrorCode::kRefused) return std::unexpected(refusals.error());
+  if (const std::string& reason = refusals ? refusals->front() : refusals.error().message; !reason.empty())
+    note_refusal(write, reason);
   return mark(end);
+}
+
+void Replayer::note_refusal(const Write& write, std::string_view reason) {
+  account_.refused_writes.add({write.after.database, write.words.size() > 1 ? write.words[1] : "",
+                               fmt::format("{}: {}", write.words[0], reason)});
 }
 
 // Without `end`, removes the marker. kRefused: no effect.
 Result<void> Replayer::commit(std::span<const Write> writes, const Position* end) {
+  const uint64_t gaps = account_.gaps();
   const std::string marked =
-      end == nullptr ? "" : fmt::format("{} {} {} {}", ++serial_, end->offset, end->database, end->history);
+      end == nullptr ? "" : fmt::format("{} {} {} {} {}", ++serial_, end->offset, end->database, gaps, end->history);
   TRY(target_.with_node(kMarkerDatabase, [&](Pipeline& node) { return attempt(node, writes, marked); }));
   marked_ = marked;
   position_ = end != nullptr ? *end : Position();
-  return {};
+  return !writes.empty() && account_.gaps() != gaps ? mark(position_) : Result<void>();
 }
 
 Result<void> Replayer::attempt(Pipeline& node, std::span<const Write> writes, const std::string& marked) {
@@ -165,8 +177,7 @@ Result<void> Replayer::attempt(Pipeline& node, std::span<const Write> writes, co
   if (is_error(results.back())) return node.refusal(results.back().text);
   for (size_t at = 0; const Write& write : writes)
     if (const Reply& result = results[places[at++]]; is_error(result) && result.text != kv::kReplyDropped)
-      account_.refused_writes.add({write.after.database, write.words.size() > 1 ? write.words[1] : "",
-                                   fmt::format("{}: {}", write.words[0], result.text)});
+      note_refusal(write, result.text);
   return {};
 }
 

@@ -4,8 +4,9 @@
 //   replayer.mark(position);
 //   replayer.replay_batch(in, is_waiting); // again and again
 //
-// A key of the target, the marker, has the position in the source. Each batch is one transaction that watches and moves
-// the marker. So after any failure the marker tells whether the batch was applied, and a delayed copy has no effect.
+// A key of the target, the marker, has the position in the source and Account::gaps(). Each batch is one transaction
+// that watches and moves the marker. So after any failure the marker tells whether the batch was applied, and a delayed
+// copy has no effect.
 //
 // A command that no transaction can have, such as FLUSHALL, is sent alone and with a number, while there is no marker.
 // An import that dies just then cannot be continued. All functions that return a Result suspend.
@@ -20,6 +21,9 @@ namespace mneme::cmd::importing {
 
 inline constexpr std::string_view kMarkerPrefix = "mneme:import:";
 inline constexpr uint32_t kMarkerDatabase = limits::kDatabases - 1;
+[[nodiscard]] inline bool is_marker(uint32_t database, std::string_view key) {
+  return database == kMarkerDatabase && key.starts_with(kMarkerPrefix);
+}
 
 struct Position {
   std::string history;  // the source's id of replication; empty: no other import can continue here
@@ -51,6 +55,7 @@ class Replayer {
   Result<void> add(std::vector<std::string> words, Position& position, std::vector<Write>& writes);
   Result<void> apply(std::span<const Write> writes, const Position& end);
   Result<void> apply_alone(const Write& write, const Position& end);
+  void note_refusal(const Write& write, std::string_view reason);
   Result<void> commit(std::span<const Write> writes, const Position* end);
   Result<void> attempt(Pipeline& node, std::span<const Write> writes, const std::string& marked);
 

@@ -34,6 +34,7 @@ void print_as_json(const Report& report) {
   };
   add("refused_keys", "refused", account.refused);
   add("refused_writes", "refused", account.refused_writes);
+  if (report.has_followed) json["refused_earlier"] = account.earlier_gaps;
   if (report.is_dry_run) json["missing_commands"] = account.missing_commands;
   if (report.has_compared) {
     json["equal_keys"] = account.equal_keys;
@@ -91,8 +92,13 @@ int print_report(const Report& report, bool as_json) {
   if (account.refused_writes.count > 0)
     return complain(kViolated, fmt::format("the copy lacks {} that the warnings name",
                                            number_of(account.refused_writes.count, "write")));
+  if (account.earlier_gaps > 0)
+    return complain(kViolated, "the copy lacks keys or writes that the warnings of an earlier run name");
   if (account.differing.count + account.extra_keys > 0)
-    return complain(kViolated, "the two sides differ; --verify only compares, so import first, and stop all writers");
+    return complain(kViolated,
+                    report.has_followed
+                        ? "the two sides differ; see the warnings before you switch"
+                        : "the two sides differ; --verify only compares, so import first, and stop all writers");
   if (account.uncompared.count == 0) return kOk;
   return complain(kInconclusive, fmt::format("{} could not be compared", number_of(account.uncompared.count, "key")));
 }

@@ -99,7 +99,7 @@ Result<std::vector<std::string>> Target::execute(uint32_t database, size_t units
   if (dialer_.clock.now() >= session_end_) TRY(open_session());
   std::vector<std::string> results(units);
   const size_t per_lane = (units + kLanes - 1) / kLanes;
-  TRY(fiber::with_scope(dialer_.scheduler, [&](fiber::Scope& scope) {
+  const Result<void> done = fiber::with_scope(dialer_.scheduler, [&](fiber::Scope& scope) {
     for (size_t first = 0; first < units; first += per_lane) {
       scope.spawn("lane", [&, first] {
         const auto part = std::span(results).subspan(first, std::min(per_lane, units - first));
@@ -107,8 +107,9 @@ Result<std::vector<std::string>> Target::execute(uint32_t database, size_t units
                      [&](Pipeline& node) { return attempt(node, first, part, put); });
       });
     }
-  }));
-  answered_ += units;
+  });
+  answered_ += units;  // also after a refusal, which the session would repeat for the same number
+  if (!done) return std::unexpected(done.error());
   return results;
 }
 

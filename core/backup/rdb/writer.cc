@@ -12,6 +12,7 @@
 #include "core/kv/commands/libraries.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/commands/score.h"
+#include "core/kv/table/field.h"
 
 namespace mneme::backup::rdb {
 
@@ -163,7 +164,8 @@ void put_libraries(FileOutput& out, const ShardReader& reader) {
 
 }  // namespace
 
-Result<Written> write(Env& env, const Catalogue& generation, const Sink& sink, const Progress& progress) {
+Result<Written> write(Env& env, const Catalogue& generation, const KeyCheck& check, const Sink& sink,
+                      const Progress& progress) {
   FileOutput out{sink};
   Written& written = out.written;
   for (const SavedShard& saved : generation.shards)
@@ -174,7 +176,8 @@ Result<Written> write(Env& env, const Catalogue& generation, const Sink& sink, c
     ShardReader reader(env.disk, env.scheduler, saved);
     TRY(reader.open());
     if (&saved == &generation.shards.front()) put_libraries(out, reader);
-    TRY(reader.visit_keys([&](const SavedKey& key) {
+    TRY(reader.visit_keys([&](const SavedKey& key) -> Result<void> {
+      TRY(check(key.database, key.name));
       if (out.bytes.empty()) progress.advanced(Phase::kExporting, saved.group, written.keys, generation.keys());
       return KeyWriter(out, reader, saved.manifest.summary, key).write();
     }));

@@ -19,7 +19,10 @@ struct Written {
 };
 
 using Sink = std::function<Result<void>(std::string_view bytes)>;
-// The generation is in the root of Env::disk, and verified. Suspends. Errors: those of the sink and of a ShardReader.
-Result<Written> write(Env& env, const Catalogue& generation, const Sink& sink, const Progress& progress);
+using KeyCheck = std::function<Result<void>(uint8_t database, std::string_view name)>;
+// The generation is in the root of Env::disk, and verified. Suspends. Errors: those of the sink, of `check` and of a
+// ShardReader.
+Result<Written> write(Env& env, const Catalogue& generation, const KeyCheck& check, const Sink& sink,
+                      const Progress& progress);
 
 }  // namespace mneme::backup::rdb
