@@ -232,8 +232,9 @@ class LoanScript : Probes {
   void begin(const std::string& name, const std::string& text) {
     std::deque<Request> commands;
     std::vector<kv::WantedPart> parts;
-    for (const std::string_view command : split_at(text, ";")) {
-      const Request& request = commands.emplace_back(words_in(std::string(command)));
+    std::istringstream rest(text);
+    for (std::string command; std::getline(rest, command, ';');) {
+      const Request& request = commands.emplace_back(words_in(command));
       kv::for_each_key(*request.spec, request.args(), [&](std::string_view key) {
         parts.push_back({0, std::string(key)});
       });
