@@ -243,7 +243,8 @@ class LoanScript : Probes {
     const uint64_t number = static_cast<uint8_t>(name[0]);
     Loan loan({kRealTuning, *this, news_, limits::kMiB}, {home, news_.rounds[home], NodeId(1), number}, number);
     loan.want(std::move(parts));
-    REQUIRE(units_.emplace(name, Unit{std::move(commands), std::move(loan)}).second);
+    REQUIRE(!units_.contains(name));
+    units_.emplace(name, Unit{std::move(commands), std::move(loan)});
     gather(name);
   }
 

@@ -39,7 +39,7 @@ Report random_report(Random& random) {
 }
 
 Command random_command(Random& random) {
-  switch (random.below(13)) {
+  switch (random.below(15)) {
     case 0: {
       FoundCluster found;
       found.cluster = random_id<ClusterId>(random);
@@ -109,6 +109,8 @@ Command random_command(Random& random) {
       return set;
     }
     case 11: return ChangeUsers{random.number(), {{random.text(9), random.text(40)}}};
+    case 12: return SetRack{random_id<NodeId>(random), random.number(), random.text(9)};
+    case 13: return NoteBackup{static_cast<int64_t>(random.number()), static_cast<int64_t>(random.number())};
     default: return random_report(random);
   }
 }
@@ -226,7 +228,7 @@ TEST_CASE("unknown versions, kinds and values are refused with the right error c
   bytes[0] = 2;
   CHECK(decode_command(bytes).error().code == ErrorCode::kUnsupported);
   bytes[0] = 1;
-  for (char kind : {'\0', '\x0e', '\xff'}) {
+  for (char kind : {'\0', '\x10', '\xff'}) {
     bytes[1] = kind;
     CHECK(decode_command(bytes).error().code == ErrorCode::kUnsupported);
   }
