@@ -30,7 +30,7 @@ struct CrashRun {
 };
 
 // The failures of one seed that have the same property and kind of summary.
-struct CrashCause {
+struct AlikeFailures {
   CrashRun first;
   SeedOutcome outcome;                           // of `first`
   std::map<std::string, std::set<size_t>> gaps;  // the points, by the crash and the kind of change before it
@@ -64,10 +64,10 @@ class CrashSearch {
   const Clock::time_point begin_ = Clock::now();
   Tally tally_;
   CrashCounts counts_;
-  uint64_t hash_ = 0;                         // of all runs, in any order
-  std::map<std::string, CrashCause> causes_;  // of the present seed, by sim::signature_of()
-  std::set<size_t> failed_points_;            // of the present seed
-  std::string refusal_;                       // see SeedOutcome::refused()
+  uint64_t hash_ = 0;                            // of all runs, in any order
+  std::map<std::string, AlikeFailures> causes_;  // of the present seed, by sim::signature_of()
+  std::set<size_t> failed_points_;               // of the present seed
+  std::string refusal_;                          // see SeedOutcome::refused()
   bool is_healthy_ = true;
 };
 
@@ -128,7 +128,7 @@ void CrashSearch::judge(const sim::CrashPoints& points, CrashRun run, SeedOutcom
   counts_.disk_states_failed += run.disk_state != 0;
   counts_.points_failed += failed_points_.insert(run.point).second;
   const auto [known, is_new] = causes_.try_emplace(sim::signature_of(result));
-  CrashCause& cause = known->second;
+  AlikeFailures& cause = known->second;
   cause.gaps[fmt::format("{} after a {}", crash, points.cue(run.point).kind())].insert(run.point);
   if (!is_new && cause.first < run) return;
   cause.first = run;
@@ -179,7 +179,7 @@ void CrashSearch::add_failure(const sim::Recipe& failed, SeedOutcome outcome, co
   tally_.failures.push_back(std::move(failure));
 }
 
-std::string gaps_in_words(const CrashCause& cause) {
+std::string gaps_in_words(const AlikeFailures& cause) {
   constexpr size_t kMostLines = 6;
   std::vector<std::pair<size_t, std::string>> gaps;
   gaps.reserve(cause.gaps.size());

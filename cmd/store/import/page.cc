@@ -50,7 +50,8 @@ Result<void> read_pages(backup::rdb::ByteStream& in, const TakePage& take, std::
   if (take)
     visitor.payload = [&](std::string_view piece) -> Result<void> {
       if (spool) return spool->append(piece);
-      if ((gathered += piece).size() <= Spool::kLeastBytes) return {};
+      gathered += piece;
+      if (gathered.size() <= Spool::kLeastBytes) return {};
       spool = std::make_unique<Spool>();
       return spool->append(std::exchange(gathered, {}));
     };

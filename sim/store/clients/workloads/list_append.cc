@@ -59,7 +59,7 @@ check::Data transaction_of(const KeyAccesses& accesses, const protocol::Reply* r
   return check::Data::list(steps);
 }
 
-std::vector<Words> commands_of(const KeyAccesses& accesses) {
+std::vector<Words> commands_of_accesses(const KeyAccesses& accesses) {
   std::vector<Words> commands;
   for (const KeyAccess& access : accesses) commands.push_back(access.command());
   return commands;
@@ -74,7 +74,7 @@ class ListAppend final : public Workload {
     KeyAccesses accesses = draw_accesses(turn, way < 2 ? 1 : 2 + turn.draw(3));
     if (way < 2) return record(turn, accesses, [&] { return in_array(caller.call(accesses[0].command())); });
     if (!TRY(can_borrow(turn, caller))) return {};
-    if (way < 5) return record(turn, accesses, [&] { return caller.transact(commands_of(accesses)); });
+    if (way < 5) return record(turn, accesses, [&] { return caller.transact(commands_of_accesses(accesses)); });
     if (way < 8) return record(turn, accesses, [&] { return evaluate(turn, caller, accesses); });
     if (way == 8) return record(turn, accesses, [&] { return transact_with_retries(turn, caller, accesses); });
     if (way == 9) return pipeline(turn, caller, accesses.back().key);
@@ -159,7 +159,7 @@ class ListAppend final : public Workload {
     words.push_back(std::to_string(named));
     if (named > 0) words.push_back(accesses.front().key);
     if (named > 1) words.push_back(accesses.back().key);
-    for (Words& command : commands_of(accesses)) {
+    for (Words& command : commands_of_accesses(accesses)) {
       command.resize(4);
       words.insert(words.end(), command.begin(), command.end());
     }
@@ -199,7 +199,7 @@ class ListAppend final : public Workload {
     for (const Words& words : {Words{"SESSION", "RESUME", std::to_string(session)}, Words{"SESSION", "SEQ", "1"}})
       if (const auto reply = caller.call(words, expiry); !reply || is_error(*reply))
         return is_corrupt(reply) ? reply : fail(ErrorCode::kUnavailable, "the session is not bound");
-    TRY(caller.queue(commands_of(accesses)));
+    TRY(caller.queue(commands_of_accesses(accesses)));
     protocol::Reply reply = TRY(caller.call({"EXEC"}, expiry));
     if (is_error(reply)) return fail(ErrorCode::kUnavailable, reply.text);
     return reply;
