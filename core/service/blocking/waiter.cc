@@ -125,6 +125,7 @@ bool Waiter::attempt() {
   end_turn();
   if (request_.outcome == Outcome::kNotDone) {
     for (Place& place : places_) {
+      place.request.used_turn = 0;  // a leader that misses the leave must not conclude that the keys were empty
       leave(place);
       retry_soon(place);
     }
