@@ -1,5 +1,7 @@
 #include "core/service/loans/settler.h"
 
+#include <algorithm>
+
 #include "core/base/store_probes.h"
 #include "core/base/store_sites.h"
 
@@ -16,6 +18,23 @@ std::set<LoanSettler::Task> LoanSettler::find_tasks() const {
   return tasks;
 }
 
+// The tasks take turns, because one may end only after another, as a lock does after its debt.
+void LoanSettler::start_tasks(fiber::Scope& scope, std::vector<Task> due) {
+  std::ranges::rotate(due, std::ranges::lower_bound(due, std::exchange(first_without_room_, {})));
+  for (const Task& task : due) {
+    if (running_.contains(task)) continue;
+    if (running_.size() >= env_.tuning.forwards) {
+      first_without_room_ = task;
+      return;
+    }
+    running_.insert(task);
+    scope.spawn("settle loan", [this, task] {
+      task.is_debt ? pay_debt(task) : settle_locks(task);
+      running_.erase(task);
+    });
+  }
+}
+
 Result<void> LoanSettler::run() {
   const Duration interval = config_.election_timeout / 4;
   bool is_reporting = false;
@@ -27,14 +46,9 @@ Result<void> LoanSettler::run() {
           is_reporting = false;
         });
       const std::set<Task> earlier = std::exchange(seen, find_tasks());
-      for (const Task& task : seen) {
-        if (!earlier.contains(task) || running_.size() >= env_.tuning.forwards || !running_.insert(task).second)
-          continue;
-        scope.spawn("settle loan", [this, task] {
-          task.is_debt ? pay_debt(task) : settle_locks(task);
-          running_.erase(task);
-        });
-      }
+      std::vector<Task> due;
+      std::ranges::set_intersection(earlier, seen, std::back_inserter(due));
+      start_tasks(scope, std::move(due));
     }
   });
 }

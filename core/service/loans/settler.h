@@ -47,6 +47,7 @@ class LoanSettler {
   };
 
   std::set<Task> find_tasks() const;
+  void start_tasks(fiber::Scope& scope, std::vector<Task> due);
   const kv::LoanState* state_of(GroupId group) const;
   Instant deadline() const { return env_.clock.now() + config_.request_timeout; }
   bool is_open(const kv::LoanId& loan);
@@ -61,6 +62,7 @@ class LoanSettler {
   Coordinator& coordinator_;
   Broadcast& broadcast_;
   std::set<Task> running_;
+  Task first_without_room_;
 };
 
 }  // namespace mneme::node
