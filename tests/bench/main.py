@@ -17,6 +17,7 @@ import guests
 import hashmap
 import loans
 import long_requests
+import moving
 import nodes
 import operations
 import scale
@@ -36,7 +37,7 @@ PARTS = {"sim": simulator.measure, "checker": checker.measure, "single": single.
          "storage": storage.measure, "types": data_types.measure, "operations": operations.measure,
          "values": values.measure, "growth": growth.measure, "cold": cold.measure, "long": long_requests.measure,
          "costly": costly.measure, "sick": sick.measure, "guests": guests.measure, "echo": echo.measure,
-         "scale": scale.measure}
+         "moving": moving.measure, "scale": scale.measure}
 
 
 def commit_to_write(flags: argparse.Namespace) -> str:
