@@ -37,6 +37,7 @@ def files(report: Report, flags: argparse.Namespace, space: Workspace) -> None:
             port = free_ports(1)[0]
             start_node(own, "mneme", port)
             wait_for(own, port)
+            ask(port, "FLUSHALL")
             if turn % 2 == 0:
                 by_mset.append(pipe(port, [load]))
                 continue
