@@ -35,6 +35,9 @@ struct FieldView {
   std::string_view value;
 };
 
+// The names of these types are the application's values, so they may be as long as those.
+constexpr bool has_members(Type type) { return type == Type::kSet || type == Type::kSortedSet; }
+
 enum class Direction : uint8_t { kForward, kBackward };
 
 // For how long a visitor uses the bytes of a field. The meter counts those that must stay in memory.

@@ -134,7 +134,7 @@ namespace {
 
 // Empty: the command is within its bounds.
 std::string excess_of(const CommandSpec& spec, Args args, size_t total, protocol::CommandBounds bounds) {
-  if (spec.first_key == 0 || spec.is(kLocal) || spec.publishes()) bounds = {};
+  if ((spec.first_key == 0 && !spec.is(kLongArgument)) || spec.is(kLocal) || spec.publishes()) bounds = {};
   if (spec.group != "string" && !spec.is(kLongArgument)) bounds.string_bytes = limits::kMaxValueBytes;
   if (args.size() > bounds.args) return bounds.too_many_arguments();
   if (std::ranges::max(args, {}, &std::string_view::size).size() > bounds.string_bytes)

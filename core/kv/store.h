@@ -78,6 +78,7 @@ class Store : public UnitContext {
   // and end within max_string_bytes().
   virtual void patch(std::string_view key, std::span<const StringPatch> patches) = 0;
   size_t max_string_bytes() const { return keeps_old_rules() ? limits::kMaxValueBytes : limits::kMaxStringBytes; }
+  size_t max_member_bytes() const { return keeps_old_rules() ? limits::kMaxKeyBytes : limits::kMaxValueBytes; }
   // The next three do nothing if the key, or `from`, does not exist. `to` is another key, and is replaced.
   virtual void set_expiry(std::string_view key, int64_t expire_at_ms) = 0;
   virtual void copy(std::string_view from, std::string_view to, uint8_t to_database) = 0;

@@ -9,8 +9,6 @@ namespace {
 
 constexpr char kAbsentBytes[4096] = {};
 
-static_assert(8 * Tuning().chunk_bytes + 1 < 1 << 14);  // see Field::counted_ones
-
 // As StringValue::visit(). The visitor also gets the chunk that has the piece; null: it is whole, or absent.
 void visit_pieces(const StringValue& value, size_t begin, size_t end, auto visitor) {
   end = std::min(end, value.size);
@@ -72,8 +70,11 @@ uint64_t StringValue::ones(size_t begin, size_t end) const {
   uint64_t sum = 0;
   visit_pieces(*this, begin, end, [&](size_t, std::string_view piece, const Field* chunk) {
     if (chunk != nullptr && piece.size() == chunk->value().size()) {
-      if (chunk->counted_ones == 0) chunk->counted_ones = 1 + bitmaps::ones_in(piece);
-      sum += chunk->counted_ones - 1U;
+      if (chunk->has_ones == 0) {
+        chunk->name_size_or_ones = bitmaps::ones_in(piece);
+        chunk->has_ones = 1;
+      }
+      sum += chunk->name_size_or_ones;
     } else if (piece.data() != kAbsentBytes) {
       sum += bitmaps::ones_in(piece);
     }

@@ -272,7 +272,7 @@ def refused_writes(binary):
     told = len(following.log.read_text())
     redis.call("GETDEL", "token")
     following.wait_for(lambda text: "do not switch" in text[told:] or text.endswith("does not answer\n"))
-    redis.call_all([["SET", "k" * 70000, 1], ["ZADD", "z", 1, "m" * 70000], ["FLUSHDB"], ["SET", "after", 1]])
+    redis.call_all([["SET", "k" * 70000, 1], ["HSET", "h", "f" * 70000, 1], ["FLUSHDB"], ["SET", "after", 1]])
     following.wait_for(lambda _: redis.call("WAIT", 1, 100) == 1)
     following.process.kill()
     following = Following(node, redis.url)

@@ -33,7 +33,7 @@ bool may_grow(const Store& store, const CollectionView& view, std::string& out) 
   return false;
 }
 
-// A name is part of a key of the sorted files, and such keys stand in indexes and manifests.
+// In a flat collection, a name is part of a key of the sorted files, and such keys stand in indexes and manifests.
 bool is_short_name(std::string_view name, std::string& out) {
   if (name.size() <= limits::kMaxKeyBytes) return true;
   put_error(out, "ERR field name exceeds maximum allowed size of 65535 bytes");

@@ -50,6 +50,7 @@ class SparseTreeBuilder {
     if (pages_.size() == 1) return std::move(pages_.front());
     TreePage root{.items = std::move(bounds_), .inner = std::make_unique<TreePage::Inner>(), .link = {.height = 1}};
     root.link.sums = sums;
+    root.count_bounds();
     for (const TreePage& page : pages_) root.inner->counts.push_back(page.count());
     heap_.resized(0, pages_.size() * TreePage::kChildBytes);
     root.inner->children = std::move(pages_);

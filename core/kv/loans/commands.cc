@@ -172,7 +172,7 @@ std::span<const CommandSpec> loan_commands() {
   static constexpr CommandSpec kRows[] = {
     {"mneme.await", -2, kStep | kRead, 2, -1, 1, "mneme", "0.2.0", "Waits until keys are no longer locked", await_keys},
     {"mneme.barrier", 2, kStep | kWrite | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Stops loans for a while, or admits them again", change_barrier},
-    {"mneme.fetch", 2, kStep | kRead | kLongReply | kReturnsAnyValue | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Returns parts of lent keys", fetch_parts},
+    {"mneme.fetch", 2, kStep | kRead | kLongArgument | kLongReply | kReturnsAnyValue | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Returns parts of lent keys", fetch_parts},
     {"mneme.paid", -2, kStep | kWrite | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Drops debts that are paid", forget_debts},
     {"mneme.lend", -2, kStep | kWrite, 2, -1, 1, "mneme", "0.2.0", "Locks keys for a loan", lend_keys},
     {"mneme.resolve", 2, kStep | kWrite | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Ends a loan unless it has committed", resolve_loan},

@@ -4,6 +4,9 @@
 // has a head in its record, and Fields. From cluster version 4 on it is paged. Before that it is flat, with an entry
 // for each field in the runs, and its first later write converts it.
 //
+// A node that has not yet heard of version 4 still sends entries of version 3, which may copy any value. Deadlines and
+// long members fit only into pages, so they make a value paged in such an entry, too.
+//
 // All functions may throw or suspend like those of Store (core/kv/store.h), and write nothing after a miss.
 #pragma once
 
@@ -72,7 +75,7 @@ class CollectionWriter {
                      std::optional<std::string_view> value);
   Fields* finish(FieldsBuilder& builder);
   void make_paged(const HashedKey& key, Fields& fields, uint64_t serial);
-  void convert_if_flat(const HashedKey& key, Fields& fields, CollectionHead& head);
+  void convert_if_flat(const HashedKey& key, Fields& fields, CollectionHead& head, size_t name_bytes = 0);
   void write_head(const HashedKey& key, Record* old, Fields& fields, CollectionHead head, int64_t expire_at_ms);
   bool keep_rest(const HashedKey& key, Record& record, size_t begin, size_t end);
   void cut(const HashedKey& key, Record& record, size_t begin, size_t end);

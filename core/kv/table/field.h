@@ -17,27 +17,30 @@ namespace mneme::kv {
 // Name and value follow the struct in the same allocation, and never change.
 struct Field {
   uint64_t value_size : 29 = 0;
-  uint64_t name_size : 17 = 0;
   uint64_t owners : 4 = 1;  // the two trees of a sorted set share a field, unless each has loaded it
-  // Of a string's chunk: 1 + the number of its bits that are set; 0: not counted yet.
-  mutable uint64_t counted_ones : 14 = 0;
+  // The name of a string's chunk always has 8 bytes. So once the chunk's set bits are counted, their number takes the
+  // place of that size.
+  mutable uint64_t has_ones : 1 = 0;
+  mutable uint64_t name_size_or_ones : 30 = 0;
 
   static Field* make(Heap& heap, std::string_view name, std::string_view value) {
     auto* field = new (heap.allocate(sizeof(Field) + name.size() + value.size()))
-        Field{.value_size = value.size(), .name_size = name.size()};
+        Field{.value_size = value.size(), .name_size_or_ones = name.size()};
     std::ranges::copy(value, std::ranges::copy(name, reinterpret_cast<char*>(field + 1)).out);
     return field;
   }
   // By one of its owners. Takes null.
   static void release(Heap& heap, Field* field) {
     if (field != nullptr && --field->owners == 0)  // NOLINT(bugprone-narrowing-conversions): it has 4 bits
-      heap.release(field, sizeof(Field) + field->name_size + field->value_size);
+      heap.release(field, field->allocated_bytes());
   }
 
-  std::string_view name() const { return {reinterpret_cast<const char*>(this + 1), name_size}; }
-  std::string_view value() const { return {reinterpret_cast<const char*>(this + 1) + name_size, value_size}; }
+  size_t name_size() const { return has_ones != 0 ? sizeof(uint64_t) : name_size_or_ones; }
+  size_t allocated_bytes() const { return sizeof(Field) + name_size() + value_size; }
+  std::string_view name() const { return {reinterpret_cast<const char*>(this + 1), name_size()}; }
+  std::string_view value() const { return {reinterpret_cast<const char*>(this + 1) + name_size(), value_size}; }
   FieldView view() const { return {name(), value()}; }
-  uint64_t bytes() const { return bytes_of_element(name_size + value_size); }
+  uint64_t bytes() const { return bytes_of_element(name_size() + value_size); }
   ElementSums sums() const { return ElementSums::of(name(), value()); }
 };
 

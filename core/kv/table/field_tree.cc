@@ -39,6 +39,8 @@ void move_items(TreePage& from, size_t at, TreePage& to, ElementSums sums) {
   if (from.is_leaf()) return;
   move_tail(from.inner->children, at, to.inner->children);
   move_tail(from.inner->counts, at, to.inner->counts);
+  from.count_bounds();
+  to.count_bounds();
 }
 
 TreePage empty_page(uint64_t height) {
@@ -51,8 +53,6 @@ FieldKey key_between(FieldKey low, FieldKey high) {
   const auto common = static_cast<size_t>(std::ranges::mismatch(low.name, high.name).in1 - low.name.begin());
   return {high.number, high.name.substr(0, common + 1)};
 }
-
-uint64_t leaf_bytes_of(const TreePage& page) { return page.is_leaf() ? page.link.sums.bytes : 0; }
 
 // By bytes, so that a long field soon has a leaf of its own.
 size_t middle_of_leaf(const TreePage& leaf) {
@@ -134,8 +134,10 @@ std::optional<FieldTree::Gap> FieldTree::first_gap(RankSpan ranks, size_t least_
 
 // --- Splitting and joining
 
-bool FieldTree::fits(size_t items, uint64_t leaf_bytes) const {
-  return items <= 1 || (items <= ledger_.heap.tree_node_items && leaf_bytes <= ledger_.heap.page_bytes);
+// For a page of the same height as `page`. Both halves of an inner page need two children, so that the tree branches.
+bool FieldTree::fits(const TreePage& page, size_t items, uint64_t own_bytes) const {
+  const size_t unsplittable = page.is_leaf() ? 1 : 3;
+  return items <= unsplittable || (items <= ledger_.heap.tree_node_items && own_bytes <= ledger_.heap.page_bytes);
 }
 
 // This and erase_child() leave the sums of `page` as they are.
@@ -145,6 +147,7 @@ void FieldTree::insert_child(TreePage& page, size_t at, Item bound, TreePage chi
   insert_at(page.items, at, bound);
   insert_at(page.inner->counts, at, child.count());
   insert_at(page.inner->children, at, std::move(child));
+  page.inner->bound_bytes += bound.name().size();
 }
 
 // The range of the child goes to its lower neighbour, if it has one.
@@ -155,6 +158,7 @@ void FieldTree::erase_child(TreePage& page, size_t at) {
   const auto bound = iterator_at(page.items, std::max<size_t>(at, 1));
   Field::release(ledger_.heap, bound->field);
   page.items.erase(bound);
+  page.count_bounds();
   page.inner->counts.erase(iterator_at(page.inner->counts, at));
   page.inner->children.erase(iterator_at(page.inner->children, at));
 }
@@ -175,12 +179,13 @@ void FieldTree::split_child(TreePage& page, size_t at, size_t place, FieldKey bo
   }
   page.inner->counts[at] = lower.count();
   const Item item = upper.is_leaf() ? TreePage::make_bound(ledger_.heap, bound) : std::exchange(upper.items[0], {});
+  upper.count_bounds();
   insert_child(page, at + 1, item, std::move(upper));
 }
 
 void FieldTree::split_if_full(TreePage& page, size_t at) {
   const TreePage& child = page.child(at);
-  if (fits(child.items.size(), leaf_bytes_of(child))) return;
+  if (child.is_gap() || fits(child)) return;
   const size_t place = child.is_leaf() ? middle_of_leaf(child) : child.items.size() / 2;
   split_child(page, at, place, key_between(child.items[place - 1].key(), child.items[place].key()));
   split_if_full(page, at + 1);
@@ -208,7 +213,8 @@ bool FieldTree::join_if_possible(TreePage& page, size_t at) {
   const TreePage& lower = page.child(at);
   const TreePage& upper = page.child(at + 1);
   if (lower.is_gap() || upper.is_gap() ||
-      !fits(lower.items.size() + upper.items.size(), leaf_bytes_of(lower) + leaf_bytes_of(upper)))
+      !fits(lower, lower.items.size() + upper.items.size(),
+            lower.own_bytes() + upper.own_bytes() + (lower.is_leaf() ? 0 : page.items[at + 1].name().size())))
     return false;
   join_children(page, at);
   return true;
@@ -222,7 +228,7 @@ void FieldTree::raise(TreePage& page) {
 }
 
 void FieldTree::settle_root() {
-  while (!fits(root.items.size(), leaf_bytes_of(root))) {
+  while (!root.is_gap() && !fits(root)) {
     raise(root);
     split_if_full(root, 0);
   }
@@ -294,7 +300,7 @@ void FieldTree::change(TreePage& page, Change& wanted) {
   wanted.is_at_end &= at + 1 == page.items.size();
   if (const TreePage& leaf = page.child(at);
       leaf.is_leaf() && wanted.field != nullptr &&
-      !fits(leaf.items.size() + 1, leaf.link.sums.bytes + wanted.field->bytes())) {
+      !fits(leaf, leaf.items.size() + 1, leaf.link.sums.bytes + wanted.field->bytes())) {
     add_leaf_for(page, at, wanted);
     at = page.child_for(wanted.key);
   }
@@ -305,7 +311,7 @@ void FieldTree::change(TreePage& page, Change& wanted) {
   page.link.sums += wanted.difference;
   if (wanted.difference.count != 0) page.inner->counts[at] = child.count();
   const bool has_shrunk = static_cast<int64_t>(wanted.difference.bytes) < 0;
-  if (!has_shrunk || !fits(4 * child.items.size(), 4 * leaf_bytes_of(child))) return split_if_full(page, at);
+  if (!has_shrunk || !fits(child, 4 * child.items.size(), 4 * child.own_bytes())) return split_if_full(page, at);
   if (at == 0 || !join_if_possible(page, at - 1)) join_if_possible(page, at);
 }
 

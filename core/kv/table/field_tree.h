@@ -4,6 +4,9 @@
 // A page is joined only with a neighbour in memory, and may otherwise become empty. So a key that was changed stays in
 // a dirty leaf, and undoing the change needs no file. The borders of pages differ between replicas.
 //
+// A page is split when it has too many items or bytes. That includes the bounds of an inner page, which are as long as
+// the common prefix of two neighbours: in a sorted set with equal scores, that may be megabytes.
+//
 // No function suspends. A change invalidates all references to pages; loading and eviction move no page.
 #pragma once
 
@@ -66,7 +69,8 @@ class FieldTree {
   void change_leaf(TreePage& leaf, Change& wanted);
   void add_leaf_for(TreePage& page, size_t at, const Change& wanted);
   void append_below(TreePage& page, TreePage leaf);
-  bool fits(size_t items, uint64_t leaf_bytes) const;
+  bool fits(const TreePage& page, size_t items, uint64_t own_bytes) const;
+  bool fits(const TreePage& page) const { return fits(page, page.items.size(), page.own_bytes()); }
   void split_child(TreePage& page, size_t at, size_t place, FieldKey bound);
   void split_if_full(TreePage& page, size_t at);
   void join_children(TreePage& page, size_t at);

@@ -90,6 +90,7 @@ void FieldsBuilder::add(FieldView field) {
   const Type type = fields_->type();
   Field* const made = Field::make(heap_, field.name, field.value);
   fields_->note_field(*made);
+  longest_name_ = std::max(longest_name_, field.name.size());
   const uint8_t trees = type == Type::kSortedSet ? 2 : 1;
   made->owners = trees;
   by_name_.add({key_of(type, Order::kByName, field).number, made});

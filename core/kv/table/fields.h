@@ -84,6 +84,7 @@ class FieldsBuilder {
 
   void add(FieldView field);  // with a new name
   void add_deadline(std::string_view name, int64_t deadline_ms);
+  size_t longest_name() const { return longest_name_; }
   // Calls step() once or twice for each field. That may suspend or throw.
   std::unique_ptr<Fields> finish(const std::function<void()>& step);
 
@@ -95,6 +96,7 @@ class FieldsBuilder {
   ItemSorter by_name_;  // these three own their fields, and the heap counts their items
   ItemSorter by_value_;
   std::vector<TreePage::Item> next_;  // for the next leaf
+  size_t longest_name_ = 0;
 };
 
 }  // namespace mneme::kv

@@ -23,10 +23,10 @@ class DiscardedPage final : public Garbage {
   TreePage page_;
 };
 
-// At least what the page takes if it is written whole, unless its bounds have long names.
+// At least what the page takes if it is written whole.
 uint64_t whole_bytes(const TreePage& page) {
   constexpr size_t kBytesOfChild = 64;
-  return page.is_leaf() ? page.link.sums.bytes : page.items.size() * kBytesOfChild;
+  return page.own_bytes() + (page.is_leaf() ? 0 : page.items.size() * kBytesOfChild);
 }
 
 }  // namespace
@@ -66,6 +66,13 @@ void TreePage::load(Heap& heap, Type type, Order order, const StoredPage& stored
     inner->children.push_back({.state = State::kGap, .link = stored.children[at]});
     inner->counts.push_back(stored.children[at].sums.count);
   }
+  count_bounds();
+}
+
+void TreePage::count_bounds() {
+  if (!inner) return;
+  inner->bound_bytes = 0;
+  for (const Item& item : items) inner->bound_bytes += item.name().size();
 }
 
 bool TreePage::unload(Heap& heap, ptrdiff_t& work) {

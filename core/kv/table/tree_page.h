@@ -27,6 +27,7 @@ struct TreePage {
   struct Inner {
     std::vector<TreePage> children;
     std::vector<uint64_t> counts;  // repeats those of the children, so that a rank reads few cache lines
+    size_t bound_bytes = 0;        // of the names in the page's items; see count_bounds()
   };
   enum class State : uint8_t { kGap, kClean, kDirty };
 
@@ -47,6 +48,9 @@ struct TreePage {
   bool is_leaf() const { return link.height == 0; }
   uint64_t count() const { return link.sums.count; }
   TreePage& child(size_t at) const { return inner->children[at]; }
+  // Of a leaf's fields, or of the names in an inner page's bounds. Not for a gap.
+  uint64_t own_bytes() const { return is_leaf() ? link.sums.bytes : inner->bound_bytes; }
+  void count_bounds();  // after the items have changed
 
   size_t place_of(FieldKey key) const;  // of the first item that is not less
   bool has_at(size_t place, FieldKey key) const {

@@ -13,7 +13,7 @@ using replica::Request;
 
 namespace {
 
-// The wanted parts of one FETCH must fit into one word. Further ones are missed again.
+// Bounds the keys of a LEND, and the wanted parts of a FETCH after its first. Further parts are missed again.
 constexpr size_t kMaxWantedBytes = limits::kMaxValueBytes / 2;
 constexpr size_t kBytesOfWantedPart = 48;
 
@@ -107,12 +107,16 @@ Loan::Answer Loan::take_fetched(GroupId group, const kv::Fetch& fetch, Request& 
 
 void Loan::want(std::vector<kv::WantedPart> parts, std::vector<kv::WantedScript> scripts) {
   size_t wanted_bytes = 0;
-  std::set<std::tuple<std::string, uint8_t, kv::WantedPart::Extent>> whole;
+  std::set<std::tuple<std::string, uint8_t, kv::WantedPart::Extent, kv::Order, uint64_t, uint64_t, int64_t, uint64_t>>
+      seen;
   std::erase_if(parts, [&](const kv::WantedPart& part) {
-    if (part.extent != kv::WantedPart::Extent::kWindow && !whole.emplace(part.key, part.database, part.extent).second)
+    if (!seen.emplace(part.key, part.database, part.extent, part.order, part.number, xxh3(part.name), part.offset,
+                      part.count)
+             .second)
       return true;
+    const bool is_first = wanted_bytes == 0;  // may name the longest member
     wanted_bytes += part.name.size() + (grants_.contains(part.key) ? part.key.size() + kBytesOfWantedPart : 0);
-    return wanted_bytes > kMaxWantedBytes / 2;
+    return !is_first && wanted_bytes > kMaxWantedBytes / 2;
   });
   ++gatherings_;
   wanted_ = std::move(parts);

@@ -88,8 +88,7 @@ class DrawnPayload : public PayloadParts {
     if (are_integers) std::ranges::sort(names, {}, [](const std::string& name) { return std::stoll(name); });
     if (has_flaw("occurs twice")) names.push_back(names.front());
     if (has_flaw("the collection is empty")) names.clear();
-    if (!are_integers && out[0] <= 5 && has_flaw("of 65536 bytes exceeds maximum allowed size of 65535"))
-      names.emplace_back(65536, 'n');
+    if (out[0] == 4 && has_flaw("of 65536 bytes exceeds maximum allowed size of 65535")) names.emplace_back(65536, 'n');
     charge(names);
     return names;
   }

@@ -191,6 +191,47 @@ TEST_CASE("a short field is read without the long ones beside it", "[kv][pages]"
   CHECK(host.driver.machine().table().loading_work - before < 600'000);
 }
 
+TEST_CASE("long members with equal scores and a common prefix keep their order, and small pages", "[kv][pages]") {
+  constexpr size_t kPrefix = 200'000;
+  const auto member = [](int number) { return std::string(kPrefix, 'm') + std::to_string(number); };
+  ColdHost host;
+  for (int nth = 0; nth < 90; ++nth) {
+    // Without a bound on inner pages, each new member would rewrite the bounds of up to 64 others.
+    CHECK(host.cost_of({"ZADD", "z", "0", member(10 + nth * 7 % 90)}, integer(1)).written < 16 * kPrefix);
+  }
+  CHECK(host.call({"ZRANK", "z", member(47)}) == integer(37));
+  CHECK(host.call({"ZREMRANGEBYRANK", "z", "1", "-2"}) == integer(88));
+  host.flush();
+  CHECK(host.call({"ZRANGE", "z", "0", "-1"}) == "*2\r\n" + bulk(member(10)) + bulk(member(99)));
+  REQUIRE(flaw_of(host.driver) == "none");
+}
+
+TEST_CASE("an entry of version 3 adds no long member, and keeps one that it copies in pages", "[kv][pages]") {
+  const std::string member(limits::kMaxKeyBytes + 1, 'm');
+  ColdHost host;
+  CHECK(host.call({"ZADD", "z", "1", member}, kVersionWithoutPages).starts_with("-ERR field name exceeds"));
+  host.repeat(300, "'zadd', 'z', 0, i");
+  CHECK(host.call({"ZADD", "z", "1", member}) == integer(1));
+  const std::string dumped = host.call({"DUMP", "z"});
+  const size_t begin = dumped.find('\n') + 1;
+  const Words restore{"RESTORE", "restored", "0", dumped.substr(begin, dumped.size() - begin - 2)};
+  CHECK(host.call(restore, kVersionWithoutPages).contains("maximum allowed size of 65535 bytes"));
+  CHECK(host.call(restore) == kOk);
+  CHECK(host.call({"COPY", "z", "copy"}, kVersionWithoutPages) == integer(1));
+  CHECK(host.call({"ZRANGESTORE", "range", "z", "0", "-1"}, kVersionWithoutPages) == integer(301));
+  host.flush();
+  host.driver.compact_fully();
+  for (const char* key : {"restored", "copy", "range"}) {
+    CHECK(host.call({"ZRANK", key, member}) == integer(300));
+    CHECK(host.driver.machine()
+              .table()
+              .contents.keys.record_of(HashedKey(key, 0, {}))
+              ->collection()
+              .generation.is_paged());
+  }
+  REQUIRE(flaw_of(host.driver) == "none");
+}
+
 TEST_CASE("trimming a list loads only inner and border pages, and frees the others on disk", "[kv][pages]") {
   ColdHost host;
   host.repeat(64'000, "'rpush', 'l', i");  // 1,000 leaves

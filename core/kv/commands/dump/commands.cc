@@ -71,7 +71,10 @@ Result<std::optional<int64_t>> parse_restored_expiry(std::string_view text, bool
 Budget budget_of(Store& store) {
   const uint64_t limit = store.tuning->restored_bytes;
   if (store.keeps_old_rules())
-    return {.limit = std::min(limit, kOldRestoredBytes), .meter = &store.meter, .allows_deadlines = false};
+    return {.limit = std::min(limit, kOldRestoredBytes),
+            .member_bytes = store.max_member_bytes(),
+            .meter = &store.meter,
+            .allows_deadlines = false};
   return {.limit = limit, .string_bytes = limits::kMaxLargeCommandBytes, .meter = &store.meter};
 }
 

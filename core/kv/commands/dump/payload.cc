@@ -150,7 +150,7 @@ Result<void> read_value(Input& in, uint16_t version) {
 Result<void> check_elements(const Contents& contents, const Budget& budget) {
   const auto& words = contents.words;
   if (words.empty() && contents.type != Type::kStream) return malformed("the collection is empty");
-  if (contents.type == Type::kSet || contents.type == Type::kSortedSet) return check_names(words, "member", budget);
+  if (has_members(contents.type)) return check_names(words, "member", budget, budget.member_bytes);
   if (contents.type != Type::kHash) return {};
   std::vector<std::string_view> names(words.size() / 2);
   for (size_t i = 0; i < names.size(); ++i) names[i] = words[2 * i];

@@ -56,6 +56,7 @@ struct Budget {
   uint64_t decompressed = 0;                     // bytes
   uint64_t unpacked = 0;                         // bytes of all words, and kItemBytes for each word and other item
   size_t string_bytes = limits::kMaxValueBytes;  // of a value that is a string
+  size_t member_bytes = limits::kMaxValueBytes;  // of a member of a set or sorted set
   Meter* meter = nullptr;                        // if not null, decode() may throw or suspend
   bool allows_deadlines = true;                  // of fields
 

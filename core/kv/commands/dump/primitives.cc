@@ -40,8 +40,8 @@ std::unexpected<Error> not_supported(std::string_view what) {
   return fail(ErrorCode::kUnsupported, fmt::format("{} are not supported", what));
 }
 
-Result<void> check_names(Args names, std::string_view what, const Budget& budget) {
-  for (const std::string_view name : names) TRY(check_size(name.size(), limits::kMaxKeyBytes, what));
+Result<void> check_names(Args names, std::string_view what, const Budget& budget, size_t most_bytes) {
+  for (const std::string_view name : names) TRY(check_size(name.size(), most_bytes, what));
   MemberTable seen(names.size());
   for (const std::string_view name : names) {
     budget.step(Budget::kItemBytes + name.size() / 8, Budget::kItemBytes);

@@ -18,8 +18,9 @@ void put_string(std::string& out, std::string_view text);
 [[nodiscard]] std::unexpected<Error> malformed(std::string_view why);
 // `what` is a plural: "hash fields with a time to live".
 [[nodiscard]] std::unexpected<Error> not_supported(std::string_view what);
-// Names must differ from each other, and have at most limits::kMaxKeyBytes. `what`: such as "member".
-Result<void> check_names(Args names, std::string_view what, const Budget& budget = {});
+// Names must differ from each other, and have at most `most_bytes`. `what`: such as "member".
+Result<void> check_names(Args names, std::string_view what, const Budget& budget = {},
+                         size_t most_bytes = limits::kMaxKeyBytes);
 Result<void> check_size(size_t bytes, size_t limit, std::string_view what);
 
 // Takes bytes from the front, and fails at the end.

@@ -57,10 +57,12 @@ void end_restore_attempt(Args args, RunningUnit& unit, std::string& out) {
   protocol::put_ok(out);
 }
 
-bool is_stored_content(Kind kind, Args content) {
+bool is_stored_content(const Table& table, Kind kind, Args content) {
   if (is_whole_string(kind)) return content.size() == 1 && is_well_formed(kind, content[0]);
-  for (; content.size() >= 2; content = content.subspan(2))
+  for (; content.size() >= 2; content = content.subspan(2)) {
     if (!is_well_formed(kind, FieldView{content[0], content[1]})) return false;
+    if (has_members(type_of(kind)) && content[0].size() > table.max_member_bytes()) return false;
+  }
   return content.empty();
 }
 
@@ -105,7 +107,7 @@ void put_restored_key(Args args, RunningUnit& unit, std::string& out) {
     return protocol::put_error(out, kNotAnInteger);
   const auto kind = static_cast<Kind>(kind_number);
   const Args content = args.subspan(6);
-  if (!is_stored_content(kind, content)) return protocol::put_error(out, kMalformedStoredValue);
+  if (!is_stored_content(table, kind, content)) return protocol::put_error(out, kMalformedStoredValue);
 
   const int64_t expire_at_ms = shifted_expiry(unix_ms, -mark.wall_minus_log_ms);
   if (expire_at_ms != 0 && expire_at_ms <= table.log_time_ms()) {

@@ -52,7 +52,8 @@ std::string TimedValue::encoded() const {
 }
 
 bool is_well_formed(Kind kind, FieldView field) {
-  const bool is_short = field.name.size() <= limits::kMaxKeyBytes;
+  const bool is_short =
+      field.name.size() <= (has_members(type_of(kind)) ? limits::kMaxValueBytes : limits::kMaxKeyBytes);
   switch (type_of(kind)) {
     case Type::kString:
       return field.name.size() == sizeof(uint64_t) &&

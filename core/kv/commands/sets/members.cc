@@ -33,7 +33,8 @@ const ScoreForm& score_form(const Store& store) {
 }
 
 bool may_hold_member(const Store& store, const CollectionView& view, std::string_view name, std::string& out) {
-  return is_short_name(name, out) && (!is_full(store, view) || view.find(name) || may_grow(store, view, out));
+  if (name.size() > store.max_member_bytes() && !is_short_name(name, out)) return false;
+  return !is_full(store, view) || view.find(name) || may_grow(store, view, out);
 }
 
 void store_members(Store& store, std::string_view key, Type type, std::span<const ScoredMember> members,

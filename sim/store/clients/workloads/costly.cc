@@ -36,7 +36,7 @@ class Costly final : public Workload {
     Client& client = clients_.try_emplace(turn.client, fmt::format("{{costly.{}}}", turn.client)).first->second;
     if (TRY(caller.call({"EXISTS", client.key("long")})).integer == 0)
       TRY(caller.call({"SETNX", client.key("long"), std::string(value_bytes_, '\0')}));
-    switch (has_budgets_ ? turn.draw(20) : turn.draw(3)) {
+    switch (has_budgets_ ? turn.draw(21) : turn.draw(3)) {
       case 0:
       case 1: return change_long_value(turn, caller, client);
       case 2: return run_many_scripts(turn, caller, client);
@@ -56,6 +56,7 @@ class Costly final : public Workload {
       case 16:
       case 17: return write_in_crowd(turn, caller);
       case 18: return multiply(turn, caller, client);
+      case 19: return queue_long_members(turn, caller, client);
       default: return check_counters(caller, client);
     }
   }
@@ -235,6 +236,19 @@ class Costly final : public Workload {
     Words command{"SINTERCARD", std::to_string(operands)};
     command.insert(command.end(), operands, client.key("set0"));
     return send_in_any_way(turn, caller, client, repeated(turn, command));
+  }
+
+  // A queue of delayed jobs. With equal scores, an index needs the whole of members that differ only at their ends.
+  Result<void> queue_long_members(Turn& turn, Caller& caller, const Client& client) const {
+    const size_t bytes = value_bytes_ >> turn.draw(3);
+    const uint64_t scores = 1 + turn.draw(3);
+    const std::string key = client.key("delayed");
+    for (uint64_t left = 1 + turn.draw(kMembers); left > 0; --left) {
+      const std::string member = fmt::format("{:m>{}}", turn.draw(1000), bytes);
+      TRY(caller.call({"ZADD", key, std::to_string(turn.draw(scores)), member}));
+      TRY(demand(!is_null(TRY(caller.call({"ZSCORE", key, member}))), "a long member of {} is lost", key));
+    }
+    return error_of(caller.call({"ZREMRANGEBYRANK", key, "0", std::to_string(turn.draw(kMembers / 4))}));
   }
 
   static Result<void> read_bits(Turn& turn, Caller& caller, const Client& client) {

@@ -251,11 +251,11 @@ class Recount {
     const bool is_dirty = page.state == kv::TreePage::State::kDirty;
     if (is_dirty && !may_be_dirty) compare("pages to save", 0, 1);
     heap_bytes_ += page.changes ? page.changes->size() : 0;
-    uint64_t count = 0, bytes = 0;
+    uint64_t count = 0, bytes = 0, bound_bytes = 0;
     for (size_t at = 0; at < page.items.size(); ++at) {
       const kv::Field* field = page.items[at].field;
-      if (field != nullptr)
-        heap_bytes_ += kv::Heap::chunk_bytes(sizeof *field + field->name_size + field->value_size) / field->owners;
+      if (field != nullptr) heap_bytes_ += kv::Heap::chunk_bytes(field->allocated_bytes()) / field->owners;
+      bound_bytes += page.is_leaf() ? 0 : page.items[at].name().size();
       heap_bytes_ += page.is_leaf() ? kv::TreePage::kItemBytes : kv::TreePage::kChildBytes;
       count += page.is_leaf() ? 1 : page.inner->counts[at];
       bytes += page.is_leaf() ? page.items[at].field->bytes() : page.child(at).link.sums.bytes;
@@ -263,6 +263,7 @@ class Recount {
     }
     compare("elements below a page", page.count(), count);
     compare("bytes below a page", page.link.sums.bytes, bytes);
+    if (page.inner) compare("bytes in the bounds of a page", page.own_bytes(), bound_bytes);
     items_ += page.items.size();
   }
 
