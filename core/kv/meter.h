@@ -113,10 +113,12 @@ class Meter {
   };
   void use(Key key, uint64_t bytes, bool is_large);
   void keep(Key key, uint64_t bytes);
-  // For paged values. count_lookup() returns how many there were before.
-  uint64_t count_lookup() { return (is_aside_ ? pages_aside_ : pages_).lookups++; }
+  // For paged values. The count_ functions return how many there were before.
+  uint64_t count_lookup() { return page_account().lookups++; }
+  uint64_t count_pass() { return page_account().passes++; }
+  bool note_pass(uint64_t id) { return page_account().add(id, 0); }  // false: it was noted before
   void keep_pages(uint64_t id, uint64_t bytes) {
-    if ((is_aside_ ? pages_aside_ : pages_).add(id, bytes)) borrow(0);
+    if (page_account().add(id, bytes)) borrow(0);
   }
   // Reserves so many bytes, checks, and returns an empty string with room for them, which lasts until end_command().
   std::string& make_buffer(uint64_t bytes);
@@ -161,6 +163,7 @@ class Meter {
 
  private:
   void begin(const Terms& terms);
+  PageAccount& page_account() { return is_aside_ ? pages_aside_ : pages_; }
   uint64_t held() const { return written_ + kept_.bytes(); }
   void plan_check();
   void pause();

@@ -12,6 +12,7 @@ namespace mneme::kv {
 class PageAccount {
  public:
   uint64_t lookups = 0;
+  uint64_t passes = 0;
 
   // `id`: a hash. False: it was added before.
   bool add(uint64_t id, uint64_t bytes) {
@@ -25,7 +26,7 @@ class PageAccount {
   }
   uint64_t bytes() const { return bytes_; }
   void clear() {
-    lookups = 0;
+    lookups = passes = 0;
     if (size_ > 0) *this = PageAccount();
   }
 

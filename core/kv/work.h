@@ -38,6 +38,8 @@ constexpr uint64_t work_of_starting_script(size_t image_bytes) {
   return image_bytes / (image_bytes < 2 << 20 ? 16 : 2);
 }
 constexpr uint64_t work_of_loading(size_t bytes, size_t fields) { return bytes + 384 * fields; }
+// For Meter::charge(), cached or not. A replica that must load the bytes then works for about twice the budget.
+constexpr uint64_t work_of_passing_again(size_t bytes) { return work_of_loading(bytes, 0) / 2; }
 constexpr uint64_t work_of_command(size_t arguments) { return 256 + 64 * arguments; }
 constexpr uint64_t work_of_listing_key(size_t bytes) { return 160 + bytes / 2; }
 

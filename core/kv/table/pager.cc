@@ -24,6 +24,11 @@ RankSpan Pager::charge_page(const LargeValue& value, Order order, size_t rank) {
   return {page * fields, (page + 1) * fields};
 }
 
+// The first pass of a unit is not noted, because most units have no other.
+bool Pager::passes_again(const LargeValue& value) {
+  return value.fields->generation.is_paged() && meter_.count_pass() > 0 && !meter_.note_pass(mix(id_of(value)));
+}
+
 void Pager::charge_field(const LargeValue& value, const Field& field) {
   if (!value.fields->generation.is_paged()) return;
   if (field.bytes() > tuning_.nominal_page_bytes)

@@ -6,11 +6,13 @@
 //
 // Budget. The borders of pages differ between replicas. So the meter counts nominal pages: a value is divided by rank
 // into parts of Tuning::nominal_page_bytes, as if all its fields had the same size, and a unit pays once for each part
-// that it touches. Its first lookups are free, and a long field counts by itself.
+// that it touches. Its first lookups are free, and a long field counts by itself. Pages that a unit only passes take no
+// memory, so they may be evicted. A unit that passes a value again therefore pays for loading it again.
 #pragma once
 
 #include "core/kv/table/prefetch.h"
 #include "core/kv/table/residency.h"
+#include "core/kv/work.h"
 
 namespace mneme::kv {
 
@@ -51,6 +53,7 @@ class Pager {
   const Field* find_counted(const LargeValue& value, std::string_view name, bool is_counted);
   static RankSpan read_ahead(RankSpan left, size_t visited);
   bool has_long_fields(const Fields& fields) const;
+  bool passes_again(const LargeValue& value);
   RankSpan charge_page(const LargeValue& value, Order order, size_t rank);
   void charge_if_long(const LargeValue& value, const Field& field) {
     constexpr size_t kLongestShortField = 256;
@@ -71,6 +74,7 @@ template <class Fn>
 void Pager::visit(const LargeValue& value, Order order, RankSpan ranks, Viewed viewed, Fn fn) {
   const bool forward = ranks.direction == Direction::kForward;
   const bool keeps = viewed == Viewed::kUntilWritten && value.fields->generation.is_paged();
+  const bool repeats = viewed == Viewed::kInPassing && passes_again(value);
   ranks.end = std::min(ranks.end, value.fields->tree(order).size());
   RankSpan charged;
   for (size_t visited = 0; ranks.begin < ranks.end;) {
@@ -90,6 +94,7 @@ void Pager::visit(const LargeValue& value, Order order, RankSpan ranks, Viewed v
       const size_t rank = forward ? ranks.begin++ : --ranks.end;
       if (keeps && (rank < charged.begin || rank >= charged.end)) charged = charge_page(value, order, rank);
       if (keeps) charge_if_long(value, *item.field);
+      if (repeats) meter_.charge(work_of_passing_again(item.field->bytes()));
       goes_on = fn(item);
     }
     // Not `leaf`: while a read was suspended, a save may have moved it.

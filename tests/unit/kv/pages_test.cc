@@ -259,6 +259,18 @@ TEST_CASE("a unit pays for the pages that it touches, and a visit in passing hol
   CHECK(most_bytes < limits::kMiB);
 }
 
+TEST_CASE("the budget bounds the loading of a script that passes the same pages again and again", "[kv][pages]") {
+  constexpr uint32_t kKilowork = 100'000;
+  ColdHost host;
+  host.repeat(1, "'set', 's', ('s'):rep(4000000)");
+  host.limits = {.collection_kib = 1, .unit_kilowork = kKilowork, .unit_kib = 1024};
+  const Table& table = host.driver.machine().table();
+  const uint64_t loaded = table.loading_work, worked = table.work();
+  CHECK(host.call(lua("while true do redis.call('bitcount', 's') end")).starts_with(kOverrun));
+  CHECK(table.loading_work - loaded > 8'000'000);
+  CHECK(table.work() - worked < uint64_t{3000} * kKilowork);
+}
+
 TEST_CASE("an old collection becomes paged at its first write, with the same digest", "[kv][pages]") {
   ColdHost host;
   host.repeat(5000, "'zadd', 'z', i, i", kVersionWithoutPages);
