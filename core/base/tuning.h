@@ -169,9 +169,9 @@ struct Tuning {
   size_t command_bytes = limits::kMaxCommandBytes;  // also of a transaction, and of the commands of one frame
   size_t large_command_bytes = limits::kMaxLargeCommandBytes;  // the same from cluster version 4 on
   size_t loan_bytes =
-      32 * limits::kMiB;                 // that a unit may read of the keys that it borrows, and as many that it writes
+      32 * limits::kMiB;                 // that a unit may write to the keys that it borrows; it may read twice as many
   size_t loan_keys = 64 * limits::kKiB;  // that it may borrow
-  size_t loan_work = 200'000'000;        // of one attempt of such a unit, which cannot pause
+  size_t loan_work = 200'000'000;        // of the units of a pipeline that share a loan
   size_t sexp_answer_bytes = limits::kMaxSexpFrameBytes;
 };
 

@@ -28,8 +28,9 @@ Result<void> SlowLane::work() {
   });
   for (; !tasks_.empty(); tasks_.pop_front()) {
     const Task& task = tasks_.front();
-    is_cancelled_ = !task.is_wanted();
     try {
+      const Turn turn(*this);
+      is_cancelled_ = !task.is_wanted();
       throw_if_cancelled();
       TRY(task.run(*this));
     } catch (const fiber::Cancelled&) {

@@ -6,6 +6,8 @@
 // A unit in the lane pauses every few milliseconds, so heartbeats, probes, signals and other shards are served, and the
 // cache makes room for it. It waits in place for the Loader. With only one lane, only one unit at a time holds much
 // memory. The fiber exists only while there is a task.
+//
+// A unit that has borrowed its keys needs no state machine and no files. It pauses in its client's fiber, with a Turn.
 #pragma once
 
 #include <deque>
@@ -33,9 +35,21 @@ class SlowLane final : private kv::Lane {
     std::function<void()> ended;  // also if the task was cancelled
   };
 
+  // While this object exists, no other unit is in the lane. The constructor suspends.
+  class Turn {
+   public:
+    explicit Turn(SlowLane& lane) : lane_(lane) { lane_.turns_.acquire(); }
+    ~Turn() { lane_.turns_.release(); }
+    Turn(const Turn&) = delete;
+    Turn& operator=(const Turn&) = delete;
+
+   private:
+    SlowLane& lane_;
+  };
+
   // `paused` is called before each pause.
   SlowLane(Env& env, Loader& loader, std::function<void()> paused)
-      : env_(env), loader_(loader), paused_(std::move(paused)), loaded_(env.scheduler) {}
+      : env_(env), loader_(loader), paused_(std::move(paused)), loaded_(env.scheduler), turns_(env.scheduler, 1) {}
 
   // Tasks run in a fiber of `scope`, and none before this call.
   void start(fiber::Scope& scope);
@@ -58,6 +72,7 @@ class SlowLane final : private kv::Lane {
   std::function<void()> paused_;
   fiber::Scope* scope_ = nullptr;
   fiber::Condition loaded_;
+  fiber::Semaphore turns_;
   std::deque<Task> tasks_;  // the first one is running
   bool has_fiber_ = false;
   bool is_cancelled_ = false;  // the running task

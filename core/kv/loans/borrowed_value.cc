@@ -154,6 +154,14 @@ void BorrowedValue::install(Table& table, const HashedKey& key) const {
   table.journal.write(key, nullptr, {kind, head.encoded(), head_.expire_at_ms}, fields.release());
 }
 
+bool BorrowedValue::is_covered_by(Order order, uint64_t windows, uint64_t window_bytes) const {
+  constexpr uint64_t kLeastFields = 2;  // the neighbours
+  const CollectionHead head = CollectionHead::decode(head_.bytes);
+  const ElementSums sums = order == Order::kByName || head_.kind == Kind::kLargeSortedSet ? head.sums : head.deadlines;
+  return windows > 1 &&
+         windows * std::max(window_bytes, kLeastFields * sums.bytes / std::max<uint64_t>(sums.count, 1)) >= sums.bytes;
+}
+
 WantedPart BorrowedValue::wanted_for(const Miss& miss, uint8_t database) const {
   if (head_.withheld_size != 0 || !miss.pages) return {database, miss.key, WantedPart::Extent::kString};
   const WantedPages& pages = *miss.pages;

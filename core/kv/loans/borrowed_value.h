@@ -31,6 +31,8 @@ class BorrowedValue {
   void install(Table& table, const HashedKey& key) const;
   // What the lender must send for this miss.
   WantedPart wanted_for(const Miss& miss, uint8_t database) const;
+  // True if so many windows around single fields would have about as many fields as the whole tree.
+  bool is_covered_by(Order order, uint64_t windows, uint64_t window_bytes) const;
 
  private:
   using KnownFields = std::map<uint64_t, std::pair<std::string, std::string>>;  // by rank

@@ -1,5 +1,8 @@
 #include "core/kv/loans/private_run.h"
 
+#include <ranges>
+
+#include "core/base/check.h"
 #include "core/kv/errors.h"
 #include "core/kv/loans/changes.h"
 #include "core/kv/running_unit.h"
@@ -13,9 +16,10 @@ namespace {
 constexpr size_t kMostGuesses = 4;  // for one command
 
 // The table never commits. So nothing reaches its runs, and its journal can show each value before and after.
-class PrivateTable {
+class PrivateTable final : private Lane {
  public:
-  PrivateTable(const std::shared_ptr<Cache>& cache, const Borrowed& borrowed) : table_(cache), borrowed_(borrowed) {
+  PrivateTable(const std::shared_ptr<Cache>& cache, const Borrowed& borrowed, const Pauses* pauses)
+      : table_(cache), borrowed_(borrowed), pauses_(pauses) {
     table_.shard = &no_slots_;
     table_.is_private = table_.writes_pages = table_.may_have_pages = true;
     table_.clock = EntryClock(0, LogIndex(), 0, borrowed.clock.wall_minus_log_ms);
@@ -46,15 +50,21 @@ class PrivateTable {
     };
     bool is_exceeded = false;
     {
-      const Meter::Attempt attempt(table_.meter, {.budget = unit.budget});
+      Lane* const lane = pauses_ != nullptr ? this : nullptr;
+      const Meter::Attempt attempt(table_.meter,
+                                   {unit.budget, table_.tuning->slow_work, lane, table_.tuning->turn_work});
       size_t reply_bytes = 0;
-      for (size_t at = 0; at < unit.commands.size() && table_.meter.exceeded() == Meter::Limit::kNone; ++at)
+      for (size_t at = 0; at < unit.commands.size() && !is_slow_ && table_.meter.exceeded() == Meter::Limit::kNone;
+           ++at)
         reply_bytes += result.replies.emplace_back(execute(unit, at, reply_bytes, result.wanted)).size();
       is_exceeded = table_.meter.exceeded() != Meter::Limit::kNone;
     }
     table_.events = nullptr;
-    result.work = table_.meter.total();
+    result.work = take_work();
+    result.is_slow = is_slow_;
+    if (is_slow_) return;
     for (const Miss& miss : table_.residency.take_misses()) result.wanted.push_back(wanted_for(miss));
+    join_windows(result.wanted);
     result.is_over_budget = result.wanted.empty() && is_exceeded;
     if (!result.wanted.empty() || result.wanted_listing || result.is_over_budget) return;
     result.events.commit();
@@ -65,6 +75,11 @@ class PrivateTable {
   }
 
  private:
+  void pause() override { pauses_->pause(take_work()); }  // Lane
+  void throw_if_cancelled() override { pauses_->throw_if_cancelled(); }
+  void wait_for(const std::shared_ptr<Demand>& /*demand*/) override { CHECK(!table_.is_private); }  // it has no files
+  uint64_t take_work() { return table_.meter.total() - std::exchange(reported_work_, table_.meter.total()); }
+
   HashedKey hashed(const Borrowed::Name& name) const {
     return HashedKey(name.first, table_.contents.keys.spaces[name.second], table_.slot_rules);
   }
@@ -101,13 +116,14 @@ class PrivateTable {
         RunningUnit::Savepoint savepoint{};
         std::tie(savepoint, running_.overruns, table_.database, table_.pick) = before;
         running_.undo_to(savepoint);
-        guess_absent(wanted);
+        if (!guess_absent(wanted)) break;
         std::get<0>(before) = running_.savepoint();
         reply.clear();
         running_.execute(*spec, args, reply);
       }
-    } catch (const Meter::Stop&) {  // at a gap; the later commands gather their own misses
+    } catch (const Meter::Stop&) {  // after a gap, the later commands gather their own misses
       has_met_gap_ = true;
+      is_slow_ = table_.meter.needs_lane();
       return {};
     }
     if (!drops_reply(earlier_reply_bytes, reply.size(), table_.tuning->reply_bytes / 2)) return reply;
@@ -117,19 +133,45 @@ class PrivateTable {
   }
 
   // After a miss, writes have no effect. So a pipeline of scripts that each take the next job would learn one name in
-  // each round trip. Instead the run goes on as if the missed keys were absent.
-  void guess_absent(std::vector<WantedPart>& wanted) {
+  // each round trip. Instead the run goes on as if the missed keys were absent. False: only parts of values were
+  // missed, so the same command would miss them again.
+  bool guess_absent(std::vector<WantedPart>& wanted) {
+    bool has_guessed = false;
     for (const Miss& miss : table_.residency.take_misses()) {
       const HashedKey key(miss.key, miss.space, table_.slot_rules);
       wanted.push_back(wanted_for(miss));
-      if (table_.contents.keys.record_of(key) == nullptr) BorrowedValue(0).install(table_, key);
+      if (table_.contents.keys.record_of(key) != nullptr) continue;
+      BorrowedValue(0).install(table_, key);
+      has_guessed = true;
     }
+    return has_guessed;
   }
 
   WantedPart wanted_for(const Miss& miss) const {
     const uint8_t database = table_.contents.keys.spaces.database_of(miss.space);
     const auto known = borrowed_.values.find({miss.key, database});
     return known != borrowed_.values.end() ? known->second.wanted_for(miss, database) : WantedPart{database, miss.key};
+  }
+
+  // Each window has some fields beside the wanted one, so many windows take more than their whole tree.
+  void join_windows(std::vector<WantedPart>& wanted) const {
+    using Tree = std::pair<Borrowed::Name, Order>;
+    std::map<Tree, uint64_t> windows;
+    for (const WantedPart& part : wanted)
+      if (part.extent == WantedPart::Extent::kWindow) ++windows[{{part.key, part.database}, part.order}];
+    std::erase_if(windows, [this](const auto& one) {
+      const auto& [name, order] = one.first;
+      return !borrowed_.values.at(name).is_covered_by(order, one.second, table_.tuning->page_bytes / 2);
+    });
+    std::erase_if(wanted, [&](const WantedPart& part) {
+      return windows.contains({{part.key, part.database}, part.order});
+    });
+    for (const auto& [name, order] : std::views::keys(windows))
+      wanted.push_back({.database = name.second,
+                        .key = name.first,
+                        .extent = WantedPart::Extent::kWindow,
+                        .order = order,
+                        .count = UINT64_MAX});
   }
 
   void note_changes(std::map<std::string, std::string>& changes) {
@@ -152,20 +194,24 @@ class PrivateTable {
   std::shared_ptr<Demand> no_demand_;
   RunningUnit running_{table_, scripts_, no_demand_};
   const Borrowed& borrowed_;
+  const Pauses* pauses_;  // may be null
+  uint64_t reported_work_ = 0;
   std::vector<const Record*> installed_;  // in the order of borrowed_.values
   size_t before_unit_ = 0;
   bool has_met_gap_ = false;
+  bool is_slow_ = false;
 };
 
 }  // namespace
 
-PrivateResult run_privately(const std::shared_ptr<Cache>& cache, const PrivateUnit& unit, const Borrowed& borrowed) {
+PrivateResult run_privately(const std::shared_ptr<Cache>& cache, const PrivateUnit& unit, const Borrowed& borrowed,
+                            const Pauses* pauses) {
   PrivateResult result{.events = EventQueue(cache->tuning().event_bytes)};
   if (std::ranges::any_of(borrowed.values, [](const auto& one) { return one.second.has_changed(); })) {
     result.replies.resize(unit.commands.size());
     for (std::string& reply : result.replies) protocol::put_null_array(reply);
   } else {
-    std::make_unique<PrivateTable>(cache, borrowed)->run(unit, result);
+    std::make_unique<PrivateTable>(cache, borrowed, pauses)->run(unit, result);
   }
   return result;
 }

@@ -1,13 +1,15 @@
 // Runs a unit on the coordinator of its loan (loan.h), in a table that has only copies of the borrowed keys.
 //
 //   PrivateResult result = run_privately(cache, unit, borrowed);
+//   if (result.is_slow) ...           // run again with Pauses
 //   if (result.wanted_listing) ...    // send it to all shards, add the reply to the unit, and run again
 //   if (!result.wanted.empty()) ...   // borrow or fetch these, and run again
 //
 // The result depends only on the arguments, so names that a script computes from TIME or random numbers stay the same
-// from one run to the next. A run has no effect, and does not suspend.
+// from one run to the next. A run has no effect, and suspends only in its Pauses.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -55,7 +57,8 @@ struct PrivateResult {
   std::vector<WantedPart> wanted;             // if there are any, the rest is void
   std::optional<ListingCall> wanted_listing;  // the same
   bool is_over_budget = false;                // the same
-  uint64_t work = 0;
+  bool is_slow = false;                       // the same; the run has taken Tuning::slow_work without Pauses
+  uint64_t work = 0;                          // since the last pause
 
   std::vector<std::string> replies;            // one for each command
   std::map<std::string, std::string> changes;  // by key; see changes.h
@@ -65,7 +68,13 @@ struct PrivateResult {
   Lookups lookups;
 };
 
+// As those of a Lane (core/kv/lane.h). Only one unit of a node may be suspended at a time.
+struct Pauses {
+  std::function<void(uint64_t work)> pause;  // gets the work since the last one
+  std::function<void()> throw_if_cancelled;
+};
+
 [[nodiscard]] PrivateResult run_privately(const std::shared_ptr<Cache>& cache, const PrivateUnit& unit,
-                                          const Borrowed& borrowed);
+                                          const Borrowed& borrowed, const Pauses* pauses = nullptr);
 
 }  // namespace mneme::kv

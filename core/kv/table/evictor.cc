@@ -90,6 +90,7 @@ void Evictor::evict_pages(Eviction& eviction) {
 // gets only a small share of the unit's time.
 bool Evictor::evict(Eviction& eviction) {
   constexpr uint64_t kWorkPerPinnedRecord = 4000;
+  if (context_.is_private) return false;  // no file has its records
   if (context_.meter.lane() != nullptr && context_.work() < evict_again_at_) return false;
   if (!paged_keys_.empty()) {
     evict_pages(eviction);

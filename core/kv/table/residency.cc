@@ -9,6 +9,13 @@
 
 namespace mneme::kv {
 
+namespace {
+
+// Null: a miss must undo the unit. A table of borrowed keys has no files to wait for.
+Lane* lane_for_loading(const UnitContext& context) { return context.is_private ? nullptr : context.meter.lane(); }
+
+}  // namespace
+
 bool Residency::suffices(const HashedKey& key, const Slot* slot, const Record* record, Need need) const {
   if (record == nullptr)
     return !context_.is_private && (slot == nullptr || slot->is_resident() ||
@@ -50,7 +57,7 @@ Record* Residency::look_up(const HashedKey& key, Need need) {
   const Slot* slot = contents_.keys.find_slot(key.space, key.slot);
   Record* record = slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
   if (!suffices(key, slot, record, need)) {
-    if (context_.meter.lane() == nullptr) {
+    if (lane_for_loading(context_) == nullptr) {
       note_miss(key, record, need);
       return nullptr;
     }
@@ -85,7 +92,7 @@ bool Residency::load_pages(const LargeValue& value, WantedPages pages, std::shar
   const HashedKey key(value.key, value.fields->space, context_.slot_rules);
   const Record* record = contents_.keys.record_of(key);
   CHECK(record != nullptr && record->fields() == value.fields);
-  Lane* const lane = context_.meter.lane();
+  Lane* const lane = lane_for_loading(context_);
   Miss miss{std::string(lane != nullptr ? key.key : journal_.first_name(key.key, record)), Need::kElements, key.space,
             std::make_shared<const WantedPages>(std::move(pages))};
   if (context_.clock.in_entry()) ++cold_keys_;
@@ -101,7 +108,7 @@ bool Residency::load_pages(const LargeValue& value, WantedPages pages, std::shar
 }
 
 void Residency::expect(Space space, size_t count, const std::function<std::string_view(size_t)>& name) {
-  if (context_.meter.lane() == nullptr || contents_.keys.is_resident()) return;
+  if (lane_for_loading(context_) == nullptr || contents_.keys.is_resident()) return;
   const auto demand = std::make_shared<Demand>(cache_);
   for (size_t i = 0; i < count; ++i) {
     const HashedKey key(name(i), space, context_.slot_rules);

@@ -54,6 +54,9 @@ std::string replies_to_keep(const std::vector<std::string>& replies, size_t most
   return kept;
 }
 
+constexpr std::string_view kBeyondLoan =
+    "for keys of several shards, and had no effect; give the keys one hash tag, as in {jobs}:waiting and {jobs}:active";
+
 // Simulated loans are so short that faults and splits hardly ever meet one.
 void rarely_dawdle(Env& env, const Config& config, uint64_t cause) {
   if (env.random.rarely(Site::kSlowLoan, cause))
@@ -78,6 +81,7 @@ struct Coordinator::Unit {
   Duration longest_step;  // for which a loan keeps its locks while it waits for a lender
   Loan::Obstacle obstacle;
   size_t listed_bytes = 0;
+  bool is_slow = false;
   bool is_large = false;
   bool has_had_turn = false;
 };
@@ -115,6 +119,11 @@ size_t Coordinator::most_bytes() const {
   return std::min<size_t>(env_.tuning.loan_bytes, storage_.read_budget.bytes / 4);
 }
 
+// A sorted set has each member in two trees.
+size_t Coordinator::most_fetched_bytes() const {
+  return std::min<size_t>(2 * env_.tuning.loan_bytes, storage_.read_budget.bytes / 4);
+}
+
 bool Coordinator::execute(std::span<Request* const> requests, Instant deadline) {
   const kv::Age ticks = (news_.newest_age >> kNodeBitsOfAge) + 1;
   news_.newest_age = ticks << kNodeBitsOfAge | identity_.node.value % (1U << kNodeBitsOfAge);
@@ -123,10 +132,12 @@ bool Coordinator::execute(std::span<Request* const> requests, Instant deadline) 
             .age = news_.newest_age,
             .runnable = {.cluster_version = map_.map().cluster_version(),
                          .pick = mix(++last_number_),
-                         .budget = {env_.tuning.loan_work, storage_.read_budget.bytes, env_.tuning.loan_work}},
+                         .budget = storage_.read_budget},
             .first_key = first_key_of(requests),
             .parts = named_parts(requests),
             .longest_step = config_.election_timeout / 2};
+  if (requests.size() > 1 && !(requests.front()->meta.flags & kv::kInTransaction))
+    unit.runnable.budget.work = unit.runnable.budget.base_work = env_.tuning.loan_work;
   for (const Request* request : requests) {
     unit.runnable.commands.push_back({request->spec, request->args(), request->meta});
     if (!request->audience.empty()) unit.runnable.audience = request->audience;
@@ -164,7 +175,7 @@ std::shared_ptr<Coordinator::OpenLoan> Coordinator::open_loan(Unit& unit) {
   const GroupId home = unit.first_key ? map_.map().owner_of_key(*unit.first_key) : map_.map().owner_of(0);
   const auto round = news_.rounds.find(home);
   const kv::LoanId id{home, round != news_.rounds.end() ? round->second : 0, identity_.node, ++last_number_};
-  const Loan::Context context{env_.tuning, env_.trace, news_, unit.is_large ? most_bytes() : large_bytes()};
+  const Loan::Context context{env_.tuning, env_.trace, news_, unit.is_large ? most_fetched_bytes() : large_bytes()};
   auto open = std::make_shared<OpenLoan>(open_, context, id, unit.age);
   open->large_turn = std::move(turn);
   return open;
@@ -179,21 +190,40 @@ Coordinator::Ending Coordinator::attempt(Unit& unit, const std::shared_ptr<OpenL
   auto learnt = scripts.complete(loan.borrowed().scripts, calls_, map_.map(), unit.end_of_step(env_.clock.now()));
   if (!learnt) return stop(unit, open, Loan::Answer::kBroken);
   for (;;) {
-    kv::PrivateResult result = kv::run_privately(storage_.cache, unit.runnable, loan.borrowed());
-    storage_.tidy();
-    env_.clock.spend(Duration(result.work));
-    if (result.work > env_.tuning.turn_work) env_.scheduler.yield();
+    kv::PrivateResult result = run(unit, loan.borrowed());
+    if (result.is_slow) continue;
     if (result.wanted_listing) return add_listing(unit, open, std::move(*result.wanted_listing));
     if (result.is_over_budget) {
       give_back(open, 0);
-      return refuse(unit, fmt::format("{} units of work or {} bytes of memory", env_.tuning.loan_work,
-                                      unit.runnable.budget.bytes));
+      const kv::Meter::Budget& budget = unit.runnable.budget;
+      return refuse(unit, fmt::format("{} units of work or {} bytes of memory, and had no effect",
+                                      std::min(budget.work, budget.base_work), budget.bytes));
     }
     if (result.wanted.empty()) return commit(unit, open, std::move(result), std::move(*learnt));
     loan.want(std::move(result.wanted));
     gathered = gather(unit, loan);
     if (gathered != Loan::Answer::kTaken) return stop(unit, open, gathered);
   }
+}
+
+kv::PrivateResult Coordinator::run(Unit& unit, const kv::Borrowed& borrowed) {
+  const auto spend = [this](uint64_t work) {
+    storage_.tidy();
+    env_.clock.spend(Duration(work));
+  };
+  const kv::Pauses pauses{[&](uint64_t work) {
+                            spend(work);
+                            env_.scheduler.yield();
+                          },
+                          [this] { env_.scheduler.throw_if_cancelled(); }};
+  std::optional<replica::SlowLane::Turn> turn;
+  if (unit.is_slow) turn.emplace(storage_.slow_lane);
+  kv::PrivateResult result = kv::run_privately(storage_.cache, unit.runnable, borrowed, turn ? &pauses : nullptr);
+  turn.reset();
+  unit.is_slow |= result.is_slow;
+  spend(result.work);
+  if (result.work > env_.tuning.turn_work) env_.scheduler.yield();
+  return result;
 }
 
 // kWait, kAskAgain: the time for this step is over.
@@ -226,7 +256,7 @@ Coordinator::Ending Coordinator::add_listing(Unit& unit, const std::shared_ptr<O
   list_(listing);
   if (listing.outcome != Outcome::kDone) return Ending::kRestartLater;
   unit.listed_bytes += listing.text.size();
-  if (unit.listed_bytes > most_bytes()) return refuse(unit, fmt::format("{} bytes", most_bytes()));
+  if (unit.listed_bytes > most_bytes()) return refuse(unit, fmt::format("{} bytes {}", most_bytes(), kBeyondLoan));
   unit.runnable.listings[std::move(call)] = std::move(listing.text);
   return Ending::kRestart;
 }
@@ -236,7 +266,8 @@ Coordinator::Ending Coordinator::stop(Unit& unit, const std::shared_ptr<OpenLoan
   give_back(open, gives_way ? unit.age : 0);
   if (why == Loan::Answer::kTooLong && !std::exchange(unit.is_large, true)) return Ending::kRestart;
   if (why >= Loan::Answer::kTooLong)
-    return refuse(unit, fmt::format("{} keys or {} bytes", env_.tuning.loan_keys, most_bytes()));
+    return refuse(unit, fmt::format("{} keys or {} bytes {}", env_.tuning.loan_keys,
+                                    why == Loan::Answer::kTooLong ? most_fetched_bytes() : most_bytes(), kBeyondLoan));
   if (why == Loan::Answer::kBroken) return Ending::kRestartLater;
   unit.obstacle = open->loan.obstacle();
   if (gives_way)
@@ -248,9 +279,7 @@ Coordinator::Ending Coordinator::stop(Unit& unit, const std::shared_ptr<OpenLoan
 
 Coordinator::Ending Coordinator::refuse(Unit& unit, std::string_view limit) {
   std::string error;
-  protocol::put_error(error, fmt::format("{}{} for keys of several shards, and had no effect; give the keys one hash "
-                                         "tag, as in {{jobs}}:waiting and {{jobs}}:active",
-                                         kv::kOverBudget, limit));
+  protocol::put_error(error, fmt::format("{}{}", kv::kOverBudget, limit));
   unit.settle(Outcome::kDone, error);
   return Ending::kRefused;
 }
@@ -269,7 +298,10 @@ Coordinator::Ending Coordinator::commit(Unit& unit, const std::shared_ptr<OpenLo
                                   {.paid = std::move(paid), .scripts = std::move(scripts), .replies = kept},
                                   unit.first_key, meta);
   rarely_dawdle(env_, config_, 2 * id.number);
-  calls_.send(id.home, {&run}, std::max(unit.deadline, env_.clock.now() + config_.election_timeout));
+  // Fetching may have taken most of a large loan's time, and a RUN without an answer leaves the client in doubt.
+  const Duration least_wait =
+      unit.is_large ? replica::timeouts_for(std::array{&run}) * config_.request_timeout : config_.election_timeout;
+  calls_.send(id.home, {&run}, std::max(unit.deadline, env_.clock.now() + least_wait));
 
   const Loan::State state = open->loan.take_commit(run);
   give_back(open, state == Loan::State::kOldRound ? unit.age : 0);

@@ -8,6 +8,8 @@
 //
 // A short command may move megabytes, which are copied several times on their way. So a loan that finds more than a
 // 32nd of its limit begins again as a large one, and the large loans of a node take turns.
+//
+// A slow unit pauses as on a replica, so it has the same budget.
 #pragma once
 
 #include <functional>
@@ -60,6 +62,7 @@ class Coordinator {
 
   std::shared_ptr<OpenLoan> open_loan(Unit& unit);
   Ending attempt(Unit& unit, const std::shared_ptr<OpenLoan>& open);
+  kv::PrivateResult run(Unit& unit, const kv::Borrowed& borrowed);
   Loan::Answer gather(const Unit& unit, Loan& loan);
   Ending commit(Unit& unit, const std::shared_ptr<OpenLoan>& open, kv::PrivateResult result,
                 std::vector<kv::ScriptEntry> scripts);
@@ -68,7 +71,8 @@ class Coordinator {
   Ending refuse(Unit& unit, std::string_view limit);
   void deliver(Unit& unit, const kv::Borrowed& borrowed, kv::PrivateResult& result);
   void give_back(const std::shared_ptr<OpenLoan>& open, kv::Age reserving);
-  size_t most_bytes() const;
+  size_t most_bytes() const;  // that a unit writes
+  size_t most_fetched_bytes() const;
 
   Env& env_;
   const Config& config_;
