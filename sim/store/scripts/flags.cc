@@ -108,6 +108,7 @@ Result<void> set_limits(Tuning& tuning, std::string_view limits) {
       {"copied_value_bytes", &Tuning::copied_value_bytes},
       {"file_bytes", &Tuning::file_bytes},
       {"filter_bits", &Tuning::filter_bits},
+      {"forwards", &Tuning::forwards},
       {"least_collection_bytes", &Tuning::least_collection_bytes},
       {"packed_bytes", &Tuning::packed_bytes},
       {"packed_fields", &Tuning::packed_fields},
