@@ -102,6 +102,26 @@ def rdb_files(binary):
     require_equal(exported(node), redis)
 
 
+def values_beyond_a_reply(binary):
+    """The cluster refuses DUMP of these, so --verify compares them in parts. A user without DUMP forces the same."""
+    redis = filled_redis()
+    redis.call_all([*collections("large", [f"{i:0300}" for i in range(2000)]), *stream("stream:large", range(9000)),
+                    ["SETRANGE", "long", 65 << 20, "end"]])
+    node, mneme = start_node(binary)
+    run_import(node, redis.url)
+    run_import(node, redis.url, "--verify", says="different: 0")
+    mneme.call("ACL", "SETUSER", "default", "-dump")
+    run_import(node, redis.url, "--verify", says="different: 0")
+    changes = [["SETRANGE", "long", 64 << 20, "x"], ["LSET", "list:large", 1900, "x"], ["SADD", "set:large", "x"],
+               ["HSET", "hash:large", f"{7:0300}", "x"], ["ZINCRBY", "zset:large", 1, f"{2:0300}"],
+               ["XACK", "stream:many", "g", "1-0"], ["XDEL", "stream:large", "64000001-2"], ["SET", "list:many", 1]]
+    mneme.call_all(changes)
+    report = run_import(node, redis.url, "--verify", "--json", code=1)
+    require({one["key"] for one in report["differing"]} == {words[1] for words in changes}, f"the report is {report}")
+    mneme.call("ACL", "SETUSER", "default", "-lrange")
+    require(run_import(node, redis.url, "--verify", "--json", code=1)["uncompared_keys"] > 0, "lists are not compared")
+
+
 def fields_that_expire(binary):
     node, mneme = start_node(binary)
     wait_until(lambda: mneme.ask("HSETEX", "h", "PX", YEAR_MS, "FIELDS", 1, "f", "v") == b":1\r\n", 20, "HSETEX works")
@@ -301,6 +321,28 @@ def following_a_cluster(binary):
     require_contents(mneme, {b"a": (b"1", 0), b"b": (b"2", 0)})
 
 
+def failover_of_the_source(binary):
+    buses = harness.free_ports(2)
+    master, replica = [Redis("--cluster-enabled", "yes", "--cluster-port", bus, "--repl-diskless-sync-delay", 0,
+                             "--cluster-node-timeout", 3000) for bus in buses]
+    master.call_all([["CLUSTER", "ADDSLOTSRANGE", 0, 16383], ["CLUSTER", "MEET", "127.0.0.1", replica.port, buses[1]]])
+    name = master.call("CLUSTER", "MYID")
+    wait_until(lambda: replica.ask("CLUSTER", "REPLICATE", name) == b"+OK\r\n", 60, "the replica knows its master")
+    wait_until(lambda: master.ask("INCR", "n") == b":1\r\n", 60, "Redis is up")
+    wait_until(lambda: master.call("SET", "m", 1) and b"%d" % replica.port in master.ask("CLUSTER", "SLOTS"), 60,
+               "the master names its replica")
+    node, mneme = start_node(binary)
+    following = Following(node, master.url)
+    master.call("INCR", "n")
+    wait_until(lambda: master.call("WAIT", 2, 100) == 2, 60, "both have the write")
+    master.process.kill()
+    replica.call("CLUSTER", "FAILOVER", "TAKEOVER")
+    wait_until(lambda: replica.ask("INCR", "n") == b":3\r\n", 60, "the replica takes writes")
+    following.wait_for(lambda _: mneme.call("GET", "n") == b"3")
+    following.finish()
+    require_contents(mneme, {b"m": (b"1", 0), b"n": (b"3", 0)})
+
+
 def test(binary, arguments):
     parser = argparse.ArgumentParser()
     parser.add_argument("--server", default=Redis.program)
@@ -309,8 +351,8 @@ def test(binary, arguments):
     Redis.program = options.server
     if not shutil.which(Redis.program):
         return f"{Redis.program} is not installed"
-    for each in (rdb_files, fields_that_expire, bad_files, append_only_files, users_and_commands, job_queue,
-                 drawn_commands, lost_backlog, refused_writes, following_a_cluster):
+    for each in (rdb_files, values_beyond_a_reply, fields_that_expire, bad_files, append_only_files, users_and_commands,
+                 job_queue, drawn_commands, lost_backlog, refused_writes, following_a_cluster, failover_of_the_source):
         if each.__name__ in options.tests or not options.tests:
             print(each.__name__, flush=True)
             each(binary)

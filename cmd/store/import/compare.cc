@@ -6,6 +6,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/store/directory_tools.h"
+#include "cmd/store/import/compare_parts.h"
 #include "cmd/store/import/held_times.h"
 #include "cmd/store/import/replayer.h"
 #include "core/storage/format.h"
@@ -88,12 +89,8 @@ class Comparer {
           flaw.reason = "the cluster lacks it";
         else if (std::abs(ours_ms - theirs_ms) > kToleratedMs)
           flaw.reason = "it has another time to live";
-        else if (is_error(dump))
-          job_.account.uncompared.add({page.database, keys[at].name, dump.text});
-        else if (has_value(keys[at], {{}, std::move(dump.text), std::move(spools[keys.size() + at])}))
-          ++job_.account.equal_keys;
         else
-          flaw.reason = "it has another value";
+          TRY(compare_value(page.database, keys[at], std::move(dump), std::move(spools[keys.size() + at])));
         if (!flaw.reason.empty()) job_.account.differing.add(std::move(flaw));
       }
       log_progress("compared " + number_of(job_.account.equal_keys + job_.account.differing.count, "key"));
@@ -127,6 +124,19 @@ class Comparer {
   static bool has_value(const DumpedKey& theirs, const DumpedKey& ours) {
     const Result<uint64_t> digest = digest_of_value(theirs);
     return digest && digest_of_value(ours) == *digest;
+  }
+
+  Result<void> compare_value(uint32_t database, const DumpedKey& theirs, Reply dump, std::unique_ptr<Spool> spool) {
+    const Result<bool> is_equal = is_error(dump) ? has_value_in_parts(job_.target, database, theirs)
+                                                 : has_value(theirs, {{}, std::move(dump.text), std::move(spool)});
+    if (!is_equal && is_equal.error().code != ErrorCode::kRefused) return std::unexpected(is_equal.error());
+    if (!is_equal)
+      job_.account.uncompared.add({database, theirs.name, is_equal.error().message});
+    else if (*is_equal)
+      ++job_.account.equal_keys;
+    else
+      job_.account.differing.add({database, theirs.name, "it has another value"});
+    return {};
   }
 
   const Job& job_;
