@@ -426,6 +426,31 @@ Result<Json> member(const Json& map, const std::string& id) {
   return *node;
 }
 
+// True if the leader of the shard map has applied all of its log. Suspends.
+bool has_settled_map(Asker& asker, const Json& map) {
+  const Json* leader = find_node(map, map["shards"][0]["leader"].dump());
+  const Result<Json> status = leader != nullptr ? asker.status((*leader)["address"]) : Json::object();
+  return status && std::ranges::any_of(status->value("groups", Json::array()), [](const Json& group) {
+           return group["group"] == 1 && group["role"] == "leader" && group["applied"] == group["log_last"];
+         });
+}
+
+// A node that has just started has its saved copy of the map, which may lack the newest nodes. So this waits until the
+// asked node's map has node `id`. kInvalid: the leader of the shard map knows no such node either. Suspends.
+Result<Json> map_with(Context& context, const std::string& id) {
+  Asker& asker = context.asker;
+  for (const Instant begun = asker.now(); asker.now() - begun <= kDeadWithin; asker.sleep(kLook)) {
+    Json map = TRY(asker.map());
+    if (find_node(map, id) != nullptr) return map;
+    if (!has_settled_map(asker, map)) continue;
+    if (const Result<Json> newest = asker.leaders_map(); newest && find_node(*newest, id) == nullptr)
+      return member(*newest, id);
+  }
+  return fail(ErrorCode::kUnavailable, fmt::format("this node knows no n{}, but its shard map may be old, and it "
+                                                   "reaches no leader of that map; see `mneme cluster status`",
+                                                   id));
+}
+
 // Removes a node or, with --shard, only its replica of that shard.
 int remove(Context& context) {
   const std::string id = number_in(context.flags.to);
@@ -435,7 +460,7 @@ int remove(Context& context) {
                    fmt::format("remove the replica of {} on n{}", shard_named(shard), id));
   }
   const Instant begun = context.asker.now();
-  auto map = context.asker.map();
+  auto map = map_with(context, id);
   if (!map) return complain_of(context.asker, map.error());
   const auto node = member(*map, id);
   if (!node) return complain_of(context.asker, node.error());
@@ -486,6 +511,10 @@ Result<Json> map_without(Context& context, const std::string& id) {
     if (!map && is_late) map = context.asker.map();
     if (!map && is_late) return std::unexpected(map.error());
     if (!map) continue;
+    if (find_node(*map, id) == nullptr) {
+      TRY(map_with(context, id));
+      continue;
+    }
     const Json node = TRY(member(*map, id));
     const auto answer = context.asker.status(node["address"]);
     const bool answers = answer && (*answer)["incarnation"] == node["incarnation"];

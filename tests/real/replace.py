@@ -9,7 +9,9 @@ At the end the first lost node starts again, learns that it was removed, and exi
 
 import os
 import sys
+import threading
 import time
+from pathlib import Path
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
@@ -53,7 +55,36 @@ def empty_node(binary, directory, number, port, through):
     return node
 
 
+def node_that_the_saved_map_lacks(binary):
+    """After all nodes were killed, their copies of the map may be older than its log."""
+    cluster = harness.Cluster(binary, harness.temporary_directory())
+    cluster.start()
+    first = cluster.nodes[0]
+    saved = Path(first.data, "map")
+    older = saved.read_bytes()
+    fourth = empty_node(binary, harness.temporary_directory(), 4, free_ports(1)[0], first)
+    fourth.wait_ready(30)
+    for node in (*cluster.nodes, fourth):
+        node.kill()
+    saved.write_bytes(older)
+    first.start()
+    harness.wait_until(lambda: harness.listens(first.port), 20, "node 1 listens")
+    later = threading.Timer(2, lambda: [node.start() for node in cluster.nodes[1:]])
+    later.start()
+    operator = Operator(binary, first.port)
+    done = operator.run("replace", "n4", "--dry-run")
+    later.join()
+    require(done.returncode in (0, UNAVAILABLE), f"exit code {done.returncode}: {done.stderr}")
+    for node in cluster.nodes:
+        node.wait_ready(30)
+    done = operator.run("replace", "n5")
+    require(done.returncode == 2 and "n5 is not in this cluster" in done.stderr, done.stderr)
+    for node in cluster.nodes:
+        node.kill()
+
+
 def test(binary, arguments):
+    node_that_the_saved_map_lacks(binary)
     directory = harness.temporary_directory()
     cluster = harness.Cluster(binary, directory, shards=SHARDS, balance=True)
     cluster.start()
