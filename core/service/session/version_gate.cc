@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/cluster/incarnation.h"
+#include "core/service/scatter.h"
 
 namespace mneme::node {
 
@@ -26,15 +27,29 @@ bool all_support_budgets(const Server& server) {
   });
 }
 
+bool is_about_to_rise(Server& server) {
+  return server.ready && server.map.map().cluster_version() < kv::kVersionWithBudgets && all_support_budgets(server) &&
+         !older_node(server, kv::kVersionWithBudgets);
+}
+
+std::string unconfirmed(uint32_t version) {
+  return fmt::format(
+      "CLUSTERDOWN this command or database needs cluster version {}, which not all nodes have confirmed yet", version);
+}
+
 }  // namespace
 
 std::optional<std::string> refusal_for_version(Server& server, const kv::CommandSpec& spec, kv::Args args,
                                                uint8_t database, Instant deadline) {
-  // In the first moments of a new cluster, a transaction would have no budget.
-  while (spec.traits.transaction == kv::TransactionEffect::kExecutes && server.ready &&
-         server.map.map().cluster_version() < kv::kVersionWithBudgets && all_support_budgets(server) &&
-         !older_node(server, kv::kVersionWithBudgets) && server.env.clock.now() < deadline)
+  // In the first moments of a new cluster, a transaction would have no budget. A read over several shards could last
+  // until loans begin, and see half of one.
+  const bool reads_shards = spec.is(kv::kRead) && server.ready && server.data_shards() > 1 &&
+                            route_of(spec, args, server.map.map().rules()).spread == Spread::kSlots;
+  while ((reads_shards || spec.traits.transaction == kv::TransactionEffect::kExecutes) && is_about_to_rise(server)) {
+    if (server.env.clock.now() >= deadline && reads_shards) return unconfirmed(kv::kVersionWithLoans);
+    if (server.env.clock.now() >= deadline) break;
     server.map.wait_for_change(server.map.version(), deadline);
+  }
   const uint32_t of_database = database != 0 && !spec.is(kv::kLocal) ? 2 : 1;
   const uint32_t needed = std::max(kv::needed_version(spec, args), of_database);
   if (needed == 1) return std::nullopt;
@@ -42,10 +57,7 @@ std::optional<std::string> refusal_for_version(Server& server, const kv::Command
   while (server.map.map().cluster_version() < needed) {
     if (const NodeId older = older_node(server, needed))
       return fmt::format("ERR this command or database needs cluster version {}; upgrade node {}", needed, older.value);
-    if (server.env.clock.now() >= deadline)
-      return fmt::format(
-          "CLUSTERDOWN this command or database needs cluster version {}, which not all nodes have confirmed yet",
-          needed);
+    if (server.env.clock.now() >= deadline) return unconfirmed(needed);
     server.map.wait_for_change(server.map.version(), deadline);
   }
   return std::nullopt;
