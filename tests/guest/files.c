@@ -23,6 +23,7 @@ int main(void) {
   mapped[0] = 'H';
   SHOW(msync(mapped, 13, MS_SYNC));
   mapped[1] = 'E';
+  SHOW(lseek(fd, 0, SEEK_SET));  // beyond the end, a failed write lengthens the file on some file systems
   SHOW(write(fd, mmap(0, 1, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0), 1));
   SHOW(rmdir("dir"));
   SHOW(rename("dir", "moved"));
