@@ -41,9 +41,9 @@ PARTS = {"sim": simulator.measure, "checker": checker.measure, "single": single.
 
 
 def commit_to_write(flags: argparse.Namespace) -> str:
-    """Returns the commit that --write measures. Raises Problem if the run could not renew all tables."""
-    if flags.parts or flags.quick or flags.only or os.environ.get("MNEME_BENCH_BINARY"):
-        raise Problem("--write measures everything in this build: no PART, --quick, --only or MNEME_BENCH_BINARY")
+    """Returns the commit that --write measures. Raises Problem if the run could not renew whole tables."""
+    if flags.scale != 1 or flags.quick or flags.only or os.environ.get("MNEME_BENCH_BINARY"):
+        raise Problem("--write measures whole parts in this build: no --quick, --scale, --only or MNEME_BENCH_BINARY")
     for peer in ("valkey-server", "kvrocks"):
         if not shutil.which(peer):
             raise Problem(f"--write needs {peer} on PATH")
@@ -70,15 +70,19 @@ def main():
                         help=", ".join(PARTS) + " (default: all but scale)")
     parser.add_argument("--quick", action="store_true", help="three short turns instead of five")
     parser.add_argument("--turns", type=int, help="how many times each system is measured")
+    parser.add_argument("--scale", type=float, help="factor for the data and the length of turns (default: 1)")
     parser.add_argument("--only", default="", help="of loads: only figures with this name part")
     parser.add_argument("--json", action="store_true", help="print only one JSON object, at the end")
-    parser.add_argument("--write", action="store_true", help="run all parts, and renew the tables of BENCHMARKS.md")
+    parser.add_argument("--write", action="store_true", help="renew the table of each part in BENCHMARKS.md")
     parser.add_argument("--against", metavar="COMMIT", help="instead of parts: CPU time and memory beside that commit")
     flags = parser.parse_args()
     if flags.against and (flags.parts or flags.write):
         parser.error("--against takes no PART and no --write")
     flags.turns = flags.turns or (3 if flags.quick else 5)
-    flags.scale = 0.4 if flags.quick else 1.0
+    if flags.scale is None:
+        flags.scale = 0.4 if flags.quick else 1.0
+    if not 0.1 <= flags.scale <= 100:
+        parser.error("--scale must be from 0.1 to 100")
     unknown = [part for part in flags.parts if part not in PARTS]
     if unknown:
         parser.error(f"unknown part '{unknown[0]}'; the parts are: {', '.join(PARTS)}")
@@ -88,7 +92,7 @@ def main():
         parser.error(str(problem))
     report = Report(flags.json)
     failed = False
-    sections = {}
+    origin = f"Commit {commit}, `--turns {flags.turns}`, {tables.processors()}."
     names = flags.parts or [part for part in PARTS if flags.write or part != "scale"]
     chosen = {"against": against.measure} if flags.against else {part: PARTS[part] for part in names}
     for part, measure in chosen.items():
@@ -99,11 +103,11 @@ def main():
         except (Problem, OSError) as problem:
             failed = True
             report.skip(part, str(problem))
-        sections[part] = tables.section(f"Commit {commit}, `--turns {flags.turns}`.", report.figures[first_figure:],
-                                        [skip["why"] for skip in report.skipped[first_skip:]])
+        reasons = [skip["why"] for skip in report.skipped[first_skip:]]
+        if flags.write and not write(commit, {part: tables.section(origin, report.figures[first_figure:], reasons)}):
+            failed = True
+            break
     report.finish()
-    if flags.write and not write(commit, sections):
-        return 1
     return 1 if failed else 0
 
 

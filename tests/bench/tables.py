@@ -1,4 +1,6 @@
 """Implements script/bench --write: puts the table of each part between its markers in the page of benchmarks."""
+import os
+import re
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
@@ -22,6 +24,13 @@ def measured_commit(root: str = ROOT) -> str:
     if git("status", "--porcelain", "--untracked-files=no", "--", ".", ":!*.md"):
         raise Problem("the figures must be those of a commit; commit your changes first")
     return git("rev-parse", "--short=7", "HEAD")
+
+
+def processors() -> str:
+    """Returns a text such as "2 cores of Intel Xeon @ 2.00GHz"."""
+    model = re.search(r"^model name\s*: (.*)", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    name = re.sub(r"\((R|TM)\)| Processor", "", model[1]) if model else os.uname().machine
+    return f"{len(os.sched_getaffinity(0))} cores of {name}"
 
 
 def shown(value: object) -> str:

@@ -52,10 +52,17 @@ class Write(unittest.TestCase):
     def test_a_failed_part_keeps_no_figure_of_another_commit(self) -> None:
         main.PARTS["echo"] = mock.Mock(side_effect=Problem("no server\nits log"))
         self.assertEqual(self.bench(), 1)
-        self.assertIn("`.\n\nNot measured: no server\n\n<!-- end of the figures: echo", self.page.read_text())
+        self.assertIn(f"{tables.processors()}.\n\nNot measured: no server\n\n<!-- end of the figures: echo",
+                      self.page.read_text())
 
-    def test_refuses_a_partial_run_or_a_missing_marker_before_it_measures(self) -> None:
-        for words in (["single"], ["--quick"], ["--only", "SET"]):
+    def test_named_parts_are_renewed_alone_and_stay_after_an_interruption(self) -> None:
+        main.PARTS["single"] = mock.Mock(side_effect=KeyboardInterrupt)
+        self.assertRaises(KeyboardInterrupt, self.bench, "echo", "single")
+        changed = [found[1] for found in FIGURES.finditer(self.page.read_text()) if found[0] not in self.old]
+        self.assertEqual(changed, ["echo"])
+
+    def test_refuses_a_partial_table_or_a_missing_marker_before_it_measures(self) -> None:
+        for words in (["--scale", "2"], ["--quick"], ["--only", "SET"]):
             self.assertRaises(SystemExit, self.bench, *words)
         self.page.write_text(self.old.replace("<!-- figures: sim -->", ""))
         self.assertRaises(SystemExit, self.bench)
