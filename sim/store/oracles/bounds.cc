@@ -88,6 +88,7 @@ class KvBounds final : public RunPart {
                           loans_of(n) * (1 + groups);
     note(first_beyond(n, "",
                       {{"uncommitted bytes in one group", most_uncommitted(n), size_of(KvOption::uncommitted)},
+                       {"bytes of batches that will never be complete", abandoned_bytes(n)},
                        {"connections without a proof", usage.unproven_peers, tuning.unproven_peers},
                        {"forwarded requests in service", usage.forwards_served, tuning.forwards},
                        {"descriptors for reading sorted files", usage.sorted_descriptors, tuning.open_files},
@@ -95,6 +96,23 @@ class KvBounds final : public RunPart {
                        {"open files", world_.machine(n).process()->disk->open_files(), files},
                        {"fibers", world_.scheduler().fibers_of(n), fibers},
                        {"applied versions of the shard map that it does not use", usage.unused_map_versions}}));
+  }
+
+  // A replica may keep parts of a batch only if the entry that it has applied last, or is applying, is such a part.
+  size_t abandoned_bytes(uint32_t n) const {
+    size_t bytes = 0;
+    for (const auto& replica : replicas_of(n)) {
+      const kv::StateMachine& state = replica->machine();
+      const raft::EntryLog& log = replica->raft().log();
+      const auto is_part = [&](LogIndex index) {
+        if (index > log.last() || log.at(index).kind != raft::EntryKind::kData) return false;
+        const auto batch = kv::BatchReader::open(*log.at(index).payload);
+        return batch && !batch->part().empty();
+      };
+      if (state.staged_bytes() == 0 || state.applied() < log.first()) continue;
+      if (!is_part(state.applied()) && !is_part(state.applied().next())) bytes += state.staged_bytes();
+    }
+    return bytes;
   }
 
   // Of the replicas that lead, in bytes. A single proposal may have any size, and many parts.
