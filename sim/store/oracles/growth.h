@@ -55,7 +55,7 @@ class KvGrowth {
     if (entry.index.value <= bytes.size()) return;
     const uint64_t before = bytes.empty() ? 0 : bytes.back();
     bytes.resize(entry.index.value, before);
-    bytes.back() += entry.payload_bytes() + kLeastEntryBytes;
+    bytes.back() += logged_bytes(group, entry) + kLeastEntryBytes;
   }
 
   // A fault holds a checkpoint of the node for any time, so the spans in memory count only from here.
@@ -113,12 +113,25 @@ class KvGrowth {
   // BUGGIFY begins a new segment before the old one is full, at most once in this many frames.
   static constexpr uint64_t kEarlySegments = 16;
 
+  // The last part of a staged batch comes as the whole batch (AgreedLogs::joined), whose other parts are counted
+  // already.
+  uint64_t logged_bytes(GroupId group, const raft::Entry& entry) {
+    constexpr size_t kPartHeader = 8;
+    const uint64_t earlier = std::exchange(staged_[group], 0);
+    if (entry.kind != raft::EntryKind::kData) return entry.payload_bytes();
+    const auto batch = kv::BatchReader::open(*entry.payload);
+    if (!batch || batch->part().empty()) return entry.payload_bytes() - std::min(earlier, entry.payload_bytes());
+    staged_[group] = Reader(batch->part()).u32() + batch->part().size() - kPartHeader;
+    return entry.payload_bytes();
+  }
+
   uint64_t bytes_upto(GroupId group, LogIndex index) const {
     auto found = bytes_.find(group);
     if (index.value == 0 || found == bytes_.end() || found->second.empty()) return 0;
     return found->second[std::min<uint64_t>(index.value, found->second.size()) - 1];
   }
 
+  std::map<GroupId, uint64_t> staged_;              // bytes of an incomplete batch
   uint64_t keep_entries_;                           // KvOption::keep_entries; the next four are bounds
   uint64_t span_bytes_;                             // applied since the last checkpoint that is complete
   uint64_t log_bytes_;                              // the write-ahead log's share for one group

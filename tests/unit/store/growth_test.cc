@@ -1,6 +1,7 @@
 // The bounds of KvGrowth: a store that cleans up stays below them, and one that does not exceeds them.
 #include "sim/store/oracles/growth.h"
 
+#include "core/kv/staging.h"
 #include "sim/store/faults/swarm.h"
 #include "tests/test.h"
 
@@ -72,6 +73,24 @@ TEST_CASE("a log in memory that is never trimmed is found", "[scenarios]") {
   Watched node;
   node.replica.first = LogIndex(1);
   CHECK(node.property() == "memory growth");
+}
+
+TEST_CASE("a staged batch counts once, although its last part comes as the whole batch", "[scenarios]") {
+  const std::string value(300'000, 'v');  // three quarters of the bound
+  const std::string_view words[] = {"SET", "k", value};
+  kv::BatchBuilder builder({.cluster_version = kv::kVersionWithPages});
+  builder.add({}, words);
+  const auto whole = std::make_shared<const std::string>(std::move(builder).finish());
+  auto parts = kv::staged_entries(*whole, 10'000);
+  parts.back() = whole;
+  Watched node;
+  for (const char* expected : {"", "memory growth"}) {
+    for (const auto& part : parts) {
+      node.replica.applied = node.replica.applied.next();
+      node.growth.applied(kGroup, {Term(1), node.replica.applied, raft::EntryKind::kData, part});
+    }
+    CHECK(node.property() == expected);
+  }
 }
 
 TEST_CASE("only what is applied after the hold of a checkpoint counts", "[scenarios]") {
